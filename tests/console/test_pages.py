@@ -78,7 +78,7 @@ def shop(shared):
     trade.close()
 
 
-def test_from_nothing_to_a_record_by_clicks(browser, start_broker, database):
+def test_create_a_topic_publish_browse_and_delete(browser, start_broker, database):
     browser.open(start_broker(database))
     browser.see("No topics yet", "No warnings")
     browser.click("Create a topic")
@@ -105,7 +105,7 @@ def test_from_nothing_to_a_record_by_clicks(browser, start_broker, database):
     assert browser.logged_errors() == []
 
 
-def test_records_come_live_and_are_found(browser, broker, shop, client):
+def test_live_tail_and_payload_search(browser, broker, shop, client):
     browser.open(broker, "records?topic=emails")
     browser.see("No records yet")
     browser.click("Live tail")
@@ -119,7 +119,7 @@ def test_records_come_live_and_are_found(browser, broker, shop, client):
     browser.see("No matching records")
 
 
-def test_a_group_is_rewound_by_clicks(browser, broker, shop):
+def test_group_offsets_can_be_reset(browser, broker, shop):
     browser.open(broker)
     browser.click("Groups")
     browser.click("warehouse")
@@ -139,7 +139,7 @@ def test_a_group_is_rewound_by_clicks(browser, broker, shop):
     wait_until(lambda: sql(broker.dsn, committed) == [["0"]], what="the first offset")
 
 
-def test_a_queue_shows_what_is_in_work(browser, broker, client, make_topic):
+def test_a_queue_page_shows_waiting_and_in_flight_records(browser, broker, client, make_topic):
     topic = make_topic()
     for n in range(3):
         client.publish(topic, str(n))
@@ -148,7 +148,7 @@ def test_a_queue_shows_what_is_in_work(browser, broker, client, make_topic):
     browser.see(f"Work queue on {topic}", "Waiting\n1", "In flight\n2")
 
 
-def test_a_blocked_partition_is_explained_by_clicks(browser, broker, shop):
+def test_diagnostics_explain_a_locked_partition(browser, broker, shop):
     with SqlSession(broker.dsn + "&application_name=shop") as idle_session:
         idle_session.run("BEGIN")
         idle_session.run("SELECT pgcursus.publish_now('clicks', 'k', 'v', 0)")
@@ -162,7 +162,7 @@ def test_a_blocked_partition_is_explained_by_clicks(browser, broker, shop):
         browser.see("No partition is locked by a SQL session")
 
 
-def test_who_must_log_in_does_so_first(browser, start_broker, database):
+def test_login_is_required_when_authentication_is_enabled(browser, start_broker, database):
     browser.open(start_broker(database, enable_sasl=True, sasl_users=USERS), "topics")
     browser.fill("User", "boss")
     browser.fill("Password", "wrong\n")
@@ -174,7 +174,7 @@ def test_who_must_log_in_does_so_first(browser, start_broker, database):
     browser.see("Password")
 
 
-def test_without_postgresql_it_says_so_and_shows_what_was_known(browser, make_cluster, start_broker):
+def test_a_postgresql_outage_shows_a_warning_and_cached_data(browser, make_cluster, start_broker):
     cluster = make_cluster()
     broker = start_broker(cluster.create_database())
     with broker.client() as client:
@@ -194,7 +194,7 @@ def test_without_postgresql_it_says_so_and_shows_what_was_known(browser, make_cl
     assert "is unavailable" not in browser.text()
 
 
-def test_every_page_fits_a_telephone_and_names_its_controls(browser, broker, shop):
+def test_every_page_fits_a_phone_screen_and_labels_its_controls(browser, broker, shop):
     browser.driver.get("about:blank")  # the last test's page goes on asking a broker that has ended
     browser.logged_errors()
     for theme, width in (("dark", 400), ("light", 1200)):
@@ -221,7 +221,7 @@ def test_every_page_fits_a_telephone_and_names_its_controls(browser, broker, sho
     assert browser.logged_errors() == []
 
 
-def test_pictures_for_the_documents(browser, broker, shop):
+def test_screenshots_for_the_documentation(browser, broker, shop):
     for name, page, shown in (
         ("overview", "", "Lagging groups"),
         ("topics", "topics", "payments"),

@@ -102,7 +102,7 @@ class HAProxy(Process):
         text = re.sub(r"bind :9000", f"bind fd@{descriptor}", text)
         text = text.split("# The page for people")[0]
         text, count = re.subn(r"^  server .*\n", "", text, flags=re.MULTILINE)
-        assert count == 3 and f"fd@{descriptor}" in text, "deploy/haproxy/haproxy.cfg has another form now"
+        assert count == 3 and f"fd@{descriptor}" in text, "deploy/haproxy/haproxy.cfg has an unexpected layout"
         for number, (port, http) in enumerate(brokers):
             text += f"  server broker{number} 127.0.0.1:{port} port {http}\n"
         return text
@@ -330,7 +330,7 @@ class Producers:
             producer.stopping.set()
         for producer in self.all:
             producer.join(60 * SLOWNESS)
-            assert kind or not producer.is_alive(), "a producer is still waiting for an answer"
+            assert kind or not producer.is_alive(), "a producer is still waiting for a response"
 
     def acknowledged(self):
         return sum(len(producer.offsets) for producer in self.all)

@@ -359,7 +359,7 @@ def wait_for_database(*brokers):
     wait_until(
         lambda: all(metric_of(broker, "pgcursus_database_ready") == 1 for broker in brokers),
         20 * SLOWNESS,
-        what="sessions with PostgreSQL",
+        what="connections to PostgreSQL",
     )
 
 
@@ -394,7 +394,7 @@ class Load:
         self.stopping.set()
         for thread in self.threads:
             thread.join(60 * SLOWNESS)
-            assert not thread.is_alive(), "a producer is still waiting for an answer"
+            assert not thread.is_alive(), "a producer is still waiting for a response"
 
     def _run(self, number):
         client, serial = None, 0
@@ -438,12 +438,12 @@ class Load:
                 records = client.consume_all(self.topic, partition)
                 assert [r.offset for r in records] == list(range(len(records))), "offsets are not dense"
                 by_name = {r.payload: r.offset for r in records}
-                assert len(by_name) == len(records), "a record is there twice"
+                assert len(by_name) == len(records), "a record is duplicated"
                 for name, (acked_partition, offset) in self.acked.items():
                     if acked_partition == partition:
                         assert by_name.get(name) == offset, f"acknowledged {name} at {offset}: {by_name.get(name)}"
                 order = {}
                 for record in records:
                     producer, _, serial = record.payload.partition(b"-")
-                    assert order.get(producer, 0) < int(serial), "the order of a producer is broken"
+                    assert order.get(producer, 0) < int(serial), "a producer's records are out of order"
                     order[producer] = int(serial)

@@ -140,7 +140,7 @@ class Reader:
         self.data, self.at = data, 0
 
     def take(self, count):
-        assert 0 <= count <= len(self.data) - self.at, "cut short"
+        assert 0 <= count <= len(self.data) - self.at, "truncated message"
         self.at += count
         return self.data[self.at - count : self.at]
 
@@ -261,7 +261,7 @@ def decode_batches(data):
             zip(names, (inner.number(kind) for kind in "hiqqqhi")), base_offset=base_offset, leader_epoch=leader_epoch
         )
         batch["records"] = [decode_record(inner, batch) for _ in range(inner.number("i"))]
-        assert inner.at == len(inner.data), "bytes behind the last record"
+        assert inner.at == len(inner.data), "trailing bytes after the last record"
         batches.append(batch)
     return batches
 
@@ -326,7 +326,7 @@ class Client:
         if api != "api_versions" and version >= flexible:
             assert reader.take(1) == b"\0"
         found = decode_fields(layout, version, version >= flexible, reader)
-        assert reader.at == len(reader.data), "bytes behind the answer"
+        assert reader.at == len(reader.data), "trailing bytes after the response"
         return found
 
     def call(self, api, version, **fields):

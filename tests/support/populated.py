@@ -281,11 +281,11 @@ def resume_clients(broker):
             return client.publish("numbered", PAYLOAD, acks="all", isIdempotent=True, seqNum=number)["last_offset"]
 
         latest = publish(15)
-        assert latest == publish(15) and publish(16) == latest + 1, "the producer is not known any more"
+        assert latest == publish(15) and publish(16) == latest + 1, "the producer state was lost"
         client.call("COMMIT_OFFSET", partition=0, offset=3, **membership)
         assert (
             result_or_code(client.call, "COMMIT_OFFSET", partition=0, offset=2, **membership) != "OK"
-        ), "an offset fell"
+        ), "a committed offset decreased"
 
         before = client.consume_all("plain")
         session = session_of(dsn, "open")
@@ -297,7 +297,7 @@ def resume_clients(broker):
         def staged():
             return [record.payload for record in client.consume_all("plain", 1)].count(b"staged")
 
-        wait_until(staged, what="the record that was left to a node")
+        wait_until(staged, what="the relay of the outbox record")
         assert staged() == 1
 
         assert client.call("STREAM_VERSION", topic="events", key="open").text.endswith("version=1")
@@ -307,7 +307,7 @@ def resume_clients(broker):
         assert client.call("APPEND_STREAM", **repeat).text == "OK version=3 offset=2 partition=0"
         client.call("CREATE", topic="new", partitions=1)
         assert client.publish("new", "x")["last_offset"] == 0
-        assert client.consume_all("new")[0].payload == b"x", "a new topic has an old log"
+        assert client.consume_all("new")[0].payload == b"x", "a new topic reuses an old log"
 
 
 # ---- the dump -------------------------------------------------------------------------------------

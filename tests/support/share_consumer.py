@@ -89,7 +89,7 @@ class Member:
                 for offset in range(acquired["first_offset"], acquired["last_offset"] + 1)
             }
             records = {r["offset"]: r["value"] for batch in part["records"] or [] for r in batch["records"]}
-            assert list(records) == list(counts), "what was acquired, in order, and nothing else"
+            assert list(records) == list(counts), "exactly the acquired records are returned, in order"
             jobs += [
                 (part["partition_index"], offset, counts[offset], bytes.fromhex(value).decode())
                 for offset, value in records.items()

@@ -122,7 +122,7 @@ class Reader:
         self.data, self.at = data, 0
 
     def take(self, count):
-        assert 0 <= count <= len(self.data) - self.at, "cut short"
+        assert 0 <= count <= len(self.data) - self.at, "truncated message"
         self.at += count
         return self.data[self.at - count : self.at]
 
@@ -185,7 +185,7 @@ def decode_record(reader, has_headers=True):
 def decode_records(response, has_headers):
     reader = Reader(response.pop("records"))
     records = [decode_record(reader, has_headers) for _ in range(response.pop("record_count"))]
-    assert reader.at == len(reader.data), "bytes behind the last record"
+    assert reader.at == len(reader.data), "trailing bytes after the last record"
     return dict(response, records=records)
 
 
@@ -256,7 +256,7 @@ class Client:
         if opcode == 0xFF00:
             raise Rejected(code, decode(MESSAGES["response", "error"][1], reader)["message"])
         found = decode(MESSAGES["response", RESPONSE_LAYOUTS.get(name, name)][1], reader)
-        assert reader.at == len(payload), "bytes behind the answer"
+        assert reader.at == len(payload), "trailing bytes after the response"
         if code:
             raise Rejected(code, fields=found)
         return decode_records(found, True) if name == "fetch" else found

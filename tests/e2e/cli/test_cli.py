@@ -25,20 +25,20 @@ LINES = b"first\nsecond line = 2\n\xff\xfe bytes\tand tabs\nmessage=x acks=0\n" 
     ],
     ids=str,
 )
-def test_what_is_produced_is_consumed(cli, topic, options):
+def test_produced_lines_are_consumed_unchanged(cli, topic, options):
     assert cli("produce", topic, *options, data=LINES)[:2] == (0, b"")
     status, out, _ = cli("consume", topic, "-p", 0, "-e")
     assert status == 0 and same(out, LINES)
 
 
-def test_keys_are_split_off_and_shown(cli, make_topic):
+def test_the_key_delimiter_splits_keys_from_payloads(cli, make_topic):
     topic = make_topic(partitions=3)
     assert cli("produce", topic, "-K", ":", data=b"a:1\nuser-1:2\norder-123:3\n")[0] == 0
     status, out, _ = cli("consume", topic, "-e", "-f", "%p %k %s\\n")
     assert status == 0 and sorted(out.splitlines()) == [b"0 order-123 3", b"1 a 1", b"2 user-1 2"]
 
 
-def test_consuming_starts_and_stops_where_it_was_told(cli, topic):
+def test_consume_obeys_start_offset_and_count(cli, topic):
     cli("produce", topic, data=b"".join(b"%d\n" % n for n in range(10)))
     assert cli("consume", topic, "-p", 0, "-o", 7, "-e")[1] == b"7\n8\n9\n"
     assert cli("consume", topic, "-p", 0, "-o", 2, "-n", 3)[1] == b"2\n3\n4\n"
@@ -50,14 +50,14 @@ def test_consuming_starts_and_stops_where_it_was_told(cli, topic):
     ]
 
 
-def test_json_output_is_one_object_a_record(cli, topic):
+def test_json_output_has_one_object_per_record(cli, topic):
     cli("produce", topic, "-k", "k", data=b'a "quoted" line\n')
     record = json.loads(cli("consume", topic, "-e", "-f", "json")[1])
     assert (record["topic"], record["partition"], record["offset"]) == (topic, 0, 0)
     assert (record["key"], record["payload"]) == ("k", 'a "quoted" line')
 
 
-def test_idempotent_production_may_be_repeated(cli, topic):
+def test_a_repeated_idempotent_produce_stores_no_duplicates(cli, topic):
     for _ in range(2):
         assert cli("produce", topic, "-p", 0, "--idempotent", "--producer-id", "me", data=b"a\nb\nc\n")[0] == 0
     assert cli("consume", topic, "-p", 0, "-e")[1] == b"a\nb\nc\n"
@@ -77,7 +77,7 @@ def test_topics_are_created_described_and_listed(cli, new_name):
     ]
 
 
-def test_raw_prints_the_readable_answer(cli, topic):
+def test_raw_prints_the_response_as_text(cli, topic):
     status, out, _ = cli("raw", "LIST_OFFSETS", f"topic={topic}")
     assert (status, out) == (0, f"OK topic={topic} partitions=1 offsets=P0:earliest=0:latest=0:leo=0:hwm=0\n".encode())
     status, out, _ = cli("raw", "PUBLISH", f"topic={topic}", "producerId=p", "partition=0", "message=a  b ")
@@ -85,7 +85,7 @@ def test_raw_prints_the_readable_answer(cli, topic):
     assert cli("consume", topic, "-p", 0, "-e")[1].rstrip() == b"a  b"
 
 
-def test_a_refusal_is_exit_status_1_with_the_error_on_stderr(cli, new_name):
+def test_a_rejection_exits_with_status_1_and_an_error_on_stderr(cli, new_name):
     name = new_name()
     status, out, errors = cli("raw", "DESCRIBE", f"topic={name}")
     assert (status, out) == (1, b"")
@@ -96,7 +96,7 @@ def test_a_refusal_is_exit_status_1_with_the_error_on_stderr(cli, new_name):
     assert "ERROR: topic_not_found class=not_found" in cli("-v", "topic", "describe", name)[2]
 
 
-def test_a_slip_is_answered_with_what_was_meant(cli, topic):
+def test_a_typo_gets_a_suggestion(cli, topic):
     assert f"topic {topic[:-3]} does not exist. Did you mean {topic}?" in cli("consume", topic[:-3], "-e")[2]
     for words, meant in (
         (["tpic"], "topic"),
@@ -110,7 +110,7 @@ def test_a_slip_is_answered_with_what_was_meant(cli, topic):
     assert status == 0 and out and "has no field partiton and ignores it. Did you mean partition?" in errors
 
 
-def test_who_is_on_the_port_is_told_apart(cli, broker, topic, tmp_path):
+def test_connection_and_usage_errors_name_their_cause(cli, broker, topic, tmp_path):
     assert "an HTTP port" in cli("ping", address=broker.http)[2]
     assert "does not use TLS" in cli("--tls", "ping")[2]
     assert "no password for user ann" in cli("--user", "ann", "ping")[2]
@@ -130,12 +130,12 @@ def test_who_is_on_the_port_is_told_apart(cli, broker, topic, tmp_path):
     ],
     ids=str,
 )
-def test_wrong_usage_is_exit_status_2(cli, words):
+def test_a_usage_error_exits_with_status_2(cli, words):
     status, out, errors = cli(*words)
     assert (status, out) == (2, b"") and errors
 
 
-def test_the_client_waits_longer_than_the_broker(cli):
+def test_the_default_client_timeout_exceeds_the_broker_request_timeout(cli):
     """Otherwise the broker's error, which says what happened, comes an instant late."""
     broker_help = subprocess.run([BROKER, "--help"], capture_output=True, text=True).stdout
     broker_ms = int(re.search(r"--client-request-timeout-ms N .*\[(\d+)\]", broker_help)[1])
@@ -156,7 +156,7 @@ def read_one_line(broker, *arguments):
     return process.wait(60 * SLOWNESS), line, errors
 
 
-def test_a_reader_that_goes_ends_consume_quietly_and_commits_nothing_it_did_not_get(broker, cli, topic, new_name):
+def test_a_closed_stdout_ends_consume_quietly_without_committing_unread_records(broker, cli, topic, new_name):
     cli("produce", topic, data=b"".join(b"%0100d\n" % n for n in range(20_000)))
     assert read_one_line(broker, "consume", topic) == (0, b"%0100d\n" % 0, "")
     group = new_name()
@@ -165,17 +165,17 @@ def test_a_reader_that_goes_ends_consume_quietly_and_commits_nothing_it_did_not_
     assert committed == b"-" or int(committed) < 5_000
 
 
-def test_no_connection_is_exit_status_2(cli):
+def test_a_connection_failure_exits_with_status_2(cli):
     status, out, errors = cli("ping", address="127.0.0.1:1")
     assert (status, out) == (2, b"") and "127.0.0.1:1" in errors
 
 
-def test_ping(cli):
+def test_ping_succeeds(cli):
     assert cli("ping")[0] == 0
 
 
 @pytest.mark.parametrize("kind", ["publish", "consume", "latency"])
-def test_bench_prints_a_table(cli, kind):
+def test_every_bench_command_has_help(cli, kind):
     status, out, errors = cli("bench", kind, "--help")
     assert status == 0 and (out or errors)
 
@@ -200,7 +200,7 @@ def test_a_topic_is_altered_truncated_and_deleted(cli, new_name):
     assert status == 1 and "does not exist" in errors, "altering must not create"
 
 
-def test_a_whole_input_is_produced_in_one_transaction_or_not_at_all(cli, topic, new_name):
+def test_a_transactional_produce_is_atomic(cli, topic, new_name):
     name = new_name()
     assert cli("produce", topic, "-p", 0, "--transactional-id", name, data=b"a\nb\n")[:2] == (0, b"")
     assert cli("consume", topic, "-p", 0, "-e")[1] == b"a\nb\n"
@@ -227,7 +227,7 @@ def test_a_hanging_transaction_is_found_and_aborted(cli, client, topic, new_name
     assert status == 1 and "never is not initialised" in errors
 
 
-def test_consume_by_stream_prints_what_is_pushed(cli, client, make_topic):
+def test_consume_with_stream_prints_pushed_records(cli, client, make_topic):
     topic = make_topic(2)
     for n in range(4):
         client.publish(topic, f"{n}", partition=n % 2)
@@ -236,19 +236,19 @@ def test_consume_by_stream_prints_what_is_pushed(cli, client, make_topic):
     assert cli("consume", topic, "--stream", "-p", 1, "-o", -1, "-n", 1, "-f", "%p:%o:%s\\n")[1] == b"1:1:3\n"
 
 
-def test_consume_by_stream_refuses_what_it_cannot_do(cli, topic):
+def test_consume_with_stream_rejects_exit_at_end(cli, topic):
     status, out, errors = cli("consume", topic, "--stream", "-e")
     assert (status, out) == (2, b"") and "--stream" in errors
 
 
-def test_bench_latency_by_stream_ends_and_sees_every_record(cli, topic):
+def test_bench_latency_with_stream_counts_every_record(cli, topic):
     status, out, _ = cli("bench", "latency", "-t", topic, "-r", 200, "-n", 50, "--stream", "--json")
     report = json.loads(out)
     assert status == 0 and report["records"] == 50, report
 
 
 @pytest.mark.parametrize("how", ["--end-to-end", "--stream"])
-def test_bench_latency_ignores_what_is_older(cli, topic, how):
+def test_bench_latency_ignores_earlier_records(cli, topic, how):
     assert cli("bench", "publish", "-t", topic, "-n", 400, "--batch", 100, "--verify", "--json")[0] == 0
     for _ in range(2):  # nor does the second run count the first one's
         status, out, _ = cli("bench", "latency", "-t", topic, "-r", 200, "-n", 20, how, "--json")

@@ -52,7 +52,7 @@ def members_of(client, group):
     return client.call("GROUP_STATUS", group=group).json["members"] if group in client.call("LIST_GROUPS").text else []
 
 
-def test_groups_are_listed_by_their_whole_names(broker, client, topic, new_name):
+def test_group_names_that_contain_commas_are_listed_intact(broker, client, topic, new_name):
     stem = new_name()
     names = [f"{stem}{end}" for end in ("", ",b", ",b,d", ",c")]
     for name in names:
@@ -68,7 +68,7 @@ def test_consuming_as_a_member_commits_what_was_printed(broker, client, topic, n
     assert (status, out) == (0, "0\n1\n2\n3\n"), errors
     assert "joined" in errors
     assert client.call("FETCH_OFFSET", topic=topic, partition=0, group=group).ok_fields["offset"] == "4"
-    assert client.call("GROUP_STATUS", group=group).json["member_count"] == 0, "it leaves at the end"
+    assert client.call("GROUP_STATUS", group=group).json["member_count"] == 0, "the member leaves on exit"
     assert run(broker, "-q", "consume", topic, "-g", group, "-e")[:2] == (0, "4\n5\n6\n7\n8\n9\n")
     assert run(broker, "consume", topic, "-g", group, "-e")[:2] == (0, "")
     assert run(broker, "consume", topic, "-g", new_name(), "-o", "latest", "-e")[:2] == (0, "")
@@ -76,7 +76,7 @@ def test_consuming_as_a_member_commits_what_was_printed(broker, client, topic, n
     assert run(broker, "consume", "no-such-topic", "-g", group)[0] == 1
 
 
-def test_members_share_follow_each_other_and_leave(broker, client, make_topic, member, new_name):
+def test_members_rebalance_when_one_joins_or_leaves(broker, client, make_topic, member, new_name):
     topic, group = make_topic(partitions=4), new_name()
     first = member(group, topic)
     wait_until(lambda: len(members_of(client, group)) == 1, within=10 * SLOWNESS, what="the first member")
@@ -86,17 +86,21 @@ def test_members_share_follow_each_other_and_leave(broker, client, make_topic, m
     second = member(group, topic)
     wait_until(lambda: len(members_of(client, group)) == 2, within=10 * SLOWNESS, what="the second member")
     # The first learns of the second by its next heartbeat; until then it may print what it may not commit.
-    wait_until(lambda: first.errors().count("rebalanced") == 1, within=10 * SLOWNESS, what="news of the second member")
+    wait_until(
+        lambda: first.errors().count("rebalanced") == 1, within=10 * SLOWNESS, what="the rebalance after the join"
+    )
     for number in range(8):
         client.publish(topic, b"b%d" % number, number % 4)
     wait_until(lambda: len(first.lines()) + len(second.lines()) >= 16, within=15 * SLOWNESS, what="all records")
     assert sorted(first.lines() + second.lines()) == sorted(
         [f"a{n}" for n in range(8)] + [f"b{n}" for n in range(8)]
-    ), "each once"
+    ), "each record is printed once"
     assert len(second.lines()) == 4
     assert second.stop()[0] == 0
     wait_until(lambda: len(members_of(client, group)) == 1, within=10 * SLOWNESS, what="the departure")
-    wait_until(lambda: first.errors().count("rebalanced") == 2, within=10 * SLOWNESS, what="news of the departure")
+    wait_until(
+        lambda: first.errors().count("rebalanced") == 2, within=10 * SLOWNESS, what="the rebalance after the leave"
+    )
     for number in range(4):
         client.publish(topic, b"c%d" % number, number)
     wait_until(lambda: len(first.lines()) == 8 + 4 + 4, within=15 * SLOWNESS, what="the records of all partitions")
@@ -106,7 +110,7 @@ def test_members_share_follow_each_other_and_leave(broker, client, make_topic, m
     assert offsets == ["5"] * 4
 
 
-def test_tables_of_groups_and_offsets(broker, client, make_topic, new_name):
+def test_group_list_describe_and_offsets_print_tables(broker, client, make_topic, new_name):
     a, b, group = make_topic(partitions=2), make_topic(), new_name()
     client.call("REGISTER_GROUP", group=group, topics=f"{a},{b}")
     out = run(broker, "group", "describe", group)[1]
@@ -132,7 +136,7 @@ def test_tables_of_groups_and_offsets(broker, client, make_topic, new_name):
     assert run(broker, "group", "describe", "nope")[0] == 1
 
 
-def test_a_group_is_sent_back_and_its_members_follow(broker, client, topic, new_name, member):
+def test_seek_resets_offsets_and_delete_requires_an_empty_group(broker, client, topic, new_name, member):
     group = new_name()
     for number in range(3):
         client.publish(topic, f"{number}")
@@ -148,7 +152,7 @@ def test_a_group_is_sent_back_and_its_members_follow(broker, client, topic, new_
     assert (status, out) == (1, "") and "has active members" in errors
     assert seek("--to", "soon")[0] == 2
     assert seek("--to", "1", "-p", "0", "--force")[0] == 0
-    wait_until(lambda: running.lines() == ["0", "1", "2", "1", "2"], within=20 * SLOWNESS, what="what comes again")
+    wait_until(lambda: running.lines() == ["0", "1", "2", "1", "2"], within=20 * SLOWNESS, what="the replayed records")
     delete = ("group", "delete", group, "--database", broker.dsn)
     status, _, errors = run(broker, *delete)
     assert status == 1 and f"group {group} has active members" in errors

@@ -59,7 +59,7 @@ def stored(dsn, topic):
     return [int(row[0]) for row in rows]
 
 
-def test_what_a_killed_broker_leaves_unanswered_is_sent_to_the_next_one(start_broker, database, producer):
+def test_unacknowledged_records_are_resent_after_the_broker_is_killed(start_broker, database, producer):
     first = start_broker(database)
     with first.client() as client:
         client.call("CREATE", topic="t", partitions=1)
@@ -74,7 +74,7 @@ def test_what_a_killed_broker_leaves_unanswered_is_sent_to_the_next_one(start_br
     assert stored(database, "t") == list(range(5100))
 
 
-def test_a_refusal_that_passes_is_repeated(start_broker, database, producer):
+def test_a_retriable_error_is_retried(start_broker, database, producer):
     broker = start_broker(database, client_request_timeout_ms=500)
     with broker.client() as client:
         client.call("CREATE", topic="t", partitions=1)
@@ -84,14 +84,14 @@ def test_a_refusal_that_passes_is_repeated(start_broker, database, producer):
     with SqlSession(database) as holder:
         holder.run("BEGIN; SELECT pgcursus.publish_now('t', NULL, 'never')")
         running.feed(range(100, 200))
-        wait_until(lambda: "retrying" in running.errors(), what="a refusal")
+        wait_until(lambda: "retrying" in running.errors(), what="a rejection")
         holder.run("ROLLBACK")
     assert running.end() == 0, running.errors()
     assert stored(database, "t") == list(range(200))
 
 
 @pytest.mark.parametrize("options", [[], ["--acks", 1]], ids=str)
-def test_it_stops_at_the_first_line_that_is_not_stored(broker, client, topic, producer, options):
+def test_produce_stops_at_the_first_line_that_is_not_stored(broker, client, topic, producer, options):
     running = producer(broker, topic, *options)
     running.feed([1, 2])
     wait_until(lambda: client.call("LIST_OFFSETS", topic=topic).text.count("latest=2"), what="two records")

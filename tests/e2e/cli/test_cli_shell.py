@@ -22,7 +22,7 @@ def shell(broker, tmp_path):
     return run
 
 
-def test_a_context_names_a_broker_with_its_login(shell, broker, second_broker, tmp_path):
+def test_a_context_stores_a_broker_address_and_credentials(shell, broker, second_broker, tmp_path):
     (tmp_path / "token").write_text("secret\n")
     assert shell("context", "add", "here", "-b", broker.listen)[0] == 0
     assert (
@@ -53,14 +53,16 @@ def test_a_context_names_a_broker_with_its_login(shell, broker, second_broker, t
     assert address() == broker.listen
     assert address(PGCURSUS_BROKER=second_broker.listen) == second_broker.listen
     assert shell("context", "use", "there")[0] == 0
-    assert "invalid user name or password" in shell("ping")[2], "the login goes along"
-    assert address("-b", second_broker.listen) == second_broker.listen, "and stays behind with another address"
+    assert "invalid user name or password" in shell("ping")[2], "the context supplies the user"
+    assert (
+        address("-b", second_broker.listen) == second_broker.listen
+    ), "an explicit address does not use the context's user"
     assert address("--context", "here") == broker.listen
     assert "context her does not exist. Did you mean here?" in shell("--context", "her", "ping")[2]
     assert shell("context", "remove", "here", "there")[0] == 0 and shell("context", "list", "--json")[1] == ""
 
 
-def test_words_are_completed(shell, broker, topic, client, new_name):
+def test_shell_completion_offers_commands_options_topics_and_groups(shell, broker, topic, client, new_name):
     group = new_name()
     client.call("REGISTER_GROUP", group=group, topic=topic)
 
@@ -85,7 +87,7 @@ def test_words_are_completed(shell, broker, topic, client, new_name):
     assert done.stdout == topic + "\n", done.stderr
 
 
-def test_the_cluster_is_looked_at(shell, broker, shared, topic, client):
+def test_top_and_cluster_report_brokers_topics_and_lock_holders(shell, broker, shared, topic, client):
     client.publish(topic, "x")
     options = ["-b", broker.listen, "--database", shared.dsn, "--json"]
     seen = json.loads(shell(*options, "top", "--once", "--interval-ms", "100")[1])

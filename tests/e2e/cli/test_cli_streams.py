@@ -45,7 +45,7 @@ def test_snapshots_are_saved_and_shown(cli, streams):  # noqa: F811
     assert (len(lines), json.loads(lines[0])["snapshot"]["payload"]) == (1, "state")
 
 
-def test_streams_are_proved(cli, make_topic):  # noqa: F811
+def test_prove_checks_that_a_stream_is_complete(cli, make_topic):  # noqa: F811
     topic = make_topic(4, event_sourcing="true", aggregate_replay="true", idempotent="true")
     for n in (1, 2):
         assert (
@@ -60,12 +60,12 @@ def test_streams_are_proved(cli, make_topic):  # noqa: F811
     assert (status, out) == (1, b"") and "proof" in errors
 
 
-def test_appending_events_is_measured(cli, new_name):  # noqa: F811
+def test_bench_append_stream_reports_its_records(cli, new_name):  # noqa: F811
     status, out, _ = cli("bench", "append-stream", "-t", new_name(), "-c", 4, "-n", 100, "--json")
     assert status == 0 and json.loads(out)["records"] >= 100
 
 
-def test_reading_a_stream_is_measured(cli, new_name):  # noqa: F811
+def test_bench_read_stream_reports_its_records(cli, new_name):  # noqa: F811
     topic = new_name()
     for _ in range(2):  # the second run finds the stream of the first
         status, out, _ = cli("bench", "read-stream", "-t", topic, "--events", 700, "-n", 1400, "--json")

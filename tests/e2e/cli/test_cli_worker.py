@@ -29,16 +29,16 @@ def worker(broker, jobs, *options, **more):
     )
 
 
-def test_what_nobody_has_read_from_the_pipe_is_not_committed(broker, client, jobs):
+def test_records_not_yet_read_from_the_pipe_are_not_committed(broker, client, jobs):
     process = worker(broker, jobs, "-e", stdout=subprocess.PIPE, bufsize=0)
     assert process.stdout.read(4) == b"0\n1\n"
-    wait_until(lambda: committed(client, *jobs) == 2, what="the commit of what was read")
+    wait_until(lambda: committed(client, *jobs) == 2, what="the commit of the records read")
     process.stdout.close()
     assert process.wait(120) == 0
     assert committed(client, *jobs) == 2
     process = worker(broker, jobs, "-e", stdout=subprocess.PIPE, bufsize=0)
     assert process.stdout.read(100) == b"2\n3\n4\n5\n6\n7\n8\n9\n"
-    assert process.wait(120) == 0, "it ends when all has been read"
+    assert process.wait(120) == 0, "the worker exits once all records are read"
     assert committed(client, *jobs) == 10
 
 
@@ -48,14 +48,14 @@ def test_a_worker_acknowledges_each_record(broker, client, jobs):
         assert json.loads(process.stdout.readline())["payload"] == str(number)
     process.stdin.write(b"\n\n")
     process.stdin.flush()
-    wait_until(lambda: committed(client, *jobs) == 2, what="the commit of what was acknowledged")
+    wait_until(lambda: committed(client, *jobs) == 2, what="the commit of the acknowledged records")
     process.stdin.close()
     process.stdout.read()
     assert process.wait(120) == 0
     assert committed(client, *jobs) == 2
 
 
-def test_a_command_commits_what_it_has_done_and_stops_where_it_fails(broker, client, jobs):
+def test_exec_commits_successful_records_and_stops_at_a_failure(broker, client, jobs):
     topic, group = jobs
     command = 'read n; echo "$PGCURSUS_PARTITION/$PGCURSUS_OFFSET=$n"; test $n != 4'
     status, out, errors = run(broker, "consume", topic, "-g", group, "--attempts", 2, "--exec", command)
@@ -67,7 +67,7 @@ def test_a_command_commits_what_it_has_done_and_stops_where_it_fails(broker, cli
     assert committed(client, *jobs) == 10
 
 
-def test_a_record_whose_command_cannot_begin_is_not_committed(broker, client, jobs):
+def test_a_record_is_not_committed_if_its_command_cannot_start(broker, client, jobs):
     problems = ""
     for files in range(4, 9):  # with some limit there is a connection, and no file for the record
         process = worker(
@@ -87,7 +87,7 @@ def test_a_record_whose_command_cannot_begin_is_not_committed(broker, client, jo
     assert "no memory for a record" in problems
 
 
-def test_a_command_that_runs_is_finished_before_its_worker_ends(broker, client, jobs, tmp_path):
+def test_sigterm_waits_for_the_running_command(broker, client, jobs, tmp_path):
     process = worker(
         broker, jobs, "--exec", f"touch {tmp_path}/begun; until test -e {tmp_path}/go; do sleep 0.01; done"
     )
@@ -99,7 +99,7 @@ def test_a_command_that_runs_is_finished_before_its_worker_ends(broker, client, 
     assert committed(client, *jobs) == 1
 
 
-def test_a_slow_worker_stays_a_member(broker, client, topic, new_name):
+def test_a_worker_blocked_on_its_output_keeps_its_membership(broker, client, topic, new_name):
     """It sends heartbeats although the pipe is full."""
     group = new_name()
     run(broker, "produce", topic, data=b"%0100d\n" % 1 * 5000)

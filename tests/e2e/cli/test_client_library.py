@@ -9,7 +9,7 @@ def files(directory):
     return {str(path.relative_to(directory)) for path in directory.rglob("*") if not path.is_dir()}
 
 
-def test_the_library_shows_only_names_of_its_own_and_never_ends_a_program(tmp_path):
+def test_the_library_exports_only_prefixed_symbols_and_never_exits(tmp_path):
     make("install", DESTDIR=tmp_path)
     for option, library in ("-g", "libpgcursus.a"), ("-D", "libpgcursus.so"):
         listing = subprocess.run(
@@ -22,7 +22,7 @@ def test_the_library_shows_only_names_of_its_own_and_never_ends_a_program(tmp_pa
         assert {name.split("@")[0] for kind, name in symbols} & {"abort", "exit", "_exit", "__assert_fail"} == set()
 
 
-def test_what_is_installed_can_be_removed(tmp_path):
+def test_uninstall_removes_every_installed_file(tmp_path):
     make("install", DESTDIR=tmp_path)
     assert {"usr/local/bin/pgcursusd", "usr/local/include/pgcursus.h", "usr/local/share/man/man1/pgcursus.1"} <= files(
         tmp_path

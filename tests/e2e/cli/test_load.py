@@ -43,16 +43,16 @@ def run_load(brokers, topic, partitions, acks, records):
         assert len(payloads) == len(set(payloads)) and set(payloads) == mine, "the consumer saw each record once"
 
 
-def test_sixteen_producers_through_two_nodes(broker, second_broker, make_topic):
+def test_concurrent_producers_on_two_brokers_store_each_record_once(broker, second_broker, make_topic):
     topic = make_topic(partitions=4)
     run_load([broker, second_broker], topic, 4, "all", 1000 if SANITIZED else 6000)
 
 
-def test_sixteen_producers_on_one_partition(broker, second_broker, make_topic):
+def test_concurrent_producers_on_one_partition_store_each_record_once(broker, second_broker, make_topic):
     run_load([broker, second_broker], make_topic(), 1, "1", 500 if SANITIZED else 3000)
 
 
-def test_a_node_killed_under_load_loses_nothing(start_broker, database):
+def test_a_broker_killed_under_load_loses_nothing(start_broker, database):
     brokers = [start_broker(database) for _ in range(2)]
     with brokers[0].client() as client:
         client.call("CREATE", topic="t", partitions=2)
@@ -66,7 +66,7 @@ def test_a_node_killed_under_load_loses_nothing(start_broker, database):
     load.verify(brokers[0])
 
 
-def test_batches_in_flight_on_a_killed_node_are_sent_again_to_another_and_stored_once(start_broker, database):
+def test_batches_resent_to_another_broker_after_a_kill_are_stored_once(start_broker, database):
     first, second = [start_broker(database) for _ in range(2)]
     sent, client = [], first.client()
     client.call("CREATE", topic="t", partitions=1)

@@ -73,7 +73,7 @@ def test_identity_fields_are_checked_in_order(client, matches):
     assert client.call("APPEND_STREAM", **base).text.startswith("OK version=1 offset=0 ")
 
 
-def test_an_exact_repeat_gets_the_first_answer(client, second_client, matches):
+def test_an_exact_retry_gets_the_original_response(client, second_client, matches):
     first = append(client, matches, "match-42", 1, "e1", message="started")
     assert first == "OK version=1 offset=0 partition=3"
     for connection in (client, second_client, client):
@@ -86,7 +86,7 @@ def test_an_exact_repeat_gets_the_first_answer(client, second_client, matches):
     ]
 
 
-def test_conflicts_of_identity(client, matches):
+def test_a_reused_event_id_or_version_is_a_conflict(client, matches):
     append(client, matches, "match-42", 1, "e1")
     rejected(
         client,
@@ -113,7 +113,7 @@ def test_conflicts_of_identity(client, matches):
     )
 
 
-def test_the_producer_rule(client, matches):
+def test_producer_sequence_and_epoch_are_enforced(client, matches):
     append(client, matches, "k", 1)
     rejected(
         client, "APPEND_STREAM", fields_of(matches, "k", 2, sequence=3), "append_stream_failed", reason=Text("2", "3")
@@ -145,7 +145,7 @@ def test_the_producer_rule(client, matches):
     assert append(client, matches, "k", 3, sequence=2, epoch=4).startswith("OK version=3 ")
 
 
-def test_what_retention_took_cannot_be_compared(client, matches, broker):
+def test_a_retry_of_an_event_removed_by_retention_cannot_be_verified(client, matches, broker):
     append(client, matches, "k", 1)
     sql(
         broker.dsn,
@@ -155,7 +155,7 @@ def test_what_retention_took_cannot_be_compared(client, matches, broker):
     rejected(client, "APPEND_STREAM", fields_of(matches, "k", 1), "aggregate_proof_unavailable", sequence="1")
 
 
-def test_other_writes_are_refused(client, matches):
+def test_publish_to_an_aggregate_replay_topic_is_rejected(client, matches):
     rejected(
         client,
         "PUBLISH",
@@ -171,7 +171,7 @@ def test_other_writes_are_refused(client, matches):
     )
 
 
-def test_the_same_event_sent_to_two_nodes_at_once_is_one(broker, second_broker, client, matches):
+def test_an_event_sent_to_two_brokers_concurrently_is_stored_once(broker, second_broker, client, matches):
     gate, responses = threading.Barrier(4), []
 
     def send(number):
@@ -192,7 +192,7 @@ def test_the_same_event_sent_to_two_nodes_at_once_is_one(broker, second_broker, 
     assert proof(client, matches, "k")["event_count"] == 20
 
 
-def test_a_large_event_is_digested_too(client, matches):
+def test_a_large_event_gets_a_digest(client, matches):
     payload = b"x" * 3_000_000
     append(client, matches, "k", 1, message=payload)
     append(client, matches, "k", 1, message=payload)
@@ -202,7 +202,7 @@ def test_a_large_event_is_digested_too(client, matches):
 # ---- AGGREGATE_REPLAY_PROOF -----------------------------------------------------------------------
 
 
-def test_a_complete_proof(client, second_client, matches):
+def test_the_proof_of_a_complete_stream_has_the_specified_fields(client, second_client, matches):
     append(client, matches, "match-42", 1, "e1")
     append(client, matches, "match-42", 2, "e2")
     want = (
@@ -221,7 +221,7 @@ PROOF_COMMANDS = {"AGGREGATE_REPLAY_PROOF": {}, "AGGREGATE_EVENT_RANGE_READ": di
 
 
 @pytest.mark.parametrize("command", PROOF_COMMANDS)
-def test_the_target_comes_first(client, make_topic, matches, new_name, command):
+def test_topic_and_partition_are_validated_first(client, make_topic, matches, new_name, command):
     more, missing, plain = PROOF_COMMANDS[command], new_name(), make_topic(event_sourcing="true")
     rejected(client, command, dict(more, match_id="k"), "missing_topic")
     rejected(client, command, dict(more, topic=missing), "missing_match_id")
@@ -241,7 +241,7 @@ def test_the_target_comes_first(client, make_topic, matches, new_name, command):
 
 
 @pytest.mark.parametrize("value", ["0", "x", "", "-1"])
-def test_the_expected_last_sequence_is_positive(client, matches, value):
+def test_the_expected_last_sequence_must_be_positive(client, matches, value):
     rejected(
         client,
         "AGGREGATE_REPLAY_PROOF",
@@ -250,7 +250,7 @@ def test_the_expected_last_sequence_is_positive(client, matches, value):
     )
 
 
-def test_incomplete_proofs(client, matches, broker):
+def test_an_incomplete_proof_names_the_reason(client, matches, broker):
     for version in range(1, 4):
         append(client, matches, "match-42", version)
     found = unproven(client, "proof_unavailable", matches, "match-42", expected_last_sequence=4)
@@ -318,7 +318,7 @@ def read_range(client, topic, first, last, **more):
     return json.loads(response.removeprefix("OK range="))
 
 
-def test_a_range(client, second_client, matches):
+def test_a_range_read_returns_the_events_and_a_proof(client, second_client, matches):
     for version in range(1, 5):
         append(client, matches, "match-42", version, event_type=f"T{version}", message=f'"{version}"')
     for connection in (client, second_client):
@@ -340,7 +340,7 @@ def test_a_range(client, second_client, matches):
     assert [e["event_sequence"] for e in read_range(client, matches, 1, 99, max_records=4)["events"]] == [1, 2, 3, 4]
 
 
-def test_range_failures(client, matches):
+def test_invalid_or_incomplete_ranges_are_rejected(client, matches):
     append(client, matches, "match-42", 1)
     base = dict(topic=matches, match_id="match-42")
 
@@ -363,7 +363,7 @@ def test_range_failures(client, matches):
     )
 
 
-def test_a_range_that_does_not_fit_a_frame(client, matches):
+def test_a_range_larger_than_a_frame_is_rejected(client, matches):
     append(client, matches, "match-42", 1)
     append(client, matches, "match-42", 2, message=b"\x01" * (11 << 20))  # six times as long in JSON
     rejected(

@@ -73,12 +73,12 @@ def may_log_in(broker, principal, password):
 # ---- AUTH -----------------------------------------------------------------------------------------
 
 
-def test_a_right_token_is_accepted(anonymous):
+def test_a_correct_password_is_accepted(anonymous):
     assert login(anonymous, "alice", "secret") == "OK principal=alice authenticated=true"
     assert anonymous.call("LIST").text == "OK count=0 topics="
 
 
-def test_the_principal_is_trimmed_and_the_token_is_not(anonymous):
+def test_the_principal_is_trimmed_and_the_password_is_not(anonymous):
     assert login(anonymous, "  alice ", "secret") == "OK principal=alice authenticated=true"
     assert login(anonymous, "Bob", " spaced ").startswith("OK principal=Bob ")
     rejected(anonymous, "AUTH", {"principal": "Bob", "token": "spaced"}, "authentication_failed", mechanism="PLAIN")
@@ -95,7 +95,7 @@ def test_the_principal_is_trimmed_and_the_token_is_not(anonymous):
     ],
     ids=str,
 )
-def test_a_missing_part_is_invalid(anonymous, fields):
+def test_auth_requires_a_principal_and_a_password(anonymous, fields):
     rejected(anonymous, "AUTH", fields, "invalid_auth", command="AUTH")
 
 
@@ -115,12 +115,12 @@ def test_a_missing_part_is_invalid(anonymous, fields):
     ],
     ids=lambda f: repr(f)[:60],
 )
-def test_anything_else_fails(anonymous, fields):
+def test_wrong_credentials_fail_and_leave_the_connection_open(anonymous, fields):
     rejected(anonymous, "AUTH", fields, "authentication_failed", mechanism="PLAIN")
     assert anonymous.is_open()
 
 
-def test_a_failed_attempt_changes_nothing(anonymous):
+def test_a_failed_login_keeps_the_current_principal(anonymous):
     login(anonymous, "alice", "secret")
     for fields in ({"principal": "Bob", "token": "nope"}, {"principal": "alice", "token": "nope"}):
         rejected(anonymous, "AUTH", fields, "authentication_failed", mechanism="PLAIN")
@@ -133,7 +133,7 @@ def test_a_later_login_replaces_the_first(anonymous):
     rejected(anonymous, "LIST", {}, "NOT_AUTHORIZED_FOR_OPERATION", command="LIST", permission="topic.read")
 
 
-def test_with_sasl_off_no_principal_is_valid(client):
+def test_authentication_fails_when_sasl_is_disabled(client):
     rejected(client, "AUTH", {"principal": "alice", "token": "secret"}, "authentication_failed", mechanism="PLAIN")
     rejected(client, "LIST", {"principal": "alice", "auth_token": "secret"}, "authentication_failed", mechanism="PLAIN")
     rejected(client, "LIST", {"principal": "alice"}, "invalid_auth", reason="principal_and_auth_token_required")
@@ -142,20 +142,20 @@ def test_with_sasl_off_no_principal_is_valid(client):
 # ---- inline ---------------------------------------------------------------------------------------
 
 
-def test_a_request_may_bring_its_login(anonymous):
+def test_inline_credentials_authenticate_the_connection(anonymous):
     assert anonymous.call("LIST", principal="alice", auth_token="secret").text.startswith("OK count=")
-    assert anonymous.call("LIST").text.startswith("OK count="), "as by AUTH, for the requests that follow"
+    assert anonymous.call("LIST").text.startswith("OK count="), "the connection stays authenticated"
 
 
 @pytest.mark.parametrize(
     "fields", [{"principal": "alice"}, {"auth_token": "secret"}, {"principal": "alice", "auth_token": ""}], ids=str
 )
 @pytest.mark.parametrize("command", ["LIST", "CREATE", "PUBLISH"])
-def test_half_a_login_is_invalid(anonymous, command, fields):
+def test_incomplete_inline_credentials_are_invalid(anonymous, command, fields):
     rejected(anonymous, command, fields, "invalid_auth", reason="principal_and_auth_token_required")
 
 
-def test_a_wrong_inline_login_fails_before_everything_else(anonymous):
+def test_inline_credentials_are_checked_before_other_fields(anonymous):
     for command in ("CREATE", "PUBLISH", "CONSUME"):
         rejected(
             anonymous, command, {"principal": "alice", "auth_token": "nope"}, "authentication_failed", mechanism="PLAIN"
@@ -164,14 +164,14 @@ def test_a_wrong_inline_login_fails_before_everything_else(anonymous):
     rejected(
         anonymous, "LIST", {"principal": "alice", "auth_token": "nope"}, "authentication_failed", mechanism="PLAIN"
     )
-    assert anonymous.call("LIST").text.startswith("OK count="), "the identity of before stays"
+    assert anonymous.call("LIST").text.startswith("OK count="), "the previous principal is kept"
 
 
-def test_commands_without_permissions_ignore_inline_logins(anonymous):
+def test_unprotected_commands_ignore_inline_credentials(anonymous):
     assert anonymous.call("EXIT", principal="alice", auth_token="nope").text == "OK"
 
 
-def test_a_batch_acts_as_the_connection_does(sasl, anonymous, new_name):
+def test_a_batch_is_authorized_as_the_principal_of_its_connection(sasl, anonymous, new_name):
     name = new_name()
     with logged_in(sasl, "root", "root-token") as root:
         root.call("CREATE", topic=name, partitions=1)
@@ -204,7 +204,7 @@ def test_the_first_missing_permission_is_named(anonymous):
     rejected(anonymous, "CONSUME", {}, "NOT_AUTHORIZED_FOR_OPERATION", command="CONSUME", permission="topic.read")
 
 
-def test_the_policy_of_the_topic_comes_after_permissions(sasl, anonymous, new_name):
+def test_the_topic_policy_is_checked_after_permissions(sasl, anonymous, new_name):
     name = new_name()
     with logged_in(sasl, "root", "root-token") as root:
         root.call("CREATE", topic=name, auth_policy="acl", read_acl="alice", write_acl="root")
@@ -244,12 +244,12 @@ def empty_sasl(start_broker, database):
     return [start_broker(database, enable_sasl=True) for _ in range(2)]
 
 
-def test_a_broker_without_users_starts_and_says_so(empty_sasl):
+def test_a_broker_without_users_starts_with_a_warning(empty_sasl):
     assert any("no users exist" in e.get("message", "") for e in empty_sasl[0].events())
     assert not may_log_in(empty_sasl[0], "alice", "x")
 
 
-def test_the_life_of_a_user(empty_sasl, database, manage):
+def test_user_changes_take_effect_on_every_broker(empty_sasl, database, manage):
     first, second = empty_sasl
     status, out, _ = manage(database, "add", "carol", "--permissions", "topic.read,group")
     password = out.rstrip("\n")
@@ -257,7 +257,7 @@ def test_the_life_of_a_user(empty_sasl, database, manage):
     for broker in empty_sasl:
         wait_until(lambda: may_log_in(broker, "carol", password), what="the new user")
         assert not may_log_in(broker, "carol", password[:-1])
-        assert may_log_in(broker, "carol", password), "again, which is the short way"
+        assert may_log_in(broker, "carol", password), "the second login uses the cache"
     assert manage(database, "list")[1].split()[-3:-1] == ["carol", "group,topic.read"]
 
     with logged_in(first, "carol", password) as client:
@@ -270,9 +270,11 @@ def test_the_life_of_a_user(empty_sasl, database, manage):
         new = out.rstrip("\n")
         assert status == 0 and new != password
         for broker in empty_sasl:
-            wait_until(lambda: may_log_in(broker, "carol", new), what="the new token")
+            wait_until(lambda: may_log_in(broker, "carol", new), what="the new password")
             assert not may_log_in(broker, "carol", password)
-        assert client.is_open() and "authentication" not in outcome(client, "CREATE"), "who is in stays in"
+        assert client.is_open() and "authentication" not in outcome(
+            client, "CREATE"
+        ), "an authenticated connection stays authenticated"
 
         assert manage(database, "remove", "carol")[0] == 0
         wait_until(lambda: outcome(client, "CREATE").startswith("authentication_failed"), what="the removal")
@@ -291,7 +293,7 @@ def outcome(client, command):
         return " ".join([error.code, *(f"{k}={v}" for k, v in error.fields.items())])
 
 
-def test_tokens_come_from_files_and_standard_input(empty_sasl, database, manage, tmp_path):
+def test_passwords_are_read_from_a_file_or_stdin(empty_sasl, database, manage, tmp_path):
     broker = empty_sasl[0]
     file = tmp_path / "token"
     file.write_text("a token of one line\nand no more\n")
@@ -323,7 +325,7 @@ def test_tokens_come_from_files_and_standard_input(empty_sasl, database, manage,
     ],
     ids=lambda a: " ".join(a)[:40] if isinstance(a, list) else None,
 )
-def test_users_that_make_no_sense_are_refused(shared, broker, manage, arguments, reason):
+def test_invalid_user_definitions_are_rejected(shared, broker, manage, arguments, reason):
     status, out, errors = manage(shared.dsn, "add", *arguments)
     assert status == 1 and out == "" and reason in errors
 
@@ -335,12 +337,12 @@ def test_a_user_is_not_replaced_by_accident(shared, broker, manage):
     assert manage(shared.dsn, "remove", "erin")[0] == 0
 
 
-def test_a_database_that_cannot_be_reached_is_status_2(manage):
+def test_an_unreachable_database_exits_with_status_2(manage):
     status, _, errors = manage("host=127.0.0.1 port=1", "list")
     assert status == 2 and "database" in errors
 
 
-def test_a_user_of_the_file_hides_one_of_the_table(start_broker, database, manage, users_file):
+def test_a_user_in_the_file_overrides_one_in_the_database(start_broker, database, manage, users_file):
     broker = start_broker(database, enable_sasl=True, sasl_users=users_file)
     assert manage(database, "add", "alice", "--permissions", "*", "--password-file", "-", data=b"other\n")[0] == 0
     assert manage(database, "add", "zoe", "--permissions", "*", "--password-file", "-", data=b"zoe\n")[0] == 0
@@ -350,13 +352,13 @@ def test_a_user_of_the_file_hides_one_of_the_table(start_broker, database, manag
         rejected(client, "CREATE", {}, "NOT_AUTHORIZED_FOR_OPERATION", command="CREATE", permission="admin")
 
 
-def test_users_of_the_file_are_read_again_at_sighup(start_broker, database, tmp_path):
+def test_sighup_reloads_the_users_file(start_broker, database, tmp_path):
     file = write_users(tmp_path / "users.yaml", USERS)
     broker = start_broker(database, enable_sasl=True, sasl_users=file)
     with logged_in(broker, "alice", "secret") as client:
         write_users(file, [USERS[0] | {"token": "newer"}])
         broker.process.send_signal(signal.SIGHUP)
-        wait_until(lambda: may_log_in(broker, "root", "newer"), what="the new token")
+        wait_until(lambda: may_log_in(broker, "root", "newer"), what="the new password")
         assert not may_log_in(broker, "root", "root-token")
         rejected(client, "LIST", {}, "authentication_failed", principal="alice")
         file.write_text("[{principal: root}]")
@@ -365,7 +367,7 @@ def test_users_of_the_file_are_read_again_at_sighup(start_broker, database, tmp_
         assert may_log_in(broker, "root", "newer")
 
 
-def test_the_table_is_read_when_its_announcement_was_missed(start_broker, database, manage):
+def test_users_are_reloaded_after_a_missed_notification(start_broker, database, manage):
     broker = start_broker(database, enable_sasl=True)
     sql(
         database,
@@ -379,7 +381,7 @@ def test_the_table_is_read_when_its_announcement_was_missed(start_broker, databa
 # ---- what must not be seen ------------------------------------------------------------------------
 
 
-def test_tokens_are_nowhere_to_be_read(start_broker, database, users_file, manage):
+def test_passwords_appear_in_no_log_table_or_config_output(start_broker, database, users_file, manage):
     broker = start_broker(database, enable_sasl=True, sasl_users=users_file, log_level="debug")
     secret = "a-token-nobody-may-see"
     assert manage(database, "add", "sam", "--permissions", "*", "--password-file", "-", data=secret.encode())[0] == 0
@@ -414,16 +416,16 @@ def min_rejection_seconds(broker, principals, min_attempts=20, max_attempts=400)
     return fastest.values()
 
 
-def test_a_refusal_takes_as_long_for_a_principal_that_does_not_exist(start_broker, database, users_file, manage):
+def test_login_timing_does_not_reveal_whether_a_user_exists(start_broker, database, users_file, manage):
     broker = start_broker(database, enable_sasl=True, sasl_users=users_file, handshake_timeout_ms=600000)
     assert manage(database, "add", "tim", "--permissions", "*")[0] == 0
     wait_until(lambda: any(e.get("users") == "1" for e in broker.events()))
     times = min_rejection_seconds(broker, ("tim", "alice", "nobody"))
     assert max(times) < 2 * min(times), times
-    assert min(times) > 0.001, "a refusal costs a hash"
+    assert min(times) > 0.001, "a rejection computes a hash"
 
 
-def test_logins_that_fail_do_not_hold_up_the_others(start_broker, database, users_file):
+def test_failing_logins_do_not_delay_a_valid_one(start_broker, database, users_file):
     """Whoever comes when thousands of guesses are waiting is served before most of them are refused."""
     broker = start_broker(database, enable_sasl=True, sasl_users=users_file)
     guessers = [broker.client() for _ in range(20)]
@@ -437,7 +439,7 @@ def test_logins_that_fail_do_not_hold_up_the_others(start_broker, database, user
         client.close()
 
 
-def test_users_that_cannot_be_stop_the_start(start_broker, database, tmp_path):
+def test_an_invalid_users_file_prevents_startup(start_broker, database, tmp_path):
     for users, reason in (
         ([{"principal": " ", "token": "t", "permissions": ["*"]}], "blank principal"),
         ([USERS[0] | {"permissions": []}], "no permissions"),

@@ -28,7 +28,7 @@ def filled(client, topic):
     return topic
 
 
-def test_pages_follow_each_other(client, filled):
+def test_pages_are_contiguous_and_obey_their_limits(client, filled):
     assert browse(client, filled) == (list(range(10)), page(10, False))
     assert browse(client, filled, from_offset=0, max_records=4, max_bytes=1024) == ([0, 1, 2, 3], page(4, True))
     assert browse(client, filled, from_offset=4, max_records=6) == ([4, 5, 6, 7, 8, 9], page(10, False))
@@ -37,10 +37,10 @@ def test_pages_follow_each_other(client, filled):
     assert browse(client, filled, from_offset=2, to_offset=5, max_records=2) == ([2, 3], page(4, True))
     offsets, rest = browse(client, filled, from_offset=5, max_bytes=400)
     assert offsets[0] == 5 and len(offsets) < 4 and rest == page(offsets[-1] + 1, True)
-    assert browse(client, filled, from_offset=5, max_bytes=1)[0] == [5], "one record always comes"
+    assert browse(client, filled, from_offset=5, max_bytes=1)[0] == [5], "at least one record is returned"
 
 
-def test_only_what_is_committed_is_shown(client, filled, new_name):
+def test_only_committed_records_are_returned(client, filled, new_name):
     for stable, result in ((10, "abort"), (12, "commit")):
         session = client.call("INIT_PRODUCER_ID", transactional_id=new_name()).ok_fields
         session = {name: session[name] for name in ("transactional_id", "producerId", "epoch")}
@@ -52,7 +52,7 @@ def test_only_what_is_committed_is_shown(client, filled, new_name):
     assert browse(client, filled, from_offset=13) == ([], page(14, False, end=14))
 
 
-def test_what_retention_has_removed_is_passed_over(client, filled, shared):
+def test_browsing_starts_at_the_log_start_offset(client, filled, shared):
     sql(
         shared.dsn,
         f"""UPDATE pgcursus_internal.partition_states SET earliest_offset = 7
@@ -82,11 +82,11 @@ def test_what_retention_has_removed_is_passed_over(client, filled, shared):
     ],
     ids=str,
 )
-def test_browse_refuses(client, topic, changes, code, want):
+def test_browse_rejects_invalid_requests(client, topic, changes, code, want):
     rejected(client, "BROWSE_MESSAGES", {"topic": topic, "partition": "0"} | changes, code, **want)
 
 
-def test_the_topic_s_policy_holds(client, new_name):
+def test_browse_obeys_the_topic_policy(client, new_name):
     topic = new_name()
     client.call("CREATE", topic=topic, partitions=1, auth_policy="deny_read")
     rejected(

@@ -37,7 +37,7 @@ def record_of(entry):
 
 
 @named("crc32c")
-def test_crc32c(case):
+def test_crc32c_matches_the_vectors(case):
     assert crs2compress.crc32c_slow(raw(case)) == int(case["crc32c"], 16)
 
 
@@ -55,7 +55,7 @@ def test_compressed_forms_are_decoded(case):
 
 @pytest.mark.parametrize("size", [0, 1, 59, 60, 61, 65536, 65537, 200_000])
 @pytest.mark.parametrize("algorithm", [0, 1, 2, 3])
-def test_own_compression_round_trip(algorithm, size):
+def test_compression_round_trips(algorithm, size):
     plain = os.urandom(size)
     assert crs2compress.decompress(algorithm, crs2compress.compress(algorithm, plain), size) == plain
     if algorithm == crs2compress.SNAPPY:
@@ -80,13 +80,13 @@ def test_frames_are_decoded_and_encoded_again(case):
 
 
 @named("negotiation")
-def test_handshake_payload(case):
+def test_handshake_payloads_match_the_vectors(case):
     request = case["request"]
     assert crs2.negotiation_payload(request["compressions"], request["minimum"], request["maximum"]) == raw(case)
 
 
 @named("commands")
-def test_request_payload(case):
+def test_request_payloads_match_the_vectors(case):
     fields = [
         (f["name"], bytes.fromhex(f["value_hex"]) if "value_hex" in f else f["value"])
         if isinstance(f, dict)
@@ -122,24 +122,24 @@ def test_errors_are_decoded(case):
 
 
 @named("invalid", layer="frame")
-def test_invalid_frames_are_refused(case):
+def test_invalid_frames_are_rejected(case):
     with pytest.raises(CodecError):
         crs2.decode_frame(raw(case), case.get("compression", 0))
 
 
 @named("invalid", layer="batch")
-def test_invalid_batches_are_refused(case):
+def test_invalid_batches_are_rejected(case):
     with pytest.raises((CodecError, UnicodeDecodeError)):
         crs2.decode_batch(raw(case))
 
 
 @named("invalid", layer="error")
-def test_invalid_errors_are_refused(case):
+def test_invalid_errors_are_rejected(case):
     with pytest.raises((CodecError, UnicodeDecodeError)):
         crs2.decode_error(raw(case))
 
 
-def test_command_numbers():
+def test_command_numbers_match_the_vectors():
     ids = VECTORS["constants"]["command_ids"] | VECTORS["constants"]["newer_command_ids"]
     assert crs2.COMMANDS == ids
     assert crs2.SHIFTED_COMMANDS["NEGOTIATE"] == 47

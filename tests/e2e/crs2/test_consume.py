@@ -32,7 +32,7 @@ def request_of(topic, changes):
 
 
 @pytest.mark.parametrize("case", REJECTIONS)
-def test_consume_refuses(client, topic, case):
+def test_consume_rejects_invalid_requests(client, topic, case):
     changes, code, fields = REJECTIONS[case]
     rejected(client, "CONSUME", request_of(topic, changes), code, **fields)
 
@@ -54,7 +54,7 @@ def test_consume_checks_in_the_order_of_the_specification(client, make_topic):
     )
 
 
-def test_consume_where_reading_is_denied(client, make_topic):
+def test_consume_obeys_the_topic_policy(client, make_topic):
     for policy in ("deny_read", "acl"):
         topic = make_topic(auth_policy=policy, read_acl="*")
         rejected(client, "CONSUME", request_of(topic, {}), "NOT_AUTHORIZED_FOR_TOPIC", operation="read", topic=topic)
@@ -78,7 +78,7 @@ def test_consume_where_reading_is_denied(client, make_topic):
     ],
     ids=str,
 )
-def test_consume_accepts(client, topic, changes):
+def test_consume_accepts_valid_field_variants(client, topic, changes):
     client.publish(topic, "x")
     batch = client.call("CONSUME", **request_of(topic, changes)).batch
     assert [r.payload for r in batch.records] == [b"x"]
@@ -87,7 +87,7 @@ def test_consume_accepts(client, topic, changes):
 # ---- the answer -----------------------------------------------------------------------------------
 
 
-def test_the_answer_is_a_batch_with_acks_1(client, topic):
+def test_the_response_is_a_batch_with_acks_1(client, topic):
     client.publish_batch(
         Batch(topic, records=[Record(b"a", producer_id=b"p", seq_num=3), Record(b"b", producer_id=b"p", seq_num=9)])
     )
@@ -108,7 +108,7 @@ def test_an_offset_inside_a_stored_batch_returns_the_rest(client, topic):
 
 
 @pytest.mark.parametrize("isolation", ["read_committed", "read_uncommitted"])
-def test_the_end_of_the_partition(client, topic, isolation):
+def test_consume_at_the_log_end_returns_no_records(client, topic, isolation):
     client.publish(topic, "x")
     assert client.consume(topic, offset=1, isolation=isolation).records == []
 
@@ -128,7 +128,7 @@ def test_an_offset_beyond_the_end_is_out_of_range(client, topic, isolation, offs
     )
 
 
-def test_the_record_limit_cuts_anywhere(client, topic):
+def test_the_record_limit_may_split_a_stored_batch(client, topic):
     client.publish_batch(Batch(topic, records=[Record(b"%d" % n) for n in range(10)]))
     client.publish_batch(Batch(topic, records=[Record(b"%d" % n) for n in range(10, 20)]))
     for offset, limit in [(0, 1), (0, 10), (0, 11), (3, 5), (3, 9), (9, 2), (19, 5)]:
@@ -136,13 +136,13 @@ def test_the_record_limit_cuts_anywhere(client, topic):
         assert [r.offset for r in records] == list(range(offset, min(20, offset + limit)))
 
 
-def test_an_answer_has_8192_records_at_most(client, topic):
+def test_a_response_has_at_most_8192_records(client, topic):
     client.publish_batch(Batch(topic, records=[Record(b"x")] * 9000))
     assert [r.offset for r in client.consume(topic).records] == list(range(8192))
     assert len(client.consume(topic, offset=8192).records) == 808
 
 
-def test_an_answer_fits_one_frame_and_the_rest_follows(client, topic):
+def test_a_response_is_limited_to_one_frame(client, topic):
     payload = b"y" * (9 << 20)
     for _ in range(8):
         client.publish(topic, payload)
@@ -153,7 +153,7 @@ def test_an_answer_fits_one_frame_and_the_rest_follows(client, topic):
     assert all(r.payload == payload for r in first + rest)
 
 
-def test_a_consumer_passes_a_record_larger_than_any_limit(start_broker, database):
+def test_a_record_larger_than_the_cache_and_batch_limits_is_consumed(start_broker, database):
     settings = dict(tail_cache_bytes=1 << 20, append_batch_max_bytes=1 << 16)
     with start_broker(database, **settings).client() as client:
         client.call("CREATE", topic="t", partitions=1)
@@ -162,7 +162,7 @@ def test_a_consumer_passes_a_record_larger_than_any_limit(start_broker, database
         assert [len(r.payload) for r in client.consume_all("t", batch=1)] == [12 << 20, 5]
 
 
-def test_a_rewind_on_the_same_connection_is_obeyed(client, topic):
+def test_a_connection_can_seek_backwards(client, topic):
     for message in "abc":
         client.publish(topic, message)
     assert len(client.consume(topic, group="g").records) == 3
@@ -179,7 +179,7 @@ def timed(client, *arguments, **more):
     return batch, time.monotonic() - start
 
 
-def test_a_wait_at_the_end_is_over_on_time(client, make_topic):
+def test_a_long_poll_returns_empty_after_its_wait(client, make_topic):
     topic, empty = make_topic(), make_topic()
     client.publish(topic, "x")
     for name, offset in ((topic, 1), (empty, 0)):
@@ -188,7 +188,7 @@ def test_a_wait_at_the_end_is_over_on_time(client, make_topic):
         assert 0.29 <= seconds < 0.4 * SLOWNESS
 
 
-def test_a_wait_for_what_does_not_exist_is_refused_at_once(client, new_name, topic):
+def test_a_long_poll_for_an_unknown_topic_or_partition_is_rejected(client, new_name, topic):
     start = time.monotonic()
     name = new_name()
     rejected(client, "CONSUME", request_of(name, {"wait_ms": 20000}), "topic_not_found", topic=name)
@@ -198,7 +198,7 @@ def test_a_wait_for_what_does_not_exist_is_refused_at_once(client, new_name, top
     assert time.monotonic() - start < 15
 
 
-def test_data_that_is_there_is_not_waited_for(client, topic):
+def test_a_long_poll_returns_existing_records_without_waiting(client, topic):
     client.publish(topic, "x")
     assert timed(client, topic, wait_ms=25000)[1] < 15
 
@@ -219,24 +219,24 @@ def unpolled_broker(cluster, scratch):
     fleet.stop()
 
 
-def test_a_local_append_wakes_the_waiting(unpolled_broker):
+def test_a_local_append_wakes_a_long_poll(unpolled_broker):
     with unpolled_broker.client() as client, unpolled_broker.client() as other:
         client.call("CREATE", topic="local", partitions=1)
         assert all(is_woken(client, other, "local", n) for n in range(5))
 
 
-def test_an_append_on_another_node_wakes_the_waiting(client, second_client, topic):
+def test_an_append_on_another_broker_wakes_a_long_poll(client, second_client, topic):
     assert all(is_woken(client, second_client, topic, n) for n in range(3))
 
 
-def test_requests_in_flight_on_one_connection_are_answered_in_order(client, topic):
+def test_pipelined_long_polls_complete_in_order(client, topic):
     start = time.monotonic()
     ids = [client.send("CONSUME", request_of(topic, {"wait_ms": 400})) for _ in range(2)]
     assert [client.recv().request_id for _ in ids] == ids
     assert time.monotonic() - start > 0.79, "one request at a time on a connection"
 
 
-def test_many_waiting_clients_are_all_woken(unpolled_broker):
+def test_one_append_wakes_all_long_polls(unpolled_broker):
     with unpolled_broker.client() as client:
         client.call("CREATE", topic="many", partitions=1)
         waiting = [unpolled_broker.client() for _ in range(50)]
@@ -249,7 +249,7 @@ def test_many_waiting_clients_are_all_woken(unpolled_broker):
             one.close()
 
 
-def test_the_request_budget_ends_a_wait_without_an_error(start_broker, database):
+def test_the_request_timeout_ends_a_long_poll_without_an_error(start_broker, database):
     broker = start_broker(database, client_request_timeout_ms=3000)
     with broker.client() as client:
         client.call("CREATE", topic="t", partitions=1)
@@ -257,7 +257,7 @@ def test_the_request_budget_ends_a_wait_without_an_error(start_broker, database)
         assert batch.records == [] and 2.9 < seconds < 25
 
 
-def test_a_client_that_leaves_frees_its_wait(start_broker, database):
+def test_a_disconnect_cancels_a_long_poll(start_broker, database):
     broker = start_broker(database)
     with broker.client() as client:
         client.call("CREATE", topic="t", partitions=1)
@@ -273,7 +273,7 @@ def test_a_client_that_leaves_frees_its_wait(start_broker, database):
         assert len(client.consume("t").records) == 1
 
 
-def test_no_wake_up_is_lost_between_reading_and_waiting(unpolled_broker):
+def test_no_wakeup_is_lost_between_reading_and_waiting(unpolled_broker):
     """A record is published as soon as the one before it was seen, while its reader asks for it."""
     seen = queue.SimpleQueue()
 
@@ -327,7 +327,7 @@ def test_one_failing_topic_fails_the_pattern(client, new_name):
     )  # not the name, which LIST hides
 
 
-def test_a_pattern_wait_is_woken_by_any_of_its_topics(broker, client, new_name):
+def test_a_long_poll_on_a_pattern_is_woken_by_any_matching_topic(broker, client, new_name):
     stem = new_name()
     for name in ("-a", "-b"):
         client.call("CREATE", topic=stem + name, partitions=1)
@@ -341,7 +341,7 @@ def test_a_pattern_wait_is_woken_by_any_of_its_topics(broker, client, new_name):
 # ---- other nodes ----------------------------------------------------------------------------------
 
 
-def test_an_acknowledged_record_is_readable_on_every_node_at_once(client, second_client, topic):
+def test_an_acknowledged_record_is_readable_on_every_broker_at_once(client, second_client, topic):
     for number in range(50):
         writer, reader = (client, second_client) if number % 2 else (second_client, client)
         assert writer.publish(topic, "%d" % number)["last_offset"] == number
@@ -349,7 +349,7 @@ def test_an_acknowledged_record_is_readable_on_every_node_at_once(client, second
         assert [r.offset for r in reader.consume(topic, offset=0).records] == list(range(number + 1))
 
 
-def test_a_new_topic_is_known_on_every_node_at_once(client, second_client, new_name):
+def test_a_new_topic_is_known_on_every_broker_at_once(client, second_client, new_name):
     for _ in range(10):
         name = new_name()
         rejected(second_client, "CONSUME", request_of(name, {}), "topic_not_found", topic=name)
@@ -357,7 +357,7 @@ def test_a_new_topic_is_known_on_every_node_at_once(client, second_client, new_n
         assert second_client.publish(name, "x")["last_offset"] == 0
 
 
-def test_a_policy_change_is_obeyed_on_every_node_at_once(client, second_client, topic):
+def test_a_policy_change_is_obeyed_on_every_broker_at_once(client, second_client, topic):
     second_client.publish(topic, "x")
     client.call("CREATE", topic=topic, auth_policy="deny_write")
     rejected(
@@ -379,7 +379,7 @@ def test_a_policy_change_is_obeyed_on_every_node_at_once(client, second_client, 
     )
 
 
-def test_a_refusal_is_never_made_from_what_a_node_remembers(client, second_client, topic):
+def test_a_request_is_never_rejected_from_a_stale_topic_cache(client, second_client, topic):
     """Once a change that allows something is acknowledged, no node may go on refusing."""
     for _ in range(10):
         client.call("CREATE", topic=topic, auth_policy="deny_write")
@@ -399,7 +399,7 @@ def test_a_refusal_is_never_made_from_what_a_node_remembers(client, second_clien
         second_client.consume(topic)
 
 
-def test_reads_through_compression_of_a_large_answer(broker, topic):
+def test_a_large_response_is_compressed_correctly(broker, topic):
     payload = bytes(range(256)) * 8192  # 2 MiB: above the size that goes to the worker threads
     with broker.client([1]) as client:
         client.publish(topic, payload)

@@ -66,7 +66,7 @@ COMMANDS = {
 
 
 @pytest.mark.parametrize("command", COMMANDS)
-def test_topic_and_key_come_first(client, topic, new_name, command):
+def test_topic_and_key_are_validated_first(client, topic, new_name, command):
     more, missing = COMMANDS[command], new_name()
     rejected(client, command, dict(more, key="k"), "missing_topic")
     rejected(client, command, dict(more, topic="", key=""), "missing_topic")
@@ -77,7 +77,7 @@ def test_topic_and_key_come_first(client, topic, new_name, command):
     rejected(client, command, dict(topic=topic, key="k"), "event_sourcing_not_enabled", topic=topic)
 
 
-def test_no_refusal_is_made_from_what_a_node_remembers(client, new_name, broker):
+def test_a_request_is_never_rejected_from_a_stale_topic_cache(client, new_name, broker):
     name = new_name()
     client.call("CREATE", topic=name, partitions=1)
     rejected(client, "STREAM_VERSION", dict(topic=name, key="k"), "event_sourcing_not_enabled", topic=name)
@@ -99,7 +99,7 @@ def test_an_event_is_appended_and_a_repeat_conflicts(client, events):
     assert client.call("STREAM_VERSION", topic=events, key="order-123").text == "OK version=1"
 
 
-def test_only_the_next_version_is_taken(client, events):
+def test_only_the_next_version_is_accepted(client, events):
     append(client, events, "k", 1)
     for version in (0, 1, 3, 2**63 - 1):
         rejected(
@@ -157,7 +157,7 @@ def test_fields_are_checked_in_order(client, events):
     rejected(client, "APPEND_STREAM", dict(base, version=9, message="m"), "version_conflict", current="0", expected="9")
 
 
-def test_the_internal_topic_takes_no_events(client):
+def test_the_internal_topic_rejects_events(client):
     rejected(
         client,
         "APPEND_STREAM",
@@ -167,7 +167,7 @@ def test_the_internal_topic_takes_no_events(client):
     )
 
 
-def test_any_bytes_and_any_fields_come_back(client, second_client, events):
+def test_binary_keys_payloads_and_event_fields_round_trip(client, second_client, events):
     key = bytes(range(1, 256)) * 3
     payload = bytes(range(256))
     client.call(
@@ -199,7 +199,7 @@ def test_any_bytes_and_any_fields_come_back(client, second_client, events):
         assert (second.payload, second.schema_version, second.event_type) == (b" padded ", 1, b"")
 
 
-def test_long_keys_are_streams_of_their_own(client, events):
+def test_long_keys_with_a_common_prefix_are_separate_streams(client, events):
     one, other = b"k" * 65535, b"k" * 65534 + b"x"
     append(client, events, one, 1, message="one")
     append(client, events, other, 1, message="other")
@@ -235,7 +235,7 @@ def test_a_stream_keeps_its_partition_when_partitions_are_added(client, second_c
     assert len(new) > 3
 
 
-def test_two_nodes_that_race_for_a_version_have_one_winner(broker, second_broker, events):
+def test_two_brokers_that_race_for_a_version_have_one_winner(broker, second_broker, events):
     rounds, gate, results = 60, threading.Barrier(4), {}
 
     def race(number):
@@ -264,7 +264,7 @@ def test_two_nodes_that_race_for_a_version_have_one_winner(broker, second_broker
 
 
 @pytest.mark.parametrize("end", ["COMMIT", "ROLLBACK"])
-def test_two_that_begin_a_stream_in_different_partitions_have_one_winner(client, broker, make_topic, end):
+def test_concurrent_first_events_in_different_partitions_have_one_winner(client, broker, make_topic, end):
     topic, alike = make_topic(2, event_sourcing="true"), make_topic(2, event_sourcing="true")
     mine = int(append(client, alike, "key", 1).rpartition("=")[2])
     with SqlSession(broker.dsn) as session:  # as a node does that has not heard of the last CREATE
@@ -293,7 +293,7 @@ def test_two_that_begin_a_stream_in_different_partitions_have_one_winner(client,
     assert versions(client, topic, "key") == [1]
 
 
-def test_streams_that_share_group_commits_do_not_mix(broker, events):
+def test_streams_that_share_append_batches_stay_separate(broker, events):
     streams, length, faults = 24, 15, []
 
     def write(number):
@@ -339,7 +339,7 @@ def test_an_event_is_readable_while_an_older_transaction_is_open(client, second_
 # ---- READ_STREAM ----------------------------------------------------------------------------------
 
 
-def test_the_envelope_of_a_stream(client, events):
+def test_the_envelope_reports_count_and_snapshot(client, events):
     for version in range(1, 6):
         append(client, events, "order-123", version)
     text = client.response(client.send("READ_STREAM", dict(topic=events, key="order-123"))).text
@@ -358,7 +358,7 @@ def test_the_envelope_of_a_stream(client, events):
     assert (envelope["snapshot"]["version"], [r.aggregate_version for r in records]) == (3, [4, 5])
 
 
-def test_a_long_stream_is_read_whole(client, second_client, make_topic):
+def test_a_long_stream_is_read_completely(client, second_client, make_topic):
     topic, count = make_topic(1, event_sourcing="true"), 1100
 
     def send(key, version):
@@ -384,13 +384,13 @@ def test_an_unknown_key_is_an_empty_stream(client, events):
 
 
 @pytest.mark.parametrize("value", ["0", "x", "", "-1", str(2**63)])
-def test_a_bad_from_version_is_an_envelope_of_its_own(client, events, value):
+def test_an_invalid_from_version_returns_an_error_envelope(client, events, value):
     text = client.response(client.send("READ_STREAM", dict(topic=events, key="k", from_version=value, max_events="x")))
     assert text.text == '{"error":"invalid_from_version","status":"ERROR"}'
     failed(client, "invalid_from_version", topic=events, key="k", from_version=value)
 
 
-def test_pages(client, events):
+def test_read_stream_is_paginated(client, events):
     for version in range(1, 6):
         append(client, events, "k", version)
     seen, start = [], 1
@@ -413,7 +413,7 @@ def test_pages(client, events):
     )
 
 
-def test_page_limits(client, events):
+def test_page_limits_are_validated(client, events):
     for value in ("0", "4097", "x", "", "-1"):
         rejected(
             client, "READ_STREAM", dict(topic=events, key="k", max_events=value, max_bytes="x"), "invalid_max_events"
@@ -427,7 +427,7 @@ def test_page_limits(client, events):
     assert len(versions(client, events, "many")) == 300
 
 
-def test_events_that_do_not_fit_are_refused(client, events):
+def test_events_that_exceed_the_page_or_frame_are_rejected(client, events):
     append(client, events, "k", 1, message="x" * 1024, event_type="t", metadata="mm")
     rejected(
         client,
@@ -444,7 +444,7 @@ def test_events_that_do_not_fit_are_refused(client, events):
     assert versions(client, events, "big", max_bytes=33554432, from_version=3) == [3]
 
 
-def test_what_retention_took_is_told(client, events, broker):
+def test_reading_events_removed_by_retention_is_an_error(client, events, broker):
     for version in range(1, 4):
         append(client, events, "k", version)
     sql(
@@ -463,7 +463,7 @@ def test_what_retention_took_is_told(client, events, broker):
 # ---- snapshots ------------------------------------------------------------------------------------
 
 
-def test_snapshots_are_kept_and_only_go_forward(client, second_client, events):
+def test_snapshot_versions_never_decrease(client, second_client, events):
     for version in range(1, 4):
         append(client, events, "order-123", version)
     assert client.call("READ_SNAPSHOT", topic=events, key="order-123").text == "OK snapshot=null"
@@ -505,7 +505,7 @@ def test_snapshot_fields_are_checked_in_order(client, events):
     )
 
 
-def test_a_snapshot_that_could_not_be_read_is_not_saved(client, events):
+def test_a_snapshot_too_large_to_read_back_is_rejected(client, events):
     append(client, events, "k", 1)
     rejected(
         client,
@@ -549,7 +549,7 @@ def test_history_ignores_snapshots(client, events):
     assert history(from_version=6) == ([], None, False, "complete")
 
 
-def test_history_of_what_retention_left(client, events, broker):
+def test_history_is_partial_after_retention(client, events, broker):
     for version in range(1, 4):
         append(client, events, "k", version)
 
@@ -566,7 +566,7 @@ def test_history_of_what_retention_left(client, events, broker):
     assert history(to_version=2) == ([], "unknown", False)
 
 
-def test_history_failures(client, topic, events):
+def test_history_rejects_invalid_requests(client, topic, events):
     def fails(error, **fields):
         failed(client, error, "READ_STREAM_HISTORY", **fields)
 
@@ -587,7 +587,7 @@ def test_history_failures(client, topic, events):
     fails("record_too_large version=1 offset=0", **base, max_bytes=100)
 
 
-def test_answers_of_streams_stay_in_order(client, events):
+def test_pipelined_stream_responses_stay_in_order(client, events):
     append(client, events, "k", 1)
     requests = [
         client.send("READ_STREAM", dict(topic=events, key="k")),

@@ -75,13 +75,13 @@ REGISTER_REJECTIONS = {
 
 
 @pytest.mark.parametrize("case", REGISTER_REJECTIONS)
-def test_register_refuses(client, topic, case):
+def test_register_group_rejects_invalid_requests(client, topic, case):
     fields, code, want = REGISTER_REJECTIONS[case]
     fields = {name: value.replace("{t}", topic) for name, value in fields.items()}
     rejected(client, "REGISTER_GROUP", fields, code, **want)
 
 
-def test_register_answers_what_was_sent_and_is_idempotent(client, make_topic, group):
+def test_register_group_echoes_the_subscription_and_is_idempotent(client, make_topic, group):
     first, second = make_topic(), make_topic()
     for _ in range(2):
         assert client.call("REGISTER_GROUP", group=group, topics=f"{second},{first}").text == (
@@ -169,7 +169,7 @@ def stable(request, shared):
 
 
 @pytest.mark.parametrize("case", MEMBER_REJECTIONS, ids="-".join)
-def test_member_commands_refuse(client, stable, case):
+def test_member_commands_reject_invalid_requests(client, stable, case):
     fields, code, want = MEMBER_REJECTIONS[case]
     rejected(
         client,
@@ -180,7 +180,7 @@ def test_member_commands_refuse(client, stable, case):
     )
 
 
-def test_join_refuses_what_it_would_have_to_register(client, group):
+def test_a_rejected_join_registers_no_group(client, group):
     rejected(client, "JOIN_GROUP", {"group": group, "member": "m", "topic": "nope"}, "topic_not_found", topic="nope")
     rejected(
         client,
@@ -195,7 +195,7 @@ def test_join_refuses_what_it_would_have_to_register(client, group):
 # ---- membership -----------------------------------------------------------------------------------
 
 
-def test_members_share_the_partitions_and_learn_it_by_synchronizing(client, second_client, wide, group):
+def test_sync_group_returns_the_assignment_after_a_rebalance(client, second_client, wide, group):
     first, generation, assigned = join(client, group, "c1", topic=wide)
     assert (generation, assigned) == (1, "[0,1,2,3]")
     second, generation, assigned = join(second_client, group, "c2", topic=wide)
@@ -222,12 +222,12 @@ def test_members_share_the_partitions_and_learn_it_by_synchronizing(client, seco
     assert client.call("SYNC_GROUP", **fields, generation=3).text == "OK assignments=[0,1,2,3]"
 
 
-def test_a_member_too_many_has_nothing(client, topic, group):
+def test_a_surplus_member_gets_an_empty_assignment(client, topic, group):
     assert join(client, group, "a", topic=topic)[2] == "[0]"
     assert join(client, group, "b", topic=topic)[2] == "[]"
 
 
-def test_subscriptions_share_out_all_their_topics(client, make_topic, group):
+def test_all_subscribed_topics_are_assigned(client, make_topic, group):
     a, b = make_topic(partitions=3), make_topic(partitions=2)
     client.call("REGISTER_GROUP", group=group, topics=f"{b},{a}")
     members = [join(client, group, name)[0] for name in ("m1", "m2", "m3")]
@@ -306,7 +306,7 @@ def test_groups_are_listed_in_order_and_only_when_registered(start_broker, datab
         rejected(client, "GROUP_STATUS", {"group": "a"}, "group_not_found", group="a")
 
 
-def test_new_partitions_are_given_to_the_members(client, second_client, make_topic, group):
+def test_added_partitions_are_assigned_to_the_members(client, second_client, make_topic, group):
     topic = make_topic(partitions=1)
     member = join(client, group, "m", topic=topic)[0]
     assert second_client.call("HEARTBEAT", group=group, member=member, topic=topic, generation=1).text == (
@@ -315,7 +315,8 @@ def test_new_partitions_are_given_to_the_members(client, second_client, make_top
     client.call("CREATE", topic=topic, partitions=3)
     fields = dict(group=group, member=member, topic=topic)
     wait_until(
-        lambda: _code(second_client, "HEARTBEAT", **fields, generation=1) == "GEN_MISMATCH", what="news of the growth"
+        lambda: _code(second_client, "HEARTBEAT", **fields, generation=1) == "GEN_MISMATCH",
+        what="the rebalance after adding partitions",
     )
     assert second_client.call("SYNC_GROUP", **fields, generation=2).text == "OK assignments=[0,1,2]"
     assert client.call("REGISTER_GROUP", group=group, topic=topic).ok_fields["registered"] == "true"
@@ -332,7 +333,7 @@ def _code(client, command, **fields):
 # ---- heartbeats and expiry ------------------------------------------------------------------------
 
 
-def test_heartbeats_tell_the_generation_and_notice_a_change_on_another_node(client, second_client, wide, group):
+def test_a_heartbeat_detects_a_rebalance_on_another_broker(client, second_client, wide, group):
     first = join(client, group, "a", topic=wide)[0]
     fields = dict(group=group, member=first, topic=wide)
     for _ in range(3):
@@ -342,7 +343,7 @@ def test_heartbeats_tell_the_generation_and_notice_a_change_on_another_node(clie
     wait_until(
         lambda: _code(client, "HEARTBEAT", **fields, generation=1) == "GEN_MISMATCH",
         within=2 * SLOWNESS,
-        what="news of the new generation",
+        what="the new generation",
     )
     assert client.call("HEARTBEAT", **fields).text == f"OK member={first} generation=2"
     rejected(
@@ -352,11 +353,11 @@ def test_heartbeats_tell_the_generation_and_notice_a_change_on_another_node(clie
     wait_until(
         lambda: _code(client, "HEARTBEAT", **fields) == "member_not_found",
         within=2 * SLOWNESS,
-        what="news of the departure",
+        what="the rebalance after the leave",
     )
 
 
-def test_heartbeats_of_one_node_are_written_together(start_broker, database):
+def test_heartbeats_are_served_from_memory_and_written_in_batches(start_broker, database):
     broker = start_broker(database, consumer_heartbeat_check_ms=3600000)  # nobody expires meanwhile
     with broker.client() as client:
         client.call("CREATE", topic="t", partitions=1)
@@ -383,7 +384,7 @@ def _metrics(broker):
     return {line.split(" ")[0]: float(line.split(" ")[1]) for line in lines if line and line[0] != "#"}
 
 
-def test_silent_members_expire_together_and_beating_ones_stay(start_broker, database):
+def test_silent_members_expire_in_one_rebalance_and_live_ones_stay(start_broker, database):
     broker = start_broker(database, consumer_session_timeout_ms=5000, consumer_heartbeat_check_ms=200)
     with broker.client() as client:
         client.call("CREATE", topic="t", partitions=4)
@@ -405,7 +406,7 @@ def test_silent_members_expire_together_and_beating_ones_stay(start_broker, data
 
         wait_until(only_one_left, within=15 * SLOWNESS, every=0.2, what="expiry of two members")
         only_one_left()
-        assert generations == {3, 4}, "a sweep is one step"
+        assert generations == {3, 4}, "both expire in one rebalance"
         end = time.monotonic() + 7
         while time.monotonic() < end:
             client.call("HEARTBEAT", group="g", member=survivor, topic="t", generation=4)
@@ -414,7 +415,7 @@ def test_silent_members_expire_together_and_beating_ones_stay(start_broker, data
         assert [m["assignments"] for m in status["members"]] == [[0, 1, 2, 3]]
 
 
-def test_joins_that_disconnect_leave_no_ghosts(start_broker, database):
+def test_members_that_disconnect_while_joining_expire(start_broker, database):
     broker = start_broker(database, consumer_session_timeout_ms=1000, consumer_heartbeat_check_ms=200)
     with broker.client() as client:
         client.call("CREATE", topic="t", partitions=4)
@@ -424,13 +425,15 @@ def test_joins_that_disconnect_leave_no_ghosts(start_broker, database):
                 short.send("JOIN_GROUP", dict(group="g", member=f"m{number}", topic="t"))
         status = lambda: client.call("GROUP_STATUS", group="g").json
         wait_until(lambda: status()["generation"] > 30, within=20 * SLOWNESS, what="the joins")
-        wait_until(lambda: status()["member_count"] == 0, within=20 * SLOWNESS, what="expiry of the ghosts")
+        wait_until(
+            lambda: status()["member_count"] == 0, within=20 * SLOWNESS, what="expiry of the disconnected members"
+        )
 
 
 # ---- several nodes --------------------------------------------------------------------------------
 
 
-def test_find_coordinator_names_a_live_node(client):
+def test_find_coordinator_names_a_live_broker(client):
     listed = json.loads(client.call("LIST_CLUSTER").text.removeprefix("OK brokers="))
     live = {broker["client_addr"] for broker in listed if broker["status"] == "active"}
     for key in ("group", "transactional_id", "txn", "transaction"):
@@ -453,7 +456,7 @@ def _rejections(broker):
     return {e["group"]: e["code"] for e in broker.events() if "could not register static consumer group" in e["message"]}
 
 
-def test_groups_of_the_configuration_are_registered_before_clients_are_served(start_broker, database, tmp_path):
+def test_configured_groups_are_registered_before_clients_are_served(start_broker, database, tmp_path):
     with start_broker(database).client() as client:
         client.call("CREATE", topic="a", partitions=4)
         client.call("CREATE", topic="b", partitions=2)
@@ -477,7 +480,7 @@ def test_groups_of_the_configuration_are_registered_before_clients_are_served(st
         assert _rejections(broker) == {"wrong": "group_differs", "other": "group_differs"}
 
 
-def test_a_group_of_the_configuration_waits_for_its_topics(start_broker, database, tmp_path):
+def test_a_configured_group_is_registered_once_its_topics_exist(start_broker, database, tmp_path):
     broker = start_broker(database, **_configured(tmp_path, "- {name: g, topics: [a, b]}"))
     with broker.client() as client:
         assert _rejections(broker) == {"g": "topic_not_found"}

@@ -9,14 +9,14 @@ from rejection import rejected
 
 
 @pytest.mark.parametrize("first", [0, 1, 2, 3])
-def test_the_first_compression_of_the_client_is_taken(broker, first):
+def test_the_first_compression_offered_by_the_client_is_chosen(broker, first):
     others = [n for n in (0, 1, 2, 3) if n != first]
     with broker.client([first] + others) as client:
         assert client.compression == first
         assert client.is_open()
 
 
-def test_the_shifted_numbering_is_spoken_when_negotiate_comes_as_47(broker, topic):
+def test_negotiate_as_command_47_selects_the_shifted_numbering(broker, topic):
     with broker.client(shifted=True) as client:
         frame = client.call("METADATA", topic=topic)
         assert frame.command == 45
@@ -34,12 +34,12 @@ def test_shifted_metadata_number_is_an_internal_command_in_the_plain_numbering(c
     assert caught.value.code == "internal_command_unauthorized"
 
 
-def test_negotiation_repeated_on_a_connection_closes_it(client):
+def test_a_second_negotiation_closes_the_connection(client):
     client.send_raw(crs2.encode_frame(1, 46, 0, 0, crs2.negotiation_payload()))
     assert client.is_closed()
 
 
-def test_requests_sent_right_behind_the_handshake_are_answered(broker):
+def test_a_request_pipelined_behind_the_handshake_is_served(broker):
     with broker.client(handshake=False) as client:
         hello = crs2.encode_frame(1, 46, 0, 0, crs2.negotiation_payload())
         client.send_raw(hello + crs2.encode_frame(3, 13, 0, 5, crs2.encode_request()))
@@ -48,7 +48,7 @@ def test_requests_sent_right_behind_the_handshake_are_answered(broker):
 
 
 @pytest.mark.parametrize("compression", [1, 2, 3])
-def test_errors_and_empty_answers_are_compressed_too(broker, compression, new_name):
+def test_error_responses_are_compressed(broker, compression, new_name):
     # recv() insists on the negotiated flags of every frame.
     with broker.client([compression]) as client:
         name = new_name()
@@ -56,7 +56,7 @@ def test_errors_and_empty_answers_are_compressed_too(broker, compression, new_na
         assert client.is_open()
 
 
-def test_end_of_input_between_frames_is_a_normal_end(client):
+def test_eof_between_frames_closes_the_connection_cleanly(client):
     assert client.is_open()
     client.sock.shutdown(socket.SHUT_WR)
     assert client.is_closed()

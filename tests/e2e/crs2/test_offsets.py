@@ -126,7 +126,7 @@ def fixed_consumer(shared):
 
 
 @pytest.mark.parametrize("case", [(c, n) for c, rows in REJECTIONS.items() for n in rows], ids="-".join)
-def test_offset_commands_refuse(client, fixed_consumer, case):
+def test_offset_commands_reject_invalid_requests(client, fixed_consumer, case):
     changes, code, want = REJECTIONS[case[0]][case[1]]
     fields = fixed_consumer.fields(partition="0", offset="1", offsets="P0:1") | changes
     fill_in = dict(topic=fixed_consumer.topic, group=fixed_consumer.group, member=fixed_consumer.member)
@@ -140,7 +140,7 @@ def test_offset_commands_refuse(client, fixed_consumer, case):
 # ---- committing -----------------------------------------------------------------------------------
 
 
-def test_offsets_only_rise(reader, second_client):
+def test_committed_offsets_never_decrease(reader, second_client):
     fetch = dict(topic=reader.topic, partition=0, group=reader.group)
     client = reader.client
     assert client.call("FETCH_OFFSET", **fetch).text == "OK offset=0"
@@ -163,7 +163,7 @@ def test_offsets_only_rise(reader, second_client):
     assert client.call("FETCH_OFFSET", **{**fetch, "partition": "4294967296"}).text == "OK offset=0"
 
 
-def test_nothing_beyond_the_end_is_committed(reader):
+def test_an_offset_beyond_the_log_end_cannot_be_committed(reader):
     # Else the records up to there would be passed over when they come.
     assert reader.commit(0, 200) == "OK"
     for call in (
@@ -177,14 +177,14 @@ def test_nothing_beyond_the_end_is_committed(reader):
     assert committed(reader.client, reader.group, reader.topic, 1) is None
 
 
-def test_who_reads_by_a_pattern_commits_by_it(reader):
+def test_a_commit_may_name_its_topic_by_a_pattern(reader):
     pattern = reader.topic[:-1] + "?"
     assert reader.commit(1, 3, topic=pattern) == "OK"
     assert reader.batch("P2:4", topic=pattern) == "OK batched=1"
     assert [committed(reader.client, reader.group, t, 1) for t in (pattern, reader.topic)] == [3, 3]
 
 
-def test_a_commit_may_be_tried_without_writing(reader, second_client):
+def test_validate_only_checks_a_commit_without_storing_it(reader, second_client):
     for _ in range(2):
         assert reader.commit(0, 5, validate_only="True") == "OK validated=true"
         assert committed(second_client, reader.group, reader.topic) is None
@@ -205,7 +205,7 @@ def test_a_commit_may_be_tried_without_writing(reader, second_client):
     assert committed(second_client, reader.group, reader.topic) == 5
 
 
-def test_a_batch_is_stored_whole_or_not_at_all(reader):
+def test_a_batch_commit_is_atomic(reader):
     client = reader.client
     assert reader.batch("P0:100,P1:200,P2:0") == "OK batched=3"
     for offsets, code in (("P0:101,P1:199", "offset_regression"), ("P0:101,P1:201,P3:1", "NOT_OWNER")):
@@ -217,7 +217,7 @@ def test_a_batch_is_stored_whole_or_not_at_all(reader):
     assert [committed(client, reader.group, reader.topic, p) for p in range(3)] == [100, 200, 7]
 
 
-def test_who_was_passed_over_in_a_rebalance_commits_nothing(reader, second_client):
+def test_a_former_owner_cannot_commit_after_a_rebalance(reader, second_client):
     # CASES 12: the old owner resumes after another took over.
     old = dict(generation=reader.generation)
     other = Consumer(second_client, reader.group, reader.topic, "z")
@@ -235,7 +235,7 @@ def test_who_was_passed_over_in_a_rebalance_commits_nothing(reader, second_clien
     assert other.commit(2, 1) == "OK"
 
 
-def test_members_of_subscriptions_commit_their_part(client, make_topic, group):
+def test_members_of_a_multi_topic_group_commit_their_own_partitions(client, make_topic, group):
     a, b = make_topic(partitions=2), make_topic(partitions=1)
     for topic, partition in ((a, 0), (a, 1), (b, 0)):
         fill(client, topic, 3, partition)
@@ -276,7 +276,7 @@ def test_a_group_registered_again_has_no_offsets(client, make_topic, group):
     check(caught.value, "group_epoch_mismatch", group=group)
 
 
-def test_commits_go_on_beside_a_transaction_that_commits_for_the_same_group(reader, broker):
+def test_a_commit_is_not_blocked_by_an_open_sql_commit_for_another_partition(reader, broker):
     with sql_session(broker.dsn) as session:
         session.run("BEGIN")
         session.run(
@@ -315,7 +315,7 @@ def test_superseded_offsets_are_removed(start_broker, database):
 # ---- where CONSUME begins -------------------------------------------------------------------------
 
 
-def test_a_group_begins_at_its_committed_offset(consumer, second_client):
+def test_consume_starts_at_the_committed_offset(consumer, second_client):
     client = consumer.client
     fill(client, consumer.topic, 5)
     assert consumer.consume(offset=1) == [1, 2, 3, 4]
@@ -326,7 +326,7 @@ def test_a_group_begins_at_its_committed_offset(consumer, second_client):
     assert [r.offset for r in second_client.consume(consumer.topic, 0, 3).records] == [3, 4]
 
 
-def test_a_connection_goes_on_behind_what_it_has_delivered(consumer, broker):
+def test_a_connection_continues_after_the_records_it_has_delivered(consumer, broker):
     # Clients poll ahead of their commits.
     fill(consumer.client, consumer.topic, 10)
     consumer.commit(0, 2)
@@ -339,23 +339,23 @@ def test_a_connection_goes_on_behind_what_it_has_delivered(consumer, broker):
         assert consumer.consume(client=poller, wait_ms=200) == []
         assert time.monotonic() - began >= 0.2
         other = poller.consume(consumer.topic, 0, 0, member="another", group=consumer.group)
-        assert [r.offset for r in other.records] == list(range(4, 10)), "positions belong to members"
+        assert [r.offset for r in other.records] == list(range(4, 10)), "each member has its own fetch position"
         consumer.commit(0, 10)
         assert consumer.consume(client=poller) == []
     with broker.client() as fresh:
-        assert consumer.consume(client=fresh) == [], "the committed offset is all that is left"
+        assert consumer.consume(client=fresh) == [], "a new connection starts at the committed offset"
 
 
-def test_without_a_commit_the_request_decides_every_time(consumer):
+def test_without_a_committed_offset_the_requested_offset_applies(consumer):
     fill(consumer.client, consumer.topic, 4)
     assert consumer.consume(offset=1) == [1, 2, 3]
     assert consumer.consume(offset=0) == [0, 1, 2, 3]
     assert consumer.consume(offset=0, batch=2) == [0, 1]
     consumer.commit(0, 1)
-    assert consumer.consume() == [2, 3], "it goes on behind what was delivered last"
+    assert consumer.consume() == [2, 3], "the connection continues after the last delivered record"
 
 
-def test_a_committed_zero_counts(consumer):
+def test_a_committed_offset_of_zero_applies(consumer):
     fill(consumer.client, consumer.topic, 2)
     consumer.commit(0, 0)
     assert consumer.consume(offset=1) == [0, 1]
@@ -404,10 +404,10 @@ def test_every_topic_of_a_pattern_has_its_own_offset(client, new_name):
 
     assert poll(batch=2) == ["a3", "b1"]
     assert poll(batch=3) == ["b2", "b3", "c2"]
-    assert poll() == ["c2", "c3"], "where nothing is committed the request decides"
+    assert poll() == ["c2", "c3"], "without a committed offset the requested offset applies"
 
 
-def test_an_offset_that_was_removed_is_out_of_range(consumer, broker):
+def test_a_committed_offset_below_the_log_start_is_out_of_range(consumer, broker):
     # CASES 13.
     fill(consumer.client, consumer.topic, 6)
     consumer.commit(0, 2)
@@ -431,7 +431,7 @@ def test_an_offset_that_was_removed_is_out_of_range(consumer, broker):
     assert lag == [["2", "2"]]
 
 
-def test_a_stream_begins_at_the_committed_offset(consumer, broker):
+def test_a_stream_starts_at_the_committed_offset(consumer, broker):
     fill(consumer.client, consumer.topic, 4)
     consumer.commit(0, 3)
     with broker.client() as stream:
@@ -442,7 +442,7 @@ def test_a_stream_begins_at_the_committed_offset(consumer, broker):
 # ---- without a database ---------------------------------------------------------------------------
 
 
-def test_what_is_not_known_is_never_shown_as_0(make_cluster, start_broker):
+def test_a_database_outage_is_a_retriable_error_and_never_offset_0(make_cluster, start_broker):
     # CASES 14.
     cluster = make_cluster()
     broker = start_broker(cluster.create_database(), client_request_timeout_ms=3000)
@@ -473,7 +473,7 @@ def test_what_is_not_known_is_never_shown_as_0(make_cluster, start_broker):
             lambda: _unless_retryable(lambda: client.call("GROUP_STATUS", group="g").json["members"]),
             what="the group after the restart",
         )
-        assert len(members) == 1, "an outage expires nobody"
+        assert len(members) == 1, "an outage expires no member"
     cluster.stop()
 
 
@@ -485,7 +485,7 @@ def _unless_retryable(call):
         return None
 
 
-def test_offsets_survive_the_death_of_a_node_between_commits(start_broker, database):
+def test_committed_offsets_survive_a_broker_kill(start_broker, database):
     brokers = [start_broker(database) for _ in range(2)]
     with brokers[0].client() as client:
         client.call("CREATE", topic="t", partitions=1)
@@ -511,4 +511,4 @@ def test_offsets_survive_the_death_of_a_node_between_commits(start_broker, datab
         own.client = client
         assert own.commit(0, acknowledged[-1] + 1) == "OK"
         response = client.call("HEARTBEAT", group="g", member=own.member, topic="t", generation=1)
-        assert response.ok_fields["generation"] == "1", "any node serves any member"
+        assert response.ok_fields["generation"] == "1", "any broker serves any member"

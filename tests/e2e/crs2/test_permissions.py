@@ -123,11 +123,11 @@ def error_of(client, command, fields):
     return None
 
 
-def test_every_command_stands_in_the_matrix():
+def test_the_permission_matrix_covers_every_command():
     assert set(MATRIX) == set(COMMANDS) - set(INTERNAL_COMMANDS) - {"NEGOTIATE"}
 
 
-def test_nothing_protected_is_done_for_a_stranger(as_user):
+def test_protected_commands_require_authentication(as_user):
     client = as_user()
     for command in PROTECTED:
         rejected(client, command, {}, "authentication_required", command=command)
@@ -141,7 +141,7 @@ def test_nothing_protected_is_done_for_a_stranger(as_user):
 
 
 @pytest.mark.parametrize("user", USERS)
-def test_the_matrix(as_user, user):
+def test_each_command_requires_the_permissions_in_the_matrix(as_user, user):
     """Without any field, a permitted command is refused for its syntax or done; never for lack of a permission."""
     client = as_user(user)
     held = {p.lower() for p in USERS[user]}
@@ -154,7 +154,7 @@ def test_the_matrix(as_user, user):
             assert error is None or not error.code.startswith(("NOT_AUTHORIZED", "authentication")), (command, error)
 
 
-def test_a_coordinator_is_found_by_permission_of_what_it_coordinates(as_user):
+def test_find_coordinator_requires_the_permission_for_its_key_type(as_user):
     for field, needed in {
         "group": GROUP,
         "transactional_id": TRANSACTION,
@@ -283,7 +283,7 @@ def writing(topic):
     yield "PUBLISH", dict(topic=topic, producerId="p", message="x")
 
 
-def test_policies_without_authentication(client, new_name):
+def test_topic_policies_apply_without_authentication(client, new_name):
     topics = make_topics(client, new_name())
     listed = client.call("LIST").ok_fields["topics"].split(",")
     for policy, topic in topics.items():
@@ -303,11 +303,11 @@ def test_policies_without_authentication(client, new_name):
         for command in ("METADATA", "DESCRIBE"):  # these look at the policy with authentication only
             client.call(command, topic=topic)
     error = error_of(client, "CONSUME", dict(topic=topics["open"][:-4] + "*", partition=0, offset=0, member="m"))
-    assert error.code == "NOT_AUTHORIZED_FOR_TOPIC", "a pattern is refused with the first topic it may not read"
+    assert error.code == "NOT_AUTHORIZED_FOR_TOPIC", "a pattern is rejected with the first topic it may not read"
 
 
 @pytest.mark.parametrize("user", ["reader", "publisher"])
-def test_policies_with_authentication(as_user, new_name, user):
+def test_topic_policies_apply_to_authenticated_users(as_user, new_name, user):
     admin, root = as_user("administrator"), as_user("root")
     topics = make_topics(admin, new_name())
     client = as_user(user)
@@ -366,7 +366,7 @@ def test_acl_entries_are_compared_exactly(as_user, new_name):
         expect(reader, "METADATA", dict(topic=topic), allowed, "read")
 
 
-def test_a_changed_policy_counts_at_once(as_user, new_name):
+def test_a_policy_change_applies_immediately(as_user, new_name):
     admin, publisher = as_user("administrator"), as_user("publisher")
     topic = new_name()
     admin.call("CREATE", topic=topic, partitions=1)
@@ -379,7 +379,7 @@ def test_a_changed_policy_counts_at_once(as_user, new_name):
 
 
 @pytest.mark.parametrize("pattern", [False, True], ids=["literal", "pattern"])
-def test_a_long_poll_gets_nothing_that_was_forbidden_while_it_waited(as_user, new_name, pattern):
+def test_a_long_poll_is_rejected_if_access_is_revoked_while_it_waits(as_user, new_name, pattern):
     admin, writer, reader = as_user("administrator"), as_user("writer"), as_user("reading-member")
     topic = new_name()
     admin.call("CREATE", topic=topic, partitions=1)
@@ -424,7 +424,7 @@ def test_checks_come_in_the_order_of_the_specification(as_user, new_name):
     )
 
 
-def test_a_batch_is_decoded_before_anything_is_asked(as_user):
+def test_a_batch_is_decoded_before_it_is_authorized(as_user):
     client = as_user()
     request = client.send_payload("PUBLISH", encode_batch(Batch("t", 0, [Record(b"x")]))[:-1])
     with pytest.raises(BrokerError) as caught:

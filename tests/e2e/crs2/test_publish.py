@@ -68,7 +68,7 @@ def request_of(topic, changes):
 
 
 @pytest.mark.parametrize("case", REJECTIONS)
-def test_publish_refuses_and_stores_nothing(client, topic, case):
+def test_a_rejected_publish_stores_nothing(client, topic, case):
     changes, code, fields = REJECTIONS[case]
     rejected(client, "PUBLISH", request_of(topic, changes), code, **fields)
     assert client.consume(topic).records == []
@@ -79,13 +79,13 @@ SILENT = [case for case in REJECTIONS if "acks" not in REJECTIONS[case][0] and c
 
 
 @pytest.mark.parametrize("case", SILENT + ["idempotent_with_acks_0", "unknown_topic"])
-def test_publish_with_acks_0_refuses_silently(client, topic, case, new_name):
+def test_a_rejected_publish_with_acks_0_gets_no_response(client, topic, case, new_name):
     changes = {"idempotent_with_acks_0": {"isIdempotent": "true"}, "unknown_topic": {"topic": new_name()}}.get(
         case
     ) or REJECTIONS[case][0]
     client.send("PUBLISH", request_of(topic, changes | {"acks": "0"}))
     help_id = client.send("HELP")
-    assert client.recv().request_id == help_id, "the next answer belongs to the next request"
+    assert client.recv().request_id == help_id, "the next response belongs to the next request"
     assert client.consume(topic).records == []
 
 
@@ -128,19 +128,19 @@ def test_publish_checks_in_the_order_of_the_specification(client, make_topic):
     rejected_in_order(client, "PUBLISH", fields, steps)
 
 
-def test_publish_to_an_unknown_topic(client, new_name):
+def test_publish_to_an_unknown_topic_is_rejected(client, new_name):
     name = new_name()
     rejected(client, "PUBLISH", request_of(name, {}), "topic_not_found", topic=name)
 
 
 @pytest.mark.parametrize("name", ["'; DROP SCHEMA pgcursus CASCADE; --", "a\0b", b"\xff", "a\nb", "über", "x" * 5000])
-def test_odd_topic_names_are_just_unknown(client, name):
+def test_malformed_topic_names_are_not_found(client, name):
     with pytest.raises(BrokerError) as caught:
         client.call("PUBLISH", **request_of(name, {}))
     assert (caught.value.code, list(caught.value.fields)) == ("topic_not_found", ["topic"])
 
 
-def test_publish_to_an_aggregate_replay_topic(client, make_topic):
+def test_publish_to_an_aggregate_replay_topic_is_rejected(client, make_topic):
     topic = make_topic(event_sourcing=True, idempotent=True, aggregate_replay=True)
     rejected(
         client, "PUBLISH", request_of(topic, {"acks": "all"}), "aggregate_publish_requires_append_stream", topic=topic
@@ -148,13 +148,13 @@ def test_publish_to_an_aggregate_replay_topic(client, make_topic):
 
 
 @pytest.mark.parametrize("policy", ["deny_write", "acl"])
-def test_publish_where_writing_is_denied(client, make_topic, policy):
+def test_publish_obeys_the_topic_policy(client, make_topic, policy):
     topic = make_topic(auth_policy=policy, write_acl="*")
     rejected(client, "PUBLISH", request_of(topic, {}), "NOT_AUTHORIZED_FOR_TOPIC", operation="write", topic=topic)
 
 
 @pytest.mark.parametrize("acks", ["all", "-1"])
-def test_too_few_replicas_refuse_acks_all_only(client, make_topic, acks):
+def test_min_in_sync_replicas_applies_only_to_acks_all(client, make_topic, acks):
     topic = make_topic(min_in_sync_replicas=2)
     rejected(
         client, "PUBLISH", request_of(topic, {"acks": acks}), "insufficient_in_sync_replicas", current="1", required="2"
@@ -176,7 +176,7 @@ def test_the_acknowledgement_is_compact_json_in_order(start_broker, database):
         )
 
 
-def test_large_sequence_numbers_and_epochs_come_back_exactly(client, topic):
+def test_extreme_sequence_numbers_and_epochs_round_trip(client, topic):
     top, low = (1 << 63) - 1, -(1 << 63)
     response = client.publish(topic, "x", seqNum=top, epoch=low)
     assert (response["seq_start"], response["seq_end"], response["producer_epoch"]) == (top, top, low)
@@ -185,7 +185,7 @@ def test_large_sequence_numbers_and_epochs_come_back_exactly(client, topic):
 
 
 @pytest.mark.parametrize("number", [1 << 63, (1 << 64) - 1])
-def test_sequence_numbers_above_63_bits_are_kept_or_refused_but_never_changed(client, topic, number):
+def test_sequence_numbers_above_63_bits_are_kept_or_rejected_but_never_changed(client, topic, number):
     batch = crs2.Batch(topic, records=[crs2.Record(b"x", producer_id=b"p", seq_num=number)])
     for send in (lambda: client.publish(topic, "x", seqNum=number), lambda: client.publish_batch(batch)):
         try:
@@ -196,7 +196,7 @@ def test_sequence_numbers_above_63_bits_are_kept_or_refused_but_never_changed(cl
 
 
 @pytest.mark.parametrize("acks", ["1", "-1", "all", "ALL", " All ", "", " 1 "])
-def test_every_spelling_of_acks_is_taken(client, topic, acks):
+def test_every_spelling_of_acks_is_accepted(client, topic, acks):
     assert client.publish(topic, "x", acks=acks)["last_offset"] == 0
 
 
@@ -206,10 +206,10 @@ def test_acks_are_optional(client, topic):
 
 
 @pytest.mark.parametrize("acks", ["0", " 0 "])
-def test_acks_0_stores_the_record_and_says_nothing(client, topic, acks):
+def test_acks_0_stores_the_record_without_a_response(client, topic, acks):
     for message in "abc":
         client.send("PUBLISH", request_of(topic, {"acks": acks, "message": message}))
-    assert client.call("LIST_OFFSETS", topic=topic).ok_fields["partitions"] == "1", "the next frame answers this"
+    assert client.call("LIST_OFFSETS", topic=topic).ok_fields["partitions"] == "1", "the publishes get no response"
     records = client.consume(topic, wait_ms=5000).records
     while len(records) < 3:
         more = client.consume(topic, offset=len(records), wait_ms=5000).records
@@ -224,7 +224,7 @@ def test_the_request_after_an_acks_0_publish_sees_its_record(client, topic):
         assert client.call("LIST_OFFSETS", topic=topic).ok_fields["offsets"].endswith(f":hwm={number + 1}")
 
 
-def test_acks_0_is_carried_out_although_the_client_has_gone(broker, client, topic):
+def test_acks_0_stores_the_record_after_the_client_disconnects(broker, client, topic):
     with broker.client() as gone:
         gone.send("PUBLISH", request_of(topic, {"acks": "0"}))
     assert [r.payload for r in client.consume(topic, wait_ms=5000).records] == [b"x"]
@@ -234,7 +234,7 @@ def test_acks_0_is_carried_out_although_the_client_has_gone(broker, client, topi
 
 
 @pytest.mark.parametrize("compression", [0, 1, 2, 3])
-def test_every_byte_comes_back_as_sent(broker, topic, compression):
+def test_binary_keys_and_payloads_round_trip(broker, topic, compression):
     payloads = [EVERY_BYTE, EVERY_BYTE[::-1] * 300, b"\0", b" \n", b"=message= acks=0", b"\xff" * 70000]
     with broker.client([compression]) as client:
         for payload in payloads:
@@ -244,14 +244,14 @@ def test_every_byte_comes_back_as_sent(broker, topic, compression):
         assert {r.key for r in records} == {EVERY_BYTE}
 
 
-def test_message_is_not_trimmed_and_swallows_nothing(client, topic):
+def test_a_message_is_not_trimmed_or_parsed_as_fields(client, topic):
     fields = [("message", b"  a=b message=c \n"), ("topic", topic), ("key", " k "), ("producerId", "p"), ("acks", "1")]
     client.response(client.send("PUBLISH", fields))
     record = client.consume(topic).records[0]
     assert (record.payload, record.key) == (b"  a=b message=c \n", b" k ")
 
 
-def test_event_columns_come_back(client, topic):
+def test_event_fields_round_trip(client, topic):
     client.publish(
         topic,
         "x",
@@ -267,7 +267,7 @@ def test_event_columns_come_back(client, topic):
     assert record.version == 2
 
 
-def test_absent_columns_stay_absent(client, topic):
+def test_absent_fields_stay_absent(client, topic):
     client.publish(topic, "x")
     record = client.consume(topic).records[0]
     assert (record.key, record.event_type, record.metadata) == (b"", b"", b"")
@@ -277,20 +277,20 @@ def test_absent_columns_stay_absent(client, topic):
 
 @pytest.mark.parametrize("value", [b"\xff", b"a\0b", b"\xed\xa0\x80", b"\xc0\x80"])
 @pytest.mark.parametrize("name", ["event_type", "metadata", "producerId"])
-def test_text_columns_refuse_what_text_cannot_hold(client, topic, name, value):
+def test_text_fields_reject_nul_and_invalid_utf8(client, topic, name, value):
     with pytest.raises(BrokerError) as caught:
         client.call("PUBLISH", **request_of(topic, {name: value}))
     assert caught.value.class_name == "validation"
     assert client.consume(topic).records == []
 
 
-def test_a_record_of_20_mib_passes(client, topic):
+def test_a_record_of_20_mib_round_trips(client, topic):
     payload = EVERY_BYTE * (20 * 4096)
     assert client.publish(topic, payload)["last_offset"] == 0
     assert same(client.consume(topic).records[0].payload, payload)
 
 
-def test_what_is_accepted_can_be_consumed_up_to_the_frame_limit(client, topic):
+def test_the_largest_accepted_record_can_be_consumed(client, topic):
     """Around the largest record that fits a publishing frame: either refused, or readable again."""
     room = crs2.MAX_PAYLOAD - len(crs2.encode_request(request_of(topic, {"message": ""})))
     payload = b"z" * room
@@ -323,7 +323,7 @@ def test_keys_choose_the_partition_by_fnv_1a(client, make_topic, key, count, col
     assert ends(client, topic) == want
 
 
-def test_keys_go_where_clients_of_other_protocols_send_them(client, make_topic, broker):
+def test_the_murmur2_partitioner_matches_kafka(client, make_topic, broker):
     topic = make_topic(partitions=12)
     sql(
         broker.dsn,
@@ -334,7 +334,7 @@ def test_keys_go_where_clients_of_other_protocols_send_them(client, make_topic, 
     assert ends(client, topic) == [1, 0, 1, 1, 1] + [0] * 7
 
 
-def test_records_without_key_take_turns_from_partition_0(start_broker, database):
+def test_keyless_records_are_assigned_round_robin_from_partition_0(start_broker, database):
     with start_broker(database).client() as client:
         client.call("CREATE", topic="t", partitions=3)
         seen = []
@@ -353,7 +353,7 @@ def test_round_robin_topics_ignore_the_key(client, make_topic):
     assert ends(client, topic) == [2, 2, 2, 2]
 
 
-def test_an_explicit_partition_wins_over_the_key(client, make_topic):
+def test_an_explicit_partition_overrides_the_key(client, make_topic):
     topic = make_topic(partitions=4)
     client.publish(topic, "x", partition=3, key="a")
     assert ends(client, topic) == [0, 0, 0, 1]
@@ -384,7 +384,7 @@ DECISIONS = {
 
 
 @pytest.mark.parametrize("case", DECISIONS)
-def test_idempotent_decision(client, topic, case):
+def test_idempotent_publish_checks_epoch_and_sequence(client, topic, case):
     state, (epoch, seq), outcome = DECISIONS[case]
     if state:
         for number in range(1, state[1] + 1):
@@ -408,7 +408,7 @@ def test_idempotent_decision(client, topic, case):
         assert idempotent(client, topic, 4, 4)["last_offset"] == before + appended
 
 
-def test_a_gap_names_what_was_expected(client, topic):
+def test_a_sequence_gap_error_names_the_expected_number(client, topic):
     idempotent(client, topic, 1)
     rejected(
         client,
@@ -419,10 +419,10 @@ def test_a_gap_names_what_was_expected(client, topic):
     )
 
 
-def test_a_duplicate_is_known_by_its_number_not_its_bytes(client, second_client, topic):
+def test_duplicates_are_detected_by_sequence_not_payload(client, second_client, topic):
     assert idempotent(client, topic, 1, message="first")["last_offset"] == 0
     assert idempotent(client, topic, 1, message="other")["last_offset"] == 0
-    assert idempotent(second_client, topic, 1, message="third")["last_offset"] == 0, "on any node"
+    assert idempotent(second_client, topic, 1, message="third")["last_offset"] == 0, "on any broker"
     assert [r.payload for r in client.consume(topic).records] == [b"first"]
 
 
@@ -434,14 +434,14 @@ def test_sequences_are_kept_per_partition_and_producer(client, make_topic):
     assert ends(client, topic) == [2, 2]
 
 
-def test_the_flag_of_the_topic_makes_every_publish_idempotent(client, make_topic):
+def test_an_idempotent_topic_deduplicates_every_publish(client, make_topic):
     topic = make_topic(idempotent=True)
     rejected(client, "PUBLISH", request_of(topic, {"seqNum": "1"}), "invalid_acks", **IDEMPOTENT_ACKS)
     for _ in range(2):
         assert client.publish(topic, "x", acks="all", seqNum=1, isIdempotent="false")["last_offset"] == 0
 
 
-def test_the_setting_of_the_broker_makes_every_publish_idempotent(start_broker, database):
+def test_enable_idempotence_deduplicates_every_publish(start_broker, database):
     with start_broker(database, enable_idempotence=True).client() as client:
         client.call("CREATE", topic="t", partitions=1)
         rejected(client, "PUBLISH", request_of("t", {"seqNum": "1"}), "invalid_acks", **IDEMPOTENT_ACKS)
@@ -465,7 +465,7 @@ def test_producer_state_survives_a_restart(start_broker, database):
         assert [idempotent(client, "t", seq)["last_offset"] for seq in (2, 3, 4)] == [1, 2, 3]
 
 
-def test_answers_are_valid_json_for_odd_producers(client, topic):
+def test_producer_ids_are_escaped_in_json_responses(client, topic):
     producer = 'p"\\é</script>'
     text = client.call("PUBLISH", **request_of(topic, {"producerId": producer})).text
     assert json.loads(text)["producer_id"] == producer

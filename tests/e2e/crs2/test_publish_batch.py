@@ -39,13 +39,13 @@ FORBIDDEN = {
 
 
 @pytest.mark.parametrize("case", FORBIDDEN)
-def test_transaction_and_control_fields_refuse_the_whole_batch(client, topic, case):
+def test_transaction_and_control_fields_reject_the_whole_batch(client, topic, case):
     batch = Batch(topic, records=[Record(b"good"), Record(b"bad", **FORBIDDEN[case]), Record(b"good")])
     batch_rejected(client, batch, "transaction_metadata_forbidden", command="PUBLISH")
     assert payloads(client, topic) == []
 
 
-def test_broken_batches_are_answered_even_if_they_meant_acks_0(client, topic):
+def test_a_malformed_batch_gets_an_error_even_with_acks_0(client, topic):
     payload = crs2.encode_batch(batch_of(topic, b"x", acks="0"))
     request_id = client.send_payload("PUBLISH", payload[:-1])
     with pytest.raises(BrokerError) as caught:
@@ -54,19 +54,19 @@ def test_broken_batches_are_answered_even_if_they_meant_acks_0(client, topic):
     assert client.is_open() and payloads(client, topic) == []
 
 
-def test_a_batch_for_the_internal_topic(client):
+def test_a_batch_for_the_internal_topic_is_rejected(client):
     batch_rejected(
         client, batch_of("__consumer_offsets", b"x"), "internal_topic_write_forbidden", topic="__consumer_offsets"
     )
 
 
-def test_a_batch_for_an_unknown_topic(client, new_name):
+def test_a_batch_for_an_unknown_topic_is_rejected(client, new_name):
     name = new_name()
     batch_rejected(client, batch_of(name, b"x"), "topic_not_found", topic=name)
 
 
 @pytest.mark.parametrize("name", [b"'; DROP SCHEMA pgcursus CASCADE; --", b"a\0b", b"\xff", b"", b"a b"])
-def test_odd_topic_names_are_just_unknown(client, name):
+def test_malformed_topic_names_are_not_found(client, name):
     request_id = client.send_payload("PUBLISH", crs2.encode_batch(batch_of(name, b"x")))
     with pytest.raises(BrokerError) as caught:
         client.response(request_id)
@@ -74,24 +74,24 @@ def test_odd_topic_names_are_just_unknown(client, name):
     assert client.is_open()
 
 
-def test_a_batch_where_writing_is_denied(client, make_topic):
+def test_a_batch_obeys_the_topic_policy(client, make_topic):
     topic = make_topic(auth_policy="deny_write")
     batch_rejected(
         client, batch_of(topic, b"x", partition=9), "NOT_AUTHORIZED_FOR_TOPIC", operation="write", topic=topic
     )
 
 
-def test_a_batch_for_an_aggregate_replay_topic(client, make_topic):
+def test_a_batch_for_an_aggregate_replay_topic_is_rejected(client, make_topic):
     topic = make_topic(event_sourcing=True, idempotent=True, aggregate_replay=True)
     batch_rejected(client, batch_of(topic, b"x", acks="all"), "aggregate_publish_requires_append_stream", topic=topic)
 
 
 @pytest.mark.parametrize("partition", [-1, 1, 2147483647, -2147483648])
-def test_a_batch_for_a_partition_that_is_not_there(client, topic, partition):
+def test_a_batch_for_an_unknown_partition_is_rejected(client, topic, partition):
     batch_rejected(client, batch_of(topic, b"x", partition=partition), "partition_not_found", partition=str(partition))
 
 
-def test_a_batch_without_records(client, topic):
+def test_an_empty_batch_is_rejected(client, topic):
     with pytest.raises(BrokerError) as caught:
         client.publish_batch(Batch(topic))
     assert (caught.value.code, caught.value.class_name) == ("empty_messages", "validation")
@@ -104,7 +104,7 @@ def test_an_idempotent_batch_needs_acks_all(client, topic):
     assert payloads(client, topic) == []
 
 
-def test_a_batch_with_too_few_replicas(client, make_topic):
+def test_a_batch_with_too_few_in_sync_replicas_is_rejected(client, make_topic):
     topic = make_topic(min_in_sync_replicas=2)
     batch_rejected(client, batch_of(topic, b"x", acks="-1"), "insufficient_in_sync_replicas", current="1", required="2")
     assert payloads(client, topic) == []
@@ -122,7 +122,7 @@ def test_a_batch_with_too_few_replicas(client, make_topic):
     ],
     ids=["empty", "unknown_topic", "unknown_partition", "idempotent", "transactional", "internal_topic"],
 )
-def test_refusals_with_acks_0_are_silent(client, topic, batch):
+def test_a_rejected_batch_with_acks_0_gets_no_response(client, topic, batch):
     client.send_payload("PUBLISH", crs2.encode_batch(batch(topic)))
     help_id = client.send("HELP")
     assert client.recv().request_id == help_id
@@ -133,18 +133,18 @@ def test_refusals_with_acks_0_are_silent(client, topic, batch):
 
 
 @pytest.mark.parametrize("acks", ["", "1", "-1", "all"])
-def test_each_acks_value_is_answered(client, topic, acks):
+def test_every_nonzero_acks_value_gets_a_response(client, topic, acks):
     assert client.publish_batch(batch_of(topic, b"a", b"b", acks=acks))["last_offset"] == 1
 
 
 @pytest.mark.parametrize("acks", ["0", "none"])
-def test_acks_0_and_none_store_without_an_answer(client, topic, acks):
+def test_acks_0_and_none_store_without_a_response(client, topic, acks):
     client.send_payload("PUBLISH", crs2.encode_batch(batch_of(topic, b"a", b"b", acks=acks)))
     assert client.call("HELP").text.startswith("OK commands=")
     assert [r.payload for r in client.consume(topic, wait_ms=5000).records] == [b"a", b"b"]
 
 
-def test_the_acknowledgement_names_first_and_last(client, topic):
+def test_the_acknowledgement_has_the_first_and_last_sequence(client, topic):
     records = [Record(b"a", producer_id=b"p", seq_num=7, epoch=1), Record(b"b", producer_id=b"q", seq_num=3, epoch=2)]
     request_id = client.send_payload("PUBLISH", crs2.encode_batch(Batch(topic, records=records)))
     text = client.response(request_id).text
@@ -153,7 +153,7 @@ def test_the_acknowledgement_names_first_and_last(client, topic):
     )
 
 
-def test_records_of_many_producers_are_kept_apart(client, topic):
+def test_each_record_keeps_its_own_producer_fields(client, topic):
     records = [Record(b"x", producer_id=b"p%d" % (n % 3), seq_num=n * n, epoch=-n) for n in range(9)]
     client.publish_batch(Batch(topic, records=records + [Record(b"nobody")]))
     got = client.consume(topic).records
@@ -166,7 +166,7 @@ def test_records_of_many_producers_are_kept_apart(client, topic):
 
 
 @pytest.mark.parametrize("compression", [0, 1, 2, 3])
-def test_every_column_of_a_record_comes_back(broker, topic, compression):
+def test_every_record_field_round_trips(broker, topic, compression):
     full = Record(
         EVERY_BYTE,
         timestamp=1_700_000_000_123,
@@ -225,7 +225,7 @@ def test_offsets_and_bounds_sent_by_the_client_are_ignored(client, topic):
 
 @pytest.mark.parametrize("value", [b"\xff", b"a\0b"])
 @pytest.mark.parametrize("name", ["producer_id", "event_type", "metadata"])
-def test_text_columns_refuse_what_text_cannot_hold(client, topic, name, value):
+def test_text_fields_reject_nul_and_invalid_utf8(client, topic, name, value):
     batch = Batch(topic, records=[Record(b"good"), Record(b"bad", **{name: value})])
     with pytest.raises(BrokerError) as caught:
         client.publish_batch(batch)
@@ -233,7 +233,7 @@ def test_text_columns_refuse_what_text_cannot_hold(client, topic, name, value):
     assert payloads(client, topic) == [] and client.is_open()
 
 
-def test_present_but_empty_values_are_taken(client, topic):
+def test_present_but_empty_values_are_accepted(client, topic):
     client.publish_batch(Batch(topic, records=[Record(b"x", presence=0x7F)]))
     assert payloads(client, topic) == [b"x"]
 
@@ -246,14 +246,14 @@ def test_a_batch_of_100000_records_is_stored_whole(client, topic):
     assert same([(r.offset, r.payload, r.key) for r in got], [(n, r.payload, r.key) for n, r in enumerate(records)])
 
 
-def test_a_large_batch_with_one_bad_record_is_refused_whole(client, topic):
+def test_one_invalid_record_rejects_a_whole_large_batch(client, topic):
     records = [Record(b"x" * 1000) for _ in range(2000)] + [Record(b"bad", event_type=b"\xff")]
     with pytest.raises(BrokerError):
         client.publish_batch(Batch(topic, records=records))
     assert payloads(client, topic) == []
 
 
-def test_a_batch_larger_than_one_stored_row_is_whole_at_every_moment(broker, client, topic):
+def test_a_batch_stored_in_several_rows_becomes_visible_atomically(broker, client, topic):
     """A reader that polls while batches of 1 MiB are appended never sees a part of one."""
     done = threading.Event()
 
@@ -275,7 +275,7 @@ def test_a_batch_larger_than_one_stored_row_is_whole_at_every_moment(broker, cli
 # ---- idempotence ----------------------------------------------------------------------------------
 
 
-def test_duplicates_in_front_are_skipped_and_the_rest_is_appended(client, topic):
+def test_leading_duplicates_are_skipped_and_the_rest_is_appended(client, topic):
     client.publish_batch(batch_of(topic, *[b"pad"] * 10))
     client.publish_batch(numbered(topic, 1, 2, 3))
     response = client.publish_batch(numbered(topic, 2, 3, 4, 5))
@@ -295,7 +295,7 @@ def test_duplicates_in_front_are_skipped_and_the_rest_is_appended(client, topic)
     assert payloads(client, topic)[15:] == [b"s6", b"s7"]
 
 
-def test_a_repeated_batch_names_its_original_offset(client, second_client, topic):
+def test_a_duplicate_batch_returns_its_original_offset(client, second_client, topic):
     for first in (1, 4, 7):
         client.publish_batch(numbered(topic, first, first + 1, first + 2))
     for connection in (client, second_client):
@@ -305,12 +305,12 @@ def test_a_repeated_batch_names_its_original_offset(client, second_client, topic
         assert connection.publish_batch(numbered(topic, 7, 8, 9))["last_offset"] == 8
 
 
-def test_a_batch_that_does_not_start_at_1_is_refused(client, topic):
+def test_a_first_sequence_other_than_1_is_rejected(client, topic):
     batch_rejected(client, numbered(topic, 2, 3), "broker_error", reason=Text("idempotency error"))
     assert payloads(client, topic) == []
 
 
-def test_an_older_epoch_refuses_the_whole_batch(client, topic):
+def test_an_older_epoch_rejects_the_whole_batch(client, topic):
     client.publish_batch(numbered(topic, 1, 2, epoch=5))
     batch_rejected(client, numbered(topic, 3, epoch=4), "stale_producer_epoch", producer="p", current="5", got="4")
     client.publish_batch(numbered(topic, 1, epoch=6))
@@ -318,7 +318,7 @@ def test_an_older_epoch_refuses_the_whole_batch(client, topic):
     assert payloads(client, topic) == [b"s1", b"s2", b"s1"]
 
 
-def test_a_batch_of_several_producers_is_judged_record_by_record(client, topic):
+def test_a_batch_of_several_producers_is_deduplicated_per_record(client, topic):
     def mixed(*pairs):
         records = [Record(b"%s%d" % (p, n), producer_id=p, seq_num=n, epoch=1) for p, n in pairs]
         return Batch(topic, records=records, acks="all", idempotent=True)
@@ -329,7 +329,7 @@ def test_a_batch_of_several_producers_is_judged_record_by_record(client, topic):
     assert payloads(client, topic) == [b"a1", b"b1", b"a2", b"b2", b"a3"]
 
 
-def test_a_producer_id_that_is_deduplicated_has_a_greatest_length(client, topic):
+def test_an_idempotent_producer_id_is_limited_to_1024_bytes(client, topic):
     """It is part of an index entry; ids in batches are not held to the rule of identifiers otherwise."""
     longest, longer, huge = b"p" * 1024, b"p" * 1025, b"h" * 100_000
     assert client.publish_batch(numbered(topic, 1, 2, producer=longest))["last_offset"] == 1
@@ -346,7 +346,7 @@ def test_a_producer_id_that_is_deduplicated_has_a_greatest_length(client, topic)
     assert payloads(client, topic) == [b"s1", b"s2", b"plain"]
 
 
-def test_records_without_producer_or_number_are_never_duplicates(client, topic):
+def test_records_without_producer_or_sequence_are_never_duplicates(client, topic):
     records = [
         Record(b"n"),
         Record(b"z", producer_id=b"p", seq_num=0, epoch=1),
@@ -357,7 +357,7 @@ def test_records_without_producer_or_number_are_never_duplicates(client, topic):
     assert payloads(client, topic) == [b"n", b"z", b"one", b"n", b"z"]
 
 
-def test_two_nodes_that_get_the_same_batch_store_it_once(broker, second_broker, client, topic):
+def test_two_brokers_that_get_the_same_batch_store_it_once(broker, second_broker, client, topic):
     gate, responses = threading.Barrier(6), []
 
     def send(target):
@@ -374,7 +374,7 @@ def test_two_nodes_that_get_the_same_batch_store_it_once(broker, second_broker, 
     assert payloads(client, topic) == [b"s%d" % n for n in range(1, 51)]
 
 
-def test_a_large_idempotent_batch_is_split_and_repeated_without_a_trace(client, topic):
+def test_a_large_idempotent_batch_is_deduplicated_across_rows(client, topic):
     big = [Record(b"x" * 1000, producer_id=b"p", seq_num=n, epoch=1) for n in range(1, 2001)]
     batch = Batch(topic, records=big, acks="all", idempotent=True)
     for _ in range(2):
@@ -382,7 +382,7 @@ def test_a_large_idempotent_batch_is_split_and_repeated_without_a_trace(client, 
     assert client.call("LIST_OFFSETS", topic=topic).ok_fields["offsets"].endswith("leo=2000:hwm=2000")
 
 
-def test_a_large_idempotent_batch_with_a_gap_leaves_nothing(client, topic):
+def test_a_large_idempotent_batch_with_a_gap_stores_nothing(client, topic):
     big = [Record(b"x" * 1000, producer_id=b"p", seq_num=n, epoch=1) for n in range(1, 2001)]
     big.append(Record(b"gap", producer_id=b"p", seq_num=5000, epoch=1))
     batch_rejected(

@@ -29,7 +29,7 @@ def stream_rejected(client, fields, code, **expected):
 
 
 @pytest.mark.parametrize("case", REJECTIONS)
-def test_stream_refuses(client, topic, case):
+def test_stream_rejects_invalid_requests(client, topic, case):
     changes, code, fields = REJECTIONS[case]
     stream_rejected(client, dict(topic=topic, partition="0", group="g") | changes, code, **fields)
 
@@ -52,7 +52,7 @@ def test_stream_checks_in_the_order_of_the_specification(client, make_topic):
 # ---- an open stream -------------------------------------------------------------------------------
 
 
-def test_what_is_there_and_what_comes_is_pushed(broker, client, topic):
+def test_existing_and_new_records_are_pushed(broker, client, topic):
     client.publish(topic, "a")
     with Stream(broker, topic) as stream:
         assert stream.payloads(1) == [b"a"]
@@ -71,7 +71,7 @@ def test_frames_are_compressed_as_negotiated(broker, client, topic, compression)
         assert [r.payload for r in frame.batch.records] == [b"x" * 1000]
 
 
-def test_the_batch_of_a_data_frame(broker, client, topic):
+def test_a_data_frame_is_a_batch_with_acks_1(broker, client, topic):
     client.publish_batch(
         Batch(topic, records=[Record(b"a", producer_id=b"p", seq_num=3), Record(b"b", producer_id=b"p", seq_num=9)])
     )
@@ -94,7 +94,7 @@ def test_a_stream_begins_at_its_offset_even_inside_a_stored_batch(broker, client
         assert stream.payloads(3) == [b"7", b"8", b"9"]
 
 
-def test_without_an_offset_auto_offset_reset_decides(broker, client, topic):
+def test_auto_offset_reset_applies_without_an_offset(broker, client, topic):
     client.publish(topic, "old")
     with Stream(broker, topic, group="late", autoOffsetReset="latest") as late:
         with Stream(broker, topic, group="early", autoOffsetReset="earliest") as early:
@@ -128,7 +128,7 @@ def test_a_large_backlog_arrives_whole_and_in_order(broker, client, topic):
     assert len(records[-1].payload) == large
 
 
-def test_keepalives_every_5_seconds_compressed_as_usual(broker, topic):
+def test_an_idle_stream_sends_compressed_keepalives_every_5_seconds(broker, topic):
     started = time.monotonic()
     with Stream(broker, topic, compressions=(1,)) as stream:
         frame = stream.frame()
@@ -137,7 +137,7 @@ def test_keepalives_every_5_seconds_compressed_as_usual(broker, topic):
     assert 4.9 < waited < 5 + 2 * SLOWNESS
 
 
-def test_what_the_client_sends_is_ignored(broker, client, topic):
+def test_client_input_on_a_stream_is_ignored(broker, client, topic):
     with Stream(broker, topic) as stream:
         stream.client.send_raw(b"\xff" * (1 << 20))
         stream.client.send("HELP")
@@ -145,7 +145,7 @@ def test_what_the_client_sends_is_ignored(broker, client, topic):
         assert stream.payloads(1) == [b"x"]
 
 
-def test_requests_behind_a_refused_stream_are_answered(client, topic):
+def test_requests_pipelined_behind_a_rejected_stream_are_served(client, topic):
     client.send("STREAM", dict(topic="no-such-topic", partition=0, group="g"), request_id=5)
     client.send("HELP", request_id=6)
     assert (client.recv().request_id, client.recv().request_id) == (5, 6)
@@ -164,7 +164,7 @@ def test_a_newer_stream_of_the_group_takes_over(broker, client, topic):
             assert newer.payloads(1) == other.payloads(1) == [b"b"]
 
 
-def test_a_draining_node_closes_its_streams_as_stopped(start_broker, database, new_name):
+def test_a_draining_broker_closes_its_streams_as_stopped(start_broker, database, new_name):
     broker, topic = start_broker(database), new_name()
     with broker.client() as client:
         client.call("CREATE", topic=topic, partitions=1)
@@ -176,7 +176,7 @@ def test_a_draining_node_closes_its_streams_as_stopped(start_broker, database, n
         broker.process.wait(120)
 
 
-def test_a_log_that_is_gone_closes_the_stream_as_removed(broker, client, topic, shared):
+def test_a_removed_log_closes_the_stream_as_removed(broker, client, topic, shared):
     """Also when no notification says so: the slow look finds it."""
     with Stream(broker, topic) as stream:
         client.publish(topic, "a")
@@ -188,7 +188,7 @@ def test_a_log_that_is_gone_closes_the_stream_as_removed(broker, client, topic, 
         assert stream.end() == {"reason": "removed", "offset": "1"}
 
 
-def test_an_offset_below_the_earliest_closes_the_stream(broker, client, topic, shared):
+def test_an_offset_below_the_log_start_closes_the_stream(broker, client, topic, shared):
     for n in range(3):
         client.publish(topic, f"{n}")
     sql(
@@ -206,7 +206,7 @@ def test_an_offset_below_the_earliest_closes_the_stream(broker, client, topic, s
         }
 
 
-def test_a_reader_that_takes_nothing_times_out(start_broker, database, new_name):
+def test_a_client_that_stops_reading_times_out(start_broker, database, new_name):
     broker, topic = start_broker(database, stream_timeout="1s"), new_name()
     with broker.client() as client:
         client.call("CREATE", topic=topic, partitions=1)
@@ -222,7 +222,7 @@ def test_a_reader_that_takes_nothing_times_out(start_broker, database, new_name)
             assert taken < 24
 
 
-def test_no_more_streams_than_the_setting_allows(start_broker, database, new_name):
+def test_max_stream_connections_is_enforced(start_broker, database, new_name):
     broker, topic = start_broker(database, max_stream_connections=2), new_name()
     with broker.client() as client:
         client.call("CREATE", topic=topic, partitions=1)
@@ -235,20 +235,20 @@ def test_no_more_streams_than_the_setting_allows(start_broker, database, new_nam
             assert c.payloads(1) == [b"x"]
 
 
-def test_a_client_that_goes_away_takes_its_stream_along(start_broker, database, new_name):
+def test_a_disconnect_ends_the_stream(start_broker, database, new_name):
     broker, topic = start_broker(database), new_name()
     with broker.client() as client:
         client.call("CREATE", topic=topic, partitions=1)
         stream = Stream(broker, topic)
         wait_until(lambda: broker.metric("pgcursus_connections") == 2, what="the stream's connection")
         stream.client.close()
-        wait_until(lambda: broker.metric("pgcursus_connections") == 1, what="its end")
+        wait_until(lambda: broker.metric("pgcursus_connections") == 1, what="the end of the stream")
 
 
 # ---- isolation ------------------------------------------------------------------------------------
 
 
-def test_nothing_from_an_open_transaction_on_is_pushed(broker, second_client, topic, shared):
+def test_read_committed_stops_at_the_last_stable_offset(broker, second_client, topic, shared):
     """The rows are marked by hand, and published through the other node, so that this one has none of them cached."""
     for name in "atc":
         second_client.publish(topic, name)
@@ -287,7 +287,7 @@ def test_nothing_from_an_open_transaction_on_is_pushed(broker, second_client, to
 # ---- cost -----------------------------------------------------------------------------------------
 
 
-def test_a_hundred_streams_cost_one_fetch_a_batch_at_most(start_broker, database, new_name):
+def test_many_streams_share_one_fetch_per_batch(start_broker, database, new_name):
     broker, topic = start_broker(database, wait_poll_interval_ms=3600000), new_name()
     with broker.client() as client:
         client.call("CREATE", topic=topic, partitions=1)
@@ -305,7 +305,7 @@ def test_a_hundred_streams_cost_one_fetch_a_batch_at_most(start_broker, database
                 stream.client.close()
 
 
-def test_idle_readers_cost_next_to_nothing(broker, client, make_topic):
+def test_idle_consumers_cause_almost_no_queries(broker, client, make_topic):
     topics = [make_topic() for _ in range(10)]
 
     def statements(seconds):
@@ -330,7 +330,7 @@ def test_idle_readers_cost_next_to_nothing(broker, client, make_topic):
             poll.close()
 
 
-def test_readers_that_stopped_reading_hold_little_and_stop_nobody(start_broker, database, new_name):
+def test_stalled_consumers_use_bounded_memory_and_block_no_others(start_broker, database, new_name):
     """Each is owed 20 MB, of which the kernel takes some; of the node's memory each holds one frame."""
     broker, topic = start_broker(database), new_name()
     with broker.client((3,)) as client:

@@ -106,7 +106,7 @@ CASES = [(command, case) for command, cases in REJECTIONS.items() for case in ca
 
 
 @pytest.mark.parametrize("command,case", CASES, ids=[f"{command}-{case}" for command, case in CASES])
-def test_refusals(client, topic, command, case):
+def test_an_invalid_request_is_rejected_and_changes_nothing(client, topic, command, case):
     request, code, fields = REJECTIONS[command][case]
     request = {"topic": topic} | request
     if code == "topic_revision_conflict":
@@ -143,7 +143,7 @@ def revision(client, topic):
     return int(fields["revision"]), int(fields["lifecycle_epoch"])
 
 
-def test_alter_changes_the_minimum_and_the_revision_only_when_it_changes(client, topic):
+def test_alter_raises_the_revision_only_when_the_value_changes(client, topic):
     def alter(value):
         return client.call("ALTER_TOPIC_CONFIG", topic=topic, min_in_sync_replicas=value, partitions="9").text
 
@@ -161,7 +161,7 @@ def test_alter_changes_the_minimum_and_the_revision_only_when_it_changes(client,
     assert client.call("METADATA", topic=topic).ok_fields["partitions"] == "1", "nothing else can be altered"
 
 
-def test_delete_is_complete_and_a_namesake_inherits_nothing(client, second_client, make_topic):
+def test_a_recreated_topic_inherits_nothing_from_the_deleted_one(client, second_client, make_topic):
     name = make_topic(partitions=2, retention_hours=9, auth_policy="deny_write", idempotent=True)
     client.call("CREATE", topic=name, auth_policy="open")
     for sequence in (1, 2, 3):
@@ -185,7 +185,7 @@ def test_delete_is_complete_and_a_namesake_inherits_nothing(client, second_clien
     assert [r.payload for r in second_client.consume(name).records] == [b"new"]
 
 
-def test_truncate_empties_and_keeps_the_definition(client, second_client, make_topic):
+def test_truncate_removes_the_records_and_keeps_the_definition(client, second_client, make_topic):
     name = make_topic(partitions=2, retention_hours=9, idempotent=True)
     for partition in (0, 1):
         for sequence in (1, 2):
@@ -217,7 +217,7 @@ def test_truncate_empties_and_keeps_the_definition(client, second_client, make_t
     assert client.call("TRUNCATE", topic=name, expected_revision=3).ok_fields["lifecycle_epoch"] == "3"
 
 
-def test_active_members_block_and_inactive_groups_go_along(client, second_client, make_topic):
+def test_active_members_block_delete_and_truncate_and_empty_groups_are_dropped(client, second_client, make_topic):
     name, other = make_topic(partitions=2), make_topic()
     group = f"group-of-{name}"
 
@@ -249,7 +249,7 @@ def test_active_members_block_and_inactive_groups_go_along(client, second_client
     rejected(second_client, "GROUP_STATUS", {"group": group}, "group_not_found", group=group)
 
 
-def test_an_open_transaction_blocks(client, second_client, topic):
+def test_an_open_transaction_blocks_delete_and_truncate(client, second_client, topic):
     producer = {"transactional_id": f"tx-of-{topic}"}
     producer |= {
         k: v for k, v in client.call("INIT_PRODUCER_ID", **producer).ok_fields.items() if k in ("producerId", "epoch")
@@ -274,7 +274,7 @@ def test_an_open_transaction_blocks(client, second_client, topic):
     assert client.call("TXN_STATUS", **producer).text.startswith("OK")
 
 
-def test_what_postgresql_refuses_is_named_and_changes_nothing(start_broker, database):
+def test_a_database_error_is_reported_and_changes_nothing(start_broker, database):
     broker = start_broker(database)
     with broker.client() as client:
         client.call("CREATE", topic="t", partitions=1)
@@ -316,7 +316,7 @@ def test_what_postgresql_refuses_is_named_and_changes_nothing(start_broker, data
 # ---- while others use the topic -------------------------------------------------------------------
 
 
-def test_long_polls_of_a_deleted_topic_end_at_once(broker, second_broker, client, topic):
+def test_delete_ends_long_polls_with_topic_not_found(broker, second_broker, client, topic):
     client.publish(topic, "x")
     with broker.client() as here, second_broker.client() as there:
         here.consume(topic), there.consume(topic)  # both nodes know the topic
@@ -335,7 +335,7 @@ def test_long_polls_of_a_deleted_topic_end_at_once(broker, second_broker, client
             assert caught.value.code == "topic_not_found"
 
 
-def test_long_polls_of_a_truncated_topic_learn_that_their_offset_is_gone(broker, second_broker, client, topic):
+def test_truncate_ends_long_polls_with_offset_out_of_range(broker, second_broker, client, topic):
     client.publish(topic, "x")
     with broker.client() as here, second_broker.client() as there:
         here.consume(topic), there.consume(topic)
@@ -352,7 +352,7 @@ def test_long_polls_of_a_truncated_topic_learn_that_their_offset_is_gone(broker,
             )
 
 
-def test_deletion_waits_for_a_publishing_transaction_and_then_takes_it_along(broker, client, make_topic):
+def test_delete_waits_for_a_publishing_sql_transaction(broker, client, make_topic):
     name = make_topic(partitions=2)
     with SqlSession(broker.dsn) as session, broker.client() as other:
         session.run(f"BEGIN; SELECT pgcursus.publish_now('{name}', NULL, 'from SQL', partition => 1)")
@@ -364,7 +364,7 @@ def test_deletion_waits_for_a_publishing_transaction_and_then_takes_it_along(bro
     rejected(client, "METADATA", {"topic": name}, "topic_not_found", topic=name)
 
 
-def test_deletion_gives_up_in_time_and_lets_publishers_through_meanwhile(start_broker, database):
+def test_a_blocked_delete_times_out_without_blocking_producers(start_broker, database):
     broker = start_broker(database, client_request_timeout_ms=5000)
     with broker.client() as client, broker.client() as publisher:
         client.call("CREATE", topic="t", partitions=2)
@@ -373,7 +373,7 @@ def test_deletion_gives_up_in_time_and_lets_publishers_through_meanwhile(start_b
             request, published = client.send("DELETE", {"topic": "t"}), 0
             while not select.select([client.sock], [], [], 0)[0]:
                 published += publisher.publish("t", "x", 0)["last_offset"] >= 0
-            assert published >= 3, "a deletion that waits must not keep every partition"
+            assert published >= 3, "a waiting delete must not hold every partition lock"
             with pytest.raises(BrokerError) as caught:
                 client.response(request)
             assert (caught.value.code, caught.value.fields) == ("request_timeout", {"outcome": "not_accepted"})
@@ -409,7 +409,7 @@ def eight_clients(broker, second_broker):
         client.close()
 
 
-def test_of_simultaneous_truncations_one_happens(eight_clients, make_topic):
+def test_one_of_several_concurrent_truncates_succeeds(eight_clients, make_topic):
     name = make_topic(partitions=2)
     for round_number in (1, 2, 3):
         responses = in_parallel(
@@ -420,7 +420,7 @@ def test_of_simultaneous_truncations_one_happens(eight_clients, make_topic):
         assert revision(eight_clients[0], name) == (round_number + 1, round_number + 1)
 
 
-def test_of_simultaneous_deletions_one_happens(eight_clients, make_topic):
+def test_one_of_several_concurrent_deletes_succeeds(eight_clients, make_topic):
     name = make_topic(partitions=2)
     responses = in_parallel(
         [lambda c=c, n=n: c.call("DELETE", topic=name, if_exists=n % 2 == 0) for n, c in enumerate(eight_clients)]
@@ -428,10 +428,10 @@ def test_of_simultaneous_deletions_one_happens(eight_clients, make_topic):
     texts = [a.text for a in responses if not isinstance(a, BrokerError)]
     assert texts.count(f"OK topic={name} deleted=true") == 1
     assert {a.code for a in responses if isinstance(a, BrokerError)} <= {"topic_not_found"}
-    assert len(texts) >= 4, "if_exists never refuses"
+    assert len(texts) >= 4, "if_exists never rejects"
 
 
-def test_patches_and_alterations_of_different_fields_all_survive(eight_clients, make_topic):
+def test_concurrent_changes_to_different_fields_all_apply(eight_clients, make_topic):
     name = make_topic(partitions=1)
     requests = [
         ("CREATE", {"retention_hours": 5}),
@@ -477,7 +477,7 @@ class Publisher(threading.Thread):
                     return
 
 
-def test_no_record_outlives_its_log_and_none_acknowledged_later_is_lost(broker, second_broker, make_topic):
+def test_delete_and_truncate_under_load_drop_only_earlier_records(broker, second_broker, make_topic):
     """The topic is truncated, deleted and made again by both nodes while both publish.
 
     Of a record acknowledged before the last switch of the log began nothing is left; a record whose publish began
@@ -508,13 +508,13 @@ def test_no_record_outlives_its_log_and_none_acknowledged_later_is_lost(broker, 
         for publisher in publishers:
             publisher.join(120)
         records = there.consume_all(name)
-        assert records == here.consume_all(name), "both nodes see the same log"
+        assert records == here.consume_all(name), "both brokers see the same log"
     assert not [w for p in publishers for w in p.wrong]
     found = {r.payload: r.offset for r in records}
     assert [r.offset for r in records] == list(range(len(records))) and len(found) == len(records)
     acked = {record: response for p in publishers for record, response in p.acked.items()}
     survivors = [record for record in found if record in acked and acked[record][1] < switch_began]
-    assert not survivors, "records of an old log are there"
+    assert not survivors, "records of an old log survived"
     later = {record: response[2] for record, response in acked.items() if response[0] > switch_ended}
     assert {record: found.get(record) for record in later} == later
 

@@ -199,7 +199,7 @@ REJECTIONS = {
 
 
 @pytest.mark.parametrize("case", REJECTIONS)
-def test_create_refuses(client, new_name, case):
+def test_create_rejects_invalid_requests(client, new_name, case):
     before, request, code, fields = REJECTIONS[case]
     name = new_name()
     if before is not None:
@@ -215,7 +215,7 @@ def test_create_refuses(client, new_name, case):
 
 
 @pytest.mark.parametrize("name", ["", None])
-def test_create_without_a_name_is_refused(client, name):
+def test_create_without_a_name_is_rejected(client, name):
     fields = {} if name is None else {"topic": name}
     rejected(client, "CREATE", fields, "missing_topic", expected=Text())
 
@@ -247,13 +247,13 @@ def test_create_without_a_name_is_refused(client, name):
         "a ",
     ],
 )
-def test_create_refuses_names_outside_the_alphabet(client, name):
+def test_create_rejects_invalid_names(client, name):
     shown = name.decode(errors="surrogateescape") if isinstance(name, bytes) else name
     rejected(client, "CREATE", {"topic": name}, "invalid_topic_name", topic=shown, reason=Text())
 
 
 @pytest.mark.parametrize("stem", ["A.b_c-D=9", "-", "=", "...", "x" * 200])
-def test_create_accepts_every_letter_of_the_alphabet(client, new_name, stem):
+def test_create_accepts_every_valid_name_character(client, new_name, stem):
     name = (stem + "." + new_name())[:249]
     assert client.call("CREATE", topic=name).text == line(name)
 
@@ -320,7 +320,7 @@ def test_create_checks_in_the_order_of_the_specification(client):
     rejected(client, "CREATE", fields, "invalid_topic_policy", field="cleanup_policy", reason=Text())
 
 
-def test_capacity_limits_are_kept(start_broker, database):
+def test_topic_and_partition_limits_are_enforced(start_broker, database):
     broker = start_broker(database, max_topics=2, max_partitions_per_topic=3, max_partitions=5)
     with broker.client() as client:
         rejected(client, "CREATE", {"topic": "a", "partitions": 4}, "create_topic_failed", topic="a", reason=Text())
@@ -340,7 +340,7 @@ def test_create_prints_every_field_in_order(client, new_name):
     assert client.call("CREATE", topic=name, partitions=2).text == line(name, partitions=2)
 
 
-def test_create_takes_every_field(client, new_name):
+def test_create_accepts_every_field(client, new_name):
     name = new_name()
     given = dict(
         partitions="+3",
@@ -381,13 +381,13 @@ def test_create_shows_aggregate_replay_only_when_set(client, new_name):
     assert text == line(name, event_sourcing="true", idempotent="true", aggregate_replay="true")
 
 
-def test_create_accepts_64_bit_numbers_where_the_rule_does(client, new_name):
+def test_create_accepts_64_bit_retention_values(client, new_name):
     name, big = new_name(), (1 << 63) - 1
     text = client.call("CREATE", topic=name, retention_hours=big, retention_bytes=big).text
     assert text == line(name, retention_hours=big, retention_bytes=big)
 
 
-def test_a_large_replication_factor_is_never_cut(client, new_name):
+def test_a_large_replication_factor_is_never_truncated(client, new_name):
     name, big = new_name(), (1 << 32) + 1
     try:
         assert client.call("CREATE", topic=name, replication_factor=big).text == line(name, replication_factor=big)
@@ -429,7 +429,7 @@ def test_patches_raise_the_revision_once_per_effective_change(client, new_name):
     )
 
 
-def test_growing_adds_empty_partitions_and_keeps_the_records(client, new_name):
+def test_adding_partitions_keeps_existing_records(client, new_name):
     name = new_name()
     client.call("CREATE", topic=name, partitions=1)
     client.publish(name, "kept")
@@ -440,7 +440,7 @@ def test_growing_adds_empty_partitions_and_keeps_the_records(client, new_name):
     assert client.publish(name, "new", partition=2)["last_offset"] == 0
 
 
-def test_growth_is_seen_by_the_other_node_at_once(client, second_client, make_topic):
+def test_added_partitions_are_visible_on_another_broker_at_once(client, second_client, make_topic):
     name = make_topic(partitions=1)
     second_client.publish(name, "x", partition=0)
     client.call("CREATE", topic=name, partitions=2)
@@ -477,7 +477,7 @@ def test_simultaneous_patches_of_different_fields_all_survive(broker, second_bro
         )
 
 
-def test_simultaneous_creators_make_one_topic(broker, second_broker, new_name):
+def test_concurrent_creates_yield_one_topic(broker, second_broker, new_name):
     name, responses, gate = new_name(), [], threading.Barrier(8)
 
     def create(target):
@@ -504,7 +504,7 @@ def test_the_internal_topic_is_reserved(client):
 # ---- LIST, HELP -----------------------------------------------------------------------------------
 
 
-def test_list_is_sorted_by_bytes_and_hides_what_may_not_be_read(start_broker, database):
+def test_list_is_sorted_bytewise_and_omits_unreadable_topics(start_broker, database):
     with start_broker(database).client() as client:
         assert client.call("LIST").text == "OK count=0 topics="
         for name, policy in {
@@ -564,7 +564,7 @@ def test_describe_has_the_keys_in_order(client, make_topic):
         assert isinstance(partition["replicas"], list) and isinstance(partition["isr"], list)
 
 
-def test_describe_leaves_out_what_is_not_set(client, make_topic):
+def test_describe_omits_unset_fields(client, make_topic):
     policy = client.call("DESCRIBE", topic=make_topic()).json["definition"]["policy"]
     assert policy == {"cleanup_policy": "delete", "partitioner": "hash_key", "auth_policy": "open"}
 
@@ -601,14 +601,14 @@ def test_list_offsets_prints_each_partition(client, make_topic):
 
 
 @pytest.mark.parametrize("partition", ["x", "1.0", " 0", "0x0", 1 << 64])
-def test_list_offsets_refuses_malformed_partitions(client, topic, partition):
+def test_list_offsets_rejects_malformed_partitions(client, topic, partition):
     rejected(
         client, "LIST_OFFSETS", {"topic": topic, "partition": partition}, "invalid_partition", command="LIST_OFFSETS"
     )
 
 
 @pytest.mark.parametrize("partition", [-1, 1, 7, 1 << 32, (1 << 63) - 1])
-def test_list_offsets_refuses_partitions_that_are_not_there(client, topic, partition):
+def test_list_offsets_rejects_unknown_partitions(client, topic, partition):
     rejected(
         client,
         "LIST_OFFSETS",
@@ -618,7 +618,7 @@ def test_list_offsets_refuses_partitions_that_are_not_there(client, topic, parti
     )
 
 
-def test_list_offsets_refuses_unreadable_topics(client, make_topic):
+def test_list_offsets_rejects_unreadable_topics(client, make_topic):
     name = make_topic(auth_policy="deny_read")
     rejected(
         client,
@@ -647,7 +647,7 @@ def test_reading_commands_need_a_known_topic(client, new_name, command):
 
 @pytest.mark.parametrize("name", ["'; DROP TABLE x; --", "a\0b", "über", b"\xff\xfe", "x" * 100_000, "a\nb c"])
 @pytest.mark.parametrize("command", MISSING)
-def test_odd_names_are_just_unknown_topics(client, command, name):
+def test_malformed_topic_names_are_not_found(client, command, name):
     with pytest.raises(BrokerError) as caught:
         client.call(command, topic=name)
     assert (caught.value.code, list(caught.value.fields)) == ("topic_not_found", ["topic"])
@@ -660,7 +660,7 @@ PUBLIC = [name for name in COMMANDS if name not in INTERNAL_COMMANDS + ["NEGOTIA
 
 
 @pytest.mark.parametrize("command", PUBLIC)
-def test_every_public_command_answers(client, command):
+def test_every_public_command_gets_a_response(client, command):
     request_id = client.send(command, {"topic": "made-by-public-commands", "group": "g", "member": "m"})
     try:
         client.response(request_id, command)
@@ -670,7 +670,7 @@ def test_every_public_command_answers(client, command):
 
 
 @pytest.mark.parametrize("command", ["STREAM", "READ_STREAM"])
-def test_streaming_commands_refuse_with_an_error_frame(client, command):
+def test_streaming_commands_reject_with_an_error_frame(client, command):
     request_id = client.send(command, {})
     frame = client.recv()
     assert (frame.request_id, frame.status) == (request_id, crs2.ERROR)

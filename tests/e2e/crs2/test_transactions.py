@@ -31,7 +31,7 @@ def everything(client, topic, partition=0):
     return client.consume(topic, partition, isolation="read_uncommitted").records
 
 
-def test_a_reader_that_waits_behind_an_aborted_transaction_reads_it_once(start_broker, database):
+def test_a_long_poll_behind_an_aborted_transaction_reads_it_once(start_broker, database):
     broker = start_broker(database, wait_poll_interval_ms=10)
     with broker.client() as client:
         client.call("CREATE", topic="t", partitions=1)
@@ -102,7 +102,7 @@ def changed(fields, changes):
 
 
 @pytest.mark.parametrize("case", PUBLISH_REJECTIONS)
-def test_txn_publish_refuses_and_stores_nothing(client, topic, txn, case):
+def test_a_rejected_txn_publish_stores_nothing(client, topic, txn, case):
     changes, code, fields = PUBLISH_REJECTIONS[case]
     request = changed(txn.session | dict(topic=topic, message="x", seqNum="1"), changes)
     rejected(client, "TXN_PUBLISH", request, code, **(C("TXN_PUBLISH") if fields is None else fields))
@@ -137,13 +137,13 @@ def test_txn_publish_checks_in_order(client, make_topic, txn, new_name):
 
 @pytest.mark.parametrize("command", ["BEGIN_TXN", "END_TXN"])
 @pytest.mark.parametrize("case", SESSION_REJECTIONS)
-def test_begin_and_end_check_their_session(client, txn, command, case):
+def test_begin_and_end_validate_the_producer_fields(client, txn, command, case):
     changes, code, fields = SESSION_REJECTIONS[case]
     request = changed(txn.session | {"result": "abort"}, changes)
     rejected(client, command, request, code, **(C(command) if fields is None else fields))
 
 
-def test_begin_refusals(client, txn):
+def test_begin_rejects_a_fenced_or_already_used_epoch(client, txn):
     fenced = dict(transactional_id=txn.name, current_epoch="1")
     rejected(
         client,
@@ -163,7 +163,7 @@ def test_begin_refusals(client, txn):
 
 
 @pytest.mark.parametrize("result", [None, "", "x", "committed"])
-def test_end_refuses_other_results(client, txn, result):
+def test_end_txn_rejects_an_invalid_result(client, txn, result):
     txn.begin()
     rejected(
         client, "END_TXN", changed(txn.session, {"result": result}), "invalid_transaction_result", value=result or ""
@@ -172,14 +172,14 @@ def test_end_refuses_other_results(client, txn, result):
 
 
 @pytest.mark.parametrize("name", ["result", "action", "state"])
-def test_end_takes_its_result_by_every_name_in_any_case(client, txn, name):
+def test_end_txn_accepts_every_alias_of_result_in_any_case(client, txn, name):
     txn.begin()
     assert client.call("END_TXN", **txn.session, **{name: "Commit"}).text == (
         f"OK transactional_id={txn.name} state=committed messages=0 offsets=0"
     )
 
 
-def test_status_and_init_refusals(client):
+def test_status_and_init_reject_invalid_requests(client):
     rejected(client, "TXN_STATUS", {}, "missing_transactional_id", command="TXN_STATUS")
     rejected(client, "TXN_STATUS", {"transactional_id": "never"}, "transaction_not_found", reason=Text("never"))
     rejected(client, "INIT_PRODUCER_ID", {}, "missing_transactional_id", command="INIT_PRODUCER_ID")
@@ -195,7 +195,7 @@ def test_status_and_init_refusals(client):
 # ---- states ----
 
 
-def test_the_worked_run(client, topic, new_name):
+def test_a_transaction_runs_from_init_to_commit(client, topic, new_name):
     """From INIT_PRODUCER_ID to END_TXN, without a group."""
     txn = Txn(client, new_name()).begin()
     assert txn.epoch == 0 and txn.producer.startswith("txn-") and len(txn.producer) == 20
@@ -225,7 +225,7 @@ def test_the_worked_run(client, topic, new_name):
     )
 
 
-def test_ends_by_state(client, topic, txn):
+def test_end_txn_follows_the_transaction_state_machine(client, topic, txn):
     aborted = ("transaction_aborted", {"transactional_id": txn.name})
     rejected(client, "END_TXN", txn.session | {"result": "commit"}, aborted[0], **aborted[1])
     assert txn.status() == ("aborted", 0, 0, 0)
@@ -247,11 +247,11 @@ def test_ends_by_state(client, topic, txn):
     assert txn.status() == ("aborted", 1, 1, 0)
 
 
-def test_requests_sent_again_append_once_wherever_they_are_sent(client, second_client, make_topic, txn):
+def test_a_retried_txn_publish_is_appended_once_on_any_broker(client, second_client, make_topic, txn):
     topic = make_topic(partitions=4)
     txn.begin()
     partitions = [txn.publish(topic, f"m{n}", number=n, partition="-1") for n in range(1, 9)]
-    assert sorted(partitions) == [0, 0, 1, 1, 2, 2, 3, 3], "without a key records take turns"
+    assert sorted(partitions) == [0, 0, 1, 1, 2, 2, 3, 3], "keyless records are assigned round-robin"
     keyed = txn.publish(topic, "k", number=9, key="user-1")
     assert keyed == 0
     again = Txn.__new__(Txn)
@@ -269,7 +269,7 @@ def test_requests_sent_again_append_once_wherever_they_are_sent(client, second_c
     assert sum(len(committed(client, topic, p)) for p in range(4)) == 10
 
 
-def test_requests_may_have_any_numbers_on_an_idempotent_topic_too(client, make_topic, txn):
+def test_txn_sequence_numbers_are_arbitrary_even_on_an_idempotent_topic(client, make_topic, txn):
     topic = make_topic(partitions=1, idempotent=True)
     txn.begin()
     txn.publish(topic, "a", number=7)
@@ -319,7 +319,7 @@ def test_stored_records_and_markers_are_exact(client, make_topic, txn):
 
 
 @pytest.mark.parametrize("result, seen", [("commit", 8), ("abort", 3)])
-def test_uncommitted_records_hold_what_follows(client, second_client, topic, txn, result, seen):
+def test_an_open_transaction_hides_later_records_from_read_committed(client, second_client, topic, txn, result, seen):
     """CASES.md 2."""
     txn.begin()
     for n in range(5):
@@ -338,7 +338,7 @@ def test_uncommitted_records_hold_what_follows(client, second_client, topic, txn
         assert [r.transaction_marker for r in everything(reader, topic)][8:] == [result.encode()]
 
 
-def test_a_reader_waits_for_the_end_of_a_transaction(broker, second_broker, client, second_client, topic, txn):
+def test_a_long_poll_waits_for_the_end_of_a_transaction(broker, second_broker, client, second_client, topic, txn):
     txn.begin()
     txn.publish(topic, "a")
     for reader in (client, second_client):
@@ -362,7 +362,7 @@ def test_a_reader_waits_for_the_end_of_a_transaction(broker, second_broker, clie
     assert list(got.values()) == [[(0, b"a")]] * 2
 
 
-def test_a_position_can_reach_the_end(client, topic, new_name):
+def test_consumers_skip_markers_and_aborted_records_up_to_the_log_end(client, topic, new_name):
     """CASES.md 6: markers and aborted records are passed over."""
     for result in ("commit", "commit", "abort", "abort"):
         txn = Txn(client, new_name()).begin()
@@ -376,7 +376,7 @@ def test_a_position_can_reach_the_end(client, topic, new_name):
     assert committed(client, topic, offset=8) == [(8, b"after")]
 
 
-def test_many_aborted_records_are_skipped_in_one_answer(client, topic, txn):
+def test_many_aborted_records_are_skipped_in_one_response(client, topic, txn):
     """CASES.md 5: also from the middle, and over batches."""
     for n in range(3):
         txn.begin()
@@ -389,7 +389,7 @@ def test_many_aborted_records_are_skipped_in_one_answer(client, topic, txn):
     assert [p for _, p in committed(client, topic, offset=50, batch="1")] == [b"p1"]
 
 
-def test_an_open_transaction_holds_its_partitions_only(client, make_topic, txn):
+def test_an_open_transaction_blocks_only_its_own_partitions(client, make_topic, txn):
     topic = make_topic(partitions=2)
     txn.begin()
     txn.publish(topic, "x", partition="0")
@@ -402,7 +402,7 @@ def test_an_open_transaction_holds_its_partitions_only(client, make_topic, txn):
 # ---- fences and deadlines ----
 
 
-def test_a_new_session_ends_and_fences_the_old_one(client, second_client, topic, txn):
+def test_a_new_epoch_aborts_and_fences_the_previous_one(client, second_client, topic, txn):
     """CASES.md 10: a delayed END of the old session does not touch the new one."""
     txn.begin()
     txn.publish(topic, "old")
@@ -448,7 +448,7 @@ def test_fencing_holds_against_publishes_in_flight(broker, client, second_client
     assert records[-1].transaction_marker == b"abort"
 
 
-def test_deadlines_are_kept_by_touch_and_by_housekeeping(database, start_broker):
+def test_transactions_time_out_on_access_and_by_housekeeping(database, start_broker):
     broker = start_broker(database, transaction_timeout_ms=4000, transaction_check_interval_ms=200)
     with broker.client() as client:
         client.call("CREATE", topic="t", partitions="1")
@@ -468,12 +468,12 @@ def test_deadlines_are_kept_by_touch_and_by_housekeeping(database, start_broker)
         )
         assert touched.end("abort") == ("aborted", 1, 0)
         client.publish("t", "after")
-        harness.wait_until(lambda: committed(client, "t"), 10 * harness.SLOWNESS, what="the sweep")
+        harness.wait_until(lambda: committed(client, "t"), 10 * harness.SLOWNESS, what="the abort by housekeeping")
         assert [p for _, p in committed(client, "t")] == [b"after"]
         assert left.status() == ("aborted", 1, 1, 0)
 
 
-def test_transactions_survive_their_node(database, start_broker):
+def test_a_transaction_survives_a_broker_kill(database, start_broker):
     first, second = start_broker(database), start_broker(database)
     with first.client() as client:
         client.call("CREATE", topic="t", partitions="2")
@@ -549,21 +549,21 @@ def member(client, make_topic, new_name):
     return Member(client, new_name(), topic)
 
 
-def test_staged_offsets_are_the_group_s_when_the_transaction_commits(client, second_client, member, topic, txn):
+def test_transactional_offsets_take_effect_at_commit(client, second_client, member, topic, txn):
     txn.begin()
     txn.publish(topic, "out")
     member.stage(txn, "P0:5,P1:7")
     member.stage(txn, "P0:5")
     member.stage(txn, "P0:6")
     assert txn.status() == ("open", 1, 1, 2)
-    assert member.committed() == 0, "until the commit nothing moves"
+    assert member.committed() == 0, "the offset changes only at commit"
     assert txn.end() == ("committed", 1, 2)
     for reader in (client, second_client):
         assert (member.committed(reader), member.committed(reader, 1)) == (6, 7)
     assert txn.end() == ("committed", 1, 2)
 
 
-def test_nothing_beyond_the_end_is_staged(client, member, txn):
+def test_a_transactional_offset_beyond_the_log_end_is_rejected(client, member, txn):
     txn.begin()
     rejected(
         client,
@@ -577,7 +577,7 @@ def test_nothing_beyond_the_end_is_staged(client, member, txn):
     )
 
 
-def test_staged_offsets_are_dropped_with_an_abort(member, txn):
+def test_transactional_offsets_are_discarded_on_abort(member, txn):
     member.commit(3)
     txn.begin()
     member.stage(txn, "P0:5")
@@ -585,7 +585,7 @@ def test_staged_offsets_are_dropped_with_an_abort(member, txn):
     assert member.committed() == 3
 
 
-def test_an_ordinary_commit_meanwhile_is_not_undone(client, member, txn):
+def test_a_transaction_cannot_lower_an_offset_committed_meanwhile(client, member, txn):
     """CASES.md 4: the staged set is validated again, the result is monotonic."""
     txn.begin()
     member.stage(txn, "P0:10")
@@ -604,7 +604,7 @@ def test_an_ordinary_commit_meanwhile_is_not_undone(client, member, txn):
     assert member.committed() == 12
 
 
-def test_a_rebalance_between_staging_and_commit_refuses_the_commit(client, member, topic, txn):
+def test_a_rebalance_after_send_offsets_fails_the_commit(client, member, topic, txn):
     """CASES.md 12, for transactions."""
     txn.begin()
     txn.publish(topic, "out")
@@ -644,7 +644,7 @@ OFFSET_REJECTIONS = SESSION_REJECTIONS | {
 
 
 @pytest.mark.parametrize("case", OFFSET_REJECTIONS)
-def test_send_offsets_refuses(client, member, txn, case):
+def test_send_offsets_rejects_invalid_requests(client, member, txn, case):
     changes, code, fields = OFFSET_REJECTIONS[case]
     request = changed(txn.session | member.membership | {"offsets": "P0:1"}, changes)
     rejected(client, "SEND_OFFSETS_TO_TXN", request, code, **(C("SEND_OFFSETS_TO_TXN") if fields is None else fields))
@@ -694,7 +694,7 @@ def test_send_offsets_checks_owner_scope_and_order(client, make_topic, member, t
         "offset_regression",
         reason=Text("current=3", "got=2"),
     )
-    assert txn.status()[3] == 0, "a refused call stages nothing"
+    assert txn.status()[3] == 0, "a rejected request adds no offsets"
     member.stage(txn, "P0:4,P1:4")
     rejected(
         client,
@@ -734,7 +734,7 @@ def version_of(client, topic, key):
     return client.call("STREAM_VERSION", topic=topic, key=key).text
 
 
-def test_an_event_in_a_transaction_counts_with_the_commit(client, second_client, events, txn):
+def test_a_transactional_event_takes_effect_at_commit(client, second_client, events, txn):
     before = version_of(client, events, "k")
     txn.begin()
     response = append_event(client, txn, events, "k", 1, 1, event_type="made", metadata="m").ok_fields
@@ -767,7 +767,7 @@ def test_an_event_in_a_transaction_counts_with_the_commit(client, second_client,
     ]
 
 
-def test_an_aborted_event_leaves_its_version_free(client, events, txn):
+def test_an_aborted_event_releases_its_version(client, events, txn):
     txn.begin()
     append_event(client, txn, events, "k", 1, 1)
     txn.end("abort")
@@ -793,14 +793,14 @@ EVENT_REJECTIONS = {
 
 
 @pytest.mark.parametrize("case", EVENT_REJECTIONS)
-def test_txn_append_stream_refuses(client, events, txn, case):
+def test_txn_append_stream_rejects_invalid_requests(client, events, txn, case):
     changes, code, fields = EVENT_REJECTIONS[case]
     request = changed(txn.session | dict(topic=events, key="k", expected_version="1", seqNum="1", message="e"), changes)
     rejected(client, "TXN_APPEND_STREAM", request, code, **(C("TXN_APPEND_STREAM") if fields is None else fields))
     assert all(client.consume(events, p, isolation="read_uncommitted").records == [] for p in (0, 1))
 
 
-def test_txn_append_stream_refuses_by_topic_and_stream(client, make_topic, topic, events, txn):
+def test_txn_append_stream_checks_the_topic_and_the_version(client, make_topic, topic, events, txn):
     txn.begin()
     request = txn.session | dict(topic=events, key="k", expected_version="1", seqNum="1", message="e")
     replay = make_topic(event_sourcing=True, idempotent=True, aggregate_replay=True)
@@ -856,7 +856,7 @@ def record(txn, topic, number):
     return txn.session | dict(topic=topic, message=f"m{number}", seqNum=str(number))
 
 
-def test_a_whole_transaction_may_be_sent_at_once(client, topic, txn):
+def test_a_whole_transaction_can_be_pipelined(client, topic, txn):
     frames = [request(BEGIN_TXN, 1000, txn.session)]
     frames += [request(TXN_PUBLISH, n, record(txn, topic, n)) for n in range(1, 101)]
     frames += [request(END_TXN, 101, txn.session | {"result": "commit"})]
@@ -868,7 +868,7 @@ def test_a_whole_transaction_may_be_sent_at_once(client, topic, txn):
     assert committed(client, topic, batch=200) == [(n - 1, f"m{n}".encode()) for n in range(1, 101)]
 
 
-def test_records_that_are_sent_ahead_share_group_commits(broker, client, topic, txn):
+def test_pipelined_records_share_append_batches(broker, client, topic, txn):
     txn.begin()
     before = broker.metric("pgcursus_append_batch_requests_count")
     client.send_raw(b"".join(request(TXN_PUBLISH, n, record(txn, topic, n)) for n in range(1, 61)))
@@ -876,7 +876,7 @@ def test_records_that_are_sent_ahead_share_group_commits(broker, client, topic, 
     assert broker.metric("pgcursus_append_batch_requests_count") - before <= 30
 
 
-def test_records_that_are_sent_ahead_keep_their_order_while_the_topic_changes(client, second_client, topic, txn):
+def test_pipelined_records_keep_their_order_while_the_topic_changes(client, second_client, topic, txn):
     txn.begin()
     for n in range(1, 121, 4):
         client.send_raw(b"".join(request(TXN_PUBLISH, n + i, record(txn, topic, n + i)) for i in range(4)))
@@ -886,7 +886,7 @@ def test_records_that_are_sent_ahead_keep_their_order_while_the_topic_changes(cl
     assert committed(client, topic, batch=200) == [(n - 1, f"m{n}".encode()) for n in range(1, 121)]
 
 
-def test_a_refusal_among_them_is_answered_in_its_place(client, topic, txn):
+def test_errors_among_pipelined_records_are_returned_in_order(client, topic, txn):
     txn.begin()
     wrong = {3: {"seqNum": "0"}, 5: {"topic": "no-such-topic"}, 7: {"partition": "9"}, 8: {"message": ""}}
     client.send_raw(b"".join(request(TXN_PUBLISH, n, record(txn, topic, n) | wrong.get(n, {})) for n in range(1, 11)))
@@ -896,7 +896,7 @@ def test_a_refusal_among_them_is_answered_in_its_place(client, topic, txn):
     assert txn.end() == ("committed", 6, 0)
 
 
-def test_what_came_before_a_frame_that_closes_is_answered(broker, client, topic, txn):
+def test_requests_before_a_corrupt_frame_get_responses(broker, client, topic, txn):
     txn.begin()
     bad = bytearray(request(TXN_PUBLISH, 6, record(txn, topic, 6)))
     bad[-1] ^= 1
@@ -908,7 +908,7 @@ def test_what_came_before_a_frame_that_closes_is_answered(broker, client, topic,
     assert txn.end() == ("committed", 5, 0)
 
 
-def test_other_requests_wait_for_the_records_before_them(client, topic, txn):
+def test_other_requests_wait_for_earlier_pipelined_records(client, topic, txn):
     txn.begin()
     frames = [request(TXN_PUBLISH, n, record(txn, topic, n)) for n in range(1, 21)]
     frames.insert(10, request(crs2.COMMANDS["TXN_STATUS"], 99, {"transactional_id": txn.name}))
@@ -918,7 +918,7 @@ def test_other_requests_wait_for_the_records_before_them(client, topic, txn):
     assert "messages=10 " in responses[10].text
 
 
-def test_a_client_that_leaves_records_behind_harms_nobody(broker, client, topic, txn):
+def test_a_disconnect_within_pipelined_records_stores_a_prefix(broker, client, topic, txn):
     txn.begin()
     for cut in (7, 300, 2000):
         frames = b"".join(request(TXN_PUBLISH, n, record(txn, topic, n)) for n in range(1, 41))
@@ -932,7 +932,7 @@ def test_a_client_that_leaves_records_behind_harms_nobody(broker, client, topic,
     assert len(payloads) >= 25 and payloads == [f"m{n}".encode() for n in range(1, len(payloads) + 1)]
 
 
-def test_small_pieces_of_records_sent_ahead_are_put_together(client, topic, txn):
+def test_fragmented_pipelined_records_are_reassembled(client, topic, txn):
     txn.begin()
     frames = b"".join(request(TXN_PUBLISH, n, record(txn, topic, n)) for n in range(1, 11))
     for start in range(0, len(frames), 50):
@@ -942,7 +942,7 @@ def test_small_pieces_of_records_sent_ahead_are_put_together(client, topic, txn)
     assert txn.end() == ("committed", 10, 0)
 
 
-def test_a_full_disk_is_worth_another_try(start_broker, database):
+def test_a_full_disk_is_a_retriable_error(start_broker, database):
     with start_broker(database).client() as client:
         txn = Txn(client, "x")
         harness.sql(
@@ -959,7 +959,7 @@ def test_a_full_disk_is_worth_another_try(start_broker, database):
         rejected(client, "BEGIN_TXN", txn.session, "transaction_sync_failed", reason="no space left on device")
 
 
-def test_a_commit_whose_answer_is_lost_is_never_called_refused(start_broker, database):
+def test_a_commit_whose_result_is_lost_is_reported_as_unknown(start_broker, database):
     port = int(re.search(r":(\d+)/", database).group(1))
     with Proxy(lambda: socket.create_connection(("127.0.0.1", port))) as proxy:
         broker = start_broker(

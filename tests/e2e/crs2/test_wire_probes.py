@@ -7,7 +7,7 @@ from wire_probes import PROBES, outcome_of
 
 
 @pytest.mark.parametrize("case", PROBES, ids=[case["name"] for case in PROBES])
-def test_probe(broker, case):
+def test_a_probe_has_an_allowed_outcome(broker, case):
     outcome = outcome_of(broker, case)
     assert outcome in case["accept"]
     if outcome == "silent":
@@ -16,5 +16,5 @@ def test_probe(broker, case):
             assert client.is_open()
 
 
-def test_probes_were_found():
+def test_the_vectors_contain_probes():
     assert len(PROBES) > 150

@@ -23,7 +23,7 @@ def api(broker):
     return Api(broker)
 
 
-def test_only_this_machine_and_the_consoles_own_pages_get_in(api):
+def test_without_authentication_only_local_same_origin_requests_are_served(api):
     topics = "/api/v1/topics"
     assert api.request("GET", topics)[0] == 200
     assert api.request("GET", topics, Host="evil.example.com")[0] == 403  # a name that was made to point here
@@ -38,7 +38,7 @@ def test_only_this_machine_and_the_consoles_own_pages_get_in(api):
     assert api.request("GET", "/console/groups/any", If_None_Match=headers["ETag"])[0] == 304
 
 
-def test_users_have_the_rights_that_they_have_everywhere(start_broker, database):
+def test_the_api_enforces_permissions_and_topic_policies(start_broker, database):
     broker = start_broker(database, enable_sasl=True, sasl_users=USERS, console_url="https://console.example.com")
     api = Api(broker)
     assert api.request("GET", "/api/v1/topics")[0] == 401
@@ -68,7 +68,7 @@ def test_users_have_the_rights_that_they_have_everywhere(start_broker, database)
     assert reader.request("GET", "/api/v1/blockers")[0] == 403
 
 
-def test_console_registry_and_names_in_metrics_can_be_switched_off(start_broker, database, api):
+def test_console_registry_and_per_topic_metrics_can_be_disabled(start_broker, database, api):
     broker = start_broker(database, enable_console=False, enable_schema_registry=False, metrics_max_series=0)
     for path in "/console/topics", "/api/v1/topics", "/subjects":
         assert (api.request("GET", path)[0], Api(broker).request("GET", path)[0]) == (200, 404)
@@ -79,11 +79,11 @@ def test_console_registry_and_names_in_metrics_can_be_switched_off(start_broker,
     )
     broker.stop()
     broker = start_broker(database, metrics_max_series=0)  # its first survey sees the topic
-    wait_until(lambda: metric_of(broker, "pgcursus_metrics_omitted_series"), what="a survey")
+    wait_until(lambda: metric_of(broker, "pgcursus_metrics_omitted_series"), what="the first stats collection")
     assert b"hush" not in Api(broker).request("GET", "/metrics")[1]
 
 
-def test_another_token_ends_what_was_logged_in_with_the_old_one(start_broker, database):
+def test_a_password_change_ends_console_sessions(start_broker, database):
     api = Api(start_broker(database, enable_sasl=True, sasl_users=USERS))
 
     def set_password(password):
@@ -97,10 +97,10 @@ def test_another_token_ends_what_was_logged_in_with_the_old_one(start_broker, da
     ].partition(";")[0]
     assert api.request("GET", "/api/v1/topics")[0] == 200
     set_password("new")
-    wait_until(lambda: api.request("GET", "/api/v1/topics")[0] == 401, what="the end of the login")
+    wait_until(lambda: api.request("GET", "/api/v1/topics")[0] == 401, what="the end of the session")
 
 
-def test_pages_of_records_follow_one_another_through_all_partitions(api, make_topic):
+def test_records_are_paginated_across_partitions(api, make_topic):
     topic = make_topic(3)
     sent = []
     for n in range(23):
@@ -137,10 +137,10 @@ def test_pages_of_records_follow_one_another_through_all_partitions(api, make_to
     assert [len(api.get(path, limit=limit, characters=1 << 24)["records"][0]["payload"]) for limit in (1, 500)] == [
         40000,
         (1 << 24) // 500,
-    ], "an answer has a limit, whatever is asked for"
+    ], "the response size is capped"
 
 
-def test_a_group_is_moved_as_the_preview_said(api, client, make_topic, new_name):
+def test_an_offset_reset_matches_its_preview(api, client, make_topic, new_name):
     topic, group = make_topic(), new_name() + "/ü"
     for n in range(5):
         client.publish(topic, str(n))
@@ -162,14 +162,14 @@ def test_a_group_is_moved_as_the_preview_said(api, client, make_topic, new_name)
     assert api.request("GET", "/api/v1" + path)[0] == 404
 
 
-def test_a_broker_that_stops_answers_first(start_broker, database):
+def test_shutdown_completes_requests_in_flight(start_broker, database):
     broker = start_broker(database)
     with concurrent.futures.ThreadPoolExecutor() as pool, SqlSession(database) as session:
         session.run("BEGIN; LOCK TABLE pgcursus_internal.group_members")
         requested = pool.submit(Api(broker).request, "GET", "/api/v1/groups/any")
         wait_until(lambda: sql(database, "SELECT 1 FROM pg_locks WHERE NOT granted"), what="a request that waits")
         broker.terminate()
-        wait_until(lambda: "stopping" in broker.log_text(), what="the end")
+        wait_until(lambda: "stopping" in broker.log_text(), what="the start of the shutdown")
         session.run("COMMIT")
         assert requested.result()[0] == 404
     broker.stop()

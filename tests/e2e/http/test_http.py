@@ -25,7 +25,7 @@ def http_request(broker):
     return http_request
 
 
-def test_live(http_request):
+def test_live_returns_200(http_request):
     status, body, _ = http_request("/live")
     assert (status, json.loads(body)) == (200, {"status": "live"})
 
@@ -80,7 +80,7 @@ def test_metrics_are_in_the_format_of_prometheus(http_request, client, topic):
     assert {name for name in bare if name not in typed and not any(t.startswith(name) for t in typed)} == set()
 
 
-def test_what_a_rule_refused_is_not_counted_as_a_fault(broker, client, make_topic):
+def test_rejections_are_counted_separately_from_failures(broker, client, make_topic):
     topic = make_topic(2)
 
     def count(command):
@@ -108,7 +108,7 @@ def test_published_records_are_counted(http_request, client, topic):
     assert total() == before + 10
 
 
-def test_what_groups_have_not_read_and_what_topics_hold(http_request, start_broker, database, new_name):
+def test_lag_and_size_metrics_are_exported(http_request, start_broker, database, new_name):
     broker, topic = start_broker(database), new_name()
     with broker.client() as client:
         client.call("CREATE", topic=topic, partitions=1)
@@ -133,7 +133,7 @@ def test_what_groups_have_not_read_and_what_topics_hold(http_request, start_brok
     assert {name for name in shown if f"# TYPE {name} " not in page} == set()
 
 
-def test_garbage_on_the_http_port_harms_nobody(broker, http_request):
+def test_malformed_http_does_not_affect_other_clients(broker, http_request):
     host, _, port = broker.http.rpartition(":")
     for data in (b"\0" * 100, b"GET /" + b"x" * 100_000 + b" HTTP/1.1\r\n\r\n", b"GET /live HTTP/9.9\r\n\r\n"):
         with socket.create_connection((host, int(port)), 5) as sock:
@@ -146,14 +146,14 @@ def test_garbage_on_the_http_port_harms_nobody(broker, http_request):
     assert http_request("/live")[0] == 200
 
 
-def test_the_exporter_can_be_switched_off(http_request, start_broker, database):
+def test_the_exporter_can_be_disabled(http_request, start_broker, database):
     quiet = start_broker(database, enable_exporter=False, exporter_port=free_port())
     assert http_request("/metrics", address=quiet.http)[0] == 404
     assert http_request("/live", address=quiet.http)[0] == 200
     assert all("exporter" not in event for event in quiet.events())
 
 
-def test_the_exporter_may_have_a_port_of_its_own(http_request, start_broker, database):
+def test_the_exporter_can_use_a_separate_port(http_request, start_broker, database):
     port = free_port()
     broker = start_broker(database, exporter_port=port)
     for address in (broker.http, f"127.0.0.1:{port}"):

@@ -74,7 +74,7 @@ def test_every_protocol_sees_the_same_schemas(broker, registry, surgewave, new_n
     ) == [["1", "f"], ["2", "t"]]
 
 
-def test_surgewaves_requests_do_all_that_http_does(registry, surgewave, new_name):
+def test_srwv_supports_every_registry_operation(registry, surgewave, new_name):
     subject = new_name()
 
     def rejected(code, name, **fields):
@@ -104,7 +104,7 @@ def test_surgewaves_requests_do_all_that_http_does(registry, surgewave, new_name
     assert surgewave.call("get_schema_types")["types"] == ["AVRO", "JSON", "PROTOBUF"]
 
 
-def test_a_subject_says_what_its_next_schema_must_get_along_with(registry, new_name):
+def test_the_compatibility_level_of_a_subject_is_enforced(registry, new_name):
     """Readers of the last version, or of all, get new records; or new readers get old ones; or both."""
     more, less, old = record(a="int", b="int"), record(b="int"), record(a="int")
 
@@ -129,7 +129,7 @@ def test_a_subject_says_what_its_next_schema_must_get_along_with(registry, new_n
     ]
 
 
-def test_schemas_refer_to_others(registry, new_name):
+def test_schema_references_are_resolved(registry, new_name):
     part, whole = new_name(), new_name()
     registry.register(part, record(a="int"))
     text = (
@@ -148,7 +148,7 @@ def test_schemas_refer_to_others(registry, new_name):
     assert registry.request("POST", f"/subjects/{whole}", {"schema": text, "references": references})[1]["version"] == 1
 
 
-def test_a_record_may_name_its_schema_by_a_hash(registry, new_name):
+def test_a_schema_is_found_by_its_guid(registry, new_name):
     text = json.dumps({"type": "enum", "name": "E", "symbols": ["A"], "doc": f"Größe {new_name()}"}, ensure_ascii=False)
     registered = registry.register(new_name(), text)[1]
     assert registered["guid"] == guid(text)
@@ -177,7 +177,7 @@ def test_schemas_are_listed_with_their_subjects(registry, new_name):
     assert listed("&deleted=true&offset=1&limit=5") == [("a", 2), ("b", 1)]
 
 
-def test_what_is_not_there_has_the_numbers_that_clients_know(registry, new_name):
+def test_error_codes_match_the_confluent_schema_registry(registry, new_name):
     subject, unknown = new_name(), new_name()
     registry.register(subject, record(a="int"))
     versions = f"/subjects/{subject}/versions"
@@ -203,7 +203,7 @@ def test_what_is_not_there_has_the_numbers_that_clients_know(registry, new_name)
     assert registry.request("DELETE", f"/subjects/{subject}?permanent=true") == (200, [1, 2])
 
 
-def test_schemas_of_another_registry_keep_their_ids(registry, new_name, start_broker, database):
+def test_imported_schemas_keep_their_ids(registry, new_name, start_broker, database):
     subject, copy = new_name(), Registry(start_broker(database))
     for text in record(a="int"), record(a="long"):
         registry.register(subject, text)
@@ -214,14 +214,14 @@ def test_schemas_of_another_registry_keep_their_ids(registry, new_name, start_br
     for schema in old[::-1]:
         assert copy.request("POST", path, schema) == (200, {name: schema[name] for name in ("id", "version", "guid")})
     assert copy.error_code("POST", path, old[0] | {"id": old[1]["id"]}) == 42207
-    assert copy.error_code("POST", path, old[0] | {"id": 2**31 - 1}) == 400, "none would be left for new schemas"
+    assert copy.error_code("POST", path, old[0] | {"id": 2**31 - 1}) == 400, "no ids would be left for new schemas"
     assert copy.request("DELETE", "/mode")[0] == 200
     assert [copy.get(f"{path}/{version}") for version in (1, 2)] == old
     new = copy.register(subject, record(a="double"))[1]
     assert (new["id"], new["version"]) == (max(s["id"] for s in old) + 1, 3)
 
 
-def test_why_a_schema_does_not_fit_is_told_to_who_asks(registry, new_name):
+def test_a_verbose_compatibility_check_gives_reasons(registry, new_name):
     subject = new_name()
     query = f"/compatibility/subjects/{subject}/versions"
     assert registry.request("POST", f"{query}/latest", {"schema": record(a="int")}) == (200, {"is_compatible": True})
@@ -235,7 +235,7 @@ def test_why_a_schema_does_not_fit_is_told_to_who_asks(registry, new_name):
     )
 
 
-def test_nodes_that_register_at_once_break_no_rule(broker, second_broker, new_name):
+def test_concurrent_registrations_stay_compatible(broker, second_broker, new_name):
     brokers = [Registry(broker), Registry(second_broker)] * 4
     with concurrent.futures.ThreadPoolExecutor(8) as pool:
 
@@ -250,7 +250,7 @@ def test_nodes_that_register_at_once_break_no_rule(broker, second_broker, new_na
         assert sorted(r.get("error_code", 0) for r in responses) == [0] + [40901] * 7
 
 
-def test_large_schemas_hold_up_no_records(registry, surgewave, broker, new_name):
+def test_large_compatibility_checks_do_not_block_other_requests(registry, surgewave, broker, new_name):
     subject, large = new_name(), bytes(2 << 20)
     parts = [{"type": "object", "properties": {f"p{number}": {"maxLength": 1}}} for number in range(3000)]
     assert registry.register(subject, json.dumps({"anyOf": parts}), schemaType="JSON")[0] == 200
@@ -270,7 +270,7 @@ def test_large_schemas_hold_up_no_records(registry, surgewave, broker, new_name)
         assert not any(response.done() for response in responses)
 
 
-def test_subjects_are_for_who_may(start_broker, database):
+def test_subjects_obey_permissions_and_acls(start_broker, database):
     broker = start_broker(database, enable_sasl=True, sasl_users=USERS)
     boss, writer, reader = (Registry(broker, user) for user in ("boss:b", "writer:w", "reader:r"))
     assert Registry(broker).request("GET", "/subjects")[0] == 401
@@ -286,13 +286,13 @@ def test_subjects_are_for_who_may(start_broker, database):
         """SELECT pgcursus.add_acl_entries('{topic}', '{_schema_orders}', '{prefixed}', '{User:writer}', '{*}',
                                                       '{write}', '{allow}')""",
     )
-    wait_until(lambda: reader.get("/subjects") == [], what="the entry")
+    wait_until(lambda: reader.get("/subjects") == [], what="the ACL")
     assert reader.request("GET", f"/schemas/ids/{registered['id']}")[0] == 403
     assert writer.register("orders-value", record(a="string"))[0] == 200
     assert writer.request("DELETE", "/subjects/orders-value")[0] == 403
 
 
-def test_a_page_from_elsewhere_changes_nothing(registry, new_name):
+def test_cross_origin_writes_are_rejected(registry, new_name):
     path, schema = f"/subjects/{new_name()}/versions", {"schema": record(a="int")}
     assert registry.request("POST", path, schema, Origin="http://evil.example.com")[0] == 403
     evil = {"Host": "evil.example.com", "Origin": "http://evil.example.com"}  # a name that was made to point here

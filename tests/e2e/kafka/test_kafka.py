@@ -96,7 +96,7 @@ class Conversation:
 
 
 @pytest.mark.parametrize("scenario", SERVED, ids=lambda s: s["name"])
-def test_a_conversation_goes_as_with_kafka(broker, second_broker, scenario):
+def test_responses_match_the_recorded_kafka_scenario(broker, second_broker, scenario):
     conversation = Conversation([broker, second_broker])
     for step in scenario["steps"]:
         if step.get("stage", 0) <= STAGE:
@@ -151,7 +151,7 @@ def test_a_transactional_id_has_one_producer_in_all_protocols(broker, topic):
     kafka.close()
 
 
-def test_transactions_of_version_2_go_on_when_the_epoch_is_exhausted(broker, topic):
+def test_transaction_v2_continues_after_epoch_exhaustion(broker, topic):
     client = kafka_wire.Client(broker.listen)
     first = client.call("init_producer_id", 4, transactional_id=topic, transaction_timeout_ms=60000)["producer_id"]
     sql(broker.dsn, f"UPDATE pgcursus_internal.producers SET session_epoch = 32765 WHERE transactional_id = '{topic}'")
@@ -203,7 +203,7 @@ def test_transactions_of_version_2_go_on_when_the_epoch_is_exhausted(broker, top
     client.close()
 
 
-def test_an_open_transaction_is_found(broker, topic):
+def test_an_open_transaction_is_listed_and_described(broker, topic):
     client = kafka_wire.Client(broker.listen)
     session = client.call("init_producer_id", 4, transactional_id=topic, transaction_timeout_ms=70000)
     numbers = {name: session[name] for name in ("producer_id", "producer_epoch")}
@@ -239,7 +239,7 @@ def test_an_open_transaction_is_found(broker, topic):
     client.close()
 
 
-def test_a_node_that_has_just_started_does_not_send_clients_away(start_broker, database):
+def test_a_starting_broker_does_not_request_a_rebootstrap(start_broker, database):
     """They would forget all that they know, in the middle of a transaction."""
     start_broker(database)
     address = f"127.0.0.1:{free_port()}"
@@ -268,7 +268,7 @@ def gzip(data):
     return packer.compress(data) + packer.flush()
 
 
-def test_a_small_request_cannot_take_all_memory(broker, topic):
+def test_decompression_of_a_produce_request_is_bounded(broker, topic):
     """Batches of some KiB that become 60 MiB, and others that would become more than is allowed."""
     batches = [
         {"records": [], "record_count": 1, "last_offset_delta": 0, "attributes": 1, "body": gzip(bytes(size << 20))}
@@ -288,7 +288,7 @@ def test_a_small_request_cannot_take_all_memory(broker, topic):
     assert broker.resident_bytes() - before < 200 << 20
 
 
-def test_a_commit_does_not_wait_for_ever(start_broker, database):
+def test_an_offset_commit_on_a_locked_group_times_out_as_retriable(start_broker, database):
     """Somebody holds the group: the client is told to try again, in its time."""
     client = kafka_wire.Client(start_broker(database, client_request_timeout_ms=500).listen)
     client.call("metadata", 4, topics=[{"name": "t"}], allow_auto_topic_creation=True)
@@ -304,7 +304,7 @@ def test_a_commit_does_not_wait_for_ever(start_broker, database):
     client.close()
 
 
-def test_a_group_that_nobody_uses_is_forgotten(start_broker, database):
+def test_an_unused_group_expires(start_broker, database):
     """Every console consumer is a group of its own."""
     broker = start_broker(database, offset_retention_ms=1, log_retention_check_interval_ms=100)
     client = kafka_wire.Client(broker.listen)
@@ -322,7 +322,7 @@ def test_a_group_that_nobody_uses_is_forgotten(start_broker, database):
     wait_until(lambda: sql(database, "SELECT count(*) FROM pgcursus.groups") == [["0"]], what="no group")
 
 
-def test_all_that_a_group_has_committed_names_its_topics_by_id(broker, topic):
+def test_offset_fetch_v10_returns_topic_ids(broker, topic):
     # Clients that ask for everything know topics by their ids from version 10 on.
     conversation = Conversation([broker])
     partition = {"partition_index": 0, "committed_offset": 0}
@@ -405,7 +405,7 @@ def test_groups_and_their_offsets_can_be_deleted(broker, second_broker, make_top
     admin.close()
 
 
-def test_configs_of_topics_about_times_and_keys_act(broker, second_broker, new_name):
+def test_log_append_time_and_timestamp_limits_are_applied(broker, second_broker, new_name):
     client, name = kafka_wire.Client(broker.listen), new_name()
     configs = [
         {"name": "message.timestamp.type", "value": "LogAppendTime"},
@@ -447,7 +447,7 @@ def test_configs_of_topics_about_times_and_keys_act(broker, second_broker, new_n
         ],
     )
     partitions = fetched["responses"][0]["partitions"]
-    assert [p["partition_index"] for p in partitions] == [0], "a partition that is named twice is answered once"
+    assert [p["partition_index"] for p in partitions] == [0], "a partition that is named twice is returned once"
     assert partitions[0]["records"][0]["records"][0]["timestamp"] == stamped
 
     client.call(

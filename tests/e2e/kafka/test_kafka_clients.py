@@ -40,7 +40,7 @@ def read(members, count):
     def step():
         for member in members:
             for partition, offset, *record in member.poll():
-                assert (partition, offset) not in found, "a record came twice"
+                assert (partition, offset) not in found, "a record was delivered twice"
                 found[partition, offset] = tuple(record)
         return len(found) >= count
 
@@ -49,7 +49,7 @@ def read(members, count):
 
 
 @pytest.mark.smoke
-def test_what_kcat_writes_others_read_and_the_other_way_round(broker, second_broker, topic):
+def test_kcat_cli_and_sql_share_records(broker, second_broker, topic):
     kcat(broker, "-P", "-t", topic, "-p0", "-K:", "-z", "zstd", "-H", "trace=4f1", data="ann:apples\nbob:plums\n")
     assert (
         run(CLI, "-b", second_broker.listen, "consume", topic, "-e", "-q", "-f", r"%k %s\n")
@@ -72,7 +72,7 @@ def test_what_kcat_writes_others_read_and_the_other_way_round(broker, second_bro
     )
 
 
-def test_records_come_back_as_they_were(library, broker, second_broker, topic):
+def test_keys_values_and_headers_round_trip(library, broker, second_broker, topic):
     records = [
         (b"key", b"value", [("trace", b"4f1"), ("trace", b""), ("none", None)]),
         (None, b"", []),
@@ -87,7 +87,7 @@ def test_records_come_back_as_they_were(library, broker, second_broker, topic):
     member.close()
 
 
-def test_a_group_over_two_nodes_goes_on_where_it_committed(library, broker, second_broker, make_topic):
+def test_a_group_on_two_brokers_resumes_at_its_committed_offsets(library, broker, second_broker, make_topic):
     topic = make_topic(partitions=4)
     members = [library.Member(target.listen, topic, topic) for target in (broker, second_broker)]
 
@@ -129,7 +129,7 @@ def test_a_group_moves_between_protocols_and_keeps_its_offsets(library, broker, 
     assert consume_as_kafka(1) == ["5"]
 
 
-def test_a_killed_node_costs_an_idempotent_producer_nothing(libraries, database, start_broker, new_name):
+def test_an_idempotent_producer_survives_a_broker_kill(libraries, database, start_broker, new_name):
     from confluent_kafka import Producer
 
     topic, brokers, stored, number = new_name(), [start_broker(database) for _ in range(2)], [], 0
@@ -155,7 +155,7 @@ def test_a_killed_node_costs_an_idempotent_producer_nothing(libraries, database,
     assert kcat(brokers[1], "-C", "-t", topic, "-e", "-q").split() == [str(n) for n in range(number)]
 
 
-def test_a_transactional_producer_goes_on_when_its_epoch_is_exhausted(libraries, broker, topic, caplog):
+def test_a_transactional_producer_continues_after_epoch_exhaustion(libraries, broker, topic, caplog):
     from confluent_kafka import KafkaException, Producer
 
     def start():
@@ -193,7 +193,7 @@ def test_a_transactional_producer_goes_on_when_its_epoch_is_exhausted(libraries,
     write(producer, b"after")
     assert sql(broker.dsn, f"SELECT epoch FROM pgcursus_internal.describe_transactional_ids(ARRAY['{topic}'])") == [
         ["0"]
-    ], "as the zombie's"
+    ], "the same epoch as the zombie"
     with pytest.raises(KafkaException):
         zombie.commit_transaction(10 * SLOWNESS)
     producer.commit_transaction(10 * SLOWNESS)
@@ -240,7 +240,7 @@ def protobuf(registry):
 
 
 @pytest.mark.parametrize("language", [avro, json_schema, protobuf])
-def test_serialisers_keep_their_schemas_in_the_broker(libraries, language, broker, second_broker, topic):
+def test_confluent_serializers_work_with_the_registry(libraries, language, broker, second_broker, topic):
     from confluent_kafka.schema_registry import SchemaRegistryClient
     from confluent_kafka.serialization import MessageField, SerializationContext
 

@@ -90,7 +90,7 @@ def log_in(broker, mechanism, user, password):
     return None
 
 
-def test_surgewave_clients_and_kafkas_share_their_quotas(brokers, new_name):
+def test_srwv_and_kafka_share_quotas(brokers, new_name):
     kafka, topic = log_in(brokers[0], "PLAIN", "root", "root-token"), new_name()
     rates = {"produce_rate_limit": 200000, "fetch_rate_limit": -1, "request_rate_limit": -1}
     app = [{"entity_type": "client-id", "entity_name": "app"}]
@@ -115,7 +115,7 @@ def test_surgewave_clients_and_kafkas_share_their_quotas(brokers, new_name):
             }
 
         limits = {"*": (200000, -1, False), "/app": (200000, 5000, False)}
-        wait_until(lambda: listed() == {**limits, "root": (200000, -1, True)}, what="a writer who waits")
+        wait_until(lambda: listed() == {**limits, "root": (200000, -1, True)}, what="a throttled producer")
         root, ann = client.call("describe_client_quotas", client_ids=["root", "ann"])["clients"]
         assert root["produce_tokens"] < 0 < root["last_activity_ms"] and root["is_throttled"]
         assert client.call("describe_client_quota", client_id="ann")["clients"] == [ann]
@@ -161,7 +161,7 @@ def test_a_delegation_token_acts_for_its_owner(brokers, new_name):
         ) == (0, 7)
         assert (
             other.error_code("create_delegation_token", owner_type=None, owner_name=None) == 7
-        ), "nobody goes on for ever"
+        ), "a delegation token cannot create another"
         assert other.error_code("describe_delegation_tokens") == 7
         crs2.call("AUTH", **login)
         assert topic in crs2.call("LIST").text
@@ -185,7 +185,7 @@ def test_a_delegation_token_acts_for_its_owner(brokers, new_name):
 
 
 @pytest.mark.parametrize("mechanism", ["PLAIN", "SCRAM-SHA-256", "SCRAM-SHA-512"])
-def test_who_knows_the_token_gets_in(brokers, mechanism):
+def test_sasl_accepts_only_the_correct_password(brokers, mechanism):
     for _ in range(2):  # the second time is the short way
         client = log_in(brokers[0], mechanism, "root", "root-token")
         assert client.call("metadata", 12, topics=[])["cluster_id"]
@@ -195,7 +195,7 @@ def test_who_knows_the_token_gets_in(brokers, mechanism):
         assert user == "" and mechanism != "PLAIN" or log_in(brokers[0], mechanism, user, password) is None
 
 
-def test_before_the_login_nothing_else_is_served(brokers):
+def test_requests_before_authentication_close_the_connection(brokers):
     client = kafka_wire.Client(brokers[0].listen)
     assert client.call("api_versions", 3, client_software_name="t", client_software_version="1")["error_code"] == 0
     assert client.call("sasl_handshake", 1, mechanism="GSSAPI") == {
@@ -207,7 +207,7 @@ def test_before_the_login_nothing_else_is_served(brokers):
     client.close()
 
 
-def test_the_oldest_handshake_is_followed_by_bare_messages(brokers):
+def test_sasl_handshake_v0_is_followed_by_unframed_tokens(brokers):
     client = kafka_wire.Client(brokers[0].listen)
     assert client.call("sasl_handshake", 0, mechanism="PLAIN")["error_code"] == 0
     client.socket.sendall(struct.pack(">i", 16) + b"\0root\0root-token")
@@ -216,13 +216,13 @@ def test_the_oldest_handshake_is_followed_by_bare_messages(brokers):
     client.close()
 
 
-def test_without_logins_there_is_nothing_to_log_in_to(broker):
+def test_no_mechanism_is_offered_when_sasl_is_disabled(broker):
     client = kafka_wire.Client(broker.listen)
     assert client.call("sasl_handshake", 1, mechanism="PLAIN") == {"error_code": 33, "mechanisms": []}
     client.close()
 
 
-def test_credentials_of_users_are_seen_and_set(brokers):
+def test_scram_credentials_are_described_and_altered(brokers):
     admin = log_in(brokers[0], "PLAIN", "root", "root-token")
     sql(
         brokers[0].dsn,
@@ -259,10 +259,10 @@ def test_credentials_of_users_are_seen_and_set(brokers):
         client = log_in(brokers[0], "SCRAM-SHA-512", "bob", "new")
         return client and not client.close()
 
-    wait_until(lambda: can_log_in() is True, what="the new token")
+    wait_until(lambda: can_log_in() is True, what="the new password")
 
 
-def test_a_certificate_is_a_login_too(brokers, ca):
+def test_a_client_certificate_authenticates_its_user(brokers, ca):
     """On a node that learns from the database that clients must log in."""
     sql(
         brokers[0].dsn,
@@ -298,7 +298,7 @@ def make_topic(admin, name):
     return name
 
 
-def test_entries_decide_who_may_read_over_every_protocol(brokers, new_name):
+def test_acls_apply_to_every_protocol(brokers, new_name):
     admin, ann = log_in(brokers[0], "PLAIN", "root", "root-token"), log_in(brokers[0], "PLAIN", "ann", "secret")
     topic = make_topic(admin, new_name())
 
@@ -327,7 +327,7 @@ def test_entries_decide_who_may_read_over_every_protocol(brokers, new_name):
         {"error_code": 42, "error_message": "invalid ACL principal: expected the form User:NAME"},
         {"error_code": 42, "error_message": "invalid ACL entry: every field must have a specific, non-empty value"},
     ]
-    assert not sees(), "one entry closes the topic to all others"
+    assert not sees(), "one ACL denies the topic to all other users"
     admin.call(
         "create_acls",
         3,
@@ -344,7 +344,7 @@ def test_entries_decide_who_may_read_over_every_protocol(brokers, new_name):
     )
     assert sees()
     admin.call("create_acls", 3, creations=[{**entry, "principal": "User:ann", "permission_type": 2}])
-    assert not sees(), "what is denied stays so"
+    assert not sees(), "deny overrides allow"
     any_principal = {"principal_filter": None, "host_filter": None, "operation": 1, "permission_type": 1}
     found = admin.call(
         "describe_acls", 3, resource_type_filter=2, resource_name_filter=topic, pattern_type_filter=2, **any_principal
@@ -367,7 +367,7 @@ def test_entries_decide_who_may_read_over_every_protocol(brokers, new_name):
     ann.close()
 
 
-def test_an_acl_that_would_break_an_outbox_is_refused(brokers, new_name):
+def test_an_acl_that_would_break_an_outbox_is_rejected(brokers, new_name):
     admin = log_in(brokers[0], "PLAIN", "root", "root-token")
     topic = make_topic(admin, new_name())
     sql(
@@ -395,7 +395,7 @@ def test_an_acl_that_would_break_an_outbox_is_refused(brokers, new_name):
     admin.close()
 
 
-def test_who_waits_for_work_gets_none_that_is_denied_meanwhile(brokers, new_name):
+def test_a_delayed_share_fetch_gets_no_records_after_access_is_revoked(brokers, new_name):
     admin, eve = log_in(brokers[0], "PLAIN", "root", "root-token"), log_in(brokers[0], "PLAIN", "eve", "curious")
     topic = make_topic(admin, new_name())
     member = {"group_id": new_name(), "member_id": "m"}
@@ -432,7 +432,7 @@ def test_who_waits_for_work_gets_none_that_is_denied_meanwhile(brokers, new_name
     eve.close()
 
 
-def test_surgewave_clients_and_kafkas_share_their_entries(brokers, new_name):
+def test_srwv_and_kafka_share_acls(brokers, new_name):
     kafka, topic = log_in(brokers[0], "PLAIN", "root", "root-token"), new_name()
     entry = {
         "resource_type": 1,
@@ -485,7 +485,7 @@ def test_surgewave_clients_and_kafkas_share_their_entries(brokers, new_name):
     kafka.close()
 
 
-def test_entries_about_groups_and_transactional_ids_hold_for_crs2(brokers, new_name):
+def test_group_and_transactional_id_acls_apply_to_crs2(brokers, new_name):
     admin, name = log_in(brokers[0], "PLAIN", "root", "root-token"), new_name()
     make_topic(admin, name)
     wanted = {
@@ -518,7 +518,7 @@ def test_entries_about_groups_and_transactional_ids_hold_for_crs2(brokers, new_n
     admin.close()
 
 
-def test_who_may_not_read_a_groups_topics_cannot_remove_it(brokers, new_name):
+def test_deleting_a_group_requires_read_access_to_its_topics(brokers, new_name):
     name, group = new_name(), {"group_id": new_name()}
     with brokers[0].client() as root:
         root.call("AUTH", principal="root", token="root-token")
@@ -546,7 +546,7 @@ def test_who_may_not_read_a_groups_topics_cannot_remove_it(brokers, new_name):
             len(client.call("offset_fetch", 7, **group, topics=None, require_stable=False)["topics"])
             for client in (admin, eve)
         ]
-        assert seen == [1, 0], "nor does it hear of them"
+        assert seen == [1, 0], "offsets of unreadable topics are hidden"
         admin.close()
         eve.close()
         with srwv_wire.Client(brokers[0].listen) as client:
@@ -558,7 +558,7 @@ def test_who_may_not_read_a_groups_topics_cannot_remove_it(brokers, new_name):
             assert client.error_code("delete_group", **group) == 0
 
 
-def test_nobody_joins_a_share_group_for_what_it_may_not_read(brokers, new_name):
+def test_joining_a_share_group_requires_read_access_to_its_topics(brokers, new_name):
     """Else it would keep those out of their own group who may not read that either."""
     secret, group = new_name(), {"group_id": new_name(), "member_id": "m"}
     with brokers[0].client() as root:
@@ -568,7 +568,7 @@ def test_nobody_joins_a_share_group_for_what_it_may_not_read(brokers, new_name):
     assert eve.call("share_group_heartbeat", 1, **group, subscribed_topic_names=[secret])["error_code"] == 29
     assert (
         eve.call("share_group_describe", 1, group_ids=[group["group_id"]])["groups"][0]["error_code"] == 69
-    ), "there is none"
+    ), "the group was not created"
     assert eve.call("share_group_heartbeat", 1, **group, subscribed_topic_names=[])["error_code"] == 0
     moved = eve.call(
         "alter_share_group_offsets",
@@ -588,7 +588,7 @@ def test_nobody_joins_a_share_group_for_what_it_may_not_read(brokers, new_name):
     eve.close()
 
 
-def test_whoever_sends_more_than_the_quota_waits(brokers, new_name):
+def test_a_producer_over_its_quota_is_throttled(brokers, new_name):
     admin = log_in(brokers[0], "PLAIN", "root", "root-token")
     topic = make_topic(admin, new_name())
     entity = [{"entity_type": "client-id", "entity_name": "test"}]
@@ -628,7 +628,7 @@ def test_whoever_sends_more_than_the_quota_waits(brokers, new_name):
 
 
 @pytest.mark.parametrize("mechanism", ["PLAIN", "SCRAM-SHA-256", "SCRAM-SHA-512"])
-def test_librdkafka_logs_in(brokers, mechanism):
+def test_librdkafka_authenticates(brokers, mechanism):
     settings = {
         "security.protocol": "SASL_PLAINTEXT",
         "sasl.mechanism": mechanism,

@@ -43,25 +43,27 @@ def produce(admin, topic, *values, partition=0, **batch):
     assert response["responses"][0]["partition_responses"][0]["error_code"] == 0
 
 
-def test_each_record_goes_to_one_member_until_somebody_has_done_it(admin, broker, second_broker, make_topic, group):
+def test_a_record_is_acquired_by_one_member_until_it_is_acknowledged(admin, broker, second_broker, make_topic, group):
     topic = make_topic(2)
     ann, bob = Member(broker, group, topic).heartbeat(), Member(second_broker, group, topic).heartbeat()
     produce(admin, topic, "a", "b", "c", "d", "e")
     assert ann.fetch(max_records=4) == [(0, 0, 1, "a"), (0, 1, 1, "b"), (0, 2, 1, "c"), (0, 3, 1, "d")]
     assert bob.fetch() == [(0, 4, 1, "e")]
-    assert ann.acknowledge((0, 0, 3, [ACCEPT, RELEASE, REJECT, RENEW])) == [42], "who renews says so"
+    assert ann.acknowledge((0, 0, 3, [ACCEPT, RELEASE, REJECT, RENEW])) == [42], "RENEW requires is_renew_ack"
     assert ann.acknowledge((0, 0, 3, [ACCEPT, RELEASE, REJECT, RENEW]), is_renew_ack=True) == [0]
     assert bob.fetch(acknowledgements=[(0, 4, 4, [ACCEPT])]) == [(0, 1, 2, "b")] and bob.errors == [0]
-    assert ann.fetch(acknowledgements=[(0, 1, 1, [ACCEPT])]) == [] and ann.errors == [121], "it is bob's now"
+    assert ann.fetch(acknowledgements=[(0, 1, 1, [ACCEPT])]) == [] and ann.errors == [
+        121
+    ], "bob has acquired the record"
     produce(admin, topic, "f", partition=1)
     assert ann.fetch() == [(1, 0, 1, "f")]
     assert ann.acknowledge((0, 3, 3, [ACCEPT]), ends=True) == [0]
-    assert bob.fetch() == [(1, 0, 2, "f")], "who ends its session gives the rest back"
+    assert bob.fetch() == [(1, 0, 2, "f")], "closing a share session releases its records"
     bob.heartbeat(leaves=True)
-    assert ann.fetch() == [(0, 1, 3, "b"), (1, 0, 3, "f")], "and so does who leaves"
+    assert ann.fetch() == [(0, 1, 3, "b"), (1, 0, 3, "f")], "leaving the group releases the records"
 
 
-def test_only_what_counts_is_handed_out(admin, broker, topic, group):
+def test_share_fetch_delivers_compressed_and_only_committed_records(admin, broker, topic, group):
     """Records that were compressed come as others do, and those of a transaction when it was committed."""
     record = kafka_wire.encode_batch([[None, "packed"]])[61:]
     produce(admin, topic, records=[], body=gzip.compress(record), attributes=1, record_count=1, last_offset_delta=0)
@@ -96,7 +98,7 @@ def test_only_what_counts_is_handed_out(admin, broker, topic, group):
     assert Member(broker, group, topic).heartbeat().fetch() == [(0, 0, 1, "packed"), (0, 3, 1, "done")]
 
 
-def test_a_member_that_was_forgotten_waits_until_it_has_joined_again(admin, broker, second_broker, topic, group):
+def test_a_fetch_of_a_removed_member_completes_when_it_rejoins(admin, broker, second_broker, topic, group):
     ann = Member(broker, group, topic).heartbeat()
     assert ann.fetch() == []
     sql(broker.dsn, f"DELETE FROM pgcursus_internal.group_members WHERE member_id = '{ann.id}'")
@@ -110,7 +112,7 @@ def test_a_member_that_was_forgotten_waits_until_it_has_joined_again(admin, brok
     assert ann.finish() == [(0, 0, 1, "a")] and time.monotonic() - started < 10
 
 
-def test_a_share_group_is_seen_and_moved(admin, second_broker, topic, group):
+def test_a_share_group_is_described_and_its_offsets_are_reset(admin, second_broker, topic, group):
     ann = Member(second_broker, group, topic).heartbeat()
     produce(admin, topic, "a", "b", "c")
     assert len(ann.fetch()) == 3 and ann.acknowledge((0, 1, 1, [ACCEPT])) == [0]
@@ -140,7 +142,7 @@ def test_a_share_group_is_seen_and_moved(admin, second_broker, topic, group):
     [member] = seen["members"]
     assert (member["member_id"], member["client_id"], member["subscribed_topic_names"]) == (ann.id, "test", [topic])
     assert member["assignment"]["topic_partitions"] == [dict(ann.assigned, topic_name=topic)]
-    assert move((topic, 2)) == (68, []), "while it has members"
+    assert move((topic, 2)) == (68, []), "the group has active members"
     ann.heartbeat(leaves=True)
     assert move((f"{topic}.none", 0), (topic, 9)) == (0, [3, 1])
     assert move((topic, 2)) == (0, [0]) and start_offsets() == [(2, 1)]
@@ -148,7 +150,7 @@ def test_a_share_group_is_seen_and_moved(admin, second_broker, topic, group):
     assert (deleted["error_code"], deleted["responses"][0]["error_code"], start_offsets()) == (0, 0, [])
 
 
-def test_a_group_begins_where_it_is_told(admin, broker, topic, new_name):
+def test_share_auto_offset_reset_sets_the_start_offset(admin, broker, topic, new_name):
     group = new_name()
     produce(admin, topic, "old")
 
@@ -164,4 +166,4 @@ def test_a_group_begins_where_it_is_told(admin, broker, topic, new_name):
     ann = Member(broker, group, topic).heartbeat()
     assert ann.fetch() == []
     produce(admin, topic, "new")
-    wait_until(lambda: ann.fetch() == [(0, 1, 1, "new")], what="what came since")
+    wait_until(lambda: ann.fetch() == [(0, 1, 1, "new")], what="the new record")

@@ -148,7 +148,7 @@ def test_the_largest_retention_of_crs2_can_be_described(kafka, client, new_name)
     assert int(kafka.describe(topic)["retention.ms"]) > 2**62
 
 
-def test_producers_are_held_to_the_limits_of_the_topic(kafka, new_name):
+def test_produce_enforces_the_limits_of_the_topic(kafka, new_name):
     topic, closed, now = new_name(), new_name(), int(time.time() * 1000)
     kafka.create(topic, {"message.timestamp.before.max.ms": "3600000", "max.decompressed.message.bytes": "100"})
     assert kafka.produce(topic, ["k", "v"], base_timestamp=now - 7200000) == INVALID_TIMESTAMP

@@ -35,7 +35,7 @@ def run(*command):
     assert done.returncode == 0, done.stderr
 
 
-def test_backups_under_load_are_restored_to_a_new_cluster_where_all_go_on(start_cluster, start_broker, scratch):
+def test_clients_resume_on_a_backup_taken_under_load(start_cluster, start_broker, scratch):
     archive, data, dump = scratch / "archive", scratch / "new" / "data", scratch / "dump"
     archive.mkdir()
     archive.chmod(0o777)

@@ -58,7 +58,7 @@ def trio(start_broker, database):
         client.close()
 
 
-def test_three_nodes_one_killed_one_stopped(trio, new_name):
+def test_membership_and_leadership_follow_a_kill_and_a_shutdown(trio, new_name):
     """One start of three nodes for the whole story: they are slow to start under the sanitizers."""
     a, b = trio.clients["a"], trio.clients["b"]
     topic = new_name()
@@ -117,7 +117,7 @@ def test_three_nodes_one_killed_one_stopped(trio, new_name):
     assert trio.address(first["leader"]) == before[first["partition"]]
     housekeeping_leaders = wait_until(
         lambda: [n for n, c in trio.clients.items() if status(c)["raft_state"] == "Leader"],
-        what="a node that keeps house",
+        what="a housekeeping leader",
     )
     assert status(a)["raft_leader"] == trio.address(housekeeping_leaders[0])
 
@@ -127,8 +127,8 @@ def test_three_nodes_one_killed_one_stopped(trio, new_name):
 
     # One is killed.
     trio.brokers["c"].kill()
-    wait_until(lambda: active(a) == ["a", "b"], 2 * SLOWNESS, what="the killed node to be inactive")
-    wait_until(lambda: trio.address("c") not in leaders(a, topic), what="its partitions to be led by others")
+    wait_until(lambda: active(a) == ["a", "b"], 2 * SLOWNESS, what="the killed broker to be inactive")
+    wait_until(lambda: trio.address("c") not in leaders(a, topic), what="new leaders for its partitions")
     assert [x for x in zip(before, leaders(a, topic)) if x[0] != x[1] and x[0] != trio.address("c")] == []
     seen = status(a)
     assert (seen["broker_count"], seen["inactive_brokers"], seen["under_replicated_partitions"]) == (3, 1, 48)
@@ -166,7 +166,7 @@ ELECTION_REJECTIONS = {
 
 
 @pytest.mark.parametrize("case", ELECTION_REJECTIONS)
-def test_elect_leader_refuses(client, topic, case):
+def test_elect_leader_rejects_invalid_requests(client, topic, case):
     changes, code, expected = ELECTION_REJECTIONS[case]
     fields = dict(topic=topic, partition="0", broker="b") | changes
     if code in ("partition_not_found", "leader_election_rejected"):
@@ -182,9 +182,9 @@ def leader_for_kafka(broker, topic):
     return next(f"{b['host']}:{b['port']}" for b in response["brokers"] if b["node_id"] == leader)
 
 
-def test_elect_leader_moves_a_partition_and_counts_epochs(broker, client, second_client, make_topic):
+def test_elect_leader_moves_leadership_and_bumps_the_epoch(broker, client, second_client, make_topic):
     topic = make_topic(2)
-    ids = wait_until(lambda: (lambda found: found if len(found) >= 2 else None)(active(client)), what="two nodes")
+    ids = wait_until(lambda: (lambda found: found if len(found) >= 2 else None)(active(client)), what="two brokers")
     address = {b["id"]: b["addr"] for b in brokers_of(client)}
     here = next(i for i in ids if address[i] == leaders(client, topic)[0])
     other = next(i for i in ids if i != here)
@@ -207,7 +207,7 @@ def test_elect_leader_moves_a_partition_and_counts_epochs(broker, client, second
     assert (back["previous_leader"], back["leader"], back["leader_epoch"]) == (other, here, "2")
 
 
-def test_without_distribution_a_node_is_alone(start_broker, database, new_name):
+def test_without_distribution_a_broker_leads_all_partitions(start_broker, database, new_name):
     start_broker(database, broker_id="other")
     broker, topic = start_broker(database, enabled_distribution=False, broker_id="alone"), new_name()
     with broker.client() as client:
@@ -221,12 +221,12 @@ def test_without_distribution_a_node_is_alone(start_broker, database, new_name):
         assert (partition["leader"], partition["replicas"], partition["isr"]) == (broker.listen, ["alone"], ["alone"])
 
 
-def test_one_address_for_all_is_told_when_it_is_advertised(start_broker, database, new_name):
+def test_a_shared_advertised_address_is_reported_for_every_broker(start_broker, database, new_name):
     topic = new_name()
     brokers = [start_broker(database, broker_id=name, advertise="balancer.example:9000") for name in "ab"]
     with brokers[0].client() as client:
         client.call("CREATE", topic=topic, partitions=4)
-        wait_until(lambda: len(active(client)) == 2, what="both nodes")
+        wait_until(lambda: len(active(client)) == 2, what="both brokers")
         assert set(leaders(client, topic)) == {"balancer.example:9000"}
         assert {b["client_addr"] for b in brokers_of(client)} == {"balancer.example:9000"}
 
@@ -234,7 +234,7 @@ def test_one_address_for_all_is_told_when_it_is_advertised(start_broker, databas
 # ---- waking across nodes --------------------------------------------------------------------------
 
 
-def test_readers_on_another_node_wake_without_a_look(start_broker, database, new_name):
+def test_notifications_wake_consumers_on_another_broker_without_polling(start_broker, database, new_name):
     """Nobody looks by himself here (wait_poll_interval_ms), so what arrives was announced."""
     reader, writer = [start_broker(database, wait_poll_interval_ms=3600000) for _ in range(2)]
     topic = new_name()
@@ -253,7 +253,7 @@ def test_readers_on_another_node_wake_without_a_look(start_broker, database, new
                 return frame.payload and frame.batch.records
 
             # Until the nodes know each other nothing is announced.
-            received = wait_until(probe, what="an announcement")
+            received = wait_until(probe, what="a notification")
             stream.records(end - received[-1].offset)
             for n in range(20):
                 publisher.publish(topic, f"{n}")
@@ -265,7 +265,7 @@ def test_readers_on_another_node_wake_without_a_look(start_broker, database, new
             assert [r.payload for r in client.response(request).batch.records] == [b"%d" % n]
 
 
-def test_an_append_is_announced_at_most_once(broker, second_broker, second_client, make_topic):
+def test_an_append_sends_at_most_one_notification(broker, second_broker, second_client, make_topic):
     topic = make_topic(40)
     streams = [Stream(broker, topic, partition=n) for n in range(40)]
     try:
@@ -281,7 +281,7 @@ def test_an_append_is_announced_at_most_once(broker, second_broker, second_clien
             stream.client.close()
 
 
-def test_a_node_that_is_alone_announces_nothing(start_broker, database, new_name):
+def test_a_single_broker_sends_no_notifications(start_broker, database, new_name):
     broker, topic = start_broker(database), new_name()
     with broker.client() as client:
         client.call("CREATE", topic=topic, partitions=1)
@@ -292,10 +292,12 @@ def test_a_node_that_is_alone_announces_nothing(start_broker, database, new_name
                 client.publish(topic, f"{n}")
             return broker.metric("pgcursus_notifications_sent_total") == before
 
-        wait_until(sends_no_notifications, what="a silent node")  # once it has registered and knows who else is there
+        wait_until(
+            sends_no_notifications, what="the end of notifications"
+        )  # once it has registered and knows who else is there
 
 
-def test_a_newer_stream_on_another_node_takes_over(broker, second_broker, client, topic):
+def test_a_newer_stream_on_another_broker_takes_over(broker, second_broker, client, topic):
     client.publish(topic, "a")
     with Stream(broker, topic, group="one") as older:
         assert older.payloads(1) == [b"a"]
@@ -310,7 +312,7 @@ LISTENER = """SELECT a.pid FROM pg_stat_activity a WHERE a.datname = current_dat
                AND a.query LIKE '%pg_notification_queue_usage%'"""
 
 
-def test_a_listener_that_is_terminated_is_replaced_and_delivery_goes_on(start_broker, database, new_name):
+def test_a_terminated_listener_is_replaced_and_delivery_continues(start_broker, database, new_name):
     topic = new_name()
     reader, writer = start_broker(database, broker_id="reader"), start_broker(database, broker_id="writer")
     with writer.client() as client:
@@ -331,7 +333,7 @@ def test_a_listener_that_is_terminated_is_replaced_and_delivery_goes_on(start_br
             )
 
 
-def test_while_the_listener_is_silent_delivery_goes_on(start_broker, database, new_name):
+def test_delivery_continues_while_the_listener_hangs(start_broker, database, new_name):
     """The listener's server process is stopped: its packets are lost as far as the node can tell."""
     topic = new_name()
     reader, writer = start_broker(database, broker_id="reader"), start_broker(database, broker_id="writer")

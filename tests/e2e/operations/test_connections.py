@@ -41,7 +41,7 @@ def fields_of(topic, **changes):
 # ---- order and ends -------------------------------------------------------------------------------
 
 
-def test_pipelined_requests_are_answered_in_order(client, make_topic):
+def test_pipelined_requests_get_responses_in_order(client, make_topic):
     topic = make_topic(partitions=2)
     expected = []
     for number in range(300):
@@ -69,7 +69,7 @@ def test_pipelined_requests_are_answered_in_order(client, make_topic):
     ],
     ids=lambda pair: pair[0],
 )
-def test_pipelined_requests_start_at_once_when_their_turn_comes(client, topic, second):
+def test_pipelined_requests_start_without_delay(client, topic, second):
     """Nothing sleeps between the end of one request and the start of the next that has arrived already."""
     command, fields = second
     client.publish(topic, "x")
@@ -82,14 +82,14 @@ def test_pipelined_requests_start_at_once_when_their_turn_comes(client, topic, s
     assert time.monotonic() - start < 0.6 * SLOWNESS
 
 
-def test_request_ids_need_not_be_unique_or_rising(client):
+def test_request_ids_need_not_be_unique_or_increasing(client):
     ids = [9, 9, 1, (1 << 64) - 1, 5]
     for number in ids:
         client.send("HELP", request_id=number)
     assert [client.recv().request_id for _ in ids] == ids
 
 
-def test_requests_cut_into_single_bytes_are_understood(broker):
+def test_requests_sent_byte_by_byte_are_reassembled(broker):
     with broker.client(handshake=False) as client:
         for byte in HELLO + HELP:
             client.send_raw(bytes([byte]))
@@ -97,7 +97,7 @@ def test_requests_cut_into_single_bytes_are_understood(broker):
         assert client.response(7, "HELP")
 
 
-def test_exit_answers_what_came_before_and_nothing_after(client, topic):
+def test_exit_closes_the_connection_after_earlier_responses(client, topic):
     first = client.send("PUBLISH", fields_of(topic))
     last = client.send("EXIT")
     client.send("PUBLISH", fields_of(topic, message="never"))
@@ -118,7 +118,7 @@ def test_the_request_behind_exit_is_not_executed(broker, client, topic):
     assert client.consume(topic, wait_ms=200).records == []
 
 
-def test_a_half_closed_client_gets_its_answers(broker, topic):
+def test_a_half_closed_client_gets_its_responses(broker, topic):
     with broker.client() as client:
         ids = [client.send("PUBLISH", fields_of(topic, message=str(n))) for n in range(20)]
         ids.append(client.send("CONSUME", dict(topic=topic, partition=0, offset=20, member="m", wait_ms=300)))
@@ -127,7 +127,7 @@ def test_a_half_closed_client_gets_its_answers(broker, topic):
         assert client.is_closed()
 
 
-def test_a_reset_in_the_middle_of_a_frame_harms_nobody(broker, topic):
+def test_a_reset_within_a_frame_does_not_affect_other_clients(broker, topic):
     for cut in (1, 16, 32, 40):
         client = broker.client()
         frame = crs2.encode_frame(3, 10, 0, 1, crs2.encode_request(fields_of(topic)))
@@ -164,14 +164,14 @@ def closed_after(client, data, pause):
         raise AssertionError("all was taken")
 
 
-def test_a_handshake_that_trickles_in_is_cut_off(short_timeouts):
+def test_a_slow_handshake_times_out(short_timeouts):
     start = time.monotonic()
     with short_timeouts.client(handshake=False) as client:
         closed_after(client, HELLO, 0.15)
         assert time.monotonic() - start > TIMEOUT - 0.1
 
 
-def test_a_handshake_that_never_starts_is_cut_off(short_timeouts):
+def test_a_missing_handshake_times_out(short_timeouts):
     start = time.monotonic()
     with short_timeouts.client(handshake=False) as client:
         assert client.is_closed()
@@ -179,7 +179,7 @@ def test_a_handshake_that_never_starts_is_cut_off(short_timeouts):
 
 
 @pytest.mark.parametrize("arrived", [0, 31, 32, 40])
-def test_a_request_that_trickles_in_is_cut_off(short_timeouts, arrived):
+def test_a_slow_request_times_out(short_timeouts, arrived):
     with short_timeouts.client() as client:
         frame = crs2.encode_frame(3, 13, 0, 7, crs2.encode_request({"a": "b" * 100}))
         start = time.monotonic()
@@ -189,7 +189,7 @@ def test_a_request_that_trickles_in_is_cut_off(short_timeouts, arrived):
 
 
 @pytest.mark.parametrize("arrived", [1, 31, 32, 40])
-def test_a_request_that_stalls_is_cut_off(short_timeouts, arrived):
+def test_a_stalled_request_times_out(short_timeouts, arrived):
     with short_timeouts.client() as client:
         start = time.monotonic()
         client.send_raw(crs2.encode_frame(3, 13, 0, 7, crs2.encode_request({"a": "b" * 100}))[:arrived])
@@ -203,7 +203,7 @@ def test_an_idle_connection_is_kept(short_timeouts):
         assert client.is_open()
 
 
-def test_an_idle_limit_is_obeyed_when_set(start_broker, database):
+def test_the_idle_timeout_closes_a_connection(start_broker, database):
     with start_broker(database, client_idle_timeout_ms=TIMEOUT * 1000).client() as client:
         start = time.monotonic()
         assert client.is_open()
@@ -214,29 +214,29 @@ def test_an_idle_limit_is_obeyed_when_set(start_broker, database):
 # ---- limits ---------------------------------------------------------------------------------------
 
 
-def test_a_full_broker_turns_clients_away_at_once(start_broker, database):
+def test_connections_over_the_limit_are_closed_immediately(start_broker, database):
     broker = start_broker(database, max_client_connections=5)
     inside = [broker.client() for _ in range(5)]
     assert all(client.is_open() for client in inside), "each has made a request"
     for _ in range(10):
         with Client(broker.listen, handshake=False) as outside:
             assert outside.is_closed()
-    assert all(client.is_open() for client in inside), "those inside are served as before"
+    assert all(client.is_open() for client in inside), "existing connections are still served"
     assert broker.metric("pgcursus_connections") == broker.metric("pgcursus_connections_max") == 5
     assert broker.metric('pgcursus_connections_rejected_total{reason="full"}') == 10
     for client in inside:
         client.close()
-    wait_until(lambda: broker.metric("pgcursus_connections") == 0, what="room")
+    wait_until(lambda: broker.metric("pgcursus_connections") == 0, what="free connection slots")
     assert serves(broker)
     full = [
         event["message"]
         for event in broker.events()
         if "limit reached" in event["message"] or "limit again" in event["message"]
     ]
-    assert len(full) == 2, "it is said once that there is none, and once that there is some again"
+    assert len(full) == 2, "reaching the limit and recovering are logged once each"
 
 
-def test_silent_connections_shut_nobody_out(start_broker, database, scratch):
+def test_unauthenticated_connections_cannot_lock_out_clients(start_broker, database, scratch):
     users = pathlib.Path(scratch) / "one-user.yaml"
     users.write_text("- {principal: ann, token: secret, permissions: ['*']}\n")
     broker = start_broker(
@@ -256,7 +256,7 @@ def test_silent_connections_shut_nobody_out(start_broker, database, scratch):
         assert client.call("LIST").status == crs2.OK
 
 
-def test_connections_that_come_and_go_leave_nothing(broker):
+def test_closed_connections_leak_no_descriptors(broker):
     assert serves(broker)
     before = broker.descriptors()
     for number in range(400):
@@ -294,7 +294,7 @@ def test_a_thousand_idle_connections_cost_little(start_broker, database):
     assert taken < 0.2 * SLOWNESS
 
 
-def test_idle_sockets_leave_the_health_port_and_clients_alone(start_broker, database):
+def test_idle_sockets_do_not_starve_health_checks_or_clients(start_broker, database):
     """A load balancer that gets no answer cuts off a healthy broker's clients."""
     broker = start_broker(database, descriptors=300)
     with broker.client() as client, contextlib.ExitStack() as idle:
@@ -312,7 +312,7 @@ def test_idle_sockets_leave_the_health_port_and_clients_alone(start_broker, data
 
 
 @pytest.mark.skipif(SANITIZED, reason="the sanitizer keeps freed memory")
-def test_a_claimed_length_reserves_nothing(broker):
+def test_a_declared_frame_length_allocates_no_memory(broker):
     before = broker.resident_bytes()
     clients = [broker.client() for _ in range(100)]
     for client in clients:
@@ -332,7 +332,7 @@ BOMBS = {
 
 @pytest.mark.skipif(SANITIZED, reason="the sanitizer keeps freed memory")
 @pytest.mark.parametrize("case", BOMBS)
-def test_more_inside_than_announced_is_not_produced(broker, case):
+def test_decompression_stops_at_the_declared_length(broker, case):
     algorithm, pack = BOMBS[case]
     body = pack(bytes((40 << 20) if case == "gzip" else (2 << 20)))
     before = broker.resident_bytes()
@@ -344,7 +344,7 @@ def test_more_inside_than_announced_is_not_produced(broker, case):
     assert broker.resident_bytes() - before < 16 << 20
 
 
-def test_a_client_that_never_reads_disturbs_nobody(start_broker, database):
+def test_a_client_that_never_reads_does_not_delay_others(start_broker, database):
     broker = start_broker(database, write_timeout_ms=1500)
     with broker.client() as client:
         client.call("CREATE", topic="t", partitions=1)
@@ -367,7 +367,7 @@ def test_a_client_that_never_reads_disturbs_nobody(start_broker, database):
         if not SANITIZED:
             assert broker.resident_bytes() - before < 400 << 20
         # Each asked for 800 MiB and took none: it is cut off.
-        wait_until(lambda: broker.descriptors() <= idle, what="end of those that never read")
+        wait_until(lambda: broker.descriptors() <= idle, what="the write timeout of the stalled clients")
         for one in greedy:
             one.close()
 
@@ -418,7 +418,7 @@ def test_half_sent_large_frames_do_not_starve_small_requests(start_broker, datab
         assert client.publish("t", b"y" * (12 << 20))["last_offset"] == 30
 
 
-def test_large_frames_wait_their_turn_under_a_small_budget(start_broker, database):
+def test_large_frames_are_queued_under_a_small_memory_budget(start_broker, database):
     broker = start_broker(database, request_memory_bytes=4 << 20)
     with broker.client() as client:
         client.call("CREATE", topic="t", partitions=1)
@@ -436,7 +436,7 @@ def test_large_frames_wait_their_turn_under_a_small_budget(start_broker, databas
     assert sorted(responses) == list(range(6))
 
 
-def test_clients_that_never_read_their_answers_cost_bounded_memory(start_broker, database):
+def test_clients_that_never_read_use_bounded_memory(start_broker, database):
     limit, size, count = 32 << 20, 512 << 10, 40
     broker = start_broker(database, request_memory_bytes=limit, tail_cache_bytes=0)
     with broker.client() as client:
@@ -456,13 +456,13 @@ def test_clients_that_never_read_their_answers_cost_bounded_memory(start_broker,
         if not SANITIZED:
             assert peak < 8 * limit, f"{peak >> 20} MiB held with a budget of {limit >> 20}"
         used = "pgcursus_request_memory_bytes"
-        wait_until(lambda: broker.metric(used) <= limit, what="memory given back")
+        wait_until(lambda: broker.metric(used) <= limit, what="the release of memory")
         for one in greedy:
             one.close()
-        wait_until(lambda: broker.metric(used) == 0, what="all memory given back")
+        wait_until(lambda: broker.metric(used) == 0, what="the release of all memory")
 
 
-def test_requests_that_are_sent_ahead_cost_bounded_memory(start_broker, database):
+def test_pipelined_requests_use_bounded_memory(start_broker, database):
     limit, ahead, used = 2 << 20, 16, "pgcursus_request_memory_bytes"
     broker = start_broker(database, request_memory_bytes=limit, append_lock_timeout_ms=20000)
 
@@ -495,7 +495,7 @@ def test_requests_that_are_sent_ahead_cost_bounded_memory(start_broker, database
         thread.join()
     # Beside the budget each connection may hold the beginning of its next request; 19 MB were sent.
     assert peak < limit + len(clients) * (64 << 10) + (1 << 20), f"{peak / (1 << 20)} MiB held"
-    wait_until(lambda: broker.metric(used) == 0, what="all memory given back")
+    wait_until(lambda: broker.metric(used) == 0, what="the release of all memory")
 
 
 # ---- signals --------------------------------------------------------------------------------------
@@ -513,7 +513,7 @@ def refuses_connections(broker):
         return True
 
 
-def test_sigterm_answers_what_is_in_flight_and_ends_with_0(start_broker, database):
+def test_sigterm_completes_requests_in_flight_and_exits_with_0(start_broker, database):
     broker = start_broker(database, append_lock_timeout_ms=60000, drain_timeout_ms=60000)
     client, idle, waiting = broker.client(), broker.client(), broker.client()
     client.call("CREATE", topic="t", partitions=1)
@@ -526,7 +526,7 @@ def test_sigterm_answers_what_is_in_flight_and_ends_with_0(start_broker, databas
             what="an append that waits",
         )
         broker.process.send_signal(signal.SIGTERM)
-        wait_until(lambda: refuses_connections(broker), what="an end of accepting")
+        wait_until(lambda: refuses_connections(broker), what="the closing of the listener")
         session.run("SELECT pg_advisory_unlock_all()")
     assert client.response(request_id).json["last_offset"] == 0
     assert client.is_closed() and idle.is_closed()
@@ -559,7 +559,7 @@ def test_sighup_is_harmless(start_broker, database):
     broker.check()
 
 
-def test_a_killed_broker_loses_nothing_acknowledged(start_broker, database):
+def test_a_killed_broker_loses_no_acknowledged_records(start_broker, database):
     broker = start_broker(database)
     client = broker.client()
     client.call("CREATE", topic="t", partitions=1)

@@ -114,7 +114,7 @@ def test_a_database_must_be_able_to_store_any_text(cluster, encoding, works):
 @pytest.mark.parametrize(
     "setting, value", [("session_replication_role", "replica"), ("default_transaction_read_only", "on")]
 )
-def test_a_default_that_cannot_be_overridden_is_refused_by_name(database, setting, value):
+def test_a_default_that_cannot_be_overridden_is_rejected_by_name(database, setting, value):
     role = f"under_{setting}"
     sql(database, f"CREATE ROLE {role} LOGIN; ALTER ROLE {role} SET {setting} = {value}")
     done = migrate(dsn_with(database, user=role))

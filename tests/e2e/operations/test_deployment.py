@@ -17,7 +17,7 @@ from harness import ROOT, SLOWNESS, SqlSession, metric_of, sql, status_of, wait_
 pytestmark = pytest.mark.slow
 
 
-def test_a_rolling_restart_under_load_costs_a_reconnect_and_nothing_else(balanced, haproxy):
+def test_a_rolling_restart_under_load_causes_only_reconnects(balanced, haproxy):
     with Producers([haproxy.address], "t", 3) as producers:
         producers.wait_for_acks(20)
         for number in range(3):
@@ -26,11 +26,11 @@ def test_a_rolling_restart_under_load_costs_a_reconnect_and_nothing_else(balance
             balanced.restart(number)
             producers.wait_for_acks(20)
     assert producers.errors == []
-    assert producers.reconnects >= 3, "the restarted nodes had connections"
+    assert producers.reconnects >= 3, "the restarted brokers had connections"
     producers.verify(haproxy.address)
 
 
-def test_a_killed_node_and_a_frozen_one_cost_a_reconnect_and_nothing_else(balanced, haproxy):
+def test_a_killed_or_frozen_broker_causes_only_reconnects(balanced, haproxy):
     with Producers([haproxy.address], "t", 3) as producers:
         producers.wait_for_acks(20)
         balanced.brokers[0].kill()
@@ -62,13 +62,13 @@ def test_publishing_resumes_soon_after_a_promotion_and_nothing_replicated_is_los
         producers.wait_for_acks(50)
         assert producers.first_ack_after(promoted) - promoted < 5 * SLOWNESS
     assert {error.class_name for error in producers.errors} <= {"availability"}
-    assert producers.reconnects == 0, "the nodes themselves did not go away"
+    assert producers.reconnects == 0, "the brokers stayed up"
     wait_for_database(*brokers)
     for broker in brokers:
         producers.verify(broker.listen)
 
 
-def test_a_large_publish_to_a_frozen_primary_is_not_waited_for(pair, start_broker):
+def test_a_large_publish_to_a_frozen_primary_fails_as_retriable(pair, start_broker):
     dsn = pair.create_database()
     broker = start_broker(dsn, append_lock_timeout_ms=60000)
     with broker.client(timeout=20 * SLOWNESS) as client, SqlSession(dsn) as holder:
@@ -83,7 +83,7 @@ def test_a_large_publish_to_a_frozen_primary_is_not_waited_for(pair, start_broke
         assert caught.value.retryable and "outcome unknown" in caught.value.fields["reason"]
 
 
-def test_a_node_does_not_go_back_to_a_primary_that_was_left(pair, start_broker):
+def test_a_broker_does_not_return_to_a_former_primary(pair, start_broker):
     broker = start_broker(pair.create_database(), ready_grace_ms=0)
     # Commits that wait for the standby, which follows no more, do not notice that nobody waits for them.
     own_sessions = (
@@ -101,20 +101,22 @@ def test_a_node_does_not_go_back_to_a_primary_that_was_left(pair, start_broker):
     with broker.client() as client:
         client.call("CREATE", topic="t", partitions=1)
         pair.fail_over("frozen")
-        wait_until(lambda: sql(pair.standby.dsn, own_sessions), 20 * SLOWNESS, what="sessions with the new primary")
+        wait_until(lambda: sql(pair.standby.dsn, own_sessions), 20 * SLOWNESS, what="connections to the new primary")
         pair.primary.thaw()
-        wait_until(lambda: not sql(pair.primary.dsn, own_sessions), 20 * SLOWNESS, what="an end of the old sessions")
+        wait_until(
+            lambda: not sql(pair.primary.dsn, own_sessions), 20 * SLOWNESS, what="the closing of the old connections"
+        )
         wait_until(lambda: status_of(broker, "/ready") == 200, 20 * SLOWNESS, what="/ready 200")
         assert client.publish("t", "new", acks="1")["last_offset"] == 0
         pair.standby.crash()
-        wait_until(lambda: "is a former primary" in reason(), 20 * SLOWNESS, what="a refusal of the old primary")
+        wait_until(lambda: "is a former primary" in reason(), 20 * SLOWNESS, what="a rejection of the old primary")
         assert status_of(broker, "/ready") == 503
         pair.standby.start()
         wait_until(lambda: status_of(broker, "/ready") == 200, 20 * SLOWNESS, what="/ready 200")
         assert [r.payload for r in client.consume("t").records] == [b"new"]
 
 
-def test_what_a_fail_over_lost_is_not_served_from_a_cache(pair, start_broker):
+def test_records_lost_in_a_failover_are_not_served_from_the_cache(pair, start_broker):
     dsn = pair.create_database()
     brokers = [start_broker(dsn) for _ in range(2)]
     with brokers[0].client() as client, brokers[1].client() as other:
@@ -131,7 +133,7 @@ def test_what_a_fail_over_lost_is_not_served_from_a_cache(pair, start_broker):
             assert [r.payload for r in reader.consume("t").records] == [b"kept", b"new"]
 
 
-def test_without_its_standby_replicated_publishes_wait_and_everything_else_goes_on(replicated, start_broker):
+def test_without_the_standby_only_acks_all_waits(replicated, start_broker):
     broker = start_broker(replicated.create_database())
     with broker.client() as client, broker.client() as other:
         client.call("CREATE", topic="t", partitions=8)
@@ -142,7 +144,7 @@ def test_without_its_standby_replicated_publishes_wait_and_everything_else_goes_
             client.publish("two", "y", acks="all")
         assert caught.value.code == "insufficient_in_sync_replicas"
         assert (caught.value.fields["current"], caught.value.fields["required"]) == ("1", "2")
-        assert client.publish("two", "z", acks="1")["last_offset"] == 1, "the leader's own word is enough for acks=1"
+        assert client.publish("two", "z", acks="1")["last_offset"] == 1, "acks=1 does not need the standby"
 
         waiting = [broker.client() for _ in range(4)]
         for partition, producer in enumerate(waiting):
@@ -150,7 +152,7 @@ def test_without_its_standby_replicated_publishes_wait_and_everything_else_goes_
         time.sleep(0.3)
         for partition in range(4, 8):
             assert other.publish("t", "free", partition)["last_offset"] == 0
-        assert other.consume("t", 0).records == [], "what waits for the standby cannot be read yet"
+        assert other.consume("t", 0).records == [], "unreplicated records are not readable"
         assert status_of(broker, "/ready") == 200
         with srwv_wire.Client(broker.listen) as srwv:
             assert (
@@ -164,7 +166,7 @@ def test_without_its_standby_replicated_publishes_wait_and_everything_else_goes_
         assert client.publish("two", "again", acks="all")["last_offset"] == 2
 
 
-def test_a_large_publish_that_waits_for_a_standby_does_not_keep_the_broker_from_stopping(replicated, start_broker):
+def test_a_large_publish_waiting_for_the_standby_does_not_block_shutdown(replicated, start_broker):
     broker = start_broker(replicated.create_database(), drain_timeout_ms=500)
     with broker.client() as client:
         client.call("CREATE", topic="t", partitions=1)
@@ -175,7 +177,7 @@ def test_a_large_publish_that_waits_for_a_standby_does_not_keep_the_broker_from_
             broker.stop(within=5)
 
 
-def test_a_wait_for_a_standby_that_nobody_waits_for_ends(replicated, start_broker):
+def test_a_wait_for_the_standby_is_cancelled_after_the_request_times_out(replicated, start_broker):
     broker = start_broker(replicated.create_database(), client_request_timeout_ms=4000)
     waiting = "SELECT 1 FROM pg_stat_activity WHERE wait_event = 'SyncRep'"
     with broker.client() as client:
@@ -184,7 +186,9 @@ def test_a_wait_for_a_standby_that_nobody_waits_for_ends(replicated, start_broke
             with pytest.raises(BrokerError) as caught:
                 client.publish("t", "x", acks="all")
             assert caught.value.retryable and "outcome unknown" in caught.value.fields["reason"]
-            wait_until(lambda: not sql(replicated.primary.dsn, waiting), 10 * SLOWNESS, what="an end of the wait")
+            wait_until(
+                lambda: not sql(replicated.primary.dsn, waiting), 10 * SLOWNESS, what="the cancellation of the wait"
+            )
             assert client.publish("t", "y")["last_offset"] == 1, "the partition is free again"
 
 
@@ -214,7 +218,7 @@ def test_a_duplicate_is_acknowledged_only_when_the_standby_has_the_original(repl
 # ---- a pooler in between --------------------------------------------------------------------------
 
 
-def test_transaction_pooling_is_refused_at_the_start(database, start_broker, scratch):
+def test_transaction_pooling_is_rejected_at_startup(database, start_broker, scratch):
     with PgBouncer(database, scratch, "transaction") as pooler:
         broker = start_broker(pooler.dsn, wait=False)
         broker.process.wait(20 * SLOWNESS)
@@ -225,7 +229,7 @@ def test_transaction_pooling_is_refused_at_the_start(database, start_broker, scr
     assert sql(database, "SELECT to_regnamespace('pgcursus')") == [[""]], "nothing was installed"
 
 
-def test_transaction_pooling_is_found_in_a_busy_pool(database, start_broker, scratch):
+def test_transaction_pooling_is_detected_in_a_busy_pool(database, start_broker, scratch):
     with PgBouncer(database, scratch, "transaction") as pooler:
         sessions = [SqlSession(pooler.dsn) for _ in range(4)]
         try:
@@ -242,7 +246,7 @@ def test_transaction_pooling_is_found_in_a_busy_pool(database, start_broker, scr
                 session.__exit__()
 
 
-def test_a_pooler_without_room_is_told_from_one_that_shares(database, start_broker, scratch):
+def test_an_exhausted_pool_is_distinguished_from_transaction_pooling(database, start_broker, scratch):
     with PgBouncer(database, scratch, "session", pool_size=1) as pooler:
         broker = start_broker(pooler.dsn, wait=False)
         broker.process.wait(30 * SLOWNESS)
@@ -276,7 +280,7 @@ def test_session_pooling_works(database, start_broker, scratch):
 # ---- a service manager ----------------------------------------------------------------------------
 
 
-def test_a_service_manager_is_told_of_start_reload_and_stop(database, start_broker, scratch, monkeypatch):
+def test_systemd_is_notified_of_start_reload_and_stop(database, start_broker, scratch, monkeypatch):
     path = scratch / "notify"
     with socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as manager:
         manager.bind(str(path))
@@ -294,7 +298,7 @@ def test_a_service_manager_is_told_of_start_reload_and_stop(database, start_brok
 # ---- notifications --------------------------------------------------------------------------------
 
 
-def test_a_growing_notification_queue_shows_and_stops_nobody(make_cluster, start_broker):
+def test_a_growing_notification_queue_is_reported_and_blocks_no_clients(make_cluster, start_broker):
     cluster = make_cluster()
     dsn = cluster.create_database()
     brokers = [start_broker(dsn) for _ in range(2)]
@@ -316,7 +320,7 @@ def test_a_growing_notification_queue_shows_and_stops_nobody(make_cluster, start
             "SELECT FROM pg_stat_activity WHERE application_name LIKE 'pgcursus%'"
             " AND state LIKE 'idle in transaction%'"
         )
-        wait_until(lambda: not sql(dsn, transactions), what="no session of a broker in a transaction")
+        wait_until(lambda: not sql(dsn, transactions), what="no broker connection idle in a transaction")
         stalled.run("COMMIT")
         wait_until(
             lambda: metric_of(brokers[0], "pgcursus_notification_queue_usage") < 0.0003,
@@ -329,7 +333,7 @@ def test_a_growing_notification_queue_shows_and_stops_nobody(make_cluster, start
 
 
 @pytest.mark.parametrize("file", ["prometheus/alerts.yaml", "grafana/pgcursus.json"])
-def test_what_is_watched_exists(broker, client, file):
+def test_every_metric_in_the_alerts_and_dashboard_exists(broker, client, file):
     client.call("HELP")  # requests are counted from the first one on
     text = (ROOT / "deploy" / file).read_text()
     names = {re.sub("_(bucket|sum|count)$", "", name) for name in re.findall(r"\bpgcursus_[a-z_]+", text)}
@@ -347,7 +351,7 @@ def test_what_is_watched_exists(broker, client, file):
     wait_until(lambda: not missing(), what=f"metrics for {missing()}")
 
 
-def test_every_alert_is_explained():
+def test_every_alert_is_in_the_runbook():
     names = re.findall(r"alert: (\w+)", (ROOT / "deploy" / "prometheus" / "alerts.yaml").read_text())
     page = (ROOT / "docs/operations/monitoring.md").read_text()
     assert names and [name for name in names if f"| {name} |" not in page] == []

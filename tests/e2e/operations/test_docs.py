@@ -62,7 +62,7 @@ class Checkout:
                                              WHERE datname = current_database() AND state LIKE 'idle in transaction%'""",
             )
             == [],
-            what="the end of what was begun",
+            what="an empty outbox and no open transaction",
         )
         code = code.replace("127.0.0.1:9080", self.broker.http)
         code = code.replace("127.0.0.1:9000", self.broker.listen).replace(
@@ -104,7 +104,7 @@ def cells(text):
         "guides/transactions.md",
     ],
 )
-def test_what_a_page_has_pasted_prints_what_it_shows(checkout, page):
+def test_examples_print_the_documented_output(checkout, page):
     box = re.compile(r"^```(\w+)\n(.*?)^```(?:\n```text\n(.*?)^```)?", re.MULTILINE | re.DOTALL)
     for language, code, shown in box.findall((DOCS / page).read_text()):
         if language in checkout.entered:
@@ -191,7 +191,7 @@ def statements(text):
 
 
 @pytest.mark.parametrize("page", ["guides/sql.md", "guides/outbox.md", "guides/queues.md", "guides/key-value.md"])
-def test_the_statements_of_a_page_answer_what_it_shows(checkout, page):
+def test_sql_examples_return_the_documented_results(checkout, page):
     text = re.sub(r"(?ms)^```.*?^```", "", (DOCS / page).read_text())
     for command in re.findall("`(pgcursus topic create .*?)`", text):
         checkout.enter("sh", f"build/{command}\n")
@@ -241,7 +241,7 @@ def exchanges():
     return found
 
 
-def test_the_bytes_of_the_wire_page_are_answered_as_shown(start_broker, database):
+def test_the_wire_example_gets_the_documented_responses(start_broker, database):
     broker = start_broker(database, advertise="127.0.0.1:9000")
     with broker.client() as client:
         client.call("CREATE", topic="pings", partitions=1)
@@ -263,7 +263,7 @@ def names(output):
     return set(re.findall(r"(?<=[ \[])(\w+)=", output))
 
 
-def test_commands_answer_as_the_reference_shows(client, new_name):
+def test_responses_have_the_documented_fields(client, new_name):
     page = (DOCS / "reference/commands.md").read_text()
     shown = dict(re.findall(r"^## (\w+)$.*?^answers `(.*?)`$", page, re.MULTILINE | re.DOTALL))
 

@@ -29,7 +29,7 @@ def test_migrate_prepares_a_database_and_may_be_repeated(database):
     assert version_of(database) == first
 
 
-def test_nodes_that_start_at_once_on_an_empty_database_all_serve(start_broker, database):
+def test_brokers_start_concurrently_on_an_empty_database(start_broker, database):
     brokers = [start_broker(database, wait=False) for _ in range(4)]
     for broker in brokers:
         broker.wait_ready()
@@ -41,7 +41,7 @@ def test_nodes_that_start_at_once_on_an_empty_database_all_serve(start_broker, d
             assert client.call("LIST").text == "OK count=4 topics=t0,t1,t2,t3"
 
 
-def test_a_node_that_waits_for_the_schema_stops_at_once_and_reloads_later(start_broker, database):
+def test_a_broker_waiting_for_a_migration_handles_sigterm_and_defers_sighup(start_broker, database):
     with SqlSession(database) as other:
         other.run("BEGIN")
         other.run("CREATE SCHEMA pgcursus")
@@ -56,7 +56,7 @@ def test_a_node_that_waits_for_the_schema_stops_at_once_and_reloads_later(start_
     wait_until(lambda: any(e["message"] == "configuration reloaded" for e in reloaded.events()), what="the reload")
 
 
-def test_a_node_refuses_a_schema_newer_than_itself(database):
+def test_a_broker_rejects_a_newer_schema(database):
     assert run("migrate", "--database", database).returncode == 0
     sql(database, "INSERT INTO pgcursus_internal.schema_migrations (version, name, checksum) VALUES (9999, 'future', 'x')")
     for arguments in (("migrate",), (), ("--no-migrate",)):
@@ -81,7 +81,7 @@ def test_no_migrate_serves_a_database_that_was_prepared_by_the_printed_script(st
     assert done.returncode == 0 and "applied" not in done.stderr, done.stderr
 
 
-def test_payloads_stay_out_of_postgresql_s_log(start_broker, cluster, database):
+def test_payloads_stay_out_of_the_postgresql_log(start_broker, cluster, database):
     assert run("migrate", "--database", database).returncode == 0
     name = sql(database, "SELECT current_database()")[0][0]
     sql(
@@ -96,18 +96,18 @@ def test_payloads_stay_out_of_postgresql_s_log(start_broker, cluster, database):
     assert "pgcursus_internal.append(" in log and b"a secret".hex() not in log
 
 
-def test_an_unknown_setting_is_an_error_that_names_the_nearest(database):
+def test_an_unknown_setting_is_an_error_with_a_suggestion(database):
     done = run("--max-topiks", "3", "--database", database)
     assert done.returncode not in (0, -6, -11)
     assert "max-topics" in done.stderr.replace("_", "-")
 
 
-def test_a_named_but_missing_file_stops_the_start():
+def test_a_missing_config_file_prevents_startup():
     done = run("--config", "/no/such/file.yaml")
     assert done.returncode not in (0, -6, -11) and "/no/such/file.yaml" in done.stderr
 
 
-def test_check_config_says_where_each_value_came_from(scratch):
+def test_check_config_shows_the_source_of_each_value(scratch):
     file = scratch / "broker.yaml"
     file.write_text("max_topics: 7\nmax_partitions: 8\nmin_insync_replicas: 2\n")
     done = run(
@@ -135,7 +135,7 @@ def test_help_and_version_work_without_a_database():
     assert run("--version").stdout.strip()
 
 
-def test_an_address_in_use_stops_the_start_with_a_reason(broker, database):
+def test_an_address_in_use_prevents_startup(broker, database):
     # SO_REUSEPORT lets brokers share a port, so the address must belong to something else.
     import socket
 
@@ -150,7 +150,7 @@ def test_an_address_in_use_stops_the_start_with_a_reason(broker, database):
 @pytest.mark.parametrize(
     "dsn", ["host=127.0.0.1,127.0.0.1 port=1 connect_timeout=1", "not a dsn", "host=/no/such/directory"]
 )
-def test_migrate_without_a_database_says_why(dsn):
+def test_migrate_reports_why_it_cannot_connect(dsn):
     done = run("migrate", "--database", dsn)
     assert done.returncode not in (0, -6, -11) and done.stderr.strip()
     assert "Is the server running" not in done.stderr and "; ;" not in done.stderr

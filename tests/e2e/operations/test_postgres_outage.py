@@ -36,7 +36,7 @@ def backends(dsn):
 
 
 @pytest.mark.parametrize("way", ["stop", "crash"])
-def test_a_stopped_database_comes_back_without_a_restart(start_broker, own_cluster, own_database, way):
+def test_brokers_reconnect_after_a_database_restart(start_broker, own_cluster, own_database, way):
     brokers = [start_broker(own_database, ready_grace_ms=0) for _ in range(2)]
     with brokers[0].client() as client:
         client.call("CREATE", topic="t", partitions=4)
@@ -48,7 +48,7 @@ def test_a_stopped_database_comes_back_without_a_restart(start_broker, own_clust
         wait_until(lambda: status_of(brokers[0], "/ready") == 503, what="/ready 503")
         assert status_of(brokers[0], "/live") == 200
         rejected_before = len(load.rejections)
-        wait_until(lambda: len(load.rejections) > rejected_before + 5, what="refusals")
+        wait_until(lambda: len(load.rejections) > rejected_before + 5, what="rejections")
         for command, fields in {
             "CREATE": {"topic": "u"},
             "LIST": {},
@@ -59,7 +59,7 @@ def test_a_stopped_database_comes_back_without_a_restart(start_broker, own_clust
             with pytest.raises(BrokerError) as caught:
                 client.call(command, **fields)
             assert caught.value.retryable and caught.value.class_name == "availability", caught.value
-        assert client.call("HELP").text.startswith("OK"), "what needs no database goes on"
+        assert client.call("HELP").text.startswith("OK"), "commands that need no database still work"
         own_cluster.start()
         wait_for_database(*brokers)
         load.wait_for_acks(200)
@@ -72,7 +72,7 @@ def test_a_stopped_database_comes_back_without_a_restart(start_broker, own_clust
     load.verify(brokers[0])
 
 
-def test_the_command_line_outlasts_a_crash(start_broker, own_cluster, own_database, start):  # noqa: F811
+def test_the_cli_survives_a_database_crash(start_broker, own_cluster, own_database, start):  # noqa: F811
     """Producing, consuming and measuring go on where they were."""
     broker = start_broker(own_database)
     with broker.client() as client:
@@ -102,7 +102,7 @@ def test_the_command_line_outlasts_a_crash(start_broker, own_cluster, own_databa
     assert checked.returncode == 0 and json.loads(checked.stdout)["wrong"] == 0, checked.stderr
 
 
-def test_a_short_absence_of_the_database_disconnects_nobody(start_broker, own_cluster, own_database, scratch):
+def test_a_short_database_outage_disconnects_no_clients(start_broker, own_cluster, own_database, scratch):
     """A broker that said at once that it is not ready would lose its clients to a load balancer, and so would all others."""
     broker = start_broker(own_database, ready_grace_ms=3600000)
     ports = [int(address.rpartition(":")[2]) for address in (broker.listen, broker.http)]
@@ -111,7 +111,7 @@ def test_a_short_absence_of_the_database_disconnects_nobody(start_broker, own_cl
         own_cluster.stop()
         wait_until(lambda: broker.metric("pgcursus_database_ready") == 0, what="the loss")
         reported = [event for event in broker.events() if event["message"].startswith("PostgreSQL is not available")]
-        assert len(reported) == 1, "one line says why, however many sessions there were"
+        assert len(reported) == 1, "the outage is logged once for all connections"
         with urllib.request.urlopen(f"http://{broker.http}/ready") as response:
             assert response.status == 200
             assert json.load(response)["checks"]["database"] != "ok"
@@ -121,7 +121,7 @@ def test_a_short_absence_of_the_database_disconnects_nobody(start_broker, own_cl
         assert client.publish("t", "by the same connection")["last_offset"] == 0
 
 
-def test_terminated_sessions_are_replaced_under_load(start_broker, own_cluster, own_database):
+def test_terminated_connections_are_replaced_under_load(start_broker, own_cluster, own_database):
     brokers = [start_broker(own_database) for _ in range(2)]
     with brokers[0].client() as client:
         client.call("CREATE", topic="t", partitions=4)
@@ -136,7 +136,7 @@ def test_terminated_sessions_are_replaced_under_load(start_broker, own_cluster, 
     load.verify(brokers[0])
 
 
-def test_sessions_are_replaced_after_a_reload(start_broker, own_cluster, own_database):
+def test_connections_are_replaced_after_a_reload(start_broker, own_cluster, own_database):
     broker = start_broker(own_database)
     own, where = backends(own_database)
 
@@ -152,11 +152,11 @@ def test_sessions_are_replaced_after_a_reload(start_broker, own_cluster, own_dat
 
     before = sessions()
     sql(own, f"SELECT pg_terminate_backend(pid) {where}")
-    wait_until(lambda: sessions() and before.isdisjoint(sessions()), what="new sessions")
+    wait_until(lambda: sessions() and before.isdisjoint(sessions()), what="new connections")
     wait_for_database(broker)
 
 
-def test_a_topic_that_waits_to_be_created_outlives_the_configuration_it_came_with(start_broker, database):
+def test_a_queued_create_survives_a_configuration_reload(start_broker, database):
     broker = start_broker(database, control_connections=1, log_cleanup_policy="compact")
     clients = [broker.client() for _ in range(3)]
     with SqlSession(database) as other:
@@ -164,7 +164,7 @@ def test_a_topic_that_waits_to_be_created_outlives_the_configuration_it_came_wit
         for number, client in enumerate(clients):
             client.send("CREATE", dict(topic=f"t{number}"))
         waiting = "SELECT count(*) FROM pg_stat_activity WHERE wait_event_type = 'Lock' AND query ~ 'create_topic'"
-        wait_until(lambda: sql(database, waiting) == [["1"]], what="one that waits, and two behind it")
+        wait_until(lambda: sql(database, waiting) == [["1"]], what="one blocked CREATE with two queued behind it")
         for number in range(1, 3):
             broker.process.send_signal(signal.SIGHUP)
             wait_until(lambda: broker.log_text().count("configuration reloaded") == number, what="a reload")
@@ -174,7 +174,7 @@ def test_a_topic_that_waits_to_be_created_outlives_the_configuration_it_came_wit
         client.close()
 
 
-def test_idempotent_publishes_survive_terminated_sessions_without_an_error(start_broker, own_cluster, own_database):
+def test_idempotent_publishes_are_stored_once_across_terminated_connections(start_broker, own_cluster, own_database):
     broker = start_broker(own_database)
     own, where = backends(own_database)
     stop = threading.Event()
@@ -236,7 +236,7 @@ def test_a_broker_stopped_while_the_database_is_down_ends_cleanly(start_broker, 
     broker.stop()
 
 
-def test_partitions_that_an_application_has_locked_hold_up_no_others(start_broker, own_database):
+def test_partitions_locked_by_an_application_do_not_block_others(start_broker, own_database):
     broker = start_broker(own_database, client_request_timeout_ms=3600000)
     clients = [broker.client() for _ in range(7)]
     clients[0].call("CREATE", topic="t", partitions=8)
@@ -248,12 +248,12 @@ def test_partitions_that_an_application_has_locked_hold_up_no_others(start_broke
         ]
         for number in range(20):
             assert clients[6].publish("t", "free", 6 + number % 2)["last_offset"] == number // 2
-        assert clients[6].consume("t", 6, batch=1).records[0].payload == b"free", "reading goes on"
+        assert clients[6].consume("t", 6, batch=1).records[0].payload == b"free", "reads continue"
         session.run("COMMIT")
     assert [client.response(request).json["last_offset"] for client, request in zip(clients, blocked)] == [1] * 6
 
 
-def test_time_that_ends_while_a_partition_is_locked_is_surely_not_appended(start_broker, own_database):
+def test_a_publish_that_times_out_on_a_locked_partition_is_not_appended(start_broker, own_database):
     broker = start_broker(own_database, client_request_timeout_ms=2000)
     with broker.client() as client, SqlSession(own_database) as session:
         client.call("CREATE", topic="t", partitions=1)
@@ -290,7 +290,7 @@ def test_acknowledged_records_survive_crashes_of_the_database(start_broker, own_
     load.verify(broker)
 
 
-def test_a_broker_that_starts_without_a_database_says_why_or_waits(start_broker, own_cluster, own_database):
+def test_a_broker_started_without_a_database_waits_or_exits_with_an_error(start_broker, own_cluster, own_database):
     own_cluster.stop()
     broker = start_broker(own_database, wait=False)
     time.sleep(1.5)
@@ -306,7 +306,7 @@ def test_a_broker_that_starts_without_a_database_says_why_or_waits(start_broker,
         assert client.call("LIST").text == "OK count=0 topics="
 
 
-def test_kafka_s_clients_are_told_to_try_again(start_broker, own_cluster, own_database):
+def test_kafka_clients_get_retriable_errors_during_an_outage(start_broker, own_cluster, own_database):
     """Each by an error that it knows there: consumers give up at others, or take silence for "nothing committed"."""
     broker = start_broker(own_database, ready_grace_ms=0)
     client = kafka_wire.Client(broker.listen)

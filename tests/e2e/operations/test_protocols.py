@@ -42,7 +42,7 @@ class Toy:
         return responses if len(lines) > 1 else responses[0]
 
 
-def test_another_protocol_lists_the_topics_that_crs2_made(start_broker, database):
+def test_an_added_protocol_sees_topics_created_over_crs2(start_broker, database):
     broker = start_broker(database)
     with broker.client() as client:
         client.call("CREATE", topic="a", partitions=1)
@@ -50,10 +50,10 @@ def test_another_protocol_lists_the_topics_that_crs2_made(start_broker, database
     toy = Toy(broker)
     assert toy.request("LIST", "NONSENSE", "LIST") == ["OK a b", "ERROR", "OK a b"]
     broker.terminate()
-    assert toy.lines.readline() == "", "a node that stops closes what has nothing to answer"
+    assert toy.lines.readline() == "", "shutdown closes idle connections"
 
 
-def test_another_protocol_keeps_to_the_same_rights(start_broker, database, tmp_path):
+def test_an_added_protocol_enforces_the_same_permissions(start_broker, database, tmp_path):
     users = tmp_path / "users.yaml"
     users.write_text(json.dumps(USERS))
     broker = start_broker(database, enable_sasl=True, sasl_users=users)
@@ -68,4 +68,4 @@ def test_another_protocol_keeps_to_the_same_rights(start_broker, database, tmp_p
     assert toy.request("LOGIN reader s", "LIST") == ["OK", "OK open"]
     users.write_text(json.dumps(USERS[:1]))
     broker.process.send_signal(signal.SIGHUP)
-    harness.wait_until(lambda: toy.request("LIST") == UNKNOWN_USER, what="a removed user's refusal")
+    harness.wait_until(lambda: toy.request("LIST") == UNKNOWN_USER, what="a removed user's rejection")

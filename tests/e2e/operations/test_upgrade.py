@@ -69,7 +69,7 @@ def migrate(daemon, database, *options):
     return process.returncode, output
 
 
-def test_an_upgrade_is_all_or_nothing_and_old_nodes_go_on(start_broker, database, later_release):
+def test_an_upgrade_is_atomic_and_old_brokers_keep_serving(start_broker, database, later_release):
     brokers = [start_broker(database) for _ in range(2)]
     with brokers[0].client() as client:
         client.call("CREATE", topic="t", partitions=2)
@@ -81,7 +81,7 @@ def test_an_upgrade_is_all_or_nothing_and_old_nodes_go_on(start_broker, database
         status, output = migrate(later_release, database)
         assert status != 0 and "functions/zz_last.sql" in output
         assert sql(database, history) == before
-        assert migrate(BROKER, database)[0] == 0, "this release no longer fits"
+        assert migrate(BROKER, database)[0] == 0, "the failed upgrade left a schema that this release rejects"
         sql(database, "DROP TABLE public.obstacle")
         status, output = migrate(later_release, database)
         assert status == 0, output
@@ -98,7 +98,7 @@ def test_an_upgrade_is_all_or_nothing_and_old_nodes_go_on(start_broker, database
     assert status != 0 and "newer than this pgcursusd" in output
 
 
-def test_an_upgrade_that_has_to_wait_for_a_dump_stops_nobody(start_broker, database, later_release):
+def test_an_upgrade_waiting_for_pg_dump_does_not_block_producers(start_broker, database, later_release):
     broker = start_broker(database)
     with broker.client() as client:
         client.call("CREATE", topic="t", partitions=2)
@@ -109,9 +109,11 @@ def test_an_upgrade_that_has_to_wait_for_a_dump_stops_nobody(start_broker, datab
     with subprocess.Popen(["pg_dump", database], stdout=subprocess.PIPE) as dump, Load([broker], "t", 2) as load:
         dump.stdout.read(1)
         status, output = migrate(later_release, database, "--migration-wait-ms", "0")
-        assert status != 0 and "lock timeout" in output, "it goes on for longer than it may"
+        assert status != 0 and "lock timeout" in output, "the dump outlasts --migration-wait-ms"
         upgrade = start(later_release, database)
-        assert any("pg_dump" in line and "pid=" in line for line in upgrade.stderr), "it ended without naming the dump"
+        assert any(
+            "pg_dump" in line and "pid=" in line for line in upgrade.stderr
+        ), "the upgrade did not name the blocking dump"
         load.wait_for_acks(100)
         dump.stdout.read()
         assert dump.wait(60 * SLOWNESS) == 0
@@ -164,5 +166,5 @@ def test_an_upgrade_from_an_earlier_release_keeps_everything(start_broker, clust
     lost = [
         old for old in functions if not any(populated.serves(new, old) for new in populated.broker_functions(database))
     ]
-    assert not lost, "nodes of the previous release call these"
+    assert not lost, "brokers of the previous release call these"
     populated.resume_clients(start_broker(database, **populated.NO_EXPIRY))

@@ -62,7 +62,7 @@ def as_user(sasl_brokers):
 # ---- topics behind groups and transactions --------------------------------------------------------
 
 
-def test_who_may_not_read_a_topic_cannot_move_its_consumers(as_user, new_name):
+def test_group_commands_require_read_access_to_the_topic(as_user, new_name):
     boss, ledger, spy = map(as_user, USERS)
     topic, group = new_name(), new_name()
     boss.call("CREATE", topic=topic, partitions=1, **POLICY)
@@ -81,12 +81,12 @@ def test_who_may_not_read_a_topic_cannot_move_its_consumers(as_user, new_name):
         "SEND_OFFSETS_TO_TXN": membership | dict(transactional_id="t", producerId="p", offsets="P0:0"),
     }.items():
         rejected(spy, command, fields, "NOT_AUTHORIZED_FOR_TOPIC", **denied)
-    assert ledger.call("HEARTBEAT", **membership).ok_fields["generation"] == member["generation"], "nobody joined"
+    assert ledger.call("HEARTBEAT", **membership).ok_fields["generation"] == member["generation"], "no member joined"
     ledger.call("LEAVE_GROUP", **membership)
     boss.call("DELETE", topic=topic)
 
 
-def test_a_group_is_closed_to_whoever_may_not_read_one_of_its_topics(as_user, new_name):
+def test_a_group_requires_read_access_to_all_its_topics(as_user, new_name):
     boss, ledger, spy = map(as_user, USERS)
     stem, group = new_name(), new_name()
     boss.call("CREATE", topic=f"{stem}.open", partitions=1)
@@ -107,7 +107,7 @@ def test_a_group_is_closed_to_whoever_may_not_read_one_of_its_topics(as_user, ne
         with pytest.raises(BrokerError) as caught:
             spy.call(command, topic=topic, **fields)
         check(caught.value, "NOT_AUTHORIZED_FOR_TOPIC", operation="read", topic=topic, group=group)
-        assert "secret" not in str(caught.value), "not even the name is told"
+        assert "secret" not in str(caught.value), "the topic name is not disclosed"
     for _ in range(2):  # asked of PostgreSQL, then remembered
         ledger.call("HEARTBEAT", **membership)
     # A changed policy counts at the next heartbeat, on every node.
@@ -128,7 +128,7 @@ def error_of(client, command, fields):
         return error.code
 
 
-def test_a_group_s_name_that_is_used_again_is_looked_up_again(as_user, new_name):
+def test_a_reused_group_name_is_authorized_again(as_user, new_name):
     boss, ledger, spy, spy_elsewhere = as_user("boss"), as_user("ledger"), as_user("spy"), as_user("spy", 1)
     topic, secret, group = new_name(), new_name(), new_name()
     boss.call("CREATE", topic=topic, partitions=1)
@@ -142,7 +142,7 @@ def test_a_group_s_name_that_is_used_again_is_looked_up_again(as_user, new_name)
         wait_until(lambda: error_of(client, "GROUP_STATUS", dict(group=group)) == "NOT_AUTHORIZED_FOR_TOPIC")
 
 
-def test_staged_offsets_need_the_right_to_read_until_they_are_committed(as_user, new_name):
+def test_transactional_offsets_are_authorized_again_at_commit(as_user, new_name):
     boss, spy = as_user("boss"), as_user("spy")
     topic, group, name = new_name(), new_name(), new_name()
     boss.call("CREATE", topic=topic, partitions=1)
@@ -172,7 +172,7 @@ def test_staged_offsets_need_the_right_to_read_until_they_are_committed(as_user,
     assert spy.call("END_TXN", result="abort", **session).ok_fields["state"] == "aborted"
 
 
-def test_a_pattern_neither_lists_nor_joins_what_may_not_be_read(as_user, new_name):
+def test_a_pattern_does_not_expose_unreadable_topics(as_user, new_name):
     boss, ledger, spy = map(as_user, USERS)
     stem = new_name()
     for topic in ("a", "b"):
@@ -223,7 +223,7 @@ NO_TOPIC_POLICY = [
 ]
 
 
-def test_every_command_that_names_a_topic_keeps_to_its_policy(as_user, new_name):
+def test_every_command_that_names_a_topic_obeys_its_policy(as_user, new_name):
     boss, spy = as_user("boss"), as_user("spy")
     topic = new_name()
     boss.call("CREATE", topic=topic, partitions=1, **POLICY)
@@ -233,7 +233,7 @@ def test_every_command_that_names_a_topic_keeps_to_its_policy(as_user, new_name)
         assert error_of(spy, command, dict(topic=topic, group="g")) == "NOT_AUTHORIZED_FOR_TOPIC", command
 
 
-def test_an_administrator_without_the_right_to_read_learns_the_definition_by_create(as_user, new_name):
+def test_create_shows_the_definition_to_an_admin_without_read_access(as_user, new_name):
     boss, topic = as_user("boss"), new_name()
     boss.call("CREATE", topic=topic, partitions=1, **POLICY)
     for command in ("DESCRIBE", "METADATA"):
@@ -242,7 +242,7 @@ def test_an_administrator_without_the_right_to_read_learns_the_definition_by_cre
     assert (reported["revision"], reported["read_acl"]) == ("1", "ledger")
 
 
-def test_the_list_of_transactions_is_for_administrators(as_user):
+def test_listing_transactions_requires_admin(as_user):
     rejected(
         as_user("spy"),
         "TXN_STATUS",
@@ -277,10 +277,10 @@ def test_a_stream_ends_when_the_policy_excludes_its_reader(sasl_brokers, as_user
     boss.publish(topic, "secret")
     for stream in open_streams:
         with stream:
-            assert stream.end() == {"reason": "removed", "offset": "1"}, "without the record of afterwards"
+            assert stream.end() == {"reason": "removed", "offset": "1"}, "the later record is not delivered"
 
 
-def test_who_is_removed_gets_nothing_more(sasl_brokers, as_user, new_name):
+def test_a_removed_user_receives_no_more_records(sasl_brokers, as_user, new_name):
     """Two streams end and a long poll is over; what the connection asks next is refused."""
     boss, topic, dsn = as_user("boss"), new_name(), sasl_brokers[0].dsn
     boss.call("CREATE", topic=topic, partitions=1)
@@ -307,7 +307,7 @@ def test_who_is_removed_gets_nothing_more(sasl_brokers, as_user, new_name):
     assert log_in(waiting, "eve").call("LIST")
 
 
-def test_an_address_is_known_in_every_spelling(start_broker, database, users_file):
+def test_acl_hosts_match_any_spelling_of_an_address(start_broker, database, users_file):
     """And what is denied to it ends its streams."""
     broker = start_broker(database, enable_sasl=True, sasl_users=users_file, listen="[::1]:0")
     with broker.client() as boss, broker.client() as client:
@@ -354,7 +354,7 @@ def may_log_in(broker, name):
 # ---- authentication is a fact of the database -----------------------------------------------------
 
 
-def test_a_node_that_lacks_the_setting_asks_for_logins_all_the_same(start_broker, database, users_file):
+def test_authentication_is_required_even_if_one_broker_lacks_the_setting(start_broker, database, users_file):
     open_broker = start_broker(database)
     with open_broker.client() as client:
         client.call("CREATE", topic="t", partitions=1)
@@ -362,7 +362,7 @@ def test_a_node_that_lacks_the_setting_asks_for_logins_all_the_same(start_broker
             client.publish("t", "a")
             assert stream.payloads(1) == [b"a"]
             strict_broker = start_broker(database, enable_sasl=True, sasl_users=users_file)
-            assert stream.end()["reason"] == "removed", "a node that runs already is told"
+            assert stream.end()["reason"] == "removed", "a running broker is notified"
         rejected(client, "LIST", {}, "authentication_required", command="LIST")
     add_user(database, "eve")
     later_broker = start_broker(database)
@@ -380,7 +380,7 @@ def test_a_node_that_lacks_the_setting_asks_for_logins_all_the_same(start_broker
 # ---- logins that fail -----------------------------------------------------------------------------
 
 
-def test_a_flood_of_guesses_delays_no_other_user(start_broker, database):
+def test_a_password_guessing_flood_delays_no_other_user(start_broker, database):
     broker = start_broker(database, enable_sasl=True)
     for name in ("victim", "eve"):
         add_user(database, name)
@@ -392,8 +392,10 @@ def test_a_flood_of_guesses_delays_no_other_user(start_broker, database):
     with broker.client() as client:
         log_in(client, "eve")  # the first time, so it needs a hash of its own
     rejections = metric_of(broker, 'pgcursus_logins_total{outcome="rejected"}')
-    assert rejections < len(guessers) * 20 / 2, "before most guesses were looked at"
+    assert rejections < len(guessers) * 20 / 2, "the login completes before most guesses are checked"
     for client in guessers:
         client.close()
     lines = [event for event in broker.events() if "authentication failed" in event["message"]]
-    assert [(line["address"], line["principal"]) for line in lines] == [("127.0.0.1", "victim")], "once, not each time"
+    assert [(line["address"], line["principal"]) for line in lines] == [
+        ("127.0.0.1", "victim")
+    ], "the failure is logged once"

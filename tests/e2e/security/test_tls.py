@@ -119,7 +119,7 @@ def logged_reason(broker, sock_name, message="TLS handshake failed"):
 
 
 @pytest.mark.parametrize("version", ["TLSv1_2", "TLSv1_3"])
-def test_records_travel_both_ways(tls_broker, ca, new_name, version):
+def test_records_round_trip_over_tls(tls_broker, ca, new_name, version):
     version = getattr(ssl.TLSVersion, version)
     context = context_for(ca, minimum_version=version, maximum_version=version)
     name, large = new_name(), os.urandom(3 << 20)
@@ -131,28 +131,28 @@ def test_records_travel_both_ways(tls_broker, ca, new_name, version):
         assert [r.payload == want for r, want in zip(records, (b"small", large))] == [True, True]
 
 
-def test_pipelined_requests_in_one_record_are_all_answered(secure):
+def test_requests_pipelined_in_one_tls_record_are_all_served(secure):
     with secure.client() as client:
         frames = b"".join(crs2.encode_frame(3, 13, 0, n, crs2.encode_request()) for n in range(1, 200))
         client.send_raw(frames)
         assert [client.recv().request_id for _ in range(1, 200)] == list(range(1, 200))
 
 
-def test_requests_cut_into_records_of_a_byte_are_understood(secure):
+def test_requests_in_one_byte_tls_records_are_reassembled(secure):
     with secure.client() as client:
         for byte in crs2.encode_frame(3, 13, 0, 7, crs2.encode_request()):
             client.send_raw(bytes([byte]))
         assert client.response(7, "HELP")
 
 
-def test_a_close_is_announced(secure):
+def test_the_broker_sends_close_notify(secure):
     with secure.client() as client:
         client.call("EXIT")
         assert client.sock.recv(1) == b""  # close_notify, else Python raises SSLEOFError
         assert client.sock.unwrap()
 
 
-def test_an_rsa_certificate_serves_too(start_broker, database, ca):
+def test_an_rsa_certificate_works(start_broker, database, ca):
     certificate, key = ca.issue("localhost", "rsa", into="rsa")
     broker = start_broker(database, use_tls=True, tls_cert_path=certificate, tls_key_path=key)
     with broker.client(tls=context_for(ca)) as client:
@@ -170,7 +170,7 @@ def test_every_probe_has_the_outcome_that_it_has_without_tls(secure):
     assert wrong == []
 
 
-def test_idle_connections_cost_no_processor_time(tls_broker, secure):
+def test_idle_connections_use_no_cpu(tls_broker, secure):
     clients = [secure.client() for _ in range(20)]
     before = tls_broker.cpu_seconds()
     time.sleep(0.5)
@@ -223,7 +223,7 @@ def test_a_truncated_hello_is_logged_with_its_peer(bystander, tls_broker, ca):
     assert "in the handshake" in logged_reason(tls_broker, name)
 
 
-def test_a_handshake_that_stalls_is_cut_off(bystander, tls_broker, ca):
+def test_a_stalled_handshake_times_out(bystander, tls_broker, ca):
     start = time.monotonic()
     with raw_socket(tls_broker) as sock:
         peer = "%s:%d" % sock.getsockname()[:2]
@@ -235,7 +235,7 @@ def test_a_handshake_that_stalls_is_cut_off(bystander, tls_broker, ca):
     ]
 
 
-def test_what_is_no_tls_is_logged_with_its_peer(bystander, tls_broker):
+def test_a_plaintext_client_is_logged_with_its_peer(bystander, tls_broker):
     with raw_socket(tls_broker) as sock:
         name = sock.getsockname()
         sock.sendall(crs2.encode_frame(1, 46, 0, 0, crs2.negotiation_payload()))
@@ -243,7 +243,7 @@ def test_what_is_no_tls_is_logged_with_its_peer(bystander, tls_broker):
     assert "does the client use TLS at all?" in logged_reason(tls_broker, name)
 
 
-def test_a_client_of_an_old_version_is_refused(bystander, tls_broker):
+def test_tls_1_1_is_rejected(bystander, tls_broker):
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
     context.check_hostname, context.verify_mode = False, ssl.CERT_NONE
     context.set_ciphers("ALL:@SECLEVEL=0")
@@ -265,7 +265,7 @@ def test_a_client_that_distrusts_the_broker_is_logged(bystander, tls_broker, unt
     assert "unknown ca" in logged_reason(tls_broker, name)
 
 
-def test_a_health_check_that_connects_and_goes_is_not_logged(tls_broker):
+def test_a_tcp_health_check_is_not_logged(tls_broker):
     with raw_socket(tls_broker) as sock:
         peer = "%s:%d" % sock.getsockname()[:2]
     wait_until(lambda: metric(tls_broker, "pgcursus_connections") == 0)
@@ -354,7 +354,7 @@ def strict_broker(cluster, scratch, ca, server_files):
     fleet.stop()
 
 
-def test_a_client_with_a_certificate_gets_in(strict_broker, ca, client_files):
+def test_a_valid_client_certificate_is_accepted(strict_broker, ca, client_files):
     with strict_broker.client(tls=context_for(ca, client_files)) as client:
         assert client.is_open()
 
@@ -367,7 +367,7 @@ def test_a_client_with_a_certificate_gets_in(strict_broker, ca, client_files):
         ("stranger's", "client certificate of bob: unable to get local issuer certificate"),
     ],
 )
-def test_other_clients_stay_outside(strict_broker, ca, untrusted_ca, case, reason):
+def test_a_missing_expired_or_untrusted_client_certificate_is_rejected(strict_broker, ca, untrusted_ca, case, reason):
     files = None
     if case == "expired":
         files = ca.issue("bob", days=-1, alternative="DNS:bob", into="expired")
@@ -383,9 +383,7 @@ def test_other_clients_stay_outside(strict_broker, ca, untrusted_ca, case, reaso
     assert metric(strict_broker, 'pgcursus_tls_handshakes_total{outcome="failed"}') > 0
 
 
-def test_client_certificates_may_be_left_to_the_client(
-    start_broker, database, ca, server_files, client_files, untrusted_ca
-):
+def test_client_certificates_can_be_optional(start_broker, database, ca, server_files, client_files, untrusted_ca):
     broker = start_broker(
         database, use_tls=True, tls_cert_path=server_files[0], tls_key_path=server_files[1], tls_ca_path=ca.certificate
     )
@@ -432,12 +430,12 @@ def test_a_certificate_is_replaced_under_load_without_losing_a_connection(
                 wait_until(lambda: serial_of(broker, ca) != serial, what="the new certificate")
                 load.wait_for_acks(20)
         assert serial_of(broker, ca) != old
-        assert client.is_open(), "a connection made under the old certificate goes on"
+        assert client.is_open(), "a connection opened with the old certificate stays open"
         load.verify(secure)
     assert load.rejections == []
 
 
-def test_a_bad_new_certificate_leaves_the_old_one_in_force(start_broker, database, ca, tmp_path):
+def test_an_invalid_new_certificate_keeps_the_old_one_in_use(start_broker, database, ca, tmp_path):
     first, other = ca.issue("localhost", into="kept"), ca.issue("localhost", into="mismatch")
     paths = (tmp_path / "server.pem", tmp_path / "server.key")
     install(first, paths)
@@ -449,12 +447,12 @@ def test_a_bad_new_certificate_leaves_the_old_one_in_force(start_broker, databas
     def logged_errors():
         return [e for e in broker.events() if "could not reload the TLS files" in e.get("message", "")]
 
-    wait_until(logged_errors, what="a complaint")
+    wait_until(logged_errors, what="a logged error")
     assert "does not match the certificate" in logged_errors()[0]["reason"]
     assert serial_of(broker, ca) == serial
     paths[0].write_text("no certificate\n")
     broker.process.send_signal(signal.SIGHUP)
-    wait_until(lambda: len(logged_errors()) == 2, what="a second complaint")
+    wait_until(lambda: len(logged_errors()) == 2, what="a second logged error")
     assert "no PEM certificate" in logged_errors()[1]["reason"]
     assert serial_of(broker, ca) == serial
 
@@ -462,7 +460,7 @@ def test_a_bad_new_certificate_leaves_the_old_one_in_force(start_broker, databas
 # ---- starting -------------------------------------------------------------------------------------
 
 
-def test_a_certificate_that_expires_within_30_days_is_warned_of(start_broker, database, ca):
+def test_a_certificate_that_expires_within_30_days_logs_a_warning(start_broker, database, ca):
     certificate, key = ca.issue("localhost", days=29, into="expiring")
     assert (
         "expires soon" in start_broker(database, use_tls=True, tls_cert_path=certificate, tls_key_path=key).log_text()
@@ -482,7 +480,7 @@ def test_sessions_are_not_resumed(shared_tls, ca, version):
             session = connection.session
 
 
-def test_files_that_cannot_be_used_stop_the_start(start_broker, database, ca, server_files, tmp_path):
+def test_invalid_tls_files_prevent_startup(start_broker, database, ca, server_files, tmp_path):
     wrong = ca.issue("localhost", into="another")
     garbage = tmp_path / "rubbish.pem"
     garbage.write_text("no PEM at all\n")
@@ -507,12 +505,12 @@ def test_files_that_cannot_be_used_stop_the_start(start_broker, database, ca, se
         broker.process.returncode = 0  # as it should be
 
 
-def test_tokens_in_clear_beyond_this_machine_are_warned_of(start_broker, database, ca, server_files, tmp_path):
+def test_plaintext_passwords_on_a_public_address_log_a_warning(start_broker, database, ca, server_files, tmp_path):
     users = tmp_path / "users.yaml"
     users.write_text("[{principal: a, token: t, permissions: ['*']}]")
     warning = "sent unencrypted"
     sasl = dict(enable_sasl=True, sasl_users=users)
-    assert warning not in start_broker(database, listen="0.0.0.0:0").log_text(), "nobody logs in yet"
+    assert warning not in start_broker(database, listen="0.0.0.0:0").log_text(), "authentication is disabled"
     assert warning in start_broker(database, listen="0.0.0.0:0", **sasl).log_text()
     assert warning not in start_broker(database, **sasl).log_text()
     tls = dict(use_tls=True, tls_cert_path=server_files[0], tls_key_path=server_files[1])
@@ -522,7 +520,7 @@ def test_tokens_in_clear_beyond_this_machine_are_warned_of(start_broker, databas
 # ---- slots ----------------------------------------------------------------------------------------
 
 
-def test_no_slot_is_lost_to_clients_that_die_in_a_handshake(start_broker, database, ca, server_files):
+def test_aborted_handshakes_leak_no_connection_slots(start_broker, database, ca, server_files):
     broker = start_broker(
         database, max_client_connections=40, use_tls=True, tls_cert_path=server_files[0], tls_key_path=server_files[1]
     )
@@ -548,7 +546,7 @@ def test_no_slot_is_lost_to_clients_that_die_in_a_handshake(start_broker, databa
     wait_until(lambda: metric(broker, "pgcursus_connections") == 0, 10 * SLOWNESS, what="no connection left")
     with broker.client(tls=context) as client:
         assert client.is_open()
-    wait_until(lambda: metric(broker, "pgcursus_connections") == 0, what="the end of the last one")
+    wait_until(lambda: metric(broker, "pgcursus_connections") == 0, what="the closing of the last connection")
     assert broker.descriptors() < before + 10
 
 
@@ -573,7 +571,7 @@ def cli():
     return run
 
 
-def test_the_command_line_speaks_tls(cli, tls_broker, ca, new_name):
+def test_the_cli_works_over_tls(cli, tls_broker, ca, new_name):
     name, lines = new_name(), b"".join(b"%d %s\n" % (n, b"x" * 1000) for n in range(500))
     options = ["-b", tls_broker.listen, "--tls-ca", ca.certificate]
     assert cli(*options, "topic", "create", name, "-p", 1)[0] == 0
@@ -584,7 +582,7 @@ def test_the_command_line_speaks_tls(cli, tls_broker, ca, new_name):
     assert cli(*options, "bench", "publish", "--seconds", 1, "--connections", 2, "-q")[0] == 0
 
 
-def test_the_command_line_verifies_whom_it_speaks_to(cli, tls_broker, ca, untrusted_ca):
+def test_the_cli_verifies_the_server_certificate(cli, tls_broker, ca, untrusted_ca):
     broker = ["-b", tls_broker.listen]
     for options, reason in (
         (["--tls"], "unable to get local issuer"),
@@ -599,7 +597,7 @@ def test_the_command_line_verifies_whom_it_speaks_to(cli, tls_broker, ca, untrus
     assert cli(*broker, "--tls-insecure", "ping")[0] == 0
 
 
-def test_the_command_line_shows_its_certificate(cli, strict_broker, ca, client_files):
+def test_the_cli_presents_its_client_certificate(cli, strict_broker, ca, client_files):
     options = ["-b", strict_broker.listen, "--tls-ca", ca.certificate]
     certificate = ["--tls-cert", client_files[0], "--tls-key", client_files[1]]
     assert cli(*options, *certificate, "ping")[0] == 0
@@ -609,7 +607,7 @@ def test_the_command_line_shows_its_certificate(cli, strict_broker, ca, client_f
     assert status == 2 and "must be given together" in errors
 
 
-def test_a_token_on_the_command_line_is_not_left_there(tls_broker):
+def test_a_password_argument_is_erased_from_the_process_list(tls_broker):
     with socket.create_server(("127.0.0.1", 0)) as silent:
         process = subprocess.Popen(
             [CLI, "-b", "127.0.0.1:%d" % silent.getsockname()[1], "--user", "a", "--password", "very-secret", "ping"],

@@ -21,18 +21,18 @@ def is_relay(broker):
 
 
 def relay_of(brokers):
-    wait_until(lambda: sum(map(is_relay, brokers)) == 1, what="one node that moves records")
+    wait_until(lambda: sum(map(is_relay, brokers)) == 1, what="exactly one outbox relay")
     return next(b for b in brokers if is_relay(b))
 
 
-def test_a_published_record_wakes_consumers_of_every_node(database, start_broker):
+def test_a_published_record_wakes_consumers_of_every_broker(database, start_broker):
     brokers = [start_broker(database, wait_poll_interval_ms=NEVER_MS) for _ in range(2)]
     relay_of(brokers)
     with brokers[0].client() as one, brokers[1].client() as two:
         one.call("CREATE", topic="t", partitions=1)
         wait_until(
             lambda: all(c.call("LIST_CLUSTER").text.count('"active"') == 2 for c in (one, two)),
-            what="nodes that know each other",
+            what="the registration of both brokers",
         )
         for number in range(3):  # while the drainer looks by itself, and when it has to be told
             pending = [
@@ -46,11 +46,11 @@ def test_a_published_record_wakes_consumers_of_every_node(database, start_broker
             if number == 1:
                 wait_until(
                     lambda: sql(database, "SELECT last_value FROM pgcursus_internal.outbox_relay_idle") == [["1"]],
-                    what="a drainer that rests",
+                    what="an idle relay",
                 )
 
 
-def test_a_partition_that_somebody_keeps_delays_its_own_records_only(database, start_broker):
+def test_a_locked_partition_delays_only_its_own_records(database, start_broker):
     broker = start_broker(database)
     with broker.client() as client:
         client.call("CREATE", topic="t", partitions=2)
@@ -63,7 +63,7 @@ def test_a_partition_that_somebody_keeps_delays_its_own_records_only(database, s
             wait_until(
                 lambda: [r.payload for r in client.consume_all("t", 1)] == [b"beside it"], what="the other partition"
             )
-            wait_until(lambda: broker.metric("pgcursus_outbox_delay_seconds") > 0.1, what="a delay that is told")
+            wait_until(lambda: broker.metric("pgcursus_outbox_delay_seconds") > 0.1, what="a reported delay")
             holder.run("COMMIT")
         wait_until(
             lambda: [r.payload for r in client.consume_all("t", 0)] == [b"kept", b"behind it"], what="its records"
@@ -91,7 +91,7 @@ def test_dropped_records_are_counted_and_logged(database, start_broker):
     ]
 
 
-def test_the_delay_is_the_age_of_the_oldest_staged_record(database, start_broker):
+def test_the_delay_is_the_age_of_the_oldest_outbox_record(database, start_broker):
     start_broker(database).kill()  # installs the schema
     sql(database, "SELECT pgcursus.create_topic('t', partitions => 1)")
     with SqlSession(database) as holder:
@@ -157,7 +157,7 @@ def publish_until(stop, dsn, name, committed):
                 committed += [f"{name} {number} {part}" for part in range(3)]
 
 
-def test_records_are_moved_once_and_in_order_while_nodes_die(database, start_broker):
+def test_records_are_relayed_once_and_in_order_while_brokers_are_killed(database, start_broker):
     brokers = [start_broker(database) for _ in range(2)]
     with brokers[0].client() as client:
         client.call("CREATE", topic="t", partitions=4)
@@ -171,7 +171,7 @@ def test_records_are_moved_once_and_in_order_while_nodes_die(database, start_bro
         for _ in range(3):
             relay = relay_of(brokers)
             moved = relay.metric("pgcursus_outbox_records_total")
-            wait_until(lambda: relay.metric("pgcursus_outbox_records_total") > moved + 50, what="records being moved")
+            wait_until(lambda: relay.metric("pgcursus_outbox_records_total") > moved + 50, what="relayed records")
             relay.kill()
             brokers.remove(relay)
             brokers.append(start_broker(database))
@@ -179,7 +179,7 @@ def test_records_are_moved_once_and_in_order_while_nodes_die(database, start_bro
         stop.set()
         for publisher in publishers:
             publisher.join(60 * harness.SLOWNESS)
-    wait_until(lambda: sql(database, "SELECT count(*) FROM pgcursus_internal.outbox_records") == [["0"]], what="all moved")
+    wait_until(lambda: sql(database, "SELECT count(*) FROM pgcursus_internal.outbox_records") == [["0"]], what="an empty outbox")
     rows = sql(database, "SELECT partition, convert_from(payload, 'UTF8') FROM pgcursus.records ORDER BY 1, \"offset\"")
     assert sorted(payload for _, payload in rows) == sorted(payload for list_ in committed for payload in list_)
     last_seen = {}

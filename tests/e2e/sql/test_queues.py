@@ -25,7 +25,7 @@ def produce(connection, topic, *values, partition=0):
     connection.call("produce", topic=topic, partition=partition, records=[(None, value) for value in values])
 
 
-def test_each_record_goes_to_one_member_on_whichever_node(first, second, make_topic, new_name):
+def test_each_record_is_acquired_by_one_member_across_brokers(first, second, make_topic, new_name):
     topic, group = make_topic(2), new_name()
     ann, bob = Worker(first, group, topic), Worker(second, group, topic)
     produce(first, topic, b"a", b"b", b"c")
@@ -37,13 +37,13 @@ def test_each_record_goes_to_one_member_on_whichever_node(first, second, make_to
         (0, 2, 1, b"c"),
         (1, 0, 1, b"d"),
     ]
-    assert len(got[0]) == 1 and got[2] == [], "max_bytes limits, and the others went to the other"
+    assert len(got[0]) == 1 and got[2] == [], "max_bytes limits the fetch, and bob acquires the rest"
     partition, offset, *_ = got[0][0]
     assert ann.acknowledge((partition, offset, offset, [ACCEPT])) == [0, 0]
-    assert ann.acknowledge((partition, offset, offset, [ACCEPT]))[partition] == 16, "it is done already"
+    assert ann.acknowledge((partition, offset, offset, [ACCEPT]))[partition] == 16, "the record is already acknowledged"
 
 
-def test_who_waits_is_woken(broker, first, second, topic, new_name):
+def test_a_delayed_share_fetch_is_woken_when_a_record_becomes_available(broker, first, second, topic, new_name):
     """By a record, by another who gives some back, by a lease that runs out, and by a member that leaves, each on the other node."""
     group = new_name()
     ann, bob = Worker(first, group, topic), Worker(second, group, topic)
@@ -77,7 +77,7 @@ def test_who_waits_is_woken(broker, first, second, topic, new_name):
     assert second.error_code("share_fetch", group_id=group, member_id=bob.id, topics=bob.parts()) == 15
 
 
-def test_a_partition_that_is_named_twice_is_told_once(first, topic, new_name):
+def test_a_partition_named_twice_is_acquired_once(first, topic, new_name):
     ann = Worker(first, new_name(), topic)
     produce(first, topic, b"a")
     parts = ann.parts()
@@ -86,7 +86,7 @@ def test_a_partition_that_is_named_twice_is_told_once(first, topic, new_name):
     assert [len(part["acquired"]) for part in response["topics"][0]["partitions"]] == [1, 0]
 
 
-def test_all_who_wait_get_something_when_there_is_enough(first, second, topic, new_name):
+def test_all_waiting_members_get_records_when_there_are_enough(first, second, topic, new_name):
     """One of them asks, and the others when that one has got some."""
     group = new_name()
     workers = [Worker(connection, group, topic) for connection in (first, second) for _ in range(10)]
@@ -98,7 +98,7 @@ def test_all_who_wait_get_something_when_there_is_enough(first, second, topic, n
     )
 
 
-def test_each_record_of_a_stretch_has_a_fate_of_its_own(first, second, topic, new_name):
+def test_each_record_of_a_range_is_acknowledged_individually(first, second, topic, new_name):
     group = new_name()
     ann = Worker(first, group, topic)
     produce(first, topic, *(b"%d" % n for n in range(8)))
@@ -115,14 +115,18 @@ def test_each_record_of_a_stretch_has_a_fate_of_its_own(first, second, topic, ne
     assert second.fetch(f"{topic}.dlq")["records"][0]["headers"] == [("delivery-count", b"1")]
 
 
-def test_a_queue_is_seen_and_moved(broker, first, second, topic, new_name):
+def test_a_share_group_is_described_and_its_offsets_are_reset(broker, first, second, topic, new_name):
     group = new_name()
     ann = Worker(first, group, topic)
     produce(first, topic, b"a", b"b", b"c")
     ann.fetch()
     ann.acknowledge((0, 0, 0, [ACCEPT]))
     groups = second.call("share_group_describe", group_ids=[group, "nobody", group])["groups"]
-    assert [(g["state"], len(g["members"])) for g in groups] == [("Stable", 1), ("", 0), ("Stable", 0)], "members once"
+    assert [(g["state"], len(g["members"])) for g in groups] == [
+        ("Stable", 1),
+        ("", 0),
+        ("Stable", 0),
+    ], "a repeated group lists its members once"
     assert groups[0]["members"][0]["topics"] == [topic]
     assert groups[0]["members"][0]["assignment"] == [ann.assigned]
     listed = {g["group_id"]: (g["protocol_type"], g["state"]) for g in second.call("list_groups")["groups"]}
@@ -139,24 +143,26 @@ def test_a_queue_is_seen_and_moved(broker, first, second, topic, new_name):
             {"topic": topic, "partitions": [{"partition": 0, "start_offset": 2}, {"partition": 9, "start_offset": 0}]}
         ],
     }
-    assert second.error_code("alter_share_group_offsets", **move) == 18, "while it has members"
+    assert second.error_code("alter_share_group_offsets", **move) == 18, "the group has active members"
     assert first.call("share_group_leave", group_id=group, member_id=ann.id)["error_code"] == 0
     secret = new_name()
     sql(broker.dsn, f"SELECT pgcursus.create_topic('{secret}', 1, '{{\"auth_policy\": \"deny_read\"}}')")
     move["topics"] += [{"topic": name, "partitions": [{"partition": 0, "start_offset": 0}]} for name in (secret, "?")]
     moved = second.call("alter_share_group_offsets", **move)["groups"][0]["topics"]
     assert [part["error_code"] for name in moved for part in name["partitions"]] == [0, 4, 7, 2]
-    assert start() == (topic, 2), "and nothing of what may not be read"
-    assert second.error_code("share_group_join", group_id=group, topics=[topic, secret]) == 7, "nor by joining"
+    assert start() == (topic, 2), "the unreadable topic was not added"
+    assert (
+        second.error_code("share_group_join", group_id=group, topics=[topic, secret]) == 7
+    ), "a join cannot add the unreadable topic"
     bob = Worker(second, group, topic)
     assert bob.fetch() == [(0, 2, 1, b"c")]
     second.call("share_group_leave", group_id=group, member_id=bob.id)
     forgotten = second.call("delete_share_group_offsets", group_id=group, topics=[topic, topic, "none"])["results"]
     assert [name["error_code"] for name in forgotten] == [0, 0, 3]
-    assert [job[1] for job in Worker(first, group, topic).fetch()] == [0, 1, 2], "it begins anew"
+    assert [job[1] for job in Worker(first, group, topic).fetch()] == [0, 1, 2], "the group starts from the beginning"
 
 
-def test_kinds_of_groups_do_not_mix(first, client, topic, new_name):
+def test_classic_and_share_groups_cannot_share_a_name(first, client, topic, new_name):
     classic, queue = new_name(), new_name()
     client.call("REGISTER_GROUP", group=classic, topic=topic)
     assert first.error_code("share_group_join", group_id=classic, topics=[topic]) == 17
@@ -174,14 +180,14 @@ def test_kinds_of_groups_do_not_mix(first, client, topic, new_name):
     assert first.error_code("commit_offset", group_id=queue, topic=topic, offset=1) == 10
 
 
-def test_a_record_that_cannot_be_processed_comes_again_and_is_put_aside_then(first, second, topic):
+def test_a_nacked_record_is_redelivered_and_then_dead_lettered(first, second, topic):
     produce(first, topic, b"a", b"b")
     first.call("subscribe", subscription_id="s", topic=topic, partitions=[{"partition": 0, "start_offset": -2}])
     assert [r["value"] for r in first.push()["records"]] == [b"a", b"b"]
     nack = {"topic": topic, "partition": 0, "offset": 0}
     assert first.call("nack", **nack) == {"routed_to_dlq": False, "retry_count": 1}
     again = first.push(within=10)
-    assert [(r["offset"], r["value"]) for r in again["records"]] == [(0, b"a")], "alone, after a second"
+    assert [(r["offset"], r["value"]) for r in again["records"]] == [(0, b"a")], "only the nacked record is redelivered"
     responses = [second.call("nack", **nack) for _ in range(3)]
     assert [(a["routed_to_dlq"], a["retry_count"]) for a in responses] == [(False, 2), (False, 3), (True, 0)]
     wait_until(lambda: second.fetch(f"{topic}.DLQ")["records"], what="the dead letter")

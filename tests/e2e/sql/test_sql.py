@@ -89,7 +89,7 @@ def test_view_and_function_have_the_documented_columns(shared, filled, source, m
     assert rows == [[COLUMNS + more]]
 
 
-def test_read_takes_a_start_and_a_maximum(shared, filled):
+def test_read_obeys_start_offset_and_limit(shared, filled):
     rows = sql(shared.dsn, f"SELECT \"offset\" FROM pgcursus.read('{filled}', 0, 1, 1)")
     assert rows == [["1"]]
     assert len(sql(shared.dsn, f"SELECT * FROM pgcursus.read('{filled}', 0, 3, 10)")) == 0
@@ -136,7 +136,7 @@ def test_a_sql_publish_is_consumed_after_commit_and_not_before(shared, client, t
     assert [(r.offset, r.key, r.payload) for r in records] == [(0, b"k\0", b"\x00\xff'")]
 
 
-def test_a_session_that_listens_is_told_of_new_records(shared, client, topic):
+def test_a_listening_session_is_notified_of_new_records(shared, client, topic):
     with SqlSession(shared.dsn) as session:
 
         def is_notified():
@@ -178,7 +178,7 @@ def test_sql_and_wire_put_a_key_into_the_same_partition(shared, client, make_top
     assert sorted(int(entry.rpartition("=")[2]) for entry in text.split(",")) == [0, 0, 0, 2]
 
 
-def test_the_writer_role_may_publish_and_the_reader_may_read_and_no_more(shared, topic, client):
+def test_reader_and_writer_roles_have_only_their_own_privileges(shared, topic, client):
     sql(shared.dsn, f"SET ROLE pgcursus_writer; SELECT pgcursus.publish_now('{topic}', NULL, 'x'::bytea)")
     assert len(sql(shared.dsn, f"SET ROLE pgcursus_reader; SELECT * FROM pgcursus.read('{topic}', 0, 0)")) == 1
     assert sql(shared.dsn, "SET ROLE pgcursus_reader; SELECT count(*) >= 1 FROM pgcursus.records") == [["t"]]

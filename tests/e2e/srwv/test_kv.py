@@ -69,7 +69,7 @@ def test_a_watch_gets_every_change_once_and_in_order(broker, second_broker, firs
     assert first.push(0.01) is None
 
 
-def test_changes_of_a_connection_are_made_in_its_order(broker, first, make_bucket):
+def test_pipelined_puts_are_applied_in_order(broker, first, make_bucket):
     """Also when an application holds the bucket meanwhile, and when a long value is among them."""
     bucket = make_bucket(max_history=100)
     values = [bytes(200_000) if number == 20 else b"%d" % number for number in range(40)]
@@ -85,7 +85,7 @@ def test_changes_of_a_connection_are_made_in_its_order(broker, first, make_bucke
     assert [entry["value"] for entry in first.call("kv_history", bucket=bucket, key="k")["entries"]] == values
 
 
-def test_long_values_for_a_bucket_that_is_held_hold_up_nobody_else(broker, first, make_bucket, new_name):
+def test_large_puts_to_a_locked_bucket_block_no_other_requests(broker, first, make_bucket, new_name):
     bucket = make_bucket()
     clients = [Client(broker.listen) for _ in range(10)]
     with SqlSession(broker.dsn) as application:
@@ -102,7 +102,7 @@ def test_long_values_for_a_bucket_that_is_held_hold_up_nobody_else(broker, first
         client.close()
 
 
-def test_a_watch_ends_with_its_bucket_or_when_it_is_told(first, second, make_bucket):
+def test_a_watch_ends_on_unsubscribe_or_bucket_deletion(first, second, make_bucket):
     bucket = make_bucket()
     watch = bytes.fromhex(first.call("kv_watch", bucket=bucket)["watch_id"])
     dotnet = (watch[3::-1] + watch[5:3:-1] + watch[7:5:-1] + watch[8:]).hex()  # as Guid.ToString("N") has it
@@ -111,26 +111,24 @@ def test_a_watch_ends_with_its_bucket_or_when_it_is_told(first, second, make_buc
     dotnet = (other[3::-1] + other[5:3:-1] + other[7:5:-1] + other[8:]).hex()
     second.call("kv_delete_bucket", name=bucket)
     wait_until(
-        lambda: not first.call("unsubscribe", subscription_id=dotnet)["removed"],
-        every=0.2,
-        what="the end without a word",
+        lambda: not first.call("unsubscribe", subscription_id=dotnet)["removed"], every=0.2, what="the end of the watch"
     )
     assert first.error_code("kv_get", bucket=bucket, key="k") == 120
 
 
-def test_what_outlives_its_time_is_deleted_for_watches_too(first, make_bucket):
+def test_an_expired_key_is_deleted_and_watchers_are_notified(first, make_bucket):
     bucket = make_bucket(max_history=5, ttl_ms=300)
     first.call("kv_watch", bucket=bucket)
     first.call("kv_put", bucket=bucket, key="k", value=b"v")
     wait_until(
-        lambda: first.error_code("kv_get", bucket=bucket, key="k") == 122, every=0.05, what="the end of its time"
+        lambda: first.error_code("kv_get", bucket=bucket, key="k") == 122, every=0.05, what="the expiry of the key"
     )
     assert first.call("kv_list_keys", bucket=bucket)["keys"] == []
     assert [(change["revision"], change["operation"]) for change in (first.push(), first.push(5))] == [(1, 0), (2, 1)]
     assert [entry["operation"] for entry in first.call("kv_history", bucket=bucket, key="k")["entries"]] == [0, 1]
 
 
-def test_a_key_is_any_text_and_a_value_as_long_as_its_bucket_allows(broker, first, second, make_bucket):
+def test_keys_and_values_are_validated_against_the_bucket_limits(broker, first, second, make_bucket):
     bucket, long, large = make_bucket(max_value_bytes=3_000_000), "é" * 16000, bytes(range(250)) * 12000
     assert first.call("kv_put", bucket=bucket, key=long, value=b"1")["revision"] == 1
     assert first.call("kv_put", bucket=bucket, key="large", value=large)["revision"] == 2
@@ -150,14 +148,14 @@ def test_a_key_is_any_text_and_a_value_as_long_as_its_bucket_allows(broker, firs
     assert bucket in first.call("kv_list_buckets")["buckets"]
 
 
-def test_no_answer_is_larger_than_a_frame(broker, first, make_bucket):
+def test_no_response_is_larger_than_a_frame(broker, first, make_bucket):
     bucket = make_bucket(max_history=2, max_value_bytes=100 << 20)
     sql(broker.dsn, f"SELECT pgcursus.kv_put('{bucket}', 'k', repeat('x', 60000000))" + " FROM generate_series(1, 2)")
     assert first.error_code("kv_history", bucket=bucket, key="k") == 9
     assert first.call("kv_list_keys", bucket=bucket)["keys"] == ["k"]
 
 
-def test_who_lists_a_large_bucket_leaves_a_session_for_others(broker, first, make_bucket):
+def test_listing_a_large_bucket_uses_one_database_connection(broker, first, make_bucket):
     bucket = make_bucket()
     sql(
         broker.dsn,

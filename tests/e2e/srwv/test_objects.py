@@ -30,7 +30,7 @@ def store(first, new_name):
     return name
 
 
-def test_an_object_is_the_same_on_every_node_and_in_sql(broker, first, second, store):
+def test_an_object_is_the_same_on_every_broker_and_in_sql(broker, first, second, store):
     data = bytes(range(251)) * 8000  # several pieces
     info = first.call("obj_put_object", store=store, name="é/1", content_type="x/y", data=data)
     assert (info["size"], info["chunks"], info["content_type"]) == (len(data), 16, "x/y")
@@ -81,12 +81,12 @@ def test_a_reader_gets_the_old_object_or_the_new_one(broker, second_broker, firs
 
     def check_object():
         data = first.call("obj_get_object", store=store, name="o")["data"]
-        assert data == data[:1] * len(data), "a mixture"
+        assert data == data[:1] * len(data), "parts of two objects are mixed"
         seen[len(data)] += 1
         return min(seen[400_000], seen[1_200_000]) >= 10
 
     try:
-        wait_until(check_object, what="both objects, again and again")
+        wait_until(check_object, what="repeated reads of both objects")
     finally:
         over.set()
         for thread in threads:
@@ -94,7 +94,7 @@ def test_a_reader_gets_the_old_object_or_the_new_one(broker, second_broker, firs
     assert set(seen) <= {0, 400_000, 1_200_000}
 
 
-def test_who_waits_for_an_object_holds_up_nobody_else(broker, first, store, new_name):
+def test_puts_to_a_locked_object_block_no_other_requests(broker, first, store, new_name):
     clients = [Client(broker.listen) for _ in range(12)]
     with SqlSession(broker.dsn) as application:
         application.run("BEGIN")

@@ -65,7 +65,7 @@ def test_a_record_is_the_same_in_every_protocol(broker, second, client, topic):
     assert found[0]["headers"] == headers
 
 
-def test_what_waits_holds_up_nobody(first, second, topic):
+def test_long_polls_do_not_block_later_requests_on_the_connection(first, second, topic):
     """Long polls, and behind them on the same connection a request that is large."""
     waiting = [first.begin("fetch", topic=topic, offset=1, max_wait_ms=60000) for _ in range(100)]
     big = bytes(300000)
@@ -85,7 +85,7 @@ def test_produces_of_a_connection_keep_their_order(first, new_name):
     wait_until(lambda: values(first.fetch(topic)) == texts, what="all records, in order")
 
 
-def test_an_idle_reader_is_told_what_comes_and_never_of_a_gap(first, second, topic):
+def test_an_idle_consumer_sees_new_records_without_a_gap(first, second, topic):
     for number in range(3):
         response = first.fetch(topic, number, wait_ms=20)
         assert (response["records"], response["high_watermark"]) == ([], number)
@@ -95,19 +95,19 @@ def test_an_idle_reader_is_told_what_comes_and_never_of_a_gap(first, second, top
     assert first.fetch(topic, 7)["high_watermark"] == 3, "beyond the end there is nothing to skip"
 
 
-def test_what_was_removed_is_passed_over(first, topic):
+def test_fetch_skips_deleted_records(first, topic):
     first.call("produce", topic=topic, records=[(None, b"%d" % number) for number in range(5)])
     assert first.call("delete_records", topic=topic, partition=0, before_offset=3)["low_watermark"] == 3
     assert [record["offset"] for record in first.fetch(topic, 0)["records"]] == [3, 4]
     assert (
         first.call("delete_records", topic=topic, partition=0, before_offset=99)["low_watermark"] == 5
-    ), "all that there is"
+    ), "the offset is capped at the log end"
 
 
 # ---- subscriptions ----------------------------------------------------------------------------------------
 
 
-def test_a_subscription_gets_as_much_as_it_gives_credit_for(first, second, make_topic):
+def test_a_subscription_is_limited_by_its_credit(first, second, make_topic):
     topic = make_topic(2)
     first.call(
         "subscribe",
@@ -131,11 +131,12 @@ def test_a_subscription_gets_as_much_as_it_gives_credit_for(first, second, make_
         (1, b"3" * 200),
     ]
     thrice = [{"partition": 0, "start_offset": -2}] * 3
-    assert first.error_code("subscribe", subscription_id="t", topic=topic, partitions=thrice) == 4, "each costs memory"
+    assert (
+        first.error_code("subscribe", subscription_id="t", topic=topic, partitions=thrice) == 4
+    ), "duplicate partitions are rejected"
     second.call("delete_topic", name=topic)
     wait_until(
-        lambda: first.error_code("stream_ack", subscription_id="s", credit_bytes=1) == 111,
-        what="the end without a word",
+        lambda: first.error_code("stream_ack", subscription_id="s", credit_bytes=1) == 111, what="the end of the watch"
     )
     assert first.call("unsubscribe", subscription_id="s")["removed"] is False
 
@@ -184,27 +185,27 @@ class Member:
         )
 
 
-def test_members_on_two_nodes_divide_a_group(first, second, new_name):
+def test_members_on_two_brokers_rebalance(first, second, new_name):
     one, two = Member(first, new_name()), None
     two = Member(second, one.group)
-    assert one.join() == [one.id], "a lone member waits for nobody"
+    assert one.join() == [one.id], "a single member joins without waiting"
     two.begin()
-    wait_until(lambda: one.heartbeat() == 11, what="the call to join again")
+    wait_until(lambda: one.heartbeat() == 11, what="the rebalance")
     # Its leader has not given out anything yet, and does it now: nobody is refused, and the next generation begins all the same.
     assert first.finish(one.sync([one.id]))["assignment"] == b"0"
     members = one.join()
     assert two.finish() == []
-    assert members == [one.id, two.id], "who has been there for longest comes first"
+    assert members == [one.id, two.id], "the oldest member is first"
     waiting = two.sync()
     assert first.finish(one.sync([one.id, two.id]))["assignment"] == b"0"
     assert second.finish(waiting)["assignment"] == b"1"
     assert (one.heartbeat(), two.heartbeat()) == (0, 0)
-    assert two.join() == [] and two.generation == one.generation, "who has nothing new to say disturbs nobody"
+    assert two.join() == [] and two.generation == one.generation, "an unchanged rejoin causes no rebalance"
     second.call("leave_group", group_id=one.group, member_id=two.id)
-    wait_until(lambda: one.heartbeat() == 11, what="the news that one has left")
+    wait_until(lambda: one.heartbeat() == 11, what="the rebalance after the leave")
 
 
-def test_who_goes_away_while_joining_leaves_no_ghost(first, second_broker, new_name):
+def test_a_member_that_disconnects_while_joining_is_removed(first, second_broker, new_name):
     one = Member(first, new_name())
     one.join()
     with Client(second_broker.listen) as passing:
@@ -230,7 +231,7 @@ def test_a_group_changes_its_protocol_and_keeps_its_offsets(broker, first, topic
     first.call(
         "commit_offset", group_id=group, member_id=member.id, generation_id=member.generation, topic=topic, offset=7
     )
-    assert kafka.call("join_group", 3, **join)["error_code"] == 23, "its members agree on other bytes"
+    assert kafka.call("join_group", 3, **join)["error_code"] == 23, "Kafka and SRWV members cannot share a group"
     first.call("leave_group", group_id=group, member_id=member.id)
     assert kafka.call("join_group", 3, **join)["generation_id"] > member.generation
     with pytest.raises(Rejected, match="17"):
@@ -244,7 +245,7 @@ def test_a_group_changes_its_protocol_and_keeps_its_offsets(broker, first, topic
 # ---- administration ---------------------------------------------------------------------------------------
 
 
-def test_settings_are_shown_and_only_shown(first, topic):
+def test_broker_configs_are_read_only(first, topic):
     keys = ["num.partitions", "sasl_users", "missing"]
     shown = {"is_read_only": True, "is_default": True, "is_sensitive": False}
     assert first.call("describe_broker_config", broker_id=-1, keys=keys)["configs"] == [
@@ -260,7 +261,7 @@ def test_settings_are_shown_and_only_shown(first, topic):
     assert first.error_code("plugins") == 90
 
 
-def test_the_settings_for_surgewave_clients_take_effect(start_broker, database):
+def test_srwv_settings_take_effect(start_broker, database):
     def is_compressed(client, topic):
         client.call("produce", topic=topic, records=[(None, bytes(5000))])
         client.begin("fetch", topic=topic, max_wait_ms=30000)
@@ -279,13 +280,13 @@ def test_the_settings_for_surgewave_clients_take_effect(start_broker, database):
         assert [client.error_code("subscribe", subscription_id=name, topic="t") == 0 for name in "ab"] == [True, False]
 
 
-def test_an_opcode_that_is_not_served_leaves_the_connection_open(first):
+def test_an_unsupported_opcode_leaves_the_connection_open(first):
     first.socket.sendall(struct.pack(">BBIHi", 0, 0, 1000, 0x1000, 0))
     assert first.frame()[4] == 2
     assert first.error_code("ping") == 0
 
 
-def test_topics_are_compacted_and_checked_when_somebody_asks(first, second, new_name):
+def test_compaction_and_integrity_checks_run_on_request(first, second, new_name):
     topic = new_name()
     first.call("create_topic", name=topic, partitions=2, configs=[{"key": "cleanup.policy", "value": "compact"}])
     for number in range(4):
@@ -313,7 +314,7 @@ def test_topics_are_compacted_and_checked_when_somebody_asks(first, second, new_
     assert [first.error_code("verify_log_integrity", topic=name, partition=2) for name in (topic, "missing")] == [4, 3]
 
 
-def test_measurements_of_clients_are_records(first, second):
+def test_client_telemetry_is_stored_as_records(first, second):
     """Where somebody has made the topic for them."""
     name, push = "_client_telemetry", {"compression_type": 4, "metrics": b"otlp", "terminating": True}
     subscription = first.call("get_telemetry_subscriptions", client_instance_id="00" * 16)
@@ -339,7 +340,7 @@ def test_measurements_of_clients_are_records(first, second):
 # ---- who may ----------------------------------------------------------------------------------------------
 
 
-def test_a_connection_logs_in_and_keeps_to_its_rights(start_broker, database, tmp_path, scratch):
+def test_authentication_and_permissions_are_enforced(start_broker, database, tmp_path, scratch):
     """All of it inside TLS, where the first four bytes decide as well."""
     users = tmp_path / "users.yaml"
     users.write_text(json.dumps(USERS))
@@ -373,7 +374,7 @@ def test_a_connection_logs_in_and_keeps_to_its_rights(start_broker, database, tm
         assert rejections() == 10 * [0]
         client.call("authenticate", principal="reader", token="s")
         assert rejections() == [0, 0, 7, 7, 19, 7, 7, 7, 7, 7]
-        assert client.error_code("fetch", topic="missing") == 7, "who may not make a topic is told so"
+        assert client.error_code("fetch", topic="missing") == 7, "auto-creation requires permission"
 
         # To ACLs a bucket is the topic _kv_NAME, also while somebody watches it.
         sql(database, "SELECT pgcursus.create_bucket('b')")
@@ -386,7 +387,7 @@ def test_a_connection_logs_in_and_keeps_to_its_rights(start_broker, database, tm
             database,
             "SELECT pgcursus.add_acl_entries('{topic}', '{_kv_b}', '{literal}', '{User:boss}', '{*}', '{all}', '{allow}')",
         )
-        wait_until(lambda: client.error_code("kv_get", bucket="b", key="k") == 7, what="the news of the ACL")
+        wait_until(lambda: client.error_code("kv_get", bucket="b", key="k") == 7, what="the ACL")
         sql(database, "SELECT pgcursus.kv_put('b', 'k', 'secret')")
         assert client.push(0.7) is None and client.call("kv_list_buckets")["buckets"] == []
 
@@ -402,7 +403,7 @@ def test_a_topic_that_is_named_several_times_is_described_once(broker, first, to
     assert [t["name"] for t in first.call("get_metadata", topics=[topic, topic])["topics"]] == [topic]
 
 
-def test_a_payload_that_lies_about_its_size_takes_no_memory(broker, first):
+def test_a_false_uncompressed_size_allocates_no_memory(broker, first):
     before = broker.resident_bytes()
     for claimed in (1 << 30, (1 << 31) - 1, 99 << 20):
         payload = struct.pack(">i", claimed) + b"\x1f" + b"a" * 1000

@@ -56,7 +56,7 @@ def test_a_connection_carries_one_transaction_after_another(first, second, make_
         assert [first.finish(request) for request in sent][3]["topics"][0]["partitions"] == [
             {"partition": 0, "error_code": 0}
         ]
-        assert b"%d0" % number not in seen(second, topic), "before its end"
+        assert b"%d0" % number not in seen(second, topic), "the transaction is still open"
         last = first.begin("produce_batch", topic=topic, partition=1, records=[(None, b"%d" % number)])
         end = first.begin("end_txn", commit=commit, **session)
         after = first.begin("ping")
@@ -78,12 +78,12 @@ def test_records_sent_after_end_txn_are_plain(first, second, topic, new_name, co
     put(first, topic, b"in")
     ends = [first.begin("end_txn", commit=commit, **session) for _ in range(2)]
     plain = first.begin("produce", topic=topic, records=[(None, b"plain")])
-    assert [first.finish(end) for end in ends] == [{"error_code": 0}] * 2, "the second is a repetition"
+    assert [first.finish(end) for end in ends] == [{"error_code": 0}] * 2, "the second EndTxn is a retry"
     first.finish(plain)
     assert seen(second, topic) == [b"in"] * commit + [b"plain"]
     assert [first.error_code("end_txn", commit=again, **session) for again in (True, False)] == [
         NOT_OPEN
-    ] * 2, "it is in no transaction"
+    ] * 2, "no transaction is open"
     session = begin(first, session["transactional_id"])
     put(first, topic, b"next")
     first.call("end_txn", commit=True, **session)
@@ -139,7 +139,7 @@ def test_aborts_that_discard_records_are_logged_and_counted(database, start_brok
     ] == [("replaced", "init_producer_id"), ("late", "timeout")]
 
 
-def test_who_begins_a_session_locks_out_the_one_before(broker, first, second, topic, new_name):
+def test_init_producer_id_fences_the_previous_epoch(broker, first, second, topic, new_name):
     name = new_name()
     old = begin(first, name)
     put(first, topic, b"old")
@@ -148,15 +148,19 @@ def test_who_begins_a_session_locks_out_the_one_before(broker, first, second, to
     assert first.error_code("produce", topic=topic, records=[(None, b"late")]) == FENCED
     assert first.error_code("end_txn", commit=True, **old) == FENCED
     put(second, topic, b"new")
-    assert first.call("end_txn", commit=True, **new) == {"error_code": 0}, "whoever has the numbers may end it"
+    assert first.call("end_txn", commit=True, **new) == {
+        "error_code": 0
+    }, "any connection with the producer id and epoch may end it"
     assert seen(first, topic) == [b"new"]
     kafka = kafka_wire.Client(broker.listen)
     kafka.call("init_producer_id", 4, transactional_id=name, transaction_timeout_ms=60000)
     kafka.close()
-    assert second.error_code("produce", topic=topic, records=[(None, b"late")]) == FENCED, "in every protocol"
+    assert (
+        second.error_code("produce", topic=topic, records=[(None, b"late")]) == FENCED
+    ), "fencing works across protocols"
 
 
-def test_what_is_wrong_with_a_transaction_is_told(broker, first, topic, new_name):
+def test_transaction_errors_have_the_specified_codes(broker, first, topic, new_name):
     name, group = new_name(), new_name()
     session = begin(first, name)
     rows = [{"topic": topic, "partitions": [0, 7]}, {"topic": "im/possible", "partitions": [0]}]
@@ -181,7 +185,9 @@ def test_what_is_wrong_with_a_transaction_is_told(broker, first, topic, new_name
     sql(broker.dsn, f"UPDATE pgcursus_internal.transaction_states SET deadline = now() WHERE transactional_id = '{name}'")
     assert first.error_code("produce", topic=topic, records=[(None, b"later")]) == TIMED_OUT
     assert first.error_code("end_txn", commit=True, **session) == TIMED_OUT
-    assert first.call("end_txn", commit=False, **session) == {"error_code": 0}, "its owner has heard"
+    assert first.call("end_txn", commit=False, **session) == {
+        "error_code": 0
+    }, "the producer may abort after the timeout"
     assert first.error_code("end_txn", commit=True, **session) == NOT_OPEN, "it was aborted"
     first.call("add_offsets_to_txn", group_id=group, **session)
     put(first, topic, b"next")
@@ -212,7 +218,7 @@ def test_transactions_are_listed_and_described(first, second, make_topic, new_na
         "producer_epoch": -1,
         "partitions": [],
     }
-    assert again == known | {"partitions": []}, "they are told once"
+    assert again == known | {"partitions": []}, "a repeated id lists its partitions once"
     first.call("end_txn", commit=False, **session)
     assert listed() == [session | {"state": "CompleteAbort"}]
 
@@ -241,19 +247,24 @@ def test_writes_to_several_topics_appear_together(first, second, make_topic, new
         )
         for n in range(60)
     ]
-    assert [first.finish(request)["pending_writes"] for request in sent] == list(range(1, 61)), "in their order"
+    assert [first.finish(request)["pending_writes"] for request in sent] == list(
+        range(1, 61)
+    ), "the writes keep their order"
     waiting = [first.begin("fetch", topic=topic, max_wait_ms=30000) for topic in topics]
     assert write(second, transaction, topics[0], b"last", partition=1) == 61
     response = second.call("cross_topic_txn_commit", transaction_id=transaction)
     assert (response["topics_written"], response["messages_written"], response["error"]) == (2, 61, None)
-    assert [len(first.finish(request)["records"]) for request in waiting] == [30, 30], "who waits hears of it"
-    assert second.call("cross_topic_txn_commit", transaction_id=transaction) == response, "and again"
+    assert [len(first.finish(request)["records"]) for request in waiting] == [
+        30,
+        30,
+    ], "the commit wakes delayed fetches"
+    assert second.call("cross_topic_txn_commit", transaction_id=transaction) == response, "the commit is idempotent"
     assert first.error_code("cross_topic_txn_add_write", transaction_id=transaction, topic=topics[0], value=b"") == 101
     assert [seen(first, topics[n]) for n in (0, 1)] == [[b"%d" % m for m in range(n, 60, 2)] for n in (0, 1)]
     assert seen(first, topics[0], 1) == [b"last"]
 
 
-def test_what_is_wrong_with_a_cross_topic_transaction_is_told(broker, first, make_topic):
+def test_cross_topic_transaction_errors_have_the_specified_codes(broker, first, make_topic):
     topic, gone = make_topic(), make_topic()
     transaction = first.call("cross_topic_txn_begin")["transaction_id"]
     for change, code in (
@@ -287,7 +298,7 @@ def test_what_is_wrong_with_a_cross_topic_transaction_is_told(broker, first, mak
 # ---- a node that dies between request and answer ----------------------------------------------------------
 
 
-def test_who_has_not_heard_the_answer_hears_it_from_another_node(database, start_broker):
+def test_a_commit_with_a_lost_response_can_be_retried_on_another_broker(database, start_broker):
     """The first node is killed when both commits are done, and before it can say so."""
     first, second = start_broker(database, append_lock_timeout_ms=30000), start_broker(database)
     with Client(first.listen) as own, Client(first.listen) as cross, SqlSession(database) as application:

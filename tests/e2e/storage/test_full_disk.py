@@ -93,7 +93,7 @@ REMOVALS = {
         ("delete_records_within_a_batch", 256 << 20),
     ],
 )
-def test_removing_a_topic_s_records_frees_a_full_disk(small_database, start_broker, scratch, removal, table_bytes):
+def test_removing_records_frees_a_full_disk(small_database, start_broker, scratch, removal, table_bytes):
     broker = start_broker(small_database, storage_table_bytes=table_bytes, removal_check_interval_ms=100)
     # VACUUM would give the deleted rows' space to the retrying producer, and leave too many records to move.
     sql(

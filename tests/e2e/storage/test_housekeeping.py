@@ -30,7 +30,9 @@ def brokers(database, start_broker):
 def leader_of(brokers):
     """The one of them that keeps house, and the others."""
     wait_until(
-        lambda: sum(map(is_housekeeping_leader, brokers)) == 1, 10 * harness.SLOWNESS, what="one node that keeps house"
+        lambda: sum(map(is_housekeeping_leader, brokers)) == 1,
+        10 * harness.SLOWNESS,
+        what="exactly one housekeeping leader",
     )
     leader = next(b for b in brokers if is_housekeeping_leader(b))
     return leader, [b for b in brokers if b is not leader]
@@ -68,7 +70,7 @@ def wait_until_removed(dsn, log):
     wait_until(lambda: rows_of_log(dsn, log) == 0, 15 * harness.SLOWNESS, every=0.1, what="removal of the log")
 
 
-def test_one_node_keeps_house_and_removes_a_log(brokers):
+def test_only_the_housekeeping_leader_removes_a_deleted_log(brokers):
     leader, (other,) = leader_of(brokers)
     log = leave_a_removed_log(other)
     wait_until_removed(leader.dsn, log)
@@ -79,21 +81,21 @@ def test_one_node_keeps_house_and_removes_a_log(brokers):
     assert metric(other, "pgcursus_housekeeping_steps_total", "removed_logs") in (0, None)
 
 
-def test_another_node_takes_over_from_a_killed_one_and_goes_on(brokers):
+def test_another_broker_takes_over_from_a_killed_leader(brokers):
     leader, (other,) = leader_of(brokers)
     leader.kill()
     log = leave_a_removed_log(other)
-    wait_until(lambda: is_housekeeping_leader(other), 5 * harness.SLOWNESS, what="the take-over")
+    wait_until(lambda: is_housekeeping_leader(other), 5 * harness.SLOWNESS, what="the takeover")
     wait_until_removed(other.dsn, log)
 
 
-def test_a_stopped_node_hands_over(brokers):
+def test_another_broker_takes_over_from_a_stopped_leader(brokers):
     leader, (other,) = leader_of(brokers)
     leader.stop()
-    wait_until(lambda: is_housekeeping_leader(other), 5 * harness.SLOWNESS, what="the take-over")
+    wait_until(lambda: is_housekeeping_leader(other), 5 * harness.SLOWNESS, what="the takeover")
 
 
-def test_a_lost_session_is_replaced_and_nobody_notices(brokers):
+def test_a_lost_housekeeping_connection_is_replaced(brokers):
     leader, _ = leader_of(brokers)
     sql(
         leader.dsn,
@@ -107,7 +109,7 @@ def test_a_lost_session_is_replaced_and_nobody_notices(brokers):
         client.call("LIST")
 
 
-def test_a_step_that_fails_is_counted_named_and_tried_again(brokers):
+def test_a_failed_step_is_counted_logged_and_retried(brokers):
     leader, (other,) = leader_of(brokers)
     with other.client() as client:
         client.call("CREATE", topic="alive", partitions=1)
@@ -126,5 +128,5 @@ def test_a_step_that_fails_is_counted_named_and_tried_again(brokers):
     wait_until(
         lambda: sql(leader.dsn, "SELECT count(*) FROM pgcursus_internal.record_batches") == [["0"]],
         10 * harness.SLOWNESS,
-        what="the step that succeeds at last",
+        what="the successful retry",
     )

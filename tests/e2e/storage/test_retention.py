@@ -66,7 +66,7 @@ def numbers(records):
     return [int(record.payload) for record in records]
 
 
-def test_every_node_refuses_what_retention_has_removed(brokers, new_name):
+def test_offsets_removed_by_retention_are_out_of_range_on_every_broker(brokers, new_name):
     topic = new_name()
     with brokers[0].client() as one, brokers[1].client() as two:
         one.call("CREATE", topic=topic, partitions=1)
@@ -77,7 +77,9 @@ def test_every_node_refuses_what_retention_has_removed(brokers, new_name):
         wait_for_earliest(one, topic, 6)
         assert offsets(one, topic) == {"earliest": 6, "latest": 10, "leo": 10, "hwm": 10}
         for client in (one, two):
-            wait_until(lambda: is_rejected(client, topic, batch=1), 10 * harness.SLOWNESS, what="the news of it")
+            wait_until(
+                lambda: is_rejected(client, topic, batch=1), 10 * harness.SLOWNESS, what="the new log start offset"
+            )
             out_of_range(client, topic, 5, 6, 10)
             out_of_range(client, topic, 0, 6, 10, isolation="read_uncommitted")
             out_of_range(client, topic, 0, 6, 10, wait_ms=5000)
@@ -98,7 +100,7 @@ def test_every_node_refuses_what_retention_has_removed(brokers, new_name):
             one.call("CREATE", topic=topic, retention_bytes=SIZE)
             wait_for_earliest(one, topic, 9)
             fill(one, topic, 10, 11)
-            assert numbers(near.records(1)) == numbers(far.records(1)) == [10], "who has read it all goes on"
+            assert numbers(near.records(1)) == numbers(far.records(1)) == [10], "caught-up streams continue"
         assert not [e for broker in brokers for e in broker.events() if e["message"] == "a housekeeping step failed"]
         assert (
             sum(
@@ -112,9 +114,7 @@ def test_every_node_refuses_what_retention_has_removed(brokers, new_name):
         )
 
 
-def test_a_partition_that_lost_everything_knows_its_end_its_producers_and_its_consumers(
-    start_broker, database, new_name
-):
+def test_full_retention_keeps_the_end_offset_producer_state_and_committed_offsets(start_broker, database, new_name):
     # CASES 7 and 13.
     broker = start_broker(database, log_segment_roll_ms=1, log_retention_bytes=1, producer_state_ttl_ms=1, **SETTINGS)
     topic = new_name()
@@ -160,7 +160,7 @@ def test_a_partition_that_lost_everything_knows_its_end_its_producers_and_its_co
             assert [record.offset for record in stream.records(1)] == [5]
 
 
-def test_a_transaction_keeps_its_records_until_it_ends(brokers, new_name):
+def test_retention_stops_at_an_open_transaction(brokers, new_name):
     topic = new_name()
     with brokers[0].client() as client:
         client.call("CREATE", topic=topic, partitions=1, retention_bytes=1)
@@ -174,7 +174,7 @@ def test_a_transaction_keeps_its_records_until_it_ends(brokers, new_name):
         assert numbers(client.consume(topic, 0, 3, isolation="read_uncommitted").records) == list(range(3, 10))
         assert txn.end()[0] == "committed"
         wait_for_earliest(client, topic, 9)
-        assert numbers(client.consume(topic, 0, 9).records) == [9], "the marker is passed over"
+        assert numbers(client.consume(topic, 0, 9).records) == [9], "the marker is skipped"
         out_of_range(client, topic, 3, 9, 11)
         assert txn.status()[0] == "committed"
 
@@ -185,7 +185,7 @@ def keyed(topic, *pairs, **more):
     return Batch(topic, records=records, acks="all", idempotent=True, **more)
 
 
-def test_every_node_shows_what_compaction_has_left(brokers, new_name):
+def test_every_broker_serves_the_compacted_log(brokers, new_name):
     topic = new_name()
     with brokers[0].client() as one, brokers[1].client() as two:
         one.call("CREATE", topic=topic, partitions=1)
@@ -208,7 +208,9 @@ def test_every_node_shows_what_compaction_has_left(brokers, new_name):
         expected = [(3, b"4", b"", 4), (4, b"5", b"b", 5), (6, b"x" * 300, b"", 0), (7, b"y" * 300, b"a", 0)]
         for client in (one, two):
             wait_until(lambda: left(client) == expected, 30 * harness.SLOWNESS, what="compaction")
-            assert left(client, 1) == left(client, 2) == expected, "a read at a removed offset goes on"
+            assert (
+                left(client, 1) == left(client, 2) == expected
+            ), "a read at a compacted offset returns the next record"
             assert left(client, 4) == expected[1:]
             assert [r.offset for r in client.consume(topic, 0, 5, batch=1).records] == [6]
         with Stream(brokers[1], topic) as stream:
@@ -235,7 +237,7 @@ def test_every_node_shows_what_compaction_has_left(brokers, new_name):
         )
 
 
-def test_nothing_that_is_retained_is_lost_while_the_keeper_dies(brokers, new_name):
+def test_retention_loses_no_retained_record_when_the_leader_is_killed(brokers, new_name):
     topic = new_name()
     with brokers[0].client() as client:
         client.call("CREATE", topic=topic, partitions=2, retention_bytes=2000)
@@ -244,7 +246,7 @@ def test_nothing_that_is_retained_is_lost_while_the_keeper_dies(brokers, new_nam
             wait_until(
                 lambda: [n for n in brokers if harness.metric_of(n, "pgcursus_housekeeping_active") == 1],
                 20 * harness.SLOWNESS,
-                what="a node that keeps house",
+                what="a housekeeping leader",
             )
         )
     )
@@ -256,7 +258,7 @@ def test_nothing_that_is_retained_is_lost_while_the_keeper_dies(brokers, new_nam
         wait_until(
             lambda: offsets(client, topic)["earliest"] > seen + 100,
             60 * harness.SLOWNESS,
-            what="retention by the other node",
+            what="retention by the other broker",
         )
         load.stop()
         assert not load.wrong, load.wrong[:3]
@@ -271,7 +273,7 @@ def test_nothing_that_is_retained_is_lost_while_the_keeper_dies(brokers, new_nam
                 )
                 == [["0"]],
                 60 * harness.SLOWNESS,
-                what="the end of it",
+                what="the end of retention",
             )
             bounds = offsets(client, topic, partition)
             records = client.consume_all(topic, partition, bounds["earliest"])
@@ -282,7 +284,7 @@ def test_nothing_that_is_retained_is_lost_while_the_keeper_dies(brokers, new_nam
                     assert stored.get(name) == (offset if offset >= bounds["earliest"] else None)
 
 
-def test_small_rows_that_outlive_their_slice_are_merged_and_no_client_can_tell(database, start_broker):
+def test_merging_small_rows_during_rotation_is_invisible_to_clients(database, start_broker):
     def responses(broker):
         wanted = [dict(topic="kept", partitions=[dict(partition=0, fetch_offset=7, partition_max_bytes=1 << 20)])]
         with broker.client() as own, srwv_wire.Client(broker.listen) as srwv, contextlib.closing(
@@ -304,7 +306,7 @@ def test_small_rows_that_outlive_their_slice_are_merged_and_no_client_can_tell(d
         before = responses(broker)
         assert numbers(before[0]) == list(range(7, 30)) and all(before)
         client.publish_batch(Batch("passing", records=[Record(os.urandom(1 << 18)) for _ in range(5)]))
-        wait_until(lambda: sql(database, "SELECT pgcursus_internal.newest_batches_table()") == [["2"]], what="the next slice")
+        wait_until(lambda: sql(database, "SELECT pgcursus_internal.newest_batches_table()") == [["2"]], what="the rotation")
         client.call("DELETE", topic="passing")
     wait_until(lambda: sql(database, "SELECT record_count FROM pgcursus_internal.record_batches") == [["30"]], what="one row")
     assert responses(start_broker(database)) == before

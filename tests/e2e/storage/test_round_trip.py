@@ -455,14 +455,14 @@ def delete_records(broker, log):
 # ---- tests ------------------------------------------------------------------------------------------------
 
 
-def test_records_come_back_from_the_tail_cache_and_from_the_database(broker, second_broker, new_name):
+def test_records_round_trip_through_the_tail_cache_and_the_database(broker, second_broker, new_name):
     log = Log(broker, new_name()).fill(rounds=4)
     check(broker, log.topic, log.records)
     check(second_broker, log.topic, log.records)
     check(broker, log.topic, delete_records(broker, log))
 
 
-def test_records_come_back_after_their_rows_were_moved_merged_and_cut(database, start_broker):
+def test_records_round_trip_after_rows_are_moved_merged_and_trimmed(database, start_broker):
     sql(database, "SELECT format('ALTER DATABASE %I SET TimeZone = ''Europe/Berlin''', current_database()) \\gexec")
     broker = start_broker(
         database,
@@ -482,7 +482,7 @@ def test_records_come_back_after_their_rows_were_moved_merged_and_cut(database, 
         client.publish_batch(
             crs2client.Batch("passing", records=[crs2client.Record(os.urandom(1 << 18)) for _ in range(5)])
         )
-        wait_until(lambda: sql(database, "SELECT pgcursus_internal.newest_batches_table()") == [["2"]], what="the next slice")
+        wait_until(lambda: sql(database, "SELECT pgcursus_internal.newest_batches_table()") == [["2"]], what="the rotation")
         client.call("DELETE", topic="passing")
     wait_until(
         lambda: sql(database, "SELECT 1 FROM pgcursus_internal.record_batches WHERE append_delays IS NOT NULL"),
@@ -493,7 +493,7 @@ def test_records_come_back_after_their_rows_were_moved_merged_and_cut(database, 
     check(broker, log.topic, delete_records(broker, log))
 
 
-def test_records_come_back_after_compaction(database, start_broker):
+def test_records_round_trip_after_compaction(database, start_broker):
     broker = start_broker(
         database,
         log_segment_bytes=1,
@@ -510,7 +510,7 @@ def test_records_come_back_after_compaction(database, start_broker):
 
 
 @pytest.mark.parametrize("rejecter", ["kafka", "sql"])
-def test_records_come_back_from_share_fetches_and_as_dead_letters(broker, second_broker, new_name, rejecter):
+def test_records_round_trip_through_share_fetches_and_dead_letters(broker, second_broker, new_name, rejecter):
     """A broker appends dead letters itself; those of SQL workers are staged first."""
     log, group = Log(broker, new_name()).fill(), new_name()
     if rejecter == "sql":
