@@ -139,7 +139,7 @@ def test_the_default_client_timeout_exceeds_the_broker_request_timeout(cli):
     """Otherwise the broker's error, which says what happened, comes an instant late."""
     broker_help = subprocess.run([BROKER, "--help"], capture_output=True, text=True).stdout
     broker_ms = int(re.search(r"--client-request-timeout-ms N .*\[(\d+)\]", broker_help)[1])
-    client_ms = int(re.search(r"Default:\s+(\d+),\s+which\s+is\s+longer", cli("--help")[1].decode())[1])
+    client_ms = int(re.search(r"Default:\s+(\d+),\s+which\s+exceeds", cli("--help")[1].decode())[1])
     assert client_ms >= broker_ms + 10_000
 
 
