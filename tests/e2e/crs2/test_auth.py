@@ -282,7 +282,7 @@ def test_user_changes_take_effect_on_every_broker(empty_sasl, database, manage):
     for broker in empty_sasl:
         wait_until(lambda: not may_log_in(broker, "carol", new), what="the removal")
     status, _, errors = manage(database, "remove", "carol")
-    assert status == 1 and "no user carol" in errors
+    assert status == 1 and "user carol does not exist" in errors
 
 
 def outcome(client, command):
@@ -313,15 +313,15 @@ def test_passwords_are_read_from_a_file_or_stdin(empty_sasl, database, manage, t
 @pytest.mark.parametrize(
     "arguments, reason",
     [
-        (["two words", "--permissions", "*"], "one word"),
-        (["a,b", "--permissions", "*"], "one word"),
-        (["*", "--permissions", "*"], "one word"),
-        (["x" * 250, "--permissions", "*"], "one word"),
-        (["dave", "--permissions", "read"], "permissions are"),
-        (["dave", "--permissions", ""], "permissions are"),
-        (["dave", "--permissions", "," * 5000], "permissions are"),
-        (["dave", "--permissions", 'a"},{"b'], "permissions are"),
-        (["dave", "--permissions", "*", "--keep-password"], "no user dave"),
+        (["two words", "--permissions", "*"], "invalid user name"),
+        (["a,b", "--permissions", "*"], "invalid user name"),
+        (["*", "--permissions", "*"], "invalid user name"),
+        (["x" * 250, "--permissions", "*"], "invalid user name"),
+        (["dave", "--permissions", "read"], "permissions must be"),
+        (["dave", "--permissions", ""], "permissions must be"),
+        (["dave", "--permissions", "," * 5000], "permissions must be"),
+        (["dave", "--permissions", 'a"},{"b'], "permissions must be"),
+        (["dave", "--permissions", "*", "--keep-password"], "a password is required"),
     ],
     ids=lambda a: " ".join(a)[:40] if isinstance(a, list) else None,
 )
