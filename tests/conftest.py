@@ -1,7 +1,7 @@
-"""Fixtures: one private PostgreSQL for the session, brokers on it, topics with names of their own.
+"""Shared fixtures: one private PostgreSQL cluster per session, brokers, clients and unique topic names.
 
-Most tests share one broker and are isolated by topic names; a test that needs settings, several nodes or a
-fresh database starts brokers through `start_broker`. Whatever was started is ended and checked in tear-down.
+Most tests share one broker and are isolated by topic name. A test that needs special settings or an empty
+database uses `start_broker`. Teardown stops every broker and checks that it exited cleanly.
 """
 
 import itertools
@@ -22,18 +22,18 @@ pytest_plugins = ["balanced_brokers", "cli_fixture", "cli_process"]
 
 
 def pytest_configure(config):
-    # A terminated run cleans up as an interrupted one does.
+    # Handle SIGTERM like Ctrl-C, so that teardown runs.
     def interrupt(*_):
         raise KeyboardInterrupt
 
-    if threading.current_thread() is threading.main_thread():  # now and then xdist runs a worker on another
+    if threading.current_thread() is threading.main_thread():  # xdist may run a worker on another thread
         signal.signal(signal.SIGTERM, interrupt)
 
 
 @pytest.fixture(scope="session")
 def scratch():
     directory = tempfile.mkdtemp(prefix="e2e-pgcursus-")
-    # PostgreSQL may have to run as another user, who must be able to pass through.
+    # PostgreSQL may run as another user, which needs search permission.
     harness.os.chmod(directory, 0o755)
     yield harness.pathlib.Path(directory)
     shutil.rmtree(directory, ignore_errors=True)
@@ -54,7 +54,7 @@ def make_cluster(scratch):
 
     yield make
     for cluster in clusters:
-        cluster.crash()  # a checkpoint of data that is thrown away takes its time
+        cluster.crash()  # skips the shutdown checkpoint
 
 
 @pytest.fixture(scope="session")
@@ -70,7 +70,7 @@ def database(cluster):
 
 @pytest.fixture
 def pair(make_cluster, scratch):
-    """A pair that the test may break."""
+    """A primary and a synchronous standby that the test may break."""
     pair = deployment.Pair(make_cluster, tempfile.mkdtemp(prefix="standby-", dir=scratch))
     yield pair
     pair.end()
@@ -78,7 +78,7 @@ def pair(make_cluster, scratch):
 
 @pytest.fixture(scope="module")
 def shared_pair(make_cluster, scratch):
-    """A pair for the tests that leave it as they found it."""
+    """A primary and a synchronous standby for tests that do not fail over."""
     pair = deployment.Pair(make_cluster, tempfile.mkdtemp(prefix="standby-", dir=scratch))
     yield pair
     pair.end()
@@ -93,14 +93,14 @@ def replicated(shared_pair):
 
 @pytest.fixture
 def start_broker(scratch, request):
-    """start_broker(dsn, setting=value, ...): a broker of this test's own."""
+    """start_broker(dsn, setting=value, ...) starts a broker for this test only."""
     fleet = Fleet(scratch)
     yield fleet.start
     fleet.stop()
 
 
 class SharedBrokers:
-    """Two nodes on one database, replaced when a test has broken one."""
+    """Two brokers on one database. A broker that fails its check is replaced."""
 
     def __init__(self, cluster, directory):
         self.fleet, self.dsn, self.brokers = Fleet(directory), cluster.create_database(), {}
@@ -154,7 +154,7 @@ def second_client(second_broker):
 
 @pytest.fixture
 def first(broker):
-    """A Surgewave client of the first node; `second` is one of the other."""
+    """An SRWV client of `broker`. The fixture `second` is one of `second_broker`."""
     with srwv_wire.Client(broker.listen) as connection:
         yield connection
 
@@ -170,7 +170,7 @@ _serial = itertools.count()
 
 @pytest.fixture
 def new_name(request):
-    """Topic names no other test uses."""
+    """Returns a function that generates unique names."""
     stem = re.sub(r"[^A-Za-z0-9]+", "-", request.node.name)[:80]
     return lambda: f"{stem}.{next(_serial)}"
 

@@ -1,4 +1,4 @@
-"""The console's pages, driven through a browser. Their API is tested by test_console_api.py."""
+"""Browser tests of the console. The HTTP API is tested in test_console_api.py."""
 
 import itertools
 import json
@@ -24,7 +24,7 @@ def browser():
 
 
 class Shop:
-    """Something to look at: orders that keep coming, and two groups of which one is slow."""
+    """Sample workload: a steady flow of orders and two consumer groups, one of which lags."""
 
     def __init__(self, broker):
         self.broker, self.numbers, self.ends = broker, itertools.count(4001), threading.Event()
@@ -53,7 +53,7 @@ class Shop:
         )
 
     def trade(self):
-        # Billing keeps up by the database's own function, so that no member has to be kept alive.
+        # The billing group advances by reset_offset(), so that it needs no live member.
         with self.broker.client() as client, SqlSession(self.broker.dsn) as billing:
             while not self.ends.wait(0.2):
                 for _ in range(random.randrange(2, 9)):
@@ -83,7 +83,7 @@ def test_create_a_topic_publish_browse_and_delete(browser, start_broker, databas
     browser.see("No topics yet", "No warnings")
     browser.click("Create a topic")
     browser.fill("Name", "first steps")
-    browser.click("Create")  # the browser itself says what is wrong with the name
+    browser.click("Create")  # the browser's form validation rejects the name
     browser.fill("Name", "steps")
     browser.click("Create")
     browser.see("4 partitions", "No consumer group reads this topic")
@@ -195,7 +195,7 @@ def test_a_postgresql_outage_shows_a_warning_and_cached_data(browser, make_clust
 
 
 def test_every_page_fits_a_phone_screen_and_labels_its_controls(browser, broker, shop):
-    browser.driver.get("about:blank")  # the last test's page goes on asking a broker that has ended
+    browser.driver.get("about:blank")  # the previous page still polls a stopped broker
     browser.logged_errors()
     for theme, width in (("dark", 400), ("light", 1200)):
         browser.resize(width, 760, theme)

@@ -6,7 +6,7 @@ import urllib.parse
 
 
 class Api:
-    """What a browser does, without the browser."""
+    """Sends the requests that the console's pages would send."""
 
     def __init__(self, broker, **headers):
         self.address, self.headers = broker.http, headers

@@ -10,7 +10,7 @@ def port_of(address):
 
 
 class BalancedBrokers:
-    """Three brokers on one database behind HAProxy; each keeps its ports over restarts."""
+    """Three brokers on one database. Each keeps its ports across restarts."""
 
     def __init__(self, start_broker, dsn):
         self.start_broker, self.dsn = start_broker, dsn

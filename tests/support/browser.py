@@ -1,4 +1,4 @@
-"""A real Chromium, driven as a person would use it: by the names of things on the page. Needs chromium-driver."""
+"""Drives Chromium through Selenium and finds elements by their accessible names. Requires chromium-driver."""
 
 import os
 import pathlib
@@ -11,7 +11,7 @@ from selenium.webdriver.common.keys import Keys
 
 from harness import wait_until
 
-# What a person would call the element: its label, its text, or what it says to a screen reader.
+# Finds a visible element by its ARIA label, label, text or placeholder.
 FIND = """
 const [kinds, name] = arguments;
 const nameOf = (node) => (node.getAttribute('aria-label') || node.labels?.[0]?.firstChild.textContent
@@ -60,7 +60,7 @@ class Browser:
         return self.run("return document.body.innerText")
 
     def see(self, *texts):
-        """Waits until the page says all of it."""
+        """Waits until the page shows all of the texts."""
         try:
             wait_until(lambda: all(text in self.text() for text in texts), what=f"{texts} on the page")
         except AssertionError as problem:
@@ -70,13 +70,13 @@ class Browser:
         return wait_until(lambda: self.run(FIND, kinds, name), what=f"{kinds[0]} {name!r}")
 
     def click(self, name):
-        """A button, a link, or something to choose, by its name."""
+        """Clicks the button, link or label with this name."""
 
         def press():
             try:
                 self._find(["button", "a", "label"], name).click()
                 return True
-            except (StaleElementReferenceException, ElementClickInterceptedException):  # the page is just being changed
+            except (StaleElementReferenceException, ElementClickInterceptedException):  # being re-rendered
                 return False
 
         wait_until(press, what=f"click on {name!r}")
@@ -91,11 +91,11 @@ class Browser:
         return field
 
     def logged_errors(self):
-        """What the browser had to say: broken scripts, refused styles."""
+        """Returns the errors in the browser's log, such as script errors and CSP violations."""
         return [entry["message"] for entry in self.driver.get_log("browser") if entry["level"] == "SEVERE"]
 
     def screenshot(self, name):
-        """For docs/, when asked for."""
+        """Saves a screenshot for docs/ if CONSOLE_PICTURES names a directory."""
         folder = os.environ.get("CONSOLE_PICTURES")
         if folder:
             self.driver.save_screenshot(str(pathlib.Path(folder) / f"console-{name}.png"))

@@ -1,4 +1,4 @@
-"""Certificates for the tests, made by the openssl command line in a folder of their own."""
+"""Creates test certificates with the openssl command."""
 
 import pathlib
 import subprocess
@@ -14,7 +14,7 @@ KEYS = {"ecdsa": ["-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256"], "rsa"
 
 
 class CertificateAuthority:
-    """A CA. `issue` gives (certificate, key) paths."""
+    """A CA whose `issue` returns the paths (certificate, key)."""
 
     def __init__(self, directory, name="ca"):
         self.directory = pathlib.Path(directory)

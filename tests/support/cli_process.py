@@ -11,7 +11,7 @@ ENVIRONMENT = {k: v for k, v in os.environ.items() if not k.startswith("PGCURSUS
 
 
 class BackgroundCommand:
-    """A command that runs on, with its output in files."""
+    """A running command whose output goes to files."""
 
     def __init__(self, folder, address, *arguments, **more):
         self.out, self.errors = folder / f"out-{id(self)}", folder / f"errors-{id(self)}"

@@ -2,7 +2,7 @@
 
 
 class Txn:
-    """A producer session of one transactional id."""
+    """The producer of one transactional id."""
 
     def __init__(self, client, name):
         self.client, self.name, self.number = client, name, 0

@@ -10,7 +10,7 @@ from harness import SLOWNESS
 
 
 class Stream:
-    """A connection that carries a stream. Every frame is checked to be a stream frame of its request."""
+    """A connection with an open stream. Checks that every frame is a stream frame of its request."""
 
     def __init__(self, broker, topic, group="g", partition=0, compressions=(0,), **fields):
         self.client = broker.client(compressions)
@@ -30,7 +30,7 @@ class Stream:
         return frame
 
     def data(self, within=20.0):
-        """The records of the next data frame; keepalives are passed over."""
+        """Returns the records of the next data frame, skipping keepalives."""
         deadline = time.monotonic() + within * SLOWNESS
         while True:
             assert time.monotonic() < deadline, "nothing but keepalives"
@@ -50,7 +50,7 @@ class Stream:
         return [record.payload for record in self.records(count, within)]
 
     def end(self, within=20.0):
-        """The fields of the close frame; the connection is closed after it."""
+        """Returns the fields of the close frame and checks that the connection closes after it."""
         deadline = time.monotonic() + within * SLOWNESS
         while True:
             assert time.monotonic() < deadline, "no close frame"

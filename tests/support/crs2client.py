@@ -1,7 +1,7 @@
-"""A small CRS2 client for the tests, written from the protocol text alone.
+"""A small CRS2 client, written from the protocol specification alone.
 
-It owns frames, the handshake, requests, batches and errors as a client sees them, and checks every rule on
-what it receives. It must never import anything of the broker, or it would repeat its mistakes.
+It validates every frame, batch and error that it receives. It must share no code with the broker, or it would
+share the broker's bugs.
 """
 
 import json
@@ -48,7 +48,7 @@ class Closed(Exception):
 
 
 class BrokerError(Exception):
-    """An error answer."""
+    """An error response."""
 
     def __init__(self, code, class_name, retryable, message, fields):
         super().__init__(f"{code} class={class_name} retryable={retryable} {fields} {message}")
@@ -65,7 +65,7 @@ def as_bytes(value):
 
 
 class Reader:
-    """A cursor over received bytes that fails rather than read too far."""
+    """A bounds-checked cursor over received bytes."""
 
     def __init__(self, data):
         self.data, self.position = data, 0
@@ -97,7 +97,7 @@ def sized(value):
     return struct.pack(">I", len(value)) + value
 
 
-# ---- frames ---------------------------------------------------------------------------------------
+# ---- frames --------------------------------------------------------------------------------------
 
 HEADER = struct.Struct(">4sHBBHHQIII")
 
@@ -197,7 +197,7 @@ def negotiation_payload(compressions=(0,), minimum=2, maximum=2):
     return struct.pack(">HHH", minimum, maximum, len(compressions)) + bytes(compressions)
 
 
-# ---- requests and errors --------------------------------------------------------------------------
+# ---- requests and errors -------------------------------------------------------------------------
 
 
 def encode_request(fields=(), positionals=()):
@@ -225,7 +225,7 @@ def decode_error(payload):
     return BrokerError(code, CLASSES[class_number - 1], bool(retryable), message, fields)
 
 
-# ---- batches --------------------------------------------------------------------------------------
+# ---- batches -------------------------------------------------------------------------------------
 
 
 @dataclass
@@ -268,7 +268,7 @@ class Batch:
     batch_end: int = 0
 
 
-# One entry a presence bit: the attributes, each with its layout ("s" is a counted byte string).
+# One entry per presence bit: its attributes, each with a struct format ("s" is a length-prefixed byte string).
 SECTIONS = (
     (("timestamp", "q"),),
     (("producer_id", "s"), ("seq_num", "Q"), ("epoch", "q")),
@@ -377,11 +377,11 @@ def decode_batch(payload):
     return batch
 
 
-# ---- the connection -------------------------------------------------------------------------------
+# ---- the connection ------------------------------------------------------------------------------
 
 
 class Client:
-    """One connection. `call` returns the answering frame or raises BrokerError."""
+    """One connection. `call` returns the response frame or raises BrokerError."""
 
     def __init__(self, address, compressions=(0,), shifted=False, handshake=True, timeout=120.0, tls=None):
         """`tls` is an ssl.SSLContext."""
@@ -453,7 +453,7 @@ class Client:
         return finish_frame(head, body, self.compression)
 
     def response(self, request_id=None, command=None):
-        """The next frame, checked to belong to the request; raises BrokerError for an error."""
+        """Returns the next frame, which must belong to the request. Raises BrokerError for an error response."""
         frame = self.recv()
         if request_id is not None and frame.request_id != request_id:
             raise CodecError(f"answer to {frame.request_id} instead of {request_id}")
@@ -479,7 +479,7 @@ class Client:
         return self.call("CONSUME", topic=topic, partition=partition, offset=offset, member=member, **more).batch
 
     def consume_all(self, topic, partition=0, offset=0, **more):
-        """Every record from `offset` to the present end."""
+        """Returns every record from `offset` to the current log end."""
         out = []
         while True:
             records = self.consume(topic, partition, offset, **more).records
@@ -489,7 +489,7 @@ class Client:
             offset = records[-1].offset + 1
 
     def is_open(self):
-        """True when an ordinary request is still answered."""
+        """Returns whether the connection still serves requests."""
         try:
             return self.call("HELP").text.startswith("OK commands=")
         except (Closed, OSError):

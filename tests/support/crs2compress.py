@@ -1,7 +1,7 @@
-"""The four payload encodings of CRS2, written from the protocol text for the tests alone.
+"""The four CRS2 compression formats, implemented independently of the broker.
 
-gzip comes from zlib; snappy and lz4 are pure Python: encoders that store, decoders that read everything
-the protocol allows. The module must never import anything of the broker, or it would repeat its mistakes.
+gzip uses zlib. snappy and lz4 are pure Python: the encoders emit only literals, and the decoders accept
+everything that the protocol allows.
 """
 
 import ctypes
@@ -16,10 +16,10 @@ SNAPPY_LITERAL_MAX = 65536
 
 
 class CodecError(Exception):
-    """The bytes break a rule of the protocol."""
+    """The bytes violate the protocol."""
 
 
-# ---- checksums ------------------------------------------------------------------------------------
+# ---- checksums -----------------------------------------------------------------------------------
 
 
 def _crc32c_table():
@@ -43,7 +43,7 @@ def crc32c_slow(data):
 
 
 def _load_isal():
-    # Only for speed on large payloads; test_client_codec compares it with the slow form.
+    # ISA-L is used only to speed up large payloads. test_client_codec.py compares it with crc32c_slow().
     name = ctypes.util.find_library("isal") or "libisal.so.2"
     try:
         function = ctypes.CDLL(name).crc32_iscsi
@@ -96,7 +96,7 @@ def xxh32(data, seed=0):
     return value ^ (value >> 16)
 
 
-# ---- gzip -----------------------------------------------------------------------------------------
+# ---- gzip ----------------------------------------------------------------------------------------
 
 
 def gzip_encode(data):
@@ -121,7 +121,7 @@ def gzip_decode(data, limit):
             return out
 
 
-# ---- snappy ---------------------------------------------------------------------------------------
+# ---- snappy --------------------------------------------------------------------------------------
 
 
 def _varint(value):
@@ -230,7 +230,7 @@ def snappy_decode(data, limit):
     return b"".join(out)
 
 
-# ---- lz4 ------------------------------------------------------------------------------------------
+# ---- lz4 -----------------------------------------------------------------------------------------
 
 
 def lz4_encode(data):
@@ -314,7 +314,7 @@ def lz4_decode(data, limit):
         if stored:
             out += block
         else:
-            # Linked blocks copy from earlier ones; independent ones may not, which is not ours to judge.
+            # Linked blocks may copy from earlier blocks. Independent blocks may not, but that is not checked.
             _lz4_block(block, out, limit)
         if len(out) > limit:
             raise CodecError("lz4: more bytes than announced")
@@ -329,7 +329,7 @@ def lz4_decode(data, limit):
     return bytes(out)
 
 
-# ---- by id ----------------------------------------------------------------------------------------
+# ---- by id ---------------------------------------------------------------------------------------
 
 _ENCODERS = {NONE: bytes, GZIP: gzip_encode, SNAPPY: snappy_encode, LZ4: lz4_encode}
 _DECODERS = {GZIP: gzip_decode, SNAPPY: snappy_decode, LZ4: lz4_decode}

@@ -1,7 +1,4 @@
-"""What stands around the brokers in a deployment: a load balancer, a standby, a pooler, and producers that survive all of it.
-
-It owns the processes of HAProxy and PgBouncer that it starts, and the standbys. It knows the brokers only by their addresses.
-"""
+"""Deployment components for tests: HAProxy, PgBouncer, a standby, and idempotent producers that survive failures."""
 
 import contextlib
 import os
@@ -23,7 +20,7 @@ PRODUCER_ERRORS = (crs2.Closed, CodecError, OSError)
 
 
 class Process:
-    """A foreground process that is ended with the test."""
+    """A child process that is killed when its `with` block ends."""
 
     def __init__(self, command, log_path, **more):
         self.log_path = pathlib.Path(log_path)
@@ -47,7 +44,7 @@ class Process:
 
 
 class ListeningSocket(socket.socket):
-    waiting = ()  # what must stay open as long as it does
+    waiting = ()  # connections that fill the backlog
 
 
 def listening_socket(port=0, backlog=256):
@@ -59,7 +56,7 @@ def listening_socket(port=0, backlog=256):
 
 
 def unreachable_socket(port):
-    """Connecting to it takes for ever, as to a host whose packets get lost: Linux lets nobody in when the queue is full."""
+    """Simulates an unreachable host: Linux drops connection attempts while the backlog is full."""
     sock = listening_socket(port, backlog=0)
     waiting = []
     while True:
@@ -76,13 +73,14 @@ def port_of_dsn(dsn):
     return int(re.search(r":(\d+)/", dsn).group(1))
 
 
-# ---- HAProxy --------------------------------------------------------------------------------------
+# ---- HAProxy -------------------------------------------------------------------------------------
 
 
 class HAProxy(Process):
-    """HAProxy with the configuration that is shipped, but for addresses and where it logs.
+    """HAProxy with the shipped configuration, except for addresses and logging.
 
-    `brokers` is a list of (client port, HTTP port). It listens on a socket that it inherits, so no port can be lost.
+    `brokers` is a list of (client port, HTTP port). HAProxy inherits its listening socket, which avoids a race
+    for the port.
     """
 
     shipped = ROOT / "deploy" / "haproxy" / "haproxy.cfg"
@@ -108,11 +106,11 @@ class HAProxy(Process):
         return text
 
 
-# ---- PgBouncer ------------------------------------------------------------------------------------
+# ---- PgBouncer -----------------------------------------------------------------------------------
 
 
 class PgBouncer(Process):
-    """PgBouncer in front of a cluster, with a pool of its own for every database."""
+    """PgBouncer in front of a cluster, with one pool per database."""
 
     def __init__(self, dsn, directory, pool_mode, pool_size=40):
         self.port = free_port()
@@ -137,7 +135,7 @@ class PgBouncer(Process):
             return sock.connect_ex(("127.0.0.1", self.port)) == 0
 
 
-# ---- a primary and its standby --------------------------------------------------------------------
+# ---- a primary and its standby -------------------------------------------------------------------
 
 
 class Standby(Cluster):
@@ -160,7 +158,7 @@ class Standby(Cluster):
 
     @contextlib.contextmanager
     def stopped_receiver(self):
-        """Meanwhile it stays connected to the primary and confirms nothing."""
+        """Suspends the WAL receiver, so that the standby stays connected but confirms nothing."""
         receiver = int(sql(self.dsn, "SELECT pid FROM pg_stat_wal_receiver")[0][0])
         os.kill(receiver, signal.SIGSTOP)
         try:
@@ -184,7 +182,7 @@ def make_synchronous(primary, standby):
 
 
 def dsn_of_both(first, second, database):
-    """A connection string that names two servers, the way a deployment with fail-over has it."""
+    """Returns a multi-host connection string, as used for failover."""
     ports = [port_of_dsn(cluster.dsn) for cluster in (first, second)]
     return (
         f"postgresql://postgres@127.0.0.1:{ports[0]},127.0.0.1:{ports[1]}/{database}" "?target_session_attrs=read-write"
@@ -206,10 +204,13 @@ class Pair:
         return dsn_of_both(self.primary, self.standby, f"e2e_{self.primary.names}")
 
     def fail_over(self, way):
-        """The primary ends and the standby is promoted at once. Returns when it takes writes.
+        """Takes down the primary, promotes the standby and returns the time at which it accepts writes.
 
-        `refusing`: nobody listens any more. `silent`, `unreachable`: a host that hangs, and one whose packets get lost,
-        have taken its place. `frozen`: it hangs itself, and its sessions with it.
+        `way` selects how the old primary behaves:
+        - refusing: its port is closed.
+        - silent: it accepts connections and never responds.
+        - unreachable: its packets are dropped.
+        - frozen: all its processes are suspended, so existing connections hang too.
         """
         if way == "frozen":
             self.primary.freeze()
@@ -242,16 +243,16 @@ class Pair:
         if self.hanging:
             self.hanging.close()
         for cluster in (self.primary, self.standby):
-            cluster.crash()  # nobody needs it again
+            cluster.crash()  # skips the shutdown checkpoint
 
 
-# ---- a producer that must neither lose nor repeat -------------------------------------------------
+# ---- idempotent producers ------------------------------------------------------------------------
 
 
 class IdempotentProducer(threading.Thread):
-    """Numbers its records, keeps a few in flight, and after a lost connection sends the unacknowledged tail again.
+    """Pipelines numbered records and resends the unacknowledged ones after a reconnect.
 
-    This is all that the protocol asks of a producer, so whatever it is told was stored must be there once, in order.
+    The protocol requires no more of a producer, so every acknowledged record must be stored once and in order.
     """
 
     WINDOW = 8
@@ -259,8 +260,8 @@ class IdempotentProducer(threading.Thread):
     def __init__(self, address, topic, partition, name):
         super().__init__(daemon=True)
         self.address, self.topic, self.partition, self.name_in_log = address, topic, partition, name
-        self.offsets = []  # of record 1, 2, ... as they were acknowledged
-        self.acknowledged_at = []  # monotonic, one for each of these
+        self.offsets = []  # acknowledged offsets of sequence 1, 2, ...
+        self.acknowledged_at = []  # monotonic time of each acknowledgement
         self.errors, self.reconnects, self.problem = [], 0, None
         self.stopping = threading.Event()
 
@@ -268,7 +269,7 @@ class IdempotentProducer(threading.Thread):
         try:
             while not self.stopping.is_set():
                 self._one_connection()
-        except Exception as problem:  # shown by whoever joins
+        except Exception as problem:  # reported by Producers
             self.problem = problem
 
     def _one_connection(self):
@@ -311,7 +312,7 @@ class IdempotentProducer(threading.Thread):
 
 
 class Producers:
-    """Several idempotent producers, two a partition."""
+    """Several idempotent producers, by default two per partition."""
 
     def __init__(self, addresses, topic, partitions, per_partition=2):
         self.topic, self.partitions = topic, partitions
@@ -347,7 +348,7 @@ class Producers:
         wait_until(reached, within * SLOWNESS, what=f"{each} acknowledgements for each producer")
 
     def first_ack_after(self, moment):
-        """When the last of the producers was acknowledged for the first time after `moment`."""
+        """Returns the time by which every producer had received an acknowledgement after `moment`."""
         return max(next(t for t in producer.acknowledged_at if t > moment) for producer in self.all)
 
     @property

@@ -7,7 +7,7 @@ import harness
 
 
 class Fleet:
-    """Starts brokers and answers for their end."""
+    """Starts brokers, and checks that they exit cleanly when it stops them."""
 
     def __init__(self, directory):
         self.directory, self.brokers, self.numbers = directory, [], itertools.count()

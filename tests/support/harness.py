@@ -1,8 +1,7 @@
-"""What the end-to-end tests run against: a private PostgreSQL, broker processes, SQL sessions, load.
+"""The end-to-end test harness: a private PostgreSQL cluster, broker processes, SQL sessions and load.
 
-It owns the processes that the tests start and ends every one of them, also after a failure or Ctrl-C. A broker
-that crashes, leaks or trips a sanitizer is a fault of the test that was running. It knows the command
-lines of the programs and nothing of their insides.
+Every process that it starts is stopped, also after a failure or Ctrl-C. A broker crash, leak or sanitizer report
+fails the running test. The harness depends only on the programs' command lines.
 """
 
 import contextlib
@@ -27,12 +26,12 @@ ROOT = pathlib.Path(__file__).resolve().parent.parent.parent
 BUILD = ROOT / os.environ.get("PGCURSUS_BUILD", "build")
 BROKER, CLI = BUILD / "pgcursusd", BUILD / "pgcursus"
 SANITIZED = "asan" in BUILD.name
-# Another PostgreSQL than the newest that is installed; its client programs must be as new as the server.
+# PGCURSUS_POSTGRES_BIN selects a PostgreSQL version. The client programs must be as new as the server.
 os.environ["PATH"] = os.pathsep.join(filter(None, [os.environ.get("PGCURSUS_POSTGRES_BIN"), os.environ["PATH"]]))
-# Deadlines are what an idle machine keeps; they are stretched by this, for a loaded one and for the sanitizers. What
-# must be told from a time-out of the broker's own is told by its outcome, or by a time-out of minutes.
+# Deadlines are written for an idle machine and multiplied by this factor. To rule out one of the broker's own
+# timeouts, a test asserts the outcome or sets that timeout to minutes.
 SLOWNESS = 25 if SANITIZED else 8
-# What processor time costs under the sanitizers.
+# The factor by which the sanitizers increase CPU time.
 COST = 5 if SANITIZED else 1
 SANITIZER_REPORT = re.compile(
     r"ERROR: AddressSanitizer|runtime error:|LeakSanitizer|ERROR: ThreadSanitizer|Assertion .* failed"
@@ -40,7 +39,7 @@ SANITIZER_REPORT = re.compile(
 
 
 def make(target, **variables):
-    """`make install` and the like, of what has been built."""
+    """Runs a make target, such as `install`, on the build under test."""
     options = [f"{name}={value}" for name, value in variables.items()]
     environment = {name: value for name, value in os.environ.items() if name != "MAKEFLAGS"}
     subprocess.run(
@@ -52,7 +51,7 @@ def make(target, **variables):
 
 
 def wait_until(condition, within=10.0 * SLOWNESS, every=0.02, what="condition"):
-    """Returns the first true value of condition(); fails when there is none in time."""
+    """Polls condition() and returns its first true value. Fails after `within` seconds."""
     deadline = time.monotonic() + within
     while True:
         value = condition()
@@ -68,7 +67,7 @@ def _die_with_parent():
 
 
 def free_port():
-    """A port of 127.0.0.1 that nobody uses, outside of those that the kernel chooses from meanwhile."""
+    """Returns an unused port of 127.0.0.1 below the ephemeral range."""
     while True:
         port = random.randrange(10000, 32768)
         try:
@@ -78,7 +77,7 @@ def free_port():
             pass
 
 
-# ---- PostgreSQL -----------------------------------------------------------------------------------
+# ---- PostgreSQL ----------------------------------------------------------------------------------
 
 
 def dsn_with(dsn, **parameters):
@@ -105,7 +104,7 @@ def sql(dsn, text):
 
 
 class SqlSession:
-    """An open psql session, for transactions and locks that outlast one statement."""
+    """An open psql session, for transactions and locks that span statements."""
 
     def __init__(self, dsn):
         self.process = subprocess.Popen(
@@ -167,19 +166,19 @@ class Cluster:
         self._call("stop", self.directory)
 
     def crash(self):
-        """An immediate stop: nothing is flushed, the next start replays the write-ahead log."""
+        """Stops in immediate mode, so that the next start replays the WAL."""
         self.thaw()
         self._call("stop", self.directory, "--mode", "immediate")
 
     def processes(self):
-        """The process ids, the parent's first."""
+        """Returns the process ids, starting with the postmaster's."""
         parent = (self.directory / "data" / "postmaster.pid").read_text().split()[0]
         children = (pathlib.Path("/proc") / parent / "task" / parent / "children").read_text().split()
         return [int(pid) for pid in [parent, *children]]
 
     def freeze(self):
-        """From now on it accepts connections, as far as the kernel does that, and says nothing."""
-        while self.frozen != self.processes():  # one may have been on its way
+        """Suspends all processes. The kernel still accepts connections, but they get no response."""
+        while self.frozen != self.processes():  # a backend may have been starting
             self.frozen = self.processes()
             self._signal_frozen(signal.SIGSTOP)
 
@@ -189,7 +188,7 @@ class Cluster:
 
     def _signal_frozen(self, number):
         for pid in self.frozen:
-            with contextlib.suppress(ProcessLookupError):  # one may have been at its end
+            with contextlib.suppress(ProcessLookupError):  # a backend may have exited
                 os.kill(pid, number)
 
     def create_database(self):
@@ -199,17 +198,17 @@ class Cluster:
         return dsn_with(self.dsn, dbname=name)
 
 
-# ---- brokers --------------------------------------------------------------------------------------
+# ---- brokers -------------------------------------------------------------------------------------
 
 
 class BrokerFault(AssertionError):
-    """The broker process itself did something wrong: a crash, a leak, a sanitizer report."""
+    """The broker process crashed, leaked memory or produced a sanitizer report."""
 
 
 class Broker:
-    """One broker process. Settings are given as keyword arguments: client_request_timeout_ms=500.
+    """One broker process. Settings are keyword arguments, such as client_request_timeout_ms=500.
 
-    It may open so many `descriptors`, when that is given.
+    `descriptors` limits the number of open files.
     """
 
     def __init__(self, dsn, log_path, wait=True, descriptors=None, **settings):
@@ -233,7 +232,7 @@ class Broker:
                 stderr=log,
                 env=environment,
                 preexec_fn=prepare,
-                start_new_session=True,  # Ctrl-C is for us; we end the broker
+                start_new_session=True,  # Ctrl-C must reach only the harness
             )
         self.listen = self.http = None
         if wait:
@@ -247,7 +246,7 @@ class Broker:
         return self.log_path.read_text(errors="replace")
 
     def events(self):
-        """The log as JSON objects; lines that are none are left out."""
+        """Returns the log lines that are JSON objects."""
         out = []
         for line in self.log_text().splitlines():
             try:
@@ -270,7 +269,7 @@ class Broker:
         self.listen, self.http = event["listen"], event["http"]
 
     def faults(self):
-        """What is wrong with the process so far, or None."""
+        """Describes a crash or sanitizer report, or returns None."""
         found = SANITIZER_REPORT.search(self.log_text())
         if found:
             return f"{found.group()}:\n{self.log_text()[found.start() - 200 if found.start() > 200 else 0:][:6000]}"
@@ -287,7 +286,7 @@ class Broker:
             raise BrokerFault("the broker has ended")
 
     def stop(self, within=20.0):
-        """Ends the broker as an operator would and insists on a clean end."""
+        """Sends SIGTERM and requires a clean exit."""
         if self.process.poll() is None:
             self.process.send_signal(signal.SIGTERM)
             try:
@@ -308,7 +307,7 @@ class Broker:
         return crs2.Client(self.listen, *arguments, **more)
 
     def terminate(self):
-        """Asks the broker to end, as an operator would, and does not wait."""
+        """Sends SIGTERM without waiting."""
         self.process.send_signal(signal.SIGTERM)
 
     def metric(self, name):
@@ -319,7 +318,7 @@ class Broker:
         assert values, f"no metric {name}"
         return sum(values)
 
-    # What the process costs, from /proc.
+    # Resource usage, from /proc.
 
     def resident_bytes(self):
         text = pathlib.Path(f"/proc/{self.pid}/status").read_text()
@@ -334,7 +333,7 @@ class Broker:
 
 
 def status_of(broker, path):
-    """The HTTP status of one of the broker's own pages."""
+    """Returns the HTTP status of a GET request to the broker."""
     connection = http.client.HTTPConnection(broker.http, timeout=10 * SLOWNESS)
     try:
         connection.request("GET", path)
@@ -344,7 +343,7 @@ def status_of(broker, path):
 
 
 def metric_of(broker, series):
-    """The value of one series, named as on the page, of the broker's metrics; None when it is not there."""
+    """Returns the value of one series, given with its labels, or None if it is not exported."""
     connection = http.client.HTTPConnection(broker.http, timeout=10 * SLOWNESS)
     try:
         connection.request("GET", "/metrics")
@@ -355,7 +354,7 @@ def metric_of(broker, series):
 
 
 def wait_for_database(*brokers):
-    """Until every session of the brokers with PostgreSQL is back; /ready stays 200 for a while without them."""
+    """Waits until the brokers have all their PostgreSQL connections. /ready cannot tell: it has a grace period."""
     wait_until(
         lambda: all(metric_of(broker, "pgcursus_database_ready") == 1 for broker in brokers),
         20 * SLOWNESS,
@@ -363,21 +362,21 @@ def wait_for_database(*brokers):
     )
 
 
-# ---- load -----------------------------------------------------------------------------------------
+# ---- load ----------------------------------------------------------------------------------------
 
 
 class Load:
-    """Threads that publish records with unique ids until told to stop, and what they were told about each.
+    """Threads that publish records with unique ids and record each outcome.
 
-    A refused or unanswered record is never sent again, so the log must hold each acknowledged id exactly once, at the
-    offset of its acknowledgement, and any other id at most once.
+    Nothing is retried, so the log must contain each acknowledged id exactly once, at its acknowledged offset, and
+    any other id at most once.
     """
 
     def __init__(self, brokers, topic, partitions, threads=4, acks="all", pause=0.0):
         self.brokers, self.topic, self.partitions, self.acks = brokers, topic, partitions, acks
         self.pause = pause
         self.acked, self.rejections, self.wrong, self.sent = {}, [], [], 0
-        self.times = []  # seconds that each acknowledgement took
+        self.times = []  # latency of each acknowledgement, in seconds
         self.lock = threading.Lock()
         self.stopping = threading.Event()
         self.threads = [threading.Thread(target=self._run, args=(n,), daemon=True) for n in range(threads)]
@@ -416,7 +415,7 @@ class Load:
                 with self.lock:
                     (self.rejections if error.retryable else self.wrong).append(error)
                 time.sleep(0.02)
-            except Exception as problem:  # a lost or garbled connection: allowed to none of these tests
+            except Exception as problem:  # a lost or corrupted connection
                 with self.lock:
                     self.wrong.append(problem)
                 client = None

@@ -1,4 +1,4 @@
-"""Kafka's clients as the tests use them: one small face for libraries that differ in everything else."""
+"""A common interface to the Kafka client libraries that the tests use."""
 
 import asyncio
 import pathlib
@@ -13,10 +13,10 @@ REQUIREMENTS = pathlib.Path(__file__).with_name("kafka-clients.txt")
 
 
 def install():
-    """Makes the libraries importable and returns their folder; skips the test where they cannot be had."""
+    """Makes the libraries importable and returns their directory. Skips the test if they cannot be downloaded."""
     version = f"python{sys.version_info[0]}.{sys.version_info[1]}"
     folder = harness.BUILD / f"kafka-clients-{version}"
-    # Files of tests run side by side, and several want it.
+    # Test files run in parallel, so the installation is locked.
     done = subprocess.run(
         ["flock", f"{folder}.lock", harness.ROOT / "tools/python-environment", sys.executable, folder, REQUIREMENTS],
         capture_output=True,
@@ -27,24 +27,24 @@ def install():
     assert done.returncode == 0, done.stderr
     packages = str(folder / "lib" / version / "site-packages")
     if packages not in sys.path:
-        sys.path.insert(0, packages)  # before Debian's own, which may be too old for them
+        sys.path.insert(0, packages)  # Debian's packages may be too old
     return packages
 
 
 class Librdkafka:
-    """confluent-kafka, and what is made of the same C library for other languages."""
+    """confluent-kafka, which stands for all clients based on librdkafka."""
 
     codecs = ("none", "gzip", "snappy", "lz4", "zstd")
 
     @staticmethod
     def write(address, topic, records, codec="none", partitions=(0,)):
-        """records: (key, value, headers), each for all of the partitions."""
+        """Writes each (key, value, headers) record to each of the partitions."""
         from confluent_kafka import Producer
 
         failures = []
         producer = Producer(
             {"bootstrap.servers": address, "compression.type": codec, "enable.idempotence": codec == "none"}
-        )  # it takes half a second to begin
+        )  # idempotence takes half a second to initialize
         for partition in partitions:
             for key, value, headers in records:
                 producer.produce(
@@ -74,7 +74,7 @@ class Librdkafka:
             self.consumer.subscribe([topic])
 
         def poll(self):
-            """Records that have come: (partition, offset, key, value, headers)"""
+            """Returns the fetched records as (partition, offset, key, value, headers)."""
             messages = self.consumer.consume(100, 0.1)
             assert not [m.error() for m in messages if m.error()]
             return [(m.partition(), m.offset(), m.key(), m.value(), m.headers() or []) for m in messages]
@@ -95,8 +95,10 @@ class Librdkafka:
 
 
 class Aiokafka:
-    """aiokafka, which shares no code with the others. All its clients live on one event loop, so that each goes on
-    with its group while another one is asked."""
+    """aiokafka, which shares no code with librdkafka.
+
+    All its clients use one event loop, so that each keeps sending heartbeats while another one is polled.
+    """
 
     codecs = ("none", "gzip", "snappy", "lz4", "zstd")
     loop = asyncio.new_event_loop()

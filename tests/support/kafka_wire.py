@@ -1,7 +1,7 @@
-"""Kafka's messages and record batches, by the broker's own table of fields, and a client that sends them one by one.
+"""A Kafka codec and a minimal client, driven by the broker's messages.tsv.
 
-Written apart from the broker's code, so that a mistake there is not made here too. Bytes and uuids are hex texts, and
-records of a message are lists of batches, as in tests/vectors/kafka.json.
+The code is independent of the broker's, so that the two do not share bugs. As in tests/vectors/kafka.json, bytes
+and UUIDs are hex strings, and a records field is a list of batches.
 """
 
 import pathlib
@@ -32,7 +32,7 @@ class Field:
     def __init__(self, name, kind, where, nullable, tag, default):
         self.name, self.is_array, self.kind = name, kind.startswith("[]"), kind.removeprefix("[]")
         if kind == "pieces":
-            self.kind = "records"  # the broker has them in several places, the wire in one
+            self.kind = "records"  # scattered in the broker, contiguous on the wire
         self.versions, self.nullable, self.members = versions(where), versions(nullable), []
         self.tag = None if tag == "-" else int(tag)
         self.default = self.find_default(default)
@@ -73,7 +73,7 @@ def read_table():
 MESSAGES = read_table()
 
 
-# ---- messages -------------------------------------------------------------------------------------------
+# ---- messages ------------------------------------------------------------------------------------
 
 
 def uvarint(number):
@@ -85,7 +85,7 @@ def uvarint(number):
 
 
 def length(number, flexible, short=False):
-    """None: null."""
+    """Encodes a length. None encodes null."""
     if flexible:
         return uvarint(0 if number is None else number + 1)
     return struct.pack(">h" if short else ">i", -1 if number is None else number)
@@ -202,7 +202,7 @@ def decode_fields(fields, version, flexible, reader):
     return found
 
 
-# ---- record batches -------------------------------------------------------------------------------------
+# ---- record batches ------------------------------------------------------------------------------
 
 
 def varint(number):
@@ -214,7 +214,7 @@ def sized(data):
 
 
 def encode_batch(records, magic=2, crc=None, record_count=None, body=b"", **header):
-    """`records` are pairs of key and value, texts or None. Or there are none, and `body` is in their place."""
+    """`records` are (key, value) pairs of strings or None. Alternatively `body` holds the encoded records."""
     for index, record in enumerate(records):
         key, value = (None if text is None else text.encode() for text in record)
         inner = b"\0" + varint(0) + varint(index) + sized(key) + sized(value) + varint(0)
@@ -285,11 +285,11 @@ def decode_record(reader, batch):
     return dict(record, headers=headers) if headers else record
 
 
-# ---- a client -------------------------------------------------------------------------------------------
+# ---- a client ------------------------------------------------------------------------------------
 
 
 class Client:
-    """One connection. `begin` sends without waiting; answers come in the order of the requests."""
+    """One connection. `begin` sends a request without waiting, and `finish` returns the responses in order."""
 
     def __init__(self, address, timeout=60.0):
         host, _, port = address.rpartition(":")

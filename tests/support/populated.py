@@ -1,8 +1,8 @@
 #!/usr/bin/env python3
-"""A database with rows in every table, made by clients of a broker; what it shows; and how its clients go on.
+"""Fills every table through real clients, and checks that those clients can resume. Used by upgrade and backup
+tests.
 
-Upgrades and restored backups are judged by it. Run as a program it writes such a database, made by the release that is
-built, for test_upgrade.py to upgrade from:
+As a program, it dumps such a database from the current build for test_upgrade.py:
 
     tests/support/populated.py tests/vectors/schema-VERSION.sql.xz
 """
@@ -17,7 +17,7 @@ import srwv_wire
 from crs2client import Batch, BrokerError, Record
 from harness import CLI, Broker, Cluster, dsn_with, sql, wait_until
 
-# Nothing runs out of time, however old the database: what housekeeping removes it removes for its size.
+# Nothing expires, however old the dump is. Only size-based retention removes records.
 FOREVER = 9_000_000_000_000
 NO_EXPIRY = dict(
     transaction_timeout_ms=FOREVER,
@@ -34,14 +34,14 @@ SETTINGS = NO_EXPIRY | dict(
     transaction_cleanup_interval_ms=FOREVER,
 )
 PASSWORD = "of billing, for years"
-PAYLOAD = "x" * 100  # three make a segment
+PAYLOAD = "x" * 100  # three fill a segment
 
 
-# ---- filling it -----------------------------------------------------------------------------------
+# ---- populating ----------------------------------------------------------------------------------
 
 
 def membership_of(dsn, group):
-    """What the only member of a group has to say of itself."""
+    """Returns the request fields that identify the only member of a group."""
     member, generation = sql(
         dsn,
         f"""SELECT DISTINCT l.member, g.generation FROM pgcursus.group_lag l
@@ -58,7 +58,7 @@ def session_of(dsn, name):
 
 
 def run_transaction(broker, client, name, topic="plain", result=None):
-    """A record, an event and a staged offset; it stays open without a result."""
+    """Writes a record, an event and an offset in a transaction, which stays open if `result` is None."""
     response = client.call("INIT_PRODUCER_ID", transactional_id=name).ok_fields
     session = dict(transactional_id=name, producerId=response["producerId"], epoch=response["epoch"])
     client.call("BEGIN_TXN", **session)
@@ -88,7 +88,7 @@ def create_topics(client):
 
 
 def populate(broker):
-    """Uses every feature. The node has SETTINGS; it is killed at the end, as its traces are rows too."""
+    """Uses every feature on a broker started with SETTINGS, then kills it so that its registration stays."""
     with broker.client() as client:
         create_topics(client)
         for partition in range(2):
@@ -173,7 +173,7 @@ def populate(broker):
             transaction = waiting.call("cross_topic_txn_begin", timeout_seconds=900)["transaction_id"]
             waiting.call("cross_topic_txn_add_write", transaction_id=transaction, topic="plain", value=b"waits")
             waiting.call("nack", topic="plain", partition=0, offset=0)
-        for number in range(10, 16):  # with these the last of `removed` goes
+        for number in range(10, 16):  # retention now removes the transaction `removed`
             client.publish("numbered", PAYLOAD, acks="all", isIdempotent=True, seqNum=number)
     subprocess.run(
         [CLI, "user", "add", "billing", "--permissions", "*", "--password-file", "-", "--database", broker.dsn],
@@ -190,11 +190,14 @@ def populate(broker):
     after_replication_events = {"high_watermarks", "log_epoch_ends"}
     wait_until(lambda: empty_tables(broker.dsn) <= transient | after_replication_events, what="rows in every table")
     broker.kill()
-    sql(broker.dsn, "SELECT pgcursus_internal.delete_topic('gone', false); SELECT pgcursus.publish('plain', 'k', 'staged', 1)")
+    sql(
+        broker.dsn,
+        "SELECT pgcursus_internal.delete_topic('gone', false); SELECT pgcursus.publish('plain', 'k', 'staged', 1)",
+    )
 
 
 def empty_tables(dsn):
-    # The rows of a table's slices are its own.
+    # A parent table accounts for the rows of its storage tables.
     names = [
         row[0]
         for row in sql(
@@ -207,11 +210,11 @@ def empty_tables(dsn):
     return {name for name, has_rows in rows if has_rows == "f"}
 
 
-# ---- what it shows --------------------------------------------------------------------------------
+# ---- comparing -----------------------------------------------------------------------------------
 
 
 def public_columns(dsn):
-    """The views that users may read, each with its columns; without what changes by itself."""
+    """Returns the public views with their columns, except those that change without a write."""
     return dict(
         sql(
             dsn,
@@ -227,14 +230,14 @@ def public_columns(dsn):
 
 
 def shown(dsn, columns):
-    """The rows of these columns of the views, and what users are known by."""
+    """Returns the rows of these views, and the users' credentials."""
     queries = {view: f"SELECT {names} FROM pgcursus.{view}" for view, names in columns.items()}
     queries["users"] = "SELECT principal, permissions, salt, iterations, hash FROM pgcursus_internal.users"
     return {name: sorted(sql(dsn, query)) for name, query in queries.items()}
 
 
 def broker_functions(dsn):
-    """What nodes call: names, types of the arguments, how many of these may be left out, types of the result's columns."""
+    """Returns (name, argument types, number of defaults, result types) of each function that brokers may call."""
     return sql(
         dsn,
         """
@@ -250,7 +253,7 @@ def broker_functions(dsn):
 
 
 def serves(new, old):
-    """Whether a function answers the calls that another one got: what it has more stands at the end."""
+    """Returns whether `new` accepts every call of `old`: added arguments and result columns must come last."""
 
     def begins_with(these, those):
         return these.split(",")[: len(those.split(","))] == those.split(",") or not those
@@ -261,7 +264,7 @@ def serves(new, old):
     return name == old[0] and needed <= given and begins_with(arguments, old[1]) and begins_with(result, old[3])
 
 
-# ---- going on -------------------------------------------------------------------------------------
+# ---- resuming ------------------------------------------------------------------------------------
 
 
 def result_or_code(call, *arguments, **fields):
@@ -272,7 +275,7 @@ def result_or_code(call, *arguments, **fields):
 
 
 def resume_clients(broker):
-    """Every client of populate() goes on where it was."""
+    """Checks that every client of populate() can resume where it stopped."""
     dsn = broker.dsn
     membership = membership_of(dsn, "readers")
     with broker.client() as client:
@@ -310,7 +313,7 @@ def resume_clients(broker):
         assert client.consume_all("new")[0].payload == b"x", "a new topic reuses an old log"
 
 
-# ---- the dump -------------------------------------------------------------------------------------
+# ---- the dump ------------------------------------------------------------------------------------
 
 
 def write_dump(path):

@@ -1,19 +1,19 @@
-"""Stands between a broker and PostgreSQL and loses answers: what the network does at the worst moment."""
+"""A TCP proxy between a broker and PostgreSQL that drops responses on demand."""
 
 import contextlib
 import socket
 import threading
 
-READY_IN_TRANSACTION = b"Z\0\0\0\5T"  # PostgreSQL has answered, and waits for more
+READY_IN_TRANSACTION = b"Z\0\0\0\5T"  # ReadyForQuery within a transaction
 
 
 class Proxy:
-    """Forwards TCP connections of 127.0.0.1 to PostgreSQL until it is told what to lose."""
+    """Forwards local TCP connections to PostgreSQL."""
 
     def __init__(self, connect):
-        """`connect()` gives a new socket to PostgreSQL."""
+        """`connect()` returns a new socket to PostgreSQL."""
         self.connect, self.sockets, self.is_mute, self.trigger = connect, set(), False, None
-        self.losses = set()  # an event a connection: its answers do not arrive any more
+        self.losses = set()  # one event per connection; once set, responses are dropped
         self.triggered = threading.Event()
         self.round_trips = 0  # within transactions
         self.listener = socket.create_server(("127.0.0.1", 0))
@@ -28,15 +28,17 @@ class Proxy:
         self.cut()
 
     def drop_response_to(self, text):
-        """The session that sends `text` next hears nothing any more; what it sends still arrives. From then on new
-        connections are accepted, and that is all, until the next cut."""
+        """Drops all responses on the next connection that sends `text`. Its requests are still forwarded.
+
+        From then until the next cut(), new connections are accepted but not forwarded.
+        """
         self.triggered.clear()
         self.trigger = text
 
     def cut(self, mute=False):
-        """Ends all connections. `mute`: new ones are accepted, and that is all, until the next cut."""
+        """Closes all connections. With `mute`, new ones are accepted but not forwarded until the next cut()."""
         self.is_mute = mute
-        for lost in list(self.losses):  # first, or a request could be repeated on one that is cut a moment later
+        for lost in list(self.losses):  # first, or a retry could succeed on one not yet closed
             lost.set()
         for one in list(self.sockets):
             with contextlib.suppress(OSError):

@@ -1,10 +1,10 @@
-"""What CONSUME and STREAM share: the checks of their fields."""
+"""Validation cases shared by the CONSUME and STREAM tests."""
 
 BATCH = {"maximum": "8192"}
 
 
 def rejections(command):
-    """name -> (changes of a good request, code, fields) of the checks that both make."""
+    """Returns name -> (changes to a valid request, error code, error fields)."""
     own, syntax = {"command": command}, f"invalid_{command.lower()}_syntax"
     return {
         "topic_missing": ({"topic": None}, syntax, {}),
@@ -32,7 +32,7 @@ def rejections(command):
     }
 
 
-# Everything wrong, and what mends it, one after another: for refused_in_order().
+# For rejected_in_order(): a request with every field invalid, and the steps that fix it.
 ALL_WRONG = dict(topic="no-such-topic", partition="x", offset="x", isolation="x", generation="x", batch="9000x")
 STEPS_TO_BATCH = [
     ("invalid_isolation", {"isolation": "read_committed"}),

@@ -6,7 +6,7 @@ import json
 
 
 class Registry:
-    """Asks a node as a serialiser does."""
+    """Sends the requests that a serializer would send."""
 
     def __init__(self, broker, user=None):
         self.address, self.headers = broker.http, {"Content-Type": "application/vnd.schemaregistry.v1+json"}
@@ -32,7 +32,7 @@ class Registry:
         return self.request("POST", f"/subjects/{subject}/versions", {"schema": text} | fields)
 
     def error_code(self, *request):
-        """The number of the error, whose first digits are the status."""
+        """Returns the registry's error code, which must start with the HTTP status."""
         status, response = self.request(*request)
         assert str(response["error_code"]).startswith(str(status))
         return response["error_code"]

@@ -1,10 +1,10 @@
-"""How a refusal is checked: code, class, retryable flag and the exact field set. Free texts by substring only."""
+"""Assertions on CRS2 errors: code, class, retryable flag and the exact set of fields."""
 
 import pytest
 
 import crs2client as crs2
 
-# The registry of error codes, as far as the tests provoke them.
+# The class of each error code that the tests provoke.
 CLASSES = {
     "validation": (
         "invalid_expected_version "
@@ -64,12 +64,12 @@ CLASS_OF = {code: name for name, codes in CLASSES.items() for code in codes.spli
 
 
 def same(left, right):
-    """Equality of large values, out of sight of pytest's comparison, which would take minutes to print them."""
+    """Compares large values outside `assert`, where pytest would take minutes to print a diff."""
     return left == right
 
 
 class Text:
-    """Any text that is not empty and contains the given pieces."""
+    """Equals any non-empty string that contains all the given pieces."""
 
     def __init__(self, *pieces):
         self.pieces = pieces
@@ -100,7 +100,7 @@ def batch_rejected(client, batch, code, /, **want):
 
 
 def rejected_in_order(client, command, fields, steps):
-    """Each step is the code that these fields meet, and what mends that: other fields, or something to do."""
+    """Checks the order of validation. Each step is (expected code, fix), and a fix is new fields or a function."""
     seen = []
     for _, fix in steps:
         with pytest.raises(crs2.BrokerError) as caught:

@@ -8,11 +8,11 @@ import kafka_wire
 GAP, ACCEPT, RELEASE, REJECT, RENEW = range(5)
 
 
-GROUP = 32  # the type of a resource that has configs
+GROUP = 32  # the config resource type of a group
 
 
 class Member:
-    """Jobs are (partition, offset, delivery, value)."""
+    """Fetched records are (partition, offset, delivery count, value)."""
 
     def __init__(self, broker, group, topic):
         self.connection, self.group, self.topic = kafka_wire.Client(broker.listen), group, topic
@@ -39,7 +39,7 @@ class Member:
         return self
 
     def topics(self, acknowledgements=()):
-        """With what became of (partition, first, last, types)."""
+        """Returns the topics of a request, with acknowledgements given as (partition, first, last, types)."""
         return [
             {
                 "topic_id": self.assigned["topic_id"],
@@ -58,7 +58,7 @@ class Member:
         ]
 
     def begin(self, wait_ms=0, acknowledgements=(), max_records=100, **fields):
-        """Names the partitions only when the session begins, or when there is something to say of them."""
+        """Sends ShareFetch. It lists the partitions only to open the share session or to acknowledge records."""
         topics = self.topics(acknowledgements) if acknowledgements or self.session_epoch == 0 else []
         self.connection.begin(
             "share_fetch",
@@ -101,7 +101,7 @@ class Member:
         return self.finish()
 
     def acknowledge(self, *acknowledgements, ends=False, **fields):
-        """The errors of the partitions that are named."""
+        """Sends ShareAcknowledge and returns the error code of each partition."""
         response = self.connection.call(
             "share_acknowledge",
             2,

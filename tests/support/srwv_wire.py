@@ -1,7 +1,7 @@
-"""The native protocol of Surgewave, by the broker's own table of fields, and a client that keeps several requests in the air.
+"""An SRWV codec and a pipelining client, driven by the broker's messages.tsv.
 
-Written apart from the broker's code, so that a mistake there is not made here too. Bytes are bytes, records are
-(key, value, headers) when they are sent and dictionaries when they come.
+The code is independent of the broker's, so that the two do not share bugs. Records are sent as (key, value,
+headers) and received as dictionaries.
 """
 
 import collections
@@ -224,7 +224,7 @@ class Client:
         return flags, reserved, request, opcode, code, self.receive(size)
 
     def begin(self, name, flags=0, /, **fields):
-        """Sends a request without waiting; its number."""
+        """Sends a request without waiting and returns its id."""
         number, layout = MESSAGES["request", name]
         if "records" in fields:
             records = fields.pop("records")
@@ -265,7 +265,7 @@ class Client:
         return self.finish(self.begin(name, **fields))
 
     def error_code(self, name, /, **fields):
-        """The code of a request that must be refused; 0 when it is not."""
+        """Sends a request and returns its error code, which is 0 on success."""
         try:
             self.call(name, **fields)
         except Rejected as rejected:

@@ -1,4 +1,4 @@
-"""A member of a work queue, over Surgewave's protocol."""
+"""A member of an SRWV share group."""
 
 import struct
 
@@ -8,7 +8,7 @@ SKIP, ACCEPT, RELEASE, REJECT, EXTEND = range(5)
 
 
 class Worker:
-    """Joins when it is made. Jobs are (partition, offset, delivery, value)."""
+    """Joins the group on construction. Fetched records are (partition, offset, delivery count, value)."""
 
     def __init__(self, connection, group, topic):
         self.connection, self.group = connection, group
@@ -17,7 +17,7 @@ class Worker:
         [self.assigned] = joined["assignment"]
 
     def parts(self, acknowledgements=()):
-        """The partitions for a request, with what became of (partition, first, last, types) of them."""
+        """Returns the topics of a request, with acknowledgements given as (partition, first, last, types)."""
         return [
             {
                 "topic_id": self.assigned["topic_id"],
@@ -66,7 +66,7 @@ class Worker:
         return self.finish(self.begin(wait_ms, **fields))
 
     def acknowledge(self, *acknowledgements):
-        """The error of each partition."""
+        """Returns the error code of each partition."""
         response = self.connection.call(
             "share_acknowledge", group_id=self.group, member_id=self.id, topics=self.parts(acknowledgements)
         )

@@ -12,7 +12,7 @@ PROBES = json.loads((pathlib.Path(__file__).resolve().parents[1] / "vectors" / "
 ]
 
 
-# Who speaks another protocol reads in that protocol why the connection closes.
+# A client of another protocol gets an error in that protocol before the connection closes.
 OTHER_PROTOCOL_RESPONSES = {
     "handshake_http": rb"HTTP/1\.1 400 ",
     "handshake_old_text_command": rb"\0\0\0.ERROR: UNSUPPORTED_PROTOCOL_VERSION ",

@@ -1,4 +1,4 @@
-"""The command line client against a live broker: round trips, exit statuses, data on stdout and nothing else."""
+"""The CLI against a live broker: round trips, exit statuses, and only data on stdout."""
 
 import json
 import os
@@ -136,7 +136,7 @@ def test_a_usage_error_exits_with_status_2(cli, words):
 
 
 def test_the_default_client_timeout_exceeds_the_broker_request_timeout(cli):
-    """Otherwise the broker's error, which says what happened, comes an instant late."""
+    """Otherwise the client would time out just before the broker's more specific error arrives."""
     broker_help = subprocess.run([BROKER, "--help"], capture_output=True, text=True).stdout
     broker_ms = int(re.search(r"--client-request-timeout-ms N .*\[(\d+)\]", broker_help)[1])
     client_ms = int(re.search(r"Default:\s+(\d+),\s+which\s+exceeds", cli("--help")[1].decode())[1])
@@ -144,7 +144,7 @@ def test_the_default_client_timeout_exceeds_the_broker_request_timeout(cli):
 
 
 def read_one_line(broker, *arguments):
-    """Runs the client for somebody who reads a line and goes."""
+    """Runs the CLI and closes its stdout after one line, like `| head -1`."""
     environment = {k: v for k, v in os.environ.items() if not k.startswith("PGCURSUS_")}
     process = subprocess.Popen(
         [CLI, "-b", broker.listen, *arguments], stdout=subprocess.PIPE, stderr=subprocess.PIPE, env=environment
@@ -250,7 +250,7 @@ def test_bench_latency_with_stream_counts_every_record(cli, topic):
 @pytest.mark.parametrize("how", ["--end-to-end", "--stream"])
 def test_bench_latency_ignores_earlier_records(cli, topic, how):
     assert cli("bench", "publish", "-t", topic, "-n", 400, "--batch", 100, "--verify", "--json")[0] == 0
-    for _ in range(2):  # nor does the second run count the first one's
+    for _ in range(2):  # the second run must ignore the records of the first
         status, out, _ = cli("bench", "latency", "-t", topic, "-r", 200, "-n", 20, how, "--json")
         report = json.loads(out)
         assert (status, report["records"], report["end_to_end_ms"]["count"]) == (0, 20, 20), report

@@ -1,4 +1,4 @@
-"""The command line client as a member of a consumer group, and its tables of groups and offsets."""
+"""The CLI as a consumer group member, and the `group` commands."""
 
 import signal
 import subprocess
@@ -10,7 +10,7 @@ from harness import CLI, SLOWNESS, wait_until
 
 
 class Member:
-    """A `consume -g` that runs on."""
+    """A `consume -g` process in the background."""
 
     def __init__(self, broker, folder, group, topic, *options):
         self.path, self.errors_path = folder / f"out-{id(self)}", folder / f"errors-{id(self)}"
@@ -85,7 +85,7 @@ def test_members_rebalance_when_one_joins_or_leaves(broker, client, make_topic, 
     wait_until(lambda: len(first.lines()) == 8, within=15 * SLOWNESS, what="the first records")
     second = member(group, topic)
     wait_until(lambda: len(members_of(client, group)) == 2, within=10 * SLOWNESS, what="the second member")
-    # The first learns of the second by its next heartbeat; until then it may print what it may not commit.
+    # The first member sees the rebalance at its next heartbeat. Until then it may print records that it cannot commit.
     wait_until(
         lambda: first.errors().count("rebalanced") == 1, within=10 * SLOWNESS, what="the rebalance after the join"
     )

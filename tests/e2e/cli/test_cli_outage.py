@@ -1,4 +1,4 @@
-"""The command line while brokers and PostgreSQL come and go: nothing ends, nothing is lost, nothing comes twice."""
+"""The CLI during a rolling restart: commands keep running, and no record is lost or duplicated."""
 
 import json
 import subprocess

@@ -1,4 +1,4 @@
-"""`produce` when things go wrong: what is not stored is sent again, once and in order, or the first missing line is named."""
+"""Failure handling of `produce`: it retries without duplicates or reordering, or reports the first line not stored."""
 
 import os
 import subprocess

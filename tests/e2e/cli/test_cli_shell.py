@@ -1,4 +1,4 @@
-"""What makes the command line pleasant in a shell: contexts, completion, and looking at the cluster."""
+"""CLI contexts, shell completion, `top` and `cluster`."""
 
 import json
 import os
@@ -11,7 +11,7 @@ from harness import CLI, SqlSession
 
 @pytest.fixture
 def shell(broker, tmp_path):
-    """shell("topic", "list", NAME=value): with a home of its own, and without options."""
+    """shell("topic", "list", NAME=value) runs the CLI with a private home directory and no default options."""
     kept = {k: v for k, v in os.environ.items() if not k.startswith(("PGCURSUS_", "XDG_"))} | {"HOME": str(tmp_path)}
 
     def run(*arguments, **environment):

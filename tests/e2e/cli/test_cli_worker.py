@@ -1,4 +1,4 @@
-"""`consume -g` as a worker: what is committed is done with, whoever does it and however it fails."""
+"""`consume -g` as a worker: an offset is committed only after its record has been processed."""
 
 import json
 import resource
@@ -69,7 +69,7 @@ def test_exec_commits_successful_records_and_stops_at_a_failure(broker, client, 
 
 def test_a_record_is_not_committed_if_its_command_cannot_start(broker, client, jobs):
     problems = ""
-    for files in range(4, 9):  # with some limit there is a connection, and no file for the record
+    for files in range(4, 9):  # one of these limits allows the connection but not the record's file
         process = worker(
             broker,
             jobs,
@@ -100,7 +100,7 @@ def test_sigterm_waits_for_the_running_command(broker, client, jobs, tmp_path):
 
 
 def test_a_worker_blocked_on_its_output_keeps_its_membership(broker, client, topic, new_name):
-    """It sends heartbeats although the pipe is full."""
+    """The worker sends heartbeats while the pipe is full."""
     group = new_name()
     run(broker, "produce", topic, data=b"%0100d\n" % 1 * 5000)
     process = worker(broker, (topic, group), stdout=subprocess.PIPE, stderr=subprocess.PIPE)

@@ -1,4 +1,4 @@
-"""What `make install` puts onto a machine, and what libpgcursus brings into the programs that use it."""
+"""`make install`, `make uninstall` and the symbols of libpgcursus."""
 
 import subprocess
 

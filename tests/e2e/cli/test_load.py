@@ -1,4 +1,4 @@
-"""Many producers on two nodes while consumers read: each acknowledged record once, dense offsets, order kept."""
+"""Concurrent producers and consumers on two brokers: no loss, no duplicates, dense offsets and producer order."""
 
 import threading
 
@@ -11,7 +11,7 @@ pytestmark = pytest.mark.slow
 
 
 def tail(broker, topic, partition, stop, out):
-    """Reads a partition while it is written; ends at an empty answer after `stop`."""
+    """Consumes a partition until a response is empty after `stop` is set."""
     with broker.client() as client:
         while True:
             last_round = stop.is_set()
@@ -60,7 +60,7 @@ def test_a_broker_killed_under_load_loses_nothing(start_broker, database):
         load.wait_for_acks(300)
         brokers[1].kill()
         load.wait_for_acks(300)
-    # Those on the killed node lost their connections, as they should; nothing else went wrong.
+    # The only errors are the lost connections to the killed broker.
     assert load.wrong and not [p for p in load.wrong if hasattr(p, "code")]
     load.wrong.clear()
     load.verify(brokers[0])

@@ -1,4 +1,4 @@
-"""Aggregate replay: events with identities, proofs and ranges."""
+"""Aggregate replay: event ids, completeness proofs and range reads."""
 
 import json
 import threading
@@ -51,7 +51,7 @@ def unproven(client, status, topic, key, /, command="AGGREGATE_REPLAY_PROOF", ki
     return found
 
 
-# ---- APPEND_STREAM --------------------------------------------------------------------------------
+# ---- APPEND_STREAM -------------------------------------------------------------------------------
 
 
 def test_identity_fields_are_checked_in_order(client, matches):
@@ -199,7 +199,7 @@ def test_a_large_event_gets_a_digest(client, matches):
     assert proof(client, matches, "k")["status"] == "complete"
 
 
-# ---- AGGREGATE_REPLAY_PROOF -----------------------------------------------------------------------
+# ---- AGGREGATE_REPLAY_PROOF ----------------------------------------------------------------------
 
 
 def test_the_proof_of_a_complete_stream_has_the_specified_fields(client, second_client, matches):
@@ -263,7 +263,10 @@ def test_an_incomplete_proof_names_the_reason(client, matches, broker):
     assert (found["event_count"], "first_offset" in found, found["sequence_complete"]) == (0, False, False)
 
     log = f"log_id = (SELECT log_id FROM pgcursus_internal.topic_definition('{matches}')) AND partition = 3"
-    sql(broker.dsn, f"UPDATE pgcursus_internal.record_batches SET payloads = ARRAY['x'::bytea] WHERE {log} AND base_offset = 2")
+    sql(
+        broker.dsn,
+        f"UPDATE pgcursus_internal.record_batches SET payloads = ARRAY['x'::bytea] WHERE {log} AND base_offset = 2",
+    )
     found = unproven(client, "identity_conflict", matches, "match-42")
     assert (found["event_count"], found["last_offset"], found["retention_complete_from_sequence_one"]) == (2, 1, False)
     unproven(
@@ -278,7 +281,8 @@ def test_an_incomplete_proof_names_the_reason(client, matches, broker):
     )
     sql(
         broker.dsn,
-        f"UPDATE pgcursus_internal.record_batches SET payloads = ARRAY['match-42-3'::bytea]" f" WHERE {log} AND base_offset = 2",
+        f"UPDATE pgcursus_internal.record_batches SET payloads = ARRAY['match-42-3'::bytea]"
+        f" WHERE {log} AND base_offset = 2",
     )
     sql(broker.dsn, f"DELETE FROM pgcursus_internal.record_batches WHERE {log} AND base_offset = 1")
     assert unproven(client, "sequence_gap", matches, "match-42")["latest_retained_sequence"] == 1
@@ -308,7 +312,7 @@ def test_an_incomplete_proof_names_the_reason(client, matches, broker):
         )
 
 
-# ---- AGGREGATE_EVENT_RANGE_READ -------------------------------------------------------------------
+# ---- AGGREGATE_EVENT_RANGE_READ ------------------------------------------------------------------
 
 
 def read_range(client, topic, first, last, **more):

@@ -1,4 +1,4 @@
-"""Who may log in and how: AUTH, inline authentication, users of the file and of the table, their life on running nodes."""
+"""CRS2 authentication: AUTH, inline credentials, and users from the users file and from the database."""
 
 import json
 import os
@@ -70,7 +70,7 @@ def may_log_in(broker, principal, password):
             return False
 
 
-# ---- AUTH -----------------------------------------------------------------------------------------
+# ---- AUTH ----------------------------------------------------------------------------------------
 
 
 def test_a_correct_password_is_accepted(anonymous):
@@ -139,7 +139,7 @@ def test_authentication_fails_when_sasl_is_disabled(client):
     rejected(client, "LIST", {"principal": "alice"}, "invalid_auth", reason="principal_and_auth_token_required")
 
 
-# ---- inline ---------------------------------------------------------------------------------------
+# ---- inline credentials --------------------------------------------------------------------------
 
 
 def test_inline_credentials_authenticate_the_connection(anonymous):
@@ -187,7 +187,7 @@ def test_a_batch_is_authorized_as_the_principal_of_its_connection(sasl, anonymou
     assert anonymous.publish_batch(batch)["last_offset"] == 0
 
 
-# ---- permissions ----------------------------------------------------------------------------------
+# ---- permissions ---------------------------------------------------------------------------------
 
 
 def test_without_a_login_only_what_needs_none_is_answered(anonymous):
@@ -215,12 +215,12 @@ def test_the_topic_policy_is_checked_after_permissions(sasl, anonymous, new_name
     rejected(anonymous, "PUBLISH", {"topic": name}, "NOT_AUTHORIZED_FOR_TOPIC", operation="write", topic=name)
 
 
-# ---- users of the table ---------------------------------------------------------------------------
+# ---- users in the database -----------------------------------------------------------------------
 
 
 @pytest.fixture
 def manage():
-    """manage(dsn, "add", ...): pgcursus user ..."""
+    """manage(dsn, "add", ...) runs `pgcursus user add ...`."""
 
     def run(dsn, *arguments, data=b"", **environment):
         kept = {k: v for k, v in os.environ.items() if not k.startswith("PGCURSUS_")}
@@ -240,7 +240,7 @@ def manage():
 
 @pytest.fixture
 def empty_sasl(start_broker, database):
-    """Two nodes with authentication and no user at all."""
+    """Two brokers with authentication enabled and no users."""
     return [start_broker(database, enable_sasl=True) for _ in range(2)]
 
 
@@ -304,7 +304,7 @@ def test_passwords_are_read_from_a_file_or_stdin(empty_sasl, database, manage, t
     )
     wait_until(lambda: may_log_in(broker, "piped", "short"))
     assert may_log_in(broker, "filed", "a token of one line")
-    # The token of the administrator's own shell must not become somebody else's.
+    # The administrator's own PGCURSUS_PASSWORD must not become the new user's password.
     status, out, _ = manage(database, "add", "made", "--permissions", "*", PGCURSUS_PASSWORD="mine")
     wait_until(lambda: may_log_in(broker, "made", out.rstrip("\n")))
     assert not may_log_in(broker, "made", "mine")
@@ -378,7 +378,7 @@ def test_users_are_reloaded_after_a_missed_notification(start_broker, database, 
     wait_until(lambda: may_log_in(broker, "late", "late"))
 
 
-# ---- what must not be seen ------------------------------------------------------------------------
+# ---- information leaks ---------------------------------------------------------------------------
 
 
 def test_passwords_appear_in_no_log_table_or_config_output(start_broker, database, users_file, manage):
@@ -402,7 +402,10 @@ def test_passwords_appear_in_no_log_table_or_config_output(start_broker, databas
 
 
 def min_rejection_seconds(broker, principals, min_attempts=20, max_attempts=400):
-    """The quickest refusal of each, taken in turns until they are alike: what else the machine does only adds to it."""
+    """Returns the fastest rejection of each principal.
+
+    Machine load only adds time, so the attempts alternate until the minimums are within a factor of two.
+    """
     fastest = dict.fromkeys(principals, 60.0)
     with broker.client() as client:
         for attempt in range(max_attempts):
@@ -426,7 +429,7 @@ def test_login_timing_does_not_reveal_whether_a_user_exists(start_broker, databa
 
 
 def test_failing_logins_do_not_delay_a_valid_one(start_broker, database, users_file):
-    """Whoever comes when thousands of guesses are waiting is served before most of them are refused."""
+    """A valid login completes before most of 4,000 queued guesses have been rejected."""
     broker = start_broker(database, enable_sasl=True, sasl_users=users_file)
     guessers = [broker.client() for _ in range(20)]
     for client in guessers:
@@ -450,4 +453,4 @@ def test_an_invalid_users_file_prevents_startup(start_broker, database, tmp_path
         )
         assert broker.process.wait(120) != 0 and reason in broker.log_text()
         assert "root-token" not in broker.log_text()
-        broker.process.returncode = 0  # as it should be
+        broker.process.returncode = 0  # the failure is expected; skip the teardown check

@@ -1,4 +1,4 @@
-"""The test client against the golden vectors: what it reads and writes must be right before it judges anybody."""
+"""Checks the tests' own CRS2 client against the golden vectors."""
 
 import dataclasses
 import json

@@ -1,4 +1,4 @@
-"""CONSUME: the check table row by row, where reading starts and stops, long polls, patterns, other nodes."""
+"""CONSUME: validation, offsets and limits, long polls, topic patterns and consistency between brokers."""
 
 import queue
 import threading
@@ -84,7 +84,7 @@ def test_consume_accepts_valid_field_variants(client, topic, changes):
     assert [r.payload for r in batch.records] == [b"x"]
 
 
-# ---- the answer -----------------------------------------------------------------------------------
+# ---- responses -----------------------------------------------------------------------------------
 
 
 def test_the_response_is_a_batch_with_acks_1(client, topic):
@@ -170,7 +170,7 @@ def test_a_connection_can_seek_backwards(client, topic):
     assert len(client.consume(topic, group="g").records) == 3
 
 
-# ---- long polls -----------------------------------------------------------------------------------
+# ---- long polls ----------------------------------------------------------------------------------
 
 
 def timed(client, *arguments, **more):
@@ -204,7 +204,7 @@ def test_a_long_poll_returns_existing_records_without_waiting(client, topic):
 
 
 def is_woken(waiting, publishing, topic, offset=0):
-    """Whether a poll that waits is answered with what is published meanwhile."""
+    """Returns whether a waiting long poll receives a record that is published meanwhile."""
     request_id = waiting.send("CONSUME", request_of(topic, {"wait_ms": 25000, "offset": offset}))
     time.sleep(0.2)
     publishing.publish(topic, "wake")
@@ -213,7 +213,7 @@ def is_woken(waiting, publishing, topic, offset=0):
 
 @pytest.fixture(scope="module")
 def unpolled_broker(cluster, scratch):
-    """A broker of whose readers none looks by himself: who is woken was told."""
+    """A broker without fallback polling, so that only a wakeup completes a long poll."""
     fleet = Fleet(scratch)
     yield fleet.start(cluster.create_database(), wait_poll_interval_ms=3600000)
     fleet.stop()
@@ -274,7 +274,7 @@ def test_a_disconnect_cancels_a_long_poll(start_broker, database):
 
 
 def test_no_wakeup_is_lost_between_reading_and_waiting(unpolled_broker):
-    """A record is published as soon as the one before it was seen, while its reader asks for it."""
+    """Each record is published as soon as the previous one arrives, which races with the next CONSUME."""
     seen = queue.SimpleQueue()
 
     def tail():
@@ -293,7 +293,7 @@ def test_no_wakeup_is_lost_between_reading_and_waiting(unpolled_broker):
         thread.join(120)
 
 
-# ---- patterns -------------------------------------------------------------------------------------
+# ---- patterns ------------------------------------------------------------------------------------
 
 
 def test_patterns_read_matching_topics_in_order_of_name(client, new_name):
@@ -324,7 +324,7 @@ def test_one_failing_topic_fails_the_pattern(client, new_name):
     client.call("CREATE", topic=stem + "-c", partitions=2, auth_policy="deny_read")
     rejected(
         client, "CONSUME", request_of(stem + "-*", {}), "NOT_AUTHORIZED_FOR_TOPIC", operation="read", topic=stem + "-*"
-    )  # not the name, which LIST hides
+    )  # the pattern, because the topic's name must stay hidden
 
 
 def test_a_long_poll_on_a_pattern_is_woken_by_any_matching_topic(broker, client, new_name):
@@ -338,7 +338,7 @@ def test_a_long_poll_on_a_pattern_is_woken_by_any_matching_topic(broker, client,
     assert [r.payload for r in client.response(request_id).batch.records] == [b"x"]
 
 
-# ---- other nodes ----------------------------------------------------------------------------------
+# ---- several brokers -----------------------------------------------------------------------------
 
 
 def test_an_acknowledged_record_is_readable_on_every_broker_at_once(client, second_client, topic):
@@ -380,7 +380,7 @@ def test_a_policy_change_is_obeyed_on_every_broker_at_once(client, second_client
 
 
 def test_a_request_is_never_rejected_from_a_stale_topic_cache(client, second_client, topic):
-    """Once a change that allows something is acknowledged, no node may go on refusing."""
+    """Once a permissive policy change is acknowledged, no broker may reject by the old policy."""
     for _ in range(10):
         client.call("CREATE", topic=topic, auth_policy="deny_write")
         rejected(
@@ -400,7 +400,7 @@ def test_a_request_is_never_rejected_from_a_stale_topic_cache(client, second_cli
 
 
 def test_a_large_response_is_compressed_correctly(broker, topic):
-    payload = bytes(range(256)) * 8192  # 2 MiB: above the size that goes to the worker threads
+    payload = bytes(range(256)) * 8192  # 2 MiB, enough to be compressed on a worker thread
     with broker.client([1]) as client:
         client.publish(topic, payload)
         request_id = client.send("CONSUME", request_of(topic, {}))

@@ -25,7 +25,7 @@ def append(client, topic, key, version, message=None, **more):
 
 
 def frames(client, command="READ_STREAM", /, **fields):
-    """Envelope and records of an answer, whose frames are checked; an envelope that is a failure comes alone."""
+    """Returns the envelope and the records of a response. After an error envelope the records are None."""
     request = client.send(command, fields)
     first = client.response(request, command)
     assert (first.kind, first.status) == (STREAM, OK)
@@ -54,7 +54,7 @@ def failed(client, error, command="READ_STREAM", /, **fields):
     assert (envelope, records) == ({"error": error, "status": "ERROR"}, None)
 
 
-# ---- the common checks ----------------------------------------------------------------------------
+# ---- the common checks ---------------------------------------------------------------------------
 
 COMMANDS = {
     "APPEND_STREAM": dict(version=1, message="m"),
@@ -89,7 +89,7 @@ def test_a_request_is_never_rejected_from_a_stale_topic_cache(client, new_name, 
     assert append(client, name, "k", 1) == "OK version=1 offset=0 partition=0"
 
 
-# ---- APPEND_STREAM --------------------------------------------------------------------------------
+# ---- APPEND_STREAM -------------------------------------------------------------------------------
 
 
 def test_an_event_is_appended_and_a_repeat_conflicts(client, events):
@@ -267,7 +267,7 @@ def test_two_brokers_that_race_for_a_version_have_one_winner(broker, second_brok
 def test_concurrent_first_events_in_different_partitions_have_one_winner(client, broker, make_topic, end):
     topic, alike = make_topic(2, event_sourcing="true"), make_topic(2, event_sourcing="true")
     mine = int(append(client, alike, "key", 1).rpartition("=")[2])
-    with SqlSession(broker.dsn) as session:  # as a node does that has not heard of the last CREATE
+    with SqlSession(broker.dsn) as session:  # acts as a broker with a stale partition count
         pid = session.run("SELECT pg_backend_pid()")[0]
         session.run("BEGIN")
         session.run(
@@ -302,7 +302,7 @@ def test_streams_that_share_append_batches_stay_separate(broker, events):
                 for version in range(1, length + 1):
                     response = append(connection, events, f"s{number}", version)
                     assert response.startswith(f"OK version={version} offset=")
-        except Exception as fault:  # pylint: disable=broad-except
+        except Exception as fault:
             faults.append(fault)
 
     threads = [threading.Thread(target=write, args=(n,)) for n in range(streams)]
@@ -336,7 +336,7 @@ def test_an_event_is_readable_while_an_older_transaction_is_open(client, second_
         assert versions(connection, events, "k") == [1, 2]
 
 
-# ---- READ_STREAM ----------------------------------------------------------------------------------
+# ---- READ_STREAM ---------------------------------------------------------------------------------
 
 
 def test_the_envelope_reports_count_and_snapshot(client, events):
@@ -460,7 +460,7 @@ def test_reading_events_removed_by_retention_is_an_error(client, events, broker)
     assert append(client, events, "k", 4).startswith("OK version=4 offset=3")
 
 
-# ---- snapshots ------------------------------------------------------------------------------------
+# ---- snapshots -----------------------------------------------------------------------------------
 
 
 def test_snapshot_versions_never_decrease(client, second_client, events):
@@ -519,7 +519,7 @@ def test_a_snapshot_too_large_to_read_back_is_rejected(client, events):
     assert len(frames(client, topic=events, key="k")[0]["snapshot"]["payload"]) == len(big)
 
 
-# ---- READ_STREAM_HISTORY --------------------------------------------------------------------------
+# ---- READ_STREAM_HISTORY -------------------------------------------------------------------------
 
 
 def test_history_ignores_snapshots(client, events):

@@ -1,4 +1,4 @@
-"""Consumer groups: the check tables row by row, membership and generations, heartbeats, expiry, other nodes."""
+"""CRS2 consumer groups: validation, membership, generations, heartbeats and expiry."""
 
 import json
 import re
@@ -15,7 +15,7 @@ TIME = r"\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d\.\d+Z"
 
 
 def join(client, group, member="m", **fields):
-    """The new member as (id, generation, assignment)."""
+    """Joins a group and returns (member id, generation, assignment)."""
     response = client.call("JOIN_GROUP", group=group, member=member, **fields)
     text = response.text
     fields = response.ok_fields
@@ -38,7 +38,7 @@ def wide(make_topic):
     return make_topic(partitions=4)
 
 
-# ---- REGISTER_GROUP -------------------------------------------------------------------------------
+# ---- REGISTER_GROUP ------------------------------------------------------------------------------
 
 
 def named(command):
@@ -98,7 +98,7 @@ def test_register_group_echoes_the_subscription_and_is_idempotent(client, make_t
     assert (status["generation"], status["members"], status["state"]) == (0, [], "Dead")
 
 
-# ---- JOIN, SYNC, LEAVE, HEARTBEAT: refusals -------------------------------------------------------
+# ---- JOIN, SYNC, LEAVE, HEARTBEAT: rejections ----------------------------------------------------
 
 
 def member_rejections(command):
@@ -158,7 +158,7 @@ MEMBER_REJECTIONS = {(command, name): row for command in COMMANDS for name, row 
 
 @pytest.fixture(scope="module")
 def stable(request, shared):
-    """A group with one member, which these tests only ask wrong things of."""
+    """A group with one member, shared by tests that send only invalid requests."""
     with shared.broker("first").client() as client:
         client.call("CREATE", topic="stable-topic", partitions=2)
         return {
@@ -192,7 +192,7 @@ def test_a_rejected_join_registers_no_group(client, group):
     assert group not in client.call("LIST_GROUPS").text
 
 
-# ---- membership -----------------------------------------------------------------------------------
+# ---- membership ----------------------------------------------------------------------------------
 
 
 def test_sync_group_returns_the_assignment_after_a_rebalance(client, second_client, wide, group):
@@ -330,7 +330,7 @@ def _code(client, command, **fields):
         return error.code
 
 
-# ---- heartbeats and expiry ------------------------------------------------------------------------
+# ---- heartbeats and expiry -----------------------------------------------------------------------
 
 
 def test_a_heartbeat_detects_a_rebalance_on_another_broker(client, second_client, wide, group):
@@ -358,7 +358,7 @@ def test_a_heartbeat_detects_a_rebalance_on_another_broker(client, second_client
 
 
 def test_heartbeats_are_served_from_memory_and_written_in_batches(start_broker, database):
-    broker = start_broker(database, consumer_heartbeat_check_ms=3600000)  # nobody expires meanwhile
+    broker = start_broker(database, consumer_heartbeat_check_ms=3600000)  # disables expiry
     with broker.client() as client:
         client.call("CREATE", topic="t", partitions=1)
         members = [join(client, "g", "m", topic="t")[0] for _ in range(20)]
@@ -369,7 +369,9 @@ def test_heartbeats_are_served_from_memory_and_written_in_batches(start_broker, 
         for member in members:
             client.call("HEARTBEAT", group="g", member=member, topic="t", generation=20)
         wait_until(
-            lambda: sql(database, "SELECT count(*) FROM pgcursus_internal.member_heartbeats WHERE heartbeat_at > '2021-01-01'")
+            lambda: sql(
+                database, "SELECT count(*) FROM pgcursus_internal.member_heartbeats WHERE heartbeat_at > '2021-01-01'"
+            )
             == [["20"]],
             within=5 * SLOWNESS,
             what="renewal of every member",
@@ -391,7 +393,7 @@ def test_silent_members_expire_in_one_rebalance_and_live_ones_stay(start_broker,
         survivor = join(client, "g", "a", topic="t")[0]
         for name in ("b", "c"):
             join(client, "g", name, topic="t")
-        # Both have been silent for equally long.
+        # Give both silent members the same last heartbeat.
         sql(
             database,
             f"UPDATE pgcursus_internal.group_members SET last_heartbeat = clock_timestamp() - interval '4 s'"
@@ -430,7 +432,7 @@ def test_members_that_disconnect_while_joining_expire(start_broker, database):
         )
 
 
-# ---- several nodes --------------------------------------------------------------------------------
+# ---- several brokers -----------------------------------------------------------------------------
 
 
 def test_find_coordinator_names_a_live_broker(client):
@@ -443,7 +445,7 @@ def test_find_coordinator_names_a_live_broker(client):
     rejected(client, "FIND_COORDINATOR", {}, "missing_coordinator_key", command="FIND_COORDINATOR")
 
 
-# ---- groups of the configuration ------------------------------------------------------------------
+# ---- static_consumer_groups ----------------------------------------------------------------------
 
 
 def _configured(tmp_path, text):
@@ -453,7 +455,9 @@ def _configured(tmp_path, text):
 
 
 def _rejections(broker):
-    return {e["group"]: e["code"] for e in broker.events() if "could not register static consumer group" in e["message"]}
+    return {
+        e["group"]: e["code"] for e in broker.events() if "could not register static consumer group" in e["message"]
+    }
 
 
 def test_configured_groups_are_registered_before_clients_are_served(start_broker, database, tmp_path):
@@ -470,7 +474,7 @@ def test_configured_groups_are_registered_before_clients_are_served(start_broker
         - {name: other, topics: [a]}
         """,
     )
-    for _ in range(2):  # the second finds what the first registered
+    for _ in range(2):  # the second broker finds the groups registered
         broker = start_broker(database, **settings)
         with broker.client() as client:
             assert client.call("LIST_GROUPS").text == "OK count=3 groups=one,other,two"

@@ -1,4 +1,4 @@
-"""The handshake: the client's order decides, both command numberings, one compression for a whole connection."""
+"""The CRS2 handshake: choice of compression and of the command numbering."""
 
 import socket
 
@@ -49,7 +49,7 @@ def test_a_request_pipelined_behind_the_handshake_is_served(broker):
 
 @pytest.mark.parametrize("compression", [1, 2, 3])
 def test_error_responses_are_compressed(broker, compression, new_name):
-    # recv() insists on the negotiated flags of every frame.
+    # recv() checks the compression flags of every frame.
     with broker.client([compression]) as client:
         name = new_name()
         rejected(client, "DESCRIBE", {"topic": name}, "topic_not_found", topic=name)

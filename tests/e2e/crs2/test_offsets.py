@@ -1,4 +1,4 @@
-"""Committed offsets: the check tables row by row, fencing, monotonic commits, and where a group's CONSUME begins."""
+"""CRS2 committed offsets: validation, fencing, monotonic commits and the start offset of CONSUME."""
 
 import threading
 import time
@@ -40,7 +40,7 @@ def reader(consumer):
     return consumer
 
 
-# ---- refusals -------------------------------------------------------------------------------------
+# ---- rejections ----------------------------------------------------------------------------------
 
 FETCH, COMMIT, BATCH = ({"command": name} for name in ("FETCH_OFFSET", "COMMIT_OFFSET", "BATCH_COMMIT"))
 WRONG_TOPIC = {"expected": "{topic}", "actual": "nope"}
@@ -119,7 +119,7 @@ REJECTIONS = {
 
 @pytest.fixture(scope="module")
 def fixed_consumer(shared):
-    """A member that these tests only ask wrong things for."""
+    """A member shared by tests that send only invalid requests."""
     with shared.broker("first").client() as client:
         client.call("CREATE", topic="standing-topic", partitions=3)
         yield Consumer(client, "standing-group", "standing-topic")
@@ -137,7 +137,7 @@ def test_offset_commands_reject_invalid_requests(client, fixed_consumer, case):
         rejected(client, case[0], fields | {"validate_only": "true"}, code, **want)
 
 
-# ---- committing -----------------------------------------------------------------------------------
+# ---- committing ----------------------------------------------------------------------------------
 
 
 def test_committed_offsets_never_decrease(reader, second_client):
@@ -164,7 +164,7 @@ def test_committed_offsets_never_decrease(reader, second_client):
 
 
 def test_an_offset_beyond_the_log_end_cannot_be_committed(reader):
-    # Else the records up to there would be passed over when they come.
+    # Otherwise the group would skip the records that are later appended below that offset.
     assert reader.commit(0, 200) == "OK"
     for call in (
         lambda: reader.commit(1, 201),
@@ -201,7 +201,7 @@ def test_validate_only_checks_a_commit_without_storing_it(reader, second_client)
     assert caught.value.code == "NOT_OWNER"
     with pytest.raises(crs2.BrokerError) as caught:
         reader.commit(0, 4, ownership_only="true")
-    check(caught.value, "offset_regression", reason=reason)  # only a trial leaves it out
+    check(caught.value, "offset_regression", reason=reason)  # ownership_only needs validate_only
     assert committed(second_client, reader.group, reader.topic) == 5
 
 
@@ -218,7 +218,7 @@ def test_a_batch_commit_is_atomic(reader):
 
 
 def test_a_former_owner_cannot_commit_after_a_rebalance(reader, second_client):
-    # CASES 12: the old owner resumes after another took over.
+    # The former owner resumes after another member has taken over.
     old = dict(generation=reader.generation)
     other = Consumer(second_client, reader.group, reader.topic, "z")
     for call in (lambda: reader.commit(0, 9, **old), lambda: reader.batch("P0:9,P2:9", **old)):
@@ -312,7 +312,7 @@ def test_superseded_offsets_are_removed(start_broker, database):
         assert committed(client, "g", "t", 1) == 39
 
 
-# ---- where CONSUME begins -------------------------------------------------------------------------
+# ---- start offset of CONSUME ---------------------------------------------------------------------
 
 
 def test_consume_starts_at_the_committed_offset(consumer, second_client):
@@ -327,7 +327,7 @@ def test_consume_starts_at_the_committed_offset(consumer, second_client):
 
 
 def test_a_connection_continues_after_the_records_it_has_delivered(consumer, broker):
-    # Clients poll ahead of their commits.
+    # Clients fetch ahead of their committed offsets.
     fill(consumer.client, consumer.topic, 10)
     consumer.commit(0, 2)
     with broker.client() as poller:
@@ -408,7 +408,6 @@ def test_every_topic_of_a_pattern_has_its_own_offset(client, new_name):
 
 
 def test_a_committed_offset_below_the_log_start_is_out_of_range(consumer, broker):
-    # CASES 13.
     fill(consumer.client, consumer.topic, 6)
     consumer.commit(0, 2)
     sql(
@@ -439,11 +438,10 @@ def test_a_stream_starts_at_the_committed_offset(consumer, broker):
         assert [r.offset for r in stream.recv().batch.records] == [3]
 
 
-# ---- without a database ---------------------------------------------------------------------------
+# ---- database outage and broker failure ----------------------------------------------------------
 
 
 def test_a_database_outage_is_a_retriable_error_and_never_offset_0(make_cluster, start_broker):
-    # CASES 14.
     cluster = make_cluster()
     broker = start_broker(cluster.create_database(), client_request_timeout_ms=3000)
     with broker.client() as client:

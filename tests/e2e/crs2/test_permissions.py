@@ -1,4 +1,4 @@
-"""Who may do what: authentication, the permission matrix, topic policies, and in which order they are looked at."""
+"""CRS2 authorization: the permission matrix, topic policies and the order of checks."""
 
 import itertools
 import time
@@ -10,7 +10,7 @@ from rejection import check, rejected
 
 ADMIN, READ, WRITE, GROUP, TRANSACTION = "admin", "topic.read", "topic.write", "group", "transaction"
 
-# What each command needs, in the order in which it is looked for. A command that is not here fails the test below.
+# The permissions that each command requires, in the order in which they are checked.
 MATRIX = {
     "AUTH": [],
     "HELP": [],
@@ -79,11 +79,11 @@ def users_file(scratch):
 
 @pytest.fixture(scope="module")
 def sasl_broker(cluster, scratch, users_file):
-    """A broker with authentication on."""
+    """A broker with authentication enabled."""
     from fleet import Fleet
 
     fleet = Fleet(scratch)
-    # Some clients are refused again and again before they log in.
+    # Some clients send many requests before they authenticate.
     broker = fleet.start(
         cluster.create_database(), enable_sasl=True, sasl_users=users_file, handshake_timeout_ms=600000
     )
@@ -114,7 +114,7 @@ PROTECTED = [name for name in COMMANDS if name not in INTERNAL_COMMANDS + ["NEGO
 
 
 def error_of(client, command, fields):
-    """The code and fields of the refusal; None when the command was carried out."""
+    """Returns the BrokerError of a request, or None if it succeeds."""
     request = client.send(command, fields)
     try:
         client.response(request, command)
@@ -142,7 +142,7 @@ def test_protected_commands_require_authentication(as_user):
 
 @pytest.mark.parametrize("user", USERS)
 def test_each_command_requires_the_permissions_in_the_matrix(as_user, user):
-    """Without any field, a permitted command is refused for its syntax or done; never for lack of a permission."""
+    """The requests have no fields, so a permitted command either succeeds or fails validation."""
     client = as_user(user)
     held = {p.lower() for p in USERS[user]}
     for command in PROTECTED:
@@ -180,7 +180,7 @@ def test_find_coordinator_requires_the_permission_for_its_key_type(as_user):
     )
 
 
-# ---- AUTH and inline authentication ---------------------------------------------------------------
+# ---- inline authentication -----------------------------------------------------------------------
 
 
 def test_auth(as_user):
@@ -247,10 +247,10 @@ def test_inline_authentication_works_on_every_protected_command(as_user):
         assert error is None or error.code != "unknown_command", command
 
 
-# ---- topic policies -------------------------------------------------------------------------------
+# ---- topic policies ------------------------------------------------------------------------------
 
 ACL = {"read_acl": "reader,root", "write_acl": "*"}
-# policy: who may read, who may write, of nobody, reader and publisher
+# policy: (readers, writers), where None is the unauthenticated client
 POLICIES = {
     "open": ({None, "reader", "publisher"}, {None, "reader", "publisher"}),
     "deny_write": ({None, "reader", "publisher"}, set()),
@@ -276,7 +276,7 @@ def expect(client, command, fields, allowed, operation):
 def reading(topic):
     yield "CONSUME", dict(topic=topic, partition=0, offset=0, member="m")
     yield "LIST_OFFSETS", dict(topic=topic)
-    yield "LIST_OFFSETS", dict(topic=topic, partition="x")  # the policy comes first
+    yield "LIST_OFFSETS", dict(topic=topic, partition="x")  # the policy is checked first
 
 
 def writing(topic):
@@ -300,7 +300,7 @@ def test_topic_policies_apply_without_authentication(client, new_name):
                 client.publish_batch(batch)
             check(caught.value, "NOT_AUTHORIZED_FOR_TOPIC", operation="write", topic=topic)
         assert (topic in listed) == (None in readers)
-        for command in ("METADATA", "DESCRIBE"):  # these look at the policy with authentication only
+        for command in ("METADATA", "DESCRIBE"):  # these check the policy only with authentication
             client.call(command, topic=topic)
     error = error_of(client, "CONSUME", dict(topic=topics["open"][:-4] + "*", partition=0, offset=0, member="m"))
     assert error.code == "NOT_AUTHORIZED_FOR_TOPIC", "a pattern is rejected with the first topic it may not read"
@@ -394,7 +394,7 @@ def test_a_long_poll_is_rejected_if_access_is_revoked_while_it_waits(as_user, ne
     assert (caught.value.code, caught.value.fields["operation"]) == ("NOT_AUTHORIZED_FOR_TOPIC", "read")
 
 
-# ---- the order of checks --------------------------------------------------------------------------
+# ---- the order of checks -------------------------------------------------------------------------
 
 
 def test_checks_come_in_the_order_of_the_specification(as_user, new_name):

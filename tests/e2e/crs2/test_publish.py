@@ -1,4 +1,4 @@
-"""PUBLISH of one record: the check table row by row, acknowledgements, the partitioner, bytes kept as sent."""
+"""PUBLISH of a single record: validation, acknowledgements, binary data, partitioning and idempotence."""
 
 import json
 
@@ -14,7 +14,7 @@ IDEMPOTENT_ACKS = {"reason": "idempotent publish requires acks=all or acks=-1"}
 P = {"command": "PUBLISH"}
 TXN = ("transaction_metadata_forbidden", P)
 
-# name: (request over the defaults, None removes a field; code; fields)
+# name: (changes to a valid request, where None removes a field; error code; error fields)
 REJECTIONS = {
     "topic_missing": ({"topic": None}, "missing_topic", P),
     "topic_empty": ({"topic": ""}, "missing_topic", P),
@@ -74,7 +74,7 @@ def test_a_rejected_publish_stores_nothing(client, topic, case):
     assert client.consume(topic).records == []
 
 
-# With acks=0 every refusal is silent, as long as that value itself was understood.
+# With a valid acks=0, a rejected request gets no response.
 SILENT = [case for case in REJECTIONS if "acks" not in REJECTIONS[case][0] and case != "idempotent_with_acks_1"]
 
 
@@ -162,7 +162,7 @@ def test_min_in_sync_replicas_applies_only_to_acks_all(client, make_topic, acks)
     assert client.publish(topic, "x", acks="1")["last_offset"] == 0, "acks=1 ignores the minimum"
 
 
-# ---- acknowledgements -----------------------------------------------------------------------------
+# ---- acknowledgements ----------------------------------------------------------------------------
 
 
 def test_the_acknowledgement_is_compact_json_in_order(start_broker, database):
@@ -230,7 +230,7 @@ def test_acks_0_stores_the_record_after_the_client_disconnects(broker, client, t
     assert [r.payload for r in client.consume(topic, wait_ms=5000).records] == [b"x"]
 
 
-# ---- bytes ----------------------------------------------------------------------------------------
+# ---- bytes ---------------------------------------------------------------------------------------
 
 
 @pytest.mark.parametrize("compression", [0, 1, 2, 3])
@@ -291,7 +291,7 @@ def test_a_record_of_20_mib_round_trips(client, topic):
 
 
 def test_the_largest_accepted_record_can_be_consumed(client, topic):
-    """Around the largest record that fits a publishing frame: either refused, or readable again."""
+    """The largest record that fits a PUBLISH frame is either rejected or can be consumed."""
     room = crs2.MAX_PAYLOAD - len(crs2.encode_request(request_of(topic, {"message": ""})))
     payload = b"z" * room
     try:
@@ -302,7 +302,7 @@ def test_the_largest_accepted_record_can_be_consumed(client, topic):
     assert client.consume_all(topic)[-1].payload == b"after"
 
 
-# ---- the partitioner ------------------------------------------------------------------------------
+# ---- the partitioner -----------------------------------------------------------------------------
 
 KEYS = {"a": (1, 0), "user-1": (2, 0), "order-123": (0, 2), "foobar": (0, 0), "naïve": (1, 3)}
 
@@ -342,7 +342,7 @@ def test_keyless_records_are_assigned_round_robin_from_partition_0(start_broker,
             before = ends(client, "t")
             client.publish("t", "x", partition=None)
             seen.append([a - b for a, b in zip(ends(client, "t"), before)].index(1))
-            client.publish("t", "x", partition=2)  # an explicit partition does not take a turn
+            client.publish("t", "x", partition=2)  # does not advance the round-robin counter
         assert seen == [0, 1, 2, 0, 1, 2, 0]
 
 
@@ -359,7 +359,7 @@ def test_an_explicit_partition_overrides_the_key(client, make_topic):
     assert ends(client, topic) == [0, 0, 0, 1]
 
 
-# ---- idempotent producers -------------------------------------------------------------------------
+# ---- idempotent producers ------------------------------------------------------------------------
 
 
 def idempotent(client, topic, seq, epoch=0, producer="p", message="x"):
@@ -367,7 +367,7 @@ def idempotent(client, topic, seq, epoch=0, producer="p", message="x"):
 
 
 GAP, ORDER = "idempotency gap", "idempotency error"
-# state before: (epoch, sequences sent); then (epoch, sequence) and its outcome: an offset, or an error
+# name: ((current epoch, last sequence), (epoch, sequence) of the request, expected offset or error)
 DECISIONS = {
     "none_first_1": (None, (5, 1), 0),
     "none_first_not_1": (None, (0, 2), ORDER),
@@ -404,7 +404,7 @@ def test_idempotent_publish_checks_epoch_and_sequence(client, topic, case):
     appended = isinstance(outcome, int) and outcome == before
     assert len(client.consume(topic).records) == before + appended
     if state and case in ("gap", "older_epoch", "newer_epoch_not_1", "unnumbered"):
-        # The state is as it was.
+        # The producer state is unchanged.
         assert idempotent(client, topic, 4, 4)["last_offset"] == before + appended
 
 

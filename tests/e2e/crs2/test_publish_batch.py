@@ -1,4 +1,4 @@
-"""PUBLISH of CBV2 batches: the check table row by row, whole or not at all, what a record keeps."""
+"""PUBLISH of CBV2 batches: validation, atomicity, record fields and idempotence."""
 
 import threading
 
@@ -24,7 +24,7 @@ def payloads(client, topic):
     return [r.payload for r in client.consume(topic).records]
 
 
-# ---- refusals -------------------------------------------------------------------------------------
+# ---- rejections ----------------------------------------------------------------------------------
 
 FORBIDDEN = {
     "transactional_id": {"transactional_id": b"t"},
@@ -129,7 +129,7 @@ def test_a_rejected_batch_with_acks_0_gets_no_response(client, topic, batch):
     assert payloads(client, topic) == []
 
 
-# ---- acknowledgements -----------------------------------------------------------------------------
+# ---- acknowledgements ----------------------------------------------------------------------------
 
 
 @pytest.mark.parametrize("acks", ["", "1", "-1", "all"])
@@ -162,7 +162,7 @@ def test_each_record_keeps_its_own_producer_fields(client, topic):
     ] + [(b"", 0, 0)]
 
 
-# ---- what a record keeps --------------------------------------------------------------------------
+# ---- record fields -------------------------------------------------------------------------------
 
 
 @pytest.mark.parametrize("compression", [0, 1, 2, 3])
@@ -208,7 +208,7 @@ def test_records_of_version_3_are_read_and_version_2_is_written(client, topic):
 def test_event_id_and_digest_are_kept_in_a_record_of_version_3(client, second_client, topic):
     sent = [Record(b"a", event_id=b"id-1", payload_digest=b"00ff"), Record(b"b"), Record(b"c", event_id=b"id-3")]
     client.publish_batch(Batch(topic, records=sent))
-    for connection in (client, second_client):  # the other one has it from the database
+    for connection in (client, second_client):  # the second broker reads from the database
         got = connection.consume(topic).records
         assert [(r.version, r.event_id, r.payload_digest) for r in got] == [
             (3, b"id-1", b"00ff"),
@@ -254,7 +254,7 @@ def test_one_invalid_record_rejects_a_whole_large_batch(client, topic):
 
 
 def test_a_batch_stored_in_several_rows_becomes_visible_atomically(broker, client, topic):
-    """A reader that polls while batches of 1 MiB are appended never sees a part of one."""
+    """A consumer that polls while batches of 1 MB are appended never sees a partial batch."""
     done = threading.Event()
 
     def write():
@@ -272,7 +272,7 @@ def test_a_batch_stored_in_several_rows_becomes_visible_atomically(broker, clien
     assert {size % 100 for size in sizes} == {0}
 
 
-# ---- idempotence ----------------------------------------------------------------------------------
+# ---- idempotence ---------------------------------------------------------------------------------
 
 
 def test_leading_duplicates_are_skipped_and_the_rest_is_appended(client, topic):
@@ -330,7 +330,7 @@ def test_a_batch_of_several_producers_is_deduplicated_per_record(client, topic):
 
 
 def test_an_idempotent_producer_id_is_limited_to_1024_bytes(client, topic):
-    """It is part of an index entry; ids in batches are not held to the rule of identifiers otherwise."""
+    """The limit exists because the id is part of an index key. Other producer ids in batches are not restricted."""
     longest, longer, huge = b"p" * 1024, b"p" * 1025, b"h" * 100_000
     assert client.publish_batch(numbered(topic, 1, 2, producer=longest))["last_offset"] == 1
     assert client.publish_batch(numbered(topic, 1, 2, producer=longest))["last_offset"] == 1

@@ -1,4 +1,4 @@
-"""STREAM: the check table, where a stream begins, what it pushes, how it ends, and that it is in nobody's way."""
+"""STREAM: validation, start offset, pushed frames, termination, isolation and resource use."""
 
 import time
 
@@ -19,7 +19,7 @@ REJECTIONS = reading.rejections("STREAM") | {
 
 
 def stream_rejected(client, fields, code, **expected):
-    """The refusal is one stream frame with status ERROR, and the connection stays usable."""
+    """Checks that the error is a single stream frame and that the connection stays usable."""
     request_id = client.send("STREAM", {name: value for name, value in fields.items() if value is not None})
     frame = client.recv()
     assert (frame.kind, frame.status, frame.request_id) == (crs2.STREAM, crs2.ERROR, request_id)
@@ -49,7 +49,7 @@ def test_stream_checks_in_the_order_of_the_specification(client, make_topic):
     )
 
 
-# ---- an open stream -------------------------------------------------------------------------------
+# ---- an open stream ------------------------------------------------------------------------------
 
 
 def test_existing_and_new_records_are_pushed(broker, client, topic):
@@ -151,7 +151,7 @@ def test_requests_pipelined_behind_a_rejected_stream_are_served(client, topic):
     assert (client.recv().request_id, client.recv().request_id) == (5, 6)
 
 
-# ---- ends -----------------------------------------------------------------------------------------
+# ---- termination ---------------------------------------------------------------------------------
 
 
 def test_a_newer_stream_of_the_group_takes_over(broker, client, topic):
@@ -177,7 +177,7 @@ def test_a_draining_broker_closes_its_streams_as_stopped(start_broker, database,
 
 
 def test_a_removed_log_closes_the_stream_as_removed(broker, client, topic, shared):
-    """Also when no notification says so: the slow look finds it."""
+    """No notification is sent here, so the fallback poll must detect the removal."""
     with Stream(broker, topic) as stream:
         client.publish(topic, "a")
         assert stream.payloads(1) == [b"a"]
@@ -213,7 +213,7 @@ def test_a_client_that_stops_reading_times_out(start_broker, database, new_name)
         with Stream(broker, topic) as stream:
             for _ in range(24):
                 client.publish_batch(Batch(topic, records=[Record(b"x" * (1 << 20))]))
-            # What the kernel holds is read; then the connection ends, too early for all of it.
+            # The client can read only the data in the socket buffers, which is less than all records.
             wait_until(lambda: broker.metric("pgcursus_connections") == 1, 15 * SLOWNESS, what="the end of the stream")
             taken = 0
             with pytest.raises((Closed, crs2.CodecError, ConnectionResetError)):
@@ -245,11 +245,11 @@ def test_a_disconnect_ends_the_stream(start_broker, database, new_name):
         wait_until(lambda: broker.metric("pgcursus_connections") == 1, what="the end of the stream")
 
 
-# ---- isolation ------------------------------------------------------------------------------------
+# ---- isolation -----------------------------------------------------------------------------------
 
 
 def test_read_committed_stops_at_the_last_stable_offset(broker, second_client, topic, shared):
-    """The rows are marked by hand, and published through the other node, so that this one has none of them cached."""
+    """The transaction is simulated in SQL. Publishing through the other broker keeps the records out of the cache."""
     for name in "atc":
         second_client.publish(topic, name)
     sql(
@@ -284,7 +284,7 @@ def test_read_committed_stops_at_the_last_stable_offset(broker, second_client, t
         assert committed.payloads(4) == [b"t", b"c", b"d", b"e"]
 
 
-# ---- cost -----------------------------------------------------------------------------------------
+# ---- resource use --------------------------------------------------------------------------------
 
 
 def test_many_streams_share_one_fetch_per_batch(start_broker, database, new_name):
@@ -319,8 +319,8 @@ def test_idle_consumers_cause_almost_no_queries(broker, client, make_topic):
     try:
         for n, poll in enumerate(polls):
             poll.send("CONSUME", dict(topic=topics[n % 10], partition=0, offset=0, member="m", wait_ms=20000))
-        # Once all are waiting, what is left is the slow look, and what a node does without readers. A loaded machine
-        # may take a while until all are.
+        # Once all consumers wait, only the fallback poll adds to the idle statements. A loaded machine may take a
+        # while to get there, hence the minimum of several samples.
         wait_until(lambda: broker.metric("pgcursus_connections") >= 101, what="the connections")
         assert min(statements(2) for _ in range(4)) - idle < 2 * 5
     finally:
@@ -331,7 +331,7 @@ def test_idle_consumers_cause_almost_no_queries(broker, client, make_topic):
 
 
 def test_stalled_consumers_use_bounded_memory_and_block_no_others(start_broker, database, new_name):
-    """Each is owed 20 MB, of which the kernel takes some; of the node's memory each holds one frame."""
+    """Each stalled consumer has a backlog of 20 MB but holds only one frame of broker memory."""
     broker, topic = start_broker(database), new_name()
     with broker.client((3,)) as client:
         client.call("CREATE", topic=topic, partitions=1)

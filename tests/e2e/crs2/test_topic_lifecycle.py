@@ -1,4 +1,4 @@
-"""The life of a topic after its creation: ALTER_TOPIC_CONFIG, DELETE, TRUNCATE, also while others use the topic."""
+"""ALTER_TOPIC_CONFIG, DELETE and TRUNCATE, also while clients use the topic."""
 
 import select
 import threading
@@ -13,7 +13,7 @@ from rejection import Text, rejected
 INTERNAL = "__consumer_offsets"
 LONG = "x" * 250
 
-# command: {name: (fields, code, fields of the refusal)}; the topic is an existing one unless named.
+# command: {name: (request fields, error code, error fields)}. The topic defaults to an existing one.
 REJECTIONS = {
     "ALTER_TOPIC_CONFIG": {
         "topic_missing": ({"topic": None}, "missing_topic", {"command": "ALTER_TOPIC_CONFIG"}),
@@ -135,7 +135,7 @@ def test_checks_come_in_the_order_of_the_specification(client, topic):
     rejected(client, "TRUNCATE", {"topic": "no-such", "expected_revision": "x"}, "invalid_expected_revision", value="x")
 
 
-# ---- what they do ---------------------------------------------------------------------------------
+# ---- effects -------------------------------------------------------------------------------------
 
 
 def revision(client, topic):
@@ -313,13 +313,13 @@ def test_a_database_error_is_reported_and_changes_nothing(start_broker, database
         assert client.publish("t", "y")["last_offset"] == 1
 
 
-# ---- while others use the topic -------------------------------------------------------------------
+# ---- concurrency ---------------------------------------------------------------------------------
 
 
 def test_delete_ends_long_polls_with_topic_not_found(broker, second_broker, client, topic):
     client.publish(topic, "x")
     with broker.client() as here, second_broker.client() as there:
-        here.consume(topic), there.consume(topic)  # both nodes know the topic
+        here.consume(topic), there.consume(topic)  # both brokers cache the topic
         waiting = [
             (
                 connection,
@@ -383,7 +383,7 @@ def test_a_blocked_delete_times_out_without_blocking_producers(start_broker, dat
 
 
 def in_parallel(work):
-    """Runs the functions at the same time and returns what each returned, or the broker's refusal."""
+    """Runs the functions concurrently and returns the result or BrokerError of each."""
     responses, gate = [None] * len(work), threading.Barrier(len(work))
 
     def run(number):
@@ -452,7 +452,7 @@ def test_concurrent_changes_to_different_fields_all_apply(eight_clients, make_to
 
 
 class Publisher(threading.Thread):
-    """Publishes as fast as answers come; remembers when each request began and ended, and where the record went."""
+    """Publishes in a loop and records the start time, end time and offset of each request."""
 
     def __init__(self, broker, topic, number, stopping):
         super().__init__(daemon=True)
@@ -478,11 +478,10 @@ class Publisher(threading.Thread):
 
 
 def test_delete_and_truncate_under_load_drop_only_earlier_records(broker, second_broker, make_topic):
-    """The topic is truncated, deleted and made again by both nodes while both publish.
+    """Both brokers truncate, delete and recreate the topic while both publish to it.
 
-    Of a record acknowledged before the last switch of the log began nothing is left; a record whose publish began
-    after that switch was answered is at the offset of its acknowledgement; offsets are dense and nothing is there
-    twice.
+    A record acknowledged before the last switch began is gone. A record sent after that switch ended is at its
+    acknowledged offset. Offsets are dense and there are no duplicates.
     """
     name, stopping = make_topic(partitions=1), threading.Event()
     publishers = [Publisher((broker, second_broker)[n % 2], name, n, stopping) for n in range(4)]

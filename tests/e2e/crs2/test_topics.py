@@ -16,12 +16,12 @@ HELP = (
     "READ_STREAM,SAVE_SNAPSHOT,READ_SNAPSHOT,STREAM_VERSION,METADATA,FIND_COORDINATOR,LIST_CLUSTER,CLUSTER_STATUS,"
     "ELECT_LEADER,HELP,EXIT,ALTER_TOPIC_CONFIG,AGGREGATE_REPLAY_PROOF,AGGREGATE_EVENT_RANGE_READ"
 )
-# The three newest commands may be listed, at their places.
+# HELP may also list the three newest commands.
 HELP_NEWER = HELP.replace("TXN_PUBLISH,", "TXN_PUBLISH,TXN_APPEND_STREAM,") + ",BROWSE_MESSAGES,READ_STREAM_HISTORY"
 
 
 def line(topic, **changes):
-    """The success line of CREATE: every field, in order, defaults unless changed."""
+    """Returns the expected response to CREATE: the default fields in order, with `changes` applied."""
     fields = dict(
         topic=topic,
         partitions=4,
@@ -44,9 +44,9 @@ def line(topic, **changes):
     return "OK " + " ".join(f"{k}={v}" for k, v in (fields | changes).items())
 
 
-# ---- CREATE: refusals -----------------------------------------------------------------------------
+# ---- CREATE: rejections --------------------------------------------------------------------------
 
-# name: (definition made before or None, request without topic, code, fields)
+# name: (existing definition or None, request without the topic, error code, error fields)
 REJECTIONS = {
     "partitions_zero": (None, {"partitions": 0}, "invalid_partitions", POSITIVE),
     "partitions_negative": (None, {"partitions": -1}, "invalid_partitions", POSITIVE),
@@ -207,7 +207,7 @@ def test_create_rejects_invalid_requests(client, new_name, case):
     if code == "create_topic_failed":
         fields = fields | {"topic": name}
     rejected(client, "CREATE", {"topic": name} | request, code, **fields)
-    # Nothing else happened: the old definition stands, and a new topic was not made.
+    # The existing definition is unchanged, or no topic was created.
     if before is not None:
         assert client.call("CREATE", topic=name).text == first
     else:
@@ -332,7 +332,7 @@ def test_topic_and_partition_limits_are_enforced(start_broker, database):
         assert client.call("LIST").text == "OK count=2 topics=a,b"
 
 
-# ---- CREATE: success ------------------------------------------------------------------------------
+# ---- CREATE: success -----------------------------------------------------------------------------
 
 
 def test_create_prints_every_field_in_order(client, new_name):
@@ -501,7 +501,7 @@ def test_the_internal_topic_is_reserved(client):
     assert name not in client.call("LIST").ok_fields["topics"].split(",")
 
 
-# ---- LIST, HELP -----------------------------------------------------------------------------------
+# ---- LIST, HELP ----------------------------------------------------------------------------------
 
 
 def test_list_is_sorted_bytewise_and_omits_unreadable_topics(start_broker, database):
@@ -525,7 +525,7 @@ def test_help_lists_the_commands_in_the_fixed_order(client):
     assert text in (HELP, HELP_NEWER, HELP_NEWER.replace("TXN_APPEND_STREAM,", ""))
 
 
-# ---- DESCRIBE, METADATA, LIST_OFFSETS -------------------------------------------------------------
+# ---- DESCRIBE, METADATA, LIST_OFFSETS ------------------------------------------------------------
 
 
 def test_describe_has_the_keys_in_order(client, make_topic):
@@ -654,7 +654,7 @@ def test_malformed_topic_names_are_not_found(client, command, name):
     assert client.is_open()
 
 
-# ---- everything else ------------------------------------------------------------------------------
+# ---- all commands --------------------------------------------------------------------------------
 
 PUBLIC = [name for name in COMMANDS if name not in INTERNAL_COMMANDS + ["NEGOTIATE", "EXIT", "STREAM", "READ_STREAM"]]
 

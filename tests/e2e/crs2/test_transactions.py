@@ -1,4 +1,4 @@
-"""Transactions: the check tables of their commands, states, fences, deadlines, and what readers see of them."""
+"""CRS2 transactions: validation, states, isolation, fencing, timeouts, offsets, events and pipelining."""
 
 import re
 import socket
@@ -48,7 +48,7 @@ def test_a_long_poll_behind_an_aborted_transaction_reads_it_once(start_broker, d
         assert reads() - before <= 2
 
 
-# ---- check tables ----
+# ---- validation ----------------------------------------------------------------------------------
 
 
 def C(command):
@@ -192,11 +192,10 @@ def test_status_and_init_reject_invalid_requests(client):
     )
 
 
-# ---- states ----
+# ---- states --------------------------------------------------------------------------------------
 
 
 def test_a_transaction_runs_from_init_to_commit(client, topic, new_name):
-    """From INIT_PRODUCER_ID to END_TXN, without a group."""
     txn = Txn(client, new_name()).begin()
     assert txn.epoch == 0 and txn.producer.startswith("txn-") and len(txn.producer) == 20
     assert txn.publish(topic, "a") == 0
@@ -315,12 +314,11 @@ def test_stored_records_and_markers_are_exact(client, make_topic, txn):
     assert marker.control_batch_key == bytes(4)
 
 
-# ---- what readers see ----
+# ---- isolation -----------------------------------------------------------------------------------
 
 
 @pytest.mark.parametrize("result, seen", [("commit", 8), ("abort", 3)])
 def test_an_open_transaction_hides_later_records_from_read_committed(client, second_client, topic, txn, result, seen):
-    """CASES.md 2."""
     txn.begin()
     for n in range(5):
         txn.publish(topic, f"t{n}")
@@ -363,7 +361,6 @@ def test_a_long_poll_waits_for_the_end_of_a_transaction(broker, second_broker, c
 
 
 def test_consumers_skip_markers_and_aborted_records_up_to_the_log_end(client, topic, new_name):
-    """CASES.md 6: markers and aborted records are passed over."""
     for result in ("commit", "commit", "abort", "abort"):
         txn = Txn(client, new_name()).begin()
         txn.publish(topic, result)
@@ -377,7 +374,7 @@ def test_consumers_skip_markers_and_aborted_records_up_to_the_log_end(client, to
 
 
 def test_many_aborted_records_are_skipped_in_one_response(client, topic, txn):
-    """CASES.md 5: also from the middle, and over batches."""
+    """Also when the read starts within an aborted range, and across batches."""
     for n in range(3):
         txn.begin()
         for m in range(40):
@@ -399,11 +396,11 @@ def test_an_open_transaction_blocks_only_its_own_partitions(client, make_topic, 
     txn.end("abort")
 
 
-# ---- fences and deadlines ----
+# ---- fencing and timeouts ------------------------------------------------------------------------
 
 
 def test_a_new_epoch_aborts_and_fences_the_previous_one(client, second_client, topic, txn):
-    """CASES.md 10: a delayed END of the old session does not touch the new one."""
+    """A delayed END_TXN of the old epoch does not affect the new transaction."""
     txn.begin()
     txn.publish(topic, "old")
     new = Txn(second_client, txn.name).begin()
@@ -421,7 +418,7 @@ def test_a_new_epoch_aborts_and_fences_the_previous_one(client, second_client, t
 
 
 def test_fencing_holds_against_publishes_in_flight(broker, client, second_client, topic, new_name):
-    """After INIT has answered no record of the old epoch appears."""
+    """No record of the old epoch is appended after INIT_PRODUCER_ID has returned."""
     txn = Txn(client, new_name()).begin()
     stop = threading.Event()
 
@@ -508,7 +505,7 @@ def test_unfinished_transactions_are_listed(client, topic, txn):
     assert txn.name not in [r["transactional_id"] for r in client.call("TXN_STATUS", list="true").json]
 
 
-# ---- offsets ----
+# ---- offsets -------------------------------------------------------------------------------------
 
 
 class Member:
@@ -586,7 +583,7 @@ def test_transactional_offsets_are_discarded_on_abort(member, txn):
 
 
 def test_a_transaction_cannot_lower_an_offset_committed_meanwhile(client, member, txn):
-    """CASES.md 4: the staged set is validated again, the result is monotonic."""
+    """The transaction's offsets are validated again at commit."""
     txn.begin()
     member.stage(txn, "P0:10")
     member.commit(12)
@@ -605,7 +602,6 @@ def test_a_transaction_cannot_lower_an_offset_committed_meanwhile(client, member
 
 
 def test_a_rebalance_after_send_offsets_fails_the_commit(client, member, topic, txn):
-    """CASES.md 12, for transactions."""
     txn.begin()
     txn.publish(topic, "out")
     member.stage(txn, "P0:5")
@@ -715,7 +711,7 @@ def test_send_offsets_checks_owner_scope_and_order(client, make_topic, member, t
     assert (member.committed(), member.committed(partition=1)) == (4, 4)
 
 
-# ---- events ----
+# ---- events --------------------------------------------------------------------------------------
 
 
 @pytest.fixture
@@ -843,7 +839,7 @@ def test_txn_append_stream_checks_the_topic_and_the_version(client, make_topic, 
     txn.end("abort")
 
 
-# ---- requests that are sent ahead ----
+# ---- pipelining ----------------------------------------------------------------------------------
 
 TXN_PUBLISH, BEGIN_TXN, END_TXN = (crs2.COMMANDS[name] for name in ("TXN_PUBLISH", "BEGIN_TXN", "END_TXN"))
 
@@ -969,7 +965,7 @@ def test_a_commit_whose_result_is_lost_is_reported_as_unknown(start_broker, data
             client.call("CREATE", topic="t", partitions=1)
             txn = Txn(client, "x").begin()
             txn.publish("t", "m")
-            proxy.drop_response_to(b"\0transaction_end\0")  # the call, not its preparation by some new session
+            proxy.drop_response_to(b"\0transaction_end\0")  # matches the execution, not the PREPARE
             client.send("END_TXN", txn.session | {"result": "commit"})
             assert proxy.triggered.wait(10 * harness.SLOWNESS)
             state = "SELECT state FROM pgcursus_internal.transaction_states"

@@ -1,4 +1,4 @@
-"""Every probe of the vectors: bytes for a live broker and the outcomes that the protocol allows."""
+"""Sends each probe of the CRS2 vectors to a live broker and checks the outcome against the specification."""
 
 
 import pytest
@@ -11,7 +11,7 @@ def test_a_probe_has_an_allowed_outcome(broker, case):
     outcome = outcome_of(broker, case)
     assert outcome in case["accept"]
     if outcome == "silent":
-        # Silence must be an answer, not a broker that has stopped working.
+        # Make sure that the broker is silent on purpose and has not hung.
         with broker.client() as client:
             assert client.is_open()
 

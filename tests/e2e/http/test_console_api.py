@@ -1,4 +1,4 @@
-"""The console's API: who may come in, what it tells, and what it changes. Its pages are tested in tests/console."""
+"""The console's HTTP API. The pages are tested in tests/console."""
 
 import concurrent.futures
 import hashlib
@@ -26,7 +26,7 @@ def api(broker):
 def test_without_authentication_only_local_same_origin_requests_are_served(api):
     topics = "/api/v1/topics"
     assert api.request("GET", topics)[0] == 200
-    assert api.request("GET", topics, Host="evil.example.com")[0] == 403  # a name that was made to point here
+    assert api.request("GET", topics, Host="evil.example.com")[0] == 403  # DNS rebinding
     assert api.request("GET", topics, X_Forwarded_For="10.0.0.7")[0] == 403
     create = {"topic": "from-elsewhere"}
     assert api.request("POST", topics, create, Origin="http://evil.example.com")[0] == 403
@@ -78,7 +78,7 @@ def test_console_registry_and_per_topic_metrics_can_be_disabled(start_broker, da
         "SELECT pgcursus.commit_offset('hush', 'hush', 0, 0)",
     )
     broker.stop()
-    broker = start_broker(database, metrics_max_series=0)  # its first survey sees the topic
+    broker = start_broker(database, metrics_max_series=0)  # its first stats collection sees the topic
     wait_until(lambda: metric_of(broker, "pgcursus_metrics_omitted_series"), what="the first stats collection")
     assert b"hush" not in Api(broker).request("GET", "/metrics")[1]
 

@@ -1,4 +1,4 @@
-"""The HTTP end points: alive, ready, metrics, and nothing else."""
+"""The health and metrics endpoints."""
 
 import http.client
 import json
@@ -122,7 +122,7 @@ def test_lag_and_size_metrics_are_exported(http_request, start_broker, database,
     assert metric_of(broker, f'pgcursus_topic_bytes{{topic="{topic}"}}') == 50
     assert metric_of(broker, "process_resident_memory_bytes") > 5e6
 
-    # What the dashboard and the alerts ask for is there.
+    # Every metric that the dashboard and the alerts use is exported.
     page = http_request("/metrics", address=broker.http)[1].decode()
     wanted = set()
     for path in ("grafana/pgcursus.json", "prometheus/alerts.yaml"):

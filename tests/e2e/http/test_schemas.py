@@ -1,4 +1,4 @@
-"""The registry of schemas: one for all nodes and protocols. What serialisers make of it is in test_kafka_clients.py."""
+"""The schema registry over HTTP, SRWV and SQL. Real serializers are tested in test_kafka_clients.py."""
 
 import concurrent.futures
 import hashlib
@@ -22,7 +22,7 @@ USERS = json.dumps(
 
 
 def record(**fields):
-    """A schema of Avro; a field is its type, or its type and what it is where writers did not have it."""
+    """Returns an Avro record schema. Each field is a type or a pair (type, default)."""
     columns = [
         {"name": name, "type": given[0], "default": given[1]}
         if isinstance(given, tuple)
@@ -33,7 +33,7 @@ def record(**fields):
 
 
 def guid(text, *references):
-    """As Java's client makes it."""
+    """Computes a schema's GUID as Confluent's Java client does."""
     parts = [r["name"].encode() + r["subject"].encode() + r["version"].to_bytes(4, "big") for r in references]
     return str(uuid.UUID(hashlib.md5(text.encode() + b"".join(parts)).hexdigest()))
 
@@ -53,7 +53,7 @@ def test_every_protocol_sees_the_same_schemas(broker, registry, surgewave, new_n
     subject = new_name()
     status, first = registry.register(subject, record(a="int"))
     assert (status, first["version"]) == (200, 1)
-    # However it is written.
+    # Formatting does not change a schema's identity.
     again = surgewave.call(
         "register_schema", subject=subject, schema_type="AVRO", schema=json.dumps(json.loads(record(a="int")), indent=2)
     )
@@ -93,7 +93,7 @@ def test_srwv_supports_every_registry_operation(registry, surgewave, new_name):
     assert not response["is_compatible"] and "R.a" in response["messages"][1]
     long_one = record(a="int", **{f"b{number}": "int" for number in range(1500)})
     assert registry.register(subject, long_one)[0] == 200
-    rejected(9, "get_schema_by_version", subject=subject, version=-1)  # what a string of this protocol cannot hold
+    rejected(9, "get_schema_by_version", subject=subject, version=-1)  # too long for an SRWV string
     rejected(74, "register_schema", subject=subject, schema_type="FlatBuffers", schema="table T {}")
     rejected(2, "register_schema", subject="", schema=record(a="int"))
     assert surgewave.call("delete_schema_version", subject=subject, version=1) == {"deleted_version": 1}
@@ -105,7 +105,6 @@ def test_srwv_supports_every_registry_operation(registry, surgewave, new_name):
 
 
 def test_the_compatibility_level_of_a_subject_is_enforced(registry, new_name):
-    """Readers of the last version, or of all, get new records; or new readers get old ones; or both."""
     more, less, old = record(a="int", b="int"), record(b="int"), record(a="int")
 
     def fits(compatibility, *texts):
@@ -118,7 +117,7 @@ def test_the_compatibility_level_of_a_subject_is_enforced(registry, new_name):
 
     assert [fits(mode, old, more) for mode in ("NONE", "BACKWARD", "FORWARD", "FULL")] == [True, False, True, False]
     assert [fits(mode, more, old) for mode in ("NONE", "BACKWARD", "FORWARD", "FULL")] == [True, True, False, False]
-    # The last step is fine with the version before it, and not with the first.
+    # The last schema is compatible with the second but not with the first.
     assert [fits(mode, old, record(a="int", b=("int", 0)), less) for mode in ("BACKWARD", "BACKWARD_TRANSITIVE")] == [
         True,
         False,
@@ -155,7 +154,7 @@ def test_a_schema_is_found_by_its_guid(registry, new_name):
     path = f"/schemas/guids/{registered['guid']}"
     assert registry.get(path) == {"guid": guid(text), "schema": text}
     assert registry.get(f"{path}/ids") == [{"context": ".", "id": registered["id"]}]
-    # Also when the schema is there already.
+    # Registering an existing schema returns the same GUID.
     assert registry.register(new_name(), text)[1]["guid"] == registered["guid"]
     assert registry.error_code("GET", "/schemas/guids/none") == 40403
 
@@ -243,7 +242,7 @@ def test_concurrent_registrations_stay_compatible(broker, second_broker, new_nam
             return list(pool.map(lambda target, text: target.register(subject, text)[1], brokers, texts))
 
         assert len({(r["id"], r["version"]) for r in register(new_name(), [record(a="int")] * 8)}) == 1
-        # Each adds a field that the others do not know: after the first none can read what it has written.
+        # Each schema requires a field that the others lack, so only the first registration is compatible.
         subject = new_name()
         assert brokers[0].request("PUT", f"/config/{subject}", {"compatibility": "BACKWARD_TRANSITIVE"})[0] == 200
         responses = register(subject, [record(**{f"f{number}": "int"}) for number in range(8)])
@@ -280,7 +279,7 @@ def test_subjects_obey_permissions_and_acls(start_broker, database):
     assert reader.get("/subjects") == ["orders-value"]
     assert writer.request("PUT", "/config", {"compatibility": "NONE"})[0] == 403
     assert boss.request("PUT", "/config", {"compatibility": "NONE"})[0] == 200
-    # An entry about the subject closes it to all whom none lets in.
+    # An ACL on the subject denies every user that no ACL allows.
     sql(
         broker.dsn,
         """SELECT pgcursus.add_acl_entries('{topic}', '{_schema_orders}', '{prefixed}', '{User:writer}', '{*}',
@@ -295,7 +294,7 @@ def test_subjects_obey_permissions_and_acls(start_broker, database):
 def test_cross_origin_writes_are_rejected(registry, new_name):
     path, schema = f"/subjects/{new_name()}/versions", {"schema": record(a="int")}
     assert registry.request("POST", path, schema, Origin="http://evil.example.com")[0] == 403
-    evil = {"Host": "evil.example.com", "Origin": "http://evil.example.com"}  # a name that was made to point here
+    evil = {"Host": "evil.example.com", "Origin": "http://evil.example.com"}  # DNS rebinding
     assert registry.request("POST", path, schema, **evil)[0] == 403
     assert registry.request("POST", path, schema, **{"Content-Type": "text/plain"})[0] == 403
     assert registry.error_code("GET", path) == 40401

@@ -1,5 +1,7 @@
-"""Conversations with Kafka's clients over two nodes, as tests/vectors/kafka.json has them: what one node has answered
-every other must know."""
+"""The Kafka protocol at the wire level, including the scenarios of tests/vectors/kafka.json.
+
+The connections of a scenario alternate between two brokers, which must behave as one cluster.
+"""
 
 import json
 import pathlib
@@ -20,7 +22,7 @@ SERVED = [s for s in VECTORS["scenarios"] if s["stage"] <= STAGE or s["name"].st
 
 
 def fill(value, names):
-    """Puts saved values in: "$name", "$name+1", or in the middle of a text."""
+    """Substitutes saved values: "$name", "$name+1", or "$name" within a string."""
     if isinstance(value, dict):
         return {key: fill(item, names) for key, item in value.items()}
     if isinstance(value, list):
@@ -34,7 +36,7 @@ def fill(value, names):
 
 
 def difference(want, got, where=""):
-    """Where an answer is not as expected; only fields that are named count."""
+    """Describes the first difference from the expected response. Only the fields in `want` are compared."""
     if want == "*":
         return None
     if isinstance(want, dict) and isinstance(got, dict):
@@ -105,7 +107,7 @@ def test_responses_match_the_recorded_kafka_scenario(broker, second_broker, scen
 
 
 def test_a_transactional_id_has_one_producer_in_all_protocols(broker, topic):
-    """Whoever begins a session locks out the one before, and aborts its transaction."""
+    """InitProducerId fences the previous producer and aborts its transaction."""
     kafka = kafka_wire.Client(broker.listen)
     session = kafka.call("init_producer_id", 4, transactional_id=topic, transaction_timeout_ms=60000)
 
@@ -240,7 +242,7 @@ def test_an_open_transaction_is_listed_and_described(broker, topic):
 
 
 def test_a_starting_broker_does_not_request_a_rebootstrap(start_broker, database):
-    """They would forget all that they know, in the middle of a transaction."""
+    """A rebootstrap (KIP-1102) would discard the client's metadata, possibly within a transaction."""
     start_broker(database)
     address = f"127.0.0.1:{free_port()}"
 
@@ -269,7 +271,7 @@ def gzip(data):
 
 
 def test_decompression_of_a_produce_request_is_bounded(broker, topic):
-    """Batches of some KiB that become 60 MiB, and others that would become more than is allowed."""
+    """Batches of a few KiB expand to 60 MiB, or to more than the limit."""
     batches = [
         {"records": [], "record_count": 1, "last_offset_delta": 0, "attributes": 1, "body": gzip(bytes(size << 20))}
         for size in (60, 70)
@@ -289,7 +291,6 @@ def test_decompression_of_a_produce_request_is_bounded(broker, topic):
 
 
 def test_an_offset_commit_on_a_locked_group_times_out_as_retriable(start_broker, database):
-    """Somebody holds the group: the client is told to try again, in its time."""
     client = kafka_wire.Client(start_broker(database, client_request_timeout_ms=500).listen)
     client.call("metadata", 4, topics=[{"name": "t"}], allow_auto_topic_creation=True)
     commit = dict(group_id="g", topics=[{"name": "t", "partitions": [{"partition_index": 0, "committed_offset": 0}]}])
@@ -305,7 +306,7 @@ def test_an_offset_commit_on_a_locked_group_times_out_as_retriable(start_broker,
 
 
 def test_an_unused_group_expires(start_broker, database):
-    """Every console consumer is a group of its own."""
+    """Otherwise each run of a console consumer would leave a group behind."""
     broker = start_broker(database, offset_retention_ms=1, log_retention_check_interval_ms=100)
     client = kafka_wire.Client(broker.listen)
     joined = client.call(
@@ -323,7 +324,7 @@ def test_an_unused_group_expires(start_broker, database):
 
 
 def test_offset_fetch_v10_returns_topic_ids(broker, topic):
-    # Clients that ask for everything know topics by their ids from version 10 on.
+    # From version 10, a request for all offsets identifies topics by id.
     conversation = Conversation([broker])
     partition = {"partition_index": 0, "committed_offset": 0}
     for step in (
@@ -349,7 +350,7 @@ def test_offset_fetch_v10_returns_topic_ids(broker, topic):
 
 
 def test_groups_and_their_offsets_can_be_deleted(broker, second_broker, make_topic):
-    """While members are there only what they do not read goes."""
+    """While the group has members, only offsets of topics that they do not subscribe to can be deleted."""
     read, other = make_topic(), make_topic()
     client, admin = kafka_wire.Client(broker.listen), kafka_wire.Client(second_broker.listen)
     subscription = (b"\0\0\0\0\0\1" + len(read).to_bytes(2, "big") + read.encode() + b"\xff\xff\xff\xff").hex()

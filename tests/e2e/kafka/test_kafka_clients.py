@@ -1,5 +1,4 @@
-"""Kafka's own clients, unmodified: what they write and read, their groups over two nodes, and that CRS2, SQL and
-Kafka share records, groups and offsets."""
+"""Unmodified Kafka clients against two brokers, sharing records, groups and offsets with CRS2 and SQL."""
 
 import json
 import logging
@@ -34,7 +33,7 @@ def library(request, libraries):
 
 
 def read(members, count):
-    """Polls the members in turn until `count` records have come, and each only once."""
+    """Polls the members until `count` records have arrived. Fails on a duplicate."""
     found = {}
 
     def step():
@@ -215,7 +214,7 @@ def json_schema(registry):
 
 
 def protobuf(registry):
-    """A message whose file imports another, which the serialiser registers first."""
+    """Uses a message whose file imports another file, which the serializer registers first."""
     from confluent_kafka.schema_registry.protobuf import ProtobufDeserializer, ProtobufSerializer
     from google.protobuf import descriptor_pb2, descriptor_pool, message_factory
 

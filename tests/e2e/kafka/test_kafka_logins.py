@@ -1,4 +1,4 @@
-"""Logins of Kafka's clients: by token, by proof of one, and by certificate; and what they may do then."""
+"""Kafka authentication (PLAIN, SCRAM, certificates, delegation tokens), ACLs and quotas."""
 
 import base64
 import hashlib
@@ -52,7 +52,7 @@ def brokers(shared_logins):
 
 
 def prove(client, mechanism, user, password):
-    """SCRAM, by the client's side of RFC 5802. The last answer, or None where the login is refused."""
+    """Runs the client side of SCRAM (RFC 5802). Returns the final response, or None if authentication fails."""
     kind = mechanism.removeprefix("SCRAM-").replace("-", "").lower()
     first = f"n={user},r=nonce"
     challenge = bytes.fromhex(
@@ -74,7 +74,7 @@ def prove(client, mechanism, user, password):
 
 
 def log_in(broker, mechanism, user, password):
-    """A client that has logged in, or None."""
+    """Returns an authenticated client, or None."""
     client = kafka_wire.Client(broker.listen)
     assert client.call("sasl_handshake", 1, mechanism=mechanism)["error_code"] == 0
     if mechanism == "PLAIN":
@@ -134,7 +134,7 @@ def test_srwv_and_kafka_share_quotas(brokers, new_name):
 
 
 def test_a_delegation_token_acts_for_its_owner(brokers, new_name):
-    """Over every protocol, until it ends."""
+    """The token works in every protocol until it expires."""
     topic = new_name()
     with brokers[0].client() as root:
         root.call("AUTH", principal="root", token="root-token")
@@ -186,7 +186,7 @@ def test_a_delegation_token_acts_for_its_owner(brokers, new_name):
 
 @pytest.mark.parametrize("mechanism", ["PLAIN", "SCRAM-SHA-256", "SCRAM-SHA-512"])
 def test_sasl_accepts_only_the_correct_password(brokers, mechanism):
-    for _ in range(2):  # the second time is the short way
+    for _ in range(2):  # the second login uses the cache
         client = log_in(brokers[0], mechanism, "root", "root-token")
         assert client.call("metadata", 12, topics=[])["cluster_id"]
         assert client.call("sasl_handshake", 1, mechanism=mechanism)["error_code"] == 34
@@ -263,7 +263,7 @@ def test_scram_credentials_are_described_and_altered(brokers):
 
 
 def test_a_client_certificate_authenticates_its_user(brokers, ca):
-    """On a node that learns from the database that clients must log in."""
+    """This broker lacks enable_sasl and learns from the database that authentication is required."""
     sql(
         brokers[0].dsn,
         "SELECT pgcursus.set_user('carol', '{admin}', repeat('s', 16)::bytea, 1000, repeat('h', 32)::bytea)",
@@ -405,7 +405,7 @@ def test_a_delayed_share_fetch_gets_no_records_after_access_is_revoked(brokers, 
     ]
     eve.call("share_fetch", 2, **member, share_session_epoch=0, max_wait_ms=0, max_records=9, topics=topics)
     eve.begin("share_fetch", 2, dict(**member, share_session_epoch=1, max_wait_ms=20000, max_records=9))
-    time.sleep(0.2)  # it waits by now
+    time.sleep(0.2)  # lets the fetch start waiting
     admin.call(
         "create_acls",
         3,
@@ -559,7 +559,7 @@ def test_deleting_a_group_requires_read_access_to_its_topics(brokers, new_name):
 
 
 def test_joining_a_share_group_requires_read_access_to_its_topics(brokers, new_name):
-    """Else it would keep those out of their own group who may not read that either."""
+    """Otherwise a user could add an unreadable topic to a group and so lock out its members."""
     secret, group = new_name(), {"group_id": new_name(), "member_id": "m"}
     with brokers[0].client() as root:
         root.call("AUTH", principal="root", token="root-token")
@@ -615,7 +615,7 @@ def test_a_producer_over_its_quota_is_throttled(brokers, new_name):
         return response["throttle_time_ms"]
 
     wait_until(lambda: send(50_000) > 0, what="the quota")
-    admin.call("metadata", 12, topics=[])  # that wait is over
+    admin.call("metadata", 12, topics=[])  # waits out the throttle
     start = time.monotonic()
     throttle = send(200_000)
     assert throttle >= 900

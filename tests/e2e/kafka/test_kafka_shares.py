@@ -1,4 +1,4 @@
-"""Share groups of Kafka over two nodes: members get records of one work queue, and say what became of each."""
+"""Kafka share groups (KIP-932) on two brokers."""
 
 import gzip
 import time
@@ -19,7 +19,7 @@ def admin(broker):
 
 @pytest.fixture
 def group(admin, new_name):
-    """One that begins with the earliest records."""
+    """A share group that starts at the earliest offset."""
     name = new_name()
     assert set_start(admin, name, "earliest") == 0
     return name
@@ -64,7 +64,6 @@ def test_a_record_is_acquired_by_one_member_until_it_is_acknowledged(admin, brok
 
 
 def test_share_fetch_delivers_compressed_and_only_committed_records(admin, broker, topic, group):
-    """Records that were compressed come as others do, and those of a transaction when it was committed."""
     record = kafka_wire.encode_batch([[None, "packed"]])[61:]
     produce(admin, topic, records=[], body=gzip.compress(record), attributes=1, record_count=1, last_offset_delta=0)
     for value, is_committed in (("undone", False), ("done", True)):

@@ -195,7 +195,7 @@ def test_retention_and_compaction_follow_the_configs_on_every_broker(database, s
         assert kafka.describe("purged")["segment.ms"] == "86400000"
         for topic in ("lagging", "purged", "erased"):
             assert kafka.produce(topic, ["k", "old"], ["k", "new"]) == 0
-        for reader in (kafka, other):  # both have it in their caches
+        for reader in (kafka, other):  # fills both tail caches
             wait_until(lambda: len(reader.fetch("purged")) == 2, what="the records")
         surgewave.call("alter_config", topic="purged", configs=[{"key": "retention.ms", "value": "1"}])
         for reader in (kafka, other):

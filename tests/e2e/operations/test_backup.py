@@ -1,4 +1,4 @@
-"""Backups taken while clients publish, and restored to a new cluster, where everybody goes on (docs/operations/backup.md)."""
+"""Restores physical and logical backups taken under load. See docs/operations/backup.md."""
 
 import os
 import subprocess
@@ -13,7 +13,7 @@ pytestmark = pytest.mark.slow
 
 @pytest.fixture
 def start_cluster(scratch):
-    """start_cluster(name, setting=value, ...): uses the data that is there."""
+    """start_cluster(name, setting=value, ...) starts a cluster, on existing data if there is any."""
     clusters = []
 
     def start(name, **settings):
@@ -43,7 +43,7 @@ def test_clients_resume_on_a_backup_taken_under_load(start_cluster, start_broker
         "old", archive_mode="on", archive_command=f"cp %p {archive}/part && mv {archive}/part {archive}/%f"
     )
     database = old.create_database()
-    broker = start_broker(database, **populated.SETTINGS)  # either may keep house
+    broker = start_broker(database, **populated.SETTINGS)  # either broker may be the housekeeping leader
     with broker.client() as client:
         client.call("CREATE", topic="t", partitions=2)
     with Load([broker], "t", 2, pause=0.005) as load:
@@ -73,7 +73,7 @@ def test_clients_resume_on_a_backup_taken_under_load(start_cluster, start_broker
     load.verify(broker)
     populated.resume_clients(broker)
 
-    new.names = old.names  # of databases, which it has all
+    new.names = old.names  # the restored cluster has the same databases
     from_dump = new.create_database()
     run("pg_restore", "-j", 2, "-d", from_dump, dump)
     broker = start_broker(from_dump, **populated.NO_EXPIRY)

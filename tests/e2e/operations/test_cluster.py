@@ -1,4 +1,4 @@
-"""Several nodes on one database: who is alive, who leads, waking across nodes, and what happens when one is killed."""
+"""Several brokers on one database: membership, partition leadership and notifications."""
 
 import json
 import os
@@ -59,12 +59,12 @@ def trio(start_broker, database):
 
 
 def test_membership_and_leadership_follow_a_kill_and_a_shutdown(trio, new_name):
-    """One start of three nodes for the whole story: they are slow to start under the sanitizers."""
+    """One test covers all phases, because three brokers are slow to start under the sanitizers."""
     a, b = trio.clients["a"], trio.clients["b"]
     topic = new_name()
-    a.call("CREATE", topic=topic, partitions=48)  # enough that each node surely leads some
+    a.call("CREATE", topic=topic, partitions=48)  # enough for every broker to lead some
 
-    # Every node tells the same leaders, and spreads them.
+    # All brokers report the same leaders, and every broker leads some partitions.
     wait_until(lambda: len(set(leaders(a, topic))) == 3, what="three leaders")
     assert set(leaders(a, topic)) == {trio.address(n) for n in "abc"}
     assert leaders(a, topic) == leaders(b, topic) == leaders(trio.clients["c"], topic)
@@ -73,7 +73,7 @@ def test_membership_and_leadership_follow_a_kill_and_a_shutdown(trio, new_name):
     assert {(tuple(p["replicas"]), tuple(p["isr"])) for p in described} == {(("a", "b", "c"),) * 2}
     before = leaders(a, topic)
 
-    # The listing, and the keys of the status in their order.
+    # LIST_CLUSTER and CLUSTER_STATUS have their keys in the specified order.
     assert [list(item) for item in brokers_of(b)] == [["id", "addr", "client_addr", "status", "last_seen"]] * 3
     seen = status(b)
     assert list(seen) == [
@@ -121,11 +121,10 @@ def test_membership_and_leadership_follow_a_kill_and_a_shutdown(trio, new_name):
     )
     assert status(a)["raft_leader"] == trio.address(housekeeping_leaders[0])
 
-    # The public view.
     rows = sql(trio.dsn, "SELECT node_id, address, alive FROM pgcursus.nodes ORDER BY 1")
     assert rows == [[n, trio.address(n), "t"] for n in "abc"]
 
-    # One is killed.
+    # A killed broker stays listed as inactive.
     trio.brokers["c"].kill()
     wait_until(lambda: active(a) == ["a", "b"], 2 * SLOWNESS, what="the killed broker to be inactive")
     wait_until(lambda: trio.address("c") not in leaders(a, topic), what="new leaders for its partitions")
@@ -136,13 +135,13 @@ def test_membership_and_leadership_follow_a_kill_and_a_shutdown(trio, new_name):
     first = seen["partitions"][0]
     assert (first["replicas"], first["isr"], first["under_replicated"]) == (["a", "b", "c"], ["a", "b"], True)
 
-    # One stops, and leaves.
+    # A stopped broker unregisters.
     trio.brokers["b"].stop()
     assert [item["id"] for item in brokers_of(a)] == ["a", "c"]
     wait_until(lambda: set(leaders(a, topic)) == {trio.address("a")}, what="one leader")
 
 
-# ---- electing -------------------------------------------------------------------------------------
+# ---- ELECT_LEADER --------------------------------------------------------------------------------
 
 
 E = {"command": "ELECT_LEADER"}
@@ -231,11 +230,11 @@ def test_a_shared_advertised_address_is_reported_for_every_broker(start_broker, 
         assert {b["client_addr"] for b in brokers_of(client)} == {"balancer.example:9000"}
 
 
-# ---- waking across nodes --------------------------------------------------------------------------
+# ---- notifications -------------------------------------------------------------------------------
 
 
 def test_notifications_wake_consumers_on_another_broker_without_polling(start_broker, database, new_name):
-    """Nobody looks by himself here (wait_poll_interval_ms), so what arrives was announced."""
+    """Fallback polling is disabled, so only a notification can deliver a record."""
     reader, writer = [start_broker(database, wait_poll_interval_ms=3600000) for _ in range(2)]
     topic = new_name()
     with writer.client() as publisher, reader.client() as client:
@@ -252,7 +251,7 @@ def test_notifications_wake_consumers_on_another_broker_without_polling(start_br
                     return None
                 return frame.payload and frame.batch.records
 
-            # Until the nodes know each other nothing is announced.
+            # A broker sends notifications only once it has seen another broker register.
             received = wait_until(probe, what="a notification")
             stream.records(end - received[-1].offset)
             for n in range(20):
@@ -292,9 +291,7 @@ def test_a_single_broker_sends_no_notifications(start_broker, database, new_name
                 client.publish(topic, f"{n}")
             return broker.metric("pgcursus_notifications_sent_total") == before
 
-        wait_until(
-            sends_no_notifications, what="the end of notifications"
-        )  # once it has registered and knows who else is there
+        wait_until(sends_no_notifications, what="the end of notifications")  # once it knows that it is alone
 
 
 def test_a_newer_stream_on_another_broker_takes_over(broker, second_broker, client, topic):
@@ -320,7 +317,7 @@ def test_a_terminated_listener_is_replaced_and_delivery_continues(start_broker, 
         with Stream(reader, topic) as stream:
             client.publish(topic, "a")
             assert stream.payloads(1) == [b"a"]
-            # Its last statement is the ping, from two seconds after the start on.
+            # The listener is recognized by its ping, which starts after two seconds.
             ours = LISTENER.format(node="reader")
             old = wait_until(lambda: sql(database, ours), what="the listener")
             sql(database, ours.replace("SELECT a.pid", "SELECT pg_terminate_backend(a.pid)"))
@@ -334,7 +331,7 @@ def test_a_terminated_listener_is_replaced_and_delivery_continues(start_broker, 
 
 
 def test_delivery_continues_while_the_listener_hangs(start_broker, database, new_name):
-    """The listener's server process is stopped: its packets are lost as far as the node can tell."""
+    """Stopping the listener's backend looks like packet loss to the broker."""
     topic = new_name()
     reader, writer = start_broker(database, broker_id="reader"), start_broker(database, broker_id="writer")
     with writer.client() as client:

@@ -1,4 +1,4 @@
-"""Connections: order, ends, deadlines, limits, lies, clients that never read; nobody harms a neighbour."""
+"""Client connections: ordering, closing, timeouts, limits, memory pressure and signals."""
 
 import contextlib
 import pathlib
@@ -29,7 +29,7 @@ def many_descriptors():
 
 
 def serves(broker, within=1.0 * SLOWNESS):
-    """True when a new client gets an answer quickly."""
+    """Returns whether a new client gets a response in time."""
     with broker.client(timeout=within) as client:
         return client.is_open()
 
@@ -38,7 +38,7 @@ def fields_of(topic, **changes):
     return dict(topic=topic, partition=0, producerId="p", acks="1", message="x") | changes
 
 
-# ---- order and ends -------------------------------------------------------------------------------
+# ---- ordering and closing ------------------------------------------------------------------------
 
 
 def test_pipelined_requests_get_responses_in_order(client, make_topic):
@@ -70,7 +70,7 @@ def test_pipelined_requests_get_responses_in_order(client, make_topic):
     ids=lambda pair: pair[0],
 )
 def test_pipelined_requests_start_without_delay(client, topic, second):
-    """Nothing sleeps between the end of one request and the start of the next that has arrived already."""
+    """The broker does not sleep between one request and the next one that is already buffered."""
     command, fields = second
     client.publish(topic, "x")
     start = time.monotonic()
@@ -137,7 +137,7 @@ def test_a_reset_within_a_frame_does_not_affect_other_clients(broker, topic):
     assert serves(broker)
 
 
-# ---- deadlines ------------------------------------------------------------------------------------
+# ---- timeouts ------------------------------------------------------------------------------------
 
 
 TIMEOUT = 2  # enough for a handshake on a loaded machine
@@ -211,7 +211,7 @@ def test_the_idle_timeout_closes_a_connection(start_broker, database):
         assert time.monotonic() - start > TIMEOUT - 0.1
 
 
-# ---- limits ---------------------------------------------------------------------------------------
+# ---- limits --------------------------------------------------------------------------------------
 
 
 def test_connections_over_the_limit_are_closed_immediately(start_broker, database):
@@ -248,7 +248,7 @@ def test_unauthenticated_connections_cannot_lock_out_clients(start_broker, datab
         with broker.client() as late:
             late.call("AUTH", principal="ann", token="secret")
             late.call("LIST")
-        # Whoever has not logged in by then is gone, whatever else he says.
+        # Connections that have not authenticated by the handshake timeout are closed.
         for one in silent:
             one.sock.settimeout(60)
             assert one.is_closed()
@@ -281,7 +281,7 @@ def test_a_thousand_idle_connections_cost_little(start_broker, database):
             time.sleep(1)
             return broker.cpu_seconds() - before
 
-        # In a second in which no periodic work is due.
+        # The minimum excludes seconds with periodic work.
         min_cpu = min(busy() for _ in range(3))
         start = time.monotonic()
         client.publish("t", "x")
@@ -295,10 +295,10 @@ def test_a_thousand_idle_connections_cost_little(start_broker, database):
 
 
 def test_idle_sockets_do_not_starve_health_checks_or_clients(start_broker, database):
-    """A load balancer that gets no answer cuts off a healthy broker's clients."""
+    """A load balancer whose health check fails disconnects the clients of a healthy broker."""
     broker = start_broker(database, descriptors=300)
     with broker.client() as client, contextlib.ExitStack() as idle:
-        client.call("LIST")  # who has not asked for anything yet gives way
+        client.call("LIST")  # connections without a request may be evicted
         for address, count in (broker.listen, 400), (broker.http, 100):
             host, _, port = address.rpartition(":")
             for _ in range(count):
@@ -308,7 +308,7 @@ def test_idle_sockets_do_not_starve_health_checks_or_clients(start_broker, datab
         assert serves(broker)
 
 
-# ---- lies and pressure ----------------------------------------------------------------------------
+# ---- memory pressure -----------------------------------------------------------------------------
 
 
 @pytest.mark.skipif(SANITIZED, reason="the sanitizer keeps freed memory")
@@ -366,7 +366,7 @@ def test_a_client_that_never_reads_does_not_delay_others(start_broker, database)
         assert slowest < 1.0 * SLOWNESS
         if not SANITIZED:
             assert broker.resident_bytes() - before < 400 << 20
-        # Each asked for 800 MiB and took none: it is cut off.
+        # Each client requested 800 MiB and read nothing, so the write timeout closes it.
         wait_until(lambda: broker.descriptors() <= idle, what="the write timeout of the stalled clients")
         for one in greedy:
             one.close()
@@ -414,7 +414,7 @@ def test_half_sent_large_frames_do_not_starve_small_requests(start_broker, datab
         assert slowest < 1.0 * SLOWNESS
         if not SANITIZED:
             assert grown < 12 * limit, f"{grown >> 20} MiB held with a budget of {limit >> 20}"
-        # When the pressure is gone, large frames pass again.
+        # Large frames are accepted again once the memory is free.
         assert client.publish("t", b"y" * (12 << 20))["last_offset"] == 30
 
 
@@ -469,7 +469,7 @@ def test_pipelined_requests_use_bounded_memory(start_broker, database):
     def send(one, session):
         for number in range(1, ahead + 1):
             one.send("TXN_PUBLISH", session | dict(topic="t", seqNum=str(number), message=b"x" * 60000))
-        one.sock.shutdown(socket.SHUT_WR)  # what waits for memory is served all the same
+        one.sock.shutdown(socket.SHUT_WR)  # requests that wait for memory are still served
 
     clients, threads = [], []
     with broker.client() as client:
@@ -493,12 +493,12 @@ def test_pipelined_requests_use_bounded_memory(start_broker, database):
         assert one.is_closed()
     for thread in threads:
         thread.join()
-    # Beside the budget each connection may hold the beginning of its next request; 19 MB were sent.
+    # Beyond the budget, each connection may buffer the start of its next request. The clients sent 19 MB.
     assert peak < limit + len(clients) * (64 << 10) + (1 << 20), f"{peak / (1 << 20)} MiB held"
     wait_until(lambda: broker.metric(used) == 0, what="the release of all memory")
 
 
-# ---- signals --------------------------------------------------------------------------------------
+# ---- signals -------------------------------------------------------------------------------------
 
 
 def lock_of(dsn, topic, partition):
@@ -530,7 +530,7 @@ def test_sigterm_completes_requests_in_flight_and_exits_with_0(start_broker, dat
         session.run("SELECT pg_advisory_unlock_all()")
     assert client.response(request_id).json["last_offset"] == 0
     assert client.is_closed() and idle.is_closed()
-    waiting.recv()  # an answer, if only an empty batch
+    waiting.recv()  # possibly an empty batch
     assert broker.process.wait(60) == 0
     with start_broker(database).client() as again:
         assert [r.payload for r in again.consume("t").records] == [b"x"]

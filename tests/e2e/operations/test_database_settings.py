@@ -1,4 +1,4 @@
-"""The broker, the migrator and the CLI work whatever the database's defaults are, or refuse with a clear message."""
+"""The broker, the migrator and the CLI work with any database defaults, or fail with a clear message."""
 
 import json
 import subprocess
@@ -91,7 +91,9 @@ def test_a_silent_member_expires_whatever_the_date_style(database, start_broker)
     with broker.client() as client:
         client.call("CREATE", topic="t", partitions=1)
         client.call("JOIN_GROUP", topic="t", group="g", member="m")
-    wait_until(lambda: sql(database, "SELECT count(*) FROM pgcursus_internal.group_members") == [["0"]], what="the expiry")
+    wait_until(
+        lambda: sql(database, "SELECT count(*) FROM pgcursus_internal.group_members") == [["0"]], what="the expiry"
+    )
     assert "PostgreSQL is not available" not in broker.log_text()
 
 

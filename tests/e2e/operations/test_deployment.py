@@ -1,4 +1,4 @@
-"""Brokers as they are deployed: behind HAProxy, on PostgreSQL with a synchronous standby, with a pooler in between."""
+"""Brokers behind HAProxy, on a primary with a synchronous standby, and behind PgBouncer."""
 
 import http.client
 import re
@@ -37,7 +37,7 @@ def test_a_killed_or_frozen_broker_causes_only_reconnects(balanced, haproxy):
         producers.wait_for_acks(20)
         balanced.restart(0)
         producers.wait_for_acks(20)
-        # What the frozen node has received it will still append when it wakes up, after the producers have sent it to another.
+        # After the thaw the broker processes requests that the producers have already resent to another broker.
         deployment.freeze(balanced.brokers[1])
         producers.wait_for_acks(20)
         deployment.thaw(balanced.brokers[1])
@@ -47,7 +47,7 @@ def test_a_killed_or_frozen_broker_causes_only_reconnects(balanced, haproxy):
     producers.verify(haproxy.address)
 
 
-# ---- a primary and a synchronous standby ----------------------------------------------------------
+# ---- a primary and a synchronous standby ---------------------------------------------------------
 
 
 @pytest.mark.parametrize("way", ["refusing", "silent", "unreachable", "frozen"])
@@ -85,7 +85,7 @@ def test_a_large_publish_to_a_frozen_primary_fails_as_retriable(pair, start_brok
 
 def test_a_broker_does_not_return_to_a_former_primary(pair, start_broker):
     broker = start_broker(pair.create_database(), ready_grace_ms=0)
-    # Commits that wait for the standby, which follows no more, do not notice that nobody waits for them.
+    # Backends that wait for the former standby do not notice that their client has disconnected.
     own_sessions = (
         "SELECT 1 FROM pg_stat_activity WHERE application_name LIKE 'pgcursus%'"
         " AND wait_event IS DISTINCT FROM 'SyncRep'"
@@ -202,8 +202,8 @@ def test_a_duplicate_is_acknowledged_only_when_the_standby_has_the_original(repl
                 "PUBLISH",
                 dict(topic="t", partition=0, message="x", producerId="p", acks="all", isIdempotent=True, seqNum=1),
             )
-            # Committed on the primary only: its wait for the standby is cut short, as an administrator may do. The node
-            # sends it again and finds it there.
+            # Cancelling the wait for the standby leaves the record committed on the primary only. The broker retries
+            # and finds a duplicate.
             cancel = f"SELECT pg_cancel_backend(pid) {waiting}"
             wait_until(lambda: sql(replicated.primary.dsn, cancel), 10 * SLOWNESS, what="a waiting commit")
             wait_until(lambda: sql(replicated.primary.dsn, f"SELECT 1 {waiting}"), 10 * SLOWNESS, what="a second wait")
@@ -215,7 +215,7 @@ def test_a_duplicate_is_acknowledged_only_when_the_standby_has_the_original(repl
         assert len(client.consume_all("t")) == 1
 
 
-# ---- a pooler in between --------------------------------------------------------------------------
+# ---- PgBouncer -----------------------------------------------------------------------------------
 
 
 def test_transaction_pooling_is_rejected_at_startup(database, start_broker, scratch):
@@ -225,7 +225,7 @@ def test_transaction_pooling_is_rejected_at_startup(database, start_broker, scra
         assert broker.process.returncode == 1
         reasons = [event["reason"] for event in broker.events() if event["level"] == "error"]
         assert len(reasons) == 1 and "transaction mode" in reasons[0] and "pool_mode=session" in reasons[0]
-        broker.process.returncode = -9  # nothing left to stop
+        broker.process.returncode = -9  # the exit is expected; skip the teardown check
     assert sql(database, "SELECT to_regnamespace('pgcursus')") == [[""]], "nothing was installed"
 
 
@@ -240,7 +240,7 @@ def test_transaction_pooling_is_detected_in_a_busy_pool(database, start_broker, 
             broker = start_broker(pooler.dsn, wait=False)
             broker.process.wait(20 * SLOWNESS)
             assert "transaction mode" in broker.log_text()
-            broker.process.returncode = -9  # nothing left to stop
+            broker.process.returncode = -9  # the exit is expected; skip the teardown check
         finally:
             for session in sessions:
                 session.__exit__()
@@ -252,7 +252,7 @@ def test_an_exhausted_pool_is_distinguished_from_transaction_pooling(database, s
         broker.process.wait(30 * SLOWNESS)
         assert broker.process.returncode == 1
         assert "does not serve two connections at once" in broker.log_text()
-        broker.process.returncode = -9  # nothing left to stop
+        broker.process.returncode = -9  # the exit is expected; skip the teardown check
 
 
 def test_session_pooling_works(database, start_broker, scratch):
@@ -271,13 +271,13 @@ def test_session_pooling_works(database, start_broker, scratch):
                 except BrokerError as error:
                     assert error.code == "partition_not_found"
 
-            # It hears of it by a notification.
+            # The broker learns of the new partition by a notification.
             wait_until(knows_the_new_partition, 5 * SLOWNESS, what="the new definition")
         broker.stop()
         pooler.check()
 
 
-# ---- a service manager ----------------------------------------------------------------------------
+# ---- systemd -------------------------------------------------------------------------------------
 
 
 def test_systemd_is_notified_of_start_reload_and_stop(database, start_broker, scratch, monkeypatch):
@@ -295,7 +295,7 @@ def test_systemd_is_notified_of_start_reload_and_stop(database, start_broker, sc
         assert manager.recv(1000) == b"STOPPING=1"
 
 
-# ---- notifications --------------------------------------------------------------------------------
+# ---- notifications -------------------------------------------------------------------------------
 
 
 def test_a_growing_notification_queue_is_reported_and_blocks_no_clients(make_cluster, start_broker):
@@ -304,7 +304,7 @@ def test_a_growing_notification_queue_is_reported_and_blocks_no_clients(make_clu
     brokers = [start_broker(dsn) for _ in range(2)]
     with SqlSession(dsn) as stalled, brokers[0].client() as client, brokers[1].client() as other:
         client.call("CREATE", topic="t", partitions=1)
-        # A listener of somebody else, stuck in a transaction, keeps what is announced in the queue.
+        # An unrelated listener that is idle in a transaction prevents cleanup of the notification queue.
         stalled.run("LISTEN elsewhere; BEGIN; SELECT 1")
         fill = "SELECT count(pg_notify('elsewhere', n || repeat('x', 7900))) FROM generate_series(1, 1000) n"
         sql(dsn, fill)
@@ -329,15 +329,15 @@ def test_a_growing_notification_queue_is_reported_and_blocks_no_clients(make_clu
         )
 
 
-# ---- what watches it ------------------------------------------------------------------------------
+# ---- monitoring ----------------------------------------------------------------------------------
 
 
 @pytest.mark.parametrize("file", ["prometheus/alerts.yaml", "grafana/pgcursus.json"])
 def test_every_metric_in_the_alerts_and_dashboard_exists(broker, client, file):
-    client.call("HELP")  # requests are counted from the first one on
+    client.call("HELP")  # request metrics appear after the first request
     text = (ROOT / "deploy" / file).read_text()
     names = {re.sub("_(bucket|sum|count)$", "", name) for name in re.findall(r"\bpgcursus_[a-z_]+", text)}
-    names.discard("pgcursus_tls_certificate_expiry_timestamp_seconds")  # of a broker with TLS
+    names.discard("pgcursus_tls_certificate_expiry_timestamp_seconds")  # exported only with TLS
 
     def missing():
         connection = http.client.HTTPConnection(broker.http, timeout=60)
@@ -346,7 +346,7 @@ def test_every_metric_in_the_alerts_and_dashboard_exists(broker, client, file):
         connection.close()
         return names - set(re.findall(r"^# TYPE (\S+)", served, re.MULTILINE))
 
-    # What is asked of PostgreSQL comes with a later scrape.
+    # Metrics that come from PostgreSQL appear in a later scrape.
     assert len(names) > 5
     wait_until(lambda: not missing(), what=f"metrics for {missing()}")
 

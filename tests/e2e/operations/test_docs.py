@@ -1,7 +1,7 @@
-"""The pages of docs/ do what they say: their examples are run as they stand there, and print what is shown.
+"""Runs the examples in docs/ verbatim and compares their output with the documented output.
 
-They share a broker and a database, as if somebody pasted page after page into one `make run`: a name that two pages use
-for different things is found out.
+All pages share one broker and database, as they would under one `make run`. This detects name clashes between
+pages.
 """
 
 import os
@@ -23,9 +23,9 @@ DOCS = ROOT / "docs"
 
 
 class Checkout:
-    """What a reader has: a directory like that of the sources, `make run` in another terminal, and libpgcursus installed."""
+    """A reader's environment: a source directory, a running broker and an installed libpgcursus."""
 
-    # How the code of a box gets to where the page says it should.
+    # The shell command that runs or saves a code block of each language.
     entered = {"sh": "{}", "python": "python3 - <<'END'\n{}END", "c": "cat >.run/parcels.c <<'END'\n{}END"}
 
     def __init__(self, directory, cluster, broker):
@@ -38,7 +38,7 @@ class Checkout:
         environment = os.environ | {
             "PATH": os.pathsep.join(
                 [os.path.dirname(sys.executable), os.environ["PATH"]]
-            ),  # the Python that has the packages
+            ),  # the interpreter that has the packages
             "PYTHONPATH": kafka_clients.install(),
             "PKG_CONFIG_PATH": str(installed / "lib/pkgconfig"),
             "LD_LIBRARY_PATH": str(installed / "lib"),
@@ -52,7 +52,9 @@ class Checkout:
             self.enter("sh", 'cc() { command cc -fsanitize=address,undefined "$@"; }\n')
 
     def enter(self, language, code):
-        """What is printed. Before that, what was published has got into the log, and transactions of killed programs end."""
+        """Runs a code block and returns its output, after waiting for the outbox to empty and open transactions to
+        end.
+        """
         wait_until(
             lambda: sql(
                 self.dsn,
@@ -84,7 +86,7 @@ def checkout(cluster, scratch):
 
 
 def cells(text):
-    """Lines without the width of a table's columns, and without psql's count of its rows."""
+    """Splits psql output into cells, ignoring column widths and the row count."""
     return [
         [cell.strip() for cell in line.split("|")]
         for line in text.splitlines()
@@ -118,7 +120,7 @@ def indented(page, heading):
 
 
 def run_lines(checkout, lines):
-    """What each line prints. All must succeed."""
+    """Runs each line, checks that it succeeds, and returns the outputs."""
     printed = [checkout.enter("sh", f"{line}\necho $?\n").splitlines() for line in lines]
     assert [line for line, output in zip(lines, printed) if output[-1] != "0"] == []
     return [output[:-1] for output in printed]
@@ -155,7 +157,8 @@ def test_the_statements_of_the_security_guide_leave_a_working_broker(start_broke
     page = (DOCS / "operations/security.md").read_text()
     sql(
         database,
-        re.search(r"(?s)DO \$\$.*?END \$\$;", page)[0] + re.search("`(UPDATE pgcursus_internal.cluster_settings .*?)`", page)[1],
+        re.search(r"(?s)DO \$\$.*?END \$\$;", page)[0]
+        + re.search("`(UPDATE pgcursus_internal.cluster_settings .*?)`", page)[1],
     )
     sql(database, "CREATE ROLE security_admin;" + "".join(re.findall("GRANT .* TO security_admin;", page)))
     with pytest.raises(RuntimeError, match="permission denied"):
@@ -174,11 +177,11 @@ def test_the_statements_of_the_security_guide_leave_a_working_broker(start_broke
         assert client.publish("t", "x")["last_offset"] == 0
 
 
-# ---- SQL -------------------------------------------------------------------------------------------
+# ---- SQL -----------------------------------------------------------------------------------------
 
 
 def statements(text):
-    """(statement, what is shown of its answer) of each."""
+    """Returns (statement, documented result) for each SQL example."""
     found = []
     for line in text.splitlines():
         if line.startswith("    => "):
@@ -215,7 +218,7 @@ def test_sql_examples_return_the_documented_results(checkout, page):
         assert "ERROR" not in got, (statement, got)
         if (
             shown and cells(got) != cells(shown) and re.search(r"pgcursus\.(read|take|queues)", statement)
-        ):  # records are on their way, and leases end
+        ):  # the outbox and lease expiry are asynchronous
             wait_until(lambda: cells(output(statement)) == cells(shown), what=statement)
         elif shown:
             assert cells(got) == cells(shown), statement
@@ -224,11 +227,11 @@ def test_sql_examples_return_the_documented_results(checkout, page):
     psql.wait(10)
 
 
-# ---- docs/reference/crs2-wire.md -------------------------------------------------------------------
+# ---- docs/reference/crs2-wire.md -----------------------------------------------------------------
 
 
 def exchanges():
-    """(sent, answered) of the one connection that the page shows."""
+    """Returns the (request, response) byte strings of the documented connection."""
     found = []
     for line in (DOCS / "reference/crs2-wire.md").read_text().splitlines():
         if not re.match("    [<>] ", line):
@@ -253,11 +256,11 @@ def test_the_wire_example_gets_the_documented_responses(start_broker, database):
             assert connection.recv(len(expected), socket.MSG_WAITALL) == expected
 
 
-# ---- docs/reference/commands.md --------------------------------------------------------------------
+# ---- docs/reference/commands.md ------------------------------------------------------------------
 
 
 def names(output):
-    """Those of an answer's fields, or of a JSON object's members."""
+    """Returns the field names of a text response, or the top-level keys of a JSON response."""
     if output.startswith("{"):
         return set(re.findall(r'"(\w+)":', re.sub(r"(?<=:)(\{.*?\}|\[.*\])", "", output)))
     return set(re.findall(r"(?<=[ \[])(\w+)=", output))

@@ -1,4 +1,4 @@
-"""What consumers see of a crash, a failover or a restore: leader epochs and the high watermark (docs/operations/failover.md)."""
+"""Leader epochs and the high watermark across a crash, a failover or a restore. See docs/operations/failover.md."""
 
 import subprocess
 
@@ -105,7 +105,7 @@ def read(dsn, isolation="read_committed"):
     ]
 
 
-# ---- the high watermark ---------------------------------------------------------------------------
+# ---- the high watermark --------------------------------------------------------------------------
 
 
 def test_no_consumer_reads_a_record_before_the_synchronous_standby_has_it(replicated, start_broker):
@@ -156,7 +156,7 @@ def test_a_broker_advances_the_high_watermark_of_its_own_appends(replicated, sta
 def test_the_high_watermark_does_not_fall_in_a_failover(pair, start_broker):
     sql(
         pair.primary.dsn, "ALTER SYSTEM SET wal_writer_delay = '10s'; SELECT pg_reload_conf()"
-    )  # asynchronous commits stay behind
+    )  # delays asynchronous commits
     sql(pair.standby.dsn, "ALTER SYSTEM SET synchronous_standby_names = 'next'; SELECT pg_reload_conf()")
     broker = start_broker(pair.create_database())
     partition = create(broker)
@@ -314,11 +314,12 @@ def test_an_aggregate_proof_stops_at_the_high_watermark(replicated, start_broker
             " event_type => 'x', payload => 'v'::text, event_id => 'e', producer_id => 'p', sequence => 1, producer_epoch => 0)",
         )
     assert sql(
-        dsn, "SELECT proof_hwm, status FROM pgcursus_internal.topic_definitions, pgcursus_internal.aggregate_proof(log_id, 0, 'k', NULL)"
+        dsn,
+        "SELECT proof_hwm, status FROM pgcursus_internal.topic_definitions, pgcursus_internal.aggregate_proof(log_id, 0, 'k', NULL)",
     ) == [["0", "not_found"]]
 
 
-# ---- leader epochs --------------------------------------------------------------------------------
+# ---- leader epochs -------------------------------------------------------------------------------
 
 
 def test_consumers_of_lost_records_learn_where_the_log_diverges(pair, start_broker):
@@ -487,7 +488,8 @@ def test_a_restored_dump_has_a_later_epoch_than_its_origin_ever_had(cluster, dat
     lost_epoch = partition.epoch()
     assert [batch["leader_epoch"] for batch in partition.fetch()["records"]] == [0, lost_epoch]
     wait_until(
-        lambda: sql(database, "SELECT clock_timestamp() - max(began_at) > '1 s' FROM pgcursus_internal.log_epochs") == [["t"]],
+        lambda: sql(database, "SELECT clock_timestamp() - max(began_at) > '1 s' FROM pgcursus_internal.log_epochs")
+        == [["t"]],
         what="the next second, which is the unit of epochs",
     )
 
@@ -501,7 +503,7 @@ def test_a_restored_dump_has_a_later_epoch_than_its_origin_ever_had(cluster, dat
     assert partition.end_of_epoch(lost_epoch) == (0, 1)
 
 
-# ---- idempotent producers -------------------------------------------------------------------------
+# ---- idempotent producers ------------------------------------------------------------------------
 
 
 def test_a_sequence_gap_after_a_retriable_failure_is_retriable(broker, make_topic):
@@ -525,7 +527,7 @@ def test_a_sequence_gap_after_a_retriable_failure_is_retriable(broker, make_topi
     assert [produce(client, topic, sequence) for sequence in (2, 1, 2)] == [NOT_ENOUGH_REPLICAS, 0, 0]
 
 
-# ---- several brokers ------------------------------------------------------------------------------
+# ---- several brokers -----------------------------------------------------------------------------
 
 
 def test_a_fetch_that_does_not_wait_sees_what_another_broker_has_acknowledged(broker, first, second, topic):

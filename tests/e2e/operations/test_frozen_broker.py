@@ -1,4 +1,4 @@
-"""A frozen broker loses its locks, and recovers when it continues. A pause of PostgreSQL makes no broker look frozen."""
+"""A frozen broker loses its locks and recovers when it resumes. A PostgreSQL pause is not mistaken for a freeze."""
 
 import subprocess
 import time
@@ -50,7 +50,9 @@ def test_a_broker_frozen_in_the_middle_of_a_transaction_loses_all_its_locks(data
             producer.send_payload("PUBLISH", crs2.encode_batch(batch))
             consumer.send("CONSUME", dict(topic="t", partition=1, offset=0, member="m"))
             wait_until(
-                lambda: count(database, "wait_event_type = 'Lock' AND query ~ 'pgcursus_internal.(append|fetch_batches)[(]'")
+                lambda: count(
+                    database, "wait_event_type = 'Lock' AND query ~ 'pgcursus_internal.(append|fetch_batches)[(]'"
+                )
                 == 2,
                 what="a blocked append and fetch",
             )
@@ -104,7 +106,7 @@ def test_brokers_do_not_terminate_each_other_after_postgresql_was_paused(make_cl
     )
     cluster.freeze()
     try:
-        time.sleep(11)  # longer than a broker may be silent
+        time.sleep(11)  # longer than the limit for a silent broker
     finally:
         cluster.thaw()
     wait_for_database(*brokers)

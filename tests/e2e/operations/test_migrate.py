@@ -1,4 +1,4 @@
-"""Starting and stopping of the program itself: migrations, settings, addresses."""
+"""Broker startup: migrations, settings and listen addresses."""
 
 import os
 import signal
@@ -58,7 +58,10 @@ def test_a_broker_waiting_for_a_migration_handles_sigterm_and_defers_sighup(star
 
 def test_a_broker_rejects_a_newer_schema(database):
     assert run("migrate", "--database", database).returncode == 0
-    sql(database, "INSERT INTO pgcursus_internal.schema_migrations (version, name, checksum) VALUES (9999, 'future', 'x')")
+    sql(
+        database,
+        "INSERT INTO pgcursus_internal.schema_migrations (version, name, checksum) VALUES (9999, 'future', 'x')",
+    )
     for arguments in (("migrate",), (), ("--no-migrate",)):
         done = run(*arguments, "--database", database, "--listen", "127.0.0.1:0", "--http", "127.0.0.1:0")
         assert done.returncode not in (0, -6, -11)
@@ -136,7 +139,7 @@ def test_help_and_version_work_without_a_database():
 
 
 def test_an_address_in_use_prevents_startup(broker, database):
-    # SO_REUSEPORT lets brokers share a port, so the address must belong to something else.
+    # Brokers can share a port through SO_REUSEPORT, so a plain socket has to occupy it.
     import socket
 
     with socket.socket() as taken:

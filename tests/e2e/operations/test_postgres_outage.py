@@ -1,4 +1,4 @@
-"""PostgreSQL goes away, restarts, crashes or is blocked: retryable errors meanwhile, nothing acknowledged is lost."""
+"""PostgreSQL stops, crashes or blocks: clients get retriable errors, and no acknowledged record is lost."""
 
 import json
 import signal
@@ -20,14 +20,14 @@ pytestmark = pytest.mark.slow
 
 @pytest.fixture(scope="module")
 def own_cluster(make_cluster):
-    """A cluster that may be stopped without harm to other tests."""
+    """A cluster that can be stopped without affecting other tests."""
     return make_cluster()
 
 
 @pytest.fixture
 def own_database(own_cluster):
     yield own_cluster.create_database()
-    own_cluster.start()  # for the next test, whatever happened here
+    own_cluster.start()  # the test may have left it stopped
 
 
 def backends(dsn):
@@ -73,7 +73,7 @@ def test_brokers_reconnect_after_a_database_restart(start_broker, own_cluster, o
 
 
 def test_the_cli_survives_a_database_crash(start_broker, own_cluster, own_database, start):  # noqa: F811
-    """Producing, consuming and measuring go on where they were."""
+    """`produce`, `consume` and `bench` resume where they were."""
     broker = start_broker(own_database)
     with broker.client() as client:
         client.call("CREATE", topic="t", partitions=2)
@@ -103,7 +103,7 @@ def test_the_cli_survives_a_database_crash(start_broker, own_cluster, own_databa
 
 
 def test_a_short_database_outage_disconnects_no_clients(start_broker, own_cluster, own_database, scratch):
-    """A broker that said at once that it is not ready would lose its clients to a load balancer, and so would all others."""
+    """If /ready failed at once, the load balancer would disconnect the clients of every broker."""
     broker = start_broker(own_database, ready_grace_ms=3600000)
     ports = [int(address.rpartition(":")[2]) for address in (broker.listen, broker.http)]
     with HAProxy([ports], scratch) as proxy, Client(proxy.address) as client:
@@ -115,7 +115,7 @@ def test_a_short_database_outage_disconnects_no_clients(start_broker, own_cluste
         with urllib.request.urlopen(f"http://{broker.http}/ready") as response:
             assert response.status == 200
             assert json.load(response)["checks"]["database"] != "ok"
-        time.sleep(2)  # HAProxy asks each second, and after a refusal four times a second
+        time.sleep(2)  # HAProxy checks every second, and four times a second after a failure
         own_cluster.start()
         wait_for_database(broker)
         assert client.publish("t", "by the same connection")["last_offset"] == 0
@@ -184,7 +184,7 @@ def test_idempotent_publishes_are_stored_once_across_terminated_connections(star
     def terminate():
         seen = -1
         while not stop.wait(0.3):
-            if len(offsets) > seen:  # it has got on
+            if len(offsets) > seen:  # the producer has made progress
                 seen = len(offsets)
                 sql(own, f"SELECT pg_terminate_backend(pid) {where}")
 
@@ -198,7 +198,7 @@ def test_idempotent_publishes_are_stored_once_across_terminated_connections(star
                 try:
                     response = client.publish("t", str(sequence), acks="all", isIdempotent=True, seqNum=sequence)
                 except BrokerError as error:
-                    # Refused or unknown: the same number is sent again, which must be safe.
+                    # Whether the publish failed or its outcome is unknown, resending the sequence number must be safe.
                     assert error.retryable
                     continue
                 offsets.append(response["last_offset"])
@@ -207,7 +207,7 @@ def test_idempotent_publishes_are_stored_once_across_terminated_connections(star
             stop.set()
             thread.join()
 
-        def read():  # the node may still be replacing the sessions that went last
+        def read():  # the broker may still be reconnecting
             try:
                 return client.consume_all("t")
             except BrokerError as error:
@@ -286,7 +286,7 @@ def test_acknowledged_records_survive_crashes_of_the_database(start_broker, own_
             own_cluster.crash()
             own_cluster.start()
         load.wait_for_acks(100)
-    wait_for_database(broker)  # reading may come back later
+    wait_for_database(broker)  # read connections may recover later
     load.verify(broker)
 
 
@@ -295,10 +295,10 @@ def test_a_broker_started_without_a_database_waits_or_exits_with_an_error(start_
     broker = start_broker(own_database, wait=False)
     time.sleep(1.5)
     if broker.process.poll() is not None:
-        # Ending is allowed, but not without a reason, and not as if all were well.
+        # The broker may exit, but only with a logged error and a failure status.
         assert broker.process.returncode not in (0, -6, -11)
         assert any(event.get("level") in ("error", "fatal") for event in broker.events())
-        broker.process.returncode = -9  # nothing left to stop
+        broker.process.returncode = -9  # the exit is expected; skip the teardown check
         return
     own_cluster.start()
     broker.wait_ready()
@@ -307,7 +307,7 @@ def test_a_broker_started_without_a_database_waits_or_exits_with_an_error(start_
 
 
 def test_kafka_clients_get_retriable_errors_during_an_outage(start_broker, own_cluster, own_database):
-    """Each by an error that it knows there: consumers give up at others, or take silence for "nothing committed"."""
+    """Each API needs an error code that clients retry. Other codes are fatal, or read as "no committed offset"."""
     broker = start_broker(own_database, ready_grace_ms=0)
     client = kafka_wire.Client(broker.listen)
     client.call("metadata", 4, topics=[{"name": "t"}], allow_auto_topic_creation=True)

@@ -1,4 +1,4 @@
-"""A further protocol beside CRS2, that of tests/toy: a broker built with it serves both on one port."""
+"""A broker built with the example protocol in tests/toy serves it on the same port as CRS2."""
 
 import json
 import signal
@@ -36,7 +36,7 @@ class Toy:
         assert self.request("TOY1") == "OK"
 
     def request(self, *lines):
-        """Sends all lines at once; the last answer, or all of several."""
+        """Sends the lines at once. Returns the response, or a list of responses for several lines."""
         self.socket.sendall("".join(line + "\n" for line in lines).encode())
         responses = [self.lines.readline().rstrip("\n") for _ in lines]
         return responses if len(lines) > 1 else responses[0]

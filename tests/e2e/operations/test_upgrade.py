@@ -105,7 +105,7 @@ def test_an_upgrade_waiting_for_pg_dump_does_not_block_producers(start_broker, d
         client.call("CREATE", topic="large", partitions=1)
         for _ in range(8):
             client.publish_batch(Batch("large", records=[Record(os.urandom(1 << 17))]))
-    # It goes on for as long as nobody takes what it writes.
+    # pg_dump blocks, holding its locks, until its output is read.
     with subprocess.Popen(["pg_dump", database], stdout=subprocess.PIPE) as dump, Load([broker], "t", 2) as load:
         dump.stdout.read(1)
         status, output = migrate(later_release, database, "--migration-wait-ms", "0")
@@ -129,9 +129,11 @@ def test_an_upgrade_waiting_for_pg_dump_does_not_block_producers(start_broker, d
 
 @pytest.mark.parametrize("way", ["migrate", "script"])
 def test_an_upgrade_holds_its_locks_for_few_round_trips(database, later_release, way):
-    """Publishers wait meanwhile, and the database may be some milliseconds away."""
+    """Producers wait for these locks, and each round trip may take milliseconds."""
     assert migrate(BROKER, database)[0] == 0
-    sql(database, "REVOKE ALL ON ALL FUNCTIONS IN SCHEMA pgcursus, pgcursus_internal FROM pgcursus_broker")  # as if they were new
+    sql(
+        database, "REVOKE ALL ON ALL FUNCTIONS IN SCHEMA pgcursus, pgcursus_internal FROM pgcursus_broker"
+    )  # as if they were new
     port = int(re.search(r":(\d+)/", database).group(1))
     with Proxy(lambda: socket.create_connection(("127.0.0.1", port))) as proxy:
         distant = dsn_with(database, host="127.0.0.1", port=proxy.port, sslmode="disable")
@@ -141,7 +143,7 @@ def test_an_upgrade_holds_its_locks_for_few_round_trips(database, later_release,
         else:
             script = subprocess.run([later_release, "migrate", "--print"], check=True, capture_output=True).stdout
             subprocess.run(["psql", "-Xq1", "-v", "ON_ERROR_STOP=1", "-f", "-", distant], input=script, check=True)
-            expected = len(list(ROOT.glob("sql/migrations/*.sql")))  # those that are passed over, before any lock
+            expected = len(list(ROOT.glob("sql/migrations/*.sql")))  # skipped migrations, before any lock
     assert 0 < proxy.round_trips < expected + 25
 
 

@@ -1,5 +1,4 @@
-"""Rights that hold for everything a command touches, and as soon as they change: topics behind groups, transactions and
-open streams; logins that the data asks for; what strangers to the schema can do with notifications."""
+"""Authorization of indirect access (groups, transactions, open streams) and of rights that change at run time."""
 
 import hashlib
 import itertools
@@ -59,7 +58,7 @@ def as_user(sasl_brokers):
         client.close()
 
 
-# ---- topics behind groups and transactions --------------------------------------------------------
+# ---- topics of groups and transactions -----------------------------------------------------------
 
 
 def test_group_commands_require_read_access_to_the_topic(as_user, new_name):
@@ -108,9 +107,9 @@ def test_a_group_requires_read_access_to_all_its_topics(as_user, new_name):
             spy.call(command, topic=topic, **fields)
         check(caught.value, "NOT_AUTHORIZED_FOR_TOPIC", operation="read", topic=topic, group=group)
         assert "secret" not in str(caught.value), "the topic name is not disclosed"
-    for _ in range(2):  # asked of PostgreSQL, then remembered
+    for _ in range(2):  # from PostgreSQL, then from the cache
         ledger.call("HEARTBEAT", **membership)
-    # A changed policy counts at the next heartbeat, on every node.
+    # A policy change applies at the next heartbeat on every broker.
     other = as_user("ledger", 1)
     other.call("HEARTBEAT", **membership)
     boss.call("CREATE", topic=f"{stem}.secret", read_acl="nobody")
@@ -136,7 +135,7 @@ def test_a_reused_group_name_is_authorized_again(as_user, new_name):
     boss.call("REGISTER_GROUP", group=group, topic=topic)
     for client in (spy, spy_elsewhere):
         assert client.call("GROUP_STATUS", group=group).json["topic_name"] == topic
-    boss.call("TRUNCATE", topic=topic, expected_revision=1)  # which ends the group
+    boss.call("TRUNCATE", topic=topic, expected_revision=1)  # also drops the group
     ledger.call("REGISTER_GROUP", group=group, topics=f"{topic},{secret}")
     for client in (spy, spy_elsewhere):
         wait_until(lambda: error_of(client, "GROUP_STATUS", dict(group=group)) == "NOT_AUTHORIZED_FOR_TOPIC")
@@ -201,7 +200,7 @@ def test_a_pattern_does_not_expose_unreadable_topics(as_user, new_name):
     assert spy.call("REGISTER_GROUP", group=new_name(), pattern=f"{stem}.?").ok_fields["topics"] == f"{stem}.a,{stem}.b"
 
 
-# What these name is no topic's: an address, a transaction, or the topic that is administered.
+# Commands that name no topic, or that administer it, are not subject to a topic policy.
 NO_TOPIC_POLICY = [
     "AUTH",
     "HELP",
@@ -254,11 +253,11 @@ def test_listing_transactions_requires_admin(as_user):
     assert as_user("boss").call("TXN_STATUS", list="true").json == []
 
 
-# ---- rights that are lost -------------------------------------------------------------------------
+# ---- revoked access ------------------------------------------------------------------------------
 
 
 def streams(sasl_brokers, topic, name="ledger"):
-    """An open stream of the same topic on each node."""
+    """Opens a stream of the topic on each broker."""
     for number, broker in enumerate(sasl_brokers):
         stream = Stream.__new__(Stream)
         stream.client = log_in(broker.client(), name)
@@ -281,7 +280,7 @@ def test_a_stream_ends_when_the_policy_excludes_its_reader(sasl_brokers, as_user
 
 
 def test_a_removed_user_receives_no_more_records(sasl_brokers, as_user, new_name):
-    """Two streams end and a long poll is over; what the connection asks next is refused."""
+    """Removing the user ends its streams and its long poll, and its next request is rejected."""
     boss, topic, dsn = as_user("boss"), new_name(), sasl_brokers[0].dsn
     boss.call("CREATE", topic=topic, partitions=1)
     add_user(dsn, "eve")
@@ -298,7 +297,7 @@ def test_a_removed_user_receives_no_more_records(sasl_brokers, as_user, new_name
     for stream in open_streams:
         with stream:
             assert stream.end() == {"reason": "removed", "offset": "1"}
-    waiting.sock.settimeout(20)  # less than the request would wait
+    waiting.sock.settimeout(20)  # shorter than the long poll
     assert not waiting.response(request).batch.records
     rejected(waiting, "LIST", {}, "authentication_failed", principal="eve")
     add_user(dsn, "eve")
@@ -308,7 +307,7 @@ def test_a_removed_user_receives_no_more_records(sasl_brokers, as_user, new_name
 
 
 def test_acl_hosts_match_any_spelling_of_an_address(start_broker, database, users_file):
-    """And what is denied to it ends its streams."""
+    """A deny ACL for the address also ends its streams."""
     broker = start_broker(database, enable_sasl=True, sasl_users=users_file, listen="[::1]:0")
     with broker.client() as boss, broker.client() as client:
         log_in(boss, "boss").call("CREATE", topic="t", partitions=1)
@@ -351,7 +350,7 @@ def may_log_in(broker, name):
             return False
 
 
-# ---- authentication is a fact of the database -----------------------------------------------------
+# ---- the database records that authentication is required ----------------------------------------
 
 
 def test_authentication_is_required_even_if_one_broker_lacks_the_setting(start_broker, database, users_file):
@@ -377,7 +376,7 @@ def test_authentication_is_required_even_if_one_broker_lacks_the_setting(start_b
     assert any("EVERY CLIENT IS AN ADMINISTRATOR" in event["message"] for event in later_broker.events())
 
 
-# ---- logins that fail -----------------------------------------------------------------------------
+# ---- failed logins -------------------------------------------------------------------------------
 
 
 def test_a_password_guessing_flood_delays_no_other_user(start_broker, database):
@@ -390,7 +389,7 @@ def test_a_password_guessing_flood_delays_no_other_user(start_broker, database):
         for attempt in range(20):
             client.send("AUTH", {"principal": "victim", "token": f"guess {number}.{attempt}"})
     with broker.client() as client:
-        log_in(client, "eve")  # the first time, so it needs a hash of its own
+        log_in(client, "eve")  # a first login, which needs a password hash
     rejections = metric_of(broker, 'pgcursus_logins_total{outcome="rejected"}')
     assert rejections < len(guessers) * 20 / 2, "the login completes before most guesses are checked"
     for client in guessers:

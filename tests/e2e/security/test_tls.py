@@ -1,4 +1,4 @@
-"""TLS on the client listener: who gets in, what is logged about who does not, new certificates under way."""
+"""TLS: handshakes, client certificates, logging of failures and certificate reloads."""
 
 import http.client
 import os
@@ -33,7 +33,7 @@ def ca(folder):
 
 @pytest.fixture(scope="module")
 def untrusted_ca(folder):
-    """A CA that nobody trusts."""
+    """A CA that neither side trusts."""
     return CertificateAuthority(folder, "stranger")
 
 
@@ -57,7 +57,7 @@ def context_for(ca, files=None, **changes):
 
 
 class TlsBroker:
-    """A broker as seen through TLS: what the tests of plain sockets expect of one."""
+    """Wraps a broker so that helpers written for plain sockets connect with TLS."""
 
     def __init__(self, broker, context):
         self.broker, self.context, self.listen = broker, context, broker.listen
@@ -68,7 +68,7 @@ class TlsBroker:
 
 @pytest.fixture(scope="module")
 def shared_tls(cluster, scratch, ca, server_files):
-    """One TLS broker for the tests that need no settings of their own."""
+    """A TLS broker shared by the tests that need no special settings."""
     from fleet import Fleet
 
     fleet = Fleet(scratch)
@@ -115,7 +115,7 @@ def logged_reason(broker, sock_name, message="TLS handshake failed"):
     return event["reason"]
 
 
-# ---- ordinary use ---------------------------------------------------------------------------------
+# ---- ordinary use --------------------------------------------------------------------------------
 
 
 @pytest.mark.parametrize("version", ["TLSv1_2", "TLSv1_3"])
@@ -148,7 +148,7 @@ def test_requests_in_one_byte_tls_records_are_reassembled(secure):
 def test_the_broker_sends_close_notify(secure):
     with secure.client() as client:
         client.call("EXIT")
-        assert client.sock.recv(1) == b""  # close_notify, else Python raises SSLEOFError
+        assert client.sock.recv(1) == b""  # without close_notify Python raises SSLEOFError
         assert client.sock.unwrap()
 
 
@@ -179,11 +179,11 @@ def test_idle_connections_use_no_cpu(tls_broker, secure):
         client.close()
 
 
-# ---- bad handshakes -------------------------------------------------------------------------------
+# ---- bad handshakes ------------------------------------------------------------------------------
 
 
 def hello_of(context):
-    """The bytes of a client hello."""
+    """Returns the bytes of a ClientHello."""
     incoming, outgoing = ssl.MemoryBIO(), ssl.MemoryBIO()
     with pytest.raises(ssl.SSLWantReadError):
         context.wrap_bio(incoming, outgoing, server_hostname="localhost").do_handshake()
@@ -208,7 +208,7 @@ def ends(sock, within=5.0):
 
 @pytest.fixture
 def bystander(secure):
-    """A connection that must live through everything its neighbours do."""
+    """A connection that must survive the failures of other connections."""
     with secure.client() as client:
         yield client
         assert client.is_open()
@@ -230,9 +230,7 @@ def test_a_stalled_handshake_times_out(bystander, tls_broker, ca):
         sock.sendall(hello_of(context_for(ca))[:60])
         assert ends(sock)
         assert time.monotonic() - start > 1.9
-    assert [e["reason"] for e in failures_of(tls_broker, peer, "closing a connection")] == [
-        "handshake timed out"
-    ]
+    assert [e["reason"] for e in failures_of(tls_broker, peer, "closing a connection")] == ["handshake timed out"]
 
 
 def test_a_plaintext_client_is_logged_with_its_peer(bystander, tls_broker):
@@ -273,10 +271,10 @@ def test_a_tcp_health_check_is_not_logged(tls_broker):
 
 
 class MemoryTlsClient:
-    """A TLS client whose records pass through our hands."""
+    """A TLS client whose records the test can modify before sending them."""
 
     def __init__(self, broker, context, coalesce=False):
-        """`hasty`: the end of the handshake goes with the first record."""
+        """With `coalesce`, the last handshake message is sent together with the first record."""
         self.sock = raw_socket(broker)
         self.incoming, self.outgoing = ssl.MemoryBIO(), ssl.MemoryBIO()
         self.tls = context.wrap_bio(self.incoming, self.outgoing, server_hostname="localhost")
@@ -321,7 +319,7 @@ def test_a_renegotiation_ends_its_connection(bystander, tls_broker):
     command = ["openssl", "s_client", "-connect", tls_broker.listen, "-tls1_2", "-quiet", "-no_ign_eof"]
 
     def is_reported():
-        # A client may be gone before the broker has read its wish; then another one asks.
+        # The client may disconnect before the broker reads the renegotiation request, hence the retry.
         done = subprocess.run(command, input=b"R\n", capture_output=True, timeout=180)
         assert b"no renegotiation" in done.stderr
         return any(
@@ -334,7 +332,7 @@ def test_a_renegotiation_ends_its_connection(bystander, tls_broker):
     wait_until(is_reported)
 
 
-# ---- client certificates --------------------------------------------------------------------------
+# ---- client certificates -------------------------------------------------------------------------
 
 
 @pytest.fixture(scope="module")
@@ -376,7 +374,7 @@ def test_a_missing_expired_or_untrusted_client_certificate_is_rejected(strict_br
     with raw_socket(strict_broker) as sock:
         name = sock.getsockname()
         with pytest.raises((ssl.SSLError, ConnectionError)):
-            # TLS 1.3 tells a client only after its own handshake is over.
+            # In TLS 1.3 the client sees the rejection only after its side of the handshake is complete.
             wrapped = context_for(ca, files).wrap_socket(sock, server_hostname="localhost")
             assert wrapped.recv(1) == b"never"
     assert reason in logged_reason(strict_broker, name)
@@ -394,7 +392,7 @@ def test_client_certificates_can_be_optional(start_broker, database, ca, server_
         broker.client(tls=context_for(ca, untrusted_ca.issue("bob", alternative="DNS:bob")))
 
 
-# ---- new certificates while running ---------------------------------------------------------------
+# ---- certificate reload --------------------------------------------------------------------------
 
 
 def serial_of(broker, ca):
@@ -403,7 +401,7 @@ def serial_of(broker, ca):
 
 
 def install(files, paths):
-    """As an operator should: written beside and renamed."""
+    """Replaces the files atomically."""
     for source, target in zip(files, paths):
         beside = target.with_suffix(".new")
         shutil.copy(source, beside)
@@ -457,7 +455,7 @@ def test_an_invalid_new_certificate_keeps_the_old_one_in_use(start_broker, datab
     assert serial_of(broker, ca) == serial
 
 
-# ---- starting -------------------------------------------------------------------------------------
+# ---- startup -------------------------------------------------------------------------------------
 
 
 def test_a_certificate_that_expires_within_30_days_logs_a_warning(start_broker, database, ca):
@@ -476,7 +474,7 @@ def test_sessions_are_not_resumed(shared_tls, ca, version):
             socket.create_connection((host, int(port))), server_hostname=host, session=session
         ) as connection:
             connection.sendall(b"SRWV\x01")
-            assert connection.recv(1) and not connection.session_reused  # a ticket would have come before the answer
+            assert connection.recv(1) and not connection.session_reused  # a ticket would precede the response
             session = connection.session
 
 
@@ -502,7 +500,7 @@ def test_invalid_tls_files_prevent_startup(start_broker, database, ca, server_fi
         assert broker.process.wait(20 * SLOWNESS) != 0
         assert reason in broker.log_text(), changes
         assert "secret" not in broker.log_text()
-        broker.process.returncode = 0  # as it should be
+        broker.process.returncode = 0  # the failure is expected; skip the teardown check
 
 
 def test_plaintext_passwords_on_a_public_address_log_a_warning(start_broker, database, ca, server_files, tmp_path):
@@ -517,7 +515,7 @@ def test_plaintext_passwords_on_a_public_address_log_a_warning(start_broker, dat
     assert warning not in start_broker(database, listen="0.0.0.0:0", **sasl, **tls).log_text()
 
 
-# ---- slots ----------------------------------------------------------------------------------------
+# ---- connection slots ----------------------------------------------------------------------------
 
 
 def test_aborted_handshakes_leak_no_connection_slots(start_broker, database, ca, server_files):
@@ -550,7 +548,7 @@ def test_aborted_handshakes_leak_no_connection_slots(start_broker, database, ca,
     assert broker.descriptors() < before + 10
 
 
-# ---- the client library and the command line ------------------------------------------------------
+# ---- the client library and the command line -----------------------------------------------------
 
 
 @pytest.fixture
@@ -622,7 +620,7 @@ def test_a_password_argument_is_erased_from_the_process_list(tls_broker):
             process.wait()
 
 
-# ---- PostgreSQL over TLS --------------------------------------------------------------------------
+# ---- PostgreSQL over TLS -------------------------------------------------------------------------
 
 
 def test_the_database_is_reached_over_verified_tls(make_cluster, start_broker, ca, untrusted_ca, folder):
@@ -650,4 +648,4 @@ def test_the_database_is_reached_over_verified_tls(make_cluster, start_broker, c
     rejected = start_broker(dsn_with(plain, sslmode="verify-full", sslrootcert=untrusted_ca.certificate), wait=False)
     assert rejected.process.wait(120) != 0
     assert "certificate verify failed" in rejected.log_text()
-    rejected.process.returncode = 0  # as it should be
+    rejected.process.returncode = 0  # the failure is expected; skip the teardown check

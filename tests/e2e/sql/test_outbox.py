@@ -1,4 +1,4 @@
-"""publish() in SQL with brokers beside it: records reach the log, and who waits for them, wherever that is."""
+"""publish() and the outbox relay: records reach the log and wake consumers on every broker."""
 
 import subprocess
 import threading
@@ -13,7 +13,7 @@ from api_client import Api
 from crs2client import BrokerError
 from harness import CLI, SqlSession, sql, wait_until
 
-NEVER_MS = 600_000  # a slow look that no test waits for
+NEVER_MS = 600_000  # a poll interval longer than any test
 
 
 def is_relay(broker):
@@ -34,7 +34,7 @@ def test_a_published_record_wakes_consumers_of_every_broker(database, start_brok
             lambda: all(c.call("LIST_CLUSTER").text.count('"active"') == 2 for c in (one, two)),
             what="the registration of both brokers",
         )
-        for number in range(3):  # while the drainer looks by itself, and when it has to be told
+        for number in range(3):  # both while the relay polls and when it is idle
             pending = [
                 (c, c.send("CONSUME", dict(topic="t", partition=0, offset=number, member="m", wait_ms=25_000)))
                 for c in (one, two)
@@ -104,7 +104,7 @@ def test_the_delay_is_the_age_of_the_oldest_outbox_record(database, start_broker
         wait_until(lambda: broker.metric("pgcursus_outbox_delay_seconds") >= 3600, what="a delay older than the broker")
         holder.run("COMMIT")
     wait_until(lambda: broker.metric("pgcursus_outbox_delay_seconds") == 0, what="no delay")
-    # As if it were loaded from a dump while the broker runs.
+    # Simulate a row restored from a dump while the broker is running.
     sql(
         database,
         "BEGIN; SELECT pgcursus.publish('t', 'k', 'foreign'); UPDATE pgcursus_internal.outbox_records SET xid = '9000000000'; COMMIT",
@@ -142,7 +142,7 @@ def test_no_interface_deletes_the_topic_of_an_outbox(database, start_broker):
 
 
 def publish_until(stop, dsn, name, committed):
-    """Transactions of three records to keys of their own order, every tenth rolled back."""
+    """Publishes transactions of three keyed records and rolls back every tenth."""
     with SqlSession(dsn) as session:
         number = 0
         while not stop.is_set():
@@ -179,7 +179,10 @@ def test_records_are_relayed_once_and_in_order_while_brokers_are_killed(database
         stop.set()
         for publisher in publishers:
             publisher.join(60 * harness.SLOWNESS)
-    wait_until(lambda: sql(database, "SELECT count(*) FROM pgcursus_internal.outbox_records") == [["0"]], what="an empty outbox")
+    wait_until(
+        lambda: sql(database, "SELECT count(*) FROM pgcursus_internal.outbox_records") == [["0"]],
+        what="an empty outbox",
+    )
     rows = sql(database, "SELECT partition, convert_from(payload, 'UTF8') FROM pgcursus.records ORDER BY 1, \"offset\"")
     assert sorted(payload for _, payload in rows) == sorted(payload for list_ in committed for payload in list_)
     last_seen = {}

@@ -1,4 +1,4 @@
-"""Work queues over two nodes: members of share groups, and workers in SQL beside them."""
+"""SRWV share groups on two brokers, together with SQL workers."""
 
 import time
 
@@ -44,7 +44,9 @@ def test_each_record_is_acquired_by_one_member_across_brokers(first, second, mak
 
 
 def test_a_delayed_share_fetch_is_woken_when_a_record_becomes_available(broker, first, second, topic, new_name):
-    """By a record, by another who gives some back, by a lease that runs out, and by a member that leaves, each on the other node."""
+    """The causes are a new record, a release, an expired lease and a member leaving, each outside the fetching
+    broker.
+    """
     group = new_name()
     ann, bob = Worker(first, group, topic), Worker(second, group, topic)
 
@@ -87,7 +89,7 @@ def test_a_partition_named_twice_is_acquired_once(first, topic, new_name):
 
 
 def test_all_waiting_members_get_records_when_there_are_enough(first, second, topic, new_name):
-    """One of them asks, and the others when that one has got some."""
+    """One waiting member polls PostgreSQL at a time. When it gets records, the next one takes over."""
     group = new_name()
     workers = [Worker(connection, group, topic) for connection in (first, second) for _ in range(10)]
     waiting = [(worker, worker.begin(wait_ms=60000)) for worker in workers]

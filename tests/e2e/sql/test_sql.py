@@ -1,4 +1,4 @@
-"""SQL beside CRS2: both see the same records, and a SQL publish counts exactly when it commits."""
+"""SQL and CRS2 see the same records, and publish_now() takes effect at commit."""
 
 import json
 import time

@@ -1,4 +1,4 @@
-"""Key-value buckets over two nodes, and from SQL."""
+"""Key-value buckets through two brokers and SQL."""
 
 import threading
 import time
@@ -33,7 +33,7 @@ def make_bucket(first, new_name):
 
 
 def test_a_watch_gets_every_change_once_and_in_order(broker, second_broker, first, second, make_bucket):
-    """Two nodes and an SQL session change a bucket at the same time; another watch is for one key."""
+    """Two brokers and an SQL session write to a bucket concurrently. A third watch covers a single key."""
     bucket, each = make_bucket(max_history=3), 100
     for connection in first, second:
         connection.call("kv_watch", bucket=bucket)
@@ -70,14 +70,14 @@ def test_a_watch_gets_every_change_once_and_in_order(broker, second_broker, firs
 
 
 def test_pipelined_puts_are_applied_in_order(broker, first, make_bucket):
-    """Also when an application holds the bucket meanwhile, and when a long value is among them."""
+    """The order holds while an application locks the bucket, and when one of the values is large."""
     bucket = make_bucket(max_history=100)
     values = [bytes(200_000) if number == 20 else b"%d" % number for number in range(40)]
     with SqlSession(broker.dsn) as application:
         application.run("BEGIN")
         application.run(f"SELECT pgcursus.kv_put('{bucket}', 'other', '')")
         requests = [first.begin("kv_put", bucket=bucket, key="k", value=value) for value in values[:10]]
-        time.sleep(0.1)  # the first of them has met the application
+        time.sleep(0.1)  # lets the first put block on the lock
         requests += [first.begin("kv_put", bucket=bucket, key="k", value=value) for value in values[10:]]
         application.run("COMMIT")
     for request in requests:
@@ -105,7 +105,9 @@ def test_large_puts_to_a_locked_bucket_block_no_other_requests(broker, first, ma
 def test_a_watch_ends_on_unsubscribe_or_bucket_deletion(first, second, make_bucket):
     bucket = make_bucket()
     watch = bytes.fromhex(first.call("kv_watch", bucket=bucket)["watch_id"])
-    dotnet = (watch[3::-1] + watch[5:3:-1] + watch[7:5:-1] + watch[8:]).hex()  # as Guid.ToString("N") has it
+    dotnet = (
+        watch[3::-1] + watch[5:3:-1] + watch[7:5:-1] + watch[8:]
+    ).hex()  # the byte order of .NET's Guid.ToString("N")
     assert first.call("unsubscribe", subscription_id=dotnet.upper())["removed"] is True
     other = bytes.fromhex(first.call("kv_watch", bucket=bucket)["watch_id"])
     dotnet = (other[3::-1] + other[5:3:-1] + other[7:5:-1] + other[8:]).hex()
@@ -165,7 +167,5 @@ def test_listing_a_large_bucket_uses_one_database_connection(broker, first, make
     )
     for _ in range(6):
         first.begin("kv_list_keys", bucket=bucket)
-    busy = (
-        "SELECT count(*) FROM pg_stat_activity WHERE state = 'active' AND query LIKE '/* broker %pgcursus_internal.list_keys%'"
-    )
+    busy = "SELECT count(*) FROM pg_stat_activity WHERE state = 'active' AND query LIKE '/* broker %pgcursus_internal.list_keys%'"
     assert max(sql(broker.dsn, (busy + ";\n") * 50)) == ["1"]

@@ -1,4 +1,4 @@
-"""Objects over two nodes, and from SQL."""
+"""Object stores through two brokers and SQL."""
 
 import collections
 import threading
@@ -31,7 +31,7 @@ def store(first, new_name):
 
 
 def test_an_object_is_the_same_on_every_broker_and_in_sql(broker, first, second, store):
-    data = bytes(range(251)) * 8000  # several pieces
+    data = bytes(range(251)) * 8000  # several parts
     info = first.call("obj_put_object", store=store, name="é/1", content_type="x/y", data=data)
     assert (info["size"], info["chunks"], info["content_type"]) == (len(data), 16, "x/y")
     assert second.call("obj_get_object", store=store, name="é/1") == dict(info, data=data)
@@ -62,7 +62,7 @@ def test_an_object_is_the_same_on_every_broker_and_in_sql(broker, first, second,
 
 
 def test_a_reader_gets_the_old_object_or_the_new_one(broker, second_broker, first, store):
-    """While two nodes replace it, by one and by several pieces."""
+    """Two brokers replace the object concurrently, one with a single part and one with several."""
     over = threading.Event()
 
     def replace(address, number):

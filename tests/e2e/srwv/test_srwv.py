@@ -1,4 +1,4 @@
-"""The native protocol of Surgewave over two nodes, and beside the other protocols."""
+"""SRWV, Surgewave's native protocol, on two brokers and together with the other protocols."""
 
 import json
 import struct
@@ -21,7 +21,7 @@ def values(response):
     return [record["value"] for record in response["records"]]
 
 
-# ---- records ----------------------------------------------------------------------------------------------
+# ---- records -------------------------------------------------------------------------------------
 
 
 @pytest.mark.smoke
@@ -66,7 +66,7 @@ def test_a_record_is_the_same_in_every_protocol(broker, second, client, topic):
 
 
 def test_long_polls_do_not_block_later_requests_on_the_connection(first, second, topic):
-    """Long polls, and behind them on the same connection a request that is large."""
+    """A large request follows 100 long polls on the same connection."""
     waiting = [first.begin("fetch", topic=topic, offset=1, max_wait_ms=60000) for _ in range(100)]
     big = bytes(300000)
     assert first.call("produce", topic=topic, records=[(None, big)])["base_offset"] == 0
@@ -76,7 +76,7 @@ def test_long_polls_do_not_block_later_requests_on_the_connection(first, second,
 
 
 def test_produces_of_a_connection_keep_their_order(first, new_name):
-    """Also when the topic has to be made for the first of them, and when nobody waits for answers."""
+    """The order holds when the first request creates the topic, and for requests without a response."""
     topic, texts = new_name(), [str(number).encode() for number in range(200)]
     numbers = [first.begin("produce", topic=topic, records=[(None, text)]) for text in texts[:100]]
     assert [first.finish(number)["base_offset"] for number in numbers] == list(range(100))
@@ -104,7 +104,7 @@ def test_fetch_skips_deleted_records(first, topic):
     ), "the offset is capped at the log end"
 
 
-# ---- subscriptions ----------------------------------------------------------------------------------------
+# ---- subscriptions -------------------------------------------------------------------------------
 
 
 def test_a_subscription_is_limited_by_its_credit(first, second, make_topic):
@@ -117,7 +117,7 @@ def test_a_subscription_is_limited_by_its_credit(first, second, make_topic):
         max_bytes_per_push=100,
     )
     seen = []
-    for number in range(4):  # each takes more than the credit that is left
+    for number in range(4):  # each record exceeds the remaining credit
         second.call("produce", topic=topic, partition=number % 2, records=[(None, b"%d" % number * 200)])
         push = first.push(5 if number == 0 else 0.1)
         if push:
@@ -141,11 +141,11 @@ def test_a_subscription_is_limited_by_its_credit(first, second, make_topic):
     assert first.call("unsubscribe", subscription_id="s")["removed"] is False
 
 
-# ---- groups -----------------------------------------------------------------------------------------------
+# ---- groups --------------------------------------------------------------------------------------
 
 
 class Member:
-    """Joins, and when it leads gives each member a number."""
+    """A group member. As the leader it assigns each member its index."""
 
     def __init__(self, client, group, member_id=None):
         self.client, self.group, self.id, self.generation = client, group, member_id, 0
@@ -191,7 +191,7 @@ def test_members_on_two_brokers_rebalance(first, second, new_name):
     assert one.join() == [one.id], "a single member joins without waiting"
     two.begin()
     wait_until(lambda: one.heartbeat() == 11, what="the rebalance")
-    # Its leader has not given out anything yet, and does it now: nobody is refused, and the next generation begins all the same.
+    # The leader's late SyncGroup succeeds, and the next generation still begins.
     assert first.finish(one.sync([one.id]))["assignment"] == b"0"
     members = one.join()
     assert two.finish() == []
@@ -211,7 +211,7 @@ def test_a_member_that_disconnects_while_joining_is_removed(first, second_broker
     with Client(second_broker.listen) as passing:
         Member(passing, one.group).begin()
         wait_until(lambda: one.heartbeat() == 11, what="a second member")
-    first.socket.settimeout(10)  # less than the group would wait for the other
+    first.socket.settimeout(10)  # shorter than the rebalance timeout
     wait_until(lambda: one.join() == [one.id], what="a group of one")
 
 
@@ -242,7 +242,7 @@ def test_a_group_changes_its_protocol_and_keeps_its_offsets(broker, first, topic
     assert sql(broker.dsn, f"SELECT committed, lag FROM pgcursus.group_lag WHERE topic = '{topic}'") == [["4", "5"]]
 
 
-# ---- administration ---------------------------------------------------------------------------------------
+# ---- administration ------------------------------------------------------------------------------
 
 
 def test_broker_configs_are_read_only(first, topic):
@@ -315,7 +315,7 @@ def test_compaction_and_integrity_checks_run_on_request(first, second, new_name)
 
 
 def test_client_telemetry_is_stored_as_records(first, second):
-    """Where somebody has made the topic for them."""
+    """Telemetry is collected only if the topic _client_telemetry exists."""
     name, push = "_client_telemetry", {"compression_type": 4, "metrics": b"otlp", "terminating": True}
     subscription = first.call("get_telemetry_subscriptions", client_instance_id="00" * 16)
     own = subscription["client_instance_id"]
@@ -337,11 +337,11 @@ def test_client_telemetry_is_stored_as_records(first, second):
     first.call("delete_topic", name=name)
 
 
-# ---- who may ----------------------------------------------------------------------------------------------
+# ---- authorization -------------------------------------------------------------------------------
 
 
 def test_authentication_and_permissions_are_enforced(start_broker, database, tmp_path, scratch):
-    """All of it inside TLS, where the first four bytes decide as well."""
+    """Runs over TLS, where the protocol is also detected from the first four bytes."""
     users = tmp_path / "users.yaml"
     users.write_text(json.dumps(USERS))
     ca = CertificateAuthority(tmp_path / "certificates")
@@ -376,7 +376,7 @@ def test_authentication_and_permissions_are_enforced(start_broker, database, tmp
         assert rejections() == [0, 0, 7, 7, 19, 7, 7, 7, 7, 7]
         assert client.error_code("fetch", topic="missing") == 7, "auto-creation requires permission"
 
-        # To ACLs a bucket is the topic _kv_NAME, also while somebody watches it.
+        # ACLs treat a bucket as the topic _kv_NAME, and they also apply to open watches.
         sql(database, "SELECT pgcursus.create_bucket('b')")
         assert [client.error_code("kv_get", bucket="b", key="k"), client.error_code("kv_put", bucket="b", key="k")] == [
             122,
@@ -393,7 +393,7 @@ def test_authentication_and_permissions_are_enforced(start_broker, database, tmp
 
 
 def test_a_topic_that_is_named_several_times_is_described_once(broker, first, topic, new_name):
-    """In every protocol: else a small request would be answered with gigabytes."""
+    """Otherwise a small request could cause a response of gigabytes."""
     kafka = kafka_wire.Client(broker.listen)
     other = new_name()
     assert [

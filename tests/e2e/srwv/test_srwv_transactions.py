@@ -1,4 +1,4 @@
-"""Transactions of the native protocol of Surgewave: those of a connection, and those whose writes wait in the database."""
+"""SRWV transactions: those bound to a connection, and cross-topic transactions, which buffer writes in the database."""
 
 import os
 import signal
@@ -13,7 +13,7 @@ FENCED, UNKNOWN, NOT_OPEN, TIMED_OUT = 30, 31, 32, 35
 
 
 def begin(client, name, **last):
-    """What every later request says of the session."""
+    """Sends InitProducerId and returns the fields that identify the producer in later requests."""
     response = client.call(
         "init_producer_id", transactional_id=name, **{"producer_id": -1, "producer_epoch": -1, **last}
     )
@@ -38,11 +38,11 @@ def errors(response):
     return [[partition["error_code"] for partition in topic["partitions"]] for topic in response["topics"]]
 
 
-# ---- transactions of a connection -------------------------------------------------------------------------
+# ---- transactions bound to a connection ----------------------------------------------------------
 
 
 def test_a_connection_carries_one_transaction_after_another(first, second, make_topic, new_name):
-    """InitProducerId, AddPartitionsToTxn and AddOffsetsToTxn each bind it; requests leave without waiting for answers."""
+    """InitProducerId, AddPartitionsToTxn and AddOffsetsToTxn each bind the transaction. Requests are pipelined."""
     topic, group, session = make_topic(2), new_name(), begin(first, new_name())
     for number, commit in enumerate((True, False, True)):
         if number == 1:
@@ -182,7 +182,10 @@ def test_transaction_errors_have_the_specified_codes(broker, first, topic, new_n
     assert errors(first.call("txn_offset_commit", **session, **stage(-1, topic, group))) == [[8]]
 
     put(first, topic, b"late")
-    sql(broker.dsn, f"UPDATE pgcursus_internal.transaction_states SET deadline = now() WHERE transactional_id = '{name}'")
+    sql(
+        broker.dsn,
+        f"UPDATE pgcursus_internal.transaction_states SET deadline = now() WHERE transactional_id = '{name}'",
+    )
     assert first.error_code("produce", topic=topic, records=[(None, b"later")]) == TIMED_OUT
     assert first.error_code("end_txn", commit=True, **session) == TIMED_OUT
     assert first.call("end_txn", commit=False, **session) == {
@@ -223,7 +226,7 @@ def test_transactions_are_listed_and_described(first, second, make_topic, new_na
     assert listed() == [session | {"state": "CompleteAbort"}]
 
 
-# ---- cross-topic transactions -----------------------------------------------------------------------------
+# ---- cross-topic transactions --------------------------------------------------------------------
 
 
 def write(client, transaction, topic, value, partition=0, key=None):
@@ -233,7 +236,7 @@ def write(client, transaction, topic, value, partition=0, key=None):
 
 
 def test_writes_to_several_topics_appear_together(first, second, make_topic, new_name):
-    """Begun on one node, committed on another; a topic that is missing is made, as by Produce."""
+    """The transaction begins on one broker and commits on another. A missing topic is created, as for Produce."""
     topics = make_topic(2), new_name()
     transaction = first.call("cross_topic_txn_begin", producer_id="me")["transaction_id"]
     sent = [
@@ -289,17 +292,20 @@ def test_cross_topic_transaction_errors_have_the_specified_codes(broker, first, 
     first.call("cross_topic_txn_abort", transaction_id=aborted)
     assert first.error_code("cross_topic_txn_commit", transaction_id=aborted) == 101
     write(first, transaction, topic, b"x")
-    sql(broker.dsn, f"UPDATE pgcursus_internal.srwv_transactions SET deadline = now() WHERE transaction_id = '{transaction}'")
+    sql(
+        broker.dsn,
+        f"UPDATE pgcursus_internal.srwv_transactions SET deadline = now() WHERE transaction_id = '{transaction}'",
+    )
     assert first.error_code("cross_topic_txn_add_write", transaction_id=transaction, topic=topic, value=b"") == 102
     assert first.error_code("cross_topic_txn_commit", transaction_id=transaction) == 102
     assert seen(first, topic) == []
 
 
-# ---- a node that dies between request and answer ----------------------------------------------------------
+# ---- broker failure before the response ----------------------------------------------------------
 
 
 def test_a_commit_with_a_lost_response_can_be_retried_on_another_broker(database, start_broker):
-    """The first node is killed when both commits are done, and before it can say so."""
+    """The first broker is killed after both transactions have committed and before it responds."""
     first, second = start_broker(database, append_lock_timeout_ms=30000), start_broker(database)
     with Client(first.listen) as own, Client(first.listen) as cross, SqlSession(database) as application:
         put(own, "t", b"own")

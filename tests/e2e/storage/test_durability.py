@@ -1,4 +1,4 @@
-"""With a synchronous standby, nothing is acknowledged that the standby lacks: not even a retry that finds its work done."""
+"""A change is acknowledged only once the synchronous standby has it, even if a retry finds it already applied."""
 
 import concurrent.futures
 import contextlib
@@ -46,7 +46,7 @@ def silent(standby):
 
 @contextlib.contextmanager
 def cancelled_waits(primary):
-    """Meanwhile every wait for the standby is cancelled, which leaves its commit visible on the primary alone."""
+    """Cancels every wait for the standby, which makes the commit visible on the primary alone."""
     done = threading.Event()
 
     def cancel():
@@ -86,7 +86,7 @@ def srwv(request, success, **fields):
 
 
 def prepare_changes(broker):
-    """Name -> function that sends a change to a broker and tells whether a client would take the response for success."""
+    """Returns name -> function that sends a change to a broker and returns whether a client would see success."""
     with broker.client() as client, srwv_wire.Client(broker.listen) as surgewave:
         for topic in ("ended", "open", "idempotent", "consumed", "gone", "gone-srwv", "gone-crs2"):
             client.call("CREATE", topic=topic, partitions=1)
@@ -173,7 +173,7 @@ def test_a_retry_on_another_broker_is_acknowledged_only_when_the_standby_has_the
 
 
 def psql(dsn, statement):
-    """Its warnings."""
+    """Runs a statement and returns its warnings."""
     return subprocess.run(["psql", "-X", dsn, "-c", statement], capture_output=True, text=True, check=True).stderr
 
 

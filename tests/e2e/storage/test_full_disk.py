@@ -44,7 +44,7 @@ def small_database(primary, scratch):
 
 
 def publish(client, topic, size):
-    """Whether there was room for two records of this size."""
+    """Publishes two records of this size. Returns False if the disk is full."""
     try:
         client.publish_batch(Batch(topic, records=[Record(os.urandom(size)) for _ in range(2)]))
         return True
@@ -55,7 +55,7 @@ def publish(client, topic, size):
 
 @contextlib.contextmanager
 def retrying_producer(broker):
-    """Takes whatever space becomes free, up to 4 MB."""
+    """Runs a producer that uses any space that becomes free, up to 4 MB."""
     stop = threading.Event()
 
     def produce():
@@ -73,9 +73,7 @@ def retrying_producer(broker):
         thread.join()
 
 
-TRIM = (
-    "SELECT pgcursus_internal.trim_partitions(ARRAY[log_id], '{{0}}', ARRAY[{}]) FROM pgcursus.partitions WHERE topic = 'large'"
-)
+TRIM = "SELECT pgcursus_internal.trim_partitions(ARRAY[log_id], '{{0}}', ARRAY[{}]) FROM pgcursus.partitions WHERE topic = 'large'"
 REMOVALS = {
     "delete": "SELECT pgcursus_internal.delete_topic('large', false)",
     "truncate": "SELECT pgcursus_internal.truncate_topic('large', 1)",
@@ -100,7 +98,7 @@ def test_removing_records_frees_a_full_disk(small_database, start_broker, scratc
         small_database,
         "ALTER TABLE pgcursus_internal.record_batches_1 SET (autovacuum_enabled = off, toast.autovacuum_enabled = off)",
     )
-    # PostgreSQL may refuse a new session on a full disk.
+    # PostgreSQL may reject a new connection on a full disk.
     with broker.client() as client, SqlSession(small_database) as administrator:
         for topic in "large", "tiny", "eager":
             client.call("CREATE", topic=topic, partitions=1)

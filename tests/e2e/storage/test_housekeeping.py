@@ -1,4 +1,4 @@
-"""Housekeeping: one node does it, another takes over when that node dies, and it leaves nothing of a removed log."""
+"""The housekeeping leader: election, takeover and removal of deleted logs."""
 
 import re
 import urllib.request
@@ -10,7 +10,7 @@ from harness import sql, wait_until
 
 
 def metric(broker, name, task=None):
-    """The value of a metric, None when the broker does not show it."""
+    """Returns the value of a metric, or None if it is not exported."""
     with urllib.request.urlopen(f"http://{broker.http}/metrics", timeout=60) as response:
         text = response.read().decode()
     label = re.escape('{task="%s"}' % task) if task else ""
@@ -28,7 +28,7 @@ def brokers(database, start_broker):
 
 
 def leader_of(brokers):
-    """The one of them that keeps house, and the others."""
+    """Returns the housekeeping leader and a list of the other brokers."""
     wait_until(
         lambda: sum(map(is_housekeeping_leader, brokers)) == 1,
         10 * harness.SLOWNESS,
@@ -39,7 +39,7 @@ def leader_of(brokers):
 
 
 def leave_a_removed_log(broker, records=50):
-    """The rows of a log that no topic has; its id."""
+    """Creates a log with records, marks it as removed and returns its id."""
     with broker.client() as client:
         client.call("CREATE", topic="gone", partitions=2)
         for number in range(records):
@@ -102,7 +102,9 @@ def test_a_lost_housekeeping_connection_is_replaced(brokers):
         "SELECT pg_terminate_backend(pid) FROM pg_locks"
         " WHERE locktype = 'advisory' AND (classid, objid, objsubid) = (1885823843, 2, 2)",
     )
-    wait_until(lambda: any("lost the housekeeping connection" in e["message"] for e in leader.events()), what="the loss")
+    wait_until(
+        lambda: any("lost the housekeeping connection" in e["message"] for e in leader.events()), what="the loss"
+    )
     leader, (other,) = leader_of(brokers)
     wait_until_removed(leader.dsn, leave_a_removed_log(other))
     with leader.client() as client:

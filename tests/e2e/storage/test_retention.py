@@ -1,4 +1,4 @@
-"""Retention and compaction on running brokers: what clients see of records that are gone, and what outlives them."""
+"""Retention and compaction as clients see them."""
 
 import contextlib
 import os
@@ -20,12 +20,12 @@ SETTINGS = dict(
     log_compaction_check_interval_ms=50,
     log_min_cleanable_dirty_ratio=0.01,
 )
-SIZE = 100  # of a record, so that three make a segment
+SIZE = 100  # bytes per record; three fill a segment
 
 
 @pytest.fixture
 def brokers(database, start_broker):
-    """Two nodes with small segments."""
+    """Two brokers with small segments."""
     return [start_broker(database, **SETTINGS) for _ in range(2)]
 
 
@@ -71,7 +71,7 @@ def test_offsets_removed_by_retention_are_out_of_range_on_every_broker(brokers, 
     with brokers[0].client() as one, brokers[1].client() as two:
         one.call("CREATE", topic=topic, partitions=1)
         fill(one, topic, 0, 10)
-        for client in (one, two):  # both have all of it in memory now
+        for client in (one, two):  # fills both tail caches
             assert numbers(client.consume_all(topic)) == list(range(10))
         one.call("CREATE", topic=topic, retention_bytes=4 * SIZE)
         wait_for_earliest(one, topic, 6)
@@ -115,7 +115,6 @@ def test_offsets_removed_by_retention_are_out_of_range_on_every_broker(brokers, 
 
 
 def test_full_retention_keeps_the_end_offset_producer_state_and_committed_offsets(start_broker, database, new_name):
-    # CASES 7 and 13.
     broker = start_broker(database, log_segment_roll_ms=1, log_retention_bytes=1, producer_state_ttl_ms=1, **SETTINGS)
     topic = new_name()
     with broker.client() as client:
@@ -180,7 +179,7 @@ def test_retention_stops_at_an_open_transaction(brokers, new_name):
 
 
 def keyed(topic, *pairs, **more):
-    """A batch of an idempotent producer: (key, value, sequence)."""
+    """Returns an idempotent batch of (key, value, sequence) records."""
     records = [Record(value, key=key, producer_id=b"p", seq_num=number, epoch=1) for key, value, number in pairs]
     return Batch(topic, records=records, acks="all", idempotent=True, **more)
 
@@ -224,7 +223,7 @@ def test_every_broker_serves_the_compacted_log(brokers, new_name):
             "12",
         ]
         assert offsets(one, topic) == {"earliest": 0, "latest": 13, "leo": 13, "hwm": 13}
-        # Nothing of the producer was forgotten.
+        # Compaction has kept the producer state.
         assert two.publish_batch(keyed(topic, (b"a", b"1", 1)))["last_offset"] == 0
         assert two.publish_batch(keyed(topic, (b"k", b"0" * 290, 10)))["last_offset"] == 11
         assert two.publish_batch(keyed(topic, (b"n", b"n", 11)))["last_offset"] == 13
@@ -263,7 +262,7 @@ def test_retention_loses_no_retained_record_when_the_leader_is_killed(brokers, n
         load.stop()
         assert not load.wrong, load.wrong[:3]
         for partition in range(2):
-            # It may go on while we read.
+            # Wait for retention to finish, so that it does not race with the reads.
             wait_until(
                 lambda: sql(
                     other.dsn,
@@ -306,7 +305,11 @@ def test_merging_small_rows_during_rotation_is_invisible_to_clients(database, st
         before = responses(broker)
         assert numbers(before[0]) == list(range(7, 30)) and all(before)
         client.publish_batch(Batch("passing", records=[Record(os.urandom(1 << 18)) for _ in range(5)]))
-        wait_until(lambda: sql(database, "SELECT pgcursus_internal.newest_batches_table()") == [["2"]], what="the rotation")
+        wait_until(
+            lambda: sql(database, "SELECT pgcursus_internal.newest_batches_table()") == [["2"]], what="the rotation"
+        )
         client.call("DELETE", topic="passing")
-    wait_until(lambda: sql(database, "SELECT record_count FROM pgcursus_internal.record_batches") == [["30"]], what="one row")
+    wait_until(
+        lambda: sql(database, "SELECT record_count FROM pgcursus_internal.record_batches") == [["30"]], what="one row"
+    )
     assert responses(start_broker(database)) == before

@@ -9,7 +9,7 @@ from harness import SqlSession, dsn_with, sql, wait_until
 
 OLD_SNAPSHOT = "BEGIN ISOLATION LEVEL REPEATABLE READ; SELECT pg_export_snapshot()"
 LOG = "(SELECT log_id FROM pgcursus_internal.topic_definition('kept'))"
-# Each finds 3 in a snapshot from before the records have moved.
+# Each query returns 3 in a snapshot taken before the records are moved.
 READERS = [
     "SELECT count(*) FROM pgcursus.read('kept', 0)",
     "SELECT count(*) FROM pgcursus.read_text('kept', 0)",
@@ -47,7 +47,7 @@ def standby(primary, scratch):
 
 @pytest.fixture
 def source(primary):
-    """A database with three records in the closed slice 1, and no broker."""
+    """A database without a broker, with three records in the closed storage table 1."""
     dsn = primary.create_database()
     subprocess.run([harness.BUILD / "pgcursusd", "migrate", "--database", dsn], check=True, capture_output=True)
     sql(
@@ -65,14 +65,14 @@ def source(primary):
 
 
 def advance_rotation(dsn):
-    """Runs the steps of slice 1 as far as they go, and returns its state."""
+    """Advances the rotation of storage table 1 as far as possible and returns the table's state."""
     step = """UPDATE pgcursus_internal.storage_tables SET due_at = '-infinity' WHERE due_at < 'infinity';
               SELECT FROM pgcursus_internal.maintain_storage_tables(1e9::bigint, 0, 168, -1, 1e9::bigint, 1e9::bigint);"""
     return sql(dsn, step * 10 + "SELECT state FROM pgcursus_internal.storage_tables WHERE slice = 1")[-1][0]
 
 
 def replica_of(dsn, standby):
-    """The same database on the standby, once that has caught up."""
+    """Waits for the standby to catch up and returns the connection string of the same database there."""
     [[name, position]] = sql(dsn, "SELECT current_database(), pg_logical_emit_message(true, 'test', '')")
     wait_until(lambda: sql(standby, f"SELECT pg_last_wal_replay_lsn() >= '{position}'") == [["t"]], what="the standby")
     return dsn_with(standby, dbname=name)
@@ -92,7 +92,7 @@ def results(session):
 
 def test_a_standby_without_feedback_gets_an_error_from_every_reader(primary, standby, source):
     configure(standby, hot_standby_feedback="off", primary_slot_name="")
-    # The open transaction prevents pruning, whose replay would end the standby's session before it could ask.
+    # The open transaction prevents pruning, whose replay would terminate the standby's session before the query.
     with SqlSession(primary.dsn) as writer:
         writer.run("BEGIN; SELECT pg_current_xact_id()")
         with SqlSession(replica_of(source, standby)) as reader, SqlSession(replica_of(source, standby)) as delayed:

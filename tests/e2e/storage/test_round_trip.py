@@ -1,5 +1,7 @@
-"""Seeded random records, written by every protocol and read by every protocol: they come back as they were sent, as far as
-the reader's protocol can express them. ROUND_TRIP_SEED chooses other records."""
+"""Writes seeded random records with every protocol and reads them back with every protocol.
+
+A record must be unchanged as far as the reading protocol can represent it. ROUND_TRIP_SEED sets the seed.
+"""
 
 import base64
 import contextlib
@@ -78,16 +80,16 @@ CODECS = [
 ]
 
 
-# ---- the model --------------------------------------------------------------------------------------------
+# ---- the model -----------------------------------------------------------------------------------
 
 
 @dataclasses.dataclass
 class Sent:
     key: bytes
     value: bytes
-    timestamp: int = None  # None: the time of appending counts
+    timestamp: int = None  # None means the append time
     headers: list = dataclasses.field(default_factory=list)
-    fields: dict = dataclasses.field(default_factory=dict)  # CRS2's and SQL's, by the names in FIELDS
+    fields: dict = dataclasses.field(default_factory=dict)  # CRS2 and SQL fields, named as in FIELDS
     appended_ms: int = None
 
     @property
@@ -96,7 +98,7 @@ class Sent:
 
     @property
     def all_headers(self):
-        """For Kafka and SRWV: the record's own, then the fields that these do not contain."""
+        """The headers that Kafka and SRWV return: the record's own, then one for each field that they do not cover."""
         own = fields_of(self.headers)
         return self.headers + [
             ("cursus-" + name.replace("_", "-"), str(self.fields[name]).encode())
@@ -106,7 +108,7 @@ class Sent:
 
     @property
     def header_object(self):
-        """For SQL and CRS2: the last of each name, without those that repeat a field."""
+        """The headers that SQL and CRS2 return: the last of each name, except those that duplicate a field."""
 
         def encoded(data):
             return base64.b64encode(data).decode()
@@ -140,7 +142,7 @@ def fields_of(headers):
     return fields
 
 
-# ---- writers and readers ----------------------------------------------------------------------------------
+# ---- writers and readers -------------------------------------------------------------------------
 
 
 class Log:
@@ -415,7 +417,7 @@ def check_sql_and_console(broker, topic, records):
                 r.fields.get("metadata"),
             ]
         )
-    # The time of appending has microseconds.
+    # The append time has microsecond precision.
     assert [[*row[:3], int(row[3] // 1), *row[4:]] for row in (json.loads(text) for [text] in rows)] == want
     shown = Api(broker).get(f"/topics/{topic}/records", limit=500)["records"]
     assert sorted(r["offset"] for r in shown) == sorted(records)
@@ -438,7 +440,7 @@ def offsets_in(broker, topic):
 
 
 def delete_records(broker, log):
-    """Cuts the log in the middle of a stored row, and returns the records that remain."""
+    """Trims the log in the middle of a stored row and returns the remaining records."""
     [[offset]] = sql(
         broker.dsn,
         f"""SELECT min(b.base_offset) + 1 FROM pgcursus_internal.record_batches b
@@ -452,7 +454,7 @@ def delete_records(broker, log):
     return {at: record for at, record in log.records.items() if at >= int(offset)}
 
 
-# ---- tests ------------------------------------------------------------------------------------------------
+# ---- tests ---------------------------------------------------------------------------------------
 
 
 def test_records_round_trip_through_the_tail_cache_and_the_database(broker, second_broker, new_name):
@@ -473,7 +475,9 @@ def test_records_round_trip_after_rows_are_moved_merged_and_trimmed(database, st
     )
     log = Log(broker, "kept").fill()
     wait_until(
-        lambda: sql(database, "SELECT max(measured_offset) > %d FROM pgcursus_internal.cleaner_states" % max(log.records))
+        lambda: sql(
+            database, "SELECT max(measured_offset) > %d FROM pgcursus_internal.cleaner_states" % max(log.records)
+        )
         == [["t"]],
         what="the segment, within which rows are merged",
     )
@@ -482,7 +486,9 @@ def test_records_round_trip_after_rows_are_moved_merged_and_trimmed(database, st
         client.publish_batch(
             crs2client.Batch("passing", records=[crs2client.Record(os.urandom(1 << 18)) for _ in range(5)])
         )
-        wait_until(lambda: sql(database, "SELECT pgcursus_internal.newest_batches_table()") == [["2"]], what="the rotation")
+        wait_until(
+            lambda: sql(database, "SELECT pgcursus_internal.newest_batches_table()") == [["2"]], what="the rotation"
+        )
         client.call("DELETE", topic="passing")
     wait_until(
         lambda: sql(database, "SELECT 1 FROM pgcursus_internal.record_batches WHERE append_delays IS NOT NULL"),
@@ -511,7 +517,7 @@ def test_records_round_trip_after_compaction(database, start_broker):
 
 @pytest.mark.parametrize("rejecter", ["kafka", "sql"])
 def test_records_round_trip_through_share_fetches_and_dead_letters(broker, second_broker, new_name, rejecter):
-    """A broker appends dead letters itself; those of SQL workers are staged first."""
+    """A broker appends dead letters directly. Those of SQL workers pass through the outbox."""
     log, group = Log(broker, new_name()).fill(), new_name()
     if rejecter == "sql":
         sql(
