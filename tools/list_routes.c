@@ -63,7 +63,7 @@ static void print_console_api(void) {
       "Parameters outside the path go in the query string or, for `POST` and `PATCH`, in a JSON "
       "object body with `Content-Type: application/json`. A response is a JSON object, or empty "
       "(204). An error has a code in `error` and a description in `message`. For access control, "
-      "see [security.md](../operations/security.md#the-console).");
+      "see [security.md](../operations/security.md#console).");
   print_routes(&console_api);
 }
 
