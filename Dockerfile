@@ -25,8 +25,8 @@ USER pgcursus
 ENV PGCURSUS_LISTEN=*:9000 PGCURSUS_HTTP=*:9080
 EXPOSE 9000 9080
 STOPSIGNAL SIGTERM
-# One process, without children: the broker, being the first one, would inherit them and never look after them.
+# The check starts no child process: the broker is PID 1, and would inherit it without reaping it.
 HEALTHCHECK --interval=5s --timeout=3s --start-period=2m --retries=3 CMD ["bash", "-c", \
   "exec 3<>/dev/tcp/127.0.0.1/9080 && printf 'GET /ready HTTP/1.0\\r\\n\\r\\n' >&3 && read -r _ status _ <&3 && [ $status = 200 ]"]
-# Nodes need names of their own, and a container's name is one.
+# Each broker needs a unique id. The default is the container's host name.
 ENTRYPOINT ["/bin/sh", "-c", "PGCURSUS_BROKER_ID=${PGCURSUS_BROKER_ID:-${PGCURSUS_NODE_ID:-$(hostname)}} exec pgcursusd \"$@\"", "pgcursusd"]

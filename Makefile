@@ -1,9 +1,9 @@
-# pgcursus: every habit is a target.  `make help` lists them.
+# Builds, tests and installs pgcursus. `make help` lists the targets.
 
 SHELL      := /bin/bash
 .SHELLFLAGS := -o pipefail -ec
 MAKEFLAGS  += --no-builtin-rules
-# All processors, unless -j says otherwise: to this make, or to one that has started it. What `clean` removes cannot be built meanwhile.
+# Use all CPUs, unless this make or its parent has -j. `clean` must not run in parallel with a build.
 ifeq ($(findstring -j,$(shell echo "$$MAKEFLAGS"))$(filter clean,$(MAKECMDGOALS)),)
 MAKEFLAGS  += -j$(shell nproc)
 endif
@@ -69,7 +69,7 @@ UNIT_SUPPORT   := $(filter-out %/append_fixture.c,$(wildcard tests/unit/support/
 SQL_FILES      := $(shell find sql -name '*.sql' | LC_ALL=C sort)
 PAGE_FILES     := index.html $(addprefix assets/,icon.svg main.js style.css theme.js)
 
-# Protocols with a table of their messages: structs and layouts are made of it.
+# Structs and layouts are generated for the protocols that have a message table.
 MESSAGES       := $(patsubst broker/protocol/%/wire/messages.tsv,%_messages.h,$(wildcard broker/protocol/*/wire/messages.tsv))
 
 object = $(patsubst %.c,$(BUILD)/obj/%.o,$(1))
@@ -78,7 +78,7 @@ LIBRARY_OBJECTS := $(patsubst %.c,$(BUILD)/obj/library/%.o,$(LIBRARY_SOURCES))
 CLI_OBJECTS     := $(call object,$(CLI_SOURCES)) $(BUILD)/obj/gen/command_fields.o
 UNIT_PROGRAMS   := $(patsubst tests/unit/%.c,$(BUILD)/tests/%,$(UNIT_SOURCES))
 
-# This one decides which allocation fails.
+# This test makes allocations fail.
 $(BUILD)/tests/library/test_memory: LDFLAGS += -Wl,--wrap=malloc,--wrap=calloc,--wrap=realloc
 
 .PHONY: build
@@ -91,7 +91,7 @@ endef
 $(BUILD)/obj/%.o: %.c | $(MESSAGES:%=$(BUILD)/gen/%)
 	$(compile)
 
-# The client library may be a shared one, and must not end the programs that use it, as a failed assertion would.
+# The client library may be linked dynamically, and must not abort its host program on a failed assertion.
 $(BUILD)/obj/library/%.o: CFLAGS += -fPIC -DNDEBUG
 $(BUILD)/obj/library/%.o: %.c
 	$(compile)
@@ -103,7 +103,7 @@ $(BUILD)/gen/sql_files.c: tools/embed-sql tools/embed-files tools/sql-comments $
 	$(call say,SQL,$@)mkdir -p $(@D)
 	$(Q)tools/embed-sql sql > $@.tmp && mv $@.tmp $@
 
-# The console's pages. Its modules become one file: a browser takes longer to ask for eighteen than to run them.
+# The console's modules are bundled into one file, which loads faster.
 $(BUILD)/console/assets/main.js: $(wildcard console/assets/*.js)
 	$(call say,JS,$@)esbuild console/assets/main.js --bundle --format=esm --log-level=warning --outfile=$@
 
@@ -117,13 +117,13 @@ $(BUILD)/gen/pages.c: tools/embed-files $(addprefix $(BUILD)/console/,$(PAGE_FIL
 	  echo 'const size_t embedded_page_count = sizeof embedded_pages / sizeof *embedded_pages;') > $@.tmp
 	$(Q)mv $@.tmp $@
 
-# The structs of a protocol's messages, which are made before anything is compiled, and the layouts to read and write them by.
+# A protocol's message structs and their wire layouts. They are generated before anything is compiled.
 $(BUILD)/gen/%_messages.h $(BUILD)/gen/%_messages.c &: tools/generate-messages broker/protocol/%/wire/messages.tsv
 	$(call say,GEN,$(BUILD)/gen/$*_messages.c)mkdir -p $(@D)
 	$(Q)tools/generate-messages -v protocol=$* broker/protocol/$*/wire/messages.tsv > $(BUILD)/gen/$*_messages.h
 	$(Q)tools/generate-messages -v protocol=$* -v part=layouts broker/protocol/$*/wire/messages.tsv > $(BUILD)/gen/$*_messages.c
 
-# The fields of every CRS2 command, for the command line to know a slip.
+# The fields of every CRS2 command, so that the CLI can report a misspelled one.
 $(BUILD)/gen/command_fields.c: $(BUILD)/list-commands
 	$(call say,GEN,$@)
 	$(Q)$< --fields > $@.tmp && mv $@.tmp $@
@@ -135,8 +135,7 @@ $(BUILD)/libbroker.a: $(BROKER_OBJECTS)
 	$(call say,AR,$@)rm -f $@
 	$(Q)ar rcs $@ $^
 
-# One object whose only global names are pgcursus_*, so that the library can clash with nothing in the programs
-# that link it.
+# One object that exports only pgcursus_*, so that no symbol can clash with the host program's.
 $(BUILD)/obj/libpgcursus.o: $(LIBRARY_OBJECTS)
 	$(call say,LD,$@)ld -r $^ -o $@
 	$(Q)objcopy --wildcard --keep-global-symbol='pgcursus_*' $@
@@ -145,7 +144,7 @@ $(BUILD)/libpgcursus.a: $(BUILD)/obj/libpgcursus.o
 	$(call say,AR,$@)rm -f $@
 	$(Q)ar rcs $@ $^
 
-# The number says which programs can go on with a newer library: it rises when what they use has changed.
+# Raise the number on every incompatible ABI change.
 SHARED_LIBRARY := libpgcursus.so.0
 $(BUILD)/$(SHARED_LIBRARY): $(BUILD)/obj/libpgcursus.o
 	$(call say,LD,$@)$(CC) -shared $(LDFLAGS) -Wl,-soname,$(@F) $< $(CLIENT_LIBS) -o $@
@@ -153,17 +152,17 @@ $(BUILD)/$(SHARED_LIBRARY): $(BUILD)/obj/libpgcursus.o
 $(BUILD)/pgcursusd: $(BUILD)/obj/broker/main.o $(BUILD)/libbroker.a
 	$(call say,LD,$@)$(CC) $(LDFLAGS) $^ $(BROKER_LIBS) -o $@
 
-# A later release, as far as the database can tell: OUTPUT gets the SQL files of FOLDER. Tests upgrade to it.
+# For the upgrade tests: builds the broker OUTPUT with the SQL files in FOLDER.
 .PHONY: next-release
 next-release: $(BUILD)/obj/broker/main.o $(BUILD)/libbroker.a
 	$(Q)tools/embed-sql $(FOLDER) > $(OUTPUT).c
 	$(Q)$(CC) $(CFLAGS) $(LDFLAGS) $(OUTPUT).c $^ $(BROKER_LIBS) -o $(OUTPUT)
 
-# The broker with the protocol of tests/toy beside its own: the table there takes the place of broker/protocols.c.
+# The broker with the protocol in tests/toy, whose protocol table replaces broker/protocols.c.
 $(BUILD)/pgcursusd-toy: $(call object,$(wildcard tests/toy/*.c)) $(BUILD)/obj/broker/main.o $(BUILD)/libbroker.a
 	$(call say,LD,$@)$(CC) $(LDFLAGS) $^ $(BROKER_LIBS) -o $@
 
-# (The broker's library for what the library keeps to itself: buffers, codecs.)
+# libbroker.a supplies the buffers and codecs that the client library does not export.
 $(BUILD)/pgcursus: $(CLI_OBJECTS) $(BUILD)/libpgcursus.a $(BUILD)/libbroker.a
 	$(call say,LD,$@)$(CC) $(LDFLAGS) $^ $(CLIENT_LIBS) -lpq -ljson-c -o $@
 
@@ -176,8 +175,8 @@ $(BUILD)/pgcursus-floor: $(call object,bench/floor.c) $(BUILD)/libbroker.a
 $(BUILD)/list-%: $(BUILD)/obj/tools/list_%.o $(BUILD)/libbroker.a
 	$(call say,LD,$@)$(CC) $(LDFLAGS) $^ $(BROKER_LIBS) -o $@
 
-# Each unit test is a program of its own: it may replace a seam without touching the others. What needs real parts
-# around it must not be linked into those that replace them.
+# Each unit test is a separate program, so it can replace a module with a fake. append_fixture.c needs the real
+# modules, and is linked only where it is used.
 $(BUILD)/tests/log/test_append $(BUILD)/tests/log/test_append_order: $(call object,tests/unit/support/append_fixture.c)
 $(BUILD)/tests/%: $(BUILD)/obj/tests/unit/%.o $(call object,$(UNIT_SUPPORT)) $(BUILD)/libbroker.a $(BUILD)/libpgcursus.a
 	$(call say,LD,$@)mkdir -p $(@D)
@@ -185,7 +184,7 @@ $(BUILD)/tests/%: $(BUILD)/obj/tests/unit/%.o $(call object,$(UNIT_SUPPORT)) $(B
 
 -include $(shell find $(BUILD)/obj -name '*.d' 2>/dev/null)
 
-# ---------------------------------------------------------------- habits
+# ---------------------------------------------------------------- development
 .PHONY: deps
 deps: ## install the missing Debian packages (root or sudo); nothing when all are there
 	@tools/install-packages $(PACKAGES)
@@ -270,7 +269,7 @@ fuzz: deps-fuzz ## every fuzz target for FUZZ_SECONDS (30) each
 C_FILES := $(shell find broker client bench tests -name '*.[ch]' | LC_ALL=C sort)
 
 # Scripts without a suffix are found by their first line.
-PYTHON_FILES = $(sort $(shell git ls-files '*.py'; git grep -l '^\#!/usr/bin/env python3'))
+PYTHON_FILES = $(sort $(shell git ls-files '*.py'; git grep -l '^\#!/usr/bin/.*python3'))
 
 .PHONY: fmt
 fmt: deps-lint ## format the C and Python sources
@@ -297,7 +296,7 @@ DATADIR    ?= $(PREFIX)/share
 MANDIR     ?= $(DATADIR)/man
 COMPLETION := bash-completion/completions/pgcursus zsh/site-functions/_pgcursus fish/vendor_completions.d/pgcursus.fish
 
-# The manual says what the programs and the header say of themselves.
+# The manual pages are generated from --help and from the library's header.
 MANUAL := $(addprefix $(BUILD)/man/,pgcursus.1 libpgcursus.3 pgcursusd.8)
 $(MANUAL): tools/manual-page client/lib/pgcursus.h $(BUILD)/pgcursusd $(BUILD)/pgcursus
 	$(call say,MAN,$@)mkdir -p $(@D)
@@ -320,7 +319,7 @@ install: installable ## programs, library, manual and completion, below PREFIX (
 	@echo "installed in $(DESTDIR)$(PREFIX)"
 
 .PHONY: uninstall
-uninstall: ## remove what `make install` has put there
+uninstall: ## remove the files of `make install`
 	$(Q)rm -f $(addprefix $(DESTDIR)$(BINDIR)/,pgcursusd pgcursus) $(DESTDIR)$(INCLUDEDIR)/pgcursus.h \
 	  $(addprefix $(DESTDIR)$(LIBDIR)/,libpgcursus.a libpgcursus.so $(SHARED_LIBRARY) pkgconfig/libpgcursus.pc) \
 	  $(foreach page,$(MANUAL),$(DESTDIR)$(MANDIR)/man$(subst .,,$(suffix $(page)))/$(notdir $(page))) \

@@ -22,14 +22,14 @@ services:
     volumes:
       - postgres-data:/var/lib/postgresql/data
     healthcheck:
-      # Over TCP: while it is set up the first time it listens on its socket only.
+      # Use TCP: during its first initialization, PostgreSQL listens only on its Unix socket.
       test: ["CMD", "pg_isready", "-h", "127.0.0.1", "-U", "pgcursus", "-d", "pgcursus"]
       interval: 2s
       timeout: 3s
       retries: 30
     shm_size: 256mb
-    # Else PostgreSQL is the first process, inherits what was left behind by a health check that took too long, or by a
-    # shell in the container, takes its end for a crash of its own, and restarts.
+    # Without init, PostgreSQL is PID 1. It inherits orphaned processes, such as a timed-out health check, mistakes
+    # their exit for a backend crash, and restarts.
     init: true
     stop_grace_period: 30s
     restart: unless-stopped
@@ -40,9 +40,9 @@ services:
     environment:
       PGCURSUS_DATABASE: >-
         host=postgres dbname=pgcursus user=pgcursus password=${PGCURSUS_DB_PASSWORD:-pgcursus}
-      # What clients are told: the load balancer, not a broker's own address.
+      # Clients must connect through the load balancer.
       PGCURSUS_ADVERTISE: ${PGCURSUS_ADVERTISE:-localhost:9000}
-      # The console comes to people through HAProxy.
+      # Users reach the console through HAProxy.
       PGCURSUS_CONSOLE_URL: http://localhost:9080
     depends_on:
       postgres:
@@ -67,7 +67,7 @@ services:
       test: ["CMD", "bash", "-c", "exec 3<>/dev/tcp/127.0.0.1/8404"]
       interval: 5s
       timeout: 3s
-    # The image's own signal waits for clients to leave, and lets no new ones in.
+    # The image's default signal waits for all clients to disconnect.
     stop_signal: SIGTERM
     restart: unless-stopped
 
@@ -85,7 +85,7 @@ services:
     profiles: [monitoring]
     image: grafana/grafana:11.1.0
     environment:
-      # Whoever reaches the port, which is this machine's own, may look.
+      # The port is bound to localhost, so anonymous read access is enabled.
       GF_AUTH_ANONYMOUS_ENABLED: "true"
       GF_DASHBOARDS_DEFAULT_HOME_DASHBOARD_PATH: /var/lib/grafana/dashboards/pgcursus.json
     ports:

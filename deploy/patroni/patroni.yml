@@ -20,23 +20,23 @@ bootstrap:
     loop_wait: 5
     retry_timeout: 10
     maximum_lag_on_failover: 1048576
-    # acks=all means on two servers. Patroni takes a standby that is gone out of synchronous_standby_names, so that
-    # publishing goes on; topics with min_in_sync_replicas 2 then refuse acks=all until there is a standby again.
-    # With synchronous_mode_strict true acks=all waits instead, whatever the topic says.
+    # With a synchronous standby, acks=all means committed on two servers. Patroni removes a failed standby from
+    # synchronous_standby_names, so that producers can continue; topics with min.insync.replicas=2 then reject acks=all
+    # until a standby is back. With synchronous_mode_strict, acks=all waits instead, for all topics.
     synchronous_mode: true
     synchronous_mode_strict: false
     postgresql:
       use_pg_rewind: true
       use_slots: true
       parameters:
-        # 25 for each broker with the default settings, some for people and for the standbys.
+        # 25 per broker with the default settings, plus some for administrators and standbys.
         max_connections: 200
         shared_buffers: 4GB
         max_wal_size: 8GB
         checkpoint_timeout: 15min
         wal_compression: lz4
         default_toast_compression: lz4
-        # Never off: acks would mean nothing. fsync and full_page_writes stay on too.
+        # Keep this on, as well as fsync and full_page_writes.
         synchronous_commit: "on"
         idle_in_transaction_session_timeout: 10min
         tcp_keepalives_idle: 10
@@ -67,7 +67,7 @@ postgresql:
     - hostssl replication replicator samenet scram-sha-256
     - hostssl all all samenet scram-sha-256
 
-# Keeps a frozen primary from going on beside a new one.
+# Resets a frozen primary, so that it cannot resume beside the new one.
 watchdog:
   mode: required
   device: /dev/watchdog

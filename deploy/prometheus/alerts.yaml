@@ -23,7 +23,7 @@ groups:
         for: 30s
         labels: {severity: critical}
         annotations:
-          summary: "The broker {{ $labels.instance }} does not reach PostgreSQL with all its sessions"
+          summary: "The broker {{ $labels.instance }} has lost a connection to PostgreSQL"
 
       - alert: PgcursusStandbyMissing
         expr: pgcursus_standby_missing == 1
@@ -36,7 +36,7 @@ groups:
         expr: pgcursus_outbox_delay_seconds > 60
         labels: {severity: warning}
         annotations:
-          summary: "What was published in SQL more than a minute ago is not in the log"
+          summary: "The outbox relay is more than a minute behind"
 
       - alert: PgcursusErrors
         expr: |
@@ -61,28 +61,28 @@ groups:
         for: 10m
         labels: {severity: warning}
         annotations:
-          summary: "One publish in a hundred on {{ $labels.instance }} takes longer than half a second"
+          summary: "The p99 produce latency on {{ $labels.instance }} exceeds 500 ms"
 
       - alert: PgcursusConflicts
         expr: sum(rate(pgcursus_control_retries_total[5m])) > 50
         for: 10m
         labels: {severity: warning}
         annotations:
-          summary: "Control-plane transactions repeat more than 50 times a second"
+          summary: "Control-plane transactions are retried more than 50 times a second"
 
       - alert: PgcursusNotificationQueue
         expr: max(pgcursus_notification_queue_usage) > 0.1
         for: 5m
         labels: {severity: critical}
         annotations:
-          summary: "PostgreSQL's notification queue fills: a session that listens is stuck in a transaction"
+          summary: "PostgreSQL's notification queue is filling: a listening session is stuck in a transaction"
 
       - alert: PgcursusNoHousekeeping
         expr: sum(pgcursus_housekeeping_active) == 0
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "No broker keeps house: nothing expires and retention does not run"
+          summary: "There is no housekeeping leader: nothing expires and retention does not run"
 
       - alert: PgcursusHousekeepingFails
         expr: sum by (task) (rate(pgcursus_housekeeping_errors_total[15m])) > 0.02
@@ -96,14 +96,14 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "The group {{ $labels.group }} has left records of {{ $labels.topic }} unread for 15 minutes"
+          summary: "The consumer lag of group {{ $labels.group }} on {{ $labels.topic }} exceeds 15 minutes"
 
       - alert: PgcursusPostgresqlConnections
         expr: max(pgcursus_postgresql_connections) > 0.9 * max(pgcursus_postgresql_connections_max)
         for: 2m
         labels: {severity: warning}
         annotations:
-          summary: "PostgreSQL has hardly any room for more connections"
+          summary: "PostgreSQL is close to max_connections"
 
       - alert: PgcursusStandbyDelay
         expr: max(pgcursus_standby_delay_seconds) > 60
@@ -117,7 +117,7 @@ groups:
         for: 10m
         labels: {severity: warning}
         annotations:
-          summary: "A replication slot keeps more than 10 GB of write-ahead log, and the disk will fill"
+          summary: "A replication slot keeps more than 10 GB of WAL, and the disk will fill"
 
       - alert: PgcursusCertificate
         expr: pgcursus_tls_certificate_expiry_timestamp_seconds - time() < 14 * 86400
@@ -130,13 +130,13 @@ groups:
         for: 2m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }} has hardly any room for more clients"
+          summary: "{{ $labels.instance }} is close to max_client_connections"
 
       - alert: PgcursusFailedLogins
         expr: sum by (instance) (increase(pgcursus_logins_total{outcome="rejected"}[5m])) > 100
         labels: {severity: warning}
         annotations:
-          summary: "More than 100 logins to {{ $labels.instance }} were refused within five minutes"
+          summary: "More than 100 logins to {{ $labels.instance }} failed within five minutes"
 
       - alert: PgcursusMemory
         expr: pgcursus_request_memory_bytes > 0.9 * pgcursus_request_memory_max_bytes

@@ -22,7 +22,7 @@ tests:
       - {series: 'pgcursus_event_loop_iteration_seconds_sum{instance="b"}', values: "0+5x80"}
       - {series: 'pgcursus_logins_total{instance="a", outcome="rejected"}', values: "0x10 0+10x30"}
       - {series: 'pgcursus_logins_total{instance="b", outcome="rejected"}', values: "0+1x40"}
-      # From the broker that keeps house, which changes in between.
+      # Reported by the housekeeping leader, which changes during the test.
       - {series: 'pgcursus_group_lag_seconds{instance="a", group="bills", topic="orders"}', values: "900+15x20 _x60"}
       - {series: 'pgcursus_group_lag_seconds{instance="b", group="bills", topic="orders"}', values: "_x21 1215+15x59"}
       - {series: 'pgcursus_group_lag_seconds{instance="a", group="mails", topic="orders"}', values: "3x80"}
@@ -40,7 +40,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, instance: a}
             exp_annotations:
-              summary: "More than 100 logins to a were refused within five minutes"
+              summary: "More than 100 logins to a failed within five minutes"
       - {eval_time: 2m, alertname: PgcursusStandbyMissing, exp_alerts: []}
       - eval_time: 5m
         alertname: PgcursusStandbyMissing
@@ -54,14 +54,14 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, group: bills, topic: orders}
             exp_annotations:
-              summary: "The group bills has left records of orders unread for 15 minutes"
+              summary: "The consumer lag of group bills on orders exceeds 15 minutes"
       - {eval_time: 5m, alertname: PgcursusPostgresqlConnections, exp_alerts: []}
       - eval_time: 8m
         alertname: PgcursusPostgresqlConnections
         exp_alerts:
           - exp_labels: {severity: warning}
             exp_annotations:
-              summary: "PostgreSQL has hardly any room for more connections"
+              summary: "PostgreSQL is close to max_connections"
       - {eval_time: 5m, alertname: PgcursusStandbyDelay, exp_alerts: []}
       - eval_time: 8m
         alertname: PgcursusStandbyDelay
@@ -75,7 +75,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning}
             exp_annotations:
-              summary: "A replication slot keeps more than 10 GB of write-ahead log, and the disk will fill"
+              summary: "A replication slot keeps more than 10 GB of WAL, and the disk will fill"
       - {eval_time: 1m, alertname: PgcursusCertificate, exp_alerts: []}
       - eval_time: 3m
         alertname: PgcursusCertificate
@@ -95,13 +95,13 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, instance: a}
             exp_annotations:
-              summary: "a has hardly any room for more clients"
+              summary: "a is close to max_client_connections"
       - eval_time: 8m
         alertname: PgcursusNotificationQueue
         exp_alerts:
           - exp_labels: {severity: critical}
             exp_annotations:
-              summary: "PostgreSQL's notification queue fills: a session that listens is stuck in a transaction"
+              summary: "PostgreSQL's notification queue is filling: a listening session is stuck in a transaction"
       - eval_time: 9m
         alertname: PgcursusErrors
         exp_alerts:

@@ -1,4 +1,4 @@
-# Prometheus for compose.yaml. Elsewhere the job needs the name "pgcursus" too: the alerts ask for it.
+# Prometheus for compose.yaml. The alerts require the job name "pgcursus".
 global:
   scrape_interval: 15s
   evaluation_interval: 15s
@@ -7,7 +7,7 @@ rule_files: [alerts.yaml]
 
 scrape_configs:
   - job_name: pgcursus
-    # Each broker, however many there are; the load balancer would give one of them.
+    # Scrape every broker directly; the load balancer would reach only one.
     dns_sd_configs:
       - names: [broker]
         type: A

@@ -1,4 +1,4 @@
-# Brokers are stateless: any number, each like the others, on a PostgreSQL that this chart does not install.
+# Brokers are stateless and interchangeable. This chart does not install PostgreSQL.
 replicas: 3
 
 image:
@@ -8,14 +8,14 @@ image:
   pullSecrets: []
 
 database:
-  # A secret with a libpq connection string. Several hosts, for fail-over:
+  # A secret with a libpq connection string. Several hosts, for failover:
   #   kubectl create secret generic pgcursus-database --from-literal=dsn='host=db1,db2 dbname=events user=pgcursus
   #     password=... target_session_attrs=read-write'
   # A pooler in between must pool sessions, not transactions.
   existingSecret: pgcursus-database
   key: dsn
 
-# host:port that clients are told to connect to. Empty: the service's name inside the cluster.
+# The host:port advertised to clients. Empty: the service's name inside the cluster.
 advertise: ""
 
 # Any setting by its name; see docs/reference/settings.md.
@@ -39,7 +39,7 @@ resources:
   limits:
     memory: 1Gi
 
-# Must exceed the seconds before the stop and drain_timeout_ms together.
+# Must exceed secondsBeforeStop plus drain_timeout_ms.
 terminationGracePeriodSeconds: 30
 # Time for the cluster's load balancers to take the broker out before it stops listening.
 secondsBeforeStop: 5

@@ -82,7 +82,7 @@ spec:
               containerPort: 9000
             - name: http
               containerPort: 9080
-          # It first waits for PostgreSQL and brings the schema up to date.
+          # At startup the broker waits for PostgreSQL and migrates the schema.
           startupProbe:
             httpGet:
               path: /live
@@ -96,7 +96,7 @@ spec:
             periodSeconds: 10
             timeoutSeconds: 5
             failureThreshold: 3
-          # Not ready without PostgreSQL: that is no reason to start it again.
+          # Without PostgreSQL the broker is not ready, but restarting it would not help.
           readinessProbe:
             httpGet:
               path: /ready
