@@ -77,9 +77,9 @@ static bool is_service_link(const char *name, const char *value) {
 /* The CLI and the test suite use the same prefix and often run from the same shell. */
 static bool is_foreign_variable(const char *name) {
   static const char *const names[] = {
-      "BROKER",       "USER",   "PASSWORD", "PASSWORD_FILE", "TOKEN",
-      "TLS",          "TLS_CA", "TLS_CERT", "TLS_KEY",       "TLS_SERVER_NAME",
-      "TLS_INSECURE", "BUILD",  "VECTORS",  "POSTGRES_BIN"};
+      "BROKER",          "USER",         "PASSWORD", "PASSWORD_FILE", "CONTEXT",
+      "COMPRESSION",     "TLS",          "TLS_CA",   "TLS_CERT",      "TLS_KEY",
+      "TLS_SERVER_NAME", "TLS_INSECURE", "BUILD",    "VECTORS",       "POSTGRES_BIN"};
   for (size_t i = 0; i < sizeof names / sizeof names[0]; i++) {
     if (strcmp(name, names[i]) == 0) return true;
   }

@@ -252,6 +252,8 @@ static void variables_that_are_no_settings_are_left_alone(void **state) {
       {"PGCURSUS_SERVICE_HOST", "10.0.0.1"},
       {"PGCURSUS_SERVICE_PORT_CLIENTS", "9000"},
       {"PGCURSUS_PORT_9000_TCP_ADDR", "10.0.0.1"},
+      {"PGCURSUS_CONTEXT", "production"},
+      {"PGCURSUS_COMPRESSION", "lz4"},
       {"PGCURSUS_PASSWORD", "of the command line client"},
       {"PGCURSUS_MAX_TOPICS", ""},
   };
