@@ -64,7 +64,7 @@ class Browser:
         try:
             wait_until(lambda: all(text in self.text() for text in texts), what=f"{texts} on the page")
         except AssertionError as problem:
-            raise AssertionError(f"{problem}; it says:\n{self.text()}") from None
+            raise AssertionError(f"{problem}; the page shows:\n{self.text()}") from None
 
     def _find(self, kinds, name):
         return wait_until(lambda: self.run(FIND, kinds, name), what=f"{kinds[0]} {name!r}")

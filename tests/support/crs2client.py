@@ -73,7 +73,7 @@ class Reader:
     def take(self, count):
         end = self.position + count
         if end > len(self.data):
-            raise CodecError("cut short")
+            raise CodecError("truncated message")
         piece = self.data[self.position : end]
         self.position = end
         return piece
@@ -416,7 +416,7 @@ class Client:
         frame = self.recv()
         version, chosen = struct.unpack(">HB", frame.payload)
         if (frame.kind, frame.command, version) != (NEGOTIATION_RESPONSE, command, 2) or frame.status != OK:
-            raise CodecError("handshake answer")
+            raise CodecError("invalid handshake response")
         self.compression = chosen
 
     def send_raw(self, data):
@@ -456,9 +456,9 @@ class Client:
         """Returns the next frame, which must belong to the request. Raises BrokerError for an error response."""
         frame = self.recv()
         if request_id is not None and frame.request_id != request_id:
-            raise CodecError(f"answer to {frame.request_id} instead of {request_id}")
+            raise CodecError(f"response to {frame.request_id} instead of {request_id}")
         if command is not None and frame.command != self.commands[command]:
-            raise CodecError(f"answer with command {frame.command} instead of {command}")
+            raise CodecError(f"response with command {frame.command} instead of {command}")
         if frame.status == ERROR:
             raise decode_error(frame.payload)
         return frame

@@ -113,9 +113,9 @@ def gzip_decode(data, limit):
         except zlib.error as problem:
             raise CodecError(f"gzip: {problem}") from None
         if len(out) > limit:
-            raise CodecError("gzip: more bytes than announced")
+            raise CodecError("gzip: more bytes than declared")
         if not unpacker.eof:
-            raise CodecError("gzip: cut short")
+            raise CodecError("gzip: truncated")
         data = unpacker.unused_data
         if not data:
             return out
@@ -177,7 +177,7 @@ def _snappy_block(data, limit):
         if byte < 0x80:
             break
     if size > limit:
-        raise CodecError("snappy: longer than announced")
+        raise CodecError("snappy: longer than declared")
     out = bytearray()
     while position < len(data):
         tag = data[position]
@@ -192,23 +192,23 @@ def _snappy_block(data, limit):
             length += 1
             piece = data[position : position + length]
             if len(piece) != length:
-                raise CodecError("snappy: literal cut short")
+                raise CodecError("snappy: literal truncated")
             out += piece
             position += length
         else:
             width = (1, 1, 2, 4)[kind]
             tail = data[position : position + width]
             if len(tail) != width:
-                raise CodecError("snappy: copy cut short")
+                raise CodecError("snappy: copy truncated")
             position += width
             if kind == 1:
                 _copy_back(out, (tag >> 5) << 8 | tail[0], (tag >> 2 & 7) + 4)
             else:
                 _copy_back(out, int.from_bytes(tail, "little"), (tag >> 2) + 1)
         if len(out) > size:
-            raise CodecError("snappy: more bytes than announced")
+            raise CodecError("snappy: more bytes than declared")
     if len(out) != size:
-        raise CodecError("snappy: fewer bytes than announced")
+        raise CodecError("snappy: fewer bytes than declared")
     return bytes(out)
 
 
@@ -216,15 +216,15 @@ def snappy_decode(data, limit):
     if data[:8] != XERIAL_MAGIC:
         return _snappy_block(data, limit)
     if len(data) < 16:
-        raise CodecError("snappy: header cut short")
+        raise CodecError("snappy: header truncated")
     out, position = [], 16
     while position < len(data):
         if position + 4 > len(data):
-            raise CodecError("snappy: block length cut short")
+            raise CodecError("snappy: block length truncated")
         (length,) = struct.unpack_from(">I", data, position)
         block = data[position + 4 : position + 4 + length]
         if len(block) != length:
-            raise CodecError("snappy: block cut short")
+            raise CodecError("snappy: block truncated")
         out.append(_snappy_block(block, limit))
         position += 4 + length
     return b"".join(out)
@@ -248,7 +248,7 @@ def _lz4_length(block, position, value):
         return value, position
     while True:
         if position >= len(block):
-            raise CodecError("lz4: length cut short")
+            raise CodecError("lz4: length truncated")
         byte = block[position]
         position += 1
         value += byte
@@ -260,23 +260,23 @@ def _lz4_block(block, out, limit):
     position = 0
     while True:
         if position >= len(block):
-            raise CodecError("lz4: block cut short")
+            raise CodecError("lz4: block truncated")
         token = block[position]
         length, position = _lz4_length(block, position + 1, token >> 4)
         piece = block[position : position + length]
         if len(piece) != length:
-            raise CodecError("lz4: literals cut short")
+            raise CodecError("lz4: literals truncated")
         out += piece
         position += length
         if position == len(block):
             return
         if position + 2 > len(block):
-            raise CodecError("lz4: distance cut short")
+            raise CodecError("lz4: distance truncated")
         distance = block[position] | block[position + 1] << 8
         length, position = _lz4_length(block, position + 2, token & 15)
         _copy_back(out, distance, length + 4)
         if len(out) > limit:
-            raise CodecError("lz4: more bytes than announced")
+            raise CodecError("lz4: more bytes than declared")
 
 
 def _lz4_head(data):
@@ -297,7 +297,7 @@ def lz4_decode(data, limit):
     out = bytearray()
     while True:
         if position + 4 > len(data):
-            raise CodecError("lz4: cut short")
+            raise CodecError("lz4: truncated")
         (size,) = struct.unpack_from("<I", data, position)
         position += 4
         if size == 0:
@@ -305,7 +305,7 @@ def lz4_decode(data, limit):
         stored, size = size >> 31, size & 0x7FFFFFFF
         block = data[position : position + size]
         if len(block) != size:
-            raise CodecError("lz4: block cut short")
+            raise CodecError("lz4: block truncated")
         position += size
         if flags & 0x10:
             if struct.unpack_from("<I", data, position)[0] != xxh32(block):
@@ -317,7 +317,7 @@ def lz4_decode(data, limit):
             # Linked blocks may copy from earlier blocks. Independent blocks may not, but that is not checked.
             _lz4_block(block, out, limit)
         if len(out) > limit:
-            raise CodecError("lz4: more bytes than announced")
+            raise CodecError("lz4: more bytes than declared")
     if flags & 0x04:
         if data[position : position + 4] != struct.pack("<I", xxh32(bytes(out))):
             raise CodecError("lz4: content checksum")
@@ -342,5 +342,5 @@ def compress(algorithm, data):
 def decompress(algorithm, data, decoded_length):
     out = data if algorithm == NONE else _DECODERS[algorithm](data, decoded_length)
     if len(out) != decoded_length:
-        raise CodecError("decoded length differs from the announced one")
+        raise CodecError("decoded length differs from the declared one")
     return out

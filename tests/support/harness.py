@@ -58,7 +58,7 @@ def wait_until(condition, within=10.0 * SLOWNESS, every=0.02, what="condition"):
         if value:
             return value
         if time.monotonic() > deadline:
-            raise AssertionError(f"{what} did not come true within {within} s")
+            raise AssertionError(f"timed out after {within} s waiting for {what}")
         time.sleep(every)
 
 
@@ -258,7 +258,7 @@ class Broker:
     def wait_ready(self, within=30.0):
         def ready():
             if self.process.poll() is not None:
-                raise BrokerFault(f"the broker ended with {self.process.returncode}: {self.log_text()[-3000:]}")
+                raise BrokerFault(f"the broker exited with status {self.process.returncode}: {self.log_text()[-3000:]}")
             return next((e for e in self.events() if e.get("message") == "ready"), None)
 
         try:
@@ -275,7 +275,7 @@ class Broker:
             return f"{found.group()}:\n{self.log_text()[found.start() - 200 if found.start() > 200 else 0:][:6000]}"
         code = self.process.poll()
         if code not in (None, 0):
-            return f"the broker ended with {code}:\n{self.log_text()[-3000:]}"
+            return f"the broker exited with status {code}:\n{self.log_text()[-3000:]}"
         return None
 
     def check(self):
@@ -283,7 +283,7 @@ class Broker:
         if fault:
             raise BrokerFault(fault)
         if self.process.poll() is not None:
-            raise BrokerFault("the broker has ended")
+            raise BrokerFault("the broker has exited")
 
     def stop(self, within=20.0):
         """Sends SIGTERM and requires a clean exit."""
@@ -293,7 +293,9 @@ class Broker:
                 self.process.wait(within * SLOWNESS)
             except subprocess.TimeoutExpired:
                 self.kill()
-                raise BrokerFault(f"no end {within} s after SIGTERM:\n{self.log_text()[-3000:]}") from None
+                raise BrokerFault(
+                    f"the broker is still running {within} s after SIGTERM:\n{self.log_text()[-3000:]}"
+                ) from None
         fault = self.faults()
         if fault:
             raise BrokerFault(fault)

@@ -23,7 +23,7 @@ def install():
         text=True,
     )
     if done.returncode == 3:
-        pytest.skip("the Python package index is out of reach, and with it Kafka's clients")
+        pytest.skip("cannot install the Kafka clients: the package index is unreachable")
     assert done.returncode == 0, done.stderr
     packages = str(folder / "lib" / version / "site-packages")
     if packages not in sys.path:

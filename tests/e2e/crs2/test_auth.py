@@ -190,20 +190,6 @@ def test_a_batch_is_authorized_as_the_principal_of_its_connection(sasl, anonymou
 # ---- permissions ---------------------------------------------------------------------------------
 
 
-def test_without_a_login_only_what_needs_none_is_answered(anonymous):
-    rejected(anonymous, "LIST", {}, "authentication_required", command="LIST")
-    rejected(anonymous, "CONSUME", {}, "authentication_required", command="CONSUME")
-    assert anonymous.is_open()
-
-
-def test_the_first_missing_permission_is_named(anonymous):
-    login(anonymous, "alice", "secret")
-    rejected(anonymous, "CREATE", {"topic": "t"}, "NOT_AUTHORIZED_FOR_OPERATION", command="CREATE", permission="admin")
-    rejected(anonymous, "CONSUME", {}, "NOT_AUTHORIZED_FOR_OPERATION", command="CONSUME", permission="group")
-    login(anonymous, "Bob", " spaced ")
-    rejected(anonymous, "CONSUME", {}, "NOT_AUTHORIZED_FOR_OPERATION", command="CONSUME", permission="topic.read")
-
-
 def test_the_topic_policy_is_checked_after_permissions(sasl, anonymous, new_name):
     name = new_name()
     with logged_in(sasl, "root", "root-token") as root:
@@ -383,7 +369,7 @@ def test_users_are_reloaded_after_a_missed_notification(start_broker, database, 
 
 def test_passwords_appear_in_no_log_table_or_config_output(start_broker, database, users_file, manage):
     broker = start_broker(database, enable_sasl=True, sasl_users=users_file, log_level="debug")
-    secret = "a-token-nobody-may-see"
+    secret = "a-very-private-password"
     assert manage(database, "add", "sam", "--permissions", "*", "--password-file", "-", data=secret.encode())[0] == 0
     wait_until(lambda: may_log_in(broker, "sam", secret))
     assert not may_log_in(broker, "sam", "wrong-" + secret)

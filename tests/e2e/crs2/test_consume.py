@@ -1,6 +1,7 @@
 """CONSUME: validation, offsets and limits, long polls, topic patterns and consistency between brokers."""
 
 import queue
+import select
 import threading
 import time
 
@@ -173,6 +174,11 @@ def test_a_connection_can_seek_backwards(client, topic):
 # ---- long polls ----------------------------------------------------------------------------------
 
 
+def is_pending(client):
+    """Returns whether the response to the client's request has not arrived yet."""
+    return not select.select([client.sock], [], [], 0)[0]
+
+
 def timed(client, *arguments, **more):
     start = time.monotonic()
     batch = client.consume(*arguments, **more)
@@ -189,18 +195,18 @@ def test_a_long_poll_returns_empty_after_its_wait(client, make_topic):
 
 
 def test_a_long_poll_for_an_unknown_topic_or_partition_is_rejected(client, new_name, topic):
-    start = time.monotonic()
     name = new_name()
     rejected(client, "CONSUME", request_of(name, {"wait_ms": 20000}), "topic_not_found", topic=name)
     rejected(
         client, "CONSUME", request_of(topic, {"wait_ms": 20000, "partition": 3}), "partition_not_found", partition="3"
     )
-    assert time.monotonic() - start < 15
 
 
-def test_a_long_poll_returns_existing_records_without_waiting(client, topic):
+def test_a_long_poll_returns_existing_records_without_waiting(client, second_client, topic):
     client.publish(topic, "x")
-    assert timed(client, topic, wait_ms=25000)[1] < 15
+    second_client.send("CONSUME", request_of(topic, {"offset": 1, "wait_ms": 29000}))
+    assert len(client.consume(topic, wait_ms=30000).records) == 1
+    assert is_pending(second_client), "an earlier, shorter long poll is still waiting"
 
 
 def is_woken(waiting, publishing, topic, offset=0):
@@ -249,12 +255,14 @@ def test_one_append_wakes_all_long_polls(unpolled_broker):
             one.close()
 
 
-def test_the_request_timeout_ends_a_long_poll_without_an_error(start_broker, database):
+def test_the_request_timeout_ends_a_long_poll_without_an_error(start_broker, database, second_client, topic):
     broker = start_broker(database, client_request_timeout_ms=3000)
     with broker.client() as client:
         client.call("CREATE", topic="t", partitions=1)
+        second_client.send("CONSUME", request_of(topic, {"wait_ms": 29000}))
         batch, seconds = timed(client, "t", wait_ms=30000)
-        assert batch.records == [] and 2.9 < seconds < 25
+        assert batch.records == [] and seconds > 2.9
+        assert is_pending(second_client), "an earlier, shorter long poll is still waiting"
 
 
 def test_a_disconnect_cancels_a_long_poll(start_broker, database):

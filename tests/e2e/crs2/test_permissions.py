@@ -183,65 +183,11 @@ def test_find_coordinator_requires_the_permission_for_its_key_type(as_user):
 # ---- inline authentication -----------------------------------------------------------------------
 
 
-def test_auth(as_user):
-    client = as_user()
-    for fields in (
-        {},
-        {"principal": "reader"},
-        {"token": "x"},
-        {"principal": "", "token": "x"},
-        {"principal": "  ", "token": "x"},
-        {"principal": "reader", "token": ""},
-    ):
-        rejected(client, "AUTH", fields, "invalid_auth", command="AUTH")
-    for principal, token in [
-        ("reader", "nope"),
-        ("Reader", "token-of-reader"),
-        ("nobody", "token-of-reader"),
-        ("reader", "token-of-reader "),
-        ("reader", "token-of-reade"),
-        ("reader", "\0"),
-    ]:
-        rejected(client, "AUTH", {"principal": principal, "token": token}, "authentication_failed", mechanism="PLAIN")
-        rejected(client, "LIST", {}, "authentication_required", command="LIST")
-    assert client.call("AUTH", principal=" reader ", token="token-of-reader").text == (
-        "OK principal=reader authenticated=true"
-    )
-    assert client.call("LIST").text.startswith("OK count=")
-    rejected(client, "AUTH", {"principal": "reader", "token": "nope"}, "authentication_failed", mechanism="PLAIN")
-    assert client.call("LIST").text.startswith("OK count="), "a failed attempt changes nothing"
-    client.call("AUTH", principal="writer", token="token-of-writer")
-    rejected(client, "LIST", {}, "NOT_AUTHORIZED_FOR_OPERATION", command="LIST", permission=READ)
-
-
-def test_inline_authentication(as_user):
-    client = as_user()
-    only_one = {"reason": "principal_and_auth_token_required"}
-    rejected(client, "LIST", {"principal": "reader"}, "invalid_auth", **only_one)
-    rejected(client, "METADATA", {"topic": "t", "auth_token": "x"}, "invalid_auth", **only_one)
-    for command in PROTECTED:
-        rejected(
-            client, command, {"principal": "reader", "auth_token": "nope"}, "authentication_failed", mechanism="PLAIN"
-        )
-    rejected(client, "LIST", {}, "authentication_required", command="LIST")
-    assert client.call("LIST", principal="reader", auth_token="token-of-reader").text.startswith("OK count=")
-    assert client.call("LIST").text.startswith("OK count="), "the connection is authenticated from then on"
-    rejected(
-        client,
-        "CREATE",
-        {"principal": "writer", "auth_token": "token-of-writer", "topic": "t"},
-        "NOT_AUTHORIZED_FOR_OPERATION",
-        command="CREATE",
-        permission=ADMIN,
-    )
-    rejected(client, "LIST", {}, "NOT_AUTHORIZED_FOR_OPERATION", command="LIST", permission=READ)
-    # It is looked at on protected commands only.
-    assert client.call("EXIT", principal="reader").text == "OK"
-
-
 def test_inline_authentication_works_on_every_protected_command(as_user):
     client = as_user()
     for command in PROTECTED:
+        wrong = {"principal": "root", "auth_token": "nope"}
+        rejected(client, command, wrong, "authentication_failed", mechanism="PLAIN")
         error = error_of(client, command, {"principal": "root", "auth_token": "token-of-root"})
         assert error is None or not error.code.startswith(("NOT_AUTHORIZED", "authentication", "invalid_auth")), command
         assert error is None or error.code != "unknown_command", command

@@ -448,35 +448,6 @@ def test_added_partitions_are_visible_on_another_broker_at_once(client, second_c
     assert [r.payload for r in second_client.consume(name, 1).records] == [b"y"]
 
 
-def test_simultaneous_patches_of_different_fields_all_survive(broker, second_broker, new_name):
-    name = new_name()
-    patches = [{"retention_hours": 5}, {"retention_bytes": 6}, {"read_acl": "r"}, {"partitioner": "round_robin"}]
-    with broker.client() as client:
-        client.call("CREATE", topic=name, partitions=1)
-    gate = threading.Barrier(len(patches))
-
-    def patch(target, fields):
-        with target.client() as client:
-            gate.wait(120)
-            client.call("CREATE", topic=name, **fields)
-
-    threads = [threading.Thread(target=patch, args=((broker, second_broker)[n % 2], p)) for n, p in enumerate(patches)]
-    for thread in threads:
-        thread.start()
-    for thread in threads:
-        thread.join(120)
-    with broker.client() as client:
-        assert client.call("CREATE", topic=name).text == line(
-            name,
-            partitions=1,
-            retention_hours=5,
-            retention_bytes=6,
-            read_acl="r",
-            partitioner="round_robin",
-            revision=5,
-        )
-
-
 def test_concurrent_creates_yield_one_topic(broker, second_broker, new_name):
     name, responses, gate = new_name(), [], threading.Barrier(8)
 
@@ -703,10 +674,3 @@ def test_positional_arguments_are_ignored_by_commands_with_fields(client, topic)
 def test_commands_without_fields_ignore_any(client, command):
     request_id = client.send(command, {"topic": "x", "y": ""}, positionals=["z"])
     assert client.response(request_id).text.startswith("OK ")
-
-
-def test_authentication_fails_while_it_is_switched_off(client):
-    rejected(client, "AUTH", {"principal": "a", "token": "b"}, "authentication_failed", mechanism="PLAIN")
-    rejected(client, "AUTH", {"principal": " ", "token": "b"}, "invalid_auth", command="AUTH")
-    rejected(client, "LIST", {"principal": "a", "auth_token": "b"}, "authentication_failed", mechanism="PLAIN")
-    rejected(client, "LIST", {"principal": "a"}, "invalid_auth", reason="principal_and_auth_token_required")

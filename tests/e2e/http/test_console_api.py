@@ -48,7 +48,7 @@ def test_the_api_enforces_permissions_and_topic_policies(start_broker, database)
     assert status == 200 and "admin" in response["permissions"] and "HttpOnly; SameSite=Strict" in cookie
     api.headers["Cookie"] = cookie.partition(";")[0]
     assert api.post("/topics", {"topic": "pay", "auth_policy": "acl", "read_acl": ["boss"]})[0] == 204
-    assert api.post("/topics", {"topic": "news"})[0] == 204
+    assert api.post("/topics", {"topic": "public"})[0] == 204
     assert api.get("/topics")["total"] == 2
     other = start_broker(database, enable_sasl=True, sasl_users=USERS, console_url="https://console.example.com")
     assert Api(other, **api.headers).get("/topics")["total"] == 2, "every broker takes the cookie"
@@ -61,10 +61,10 @@ def test_the_api_enforces_permissions_and_topic_policies(start_broker, database)
 
     reader = Api(broker, Authorization="Basic cmVhZGVyOm90aGVy", Host="console.example.com", X_Forwarded_For="1.2.3.4")
     reader.headers["X-Forwarded-For"] = reader.headers.pop("X_Forwarded_For")
-    assert [row["topic"] for row in reader.get("/topics")["topics"]] == ["news"]
+    assert [row["topic"] for row in reader.get("/topics")["topics"]] == ["public"]
     assert reader.request("GET", "/api/v1/topics/pay/records")[0] == 403
-    assert reader.request("GET", "/api/v1/topics/news/records")[0] == 200
-    assert reader.request("DELETE", "/api/v1/topics/news")[0] == 403
+    assert reader.request("GET", "/api/v1/topics/public/records")[0] == 200
+    assert reader.request("DELETE", "/api/v1/topics/public")[0] == 403
     assert reader.request("GET", "/api/v1/blockers")[0] == 403
 
 

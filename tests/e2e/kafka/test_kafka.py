@@ -48,7 +48,7 @@ def difference(want, got, where=""):
             (found for index, pair in enumerate(zip(want, got)) if (found := difference(*pair, f"{where}.{index}"))),
             None,
         )
-    return None if want == got else f"{where}: {want!r} was expected, {got!r} came"
+    return None if want == got else f"{where}: expected {want!r}, got {got!r}"
 
 
 class Conversation:

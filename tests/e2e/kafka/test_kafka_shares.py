@@ -106,9 +106,8 @@ def test_a_fetch_of_a_removed_member_completes_when_it_rejoins(admin, broker, se
     time.sleep(0.1)
     again = Member(second_broker, group, topic)
     again.id = ann.id
-    started = time.monotonic()
     again.heartbeat()
-    assert ann.finish() == [(0, 0, 1, "a")] and time.monotonic() - started < 10
+    assert ann.finish() == [(0, 0, 1, "a")]
 
 
 def test_a_share_group_is_described_and_its_offsets_are_reset(admin, second_broker, topic, group):

@@ -305,7 +305,7 @@ def test_a_newer_stream_on_another_broker_takes_over(broker, second_broker, clie
 
 
 LISTENER = """SELECT a.pid FROM pg_stat_activity a WHERE a.datname = current_database()
-               AND a.application_name = 'pgcursus {node}'
+               AND a.application_name = 'pgcursus {broker}'
                AND a.query LIKE '%pg_notification_queue_usage%'"""
 
 
@@ -318,7 +318,7 @@ def test_a_terminated_listener_is_replaced_and_delivery_continues(start_broker, 
             client.publish(topic, "a")
             assert stream.payloads(1) == [b"a"]
             # The listener is recognized by its ping, which starts after two seconds.
-            ours = LISTENER.format(node="reader")
+            ours = LISTENER.format(broker="reader")
             old = wait_until(lambda: sql(database, ours), what="the listener")
             sql(database, ours.replace("SELECT a.pid", "SELECT pg_terminate_backend(a.pid)"))
             sent = time.monotonic()
@@ -339,7 +339,7 @@ def test_delivery_continues_while_the_listener_hangs(start_broker, database, new
         with Stream(reader, topic) as stream:
             client.publish(topic, "a")
             assert stream.payloads(1) == [b"a"]
-            ours = LISTENER.format(node="reader")
+            ours = LISTENER.format(broker="reader")
             ((pid,),) = wait_until(lambda: sql(database, ours), what="the listener")
             os.kill(int(pid), signal.SIGSTOP)
             try:

@@ -161,7 +161,7 @@ def closed_after(client, data, pause):
         except OSError:
             break
     else:
-        raise AssertionError("all was taken")
+        raise AssertionError("the broker accepted every byte")
 
 
 def test_a_slow_handshake_times_out(short_timeouts):

@@ -1,7 +1,7 @@
 """Schema upgrades: from earlier releases, and to a later one while brokers of this one are running.
 
 Each earlier release is a dump in tests/vectors (see populated.py). The later release is this one with two more migrations,
-a changed function body and an added overload. A table named public.obstacle makes its last file fail.
+a changed function body and an added overload. A table named public.blocker makes its last file fail.
 """
 
 import lzma
@@ -25,7 +25,7 @@ RELEASE_DUMPS = sorted(ROOT.glob("tests/vectors/schema-*.sql.xz"))
 ADDED = {
     "migrations/9000_nothing.sql": "-- Only a later number.\n",
     "migrations/9001_column.sql": "ALTER TABLE pgcursus_internal.record_batches ADD COLUMN later int;\n",
-    "functions/zz_last.sql": "DO $$ BEGIN ASSERT to_regclass('public.obstacle') IS NULL; END $$;\n",
+    "functions/zz_last.sql": "DO $$ BEGIN ASSERT to_regclass('public.blocker') IS NULL; END $$;\n",
     "functions/partition_ends_later.sql": "CREATE OR REPLACE FUNCTION pgcursus_internal.partition_ends(_log_ids bigint[], _partitions int[], _later int)"
     " RETURNS int LANGUAGE sql SECURITY DEFINER SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp"
     " AS 'SELECT _later';\n",
@@ -77,12 +77,12 @@ def test_an_upgrade_is_atomic_and_old_brokers_keep_serving(start_broker, databas
     before = sql(database, history)
     with Load(brokers, "t", 2) as load:
         load.wait_for_acks(20)
-        sql(database, "CREATE TABLE public.obstacle ()")
+        sql(database, "CREATE TABLE public.blocker ()")
         status, output = migrate(later_release, database)
         assert status != 0 and "functions/zz_last.sql" in output
         assert sql(database, history) == before
         assert migrate(BROKER, database)[0] == 0, "the failed upgrade left a schema that this release rejects"
-        sql(database, "DROP TABLE public.obstacle")
+        sql(database, "DROP TABLE public.blocker")
         status, output = migrate(later_release, database)
         assert status == 0, output
         load.wait_for_acks(20)
@@ -164,7 +164,7 @@ def test_an_upgrade_from_an_earlier_release_keeps_everything(start_broker, clust
     assert status == 0, output
     after = populated.shown(database, columns)
     for view, rows in before.items():
-        assert after[view] == rows, f"{view} shows something else"
+        assert after[view] == rows, f"the rows of {view} changed"
     lost = [
         old for old in functions if not any(populated.serves(new, old) for new in populated.broker_functions(database))
     ]

@@ -34,7 +34,7 @@ def ca(folder):
 @pytest.fixture(scope="module")
 def untrusted_ca(folder):
     """A CA that neither side trusts."""
-    return CertificateAuthority(folder, "stranger")
+    return CertificateAuthority(folder, "untrusted")
 
 
 @pytest.fixture(scope="module")
@@ -362,14 +362,14 @@ def test_a_valid_client_certificate_is_accepted(strict_broker, ca, client_files)
     [
         ("none", "peer did not return a certificate"),
         ("expired", "client certificate of bob: certificate has expired"),
-        ("stranger's", "client certificate of bob: unable to get local issuer certificate"),
+        ("untrusted", "client certificate of bob: unable to get local issuer certificate"),
     ],
 )
 def test_a_missing_expired_or_untrusted_client_certificate_is_rejected(strict_broker, ca, untrusted_ca, case, reason):
     files = None
     if case == "expired":
         files = ca.issue("bob", days=-1, alternative="DNS:bob", into="expired")
-    elif case == "stranger's":
+    elif case == "untrusted":
         files = untrusted_ca.issue("bob", alternative="DNS:bob")
     with raw_socket(strict_broker) as sock:
         name = sock.getsockname()

@@ -2,23 +2,8 @@
 
 import time
 
-import pytest
-
 from harness import sql, wait_until
-from srwv_wire import Client
 from srwv_worker import ACCEPT, EXTEND, REJECT, RELEASE, SKIP, Worker
-
-
-@pytest.fixture
-def first(broker):
-    with Client(broker.listen) as connection:
-        yield connection
-
-
-@pytest.fixture
-def second(second_broker):
-    with Client(second_broker.listen) as connection:
-        yield connection
 
 
 def produce(connection, topic, *values, partition=0):
@@ -43,21 +28,23 @@ def test_each_record_is_acquired_by_one_member_across_brokers(first, second, mak
     assert ann.acknowledge((partition, offset, offset, [ACCEPT]))[partition] == 16, "the record is already acknowledged"
 
 
-def test_a_delayed_share_fetch_is_woken_when_a_record_becomes_available(broker, first, second, topic, new_name):
-    """The causes are a new record, a release, an expired lease and a member leaving, each outside the fetching
-    broker.
-    """
+def test_a_delayed_share_fetch_is_woken_when_a_record_becomes_available(
+    broker, first, second, topic, make_topic, new_name
+):
+    """Covers a new record, a release, an expired lease and a member that leaves."""
+    # This lease expires before any later one of the same length, so it shows that no fetch waited for such an expiry.
+    control = make_topic()
+    oldest = Worker(first, new_name(), control)
+    produce(first, control, b"x")
+    assert oldest.fetch()
     group = new_name()
     ann, bob = Worker(first, group, topic), Worker(second, group, topic)
 
     def woken(cause):
         waiting = ann.begin(wait_ms=60000)
         time.sleep(0.05)
-        started = time.monotonic()
         cause()
-        jobs = ann.finish(waiting)
-        assert time.monotonic() - started < 10
-        return jobs
+        return ann.finish(waiting)
 
     assert woken(lambda: produce(second, topic, b"a")) == [(0, 0, 1, b"a")]
     assert ann.acknowledge((0, 0, 0, [RELEASE])) == [0]
@@ -77,6 +64,7 @@ def test_a_delayed_share_fetch_is_woken_when_a_record_becomes_available(broker, 
     assert bob.fetch() == [(0, 2, 1, b"c")]
     assert woken(lambda: second.call("share_group_leave", group_id=group, member_id=bob.id)) == [(0, 2, 2, b"c")]
     assert second.error_code("share_fetch", group_id=group, member_id=bob.id, topics=bob.parts()) == 15
+    assert oldest.fetch() == [], "the oldest lease has not expired"
 
 
 def test_a_partition_named_twice_is_acquired_once(first, topic, new_name):

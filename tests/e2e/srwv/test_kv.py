@@ -10,18 +10,6 @@ from srwv_wire import Client
 
 
 @pytest.fixture
-def first(broker):
-    with Client(broker.listen) as connection:
-        yield connection
-
-
-@pytest.fixture
-def second(second_broker):
-    with Client(second_broker.listen) as connection:
-        yield connection
-
-
-@pytest.fixture
 def make_bucket(first, new_name):
     def make(**fields):
         name = new_name()

@@ -11,18 +11,6 @@ from srwv_wire import Client
 
 
 @pytest.fixture
-def first(broker):
-    with Client(broker.listen) as connection:
-        yield connection
-
-
-@pytest.fixture
-def second(second_broker):
-    with Client(second_broker.listen) as connection:
-        yield connection
-
-
-@pytest.fixture
 def store(first, new_name):
     name = new_name()
     for _ in range(2):
