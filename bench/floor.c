@@ -205,7 +205,9 @@ static void note_latency(struct floor_run *run, int64_t microseconds) {
 static void take_result(struct floor_run *run, struct db_queue *lane, PGresult *result) {
   switch (PQresultStatus(result)) {
     case PGRES_TUPLES_OK:
-      if (db_get_int4(result, 0, 0) != 0) die("append status %d", db_get_int4(result, 0, 0));
+      if (strcmp(PQgetvalue(result, 0, 0), "appended") != 0) {
+        die("append() returned status %s", PQgetvalue(result, 0, 0));
+      }
       lane->answered++;
       break;
     case PGRES_PIPELINE_SYNC:

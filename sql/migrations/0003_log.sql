@@ -191,10 +191,27 @@ CREATE TABLE pgcursus_internal.high_watermarks (
 -- force_synchronous_commit() sets this sequence in order to write WAL. Its value is meaningless.
 CREATE SEQUENCE pgcursus_internal.commit_barrier;
 
+-- The outcome of append(), append_in_transaction(), append_transactional() and append_events(), whose
+-- headers describe the values. The broker reads them by label (broker/log/append/append_batch.c).
+CREATE TYPE pgcursus_internal.append_status AS ENUM (
+  'appended', 'duplicate',
+  -- The topic or its replicas.
+  'stale_topic', 'no_partition', 'too_few_replicas', 'standby_missing',
+  -- Idempotent producers.
+  'stale_epoch', 'sequence_gap', 'wrong_first_sequence', 'original_unknown',
+  -- Transactions.
+  'no_transaction', 'fenced', 'not_open', 'transaction_timed_out', 'content_differs', 'over_capacity',
+  -- Event streams.
+  'stream_reserved', 'other_partition', 'version_conflict', 'version_taken', 'event_id_taken',
+  'original_removed',
+  -- Locks that the session does not wait for.
+  'partition_locked', 'transaction_locked'
+);
+
 -- The result of append(), whose header describes the fields. A named type saves PostgreSQL from
 -- deriving the result columns on every call.
 CREATE TYPE pgcursus_internal.append_result AS (
-  status         int,
+  status         pgcursus_internal.append_status,
   base_offset    bigint,
   last_offset    bigint,
   appended_count int,

@@ -104,5 +104,5 @@ CREATE TYPE pgcursus_internal.relay_result AS (
   topic           text,
   dropped_count   int,      -- Records dropped because the topic was truncated or deleted.
   duplicate_count int,      -- Records dropped by idempotency key, in a row without a partition.
-  append_status   int       -- Status with which append() rejected the held records, or NULL.
+  append_status   pgcursus_internal.append_status  -- Why append() rejected the held records, or NULL.
 );

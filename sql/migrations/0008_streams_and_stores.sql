@@ -45,14 +45,14 @@ CREATE TABLE pgcursus_internal.stream_snapshots (
 
 -- The result of append_events(), whose header describes the fields.
 CREATE TYPE pgcursus_internal.append_events_result AS (
-  status         int,
+  status         pgcursus_internal.append_status,
   base_offset    bigint,
   last_offset    bigint,
   appended_count int,
   appended_at    timestamptz,
   current_value  bigint,
   expected_value bigint,
-  event_statuses int[],
+  event_statuses pgcursus_internal.append_status[],
   event_values   bigint[]
 );
 

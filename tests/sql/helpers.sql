@@ -61,16 +61,16 @@ $$;
 CREATE FUNCTION pg_temp.outcome(_result pgcursus_internal.append_result) RETURNS text
 LANGUAGE sql AS $$
   SELECT CASE (_result).status
-           WHEN 0 THEN format('appended %s-%s', (_result).base_offset, (_result).last_offset)
-           WHEN 1 THEN format('duplicate of %s', (_result).last_offset)
-           WHEN 2 THEN 'stale'
-           WHEN 3 THEN 'no partition'
-           WHEN 4 THEN format('%s of %s replicas', (_result).current_value, (_result).expected_value)
-           WHEN 5 THEN format('stale epoch, current %s', (_result).current_value)
-           WHEN 6 THEN format('gap, expected %s got %s', (_result).expected_value, (_result).current_value)
-           WHEN 7 THEN format('wrong first, expected %s got %s', (_result).expected_value,
+           WHEN 'appended' THEN format('appended %s-%s', (_result).base_offset, (_result).last_offset)
+           WHEN 'duplicate' THEN format('duplicate of %s', (_result).last_offset)
+           WHEN 'stale_topic' THEN 'stale'
+           WHEN 'no_partition' THEN 'no partition'
+           WHEN 'too_few_replicas' THEN format('%s of %s replicas', (_result).current_value, (_result).expected_value)
+           WHEN 'stale_epoch' THEN format('stale epoch, current %s', (_result).current_value)
+           WHEN 'sequence_gap' THEN format('gap, expected %s got %s', (_result).expected_value, (_result).current_value)
+           WHEN 'wrong_first_sequence' THEN format('wrong first, expected %s got %s', (_result).expected_value,
                               (_result).current_value)
-           WHEN 8 THEN 'duplicate of an unknown offset'
+           WHEN 'original_unknown' THEN 'duplicate of an unknown offset'
          END
 $$;
 
@@ -184,18 +184,18 @@ $$;
 -- What append_events() said, as 'appended base-last', or 'status value' of each event, or of the call.
 CREATE FUNCTION pg_temp.events_outcome(_result pgcursus_internal.append_events_result) RETURNS text
 LANGUAGE sql AS $$
-  SELECT CASE WHEN (_result).status <> 0
+  SELECT CASE WHEN (_result).status <> 'appended'
               THEN format('call %s %s/%s', (_result).status, (_result).current_value,
                           (_result).expected_value)
               WHEN (_result).event_statuses IS NULL
               THEN format('appended %s-%s', (_result).base_offset, (_result).last_offset)
-              ELSE (SELECT string_agg(CASE s WHEN 0 THEN 'appended'
-                                             WHEN 1 THEN 'repeat of ' || v
-                                             WHEN 9 THEN 'conflict at ' || v
-                                             WHEN 10 THEN 'in partition ' || v
-                                             WHEN 11 THEN 'version taken'
-                                             WHEN 12 THEN 'event id taken'
-                                             WHEN 13 THEN 'original gone' END, ', ' ORDER BY n)
+              ELSE (SELECT string_agg(CASE s WHEN 'appended' THEN 'appended'
+                                             WHEN 'duplicate' THEN 'repeat of ' || v
+                                             WHEN 'version_conflict' THEN 'conflict at ' || v
+                                             WHEN 'other_partition' THEN 'in partition ' || v
+                                             WHEN 'version_taken' THEN 'version taken'
+                                             WHEN 'event_id_taken' THEN 'event id taken'
+                                             WHEN 'original_removed' THEN 'original gone' END, ', ' ORDER BY n)
                       FROM unnest((_result).event_statuses, (_result).event_values)
                            WITH ORDINALITY e(s, v, n))
          END

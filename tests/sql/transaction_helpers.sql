@@ -22,12 +22,12 @@ CREATE FUNCTION pg_temp.add(
   _key text DEFAULT NULL, _requested int DEFAULT NULL, _log_id bigint DEFAULT NULL)
 RETURNS text LANGUAGE sql AS $$
   SELECT CASE a.status
-           WHEN 10 THEN 'not found'
-           WHEN 11 THEN format('fenced, current %s', a.current_value)
-           WHEN 12 THEN format('not open %s', a.current_value)
-           WHEN 13 THEN 'overdue'
-           WHEN 14 THEN 'other content'
-           WHEN 15 THEN format('capacity %s', a.expected_value)
+           WHEN 'no_transaction' THEN 'not found'
+           WHEN 'fenced' THEN format('fenced, current %s', a.current_value)
+           WHEN 'not_open' THEN format('not open %s', a.current_value)
+           WHEN 'transaction_timed_out' THEN 'overdue'
+           WHEN 'content_differs' THEN 'other content'
+           WHEN 'over_capacity' THEN format('capacity %s', a.expected_value)
            ELSE pg_temp.outcome(a)
          END
     FROM pgcursus_internal.append_transactional(

@@ -256,6 +256,44 @@ void append_batch_encode(struct append_batch *batch, const struct append_lock *l
   }
 }
 
+/* The labels of the SQL type append_status, most frequent first. */
+static const struct {
+  const char *label;
+  enum append_status status;
+} status_labels[] = {
+    {"appended", APPEND_OK},
+    {"duplicate", APPEND_DUPLICATE},
+    {"stale_topic", APPEND_STALE},
+    {"no_partition", APPEND_NO_PARTITION},
+    {"too_few_replicas", APPEND_TOO_FEW_REPLICAS},
+    {"stale_epoch", APPEND_STALE_EPOCH},
+    {"sequence_gap", APPEND_SEQUENCE_GAP},
+    {"wrong_first_sequence", APPEND_WRONG_FIRST_SEQUENCE},
+    {"original_unknown", APPEND_ORIGINAL_UNKNOWN},
+    {"standby_missing", APPEND_HELD_BACK},
+    {"no_transaction", APPEND_NO_TRANSACTION},
+    {"fenced", APPEND_FENCED},
+    {"not_open", APPEND_NOT_OPEN},
+    {"transaction_timed_out", APPEND_OVERDUE},
+    {"content_differs", APPEND_CONFLICTING},
+    {"over_capacity", APPEND_OVER_CAPACITY},
+    {"stream_reserved", APPEND_RESERVED},
+    {"other_partition", APPEND_OTHER_PARTITION},
+    {"version_conflict", APPEND_VERSION_CONFLICT},
+    {"partition_locked", APPEND_BUSY},
+    {"transaction_locked", APPEND_ENDING},
+    {"version_taken", APPEND_VERSION_TAKEN},
+    {"event_id_taken", APPEND_EVENT_ID_TAKEN},
+    {"original_removed", APPEND_ORIGINAL_GONE},
+};
+
+enum append_status append_status_of_label(struct slice label) {
+  for (size_t i = 0; i < sizeof status_labels / sizeof *status_labels; i++) {
+    if (slice_equals(label, slice_text(status_labels[i].label))) return status_labels[i].status;
+  }
+  return APPEND_FAILED;
+}
+
 void append_batch_read_result(struct append_batch *batch, unsigned call, const PGresult *result) {
   if (call < batch->first_row_call) {
     if (batch->calls[call].statement == STATEMENT_NOTE_STANDBYS) {
@@ -267,7 +305,7 @@ void append_batch_read_result(struct append_batch *batch, unsigned call, const P
   if (call >= batch->row_count || PQntuples(result) != 1) return;
   struct append_row *row = &batch->rows[call];
   row->has_result = true;
-  row->status = db_get_int4(result, 0, 0);
+  row->status = append_status_of_label(db_get_bytes(result, 0, 0));
   row->base_offset = db_get_int8(result, 0, 1);
   row->last_offset = db_get_int8(result, 0, 2);
   row->appended_count = db_get_int4(result, 0, 3);

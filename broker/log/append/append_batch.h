@@ -30,7 +30,7 @@ extern const struct db_statement append_statements[APPEND_STATEMENT_COUNT];
 
 /* The result of append_events() for one event. */
 struct event_result {
-  int status;
+  enum append_status status;
   int64_t value;
 };
 
@@ -44,7 +44,7 @@ struct append_row {
   struct db_parameter parameters[APPEND_PARAMETERS];
   /* result of the call */
   bool has_result;
-  int status;
+  enum append_status status;
   int64_t base_offset;
   int64_t last_offset;
   int32_t appended_count;
@@ -81,6 +81,9 @@ struct append_batch {
  * session-level lock to release at commit; if it is NULL, the batch must not be empty. */
 void append_batch_encode(struct append_batch *batch, const struct append_lock *lock,
                          bool wait_for_replicas, int min_insync_replicas);
+
+/* Converts a label of the SQL type append_status. An unknown label yields APPEND_FAILED. */
+enum append_status append_status_of_label(struct slice label);
 
 /* Decodes the result of call number `call`. */
 void append_batch_read_result(struct append_batch *batch, unsigned call, const PGresult *result);

@@ -81,7 +81,7 @@ bool append_event_read_results(struct append_row *row, const PGresult *result) {
   }
   row->event_results = memory_allocate_zeroed(row->item_count, sizeof *row->event_results);
   for (unsigned i = 0; i < row->item_count; i++) {
-    row->event_results[i].status = db_array_next_int4(&statuses);
+    row->event_results[i].status = append_status_of_label(db_array_next(&statuses));
     row->event_results[i].value = db_array_next_int8(&values);
   }
   if (cursor_is_finished(&statuses) && cursor_is_finished(&values)) return true;
@@ -90,32 +90,7 @@ bool append_event_read_results(struct append_row *row, const PGresult *result) {
   return false;
 }
 
-static enum append_status status_of_event(int status) {
-  switch (status) {
-    case 0:
-      return APPEND_OK;
-    case 1:
-      return APPEND_DUPLICATE;
-    case 9:
-      return APPEND_VERSION_CONFLICT;
-    case 10:
-      return APPEND_OTHER_PARTITION;
-    case 11:
-      return APPEND_VERSION_TAKEN;
-    case 12:
-      return APPEND_EVENT_ID_TAKEN;
-    case 13:
-      return APPEND_ORIGINAL_GONE;
-    case 14:
-      return APPEND_RESERVED;
-    default:
-      return APPEND_FAILED;
-  }
-}
-
 struct append_result append_event_result(const struct event_result *event) {
-  return (struct append_result){.status = status_of_event(event->status),
-                                .last_offset = event->value,
-                                .current = event->value,
-                                .reason = ""};
+  return (struct append_result){
+      .status = event->status, .last_offset = event->value, .current = event->value, .reason = ""};
 }

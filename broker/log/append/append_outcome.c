@@ -1,7 +1,6 @@
 /* Handles the outcome of a batch: completes items, requeues retries and suspends queues. Success is
  * never reported before the commit, and a retried item never loses its position. */
 #include <stdio.h>
-#include <stdlib.h>
 #include <string.h>
 
 #include "base/clock.h"
@@ -15,32 +14,6 @@
 #define PAUSE_US 200000   /* retry delay after a missing standby or a failed check */
 #define ENDING_US 1000    /* initial retry delay for APPEND_ENDING; doubles */
 #define MAX_CONFLICTS 10u /* consecutive transaction conflicts per item */
-
-static enum append_status status_of_code(int status) {
-  static const enum append_status statuses[] = {APPEND_OK,
-                                                APPEND_DUPLICATE,
-                                                APPEND_STALE,
-                                                APPEND_NO_PARTITION,
-                                                APPEND_TOO_FEW_REPLICAS,
-                                                APPEND_STALE_EPOCH,
-                                                APPEND_SEQUENCE_GAP,
-                                                APPEND_WRONG_FIRST_SEQUENCE,
-                                                APPEND_ORIGINAL_UNKNOWN,
-                                                APPEND_HELD_BACK,
-                                                APPEND_NO_TRANSACTION,
-                                                APPEND_FENCED,
-                                                APPEND_NOT_OPEN,
-                                                APPEND_OVERDUE,
-                                                APPEND_CONFLICTING,
-                                                APPEND_OVER_CAPACITY,
-                                                APPEND_RESERVED,
-                                                APPEND_OTHER_PARTITION,
-                                                APPEND_VERSION_CONFLICT,
-                                                APPEND_BUSY,
-                                                APPEND_ENDING};
-  if (status < 0 || (size_t)status >= sizeof statuses / sizeof *statuses) return APPEND_FAILED;
-  return statuses[status];
-}
 
 /* ------------------------------------------------------------------ retries */
 
@@ -124,7 +97,7 @@ static void retry_items(struct append *append, struct append_item **items, unsig
 static void publish_row(struct append_connection *conn, const struct append_row *row,
                         const struct append_item *item) {
   struct append *append = conn->append;
-  if (row->status != 0 || row->appended_count == 0) return;
+  if (row->status != APPEND_OK || row->appended_count == 0) return;
   metric_add(append->records_total, row->appended_count);
   metric_add(append->bytes_total, (double)row->columns->byte_count);
   /* After an append, `expected` says that the records are above the high watermark, and `current`
@@ -157,11 +130,11 @@ static struct append_result result_of_rows(const struct append_row *rows, unsign
       return (struct append_result){.status = APPEND_FAILED,
                                     .reason = "the append function returned no result"};
     }
-    if (row->status != 0 && rows[i].status == 0) row = &rows[i];
+    if (row->status != APPEND_OK && rows[i].status == APPEND_OK) row = &rows[i];
   }
-  return (struct append_result){.status = status_of_code(row->status),
+  return (struct append_result){.status = row->status,
                                 .last_offset = row->last_offset,
-                                .appended_at = row->status == 0 ? row->appended_at : 0,
+                                .appended_at = row->status == APPEND_OK ? row->appended_at : 0,
                                 .current = row->current,
                                 .expected = row->expected,
                                 .reason = ""};
@@ -232,11 +205,10 @@ static bool parse_strict_rejection(const struct db_failure *failure, struct appe
   if (field) sscanf(field, "\"current\"%*[ :]%lld", &current);
   field = strstr(failure->detail, "\"expected\"");
   if (field) sscanf(field, "\"expected\"%*[ :]%lld", &expected);
-  *result =
-      (struct append_result){.status = status_of_code((int)strtol(failure->message, NULL, 10)),
-                             .current = current,
-                             .expected = expected,
-                             .reason = ""};
+  *result = (struct append_result){.status = append_status_of_label(slice_text(failure->message)),
+                                   .current = current,
+                                   .expected = expected,
+                                   .reason = ""};
   return true;
 }
 

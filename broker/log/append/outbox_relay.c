@@ -71,8 +71,8 @@ static const struct db_statement statements[] = {
 struct rejection {
   char topic[256];
   int32_t partition;
-  int32_t dropped_count; /* because the topic was truncated or deleted */
-  int32_t append_status; /* if none were dropped: why they stay in the outbox */
+  int32_t dropped_count;  /* because the topic was truncated or deleted */
+  char append_status[32]; /* if none were dropped: why they stay in the outbox */
 };
 
 struct outbox {
@@ -188,10 +188,10 @@ static void outbox_read_rejection(struct outbox *outbox, const PGresult *result,
   bool has_status = !db_is_null(result, row, COLUMN_APPEND_STATUS);
   if ((dropped_count == 0 && !has_status) || outbox->rejection_count == MAX_PARTITIONS) return;
   struct rejection *rejection = &outbox->rejections[outbox->rejection_count++];
-  *rejection = (struct rejection){
-      .partition = db_get_int4(result, row, COLUMN_PARTITION),
-      .dropped_count = dropped_count,
-      .append_status = has_status ? db_get_int4(result, row, COLUMN_APPEND_STATUS) : 0};
+  *rejection = (struct rejection){.partition = db_get_int4(result, row, COLUMN_PARTITION),
+                                  .dropped_count = dropped_count};
+  snprintf(rejection->append_status, sizeof rejection->append_status, "%s",
+           PQgetvalue(result, row, COLUMN_APPEND_STATUS));
   snprintf(rejection->topic, sizeof rejection->topic, "%s", PQgetvalue(result, row, COLUMN_TOPIC));
 }
 
@@ -275,9 +275,9 @@ static void outbox_report_drops(struct outbox *outbox) {
       report_event(REPORT_WARN, "dropped published records", "reason", reason, "topic",
                    rejection->topic, "partition", partition, "records", number, NULL);
     } else {
-      snprintf(number, sizeof number, "%" PRId32, rejection->append_status);
       report_event(REPORT_ERROR, "append() rejected published records; they stay in the outbox",
-                   "topic", rejection->topic, "partition", partition, "status", number, NULL);
+                   "topic", rejection->topic, "partition", partition, "status",
+                   rejection->append_status, NULL);
     }
   }
 }

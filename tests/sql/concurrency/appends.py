@@ -10,21 +10,21 @@ psql(create_topic("t", "_partitions => 2"))
 
 with Session() as first, Session() as second, Session() as observer:
     first.run("BEGIN")
-    equal(first.run(append("t", "a")), "0|0", "the_first_gets_offset_0")
+    equal(first.run(append("t", "a")), "appended|0", "the_first_gets_offset_0")
     second.run("BEGIN")
     second.send(append("t", "b"))
     ok(wait_until_blocked(observer, second), "the_second_waits_for_the_first")
     equal(observer.run("SELECT count(*) FROM records"), "0", "nobody_sees_what_is_not_committed")
     first.run("COMMIT")
-    equal(second.answer(), "0|1", "the_second_follows_the_committed_one")
+    equal(second.answer(), "appended|1", "the_second_follows_the_committed_one")
     second.run("COMMIT")
 
     first.run("BEGIN")
-    equal(first.run(append("t", "lost")), "0|2", "a_third_is_appended")
+    equal(first.run(append("t", "lost")), "appended|2", "a_third_is_appended")
     second.send(append("t", "c"))
     wait_until_blocked(observer, second)
     first.run("ROLLBACK")
-    equal(second.answer(), "0|2", "the_offset_of_a_rolled_back_append_goes_to_the_next")
+    equal(second.answer(), "appended|2", "the_offset_of_a_rolled_back_append_goes_to_the_next")
     equal(
         observer.run("SELECT string_agg(convert_from(payload, 'UTF8'), '' ORDER BY \"offset\") FROM records"),
         "abc",
@@ -32,18 +32,18 @@ with Session() as first, Session() as second, Session() as observer:
     )
 
     first.run("BEGIN")
-    equal(first.run(append("t", "p1", producer="'p'", sequence=1)), "0|3", "a_producer_s_record_is_appended")
+    equal(first.run(append("t", "p1", producer="'p'", sequence=1)), "appended|3", "a_producer_s_record_is_appended")
     second.send(append("t", "p1", producer="'p'", sequence=1))
     wait_until_blocked(observer, second)
     first.run("COMMIT")
-    equal(second.answer(), "1|", "its_retry_elsewhere_waits_and_is_a_duplicate")
+    equal(second.answer(), "duplicate|", "its_retry_elsewhere_waits_and_is_a_duplicate")
 
     first.run("BEGIN")
     first.run(append("t", "p2", producer="'p'", sequence=2))
     second.send(append("t", "p2", producer="'p'", sequence=2))
     wait_until_blocked(observer, second)
     first.run("ROLLBACK")
-    equal(second.answer(), "0|4", "its_retry_after_a_roll_back_is_appended")
+    equal(second.answer(), "appended|4", "its_retry_after_a_roll_back_is_appended")
 
     # Another partition is not in the way.
     first.run("BEGIN")

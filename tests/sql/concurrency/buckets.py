@@ -19,10 +19,7 @@ with Session() as one, Session() as two, Session() as node:
     equal(shown, "1", "nobody_sees_what_is_not_committed")
     one.run("COMMIT")
     equal(two.answer(), "2", "who_waited_gets_the_next_revision")
-    ok(
-        "concurrently" in node.run("SELECT pgcursus.kv_put('a', 'k', 'old')"),
-        "an_old_snapshot_gives_out_no_revision",
-    )
+    ok("concurrently" in node.run("SELECT pgcursus.kv_put('a', 'k', 'old')"), "an_old_snapshot_gives_out_no_revision")
     node.run("ROLLBACK")
 
     one.run("BEGIN; SELECT pgcursus.kv_put('b', 'lock', 'one', expected_revision => 0)")

@@ -19,26 +19,26 @@ def append(key, version, partition=0):
 
 with Session() as first, Session() as second, Session() as observer:
     first.run("BEGIN")
-    equal(first.run(append("a", 1)), "0|||0", "the_first_appends")
+    equal(first.run(append("a", 1)), "appended|||0", "the_first_appends")
     second.send(append("a", 1))
     ok(wait_until_blocked(observer, second), "the_second_waits_for_its_end")
     first.run("COMMIT")
-    equal(second.answer(), "0|{9}|{1}|", "and_conflicts")
+    equal(second.answer(), "appended|{version_conflict}|{1}|", "and_conflicts")
 
     first.run("BEGIN")
     first.run(append("a", 2))
     second.send(append("a", 2))
     ok(wait_until_blocked(observer, second), "again_the_second_waits")
     first.run("ROLLBACK")
-    equal(second.answer(), "0|||1", "and_appends_when_the_first_did_not")
+    equal(second.answer(), "appended|||1", "and_appends_when_the_first_did_not")
 
     # Two nodes that disagree about the partition, as when partitions have just been added.
     first.run("BEGIN")
-    equal(first.run(append("b", 1, 0)), "0|||2", "a_new_stream_begins_in_one_partition")
+    equal(first.run(append("b", 1, 0)), "appended|||2", "a_new_stream_begins_in_one_partition")
     second.send(append("b", 1, 1))
     ok(wait_until_blocked(observer, second), "the_other_partition_waits_at_the_unique_key")
     first.run("COMMIT")
     ok("the same event was appended to another partition" in second.answer(), "and_is_told_to_try_again")
-    equal(second.run(append("b", 1, 1)), "0|{10}|{0}|", "then_it_learns_where_the_stream_lives")
+    equal(second.run(append("b", 1, 1)), "appended|{other_partition}|{0}|", "then_it_learns_where_the_stream_lives")
     equal(observer.run("SELECT count(*) FROM records WHERE topic = 't' AND key = 'b'"), "1", "there_is_one_event")
 finish()

@@ -72,13 +72,17 @@ with Session() as first, Session() as second, Session() as third, Session() as o
     second.run(join("0"))
     group_id = psql("SELECT group_id FROM pgcursus_internal.group_definitions WHERE name = 'g'")
     equal(
-        first.run(f"SELECT current_generation, is_written FROM pgcursus_internal.record_heartbeats(ARRAY[{group_id}], ARRAY['{a}'])"),
+        first.run(
+            f"SELECT current_generation, is_written FROM pgcursus_internal.record_heartbeats(ARRAY[{group_id}], ARRAY['{a}'])"
+        ),
         "4|f",
         "a_heartbeat_does_not_wait_for_a_rebalance",
     )
     second.run("ROLLBACK")
     equal(
-        first.run(f"SELECT current_generation, is_written FROM pgcursus_internal.record_heartbeats(ARRAY[{group_id}], ARRAY['{a}'])"),
+        first.run(
+            f"SELECT current_generation, is_written FROM pgcursus_internal.record_heartbeats(ARRAY[{group_id}], ARRAY['{a}'])"
+        ),
         "4|t",
         "and_is_written_when_it_comes_again",
     )
@@ -89,7 +93,9 @@ with Session() as first, Session() as second, Session() as third, Session() as o
     first.run(
         "BEGIN; SELECT record_heartbeats(ARRAY[group_id], ARRAY[member_id]) FROM group_members WHERE member_id LIKE 'z-%'"
     )
-    second.send("BEGIN ISOLATION LEVEL READ COMMITTED; SELECT done FROM pgcursus_internal.expire_group_members(600000); COMMIT")
+    second.send(
+        "BEGIN ISOLATION LEVEL READ COMMITTED; SELECT done FROM pgcursus_internal.expire_group_members(600000); COMMIT"
+    )
     ok(wait_until_blocked(observer, second), "a_sweep_waits_for_a_heartbeat_that_is_being_written")
     first.run("COMMIT")
     equal(second.answer(), "0", "and_its_member_stays")
@@ -103,9 +109,17 @@ with Session() as first, Session() as second, Session() as third, Session() as o
     )
     first.run("BEGIN")
     first.run(commit(a, 4, 0, 12))
-    equal(second.run("SELECT done FROM pgcursus_internal.expire_group_members(1000)"), "0", "a_sweep_does_not_wait_for_commits")
+    equal(
+        second.run("SELECT done FROM pgcursus_internal.expire_group_members(1000)"),
+        "0",
+        "a_sweep_does_not_wait_for_commits",
+    )
     first.run("COMMIT")
-    equal(second.run("SELECT done FROM pgcursus_internal.expire_group_members(1000)"), "1", "and_finds_the_group_the_next_time")
+    equal(
+        second.run("SELECT done FROM pgcursus_internal.expire_group_members(1000)"),
+        "1",
+        "and_finds_the_group_the_next_time",
+    )
 
     # Registration and growth: the group has every partition, whichever comes first.
     second.run("BEGIN")
@@ -174,7 +188,11 @@ with Session() as first, Session() as second, Session() as third, Session() as o
     first.run("BEGIN ISOLATION LEVEL REPEATABLE READ")
     first.send("SELECT pgcursus.commit_offset('again', 't', 0, 3, 'm-1', 1)")
     ok(wait_until_blocked(observer, first), "a_commit_to_a_group_that_is_gone_waits_for_the_row")
-    equal(second.run("SELECT pg_try_advisory_xact_lock(pgcursus_internal.group_lock_key('again'))"), "t", "without_the_lock")
+    equal(
+        second.run("SELECT pg_try_advisory_xact_lock(pgcursus_internal.group_lock_key('again'))"),
+        "t",
+        "without_the_lock",
+    )
     second.run("ROLLBACK")
     ok("group_not_found" in first.answer(), "and_is_refused_then")
     first.run("ROLLBACK")

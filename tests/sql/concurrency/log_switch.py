@@ -21,13 +21,13 @@ with Session() as appender, Session() as switcher, Session() as observer:
     appender.send(append("t", "a", log=log))
     ok(wait_until_blocked(observer, appender), "an_append_waits_for_the_switch")
     switcher.run("COMMIT")
-    equal(appender.answer(), "2|", "and_is_stale_then")
-    equal(appender.run(append("t", "b", log=new_log)), "0|0", "the_new_log_starts_at_0")
+    equal(appender.answer(), "stale_topic|", "and_is_stale_then")
+    equal(appender.run(append("t", "b", log=new_log)), "appended|0", "the_new_log_starts_at_0")
     equal(observer.run("SELECT count(*) FROM records WHERE topic = 't'"), "1", "nothing_went_to_the_old_log")
 
     switcher.run("BEGIN")
     appender.run("BEGIN")
-    equal(appender.run(append("t", "c", log=new_log)), "0|1", "an_append_that_was_first_succeeds")
+    equal(appender.run(append("t", "c", log=new_log)), "appended|1", "an_append_that_was_first_succeeds")
     switcher.send(
         switch.replace(str(new_log), "9999")
         .replace(f"key({log},", f"key({new_log},")

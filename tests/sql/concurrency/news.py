@@ -22,7 +22,9 @@ with Session() as sender, Session() as node, Session() as stranger:
     sender.run("SELECT notify_brokers('control', 'topic a'); SELECT notify_brokers('append', 'x 1:0=1')")
     equal(heard(node), ["topic a", "x 1:0=1"], "a_node_hears_both_kinds")
     equal(heard(stranger), [], "a_stranger_hears_nothing")
-    answer = stranger.run("NOTIFY pgcursus_control, 'stream x 1 0 t g'; SELECT pgcursus_internal.listen_for_notifications()")
+    answer = stranger.run(
+        "NOTIFY pgcursus_control, 'stream x 1 0 t g'; SELECT pgcursus_internal.listen_for_notifications()"
+    )
     ok("permission denied" in answer, "nor_may_it_ask_for_the_channel", answer)
     equal(heard(node), [], "and_nobody_listens_to_it")
     equal(

@@ -12,7 +12,8 @@ from sessions import DAEMON, ROOT, create_topic, equal, finish, psql
 
 TOOL = str(ROOT / "tools" / "private-postgres")
 APPEND = (
-    "SELECT status, CASE WHEN status <> 0 THEN current_value END, CASE WHEN status <> 0 THEN expected_value END"
+    "SELECT status, CASE WHEN status <> 'appended' THEN current_value END,"
+    " CASE WHEN status <> 'appended' THEN expected_value END"
     " FROM pgcursus_internal.append((SELECT log_id FROM"
     " pgcursus_internal.topic_definition('{topic}')), NULL, 0, 1, 1, false, true, {minimum}, false, NULL, NULL, NULL, NULL,"
     " '{{a}}', NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL)"
@@ -55,7 +56,9 @@ def compacted(names):
     removed, more = 0, "t"
     while more == "t":
         step = psql(
-            "SET synchronous_commit = local;" " SELECT records, more FROM pgcursus_internal.compact_logs(0.1, 5, 604800000)", uri
+            "SET synchronous_commit = local;"
+            " SELECT records, more FROM pgcursus_internal.compact_logs(0.1, 5, 604800000)",
+            uri,
         )
         removed, more = removed + int(step.split("|")[0]), step.split("|")[1]
     return removed
@@ -78,35 +81,43 @@ try:
     psql(create_topic("keyed", "_cleanup_policy => 'compact'"), uri)
     for payload in ("old", "new", "end"):
         psql(f"SELECT pgcursus.publish_now('keyed', 'k', '{payload}', 0)", uri)
-    equal(append("t", 2), "4|1|2", "without_a_standby_the_primary_is_alone")
+    equal(append("t", 2), "too_few_replicas|1|2", "without_a_standby_the_primary_is_alone")
 
     tool("standby", str(standby), str(primary), "--name", "standby")
     streaming = "SELECT count(*) FROM pg_stat_replication WHERE state = 'streaming'"
     equal(settled(lambda: psql(streaming, uri), "1"), "1", "a_standby_streams")
-    equal(append("t", 2), "4|1|2", "an_asynchronous_standby_does_not_count")
+    equal(append("t", 2), "too_few_replicas|1|2", "an_asynchronous_standby_does_not_count")
 
     ask_for("FIRST 1 (standby)")
-    becomes("0||", "a_synchronous_standby_counts")
+    becomes("appended||", "a_synchronous_standby_counts")
     ask_for("ANY 1 (standby)")
-    becomes("0||", "so_does_one_of_a_quorum")
-    equal(append("t", 3), "4|2|3", "it_is_two_replicas_then")
-    equal(append("single", 2), "4|1|2", "never_more_than_the_replication_factor")
+    becomes("appended||", "so_does_one_of_a_quorum")
+    equal(append("t", 3), "too_few_replicas|2|3", "it_is_two_replicas_then")
+    equal(append("single", 2), "too_few_replicas|1|2", "never_more_than_the_replication_factor")
 
     names = ["standby", "first 1 (standby)", "ANY 1 (standby, other)", "1 (other, standby)"]
-    equal([held_back(name, "0||") for name in names], ["0||"] * 4, "nothing_is_held_back_while_enough_standbys_stream")
+    equal(
+        [held_back(name, "appended||") for name in names],
+        ["appended||"] * 4,
+        "nothing_is_held_back_while_enough_standbys_stream",
+    )
     too_many = ["2 (standby, other)", "ANY 2(standby, other)", "other"]
     equal(
-        [held_back(name, "9||") for name in too_many],
-        ["9||"] * 3,
+        [held_back(name, "standby_missing||") for name in too_many],
+        ["standby_missing||"] * 3,
         "acks_all_is_held_back_while_too_few_standbys_stream",
     )
     ask_for("standby")
 
     tool("stop", str(standby))
-    becomes("4|1|2", "a_standby_that_is_gone_does_not_count")
-    equal([held_back(name, "9||") for name in names], ["9||"] * 4, "acks_all_is_held_back_while_the_standby_is_gone")
+    becomes("too_few_replicas|1|2", "a_standby_that_is_gone_does_not_count")
+    equal(
+        [held_back(name, "standby_missing||") for name in names],
+        ["standby_missing||"] * 4,
+        "acks_all_is_held_back_while_the_standby_is_gone",
+    )
     equal(compacted("standby"), 0, "nothing_is_compacted_while_a_standby_is_missing")
-    equal(held_back("", "0||"), "0||", "nothing_is_held_back_when_none_is_asked_for")
+    equal(held_back("", "appended||"), "appended||", "nothing_is_held_back_when_none_is_asked_for")
     equal(compacted(""), 1, "and_it_is_compacted_when_none_is_asked_for")
 finally:
     for directory in (standby, primary):

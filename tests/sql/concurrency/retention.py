@@ -52,13 +52,13 @@ with Session() as first, Session() as second, Session() as janitor, Session() as
 
     # Appends.
     first.run("BEGIN")
-    equal(first.run(append("t", "x" * 10)), "0|3", "an_append_is_not_committed")
+    equal(first.run(append("t", "x" * 10)), "appended|3", "an_append_is_not_committed")
     equal(janitor.run(retain()), "2", "retention_does_not_wait_for_it")
     equal(janitor.run(earliest("t")), "2|3", "and_keeps_the_newest_segment_that_it_sees")
     first.run("COMMIT")
     janitor.run("BEGIN")
     equal(janitor.run(retain()), "1", "a_step_is_not_committed")
-    equal(first.run(append("t", "x" * 10)), "0|4", "nor_does_an_append_wait_for_it")
+    equal(first.run(append("t", "x" * 10)), "appended|4", "nor_does_an_append_wait_for_it")
     equal(
         first.run("SELECT next_offset FROM (SELECT end_offset AS next_offset FROM describe_topic('t', 0)) d"),
         "5",
@@ -110,7 +110,7 @@ with Session() as first, Session() as second, Session() as janitor, Session() as
     equal(janitor.run(COMPACT), "4", "a_step_of_compaction_is_not_committed")
     equal(second.run(retain() + "; " + earliest("c")), "0\n0|6", "retention_passes_by")
     equal(second.run(COMPACT), "0", "so_does_another_compaction")
-    equal(second.run(append("c", "x" * 10)), "0|6", "an_append_does_not_wait")
+    equal(second.run(append("c", "x" * 10)), "appended|6", "an_append_does_not_wait")
     janitor.run("COMMIT")
     equal(first.run("SELECT count(*) FROM read('c', 0)"), "6", "the_reader_sees_what_it_saw")
     first.run("COMMIT")

@@ -43,8 +43,8 @@ def succeeds_beside_workers(step, work, name):
     wait_until_blocked(broker, first)
     appended = broker.run(append("other", "x"))
     second.run("COMMIT")
-    outcome = (refused, appended[:2], janitor.answer(), first.answer().isdigit())
-    equal(outcome, ("f", "0|", "t", True), name)
+    outcome = (refused, appended.split("|")[0], janitor.answer(), first.answer().isdigit())
+    equal(outcome, ("f", "appended", "t", True), name)
     first.run("COMMIT")
 
 
@@ -68,7 +68,11 @@ with Session() as first, Session() as second, Session() as janitor, Session() as
     first.run("BEGIN; " + WORK["read"])
     janitor.run(RELEASE)
     equal([janitor.run(TRUNCATE) for _ in range(3)], ["f"] * 3, "a_long_transaction_keeps_the_slice")
-    equal(janitor.run("SELECT count(guard_timed_out_at) FROM housekeeping_progress"), "0", "but_no_worker_is_queued_behind_it")
+    equal(
+        janitor.run("SELECT count(guard_timed_out_at) FROM housekeeping_progress"),
+        "0",
+        "but_no_worker_is_queued_behind_it",
+    )
     first.run("COMMIT")
 
     first.run("BEGIN ISOLATION LEVEL REPEATABLE READ; SELECT 1")

@@ -22,10 +22,10 @@ BEGIN
     _result := pgcursus_internal.append(_log, NULL, 0, 1, 200, true, false, 1, false, _producer, 1, _n, _n,
                                ARRAY[convert_to(rpad(_producer || ' ' || _n, 200), 'UTF8')], NULL, NULL, NULL, NULL, NULL,
                                NULL, NULL, NULL, NULL, NULL, NULL);
-    UPDATE public.race SET done = _n, problem = CASE WHEN _result.status <> 0 THEN _result::text END
+    UPDATE public.race SET done = _n, problem = CASE WHEN _result.status <> 'appended' THEN _result::text END
      WHERE who = _producer;
     COMMIT;
-    EXIT WHEN _result.status <> 0;
+    EXIT WHEN _result.status <> 'appended';
   END LOOP;
   UPDATE public.race SET done = -1 WHERE who = _producer;
 END
@@ -103,7 +103,8 @@ psql(create_topic("kept", "_partitions => 1; _retention_bytes => 1000000000"))
 # No slice is replaced while somebody appends to it, none emptied that somebody reads or has an older snapshot for.
 NEWEST = "SELECT slice FROM storage_tables WHERE state = 'newest'"
 STEPS = (
-    "SELECT FROM maintain_storage_tables(40000, 0, 168, 0, 10, 0)" + "; SELECT FROM maintain_storage_tables(40000, 0, 168, 0, 10, 0)" * 9
+    "SELECT FROM maintain_storage_tables(40000, 0, 168, 0, 10, 0)"
+    + "; SELECT FROM maintain_storage_tables(40000, 0, 168, 0, 10, 0)" * 9
 )
 with Session() as writer, Session() as reader, Session() as janitor:
     psql(create_topic("one", "_partitions => 1"))

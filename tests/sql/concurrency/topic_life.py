@@ -67,7 +67,7 @@ with Session() as first, Session() as second, Session() as observer:
         third.send("SELECT revision FROM truncate_topic('t', 1)")
         ok(wait_until_blocked(observer, third), "so_does_another_truncation")
         second.run("COMMIT")
-        equal(first.answer(), "2|", "the_append_is_stale_then")
+        equal(first.answer(), "stale_topic|", "the_append_is_stale_then")
         ok("topic_revision_conflict" in third.answer(), "the_other_truncation_a_conflict")
 
     # Whoever holds a partition for long is not waited for; what is held meanwhile is short.
@@ -89,7 +89,10 @@ with Session() as first, Session() as second, Session() as observer:
     # A transaction of SQL whose snapshot is older than the switch of the log, at each level that has one.
     for level in ("REPEATABLE READ", "SERIALIZABLE"):
         for number, change in enumerate(
-            ("SELECT revision FROM pgcursus_internal.truncate_topic('t', 1)", "SELECT pgcursus_internal.delete_topic('t', false)")
+            (
+                "SELECT revision FROM pgcursus_internal.truncate_topic('t', 1)",
+                "SELECT pgcursus_internal.delete_topic('t', false)",
+            )
         ):
             psql(create_topic("t", "_partitions => 1"))
             first.run(f"BEGIN ISOLATION LEVEL {level}")

@@ -46,7 +46,7 @@ with Session() as first, Session() as second, Session() as third, Session() as o
     # An append in flight, then the end: the end waits, and its marker is behind the record.
     epoch = start(first, "a")
     first.run("BEGIN")
-    equal(first.run(add("a", epoch, 1)), "0|0", "a_record_is_appended")
+    equal(first.run(add("a", epoch, 1)), "appended|0", "a_record_is_appended")
     second.send(end("a", epoch))
     ok(wait_until_blocked(observer, second), "the_end_waits_for_the_append")
     first.run("COMMIT")
@@ -64,7 +64,7 @@ with Session() as first, Session() as second, Session() as third, Session() as o
     second.send(add("a", epoch, 1))
     ok(wait_until_blocked(observer, second), "an_append_waits_for_it")
     first.run("COMMIT")
-    equal(second.answer(), "12|", "and_finds_the_transaction_ended")
+    equal(second.answer(), "not_open|", "and_finds_the_transaction_ended")
 
     # A new session while the old one commits: whoever is first wins, and there is one outcome.
     epoch = start(first, "a")
@@ -108,7 +108,7 @@ with Session() as first, Session() as second, Session() as third, Session() as o
     first.run(append("t", "plain"))
     second.send(end("b", epoch))
     ok(wait_until_blocked(observer, second), "the_end_waits_before_it_locks_any_partition")
-    equal(first.run(add("b", epoch, 2, 2)).split("|")[0], "0", "so_the_group_goes_on")
+    equal(first.run(add("b", epoch, 2, 2)).split("|")[0], "appended", "so_the_group_goes_on")
     first.run("COMMIT")
     equal(second.answer(), "committed", "and_then_the_end")
 
@@ -130,18 +130,18 @@ with Session() as first, Session() as second, Session() as third, Session() as o
     first.run("BEGIN")
     first.run("SELECT lock_changes('{d,e}', '{}', '{}')")
     second.run("SET lock_timeout = '20s'")
-    equal(second.run(append("t", "plain")).split("|")[0], "0", "what_ends_nothing_locks_no_partition")
+    equal(second.run(append("t", "plain")).split("|")[0], "appended", "what_ends_nothing_locks_no_partition")
     first.run("COMMIT")
 
     # The same request in two partitions at once: one of them.
     epoch = start(first, "c")
     first.run("BEGIN")
-    equal(first.run(add("c", epoch, 1, 0, -1)).split("|")[0], "0", "a_request_is_served")
+    equal(first.run(add("c", epoch, 1, 0, -1)).split("|")[0], "appended", "a_request_is_served")
     second.send(add("c", epoch, 1, 1, -1))
     ok(wait_until_blocked(observer, second), "the_same_one_elsewhere_waits")
     first.run("COMMIT")
     ok("concurrently appended" in second.answer(), "and_has_to_try_again")
-    equal(second.run(add("c", epoch, 1, 1, -1)).split("|")[0], "1", "to_find_what_was_done")
+    equal(second.run(add("c", epoch, 1, 1, -1)).split("|")[0], "duplicate", "to_find_what_was_done")
 
     # A commit of offsets under a rebalance.
     psql("SELECT FROM pgcursus_internal.join_group('g', 'm', 't', 30000)")

@@ -49,7 +49,7 @@ SELECT is(pg_temp.outcome(pg_temp.append('t', '{x}', _require_isr => true, _min_
           'appended 9-9', 'the_topic_s_own_minimum_wins');
 
 SELECT is(pg_temp.refusal($$SELECT pg_temp.append('t', '{x}', 5, _strict => true)$$),
-          '{"code": "3", "current": null, "expected": null}', 'strict_raises_the_status');
+          '{"code": "no_partition", "current": null, "expected": null}', 'strict_raises_the_status');
 SELECT is(pg_temp.refusal($$SELECT pg_temp.append('t', '{x}', _strict => true, _producer => 'p',
                                                   _epoch => 1, _first => 5)$$),
           '{"code": "7", "current": 5, "expected": 1}', 'strict_tells_current_and_expected');

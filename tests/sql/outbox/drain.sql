@@ -68,15 +68,18 @@ SELECT is(check_outbox_delay()::text, '(0,f)', 'an_empty_table_has_no_delay');
 -- A status of append() other than "appended" and "stale".
 SELECT publish('t', 1, 1, 1) \g /dev/null
 UPDATE topic_definitions SET partition_count = 1 WHERE name = 't';
-SELECT is((SELECT format('%s %s', d.append_status, d.is_held) FROM relay_outbox_records() d), '3 t',
+SELECT is((SELECT format('%s %s', d.append_status, d.is_held) FROM relay_outbox_records() d), 'no_partition t',
           'records_that_append_rejects_are_held');
-SELECT is((SELECT format('%s %s', d.append_status, d.more) FROM relay_held_records(0, 0) d), '3 f', 'and_stay_held');
+SELECT is((SELECT format('%s %s', d.append_status, d.more) FROM relay_held_records(0, 0) d), 'no_partition f',
+          'and_stay_held');
 UPDATE topic_definitions SET partition_count = 2 WHERE name = 't';
 SELECT is((SELECT d.record_count FROM relay_held_records(0, 0) d), 1, 'until_it_accepts_them');
 SELECT set_config('pgcursus.busy_partition', partition_lock_key(t.log_id, 0)::text, true)
   FROM topic_definitions t WHERE t.name = 'u' \g /dev/null
-SELECT throws_like($$SELECT publish_now('u', 1, 1)$$, '%topic "u"%status 19', 'publish_now_fails_for_an_unexpected_status');
-SELECT throws_like($$SELECT publish_batch_now('u', ARRAY[1], ARRAY[1])$$, '%topic "u"%status 19', 'so_does_publish_batch_now');
+SELECT throws_like($$SELECT publish_now('u', 1, 1)$$, '%topic "u"%status partition_locked',
+                   'publish_now_fails_for_an_unexpected_status');
+SELECT throws_like($$SELECT publish_batch_now('u', ARRAY[1], ARRAY[1])$$, '%topic "u"%status partition_locked',
+                   'so_does_publish_batch_now');
 SELECT set_config('pgcursus.busy_partition', partition_lock_key(dead_letter_topic(t.log_id, '.dlq'), 0)::text, true),
        set_config('pgcursus.ends_soon', 'on', true)
   FROM topic_definitions t WHERE t.name = 'u' \g /dev/null

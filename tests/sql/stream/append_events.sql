@@ -42,18 +42,18 @@ SELECT is((SELECT string_agg(concat_ws('/', convert_from(r.key, 'UTF8'), r.event
 
 -- Refusals of the whole call.
 SELECT is(pg_temp.events_outcome(pg_temp.append_events('t', '{z}', '{1}', _log_id => 99999, _partition => 0)),
-          'call 2 /', 'a_log_that_is_not_current_is_stale');
+          'call stale_topic /', 'a_log_that_is_not_current_is_stale');
 SELECT is(pg_temp.events_outcome(pg_temp.append_events('t', '{z}', '{9}', _log_id => 99999, _partition => 0)),
-          'call 2 /', 'a_conflict_in_a_log_that_is_not_current_is_stale');
-SELECT is(pg_temp.events_outcome(pg_temp.append_events('t', '{a}', '{3}', _revision => 7)), 'call 2 /',
+          'call stale_topic /', 'a_conflict_in_a_log_that_is_not_current_is_stale');
+SELECT is(pg_temp.events_outcome(pg_temp.append_events('t', '{a}', '{3}', _revision => 7)), 'call stale_topic /',
           'another_revision_is_stale');
-SELECT is(pg_temp.events_outcome(pg_temp.append_events('t', '{a}', '{9}', _revision => 7)), 'call 2 /',
+SELECT is(pg_temp.events_outcome(pg_temp.append_events('t', '{a}', '{9}', _revision => 7)), 'call stale_topic /',
           'a_conflict_under_another_revision_is_stale');
-SELECT is(pg_temp.events_outcome(pg_temp.append_events('t', '{z}', '{1}', _partition => 5)), 'call 3 /',
+SELECT is(pg_temp.events_outcome(pg_temp.append_events('t', '{z}', '{1}', _partition => 5)), 'call no_partition /',
           'a_partition_that_is_not_there_is_refused');
 SELECT is(pg_temp.events_outcome(pg_temp.append_events('t', '{z}', '{1}', _require_isr => true,
                                                        _min_insync => 2)),
-          'call 4 1/2', 'too_few_replicas_are_refused');
+          'call too_few_replicas 1/2', 'too_few_replicas_are_refused');
 SELECT is(pg_temp.stream('t', 'z'), NULL, 'a_refused_call_leaves_nothing');
 SELECT throws_ok($$SELECT append_events(1, NULL, 0, 1, false, 1, '{a,b}', '{1,1}', '{x}', NULL, NULL, NULL,
                                         NULL, NULL, NULL, NULL, NULL)$$,

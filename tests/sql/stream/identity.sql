@@ -28,12 +28,12 @@ SELECT is(pg_temp.put('b', 1, 'e1', 2), 'event id taken', 'and_once_in_a_partiti
 SELECT is(pg_temp.put('b', 5, 'e1', 2), 'event id taken', 'which_comes_before_the_version_check');
 SELECT is(pg_temp.put('b', 5, 'e2', 2), 'conflict at 0', 'then_the_version_is_checked');
 SELECT is(pg_temp.put('b', 0, 'e2', 2), 'conflict at 0', 'version_0_conflicts');
-SELECT is(pg_temp.put('b', 1, 'e2', 4), 'call 6 4/2', 'then_the_sequence_must_follow');
-SELECT is(pg_temp.put('b', 1, 'e2', 1), 'call 8 /', 'a_used_sequence_is_refused');
-SELECT is(pg_temp.put('b', 1, 'e2', 2, _producer => 'new'), 'call 7 2/1', 'a_producer_begins_with_1');
+SELECT is(pg_temp.put('b', 1, 'e2', 4), 'call sequence_gap 4/2', 'then_the_sequence_must_follow');
+SELECT is(pg_temp.put('b', 1, 'e2', 1), 'call original_unknown /', 'a_used_sequence_is_refused');
+SELECT is(pg_temp.put('b', 1, 'e2', 2, _producer => 'new'), 'call wrong_first_sequence 2/1', 'a_producer_begins_with_1');
 SELECT is(pg_temp.put('b', 1, 'e2', 2), 'appended 1-1', 'the_sequence_counts_for_the_partition');
 SELECT is(pg_temp.put('b', 2, 'e3', 1, _epoch => 3), 'appended 2-2', 'a_new_epoch_begins_again');
-SELECT is(pg_temp.put('b', 3, 'e4', 3), 'call 5 3/', 'an_older_epoch_is_refused');
+SELECT is(pg_temp.put('b', 3, 'e4', 3), 'call stale_epoch 3/', 'an_older_epoch_is_refused');
 
 -- What retention removes.
 UPDATE partition_states SET earliest_offset = 1

@@ -36,7 +36,7 @@ $$;
 CREATE FUNCTION pg_temp.start(_id text) RETURNS pg_temp.client LANGUAGE sql AS $$
   SELECT pg_temp.next(_id, init_producer_epoch(_id, NULL, NULL, 60000, 1000, 200))
 $$;
-CREATE FUNCTION pg_temp.put(_c pg_temp.client, _partition int) RETURNS int LANGUAGE sql AS $$
+CREATE FUNCTION pg_temp.put(_c pg_temp.client, _partition int) RETURNS append_status LANGUAGE sql AS $$
   SELECT a.status
     FROM topic_definition('t') d,
          append_in_transaction(_c.id, true, d.log_id, NULL, _partition, 1, 1, true, false, 1, false, _c.producer::text,
@@ -106,7 +106,7 @@ SELECT pg_temp.opened('c') AS c \gset
 SELECT is(pg_temp.said(pg_temp.end_step(:'c', true)), 'more', 'a_commit_of_version_2_is_interrupted');
 SELECT is(pg_temp.said(pg_temp.end_step(:'c', false)), 'transaction_not_abortable', 'it_cannot_become_an_abort');
 SELECT pg_temp.take_over() \g /dev/null
-SELECT is(pg_temp.put(:'c', 3), 11, 'a_late_batch_begins_no_transaction');
+SELECT is(pg_temp.put(:'c', 3), 'fenced', 'a_late_batch_begins_no_transaction');
 SELECT is(ARRAY(SELECT (SELECT a.state || a.producer_epoch FROM pg_temp.end_step(:'c', true) a WHERE n > 0)
                   FROM generate_series(1, 2) n), '{committed1,committed1}', 'retries_return_the_outcome_and_the_next_epoch');
 SELECT is(pg_temp.committed('c'), 3::bigint, 'and_exactly_its_records_are_committed');
@@ -145,7 +145,8 @@ BEGIN
     RETURN NEXT is(pg_temp.bump(_path, _old), _new, _path || '_may_be_retried_with_the_old_one');
   END IF;
   RETURN NEXT is(ARRAY[pg_temp.put(_old, 1), pg_temp.put((_path, _old.producer, 0)::pg_temp.client, 1), pg_temp.put(_new, 0),
-                       pg_temp.put(_new, 0)], '{10,10,0,1}', _path || '_leaves_only_the_new_one_able_to_write');
+                       pg_temp.put(_new, 0)], '{no_transaction,no_transaction,appended,duplicate}',
+                 _path || '_leaves_only_the_new_one_able_to_write');
   RETURN NEXT is(ARRAY[pg_temp.said(pg_temp.init_step((_path, _old.producer, 0)::pg_temp.client)),
                        pg_temp.said(pg_temp.init_step((_path, _new.producer, 32766)::pg_temp.client))],
                  '{producer_not_found,producer_fenced}', _path || '_accepts_no_mix_of_old_and_new');

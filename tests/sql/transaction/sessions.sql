@@ -97,8 +97,9 @@ SELECT is(pg_temp.refusal('SELECT begin_next_transaction(''tx'', 1, 0, 200)') ->
 -- Records: batches that count on through a session.
 CREATE FUNCTION pg_temp.put(_epoch bigint, _sequence bigint, _may_begin boolean DEFAULT false, _topic text DEFAULT 't')
 RETURNS text LANGUAGE sql AS $$
-  SELECT CASE a.status WHEN 10 THEN 'not found' WHEN 11 THEN 'fenced' WHEN 12 THEN 'not open ' || a.current_value
-                       WHEN 13 THEN 'timed out' ELSE pg_temp.outcome(a) END
+  SELECT CASE a.status WHEN 'no_transaction' THEN 'not found' WHEN 'fenced' THEN 'fenced'
+                       WHEN 'not_open' THEN 'not open ' || a.current_value
+                       WHEN 'transaction_timed_out' THEN 'timed out' ELSE pg_temp.outcome(a) END
     FROM topic_definition(_topic) d,
          append_in_transaction('tx', _may_begin, d.log_id, NULL, 0, 2, 2, true, false, 1, false, pg_temp.number()::text, _epoch,
                                _sequence, _sequence + 1, '{a,b}', NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL,

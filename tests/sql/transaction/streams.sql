@@ -9,10 +9,10 @@ SELECT log_id AS log FROM topic_definition('e') \gset
 CREATE FUNCTION pg_temp.event(_id text, _epoch bigint, _key text, _version bigint, _number bigint,
                               _partition int DEFAULT 0)
 RETURNS text LANGUAGE sql AS $$
-  SELECT CASE a.status WHEN 16 THEN 'reserved'
-                       WHEN 17 THEN format('lives in %s', a.current_value)
-                       WHEN 18 THEN format('conflict, at %s', a.current_value)
-                       WHEN 14 THEN 'other content'
+  SELECT CASE a.status WHEN 'stream_reserved' THEN 'reserved'
+                       WHEN 'other_partition' THEN format('lives in %s', a.current_value)
+                       WHEN 'version_conflict' THEN format('conflict, at %s', a.current_value)
+                       WHEN 'content_differs' THEN 'other content'
                        ELSE pg_temp.outcome(a) END
     FROM append_transactional(
            (SELECT log_id FROM topic_definition('e')), NULL, _partition, 1, _id, pg_temp.producer(_id),
@@ -22,8 +22,8 @@ $$;
 -- APPEND_STREAM.
 CREATE FUNCTION pg_temp.plain(_key text, _version bigint) RETURNS text LANGUAGE sql AS $$
   SELECT CASE a.event_statuses[1]
-           WHEN 9 THEN format('conflict, at %s', a.event_values[1])
-           WHEN 14 THEN format('reserved by %s', transactional_id_of(a.event_values[1]))
+           WHEN 'version_conflict' THEN format('conflict, at %s', a.event_values[1])
+           WHEN 'stream_reserved' THEN format('reserved by %s', transactional_id_of(a.event_values[1]))
            ELSE format('appended %s', a.base_offset) END
     FROM append_events((SELECT log_id FROM topic_definition('e')), NULL, 0, 2, false, 1,
                        ARRAY[convert_to(_key, 'UTF8')], ARRAY[_version], ARRAY['x'::bytea], NULL, NULL, NULL,

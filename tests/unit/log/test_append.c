@@ -49,7 +49,7 @@ static void nothing_is_told_before_the_commit(void **state) {
   turn();
   const struct sent sent = lane->sent[0];
   for (unsigned i = 0; i < sent.count; i++) {
-    PGresult *result = answer(0, 0, 1);
+    PGresult *result = answer("appended", 0, 1);
     sent.batch->on_result(sent.batch, i, result);
     PQclear(result);
   }
@@ -120,7 +120,8 @@ static void an_item_of_several_rows_leaves_alone(void **state) {
 
 static void the_last_offset_is_that_of_the_last_record_that_was_appended(void **state) {
   (void)state;
-  static const int cases[][2] = {{0, 1}, {1, 0}, {1, 1}};
+  static const char *const cases[][2] = {
+      {"appended", "duplicate"}, {"duplicate", "appended"}, {"duplicate", "duplicate"}};
   for (unsigned i = 0; i < 3; i++) {
     struct publish *rows = submit(several_rows(0));
     turn();
@@ -167,7 +168,8 @@ static void what_a_missing_standby_holds_back_is_sent_again_in_order(void **stat
   lane = db_fixture[2];
   for (int32_t i = 0; i < 4; i++) submit(replicated(i));
   turn();
-  commit_with((const int[]){9, 4, 9, 3});
+  commit_with(
+      (const char *[]){"standby_missing", "too_few_replicas", "standby_missing", "no_partition"});
   assert_int_equal(answers, 2);
   assert_told(&publishes[1], APPEND_TOO_FEW_REPLICAS);
   assert_told(&publishes[3], APPEND_NO_PARTITION);
@@ -197,7 +199,7 @@ static void a_held_back_item_of_several_rows_is_sent_again(void **state) {
   rows->item.wait_for_replicas = true;
   submit(rows);
   turn();
-  db_fixture_refuse(lane, 1, "PC002", "9", "{\"current\": null, \"expected\": null}");
+  db_fixture_refuse(lane, 1, "PC002", "standby_missing", "{\"current\": null, \"expected\": null}");
   assert_int_equal(answers, 0);
   wait_until_sent();
   commit();
@@ -210,7 +212,7 @@ static void what_is_held_back_beyond_its_deadline_is_surely_not_appended(void **
   struct publish *publish = replicated(0);
   submit(publish);
   turn();
-  commit_with((const int[]){9});
+  commit_with((const char *[]){"standby_missing"});
   publish->item.deadline_us = LONG_AGO;
   run_until(publish->answers);
   assert_told(publish, APPEND_TIMED_OUT);
@@ -332,7 +334,7 @@ static void a_row_that_was_stored_in_part_is_not_cached(void **state) {
   publish->item.rows->idempotent = true;
   submit(publish);
   turn();
-  PGresult *results[1] = {answer(0, 0, 2)};
+  PGresult *results[1] = {answer("appended", 0, 2)};
   db_fixture_commit(lane, results, 1);
   assert_told(publish, APPEND_OK);
   assert_int_equal(tail_cache_memory(cache), 0);
@@ -360,8 +362,24 @@ static void refusals_of_the_function_reach_their_items(void **state) {
                                             APPEND_FAILED};
   enum { CASES = sizeof want / sizeof *want };
   /* The others never reach an item, and the last is no status. */
-  static const int statuses[CASES] = {0,  1,  2,  3,  4,  5,  6,  7,  8,
-                                      10, 11, 12, 13, 14, 15, 16, 18, 99};
+  static const char *const statuses[CASES] = {"appended",
+                                              "duplicate",
+                                              "stale_topic",
+                                              "no_partition",
+                                              "too_few_replicas",
+                                              "stale_epoch",
+                                              "sequence_gap",
+                                              "wrong_first_sequence",
+                                              "original_unknown",
+                                              "no_transaction",
+                                              "fenced",
+                                              "not_open",
+                                              "transaction_timed_out",
+                                              "content_differs",
+                                              "over_capacity",
+                                              "stream_reserved",
+                                              "version_conflict",
+                                              "no_such_status"};
   PGresult *results[CASES] = {NULL};
   for (int i = 0; i < CASES; i++) {
     submit(plain(i));
@@ -394,12 +412,12 @@ static void a_transaction_whose_end_takes_long_holds_up_its_partition_for_a_whil
   struct publish *other = submit(plain(0));
   struct publish *held = submit(transactional(1));
   turn();
-  commit_with((const int[]){0, 20});
+  commit_with((const char *[]){"appended", "transaction_locked"});
   assert_told(other, APPEND_OK);
   for (unsigned attempts = 1; held->answers == 0; attempts++) {
     assert_true(attempts < 20);
     run_until(lane->in_flight);
-    commit_with((const int[]){20});
+    commit_with((const char *[]){"transaction_locked"});
   }
   assert_told(held, APPEND_UNAVAILABLE);
 }
@@ -410,7 +428,7 @@ static void records_of_transactions_are_not_cached_and_wake_who_waits(void **sta
   wake_add(wake, &waiter, 1, 0);
   struct publish *publish = submit(transactional(0));
   turn();
-  PGresult *result = answer(0, 0, 1);
+  PGresult *result = answer("appended", 0, 1);
   db_fixture_commit(lane, &result, 1);
   assert_told(publish, APPEND_OK);
   assert_int_equal(publish->partition, 0);
@@ -422,7 +440,7 @@ static void a_repeated_record_tells_the_partition_where_it_is(void **state) {
   (void)state;
   struct publish *publish = submit(transactional(0));
   turn();
-  PGresult *result = answer(1, 0, 1);
+  PGresult *result = answer("duplicate", 0, 1);
   db_fixture_commit(lane, &result, 1);
   assert_told(publish, APPEND_DUPLICATE);
   assert_int_equal(publish->partition, 33);
@@ -565,14 +583,14 @@ static void a_refusal_in_strict_mode_carries_its_numbers(void **state) {
   (void)state;
   struct publish *rows = submit(several_rows(0));
   turn();
-  db_fixture_refuse(lane, 1, "PC002", "6", "{\"current\": 12, \"expected\": 7}");
+  db_fixture_refuse(lane, 1, "PC002", "sequence_gap", "{\"current\": 12, \"expected\": 7}");
   assert_told(rows, APPEND_SEQUENCE_GAP);
   assert_int_equal(rows->current, 12);
   assert_int_equal(rows->expected, 7);
 
   struct publish *stale = submit(several_rows(0));
   turn();
-  db_fixture_refuse(lane, 0, "PC002", "2", "{\"current\": null, \"expected\": null}");
+  db_fixture_refuse(lane, 0, "PC002", "stale_topic", "{\"current\": null, \"expected\": null}");
   assert_told(stale, APPEND_STALE);
 }
 
@@ -589,7 +607,7 @@ static void after_a_loss_only_what_may_repeat_is_sent_again(void **state) {
   assert_int_equal(append_pending(append), 1);
   db_fixture_make_ready(lane);
   assert_int_equal(rows_in_flight(), 1);
-  PGresult *results[1] = {answer(1, 7, 1)}; /* it had been appended */
+  PGresult *results[1] = {answer("duplicate", 7, 1)}; /* it had been appended */
   db_fixture_commit(lane, results, 1);
   assert_told(repeats, APPEND_DUPLICATE);
   assert_int_equal(repeats->last_offset, 7);
@@ -602,7 +620,8 @@ static void a_refusal_after_a_loss_does_not_say_what_became_of_the_first_attempt
   turn();
   db_fixture_lose(lane);
   db_fixture_make_ready(lane);
-  commit_with((const int[]){5, 6}); /* a newer epoch, and a gap: that one was never stored */
+  commit_with((const char *[]){
+      "stale_epoch", "sequence_gap"}); /* a newer epoch, and a gap: that one was never stored */
   assert_told(fenced, APPEND_UNKNOWN);
   assert_told(ahead, APPEND_SEQUENCE_GAP);
 }
@@ -691,7 +710,7 @@ static void an_item_may_be_submitted_again_from_its_answer(void **state) {
   publish->item.on_done = submit_again;
   submit(publish);
   turn();
-  PGresult *results[1] = {answer(2, 0, 0)};
+  PGresult *results[1] = {answer("stale_topic", 0, 0)};
   db_fixture_commit(lane, results, 1);
   assert_int_equal(publish->status, APPEND_STALE);
   turn();

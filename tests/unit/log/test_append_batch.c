@@ -131,13 +131,13 @@ static void answers_are_counted_from_the_first_row(void **state) {
   add(1, 0, plain("b"))->transaction = &first_transaction;
   append_batch_encode(&group, NULL, true, 1);
   PGresult *result = db_fixture_result(7);
-  db_fixture_set_int4(result, 0, 0, 11);
+  db_fixture_set_bytes(result, 0, 0, slice_text("fenced"));
   db_fixture_set_int8(result, 0, 5, 3);
   append_batch_read_result(&group, 0, result);
   assert_false(group.rows[0].has_result);
   append_batch_read_result(&group, 1, result);
   assert_true(group.rows[0].has_result);
-  assert_int_equal(group.rows[0].status, 11);
+  assert_int_equal(group.rows[0].status, APPEND_FENCED);
   assert_int_equal(group.rows[0].current, 3);
   PQclear(result);
 }
@@ -285,9 +285,9 @@ static void a_session_that_has_locked_a_partition_begins_with_its_lock(void **st
 
 /* ---- answers ---- */
 
-static PGresult *answer(int status, int64_t base_offset) {
+static PGresult *answer(const char *status, int64_t base_offset) {
   PGresult *result = db_fixture_result(7);
-  db_fixture_set_int4(result, 0, 0, status);
+  db_fixture_set_bytes(result, 0, 0, slice_text(status));
   db_fixture_set_int8(result, 0, 1, base_offset);
   db_fixture_set_int8(result, 0, 2, base_offset + 4);
   db_fixture_set_int4(result, 0, 3, 5);
@@ -299,18 +299,21 @@ static PGresult *answer(int status, int64_t base_offset) {
 
 static void answers_find_their_rows(void **state) {
   (void)state;
+  static const char *const labels[] = {"appended", "duplicate", "stale_topic", "no_partition"};
+  static const enum append_status statuses[] = {APPEND_OK, APPEND_DUPLICATE, APPEND_STALE,
+                                                APPEND_NO_PARTITION};
   for (unsigned notes = 0; notes < 2; notes++) {
     for (int i = 0; i < 3; i++) add(1, i, plain("x"));
     append_batch_encode(&group, NULL, notes, 1);
     for (unsigned i = 0; i < group.call_count; i++) {
-      PGresult *result = answer((int)i, 100 * i);
+      PGresult *result = answer(labels[i], 100 * i);
       append_batch_read_result(&group, i, result);
       PQclear(result);
     }
     for (unsigned i = 0; i < 3; i++) {
       const struct append_row *row = &group.rows[i];
       assert_true(row->has_result);
-      assert_int_equal(row->status, i + notes);
+      assert_int_equal(row->status, statuses[i + notes]);
       assert_int_equal(row->base_offset, 100 * (i + notes));
       assert_int_equal(row->last_offset, row->base_offset + 4);
       assert_int_equal(row->appended_count, 5);
@@ -326,7 +329,7 @@ static void answers_that_make_no_sense_are_passed_over(void **state) {
   (void)state;
   add(1, 0, plain("x"));
   append_batch_encode(&group, NULL, false, 1);
-  PGresult *result = answer(0, 0);
+  PGresult *result = answer("appended", 0);
   append_batch_read_result(&group, 1, result); /* no such call */
   PQclear(result);
   result = db_fixture_result(7); /* no row */
@@ -434,18 +437,13 @@ static void an_event_with_an_identity_goes_alone(void **state) {
 }
 
 /* An array as PostgreSQL sends it. */
-static void set_array(PGresult *result, int column, uint32_t size, const int64_t *values,
-                      unsigned count) {
+static void set_array(PGresult *result, int column, const struct slice *elements, unsigned count) {
   struct buffer array = {0};
-  const uint32_t head[] = {1, 0, size == 4 ? 23 : 20, count, 1};
+  const uint32_t head[] = {1, 0, 0, count, 1};
   for (unsigned i = 0; i < 5; i++) buffer_append_u32(&array, head[i]);
   for (unsigned i = 0; i < count; i++) {
-    buffer_append_u32(&array, size);
-    if (size == 4) {
-      buffer_append_u32(&array, (uint32_t)values[i]);
-    } else {
-      buffer_append_u64(&array, (uint64_t)values[i]);
-    }
+    buffer_append_u32(&array, (uint32_t)elements[i].length);
+    buffer_append(&array, elements[i].data, elements[i].length);
   }
   db_fixture_set_bytes(result, 0, column, buffer_slice(&array));
   buffer_release(&array);
@@ -453,16 +451,23 @@ static void set_array(PGresult *result, int column, uint32_t size, const int64_t
 
 static void events_have_answers_of_their_own(void **state) {
   (void)state;
-  static const int64_t statuses[] = {0, 9, 10}, values[] = {0, 41, 7};
+  static const enum append_status statuses[] = {APPEND_OK, APPEND_VERSION_CONFLICT,
+                                                APPEND_OTHER_PARTITION};
+  static const int64_t values[] = {0, 41, 7};
+  const struct slice labels[] = {slice_text("appended"), slice_text("version_conflict"),
+                                 slice_text("other_partition")};
+  const uint64_t encoded[] = {htobe64(0), htobe64(41), htobe64(7)};
+  const struct slice numbers[] = {slice_of(&encoded[0], 8), slice_of(&encoded[1], 8),
+                                  slice_of(&encoded[2], 8)};
   for (unsigned wrong = 0; wrong < 2; wrong++) {
     add_event(0, "a", 1);
     add_event(0, "b", 1);
     add_event(0, "c", 1);
     append_batch_encode(&group, NULL, false, 1);
     PGresult *result = db_fixture_result(9);
-    db_fixture_set_int4(result, 0, 0, 0);
-    set_array(result, 7, 4, statuses, wrong ? 2 : 3);
-    set_array(result, 8, 8, values, 3);
+    db_fixture_set_bytes(result, 0, 0, slice_text("appended"));
+    set_array(result, 7, labels, wrong ? 2 : 3);
+    set_array(result, 8, numbers, 3);
     append_batch_read_result(&group, 0, result);
     PQclear(result);
     assert_int_equal(group.rows[0].has_result, !wrong);
@@ -479,11 +484,11 @@ static void events_without_answers_share_their_rows(void **state) {
   add_event(0, "a", 1);
   append_batch_encode(&group, NULL, false, 1);
   PGresult *result = db_fixture_result(9);
-  db_fixture_set_int4(result, 0, 0, 2);
+  db_fixture_set_bytes(result, 0, 0, slice_text("stale_topic"));
   append_batch_read_result(&group, 0, result);
   PQclear(result);
   assert_true(group.rows[0].has_result);
-  assert_int_equal(group.rows[0].status, 2);
+  assert_int_equal(group.rows[0].status, APPEND_STALE);
   assert_null(group.rows[0].event_results);
 }
 

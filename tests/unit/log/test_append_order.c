@@ -76,7 +76,7 @@ static void a_topic_that_has_changed_is_read_once_and_its_items_go_on_in_order(v
   for (int32_t i = 0; i < 4; i++) old[i] = submit(renewable(i / 2));
   turn();
   struct publish *queued = submit(renewable(0)); /* still by the old definition */
-  commit_with((const int[]){2, 2, 2, 2});
+  commit_with((const char *[]){"stale_topic", "stale_topic", "stale_topic", "stale_topic"});
   struct publish *fresh = renewable(0);
   fresh->item.log_id = 7;
   fresh->item.revision = 3;
@@ -117,7 +117,7 @@ static void who_is_refused_by_the_new_definition_lets_others_go_on(void **state)
   (void)state;
   struct publish *refused = submit(renewable(5)), *passes = submit(renewable(0));
   turn();
-  commit_with((const int[]){2, 2});
+  commit_with((const char *[]){"stale_topic", "stale_topic"});
   run_until(queries->in_flight);
   answer_query(definition(1, 2, 3));
   turn();
@@ -132,7 +132,7 @@ static void a_definition_that_cannot_be_read_is_told(void **state) {
   (void)state;
   struct publish *publish = submit(renewable(0));
   turn();
-  commit_with((const int[]){2});
+  commit_with((const char *[]){"stale_topic"});
   run_until(queries->in_flight);
   db_fixture_refuse(queries, 0, "53300", "too many", "");
   assert_told(publish, APPEND_UNAVAILABLE);
@@ -144,10 +144,10 @@ static void an_event_follows_its_stream_to_another_partition(void **state) {
   event->item.transaction = &(struct append_transaction){.transactional_id = slice_text("tx")};
   submit(event);
   turn();
-  commit_with((const int[]){17}); /* answers 33 */
+  commit_with((const char *[]){"other_partition"}); /* answers 33 */
   turn();
   assert_int_equal(value(0, 2), 33);
-  commit_with((const int[]){0});
+  commit_with((const char *[]){"appended"});
   assert_told(event, APPEND_OK);
   assert_int_equal(event->partition, 33);
 }
@@ -165,7 +165,7 @@ static void a_busy_partition_is_waited_for_elsewhere_with_all_that_comes_for_it(
   (void)state;
   struct publish *busy = submit(idempotent(0)), *neighbour = submit(idempotent(1));
   turn();
-  commit_with((const int[]){19, 0});
+  commit_with((const char *[]){"partition_locked", "appended"});
   assert_told(neighbour, APPEND_OK);
   assert_int_equal(db_fixture_number(&waiting->sent[0], 0, 1), 0);
   struct publish *later = submit(idempotent(0));
@@ -195,7 +195,7 @@ static void a_partition_that_many_want_stays_in_the_line(void **state) {
   (void)state;
   submit(plain(0));
   turn();
-  commit_with((const int[]){19});
+  commit_with((const char *[]){"partition_locked"});
   answer_wait(false);
   struct publish *next = submit(plain(0));
   lane = waiting;
@@ -211,7 +211,7 @@ static void without_a_session_left_a_free_partition_is_found_by_looking(void **s
   (void)state;
   for (int32_t i = 0; i < 3; i++) submit(plain(i));
   turn();
-  commit_with((const int[]){19, 19, 19});
+  commit_with((const char *[]){"partition_locked", "partition_locked", "partition_locked"});
   run_until(scout->in_flight);
   assert_int_equal(scout->sent[0].calls[0].statement, STATEMENT_FREE_PARTITIONS);
   PGresult *result = db_fixture_result(1);
@@ -228,7 +228,7 @@ static void time_that_ends_while_a_partition_is_busy_is_surely_not_appended(void
   (void)state;
   struct publish *publish = submit(plain(0));
   turn();
-  commit_with((const int[]){19});
+  commit_with((const char *[]){"partition_locked"});
   publish->item.deadline_us = LONG_AGO;
   run_until(publish->answers);
   assert_told(publish, APPEND_UNAVAILABLE);
@@ -243,7 +243,7 @@ static void a_failed_transaction_leaves_no_partition_locked(void **state) {
   (void)state;
   struct publish *publish = submit(plain(0));
   turn();
-  commit_with((const int[]){19});
+  commit_with((const char *[]){"partition_locked"});
   answer_wait(true);
   db_fixture_refuse(waiting, 1, "22003", "out of range", "");
   assert_told(publish, APPEND_FAILED);
@@ -257,10 +257,10 @@ static void a_missing_standby_is_not_asked_for_again_and_again_by_who_waits(void
   submit(publish);
   turn();
   struct db_connection *home = lane = db_fixture[2];
-  commit_with((const int[]){19});
+  commit_with((const char *[]){"partition_locked"});
   answer_wait(false);
   lane = waiting;
-  commit_with((const int[]){9});
+  commit_with((const char *[]){"standby_missing"});
   turn();
   assert_int_equal(waiting->in_flight + home->in_flight, 0);
   run_until(home->in_flight); /* after a rest */
@@ -288,14 +288,15 @@ static bool is_trouble(struct world *world, unsigned one_in) {
   return true;
 }
 
-static int store(struct world *world, const struct sent *sent, unsigned call, const bool *busy) {
+static const char *store(struct world *world, const struct sent *sent, unsigned call,
+                         const bool *busy) {
   int64_t partition = db_fixture_number(sent, call, 2);
   int64_t sequence = db_fixture_number(sent, call, 11);
-  if (busy[partition]) return 19;
-  if (db_fixture_number(sent, call, 1) != world->revision) return 2;
-  if (sequence <= world->stored[partition]) return 1;
+  if (busy[partition]) return "partition_locked";
+  if (db_fixture_number(sent, call, 1) != world->revision) return "stale_topic";
+  if (sequence <= world->stored[partition]) return "duplicate";
   world->stored[partition] = sequence; /* gaps are allowed, going back is not: it would be lost */
-  return 0;
+  return "appended";
 }
 
 static void answer_group(struct world *world, struct db_connection *connection) {

@@ -114,15 +114,16 @@ struct publish *idempotent(int32_t partition) {
   return publish;
 }
 
-PGresult *answer(int status, int64_t base_offset, int count) {
+PGresult *answer(const char *status, int64_t base_offset, int count) {
+  bool is_appended = strcmp(status, "appended") == 0;
   PGresult *result = db_fixture_result(7);
-  db_fixture_set_int4(result, 0, 0, status);
+  db_fixture_set_bytes(result, 0, 0, slice_text(status));
   db_fixture_set_int8(result, 0, 1, base_offset);
   db_fixture_set_int8(result, 0, 2, base_offset + count - 1);
-  db_fixture_set_int4(result, 0, 3, status == 0 ? count : 0);
+  db_fixture_set_int4(result, 0, 3, is_appended ? count : 0);
   db_fixture_set_int8(result, 0, 4, 0);
   db_fixture_set_int8(result, 0, 5, 33);
-  db_fixture_set_int8(result, 0, 6, status == 0 ? 0 : 44);
+  db_fixture_set_int8(result, 0, 6, is_appended ? 0 : 44);
   return result;
 }
 
@@ -133,7 +134,7 @@ void commit(void) {
   unsigned count = sent->count, rows = 0;
   for (unsigned i = 0; i < count; i++) {
     if (sent->calls[i].statement != STATEMENT_APPEND) continue;
-    results[i] = answer(0, 100 * rows++, (int)db_fixture_number(sent, i, 3));
+    results[i] = answer("appended", 100 * rows++, (int)db_fixture_number(sent, i, 3));
   }
   db_fixture_commit(lane, results, count);
 }
@@ -159,7 +160,7 @@ struct publish *several_rows(int32_t partition) {
   return prepare(partition, rows);
 }
 
-void commit_with(const int *statuses) {
+void commit_with(const char *const *statuses) {
   PGresult *results[MOST] = {NULL};
   const struct sent *sent = &lane->sent[0];
   unsigned count = sent->count, rows = 0;

@@ -50,11 +50,11 @@ struct publish *idempotent(int32_t partition);
 struct publish *several_rows(int32_t partition);
 
 /* What the append function answers. */
-PGresult *answer(int status, int64_t base_offset, int count);
+PGresult *answer(const char *status, int64_t base_offset, int count);
 /* Commits the group in flight: row i begins at offset 100 i. */
 void commit(void);
 /* The same with these statuses for its rows. */
-void commit_with(const int *statuses);
+void commit_with(const char *const *statuses);
 /* The append calls of the group in flight. */
 unsigned rows_in_flight(void);
 void assert_told(const struct publish *publish, enum append_status status);

@@ -15,7 +15,7 @@ DECLARE
                                               _headers, NULL);
   _part    record;
   _end     bigint;
-  _status  int;
+  _status  append_status;
   _moved   bigint[];
   _parts   int[];
   _offsets bigint[];

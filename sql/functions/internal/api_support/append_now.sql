@@ -32,18 +32,18 @@ BEGIN
       BEGIN
         _result := append_record(_found.log_id, _chosen, _key, _payload, _event_type, _metadata, _created_at, _block);
       EXCEPTION WHEN unique_violation THEN
-        _result.status := 2;
+        _result.status := 'stale_topic';
       END;
       EXIT;
     END IF;
     _result := append_record(_found.log_id, _chosen, _key, _payload, _event_type, _metadata, _created_at, _block);
-    EXIT WHEN _result.status <> 2;  -- otherwise the topic's log was replaced: retry
+    EXIT WHEN _result.status <> 'stale_topic';  -- otherwise the topic's log was replaced: retry
   END LOOP;
-  IF _result.status = 2 THEN
+  IF _result.status = 'stale_topic' THEN
     RAISE EXCEPTION USING ERRCODE = 'serialization_failure',
       MESSAGE = format('topic "%s" was altered or appended to concurrently', _found.name),
       HINT = 'Retry the transaction.';
-  ELSIF _result.status <> 0 THEN
+  ELSIF _result.status <> 'appended' THEN
     PERFORM fail_unexpected_status(_found.log_id, _chosen, _result.status);
   END IF;
   RETURN _result.base_offset;

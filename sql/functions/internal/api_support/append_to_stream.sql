@@ -60,9 +60,9 @@ BEGIN
     CASE WHEN _topic.aggregate_replay THEN _producer_id END,
     CASE WHEN _topic.aggregate_replay THEN _producer_epoch END,
     CASE WHEN _topic.aggregate_replay THEN _sequence END);
-  IF _result.status = 0 AND _result.event_statuses IS NULL THEN
+  IF _result.status = 'appended' AND _result.event_statuses IS NULL THEN
     RETURN _result.base_offset;
-  ELSIF _result.event_statuses[1] = 1 THEN
+  ELSIF _result.event_statuses[1] = 'duplicate' THEN
     PERFORM force_synchronous_commit();
     RETURN _result.event_values[1];
   END IF;

@@ -9,34 +9,34 @@ SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
 BEGIN
   CASE coalesce(_result.event_statuses[1], _result.status)
-    WHEN 9 THEN
+    WHEN 'version_conflict' THEN
       RAISE EXCEPTION USING ERRCODE = 'serialization_failure',
         MESSAGE = format('version_conflict: the stream is at version %s, so version %s cannot be appended',
                          _result.event_values[1], _expected_version),
         DETAIL = jsonb_build_object('current', _result.event_values[1],
                                     'expected', _expected_version)::text,
         HINT = 'Read the stream again and retry with the next version.';
-    WHEN 11 THEN
+    WHEN 'version_taken' THEN
       RAISE EXCEPTION USING ERRCODE = 'unique_violation',
         MESSAGE = format('a different event with version %s already exists', _expected_version);
-    WHEN 12 THEN
+    WHEN 'event_id_taken' THEN
       RAISE EXCEPTION USING ERRCODE = 'unique_violation',
         MESSAGE = 'a different event with this event ID already exists in the partition';
-    WHEN 13 THEN
+    WHEN 'original_removed' THEN
       RAISE EXCEPTION USING ERRCODE = 'object_not_in_prerequisite_state',
         MESSAGE = format('cannot check for a duplicate: the event with version %s has been removed', _expected_version);
-    WHEN 14 THEN
+    WHEN 'stream_reserved' THEN
       RAISE EXCEPTION USING ERRCODE = 'serialization_failure',
         MESSAGE = 'an open transaction has appended to the stream',
         HINT = 'Retry after that transaction has ended.';
-    WHEN 5 THEN
+    WHEN 'stale_epoch' THEN
       RAISE EXCEPTION USING ERRCODE = 'object_not_in_prerequisite_state',
         MESSAGE = format('producer fenced: the current epoch is %s', _result.current_value);
-    WHEN 6, 7 THEN
+    WHEN 'sequence_gap', 'wrong_first_sequence' THEN
       RAISE EXCEPTION USING ERRCODE = 'object_not_in_prerequisite_state',
         MESSAGE = format('out-of-order sequence number: expected %s, got %s', _result.expected_value,
                          _result.current_value);
-    WHEN 8 THEN
+    WHEN 'original_unknown' THEN
       RAISE EXCEPTION USING ERRCODE = 'object_not_in_prerequisite_state',
         MESSAGE = 'the sequence number was already used for a different event';
     ELSE

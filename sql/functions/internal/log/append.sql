@@ -10,20 +10,22 @@
 --            _whole          use Kafka's sequence rules, see check_batch_sequence();
 --            _max_timestamp  the maximum of _timestamps if none is NULL; NULL: compute it;
 --            the rest        the columns of record_batches of the same names.
--- Returns:   status  0 appended: base_offset, last_offset, appended_count, appended_at; current_value is the
---                      session's log epoch, and expected_value is 1 if the records are above the high watermark;
---                    1 duplicate: last_offset is the original offset of the last record;
---                    2 stale log or revision;
---                    3 no such partition;
---                    4 not enough in-sync replicas: current_value, expected_value;
---                    5 stale producer epoch: current_value is the stored one;
---                    6 sequence gap: current_value was received instead of expected_value;
---                    7 the first sequence of an epoch is not 1: current_value, expected_value;
---                    8 duplicate whose original offset is no longer known;
---                    9 a synchronous standby is unavailable (acks=all, check_standbys()): retry later;
---                   19 the partition is locked and this session does not wait (lock_partition()). Never raised.
---            Checks run in the order 19, 2, 3, 4, 9, then 5 to 8.
--- Errors:    PC002 for any status but 0, 1 and 19 if _strict: MESSAGE = status, DETAIL = JSON {"current", "expected"};
+-- Returns:   status, the first of these that applies:
+--              partition_locked      this session does not wait for the lock (lock_partition());
+--              stale_topic           the log or the revision is not current;
+--              no_partition;
+--              too_few_replicas      current_value are in sync, expected_value are required;
+--              standby_missing       a synchronous standby is unavailable (acks=all, check_standbys()): retry later;
+--              stale_epoch           current_value is the stored producer epoch;
+--              sequence_gap          current_value was received instead of expected_value;
+--              wrong_first_sequence  likewise, for the first sequence of an epoch;
+--              original_unknown      a duplicate whose original offset is no longer known;
+--              duplicate             last_offset is the original offset of the last record;
+--              appended              base_offset, last_offset, appended_count, appended_at; current_value is the
+--                                    session's log epoch, and expected_value is 1 if the records are above the high
+--                                    watermark.
+-- Errors:    PC002 if _strict, for any status but appended, duplicate and partition_locked: MESSAGE = status,
+--            DETAIL = JSON {"current", "expected"};
 --            invalid_parameter_value if _payloads does not have _record_count elements, or the log or partition is
 --            NULL; as fail_below_log_start() and fail_disk_full().
 -- Tables:    topic_definitions, partition_states, producer_states (read), newest_batches (read, written),
@@ -47,7 +49,7 @@ LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
 DECLARE
-  _status           int := 0;
+  _status           append_status := 'appended'::append_status;
   _base_offset      bigint;
   _last_offset      bigint;
   _appended_count   int;
@@ -82,7 +84,7 @@ BEGIN
       RAISE EXCEPTION USING ERRCODE = 'invalid_parameter_value',
         MESSAGE = 'log and partition must not be null';
     END IF;
-    RETURN ROW(19, NULL, NULL, 0, NULL, NULL, NULL)::append_result;
+    RETURN ROW('partition_locked', NULL, NULL, 0, NULL, NULL, NULL)::append_result;
   END IF;
 
   SELECT t.revision, t.partition_count, t.replication_factor, coalesce(t.min_in_sync_replicas, _min_insync),
@@ -95,23 +97,23 @@ BEGIN
     FROM partition_tail(_log_id, _partition) l;
 
   IF _current_revision IS NULL OR _current_revision <> _revision THEN
-    _status := 2;
+    _status := 'stale_topic';
   ELSIF _partition < 0 OR _partition >= _partitions THEN
-    _status := 3;
+    _status := 'no_partition';
   ELSIF _require_isr AND _minimum > 1 THEN
     _current_value := least(in_sync_replicas(), _replicas)::bigint;
     IF _current_value < _minimum THEN
-      _status := 4;
+      _status := 'too_few_replicas';
       _expected_value := _minimum::bigint;
     ELSE
       _current_value := NULL;
     END IF;
   END IF;
-  IF _require_isr AND _status = 0 AND current_setting('pgcursus.standby_is_missing', true) = 'on' THEN
-    _status := 9;
+  IF _require_isr AND _status = 'appended' AND current_setting('pgcursus.standby_is_missing', true) = 'on' THEN
+    _status := 'standby_missing';
   END IF;
 
-  IF _idempotent AND _status = 0 THEN
+  IF _idempotent AND _status = 'appended' THEN
     SELECT b.producer_epoch, b.last_sequence INTO _known_epoch, _known_sequence
       FROM newest_batches b
      WHERE b.log_id = _log_id AND b.partition = _partition AND b.producer_id = _producer_id AND b.idempotent
@@ -139,7 +141,7 @@ BEGIN
     END IF;
 
     IF _known_epoch > _producer_epoch THEN
-      _status := 5;
+      _status := 'stale_epoch';
       _current_value := _known_epoch;
     ELSIF _sequences IS NOT NULL OR _first_sequence <> _known_sequence + 1
           OR _last_sequence - _first_sequence <> _record_count - 1 THEN
@@ -153,16 +155,16 @@ BEGIN
           INTO _status, _keep, _appended_count, _current_value, _expected_value
           FROM check_sequences(_known_sequence, _record_count, _first_sequence, _last_sequence,
                                _sequences) c;
-        IF _status = 1 THEN
+        IF _status = 'duplicate' THEN
           _last_offset := original_offset(_log_id, _partition, _producer_id, _producer_epoch,
                                           coalesce(_sequences[_record_count], _last_sequence));
-          _status := CASE WHEN _last_offset IS NULL THEN 8 ELSE 1 END;
+          _status := CASE WHEN _last_offset IS NULL THEN 'original_unknown' ELSE 'duplicate' END::append_status;
         END IF;
       END IF;
-      IF _status = 1 AND _require_isr AND current_setting('synchronous_standby_names') <> '' THEN
+      IF _status = 'duplicate' AND _require_isr AND current_setting('synchronous_standby_names') <> '' THEN
         -- The original may be above the high watermark, and this commit waits for the standbys.
         PERFORM set_watermark(_log_id, _partition, _base_offset);
-      ELSIF _status = 0 THEN
+      ELSIF _status = 'appended' THEN
         -- The appended sequences are consecutive, so the first and last describe them.
         _first_sequence := _known_sequence + 1;
         _last_sequence := _known_sequence + _appended_count;
@@ -186,8 +188,8 @@ BEGIN
     END IF;
   END IF;
 
-  IF _status <> 0 THEN
-    IF _strict AND _status <> 1 THEN
+  IF _status <> 'appended' THEN
+    IF _strict AND _status <> 'duplicate' THEN
       RAISE EXCEPTION USING ERRCODE = 'PC002', MESSAGE = _status::text,
         DETAIL = jsonb_build_object('current', _current_value, 'expected', _expected_value)::text;
     END IF;
@@ -232,7 +234,7 @@ BEGIN
     _timestamps, _sequences, _producer_ids, _producer_epochs, _event_types, _schema_versions,
     _aggregate_versions, _metadata, _event_ids, _payload_digests, _transaction_id, _headers,
     _max_timestamp, greatest(_peak_timestamp, _max_timestamp));
-  RETURN ROW(0, _base_offset, _last_offset, _record_count, _appended_at, greatest(_log_epoch, _first_epoch),
-             _expected_value)::append_result;
+  RETURN ROW('appended', _base_offset, _last_offset, _record_count, _appended_at,
+             greatest(_log_epoch, _first_epoch), _expected_value)::append_result;
 END
 $$;

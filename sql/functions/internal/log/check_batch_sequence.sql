@@ -3,9 +3,9 @@
 -- Arguments: _log_id, _partition, _producer_id, _producer_epoch, _record_count;
 --            _known_sequence  the producer's last sequence in this epoch, or 0;
 --            _first_sequence  1 to 2147483648. Client sequences wrap around to 1; stored ones do not.
--- Returns:   status  0 next in sequence after a wraparound; 1 duplicate, ending at last_offset; 6 a gap or a partial
---              duplicate; 7 the first sequence of an epoch is not 1;
---            got_value, expected_value  for 6 and 7, as client sequences.
+-- Returns:   status  appended: next in sequence after a wraparound; duplicate, ending at last_offset; sequence_gap, also
+--              for a partial duplicate; wrong_first_sequence;
+--            got_value, expected_value  for the last two, as client sequences.
 -- Errors:    none.
 -- Tables:    record_batches, producer_states (read).
 --
@@ -15,7 +15,8 @@
 CREATE OR REPLACE FUNCTION pgcursus_internal.check_batch_sequence(
   _log_id bigint, _partition int, _producer_id text, _producer_epoch bigint, _known_sequence bigint,
   _first_sequence bigint, _record_count int,
-  OUT status int, OUT last_offset bigint, OUT got_value bigint, OUT expected_value bigint)
+  OUT status pgcursus_internal.append_status, OUT last_offset bigint, OUT got_value bigint,
+  OUT expected_value bigint)
 LANGUAGE plpgsql STABLE
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
@@ -25,7 +26,7 @@ DECLARE
   _last  bigint := _first + _record_count - 1;
 BEGIN
   IF _ahead = 0 THEN
-    status := 0;
+    status := 'appended';
     RETURN;
   END IF;
   IF _ahead > 1073741824 THEN
@@ -45,9 +46,9 @@ BEGIN
      LIMIT 1;
   END IF;
   IF last_offset IS NOT NULL THEN
-    status := 1;
+    status := 'duplicate';
   ELSE
-    status := CASE WHEN _known_sequence = 0 THEN 7 ELSE 6 END;
+    status := CASE WHEN _known_sequence = 0 THEN 'wrong_first_sequence' ELSE 'sequence_gap' END::append_status;
     got_value := _first_sequence;
     expected_value := (_known_sequence & 2147483647) + 1;
   END IF;

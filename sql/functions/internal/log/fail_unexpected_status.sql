@@ -4,7 +4,8 @@
 -- Returns:   never.
 -- Errors:    internal_error.
 -- Tables:    topic_definitions (read).
-CREATE OR REPLACE FUNCTION pgcursus_internal.fail_unexpected_status(_log_id bigint, _partition int, _status int)
+CREATE OR REPLACE FUNCTION pgcursus_internal.fail_unexpected_status(
+  _log_id bigint, _partition int, _status pgcursus_internal.append_status)
 RETURNS void
 LANGUAGE plpgsql STABLE
 AS $$

@@ -75,10 +75,10 @@ BEGIN
         NULL, NULL, NULL, NULL, _batch.payloads, _batch.keys, _batch.timestamps, NULL, NULL, NULL,
         _batch.event_types, _batch.schema_versions, _batch.aggregate_versions, _batch.metadata, _batch.event_ids,
         _batch.payload_digests, _headers => _batch.headers);
-      IF _result.status = 0 THEN
+      IF _result.status = 'appended' THEN
         _moved.end_offset := _result.last_offset + 1;
         _moved.record_count := _result.appended_count;
-      ELSIF _result.status = 2 THEN  -- the log no longer belongs to a topic
+      ELSIF _result.status = 'stale_topic' THEN  -- the log no longer belongs to a topic
         _moved.dropped_count := _batch.record_count;
       ELSE
         _moved.append_status := _result.status;

@@ -66,7 +66,7 @@ BEGIN
         nullif(ARRAY[_letter.aggregate_version], '{NULL}'), nullif(ARRAY[_letter.metadata], '{NULL}'),
         nullif(ARRAY[_letter.event_id], '{NULL}'), nullif(ARRAY[_letter.payload_digest], '{NULL}'),
         _headers => ARRAY[_letter.headers]);
-      _is_now := _result.status = 0;  -- after a rejection, use the outbox
+      _is_now := _result.status = 'appended';  -- after a rejection, use the outbox
     END IF;
     IF NOT _is_now THEN
       INSERT INTO outbox_records (

@@ -29,9 +29,9 @@ BEGIN
       _batch.log_id, NULL, _batch.partition, _batch.record_count, byte_count_of(_batch.payloads, _batch.keys), false, true,
       _min_insync, false, NULL, NULL, NULL, NULL, _batch.payloads, _batch.keys, NULL, NULL, NULL, NULL, NULL, NULL, NULL,
       NULL, NULL, NULL);
-    IF _result.status IN (4, 9) THEN
+    IF _result.status IN ('too_few_replicas', 'standby_missing') THEN
       RAISE EXCEPTION USING ERRCODE = 'lock_not_available', MESSAGE = 'too few replicas are in sync';
-    ELSIF _result.status <> 0 THEN
+    ELSIF _result.status <> 'appended' THEN
       PERFORM fail_unexpected_status(_batch.log_id, _batch.partition, _result.status);
     END IF;
     log_id := _batch.log_id;

@@ -6,18 +6,19 @@
 --            _payloads, _event_types, _schema_versions, _metadata  the events;
 --            _event_ids, _payload_digests, _producer_id, _producer_epoch, _sequence  only for a topic with
 --              aggregate_replay, where a call takes one event; else NULL.
--- Returns:   status  0: see event_statuses; 8: the producer has used the sequence for another event; else as append();
+-- Returns:   status  appended: see event_statuses; original_unknown: the producer has used the sequence for another
+--              event; else as append();
 --            base_offset, last_offset, appended_count, appended_at  of the appended events, which are consecutive;
 --            current_value, expected_value  as append();
 --            event_statuses  NULL if all were appended; else per event:
---               0 appended;
---               1 duplicate: event_values is its offset;
---               9 version conflict: event_values is the current version;
---              10 the stream is in partition event_values;
---              11 another event has this version;
---              12 another event has this event id;
---              13 the event with this version is no longer retained;
---              14 the stream is reserved by transaction event_values.
+--              appended;
+--              duplicate         event_values is its offset;
+--              version_conflict  event_values is the current version;
+--              other_partition   the stream is in partition event_values;
+--              version_taken     another event has this version;
+--              event_id_taken    another event has this event id;
+--              original_removed  the event with this version is no longer retained;
+--              stream_reserved   by transaction event_values.
 -- Errors:    serialization_failure if the key was concurrently appended to another partition, after a change of the
 --            partition count: retry; invalid_parameter_value if the array lengths differ, or log or partition is NULL.
 -- Tables:    stream_reservations (read), stream_versions (read, written); as append().
@@ -42,7 +43,7 @@ AS $$
 DECLARE
   _count    int := cardinality(_keys);
   _accepted int;
-  _statuses int[];
+  _statuses append_status[];
   _values   bigint[];
   _keep     boolean[];
   _result   append_result;
@@ -58,18 +59,18 @@ BEGIN
       RAISE EXCEPTION USING ERRCODE = 'invalid_parameter_value',
         MESSAGE = 'log and partition must not be null';
     END IF;
-    RETURN ROW(19, NULL, NULL, 0, NULL, NULL, NULL, NULL, NULL)::append_events_result;
+    RETURN ROW('partition_locked', NULL, NULL, 0, NULL, NULL, NULL, NULL, NULL)::append_events_result;
   END IF;
 
   IF _event_ids IS NULL THEN
     SELECT array_agg(d.status ORDER BY d.n), array_agg(d.value ORDER BY d.n),
-           (count(*) FILTER (WHERE d.status = 0))::int
+           (count(*) FILTER (WHERE d.status = 'appended'))::int
       INTO _statuses, _values, _accepted
-      FROM (SELECT CASE WHEN r.transaction_id IS NOT NULL THEN 14
-                        WHEN h.partition <> _partition THEN 10
-                        WHEN coalesce(e.version, 0) <> coalesce(h.version, 0) + 1 THEN 9
-                        ELSE 0
-                   END AS status,
+      FROM (SELECT CASE WHEN r.transaction_id IS NOT NULL THEN 'stream_reserved'
+                        WHEN h.partition <> _partition THEN 'other_partition'
+                        WHEN coalesce(e.version, 0) <> coalesce(h.version, 0) + 1 THEN 'version_conflict'
+                        ELSE 'appended'
+                   END::append_status AS status,
                    CASE WHEN r.transaction_id IS NOT NULL THEN r.transaction_id
                         WHEN h.partition <> _partition THEN h.partition::bigint
                         ELSE coalesce(h.version, 0)
@@ -85,7 +86,7 @@ BEGIN
               LEFT JOIN stream_reservations r
                 ON r.log_id = _log_id AND r.stream_key = short_key(e.key)) d;
   ELSE
-    SELECT ARRAY[c.status], ARRAY[c.value], CASE WHEN c.status = 0 THEN 1 ELSE 0 END
+    SELECT ARRAY[c.status], ARRAY[c.value], CASE WHEN c.status = 'appended' THEN 1 ELSE 0 END
       INTO _statuses, _values, _accepted
       FROM check_replay_event(_log_id, _partition, _keys[1], _versions[1], _event_ids[1],
                               _payload_digests[1]) c;
@@ -95,14 +96,14 @@ BEGIN
     -- The per-event results are valid only if the log is still the topic's.
     IF NOT EXISTS (SELECT FROM topic_definitions t
                     WHERE t.log_id = _log_id AND t.revision = coalesce(_revision, t.revision)) THEN
-      RETURN ROW(2, NULL, NULL, 0, NULL, NULL, NULL, NULL, NULL)::append_events_result;
+      RETURN ROW('stale_topic', NULL, NULL, 0, NULL, NULL, NULL, NULL, NULL)::append_events_result;
     END IF;
-    RETURN ROW(0, NULL, NULL, 0, NULL, NULL, NULL, _statuses, _values)::append_events_result;
+    RETURN ROW('appended', NULL, NULL, 0, NULL, NULL, NULL, _statuses, _values)::append_events_result;
   ELSIF _accepted = _count THEN
     _statuses := NULL;
     _values := NULL;
   ELSE
-    SELECT array_agg(s.status = 0) INTO _keep FROM unnest(_statuses) AS s (status);
+    SELECT array_agg(s.status = 'appended') INTO _keep FROM unnest(_statuses) AS s (status);
     _keys := keep_elements(_keys, _keep);
     _versions := keep_elements(_versions, _keep);
     _payloads := keep_elements(_payloads, _keep);
@@ -117,9 +118,9 @@ BEGIN
     _min_insync, false, _producer_id, _producer_epoch, _sequence, _sequence, _payloads, _keys, NULL,
     NULL, NULL, NULL, _event_types, _schema_versions, _versions, _metadata, _event_ids,
     _payload_digests);
-  IF _result.status <> 0 THEN
+  IF _result.status <> 'appended' THEN
     -- The event is new, so a duplicate sequence is an error.
-    _result.status := CASE _result.status WHEN 1 THEN 8 ELSE _result.status END;
+    _result.status := CASE _result.status WHEN 'duplicate' THEN 'original_unknown' ELSE _result.status END;
     RETURN ROW(_result.status, NULL, NULL, 0, NULL, _result.current_value, _result.expected_value,
                NULL, NULL)::append_events_result;
   END IF;
@@ -139,7 +140,7 @@ BEGIN
       MESSAGE = 'the same event was appended to another partition at the same time',
       HINT = 'Run the transaction again.';
   END IF;
-  RETURN ROW(0, _result.base_offset, _result.last_offset, _accepted, _result.appended_at,
+  RETURN ROW('appended', _result.base_offset, _result.last_offset, _accepted, _result.appended_at,
              _result.current_value, _result.expected_value, _statuses, _values)::append_events_result;
 END
 $$;

@@ -11,7 +11,7 @@
 -- index.
 CREATE OR REPLACE FUNCTION pgcursus_internal.check_replay_event(
   _log_id bigint, _partition int, _key bytea, _version bigint, _event_id text,
-  _payload_digest text, OUT status int, OUT value bigint)
+  _payload_digest text, OUT status pgcursus_internal.append_status, OUT value bigint)
 LANGUAGE plpgsql VOLATILE
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
@@ -40,12 +40,12 @@ BEGIN
      WHERE v.log_id = _log_id AND v.stream_key = short_key(_key) AND v.version = _version
        AND v.record_offset >= _earliest;
     IF NOT FOUND THEN
-      status := 13;
+      status := 'original_removed';
     ELSIF _stored.event_id = _event_id AND _stored.payload_digest = _payload_digest THEN
-      status := 1;
+      status := 'duplicate';
       value := _stored.record_offset;
     ELSE
-      status := 11;
+      status := 'version_taken';
     END IF;
     RETURN;
   END IF;
@@ -58,7 +58,7 @@ BEGIN
    WHERE v.log_id = _log_id AND v.partition = _partition
      AND v.event_key = short_key(convert_to(_event_id, 'UTF8'));
   IF _stored.is_retained THEN
-    status := 12;
+    status := 'event_id_taken';
     RETURN;
   ELSIF _stored.version IS NOT NULL THEN
     UPDATE stream_versions v
@@ -67,6 +67,6 @@ BEGIN
   END IF;
 
   value := _current;
-  status := CASE WHEN _version = _current + 1 THEN 0 ELSE 9 END;
+  status := CASE WHEN _version = _current + 1 THEN 'appended' ELSE 'version_conflict' END::append_status;
 END
 $$;

@@ -5,11 +5,11 @@
 --            _producer_id, _producer_epoch  as check_producer_epoch(), with the id as text;
 --            the rest  as append().
 -- Returns:   as append(), and status
---            10 unknown transactional id, or wrong producer id;
---            11 fenced: current_value is the current epoch;
---            12 not open: current_value as append_transactional();
---            13 timed out, and the producer has not acknowledged the abort;
---            20 the transaction is locked and this session does not wait (lock_transaction()). Never raised.
+--              no_transaction         unknown transactional id, or wrong producer id;
+--              fenced                 current_value is the current epoch;
+--              not_open               current_value as append_transactional();
+--              transaction_timed_out  and the producer has not acknowledged the abort;
+--              transaction_locked     this session does not wait for the lock (lock_transaction()). Never raised.
 -- Errors:    as append().
 -- Tables:    producers (read), transaction_states, transaction_partitions (read, written), and as append().
 --
@@ -37,7 +37,7 @@ DECLARE
      WHERE t.timed_out OR t.state NOT IN ('committed', 'aborted'));
 BEGIN
   IF NOT lock_transaction(_transactional_id, _log_id, _partition, _begins) THEN
-    RETURN ROW(20, NULL, NULL, 0, NULL, NULL, NULL)::append_result;
+    RETURN ROW('transaction_locked', NULL, NULL, 0, NULL, NULL, NULL)::append_result;
   END IF;
   SELECT p.producer_id, coalesce(p.session_epoch, p.producer_epoch) AS epoch, p.fenced, t.transaction_id, t.state,
          t.timed_out OR (t.state = 'open' AND t.deadline <= clock_timestamp()) AS is_late
@@ -46,16 +46,16 @@ BEGIN
     LEFT JOIN transaction_states t USING (transactional_id, producer_epoch)
    WHERE NOT p.expired;
   IF producer_number(_known.producer_id, _known.epoch)::text IS DISTINCT FROM _producer_id THEN
-    _result.status := 10;
+    _result.status := 'no_transaction';
   ELSIF _known.fenced OR _known.epoch % 32768 <> _producer_epoch THEN
-    _result.status := 11;
+    _result.status := 'fenced';
     _result.current_value := CASE WHEN _known.fenced THEN next_session_epoch(_known.epoch) ELSE _known.epoch END % 32768;
   ELSIF _known.is_late THEN
-    _result.status := 13;
+    _result.status := 'transaction_timed_out';
   ELSIF _begins AND coalesce(_known.state, 'committed') IN ('committed', 'aborted') THEN
     _known.transaction_id := open_transaction(_transactional_id);
   ELSIF _known.state IS DISTINCT FROM 'open' THEN
-    _result.status := 12;
+    _result.status := 'not_open';
     _result.current_value := coalesce(array_position(
       ARRAY['prepare_commit', 'prepare_abort', 'committed', 'aborted'], _known.state), 0)::bigint;
   END IF;
@@ -73,7 +73,7 @@ BEGIN
     _known.producer_id, _known.epoch, _first_sequence, _last_sequence, _payloads, _keys, _timestamps, _sequences,
     _producer_ids, _producer_epochs, _event_types, _schema_versions, _aggregate_versions, _metadata, _event_ids,
     _payload_digests, _known.transaction_id, _headers, _whole, _max_timestamp);
-  IF _result.status = 0 THEN
+  IF _result.status = 'appended' THEN
     INSERT INTO transaction_partitions (transaction_id, log_id, partition, first_offset, transactional_id)
     VALUES (_known.transaction_id, _log_id, _partition, _result.base_offset, _transactional_id)
         ON CONFLICT DO NOTHING;

@@ -7,17 +7,18 @@
 --            _payloads ... _metadata  the record, as arrays of one element or NULL. With _aggregate_versions it is an
 --              event with that version.
 -- Returns:   as append(), and status
---             1 duplicate request: current_value is the partition of the original;
---            10 unknown or expired transactional id;
---            11 fenced: current_value is the current epoch;
---            12 not open: current_value is 0 never begun, 1 prepare_commit, 2 prepare_abort, 3 committed, 4 aborted;
---            13 timed out: the transaction must be aborted first;
---            14 the sequence was used with other content;
---            15 too many records or bytes in the transaction: expected_value is the limit;
---            16 the event's stream is reserved by this or another transaction;
---            17 the event's stream is in partition current_value;
---            18 version conflict: current_value is the stream's version;
---            20 the transaction is locked and this session does not wait (lock_partition()).
+--              duplicate              of a request: current_value is the partition of the original;
+--              no_transaction         unknown or expired transactional id;
+--              fenced                 current_value is the current epoch;
+--              not_open               current_value is 0 never begun, 1 prepare_commit, 2 prepare_abort, 3 committed,
+--                                     4 aborted;
+--              transaction_timed_out  the transaction must be aborted first;
+--              content_differs        the sequence was used with other content;
+--              over_capacity          too many records or bytes in the transaction: expected_value is the limit;
+--              stream_reserved        by this or another transaction;
+--              other_partition        the event's stream is in partition current_value;
+--              version_conflict       current_value is the stream's version;
+--              transaction_locked     this session does not wait for the lock (lock_partition()).
 -- Errors:    as append(); serialization_failure if the same request is concurrently appended to another partition:
 --            retry.
 -- Tables:    producers, transaction_states, topic_definitions, partition_states (read), record_batches,
@@ -37,7 +38,7 @@ SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
 DECLARE
   _known         record;
-  _status        int;
+  _status        append_status;
   _current       bigint;
   _expected      bigint;
   _sequence      bigint;
@@ -62,10 +63,10 @@ BEGIN
     -- As in lock_partition(): later records for this partition are skipped too.
     PERFORM set_config('pgcursus.busy_partition',
                        partition_lock_key(_log_id, _partition)::text, true);
-    RETURN ROW(20, NULL, NULL, 0, NULL, NULL, NULL)::append_result;
+    RETURN ROW('transaction_locked', NULL, NULL, 0, NULL, NULL, NULL)::append_result;
   END IF;
   IF NOT lock_partition(_log_id, _partition) THEN
-    RETURN ROW(19, NULL, NULL, 0, NULL, NULL, NULL)::append_result;
+    RETURN ROW('partition_locked', NULL, NULL, 0, NULL, NULL, NULL)::append_result;
   END IF;
 
   -- This runs once per record, so it reads everything in one query instead of calling append().
@@ -92,33 +93,33 @@ BEGIN
     LEFT JOIN LATERAL partition_tail(_log_id, _partition) e ON true
    WHERE NOT p.expired;
   IF NOT FOUND THEN
-    _status := 10;
+    _status := 'no_transaction';
   ELSIF _known.producer_id <> _producer_id OR _known.producer_epoch <> _producer_epoch THEN
-    _status := 11;
+    _status := 'fenced';
     _current := _known.producer_epoch;
   ELSIF _known.state IS DISTINCT FROM 'open' THEN
-    _status := 12;
+    _status := 'not_open';
     _current := coalesce(array_position(
       ARRAY['prepare_commit', 'prepare_abort', 'committed', 'aborted'], _known.state), 0)::bigint;
   ELSIF _known.deadline <= clock_timestamp() THEN
-    _status := 13;
+    _status := 'transaction_timed_out';
   ELSIF _known.request_offset IS NOT NULL THEN
     _current := _known.request_partition::bigint;
     _offset := _known.request_offset;
     _status := CASE WHEN is_same_record(_log_id, _known.request_partition, _offset, _payloads[1],
                                         _keys[1], _event_types[1], _schema_versions[1],
                                         _aggregate_versions[1], _metadata[1])
-                    THEN 1 ELSE 14 END;
+                    THEN 'duplicate' ELSE 'content_differs' END::append_status;
   END IF;
   IF _status IS NOT NULL THEN
-    RETURN ROW(_status, NULL, CASE WHEN _status = 1 THEN _offset END, 0, NULL, _current,
+    RETURN ROW(_status, NULL, CASE WHEN _status = 'duplicate' THEN _offset END, 0, NULL, _current,
                NULL)::append_result;
   END IF;
 
   IF _aggregate_versions IS NOT NULL THEN
     SELECT e.status, e.value INTO _status, _current
       FROM check_reservation(_log_id, _partition, _keys[1], _aggregate_versions[1]) e;
-    IF _status <> 0 THEN
+    IF _status <> 'appended' THEN
       RETURN ROW(_status, NULL, NULL, 0, NULL, _current, NULL)::append_result;
     END IF;
   END IF;
@@ -141,25 +142,25 @@ BEGIN
   END IF;
 
   IF _sequence + _other_records > 10000 THEN
-    _status := 15;
+    _status := 'over_capacity';
     _expected := 10000::bigint;
   ELSIF _total + _other_bytes > 67108864 THEN
-    _status := 15;
+    _status := 'over_capacity';
     _expected := 67108864::bigint;
   ELSIF _known.revision IS NULL OR _known.revision <> _revision THEN
-    _status := 2;
+    _status := 'stale_topic';
   ELSIF _partition < 0 OR _partition >= _known.partition_count THEN
-    _status := 3;
+    _status := 'no_partition';
   ELSIF _known.minimum > 1 AND least(in_sync_replicas(), _known.replication_factor) < _known.minimum THEN
-    _status := 4;
+    _status := 'too_few_replicas';
     _current := least(in_sync_replicas(), _known.replication_factor)::bigint;
     _expected := _known.minimum::bigint;
   ELSIF current_setting('pgcursus.standby_is_missing', true) = 'on' THEN
-    _status := 9;
+    _status := 'standby_missing';
   ELSE
-    _status := 0;
+    _status := 'appended';
   END IF;
-  IF _status <> 0 THEN
+  IF _status <> 'appended' THEN
     RETURN ROW(_status, NULL, NULL, 0, NULL, _current, _expected)::append_result;
   END IF;
 
@@ -210,6 +211,6 @@ BEGIN
     INSERT INTO transaction_partitions (transaction_id, log_id, partition, first_offset, transactional_id)
     VALUES (_known.transaction_id, _log_id, _partition, _offset, _transactional_id);
   END IF;
-  RETURN ROW(0, _offset, _offset, 1, _appended_at, NULL, NULL)::append_result;
+  RETURN ROW('appended', _offset, _offset, 1, _appended_at, NULL, NULL)::append_result;
 END
 $$;
