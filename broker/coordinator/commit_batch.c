@@ -1,6 +1,7 @@
 /* Validation of commits is done in SQL. */
 #include "coordinator/commit_batch.h"
 
+#include <assert.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -123,6 +124,7 @@ static void offset_commits_encode_item(struct offset_commit *item) {
 
 static bool offset_commits_send_batch(void *owner, struct db_connection *connection) {
   struct offset_commits *commits = owner;
+  assert(commits->item_count == 0);
   offset_commits_choose_items(commits);
   if (commits->item_count == 0) return false;
   commits->calls[0] = (struct db_call){.statement = STATEMENT_BEGIN};
@@ -203,6 +205,7 @@ static void batch_unknown(struct offset_commits *commits) {
 static void offset_commits_on_done(struct db_batch *batch, enum db_outcome outcome,
                                    const struct db_failure *failure) {
   struct offset_commits *commits = (struct offset_commits *)batch;
+  assert(commits->item_count > 0);
   if (outcome == DB_COMMITTED) {
     batch_committed(commits);
   } else if (outcome == DB_ROLLED_BACK) {

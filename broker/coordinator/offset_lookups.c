@@ -1,5 +1,6 @@
 #include "coordinator/offset_lookups.h"
 
+#include <assert.h>
 #include <stdlib.h>
 
 #include "base/memory.h"
@@ -28,6 +29,7 @@ static const struct db_statement statements[] = {
 
 static bool offset_lookups_send(void *owner, struct db_connection *connection) {
   struct offset_lookups *lookups = owner;
+  assert(lookups->in_flight_count == 0 && !lookups->has_results);
   db_array_begin(&lookups->groups, DB_TEXT);
   db_array_begin(&lookups->log_ids, DB_INT8);
   db_array_begin(&lookups->partitions, DB_INT4);
@@ -66,6 +68,7 @@ static void offset_lookups_on_result(struct db_batch *batch, unsigned call,
 static void offset_lookups_on_done(struct db_batch *batch, enum db_outcome outcome,
                                    const struct db_failure *failure) {
   struct offset_lookups *lookups = (struct offset_lookups *)batch;
+  assert(lookups->in_flight_count > 0);
   enum control_status status = CONTROL_UNAVAILABLE;
   if (outcome == DB_COMMITTED && lookups->has_results) status = CONTROL_OK;
   if (outcome == DB_ROLLED_BACK) {

@@ -1,5 +1,6 @@
 #include "coordinator/park.h"
 
+#include <assert.h>
 #include <stddef.h>
 #include <utlist.h>
 
@@ -16,9 +17,11 @@ static void parked_query(struct parked *parked) {
 }
 
 static void parked_on_timer(struct ev_loop *loop, ev_timer *timer, int events) {
+  struct parked *parked = timer->data;
   (void)loop;
   (void)events;
-  parked_query(timer->data);
+  assert(!parked->is_querying);
+  parked_query(parked);
 }
 
 static void parked_on_cancel(struct request *request) {
@@ -39,6 +42,7 @@ void parked_begin(struct parked *parked) {
 }
 
 void parked_wait(struct parked *parked, int64_t wait_ms) {
+  assert(parked->is_querying);
   parked->is_querying = false;
   if (parked->is_cancelled) {
     parked_end(parked);

@@ -1,5 +1,6 @@
 /* Item submission, the append connections, and batch selection. append_batch.c encodes a batch and
  * append_outcome.c handles its results. */
+#include <assert.h>
 #include <ev.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -57,6 +58,11 @@ static bool append_is_certain(enum append_status status) {
 
 void append_complete(struct append *append, struct append_item *item,
                      const struct append_result *result) {
+  assert(append->pending > 0);
+  assert(result->reason != NULL);
+  /* These statuses always lead to a retry. */
+  assert(result->status != APPEND_BUSY && result->status != APPEND_HELD_BACK &&
+         result->status != APPEND_OTHER_PARTITION);
   struct append_result known = *result;
   if (item->maybe_appended && !append_is_certain(known.status)) {
     known.status = APPEND_UNKNOWN;
@@ -148,6 +154,7 @@ static void schedule_sweep(struct append *append, int64_t delay_us) {
 }
 
 void append_fill_batch(struct append_connection *conn) {
+  assert(!conn->in_flight && conn->batch.item_count == 0);
   const struct append_options *options = &conn->append->options;
   struct room room = {.bytes = options->batch_max_bytes,
                       .items = options->batch_max_items,
@@ -199,6 +206,7 @@ static bool take_shares(const struct append_connection *conn, struct room *room)
 }
 
 static void move_queues(struct append_connection *from, struct append_connection *to) {
+  assert(from != to && !from->in_flight);
   while (from->queues.head) order_move(from->queues.head, &to->queues);
 }
 
@@ -293,6 +301,7 @@ static void append_on_sweep(struct ev_loop *loop, ev_timer *timer, int events) {
 }
 
 void append_submit(struct append *append, struct append_item *item) {
+  assert(item->on_done != NULL);
   item->arrival = append->arrivals++;
   item->alone = false;
   item->conflicts = 0;

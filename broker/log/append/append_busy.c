@@ -8,6 +8,7 @@
  * partitions, which were usually blocked by the same batch of another broker. The remaining
  * partitions are polled with a single statement and return to their normal connections when they
  * are unlocked. */
+#include <assert.h>
 #include <stddef.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -80,6 +81,7 @@ static void send_home(struct append *append, struct order_queue *queue) {
 /* ------------------------------------------------------------------ waiting for one partition */
 
 static void send_wait(struct waiter *waiter, enum append_statement statement) {
+  assert(!waiter->is_waiting && !waiter->conn.in_flight);
   waiter->wait_call = (struct db_call){.statement = statement, .parameters = waiter->parameters};
   waiter->is_waiting = true;
   db_connection_send(waiter->conn.connection, &waiter->wait, &waiter->wait_call, 1);
@@ -115,6 +117,7 @@ static void waiter_resume(struct append_connection *conn) {
   struct order_queue *queue = busy->wait_list.head;
   if (queue == NULL) return;
   order_move(queue, &conn->queues);
+  assert(queue->head != NULL);
   waiter->was_free = false;
   waiter->lock =
       (struct append_lock){.log_id = queue->head->log_id, .partition = queue->head->partition};
@@ -152,6 +155,7 @@ static void add_recently_blocked(struct waiter *waiter) {
  * releases the lock. */
 static void send_batch(struct waiter *waiter) {
   struct append_connection *conn = &waiter->conn;
+  assert(waiter->may_hold_lock && conn->queues.head != NULL);
   conn->waits_for_replicas = conn->queues.head->key.wait_for_replicas;
   add_recently_blocked(waiter);
   append_fill_batch(conn);
@@ -184,6 +188,7 @@ static void append_busy_on_wait_done(struct db_batch *transaction, enum db_outco
                                      const struct db_failure *failure) {
   struct waiter *waiter = waiter_of_wait(transaction);
   bool was_release = waiter->may_hold_lock;
+  assert(waiter->is_waiting);
   waiter->is_waiting = false;
   waiter->may_hold_lock = false;
   if (outcome == DB_COMMITTED && !was_release) {
@@ -270,6 +275,7 @@ static void append_busy_on_poll_done(struct db_batch *transaction, enum db_outco
   struct poller *poller = (struct poller *)transaction;
   (void)outcome;
   (void)failure;
+  assert(poller->conn.in_flight);
   poller->conn.in_flight = false;
 }
 
@@ -280,6 +286,7 @@ static void poller_resume(struct append_connection *conn) {
 /* ------------------------------------------------------------------ the wait list */
 
 void append_busy_add(struct append_busy *busy, struct order_queue *queue) {
+  assert(queue->head != NULL);
   if (queue->busy_since_us == 0) queue->busy_since_us = clock_monotonic_us();
   order_move(queue, &busy->wait_list);
   for (unsigned i = 0; i < busy->waiter_count; i++) {

@@ -1,5 +1,6 @@
 /* Handles the outcome of a batch: completes items, requeues retries and suspends queues. Success is
  * never reported before the commit, and a retried item never loses its position. */
+#include <assert.h>
 #include <stdio.h>
 #include <string.h>
 
@@ -146,6 +147,8 @@ static struct append_result result_of_rows(const struct append_row *rows, unsign
 static unsigned complete_items(struct append_connection *conn, const struct append_row *rows,
                                unsigned row_count, unsigned retries) {
   struct append_item **items = conn->batch.items;
+  assert(retries <= rows->first_item);
+  assert(rows->first_item + rows->item_count <= conn->batch.item_count);
   const struct append_result shared = result_of_rows(rows, row_count);
   int64_t offset = rows->base_offset;
   for (unsigned i = 0; i < rows->item_count; i++) {
@@ -278,6 +281,7 @@ static void batch_rolled_back(struct append_connection *conn, const struct db_fa
     items[first]->alone = true;
     culprits = 0;
   }
+  assert(first + culprits <= count);
   metric_add(append->retries_total, count - culprits);
   requeue_items(append, items + first + culprits, count - first - culprits);
   requeue_items(append, items, first);
@@ -314,6 +318,7 @@ void append_on_batch_result(struct db_batch *transaction, unsigned call, const P
 void append_on_batch_done(struct db_batch *transaction, enum db_outcome outcome,
                           const struct db_failure *failure) {
   struct append_connection *conn = (struct append_connection *)transaction;
+  assert(conn->in_flight);
   switch (outcome) {
     case DB_COMMITTED:
       batch_committed(conn);

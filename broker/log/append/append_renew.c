@@ -1,5 +1,6 @@
 /* Handles topics that changed after items were validated. The affected queues wait here while the
  * topic is reloaded once. Their items are then revalidated in order and keep their positions. */
+#include <assert.h>
 #include <stdlib.h>
 #include <string.h>
 #include <utlist.h>
@@ -54,6 +55,7 @@ static void renew_queue(struct append *append, struct order_queue *queue,
       item->next = passed;
       passed = item;
     } else {
+      assert(append->pending > 0);
       append->pending--;
     }
     item = next;
@@ -89,6 +91,7 @@ static void on_loaded(struct topic_load *load, enum control_status status, struc
 
 void append_renew(struct append *append, struct order_queue *queue) {
   const struct append_item *item = queue->head;
+  assert(item != NULL && item->retry_cause == APPEND_STALE);
   struct renewal *renewal = find(append, item->topic);
   if (renewal == NULL) {
     renewal = memory_allocate_zeroed(1, sizeof *renewal);

@@ -1,5 +1,6 @@
 #include "log/append/order.h"
 
+#include <assert.h>
 #include <stdlib.h>
 #include <utlist.h>
 
@@ -19,6 +20,8 @@ struct order_queue *order_find(struct order *order, const struct order_key *key)
 }
 
 static void insert(struct order_queue *queue, struct append_item *item) {
+  assert((queue->head == NULL) == (queue->last == NULL));
+  assert(item != queue->head && item != queue->last);
   struct append_item *before = NULL;
   if (queue->last && queue->last->arrival < item->arrival) {
     before = queue->last;
@@ -49,6 +52,7 @@ void order_put(struct order *order, struct order_list *home, const struct order_
 
 struct append_item *order_take(struct order_queue *queue) {
   struct append_item *item = queue->head;
+  assert(item != NULL);
   queue->head = item->next;
   if (queue->head == NULL) queue->last = NULL;
   item->next = NULL;
@@ -63,6 +67,7 @@ void order_move(struct order_queue *queue, struct order_list *list) {
 
 bool order_free_if_empty(struct order *order, struct order_queue *queue) {
   if (queue->head || queue->list->keeps_empty) return false;
+  assert(queue->last == NULL);
   DL_DELETE(queue->list->head, queue);
   HASH_DEL(order->queues, queue);
   free(queue);

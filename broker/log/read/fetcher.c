@@ -2,6 +2,7 @@
  * moves on. After each round over the sources it delivers the result or waits. */
 #include "log/read/fetcher.h"
 
+#include <assert.h>
 #include <stddef.h>
 #include <stdlib.h>
 
@@ -27,6 +28,7 @@ static void fetcher_resume(struct fetcher *fetcher);
 /* Reserves memory for the fetched data and the read in flight until delivery. Otherwise concurrent
  * fetchers would all count the same free memory. */
 static void fetcher_reserve(struct fetcher *fetcher, size_t bytes) {
+  assert(fetcher->services->budget->promised >= fetcher->promised);
   fetcher->services->budget->promised += bytes - fetcher->promised;
   fetcher->promised = bytes;
 }
@@ -227,6 +229,7 @@ static void fetcher_on_read(struct read_request *read, const struct read_result 
   static const enum fetcher_status failures[] = {[READ_UNAVAILABLE] = FETCHER_UNAVAILABLE,
                                                  [READ_TIMED_OUT] = FETCHER_TIMED_OUT,
                                                  [READ_FAILED] = FETCHER_FAILED};
+  assert(fetcher->state == FETCHER_READING);
   if (result->status == READ_STALE) {
     topics_forget(fetcher->services->topics, slice_text(source->topic->name));
     fetcher_reject(fetcher, FETCHER_TOPIC_GONE);
@@ -256,6 +259,7 @@ static void fetcher_on_read(struct read_request *read, const struct read_result 
 }
 
 static void fetcher_read(struct fetcher *fetcher) {
+  assert(fetcher->current < fetcher->source_count);
   struct fetcher_source *source = &fetcher->sources[fetcher->current];
   if (source->offset > source->next_offset) source->next_offset = source->offset;
   size_t room = fetcher_room(fetcher);
@@ -291,6 +295,7 @@ static bool fetcher_may_read(const struct fetcher *fetcher, const struct topic *
 static void fetcher_on_topic(struct topic_load *load, enum control_status status,
                              struct topic *topic, const char *reason) {
   struct fetcher *fetcher = (struct fetcher *)((char *)load - offsetof(struct fetcher, load));
+  assert(fetcher->state == FETCHER_LOADING_TOPIC);
   if (status != CONTROL_OK) {
     fetcher_fail(fetcher, status == CONTROL_TIMED_OUT ? FETCHER_TIMED_OUT : FETCHER_UNAVAILABLE,
                  reason);
@@ -373,6 +378,7 @@ static void fetcher_resume(struct fetcher *fetcher) {
 /* A notification arrives after the producer's acknowledgement. A fetch that does not wait therefore
  * cannot rely on notifications, and checks the end of every partition. */
 void fetcher_next(struct fetcher *fetcher) {
+  assert(fetcher->state != FETCHER_READING && fetcher->state != FETCHER_LOADING_TOPIC);
   fetcher->waited_us = 0;
   for (unsigned i = 0; i < fetcher->source_count; i++) {
     struct fetcher_source *source = &fetcher->sources[i];
@@ -452,6 +458,7 @@ void fetcher_stop_waiting(struct fetcher *fetcher) {
 }
 
 void fetcher_end(struct fetcher *fetcher) {
+  assert(fetcher->state != FETCHER_READING && fetcher->state != FETCHER_LOADING_TOPIC);
   for (unsigned i = 0; i < fetcher->source_count; i++) {
     wake_remove(fetcher->services->wake, &fetcher->sources[i].waiter);
     visible_release(&fetcher->sources[i].visible);

@@ -1,6 +1,7 @@
 /* A read returns the records that exist now. Waiting for more is up to the caller (log/wake.h). */
 #include "log/read/read.h"
 
+#include <assert.h>
 #include <ev.h>
 #include <stddef.h>
 #include <stdlib.h>
@@ -100,6 +101,7 @@ static bool take_batch(struct read_request *request, struct log_batch *batch) {
 }
 
 static void finish_reader(struct read_request *request, struct read_result *result) {
+  assert(result->status == READ_OK || request->batch_count == 0);
   result->batches = request->batches;
   result->batch_count = request->batch_count;
   struct log_batch **batches = request->batches;
@@ -156,6 +158,8 @@ static void close_query(struct query *query) {
 }
 
 static void add_reader(struct query *query, struct read_request *request) {
+  assert(query->key.log_id == request->log_id && query->key.partition == request->partition);
+  assert(query->key.offset == request->next_offset);
   if (request->deadline_us < query->queued.deadline_us) {
     query->queued.deadline_us = request->deadline_us;
   }

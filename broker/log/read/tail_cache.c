@@ -2,6 +2,7 @@
  * for eviction. */
 #include "log/read/tail_cache.h"
 
+#include <assert.h>
 #include <stdlib.h>
 #include <string.h>
 #include <uthash.h>
@@ -102,6 +103,8 @@ int64_t tail_cache_run_end(struct tail_cache *cache, int64_t log_id, int32_t par
 static void remove_entry(struct tail_cache *cache, struct entry *entry) {
   struct partition_tail *tail = entry->tail;
   size_t position = upper_bound(tail, entry->batch->base_offset) - 1;
+  assert(position < tail->count && tail->entries[tail->first + position] == entry);
+  assert(cache->memory >= entry->memory);
   if (position == 0) {
     tail->first++;
   } else {
@@ -172,6 +175,7 @@ void tail_cache_insert(struct tail_cache *cache, struct log_batch *batch, int64_
   entry->from_offset = from_offset;
   entry->memory = sizeof *entry + sizeof entry + batch->memory;
   make_room(tail);
+  assert(tail->first + tail->count < tail->capacity);
   struct entry **slot = &tail->entries[tail->first + position];
   memmove(slot + 1, slot, (tail->count - position) * sizeof *slot);
   *slot = entry;
@@ -239,6 +243,7 @@ size_t tail_cache_memory(const struct tail_cache *cache) {
 void tail_cache_clear(struct tail_cache *cache) {
   struct partition_tail *tail, *next;
   HASH_ITER(hh, cache->partitions, tail, next) remove_partition(cache, tail);
+  assert(cache->memory == 0 && cache->oldest == NULL);
 }
 
 void tail_cache_free(struct tail_cache *cache) {
