@@ -61,24 +61,29 @@ struct acl_message acl_entry_show(const struct acl_numbers *numbers, const PGres
   };
 }
 
-/* Returns false if a code is neither a known value nor "any". Both leave the part without data. */
-static bool read_parts(const struct acl_numbers *numbers, const struct acl_message *message,
-                       struct slice parts[ACL_PARTS]) {
-  const int8_t given[ACL_PARTS] = {[ACL_PART_RESOURCE] = message->resource,
+/* The message's numeric code for an enumerated part. */
+static int code_of(const struct acl_message *message, enum acl_part part) {
+  const int8_t codes[ACL_PARTS] = {[ACL_PART_RESOURCE] = message->resource,
                                    [ACL_PART_PATTERN] = message->pattern,
                                    [ACL_PART_OPERATION] = message->operation,
                                    [ACL_PART_PERMISSION] = message->permission};
+  return codes[part];
+}
+
+/* Returns false if a code is neither a known value nor "any". Both leave the part without data. */
+static bool read_parts(const struct acl_numbers *numbers, const struct acl_message *message,
+                       struct slice parts[ACL_PARTS]) {
   parts[ACL_PART_NAME] = message->name;
   parts[ACL_PART_PRINCIPAL] = message->principal;
   parts[ACL_PART_HOST] = message->host;
   bool is_known = true;
-  for (int part = 0; part < ACL_PARTS; part++) {
+  for (enum acl_part part = 0; part < ACL_PARTS; part++) {
     const struct acl_words *list = &word_lists[part];
     if (list->words == NULL) continue;
-    int index = given[part] - numbers->first[part];
+    int index = code_of(message, part) - numbers->first[part];
     bool is_word = index >= 0 && index < list->count;
     parts[part] = is_word ? slice_text(list->words[index]) : slice_of(NULL, 0);
-    is_known = is_known && (is_word || given[part] == numbers->any);
+    is_known = is_known && (is_word || code_of(message, part) == numbers->any);
   }
   return is_known;
 }
@@ -133,23 +138,47 @@ struct acl_change *acl_change_begin(struct request *request) {
   return change;
 }
 
+/* Returns NULL, or the error message for a field of a new entry. */
+static const char *check_part(struct arena *arena, const struct acl_message *message,
+                              enum acl_part part, struct slice value) {
+  static const char *const names[ACL_PARTS] = {[ACL_PART_RESOURCE] = "resource type",
+                                               [ACL_PART_NAME] = "resource name",
+                                               [ACL_PART_PATTERN] = "pattern type",
+                                               [ACL_PART_PRINCIPAL] = "principal",
+                                               [ACL_PART_HOST] = "host",
+                                               [ACL_PART_OPERATION] = "operation",
+                                               [ACL_PART_PERMISSION] = "permission type"};
+  if (value.length == 0 && word_lists[part].words) {
+    return arena_format(arena, "invalid ACL %s %d: expected a specific, supported value",
+                        names[part], code_of(message, part));
+  }
+  if (value.length == 0) return arena_format(arena, "ACL %s must not be empty", names[part]);
+  if (!classic_name_is_valid(value)) {
+    return arena_format(arena,
+                        "invalid ACL %s of %zu bytes: expected UTF-8 text of at most 1000 bytes",
+                        names[part], value.length);
+  }
+  return NULL;
+}
+
 const char *acl_change_add(struct acl_change *change, const struct acl_numbers *numbers,
                            const struct acl_message *message) {
+  struct arena *arena = &change->request->arena;
   struct slice parts[ACL_PARTS];
-  bool is_known = read_parts(numbers, message, parts);
-  for (int part = 0; part < ACL_PARTS; part++) {
-    if (!is_known || parts[part].length == 0) {
-      return "invalid ACL entry: every field must have a specific, non-empty value";
-    }
-    if (!classic_name_is_valid(parts[part]))
-      return "invalid ACL entry: fields must be UTF-8 text of at most 1000 bytes";
+  read_parts(numbers, message, parts); /* an unknown code leaves its part empty */
+  for (enum acl_part part = 0; part < ACL_PARTS; part++) {
+    const char *error = check_part(arena, message, part, parts[part]);
+    if (error) return error;
   }
   if (message->principal.length <= 5 || !begins_with(message->principal, slice_text("User:"))) {
-    return "invalid ACL principal: expected the form User:NAME";
+    return arena_format(arena, "invalid ACL principal \"%.*s\": expected the form User:NAME",
+                        SLICE_PRINT(message->principal));
   }
   if (slice_equals_text(parts[ACL_PART_RESOURCE], "cluster") &&
       !slice_equals_text(message->name, "kafka-cluster")) {
-    return "invalid ACL entry: the cluster resource must be named kafka-cluster";
+    return arena_format(
+        arena, "invalid ACL resource name \"%.*s\": the cluster must be named kafka-cluster",
+        SLICE_PRINT(message->name));
   }
   for (int part = 0; part < ACL_PARTS; part++) {
     db_array_add_bytes(&change->parts[part], parts[part]);

@@ -1,6 +1,9 @@
 #include "log/append/produce.h"
 
+#include <inttypes.h>
 #include <stddef.h>
+
+#include "base/arena.h"
 
 /* Runs the protocol's checks and records the topic revision that they used. */
 static enum produce_verdict produce_check_topic(struct produce *produce,
@@ -85,30 +88,62 @@ void produce_submit(struct produce *produce) {
   }
 }
 
-const char *produce_describe(const struct append_result *result) {
+/* ------------------------------------------------------------------ error messages */
+
+static const char *describe_not_open(int64_t state) {
+  switch (state) {
+    case TRANSACTION_PREPARE_COMMIT:
+      return "there is no open transaction: the last one is being committed";
+    case TRANSACTION_PREPARE_ABORT:
+      return "there is no open transaction: the last one is being aborted";
+    default:
+      return "there is no open transaction";
+  }
+}
+
+const char *produce_describe(const struct append_item *item, const struct append_result *result,
+                             struct arena *arena) {
+  const struct columns *row = item->rows;
+  /* Stored sequence numbers start at 1, whereas Kafka's start at 0. */
+  int64_t shift = item->is_whole ? 1 : 0;
   switch (result->status) {
     case APPEND_UNKNOWN:
       return "the connection to PostgreSQL was lost: the records may have been stored";
     case APPEND_TIMED_OUT:
       return "nothing was stored: the request timed out";
     case APPEND_TOO_FEW_REPLICAS:
-      return "nothing was stored: too few replicas are in sync";
+      return arena_format(arena,
+                          "not enough in-sync replicas for topic \"%.*s\": %" PRId64
+                          " in sync, %" PRId64 " required",
+                          SLICE_PRINT(item->topic), result->current, result->expected);
     case APPEND_STALE_EPOCH:
     case APPEND_FENCED:
-      return "producer fenced: a newer producer epoch exists";
+      return arena_format(arena, "producer fenced: epoch %" PRId64 " %s the current epoch %" PRId64,
+                          row->producer_epoch,
+                          row->producer_epoch < result->current ? "is older than" : "is not",
+                          result->current);
     case APPEND_OVERDUE:
       return "the transaction timed out and was aborted";
     case APPEND_NO_TRANSACTION:
-      return "the transactional id does not belong to this producer";
+      return arena_format(arena, "the transactional id is not assigned to producer id %.*s",
+                          SLICE_PRINT(buffer_slice(&row->producer_id)));
     case APPEND_NOT_OPEN:
-      return "there is no open transaction";
+      return describe_not_open(result->current);
     case APPEND_SEQUENCE_GAP:
     case APPEND_WRONG_FIRST_SEQUENCE:
-      return "out of order sequence number";
+      return arena_format(
+          arena,
+          "out of order sequence number for partition %d of topic \"%.*s\": expected %" PRId64
+          ", got %" PRId64,
+          (int)item->partition, SLICE_PRINT(item->topic), result->expected - shift,
+          result->current - shift);
     case APPEND_ORIGINAL_UNKNOWN:
-      return "duplicate sequence number: the original offset is no longer known";
+      return arena_format(
+          arena, "duplicate sequence number %" PRId64 ": the original offset is no longer known",
+          row->first_sequence - shift);
     case APPEND_NO_PARTITION:
-      return "the topic has no such partition";
+      return arena_format(arena, "partition %d of topic \"%.*s\" does not exist",
+                          (int)item->partition, SLICE_PRINT(item->topic));
     default:
       return *result->reason ? result->reason : "nothing was stored";
   }

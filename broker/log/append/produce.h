@@ -9,6 +9,8 @@
 #include "log/append/append.h"
 #include "topic/topics.h"
 
+struct arena;
+
 enum produce_verdict {
   PRODUCE_PASSED,
   PRODUCE_REJECTED,     /* the protocol has sent the error response */
@@ -41,7 +43,9 @@ struct produce {
 
 void produce_submit(struct produce *produce);
 
-/* The error message for a failed append. */
-const char *produce_describe(const struct append_result *result);
+/* The error message for a failed append. Call it from the item's `on_done`; the text is valid
+ * during that callback, and may be allocated in `arena`. */
+const char *produce_describe(const struct append_item *item, const struct append_result *result,
+                             struct arena *arena);
 
 #endif

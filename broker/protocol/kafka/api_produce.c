@@ -160,7 +160,7 @@ static void produce_on_appended(struct append_item *item, const struct append_re
   struct produced *part = (struct produced *)item;
   enum kafka_error error = produce_error(part->of->call, result->status);
   if (error) {
-    produce_fail(part, error, produce_describe(result));
+    produce_fail(part, error, produce_describe(item, result, &part->of->call->arena));
   } else {
     part->row->base_offset = result->last_offset - part->batch.record_count + 1;
     if (part->is_stamped && result->appended_at) {

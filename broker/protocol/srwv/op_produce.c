@@ -79,7 +79,7 @@ static void produce_on_appended(struct append_item *item, const struct append_re
     srwv_client_of(call)->binding.is_open = true;
   }
   if (error) {
-    produce_fail(call, error, produce_describe(result));
+    produce_fail(call, error, produce_describe(item, result, &call->arena));
   } else if (produce_is_batch(call)) {
     produce_respond_batch(call, SRWV_NONE, base_offset);
   } else {

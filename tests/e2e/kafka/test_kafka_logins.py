@@ -324,8 +324,8 @@ def test_acls_apply_to_every_protocol(brokers, new_name):
         ],
     )["results"] == [
         {"error_code": 0, "error_message": None},
-        {"error_code": 42, "error_message": "invalid ACL principal: expected the form User:NAME"},
-        {"error_code": 42, "error_message": "invalid ACL entry: every field must have a specific, non-empty value"},
+        {"error_code": 42, "error_message": 'invalid ACL principal "bob": expected the form User:NAME'},
+        {"error_code": 42, "error_message": "invalid ACL permission type 1: expected a specific, supported value"},
     ]
     assert not sees(), "one ACL denies the topic to all other users"
     admin.call(
@@ -457,8 +457,9 @@ def test_srwv_and_kafka_share_acls(brokers, new_name):
         client.call("authenticate", principal="root", token="root-token")
         assert client.call("create_acls", entries=[entry, {**entry, "permission": 0}, {**entry, "operation": 12}])[
             "results"
-        ] == [{"error_code": 0, "message": None}] + 2 * [
-            {"error_code": 2, "message": "invalid ACL entry: every field must have a specific, non-empty value"}
+        ] == [{"error_code": 0, "message": None}] + [
+            {"error_code": 2, "message": f"invalid ACL {field}: expected a specific, supported value"}
+            for field in ("permission type 0", "operation 12")
         ]
         kafka.call("create_acls", 3, creations=[kafka_acl])
         shown = [
