@@ -52,7 +52,7 @@ SELECT is(pg_temp.refusal($$SELECT pg_temp.append('t', '{x}', 5, _strict => true
           '{"code": "no_partition", "current": null, "expected": null}', 'strict_raises_the_status');
 SELECT is(pg_temp.refusal($$SELECT pg_temp.append('t', '{x}', _strict => true, _producer => 'p',
                                                   _epoch => 1, _first => 5)$$),
-          '{"code": "7", "current": 5, "expected": 1}', 'strict_tells_current_and_expected');
+          '{"code": "wrong_first_sequence", "current": 5, "expected": 1}', 'strict_tells_current_and_expected');
 SELECT is(pg_temp.outcome(pg_temp.append('t', '{x}', _strict => true)), 'appended 10-10',
           'strict_does_not_matter_when_all_is_well');
 SELECT throws_ok($$SELECT append(1, NULL, 0, 2, 1, false, false, 1, false, NULL, NULL, NULL, NULL,

@@ -115,7 +115,7 @@ SELECT is(pg_temp.outcome(pg_temp.append('t', '{x}', 1, 'free', 1, 7, _idempoten
           'appended 2-2', 'without_idempotence_nothing_is_deduplicated');
 SELECT is(pg_temp.one('free', 1, 1, 1), 'appended 3-3', 'and_no_state_is_left_behind');
 SELECT is(pg_temp.refusal($$SELECT pg_temp.append('t', '{x}', 1, 'free', 1, 9, _strict => true)$$),
-          '{"code": "6", "current": 9, "expected": 2}', 'strict_raises_a_gap');
+          '{"code": "sequence_gap", "current": 9, "expected": 2}', 'strict_raises_a_gap');
 SELECT is(pg_temp.outcome(pg_temp.append('t', '{x}', 1, 'free', 1, 1, _strict => true)),
           'duplicate of 3', 'strict_does_not_raise_a_duplicate');
 SELECT * FROM finish();

@@ -3,8 +3,8 @@
 -- Arguments: _log_id, _partition, _producer_id, _producer_epoch, _record_count;
 --            _known_sequence  the producer's last sequence in this epoch, or 0;
 --            _first_sequence  1 to 2147483648. Client sequences wrap around to 1; stored ones do not.
--- Returns:   status  appended: next in sequence after a wraparound; duplicate, ending at last_offset; sequence_gap, also
---              for a partial duplicate; wrong_first_sequence;
+-- Returns:   status  appended: next in sequence after a wraparound; duplicate, ending at last_offset; sequence_gap,
+--              also for a partial duplicate; wrong_first_sequence;
 --            got_value, expected_value  for the last two, as client sequences.
 -- Errors:    none.
 -- Tables:    record_batches, producer_states (read).

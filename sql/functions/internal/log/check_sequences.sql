@@ -1,7 +1,7 @@
 -- check_sequences: checks each record's sequence number against the producer's last one.
 --
 -- Arguments: _last_known  the producer's last sequence in this epoch, or 0; the rest as append().
--- Returns:   status  appended if at least one record is new, duplicate if none is, sequence_gap or wrong_first_sequence;
+-- Returns:   status  appended if any record is new, duplicate if none is, sequence_gap or wrong_first_sequence;
 --            keep  true for each new record; kept_count  their number;
 --            got_value, expected_value  for sequence_gap and wrong_first_sequence.
 -- Errors:    none.
