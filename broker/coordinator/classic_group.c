@@ -55,32 +55,11 @@ static CONTROL_STATEMENT(classic_heartbeat,
                          .types = {DB_TEXT, DB_TEXT, DB_TEXT, DB_INT8},
                          .isolation = CONTROL_READ_COMMITTED, .is_repeatable = true,
                          .skips_standby = true);
+enum heartbeat_column { HEARTBEAT_STATUS, HEARTBEAT_GROUP_ID, HEARTBEAT_GENERATION };
 static CONTROL_STATEMENT(classic_leave,
                          .sql = "SELECT pgcursus_internal.classic_group_remove_members($1, $2, $3)",
                          .types = {DB_TEXT, DB_TEXT_ARRAY, DB_TEXT_ARRAY},
                          .isolation = CONTROL_READ_COMMITTED, .is_exclusive = true);
-
-CONTROL_STATEMENT(classic_groups_describe,
-                  .sql =
-                      "SELECT name, state, protocol_type, protocol, member_format, member_id, "
-                      "instance_id, client_id, client_host, metadata, assignment, topics, "
-                      "partitions, pgcursus_internal.group_generation(name) FROM "
-                      "pgcursus_internal.describe_groups_with_members($1) "
-                      "ORDER BY name COLLATE \"C\", member_id",
-                  .types = {DB_TEXT_ARRAY}, .isolation = CONTROL_SNAPSHOT, .is_read_only = true);
-CONTROL_STATEMENT(classic_group_delete, .sql = "SELECT pgcursus_internal.remove_group($1)",
-                  .types = {DB_TEXT}, .is_exclusive = true);
-
-const char *classic_group_state_name(struct slice state) {
-  static const char *const states[][2] = {{"empty", "Empty"},
-                                          {"joining", "PreparingRebalance"},
-                                          {"syncing", "CompletingRebalance"},
-                                          {"stable", "Stable"}};
-  for (size_t i = 0; i < sizeof states / sizeof *states; i++) {
-    if (slice_equals_text(state, states[i][0])) return states[i][1];
-  }
-  return "Dead";
-}
 
 /* ------------------------------------------------------------------ results */
 
@@ -233,6 +212,11 @@ void classic_join_add_protocol(struct classic_join *join, struct slice protocol,
   add_pair(&join->protocol_names, &join->protocol_metadata, protocol, metadata);
 }
 
+void classic_join_set_topics(struct request *request, struct classic_join *join,
+                             const struct slice *topics, size_t count) {
+  join->topics = db_array_of_texts(topics, count, &request->arena);
+}
+
 void classic_group_join(struct request *request, struct classic_join *join) {
   classic_join_add_protocol(join, slice_of(NULL, 0),
                             slice_of(NULL, 0)); /* initializes empty arrays */
@@ -314,11 +298,12 @@ static void heartbeat_on_result(struct request *request, const struct control_re
     heartbeat->on_done(request, classic_status_of_failure(result));
     return;
   }
-  enum classic_status status = classic_status_of(db_get_bytes(result->rows, 0, 0));
+  enum classic_status status = classic_status_of(db_get_bytes(result->rows, 0, HEARTBEAT_STATUS));
   if (status == CLASSIC_OK) {
     heartbeats_learn(request->front_end->heartbeats, heartbeat->changes, heartbeat->group,
-                     heartbeat->member, slice_of(NULL, 0), db_get_int8(result->rows, 0, 1),
-                     db_get_int8(result->rows, 0, 2));
+                     heartbeat->member, slice_of(NULL, 0),
+                     db_get_int8(result->rows, 0, HEARTBEAT_GROUP_ID),
+                     db_get_int8(result->rows, 0, HEARTBEAT_GENERATION));
   }
   heartbeat->on_done(request, status);
 }

@@ -61,18 +61,22 @@ struct classic_join {
   struct slice type;                 /* protocol type, such as "consumer" */
   struct db_array protocol_names;    /* in order of preference */
   struct db_array protocol_metadata; /* one per protocol */
-  struct slice topics;               /* array of subscribed topics, if known */
   bool needs_id;                     /* a new member must rejoin with its id (KIP-394) */
   bool may_skip;                     /* supports SkipAssignment (KIP-814) */
   bool leaves_if_disconnected;       /* remove it if its new id cannot be delivered */
   int64_t initial_delay_ms;          /* initial rebalance delay (KIP-134) */
   classic_done *on_done;
   /* private to classic_group.c */
-  struct slice names, metadata;
+  struct slice names, metadata, topics;
 };
 
 void classic_join_add_protocol(struct classic_join *join, struct slice protocol,
                                struct slice metadata);
+
+/* Records the subscribed topics, for group descriptions. Optional. */
+void classic_join_set_topics(struct request *request, struct classic_join *join,
+                             const struct slice *topics, size_t count);
+
 void classic_group_join(struct request *request, struct classic_join *join);
 
 /* Allocated and filled like struct classic_join. */
@@ -118,28 +122,5 @@ struct slice classic_new_member_id(struct request *request, struct slice name);
 
 /* Maps a failed or rejected query to a status. */
 enum classic_status classic_status_of_failure(const struct control_result *result);
-
-/* Describes the named groups of any protocol with their members, or all groups without members.
- * Deletes an empty group. */
-extern const struct control_statement classic_groups_describe, classic_group_delete;
-enum classic_groups_column {
-  VIEW_NAME,
-  VIEW_STATE,
-  VIEW_PROTOCOL_TYPE,
-  VIEW_PROTOCOL,
-  VIEW_FORMAT,
-  VIEW_MEMBER_ID,
-  VIEW_INSTANCE_ID,
-  VIEW_CLIENT_ID,
-  VIEW_CLIENT_HOST,
-  VIEW_METADATA,
-  VIEW_ASSIGNMENT,
-  VIEW_TOPICS,
-  VIEW_PARTITIONS,
-  VIEW_GENERATION,
-};
-
-/* Kafka's name for a group state, such as "PreparingRebalance". */
-const char *classic_group_state_name(struct slice state);
 
 #endif

@@ -16,6 +16,7 @@ static CONTROL_STATEMENT(
     .types = {DB_TEXT, DB_TEXT, DB_INT8, DB_BOOL, DB_INT8_ARRAY, DB_INT4_ARRAY, DB_INT8_ARRAY,
               DB_INT4_ARRAY, DB_TEXT_ARRAY},
     .isolation = CONTROL_READ_COMMITTED, .is_repeatable = true);
+enum commit_column { COMMIT_STATUS, COMMIT_ERROR };
 enum { COMMIT_DONE, COMMIT_REJECTED, COMMIT_TRY_AGAIN }; /* status values in SQL */
 
 static enum classic_status commit_status(struct slice code) {
@@ -34,7 +35,8 @@ static enum classic_status commit_status(struct slice code) {
 
 static void commit_on_done(struct request *request, const struct control_result *result) {
   struct group_offsets *commit = request->state;
-  int32_t status = result->status == CONTROL_OK ? db_get_int4(result->rows, 0, 0) : COMMIT_DONE;
+  int32_t status =
+      result->status == CONTROL_OK ? db_get_int4(result->rows, 0, COMMIT_STATUS) : COMMIT_DONE;
   if (status == COMMIT_TRY_AGAIN && clock_monotonic_us() < commit->until_us) {
     parked_wait((struct parked *)commit, RETRY_MS);
     return;
@@ -43,7 +45,7 @@ static void commit_on_done(struct request *request, const struct control_result 
   if (result->status != CONTROL_OK) {
     commit->on_done(request, classic_status_of_failure(result));
   } else if (status == COMMIT_REJECTED) {
-    commit->on_done(request, commit_status(db_get_bytes(result->rows, 0, 1)));
+    commit->on_done(request, commit_status(db_get_bytes(result->rows, 0, COMMIT_ERROR)));
   } else {
     commit->on_done(request, status == COMMIT_DONE ? CLASSIC_OK : CLASSIC_UNAVAILABLE);
   }

@@ -9,7 +9,6 @@
 #include "log/read/fetcher.h"
 #include "net/budget.h"
 #include "server/access.h"
-#include "server/client.h"
 #include "server/request.h"
 #include "topic/topics.h"
 
@@ -50,53 +49,18 @@ static CONTROL_STATEMENT(
     .types = {DB_TEXT, DB_TEXT, DB_INT8_ARRAY, DB_INT4_ARRAY, DB_INT8_ARRAY, DB_INT8_ARRAY,
               DB_TEXT_ARRAY, DB_INT8},
     .isolation = CONTROL_READ_COMMITTED);
+enum acknowledge_column { ACKNOWLEDGE_LOG, ACKNOWLEDGE_PARTITION, ACKNOWLEDGE_IS_APPLIED };
 
 static CONTROL_STATEMENT(release_statement,
                          .sql = "SELECT pgcursus_internal.share_member_release($1, $2, $3, $4)",
                          .types = {DB_TEXT, DB_TEXT, DB_INT8_ARRAY, DB_INT4_ARRAY},
                          .isolation = CONTROL_READ_COMMITTED, .is_repeatable = true);
 
-static CONTROL_STATEMENT(
-    heartbeat_statement,
-    .sql =
-        "SELECT status, epoch, topics FROM "
-        "pgcursus_internal.share_member_heartbeat($1, $2, $3, $4, $5, $6, $7, $8)",
-    .types = {DB_TEXT, DB_TEXT, DB_INT8, DB_TEXT_ARRAY, DB_TEXT, DB_TEXT, DB_TEXT, DB_INT4},
-    .isolation = CONTROL_READ_COMMITTED, .is_repeatable = true, .is_exclusive = true,
-    .skips_standby = true);
-CONTROL_STATEMENT(queue_workers,
-                  .sql =
-                      "SELECT name, member_id, rack_id, client_id, client_host, topics, epoch "
-                      "FROM pgcursus_internal.describe_share_groups($1)",
-                  .types = {DB_TEXT_ARRAY}, .isolation = CONTROL_SNAPSHOT, .is_read_only = true);
-CONTROL_STATEMENT(queue_offsets,
-                  .sql =
-                      "SELECT topic, partition, start_offset, leader_epoch, log_id, lag FROM "
-                      "pgcursus_internal.queue_offsets($1)",
-                  .types = {DB_TEXT}, .isolation = CONTROL_SNAPSHOT, .is_read_only = true);
-CONTROL_STATEMENT(
-    queue_move,
-    .sql = "SELECT place, refusal FROM pgcursus_internal.alter_queue_offsets($1, $2, $3, $4)",
-    .types = {DB_TEXT, DB_TEXT_ARRAY, DB_INT4_ARRAY, DB_INT8_ARRAY},
-    .isolation = CONTROL_READ_COMMITTED, .is_repeatable = true, .is_exclusive = true);
-
 CONTROL_STATEMENT(queue_settings,
                   .sql = "SELECT group_name, from_end FROM pgcursus_internal.queue_settings_of($1)",
                   .types = {DB_TEXT_ARRAY}, .is_read_only = true);
 CONTROL_STATEMENT(queue_set, .sql = "SELECT pgcursus_internal.set_queue_start($1, $2)",
                   .types = {DB_TEXT, DB_BOOL}, .is_repeatable = true, .is_exclusive = true);
-
-void share_heartbeat(struct request *request, const struct share_heartbeat *heartbeat,
-                     void (*on_done)(struct request *request,
-                                     const struct control_result *result)) {
-  const char *host = arena_format(&request->arena, "%s", client_peer(request->client));
-  request_query(request, &heartbeat_statement,
-                DB_VALUES(db_text(heartbeat->group), db_text(heartbeat->worker),
-                          db_number(heartbeat->epoch), db_text(heartbeat->topics),
-                          db_text(heartbeat->rack_id), db_text(heartbeat->client_id),
-                          db_text(slice_text(host)), db_number(SHARE_SESSION_TIMEOUT_MS)),
-                on_done);
-}
 
 /* ------------------------------------------------------------------ waiting */
 
@@ -317,15 +281,11 @@ static void acquire_query(struct request *request) {
 }
 
 void share_acquire(struct request *request, struct share_acquire *acquire) {
-  struct db_array logs = {0}, partitions = {0};
-  db_array_begin(&logs, DB_INT8);
-  db_array_begin(&partitions, DB_INT4);
+  struct partition_list list = {0};
   for (unsigned i = 0; i < acquire->source_count; i++) {
-    db_array_add_int8(&logs, acquire->sources[i].topic->log_id);
-    db_array_add_int4(&partitions, acquire->sources[i].partition);
+    partition_list_add(&list, acquire->sources[i].topic->log_id, acquire->sources[i].partition);
   }
-  acquire->logs = db_array_keep(&logs, &request->arena);
-  acquire->partitions = db_array_keep(&partitions, &request->arena);
+  partition_list_keep(&list, &request->arena, &acquire->logs, &acquire->partitions);
   acquire->until_us = clock_monotonic_us() + acquire->wait_ms * 1000;
   acquire->request = request;
   acquire->query = acquire_query;
@@ -377,21 +337,26 @@ void share_acknowledge(struct request *request, struct share_acks *acks,
 }
 
 void share_release_all(struct request *request, struct slice group, struct slice worker,
-                       struct slice logs, struct slice partitions,
+                       struct partition_list *list,
                        void (*on_done)(struct request *request,
                                        const struct control_result *result)) {
+  struct slice logs, partitions;
+  partition_list_keep(list, &request->arena, &logs, &partitions);
   request_query(request, &release_statement,
                 DB_VALUES(db_text(group), db_text(worker), db_text(logs), db_text(partitions)),
                 on_done);
 }
 
-bool share_was_acknowledged(const PGresult *rows, int64_t log_id, int32_t partition) {
+bool share_was_acknowledged(const struct control_result *result, int64_t log_id,
+                            int32_t partition) {
+  const PGresult *rows = result->rows;
   int first = 0, end = PQntuples(rows); /* sorted by log and partition */
   while (first < end) {
     int middle = first + (end - first) / 2;
-    int64_t found_log = db_get_int8(rows, middle, 0);
-    int32_t found = db_get_int4(rows, middle, 1);
-    if (found_log == log_id && found == partition) return db_get_bool(rows, middle, 2);
+    int64_t found_log = db_get_int8(rows, middle, ACKNOWLEDGE_LOG);
+    int32_t found = db_get_int4(rows, middle, ACKNOWLEDGE_PARTITION);
+    if (found_log == log_id && found == partition)
+      return db_get_bool(rows, middle, ACKNOWLEDGE_IS_APPLIED);
     if (found_log < log_id || (found_log == log_id && found < partition)) {
       first = middle + 1;
     } else {

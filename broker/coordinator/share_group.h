@@ -9,6 +9,7 @@
 
 #include "base/slice.h"
 #include "coordinator/park.h"
+#include "coordinator/partition_list.h"
 #include "db/array.h"
 #include "db/control.h"
 #include "log/read/read.h"
@@ -18,53 +19,11 @@
 struct request;
 struct topic;
 
-/* Default acquisition lock duration, heartbeat interval and session timeout. */
+/* Default acquisition lock duration. */
 #define SHARE_LOCK_DURATION_MS 30000
-#define SHARE_HEARTBEAT_INTERVAL_MS 5000
-#define SHARE_SESSION_TIMEOUT_MS 45000
 
-/* ---- membership and offsets ---- */
-
-#define SHARE_LEAVE_EPOCH (-1)
-
-/* A heartbeat, which also joins or leaves the group. Strings must be valid PostgreSQL text. */
-struct share_heartbeat {
-  struct slice group, worker;
-  int64_t epoch;       /* member epoch; 0 joins, SHARE_LEAVE_EPOCH leaves */
-  struct slice topics; /* array of subscribed topics; without data: unchanged */
-  struct slice rack_id, client_id;
-};
-
-/* `on_done` gets one row with these columns. */
-enum share_heartbeat_column {
-  SHARE_HEARTBEAT_STATUS,
-  SHARE_HEARTBEAT_EPOCH,
-  SHARE_HEARTBEAT_TOPICS
-};
-void share_heartbeat(struct request *request, const struct share_heartbeat *heartbeat,
-                     void (*on_done)(struct request *request, const struct control_result *result));
-
-/* Describe share groups' members, offsets and settings; alter their start offsets; alter their
- * settings. */
-extern const struct control_statement queue_workers, queue_offsets, queue_settings, queue_move,
-    queue_set;
-enum worker_column {
-  WORKER_GROUP,
-  WORKER_ID,
-  WORKER_RACK,
-  WORKER_CLIENT_ID,
-  WORKER_CLIENT_HOST,
-  WORKER_TOPICS,
-  WORKER_EPOCH,
-};
-enum queue_offset_column {
-  QUEUE_TOPIC,
-  QUEUE_PARTITION,
-  QUEUE_START,
-  QUEUE_LEADER_EPOCH,
-  QUEUE_LOG,
-  QUEUE_LAG,
-};
+/* Describe and alter the settings of share groups. */
+extern const struct control_statement queue_settings, queue_set;
 enum queue_setting_column { QUEUE_NAME, QUEUE_FROM_END };
 
 /* ---- acquiring records ---- */
@@ -140,19 +99,19 @@ struct share_acks {
 void share_acks_add(struct share_acks *acks, int64_t log_id, int32_t partition,
                     int64_t first_offset, int64_t last_offset, enum share_ack_type outcome);
 
-/* Sends and clears the acknowledgements. Pass the result's rows to share_was_acknowledged(). */
+/* Sends and clears the acknowledgements. Pass a CONTROL_OK result to share_was_acknowledged(). */
 void share_acknowledge(struct request *request, struct share_acks *acks,
                        void (*on_done)(struct request *request,
                                        const struct control_result *result));
 
-/* Releases all records that the member holds in the given partitions (two parallel arrays). */
+/* Releases all records that the member holds in the given partitions. */
 void share_release_all(struct request *request, struct slice group, struct slice worker,
-                       struct slice logs, struct slice partitions,
+                       struct partition_list *list,
                        void (*on_done)(struct request *request,
                                        const struct control_result *result));
 
 /* False if the member no longer held one of the partition's records. None of that partition's
  * acknowledgements were applied then. */
-bool share_was_acknowledged(const PGresult *rows, int64_t log_id, int32_t partition);
+bool share_was_acknowledged(const struct control_result *result, int64_t log_id, int32_t partition);
 
 #endif

@@ -168,6 +168,21 @@ static inline struct db_rows db_find_rows(const PGresult *result, int column, st
                           db_find_row(result, column, wanted, true)};
 }
 
+/* A run is a sequence of consecutive rows with the same value in a column. Returns the row after
+ * the run that starts at `first`. */
+static inline int db_run_end(const PGresult *result, int first, int column) {
+  struct slice value = db_get_bytes(result, first, column);
+  int end = first + 1;
+  while (end < PQntuples(result) && slice_equals(db_get_bytes(result, end, column), value)) end++;
+  return end;
+}
+
+static inline int db_count_runs(const PGresult *result, int column) {
+  int count = 0;
+  for (int row = 0; row < PQntuples(result); row = db_run_end(result, row, column)) count++;
+  return count;
+}
+
 static inline bool db_get_bool(const PGresult *result, int row, int column) {
   return PQgetlength(result, row, column) == 1 && PQgetvalue(result, row, column)[0] != 0;
 }

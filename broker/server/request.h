@@ -81,6 +81,8 @@ static inline struct request *request_of_job(struct worker_job *job) {
  * request for them. */
 void request_take_input(struct request *request, size_t length, struct buffer *body);
 
+typedef void (*request_callback)(struct request *request, const struct control_result *result);
+
 /* Runs a statement (db/control.h) with the request's deadline. `values` has one entry per
  * parameter, and the data that they point to must stay valid. `on_done` is called once, never
  * before this returns. The rows live as long as the request. */

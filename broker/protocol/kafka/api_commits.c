@@ -1,9 +1,8 @@
 /* OffsetCommit, TxnOffsetCommit (KIP-98, KIP-447) and OffsetFetch. Committed offsets are shared by
  * all protocols; each has an optional metadata string. */
+#include "coordinator/committed_offsets.h"
 #include "coordinator/offset_commit.h"
 #include "coordinator/transaction.h"
-#include "db/array.h"
-#include "db/control.h"
 #include "protocol/kafka/apis.h"
 #include "protocol/kafka/group_error.h"
 #include "protocol/kafka/kafka.h"
@@ -212,24 +211,6 @@ void kafka_handle_txn_offset_commit(struct kafka_call *call) {
 
 /* ------------------------------------------------------------------ OffsetFetch */
 
-static CONTROL_STATEMENT(
-    fetch_group_offsets,
-    .sql =
-        "SELECT topic, log_id, partition, next_offset, leader_epoch, "
-        "metadata, is_staged FROM pgcursus_internal.fetch_group_offsets($1, $2, $3) "
-        "ORDER BY topic COLLATE \"C\", partition",
-    .types = {DB_TEXT, DB_INT8_ARRAY, DB_INT4_ARRAY}, .isolation = CONTROL_SNAPSHOT,
-    .is_read_only = true);
-enum position_column {
-  POSITION_TOPIC,
-  POSITION_LOG_ID,
-  POSITION_PARTITION,
-  POSITION_OFFSET,
-  POSITION_EPOCH,
-  POSITION_METADATA,
-  POSITION_IS_STAGED,
-};
-
 /* Up to v7 a request names one group; v8 (KIP-709) has an array of groups. Older requests are
  * converted to the v8 form. */
 struct fetch_offsets {
@@ -238,7 +219,7 @@ struct fetch_offsets {
   const struct offset_fetch_request_groups *wanted;
   struct offset_fetch_response_groups *results;
   int32_t count;
-  const PGresult *rows; /* all committed offsets of the group */
+  struct committed_offsets offsets; /* of the current group */
 };
 
 static void fetch_offsets_next(struct kafka_call *call);
@@ -247,21 +228,16 @@ static void fetch_offsets_free(struct kafka_call *call) {
   topic_set_release(call->state);
 }
 
-static void fetch_offsets_fill(struct kafka_call *call, const PGresult *rows, int row,
+static void fetch_offsets_fill(struct kafka_call *call, const struct committed_offset *offset,
                                struct offset_fetch_response_groups_topics_partitions *out) {
   const struct offset_fetch_request *request = call->body;
-  if (request->require_stable && db_get_bool(rows, row, POSITION_IS_STAGED)) {
+  if (request->require_stable && offset->is_pending) {
     out->error_code = KAFKA_UNSTABLE_OFFSET_COMMIT;
     return;
   }
-  if (PQgetisnull(rows, row, POSITION_OFFSET)) return;
-  out->committed_offset = db_get_int8(rows, row, POSITION_OFFSET);
-  if (!PQgetisnull(rows, row, POSITION_EPOCH)) {
-    out->committed_leader_epoch = db_get_int4(rows, row, POSITION_EPOCH);
-  }
-  if (!PQgetisnull(rows, row, POSITION_METADATA)) {
-    out->metadata = db_get_bytes(rows, row, POSITION_METADATA);
-  }
+  out->committed_offset = offset->next_offset;
+  out->committed_leader_epoch = offset->leader_epoch;
+  if (offset->metadata.data) out->metadata = offset->metadata;
 }
 
 static void fetch_offsets_clear(struct offset_fetch_response_groups_topics_partitions *out,
@@ -269,12 +245,6 @@ static void fetch_offsets_clear(struct offset_fetch_response_groups_topics_parti
   out->partition_index = partition;
   out->committed_offset = -1;
   out->metadata = slice_text("");
-}
-
-static int fetch_offsets_skip_topic(const PGresult *rows, int row) {
-  int64_t log_id = db_get_int8(rows, row, POSITION_LOG_ID);
-  while (row < PQntuples(rows) && db_get_int8(rows, row, POSITION_LOG_ID) == log_id) row++;
-  return row;
 }
 
 static void fetch_offsets_end_group(struct kafka_call *call) {
@@ -289,88 +259,70 @@ static void fetch_offsets_take_all(struct request *base) {
   struct kafka_call *call = (struct kafka_call *)base;
   struct fetch_offsets *fetch = call->state;
   struct offset_fetch_response_groups *out = &fetch->results[fetch->group];
-  const PGresult *rows = fetch->rows;
   KAFKA_ARRAY(call, out->topics, offset_fetch_response_groups_topics, fetch->set.count);
   out->topics.count = 0;
-  for (int row = 0, index = 0; row < PQntuples(rows); index++) {
-    int first = row;
-    row = fetch_offsets_skip_topic(rows, row);
-    int error = fetch->set.items[index].error;
+  for (int32_t t = 0; t < fetch->offsets.topic_count; t++) {
+    const struct committed_topic *found = &fetch->offsets.topics[t];
+    int error = fetch->set.items[t].error;
     /* Omitting the topic silently would make the client reset its offsets. */
     if (error == KAFKA_COORDINATOR_NOT_AVAILABLE) out->error_code = (int16_t)error;
     if (error) continue;
     struct offset_fetch_response_groups_topics *topic = &out->topics.items[out->topics.count++];
-    topic->name = db_get_bytes(rows, first, POSITION_TOPIC);
-    topic->topic_id = brokers_topic_id(&call->request, db_get_int8(rows, first, POSITION_LOG_ID));
+    topic->name = found->name;
+    topic->topic_id = brokers_topic_id(base, found->log_id);
     KAFKA_ARRAY(call, topic->partitions, offset_fetch_response_groups_topics_partitions,
-                row - first);
-    for (int i = first; i < row; i++) {
-      fetch_offsets_clear(&topic->partitions.items[i - first],
-                          db_get_int4(rows, i, POSITION_PARTITION));
-      fetch_offsets_fill(call, rows, i, &topic->partitions.items[i - first]);
+                found->partition_count);
+    for (int32_t p = 0; p < found->partition_count; p++) {
+      fetch_offsets_clear(&topic->partitions.items[p], found->partitions[p].partition);
+      fetch_offsets_fill(call, &found->partitions[p], &topic->partitions.items[p]);
     }
   }
   fetch_offsets_end_group(call);
 }
 
-/* Rows are sorted by topic. */
-static void fetch_offsets_authorize_all(struct kafka_call *call, const PGresult *rows) {
+static void fetch_offsets_authorize_all(struct kafka_call *call) {
   struct fetch_offsets *fetch = call->state;
-  int32_t count = 0;
-  for (int row = 0; row < PQntuples(rows); count++) row = fetch_offsets_skip_topic(rows, row);
-  fetch->rows = rows;
-  kafka_topics_begin(&fetch->set, call, USE_READ, count);
+  kafka_topics_begin(&fetch->set, call, USE_READ, fetch->offsets.topic_count);
   fetch->set.on_done = fetch_offsets_take_all;
   fetch->set.error_if_unavailable = KAFKA_COORDINATOR_NOT_AVAILABLE;
-  for (int row = 0, index = 0; index < count; index++) {
-    fetch->set.items[index].name = db_get_bytes(rows, row, POSITION_TOPIC);
-    row = fetch_offsets_skip_topic(rows, row);
+  for (int32_t t = 0; t < fetch->offsets.topic_count; t++) {
+    fetch->set.items[t].name = fetch->offsets.topics[t].name;
   }
   topic_set_find(&fetch->set);
 }
 
-static int fetch_offsets_find(const PGresult *rows, struct db_rows of_topic, int32_t partition) {
-  int low = of_topic.first, high = of_topic.end;
-  while (low < high) {
-    int middle = low + (high - low) / 2;
-    if (db_get_int4(rows, middle, POSITION_PARTITION) < partition) {
-      low = middle + 1;
-    } else {
-      high = middle;
-    }
-  }
-  bool is_there = low < of_topic.end && db_get_int4(rows, low, POSITION_PARTITION) == partition;
-  return is_there ? low : -1;
-}
-
 /* Fills in the committed offsets of the partitions listed by fetch_offsets_list(). */
-static void fetch_offsets_take(struct kafka_call *call, const PGresult *rows,
-                               const struct topic_set *set,
-                               struct offset_fetch_response_groups *out) {
-  for (int32_t t = 0; t < out->topics.count; t++) {
-    if (set->items[t].topic == NULL || set->items[t].error) continue;
-    struct offset_fetch_response_groups_topics *topic = &out->topics.items[t];
-    struct db_rows found = db_find_rows(rows, POSITION_TOPIC, set->items[t].name);
-    for (int32_t p = 0; p < topic->partitions.count; p++) {
-      int row = fetch_offsets_find(rows, found, topic->partitions.items[p].partition_index);
-      if (row >= 0) fetch_offsets_fill(call, rows, row, &topic->partitions.items[p]);
-    }
-  }
-}
-
-static void fetch_offsets_on_rows(struct request *base, const struct control_result *result) {
-  struct kafka_call *call = (struct kafka_call *)base;
-  struct fetch_offsets *fetch = call->state;
+static void fetch_offsets_take(struct kafka_call *call) {
+  const struct fetch_offsets *fetch = call->state;
   struct offset_fetch_response_groups *out = &fetch->results[fetch->group];
-  if (result->status != CONTROL_OK) {
-    out->error_code = (int16_t)kafka_group_failure(result);
-  } else if (fetch->wanted[fetch->group].topics.count < 0) {
-    fetch_offsets_authorize_all(call, result->rows);
-    return;
-  } else {
-    fetch_offsets_take(call, result->rows, &fetch->set, out);
+  for (int32_t t = 0; t < out->topics.count; t++) {
+    const struct topic_set_item *item = &fetch->set.items[t];
+    if (item->topic == NULL || item->error) continue;
+    for (int32_t p = 0; p < out->topics.items[t].partitions.count; p++) {
+      struct offset_fetch_response_groups_topics_partitions *row =
+          &out->topics.items[t].partitions.items[p];
+      const struct committed_offset *offset =
+          committed_offsets_find(fetch->offsets, item->name, row->partition_index);
+      if (offset) fetch_offsets_fill(call, offset, row);
+    }
   }
   fetch_offsets_end_group(call);
+}
+
+static void fetch_offsets_on_result(struct request *base, const struct control_result *result) {
+  struct kafka_call *call = (struct kafka_call *)base;
+  struct fetch_offsets *fetch = call->state;
+  if (result->status != CONTROL_OK) {
+    fetch->results[fetch->group].error_code = (int16_t)kafka_group_failure(result);
+    fetch_offsets_end_group(call);
+    return;
+  }
+  fetch->offsets = committed_offsets_decode(base, result);
+  if (fetch->wanted[fetch->group].topics.count < 0) {
+    fetch_offsets_authorize_all(call);
+  } else {
+    fetch_offsets_take(call);
+  }
 }
 
 /* An unknown topic name just has no offsets. An unknown topic ID is an error. */
@@ -404,10 +356,7 @@ static void fetch_offsets_on_topics(struct request *base) {
   struct fetch_offsets *fetch = call->state;
   const struct offset_fetch_request_groups *wanted = &fetch->wanted[fetch->group];
   struct offset_fetch_response_groups *out = &fetch->results[fetch->group];
-  struct db_array log_ids = {0}, partitions = {0};
-  db_array_begin(&log_ids, DB_INT8);
-  db_array_begin(&partitions, DB_INT4);
-  bool is_all = wanted->topics.count < 0;
+  struct partition_list list = {0};
   for (int32_t t = 0; t < wanted->topics.count; t++) {
     const struct offset_fetch_request_groups_topics *topic = &wanted->topics.items[t];
     const struct topic_set_item *found = &fetch->set.items[t];
@@ -415,16 +364,11 @@ static void fetch_offsets_on_topics(struct request *base) {
     for (int32_t p = 0; p < topic->partition_indexes.count; p++) {
       row->partitions.items[p].error_code = (int16_t)fetch_offsets_error(found);
       if (found->error) continue;
-      db_array_add_int8(&log_ids, found->topic->log_id);
-      db_array_add_int4(&partitions, topic->partition_indexes.items[p]);
+      partition_list_add(&list, found->topic->log_id, topic->partition_indexes.items[p]);
     }
   }
-  struct slice logs = db_array_keep(&log_ids, &call->arena);
-  struct slice numbers = db_array_keep(&partitions, &call->arena);
-  request_query(&call->request, &fetch_group_offsets,
-                DB_VALUES(db_text(wanted->group_id), is_all ? DB_NULL : db_text(logs),
-                          is_all ? DB_NULL : db_text(numbers)),
-                fetch_offsets_on_rows);
+  committed_offsets_fetch(base, wanted->group_id, wanted->topics.count < 0 ? NULL : &list,
+                          fetch_offsets_on_result);
 }
 
 static void fetch_offsets_respond_old(struct kafka_call *call,

@@ -1,6 +1,6 @@
 /* DeleteGroups (KIP-229) and OffsetDelete (KIP-496). */
-#include "db/array.h"
-#include "db/control.h"
+#include "admin/group_views.h"
+#include "coordinator/committed_offsets.h"
 #include "db/error_code.h"
 #include "protocol/kafka/apis.h"
 #include "protocol/kafka/changes.h"
@@ -14,9 +14,7 @@ static enum kafka_error admin_check_group(const struct kafka_call *call, struct 
   return kafka_text_is_valid(group) ? KAFKA_NONE : KAFKA_INVALID_GROUP_ID;
 }
 
-/* ------------------------------------------------------------------ DeleteGroups */
-
-static enum kafka_error remove_error(const struct control_result *result) {
+enum kafka_error kafka_group_admin_error(const struct control_result *result) {
   if (result->status == CONTROL_OK) return KAFKA_NONE;
   if (result->status != CONTROL_REJECTED) return kafka_group_failure(result);
   switch (db_error_code_of(slice_text(result->code))) {
@@ -29,11 +27,13 @@ static enum kafka_error remove_error(const struct control_result *result) {
   }
 }
 
+/* ------------------------------------------------------------------ DeleteGroups */
+
 static void remove_on_done(struct request *request, const struct control_result *result) {
   struct kafka_call *call = (struct kafka_call *)request;
   struct delete_groups_response *response = call->response;
   struct changes *changes = call->state;
-  response->results.items[changes->next++].error_code = (int16_t)remove_error(result);
+  response->results.items[changes->next++].error_code = (int16_t)kafka_group_admin_error(result);
   changes_continue(&call->request);
 }
 
@@ -44,8 +44,7 @@ static void remove_on_checked(struct request *request, const struct access_resul
   struct changes *changes = call->state;
   struct delete_groups_response_results *row = &response->results.items[changes->next];
   if (result->outcome == ACCESS_GRANTED) {
-    request_query(request, &classic_group_delete, DB_VALUES(db_text(row->group_id)),
-                  remove_on_done);
+    group_views_delete(request, row->group_id, remove_on_done);
     return;
   }
   changes->next++;
@@ -78,30 +77,6 @@ void kafka_handle_delete_groups(struct kafka_call *call) {
 
 /* ------------------------------------------------------------------ OffsetDelete */
 
-static CONTROL_STATEMENT(group_subscriptions,
-                         .sql =
-                             "SELECT member_id, member_format, protocol_type, metadata FROM "
-                             "pgcursus_internal.describe_groups_with_members(ARRAY[$1])",
-                         .types = {DB_TEXT}, .is_read_only = true);
-enum group_subscriptions_column {
-  SUBSCRIPTION_MEMBER,
-  SUBSCRIPTION_FORMAT,
-  SUBSCRIPTION_TYPE,
-  SUBSCRIPTION_METADATA,
-};
-
-/* Committing a negative offset deletes the committed offset. */
-static CONTROL_STATEMENT(
-    remove_offsets,
-    .sql =
-        "SELECT c.status FROM (SELECT cardinality($2) AS count) n, LATERAL "
-        "pgcursus_internal.commit_group_offsets($1, NULL, NULL, true, $2, $3, "
-        "array_fill(-1::bigint, "
-        "ARRAY[n.count]), array_fill(NULL::int, ARRAY[n.count]), array_fill(NULL::text, "
-        "ARRAY[n.count])) c",
-    .types = {DB_TEXT, DB_INT8_ARRAY, DB_INT4_ARRAY}, .isolation = CONTROL_READ_COMMITTED,
-    .is_repeatable = true);
-
 static void offset_delete_free(struct kafka_call *call) {
   topic_set_release(call->state);
 }
@@ -117,7 +92,7 @@ static void offset_delete_on_done(struct request *request, const struct control_
   struct kafka_call *call = (struct kafka_call *)request;
   if (result->status != CONTROL_OK) {
     offset_delete_reject(call, kafka_group_failure(result));
-  } else if (db_get_int4(result->rows, 0, 0) != 0) { /* concurrent change to the group */
+  } else if (!committed_offsets_were_deleted(result)) {
     offset_delete_reject(call, KAFKA_COORDINATOR_NOT_AVAILABLE);
   } else {
     kafka_respond(call);
@@ -145,16 +120,15 @@ static void offset_delete_mark_subscribed(struct kafka_call *call, struct slice 
 }
 
 /* Subscriptions can be decoded only for classic members with the "consumer" protocol type. */
-static enum kafka_error offset_delete_check_members(struct kafka_call *call, const PGresult *rows) {
-  int count = PQntuples(rows);
-  if (count == 0) return KAFKA_GROUP_ID_NOT_FOUND;
-  for (int row = 0; row < count; row++) {
-    if (PQgetisnull(rows, row, SUBSCRIPTION_MEMBER)) continue;
-    if (!slice_equals_text(db_get_bytes(rows, row, SUBSCRIPTION_FORMAT), "classic") ||
-        !slice_equals_text(db_get_bytes(rows, row, SUBSCRIPTION_TYPE), "consumer")) {
-      return KAFKA_NON_EMPTY_GROUP;
-    }
-    offset_delete_mark_subscribed(call, db_get_bytes(rows, row, SUBSCRIPTION_METADATA));
+static enum kafka_error offset_delete_check_members(struct kafka_call *call,
+                                                    struct group_views groups) {
+  if (groups.count == 0) return KAFKA_GROUP_ID_NOT_FOUND;
+  const struct group_view *group = groups.items;
+  bool is_consumer = slice_equals_text(group->member_format, "classic") &&
+                     slice_equals_text(group->protocol_type, "consumer");
+  if (group->member_count > 0 && !is_consumer) return KAFKA_NON_EMPTY_GROUP;
+  for (int32_t i = 0; i < group->member_count; i++) {
+    offset_delete_mark_subscribed(call, group->members[i].metadata);
   }
   return KAFKA_NONE;
 }
@@ -165,15 +139,13 @@ static void offset_delete_on_members(struct request *base, const struct control_
   struct offset_delete_response *response = call->response;
   const struct topic_set *set = call->state;
   enum kafka_error error = result->status == CONTROL_OK
-                               ? offset_delete_check_members(call, result->rows)
+                               ? offset_delete_check_members(call, group_views_decode(base, result))
                                : kafka_group_failure(result);
   if (error) {
     offset_delete_reject(call, error);
     return;
   }
-  struct db_array log_ids = {0}, partitions = {0};
-  db_array_begin(&log_ids, DB_INT8);
-  db_array_begin(&partitions, DB_INT4);
+  struct partition_list list = {0};
   for (int32_t t = 0; t < request->topics.count; t++) {
     const struct topic_set_item *topic = &set->items[t];
     for (int32_t p = 0; p < request->topics.items[t].partitions.count; p++) {
@@ -183,28 +155,20 @@ static void offset_delete_on_members(struct request *base, const struct control_
         fault = KAFKA_UNKNOWN_TOPIC_OR_PARTITION;
       }
       response->topics.items[t].partitions.items[p].error_code = (int16_t)fault;
-      if (fault) continue;
-      db_array_add_int8(&log_ids, topic->topic->log_id);
-      db_array_add_int4(&partitions, partition);
+      if (!fault) partition_list_add(&list, topic->topic->log_id, partition);
     }
   }
-  bool is_empty = log_ids.count == 0;
-  struct slice logs = db_array_keep(&log_ids, &call->arena);
-  struct slice numbers = db_array_keep(&partitions, &call->arena);
-  if (is_empty) {
+  if (partition_list_is_empty(&list)) {
     kafka_respond(call);
   } else {
-    request_query(&call->request, &remove_offsets,
-                  DB_VALUES(db_text(request->group_id), db_text(logs), db_text(numbers)),
-                  offset_delete_on_done);
+    committed_offsets_delete(base, request->group_id, &list, offset_delete_on_done);
   }
 }
 
 static void offset_delete_on_topics(struct request *base) {
   struct kafka_call *call = (struct kafka_call *)base;
   const struct offset_delete_request *request = call->body;
-  request_query(&call->request, &group_subscriptions, DB_VALUES(db_text(request->group_id)),
-                offset_delete_on_members);
+  group_views_describe(base, &request->group_id, 1, offset_delete_on_members);
 }
 
 void kafka_handle_offset_delete(struct kafka_call *call) {

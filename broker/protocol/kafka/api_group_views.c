@@ -2,9 +2,7 @@
  * all protocols. */
 #include <strings.h>
 
-#include "coordinator/classic_group.h"
-#include "db/array.h"
-#include "db/control.h"
+#include "admin/group_views.h"
 #include "protocol/kafka/apis.h"
 #include "protocol/kafka/group_error.h"
 #include "protocol/kafka/kafka.h"
@@ -13,10 +11,10 @@
 /* ------------------------------------------------------------------ ListGroups */
 
 /* An empty filter matches everything. */
-static bool list_passes(const struct slice *filters, int32_t count, const char *value) {
+static bool list_passes(const struct slice *filters, int32_t count, struct slice value) {
   for (int32_t i = 0; i < count; i++) {
-    if (filters[i].length == strlen(value) &&
-        strncasecmp((const char *)filters[i].data, value, filters[i].length) == 0) {
+    if (filters[i].length == value.length &&
+        strncasecmp((const char *)filters[i].data, (const char *)value.data, value.length) == 0) {
       return true;
     }
   }
@@ -32,27 +30,25 @@ static void list_on_rows(struct request *base, const struct control_result *resu
     kafka_respond(call);
     return;
   }
-  int rows = PQntuples(result->rows);
+  struct group_views groups = group_views_decode(base, result);
   int32_t count = 0;
-  KAFKA_ARRAY(call, response->groups, list_groups_response_groups, rows);
-  for (int row = 0; row < rows; row++) {
-    const char *state = classic_group_state_name(db_get_bytes(result->rows, row, VIEW_STATE));
-    struct slice protocol_type = db_get_bytes(result->rows, row, VIEW_PROTOCOL_TYPE);
+  KAFKA_ARRAY(call, response->groups, list_groups_response_groups, groups.count);
+  for (int32_t i = 0; i < groups.count; i++) {
+    const struct group_view *view = &groups.items[i];
     /* A classic group may use any protocol type, even "share". */
-    bool is_queue =
-        db_is_null(result->rows, row, VIEW_FORMAT) && slice_equals_text(protocol_type, "share");
-    const char *type = is_queue ? "share" : "classic";
-    if (!list_passes(request->states_filter.items, request->states_filter.count, state) ||
-        !list_passes(request->types_filter.items, request->types_filter.count, type)) {
+    bool is_share =
+        view->member_format.data == NULL && slice_equals_text(view->protocol_type, "share");
+    struct slice type = slice_text(is_share ? "share" : "classic");
+    if (!list_passes(request->states_filter.items, request->states_filter.count, view->state) ||
+        !list_passes(request->types_filter.items, request->types_filter.count, type) ||
+        !kafka_may_use_group(call, view->name, ACL_DESCRIBE)) {
       continue;
     }
-    struct slice name = db_get_bytes(result->rows, row, VIEW_NAME);
-    if (!kafka_may_use_group(call, name, ACL_DESCRIBE)) continue;
     struct list_groups_response_groups *group = &response->groups.items[count++];
-    group->group_id = name;
-    group->protocol_type = protocol_type;
-    group->group_state = slice_text(state);
-    group->group_type = slice_text(type);
+    group->group_id = view->name;
+    group->protocol_type = view->protocol_type;
+    group->group_state = view->state;
+    group->group_type = type;
   }
   response->groups.count = count;
   kafka_respond(call);
@@ -65,30 +61,25 @@ void kafka_handle_list_groups(struct kafka_call *call) {
     kafka_respond(call);
     return;
   }
-  request_query(&call->request, &classic_groups_describe, DB_VALUES(DB_NULL), list_on_rows);
+  group_views_list(&call->request, list_on_rows);
 }
 
 /* ------------------------------------------------------------------ DescribeGroups */
 
 /* Encodes an assignment computed by the broker as a ConsumerProtocolAssignment. */
-static struct slice describe_assignment(struct kafka_call *call, const PGresult *rows, int row) {
+static struct slice describe_assignment(struct kafka_call *call,
+                                        const struct group_member_view *member) {
   struct consumer_protocol_assignment assignment = {0};
-  struct cursor topics, partitions;
-  uint32_t count = db_array_open(&topics, db_get_bytes(rows, row, VIEW_TOPICS));
-  db_array_open(&partitions, db_get_bytes(rows, row, VIEW_PARTITIONS));
   KAFKA_ARRAY(call, assignment.assigned_partitions,
-              consumer_protocol_assignment_assigned_partitions, count);
-  int32_t *numbers = arena_allocate(&call->arena, count * sizeof *numbers);
+              consumer_protocol_assignment_assigned_partitions, member->partition_count);
   int32_t topic_count = 0;
   struct consumer_protocol_assignment_assigned_partitions *topic = NULL;
-  for (uint32_t i = 0; i < count; i++) {
-    struct slice name = db_array_next(&topics);
-    if (topic == NULL || !slice_equals(topic->topic, name)) {
+  for (uint32_t i = 0; i < member->partition_count; i++) {
+    if (topic == NULL || !slice_equals(topic->topic, member->topics[i])) {
       topic = &assignment.assigned_partitions.items[topic_count++];
-      topic->topic = name;
-      topic->partitions.items = &numbers[i];
+      topic->topic = member->topics[i];
+      topic->partitions.items = &member->partitions[i];
     }
-    numbers[i] = db_array_next_int4(&partitions);
     topic->partitions.count++;
   }
   assignment.assigned_partitions.count = topic_count;
@@ -102,26 +93,9 @@ static struct slice describe_assignment(struct kafka_call *call, const PGresult 
   return bytes;
 }
 
-static void describe_member(struct kafka_call *call, const PGresult *rows, int row, bool is_stable,
-                            struct describe_groups_response_groups_members *member) {
-  struct slice format = db_get_bytes(rows, row, VIEW_FORMAT);
-  member->member_id = db_get_bytes(rows, row, VIEW_MEMBER_ID);
-  member->group_instance_id = db_get_bytes(rows, row, VIEW_INSTANCE_ID);
-  member->client_id = db_get_bytes(rows, row, VIEW_CLIENT_ID);
-  member->client_host = db_get_bytes(rows, row, VIEW_CLIENT_HOST);
-  if (!is_stable) return;
-  if (format.data == NULL) {
-    member->member_assignment = describe_assignment(call, rows, row);
-  } else if (slice_equals_text(format, "classic")) { /* other formats are not Kafka's */
-    member->member_metadata = db_get_bytes(rows, row, VIEW_METADATA);
-    member->member_assignment = db_get_bytes(rows, row, VIEW_ASSIGNMENT);
-  }
-}
-
-static void describe_group(struct kafka_call *call, const PGresult *rows,
+static void describe_group(struct kafka_call *call, const struct group_view *view,
                            struct describe_groups_response_groups *group) {
-  struct db_rows found = db_find_rows(rows, VIEW_NAME, group->group_id);
-  if (found.first == found.end) {
+  if (view == NULL) {
     group->group_state = slice_text("Dead");
     if (call->version >= 6) {
       group->error_code = KAFKA_GROUP_ID_NOT_FOUND;
@@ -130,16 +104,25 @@ static void describe_group(struct kafka_call *call, const PGresult *rows,
     }
     return;
   }
-  const char *state = classic_group_state_name(db_get_bytes(rows, found.first, VIEW_STATE));
-  bool is_stable = strcmp(state, "Stable") == 0;
-  group->group_state = slice_text(state);
-  group->protocol_type = db_get_bytes(rows, found.first, VIEW_PROTOCOL_TYPE);
-  if (is_stable) group->protocol_data = db_get_bytes(rows, found.first, VIEW_PROTOCOL);
-  if (PQgetisnull(rows, found.first, VIEW_MEMBER_ID)) return;
-  KAFKA_ARRAY(call, group->members, describe_groups_response_groups_members,
-              found.end - found.first);
-  for (int row = found.first; row < found.end; row++) {
-    describe_member(call, rows, row, is_stable, &group->members.items[row - found.first]);
+  bool is_stable = slice_equals_text(view->state, "Stable");
+  group->group_state = view->state;
+  group->protocol_type = view->protocol_type;
+  if (is_stable) group->protocol_data = view->protocol;
+  KAFKA_ARRAY(call, group->members, describe_groups_response_groups_members, view->member_count);
+  for (int32_t i = 0; i < view->member_count; i++) {
+    const struct group_member_view *member = &view->members[i];
+    struct describe_groups_response_groups_members *out = &group->members.items[i];
+    out->member_id = member->id;
+    out->group_instance_id = member->instance_id;
+    out->client_id = member->client_id;
+    out->client_host = member->client_host;
+    if (!is_stable) continue;
+    if (view->member_format.data == NULL) {
+      out->member_assignment = describe_assignment(call, member);
+    } else if (slice_equals_text(view->member_format, "classic")) { /* others are not Kafka's */
+      out->member_metadata = member->metadata;
+      out->member_assignment = member->assignment;
+    }
   }
 }
 
@@ -147,11 +130,13 @@ static void describe_on_rows(struct request *base, const struct control_result *
   struct kafka_call *call = (struct kafka_call *)base;
   const struct describe_groups_request *request = call->body;
   struct describe_groups_response *response = call->response;
+  struct group_views groups = {0};
+  if (result->status == CONTROL_OK) groups = group_views_decode(base, result);
   for (int32_t i = 0; i < response->groups.count; i++) {
     struct describe_groups_response_groups *group = &response->groups.items[i];
     if (group->error_code) continue;
     if (result->status == CONTROL_OK) {
-      describe_group(call, result->rows, group);
+      describe_group(call, group_views_find(groups, group->group_id), group);
     } else {
       group->error_code = (int16_t)kafka_group_failure(result);
     }
@@ -165,8 +150,8 @@ static void describe_on_rows(struct request *base, const struct control_result *
 void kafka_handle_describe_groups(struct kafka_call *call) {
   const struct describe_groups_request *request = call->body;
   struct describe_groups_response *response = call->response;
-  struct db_array names = {0};
-  db_array_begin(&names, DB_TEXT);
+  struct slice *names = arena_allocate(&call->arena, (size_t)request->groups.count * sizeof *names);
+  int32_t count = 0;
   KAFKA_ARRAY(call, response->groups, describe_groups_response_groups, request->groups.count);
   for (int32_t i = 0; i < request->groups.count; i++) {
     struct describe_groups_response_groups *group = &response->groups.items[i];
@@ -176,9 +161,8 @@ void kafka_handle_describe_groups(struct kafka_call *call) {
     } else if (!kafka_text_is_valid(group->group_id)) {
       group->error_code = KAFKA_INVALID_GROUP_ID;
     } else {
-      db_array_add_bytes(&names, group->group_id);
+      names[count++] = group->group_id;
     }
   }
-  request_query(&call->request, &classic_groups_describe,
-                DB_VALUES(db_text(db_array_keep(&names, &call->arena))), describe_on_rows);
+  group_views_describe(&call->request, names, count, describe_on_rows);
 }

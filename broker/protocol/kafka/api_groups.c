@@ -93,13 +93,12 @@ static void join_note_topics(struct kafka_call *call, struct classic_join *join,
   int version = (int16_t)cursor_u16(&cursor);
   if (version > layout->versions.last) version = layout->versions.last;
   if (version < 0 || !message_decode(layout, version, &cursor, &call->arena, &subscription)) return;
-  struct db_array topics = {0};
-  db_array_begin(&topics, DB_TEXT);
+  struct slice *topics = subscription.topics.items;
+  size_t count = 0;
   for (int32_t i = 0; i < subscription.topics.count; i++) {
-    struct slice topic = subscription.topics.items[i];
-    if (kafka_text_is_valid(topic)) db_array_add_bytes(&topics, topic);
+    if (kafka_text_is_valid(topics[i])) topics[count++] = topics[i];
   }
-  join->topics = db_array_keep(&topics, &call->arena);
+  classic_join_set_topics(&call->request, join, topics, count);
 }
 
 static enum kafka_error join_check(const struct kafka_call *call) {

@@ -115,17 +115,12 @@ static void share_on_released(struct request *request, const struct control_resu
 /* Closing a share session releases its acquired records. */
 static void share_release(struct kafka_call *call) {
   const struct share_call *share = call->state;
-  struct db_array logs = {0}, partitions = {0};
-  db_array_begin(&logs, DB_INT8);
-  db_array_begin(&partitions, DB_INT4);
+  struct partition_list list = {0};
   for (unsigned i = 0; i < share->part_count; i++) {
-    if (share->parts[i].error) continue;
-    db_array_add_int8(&logs, share->parts[i].topic->log_id);
-    db_array_add_int4(&partitions, share->parts[i].partition);
+    const struct share_part *part = &share->parts[i];
+    if (!part->error) partition_list_add(&list, part->topic->log_id, part->partition);
   }
-  struct slice all_logs = db_array_keep(&logs, &call->arena);
-  share_release_all(&call->request, share->group, share->worker, all_logs,
-                    db_array_keep(&partitions, &call->arena), share_on_released);
+  share_release_all(&call->request, share->group, share->worker, &list, share_on_released);
 }
 
 static void share_on_acknowledged(struct request *request, const struct control_result *result) {
@@ -136,7 +131,7 @@ static void share_on_acknowledged(struct request *request, const struct control_
     if (part->acks == NULL || part->ack_error) continue;
     if (result->status != CONTROL_OK) {
       part->ack_error = kafka_group_failure(result);
-    } else if (!share_was_acknowledged(result->rows, part->topic->log_id, part->partition)) {
+    } else if (!share_was_acknowledged(result, part->topic->log_id, part->partition)) {
       part->ack_error = KAFKA_INVALID_RECORD_STATE;
     }
   }

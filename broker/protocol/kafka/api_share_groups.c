@@ -1,7 +1,5 @@
-/* ShareGroupHeartbeat and ShareGroupDescribe (KIP-932). Every member is assigned all partitions of
- * its topics, so there are no rebalances. */
-#include "coordinator/share_group.h"
-#include "db/array.h"
+/* ShareGroupHeartbeat and ShareGroupDescribe (KIP-932). */
+#include "coordinator/share_members.h"
 #include "protocol/kafka/apis.h"
 #include "protocol/kafka/group_error.h"
 #include "protocol/kafka/kafka.h"
@@ -11,8 +9,7 @@
 
 struct share_group_call {
   struct topic_set set;
-  struct share_heartbeat heartbeat;
-  const PGresult *rows; /* members, for ShareGroupDescribe */
+  struct share_group_views *groups; /* for ShareGroupDescribe */
 };
 
 static void share_group_free(struct kafka_call *call) {
@@ -24,13 +21,6 @@ static struct share_group_call *share_group_begin(struct kafka_call *call) {
   call->state = own;
   call->on_free = share_group_free;
   return own;
-}
-
-static int32_t share_list_partitions(struct kafka_call *call, const struct topic *topic,
-                                     int32_t **partitions) {
-  *partitions = arena_allocate(&call->arena, (size_t)topic->partition_count * sizeof **partitions);
-  for (int32_t i = 0; i < topic->partition_count; i++) (*partitions)[i] = i;
-  return topic->partition_count;
 }
 
 enum kafka_error kafka_check_share_member(const struct kafka_call *call, struct slice group,
@@ -51,18 +41,10 @@ static void heartbeat_respond(struct kafka_call *call, enum kafka_error error, c
   kafka_respond(call);
 }
 
-static enum kafka_error heartbeat_error(struct slice status) {
-  static const struct {
-    const char *status;
-    enum kafka_error error;
-  } errors[] = {{"unknown_group", KAFKA_GROUP_ID_NOT_FOUND},
-                {"unknown_member", KAFKA_UNKNOWN_MEMBER_ID},
-                {"wrong_epoch", KAFKA_FENCED_MEMBER_EPOCH},
-                {"inconsistent", KAFKA_INCONSISTENT_GROUP_PROTOCOL}};
-  for (unsigned i = 0; i < sizeof errors / sizeof *errors; i++) {
-    if (slice_equals_text(status, errors[i].status)) return errors[i].error;
-  }
-  return status.length ? KAFKA_UNKNOWN_SERVER_ERROR : KAFKA_NONE;
+static enum kafka_error heartbeat_error(enum classic_status status) {
+  if (status == CLASSIC_UNKNOWN_GROUP) return KAFKA_GROUP_ID_NOT_FOUND;
+  if (status == CLASSIC_ILLEGAL_GENERATION) return KAFKA_FENCED_MEMBER_EPOCH;
+  return kafka_group_error(status);
 }
 
 /* Responds with an error and returns false if the client may not read one of the topics. */
@@ -95,69 +77,58 @@ static void heartbeat_on_topics(struct request *request) {
         &response->assignment->topic_partitions
              .items[response->assignment->topic_partitions.count++];
     row->topic_id = brokers_topic_id(request, item->topic->log_id);
-    row->partitions.count = share_list_partitions(call, item->topic, &row->partitions.items);
+    row->partitions.count =
+        share_assign_partitions(&call->request, item->topic, &row->partitions.items);
   }
   heartbeat_respond(call, KAFKA_NONE, NULL);
 }
 
-static void heartbeat_on_result(struct request *request, const struct control_result *result) {
-  struct kafka_call *call = (struct kafka_call *)request;
-  struct share_group_call *own = call->state;
-  struct share_group_heartbeat_response *response = call->response;
-  if (result->status != CONTROL_OK) {
-    heartbeat_respond(call, kafka_group_failure(result), result->code);
-    return;
-  }
-  struct slice status = db_get_bytes(result->rows, 0, SHARE_HEARTBEAT_STATUS);
-  if (status.length > 0) {
-    heartbeat_respond(call, heartbeat_error(status), arena_copy_text(&call->arena, status));
-    return;
-  }
-  response->member_epoch = (int32_t)db_get_int8(result->rows, 0, SHARE_HEARTBEAT_EPOCH);
-  response->heartbeat_interval_ms = SHARE_HEARTBEAT_INTERVAL_MS;
-  struct cursor cursor;
-  uint32_t count = db_array_open(&cursor, db_get_bytes(result->rows, 0, SHARE_HEARTBEAT_TOPICS));
-  topic_set_release(&own->set); /* the request's topics, which may have duplicates */
-  kafka_topics_begin(&own->set, call, USE_READ, (int32_t)count);
-  own->set.on_done = heartbeat_on_topics;
-  for (uint32_t i = 0; i < count; i++) own->set.items[i].name = db_array_next(&cursor);
-  topic_set_find(&own->set);
+static void heartbeat_find_topics(struct kafka_call *call, const struct slice *names, int32_t count,
+                                  void (*on_done)(struct request *request)) {
+  struct topic_set *set = &((struct share_group_call *)call->state)->set;
+  topic_set_release(set);
+  kafka_topics_begin(set, call, USE_READ, count);
+  set->on_done = on_done;
+  for (int32_t i = 0; i < count; i++) set->items[i].name = names[i];
+  topic_set_find(set);
 }
 
-static void leave_on_result(struct request *request, const struct control_result *result) {
-  struct kafka_call *call = (struct kafka_call *)request;
+static void heartbeat_on_result(struct request *base, const struct control_result *result) {
+  struct kafka_call *call = (struct kafka_call *)base;
+  const struct share_group_heartbeat_request *request = call->body;
   struct share_group_heartbeat_response *response = call->response;
   if (result->status != CONTROL_OK) {
     heartbeat_respond(call, kafka_group_failure(result), result->code);
     return;
   }
-  struct slice status = db_get_bytes(result->rows, 0, SHARE_HEARTBEAT_STATUS);
-  response->member_epoch = SHARE_LEAVE_EPOCH;
-  heartbeat_respond(call, heartbeat_error(status), arena_copy_text(&call->arena, status));
+  struct share_membership member = share_heartbeat_decode(base, result);
+  bool is_leaving = request->member_epoch == SHARE_LEAVE_EPOCH;
+  if (is_leaving) response->member_epoch = SHARE_LEAVE_EPOCH;
+  if (is_leaving || member.status != CLASSIC_OK) {
+    heartbeat_respond(call, heartbeat_error(member.status),
+                      arena_copy_text(&call->arena, member.reason));
+    return;
+  }
+  response->member_epoch = (int32_t)member.epoch;
+  response->heartbeat_interval_ms = SHARE_HEARTBEAT_INTERVAL_MS;
+  heartbeat_find_topics(call, member.topics, member.topic_count, heartbeat_on_topics);
 }
 
 /* A member can subscribe only to topics that it may read. */
-static void heartbeat_on_named(struct request *request) {
-  struct kafka_call *call = (struct kafka_call *)request;
-  if (heartbeat_may_read(call)) {
-    share_heartbeat(request, &((struct share_group_call *)call->state)->heartbeat,
-                    heartbeat_on_result);
-  }
-}
-
-static void heartbeat_for_topics(struct kafka_call *call) {
+static void heartbeat_query(struct request *base) {
+  struct kafka_call *call = (struct kafka_call *)base;
   const struct share_group_heartbeat_request *request = call->body;
-  struct share_group_call *own = call->state;
-  struct db_array names = {0};
-  db_array_begin(&names, DB_TEXT);
-  kafka_topics_begin(&own->set, call, USE_READ, request->subscribed_topic_names.count);
-  own->set.on_done = heartbeat_on_named;
-  for (int32_t i = 0; i < request->subscribed_topic_names.count; i++) {
-    own->set.items[i].name = request->subscribed_topic_names.items[i];
-    db_array_add_bytes(&names, own->set.items[i].name);
-  }
-  own->heartbeat.topics = db_array_keep(&names, &call->arena);
-  topic_set_find(&own->set);
+  if (!heartbeat_may_read(call)) return;
+  bool is_leaving = request->member_epoch == SHARE_LEAVE_EPOCH;
+  const struct share_heartbeat heartbeat = {
+      .group = request->group_id,
+      .member = request->member_id,
+      .epoch = request->member_epoch,
+      .topics = request->subscribed_topic_names.items,
+      .topic_count = is_leaving ? -1 : request->subscribed_topic_names.count,
+      .rack_id = request->rack_id,
+      .client_id = call->client_id.data ? call->client_id : slice_text("")};
+  share_heartbeat(base, &heartbeat, heartbeat_on_result);
 }
 
 static enum kafka_error heartbeat_check(const struct kafka_call *call) {
@@ -179,49 +150,40 @@ static enum kafka_error heartbeat_check(const struct kafka_call *call) {
 void kafka_handle_share_group_heartbeat(struct kafka_call *call) {
   const struct share_group_heartbeat_request *request = call->body;
   struct share_group_heartbeat_response *response = call->response;
-  struct share_group_call *own = share_group_begin(call);
+  share_group_begin(call);
   enum kafka_error error = heartbeat_check(call);
   response->member_id = request->member_id;
-  own->heartbeat = (struct share_heartbeat){
-      .group = request->group_id,
-      .worker = request->member_id,
-      .epoch = request->member_epoch,
-      .rack_id = request->rack_id,
-      .client_id = call->client_id.data ? call->client_id : slice_text("")};
   if (error) {
     heartbeat_respond(call, error,
                       error == KAFKA_GROUP_AUTHORIZATION_FAILED
                           ? "permission denied for the share group"
                           : "invalid group ID, member ID, member epoch or subscription");
-  } else if (request->member_epoch == SHARE_LEAVE_EPOCH) {
-    share_heartbeat(&call->request, &own->heartbeat, leave_on_result);
-  } else if (request->subscribed_topic_names.count >= 0) {
-    heartbeat_for_topics(call);
+  } else if (request->member_epoch == SHARE_LEAVE_EPOCH ||
+             request->subscribed_topic_names.count < 0) {
+    heartbeat_query(&call->request);
   } else {
-    share_heartbeat(&call->request, &own->heartbeat, heartbeat_on_result);
+    heartbeat_find_topics(call, request->subscribed_topic_names.items,
+                          request->subscribed_topic_names.count, heartbeat_query);
   }
 }
 
 /* ------------------------------------------------------------------ ShareGroupDescribe */
 
-/* `first` is the index of the member's first topic in the set. */
-static void describe_member(struct kafka_call *call, const PGresult *rows, int row, uint32_t first,
+static void describe_member(struct kafka_call *call, const struct share_member_view *view,
                             struct share_group_describe_response_groups_members *member) {
   const struct topic_set *set = &((struct share_group_call *)call->state)->set;
-  struct cursor topics;
-  uint32_t count = db_array_open(&topics, db_get_bytes(rows, row, WORKER_TOPICS));
-  member->member_id = db_get_bytes(rows, row, WORKER_ID);
-  member->rack_id = db_get_bytes(rows, row, WORKER_RACK);
-  member->member_epoch = (int32_t)db_get_int8(rows, row, WORKER_EPOCH);
-  member->client_id = db_get_bytes(rows, row, WORKER_CLIENT_ID);
-  member->client_host = db_get_bytes(rows, row, WORKER_CLIENT_HOST);
+  size_t count = (size_t)view->topic_count;
+  member->member_id = view->id;
+  member->rack_id = view->rack_id;
+  member->client_id = view->client_id;
+  member->client_host = view->client_host;
   member->subscribed_topic_names.items =
       arena_allocate_zeroed(&call->arena, count * sizeof *member->subscribed_topic_names.items);
   KAFKA_ARRAY(call, member->assignment.topic_partitions,
               share_group_describe_response_groups_members_assignment_topic_partitions, count);
   member->assignment.topic_partitions.count = 0;
-  for (uint32_t i = 0; i < count; i++) {
-    const struct topic_set_item *item = &set->items[first + i];
+  for (int32_t i = 0; i < view->topic_count; i++) {
+    const struct topic_set_item *item = &set->items[view->first_topic + i];
     if (item->error == KAFKA_TOPIC_AUTHORIZATION_FAILED) continue;
     member->subscribed_topic_names.items[member->subscribed_topic_names.count++] = item->name;
     if (item->error) continue;
@@ -229,45 +191,34 @@ static void describe_member(struct kafka_call *call, const PGresult *rows, int r
         &member->assignment.topic_partitions.items[member->assignment.topic_partitions.count++];
     held->topic_id = brokers_topic_id(&call->request, item->topic->log_id);
     held->topic_name = item->name;
-    held->partitions.count = share_list_partitions(call, item->topic, &held->partitions.items);
+    held->partitions.count =
+        share_assign_partitions(&call->request, item->topic, &held->partitions.items);
   }
 }
 
-/* The set has the topics of all members, in row order. A group that is requested several times
- * lists its members only once, to bound the response size. */
 static void describe_on_topics(struct request *request) {
   struct kafka_call *call = (struct kafka_call *)request;
   struct share_group_describe_response *response = call->response;
-  const PGresult *rows = ((struct share_group_call *)call->state)->rows;
-  uint32_t *first = arena_allocate(&call->arena, ((size_t)PQntuples(rows) + 1) * sizeof *first);
-  first[0] = 0;
-  for (int i = 0; i < PQntuples(rows); i++) {
-    struct cursor cursor;
-    first[i + 1] = first[i] + db_array_open(&cursor, db_get_bytes(rows, i, WORKER_TOPICS));
-  }
-  bool *is_shown = arena_allocate_zeroed(&call->arena, (size_t)PQntuples(rows));
+  struct share_group_views *groups = ((struct share_group_call *)call->state)->groups;
   for (int32_t i = 0; i < response->groups.count; i++) {
     struct share_group_describe_response_groups *group = &response->groups.items[i];
     if (group->error_code) continue;
-    struct db_rows own = db_find_rows(rows, WORKER_GROUP, group->group_id);
-    if (own.first == own.end) {
+    struct share_group_view view;
+    if (!share_groups_take(groups, group->group_id, &view)) {
       group->error_code = KAFKA_GROUP_ID_NOT_FOUND;
       group->error_message = slice_text(arena_format(
           &call->arena, "share group \"%.*s\" does not exist", SLICE_PRINT(group->group_id)));
       group->group_state = slice_text("Dead");
       continue;
     }
-    bool is_empty = db_is_null(rows, own.first, WORKER_ID);
-    group->group_state = slice_text(is_empty ? "Empty" : "Stable");
+    group->group_state = view.state;
     group->assignor_name = slice_text("simple");
-    group->group_epoch = group->assignment_epoch =
-        (int32_t)db_get_int8(rows, own.first, WORKER_EPOCH);
-    if (is_empty || is_shown[own.first]) continue;
-    is_shown[own.first] = true;
+    group->group_epoch = group->assignment_epoch = (int32_t)view.epoch;
     KAFKA_ARRAY(call, group->members, share_group_describe_response_groups_members,
-                own.end - own.first);
-    for (int row = own.first; row < own.end; row++) {
-      describe_member(call, rows, row, first[row], &group->members.items[row - own.first]);
+                view.member_count);
+    for (int32_t m = 0; m < view.member_count; m++) {
+      group->members.items[m].member_epoch = (int32_t)view.epoch;
+      describe_member(call, &view.members[m], &group->members.items[m]);
     }
   }
   kafka_respond(call);
@@ -284,27 +235,20 @@ static void describe_on_rows(struct request *request, const struct control_resul
     kafka_respond(call);
     return;
   }
-  struct cursor cursor;
-  uint32_t count = 0, next = 0;
-  for (int i = 0; i < PQntuples(result->rows); i++) {
-    count += db_array_open(&cursor, db_get_bytes(result->rows, i, WORKER_TOPICS));
-  }
   struct share_group_call *own = share_group_begin(call);
-  kafka_topics_begin(&own->set, call, USE_SEE, (int32_t)count);
+  own->groups = share_groups_decode(request, result);
+  kafka_topics_begin(&own->set, call, USE_SEE, own->groups->topic_count);
   own->set.on_done = describe_on_topics;
-  own->rows = result->rows;
-  for (int i = 0; i < PQntuples(result->rows); i++) {
-    uint32_t left = db_array_open(&cursor, db_get_bytes(result->rows, i, WORKER_TOPICS));
-    for (; left > 0; left--) own->set.items[next++].name = db_array_next(&cursor);
-  }
+  for (unsigned i = 0; i < own->set.count; i++) own->set.items[i].name = own->groups->topics[i];
   topic_set_find(&own->set);
 }
 
 void kafka_handle_share_group_describe(struct kafka_call *call) {
   const struct share_group_describe_request *request = call->body;
   struct share_group_describe_response *response = call->response;
-  struct db_array names = {0};
-  db_array_begin(&names, DB_TEXT);
+  struct slice *names =
+      arena_allocate(&call->arena, (size_t)request->group_ids.count * sizeof *names);
+  int32_t count = 0;
   KAFKA_ARRAY(call, response->groups, share_group_describe_response_groups,
               request->group_ids.count);
   for (int32_t i = 0; i < request->group_ids.count; i++) {
@@ -318,9 +262,8 @@ void kafka_handle_share_group_describe(struct kafka_call *call) {
     } else if (group->group_id.length == 0 || !kafka_text_is_valid(group->group_id)) {
       group->error_code = KAFKA_INVALID_GROUP_ID;
     } else {
-      db_array_add_bytes(&names, group->group_id);
+      names[count++] = group->group_id;
     }
   }
-  request_query(&call->request, &queue_workers,
-                DB_VALUES(db_text(db_array_keep(&names, &call->arena))), describe_on_rows);
+  share_groups_describe(&call->request, names, count, describe_on_rows);
 }

@@ -17,4 +17,7 @@ enum kafka_error kafka_check_share_member(const struct kafka_call *call, struct 
 /* Maps a query that failed or was rejected. */
 enum kafka_error kafka_group_failure(const struct control_result *result);
 
+/* Maps any result of an administrative query, which may find the group missing or not empty. */
+enum kafka_error kafka_group_admin_error(const struct control_result *result);
+
 #endif

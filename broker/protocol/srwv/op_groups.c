@@ -2,7 +2,6 @@
  * coordinator/classic_group.h. SRWV clients treat errors as fatal that Kafka clients retry, so
  * these handlers are more lenient. */
 #include "coordinator/classic_group.h"
-#include "db/array.h"
 #include "protocol/srwv/groups.h"
 #include "protocol/srwv/handlers.h"
 #include "protocol/srwv/srwv.h"
@@ -85,18 +84,18 @@ static int64_t join_session_ms(int32_t requested) {
 }
 
 /* Extracts the subscribed topics from consumer metadata, for group descriptions. */
-static struct slice join_topics(struct srwv_call *call, struct slice metadata) {
-  struct srwv_consumer_subscription subscription;
+static void join_note_topics(struct srwv_call *call, struct classic_join *join,
+                             struct slice metadata) {
+  struct srwv_consumer_subscription subscription = {0};
   struct cursor cursor = cursor_over(metadata);
-  struct db_array topics = {0};
-  db_array_begin(&topics, DB_TEXT);
-  if (message_decode(&srwv_consumer_subscription_layout, 0, &cursor, &call->arena, &subscription)) {
-    for (int32_t i = 0; i < subscription.topics.count; i++) {
-      struct slice topic = subscription.topics.items[i];
-      if (topic_name_is_valid(topic)) db_array_add_bytes(&topics, topic);
-    }
+  bool is_valid =
+      message_decode(&srwv_consumer_subscription_layout, 0, &cursor, &call->arena, &subscription);
+  struct slice *topics = subscription.topics.items;
+  size_t count = 0;
+  for (int32_t i = 0; is_valid && i < subscription.topics.count; i++) {
+    if (topic_name_is_valid(topics[i])) topics[count++] = topics[i];
   }
-  return db_array_keep(&topics, &call->arena);
+  classic_join_set_topics(&call->request, join, topics, count);
 }
 
 static bool join_check(struct srwv_call *call) {
@@ -136,7 +135,7 @@ void srwv_handle_join_group(struct srwv_call *call) {
                               request->protocols.items[i].metadata);
   }
   if (request->protocols.count > 0 && slice_equals_text(join->type, "consumer")) {
-    join->topics = join_topics(call, request->protocols.items[0].metadata);
+    join_note_topics(call, join, request->protocols.items[0].metadata);
   }
   classic_group_join(&call->request, join);
 }

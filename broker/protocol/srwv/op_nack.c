@@ -2,19 +2,12 @@
  * a dead-letter topic. Until then it is redelivered if it was pushed by a subscription. */
 #include <endian.h>
 
-#include "db/control.h"
+#include "coordinator/nack.h"
 #include "protocol/srwv/handlers.h"
 #include "protocol/srwv/srwv.h"
 
 #define SUFFIX ".DLQ"
 #define COUNT_HEADER "surgewave-retry-count"
-
-static CONTROL_STATEMENT(nack_record,
-                         .sql =
-                             "SELECT is_routed, retry_count FROM "
-                             "pgcursus_internal.nack_record($1, $2, $3, $4, $5, $6)",
-                         .types = {DB_INT8, DB_INT4, DB_INT8, DB_INT4, DB_TEXT, DB_BYTEA},
-                         .isolation = CONTROL_READ_COMMITTED);
 
 /* Builds the header block (log/headers.h) of a dead letter. Clients expect a little-endian
  * count. */
@@ -39,8 +32,9 @@ static void nack_on_done(struct request *base, const struct control_result *resu
     srwv_fail_with(call, result);
     return;
   }
-  response->routed_to_dlq = db_get_bool(result->rows, 0, 0);
-  response->retry_count = db_get_int4(result->rows, 0, 1);
+  struct nack_outcome outcome = nack_decode(result);
+  response->routed_to_dlq = outcome.is_dead_lettered;
+  response->retry_count = outcome.retry_count;
   if (!response->routed_to_dlq && call->client) {
     srwv_redeliver(srwv_client_of(call), call->topics.items->topic->log_id, request->partition,
                    request->offset, (double)response->retry_count);
@@ -50,11 +44,13 @@ static void nack_on_done(struct request *base, const struct control_result *resu
 
 static void nack_on_topic(struct srwv_call *call, struct topic *topic) {
   const struct srwv_nack_request *request = call->body;
-  request_query(&call->request, &nack_record,
-                DB_VALUES(db_number(topic->log_id), db_number(request->partition),
-                          db_number(request->offset), db_number(call->config->nack_max_retries),
-                          db_text(slice_text(SUFFIX)), db_text(nack_header(call))),
-                nack_on_done);
+  const struct nack nack = {.log_id = topic->log_id,
+                            .partition = request->partition,
+                            .offset = request->offset,
+                            .max_retries = call->config->nack_max_retries,
+                            .suffix = slice_text(SUFFIX),
+                            .headers = nack_header(call)};
+  nack_submit(&call->request, &nack, nack_on_done);
 }
 
 void srwv_handle_nack(struct srwv_call *call) {

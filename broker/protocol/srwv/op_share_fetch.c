@@ -110,7 +110,7 @@ static bool share_read_ack_result(struct srwv_call *call, const struct control_r
   for (unsigned i = 0; i < share->part_count && result; i++) {
     struct share_part *part = &share->parts[i];
     if (part->error || part->batch_count <= 0) continue;
-    if (!share_was_acknowledged(result->rows, part->topic->log_id, part->partition)) {
+    if (!share_was_acknowledged(result, part->topic->log_id, part->partition)) {
       part->error = SRWV_ILLEGAL_GENERATION;
     }
   }

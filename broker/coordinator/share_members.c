@@ -1,0 +1,144 @@
+#include "coordinator/share_members.h"
+
+#include <stdlib.h>
+
+#include "db/array.h"
+#include "server/client.h"
+#include "topic/topics.h"
+
+/* ------------------------------------------------------------------ heartbeats */
+
+static CONTROL_STATEMENT(
+    heartbeat_statement,
+    .sql =
+        "SELECT status, epoch, topics FROM "
+        "pgcursus_internal.share_member_heartbeat($1, $2, $3, $4, $5, $6, $7, $8)",
+    .types = {DB_TEXT, DB_TEXT, DB_INT8, DB_TEXT_ARRAY, DB_TEXT, DB_TEXT, DB_TEXT, DB_INT4},
+    .isolation = CONTROL_READ_COMMITTED, .is_repeatable = true, .is_exclusive = true,
+    .skips_standby = true);
+enum heartbeat_column { HEARTBEAT_STATUS, HEARTBEAT_EPOCH, HEARTBEAT_TOPICS };
+
+void share_heartbeat(struct request *request, const struct share_heartbeat *heartbeat,
+                     request_callback on_done) {
+  const char *host = arena_format(&request->arena, "%s", client_peer(request->client));
+  struct slice topics = {0};
+  if (heartbeat->topic_count >= 0) {
+    topics = db_array_of_texts(heartbeat->topics, (size_t)heartbeat->topic_count, &request->arena);
+  }
+  request_query(
+      request, &heartbeat_statement,
+      DB_VALUES(db_text(heartbeat->group), db_text(heartbeat->member), db_number(heartbeat->epoch),
+                db_text(topics), db_text(heartbeat->rack_id), db_text(heartbeat->client_id),
+                db_text(slice_text(host)), db_number(SHARE_SESSION_TIMEOUT_MS)),
+      on_done);
+}
+
+static enum classic_status heartbeat_status(struct slice name) {
+  if (slice_equals_text(name, "unknown_group")) return CLASSIC_UNKNOWN_GROUP;
+  if (slice_equals_text(name, "unknown_member")) return CLASSIC_UNKNOWN_MEMBER;
+  if (slice_equals_text(name, "wrong_epoch")) return CLASSIC_ILLEGAL_GENERATION;
+  if (slice_equals_text(name, "inconsistent")) return CLASSIC_INCONSISTENT_PROTOCOL;
+  return name.length ? CLASSIC_FAILED : CLASSIC_OK;
+}
+
+struct share_membership share_heartbeat_decode(struct request *request,
+                                               const struct control_result *result) {
+  struct slice reason = db_get_bytes(result->rows, 0, HEARTBEAT_STATUS);
+  struct cursor cursor;
+  uint32_t count = db_array_open(&cursor, db_get_bytes(result->rows, 0, HEARTBEAT_TOPICS));
+  struct slice *topics = arena_allocate(&request->arena, count * sizeof *topics);
+  for (uint32_t i = 0; i < count; i++) topics[i] = db_array_next(&cursor);
+  return (struct share_membership){.status = heartbeat_status(reason),
+                                   .reason = reason,
+                                   .epoch = db_get_int8(result->rows, 0, HEARTBEAT_EPOCH),
+                                   .topics = topics,
+                                   .topic_count = (int32_t)count};
+}
+
+int32_t share_assign_partitions(struct request *request, const struct topic *topic,
+                                int32_t **partitions) {
+  *partitions =
+      arena_allocate(&request->arena, (size_t)topic->partition_count * sizeof **partitions);
+  for (int32_t i = 0; i < topic->partition_count; i++) (*partitions)[i] = i;
+  return topic->partition_count;
+}
+
+/* ------------------------------------------------------------------ descriptions */
+
+/* One row per member, or one row without a member ID for an empty group. */
+static CONTROL_STATEMENT(
+    describe_share_groups,
+    .sql =
+        "SELECT name, member_id, rack_id, client_id, client_host, topics, epoch "
+        "FROM pgcursus_internal.describe_share_groups($1)",
+    .types = {DB_TEXT_ARRAY}, .isolation = CONTROL_SNAPSHOT, .is_read_only = true);
+enum member_column {
+  MEMBER_GROUP,
+  MEMBER_ID,
+  MEMBER_RACK_ID,
+  MEMBER_CLIENT_ID,
+  MEMBER_CLIENT_HOST,
+  MEMBER_TOPICS,
+  MEMBER_EPOCH,
+};
+
+void share_groups_describe(struct request *request, const struct slice *names, int32_t count,
+                           request_callback on_done) {
+  request_query(request, &describe_share_groups,
+                DB_VALUES(db_text(db_array_of_texts(names, (size_t)count, &request->arena))),
+                on_done);
+}
+
+/* Decodes one member per row, and collects their topics in `groups`. */
+static struct share_member_view *members_decode(struct arena *arena, const PGresult *rows,
+                                                struct share_group_views *groups) {
+  struct cursor cursor;
+  size_t topic_count = 0;
+  for (int row = 0; row < PQntuples(rows); row++) {
+    topic_count += db_array_open(&cursor, db_get_bytes(rows, row, MEMBER_TOPICS));
+  }
+  groups->topics = arena_allocate(arena, topic_count * sizeof *groups->topics);
+  struct share_member_view *members =
+      arena_allocate(arena, (size_t)PQntuples(rows) * sizeof *members);
+  for (int row = 0; row < PQntuples(rows); row++) {
+    uint32_t count = db_array_open(&cursor, db_get_bytes(rows, row, MEMBER_TOPICS));
+    members[row] =
+        (struct share_member_view){.id = db_get_bytes(rows, row, MEMBER_ID),
+                                   .rack_id = db_get_bytes(rows, row, MEMBER_RACK_ID),
+                                   .client_id = db_get_bytes(rows, row, MEMBER_CLIENT_ID),
+                                   .client_host = db_get_bytes(rows, row, MEMBER_CLIENT_HOST),
+                                   .first_topic = groups->topic_count,
+                                   .topic_count = (int32_t)count};
+    for (; count > 0; count--) groups->topics[groups->topic_count++] = db_array_next(&cursor);
+  }
+  return members;
+}
+
+struct share_group_views *share_groups_decode(struct request *request,
+                                              const struct control_result *result) {
+  const PGresult *rows = result->rows;
+  struct share_group_views *groups = arena_allocate_zeroed(&request->arena, sizeof *groups);
+  struct share_member_view *members = members_decode(&request->arena, rows, groups);
+  groups->count = db_count_runs(rows, MEMBER_GROUP);
+  groups->items = arena_allocate(&request->arena, (size_t)groups->count * sizeof *groups->items);
+  for (int i = 0, row = 0, end; i < groups->count; i++, row = end) {
+    end = db_run_end(rows, row, MEMBER_GROUP);
+    bool is_empty = db_is_null(rows, row, MEMBER_ID);
+    groups->items[i] = (struct share_group_view){.name = db_get_bytes(rows, row, MEMBER_GROUP),
+                                                 .state = slice_text(is_empty ? "Empty" : "Stable"),
+                                                 .epoch = db_get_int8(rows, row, MEMBER_EPOCH),
+                                                 .members = &members[row],
+                                                 .member_count = is_empty ? 0 : end - row};
+  }
+  return groups;
+}
+
+bool share_groups_take(struct share_group_views *groups, struct slice name,
+                       struct share_group_view *group) {
+  struct share_group_view *found =
+      bsearch(&name, groups->items, (size_t)groups->count, sizeof *found, slice_compare_keys);
+  if (found == NULL) return false;
+  *group = *found;
+  found->member_count = 0;
+  return true;
+}
