@@ -4,7 +4,7 @@
 
 #include "coordinator/classic_group.h"
 #include "db/control.h"
-#include "server/request.h"
+#include "server/rows.h"
 
 static CONTROL_STATEMENT(listed_acls,
                          .sql =
@@ -39,25 +39,25 @@ static const struct acl_words {
     [ACL_PART_PERMISSION] = {permission_words, 2},
 };
 
-static int8_t number_of(const struct acl_numbers *numbers, const PGresult *rows, int row,
+static int8_t number_of(const struct acl_numbers *numbers, const struct acl_entry *entry,
                         enum acl_part part) {
   const struct acl_words *list = &word_lists[part];
   int index = 0;
-  struct slice word = db_get_bytes(rows, row, (int)part);
+  struct slice word = entry->parts[part];
   while (index < list->count && !slice_equals_text(word, list->words[index])) index++;
   return index < list->count ? (int8_t)(numbers->first[part] + index) : 0;
 }
 
-struct acl_message acl_entry_show(const struct acl_numbers *numbers, const PGresult *rows,
-                                  int row) {
+struct acl_message acl_entry_show(const struct acl_numbers *numbers,
+                                  const struct acl_entry *entry) {
   return (struct acl_message){
-      .resource = number_of(numbers, rows, row, ACL_PART_RESOURCE),
-      .name = db_get_bytes(rows, row, ACL_PART_NAME),
-      .pattern = number_of(numbers, rows, row, ACL_PART_PATTERN),
-      .principal = db_get_bytes(rows, row, ACL_PART_PRINCIPAL),
-      .host = db_get_bytes(rows, row, ACL_PART_HOST),
-      .operation = number_of(numbers, rows, row, ACL_PART_OPERATION),
-      .permission = number_of(numbers, rows, row, ACL_PART_PERMISSION),
+      .resource = number_of(numbers, entry, ACL_PART_RESOURCE),
+      .name = entry->parts[ACL_PART_NAME],
+      .pattern = number_of(numbers, entry, ACL_PART_PATTERN),
+      .principal = entry->parts[ACL_PART_PRINCIPAL],
+      .host = entry->parts[ACL_PART_HOST],
+      .operation = number_of(numbers, entry, ACL_PART_OPERATION),
+      .permission = number_of(numbers, entry, ACL_PART_PERMISSION),
   };
 }
 
@@ -106,27 +106,38 @@ static bool matches_part(const struct acl_filter *filter, enum acl_part part, st
          strncasecmp((const char *)wanted.data, (const char *)text.data, text.length) == 0;
 }
 
-static bool matches_name(const struct acl_filter *filter, const PGresult *rows, int row) {
-  struct slice name = db_get_bytes(rows, row, ACL_PART_NAME);
+static bool matches_name(const struct acl_filter *filter, const struct acl_entry *entry) {
+  struct slice name = entry->parts[ACL_PART_NAME];
   if (matches_part(filter, ACL_PART_NAME, name)) return true;
   if (!filter->is_of_resource) return false;
-  return slice_equals_text(db_get_bytes(rows, row, ACL_PART_PATTERN), "literal")
+  return slice_equals_text(entry->parts[ACL_PART_PATTERN], "literal")
              ? slice_equals_text(name, "*")
              : begins_with(filter->parts[ACL_PART_NAME], name);
 }
 
-bool acl_filter_matches(const struct acl_filter *filter, const PGresult *rows, int row) {
+bool acl_filter_matches(const struct acl_filter *filter, const struct acl_entry *entry) {
   for (enum acl_part part = 0; part < ACL_PARTS; part++) {
-    if (part != ACL_PART_NAME && !matches_part(filter, part, db_get_bytes(rows, row, (int)part))) {
+    if (part != ACL_PART_NAME && !matches_part(filter, part, entry->parts[part])) {
       return false;
     }
   }
-  return matches_name(filter, rows, row);
+  return matches_name(filter, entry);
 }
 
-void acl_entries_list(struct request *request,
-                      void (*on_done)(struct request *, const struct control_result *)) {
+void acl_entries_list(struct request *request, request_callback on_done) {
   request_query(request, &listed_acls, NULL, on_done);
+}
+
+struct acl_entries acl_entries_listed(struct request *request,
+                                      const struct control_result *result) {
+  struct acl_entries list;
+  ROWS_ALLOCATE(request, list, result->rows);
+  for (size_t i = 0; i < list.count; i++) {
+    for (int part = 0; part < ACL_PARTS; part++) {
+      list.items[i].parts[part] = db_get_bytes(result->rows, (int)i, part);
+    }
+  }
+  return list;
 }
 
 /* ------------------------------------------------------------------ creating and deleting */
@@ -186,9 +197,9 @@ const char *acl_change_add(struct acl_change *change, const struct acl_numbers *
   return NULL;
 }
 
-void acl_change_add_row(struct acl_change *change, const PGresult *rows, int row) {
+void acl_change_add_entry(struct acl_change *change, const struct acl_entry *entry) {
   for (int part = 0; part < ACL_PARTS; part++) {
-    db_array_add_bytes(&change->parts[part], db_get_bytes(rows, row, part));
+    db_array_add_bytes(&change->parts[part], entry->parts[part]);
   }
 }
 

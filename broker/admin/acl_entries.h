@@ -3,16 +3,13 @@
 #ifndef PGCURSUS_ADMIN_ACL_ENTRIES_H
 #define PGCURSUS_ADMIN_ACL_ENTRIES_H
 
-#include <libpq-fe.h>
 #include <stdbool.h>
 #include <stdint.h>
 
 #include "auth/acls.h"
 #include "base/slice.h"
 #include "db/array.h"
-
-struct control_result;
-struct request;
+#include "server/request.h"
 
 /* The columns of acl_entries. */
 enum acl_part {
@@ -24,6 +21,15 @@ enum acl_part {
   ACL_PART_OPERATION,
   ACL_PART_PERMISSION,
   ACL_PARTS
+};
+
+/* A stored entry. Enumerated parts are words, such as "literal". */
+struct acl_entry {
+  struct slice parts[ACL_PARTS];
+};
+struct acl_entries {
+  struct acl_entry *items;
+  size_t count;
 };
 
 /* A protocol's numeric codes for the enumerated parts: the code for "any" in a filter, and the code
@@ -39,7 +45,7 @@ struct acl_message {
   struct slice name, principal, host;
 };
 
-struct acl_message acl_entry_show(const struct acl_numbers *numbers, const PGresult *rows, int row);
+struct acl_message acl_entry_show(const struct acl_numbers *numbers, const struct acl_entry *entry);
 
 /* ---- filtering ---- */
 
@@ -53,12 +59,11 @@ struct acl_filter {
 /* Returns false if the message contains an unknown code. */
 bool acl_filter_read(struct acl_filter *filter, const struct acl_numbers *numbers,
                      const struct acl_message *message) __attribute__((warn_unused_result));
-bool acl_filter_matches(const struct acl_filter *filter, const PGresult *rows, int row);
+bool acl_filter_matches(const struct acl_filter *filter, const struct acl_entry *entry);
 
 /* Reads all entries, ordered by resource. */
-void acl_entries_list(struct request *request,
-                      void (*on_done)(struct request *request,
-                                      const struct control_result *result));
+void acl_entries_list(struct request *request, request_callback on_done);
+struct acl_entries acl_entries_listed(struct request *request, const struct control_result *result);
 
 /* ---- creating and deleting ---- */
 
@@ -75,8 +80,8 @@ struct acl_change *acl_change_begin(struct request *request) __attribute__((retu
 /* Adds the entry that a message describes. Returns NULL, or an error message if it is invalid. */
 const char *acl_change_add(struct acl_change *change, const struct acl_numbers *numbers,
                            const struct acl_message *message) __attribute__((warn_unused_result));
-/* Adds a row of acl_entries_list(). */
-void acl_change_add_row(struct acl_change *change, const PGresult *rows, int row);
+/* Adds an entry from acl_entries_list(). */
+void acl_change_add_entry(struct acl_change *change, const struct acl_entry *entry);
 
 /* Inserts or deletes the entries. `on_done` is called once this broker enforces the change, or
  * immediately if there are no entries. */

@@ -19,9 +19,10 @@ void txn_producer_init(struct request *request, const struct txn_producer *last,
       on_done);
 }
 
-void txn_producer_read_epoch(const PGresult *rows, int64_t *producer, int64_t *epoch) {
-  *producer = strtoll(PQgetvalue(rows, 0, TRANSACTION_PRODUCER_ID), NULL, 10);
-  *epoch = db_get_int8(rows, 0, TRANSACTION_PRODUCER_EPOCH);
+void txn_producer_read_epoch(const struct control_result *result, int64_t *producer,
+                             int64_t *epoch) {
+  *producer = strtoll(PQgetvalue(result->rows, 0, TRANSACTION_PRODUCER_ID), NULL, 10);
+  *epoch = db_get_int8(result->rows, 0, TRANSACTION_PRODUCER_EPOCH);
 }
 
 void txn_producer_begin(struct request *request, const struct txn_producer *identity,
@@ -67,24 +68,7 @@ int64_t producer_new_id(void) {
   return getrandom(&number, sizeof number, 0) == sizeof number ? number & (INT64_MAX >> 1) : -1;
 }
 
-/* ------------------------------------------------------------------ listing */
-
-CONTROL_STATEMENT(producer_sessions,
-                  .sql =
-                      "SELECT transactional_id, producer, epoch, state FROM "
-                      "pgcursus_internal.list_transactional_ids($1, $2, "
-                      "$3, $4)",
-                  .types = {DB_TEXT_ARRAY, DB_INT8_ARRAY, DB_INT8, DB_TEXT},
-                  .isolation = CONTROL_SNAPSHOT, .is_read_only = true);
-
-CONTROL_STATEMENT(
-    producer_session_details,
-    .sql =
-        "SELECT transactional_id, producer, epoch, state, timeout_ms, begun_at, topics, "
-        "partitions FROM pgcursus_internal.describe_transactional_ids($1) ORDER BY "
-        "transactional_id COLLATE "
-        "\"C\"",
-    .types = {DB_TEXT_ARRAY}, .isolation = CONTROL_SNAPSHOT, .is_read_only = true);
+/* ------------------------------------------------------------------ states */
 
 /* SQL name, Kafka name. */
 static const char *const states[][2] = {

@@ -4,7 +4,6 @@
 #ifndef PGCURSUS_COORDINATOR_TRANSACTION_H
 #define PGCURSUS_COORDINATOR_TRANSACTION_H
 
-#include <libpq-fe.h>
 #include <stdbool.h>
 #include <stdint.h>
 
@@ -27,7 +26,8 @@ typedef void txn_producer_done(struct request *request, const struct control_res
  * txn_producer_read_epoch() decodes the result. */
 void txn_producer_init(struct request *request, const struct txn_producer *last, int64_t timeout_ms,
                        txn_producer_done *on_done);
-void txn_producer_read_epoch(const PGresult *rows, int64_t *producer, int64_t *epoch);
+void txn_producer_read_epoch(const struct control_result *result, int64_t *producer,
+                             int64_t *epoch);
 
 /* Begins a transaction, unless one is open. */
 void txn_producer_begin(struct request *request, const struct txn_producer *identity,
@@ -46,25 +46,6 @@ void txn_producer_end(struct request *request, const struct txn_producer *identi
 
 /* Allocates a unique id for an idempotent producer; -1 on failure. */
 int64_t producer_new_id(void);
-
-/* ListTransactions and DescribeTransactions (KIP-664), covering all protocols. */
-extern const struct control_statement producer_sessions, producer_session_details;
-enum producer_sessions_column {
-  SESSIONS_ID,
-  SESSIONS_PRODUCER,
-  SESSIONS_EPOCH,
-  SESSIONS_STATE,
-};
-enum producer_session_details_column {
-  SESSION_ID,
-  SESSION_PRODUCER,
-  SESSION_EPOCH,
-  SESSION_STATE,
-  SESSION_TIMEOUT_MS,
-  SESSION_BEGUN_AT,
-  SESSION_TOPICS,
-  SESSION_PARTITIONS,
-};
 
 /* Convert to and from Kafka's state names, such as "Ongoing". An unknown name yields NULL. */
 const char *txn_state_name(struct slice state);

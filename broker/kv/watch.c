@@ -34,19 +34,39 @@ static CONTROL_STATEMENT(changes_of_bucket,
                          .types = {DB_INT8, DB_INT8, DB_BYTEA, DB_INT4},
                          .isolation = CONTROL_SNAPSHOT, .is_read_only = true);
 
+/* The bucket's changes in revision order. A final row without an operation means that there are no
+ * further changes up to its revision. */
+enum bucket_watch_column {
+  WATCH_REVISION,
+  WATCH_CREATED_AT,
+  WATCH_OPERATION,
+  WATCH_KEY,
+  WATCH_VALUE
+};
+
 void bucket_rows_release(struct bucket_rows *rows) {
   if (rows == NULL || --rows->users > 0) return;
-  PQclear(rows->rows);
+  PQclear(rows->result);
   free(rows);
 }
 
 static struct bucket_rows *bucket_rows_take(PGresult *result) {
-  struct bucket_rows *rows = memory_allocate_zeroed(1, sizeof *rows);
-  rows->rows = result;
+  int count = PQntuples(result);
+  struct bucket_rows *rows =
+      memory_allocate_zeroed(1, sizeof *rows + (size_t)count * sizeof *rows->events);
+  rows->result = result;
   rows->users = 1;
-  for (int i = 0; i < PQntuples(result); i++) {
-    rows->bytes += (size_t)PQgetlength(result, i, WATCH_KEY);
-    rows->bytes += (size_t)PQgetlength(result, i, WATCH_VALUE);
+  rows->last_revision = count ? db_get_int8(result, count - 1, WATCH_REVISION) : -1;
+  for (int i = 0; i < count; i++) {
+    if (db_is_null(result, i, WATCH_OPERATION)) continue;
+    struct bucket_event *event = &rows->events[rows->count++];
+    *event =
+        (struct bucket_event){.created_us = db_get_int8(result, i, WATCH_CREATED_AT) + DB_EPOCH_US,
+                              .revision = db_get_int8(result, i, WATCH_REVISION),
+                              .operation = db_get_int2(result, i, WATCH_OPERATION),
+                              .key = db_get_bytes(result, i, WATCH_KEY),
+                              .value = db_get_bytes(result, i, WATCH_VALUE)};
+    rows->bytes += event->key.length + event->value.length;
   }
   return rows;
 }

@@ -12,21 +12,20 @@
 struct bucket_watch;
 struct ev_loop;
 
-/* The bucket's changes in revision order. A final row without an operation means that there are no
- * further changes up to its revision. */
-enum bucket_watch_column {
-  WATCH_REVISION,
-  WATCH_CREATED_AT,
-  WATCH_OPERATION,
-  WATCH_KEY,
-  WATCH_VALUE
+struct bucket_event {
+  int64_t revision, created_us; /* Unix time */
+  int32_t operation;            /* enum bucket_operation */
+  struct slice key, value;
 };
 
 /* Immutable and shared by the watchers, each of which calls bucket_rows_release(). */
 struct bucket_rows {
-  PGresult *rows;
-  size_t bytes; /* of keys and values, approximate */
-  unsigned users;
+  int64_t last_revision; /* the next read continues after it; -1: empty result, retry later */
+  size_t bytes;          /* of keys and values */
+  PGresult *result;      /* private to kv/watch.c */
+  unsigned users;        /* private to kv/watch.c */
+  size_t count;
+  struct bucket_event events[]; /* in revision order */
 };
 void bucket_rows_release(struct bucket_rows *rows);
 

@@ -9,38 +9,6 @@
 
 #include "base/text.h"
 
-CONTROL_STATEMENT(topic_configs_read,
-                  .sql =
-                      "SELECT t.topic, s.name, s.value FROM pgcursus_internal.topic_configs($1) t "
-                      "LEFT JOIN LATERAL (SELECT * FROM (VALUES "
-                      "('cleanup.policy', nullif(t.cleanup_policy, 'delete')), "
-                      "('retention.ms', coalesce(t.retention_ms, "
-                      "nullif(least(t.retention_hours, 2562047788015), 0) * 3600000)::text), "
-                      "('retention.bytes', CASE WHEN t.retention_bytes <> 0 "
-                      "OR t.retention_bytes_is_floor THEN t.retention_bytes::text END), "
-                      "('segment.ms', t.segment_ms::text), "
-                      "('segment.bytes', t.segment_bytes::text), "
-                      "('segment.jitter.ms', t.segment_jitter_ms::text), "
-                      "('min.compaction.lag.ms', t.min_compaction_lag_ms::text), "
-                      "('max.compaction.lag.ms', t.max_compaction_lag_ms::text), "
-                      "('min.cleanable.dirty.ratio', t.min_cleanable_dirty_ratio::text), "
-                      "('max.decompressed.message.bytes', t.max_record_bytes::text), "
-                      "('message.timestamp.before.max.ms', t.max_behind_ms::text), "
-                      "('min.insync.replicas', t.min_in_sync_replicas::text), "
-                      "('max.message.bytes', t.max_batch_bytes::text), "
-                      "('message.timestamp.type', "
-                      "CASE WHEN t.stamps_on_append THEN 'LogAppendTime' END), "
-                      "('message.timestamp.after.max.ms', t.max_ahead_ms::text), "
-                      "('delete.retention.ms', t.delete_retention_ms::text)) AS v (name, value) "
-                      "WHERE v.value IS NOT NULL "
-                      "UNION ALL SELECT * FROM jsonb_each_text(t.configs)) s ON true "
-                      "ORDER BY t.topic COLLATE \"C\"",
-                  .types = {DB_TEXT_ARRAY}, .isolation = CONTROL_SNAPSHOT, .is_read_only = true);
-CONTROL_STATEMENT(
-    topic_configs_set,
-    .sql = "SELECT pgcursus_internal.set_topic_configs($1, $2::jsonb, $3::jsonb, $4, $5, $6)",
-    .types = {DB_TEXT, DB_TEXT, DB_TEXT, DB_TEXT, DB_BOOL, DB_BOOL});
-
 #define MAX_NUMBER_LENGTH 31
 #define LONG_MAX_TEXT "9223372036854775807"
 #define CONFIG(name_, effect_, type_, ...) \

@@ -19,11 +19,6 @@ enum topic_config_type {
   TOPIC_CONFIG_LIST,
 };
 
-/* topic_configs_read returns one row per config, ordered by topic, and a row with a NULL config for
- * a topic that has none. For topic_configs_set, see set_topic_configs.sql. */
-extern const struct control_statement topic_configs_read, topic_configs_set;
-enum topic_configs_column { SETTING_TOPIC, SETTING_NAME, SETTING_VALUE };
-
 /* A config that affects record semantics is either enforced or rejected. */
 enum topic_config_effect {
   TOPIC_CONFIG_ENFORCED = 1, /* stored in a column of the topic, and acted on */

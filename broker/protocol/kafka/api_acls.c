@@ -55,14 +55,14 @@ static void describe_acls_reject(struct kafka_call *call, enum kafka_error error
   kafka_respond(call);
 }
 
-static bool is_same_resource(const PGresult *rows, int a, int b) {
+static bool is_same_resource(const struct acl_entry *a, const struct acl_entry *b) {
   for (int part = ACL_PART_RESOURCE; part <= ACL_PART_PATTERN; part++) {
-    if (!slice_equals(db_get_bytes(rows, a, part), db_get_bytes(rows, b, part))) return false;
+    if (!slice_equals(a->parts[part], b->parts[part])) return false;
   }
   return true;
 }
 
-/* Rows are sorted by resource. */
+/* Entries are sorted by resource. */
 static void describe_acls_on_rows(struct request *base, const struct control_result *result) {
   struct kafka_call *call = (struct kafka_call *)base;
   struct describe_acls_response *response = call->response;
@@ -71,25 +71,26 @@ static void describe_acls_on_rows(struct request *base, const struct control_res
     describe_acls_reject(call, acls_failure(result), "could not read ACLs from the database");
     return;
   }
-  const PGresult *rows = result->rows;
-  int count = PQntuples(rows), last = -1;
-  KAFKA_ARRAY(call, response->resources, describe_acls_response_resources, count);
+  const struct acl_entries entries = acl_entries_listed(base, result);
+  const struct acl_entry *last = NULL;
+  KAFKA_ARRAY(call, response->resources, describe_acls_response_resources, entries.count);
   response->resources.count = 0;
   struct describe_acls_response_resources *resource = NULL;
-  for (int row = 0; row < count; row++) {
-    if (!acl_filter_matches(filter, rows, row)) continue;
-    const struct acl_message shown = acl_entry_show(&acl_numbers, rows, row);
-    if (last < 0 || !is_same_resource(rows, last, row)) {
+  for (size_t i = 0; i < entries.count; i++) {
+    const struct acl_entry *entry = &entries.items[i];
+    if (!acl_filter_matches(filter, entry)) continue;
+    const struct acl_message shown = acl_entry_show(&acl_numbers, entry);
+    if (last == NULL || !is_same_resource(last, entry)) {
       resource = &response->resources.items[response->resources.count++];
       resource->resource_type = shown.resource;
       resource->resource_name = shown.name;
       resource->pattern_type = shown.pattern;
-      int end = row + 1;
-      while (end < count && is_same_resource(rows, row, end)) end++;
-      KAFKA_ARRAY(call, resource->acls, describe_acls_response_resources_acls, end - row);
+      size_t end = i + 1;
+      while (end < entries.count && is_same_resource(entry, &entries.items[end])) end++;
+      KAFKA_ARRAY(call, resource->acls, describe_acls_response_resources_acls, end - i);
       resource->acls.count = 0;
     }
-    last = row;
+    last = entry;
     struct describe_acls_response_resources_acls *acl =
         &resource->acls.items[resource->acls.count++];
     acl->principal = shown.principal;
@@ -175,16 +176,18 @@ static void delete_acls_on_done(struct request *request, const struct control_re
   kafka_respond(call);
 }
 
-static void delete_acls_list(struct kafka_call *call, const PGresult *rows,
+static void delete_acls_list(struct kafka_call *call, struct acl_entries entries,
                              const struct acl_filter *filter, struct acl_change *change,
                              struct delete_acls_response_filter_results *out) {
-  int count = PQntuples(rows), fitting = 0;
-  for (int row = 0; row < count; row++) fitting += acl_filter_matches(filter, rows, row);
+  int fitting = 0;
+  for (size_t i = 0; i < entries.count; i++)
+    fitting += acl_filter_matches(filter, &entries.items[i]);
   KAFKA_ARRAY(call, out->matching_acls, delete_acls_response_filter_results_matching_acls, fitting);
   out->matching_acls.count = 0;
-  for (int row = 0; row < count; row++) {
-    if (!acl_filter_matches(filter, rows, row)) continue;
-    const struct acl_message shown = acl_entry_show(&acl_numbers, rows, row);
+  for (size_t i = 0; i < entries.count; i++) {
+    const struct acl_entry *entry = &entries.items[i];
+    if (!acl_filter_matches(filter, entry)) continue;
+    const struct acl_message shown = acl_entry_show(&acl_numbers, entry);
     out->matching_acls.items[out->matching_acls.count++] =
         (struct delete_acls_response_filter_results_matching_acls){
             .resource_type = shown.resource,
@@ -194,7 +197,7 @@ static void delete_acls_list(struct kafka_call *call, const PGresult *rows,
             .host = shown.host,
             .operation = shown.operation,
             .permission_type = shown.permission};
-    acl_change_add_row(change, rows, row);
+    acl_change_add_entry(change, entry);
   }
 }
 
@@ -206,6 +209,7 @@ static void delete_acls_on_rows(struct request *base, const struct control_resul
     delete_acls_on_done(base, result);
     return;
   }
+  const struct acl_entries entries = acl_entries_listed(base, result);
   struct acl_change *change = acl_change_begin(base);
   for (int32_t i = 0; i < request->filters.count; i++) {
     const struct delete_acls_request_filters *filter = &request->filters.items[i];
@@ -219,7 +223,7 @@ static void delete_acls_on_rows(struct request *base, const struct control_resul
                                  .permission = filter->permission_type};
     struct acl_filter wanted_entries;
     if (filter_read(&wanted_entries, &wanted)) {
-      delete_acls_list(call, result->rows, &wanted_entries, change, out);
+      delete_acls_list(call, entries, &wanted_entries, change, out);
     } else {
       out->error_code = KAFKA_INVALID_REQUEST;
       out->error_message = slice_text(

@@ -4,9 +4,8 @@
 #include <stdlib.h>
 
 #include "admin/broker_settings.h"
+#include "admin/config_overrides.h"
 #include "cluster/nodes.h"
-#include "coordinator/share_group.h"
-#include "db/array.h"
 #include "db/control.h"
 #include "protocol/kafka/apis.h"
 #include "protocol/kafka/changes.h"
@@ -60,45 +59,34 @@ static struct slice initial_value(struct kafka_call *call, const struct topic_co
   return slice_text(broker_settings_topic_default(&call->request, config));
 }
 
-/* Returns the topic's override, or a null slice. */
-static struct slice own_value(const PGresult *rows, struct db_rows of_topic, const char *name) {
-  for (int row = of_topic.first; row < of_topic.end; row++) {
-    if (slice_equals_text(db_get_bytes(rows, row, SETTING_NAME), name)) {
-      return db_get_bytes(rows, row, SETTING_VALUE);
-    }
-  }
-  return slice_of(NULL, 0);
-}
-
 /* Appends configs that Kafka does not define. Other protocols can set any name. */
-static void describe_unknown(struct kafka_call *call, const PGresult *rows, struct db_rows of_topic,
+static void describe_unknown(struct kafka_call *call, const struct topic_overrides *set,
                              const struct describe_configs_request_resources *resource,
                              struct describe_configs_response_results *result) {
-  for (int row = of_topic.first; row < of_topic.end; row++) {
-    struct slice name = db_get_bytes(rows, row, SETTING_NAME);
+  for (size_t i = 0; i < set->count; i++) {
+    struct slice name = set->items[i].name;
     if (name.length == 0 || topic_config_find(name)) continue;
     const char *text = arena_copy_text(&call->arena, name);
     if (!is_wanted(resource, text)) continue;
-    add_config(call, result, text, db_get_bytes(rows, row, SETTING_VALUE), TOPIC_CONFIG_STRING,
-               KAFKA_SOURCE_TOPIC);
+    add_config(call, result, text, set->items[i].value, TOPIC_CONFIG_STRING, KAFKA_SOURCE_TOPIC);
   }
 }
 
-static void describe_topic(struct kafka_call *call, const PGresult *rows,
+static void describe_topic(struct kafka_call *call, struct config_overrides overrides,
                            const struct describe_configs_request_resources *resource,
                            struct describe_configs_response_results *result) {
-  struct db_rows set = db_find_rows(rows, SETTING_TOPIC, resource->resource_name);
-  if (set.first == set.end) {
+  const struct topic_overrides *set = config_overrides_find(overrides, resource->resource_name);
+  if (set == NULL) {
     result->error_code = KAFKA_UNKNOWN_TOPIC_OR_PARTITION;
     return;
   }
   KAFKA_ARRAY(call, result->configs, describe_configs_response_results_configs,
-              topic_config_count + (unsigned)(set.end - set.first));
+              topic_config_count + set->count);
   result->configs.count = 0;
   for (unsigned i = 0; i < topic_config_count; i++) {
     const struct topic_config *config = &topic_configs[i];
     if (!is_wanted(resource, config->name)) continue;
-    struct slice value = own_value(rows, set, config->name);
+    struct slice value = topic_overrides_get(set, config->name);
     if (value.data) {
       add_config(call, result, config->name, value, config->type, KAFKA_SOURCE_TOPIC);
     } else {
@@ -108,7 +96,7 @@ static void describe_topic(struct kafka_call *call, const PGresult *rows,
           slice_equals_text(value, config->initial) ? KAFKA_SOURCE_DEFAULT : KAFKA_SOURCE_BROKER);
     }
   }
-  describe_unknown(call, rows, set, resource, result);
+  describe_unknown(call, set, resource, result);
 }
 
 /* ------------------------------------------------------------------ brokers */
@@ -161,13 +149,12 @@ static void describe_group(struct kafka_call *call, const struct control_result 
     result->error_code = (int16_t)kafka_topic_failure(call, settings, &reason);
   }
   if (result->error_code || !is_wanted(resource, START_OF_GROUP)) return;
-  struct db_rows own = db_find_rows(settings->rows, QUEUE_NAME, resource->resource_name);
-  bool is_set = own.first < own.end;
-  bool from_end = !is_set || db_get_bool(settings->rows, own.first, QUEUE_FROM_END);
+  enum group_start start = config_overrides_group_start(settings, resource->resource_name);
   KAFKA_ARRAY(call, result->configs, describe_configs_response_results_configs, 1);
   result->configs.count = 0;
-  add_config(call, result, START_OF_GROUP, slice_text(from_end ? LATEST : EARLIEST),
-             TOPIC_CONFIG_STRING, is_set ? KAFKA_SOURCE_GROUP : KAFKA_SOURCE_DEFAULT);
+  add_config(call, result, START_OF_GROUP,
+             slice_text(start == GROUP_START_EARLIEST ? EARLIEST : LATEST), TOPIC_CONFIG_STRING,
+             start == GROUP_START_DEFAULT ? KAFKA_SOURCE_DEFAULT : KAFKA_SOURCE_GROUP);
 }
 
 /* ------------------------------------------------------------------ DescribeConfigs */
@@ -175,6 +162,7 @@ static void describe_group(struct kafka_call *call, const struct control_result 
 /* Config overrides, queried first for topics and then for groups. */
 struct describe_call {
   struct control_result topics, groups;
+  struct config_overrides overrides; /* decoded from `topics` */
 };
 
 static void describe_resource(struct kafka_call *call,
@@ -191,7 +179,7 @@ static void describe_resource(struct kafka_call *call,
       } else if (set->topics.status != CONTROL_OK) {
         result->error_code = (int16_t)kafka_topic_failure(call, &set->topics, &reason);
       } else {
-        describe_topic(call, set->topics.rows, resource, result);
+        describe_topic(call, set->overrides, resource, result);
       }
       break;
     case RESOURCE_BROKER:
@@ -228,40 +216,33 @@ static void describe_on_groups(struct request *base, const struct control_result
   kafka_respond(call);
 }
 
-static void describe_on_topics(struct request *base, const struct control_result *settings) {
-  struct kafka_call *call = (struct kafka_call *)base;
+static struct name_list describe_names(struct kafka_call *call, enum resource_type type) {
   const struct describe_configs_request *request = call->body;
-  struct db_array names = {0};
-  ((struct describe_call *)call->state)->topics = *settings;
-  db_array_begin(&names, DB_TEXT);
+  struct name_list names = name_list_create(&call->arena, request->resources.count);
   for (int32_t i = 0; i < request->resources.count; i++) {
     const struct describe_configs_request_resources *resource = &request->resources.items[i];
-    if (resource->resource_type == RESOURCE_GROUP && kafka_text_is_valid(resource->resource_name)) {
-      db_array_add_bytes(&names, resource->resource_name);
-    }
+    if (resource->resource_type == (int8_t)type)
+      names.items[names.count++] = resource->resource_name;
   }
-  bool has_groups = names.count > 0;
-  struct slice groups = db_array_keep(&names, &call->arena);
-  if (has_groups) {
-    request_query(base, &queue_settings, DB_VALUES(db_text(groups)), describe_on_groups);
+  return names;
+}
+
+static void describe_on_topics(struct request *base, const struct control_result *settings) {
+  struct kafka_call *call = (struct kafka_call *)base;
+  struct describe_call *describe = call->state;
+  describe->topics = *settings;
+  if (settings->status == CONTROL_OK) describe->overrides = config_overrides_listed(base, settings);
+  const struct name_list groups = describe_names(call, RESOURCE_GROUP);
+  if (groups.count > 0) {
+    config_overrides_list_groups(base, groups, describe_on_groups);
   } else {
     describe_on_groups(base, settings);
   }
 }
 
 void kafka_handle_describe_configs(struct kafka_call *call) {
-  const struct describe_configs_request *request = call->body;
-  struct db_array names = {0};
   call->state = arena_allocate_zeroed(&call->arena, sizeof(struct describe_call));
-  db_array_begin(&names, DB_TEXT);
-  for (int32_t i = 0; i < request->resources.count; i++) {
-    const struct describe_configs_request_resources *resource = &request->resources.items[i];
-    if (resource->resource_type == RESOURCE_TOPIC && topic_name_is_valid(resource->resource_name)) {
-      db_array_add_bytes(&names, resource->resource_name);
-    }
-  }
-  request_query(&call->request, &topic_configs_read,
-                DB_VALUES(db_text(db_array_keep(&names, &call->arena))), describe_on_topics);
+  config_overrides_list(&call->request, describe_names(call, RESOURCE_TOPIC), describe_on_topics);
 }
 
 /* ------------------------------------------------------------------ altering configs */
@@ -273,8 +254,8 @@ struct alter_call {
   struct changes; /* first */
   const struct incremental_alter_configs_request *request;
   struct incremental_alter_configs_response *response;
-  bool replaces;            /* omitted configs revert to their defaults */
-  const PGresult *settings; /* current values, for APPEND and SUBTRACT */
+  bool replaces;                    /* omitted configs revert to their defaults */
+  struct config_overrides settings; /* current values, for APPEND and SUBTRACT */
 };
 
 static void alter_respond(struct kafka_call *call) {
@@ -301,8 +282,8 @@ static struct slice alter_edit(struct kafka_call *call, struct slice topic,
                                const struct topic_config *config, struct slice items,
                                bool removes) {
   const struct alter_call *alter = call->state;
-  struct db_rows set = db_find_rows(alter->settings, SETTING_TOPIC, topic);
-  struct slice list = own_value(alter->settings, set, config->name);
+  struct slice list =
+      topic_overrides_get(config_overrides_find(alter->settings, topic), config->name);
   if (list.data == NULL) list = initial_value(call, config);
   return topic_config_edit_list(list, items, removes, &call->arena);
 }
@@ -396,7 +377,7 @@ static bool alter_begin_group(struct kafka_call *call,
                               const struct incremental_alter_configs_request_resources *resource,
                               struct incremental_alter_configs_response_responses *row) {
   const struct alter_call *alter = call->state;
-  struct slice start = slice_of(NULL, 0);
+  enum group_start start = GROUP_START_DEFAULT;
   enum kafka_error error = check_group(call, resource->resource_name);
   row->error_message =
       slice_text(error == KAFKA_INVALID_GROUP_ID
@@ -416,7 +397,8 @@ static bool alter_begin_group(struct kafka_call *call,
           "cannot set group config \"%.*s\" to \"%.*s\": only %s=%s or %s is supported",
           SLICE_PRINT(change->name), SLICE_PRINT(change->value), START_OF_GROUP, LATEST, EARLIEST));
     }
-    start = resets ? slice_of(NULL, 0) : change->value;
+    start = slice_equals_text(change->value, LATEST) ? GROUP_START_LATEST : GROUP_START_EARLIEST;
+    if (resets) start = GROUP_START_DEFAULT;
   }
   row->error_code = (int16_t)error;
   if (error) return false;
@@ -424,10 +406,8 @@ static bool alter_begin_group(struct kafka_call *call,
   if (alter->request->validate_only || (resource->configs.count == 0 && !alter->replaces)) {
     return false;
   }
-  request_query(&call->request, &queue_set,
-                DB_VALUES(db_text(resource->resource_name),
-                          db_number_if(start.data != NULL, slice_equals_text(start, LATEST))),
-                alter_on_group_done);
+  config_overrides_set_group_start(&call->request, resource->resource_name, start,
+                                   alter_on_group_done);
   return true;
 }
 
@@ -455,12 +435,8 @@ static bool alter_begin(struct kafka_call *call, int32_t index) {
     row->error_message = slice_text(reason);
     return false;
   }
-  request_query(
-      &call->request, &topic_configs_set,
-      DB_VALUES(db_text(resource->resource_name), db_text(column_object), db_text(other_object),
-                db_text(slice_text(call->config->log_cleanup_policy)), db_number(alter->replaces),
-                db_number(alter->request->validate_only)),
-      alter_on_done);
+  config_overrides_set(&call->request, resource->resource_name, column_object, other_object,
+                       alter->replaces, alter->request->validate_only, alter_on_done);
   return true;
 }
 
@@ -469,7 +445,7 @@ static void alter_on_settings(struct request *request, const struct control_resu
   struct alter_call *alter = call->state;
   const char *reason;
   if (result->status == CONTROL_OK) {
-    alter->settings = result->rows;
+    alter->settings = config_overrides_listed(request, result);
     changes_continue(&call->request);
     return;
   }
@@ -497,8 +473,7 @@ static struct alter_call *alter_create(struct kafka_call *call,
 void kafka_handle_incremental_alter_configs(struct kafka_call *call) {
   const struct incremental_alter_configs_request *request = call->body;
   alter_create(call, request, call->response);
-  struct db_array edited = {0};
-  db_array_begin(&edited, DB_TEXT);
+  struct name_list edited = name_list_create(&call->arena, request->resources.count);
   for (int32_t r = 0; r < request->resources.count; r++) {
     const struct incremental_alter_configs_request_resources *resource =
         &request->resources.items[r];
@@ -507,14 +482,11 @@ void kafka_handle_incremental_alter_configs(struct kafka_call *call) {
       edits = edits || resource->configs.items[i].config_operation > ALTER_RESET;
     }
     if (edits && topic_name_is_valid(resource->resource_name)) {
-      db_array_add_bytes(&edited, resource->resource_name);
+      edited.items[edited.count++] = resource->resource_name;
     }
   }
-  bool needs_settings = edited.count > 0;
-  struct slice names = db_array_keep(&edited, &call->arena);
-  if (needs_settings) {
-    request_query(&call->request, &topic_configs_read, DB_VALUES(db_text(names)),
-                  alter_on_settings);
+  if (edited.count > 0) {
+    config_overrides_list(&call->request, edited, alter_on_settings);
   } else {
     changes_continue(&call->request);
   }

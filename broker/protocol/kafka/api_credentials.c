@@ -1,6 +1,6 @@
 /* DescribeUserScramCredentials and AlterUserScramCredentials (KIP-554). These APIs change passwords
  * only; users and their permissions are created with `pgcursus user`. */
-#include "db/array.h"
+#include "admin/scram_credentials.h"
 #include "db/control.h"
 #include "protocol/kafka/apis.h"
 #include "protocol/kafka/changes.h"
@@ -14,26 +14,19 @@ enum scram_mechanism { SCRAM_SHA256 = 1, SCRAM_SHA512 = 2 };
 
 /* ------------------------------------------------------------ DescribeUserScramCredentials */
 
-static CONTROL_STATEMENT(user_credentials,
-                         .sql =
-                             "SELECT principal, iterations, CASE WHEN hash_sha512 IS NOT NULL THEN "
-                             "iterations_sha512 END FROM pgcursus_internal.login_users() "
-                             "WHERE $1 IS NULL OR principal = ANY ($1) "
-                             "ORDER BY principal COLLATE \"C\"",
-                         .types = {DB_TEXT_ARRAY}, .is_read_only = true);
-enum user_credentials_column { CREDENTIAL_USER, CREDENTIAL_SHA256, CREDENTIAL_SHA512 };
-
-static void credentials_list(struct kafka_call *call, const PGresult *rows, int row,
+static void credentials_list(struct kafka_call *call, const struct scram_user *user,
                              struct describe_user_scram_credentials_response_results *result) {
   KAFKA_ARRAY(call, result->credential_infos,
               describe_user_scram_credentials_response_results_credential_infos, 2);
   result->credential_infos.count = 0;
   for (int mechanism = SCRAM_SHA256; mechanism <= SCRAM_SHA512; mechanism++) {
-    if (PQgetisnull(rows, row, mechanism)) continue; /* column number equals mechanism number */
+    int32_t iterations =
+        mechanism == SCRAM_SHA256 ? user->sha256_iterations : user->sha512_iterations;
+    if (iterations == 0) continue;
     struct describe_user_scram_credentials_response_results_credential_infos *info =
         &result->credential_infos.items[result->credential_infos.count++];
     info->mechanism = (int8_t)mechanism;
-    info->iterations = db_get_int4(rows, row, mechanism);
+    info->iterations = iterations;
   }
 }
 
@@ -47,17 +40,16 @@ static void credentials_on_rows(struct request *base, const struct control_resul
     kafka_respond(call);
     return;
   }
+  const struct scram_users users = scram_credentials_listed(base, result);
   bool is_all = request->users.count <= 0;
   KAFKA_ARRAY(call, response->results, describe_user_scram_credentials_response_results,
-              is_all ? PQntuples(result->rows) : request->users.count);
+              is_all ? (int32_t)users.count : request->users.count);
   for (int32_t i = 0; i < response->results.count; i++) {
     struct describe_user_scram_credentials_response_results *row = &response->results.items[i];
-    struct db_rows found = {i, i + 1};
-    row->user =
-        is_all ? db_get_bytes(result->rows, i, CREDENTIAL_USER) : request->users.items[i].name;
-    if (!is_all) found = db_find_rows(result->rows, CREDENTIAL_USER, row->user);
-    if (found.first < found.end) {
-      credentials_list(call, result->rows, found.first, row);
+    row->user = is_all ? users.items[i].name : request->users.items[i].name;
+    const struct scram_user *user = scram_users_find(users, row->user);
+    if (user) {
+      credentials_list(call, user, row);
     } else {
       row->error_code = KAFKA_RESOURCE_NOT_FOUND;
       row->error_message = slice_text(arena_format(
@@ -75,25 +67,13 @@ void kafka_handle_describe_user_scram_credentials(struct kafka_call *call) {
     kafka_respond(call);
     return;
   }
-  struct db_array names = {0};
-  db_array_begin(&names, DB_TEXT);
-  for (int32_t i = 0; i < request->users.count; i++) {
-    if (kafka_text_is_valid(request->users.items[i].name)) {
-      db_array_add_bytes(&names, request->users.items[i].name);
-    }
-  }
-  struct slice wanted = db_array_keep(&names, &call->arena);
-  request_query(&call->request, &user_credentials,
-                DB_VALUES(request->users.count <= 0 ? DB_NULL : db_text(wanted)),
-                credentials_on_rows);
+  struct name_list names = name_list_create(&call->arena, request->users.count);
+  for (int32_t i = 0; i < request->users.count; i++)
+    names.items[names.count++] = request->users.items[i].name;
+  scram_credentials_list(&call->request, names.count ? &names : NULL, credentials_on_rows);
 }
 
 /* ------------------------------------------------------------------ AlterUserScramCredentials */
-
-static CONTROL_STATEMENT(set_credential,
-                         .sql = "SELECT pgcursus_internal.set_credential($1, $2, $3, $4, $5)",
-                         .types = {DB_TEXT, DB_BOOL, DB_BYTEA, DB_INT4, DB_BYTEA},
-                         .is_repeatable = true);
 
 /* Sets one result. The results list the deletions first, then the upsertions. */
 static void credential_respond(struct kafka_call *call, int32_t index, enum kafka_error error,
@@ -113,7 +93,7 @@ static void credential_on_set(struct request *request, const struct control_resu
     credential_respond(call, index,
                        has_failed ? KAFKA_UNACCEPTABLE_CREDENTIAL : KAFKA_REQUEST_TIMED_OUT,
                        arena_copy_text(&call->arena, slice_text(result->code)));
-  } else if (!db_get_bool(result->rows, 0, 0)) {
+  } else if (!scram_credentials_were_set(result)) {
     credential_respond(
         call, index, KAFKA_RESOURCE_NOT_FOUND,
         arena_format(&call->arena, "user \"%.*s\" does not exist; create it with \"pgcursus user\"",
@@ -155,10 +135,8 @@ static bool credential_begin(struct kafka_call *call, int32_t index) {
                      wanted->iterations, wanted->salt.length, wanted->salted_password.length,
                      size));
   } else {
-    request_query(&call->request, &set_credential,
-                  DB_VALUES(db_text(wanted->name), db_number(is_sha512), db_text(wanted->salt),
-                            db_number(wanted->iterations), db_text(wanted->salted_password)),
-                  credential_on_set);
+    scram_credentials_set(&call->request, wanted->name, is_sha512, wanted->salt, wanted->iterations,
+                          wanted->salted_password, credential_on_set);
     return true;
   }
   return false;

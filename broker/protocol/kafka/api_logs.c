@@ -1,20 +1,18 @@
 /* DeleteRecords (KIP-107) and DescribeLogDirs (KIP-113). */
-#include "db/array.h"
+#include "admin/partition_logs.h"
 #include "db/control.h"
 #include "protocol/kafka/apis.h"
 #include "protocol/kafka/kafka.h"
 #include "protocol/kafka/rights.h"
 #include "protocol/kafka/topics.h"
-#include "topic/partitions.h"
 #include "topic/topics.h"
 
 /* ------------------------------------------------------------------ DeleteRecords */
 
 struct trim_call {
   struct topic_set set; /* first */
-  struct db_array log_ids, partitions, offsets;
-  /* Response partitions, in the order of the query's arrays. */
-  struct delete_records_response_topics_partitions **rows;
+  struct partition_query *queries;
+  struct delete_records_response_topics_partitions **rows; /* one per query */
   unsigned count;
 };
 
@@ -30,12 +28,15 @@ static void trim_on_done(struct request *request, const struct control_result *r
     if (result->status != CONTROL_OK) {
       bool has_failed = result->status == CONTROL_FAILED || result->status == CONTROL_REJECTED;
       row->error_code = has_failed ? KAFKA_UNKNOWN_SERVER_ERROR : KAFKA_REQUEST_TIMED_OUT;
-    } else if (PQgetisnull(result->rows, (int)i, TRIM_EARLIEST)) {
+      continue;
+    }
+    const struct log_trim trimmed = partition_logs_trimmed(result, i);
+    if (!trimmed.exists) {
       row->error_code = KAFKA_UNKNOWN_TOPIC_OR_PARTITION;
-    } else if (db_get_bool(result->rows, (int)i, TRIM_IS_BEYOND)) {
+    } else if (trimmed.is_beyond) {
       row->error_code = KAFKA_OFFSET_OUT_OF_RANGE;
     } else {
-      row->low_watermark = db_get_int8(result->rows, (int)i, TRIM_EARLIEST);
+      row->low_watermark = trimmed.log_start_offset;
     }
   }
   kafka_respond(call);
@@ -67,20 +68,15 @@ static void trim_on_topics(struct request *base) {
       row->low_watermark = -1;
       row->error_code = (int16_t)trim_check(topic, wanted->partition_index, wanted->offset);
       if (row->error_code) continue;
-      db_array_add_int8(&trim->log_ids, topic->topic->log_id);
-      db_array_add_int4(&trim->partitions, wanted->partition_index);
-      db_array_add_int8(&trim->offsets, wanted->offset);
+      trim->queries[trim->count] =
+          (struct partition_query){topic->topic->log_id, wanted->partition_index, wanted->offset};
       trim->rows[trim->count++] = row;
     }
   }
-  struct slice log_ids = db_array_keep(&trim->log_ids, &call->arena);
-  struct slice partitions = db_array_keep(&trim->partitions, &call->arena);
-  struct slice offsets = db_array_keep(&trim->offsets, &call->arena);
   if (trim->count == 0) {
     kafka_respond(call);
   } else {
-    request_query(&call->request, &partition_trim,
-                  DB_VALUES(db_text(log_ids), db_text(partitions), db_text(offsets)), trim_on_done);
+    partition_logs_trim(base, trim->queries, trim->count, trim_on_done);
   }
 }
 
@@ -90,9 +86,6 @@ void kafka_handle_delete_records(struct kafka_call *call) {
   struct trim_call *trim = arena_allocate_zeroed(&call->arena, sizeof *trim);
   call->state = trim;
   call->on_free = trim_free;
-  db_array_begin(&trim->log_ids, DB_INT8);
-  db_array_begin(&trim->partitions, DB_INT4);
-  db_array_begin(&trim->offsets, DB_INT8);
   kafka_topics_begin(&trim->set, call, USE_CHANGE, request->topics.count);
   trim->set.on_done = trim_on_topics;
   trim->set.error_if_unavailable = KAFKA_REQUEST_TIMED_OUT;
@@ -105,49 +98,38 @@ void kafka_handle_delete_records(struct kafka_call *call) {
                 delete_records_response_topics_partitions, topic->partitions.count);
     capacity += (unsigned)topic->partitions.count;
   }
+  trim->queries = arena_allocate(&call->arena, capacity * sizeof *trim->queries);
   trim->rows = arena_allocate(&call->arena, capacity * sizeof *trim->rows);
   topic_set_find(&trim->set);
 }
 
 /* ------------------------------------------------------------------ DescribeLogDirs */
 
-static CONTROL_STATEMENT(
-    partition_sizes,
-    .sql =
-        "SELECT topic, partition, byte_count FROM "
-        "pgcursus_internal.partition_sizes($1) ORDER BY topic COLLATE \"C\", partition",
-    .types = {DB_TEXT_ARRAY}, .isolation = CONTROL_SNAPSHOT, .is_read_only = true);
-enum partition_sizes_column { SIZE_TOPIC, SIZE_PARTITION, SIZE_BYTES };
-
-static void sizes_add(const PGresult *rows, int row,
+static void sizes_add(const struct topic_size *size, int32_t index,
                       struct describe_log_dirs_response_results_topics *topic) {
   struct describe_log_dirs_response_results_topics_partitions *partition =
       &topic->partitions.items[topic->partitions.count++];
-  partition->partition_index = db_get_int4(rows, row, SIZE_PARTITION);
-  partition->partition_size = db_get_int8(rows, row, SIZE_BYTES);
+  partition->partition_index = index;
+  partition->partition_size = size->bytes[index];
 }
 
 /* Lists all partitions of all topics. */
-static void sizes_list_all(struct kafka_call *call, const PGresult *rows,
+static void sizes_list_all(struct kafka_call *call, struct topic_sizes sizes,
                            struct describe_log_dirs_response_results *directory) {
-  int count = PQntuples(rows);
-  KAFKA_ARRAY(call, directory->topics, describe_log_dirs_response_results_topics, count);
-  directory->topics.count = 0;
-  for (int row = 0; row < count;) {
-    struct describe_log_dirs_response_results_topics *topic =
-        &directory->topics.items[directory->topics.count++];
-    topic->name = db_get_bytes(rows, row, SIZE_TOPIC);
-    int first = row;
-    while (row < count && slice_equals(db_get_bytes(rows, row, SIZE_TOPIC), topic->name)) row++;
+  KAFKA_ARRAY(call, directory->topics, describe_log_dirs_response_results_topics, sizes.count);
+  for (size_t t = 0; t < sizes.count; t++) {
+    const struct topic_size *size = &sizes.items[t];
+    struct describe_log_dirs_response_results_topics *topic = &directory->topics.items[t];
+    topic->name = size->topic;
     KAFKA_ARRAY(call, topic->partitions, describe_log_dirs_response_results_topics_partitions,
-                row - first);
+                size->partition_count);
     topic->partitions.count = 0;
-    for (int i = first; i < row; i++) sizes_add(rows, i, topic);
+    for (int32_t p = 0; p < size->partition_count; p++) sizes_add(size, p, topic);
   }
 }
 
-/* Lists the requested partitions that exist. A topic's rows are its partitions, from 0. */
-static void sizes_list_wanted(struct kafka_call *call, const PGresult *rows,
+/* Lists the requested partitions that exist. */
+static void sizes_list_wanted(struct kafka_call *call, struct topic_sizes sizes,
                               struct describe_log_dirs_response_results *directory) {
   const struct describe_log_dirs_request *request = call->body;
   KAFKA_ARRAY(call, directory->topics, describe_log_dirs_response_results_topics,
@@ -155,15 +137,15 @@ static void sizes_list_wanted(struct kafka_call *call, const PGresult *rows,
   for (int32_t t = 0; t < request->topics.count; t++) {
     const struct describe_log_dirs_request_topics *wanted = &request->topics.items[t];
     struct describe_log_dirs_response_results_topics *topic = &directory->topics.items[t];
-    struct db_rows found = db_find_rows(rows, SIZE_TOPIC, wanted->topic);
+    const struct topic_size *size = topic_sizes_find(sizes, wanted->topic);
     topic->name = wanted->topic;
     KAFKA_ARRAY(call, topic->partitions, describe_log_dirs_response_results_topics_partitions,
                 wanted->partitions.count);
     topic->partitions.count = 0;
     for (int32_t p = 0; p < wanted->partitions.count; p++) {
       int32_t partition = wanted->partitions.items[p];
-      if (partition < 0 || partition >= found.end - found.first) continue;
-      sizes_add(rows, found.first + partition, topic);
+      if (size && partition >= 0 && partition < size->partition_count)
+        sizes_add(size, partition, topic);
     }
   }
 }
@@ -178,9 +160,9 @@ static void sizes_on_rows(struct request *base, const struct control_result *res
   if (result->status != CONTROL_OK) {
     directory->error_code = KAFKA_STORAGE_ERROR;
   } else if (request->topics.count < 0) {
-    sizes_list_all(call, result->rows, directory);
+    sizes_list_all(call, partition_logs_measured(base, result), directory);
   } else {
-    sizes_list_wanted(call, result->rows, directory);
+    sizes_list_wanted(call, partition_logs_measured(base, result), directory);
   }
   kafka_respond(call);
 }
@@ -194,13 +176,8 @@ void kafka_handle_describe_log_dirs(struct kafka_call *call) {
     kafka_respond(call);
     return;
   }
-  struct db_array names = {0};
-  db_array_begin(&names, DB_TEXT);
-  for (int32_t i = 0; i < request->topics.count; i++) {
-    struct slice name = request->topics.items[i].topic;
-    if (topic_name_is_valid(name)) db_array_add_bytes(&names, name);
-  }
-  struct slice wanted = db_array_keep(&names, &call->arena);
-  request_query(&call->request, &partition_sizes,
-                DB_VALUES(request->topics.count < 0 ? DB_NULL : db_text(wanted)), sizes_on_rows);
+  struct name_list names = name_list_create(&call->arena, request->topics.count);
+  for (int32_t i = 0; i < request->topics.count; i++)
+    names.items[names.count++] = request->topics.items[i].topic;
+  partition_logs_measure(&call->request, request->topics.count < 0 ? NULL : &names, sizes_on_rows);
 }

@@ -1,5 +1,6 @@
 /* Metadata (topic IDs: KIP-516), DescribeCluster (KIP-700) and FindCoordinator (batched lookups:
  * KIP-699). */
+#include "admin/topic_admin.h"
 #include "protocol/kafka/apis.h"
 #include "protocol/kafka/kafka.h"
 #include "protocol/kafka/rights.h"
@@ -83,11 +84,11 @@ static void metadata_on_list(struct request *request, const struct control_resul
     kafka_disconnect(call, "could not list topics");
     return;
   }
-  int count = PQntuples(result->rows);
-  kafka_topics_begin(&metadata->set, call, USE_SEE, count);
-  for (int i = 0; i < count; i++) {
+  const struct topic_refs topics = topic_admin_listed(request, result);
+  kafka_topics_begin(&metadata->set, call, USE_SEE, (int32_t)topics.count);
+  for (size_t i = 0; i < topics.count; i++) {
     struct topic_set_item *item = &metadata->set.items[i];
-    item->topic = topic_from_list_row(result->rows, i);
+    item->topic = topics.items[i];
     /* Prefer the cached definition, which also has the elected leaders. */
     struct topic *known = topics_find_log(call->front_end->topics, item->topic->log_id);
     if (known && known->revision == item->topic->revision &&
@@ -129,7 +130,7 @@ void kafka_handle_metadata(struct kafka_call *call) {
   metadata->set.on_done = metadata_on_found;
   if (count < 0 || (count == 0 && call->version < ALL_TOPICS_ARE_NULL)) {
     metadata->names_all = true;
-    request_query(&call->request, &topic_list, NULL, metadata_on_list);
+    topic_admin_list(&call->request, metadata_on_list);
     return;
   }
   kafka_topics_begin(&metadata->set, call, USE_SEE, count);

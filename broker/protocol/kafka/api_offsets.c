@@ -1,11 +1,10 @@
 /* ListOffsets (timestamp lookup: KIP-79; MAX_TIMESTAMP: KIP-734) and OffsetForLeaderEpoch (KIP-101,
  * KIP-320). */
-#include "db/array.h"
+#include "admin/partition_logs.h"
 #include "db/control.h"
 #include "protocol/kafka/apis.h"
 #include "protocol/kafka/kafka.h"
 #include "protocol/kafka/topics.h"
-#include "topic/partitions.h"
 #include "topic/topics.h"
 
 #define KNOWS_OFFSET_NOT_AVAILABLE 5
@@ -26,11 +25,10 @@ static int wanted_since(int64_t time) {
   return time >= 0 ? 1 : time >= WANTED_EARLIEST_TO_TIER ? versions[-time - 1] : INT32_MAX;
 }
 
-/* The arrays and `rows` have one element for each partition in the query. */
 struct offsets_call {
   struct topic_set set; /* first */
-  struct db_array log_ids, partitions, times;
-  void **rows; /* response partitions */
+  struct partition_query *queries;
+  void **rows; /* response partitions, one per query */
   unsigned count;
   int since; /* first version that supports KAFKA_STORAGE_ERROR */
 };
@@ -53,38 +51,21 @@ static struct offsets_call *offsets_begin(struct kafka_call *call, int32_t topic
   offsets->set.on_done = on_topics;
   offsets->since = since;
   offsets->set.error_if_unavailable = offsets_unavailable_error(call);
-  db_array_begin(&offsets->log_ids, DB_INT8);
-  db_array_begin(&offsets->partitions, DB_INT4);
-  db_array_begin(&offsets->times, DB_INT8);
   return offsets;
 }
 
-/* `time` is NULL if only the start and end offsets are needed. For OffsetForLeaderEpoch it is the
- * leader epoch. */
-static void offsets_add(struct offsets_call *offsets, const struct topic *topic, int32_t partition,
-                        const int64_t *time, void *row) {
-  db_array_add_int8(&offsets->log_ids, topic->log_id);
-  db_array_add_int4(&offsets->partitions, partition);
-  if (time) {
-    db_array_add_int8(&offsets->times, *time);
-  } else {
-    db_array_add_null(&offsets->times);
-  }
-  offsets->rows[offsets->count++] = row;
+/* `capacity` is the number of partitions in the request. */
+static void offsets_find_topics(struct kafka_call *call, unsigned capacity) {
+  struct offsets_call *offsets = call->state;
+  offsets->queries = arena_allocate(&call->arena, capacity * sizeof *offsets->queries);
+  offsets->rows = arena_allocate(&call->arena, capacity * sizeof *offsets->rows);
+  topic_set_find(&offsets->set);
 }
 
-static void offsets_query(struct kafka_call *call, const struct control_statement *statement,
-                          void (*on_found)(struct request *, const struct control_result *)) {
-  struct offsets_call *offsets = call->state;
-  struct slice log_ids = db_array_keep(&offsets->log_ids, &call->arena);
-  struct slice partitions = db_array_keep(&offsets->partitions, &call->arena);
-  struct slice times = db_array_keep(&offsets->times, &call->arena);
-  if (offsets->count == 0) {
-    kafka_respond(call);
-    return;
-  }
-  request_query(&call->request, statement,
-                DB_VALUES(db_text(log_ids), db_text(partitions), db_text(times)), on_found);
+static void offsets_add(struct offsets_call *offsets, const struct topic *topic, int32_t partition,
+                        int64_t number, void *row) {
+  offsets->queries[offsets->count] = (struct partition_query){topic->log_id, partition, number};
+  offsets->rows[offsets->count++] = row;
 }
 
 /* Maps a failed query to a partition error. */
@@ -102,33 +83,29 @@ static enum kafka_error offsets_check(const struct topic_set_item *topic, int32_
 
 /* ------------------------------------------------------------------ ListOffsets */
 
-static void list_offsets_fill(const struct kafka_call *call, const PGresult *rows, int row,
-                              int64_t wanted, int32_t requested_epoch,
+static void list_offsets_fill(const struct kafka_call *call, struct log_offsets log, int64_t wanted,
+                              int32_t requested_epoch,
                               struct list_offsets_response_topics_partitions *out) {
   const struct list_offsets_request *request = call->body;
-  bool is_committed = request->isolation_level != 0;
-  int64_t end = db_get_int8(rows, row, is_committed ? BOUNDS_STABLE : BOUNDS_END);
-  int32_t leader_epoch = db_get_int4(rows, row, BOUNDS_LEADER_EPOCH);
-  out->error_code = (int16_t)(PQgetisnull(rows, row, BOUNDS_END)
-                                  ? KAFKA_UNKNOWN_TOPIC_OR_PARTITION
-                                  : kafka_check_leader_epoch(requested_epoch, leader_epoch));
+  int64_t end = request->isolation_level != 0 ? log.last_stable_offset : log.high_watermark;
+  out->error_code =
+      (int16_t)(log.exists ? kafka_check_leader_epoch(requested_epoch, log.leader_epoch)
+                           : KAFKA_UNKNOWN_TOPIC_OR_PARTITION);
   if (out->error_code) return;
-  if (wanted == WANTED_LATEST && db_get_bool(rows, row, BOUNDS_IS_CATCHING_UP)) { /* KIP-207 */
+  if (wanted == WANTED_LATEST && log.is_catching_up) { /* KIP-207 */
     out->error_code = call->version >= KNOWS_OFFSET_NOT_AVAILABLE ? KAFKA_OFFSET_NOT_AVAILABLE
                                                                   : KAFKA_LEADER_NOT_AVAILABLE;
   } else if (wanted == WANTED_LATEST) {
     out->offset = end;
   } else if (wanted == WANTED_EARLIEST || wanted == WANTED_EARLIEST_LOCAL) {
-    out->offset = db_get_int8(rows, row, BOUNDS_EARLIEST);
-  } else if (!PQgetisnull(rows, row, BOUNDS_OFFSET) &&
-             db_get_int8(rows, row, BOUNDS_OFFSET) < end &&
-             (wanted == WANTED_GREATEST_TIME || db_get_int8(rows, row, BOUNDS_TIME) >= wanted)) {
-    out->offset = db_get_int8(rows, row, BOUNDS_OFFSET);
-    out->timestamp = db_get_int8(rows, row, BOUNDS_TIME);
+    out->offset = log.log_start_offset;
+  } else if (log.has_match && log.match_offset < end &&
+             (wanted == WANTED_GREATEST_TIME || log.match_timestamp >= wanted)) {
+    out->offset = log.match_offset;
+    out->timestamp = log.match_timestamp;
   }
   if (out->offset < 0) return;
-  out->leader_epoch =
-      wanted == WANTED_LATEST ? leader_epoch : db_get_int4(rows, row, BOUNDS_OFFSET_EPOCH);
+  out->leader_epoch = wanted == WANTED_LATEST ? log.leader_epoch : log.offset_epoch;
 }
 
 static void list_offsets_on_found(struct request *request, const struct control_result *result) {
@@ -140,7 +117,7 @@ static void list_offsets_on_found(struct request *request, const struct control_
     int32_t requested_epoch = row->leader_epoch;
     row->timestamp = row->leader_epoch = -1;
     if (result->status == CONTROL_OK) {
-      list_offsets_fill(call, result->rows, (int)i, wanted, requested_epoch, row);
+      list_offsets_fill(call, partition_logs_offsets(result, i), wanted, requested_epoch, row);
     } else {
       row->error_code = (int16_t)offsets_error(call, result);
     }
@@ -172,10 +149,15 @@ static void list_offsets_on_topics(struct request *base) {
       int64_t time = wanted->timestamp == WANTED_GREATEST_TIME ? INT64_MAX : wanted->timestamp;
       row->timestamp = wanted->timestamp;
       row->leader_epoch = wanted->current_leader_epoch;
-      offsets_add(offsets, topic->topic, wanted->partition_index, time >= 0 ? &time : NULL, row);
+      offsets_add(offsets, topic->topic, wanted->partition_index, time >= 0 ? time : NO_NUMBER,
+                  row);
     }
   }
-  offsets_query(call, &partition_bounds, list_offsets_on_found);
+  if (offsets->count == 0) {
+    kafka_respond(call);
+  } else {
+    partition_logs_find_offsets(base, offsets->queries, offsets->count, list_offsets_on_found);
+  }
 }
 
 void kafka_handle_list_offsets(struct kafka_call *call) {
@@ -192,8 +174,7 @@ void kafka_handle_list_offsets(struct kafka_call *call) {
                 topic->partitions.count);
     capacity += (unsigned)topic->partitions.count;
   }
-  offsets->rows = arena_allocate(&call->arena, capacity * sizeof *offsets->rows);
-  topic_set_find(&offsets->set);
+  offsets_find_topics(call, capacity);
 }
 
 /* ------------------------------------------------------------------ OffsetForLeaderEpoch */
@@ -209,15 +190,15 @@ static void epochs_on_found(struct request *request, const struct control_result
     row->leader_epoch = -1;
     if (result->status != CONTROL_OK) {
       row->error_code = (int16_t)offsets_error(call, result);
-    } else if (PQgetisnull(result->rows, (int)i, EPOCH_END_CURRENT)) {
-      row->error_code = KAFKA_UNKNOWN_TOPIC_OR_PARTITION;
-    } else {
-      row->error_code = (int16_t)kafka_check_leader_epoch(
-          requested_epoch, db_get_int4(result->rows, (int)i, EPOCH_END_CURRENT));
+      continue;
     }
+    const struct log_epoch_end end = partition_logs_epoch_end(result, i);
+    row->error_code =
+        (int16_t)(end.exists ? kafka_check_leader_epoch(requested_epoch, end.current_epoch)
+                             : KAFKA_UNKNOWN_TOPIC_OR_PARTITION);
     if (row->error_code) continue;
-    row->leader_epoch = db_get_int4(result->rows, (int)i, EPOCH_END_LEADER_EPOCH);
-    row->end_offset = db_get_int8(result->rows, (int)i, EPOCH_END_OFFSET);
+    row->leader_epoch = end.leader_epoch;
+    row->end_offset = end.end_offset;
   }
   kafka_respond(call);
 }
@@ -239,10 +220,14 @@ static void epochs_on_topics(struct request *base) {
       row->error_code = (int16_t)error;
       if (error || wanted->leader_epoch < 0) continue;
       row->leader_epoch = wanted->current_leader_epoch;
-      offsets_add(offsets, topic->topic, wanted->partition, &(int64_t){wanted->leader_epoch}, row);
+      offsets_add(offsets, topic->topic, wanted->partition, wanted->leader_epoch, row);
     }
   }
-  offsets_query(call, &partition_epoch_ends, epochs_on_found);
+  if (offsets->count == 0) {
+    kafka_respond(call);
+  } else {
+    partition_logs_find_epoch_ends(base, offsets->queries, offsets->count, epochs_on_found);
+  }
 }
 
 void kafka_handle_offset_for_leader_epoch(struct kafka_call *call) {
@@ -259,6 +244,5 @@ void kafka_handle_offset_for_leader_epoch(struct kafka_call *call) {
                 offset_for_leader_epoch_response_topics_partitions, topic->partitions.count);
     capacity += (unsigned)topic->partitions.count;
   }
-  offsets->rows = arena_allocate(&call->arena, capacity * sizeof *offsets->rows);
-  topic_set_find(&offsets->set);
+  offsets_find_topics(call, capacity);
 }

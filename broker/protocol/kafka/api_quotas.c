@@ -2,24 +2,15 @@
  * a user, a client ID or both; a null name denotes the default entity of its type. */
 #include <math.h>
 
+#include "admin/client_quotas.h"
 #include "base/text.h"
-#include "db/array.h"
 #include "db/control.h"
 #include "protocol/kafka/apis.h"
 #include "protocol/kafka/changes.h"
 #include "protocol/kafka/kafka.h"
 #include "protocol/kafka/rights.h"
 
-static CONTROL_STATEMENT(listed_quotas,
-                         .sql =
-                             "SELECT principal, client_id, producer_byte_rate, consumer_byte_rate "
-                             "FROM pgcursus_internal.list_client_quotas()",
-                         .is_read_only = true);
-static CONTROL_STATEMENT(set_client_quota,
-                         .sql = "SELECT pgcursus.set_client_quota($1, $2, $3::jsonb)",
-                         .types = {DB_TEXT, DB_TEXT, DB_TEXT}, .is_repeatable = true);
-
-/* Columns of the result and indexes of the name table below: entity types, then rates. */
+/* Indexes of the name table below: entity types, then rates. */
 enum quota_part {
   PART_USER,
   PART_CLIENT_ID,
@@ -46,15 +37,19 @@ static int part_of(struct slice word, int first) {
 
 enum match_type { MATCH_NAME, MATCH_DEFAULT, MATCH_ANY };
 
-/* Whether the row matches all filter components and, if `strict`, has no other entity type. */
+static struct slice quota_name(const struct client_quota *quota, int part) {
+  return part == PART_USER ? quota->user : quota->client_id;
+}
+
+/* Whether the quota matches all filter components and, if `strict`, has no other entity type. */
 static bool quota_matches(const struct describe_client_quotas_request *request,
-                          const PGresult *rows, int row) {
+                          const struct client_quota *quota) {
   bool is_filtered[QUOTA_NAMES] = {0};
   for (int32_t i = 0; i < request->components.count; i++) {
     const struct describe_client_quotas_request_components *wanted = &request->components.items[i];
     int part = part_of(wanted->entity_type, 0);
     if (part >= QUOTA_NAMES) return false; /* IP quotas are not supported */
-    struct slice name = db_get_bytes(rows, row, part);
+    struct slice name = quota_name(quota, part);
     is_filtered[part] = true;
     bool is_default = slice_equals_text(name, DEFAULT_NAME);
     if (name.length == 0 || (wanted->match_type == MATCH_DEFAULT && !is_default) ||
@@ -63,18 +58,18 @@ static bool quota_matches(const struct describe_client_quotas_request *request,
     }
   }
   for (int part = 0; request->strict && part < QUOTA_NAMES; part++) {
-    if (!is_filtered[part] && db_get_bytes(rows, row, part).length > 0) return false;
+    if (!is_filtered[part] && quota_name(quota, part).length > 0) return false;
   }
   return true;
 }
 
-static void quota_list(struct kafka_call *call, const PGresult *rows, int row,
+static void quota_list(struct kafka_call *call, const struct client_quota *quota,
                        struct describe_client_quotas_response_entries *entry) {
   KAFKA_ARRAY(call, entry->entity, describe_client_quotas_response_entries_entity, QUOTA_NAMES);
   KAFKA_ARRAY(call, entry->values, describe_client_quotas_response_entries_values, 2);
   entry->entity.count = entry->values.count = 0;
   for (int part = 0; part < QUOTA_NAMES; part++) {
-    struct slice name = db_get_bytes(rows, row, part);
+    struct slice name = quota_name(quota, part);
     if (name.length == 0) continue;
     struct describe_client_quotas_response_entries_entity *entity =
         &entry->entity.items[entry->entity.count++];
@@ -82,11 +77,12 @@ static void quota_list(struct kafka_call *call, const PGresult *rows, int row,
     entity->entity_name = slice_equals_text(name, DEFAULT_NAME) ? slice_of(NULL, 0) : name;
   }
   for (int part = PART_SENT; part < PARTS; part++) {
-    if (db_is_null(rows, row, part)) continue;
+    int64_t rate = part == PART_SENT ? quota->rates.producer : quota->rates.consumer;
+    if (rate == QUOTA_UNLIMITED) continue;
     struct describe_client_quotas_response_entries_values *value =
         &entry->values.items[entry->values.count++];
     value->key = slice_text(part_words[part]);
-    value->value = (double)db_get_int8(rows, row, part);
+    value->value = (double)rate;
   }
 }
 
@@ -99,12 +95,12 @@ static void quotas_on_rows(struct request *base, const struct control_result *re
     kafka_respond(call);
     return;
   }
-  int count = PQntuples(result->rows);
-  KAFKA_ARRAY(call, response->entries, describe_client_quotas_response_entries, count);
+  const struct client_quotas quotas = client_quotas_listed(base, result);
+  KAFKA_ARRAY(call, response->entries, describe_client_quotas_response_entries, quotas.count);
   response->entries.count = 0;
-  for (int row = 0; row < count; row++) {
-    if (!quota_matches(call->body, result->rows, row)) continue;
-    quota_list(call, result->rows, row, &response->entries.items[response->entries.count++]);
+  for (size_t i = 0; i < quotas.count; i++) {
+    if (!quota_matches(call->body, &quotas.items[i])) continue;
+    quota_list(call, &quotas.items[i], &response->entries.items[response->entries.count++]);
   }
   kafka_respond(call);
 }
@@ -112,7 +108,7 @@ static void quotas_on_rows(struct request *base, const struct control_result *re
 void kafka_handle_describe_client_quotas(struct kafka_call *call) {
   struct describe_client_quotas_response *response = call->response;
   if (kafka_permits(call, CONFIG_PERMISSION_ADMIN)) {
-    request_query(&call->request, &listed_quotas, NULL, quotas_on_rows);
+    client_quotas_list(&call->request, quotas_on_rows);
     return;
   }
   response->error_code = KAFKA_CLUSTER_AUTHORIZATION_FAILED;
@@ -146,10 +142,10 @@ static const char *quota_read_names(struct kafka_call *call,
   return entry->entity.count > 0 ? NULL : "quota entity must specify a user or a client ID";
 }
 
-/* Appends the rates as members of a JSON object. Returns an error message, or NULL. */
+/* Returns an error message, or NULL. */
 static const char *quota_read_rates(struct kafka_call *call,
                                     const struct alter_client_quotas_request_entries *entry,
-                                    struct buffer *rates) {
+                                    struct quota_rates *rates) {
   for (int32_t i = 0; i < entry->ops.count; i++) {
     const struct alter_client_quotas_request_entries_ops *change = &entry->ops.items[i];
     int part = part_of(change->key, PART_SENT);
@@ -158,11 +154,11 @@ static const char *quota_read_rates(struct kafka_call *call,
           &call->arena,
           "unsupported quota \"%.*s\": expected producer_byte_rate or consumer_byte_rate",
           SLICE_PRINT(change->key));
-    buffer_append_format(rates, "%s\"%s\":", i ? "," : "", part_words[part]);
+    int64_t *rate = part == PART_SENT ? &rates->producer : &rates->consumer;
     if (change->remove) {
-      buffer_append_text(rates, "null");
+      *rate = QUOTA_UNLIMITED;
     } else if (change->value > 0 && change->value < 9e18) {
-      buffer_append_format(rates, "%lld", (long long)ceil(change->value));
+      *rate = (int64_t)ceil(change->value);
     } else {
       return arena_format(&call->arena,
                           "invalid value %g for quota \"%.*s\": expected a positive rate",
@@ -205,19 +201,14 @@ static bool quota_begin(struct kafka_call *call, int32_t index) {
     return false;
   }
   struct slice names[QUOTA_NAMES];
-  struct buffer rates = {0};
-  buffer_append_u8(&rates, '{');
+  struct quota_rates rates = {QUOTA_UNCHANGED, QUOTA_UNCHANGED};
   const char *reason = quota_read_names(call, entry, names);
   if (reason == NULL) reason = quota_read_rates(call, entry, &rates);
-  buffer_append_u8(&rates, '}');
-  struct slice object = slice_text(arena_copy_text(&call->arena, buffer_slice(&rates)));
-  buffer_release(&rates);
   if (reason) quota_reject(row, KAFKA_INVALID_REQUEST, reason);
   if (reason || request->validate_only) return false;
-  request_query(
-      &call->request, &set_client_quota,
-      DB_VALUES(db_text(names[PART_USER]), db_text(names[PART_CLIENT_ID]), db_text(object)),
-      quota_on_set);
+  client_quotas_set(&call->request,
+                    &(struct client_quota){names[PART_USER], names[PART_CLIENT_ID], rates},
+                    quota_on_set);
   return true;
 }
 

@@ -2,6 +2,7 @@
  * sequentially, and each succeeds or fails independently. */
 #include <stdlib.h>
 
+#include "admin/topic_admin.h"
 #include "protocol/kafka/apis.h"
 #include "protocol/kafka/changes.h"
 #include "protocol/kafka/kafka.h"
@@ -52,10 +53,12 @@ static void create_on_done(struct request *request, const struct control_result 
   struct create_topics_response *response = call->response;
   struct topic_changes *changes = call->state;
   struct create_topics_response_topics *row = &response->topics.items[changes->next++];
-  if (result->status == CONTROL_OK && PQntuples(result->rows) == 1) {
-    row->topic_id = brokers_topic_id(&call->request, db_get_int8(result->rows, 0, TOPIC_LOG_ID));
-    row->num_partitions = db_get_int4(result->rows, 0, TOPIC_PARTITION_COUNT);
-    row->replication_factor = (int16_t)db_get_int4(result->rows, 0, TOPIC_REPLICATION_FACTOR);
+  struct topic *topic = topic_admin_created(result);
+  if (topic) {
+    row->topic_id = brokers_topic_id(&call->request, topic->log_id);
+    row->num_partitions = topic->partition_count;
+    row->replication_factor = (int16_t)topic->replication_factor;
+    topic_release(topic);
   } else {
     const char *reason;
     enum kafka_error error = kafka_topic_failure(call, result, &reason);
@@ -215,8 +218,7 @@ static bool delete_begin(struct kafka_call *call, int32_t index) {
   row->error_code = (int16_t)item->error;
   if (item->error) return false;
   if (!item->id) row->topic_id = brokers_topic_id(&call->request, item->topic->log_id);
-  request_query(&call->request, &topic_delete, DB_VALUES(db_text(item->name), db_number(false)),
-                delete_on_done);
+  topic_admin_delete(&call->request, item->name, delete_on_done);
   return true;
 }
 
@@ -271,12 +273,8 @@ static bool partitions_begin(struct kafka_call *call, int32_t index) {
     row->error_code = KAFKA_INVALID_TOPIC;
   }
   if (row->error_code) return false;
-  request_query(
-      &call->request, &topic_add_partitions,
-      DB_VALUES(db_text(topic->name), db_number(topic->count), db_number(request->validate_only),
-                db_number(call->config->max_partitions_per_topic),
-                db_number(call->config->max_partitions)),
-      partitions_on_done);
+  topic_admin_add_partitions(&call->request, topic->name, topic->count, request->validate_only,
+                             partitions_on_done);
   return true;
 }
 

@@ -91,7 +91,7 @@ static void init_on_begun(struct request *base, const struct control_result *res
   struct kafka_call *call = (struct kafka_call *)base;
   enum kafka_error error = kafka_transaction_error(call, result);
   int64_t producer = -1, epoch = -1;
-  if (error == KAFKA_NONE) txn_producer_read_epoch(result->rows, &producer, &epoch);
+  if (error == KAFKA_NONE) txn_producer_read_epoch(result, &producer, &epoch);
   init_respond(call, error, producer, epoch);
 }
 
@@ -254,7 +254,7 @@ static void end_on_done(struct request *base, const struct control_result *resul
   enum kafka_error error = kafka_transaction_error(call, result);
   if (error == KAFKA_NONE && call->version >= BUMPS_EPOCH) {
     int64_t epoch;
-    txn_producer_read_epoch(result->rows, &response->producer_id, &epoch);
+    txn_producer_read_epoch(result, &response->producer_id, &epoch);
     response->producer_epoch = (int16_t)epoch;
   }
   end_respond(call, error);

@@ -20,12 +20,13 @@ static void acls_list(struct srwv_call *call, const struct control_result *resul
                       struct acl_change *removal) {
   struct srwv_describe_acls_response *response = call->response;
   const struct acl_filter *filter = call->state;
-  int count = PQntuples(result->rows);
-  SRWV_ARRAY(call, response->acls, describe_acls_response_acls, count);
+  const struct acl_entries entries = acl_entries_listed(&call->request, result);
+  SRWV_ARRAY(call, response->acls, describe_acls_response_acls, entries.count);
   response->acls.count = 0;
-  for (int row = 0; row < count; row++) {
-    if (!acl_filter_matches(filter, result->rows, row)) continue;
-    const struct acl_message shown = acl_entry_show(&acl_numbers, result->rows, row);
+  for (size_t i = 0; i < entries.count; i++) {
+    const struct acl_entry *entry = &entries.items[i];
+    if (!acl_filter_matches(filter, entry)) continue;
+    const struct acl_message shown = acl_entry_show(&acl_numbers, entry);
     response->acls.items[response->acls.count++] =
         (struct srwv_describe_acls_response_acls){.resource_type = shown.resource,
                                                   .resource_name = shown.name,
@@ -34,7 +35,7 @@ static void acls_list(struct srwv_call *call, const struct control_result *resul
                                                   .host = shown.host,
                                                   .operation = shown.operation,
                                                   .permission = shown.permission};
-    if (removal) acl_change_add_row(removal, result->rows, row);
+    if (removal) acl_change_add_entry(removal, entry);
   }
 }
 

@@ -1,8 +1,8 @@
 /* AlterConfig and DescribeConfig (SRWV specification, section 9). Unrecognized configs are stored
  * and returned, but have no effect. */
+#include "admin/config_overrides.h"
 #include "base/text.h"
 #include "coordinator/classic_group.h"
-#include "db/array.h"
 #include "protocol/srwv/configs.h"
 #include "protocol/srwv/handlers.h"
 #include "protocol/srwv/srwv.h"
@@ -68,12 +68,8 @@ static void alter_on_topic(struct srwv_call *call, struct topic *topic) {
                      request->configs.items[i].value);
   }
   if (!srwv_configs_end(call, &configs)) return;
-  request_query(
-      &call->request, &topic_configs_set,
-      DB_VALUES(db_text(slice_text(topic->name)), db_text(configs.columns), db_text(configs.others),
-                db_text(slice_text(call->config->log_cleanup_policy)), db_number(false),
-                db_number(false)),
-      alter_on_done);
+  config_overrides_set(&call->request, slice_text(topic->name), configs.columns, configs.others,
+                       false, false, alter_on_done);
 }
 
 void srwv_handle_alter_config(struct srwv_call *call) {
@@ -90,23 +86,20 @@ static void describe_on_rows(struct request *base, const struct control_result *
     srwv_fail_with(call, result);
     return;
   }
-  int count = PQntuples(result->rows);
-  if (count > 0 && PQgetisnull(result->rows, 0, SETTING_NAME)) count = 0;
+  const struct config_overrides topics = config_overrides_listed(base, result);
+  size_t count = topics.count ? topics.items->count : 0;
   response->topic = call->topics.items->name;
   SRWV_ARRAY(call, response->configs, describe_config_response_configs, count);
-  for (int i = 0; i < count; i++) {
-    response->configs.items[i].key = db_get_bytes(result->rows, i, SETTING_NAME);
-    response->configs.items[i].value = db_get_bytes(result->rows, i, SETTING_VALUE);
+  for (size_t i = 0; i < count; i++) {
+    response->configs.items[i].key = topics.items->items[i].name;
+    response->configs.items[i].value = topics.items->items[i].value;
   }
   srwv_respond(call);
 }
 
 static void describe_on_topic(struct srwv_call *call, struct topic *topic) {
-  struct db_array names = {0};
-  db_array_begin(&names, DB_TEXT);
-  db_array_add_bytes(&names, slice_text(topic->name));
-  request_query(&call->request, &topic_configs_read,
-                DB_VALUES(db_text(db_array_keep(&names, &call->arena))), describe_on_rows);
+  struct slice name = slice_text(topic->name);
+  config_overrides_list(&call->request, (struct name_list){&name, 1}, describe_on_rows);
 }
 
 void srwv_handle_describe_config(struct srwv_call *call) {

@@ -4,64 +4,21 @@
 #include <ctype.h>
 
 #include "coordinator/classic_group.h"
+#include "coordinator/cross_topic.h"
 #include "db/control.h"
-#include "log/notify.h"
 #include "protocol/srwv/handlers.h"
 #include "protocol/srwv/srwv.h"
 
 #define DEFAULT_TIMEOUT_S 60
 #define MAX_TIMEOUT_S 900
-#define MAX_WRITES 10000
 #define ID_LENGTH 32
 
-static CONTROL_STATEMENT(cross_begin,
-                         .sql = "SELECT pgcursus_internal.begin_srwv_transaction($1, $2)",
-                         .types = {DB_TEXT, DB_INT8}, .isolation = CONTROL_READ_COMMITTED);
-
-/* Pipelined writes are batched into one database transaction, in order. */
-static CONTROL_STATEMENT(cross_lock, .sql = "SELECT pgcursus_internal.lock_changes($1, $2, $3)",
-                         .types = {DB_TEXT_ARRAY, DB_TEXT_ARRAY, DB_TEXT_ARRAY},
-                         .isolation = CONTROL_READ_COMMITTED);
-static CONTROL_STATEMENT(
-    cross_write,
-    .sql =
-        "SELECT state, writes FROM "
-        "pgcursus_internal.add_srwv_transaction_write($1, $2, $3, $4, $5, $6, $7)",
-    .types = {DB_TEXT, DB_INT8, DB_INT4, DB_BYTEA, DB_BYTEA, DB_INT4, DB_INT8},
-    .isolation = CONTROL_READ_COMMITTED, .is_exclusive = true, .lock = &cross_lock, .locks = {1});
-
-static CONTROL_STATEMENT(srwv_transaction_topics,
-                         .sql = "SELECT topic FROM pgcursus_internal.srwv_transaction_topics($1)",
-                         .types = {DB_TEXT}, .isolation = CONTROL_SNAPSHOT, .is_read_only = true);
-static CONTROL_STATEMENT(cross_commit,
-                         .sql =
-                             "SELECT state, topics, records, duration_ms, reason, log_ids, "
-                             "partitions, end_offsets FROM "
-                             "pgcursus_internal.commit_srwv_transaction($1, $2, $3)",
-                         .types = {DB_TEXT, DB_TEXT, DB_INT4}, .isolation = CONTROL_READ_COMMITTED,
-                         .is_repeatable = true);
-enum commit_column {
-  COMMIT_STATE,
-  COMMIT_TOPICS,
-  COMMIT_RECORDS,
-  COMMIT_DURATION_MS,
-  COMMIT_REASON,
-  COMMIT_LOG_IDS,
-  COMMIT_PARTITIONS,
-  COMMIT_END_OFFSETS,
-};
-
-static CONTROL_STATEMENT(cross_abort, .sql = "SELECT pgcursus_internal.abort_srwv_transaction($1)",
-                         .types = {DB_TEXT}, .isolation = CONTROL_READ_COMMITTED,
-                         .is_repeatable = true);
-
-/* Maps the transaction state in column 0 to an error, unless it is `expected`. */
-static enum srwv_error cross_error(const PGresult *rows, const char *expected) {
-  struct slice state = db_get_bytes(rows, 0, 0);
-  if (PQgetisnull(rows, 0, 0)) return SRWV_CROSS_TOPIC_TXN_NOT_FOUND;
-  if (slice_equals_text(state, expected)) return SRWV_NONE;
-  if (slice_equals_text(state, "timed_out")) return SRWV_CROSS_TOPIC_TXN_TIMED_OUT;
-  if (slice_equals_text(state, "full")) return SRWV_CROSS_TOPIC_TXN_MAX_WRITES_EXCEEDED;
+/* Maps the transaction state to an error, unless it is `expected`. */
+static enum srwv_error cross_error(enum cross_topic_state state, enum cross_topic_state expected) {
+  if (state == expected) return SRWV_NONE;
+  if (state == CROSS_TOPIC_NOT_FOUND) return SRWV_CROSS_TOPIC_TXN_NOT_FOUND;
+  if (state == CROSS_TOPIC_TIMED_OUT) return SRWV_CROSS_TOPIC_TXN_TIMED_OUT;
+  if (state == CROSS_TOPIC_FULL) return SRWV_CROSS_TOPIC_TXN_MAX_WRITES_EXCEEDED;
   return SRWV_CROSS_TOPIC_TXN_INVALID_STATE;
 }
 
@@ -80,7 +37,7 @@ static void begin_on_done(struct request *request, const struct control_result *
     srwv_fail_with(call, result);
     return;
   }
-  response->transaction_id = db_get_bytes(result->rows, 0, 0);
+  response->transaction_id = cross_topic_begun(result);
   srwv_respond(call);
 }
 
@@ -89,9 +46,7 @@ void srwv_handle_cross_topic_txn_begin(struct srwv_call *call) {
   int64_t timeout_s = request->timeout_seconds > 0 ? request->timeout_seconds : DEFAULT_TIMEOUT_S;
   if (timeout_s > MAX_TIMEOUT_S) timeout_s = MAX_TIMEOUT_S;
   if (classic_name_is_valid(request->producer_id)) {
-    request_query(&call->request, &cross_begin,
-                  DB_VALUES(db_text(request->producer_id), db_number(timeout_s * 1000)),
-                  begin_on_done);
+    cross_topic_begin(&call->request, request->producer_id, timeout_s * 1000, begin_on_done);
   } else {
     srwv_fail(call, SRWV_INVALID_REQUEST,
               "invalid producer ID: expected at most 1000 bytes of UTF-8");
@@ -107,8 +62,8 @@ static void write_on_done(struct request *request, const struct control_result *
     srwv_fail_with(call, result);
     return;
   }
-  response->error_code = (uint16_t)cross_error(result->rows, "open");
-  response->pending_writes = db_get_int4(result->rows, 0, 1);
+  enum cross_topic_state state = cross_topic_written(result, &response->pending_writes);
+  response->error_code = (uint16_t)cross_error(state, CROSS_TOPIC_OPEN);
   srwv_respond(call);
 }
 
@@ -122,12 +77,8 @@ static void write_on_topic(struct srwv_call *call, struct topic *topic) {
     srwv_fail(call, error, "%s", reason);
     return;
   }
-  request_query(
-      &call->request, &cross_write,
-      DB_VALUES(db_text(request->transaction_id), db_number(topic->log_id),
-                db_number(request->partition), db_text(request->key), db_text(request->value),
-                db_number(MAX_WRITES), db_number(SRWV_MAX_PAYLOAD)),
-      write_on_done);
+  cross_topic_write(&call->request, request->transaction_id, topic->log_id, request->partition,
+                    request->key, request->value, SRWV_MAX_PAYLOAD, write_on_done);
   call->is_enqueued = true;
 }
 
@@ -168,26 +119,23 @@ static const char *commit_describe(enum srwv_error error) {
 static void commit_on_done(struct request *request, const struct control_result *result) {
   struct srwv_call *call = (struct srwv_call *)request;
   struct srwv_cross_topic_txn_commit_response *response = call->response;
-  const PGresult *rows = result->rows;
   if (result->status != CONTROL_OK) {
     commit_fail_with(call, result);
     return;
   }
-  if (!PQgetisnull(rows, 0, COMMIT_REASON)) {
-    commit_fail(call, SRWV_CROSS_TOPIC_TXN_COMMIT_FAILED, PQgetvalue(rows, 0, COMMIT_REASON));
+  const struct cross_topic_outcome outcome = cross_topic_finish_commit(request, result);
+  if (outcome.failure) {
+    commit_fail(call, SRWV_CROSS_TOPIC_TXN_COMMIT_FAILED, outcome.failure);
     return;
   }
-  enum srwv_error error = cross_error(rows, "committed");
+  enum srwv_error error = cross_error(outcome.state, CROSS_TOPIC_COMMITTED);
   if (error) {
     commit_fail(call, error, commit_describe(error));
     return;
   }
-  notify_end_offsets(call->front_end->notifier, db_get_bytes(rows, 0, COMMIT_LOG_IDS),
-                     db_get_bytes(rows, 0, COMMIT_PARTITIONS),
-                     db_get_bytes(rows, 0, COMMIT_END_OFFSETS), 0);
-  response->topics_written = db_get_int4(rows, 0, COMMIT_TOPICS);
-  response->messages_written = db_get_int4(rows, 0, COMMIT_RECORDS);
-  response->duration_ms = db_get_int8(rows, 0, COMMIT_DURATION_MS);
+  response->topics_written = outcome.topics;
+  response->messages_written = outcome.records;
+  response->duration_ms = outcome.duration_ms;
   srwv_respond(call);
 }
 
@@ -208,10 +156,7 @@ static void commit_on_topics(struct request *base) {
                             SLICE_PRINT(topic->name));
     }
   }
-  request_query(base, &cross_commit,
-                DB_VALUES(db_text(request->transaction_id), db_text(slice_text(denial)),
-                          db_number(call->config->min_insync_replicas)),
-                commit_on_done);
+  cross_topic_commit(base, request->transaction_id, denial, commit_on_done);
 }
 
 static void commit_on_names(struct request *request, const struct control_result *result) {
@@ -220,10 +165,9 @@ static void commit_on_names(struct request *request, const struct control_result
     commit_fail_with(call, result);
     return;
   }
-  srwv_begin_topics(call, USE_WRITE, PQntuples(result->rows));
-  for (unsigned i = 0; i < call->topics.count; i++) {
-    call->topics.items[i].name = db_get_bytes(result->rows, (int)i, 0);
-  }
+  const struct name_list names = cross_topic_topics(request, result);
+  srwv_begin_topics(call, USE_WRITE, (int32_t)names.count);
+  for (size_t i = 0; i < names.count; i++) call->topics.items[i].name = names.items[i];
   call->topics.on_done = commit_on_topics;
   topic_set_find(&call->topics);
 }
@@ -231,8 +175,7 @@ static void commit_on_names(struct request *request, const struct control_result
 void srwv_handle_cross_topic_txn_commit(struct srwv_call *call) {
   const struct srwv_cross_topic_txn_commit_request *request = call->body;
   if (cross_id_is_valid(request->transaction_id)) {
-    request_query(&call->request, &srwv_transaction_topics,
-                  DB_VALUES(db_text(request->transaction_id)), commit_on_names);
+    cross_topic_list_topics(&call->request, request->transaction_id, commit_on_names);
   } else {
     commit_fail(call, SRWV_CROSS_TOPIC_TXN_NOT_FOUND,
                 commit_describe(SRWV_CROSS_TOPIC_TXN_NOT_FOUND));
@@ -254,8 +197,7 @@ static void abort_on_done(struct request *request, const struct control_result *
 void srwv_handle_cross_topic_txn_abort(struct srwv_call *call) {
   const struct srwv_cross_topic_txn_abort_request *request = call->body;
   if (cross_id_is_valid(request->transaction_id)) {
-    request_query(&call->request, &cross_abort, DB_VALUES(db_text(request->transaction_id)),
-                  abort_on_done);
+    cross_topic_abort(&call->request, request->transaction_id, abort_on_done);
   } else {
     srwv_respond(call);
   }

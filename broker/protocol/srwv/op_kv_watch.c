@@ -7,9 +7,9 @@
 #include <sys/random.h>
 #include <utlist.h>
 
+#include "admin/buckets.h"
 #include "base/memory.h"
 #include "db/control.h"
-#include "db/values.h"
 #include "kv/watch.h"
 #include "log/wake.h"
 #include "net/budget.h"
@@ -127,17 +127,15 @@ static void watch_read(struct srwv_watch *watch) {
 /* Runs on a worker thread for large values, so it must not touch shared state. */
 static void watch_build(struct worker_job *job) {
   struct srwv_watch *watch = (struct srwv_watch *)((char *)job - offsetof(struct srwv_watch, job));
-  const PGresult *rows = watch->rows->rows;
-  for (int i = 0; i < PQntuples(rows); i++) {
-    if (db_is_null(rows, i, WATCH_OPERATION)) continue;
-    const struct srwv_kv_watch_event event = {
-        .watch_id = watch->id,
-        .bucket = slice_text(watch->bucket),
-        .key = db_get_bytes(rows, i, WATCH_KEY),
-        .value = db_get_bytes(rows, i, WATCH_VALUE),
-        .revision = db_get_int8(rows, i, WATCH_REVISION),
-        .created_ticks = srwv_ticks(db_get_int8(rows, i, WATCH_CREATED_AT) + DB_EPOCH_US),
-        .operation = (int8_t)db_get_int2(rows, i, WATCH_OPERATION)};
+  for (size_t i = 0; i < watch->rows->count; i++) {
+    const struct bucket_event *change = &watch->rows->events[i];
+    const struct srwv_kv_watch_event event = {.watch_id = watch->id,
+                                              .bucket = slice_text(watch->bucket),
+                                              .key = change->key,
+                                              .value = change->value,
+                                              .revision = change->revision,
+                                              .created_ticks = srwv_ticks(change->created_us),
+                                              .operation = (int8_t)change->operation};
     size_t start = srwv_frame_begin(&watch->frames);
     message_encode(&srwv_kv_watch_event_layout, 0, &event, &watch->frames);
     srwv_frame_finish(
@@ -163,7 +161,6 @@ static void watch_on_changes(struct bucket_query *query, enum control_status sta
                              struct bucket_rows *rows) {
   struct srwv_watch *watch =
       (struct srwv_watch *)((char *)query - offsetof(struct srwv_watch, query));
-  int count = rows ? PQntuples(rows->rows) : 0;
   watch->step = WATCH_SLEEPING; /* no longer reading; refined below */
   watch->rows = rows;
   if (watch->client == NULL) {
@@ -174,12 +171,12 @@ static void watch_on_changes(struct bucket_query *query, enum control_status sta
     watch_end(watch, false);
     return;
   }
-  if (status != CONTROL_OK || count == 0) {
+  if (status != CONTROL_OK || rows->last_revision < 0) {
     watch_sleep(watch, PAUSE_SECONDS);
     return;
   }
-  watch->query.after = db_get_int8(rows->rows, count - 1, WATCH_REVISION);
-  if (count == 1 && db_is_null(rows->rows, 0, WATCH_OPERATION)) {
+  watch->query.after = rows->last_revision;
+  if (rows->count == 0) {
     bucket_rows_release(rows);
     watch->rows = NULL;
     watch->step = WATCH_WAITING;
@@ -227,9 +224,6 @@ static void watch_on_event(struct client_push *push, enum push_event event) {
 
 /* ------------------------------------------------------------------ KvWatch */
 
-static CONTROL_STATEMENT(watch_start, .sql = "SELECT * FROM pgcursus_internal.watch_start($1)",
-                         .types = {DB_TEXT}, .isolation = CONTROL_SNAPSHOT, .is_read_only = true);
-
 static void watch_begin(struct srwv_call *call, int64_t bucket_id, int64_t revision) {
   const struct srwv_kv_watch_request *request = call->body;
   struct srwv_kv_watch_response *response = call->response;
@@ -257,7 +251,6 @@ static void watch_begin(struct srwv_call *call, int64_t bucket_id, int64_t revis
 
 /* The start revision is read before responding, so no later change is missed. */
 static void watch_on_start(struct request *request, const struct control_result *result) {
-  enum { BUCKET_ID, REVISION };
   struct srwv_call *call = (struct srwv_call *)request;
   struct srwv_kv_watch_response *response = call->response;
   struct srwv_watch *each;
@@ -278,8 +271,8 @@ static void watch_on_start(struct request *request, const struct control_result 
              sizeof response->watch_id) {
     srwv_fail(call, SRWV_UNKNOWN_ERROR, "could not generate a watch ID");
   } else {
-    watch_begin(call, db_get_int8(result->rows, 0, BUCKET_ID),
-                db_get_int8(result->rows, 0, REVISION));
+    const struct bucket_head head = buckets_head(result);
+    watch_begin(call, head.bucket_id, head.revision);
     srwv_respond(call);
   }
 }
@@ -287,5 +280,5 @@ static void watch_on_start(struct request *request, const struct control_result 
 void srwv_handle_kv_watch(struct srwv_call *call) {
   const struct srwv_kv_watch_request *request = call->body;
   if (!srwv_kv_check(call, request->bucket, request->key, ACL_READ)) return;
-  request_query(&call->request, &watch_start, DB_VALUES(db_text(request->bucket)), watch_on_start);
+  buckets_find_head(&call->request, request->bucket, watch_on_start);
 }

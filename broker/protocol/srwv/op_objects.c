@@ -3,9 +3,9 @@
  * one piece. */
 #include <ev.h>
 
+#include "admin/objects.h"
 #include "base/clock.h"
 #include "db/control.h"
-#include "db/values.h"
 #include "net/budget.h"
 #include "protocol/srwv/handlers.h"
 #include "protocol/srwv/srwv.h"
@@ -51,16 +51,6 @@ static void object_on_done(struct request *request, const struct control_result 
 
 /* ------------------------------------------------------ ObjCreateStore, ObjDeleteObject */
 
-static CONTROL_STATEMENT(create_object_store, .sql = "SELECT pgcursus.create_object_store($1)",
-                         .types = {DB_TEXT}, .isolation = CONTROL_READ_COMMITTED,
-                         .is_repeatable = true);
-/* Statements that change an object are exclusive on its name, which is therefore parameter 1. An
- * application may lock an object for a long time, and its waiters then occupy only one
- * connection. */
-static CONTROL_STATEMENT(delete_object, .sql = "SELECT pgcursus_internal.delete_object($2, $1)",
-                         .types = {DB_TEXT, DB_TEXT}, .isolation = CONTROL_READ_COMMITTED,
-                         .is_exclusive = true);
-
 void srwv_handle_obj_create_store(struct srwv_call *call) {
   const struct srwv_obj_create_store_request *request = call->body;
   struct srwv_obj_create_store_response *response = call->response;
@@ -70,32 +60,16 @@ void srwv_handle_obj_create_store(struct srwv_call *call) {
     return;
   }
   response->store = request->store;
-  request_query(&call->request, &create_object_store, DB_VALUES(db_text(request->store)),
-                object_on_done);
+  objects_create_store(&call->request, request->store, object_on_done);
 }
 
 void srwv_handle_obj_delete_object(struct srwv_call *call) {
   const struct srwv_obj_delete_object_request *request = call->body;
   if (!object_check(call, request->store, request->name, ACL_WRITE)) return;
-  request_query(&call->request, &delete_object,
-                DB_VALUES(db_text(request->name), db_text(request->store)), object_on_done);
+  objects_delete(&call->request, request->store, request->name, object_on_done);
 }
 
 /* ------------------------------------------------------------------ ObjPutObject */
-
-static CONTROL_STATEMENT(put_object, .sql = "SELECT pgcursus_internal.put_object($2, $1, $3, $4)",
-                         .types = {DB_TEXT, DB_TEXT, DB_TEXT, DB_BYTEA},
-                         .isolation = CONTROL_READ_COMMITTED, .is_exclusive = true);
-static CONTROL_STATEMENT(begin_object, .sql = "SELECT pgcursus_internal.begin_object($1, $2, $3)",
-                         .types = {DB_TEXT, DB_TEXT, DB_TEXT}, .isolation = CONTROL_READ_COMMITTED,
-                         .is_repeatable = true); /* abandoned uploads are cleaned up */
-static CONTROL_STATEMENT(append_to_object,
-                         .sql = "SELECT pgcursus_internal.append_to_object($1, $2, $3)",
-                         .types = {DB_INT8, DB_INT8, DB_BYTEA}, .isolation = CONTROL_READ_COMMITTED,
-                         .is_repeatable = true);
-static CONTROL_STATEMENT(finish_object, .sql = "SELECT pgcursus_internal.finish_object($2, $3)",
-                         .types = {DB_TEXT, DB_INT8, DB_INT8}, .isolation = CONTROL_READ_COMMITTED,
-                         .is_repeatable = true, .is_exclusive = true);
 
 struct object_put {
   int64_t object_id;
@@ -112,12 +86,12 @@ static void object_put_on_finished(struct request *base, const struct control_re
     srwv_fail_with(call, result);
     return;
   }
-  *response = (struct srwv_obj_info_response){
-      .name = request->name,
-      .size = (int64_t)request->data.length,
-      .chunks = object_chunks((int64_t)request->data.length),
-      .content_type = request->content_type,
-      .created_ticks = srwv_ticks(db_get_int8(result->rows, 0, 0) + DB_EPOCH_US)};
+  *response =
+      (struct srwv_obj_info_response){.name = request->name,
+                                      .size = (int64_t)request->data.length,
+                                      .chunks = object_chunks((int64_t)request->data.length),
+                                      .content_type = request->content_type,
+                                      .created_ticks = srwv_ticks(objects_created_us(result))};
   srwv_respond(call);
 }
 
@@ -128,7 +102,7 @@ static void object_put_on_piece(struct request *request, const struct control_re
     srwv_fail_with(call, result);
     return;
   }
-  put->position = (size_t)db_get_int8(result->rows, 0, 0);
+  put->position = objects_uploaded_bytes(result);
   object_put_continue(call);
 }
 
@@ -137,18 +111,13 @@ static void object_put_continue(struct srwv_call *call) {
   const struct object_put *put = call->state;
   size_t left = request->data.length - put->position;
   if (left == 0) {
-    request_query(&call->request, &finish_object,
-                  DB_VALUES(db_text(request->name), db_number(put->object_id),
-                            db_number((int64_t)put->position)),
-                  object_put_on_finished);
+    objects_finish_upload(&call->request, request->name, put->object_id, put->position,
+                          object_put_on_finished);
     return;
   }
   struct slice piece =
       slice_of(request->data.data + put->position, left < PIECE_BYTES ? left : PIECE_BYTES);
-  request_query(
-      &call->request, &append_to_object,
-      DB_VALUES(db_number(put->object_id), db_number((int64_t)put->position), db_text(piece)),
-      object_put_on_piece);
+  objects_upload(&call->request, put->object_id, put->position, piece, object_put_on_piece);
 }
 
 static void object_put_on_begun(struct request *request, const struct control_result *result) {
@@ -158,7 +127,7 @@ static void object_put_on_begun(struct request *request, const struct control_re
     return;
   }
   struct object_put *put = arena_allocate_zeroed(&call->arena, sizeof *put);
-  put->object_id = db_get_int8(result->rows, 0, 0);
+  put->object_id = objects_upload_id(result);
   call->state = put;
   object_put_continue(call);
 }
@@ -172,27 +141,15 @@ void srwv_handle_obj_put_object(struct srwv_call *call) {
     srwv_fail(call, SRWV_MESSAGE_TOO_LARGE, "object of %zu bytes is too large for a response frame",
               request->data.length);
   } else if (request->data.length <= PIECE_BYTES) {
-    request_query(&call->request, &put_object,
-                  DB_VALUES(db_text(request->name), db_text(request->store),
-                            db_text(request->content_type), db_text(request->data)),
-                  object_put_on_finished);
+    objects_put(&call->request, request->store, request->name, request->content_type, request->data,
+                object_put_on_finished);
   } else {
-    request_query(
-        &call->request, &begin_object,
-        DB_VALUES(db_text(request->store), db_text(request->name), db_text(request->content_type)),
-        object_put_on_begun);
+    objects_begin_upload(&call->request, request->store, request->name, request->content_type,
+                         object_put_on_begun);
   }
 }
 
 /* ------------------------------------------------------------------ ObjGetObjectInfo */
-
-static CONTROL_STATEMENT(find_object,
-                         .sql =
-                             "SELECT object_id, byte_count, content_type, created_at FROM "
-                             "pgcursus_internal.find_object($1, $2)",
-                         .types = {DB_TEXT, DB_TEXT}, .isolation = CONTROL_SNAPSHOT,
-                         .is_read_only = true);
-enum find_object_column { FOUND_ID, FOUND_BYTES, FOUND_TYPE, FOUND_CREATED_AT };
 
 static void object_on_info(struct request *base, const struct control_result *result) {
   struct srwv_call *call = (struct srwv_call *)base;
@@ -202,20 +159,19 @@ static void object_on_info(struct request *base, const struct control_result *re
     srwv_fail_with(call, result);
     return;
   }
-  *response = (struct srwv_obj_info_response){
-      .name = request->name,
-      .size = db_get_int8(result->rows, 0, FOUND_BYTES),
-      .chunks = object_chunks(db_get_int8(result->rows, 0, FOUND_BYTES)),
-      .content_type = db_get_bytes(result->rows, 0, FOUND_TYPE),
-      .created_ticks = srwv_ticks(db_get_int8(result->rows, 0, FOUND_CREATED_AT) + DB_EPOCH_US)};
+  const struct object_info info = objects_found(result);
+  *response = (struct srwv_obj_info_response){.name = request->name,
+                                              .size = info.bytes,
+                                              .chunks = object_chunks(info.bytes),
+                                              .content_type = info.content_type,
+                                              .created_ticks = srwv_ticks(info.created_us)};
   srwv_respond(call);
 }
 
 void srwv_handle_obj_get_object_info(struct srwv_call *call) {
   const struct srwv_obj_get_object_info_request *request = call->body;
   if (!object_check(call, request->store, request->name, ACL_READ)) return;
-  request_query(&call->request, &find_object,
-                DB_VALUES(db_text(request->store), db_text(request->name)), object_on_info);
+  objects_find(&call->request, request->store, request->name, object_on_info);
 }
 
 /* ------------------------------------------------------------------ ObjGetObject */
@@ -225,11 +181,6 @@ void srwv_handle_obj_get_object_info(struct srwv_call *call) {
 /* A read restarts if the object disappears. Replaced objects are kept for a minute, so only very
  * slow reads restart. */
 #define MAX_READ_ATTEMPTS 3
-
-static CONTROL_STATEMENT(read_object,
-                         .sql = "SELECT * FROM pgcursus_internal.read_object($1, $2, $3)",
-                         .types = {DB_INT8, DB_INT8, DB_INT4}, .isolation = CONTROL_SNAPSHOT,
-                         .is_read_only = true);
 
 struct object_get {
   ev_timer timer;
@@ -266,12 +217,13 @@ static void object_get_on_piece(struct request *request, const struct control_re
   struct srwv_call *call = (struct srwv_call *)request;
   if (result->status != CONTROL_OK) {
     srwv_fail_with(call, result);
-  } else if (PQntuples(result->rows) == 0) {
+    return;
+  }
+  const struct name_list chunks = objects_chunks(request, result);
+  if (chunks.count == 0) {
     object_get_begin(call); /* replaced or deleted meanwhile */
   } else {
-    for (int i = 0; i < PQntuples(result->rows); i++) {
-      object_get_add(call, db_get_bytes(result->rows, i, 0));
-    }
+    for (size_t i = 0; i < chunks.count; i++) object_get_add(call, chunks.items[i]);
     object_get_read(call);
   }
 }
@@ -284,10 +236,7 @@ static void object_get_read(struct srwv_call *call) {
     srwv_respond_large(call, (size_t)response->size);
     return;
   }
-  request_query(
-      &call->request, &read_object,
-      DB_VALUES(db_number(get->object_id), db_number(get->position), db_number(PIECE_CHUNKS)),
-      object_get_on_piece);
+  objects_read(&call->request, get->object_id, get->position, PIECE_CHUNKS, object_get_on_piece);
 }
 
 /* Reserves twice the object's size, for the rows and the response. Waits for memory only while
@@ -326,20 +275,20 @@ static void object_get_on_found(struct request *base, const struct control_resul
     srwv_fail_with(call, result);
     return;
   }
-  int64_t size = db_get_int8(result->rows, 0, FOUND_BYTES);
+  const struct object_info info = objects_found(result);
+  int64_t size = info.bytes;
   if (size > SRWV_MAX_PAYLOAD - INFO_ROOM) {
     srwv_fail(call, SRWV_MESSAGE_TOO_LARGE,
               "object \"%.*s\" of %lld bytes is too large for a frame; use object_parts() in SQL",
               SLICE_PRINT(request->name), (long long)size);
     return;
   }
-  *response = (struct srwv_obj_get_object_response){
-      .name = request->name,
-      .size = size,
-      .chunks = object_chunks(size),
-      .content_type = db_get_bytes(result->rows, 0, FOUND_TYPE),
-      .created_ticks = srwv_ticks(db_get_int8(result->rows, 0, FOUND_CREATED_AT) + DB_EPOCH_US)};
-  get->object_id = db_get_int8(result->rows, 0, FOUND_ID);
+  *response = (struct srwv_obj_get_object_response){.name = request->name,
+                                                    .size = size,
+                                                    .chunks = object_chunks(size),
+                                                    .content_type = info.content_type,
+                                                    .created_ticks = srwv_ticks(info.created_us)};
+  get->object_id = info.id;
   get->position = get->piece_count = 0;
   object_get_take_memory(call);
 }
@@ -352,8 +301,7 @@ static void object_get_begin(struct srwv_call *call) {
               SLICE_PRINT(request->name));
     return;
   }
-  request_query(&call->request, &find_object,
-                DB_VALUES(db_text(request->store), db_text(request->name)), object_get_on_found);
+  objects_find(&call->request, request->store, request->name, object_get_on_found);
 }
 
 void srwv_handle_obj_get_object(struct srwv_call *call) {
@@ -369,14 +317,7 @@ void srwv_handle_obj_get_object(struct srwv_call *call) {
 
 /* ------------------------------------------------------------------ ObjListObjects */
 
-static CONTROL_STATEMENT(
-    list_objects,
-    .sql =
-        "SELECT name, byte_count, content_type, created_at FROM pgcursus_internal.list_objects($1)",
-    .types = {DB_TEXT}, .isolation = CONTROL_SNAPSHOT, .is_read_only = true, .is_exclusive = true);
-
 static void list_objects_on_done(struct request *request, const struct control_result *result) {
-  enum { NAME, BYTES, TYPE, CREATED_AT };
   struct srwv_call *call = (struct srwv_call *)request;
   struct srwv_obj_list_objects_response *response = call->response;
   if (result->status != CONTROL_OK) {
@@ -384,16 +325,18 @@ static void list_objects_on_done(struct request *request, const struct control_r
     return;
   }
   size_t bytes = 0;
-  SRWV_ARRAY(call, response->objects, obj_list_objects_response_objects, PQntuples(result->rows));
-  for (int i = 0; i < response->objects.count; i++) {
-    int64_t size = db_get_int8(result->rows, i, BYTES);
+  const struct object_infos objects = objects_listed(request, result);
+  SRWV_ARRAY(call, response->objects, obj_list_objects_response_objects, objects.count);
+  for (size_t i = 0; i < objects.count; i++) {
+    const struct object_info info = objects.items[i];
+    int64_t size = info.bytes;
     struct srwv_obj_list_objects_response_objects *object = &response->objects.items[i];
     *object = (struct srwv_obj_list_objects_response_objects){
-        .name = db_get_bytes(result->rows, i, NAME),
+        .name = info.name,
         .size = size,
         .chunks = object_chunks(size),
-        .content_type = db_get_bytes(result->rows, i, TYPE),
-        .created_ticks = srwv_ticks(db_get_int8(result->rows, i, CREATED_AT) + DB_EPOCH_US)};
+        .content_type = info.content_type,
+        .created_ticks = srwv_ticks(info.created_us)};
     bytes += 25 + object->name.length + object->content_type.length;
   }
   srwv_respond_large(call, bytes);
@@ -402,6 +345,5 @@ static void list_objects_on_done(struct request *request, const struct control_r
 void srwv_handle_obj_list_objects(struct srwv_call *call) {
   const struct srwv_obj_list_objects_request *request = call->body;
   if (!object_check(call, request->store, slice_text("any"), ACL_READ)) return;
-  request_query(&call->request, &list_objects, DB_VALUES(db_text(request->store)),
-                list_objects_on_done);
+  objects_list(&call->request, request->store, list_objects_on_done);
 }

@@ -1,21 +1,14 @@
 /* Client quotas (SRWV specification, section 11), on top of auth/quotas.h. The protocol's global
  * limit maps to the default user quota. */
+#include "admin/client_quotas.h"
 #include "base/clock.h"
 #include "base/text.h"
 #include "db/control.h"
 #include "protocol/srwv/handlers.h"
 #include "protocol/srwv/srwv.h"
 
-static CONTROL_STATEMENT(quota_config,
-                         .sql =
-                             "SELECT is_enforced, producer_byte_rate, consumer_byte_rate FROM "
-                             "pgcursus_internal.quota_config()",
-                         .is_read_only = true);
-static CONTROL_STATEMENT(set_quota_config, .sql = "SELECT pgcursus.set_quota_config($1, $2::jsonb)",
-                         .types = {DB_BOOL, DB_TEXT}, .is_repeatable = true);
-
 /* Unlimited. In the short form of SetQuotaConfig: unchanged. */
-#define NO_RATE (-1)
+#define NO_RATE QUOTA_UNLIMITED
 
 /* Calls `on_done` once this broker has reloaded the quotas. */
 static void quotas_wait(struct srwv_call *call, void (*on_done)(struct srwv_call *call)) {
@@ -31,16 +24,16 @@ static void config_on_row(struct request *request, const struct control_result *
     srwv_fail_with(call, result);
     return;
   }
-  const PGresult *row = result->rows;
-  response->enabled = db_get_bool(row, 0, 0);
-  response->produce_rate_limit = db_is_null(row, 0, 1) ? NO_RATE : db_get_int8(row, 0, 1);
-  response->fetch_rate_limit = db_is_null(row, 0, 2) ? NO_RATE : db_get_int8(row, 0, 2);
+  const struct quota_defaults defaults = client_quotas_defaults(result);
+  response->enabled = defaults.is_enforced;
+  response->produce_rate_limit = defaults.rates.producer;
+  response->fetch_rate_limit = defaults.rates.consumer;
   response->request_rate_limit = NO_RATE;
   srwv_respond(call);
 }
 
 void srwv_handle_get_quota_config(struct srwv_call *call) {
-  request_query(&call->request, &quota_config, NULL, config_on_row);
+  client_quotas_get_defaults(&call->request, config_on_row);
 }
 
 /* ------------------------------------------------------------------ SetQuotaConfig */
@@ -52,12 +45,6 @@ static void config_on_set(struct request *request, const struct control_result *
     return;
   }
   quotas_wait(call, srwv_respond);
-}
-
-/* Formats a JSON object member, with null for NO_RATE. */
-static const char *config_member(struct srwv_call *call, const char *name, int64_t rate) {
-  return rate == NO_RATE ? arena_format(&call->arena, "\"%s\":null", name)
-                         : arena_format(&call->arena, "\"%s\":%lld", name, (long long)rate);
 }
 
 /* The request has two forms, distinguished by length. In the long form, NO_RATE removes a limit,
@@ -78,14 +65,10 @@ void srwv_handle_set_quota_config(struct srwv_call *call) {
               "byte rates must be positive or -1, and request rate limits are not supported");
     return;
   }
-  bool sets_sent = is_long || sent != NO_RATE, sets_fetched = is_long || fetched != NO_RATE;
-  const char *rates = arena_format(
-      &call->arena, "{%s%s%s}", sets_sent ? config_member(call, "producer_byte_rate", sent) : "",
-      sets_sent && sets_fetched ? "," : "",
-      sets_fetched ? config_member(call, "consumer_byte_rate", fetched) : "");
-  request_query(&call->request, &set_quota_config,
-                DB_VALUES(db_number_if(enabled >= 0, enabled), db_text(slice_text(rates))),
-                config_on_set);
+  const struct quota_rates rates = {
+      .producer = is_long || sent != NO_RATE ? sent : QUOTA_UNCHANGED,
+      .consumer = is_long || fetched != NO_RATE ? fetched : QUOTA_UNCHANGED};
+  client_quotas_set_defaults(&call->request, enabled, rates, config_on_set);
 }
 
 /* ------------------------------------------------------------------ clients */

@@ -4,10 +4,10 @@
 #include <strings.h>
 
 #include "base/text.h"
-#include "db/array.h"
 #include "protocol/srwv/handlers.h"
 #include "protocol/srwv/srwv.h"
 #include "registry/registry.h"
+#include "registry/subjects.h"
 
 /* ------------------------------------------------------------------ common helpers */
 
@@ -67,10 +67,10 @@ static void list_on_rows(struct request *request, const struct control_result *r
   struct srwv_call *call = schema_call(request, result);
   if (call == NULL) return;
   struct srwv_list_subjects_response *response = call->response;
-  size_t rows = (size_t)PQntuples(result->rows);
-  response->subjects.items = arena_allocate(&call->arena, (rows + 1) * sizeof(struct slice));
-  for (size_t i = 0; i < rows; i++) {
-    struct slice subject = db_get_bytes(result->rows, (int)i, 0);
+  const struct name_list subjects = subjects_listed(request, result);
+  response->subjects.items = subjects.items; /* filtered in place */
+  for (size_t i = 0; i < subjects.count; i++) {
+    struct slice subject = subjects.items[i];
     if (!registry_allows(request, subject, ACL_DESCRIBE)) continue;
     response->subjects.items[response->subjects.count++] = subject;
   }
@@ -79,35 +79,24 @@ static void list_on_rows(struct request *request, const struct control_result *r
 
 void srwv_handle_list_subjects(struct srwv_call *call) {
   const struct srwv_list_subjects_request *request = call->body;
-  request_query(
-      &call->request, &list_subjects,
-      DB_VALUES(db_text(slice_text("")), db_number(request->include_deleted), db_number(false)),
-      list_on_rows);
-}
-
-/* Reads version numbers from column 0. */
-static void schema_read_versions(struct srwv_call *call, const PGresult *rows, int32_t **versions,
-                                 int32_t *count) {
-  *count = PQntuples(rows);
-  *versions = arena_allocate(&call->arena, ((size_t)*count + 1) * sizeof **versions);
-  for (int i = 0; i < *count; i++) (*versions)[i] = db_get_int4(rows, i, 0);
+  subjects_list(&call->request, request->include_deleted, list_on_rows);
 }
 
 static void versions_on_rows(struct request *request, const struct control_result *result) {
   struct srwv_call *call = schema_call(request, result);
   if (call == NULL) return;
   struct srwv_get_subject_versions_response *response = call->response;
-  schema_read_versions(call, result->rows, &response->versions.items, &response->versions.count);
+  const struct version_list versions = subjects_versions(request, result);
+  response->versions.items = versions.items;
+  response->versions.count = (int32_t)versions.count;
   srwv_respond(call);
 }
 
 void srwv_handle_get_subject_versions(struct srwv_call *call) {
   const struct srwv_get_subject_versions_request *request = call->body;
   if (!schema_check(call, request->subject, ACL_DESCRIBE)) return;
-  request_query(
-      &call->request, &list_subject_versions,
-      DB_VALUES(db_text(request->subject), db_number(request->include_deleted), db_number(false)),
-      versions_on_rows);
+  subjects_list_versions(&call->request, request->subject, request->include_deleted,
+                         versions_on_rows);
 }
 
 /* ------------------------------------------------------------------ schemas */
@@ -150,21 +139,24 @@ static void schema_show_references(struct srwv_call *call, struct slice text) {
   json_object_put(list);
 }
 
-/* Completes and sends the response. SRWV strings are limited to INT16_MAX bytes. */
-static void schema_respond(struct srwv_call *call, struct slice type, struct slice text,
-                           struct slice refers_to) {
+/* Sends the response. SRWV strings are limited to INT16_MAX bytes. */
+static void schema_respond(struct srwv_call *call, const struct subject_schema *schema) {
   struct srwv_get_schema_by_id_response *response = call->response;
   enum schema_type found = SCHEMA_AVRO;
+  struct slice text = schema->text;
+  response->id = schema->id;
+  response->subject = schema->subject;
+  response->version = schema->version;
   if (text.length > INT16_MAX) {
     srwv_fail(call, SRWV_MESSAGE_TOO_LARGE,
               "schema of %zu bytes exceeds the SRWV limit of %d; fetch it over HTTP", text.length,
               INT16_MAX);
     return;
   }
-  schema_type_find(type, &found);
+  schema_type_find(schema->type, &found);
   response->schema_type = (int8_t)found;
   response->schema = text;
-  schema_show_references(call, refers_to);
+  schema_show_references(call, schema->references);
   srwv_respond(call);
 }
 
@@ -173,92 +165,68 @@ static void by_id_on_row(struct request *request, const struct control_result *r
   struct srwv_call *call = schema_call(request, result);
   if (call == NULL) return;
   const struct srwv_get_schema_by_id_request *requested = call->body;
-  struct srwv_get_schema_by_id_response *response = call->response;
-  struct cursor subjects, versions;
-  uint32_t count = db_array_open(&subjects, db_get_bytes(result->rows, 0, BY_ID_SUBJECTS));
-  db_array_open(&versions, db_get_bytes(result->rows, 0, BY_ID_VERSIONS));
-  for (; count > 0; count--) {
-    response->subject = db_array_next(&subjects);
-    response->version = db_array_next_int4(&versions);
-    if (registry_allows(request, response->subject, ACL_DESCRIBE)) break;
-  }
-  if (count == 0) {
+  struct subject_schema schema;
+  if (!subjects_schema_of_id(request, result, &schema)) {
     srwv_fail(call, SRWV_AUTHORIZATION_FAILED, "permission denied for schema %d",
               requested->schema_id);
     return;
   }
-  response->id = requested->schema_id;
-  schema_respond(call, db_get_bytes(result->rows, 0, BY_ID_TYPE),
-                 db_get_bytes(result->rows, 0, BY_ID_TEXT),
-                 db_get_bytes(result->rows, 0, BY_ID_REFERS_TO));
+  schema_respond(call, &schema);
 }
 
 void srwv_handle_get_schema_by_id(struct srwv_call *call) {
   const struct srwv_get_schema_by_id_request *request = call->body;
-  request_query(&call->request, &schema_of_id,
-                DB_VALUES(db_number(request->schema_id), db_number(true)), by_id_on_row);
+  subjects_find_id(&call->request, request->schema_id, by_id_on_row);
 }
 
 static void by_version_on_row(struct request *request, const struct control_result *result) {
   struct srwv_call *call = schema_call(request, result);
   if (call == NULL) return;
   const struct srwv_get_schema_by_version_request *requested = call->body;
-  struct srwv_get_schema_by_id_response *response = call->response;
-  response->id = db_get_int4(result->rows, 0, SCHEMA_ID);
-  response->subject = requested->subject;
-  response->version = db_get_int4(result->rows, 0, SCHEMA_VERSION);
-  schema_respond(call, db_get_bytes(result->rows, 0, SCHEMA_TYPE),
-                 db_get_bytes(result->rows, 0, SCHEMA_TEXT),
-                 db_get_bytes(result->rows, 0, SCHEMA_REFERS_TO));
+  struct subject_schema schema = subjects_schema_of_version(result);
+  schema.subject = requested->subject;
+  schema_respond(call, &schema);
 }
 
 void srwv_handle_get_schema_by_version(struct srwv_call *call) {
   const struct srwv_get_schema_by_version_request *request = call->body;
   if (!schema_check(call, request->subject, ACL_DESCRIBE)) return;
-  request_query(
-      &call->request, &find_schema,
-      DB_VALUES(db_text(request->subject), db_number(request->version), DB_NULL, db_number(false)),
-      by_version_on_row);
+  subjects_find_version(&call->request, request->subject, request->version, by_version_on_row);
 }
 
 /* ------------------------------------------------------------------ deleting */
-
-/* A permanent delete does not require a prior soft delete. */
-static void schema_delete(struct srwv_call *call, struct slice subject, struct db_value version,
-                          bool is_permanent,
-                          void (*on_done)(struct request *, const struct control_result *)) {
-  if (!schema_check(call, subject, ACL_DELETE)) return;
-  request_query(&call->request, &delete_subject_versions,
-                DB_VALUES(db_text(subject), version, db_number(is_permanent), db_number(true)),
-                on_done);
-}
 
 static void delete_subject_on_done(struct request *request, const struct control_result *result) {
   struct srwv_call *call = schema_call(request, result);
   if (call == NULL) return;
   struct srwv_delete_subject_response *response = call->response;
-  schema_read_versions(call, result->rows, &response->deleted_versions.items,
-                       &response->deleted_versions.count);
+  const struct version_list versions = subjects_versions(request, result);
+  response->deleted_versions.items = versions.items;
+  response->deleted_versions.count = (int32_t)versions.count;
   srwv_respond(call);
 }
 
 void srwv_handle_delete_subject(struct srwv_call *call) {
   const struct srwv_delete_subject_request *request = call->body;
-  schema_delete(call, request->subject, DB_NULL, request->permanent, delete_subject_on_done);
+  if (!schema_check(call, request->subject, ACL_DELETE)) return;
+  subjects_delete(&call->request, request->subject, NULL, request->permanent,
+                  delete_subject_on_done);
 }
 
 static void delete_version_on_done(struct request *request, const struct control_result *result) {
   struct srwv_call *call = schema_call(request, result);
   if (call == NULL) return;
   struct srwv_delete_schema_version_response *response = call->response;
-  response->deleted_version = db_get_int4(result->rows, 0, 0);
+  const struct version_list versions = subjects_versions(request, result);
+  response->deleted_version = versions.count ? versions.items[0] : 0;
   srwv_respond(call);
 }
 
 void srwv_handle_delete_schema_version(struct srwv_call *call) {
   const struct srwv_delete_schema_version_request *request = call->body;
-  schema_delete(call, request->subject, db_number(request->version), request->permanent,
-                delete_version_on_done);
+  if (!schema_check(call, request->subject, ACL_DELETE)) return;
+  subjects_delete(&call->request, request->subject, &request->version, request->permanent,
+                  delete_version_on_done);
 }
 
 /* ------------------------------------------------------------------ compatibility */
@@ -306,8 +274,7 @@ static void config_on_row(struct request *request, const struct control_result *
   if (call == NULL) return;
   const struct srwv_get_compatibility_config_request *requested = call->body;
   struct srwv_get_compatibility_config_response *response = call->response;
-  response->compatibility =
-      compatibility_for_client(call, db_get_bytes(result->rows, 0, SETTINGS_COMPATIBILITY));
+  response->compatibility = compatibility_for_client(call, subjects_compatibility(result));
   response->is_global = requested->subject.length == 0;
   srwv_respond(call);
 }
@@ -316,7 +283,7 @@ void srwv_handle_get_compatibility_config(struct srwv_call *call) {
   const struct srwv_get_compatibility_config_request *request = call->body;
   struct slice subject = request->subject.length ? request->subject : slice_text("");
   if (subject.length && !schema_check(call, subject, ACL_DESCRIBE)) return;
-  request_query(&call->request, &read_subject_settings, DB_VALUES(db_text(subject)), config_on_row);
+  subjects_get_compatibility(&call->request, subject, config_on_row);
 }
 
 static void set_config_on_done(struct request *request, const struct control_result *result) {
@@ -338,9 +305,7 @@ void srwv_handle_set_compatibility_config(struct srwv_call *call) {
     return;
   }
   response->compatibility = compatibility_for_client(call, slice_text(word));
-  const char *settings = arena_format(&call->arena, "{\"compatibility\": \"%s\"}", word);
-  request_query(&call->request, &set_subject_settings,
-                DB_VALUES(db_text(subject), db_text(slice_text(settings))), set_config_on_done);
+  subjects_set_compatibility(&call->request, subject, word, set_config_on_done);
 }
 
 void srwv_handle_get_schema_types(struct srwv_call *call) {

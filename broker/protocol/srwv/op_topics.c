@@ -1,12 +1,13 @@
 /* CreateTopic, DeleteTopic, ListTopics, DescribeTopic, CreatePartitions and DeleteRecords (SRWV
  * specification, section 9). */
+#include "admin/partition_logs.h"
+#include "admin/topic_admin.h"
 #include "db/control.h"
 #include "protocol/srwv/configs.h"
 #include "protocol/srwv/handlers.h"
 #include "protocol/srwv/srwv.h"
 #include "server/brokers.h"
 #include "server/create_topic.h"
-#include "topic/partitions.h"
 
 static void topic_on_changed(struct request *request, const struct control_result *result) {
   struct srwv_call *call = (struct srwv_call *)request;
@@ -52,8 +53,7 @@ static void delete_on_done(struct request *request, const struct control_result 
 }
 
 static void delete_on_topic(struct srwv_call *call, struct topic *topic) {
-  request_query(&call->request, &topic_delete,
-                DB_VALUES(db_text(slice_text(topic->name)), db_number(false)), delete_on_done);
+  topic_admin_delete(&call->request, slice_text(topic->name), delete_on_done);
 }
 
 void srwv_handle_delete_topic(struct srwv_call *call) {
@@ -102,15 +102,16 @@ static void describe_on_bounds(struct request *request, const struct control_res
   for (int32_t i = 0; i < topic->partition_count; i++) {
     struct srwv_describe_topic_response_partitions *row = &response->partitions.items[i];
     const struct broker *leader = brokers_leader(brokers, topic, i);
+    const struct log_offsets log = partition_logs_offsets(result, (size_t)i);
     row->partition = i;
     row->leader = leader->number;
-    row->leader_epoch = db_get_int4(result->rows, i, BOUNDS_LEADER_EPOCH);
+    row->leader_epoch = log.leader_epoch;
     row->replicas.count = brokers_list_replicas(request, brokers, leader, topic->replication_factor,
                                                 &row->replicas.items);
     row->isr.items = row->replicas.items;
     row->isr.count = row->replicas.count;
-    row->high_watermark = db_get_int8(result->rows, i, BOUNDS_STABLE);
-    row->log_start_offset = db_get_int8(result->rows, i, BOUNDS_EARLIEST);
+    row->high_watermark = log.last_stable_offset;
+    row->log_start_offset = log.log_start_offset;
   }
   srwv_respond(call);
 }
@@ -118,12 +119,10 @@ static void describe_on_bounds(struct request *request, const struct control_res
 static void describe_on_topic(struct srwv_call *call, struct topic *topic) {
   size_t count = (size_t)topic->partition_count;
   struct partition_query *queries = arena_allocate(&call->arena, count * sizeof *queries);
-  struct db_value values[PARTITION_QUERY_VALUES];
   for (size_t i = 0; i < count; i++) {
     queries[i] = (struct partition_query){topic->log_id, (int32_t)i, NO_NUMBER};
   }
-  partition_queries_encode(queries, count, &call->arena, values);
-  request_query(&call->request, &partition_bounds, values, describe_on_bounds);
+  partition_logs_find_offsets(&call->request, queries, count, describe_on_bounds);
 }
 
 void srwv_handle_describe_topic(struct srwv_call *call) {
@@ -135,11 +134,8 @@ void srwv_handle_describe_topic(struct srwv_call *call) {
 
 static void partitions_on_topic(struct srwv_call *call, struct topic *topic) {
   const struct srwv_create_partitions_request *request = call->body;
-  request_query(&call->request, &topic_add_partitions,
-                DB_VALUES(db_text(slice_text(topic->name)), db_number(request->total_partitions),
-                          db_number(false), db_number(call->config->max_partitions_per_topic),
-                          db_number(call->config->max_partitions)),
-                delete_on_done);
+  topic_admin_add_partitions(&call->request, slice_text(topic->name), request->total_partitions,
+                             false, delete_on_done);
 }
 
 void srwv_handle_create_partitions(struct srwv_call *call) {
@@ -160,12 +156,15 @@ static void trim_on_done(struct request *base, const struct control_result *resu
   struct srwv_delete_records_response *response = call->response;
   if (result->status != CONTROL_OK) {
     srwv_fail_with(call, result);
-  } else if (db_get_bool(result->rows, 0, TRIM_IS_BEYOND)) {
+    return;
+  }
+  const struct log_trim trimmed = partition_logs_trimmed(result, 0);
+  if (trimmed.is_beyond) {
     trim_query(call, TRIM_ALL);
   } else {
     response->topic = request->topic;
     response->partition = request->partition;
-    response->low_watermark = db_get_int8(result->rows, 0, TRIM_EARLIEST);
+    response->low_watermark = trimmed.log_start_offset;
     srwv_respond(call);
   }
 }
@@ -173,10 +172,8 @@ static void trim_on_done(struct request *base, const struct control_result *resu
 static void trim_query(struct srwv_call *call, int64_t before_offset) {
   const struct srwv_delete_records_request *request = call->body;
   int64_t log_id = call->topics.items->topic->log_id;
-  struct db_value values[PARTITION_QUERY_VALUES];
-  partition_queries_encode(&(struct partition_query){log_id, request->partition, before_offset}, 1,
-                           &call->arena, values);
-  request_query(&call->request, &partition_trim, values, trim_on_done);
+  const struct partition_query query = {log_id, request->partition, before_offset};
+  partition_logs_trim(&call->request, &query, 1, trim_on_done);
 }
 
 static void trim_on_topic(struct srwv_call *call, struct topic *topic) {

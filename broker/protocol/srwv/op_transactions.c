@@ -10,10 +10,10 @@
  * that change a binding run alone on their connection (opcodes.c). */
 #include <stdlib.h>
 
+#include "admin/transaction_views.h"
 #include "base/memory.h"
 #include "coordinator/offset_commit.h"
 #include "coordinator/transaction.h"
-#include "db/array.h"
 #include "db/error_code.h"
 #include "protocol/srwv/groups.h"
 #include "protocol/srwv/handlers.h"
@@ -126,7 +126,7 @@ static void init_on_begun(struct request *base, const struct control_result *res
     txn_respond(call, error == SRWV_UNKNOWN_PRODUCER_ID ? SRWV_INVALID_PRODUCER_EPOCH : error);
     return;
   }
-  txn_producer_read_epoch(result->rows, &session.producer, &session.epoch);
+  txn_producer_read_epoch(result, &session.producer, &session.epoch);
   init_respond(call, &session);
 }
 
@@ -154,13 +154,13 @@ static void init_begin(struct srwv_call *call) {
 
 static void init_on_bound_session(struct request *base, const struct control_result *result) {
   struct srwv_call *call = (struct srwv_call *)base;
-  const PGresult *rows = result->rows;
   if (result->status != CONTROL_OK) {
     txn_respond(call, txn_error(call, result));
-  } else if (PQntuples(rows) == 1 &&
-             db_get_int8(rows, 0, SESSION_PRODUCER) == call->session.producer &&
-             db_get_int8(rows, 0, SESSION_EPOCH) == call->session.epoch &&
-             slice_equals_text(db_get_bytes(rows, 0, SESSION_STATE), "open")) {
+    return;
+  }
+  const struct txn_descriptions found = transaction_views_described(base, result);
+  if (found.count == 1 && found.items->producer == call->session.producer &&
+      found.items->epoch == call->session.epoch && found.items->is_open) {
     txn_respond(call, SRWV_INVALID_TXN_STATE);
   } else {
     init_begin(call);
@@ -169,12 +169,8 @@ static void init_on_bound_session(struct request *base, const struct control_res
 
 /* The connection's transaction may have timed out, or have been ended from another connection. */
 static void init_check_bound_session(struct srwv_call *call) {
-  struct db_array ids = {0};
-  db_array_begin(&ids, DB_TEXT);
-  db_array_add_bytes(&ids, call->session.transactional_id);
-  struct slice requested = db_array_keep(&ids, &call->arena);
-  request_query(&call->request, &producer_session_details, DB_VALUES(db_text(requested)),
-                init_on_bound_session);
+  transaction_views_describe(&call->request, (struct name_list){&call->session.transactional_id, 1},
+                             init_on_bound_session);
 }
 
 void srwv_handle_init_producer_id(struct srwv_call *call) {

@@ -1,4 +1,5 @@
 /* Topic lookup and auto-creation for SRWV requests. */
+#include "admin/topic_admin.h"
 #include "protocol/srwv/srwv.h"
 
 static int srwv_creation_error(struct request *request, const struct control_result *result) {
@@ -100,12 +101,12 @@ static void srwv_take_list(struct request *request, const struct control_result 
     srwv_fail_with(call, result);
     return;
   }
-  int count = PQntuples(result->rows);
+  const struct topic_refs topics = topic_admin_listed(request, result);
   void (*on_done)(struct request * request) = call->topics.on_done;
-  srwv_begin_topics(call, USE_SEE, count);
-  for (int i = 0; i < count; i++) {
+  srwv_begin_topics(call, USE_SEE, (int32_t)topics.count);
+  for (size_t i = 0; i < topics.count; i++) {
     struct topic_set_item *item = &call->topics.items[i];
-    item->topic = topic_from_list_row(result->rows, i);
+    item->topic = topics.items[i];
     item->name = slice_text(item->topic->name);
     item->error = access_may(request, USE_SEE, item->topic) ? SRWV_NONE : SRWV_AUTHORIZATION_FAILED;
   }
@@ -114,5 +115,5 @@ static void srwv_take_list(struct request *request, const struct control_result 
 
 void srwv_list_topics(struct srwv_call *call, void (*on_done)(struct request *request)) {
   call->topics.on_done = on_done;
-  request_query(&call->request, &topic_list, NULL, srwv_take_list);
+  topic_admin_list(&call->request, srwv_take_list);
 }

@@ -1,0 +1,46 @@
+/* Listing and changing the stored client quotas (KIP-546). auth/quotas.h enforces them. */
+#ifndef PGCURSUS_ADMIN_CLIENT_QUOTAS_H
+#define PGCURSUS_ADMIN_CLIENT_QUOTAS_H
+
+#include "server/request.h"
+
+/* In bytes per second. */
+#define QUOTA_UNLIMITED (-1)
+#define QUOTA_UNCHANGED 0 /* only when setting */
+struct quota_rates {
+  int64_t producer, consumer;
+};
+
+/* A name is "*" for the default entity, and empty if the quota does not depend on it. */
+struct client_quota {
+  struct slice user, client_id;
+  struct quota_rates rates;
+};
+struct client_quotas {
+  struct client_quota *items;
+  size_t count;
+};
+
+/* Lists all quotas. */
+void client_quotas_list(struct request *request, request_callback on_done);
+struct client_quotas client_quotas_listed(struct request *request,
+                                          const struct control_result *result);
+
+/* Creates or changes a quota. */
+void client_quotas_set(struct request *request, const struct client_quota *quota,
+                       request_callback on_done);
+
+struct quota_defaults {
+  bool is_enforced;         /* applies to all quotas */
+  struct quota_rates rates; /* of the default user */
+};
+
+/* Reads the cluster-wide quota settings. */
+void client_quotas_get_defaults(struct request *request, request_callback on_done);
+struct quota_defaults client_quotas_defaults(const struct control_result *result);
+
+/* `enforces` is 0 for no, positive for yes and negative for unchanged. */
+void client_quotas_set_defaults(struct request *request, int enforces, struct quota_rates rates,
+                                request_callback on_done);
+
+#endif

@@ -1,0 +1,111 @@
+#include "admin/config_overrides.h"
+
+#include "coordinator/classic_group.h"
+#include "coordinator/share_group.h"
+#include "server/rows.h"
+#include "server/topic_set.h"
+
+/* Returns one row per config, and a row with a NULL name for a topic that has none. */
+static CONTROL_STATEMENT(
+    topic_configs_read,
+    .sql =
+        "SELECT t.topic, s.name, s.value FROM pgcursus_internal.topic_configs($1) t "
+        "LEFT JOIN LATERAL (SELECT * FROM (VALUES "
+        "('cleanup.policy', nullif(t.cleanup_policy, 'delete')), "
+        "('retention.ms', coalesce(t.retention_ms, "
+        "nullif(least(t.retention_hours, 2562047788015), 0) * 3600000)::text), "
+        "('retention.bytes', CASE WHEN t.retention_bytes <> 0 "
+        "OR t.retention_bytes_is_floor THEN t.retention_bytes::text END), "
+        "('segment.ms', t.segment_ms::text), "
+        "('segment.bytes', t.segment_bytes::text), "
+        "('segment.jitter.ms', t.segment_jitter_ms::text), "
+        "('min.compaction.lag.ms', t.min_compaction_lag_ms::text), "
+        "('max.compaction.lag.ms', t.max_compaction_lag_ms::text), "
+        "('min.cleanable.dirty.ratio', t.min_cleanable_dirty_ratio::text), "
+        "('max.decompressed.message.bytes', t.max_record_bytes::text), "
+        "('message.timestamp.before.max.ms', t.max_behind_ms::text), "
+        "('min.insync.replicas', t.min_in_sync_replicas::text), "
+        "('max.message.bytes', t.max_batch_bytes::text), "
+        "('message.timestamp.type', "
+        "CASE WHEN t.stamps_on_append THEN 'LogAppendTime' END), "
+        "('message.timestamp.after.max.ms', t.max_ahead_ms::text), "
+        "('delete.retention.ms', t.delete_retention_ms::text)) AS v (name, value) "
+        "WHERE v.value IS NOT NULL "
+        "UNION ALL SELECT * FROM jsonb_each_text(t.configs)) s ON true "
+        "ORDER BY t.topic COLLATE \"C\"",
+    .types = {DB_TEXT_ARRAY}, .isolation = CONTROL_SNAPSHOT, .is_read_only = true);
+enum topic_configs_column { SETTING_TOPIC, SETTING_NAME, SETTING_VALUE };
+static CONTROL_STATEMENT(
+    topic_configs_set,
+    .sql = "SELECT pgcursus_internal.set_topic_configs($1, $2::jsonb, $3::jsonb, $4, $5, $6)",
+    .types = {DB_TEXT, DB_TEXT, DB_TEXT, DB_TEXT, DB_BOOL, DB_BOOL});
+
+void config_overrides_list(struct request *request, struct name_list topics,
+                           request_callback on_done) {
+  request_query(request, &topic_configs_read,
+                DB_VALUES(rows_text_array(request, &topics, topic_name_is_valid)), on_done);
+}
+
+struct config_overrides config_overrides_listed(struct request *request,
+                                                const struct control_result *result) {
+  const PGresult *rows = result->rows;
+  struct config_overrides list;
+  ROWS_ALLOCATE(request, list, rows);
+  struct config_override *next = arena_allocate(&request->arena, list.count * sizeof *next);
+  list.count = 0;
+  for (int row = 0; row < PQntuples(rows); row++) {
+    struct slice topic = db_get_bytes(rows, row, SETTING_TOPIC);
+    if (row == 0 || !slice_equals(topic, list.items[list.count - 1].topic)) {
+      list.items[list.count++] = (struct topic_overrides){.topic = topic, .items = next};
+    }
+    if (db_is_null(rows, row, SETTING_NAME)) continue;
+    *next++ = (struct config_override){db_get_bytes(rows, row, SETTING_NAME),
+                                       db_get_bytes(rows, row, SETTING_VALUE)};
+    list.items[list.count - 1].count++;
+  }
+  return list;
+}
+
+const struct topic_overrides *config_overrides_find(struct config_overrides overrides,
+                                                    struct slice topic) {
+  return ROWS_FIND(overrides, topic);
+}
+
+struct slice topic_overrides_get(const struct topic_overrides *overrides, const char *name) {
+  for (size_t i = 0; overrides && i < overrides->count; i++) {
+    if (slice_equals_text(overrides->items[i].name, name)) return overrides->items[i].value;
+  }
+  return slice_of(NULL, 0);
+}
+
+void config_overrides_set(struct request *request, struct slice topic, struct slice columns,
+                          struct slice others, bool replaces, bool validate_only,
+                          request_callback on_done) {
+  request_query(request, &topic_configs_set,
+                DB_VALUES(db_text(topic), db_text(columns), db_text(others),
+                          db_text(slice_text(request->config->log_cleanup_policy)),
+                          db_number(replaces), db_number(validate_only)),
+                on_done);
+}
+
+void config_overrides_list_groups(struct request *request, struct name_list groups,
+                                  request_callback on_done) {
+  request_query(request, &queue_settings,
+                DB_VALUES(rows_text_array(request, &groups, classic_name_is_valid)), on_done);
+}
+
+enum group_start config_overrides_group_start(const struct control_result *result,
+                                              struct slice group) {
+  struct db_rows found = db_find_rows(result->rows, QUEUE_NAME, group);
+  if (found.first == found.end) return GROUP_START_DEFAULT;
+  return db_get_bool(result->rows, found.first, QUEUE_FROM_END) ? GROUP_START_LATEST
+                                                                : GROUP_START_EARLIEST;
+}
+
+void config_overrides_set_group_start(struct request *request, struct slice group,
+                                      enum group_start start, request_callback on_done) {
+  request_query(request, &queue_set,
+                DB_VALUES(db_text(group),
+                          db_number_if(start != GROUP_START_DEFAULT, start == GROUP_START_LATEST)),
+                on_done);
+}

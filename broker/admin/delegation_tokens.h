@@ -1,0 +1,37 @@
+/* Stored delegation tokens (KIP-48). `scope` restricts an operation to the tokens that this user
+ * may manage; a null slice allows all tokens. */
+#ifndef PGCURSUS_ADMIN_DELEGATION_TOKENS_H
+#define PGCURSUS_ADMIN_DELEGATION_TOKENS_H
+
+#include "server/name_list.h"
+#include "server/request.h"
+
+struct delegation_token {
+  struct slice id, hmac, owner, requester;
+  struct name_list renewers;
+  int64_t issued_ms, expires_ms, max_ms; /* Unix time; renewal stops at max_ms */
+};
+struct delegation_tokens {
+  struct delegation_token *items;
+  size_t count;
+};
+
+/* Stores a token, ignoring its times. delegation_tokens_created() sets them, or returns false if
+ * the owner has too many tokens. */
+void delegation_tokens_create(struct request *request, const struct delegation_token *token,
+                              int64_t max_lifetime_ms, request_callback on_done);
+bool delegation_tokens_created(const struct control_result *result, struct delegation_token *token);
+
+/* Renews or expires a token; see change_delegation_token.sql. delegation_tokens_changed() returns
+ * false if there is no such token in the scope. */
+void delegation_tokens_change(struct request *request, struct slice hmac, struct slice scope,
+                              int64_t period_ms, request_callback on_done);
+bool delegation_tokens_changed(const struct control_result *result, int64_t *expires_ms);
+
+/* Lists the tokens of `owners`, or of all users if it is NULL. */
+void delegation_tokens_list(struct request *request, struct slice scope,
+                            const struct name_list *owners, request_callback on_done);
+struct delegation_tokens delegation_tokens_listed(struct request *request,
+                                                  const struct control_result *result);
+
+#endif

@@ -1,0 +1,67 @@
+/* Offsets, sizes and trimming of partition logs. Functions that take `queries` yield one item per
+ * query, in the same order. */
+#ifndef PGCURSUS_ADMIN_PARTITION_LOGS_H
+#define PGCURSUS_ADMIN_PARTITION_LOGS_H
+
+#include "server/name_list.h"
+#include "server/request.h"
+#include "topic/partitions.h"
+
+struct log_offsets {
+  bool exists;
+  int64_t log_start_offset, high_watermark, last_stable_offset;
+  int32_t leader_epoch;
+  bool is_catching_up; /* after a failover (KIP-207) */
+  bool has_match;      /* the timestamp lookup found a record */
+  int64_t match_offset, match_timestamp;
+  int32_t offset_epoch; /* leader epoch of the match, or of the log start without a timestamp */
+};
+
+/* Looks up offsets (ListOffsets). `number` is a timestamp in Unix milliseconds, INT64_MAX for the
+ * maximum timestamp, or NO_NUMBER. */
+void partition_logs_find_offsets(struct request *request, const struct partition_query *queries,
+                                 size_t count, request_callback on_done);
+struct log_offsets partition_logs_offsets(const struct control_result *result, size_t index);
+
+struct log_epoch_end {
+  bool exists;
+  int32_t current_epoch, leader_epoch;
+  int64_t end_offset; /* of leader_epoch */
+};
+
+/* Looks up where the leader epoch `number` ends (KIP-101). */
+void partition_logs_find_epoch_ends(struct request *request, const struct partition_query *queries,
+                                    size_t count, request_callback on_done);
+struct log_epoch_end partition_logs_epoch_end(const struct control_result *result, size_t index);
+
+struct log_trim {
+  bool exists;
+  bool is_beyond; /* the offset exceeds the high watermark; nothing was deleted */
+  int64_t log_start_offset;
+};
+
+/* Deletes the records before offset `number`, or all for -1 (KIP-107). */
+void partition_logs_trim(struct request *request, const struct partition_query *queries,
+                         size_t count, request_callback on_done);
+struct log_trim partition_logs_trimmed(const struct control_result *result, size_t index);
+
+struct topic_size {
+  struct slice topic; /* first */
+  int64_t *bytes;     /* by partition */
+  int32_t partition_count;
+};
+struct topic_sizes {
+  struct topic_size *items;
+  size_t count;
+};
+
+/* Measures the named topics that exist, or all if `topics` is NULL, sorted by name. */
+void partition_logs_measure(struct request *request, const struct name_list *topics,
+                            request_callback on_done);
+struct topic_sizes partition_logs_measured(struct request *request,
+                                           const struct control_result *result);
+
+/* Returns NULL if the topic is not listed. */
+const struct topic_size *topic_sizes_find(struct topic_sizes sizes, struct slice topic);
+
+#endif

@@ -1,0 +1,54 @@
+#include "admin/scram_credentials.h"
+
+#include "coordinator/classic_group.h"
+#include "server/rows.h"
+
+static CONTROL_STATEMENT(user_credentials,
+                         .sql =
+                             "SELECT principal, iterations, CASE WHEN hash_sha512 IS NOT NULL THEN "
+                             "iterations_sha512 END FROM pgcursus_internal.login_users() "
+                             "WHERE $1 IS NULL OR principal = ANY ($1) "
+                             "ORDER BY principal COLLATE \"C\"",
+                         .types = {DB_TEXT_ARRAY}, .is_read_only = true);
+enum user_credentials_column { CREDENTIAL_USER, CREDENTIAL_SHA256, CREDENTIAL_SHA512 };
+static CONTROL_STATEMENT(set_credential,
+                         .sql = "SELECT pgcursus_internal.set_credential($1, $2, $3, $4, $5)",
+                         .types = {DB_TEXT, DB_BOOL, DB_BYTEA, DB_INT4, DB_BYTEA},
+                         .is_repeatable = true);
+
+void scram_credentials_list(struct request *request, const struct name_list *names,
+                            request_callback on_done) {
+  request_query(request, &user_credentials,
+                DB_VALUES(rows_text_array(request, names, classic_name_is_valid)), on_done);
+}
+
+struct scram_users scram_credentials_listed(struct request *request,
+                                            const struct control_result *result) {
+  const PGresult *rows = result->rows;
+  struct scram_users list;
+  ROWS_ALLOCATE(request, list, rows);
+  for (int row = 0; row < PQntuples(rows); row++) {
+    list.items[row] =
+        (struct scram_user){.name = db_get_bytes(rows, row, CREDENTIAL_USER),
+                            .sha256_iterations = db_get_int4(rows, row, CREDENTIAL_SHA256),
+                            .sha512_iterations = db_get_int4(rows, row, CREDENTIAL_SHA512)};
+  }
+  return list;
+}
+
+const struct scram_user *scram_users_find(struct scram_users users, struct slice name) {
+  return ROWS_FIND(users, name);
+}
+
+void scram_credentials_set(struct request *request, struct slice user, bool is_sha512,
+                           struct slice salt, int32_t iterations, struct slice salted_password,
+                           request_callback on_done) {
+  request_query(request, &set_credential,
+                DB_VALUES(db_text(user), db_number(is_sha512), db_text(salt), db_number(iterations),
+                          db_text(salted_password)),
+                on_done);
+}
+
+bool scram_credentials_were_set(const struct control_result *result) {
+  return db_get_bool(result->rows, 0, ONLY_COLUMN);
+}

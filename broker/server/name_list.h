@@ -1,0 +1,19 @@
+/* A list of names in an arena, as an argument or the result of a query. */
+#ifndef PGCURSUS_SERVER_NAME_LIST_H
+#define PGCURSUS_SERVER_NAME_LIST_H
+
+#include "base/arena.h"
+#include "base/slice.h"
+
+struct name_list {
+  struct slice *items;
+  size_t count;
+};
+
+/* Returns an empty list. `capacity` is the count of a message array, so -1 (null) means 0. */
+static inline struct name_list name_list_create(struct arena *arena, int32_t capacity) {
+  size_t bytes = (capacity > 0 ? (size_t)capacity : 0) * sizeof(struct slice);
+  return (struct name_list){.items = arena_allocate(arena, bytes)};
+}
+
+#endif

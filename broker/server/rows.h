@@ -1,0 +1,38 @@
+/* Helpers for the core modules that run a statement for a request and decode its rows.
+ *
+ * In those modules, one function submits the statement and another decodes its result, which must
+ * have the status CONTROL_OK. Decoded lists and slices are valid as long as the request. */
+#ifndef PGCURSUS_SERVER_ROWS_H
+#define PGCURSUS_SERVER_ROWS_H
+
+#include "db/control.h"
+#include "server/name_list.h"
+#include "server/request.h"
+
+/* The column of a statement that returns only one. */
+enum { ONLY_COLUMN };
+
+/* Gives a struct with `items` and `count` one uninitialized item per row. */
+#define ROWS_ALLOCATE(request, list, rows) \
+  ((list).count = (size_t)PQntuples(rows), \
+   (list).items = arena_allocate(&(request)->arena, (list).count * sizeof *(list).items))
+
+/* Finds an item by name, or yields NULL. Items must start with their name, a struct slice, and be
+ * sorted bytewise by it. */
+#define ROWS_FIND(list, name) rows_find((list).items, (list).count, sizeof *(list).items, name)
+void *rows_find(const void *items, size_t count, size_t item_size, struct slice name);
+
+/* Reads a timestamptz as Unix microseconds. */
+static inline int64_t rows_unix_us(const PGresult *rows, int row, int column) {
+  return db_get_int8(rows, row, column) + DB_EPOCH_US;
+}
+
+/* Decodes a result with a single text or bytea column. */
+struct name_list rows_to_names(struct request *request, const struct control_result *result);
+
+/* Encodes a text[] parameter, or SQL NULL if `names` is NULL. Names that fail `is_valid`, if given,
+ * cannot exist and are omitted. */
+struct db_value rows_text_array(struct request *request, const struct name_list *names,
+                                bool (*is_valid)(struct slice name));
+
+#endif
