@@ -50,17 +50,17 @@ class Violation(Exception):
     pass
 
 
-def wait_for(what, find_obstacle):
-    """Liveness: find_obstacle() must eventually return nothing. An obstacle that keeps changing gets more time."""
+def wait_for(what, find_blocker):
+    """Liveness: find_blocker() must eventually return nothing. An blocker that keeps changing gets more time."""
     began, reports, first_seen = time.monotonic(), 0, {}
-    while obstacle := find_obstacle():
+    while blocker := find_blocker():
         now = time.monotonic()
         waited = now - began
-        if now - first_seen.setdefault(str(obstacle), now) > TIMEOUT or waited > 5 * TIMEOUT:
-            raise Violation(f"{what}: not after {waited:.0f} s: {obstacle}")
+        if now - first_seen.setdefault(str(blocker), now) > TIMEOUT or waited > 5 * TIMEOUT:
+            raise Violation(f"{what}: not after {waited:.0f} s: {blocker}")
         if waited // 10 > reports:
             reports += 1
-            print(f"          waiting until {what}: {obstacle}", flush=True)
+            print(f"          waiting until {what}: {blocker}", flush=True)
         time.sleep(0.2)
 
 

@@ -1,17 +1,17 @@
-"""The invariants of groups (G1 to G7) and of committed offsets (O1 to O4), each a function that objects to a history."""
+"""The invariants of consumer groups (G1 to G7) and committed offsets (O1 to O4), as assertions on a history."""
 
 import collections
 
 from history import Latest, by, check_never_falls
 
-# Answers of the database; a heartbeat may be answered from memory and then lag by a notification.
+# A broker may respond to a heartbeat from memory, which lags behind the database by one notification.
 CACHED_SECONDS = 2.5
 COMMITS = "COMMIT_OFFSET", "BATCH_COMMIT"
 RENEWALS = "JOIN_GROUP", "RESUME", "SYNC_GROUP", "HEARTBEAT"
 
 
 def shares(members, partitions):
-    """The assignment that the formula gives: member -> its partitions."""
+    """The expected range assignment: member -> partitions."""
     members, given, place = sorted(members, key=lambda m: m.encode()), {}, 0
     for number, member in enumerate(members):
         count = len(partitions) // len(members) + (number < len(partitions) % len(members))
@@ -24,7 +24,7 @@ def shares(members, partitions):
 
 
 def check_generations_never_fall(history):
-    """G1."""
+    """G1: a group's generation never decreases."""
 
     def current(o):
         return o.current if o.outcome == "GEN_MISMATCH" else o.generation if o.outcome == "OK" else None
@@ -35,7 +35,7 @@ def check_generations_never_fall(history):
 
 
 def check_assignments(history, expansions):
-    """G2. expansions: group -> its partitions in order."""
+    """G2: each generation has one range assignment. expansions: group -> its partitions in order."""
     of_generation = {}
     for o in history.of("GROUP_STATUS"):
         given = shares(o.assignments, expansions[o.group]) if o.assignments else {}
@@ -54,7 +54,7 @@ def commits(history, outcome="OK"):
 
 
 def check_one_owner(history):
-    """G3."""
+    """G3: in each generation, only one member commits a partition."""
     owners, of_partition = {}, collections.defaultdict(list)
     for o, partition, _ in commits(history):
         owner = owners.setdefault((o.group, partition, o.generation), o.member)
@@ -64,8 +64,8 @@ def check_one_owner(history):
         check_never_falls(operations, lambda o: o.generation, "the generation that commits")
 
 
-def check_gone_is_gone(history):
-    """G4."""
+def check_removed_members_stay_removed(history):
+    """G4: a member that has left or expired is not accepted again."""
     gone = {}
     for o in history.operations:
         if (o.kind == "LEAVE_GROUP" and o.outcome == "OK") or o.outcome == "member_not_found":
@@ -79,22 +79,22 @@ def check_gone_is_gone(history):
 
 
 def check_steps(history, final):
-    """G5. final: group -> its generation at the end, when nobody is left."""
+    """G5: each generation has a cause. final: group -> its generation at the end, when it is empty."""
     for group, generation in final.items():
         own = [o for o in history.operations if o.group == group]
         joins = [o for o in own if o.kind == "JOIN_GROUP"]
         leaves = [o for o in own if o.kind == "LEAVE_GROUP"]
         done = sum(o.outcome == "OK" for o in joins + leaves)
         unknown = sum(o.outcome is None for o in joins + leaves)
-        # Who came and was not seen to leave may have been removed by a sweep, of which each is one step at most.
+        # A member that joined and was not seen to leave may have expired, which adds at most one generation.
         swept = sum(o.outcome in ("OK", None) for o in joins) - sum(o.outcome == "OK" for o in leaves)
         assert (
             done <= generation <= done + unknown + swept
         ), f"{group}: {done} steps, {unknown} unknown, at {generation}"
 
 
-def check_the_lively_stay(history, timeout):
-    """G6, first half: nobody expires before its session timeout is over."""
+def check_live_members_stay(history, timeout):
+    """G6, first half: no member expires before its session timeout."""
     renewals = collections.defaultdict(list)
     for o in history.of(*RENEWALS):
         renewals[o.group, o.member].append(o)
@@ -106,8 +106,8 @@ def check_the_lively_stay(history, timeout):
         assert not last or o.ended - max(last) > timeout, f"expired {o.ended - max(last):.2f} s after: {o}"
 
 
-def check_the_silent_go(history, calm, bound):
-    """G6, second half: from `calm` on nothing dies any more; who is silent for `bound` seconds of that is gone."""
+def check_silent_members_expire(history, calm, bound):
+    """G6, second half: after `calm`, when faults have stopped, a member that is silent for `bound` seconds expires."""
     last = collections.defaultdict(lambda: calm)
     for o in history.operations:
         if o.kind in RENEWALS and o.outcome in ("OK", None) and o.member:
@@ -119,7 +119,7 @@ def check_the_silent_go(history, calm, bound):
 
 
 def check_groups_stay(history):
-    """G7."""
+    """G7: a registered group is never lost."""
     registered = {}
     for o in history.of("JOIN_GROUP", "RESUME", "REGISTER_GROUP"):
         registered[o.group] = min(o.ended, registered.get(o.group, o.ended))
@@ -140,37 +140,37 @@ def fetched(history):
 
 
 def check_offsets_never_fall(history):
-    """O1, O2."""
+    """O1, O2: a fetched offset is at least any offset that was committed or fetched before."""
     stored = collections.defaultdict(list)
     for o, partition, offset in commits(history):
         stored[o.group, partition].append((o.ended, offset))
-    for place, looks in fetched(history).items():
+    for place, fetches in fetched(history).items():
         committed = Latest(stored[place])
-        seen = Latest((o.ended, offset) for o, offset in looks)
-        for o, offset in looks:
+        seen = Latest((o.ended, offset) for o, offset in fetches)
+        for o, offset in fetches:
             for before in (committed.before(o.began), seen.before(o.began)):
                 assert before is None or offset >= before, f"{before} was there before: {o}"
 
 
 def check_offsets_were_committed(history):
-    """O2: nothing comes from nowhere, and nothing of what was refused is stored."""
+    """O2: every fetched offset was committed, and no rejected commit is stored."""
     sent = collections.defaultdict(set)
     for o, partition, offset in commits(history, outcome=None):
         if o.outcome in ("OK", None):
             sent[o.group, partition].add(offset)
-    for place, looks in fetched(history).items():
-        for o, offset in looks:
-            assert offset == -1 or offset in sent[place], f"nobody committed that: {o}"
+    for place, fetches in fetched(history).items():
+        for o, offset in fetches:
+            assert offset == -1 or offset in sent[place], f"no client committed that: {o}"
 
 
 def check_batches_are_whole(history):
-    """O3. A PAIR is both offsets, as one snapshot of the database shows them, that are only ever committed together."""
+    """O3: a batch commit is atomic. A PAIR is one snapshot of two offsets that are always committed together."""
     for o in history.of("PAIR"):
         assert len(set(o.offsets.values())) == 1, f"a part of a batch was seen: {o}"
 
 
 def check_regressions(history):
-    """O4."""
+    """O4: a commit is rejected as a regression only if a larger offset may have been committed."""
     tried = collections.defaultdict(list)
     for o, partition, offset in commits(history, outcome=None):
         if o.outcome in ("OK", None):

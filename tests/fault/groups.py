@@ -1,11 +1,11 @@
 #!/usr/bin/env python3
-"""Members of consumer groups over several nodes: first a crowd that joins, commits and leaves at once while nothing dies,
-of which every join is timed; then members that work on while nodes, connections and PostgreSQL sessions die at random.
-The G and O invariants are verified on all that was answered.
+"""Fault checker for consumer groups on several brokers.
 
-    tests/fault/groups.py [--seconds N] [--seed N] [--members N] [--nodes N] [--crowd N] [--turns N]
+First, many clients join, commit and leave concurrently without faults, and each join is timed. Then members keep
+working while brokers, connections and PostgreSQL sessions are killed at random. The G and O invariants are
+checked on the history.
 
-Prints what happened and `N passed, N failed`. README.md says more.
+    tests/fault/groups.py [--seconds N] [--seed N] [--members N] [--brokers N] [--crowd N] [--turns N]
 """
 
 import collections
@@ -16,7 +16,7 @@ import world as stage
 from history import Operation
 from world import Client, harness
 
-TIMEOUT, SWEEP = 3.0, 0.5  # of a session, and between sweeps
+TIMEOUT, SWEEP = 3.0, 0.5  # seconds: the session timeout, and the interval of the expiry check
 SETTINGS = dict(
     consumer_session_timeout_ms=int(TIMEOUT * 1000),
     consumer_heartbeat_check_ms=int(SWEEP * 1000),
@@ -31,8 +31,8 @@ EXPANSIONS |= {group: [("crowd", n) for n in range(8)] for group in CROWDS}
 JOIN_SECONDS = 2.0  # on an idle machine
 
 
-def read_assignment(answer, topic):
-    found = answer.ok_fields
+def read_assignment(response, topic):
+    found = response.ok_fields
     own = dict(member=found["member"], generation=int(found["generation"])) if "member" in found else {}
     if "assignments" in found:
         return dict(own, assigned=[(topic, int(n)) for n in found["assignments"].strip("[]").split(",") if n])
@@ -41,7 +41,7 @@ def read_assignment(answer, topic):
 
 
 class Member(Client):
-    """What a member of a group can do. `topic` is its only one, or None in a subscription."""
+    """A group member's operations. `topic` is its only topic, or None if it has a subscription."""
 
     allowed = ("GEN_MISMATCH", "NOT_OWNER", "member_not_found", "offset_regression")
 
@@ -53,12 +53,12 @@ class Member(Client):
 
     def request(self, command, fields, facts=None, read=None, **more):
         named = {"topic": self.topic} if self.topic else {}
-        return self.ask(
+        return self.send(
             command, dict(named, group=self.group, **fields), dict(facts or {}, group=self.group), read, **more
         )
 
-    def assigned(self, answer):
-        return read_assignment(answer, self.topic)
+    def assigned(self, response):
+        return read_assignment(response, self.topic)
 
     def own(self):
         return dict(member=self.id, generation=self.generation)
@@ -84,7 +84,7 @@ class Member(Client):
             self.generation, self.mine = done.current, []
             self.sync()
 
-    def beat(self):
+    def heartbeat(self):
         self.settle(self.request("HEARTBEAT", self.own(), self.own()))
 
     def leave(self):
@@ -98,30 +98,32 @@ class Member(Client):
         fields = dict(group=self.group, topic=topic, **self.own())
         if len(offsets) == 1:
             ((place, offset),) = offsets.items()
-            return self.ask("COMMIT_OFFSET", dict(fields, partition=place[1], offset=offset), facts)
+            return self.send("COMMIT_OFFSET", dict(fields, partition=place[1], offset=offset), facts)
         text = ",".join(f"P{number}:{offset}" for (_, number), offset in offsets.items())
-        return self.ask("BATCH_COMMIT", dict(fields, offsets=text), facts)
+        return self.send("BATCH_COMMIT", dict(fields, offsets=text), facts)
 
     def status(self):
-        def read(answer):
-            found, assignments = answer.json, {}
+        def read(response):
+            found, assignments = response.json, {}
             for member in found["members"]:
                 pairs = [(p["topic"], p["partition"]) for p in member.get("topic_assignments", ())]
                 assignments[member["member_id"]] = pairs + [(self.topic, n) for n in member["assignments"]]
             return dict(generation=found["generation"], assignments=assignments)
 
-        return self.ask("GROUP_STATUS", dict(group=self.group), dict(group=self.group), read)
+        return self.send("GROUP_STATUS", dict(group=self.group), dict(group=self.group), read)
 
 
 class Visitor(Member):
-    """One of the crowd: joins, commits, leaves, and begins again."""
+    """A member that repeatedly joins, commits and leaves."""
 
     def __init__(self, world, number):
         super().__init__(world, f"v{number}", CROWDS[1 + number % 5] if number % 2 else CROWDS[0], "crowd")
         self.number = number
 
     def connect(self):
-        self.connection = self.connection or self.world.nodes[self.number % len(self.world.nodes)].client(timeout=60.0)
+        self.connection = self.connection or self.world.brokers[self.number % len(self.world.brokers)].client(
+            timeout=60.0
+        )
         return True
 
     def run(self):
@@ -135,7 +137,7 @@ class Visitor(Member):
 
 
 class Worker(Member):
-    """Somebody who joins, works, loses its connection and resumes, falls silent, and leaves."""
+    """A member that commits, reconnects and resumes, stops sending heartbeats, and leaves, all at random."""
 
     def __init__(self, world, number, is_steady):
         group, topic = (SINGLE, "t") if number % 2 == 0 else (SEVERAL, None)
@@ -153,7 +155,7 @@ class Worker(Member):
             return self.sync()
         topic = self.random.choice(self.mine)[0]
         places = [p for p in self.mine if p[0] == topic]
-        # Now and then somebody else's partition, which must be refused.
+        # Sometimes another member's partition, which must be rejected.
         if self.random.random() < 0.05:
             places.append((topic, self.random.randrange(TOPICS[topic])))
         chosen = set(self.random.sample(places, self.random.randrange(1, len(places) + 1)))
@@ -167,16 +169,16 @@ class Worker(Member):
         else:
             self.settle(done)
             if done.outcome == "GEN_MISMATCH" and self.id:
-                self.beat()
+                self.heartbeat()
 
     def fetch(self):
         topic, number = place = self.random.choice(EXPANSIONS[self.group])
 
-        def read(answer):
-            found = answer.ok_fields
+        def read(response):
+            found = response.ok_fields
             return dict(offsets={place: int(found["offset"]) if found["found"] == "true" else None})
 
-        done = self.ask(
+        done = self.send(
             "FETCH_OFFSET",
             dict(group=self.group, topic=topic, partition=number, include_found="true"),
             dict(group=self.group),
@@ -193,7 +195,7 @@ class Worker(Member):
                 continue
             if time.monotonic() > heartbeat_at:
                 heartbeat_at = time.monotonic() + 0.5
-                self.beat()
+                self.heartbeat()
                 continue
             luck = self.random.random()
             if luck < 0.02 and not self.is_steady:
@@ -215,7 +217,7 @@ class Worker(Member):
 
 
 class Pair(Member):
-    """Commits the same offset of two partitions in one batch, for ever."""
+    """Repeatedly commits the same offset for two partitions in one batch."""
 
     def __init__(self, world):
         super().__init__(world, "p", PAIR, "pair")
@@ -229,7 +231,7 @@ class Pair(Member):
             offset += 1
             if time.monotonic() > heartbeat_at:
                 heartbeat_at = time.monotonic() + 0.5
-                self.beat()
+                self.heartbeat()
             else:
                 self.commit({("pair", 0): offset, ("pair", 1): offset})
         self.drop()
@@ -237,12 +239,12 @@ class Pair(Member):
     def watch(self):
         """Both offsets, as one SQL snapshot shows them."""
         while not self.world.stopping.is_set():
-            look = Operation("PAIR", group=PAIR)
+            poll = Operation("PAIR", group=PAIR)
             rows = harness.sql(
                 self.world.dsn, "SELECT partition, committed FROM pgcursus.group_lag" f" WHERE \"group\" = '{PAIR}'"
             )
             if len(rows) == 2:
-                self.world.history.end(look, "OK", offsets=dict(rows))
+                self.world.history.end(poll, "OK", offsets=dict(rows))
             time.sleep(0.1)
 
 
@@ -250,9 +252,9 @@ class Pair(Member):
 
 
 def crowd(world):
-    """Joins, commits and departures at once, while nothing dies."""
+    """Concurrent joins, commits and leaves without faults. Returns the slowest join, in seconds."""
     world.join(world.start([Visitor(world, n).run for n in range(world.options.crowd)]))
-    retries = sum(node.metric("pgcursus_control_retries_total") for node in world.nodes)
+    retries = sum(broker.metric("pgcursus_control_retries_total") for broker in world.brokers)
     joins = sorted(o.ended - o.began for o in world.history.of("JOIN_GROUP"))
     slowest = joins[-1] if joins else 0.0
     if joins:
@@ -265,7 +267,7 @@ def crowd(world):
 
 
 def final_generations(world):
-    """Group -> its generation once everybody has been silent for long enough, so that nobody is left."""
+    """Group -> its generation after all members have expired."""
     found = {}
     for group in {o.group for o in world.history.of("JOIN_GROUP")} - {PAIR}:
         member = Member(world, "last", group, "t" if group == SINGLE else None)
@@ -281,38 +283,38 @@ def final_generations(world):
 
 
 def work(world):
-    with world.nodes[0].client() as client:
+    with world.brokers[0].client() as client:
         for topic, partitions in TOPICS.items():
             client.call("CREATE", topic=topic, partitions=partitions)
         client.call("CREATE", topic="pair", partitions=2)
         client.call("REGISTER_GROUP", group=SEVERAL, topics="t,u")
-    # Offsets are committed here without reading: the topics look as if so many records had been there and were removed.
+    # Members commit without reading, so make the topics poll as if that many records had been written and deleted.
     harness.sql(world.dsn, "UPDATE pgcursus_internal.partition_states SET end_offset = 1::bigint << 60")
     slowest_join = crowd(world)
     workers, pair = [Worker(world, n, n < 2) for n in range(world.options.members)], Pair(world)
     threads = world.start([w.run for w in workers] + [pair.run, pair.watch])
-    world.torment(lambda: len(world.kills) == 3, ["nodes", "sessions", "connections"])
+    world.inject_faults(lambda: len(world.kills) == 3, ["brokers", "sessions", "connections"])
     calm = time.monotonic()
     world.stopping.set()
     world.join(threads)
     final, log = final_generations(world), world.history
-    # A node sweeps once it has been in touch with PostgreSQL for a session's time.
+    # A broker expires members only after it has been connected to PostgreSQL for one session timeout.
     bound = 2 * TIMEOUT + SWEEP + harness.SLOWNESS
     return [
         ("G1 generations never fall", lambda: rules.check_generations_never_fall(log)),
         ("G2 assignments follow the formula", lambda: rules.check_assignments(log, EXPANSIONS)),
         ("G3 a partition has one owner", lambda: rules.check_one_owner(log)),
-        ("G4 who is gone stays gone", lambda: rules.check_gone_is_gone(log)),
+        ("G4 removed members stay removed", lambda: rules.check_removed_members_stay_removed(log)),
         ("G5 every step is accounted for", lambda: rules.check_steps(log, final)),
-        ("G6 who renews is not expired", lambda: rules.check_the_lively_stay(log, TIMEOUT)),
-        ("G6 who is silent is", lambda: rules.check_the_silent_go(log, calm, bound)),
+        ("G6 live members do not expire", lambda: rules.check_live_members_stay(log, TIMEOUT)),
+        ("G6 silent members expire", lambda: rules.check_silent_members_expire(log, calm, bound)),
         ("G7 groups are not lost", lambda: rules.check_groups_stay(log)),
         ("O1 O2 offsets never fall", lambda: rules.check_offsets_never_fall(log)),
         ("O2 offsets come from commits", lambda: rules.check_offsets_were_committed(log)),
         ("O3 batches are whole", lambda: rules.check_batches_are_whole(log)),
         ("O4 regressions have a reason", lambda: rules.check_regressions(log)),
-        ("nobody waits long to join", lambda: check_joins(slowest_join)),
-        ("enough happened to mean something", lambda: check_volume(world)),
+        ("no client waits long to join", lambda: check_joins(slowest_join)),
+        ("the workload was large enough", lambda: check_volume(world)),
     ]
 
 
@@ -335,7 +337,7 @@ def check_volume(world):
         "PAIR",
     ):
         assert counts[kind, "OK"] > 5, f"{kind}: {counts[kind, 'OK']}"
-    assert sum(n for (_, outcome), n in counts.items() if outcome == "GEN_MISMATCH") > 0, "nobody was fenced"
+    assert sum(n for (_, outcome), n in counts.items() if outcome == "GEN_MISMATCH") > 0, "no client was fenced"
     assert len(world.kills) == 3, world.kills
 
 

@@ -1,8 +1,7 @@
-"""What clients did and were told.
+"""The history of client operations, in the order in which they ended.
 
-A history is a list of operations in the order in which they ended. It knows nothing of how they were made. "Before"
-means that one had ended when the other began; operations that overlap may have happened in either order, and one
-without an answer may have happened or not.
+An operation is before another if it ended before the other began. Overlapping operations may have happened in
+either order, and one without a response may or may not have happened.
 """
 
 import bisect
@@ -13,9 +12,9 @@ import types
 
 
 class Operation:
-    """One request. `outcome` is "OK", an error code, or None when nobody knows; `trouble` is then what was heard.
+    """One request. `outcome` is "OK", an error code, or None if it is unknown; `trouble` then describes the failure.
 
-    The facts below are those that more than one kind of operation has; None is "not stated".
+    The attributes below are shared by several kinds of operation. None means not applicable.
     """
 
     outcome = trouble = began = ended = None
@@ -32,7 +31,7 @@ class Operation:
 
     @property
     def key(self):
-        """The transaction."""
+        """Identifies the transaction."""
         return self.id, self.epoch
 
     def __repr__(self):
@@ -89,7 +88,7 @@ def by(attribute, operations):
 
 
 def check_never_falls(operations, value, what):
-    """A value that an operation was told is at least what any operation before it was told."""
+    """Asserts that no operation saw a smaller value than an operation before it."""
     seen = Latest((o.ended, value(o)) for o in operations)
     for o in operations:
         before = seen.before(o.began)

@@ -1,8 +1,8 @@
-"""Kafka's clients in the history of transactions: workers whose producers have transactional ids, and a reader.
+"""Kafka clients for the transaction checker: transactional producers, and a consumer.
 
-A worker turns the inputs of one partition into outputs. Nobody else does; but its sessions are taken over now and then, over
-either protocol. What it does is written down in the words of the other protocol, one operation a record, so that the same
-rules judge both: a session that EndTxn begins is an INIT_PRODUCER_ID too.
+A worker is the only one that transforms its input partition, but another client sometimes fences it, over either
+protocol. Its operations are recorded under CRS2's names, one per record, so that the same rules apply to both
+protocols. An epoch bump by EndTxn (KIP-890) is recorded as INIT_PRODUCER_ID.
 """
 
 import time
@@ -11,19 +11,19 @@ from history import Operation
 from transaction_rules import COMMITTED, UNCOMMITTED
 from world import LOST, Client, harness
 
-import kafka_wire  # isort: skip - world says where it is
+import kafka_wire  # isort: skip - importing world sets the path
 
 INPUT, GROUP = "kafka-in", "kafka-pipeline"
-RETRIABLE = 5, 6, 7, 15, 19, 51, 56, 88  # worth trying again: it may have happened or not
-OVER = 45, 47, 48, 49, 90, 120  # the session or the transaction is another's, or none
+RETRIABLE = 5, 6, 7, 15, 19, 51, 56, 88  # the outcome is unknown
+OVER = 45, 47, 48, 49, 90, 120  # the producer is fenced, or the transaction is over
 
 
-class Refused(Exception):
-    """The session is over."""
+class Rejected(Exception):
+    """The producer must initialize again."""
 
 
 class Unknown(Exception):
-    """Nobody knows, or it is worth trying again."""
+    """The outcome is unknown, or the error is retriable."""
 
 
 class KafkaClient(Client):
@@ -35,7 +35,7 @@ class KafkaClient(Client):
         return self.connection is not None
 
     def request(self, operations, api, version, fields, read):
-        """Sends it, and writes the operations down with what `read` makes of the answer: the error and facts."""
+        """Sends the request and records the operations. `read` returns the response's error code and facts."""
         if not self.connect():
             raise Unknown("unreachable")
         if self.random.random() < 0.03:
@@ -54,11 +54,11 @@ class KafkaClient(Client):
         if outcome != "OK":
             if error not in OVER:
                 self.world.faults.append(f"{api} {version} {fields}: {trouble}")
-            raise Refused(trouble)
+            raise Rejected(trouble)
         return facts
 
-    def insist(self, make, *request):
-        """Until it is known to have happened. `make` gives the operations of each attempt."""
+    def retry(self, make, *request):
+        """Retries until the request has succeeded. `make` returns the operations of one attempt."""
         while True:
             try:
                 return self.request(make(), *request)
@@ -66,8 +66,8 @@ class KafkaClient(Client):
                 time.sleep(0.03)
 
     def fetch(self, topic, partition, offset, isolation):
-        """The partition's row."""
-        answer = self.connection.call(
+        """Returns the partition's entry in the Fetch response."""
+        response = self.connection.call(
             "fetch",
             11,
             replica_id=-1,
@@ -82,14 +82,14 @@ class KafkaClient(Client):
                 }
             ],
         )
-        row = answer["responses"][0]["partitions"][0]
+        row = response["responses"][0]["partitions"][0]
         if row["error_code"]:
             raise Unknown(row["error_code"])
         return row
 
 
 def records_of(row, offset, isolation):
-    """(records, next offset) as a consumer sees them: it drops what was aborted by the list that comes along."""
+    """(records, next offset) as a consumer sees them, after dropping the listed aborted transactions."""
     aborted, dropped, seen = list(row["aborted_transactions"] or []), set(), []
     for batch in row["records"] or []:
         while aborted and aborted[0]["first_offset"] <= batch["base_offset"]:
@@ -107,43 +107,43 @@ class KafkaWorker(KafkaClient):
     def __init__(self, pipeline, number, first_partition, outputs, timeout):
         super().__init__(pipeline.world, f"k{number}")
         self.pipeline, self.partition, self.timeout = pipeline, number, timeout
-        self.place = first_partition + number  # how the history calls the input's partition
+        self.place = first_partition + number  # the input partition's number in the history
         self.outputs, self.session, self.position = outputs, None, None
-        self.usurper = Client(pipeline.world, self.name)
+        self.fencer = Client(pipeline.world, self.name)
 
     def facts(self, **more):
         return dict(more, id=self.name, epoch=self.epoch)
 
-    # ---- a session
+    # ---- the producer
 
-    def take(self, answer):
-        self.session = {name: answer[name] for name in ("producer_id", "producer_epoch")}
-        self.epoch, self.sequences = answer["producer_epoch"], [0] * self.outputs
+    def take(self, response):
+        self.session = {name: response[name] for name in ("producer_id", "producer_epoch")}
+        self.epoch, self.sequences = response["producer_epoch"], [0] * self.outputs
 
     def init(self):
-        def read(answer):
-            return answer["error_code"], dict(epoch=answer["producer_epoch"], answer=answer)
+        def read(response):
+            return response["error_code"], dict(epoch=response["producer_epoch"], response=response)
 
         self.take(
-            self.insist(
+            self.retry(
                 lambda: [Operation("INIT_PRODUCER_ID", id=self.name)],
                 "init_producer_id",
                 4,
                 dict(transactional_id=self.name, transaction_timeout_ms=int(self.timeout * 1000)),
                 read,
-            )["answer"]
+            )["response"]
         )
 
     def locate(self):
-        """Where the inputs go on; nobody can commit behind the look any more."""
+        """Fetches the committed offset. Earlier epochs are fenced, so they cannot change it afterwards."""
 
-        def read(answer):
-            group = answer["groups"][0]
+        def read(response):
+            group = response["groups"][0]
             row = group["topics"][0]["partitions"][0]
             return group["error_code"] or row["error_code"], dict(offset=max(row["committed_offset"], 0))
 
         wanted = [{"group_id": GROUP, "topics": [{"name": INPUT, "partition_indexes": [self.partition]}]}]
-        self.position = self.insist(
+        self.position = self.retry(
             lambda: [Operation("FETCH_OFFSET", partition=self.place)],
             "offset_fetch",
             8,
@@ -154,12 +154,12 @@ class KafkaWorker(KafkaClient):
     # ---- a transaction
 
     def begin(self):
-        """As older clients do it."""
+        """Sends AddPartitionsToTxn, as clients before KIP-890 do."""
 
-        def read(answer):
-            return answer["results_by_topic_v3_and_below"][0]["results_by_partition"][0]["partition_error_code"], {}
+        def read(response):
+            return response["results_by_topic_v3_and_below"][0]["results_by_partition"][0]["partition_error_code"], {}
 
-        self.insist(
+        self.retry(
             lambda: [Operation("BEGIN_TXN", timeout=self.timeout, **self.facts())],
             "add_partitions_to_txn",
             3,
@@ -174,8 +174,8 @@ class KafkaWorker(KafkaClient):
         )
 
     def publish(self, partition, inputs, is_older):
-        def read(answer):
-            return answer["responses"][0]["partition_responses"][0]["error_code"], {}
+        def read(response):
+            return response["responses"][0]["partition_responses"][0]["error_code"], {}
 
         bodies = [f"{value} {self.name} {self.epoch}" for value in inputs]
         batch = dict(
@@ -190,7 +190,7 @@ class KafkaWorker(KafkaClient):
             timeout_ms=5000,
             topic_data=[{"name": "out", "partition_data": [{"index": partition, "records": batch}]}],
         )
-        self.insist(
+        self.retry(
             lambda: [
                 Operation("TXN_PUBLISH", **self.facts(payload=body.encode(), partition=partition)) for body in bodies
             ],
@@ -202,10 +202,10 @@ class KafkaWorker(KafkaClient):
         self.sequences[partition] += len(bodies)
 
     def stage(self, offset, is_older):
-        def read(answer):
-            return answer["topics"][0]["partitions"][0]["error_code"], {}
+        def read(response):
+            return response["topics"][0]["partitions"][0]["error_code"], {}
 
-        self.insist(
+        self.retry(
             lambda: [Operation("SEND_OFFSETS_TO_TXN", **self.facts(offsets={self.place: offset}))],
             "txn_offset_commit",
             3 if is_older else 5,
@@ -221,29 +221,31 @@ class KafkaWorker(KafkaClient):
         )
 
     def end(self, result, is_older):
-        """Newer clients get the next session with the answer."""
+        """Since KIP-890 the response has the next epoch."""
 
-        def read(answer):
-            state = dict(state="committed" if result == "commit" else "aborted") if answer["error_code"] == 0 else {}
-            return answer["error_code"], dict(state, answer=answer)
+        def read(response):
+            state = dict(state="committed" if result == "commit" else "aborted") if response["error_code"] == 0 else {}
+            return response["error_code"], dict(state, response=response)
 
         raised = Operation("INIT_PRODUCER_ID", id=self.name)
-        answer = None
+        response = None
         try:
-            answer = self.insist(
+            response = self.retry(
                 lambda: [Operation("END_TXN", **self.facts(result=result))],
                 "end_txn",
                 4 if is_older else 5,
                 dict(self.session, transactional_id=self.name, committed=result == "commit"),
                 read,
-            )["answer"]
+            )["response"]
         finally:
             if not is_older:
-                self.world.history.end(raised, "OK" if answer else None, epoch=answer and answer["producer_epoch"])
+                self.world.history.end(
+                    raised, "OK" if response else None, epoch=response and response["producer_epoch"]
+                )
         if is_older:
             self.session = None
         else:
-            self.take(answer)
+            self.take(response)
 
     def transaction(self):
         if not self.connect():
@@ -263,18 +265,18 @@ class KafkaWorker(KafkaClient):
             if part := inputs[partition :: self.outputs]:
                 self.publish(partition, part, is_older)
                 if not is_older and partition == 0:
-                    self.world.history.end(begun, "OK")  # its first records have begun it
+                    self.world.history.end(begun, "OK")  # the first batch began the transaction
         if luck < 0.06:
-            self.usurper.ask(
+            self.fencer.send(
                 "INIT_PRODUCER_ID",
                 dict(transactional_id=self.name),
                 dict(id=self.name),
-                lambda answer: dict(epoch=int(answer.ok_fields["epoch"])),
+                lambda response: dict(epoch=int(response.ok_fields["epoch"])),
             )
         after = records[-1]["offset"] + 1
         self.stage(after, is_older)
         if luck < 0.12:
-            self.session = None  # walks away
+            self.session = None  # abandon the transaction
         elif luck < 0.2:
             self.end("abort", is_older)
         else:
@@ -288,24 +290,24 @@ class KafkaWorker(KafkaClient):
                     self.init()
                     self.locate()
                 self.transaction()
-            except Refused:
+            except Rejected:
                 self.session = None
             except (Unknown, *LOST):
                 self.drop()
                 time.sleep(0.02)
         self.drop()
-        self.usurper.drop()
+        self.fencer.drop()
 
 
 class KafkaReader(KafkaClient):
-    """Reads the output from anywhere to its end. Its operations are written down when the log is known (resolve)."""
+    """Reads the output from a random offset to its end. resolve() records the operations once the log is known."""
 
     def __init__(self, pipeline, outputs):
         super().__init__(pipeline.world, "kafka reader")
         self.pipeline, self.outputs, self.found = pipeline, outputs, []
 
     def read(self, partition, start, isolation):
-        """Returns the end."""
+        """Returns the end offset."""
         operation, offset, seen = Operation("CONSUME", partition=partition, isolation=isolation, start=start), start, []
         while True:
             records, after = records_of(self.fetch("out", partition, offset, isolation), offset, isolation)

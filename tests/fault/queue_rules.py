@@ -1,6 +1,6 @@
-"""The invariants of work queues (W1 to W4), each a function that objects to a history.
+"""The invariants of work queues (W1 to W4), as assertions on a history.
 
-TAKE and ACK have `jobs`: place -> how many times the record had been handed out then. A place is (partition, offset).
+TAKE and ACK operations have `jobs`: (partition, offset) -> the record's delivery count at that time.
 """
 
 from history import Later, Latest
@@ -24,7 +24,7 @@ def pairs_by_place(operations, value):
 
 
 def check_done_stays_done(history):
-    """W2: what was acknowledged is not handed out any more."""
+    """W2: an acknowledged record is not delivered again."""
     later = {
         place: Later(pairs)
         for place, pairs in pairs_by_place(history.of("TAKE"), lambda o, _: (o.began, o.ended)).items()
@@ -35,18 +35,18 @@ def check_done_stays_done(history):
 
 
 def check_the_late_are_told(history):
-    """W3: who acknowledges a record that another worker has had since is refused."""
+    """W3: an acknowledgement is rejected if the record has since been delivered to another worker."""
     latest = {
         place: Latest(pairs)
         for place, pairs in pairs_by_place(history.of("TAKE"), lambda o, place: (o.ended, o.jobs[place])).items()
     }
     for ack in history.of("ACK"):
         for place, delivery in ack.jobs.items():
-            assert latest[place].before(ack.began) <= delivery, f"{place} was somebody else's: {ack}"
+            assert latest[place].before(ack.began) <= delivery, f"{place} belonged to another worker: {ack}"
 
 
 def check_nothing_is_lost(history, places, given_up):
-    """W4: each record was acknowledged, perhaps without an answer, or is among the dead letters, whose number is known."""
+    """W4: each record was acknowledged, perhaps without a response, or is one of the `given_up` dead letters."""
     known = {place for ack in history.of("ACK", outcome=None) if ack.outcome in ("OK", None) for place in ack.jobs}
     missing = places - known
     assert len(missing) <= given_up, f"{len(missing)} records are lost, such as {min(missing)}"

@@ -1,10 +1,10 @@
 #!/usr/bin/env python3
-"""Workers of one queue over several nodes, while nodes, connections and PostgreSQL sessions die at random, workers walk away
-with what they have, and leases run out under the hands of others. The W invariants are verified on all that was answered.
+"""Fault checker for one work queue on several brokers.
 
-    tests/fault/queues.py [--seconds N] [--seed N] [--workers N] [--nodes N] [--records N]
+Brokers, connections and PostgreSQL sessions are killed at random, workers abandon their records, and leases
+expire early. The W invariants are checked on the history.
 
-Prints what happened and `N passed, N failed`. README.md says more.
+    tests/fault/queues.py [--seconds N] [--seed N] [--workers N] [--brokers N] [--records N]
 """
 
 import collections
@@ -19,16 +19,16 @@ from srwv_worker import ACCEPT, RELEASE, Worker
 from world import LOST, harness
 
 TOPIC, GROUP, PARTITIONS, BATCH = "jobs", "workers", 4, 100
-RETRYABLE = 1, 13, 21  # the broker cannot say now, or does not know
-GONE = 10, 15, 16  # the member, or its lease
+RETRYABLE = 1, 13, 21  # the broker is unavailable, or the outcome is unknown
+GONE = 10, 15, 16  # the member or its lease has expired
 
-# Time goes by for some of the leases, so that nobody has to wait for it.
+# Expires a share of the leases at once, so that the test need not wait for them.
 PASS = """UPDATE pgcursus_internal.queue_deliveries SET leased_until = now() WHERE leased_until > now() AND random() < {share};
           UPDATE pgcursus_internal.queue_positions SET next_expiry = now() WHERE next_expiry > now();"""
 
 
 class Party(stage.Client):
-    """Somebody with a connection to any of the nodes."""
+    """An SRWV client that connects to any broker."""
 
     def connect(self):
         try:
@@ -38,19 +38,19 @@ class Party(stage.Client):
         return self.connection is not None
 
     def attempt(self, kind, work, **facts):
-        """The operation with what `work` returns, written down."""
+        """Runs `work` and records the operation with the facts that it returns."""
         operation = Operation(kind, trouble="unreachable", **facts)
         if not self.connect():
             return operation
         found, trouble, outcome = {}, None, None
         try:
             found, outcome = work() or {}, "OK"
-        except Rejected as refused:
-            trouble = refused.code
-            if refused.code in GONE:
-                outcome = refused.code
-            elif refused.code not in RETRYABLE:
-                self.world.faults.append(f"{operation}: {refused}")
+        except Rejected as rejected:
+            trouble = rejected.code
+            if rejected.code in GONE:
+                outcome = rejected.code
+            elif rejected.code not in RETRYABLE:
+                self.world.faults.append(f"{operation}: {rejected}")
         except LOST:
             self.drop()
             trouble = "lost"
@@ -59,7 +59,7 @@ class Party(stage.Client):
 
 class Producer(Party):
     def run(self):
-        """Records for as long as the world is tormented."""
+        """Produces the records evenly over the duration of the faults."""
         count = self.world.options.records // BATCH
         begun = time.monotonic()
         for number in range(count):
@@ -79,8 +79,8 @@ class Producer(Party):
         self.drop()
 
 
-class Hand(Party):
-    """A worker: takes, works for a moment, acknowledges; now and then gives some back, or walks away."""
+class QueueWorker(Party):
+    """A worker that acquires and acknowledges records. It sometimes releases or abandons them."""
 
     worker = None
     sleeper = threading.Lock()
@@ -98,7 +98,7 @@ class Hand(Party):
         return self.attempt("TAKE", work)
 
     def settle(self, jobs, outcome):
-        """Each partition's records are settled by themselves, as some may be somebody else's by now."""
+        """Acknowledges each partition separately, because some records may belong to another worker by now."""
         by_partition = collections.defaultdict(dict)
         for (partition, offset), delivery in jobs.items():
             by_partition[partition][partition, offset] = delivery
@@ -117,8 +117,8 @@ class Hand(Party):
             self.attempt("ACK" if outcome == ACCEPT else "RELEASE", work, jobs=own)
 
     def oversleep(self, jobs):
-        """Acknowledges what others have been given since, until that is refused. Chance alone does not bring it about in a short run."""
-        while not was_anybody_late(self.world) and not self.world.stopping.wait(0.2):
+        """Acknowledges redelivered records until that is rejected. A short run rarely gets there by chance."""
+        while not has_late_acknowledgement(self.world) and not self.world.stopping.wait(0.2):
             self.settle(
                 {
                     place: jobs[place]
@@ -140,9 +140,9 @@ class Hand(Party):
             if taken.outcome != "OK" or not taken.jobs:
                 continue
             luck = self.random.random()
-            if self.sleeper.acquire(blocking=False):  # the first that gets any
+            if self.sleeper.acquire(blocking=False):  # the first worker that gets records
                 self.oversleep(taken.jobs)
-            elif luck < 0.03:  # with what it has
+            elif luck < 0.03:  # abandon the records
                 self.drop()
                 self.worker = None
             elif luck < 0.1:
@@ -155,17 +155,19 @@ class Hand(Party):
         self.drop()
 
 
-def was_anybody_late(world):
+def has_late_acknowledgement(world):
     return bool(world.history.of("ACK", outcome=16))
 
 
 def work(world):
-    with world.nodes[0].client() as client:
+    with world.brokers[0].client() as client:
         client.call("CREATE", topic=TOPIC, partitions=PARTITIONS)
-    hands, producer = [Hand(world, f"w{n}") for n in range(world.options.workers)], Producer(world, "p")
-    threads, producing = world.start([hand.run for hand in hands]), world.start([producer.run])
+    workers, producer = [QueueWorker(world, f"w{n}") for n in range(world.options.workers)], Producer(world, "p")
+    threads, producing = world.start([worker.run for worker in workers]), world.start([producer.run])
     aging = world.start([lambda: age(world)])
-    world.torment(lambda: len(world.kills) == 3 and was_anybody_late(world), ["nodes", "sessions", "connections"])
+    world.inject_faults(
+        lambda: len(world.kills) == 3 and has_late_acknowledgement(world), ["brokers", "sessions", "connections"]
+    )
     world.join(producing)
     left = lambda: harness.sql(world.dsn, f"SELECT sum(lag) FROM pgcursus.group_lag WHERE topic = '{TOPIC}'")
 
@@ -194,10 +196,10 @@ def work(world):
     )
     return [
         ("W1 a record is done once", lambda: rules.check_done_once(log)),
-        ("W2 what is done stays done", lambda: rules.check_done_stays_done(log)),
-        ("W3 who is late is told", lambda: rules.check_the_late_are_told(log)),
+        ("W2 acknowledged records are not redelivered", lambda: rules.check_done_stays_done(log)),
+        ("W3 late acknowledgements are rejected", lambda: rules.check_the_late_are_told(log)),
         ("W4 nothing is lost", lambda: rules.check_nothing_is_lost(log, places, given_up)),
-        ("enough happened to mean something", lambda: check_volume(world, places)),
+        ("the workload was large enough", lambda: check_volume(world, places)),
     ]
 
 
@@ -206,12 +208,12 @@ def age(world):
         try:
             harness.sql(world.dsn, PASS.format(share=0.2))
         except RuntimeError:
-            pass  # its session was killed, or it was in the way of others
+            pass  # the session was killed, or lost a deadlock
 
 
 def check_volume(world, places):
     assert len(places) >= world.options.records, len(places)
-    assert was_anybody_late(world), "nobody was late"
+    assert has_late_acknowledgement(world), "no client was late"
     assert len(world.kills) == 3, world.kills
 
 

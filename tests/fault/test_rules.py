@@ -1,4 +1,4 @@
-"""The checkers' own test: each rule accepts a faultless history and objects to one that was doctored against it."""
+"""Tests of the checkers' rules: each accepts a correct history and rejects one that was altered to violate it."""
 
 import pytest
 
@@ -10,13 +10,13 @@ from transaction_rules import COMMITTED, UNCOMMITTED, Entry, Final
 
 
 class Story:
-    """A history in the making: operations one after another, a second each unless told otherwise."""
+    """Builds a history of consecutive operations, by default one second each."""
 
     def __init__(self):
         self.operations, self.named, self.now = [], {}, 0.0
 
     def tell(self, kind, name=None, outcome="OK", at=None, until=None, **facts):
-        """`name` is for whoever doctors it."""
+        """`name` lets a test find the operation and alter it."""
         self.now = at if at is not None else self.now + 1
         operation = Operation(kind, outcome=outcome, **facts)
         operation.began, operation.ended = self.now, until if until is not None else self.now + 0.5
@@ -42,7 +42,7 @@ CALM, BOUND, TIMEOUT = 100.0, 8.0, 3.0
 
 
 def group_story():
-    """a joins and commits, b joins, a goes on, b falls silent, is removed, and cannot come back."""
+    """a joins and commits, b joins, a continues, b expires and is rejected afterwards."""
     story = Story()
 
     def tell(kind, name=None, **facts):
@@ -60,7 +60,7 @@ def group_story():
     tell("BATCH_COMMIT", "batch", member="a-1", generation=2, offsets={P0: 2, P1: 2})
     tell("COMMIT_OFFSET", "commit 7", member="b-2", generation=2, offsets={P2: 7})
     tell("PAIR", "pair", offsets={0: 2, 1: 2})
-    tell("HEARTBEAT", "beat a", member="a-1", generation=2)
+    tell("HEARTBEAT", "heartbeat a", member="a-1", generation=2)
     tell("HEARTBEAT", "expired", outcome="member_not_found", member="b-2", generation=2)
     tell("GROUP_STATUS", "status 3", generation=3, assignments=ALL)
     tell("FETCH_OFFSET", "fetch 7", offsets={P2: 7})
@@ -73,10 +73,10 @@ GROUP_RULES = {
     "G1": lambda h: groups.check_generations_never_fall(h),
     "G2": lambda h: groups.check_assignments(h, {"g": EXPANSION}),
     "G3": lambda h: groups.check_one_owner(h),
-    "G4": lambda h: groups.check_gone_is_gone(h),
+    "G4": lambda h: groups.check_removed_members_stay_removed(h),
     "G5": lambda h: groups.check_steps(h, {"g": 4}),
-    "G6 lively": lambda h: groups.check_the_lively_stay(h, TIMEOUT),
-    "G6 silent": lambda h: groups.check_the_silent_go(h, CALM, BOUND),
+    "G6 lively": lambda h: groups.check_live_members_stay(h, TIMEOUT),
+    "G6 silent": lambda h: groups.check_silent_members_expire(h, CALM, BOUND),
     "G7": lambda h: groups.check_groups_stay(h),
     "O1 O2": lambda h: groups.check_offsets_never_fall(h),
     "O2 committed": lambda h: groups.check_offsets_were_committed(h),
@@ -107,8 +107,8 @@ GROUP_FORGERIES = [
     ("G7", "was not found", lambda s: s.tell("FETCH_OFFSET", outcome="group_not_found", group="g")),
     ("O1 O2", "was there before", lambda s: s.change("fetch 7", offsets={P2: 6})),
     ("O1 O2", "was there before", lambda s: s.tell("FETCH_OFFSET", group="g", offsets={P0: None})),
-    ("O2 committed", "nobody committed", lambda s: s.change("fetch 7", offsets={P2: 8})),
-    ("O2 committed", "nobody committed", lambda s: s.change("fetch 7", offsets={P2: 9})),
+    ("O2 committed", "no client committed", lambda s: s.change("fetch 7", offsets={P2: 8})),
+    ("O2 committed", "no client committed", lambda s: s.change("fetch 7", offsets={P2: 9})),
     ("O3", "a part of a batch", lambda s: s.change("pair", offsets={0: 2, 1: 1})),
     ("O4", "nothing larger", lambda s: s.change("regression", offsets={P2: 5})),
     ("O4", "nothing larger", lambda s: s.change("regression", offsets={P2: 8})),
@@ -132,7 +132,7 @@ def test_a_doctored_history_of_a_group_is_objected_to(rule, objection, forge):
 
 
 class Scene(Story):
-    """A story of transactions, and the logs at its end."""
+    """A history of transactions, and the logs at its end."""
 
     def __init__(self):
         super().__init__()
@@ -169,7 +169,7 @@ def ended(state, messages, offsets):
 
 
 def scene():
-    """Epoch 1 commits two inputs to two partitions, epoch 2 aborts one, epoch 3 commits it; readers look on."""
+    """Epoch 1 commits two inputs to two partitions, epoch 2 aborts one, epoch 3 commits it. Readers observe."""
     s = Scene()
     s.inputs = {"0-1", "0-2", "1-1"}
     s.tell("JOIN_GROUP", "join", member="m-1", generation=1, assigned=[0, 1])
@@ -205,7 +205,7 @@ def scene():
     s.tell("BEGIN_TXN", "begin 2", id="w", epoch=2, timeout=20.0)
     s.append(0, b"1-1 w 2 1", "w", 2, 1)
     s.tell("TXN_PUBLISH", "publish 2", id="w", epoch=2, partition=0, payload=b"1-1 w 2 1")
-    s.tell("TXN_PUBLISH", "refused", outcome="transaction_publish_failed", id="w", epoch=2, payload=b"refused")
+    s.tell("TXN_PUBLISH", "rejected", outcome="transaction_publish_failed", id="w", epoch=2, payload=b"rejected")
     s.tell("SEND_OFFSETS_TO_TXN", "stage 2", id="w", epoch=2, member="m-1", generation=1, offsets={1: 1})
     s.append(0, b"", "w", 2, 1, "abort")
     s.tell("END_TXN", "end 2", id="w", epoch=2, result="abort", **ended("aborted", 1, 1))
@@ -232,12 +232,12 @@ def scene():
 
 
 def replace(s, partition, offset, **facts):
-    """Another record in the log than everybody was shown."""
+    """Replaces a record in the log with another than the readers saw."""
     s.log[partition][offset] = s.log[partition][offset]._replace(**facts)
 
 
 def insert(s, partition, offset, *entry):
-    """Something more in the log, at a place of which nobody was shown anything."""
+    """Inserts a record at an offset that no reader saw."""
     entries = s.log[partition]
     entries.insert(offset, Entry(offset, *entry))
     entries[offset + 1 :] = [e._replace(offset=e.offset + 1) for e in entries[offset + 1 :]]
@@ -296,7 +296,7 @@ FORGERIES = [
         or s.tell("TXN_PUBLISH", outcome=None, id="w", epoch=3, payload=b"1-1 w 3 1"),
     ),
     ("T6", "stored in", lambda s: s.change("publish 3", partition=1)),
-    ("T6", "was refused", lambda s: s.change("publish 3", outcome="transaction_publish_failed")),
+    ("T6", "was rejected", lambda s: s.change("publish 3", outcome="transaction_publish_failed")),
     ("T6", "stored sequences", lambda s: replace(s, 0, 5, number=2)),
     ("T7", "after epoch 2", lambda s: s.change("init 3", epoch=0)),
     ("T7", "given twice", lambda s: s.tell("INIT_PRODUCER_ID", id="w", epoch=3, at=39.2, until=60)),
@@ -393,7 +393,9 @@ A, B, C = ("t", 0), ("t", 1), ("t", 2)
 
 
 def queue_story():
-    """One worker gets a and b and does a; the lease of b runs out, another does it. Nobody knows whether c was done."""
+    """A worker acquires a and b and acknowledges a. The lease of b expires, and another worker acknowledges it. The
+    outcome for c is unknown.
+    """
     story = Story()
     story.tell("TAKE", "first", jobs={A: 1, B: 1})
     story.tell("ACK", "a", jobs={A: 1})

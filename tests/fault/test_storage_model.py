@@ -347,7 +347,9 @@ class Storage(stateful.RuleBasedStateMachine):
                 " WHERE due_at < 'infinity'",
                 number,
             )
-            self.rows("SELECT FROM maintain_storage_tables(%s, %s, 168, -1, %s, %s)", HUGE, HUGE >> 10, segment_bytes, HUGE)
+            self.rows(
+                "SELECT FROM maintain_storage_tables(%s, %s, 168, -1, %s, %s)", HUGE, HUGE >> 10, segment_bytes, HUGE
+            )
             if self.row("SELECT state FROM storage_tables WHERE slice = %s", number).state == "empty":
                 self.counts["truncations"] += 1
                 break

@@ -1,7 +1,7 @@
-"""The invariants of transactions (T1 to T11), each a function that objects to a history and to what is there at its end.
+"""The invariants of transactions (T1 to T11), as assertions on a history and the final state.
 
-What is there at the end settles most of it: an output log only grows, so its end holds every state that it ever had. At
-a length of h its stable offset is the first offset of the transactions that have records below h and no marker there.
+An output log only grows, so the final log contains every earlier state. At length h, its last stable offset is
+the first offset of the transactions that have records but no marker below h.
 """
 
 import bisect
@@ -14,7 +14,7 @@ from history import Later, Latest, by, check_never_falls
 
 COMMITTED, UNCOMMITTED = "read_committed", "read_uncommitted"
 READS = "CONSUME", "STREAM"
-STEPS = "BEGIN_TXN", "TXN_PUBLISH", "SEND_OFFSETS_TO_TXN", "END_TXN"  # what carries an epoch
+STEPS = "BEGIN_TXN", "TXN_PUBLISH", "SEND_OFFSETS_TO_TXN", "END_TXN"  # requests that carry an epoch
 SWEEP_SECONDS = 30  # T10
 STATES = {"commit": "committed", "abort": "aborted"}
 
@@ -27,11 +27,11 @@ def key_of(entry):
 
 
 class Final:
-    """What is there at the end.
+    """The final state.
 
-    log: output partition -> every Entry; committed: the same as read_committed readers see it; rows: transaction ->
-    (state, messages, offsets) as the database tells it; offsets: input partition -> committed offset; inputs: the names
-    of all.
+    log: output partition -> every Entry. committed: the same at read_committed. rows: transaction -> (state,
+    messages, offsets) in the database. offsets: input partition -> committed offset. inputs: the names of all
+    inputs.
     """
 
     def __init__(self, log, committed, rows, offsets, inputs):
@@ -75,34 +75,34 @@ class Final:
         return offsets[bisect.bisect_left(offsets, start) : bisect.bisect_left(offsets, end)]
 
 
-# ---- what was known when ------------------------------------------------------------------------------
+# ---- knowledge over time ------------------------------------------------------------------------------
 
 
 class Epochs:
-    """What one id was told of its epochs."""
+    """The epochs that one transactional id received."""
 
     def __init__(self, inits):
-        answered = sorted((i for i in inits if i.outcome == "OK"), key=lambda i: i.ended)
-        self.ended = [i.ended for i in answered]
-        self.latest = list(itertools.accumulate(answered, lambda a, b: max(a, b, key=lambda i: i.epoch)))
-        # [n]: when the first of those began that ended as the n-th or later.
-        self.begun = list(itertools.accumulate((i.began for i in reversed(answered)), min))[::-1]
-        self.unanswered = sorted(i.began for i in inits if i.outcome is None)
+        completed = sorted((i for i in inits if i.outcome == "OK"), key=lambda i: i.ended)
+        self.ended = [i.ended for i in completed]
+        self.latest = list(itertools.accumulate(completed, lambda a, b: max(a, b, key=lambda i: i.epoch)))
+        # [n]: the earliest start among the operations that ended n-th or later.
+        self.begun = list(itertools.accumulate((i.began for i in reversed(completed)), min))[::-1]
+        self.incomplete = sorted(i.began for i in inits if i.outcome is None)
 
     def at(self, o):
         count = bisect.bisect_left(self.ended, o.began)
         if count == 0 or (count < len(self.begun) and self.begun[count] < o.ended):
             return None
         last = self.latest[count - 1]
-        # One that was never answered may have happened a good while later.
-        doubtful = bisect.bisect_right(self.unanswered, last.began - 30)
-        if doubtful < len(self.unanswered) and self.unanswered[doubtful] < o.ended:
+        # A request without a response may have taken effect much later.
+        doubtful = bisect.bisect_right(self.incomplete, last.began - 30)
+        if doubtful < len(self.incomplete) and self.incomplete[doubtful] < o.ended:
             return None
         return last.epoch
 
 
 def epoch_at(history):
-    """o -> the epoch its id had while it ran, or None when nobody can say."""
+    """o -> the epoch its id had while it ran, or None when no client can say."""
     epochs = {id: Epochs(inits) for id, inits in by("id", history.of("INIT_PRODUCER_ID", outcome=None)).items()}
     return lambda o: epochs[o.id].at(o) if o.id in epochs else None
 
@@ -119,11 +119,11 @@ def staged(history, final):
 
 @functools.cache
 def told(history):
-    """[(transaction, "committed" or "aborted", operation)] of all that anybody was told."""
+    """[(transaction, "committed" or "aborted", operation)] for every outcome that a client received."""
     found, epoch = [], epoch_at(history)
-    refusals = {"transaction_aborted": "aborted", "transaction_already_committed": "committed"}
+    rejections = {"transaction_aborted": "aborted", "transaction_already_committed": "committed"}
     for o in history.of("END_TXN", outcome=None):
-        state = o.state if o.outcome == "OK" else refusals.get(o.outcome)
+        state = o.state if o.outcome == "OK" else rejections.get(o.outcome)
         if state:
             found.append((o.key, state, o))
     begun = {o.key: o.ended for o in history.of("BEGIN_TXN")}
@@ -138,7 +138,7 @@ def told(history):
 
 @functools.cache
 def known_commits(history, final):
-    """Transaction -> the first moment at which somebody knew that it was committed."""
+    """Transaction -> the first time at which a client knew that it was committed."""
     found = {}
 
     def know(key, moment):
@@ -163,7 +163,7 @@ def known_commits(history, final):
 
 
 def lengths(history, final, of):
-    """Partition -> Latest of a length that its log had. `of` is "answers", or "commits" that were known."""
+    """Partition -> Latest of a length that its log had. `of` is "responses", or "commits" that were known."""
     pairs = collections.defaultdict(list)
     if of == "commits":
         for key, moment in known_commits(history, final).items():
@@ -193,7 +193,7 @@ def limits(history):
 
 
 def check_nothing_held_back(history, final, known):
-    """An empty answer means that nothing readable is there, of a log that is known to be that long."""
+    """An empty response means that a log of the known length has nothing readable."""
     for o in history.of("CONSUME"):
         length = known[o.partition].before(o.began)
         if o.seen or length is None:
@@ -209,7 +209,7 @@ def check_nothing_held_back(history, final, known):
 
 
 def check_atomic(history, final):
-    """T1: when a part of a transaction is known, all of it can be read from then on: records and offsets."""
+    """T1: once a part of a transaction is visible, all of its records and offsets are."""
     check_nothing_held_back(history, final, lengths(history, final, "commits"))
     known = known_commits(history, final)
     for key in known:
@@ -225,7 +225,7 @@ def check_atomic(history, final):
 
 
 def check_only_committed(history, final):
-    """T2."""
+    """T2: read_committed shows only committed records."""
     for o in history.of(*READS):
         if o.isolation == COMMITTED:
             for e in o.seen:
@@ -235,7 +235,7 @@ def check_only_committed(history, final):
 
 
 def check_order(history, final):
-    """T3: what was read is what the log holds, in order, and nothing was passed over."""
+    """T3: readers get the log's records in order and without gaps."""
     for o in history.of(*READS):
         if not o.seen:
             continue
@@ -245,14 +245,14 @@ def check_order(history, final):
             final.visible_in(o.partition, o.start, end) if o.isolation == COMMITTED else list(range(o.start, end))
         )
         assert [e.offset for e in o.seen] == expected, f"out of order, twice, or passed over: {o}"
-    check_nothing_held_back(history, final, lengths(history, final, "answers"))
+    check_nothing_held_back(history, final, lengths(history, final, "responses"))
     for o in history.of("PUBLISH"):
         log = final.log[o.partition]
         assert o.offset < len(log) and log[o.offset].payload == o.payload, f"acknowledged, and not there: {o}"
 
 
 def check_stable_offset(history, final):
-    """T4."""
+    """T4: offsets never decrease, and read_committed stops at the last stable offset."""
     for operations in by("partition", history.of("LIST_OFFSETS")).values():
         for name in ("latest", "leo", "hwm"):
             check_never_falls(operations, lambda o: getattr(o, name), name)
@@ -263,9 +263,9 @@ def check_stable_offset(history, final):
             check_never_falls(operations, lambda o: getattr(o, name), name)
     for o in history.of("STABLE"):
         assert o.stable <= o.end and o.stable == final.stable[o.partition][o.end], f"not what the log says: {o}"
-    answered, limit = lengths(history, final, "answers"), limits(history)
+    completed, limit = lengths(history, final, "responses"), limits(history)
     for o in history.of("LIST_OFFSETS"):
-        before = answered[o.partition].before(o.began)
+        before = completed[o.partition].before(o.began)
         assert before is None or o.leo >= before, f"the log had {before} records: {o}"
     for o in history.of(*READS):
         length = limit[o.partition].after(o.ended)
@@ -275,7 +275,7 @@ def check_stable_offset(history, final):
 
 
 def check_markers(history, final):
-    """T5, in the log; and nobody saw a marker before there was a reason for one."""
+    """T5: each transaction has one marker per partition, and no reader saw it before its cause."""
     for partition, entries in final.log.items():
         over = set()
         for e in entries:
@@ -302,7 +302,7 @@ def check_markers(history, final):
 
 
 def first_reasons(history):
-    """ "commit" and "abort" -> transaction -> when somebody first tried to bring that about."""
+    """Maps "commit" and "abort" to: transaction -> the earliest time at which that outcome had a cause."""
     found = {"commit": {}, "abort": {}}
 
     def reason(kind, key, moment):
@@ -320,7 +320,7 @@ def first_reasons(history):
 
 
 def check_requests(history, final):
-    """T6: one record for each request that was accepted, however often it was sent, and none for what was refused."""
+    """T6: one record per accepted request, however often it was sent, and none for a rejected one."""
     requests, stored = collections.defaultdict(list), collections.defaultdict(list)
     for o in history.of("TXN_PUBLISH", outcome=None):
         requests[o.key, o.payload].append(o)
@@ -331,7 +331,7 @@ def check_requests(history, final):
         assert numbers == list(range(1, len(entries) + 1)), f"{key} in {partition}: stored sequences {numbers}"
     for request, partitions in stored.items():
         assert len(partitions) == 1, f"{request} has {len(partitions)} records"
-        assert any(o.outcome in ("OK", None) for o in requests[request]), f"{request} is stored, and was refused"
+        assert any(o.outcome in ("OK", None) for o in requests[request]), f"{request} is stored, and was rejected"
     for request, operations in requests.items():
         for o in operations:
             if o.outcome == "OK":
@@ -339,7 +339,7 @@ def check_requests(history, final):
 
 
 def check_epochs(history, final):
-    """T7."""
+    """T7: epochs increase, and a new epoch fences the earlier ones."""
     limit = limits(history)
     inits = by("id", history.of("INIT_PRODUCER_ID"))
     latest = {id: Latest((o.ended, o.epoch) for o in operations) for id, operations in inits.items()}
@@ -372,13 +372,13 @@ def check_epochs(history, final):
 
 
 def check_outcomes(history, final):
-    """T8: what was told of a transaction is one outcome, with the same counts, and agrees with the log."""
+    """T8: all clients saw the same outcome and counts for a transaction, and these agree with the log."""
     texts, counted = collections.defaultdict(set), collections.Counter()
     for (_, key), entries in final.data.items():
         counted[key] += len(entries)
     for key, state, o in told(history):
         assert final.state.get(key, state) == state, f"{key} is {final.state[key]} at the end: {o}"
-        if o.kind == "END_TXN" and o.outcome == "OK" and o.text:  # Kafka's answer has no counts
+        if o.kind == "END_TXN" and o.outcome == "OK" and o.text:  # Kafka's response has no counts
             texts[key].add(o.text)
     offers = by("key", history.of("SEND_OFFSETS_TO_TXN", outcome=None))
     states = collections.defaultdict(set)
@@ -386,24 +386,24 @@ def check_outcomes(history, final):
         states[key].add(state)
     for key, found in states.items():
         assert len(found) == 1, f"{key}: both outcomes were told"
-    for key, answers in texts.items():
-        assert len(answers) == 1, f"{key}: {answers}"
-        words = re.fullmatch(r"OK transactional_id=(\S+) state=(\S+) messages=(\d+) offsets=(\d+)", *answers)
-        assert words and words[1] == key[0], answers
+    for key, responses in texts.items():
+        assert len(responses) == 1, f"{key}: {responses}"
+        words = re.fullmatch(r"OK transactional_id=(\S+) state=(\S+) messages=(\d+) offsets=(\d+)", *responses)
+        assert words and words[1] == key[0], responses
         messages, offsets = int(words[3]), int(words[4])
-        assert messages == counted[key], f"{key} has {counted[key]} records: {answers}"
+        assert messages == counted[key], f"{key} has {counted[key]} records: {responses}"
         surely = {p for o in offers[key] if o.outcome == "OK" for p in o.offsets}
         perhaps = {p for o in offers[key] if o.outcome in ("OK", None) for p in o.offsets}
-        assert len(surely) <= offsets <= len(perhaps), f"{key} has the offsets of {perhaps}: {answers}"
+        assert len(surely) <= offsets <= len(perhaps), f"{key} has the offsets of {perhaps}: {responses}"
         row = final.rows.get(key)
-        # One without a record may have been forgotten.
-        assert row == (words[2], messages, offsets) or (row is None and not messages), f"{row} against {answers}"
+        # A transaction without records may have been cleaned up.
+        assert row == (words[2], messages, offsets) or (row is None and not messages), f"{row} against {responses}"
 
 
 def check_exactly_once(history, final):
-    """T9: every input is in the output once, and what was committed was its owner's."""
+    """T9: every input is in the output exactly once, and only a partition's owner committed its offsets."""
     names = [e.payload.split(b" ")[0] for entries in final.committed.values() for e in entries if e.id]
-    counts = collections.Counter(n.decode() for n in names if n != b"ghost")
+    counts = collections.Counter(n.decode() for n in names if n != b"zombie")
     twice = [name for name, count in counts.items() if count > 1]
     assert not twice, f"{len(twice)} inputs are there more than once: {twice[:5]}"
     assert not final.inputs - set(counts), f"inputs are missing: {sorted(final.inputs - set(counts))[:5]}"
@@ -428,14 +428,14 @@ def check_exactly_once(history, final):
         assert offset <= final.offsets[partition], f"at the end it is at {final.offsets[partition]}: {o}"
         for done, moment in (("staged", o.began), ("committed", first_try[o.key])):
             before = group.before(moment)
-            # Kafka's workers are no members: whoever has the transactional id owns the partition.
+            # The Kafka workers are not group members: the transactional id determines the owner.
             assert (
                 before is None or o.generation is None or o.generation >= before
             ), f"{done} after generation {before} had begun: {o}"
 
 
 def check_deadlines(history, final, slack):
-    """T10: what is too old is refused, shown as over, and gone from the readers' way, at the latest after the sweep."""
+    """T10: a timed-out transaction is rejected, is reported as ended, and stops blocking readers after the sweep."""
     begun, ends, epoch = {}, {}, epoch_at(history)
     for o in history.of("BEGIN_TXN"):
         begun[o.key] = (o.began, o.ended + o.timeout)
@@ -463,7 +463,7 @@ def check_deadlines(history, final, slack):
 
 
 def check_preparations(history, final):
-    """T11."""
+    """T11: a prepared outcome is completed."""
     epoch = epoch_at(history)
     for o in history.of("TXN_STATUS", "END_TXN", outcome=None):
         if o.state in ("prepare_commit", "prepare_abort"):
@@ -477,7 +477,7 @@ def rules(history, final, slack):
     both = lambda check, *more: functools.partial(check, history, final, *more)
     return [
         ("T1 transactions are seen whole", both(check_atomic)),
-        ("T2 only what was committed is seen", both(check_only_committed)),
+        ("T2 only committed records are visible", both(check_only_committed)),
         ("T3 in order, once, and for good", both(check_order)),
         ("T4 nothing at or beyond the stable offset", both(check_stable_offset)),
         ("T5 markers", both(check_markers)),

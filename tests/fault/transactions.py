@@ -1,13 +1,12 @@
 #!/usr/bin/env python3
-"""Consume-process-produce pipelines over several nodes, while nodes, connections, PostgreSQL sessions and PostgreSQL itself
-die at random and replies are lost; readers of both isolation levels and observers write down what they see. Then every
-input must be in the output exactly once, and the T invariants are verified on the history and the log.
+"""Fault checker for consume-transform-produce pipelines on several brokers.
 
-Half of the workers are Kafka's clients, with an input of their own and the same output.
+Brokers, connections, PostgreSQL sessions and PostgreSQL itself are killed at random, and responses are lost.
+Readers at both isolation levels and observers record what they see. Every input must then be in the output
+exactly once, and the T invariants are checked on the history and the log. Some workers are Kafka clients, with
+their own input and the same output.
 
-    tests/fault/transactions.py [--seconds N] [--seed N] [--workers N] [--kafka-workers N] [--nodes N]
-
-Prints what happened and `N passed, N failed`. README.md says more.
+    tests/fault/transactions.py [--seconds N] [--seed N] [--workers N] [--kafka-workers N] [--brokers N]
 """
 
 import collections
@@ -18,12 +17,12 @@ import kafka_parties
 import world as stage
 from history import Operation
 from transaction_rules import COMMITTED, UNCOMMITTED, Entry, Final, rules
-from world import LOST, PATIENCE, Client, crs2, harness
+from world import LOST, WAIT_SECONDS, Client, crs2, harness
 
 INPUTS, OUTPUTS = 3, 2
 GROUP = "pipeline"
-TIMEOUT = 3.0  # of a transaction
-MOST_AHEAD = 200  # inputs of a partition that wait for the workers, who must come to the end of them when all is calm
+TIMEOUT = 3.0  # transaction timeout, in seconds
+MAX_LAG = 200  # maximum lag per input partition, so that the workers can catch up at the end
 SETTINGS = dict(
     client_request_timeout_ms=5000,
     transaction_timeout_ms=int(TIMEOUT * 1000),
@@ -34,17 +33,17 @@ SETTINGS = dict(
 
 
 class Pipeline:
-    """What the clients share."""
+    """State that the clients share."""
 
     def __init__(self, world):
         self.world, self.sent, self.entries = world, set(), {}
-        # The group's offset in each partition, as far as a worker has learned it. Those of Kafka's clients come behind.
+        # The group's offset in each partition, as last seen by a worker. The Kafka workers' partitions come last.
         self.reached = [0] * (INPUTS + world.options.kafka_workers)
-        self.calm = threading.Event()  # nothing dies any more, and no input comes
-        self.done = threading.Event()  # nothing is written any more
+        self.calm = threading.Event()  # faults and input have stopped
+        self.done = threading.Event()  # all writes have stopped
 
     def entry(self, record):
-        """One object for all who see the same."""
+        """Returns a shared Entry for equal records, to save memory."""
         found = Entry(
             record.offset,
             record.payload,
@@ -56,14 +55,14 @@ class Pipeline:
         return self.entries.setdefault(found, found)
 
 
-class Refused(Exception):
+class Rejected(Exception):
     def __init__(self, operation):
         super().__init__(operation.trouble)
         self.code, self.current = operation.trouble, operation.current
 
 
-class Unknown(Refused):
-    """Nobody knows, or it is worth trying again."""
+class Unknown(Rejected):
+    """The outcome is unknown, or the error is retriable."""
 
 
 class Party(Client):
@@ -72,13 +71,13 @@ class Party(Client):
         self.pipeline = pipeline
 
     def call(self, command, fields, facts=None, read=None, loses_reply=False):
-        """The operation, once it is known to have happened."""
-        done = self.ask(command.removesuffix("_INPUT"), fields, facts, read, command, loses_reply)
+        """Returns the operation if it succeeded, and raises otherwise."""
+        done = self.send(command.removesuffix("_INPUT"), fields, facts, read, command, loses_reply)
         if done.outcome != "OK":
-            raise (Unknown if done.outcome is None else Refused)(done)
+            raise (Unknown if done.outcome is None else Rejected)(done)
         return done
 
-    def insist(self, *arguments):
+    def retry(self, *arguments):
         while True:
             try:
                 return self.call(*arguments)
@@ -86,21 +85,21 @@ class Party(Client):
                 time.sleep(0.05)
 
 
-# ---- who writes -----------------------------------------------------------------------------------------
+# ---- producers ------------------------------------------------------------------------------------------
 
 
 class Publisher(Party):
-    """Publishes numbered records outside of transactions, each until it is acknowledged; sequence numbers keep it once."""
+    """Publishes numbered records outside transactions, retrying each idempotently until it is acknowledged."""
 
     def __init__(self, pipeline, topic, partitions, pause, inputs=None):
-        """`inputs`: what the history calls the partitions when they are inputs."""
+        """`inputs`: the partitions' numbers in the history, if the topic is an input."""
         super().__init__(pipeline, f"publisher of {topic}")
         self.topic, self.partitions, self.pause, self.inputs = topic, partitions, pause, inputs
 
     def run(self):
         number = 0
         while not self.pipeline.calm.is_set():
-            if self.inputs and number > min(self.pipeline.reached[place] for place in self.inputs) + MOST_AHEAD:
+            if self.inputs and number > min(self.pipeline.reached[place] for place in self.inputs) + MAX_LAG:
                 time.sleep(self.pause)
                 continue
             number += 1
@@ -116,22 +115,23 @@ class Publisher(Party):
                     message=name,
                 )
                 if self.inputs:
-                    self.insist("PUBLISH_INPUT", fields)
+                    self.retry("PUBLISH_INPUT", fields)
                     self.pipeline.sent.add(name)
                 else:
-                    self.insist(
+                    self.retry(
                         "PUBLISH",
                         fields,
                         dict(partition=partition, payload=name.encode()),
-                        lambda answer: dict(offset=answer.json["last_offset"]),
+                        lambda response: dict(offset=response.json["last_offset"]),
                     )
             time.sleep(self.pause)
         self.drop()
 
 
 class Worker(Party):
-    """A member that turns inputs into outputs in transactions; now and then it aborts, hesitates, ends twice, leaves the
-    group, walks away, or is followed by a ghost that goes on with a session that is over."""
+    """A group member that transforms inputs in transactions. It sometimes aborts, stalls, ends a transaction twice,
+    leaves the group, or abandons a transaction to a zombie.
+    """
 
     allowed = (
         "member_not_found",
@@ -152,38 +152,38 @@ class Worker(Party):
 
     # A member of the group
 
-    def read_assignment(self, answer):
-        found = answer.ok_fields
+    def read_assignment(self, response):
+        found = response.ok_fields
         own = dict(member=found["member"], generation=int(found["generation"])) if "member" in found else {}
         return dict(own, assigned=[int(n) for n in found["assignments"].strip("[]").split(",") if n])
 
     def join(self):
-        done = self.insist("JOIN_GROUP", dict(topic="in", group=GROUP, member=self.name), {}, self.read_assignment)
+        done = self.retry("JOIN_GROUP", dict(topic="in", group=GROUP, member=self.name), {}, self.read_assignment)
         self.member = dict(group=GROUP, topic="in", member=done.member, generation=done.generation)
         self.mine, self.position = done.assigned, {}
 
     def settle(self, problem):
-        """After whatever went wrong: the membership and the positions are looked up again."""
+        """After an error, refreshes the membership and the committed offsets."""
         self.position = {}
         if problem.code == "member_not_found":
             self.member = None
         elif problem.code == "GEN_MISMATCH" and self.member:
             self.member["generation"], self.mine = problem.current, []
-            done = self.ask("SYNC_GROUP", self.member, self.facts_of_member(), self.read_assignment)
+            done = self.send("SYNC_GROUP", self.member, self.facts_of_member(), self.read_assignment)
             if done.outcome == "OK":
-                self.mine = done.assigned  # else the next heartbeat says more
+                self.mine = done.assigned  # otherwise the next heartbeat reports the mismatch again
 
     def facts_of_member(self):
         return {name: self.member[name] for name in ("group", "member", "generation")}
 
     def read(self, partition):
         if partition not in self.position:
-            self.init()  # so that no ghost of ours commits behind the look
+            self.init()  # fence this worker's zombies before fetching the offset
             fetched = self.call(
                 "FETCH_OFFSET",
                 dict(topic="in", partition=partition, group=GROUP),
                 dict(partition=partition),
-                lambda answer: dict(offset=int(answer.ok_fields["offset"])),
+                lambda response: dict(offset=int(response.ok_fields["offset"])),
             )
             self.position[partition] = self.pipeline.reached[partition] = fetched.offset
         fields = dict(
@@ -193,9 +193,9 @@ class Worker(Party):
             member=self.name,
             batch=self.random.randrange(1, 8),
         )
-        return self.call("CONSUME_INPUT", fields, {}, lambda answer: dict(records=answer.batch.records)).records
+        return self.call("CONSUME_INPUT", fields, {}, lambda response: dict(records=response.batch.records)).records
 
-    # A session and its transaction
+    # The producer and its transaction
 
     def step(self, command, facts=None, read=None, **fields):
         return self.call(
@@ -207,11 +207,11 @@ class Worker(Party):
         )
 
     def init(self):
-        done = self.insist(
+        done = self.retry(
             "INIT_PRODUCER_ID",
             dict(transactional_id=self.name),
             dict(id=self.name),
-            lambda answer: dict(epoch=int(answer.ok_fields["epoch"]), session=answer.ok_fields),
+            lambda response: dict(epoch=int(response.ok_fields["epoch"]), session=response.ok_fields),
         )
         self.session, self.epoch = done.session, done.epoch
 
@@ -222,15 +222,15 @@ class Worker(Party):
             fields = dict(topic="out", message=body, seqNum=number)
             if self.random.random() < 0.5:
                 fields["partition"] = number % OUTPUTS
-            requests += [fields] * (2 if self.random.random() < 0.1 else 1)  # sometimes sent again for no reason
+            requests += [fields] * (2 if self.random.random() < 0.1 else 1)  # sometimes sent twice
         if self.random.random() < 0.5:
             requests = self.publish_ahead(requests)
         for fields in requests:
             self.publish_surely(fields)
 
     def publish_ahead(self, requests):
-        """All at once. Returns those of which nobody knows."""
-        done = self.ask_ahead(
+        """Pipelines the requests. Returns those whose outcome is unknown."""
+        done = self.send_pipelined(
             "TXN_PUBLISH",
             [
                 (
@@ -243,11 +243,11 @@ class Worker(Party):
         )
         for operation in done:
             if operation.outcome not in ("OK", None):
-                raise Refused(operation)
+                raise Rejected(operation)
         return [fields for fields, operation in zip(requests, done) if operation.outcome is None]
 
-    def read_place(self, answer):
-        return dict(partition=int(answer.ok_fields["partition"]))
+    def read_place(self, response):
+        return dict(partition=int(response.ok_fields["partition"]))
 
     def publish_surely(self, fields):
         for attempt in range(20):
@@ -259,10 +259,10 @@ class Worker(Party):
                 time.sleep(0.03)
 
     def end(self, result):
-        """Until it is answered; then, now and then, once more, and the other way round."""
+        """Retries END_TXN until it gets a response. Sometimes repeats it, with the same or the opposite result."""
 
-        def read(answer):
-            return dict(state=answer.ok_fields["state"], text=answer.text)
+        def read(response):
+            return dict(state=response.ok_fields["state"], text=response.text)
 
         while True:
             try:
@@ -276,7 +276,7 @@ class Worker(Party):
             if self.random.random() < likelihood:
                 try:
                     self.step("END_TXN", dict(result=again), read, result=again)
-                except Refused:
+                except Rejected:
                     pass
 
     def transaction(self):
@@ -291,7 +291,7 @@ class Worker(Party):
         is_calm = self.pipeline.calm.is_set()
         luck = 1 if is_calm else self.random.random()
         if luck < 0.05:
-            return self.walk_away("abort")  # a commit without the offsets would be wrong of the client
+            return self.abandon("abort")  # a commit without the offsets would be wrong of the client
         after = records[-1].offset + 1
         self.step(
             "SEND_OFFSETS_TO_TXN",
@@ -301,9 +301,9 @@ class Worker(Party):
             **self.member,
         )
         if luck < 0.1:
-            return self.walk_away("commit")
+            return self.abandon("commit")
         if not is_calm and self.random.random() < 0.1:
-            # The group may move on meanwhile, or the deadline pass.
+            # Meanwhile the group may rebalance, or the transaction time out.
             time.sleep(self.random.choice([0.2, 0.5, 1.0, TIMEOUT]))
         if luck < 0.2:
             return self.end("abort")
@@ -311,11 +311,11 @@ class Worker(Party):
         self.end("commit")
         self.position[partition] = self.pipeline.reached[partition] = after
 
-    def walk_away(self, result):
+    def abandon(self, result):
         self.position = {}
         if self.random.random() < 0.5:
-            ghost = Ghost(self.pipeline, self, result)
-            self.world.start([ghost.run])
+            zombie = Zombie(self.pipeline, self, result)
+            self.world.start([zombie.run])
 
     def run(self):
         while not self.pipeline.done.is_set():
@@ -327,53 +327,53 @@ class Worker(Party):
                 else:
                     time.sleep(0.05)
                     self.call("HEARTBEAT", self.member)
-            except Refused as problem:
+            except Rejected as problem:
                 self.settle(problem)
                 time.sleep(0.02)
             if self.random.random() < 0.02:
                 self.drop()
             if self.member and self.random.random() < 0.05 and not self.pipeline.calm.is_set():
-                self.ask("LEAVE_GROUP", self.member, self.facts_of_member())
+                self.send("LEAVE_GROUP", self.member, self.facts_of_member())
                 self.member = None
         self.drop()
 
 
-class Ghost(Worker):
-    """Holds requests of a session back, as a slow network does, perhaps until its successor has begun."""
+class Zombie(Worker):
+    """Sends delayed requests with an old epoch, as a slow network would, possibly after the next epoch has begun."""
 
     def __init__(self, pipeline, worker, result):
         super().__init__(pipeline, worker.name)
-        self.random.seed(f"ghost {worker.name} {worker.epoch}")
+        self.random.seed(f"zombie {worker.name} {worker.epoch}")
         self.session, self.epoch, self.result = worker.session, worker.epoch, result
 
     def run(self):
         time.sleep(self.random.uniform(0.0, 1.0))
-        body = f"ghost {self.name} {self.epoch}"
+        body = f"zombie {self.name} {self.epoch}"
         try:
             self.publish_surely(dict(topic="out", message=body, seqNum=1000))
-        except Refused:
+        except Rejected:
             pass
         try:
             self.step(
                 "END_TXN",
                 dict(result=self.result),
-                lambda answer: dict(state=answer.ok_fields["state"], text=answer.text),
+                lambda response: dict(state=response.ok_fields["state"], text=response.text),
                 result=self.result,
             )
-        except Refused:
+        except Rejected:
             pass
         self.drop()
 
 
-# ---- who watches ----------------------------------------------------------------------------------------
+# ---- observers ------------------------------------------------------------------------------------------
 
 
 class Reader(Party):
-    """Reads the output from anywhere to its end, over and over, at both isolation levels."""
+    """Repeatedly reads the output from a random offset to its end, at both isolation levels."""
 
     def bounds(self, partition):
-        def read(answer):
-            words = answer.ok_fields["offsets"].split(":")
+        def read(response):
+            words = response.ok_fields["offsets"].split(":")
             return {name: int(value) for name, value in (word.split("=") for word in words[1:])}
 
         return self.call("LIST_OFFSETS", dict(topic="out", partition=partition), dict(partition=partition), read)
@@ -383,7 +383,7 @@ class Reader(Party):
             "CONSUME",
             dict(topic="out", partition=partition, offset=start, member="m", isolation=isolation, **more),
             dict(partition=partition, start=start, isolation=isolation),
-            lambda answer: dict(seen=[self.pipeline.entry(r) for r in answer.batch.records]),
+            lambda response: dict(seen=[self.pipeline.entry(r) for r in response.batch.records]),
         ).seen
 
     def all(self, partition, start, isolation, **more):
@@ -393,7 +393,7 @@ class Reader(Party):
             start = seen[-1].offset + 1
         return found
 
-    def insist_on_all(self, isolation):
+    def read_all(self, isolation):
         """Partition -> everything."""
 
         def everything():
@@ -402,7 +402,7 @@ class Reader(Party):
             except Unknown:
                 return None
 
-        return harness.wait_until(everything, PATIENCE, 0.1, "reading it all")
+        return harness.wait_until(everything, WAIT_SECONDS, 0.1, "reading it all")
 
     def run(self):
         while not self.pipeline.done.is_set():
@@ -424,7 +424,7 @@ class Reader(Party):
 
 
 class Streamer(Party):
-    """Follows a partition of the output by STREAM, and goes on where it was when it is cut off."""
+    """Reads an output partition with STREAM, and resumes after a disconnect."""
 
     def __init__(self, pipeline, partition, isolation):
         super().__init__(pipeline, f"stream {partition} {isolation}")
@@ -454,7 +454,7 @@ class Streamer(Party):
         self.drop()
 
     def follow(self):
-        """Takes a frame; False when the stream is over."""
+        """Receives one frame. Returns False when the stream has ended."""
         operation = Operation("STREAM", partition=self.partition, isolation=self.isolation, start=self.position)
         try:
             frame = self.connection.recv()
@@ -472,11 +472,11 @@ class Streamer(Party):
 
 
 class Observer(Party):
-    """Looks at offsets, transactions and the stable offset from outside."""
+    """Polls committed offsets, transaction states and the last stable offset."""
 
     allowed = ("transaction_not_found", "group_not_found")
 
-    def look(self):
+    def poll(self):
         operations = [Operation("STABLE", partition=n) for n in range(OUTPUTS)]
         rows = harness.sql(
             self.world.dsn,
@@ -491,21 +491,21 @@ class Observer(Party):
             try:
                 if time.monotonic() > checked_at + 0.3:
                     checked_at = time.monotonic()
-                    self.look()
+                    self.poll()
                 partition, id = self.random.randrange(INPUTS), f"w{self.random.randrange(self.world.options.workers)}"
-                self.ask(
+                self.send(
                     "FETCH_OFFSET",
                     dict(topic="in", partition=partition, group=GROUP),
                     dict(partition=partition),
-                    lambda answer: dict(offset=int(answer.ok_fields["offset"])),
+                    lambda response: dict(offset=int(response.ok_fields["offset"])),
                 )
-                self.ask(
+                self.send(
                     "TXN_STATUS",
                     dict(transactional_id=id),
                     dict(id=id),
-                    lambda answer: dict(state=answer.ok_fields["state"]),
+                    lambda response: dict(state=response.ok_fields["state"]),
                 )
-            except RuntimeError:  # psql: PostgreSQL may be away
+            except RuntimeError:  # PostgreSQL may be down
                 pass
             time.sleep(0.02)
         self.drop()
@@ -544,7 +544,7 @@ def committed(world, prefix=""):
 
 def work(world):
     pipeline = Pipeline(world)
-    with world.nodes[0].client() as client:
+    with world.brokers[0].client() as client:
         client.call("CREATE", topic="in", partitions=INPUTS)
         client.call("CREATE", topic="out", partitions=OUTPUTS)
         client.call("CREATE", topic=kafka_parties.INPUT, partitions=world.options.kafka_workers)
@@ -562,13 +562,13 @@ def work(world):
     streams = [Streamer(pipeline, n, isolation) for n in range(OUTPUTS) for isolation in (COMMITTED, UNCOMMITTED)]
     publishing, working = world.start([p.run for p in publishers]), world.start([p.run for p in parties])
     streaming = world.start([s.run for s in streams])
-    world.torment(
-        lambda: committed(world) > 20 and len(world.kills) == 4, ["nodes", "sessions", "connections", "PostgreSQL"]
+    world.inject_faults(
+        lambda: committed(world) > 20 and len(world.kills) == 4, ["brokers", "sessions", "connections", "PostgreSQL"]
     )
     pipeline.calm.set()
     world.join(publishing)
     world.expect(lambda: is_caught_up(world), "the end of the input")
-    # What nobody ends any more is aborted in time.
+    # Abandoned transactions time out.
     world.expect(
         lambda: all(state in ("committed", "aborted") for state, *_ in transaction_rows(world).values()),
         "the end of the last transaction (T10, T11)",
@@ -576,7 +576,7 @@ def work(world):
     pipeline.done.set()
     world.join(working)
     reader = Reader(pipeline, "final")
-    log, visible = reader.insist_on_all(UNCOMMITTED), reader.insist_on_all(COMMITTED)
+    log, visible = reader.read_all(UNCOMMITTED), reader.read_all(COMMITTED)
     reader.drop()
     ends = {UNCOMMITTED: log, COMMITTED: visible}
     world.expect(
@@ -591,10 +591,10 @@ def work(world):
     counts = collections.Counter(f"{o.kind} {o.isolation or ''}".strip() for o in world.history.of("CONSUME", "STREAM"))
     world.notes.append(
         f"{len(pipeline.sent)} inputs, {sum(map(len, log.values()))} records in the output,"
-        f" {committed(world)} commits answered, {committed(world, 'k')} of them over Kafka, {dict(counts)}"
+        f" {committed(world)} commits completed, {committed(world, 'k')} of them over Kafka, {dict(counts)}"
     )
     return rules(world.history, final, slack=2 * harness.SLOWNESS) + [
-        ("enough happened to mean something", lambda: check_volume(world))
+        ("the workload was large enough", lambda: check_volume(world))
     ]
 
 

@@ -1,7 +1,6 @@
-"""What the checkers run in: nodes on a private PostgreSQL behind a proxy, clients that write down what they are told, and
-what may happen to all of them.
+"""The checkers' environment: brokers on a private PostgreSQL behind a proxy, recording clients, and the faults.
 
-It owns every process and thread that it starts. It knows no workload and no invariant.
+It owns every process and thread that it starts, and has no workload or invariant.
 """
 
 import argparse
@@ -24,12 +23,13 @@ import harness  # noqa: E402
 from history import History, Operation  # noqa: E402
 
 LOST = (OSError, crs2.Closed, EOFError)
-PATIENCE = 10 * harness.SLOWNESS  # seconds for what must come true once nothing dies any more
+WAIT_SECONDS = 10 * harness.SLOWNESS  # seconds to wait for a condition after the faults have stopped
 
 
 class Proxy:
-    """Forwards each connection to the HOST:PORT that upstream() returns. It can cut a connection, or swallow its next
-    reply: the request arrives, the answer is lost with the connection."""
+    """Forwards each connection to the HOST:PORT that upstream() returns. It can cut a connection, or deliver a
+    request and drop the response together with the connection.
+    """
 
     def __init__(self, upstream):
         self.upstream, self.swallowing, self.pairs = upstream, set(), {}
@@ -47,23 +47,23 @@ class Proxy:
 
     def serve(self, client, port):
         try:
-            host, _, node_port = self.upstream().rpartition(":")
-            node = socket.create_connection((host, int(node_port)), 5)
+            host, _, broker_port = self.upstream().rpartition(":")
+            broker = socket.create_connection((host, int(broker_port)), 5)
         except (OSError, IndexError):
             client.close()
             return
-        node.settimeout(None)
-        for end in (client, node):
+        broker.settimeout(None)
+        for end in (client, broker):
             end.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
-        self.pairs[port] = client, node
-        upward = threading.Thread(target=self.pump, args=(client, node, None), daemon=True)
+        self.pairs[port] = client, broker
+        upward = threading.Thread(target=self.pump, args=(client, broker, None), daemon=True)
         upward.start()
-        self.pump(node, client, port)
+        self.pump(broker, client, port)
         upward.join()
         del self.pairs[port]
         self.swallowing.discard(port)
         client.close()
-        node.close()
+        broker.close()
 
     def pump(self, source, target, port):
         try:
@@ -84,7 +84,7 @@ class Proxy:
                 pass
 
     def cut(self, choose):
-        """Ends the connection that choose() picks from a list, in whatever it is doing."""
+        """Closes the connection that choose() picks from a list."""
         pairs = list(self.pairs.values())
         if pairs:
             self.end(*choose(pairs))
@@ -96,40 +96,40 @@ class Proxy:
 
 
 class World:
-    """`settings` are those of every node."""
+    """`settings` are those of every broker."""
 
     def __init__(self, options, folder, settings):
         self.options, self.settings, self.folder = options, settings, folder
         self.random, self.lock = random.Random(options.seed), threading.Lock()
         self.history, self.stopping = History(), threading.Event()
         self.kills, self.notes = collections.Counter(), []
-        self.faults = []  # what must not have happened, whatever the history says
+        self.faults = []  # errors that fail the run regardless of the history
         self.cluster = harness.Cluster(folder / "pg")
         self.dsn = self.cluster.create_database()
-        self.nodes, self.started = [None] * options.nodes, 0
-        for place in range(options.nodes):
-            self.start_node(place)
-        self.proxy = Proxy(lambda: self.choose([n for n in self.nodes if n is not None]).listen)
+        self.brokers, self.started = [None] * options.brokers, 0
+        for place in range(options.brokers):
+            self.start_broker(place)
+        self.proxy = Proxy(lambda: self.choose([n for n in self.brokers if n is not None]).listen)
 
     def choose(self, things):
         with self.lock:
             return self.random.choice(things)
 
-    def start_node(self, place):
+    def start_broker(self, place):
         self.started += 1
-        self.nodes[place] = harness.Broker(self.dsn, self.folder / f"node-{self.started}.log", **self.settings)
+        self.brokers[place] = harness.Broker(self.dsn, self.folder / f"broker-{self.started}.log", **self.settings)
 
     def close(self):
         self.proxy.close()
-        for node in self.nodes:
-            if node:
-                node.kill()
+        for broker in self.brokers:
+            if broker:
+                broker.kill()
         self.cluster.crash()
 
     # ---- threads
 
     def start(self, functions):
-        """Runs each in a thread; what it raises is a fault."""
+        """Runs each function in a thread. An exception fails the run."""
 
         def run(function):
             try:
@@ -143,14 +143,14 @@ class World:
         return threads
 
     def join(self, threads):
-        deadline = time.monotonic() + PATIENCE
+        deadline = time.monotonic() + WAIT_SECONDS
         for thread in threads:
             thread.join(max(deadline - time.monotonic(), 0))
             if thread.is_alive():
-                self.faults.append("a client is still waiting for an answer")
+                self.faults.append("a client is still waiting for an response")
 
-    def expect(self, condition, what, within=PATIENCE):
-        """Waits until it holds; that it does not is a fault, and the run goes on."""
+    def expect(self, condition, what, within=WAIT_SECONDS):
+        """Waits for the condition. A timeout fails the run, but does not stop it."""
         try:
             harness.wait_until(condition, within, 0.1, what)
         except AssertionError as problem:
@@ -158,14 +158,14 @@ class World:
 
     # ---- faults
 
-    def kill_node(self):
-        place = self.random.randrange(len(self.nodes))
-        node, self.nodes[place] = self.nodes[place], None
-        fault = node.faults()
+    def kill_broker(self):
+        place = self.random.randrange(len(self.brokers))
+        broker, self.brokers[place] = self.brokers[place], None
+        fault = broker.faults()
         if fault:
             self.faults.append(fault)
-        node.kill()
-        self.start_node(place)
+        broker.kill()
+        self.start_broker(place)
 
     def kill_sessions(self):
         harness.sql(
@@ -181,12 +181,15 @@ class World:
         self.cluster.crash()
         self.cluster.start()
 
-    def torment(self, is_enough, faults):
-        """Kills at random for the time asked for, and longer while that was not enough. `faults` are names of the above:
-        "a node", ...; PostgreSQL as a whole dies now and then, the first time in the middle."""
+    def inject_faults(self, is_enough, faults):
+        """Injects random faults for the configured time, and then until is_enough(). `faults` are keys of FAULTS.
+        PostgreSQL first crashes halfway through.
+        """
         seconds, begun = self.options.seconds, time.monotonic()
         crash_at = begun + seconds / 2
-        while time.monotonic() < begun + seconds or (not is_enough() and time.monotonic() < begun + seconds + PATIENCE):
+        while time.monotonic() < begun + seconds or (
+            not is_enough() and time.monotonic() < begun + seconds + WAIT_SECONDS
+        ):
             time.sleep(self.random.uniform(0.2, 0.8))
             if "PostgreSQL" in faults and time.monotonic() > crash_at:
                 crash_at = time.monotonic() + max(20.0, seconds / 10)
@@ -198,7 +201,7 @@ class World:
 
 
 FAULTS = {
-    "nodes": World.kill_node,
+    "brokers": World.kill_broker,
     "sessions": World.kill_sessions,
     "connections": World.cut_connection,
     "PostgreSQL": World.crash_postgres,
@@ -206,7 +209,7 @@ FAULTS = {
 
 
 class Client:
-    """A connection that is replaced when it is lost. `allowed` are the refusals that its work may meet."""
+    """A connection that is replaced when it is lost. `allowed` lists the errors that the workload expects."""
 
     allowed = ()
 
@@ -220,16 +223,17 @@ class Client:
         self.connection = None
 
     def connect(self):
-        """False when nobody is there."""
+        """Returns False if no broker is reachable."""
         try:
             self.connection = self.connection or crs2.Client(self.world.proxy.address, timeout=10.0 * harness.SLOWNESS)
         except LOST:
             time.sleep(0.02)
         return self.connection is not None
 
-    def ask(self, command, fields, facts=None, read=None, kind=None, loses_reply=False):
-        """The operation, written down with its facts and what `read` makes of the answer. A request that could not be
-        sent is not written down."""
+    def send(self, command, fields, facts=None, read=None, kind=None, loses_reply=False):
+        """Sends a request and records it with `facts` and the result of read(response). An unsent request is not
+        recorded.
+        """
         operation = Operation(kind or command, trouble="unreachable", **(facts or {}))
         if not self.connect():
             return operation
@@ -237,8 +241,8 @@ class Client:
             self.world.proxy.swallowing.add(self.connection.sock.getsockname()[1])
         return self.conclude(operation, lambda: self.connection.call(command, **fields), read)
 
-    def ask_ahead(self, command, requests):
-        """The operations of several requests, (fields, facts, read), that are all sent before any answer is awaited."""
+    def send_pipelined(self, command, requests):
+        """Pipelines several requests, each (fields, facts, read), and returns their operations."""
         operations = [Operation(command, trouble="unreachable", **facts) for _, facts, _ in requests]
         if not self.connect():
             return operations
@@ -252,12 +256,12 @@ class Client:
             for operation, (_, _, read) in zip(operations, requests)
         ]
 
-    def conclude(self, operation, answer, read):
-        """Waits for the answer and writes the operation down."""
+    def conclude(self, operation, response, read):
+        """Waits for the response and records the operation."""
         found = {}
         try:
-            answer = answer()
-            outcome, found = "OK", read(answer) if read else {}
+            response = response()
+            outcome, found = "OK", read(response) if read else {}
         except crs2.BrokerError as error:
             outcome, trouble = None if error.retryable else error.code, error.code
             if error.code == "GEN_MISMATCH":
@@ -287,11 +291,11 @@ def settle(tests):
 
 
 def run(description, settings, work, arguments, seconds=8):
-    """The main program of a checker. work(world) does everything and returns the tests; `arguments`: name -> default."""
+    """The main program of a checker. work(world) runs it and returns the checks. `arguments`: option -> default."""
     parser = argparse.ArgumentParser(description=description, formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("--seconds", type=float, default=seconds, help="how long to torment the broker")
+    parser.add_argument("--seconds", type=float, default=seconds, help="how long to inject faults")
     parser.add_argument("--seed", type=int, default=int(time.time()), help="of the random choices")
-    parser.add_argument("--nodes", type=int, default=3)
+    parser.add_argument("--brokers", type=int, default=3)
     for name, default in arguments.items():
         parser.add_argument(name, type=int, default=default)
     options = parser.parse_args()
@@ -301,7 +305,7 @@ def run(description, settings, work, arguments, seconds=8):
     world, passed, failed = None, 0, 1
     try:
         world = World(options, folder, settings)
-        passed, failed = settle(work(world) + [("every answer is allowed", lambda: check_faults(world))])
+        passed, failed = settle(work(world) + [("every response is allowed", lambda: check_faults(world))])
         outcomes = collections.Counter(o.outcome or f"unknown ({o.trouble})" for o in world.history.operations)
         print(
             f"seed {options.seed}: {len(world.history.operations)} operations {dict(outcomes.most_common())},"
@@ -318,5 +322,5 @@ def run(description, settings, work, arguments, seconds=8):
 
 
 def check_faults(world):
-    faults = world.faults + [node.faults() for node in world.nodes if node and node.faults()]
+    faults = world.faults + [broker.faults() for broker in world.brokers if broker and broker.faults()]
     assert not faults, "\n    ".join(faults[:5])
