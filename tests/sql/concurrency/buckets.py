@@ -1,8 +1,6 @@
 #!/usr/bin/env python3
 """Key-value buckets between transactions: revisions follow commits, and a held bucket holds up no other."""
 
-import os
-import sys
 
 from sessions import Session, equal, finish, ok, psql, wait_until_blocked
 

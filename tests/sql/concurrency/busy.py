@@ -1,8 +1,6 @@
 #!/usr/bin/env python3
 """A node's sessions pass by what another transaction has locked, and wait for it elsewhere."""
 
-import os
-import sys
 
 from sessions import Session, append, create_topic, equal, finish, ok, psql, wait_until_blocked
 

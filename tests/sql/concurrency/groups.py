@@ -1,8 +1,6 @@
 #!/usr/bin/env python3
 """Commits, rebalances and the growth of topics race: what was checked stays true until it is stored."""
 
-import os
-import sys
 
 from sessions import Session, create_topic, equal, finish, ok, psql, wait_until_blocked
 

@@ -1,8 +1,6 @@
 #!/usr/bin/env python3
 """An append races with a switch of the topic's log: what waits for the switch is told that its log is stale."""
 
-import os
-import sys
 
 from sessions import Session, append, create_topic, equal, finish, ok, psql, wait_until_blocked
 

@@ -1,8 +1,6 @@
 #!/usr/bin/env python3
 """Brokers receive each other's notifications, and other roles can neither receive nor forge them."""
 
-import os
-import sys
 
 from sessions import Session, equal, finish, ok
 

@@ -1,8 +1,6 @@
 #!/usr/bin/env python3
 """While a snapshot keeps every old row, what is done again and again touches no more pages than it did at first."""
 
-import os
-import sys
 
 from sessions import Session, create_topic, equal, finish, ok, pages, psql
 

@@ -1,10 +1,8 @@
 #!/usr/bin/env python3
 """Workers take jobs of a queue and are killed at random: each job is acknowledged once, with what came of it."""
 
-import os
 import random
 import subprocess
-import sys
 import time
 
 from sessions import TIMEOUT, URI, Session, create_topic, equal, finish, ok, psql, wait_until_blocked

@@ -1,8 +1,6 @@
 #!/usr/bin/env python3
 """Retention and compaction beside appends, readers, old snapshots, other janitors, removals and crashes."""
 
-import os
-import sys
 
 from sessions import Session, append, create_topic, equal, finish, ok, pages, psql, wait_until_blocked
 

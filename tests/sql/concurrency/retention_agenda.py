@@ -2,8 +2,6 @@
 """Retention passes by partitions that have a pause, and hears of everything that gives it something to do there."""
 
 import json
-import os
-import sys
 
 from sessions import Session, append, create_topic, equal, finish, ok, pages, psql
 

@@ -1,8 +1,6 @@
 #!/usr/bin/env python3
 """Slices are opened, moved and emptied at full speed beside appends, readers, old snapshots and a dump."""
 
-import os
-import sys
 
 from sessions import Session, append, create_topic, equal, finish, ok, psql
 
@@ -48,6 +46,7 @@ BEGIN
       IF _next < _batch.earliest_offset THEN
         _next := _batch.earliest_offset;
         _seen := '{}';
+        _ended := false;  -- records may remain above the new log start offset
         CONTINUE WHEN _batch.base_offset IS NULL;
       END IF;
       _ended := _ended AND _next >= _batch.end_offset;

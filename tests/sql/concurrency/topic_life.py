@@ -1,8 +1,6 @@
 #!/usr/bin/env python3
 """Deletion and truncation race with members, transactions and appends: whoever is second sees what the first did."""
 
-import os
-import sys
 
 from sessions import Session, append, create_topic, equal, finish, ok, psql, wait_until_blocked
 

@@ -1,8 +1,6 @@
 #!/usr/bin/env python3
 """Ends of transactions race with what belongs to them: appends, new sessions, commits of offsets, rebalances."""
 
-import os
-import sys
 
 from sessions import Session, append, create_topic, equal, finish, ok, psql, wait_until_blocked
 

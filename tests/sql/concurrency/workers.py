@@ -1,10 +1,8 @@
 #!/usr/bin/env python3
 """Workers consume a topic into a table while they are killed at random: it gets each record once, and in order."""
 
-import os
 import random
 import subprocess
-import sys
 import time
 
 from sessions import TIMEOUT, URI, Session, create_topic, equal, finish, ok, psql, wait_until_blocked
