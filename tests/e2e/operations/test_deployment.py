@@ -351,7 +351,7 @@ def test_every_metric_in_the_alerts_and_dashboard_exists(broker, client, file):
     wait_until(lambda: not missing(), what=f"metrics for {missing()}")
 
 
-def test_every_alert_is_in_the_runbook():
+def test_every_alert_is_documented():
     names = re.findall(r"alert: (\w+)", (ROOT / "deploy" / "prometheus" / "alerts.yaml").read_text())
     page = (ROOT / "docs/operations/monitoring.md").read_text()
     assert names and [name for name in names if f"| {name} |" not in page] == []
