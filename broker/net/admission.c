@@ -8,7 +8,7 @@
  * pipelining clients would overtake all others.
  *
  * A head that sends nothing for a second is disconnected, because it blocks the queue. So is a
- * client whose output is above the high-water mark and that has read nothing for a second, because
+ * client whose output is above the output limit and that has read nothing for a second, because
  * it pins memory. When enough memory is released, all connections resume.
  *
  * Time spent in the queue does not count against the front end's deadline. */

@@ -26,7 +26,7 @@ struct connection_handler {
    * connection is held. The owner must close the connection after its last response. */
   void (*on_end_of_input)(struct connection *connection, void *owner);
 
-  /* The output queue became empty after it was above the high-water mark, or after
+  /* The output queue became empty after it was above the output limit, or after
    * connection_request_drained(). May be NULL. */
   void (*on_output_drained)(struct connection *connection, void *owner);
 

@@ -59,7 +59,7 @@ static enum produce_verdict check_append(struct publish *publish, const struct t
     call->arguments.event_id = publish_keep(call, call->arguments.event_id);
     if (!publish_take_record(publish)) return PRODUCE_REJECTED;
   } else if (topic->aggregate_replay != (publish->record.event_id.length > 0)) {
-    call_fail_control_status(call, CONTROL_UNAVAILABLE, "the topic has just been created anew");
+    call_fail_control_status(call, CONTROL_UNAVAILABLE, "the topic has just been created again");
     return PRODUCE_REJECTED;
   }
   partition_by_key(publish, topic);
