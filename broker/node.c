@@ -17,8 +17,8 @@
 #include "base/password_hash.h"
 #include "base/report.h"
 #include "base/worker.h"
+#include "cluster/broker_registry.h"
 #include "cluster/housekeeping.h"
-#include "cluster/nodes.h"
 #include "cluster/stats.h"
 #include "coordinator/commit_batch.h"
 #include "coordinator/configured_groups.h"
@@ -119,7 +119,7 @@ static void on_group(void *owner, const char *name) {
 
 static void on_brokers(void *owner, const char *rest) {
   (void)rest;
-  nodes_refresh(((struct broker_process *)owner)->nodes);
+  broker_registry_refresh(((struct broker_process *)owner)->broker_registry);
 }
 
 static void on_users(void *owner, const char *rest) {
@@ -164,7 +164,7 @@ static const struct notification_handler notification_handlers[] = {
     {"log ", on_log},
     {"trimmed ", on_trimmed},
     {"group ", on_group},
-    {"nodes", on_brokers},
+    {"brokers", on_brokers},
     {"users", on_users},
     {"acls", on_acls},
     {"quotas", on_quotas},
@@ -306,18 +306,18 @@ static void open_control(struct broker_process *broker) {
   broker->listen = listen_open(&listen_options);
 }
 
-static void open_nodes(struct broker_process *broker) {
-  const struct nodes_options options = {
+static void open_broker_registry(struct broker_process *broker) {
+  const struct broker_registry_options options = {
       .database = &broker->database,
-      .node_id = broker->node_id,
+      .broker_id = broker->broker_id,
       .address = broker->advertised,
       .sessions = count_connections(broker->config),
   };
-  broker->nodes = nodes_open(&options);
+  broker->broker_registry = broker_registry_open(&options);
 }
 
 static bool has_listeners(void *owner) {
-  return nodes_has_others(((struct broker_process *)owner)->nodes);
+  return broker_registry_has_others(((struct broker_process *)owner)->broker_registry);
 }
 
 static void open_log(struct broker_process *broker) {
@@ -440,7 +440,8 @@ static void on_startup_tick(struct ev_loop *loop, ev_timer *timer, int events) {
   (void)events;
   if (broker->draining) return;
   bool is_ready = db_health_is_ready(&broker->health) && users_are_read(broker->users) &&
-                  acls_are_read(broker->acls) && nodes_is_settled(broker->nodes) &&
+                  acls_are_read(broker->acls) &&
+                  broker_registry_is_settled(broker->broker_registry) &&
                   configured_groups_are_settled(broker->configured_groups);
   if (!is_ready) {
     status_report_wait(broker->status);
@@ -482,9 +483,9 @@ struct broker_process *broker_open(struct ev_loop *loop, struct config *config) 
   }
   status_choose_names(broker->status, &broker->parts);
   snprintf(broker->application_name, sizeof broker->application_name, "pgcursus %s",
-           broker->node_id);
+           broker->broker_id);
   open_control(broker);
-  open_nodes(broker);
+  open_broker_registry(broker);
   open_log(broker);
   open_groups(broker);
   open_buckets(broker);
@@ -522,8 +523,8 @@ static void on_drain_tick(struct ev_loop *loop, ev_timer *timer, int events) {
   struct broker_process *broker = timer->data;
   (void)events;
   bool overdue = clock_monotonic_us() > broker->drain_deadline_us;
-  bool is_done = nodes_has_left(broker->nodes) && front_ends_are_idle(&broker->front_ends) &&
-                 status_is_idle(broker->status);
+  bool is_done = broker_registry_has_left(broker->broker_registry) &&
+                 front_ends_are_idle(&broker->front_ends) && status_is_idle(broker->status);
   if (!is_done && !overdue) return;
   if (overdue)
     report_event(REPORT_WARN, "drain timeout expired with requests still in progress", NULL);
@@ -537,7 +538,7 @@ void broker_drain(struct broker_process *broker) {
   broker->draining = true;
   status_set_stopping(broker->status);
   broker->drain_deadline_us = clock_monotonic_us() + broker->config->drain_timeout_ms * 1000;
-  nodes_leave(broker->nodes);
+  broker_registry_leave(broker->broker_registry);
   listener_stop(broker->listener);
   front_ends_drain(&broker->front_ends);
   ev_timer_init(&broker->drain_timer, on_drain_tick, 0., DRAIN_POLL_SECONDS);
@@ -570,7 +571,7 @@ void broker_close(struct broker_process *broker) {
   if (broker->outbox) outbox_close(broker->outbox);
   if (broker->watermarks) watermarks_close(broker->watermarks);
   if (broker->notifier) notifier_close(broker->notifier);
-  if (broker->nodes) nodes_close(broker->nodes);
+  if (broker->broker_registry) broker_registry_close(broker->broker_registry);
   if (broker->reads) read_pool_close(broker->reads);
   if (broker->housekeeping) housekeeping_close(broker->housekeeping);
   if (broker->listen) listen_close(broker->listen);

@@ -13,8 +13,8 @@
 #include "base/metrics.h"
 #include "base/report.h"
 #include "base/service.h"
+#include "cluster/broker_registry.h"
 #include "cluster/housekeeping.h"
-#include "cluster/nodes.h"
 #include "cluster/stats.h"
 #include "db/health.h"
 #include "http/console/console.h"
@@ -200,7 +200,7 @@ void status_choose_names(struct status *status, struct services *parts) {
              or_default(config->advertised_host, "localhost"), port);
   }
   parts->advertised = status->address;
-  parts->node_id = status->id;
+  parts->broker_id = status->id;
 }
 
 void status_report_ready(struct status *status) {
@@ -211,7 +211,7 @@ void status_report_ready(struct status *status) {
   report_event(REPORT_INFO, "ready", "listen", address, "http",
                status->http ? http_address(status->http) : NULL, "exporter",
                status->exporter ? http_address(status->exporter) : NULL, "advertise",
-               parts->advertised, "broker", parts->node_id, NULL);
+               parts->advertised, "broker", parts->broker_id, NULL);
   snprintf(text, sizeof text, "serving clients on %s", address);
   service_notify_ready(text);
 }
@@ -225,7 +225,8 @@ void status_report_wait(struct status *status) {
   if (db_health_is_ready(health)) {
     bool waits_for_users = parts->config->enable_sasl && !users_are_read(parts->users);
     const char *awaited = "static consumer groups";
-    if (!nodes_is_settled(parts->nodes)) awaited = "the registration of this broker";
+    if (!broker_registry_is_settled(parts->broker_registry))
+      awaited = "the registration of this broker";
     if (waits_for_users) awaited = "the users table";
     report_event(REPORT_WARN, "still starting", "waits_for", awaited, NULL);
     return;

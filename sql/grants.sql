@@ -164,7 +164,7 @@ WITH wanted (role, privilege, kind, names) AS (VALUES
 ('pgcursus_reader', 'SELECT', 'TABLE', '
   pgcursus.topics, pgcursus.partitions, pgcursus.records,
   pgcursus.groups, pgcursus.group_lag, pgcursus.queues, pgcursus.transactions, pgcursus.streams,
-  pgcursus.nodes, pgcursus.partition_holders, pgcursus.help
+  pgcursus.brokers, pgcursus.partition_holders, pgcursus.help
 '),
 ('pgcursus_reader', 'EXECUTE', 'FUNCTION', '
   pgcursus.read, pgcursus.read_text, pgcursus.read_json, pgcursus.offset_at, pgcursus.read_stream, pgcursus.listen,

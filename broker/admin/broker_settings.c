@@ -2,7 +2,7 @@
 
 #include <string.h>
 
-#include "cluster/nodes.h"
+#include "cluster/broker_registry.h"
 #include "config/config.h"
 #include "server/request.h"
 
@@ -47,7 +47,8 @@ unsigned broker_settings_list(struct request *request, struct broker_setting **s
   /* Configs that Kafka tools expect and that have no matching setting here. */
   const struct broker_setting others[] = {
       {"broker.id",
-       arena_format(&request->arena, "%d", (int)nodes_own_number(request->front_end->nodes)),
+       arena_format(&request->arena, "%d",
+                    (int)broker_registry_own_number(request->front_end->broker_registry)),
        TOPIC_CONFIG_INT, false},
       {"log.retention.ms",
        arena_format(&request->arena, "%lld", (long long)config->log_retention_hours * 3600000),

@@ -23,7 +23,7 @@ static CONTROL_STATEMENT(
     .sql =
         "SELECT principal, u.permissions, u.salt, u.iterations, u.hash, u.salt_sha512,"
         " u.iterations_sha512, u.hash_sha512, a.required, pgcursus_internal.salt_secret(),"
-        " t.owner, t.token, t.expires_ms"
+        " t.owner, t.password, t.expires_ms"
         " FROM pgcursus_internal.require_authentication($1) a (required)"
         " LEFT JOIN (pgcursus_internal.login_users() u FULL JOIN pgcursus_internal.login_tokens() "
         "t USING "
@@ -42,7 +42,7 @@ enum user_column {
   USER_IS_REQUIRED, /* authentication is required */
   USER_SALT_SECRET,
   USER_OWNER, /* of a delegation token */
-  USER_TOKEN,
+  USER_PASSWORD,
   USER_EXPIRES_MS,
 };
 
@@ -58,7 +58,7 @@ struct credential {
 struct user {
   char *principal;
   unsigned permissions;
-  char *token;     /* plaintext, if known; credentials are derived on demand */
+  char *password;  /* plaintext, if known; credentials are derived on demand */
   bool has_digest; /* set if the plaintext is known, or after a login */
   uint8_t digest[PASSWORD_HASH_SIZE];
   struct credential credentials[PASSWORD_ALGORITHMS];
@@ -118,8 +118,8 @@ static void drop_all(struct user **set) {
     HASH_DEL(*set, user);
     free(user->principal);
     free(user->owner);
-    if (user->token) explicit_bzero(user->token, strlen(user->token));
-    free(user->token);
+    if (user->password) explicit_bzero(user->password, strlen(user->password));
+    free(user->password);
     explicit_bzero(user, sizeof *user);
     free(user);
   }
@@ -129,10 +129,10 @@ static struct slice digest_key(const struct users *users) {
   return slice_of(users->digest_key, DIGEST_KEY_SIZE);
 }
 
-static void set_password(const struct users *users, struct user *user, struct slice token) {
-  user->token = memory_copy_slice(token);
+static void set_password(const struct users *users, struct user *user, struct slice password) {
+  user->password = memory_copy_slice(password);
   user->has_digest = true;
-  password_digest(digest_key(users), token, user->digest);
+  password_digest(digest_key(users), password, user->digest);
 }
 
 void users_set_configured(struct users *users, const struct config_users *configured) {
@@ -143,7 +143,7 @@ void users_set_configured(struct users *users, const struct config_users *config
     if (!principal.length || find_in(users->configured, principal)) continue;
     struct user *user = add(&users->configured, principal);
     user->permissions = item->permissions;
-    set_password(users, user, slice_text(item->token));
+    set_password(users, user, slice_text(item->password));
   }
   users->options.on_change(users->options.owner);
 }
@@ -171,8 +171,8 @@ void users_fingerprint(const struct users *users, struct slice principal,
                        uint8_t fingerprint[PASSWORD_HASH_SIZE]) {
   const struct user *user = find(users, principal);
   struct slice secret = slice_of(NULL, 0);
-  if (user && user->token) {
-    secret = slice_text(user->token);
+  if (user && user->password) {
+    secret = slice_text(user->password);
   } else if (user) {
     secret = slice_of(user->credentials[PASSWORD_SHA256].hash, PASSWORD_HASH_SIZE);
   }
@@ -236,7 +236,7 @@ static void add_row(struct users *users, struct user **set, const PGresult *rows
   if (!db_is_null(rows, row, USER_OWNER)) {
     user->owner = memory_copy_slice(db_get_bytes(rows, row, USER_OWNER));
     user->expires_ms = db_get_int8(rows, row, USER_EXPIRES_MS);
-    set_password(users, user, db_get_bytes(rows, row, USER_TOKEN));
+    set_password(users, user, db_get_bytes(rows, row, USER_PASSWORD));
     users->delegated++;
     return;
   }
@@ -388,7 +388,7 @@ static bool finish_at_once(struct user_login *login) {
 static void prepare_hash(const struct users *users, struct user_login *login,
                          const struct user *user) {
   bool needs_own =
-      login->proof && user && user->token && !user->credentials[login->algorithm].is_known;
+      login->proof && user && user->password && !user->credentials[login->algorithm].is_known;
   bool is_stored = !login->proof && user && user->credentials[PASSWORD_SHA256].is_known;
   memcpy(login->expected, users->dummy_hash, PASSWORD_HASH_SIZE);
   make_salt(users, login->principal, &login->salt);
@@ -396,7 +396,7 @@ static void prepare_hash(const struct users *users, struct user_login *login,
     login->salt = user->credentials[PASSWORD_SHA256].salt;
     memcpy(login->expected, user->credentials[PASSWORD_SHA256].hash, PASSWORD_HASH_SIZE);
   }
-  login->own_password = needs_own ? memory_copy_text(user->token) : NULL;
+  login->own_password = needs_own ? memory_copy_text(user->password) : NULL;
   login->padding = users->max_iterations - login->salt.iterations;
 }
 
@@ -409,14 +409,14 @@ static struct user_login *of_job(struct worker_job *job) {
 static void run_hash(struct worker_job *job) {
   struct user_login *login = of_job(job);
   struct slice salt = slice_of(login->salt.bytes, login->salt.length);
-  struct slice token = login->own_password ? slice_text(login->own_password) : login->token;
+  struct slice password = login->own_password ? slice_text(login->own_password) : login->password;
   uint8_t unused[PASSWORD_HASH_SIZE];
   if (login->algorithm == PASSWORD_SHA512) {
-    password_hash_sha512(token, salt, login->salt.iterations, login->computed);
+    password_hash_sha512(password, salt, login->salt.iterations, login->computed);
   } else {
-    password_hash_sha256(token, salt, login->salt.iterations, login->computed);
+    password_hash_sha256(password, salt, login->salt.iterations, login->computed);
   }
-  if (login->padding) password_hash_sha256(login->token, salt, login->padding, unused);
+  if (login->padding) password_hash_sha256(login->password, salt, login->padding, unused);
 }
 
 /* The user may have been changed or removed while the hash was computed. */
@@ -429,8 +429,8 @@ static bool verify_password(struct user_login *login, struct user *user) {
 }
 
 static bool verify_proof(struct user_login *login, struct user *user) {
-  if (!login->own_password || !user || !user->token ||
-      strcmp(user->token, login->own_password) != 0) {
+  if (!login->own_password || !user || !user->password ||
+      strcmp(user->password, login->own_password) != 0) {
     return false;
   }
   struct credential *credential = &user->credentials[login->algorithm];
@@ -479,11 +479,11 @@ static void choose_next(struct users *users) {
 void users_login(struct users *users, struct user_login *login) {
   login->users = users;
   login->algorithm = login->proof ? login->proof->algorithm : PASSWORD_SHA256;
-  if (login->token.length > CONFIG_PASSWORD_MAX_LENGTH) {
+  if (login->password.length > CONFIG_PASSWORD_MAX_LENGTH) {
     finish(login, LOGIN_REJECTED);
     return;
   }
-  if (!login->proof) password_digest(digest_key(users), login->token, login->digest);
+  if (!login->proof) password_digest(digest_key(users), login->password, login->digest);
   if (finish_at_once(login)) return;
   login->ticket = (struct login_ticket){.address = login->address, .principal = login->principal};
   login->is_waiting = true;

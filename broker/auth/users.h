@@ -97,7 +97,7 @@ struct user_proof {
 /* Embedded in the caller's struct. The strings must stay valid until `on_done`. */
 struct user_login {
   struct slice principal;
-  struct slice token;
+  struct slice password;
   struct user_proof *proof; /* NULL: compare the password */
   struct slice address;     /* of the client, without its port */
   int64_t deadline_us;      /* monotonic */

@@ -10,7 +10,7 @@
 
 #include "base/slice.h"
 
-struct node_entry {
+struct broker_registration {
   const char *id;
   const char *address; /* advertised "host:port" */
   int64_t started_at;  /* Unix microseconds */
@@ -21,16 +21,16 @@ struct node_entry {
 
 /* Chooses a live broker for a key; NULL if there is none. The result depends only on the set of
  * live brokers, so all brokers agree on it. */
-const struct node_entry *placement_choose(const struct node_entry *nodes, size_t count,
-                                          struct slice key);
+const struct broker_registration *placement_choose(const struct broker_registration *brokers,
+                                                   size_t count, struct slice key);
 
 /* Chooses a partition's leader. The elected broker `preferred` (may be empty) wins while it is
  * alive. */
-const struct node_entry *placement_leader(const struct node_entry *nodes, size_t count,
-                                          struct slice topic, int32_t partition,
-                                          struct slice preferred);
+const struct broker_registration *placement_leader(const struct broker_registration *brokers,
+                                                   size_t count, struct slice topic,
+                                                   int32_t partition, struct slice preferred);
 
-const struct node_entry *placement_find(const struct node_entry *nodes, size_t count,
-                                        struct slice id);
+const struct broker_registration *placement_find(const struct broker_registration *brokers,
+                                                 size_t count, struct slice id);
 
 #endif

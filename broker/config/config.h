@@ -54,7 +54,7 @@ struct config_address {
 
 struct config_user {
   char *principal;
-  char *token;          /* the password */
+  char *password;
   unsigned permissions; /* set of enum config_permission */
   char *problem;        /* validation error, fatal only with enable_sasl; or NULL */
 };

@@ -64,15 +64,15 @@ static const char *find_problem(const struct config_user *user) {
   if (!*user->principal) return "has a blank principal";
   /* In topic ACLs this prefix denotes a database role. */
   if (strncmp(user->principal, "role:", 5) == 0) return "has a principal that begins with role:";
-  if (!*user->token) return "has a blank token";
-  if (strlen(user->token) > CONFIG_PASSWORD_MAX_LENGTH) return "has a token that is too long";
+  if (!*user->password) return "has a blank token";
+  if (strlen(user->password) > CONFIG_PASSWORD_MAX_LENGTH) return "has a token that is too long";
   return user->permissions || user->problem ? NULL : "has no permissions";
 }
 
 static char *read_user(struct json_object *item, struct config_user *user) {
   char *error = NULL;
   user->principal = memory_copy_text("");
-  user->token = memory_copy_text("");
+  user->password = memory_copy_text("");
   json_object_object_foreach(item, name, value) {
     if (strcmp(name, "principal") == 0) {
       error = read_text(value, name, &user->principal);
@@ -81,9 +81,9 @@ static char *read_user(struct json_object *item, struct config_user *user) {
     } else if (strcmp(name, "token") != 0) {
       error =
           memory_format("unknown user key \"%s\"; expected principal, token or permissions", name);
-    } else if (!(error = read_text(value, name, &user->token)) && *user->token) {
-      free(user->token); /* restore white space: passwords are compared exactly */
-      user->token = memory_copy_text(json_object_get_string(value));
+    } else if (!(error = read_text(value, name, &user->password)) && *user->password) {
+      free(user->password); /* restore white space: passwords are compared exactly */
+      user->password = memory_copy_text(json_object_get_string(value));
     }
     if (error) return error;
   }
@@ -213,7 +213,7 @@ void config_list_free(struct config *config, const struct config_setting *settin
     struct config_users *users = field;
     for (unsigned i = 0; i < users->count; i++) {
       free(users->items[i].principal);
-      free(users->items[i].token);
+      free(users->items[i].password);
       free(users->items[i].problem);
     }
     free(users->items);

@@ -29,7 +29,7 @@ struct access_wait {
   access_done *on_done;
   void (*proceed)(struct access_wait *wait);
   struct access_claim claim;
-  struct slice principal, token;
+  struct slice principal, password;
   struct user_proof *proof;
 };
 
@@ -113,22 +113,24 @@ static void access_cancel_login(struct request *request) {
   if (request->client == NULL) users_cancel_login(request->front_end->users, &login->login);
 }
 
-static void access_begin_login(struct request *request, struct slice principal, struct slice token,
-                               struct user_proof *proof, access_done *on_done);
+static void access_begin_login(struct request *request, struct slice principal,
+                               struct slice password, struct user_proof *proof,
+                               access_done *on_done);
 
 static void access_proceed_login(struct access_wait *wait) {
-  access_begin_login(wait->request, wait->principal, wait->token, wait->proof, wait->on_done);
+  access_begin_login(wait->request, wait->principal, wait->password, wait->proof, wait->on_done);
 }
 
-static void access_begin_login(struct request *request, struct slice principal, struct slice token,
-                               struct user_proof *proof, access_done *on_done) {
+static void access_begin_login(struct request *request, struct slice principal,
+                               struct slice password, struct user_proof *proof,
+                               access_done *on_done) {
   struct users *users = request->front_end->users;
   if (!access_knows_users(users)) {
     access_wait(&(struct access_wait){.request = request,
                                       .on_done = on_done,
                                       .proceed = access_proceed_login,
                                       .principal = principal,
-                                      .token = token,
+                                      .password = password,
                                       .proof = proof});
     return;
   }
@@ -141,7 +143,7 @@ static void access_begin_login(struct request *request, struct slice principal, 
   struct access_login *login = arena_allocate_zeroed(&request->arena, sizeof *login);
   login->login =
       (struct user_login){.principal = principal,
-                          .token = token,
+                          .password = password,
                           .proof = proof,
                           .address = slice_of(peer, port ? (size_t)(port - peer) : strlen(peer)),
                           .deadline_us = request->deadline_us,
@@ -153,9 +155,9 @@ static void access_begin_login(struct request *request, struct slice principal, 
   users_login(users, &login->login);
 }
 
-void access_login(struct request *request, struct slice principal, struct slice token,
+void access_login(struct request *request, struct slice principal, struct slice password,
                   access_done *on_done) {
-  access_begin_login(request, principal, token, NULL, on_done);
+  access_begin_login(request, principal, password, NULL, on_done);
 }
 
 void access_prove(struct request *request, struct slice principal, struct user_proof *proof,

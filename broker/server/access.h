@@ -67,7 +67,7 @@ typedef void access_done(struct request *request, const struct access_result *re
 
 /* Verifies a password and, on success, sets the client's principal. `on_done` is called once,
  * possibly before this returns. */
-void access_login(struct request *request, struct slice principal, struct slice token,
+void access_login(struct request *request, struct slice principal, struct slice password,
                   access_done *on_done);
 
 /* Likewise for a SCRAM proof (auth/users.h). */

@@ -33,15 +33,15 @@ const struct broker_list *brokers_list(struct request *request) {
   const struct front_end *front_end = request->front_end;
   struct broker_list *list = arena_allocate_zeroed(&request->arena, sizeof *list);
   if (request->config->enabled_distribution)
-    list->nodes = nodes_list(front_end->nodes, &request->arena);
+    list->registrations = broker_registry_list(front_end->broker_registry, &request->arena);
   struct broker *brokers =
-      arena_allocate(&request->arena, (list->nodes.count + 1) * sizeof *brokers);
+      arena_allocate(&request->arena, (list->registrations.count + 1) * sizeof *brokers);
   list->all = brokers;
   list->count = 1;
-  int32_t own_id = nodes_own_number(front_end->nodes);
+  int32_t own_id = broker_registry_own_number(front_end->broker_registry);
   brokers[0] = broker_of(own_id, front_end->advertised);
-  for (size_t i = 0; i < list->nodes.count; i++) {
-    const struct node_entry *entry = &list->nodes.entries[i];
+  for (size_t i = 0; i < list->registrations.count; i++) {
+    const struct broker_registration *entry = &list->registrations.entries[i];
     if (!entry->is_alive || brokers_find(list, entry->number)) continue;
     brokers[list->count++] = broker_of(entry->number, entry->address);
   }
@@ -51,22 +51,23 @@ const struct broker_list *brokers_list(struct request *request) {
 }
 
 static const struct broker *brokers_choose(const struct broker_list *brokers,
-                                           const struct node_entry *node) {
-  const struct broker *broker = node ? brokers_find(brokers, node->number) : NULL;
+                                           const struct broker_registration *registration) {
+  const struct broker *broker = registration ? brokers_find(brokers, registration->number) : NULL;
   return broker ? broker : brokers->own;
 }
 
 const struct broker *brokers_leader(const struct broker_list *brokers, const struct topic *topic,
                                     int32_t partition) {
-  const struct node_list *nodes = &brokers->nodes;
-  return brokers_choose(
-      brokers, placement_leader(nodes->entries, nodes->count, slice_text(topic->name), partition,
-                                topic_preferred_node(topic, partition)));
+  const struct registration_list *registrations = &brokers->registrations;
+  return brokers_choose(brokers, placement_leader(registrations->entries, registrations->count,
+                                                  slice_text(topic->name), partition,
+                                                  topic_preferred_broker(topic, partition)));
 }
 
 const struct broker *brokers_coordinator(const struct broker_list *brokers, struct slice key) {
-  const struct node_list *nodes = &brokers->nodes;
-  return brokers_choose(brokers, placement_choose(nodes->entries, nodes->count, key));
+  const struct registration_list *registrations = &brokers->registrations;
+  return brokers_choose(brokers,
+                        placement_choose(registrations->entries, registrations->count, key));
 }
 
 int32_t brokers_list_replicas(struct request *request, const struct broker_list *brokers,
@@ -85,14 +86,14 @@ int32_t brokers_list_replicas(struct request *request, const struct broker_list 
 }
 
 struct slice brokers_cluster_id(const struct request *request) {
-  return slice_text(nodes_cluster(request->front_end->nodes)->text);
+  return slice_text(broker_registry_cluster(request->front_end->broker_registry)->text);
 }
 
 /* The first half of the cluster id with its top bit cleared, then the log id. */
 struct message_uuid brokers_topic_id(const struct request *request, int64_t log_id) {
   struct message_uuid id;
   uint64_t log = htobe64((uint64_t)log_id);
-  memcpy(id.bytes, nodes_cluster(request->front_end->nodes)->bytes, 8);
+  memcpy(id.bytes, broker_registry_cluster(request->front_end->broker_registry)->bytes, 8);
   id.bytes[0] &= 0x7F;
   memcpy(id.bytes + 8, &log, 8);
   return id;

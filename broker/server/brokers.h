@@ -7,7 +7,7 @@
 
 #include "base/message.h"
 #include "base/slice.h"
-#include "cluster/nodes.h"
+#include "cluster/broker_registry.h"
 #include "topic/topics.h"
 
 struct request;
@@ -20,7 +20,7 @@ struct broker {
 
 /* A snapshot in a request's arena. */
 struct broker_list {
-  struct node_list nodes;
+  struct registration_list registrations;
   const struct broker *all; /* live brokers by id; always includes this one */
   unsigned count;
   const struct broker *own;

@@ -27,7 +27,7 @@ struct fetcher_services;
 struct group_topics;
 struct heartbeats;
 struct memory_budget;
-struct nodes;
+struct broker_registry;
 struct offset_commits;
 struct offset_lookups;
 struct parked;
@@ -53,7 +53,7 @@ struct services {
   struct control *control;
   struct group_topics *group_topics;
   struct heartbeats *heartbeats;
-  struct nodes *nodes;
+  struct broker_registry *broker_registry;
   struct offset_commits *offset_commits;
   struct offset_lookups *offset_lookups;
   const struct fetcher_services *fetcher;
@@ -67,7 +67,7 @@ struct services {
   struct worker_pool *schema_workers; /* for parsing and comparing schemas */
   struct memory_budget *budget;
   const char *advertised; /* "host:port" */
-  const char *node_id;
+  const char *broker_id;
 };
 
 struct front_end {

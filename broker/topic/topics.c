@@ -162,13 +162,13 @@ void topic_release(struct topic *topic) {
   free(topic);
 }
 
-struct slice topic_preferred_node(const struct topic *topic, int32_t partition) {
-  struct cursor nodes;
-  struct slice node = slice_of(NULL, 0);
-  uint32_t count = db_array_open(&nodes, buffer_slice(&topic->preferred));
-  if (partition < 0 || (uint32_t)partition >= count) return node;
-  for (int32_t i = 0; i <= partition; i++) node = db_array_next(&nodes);
-  return node;
+struct slice topic_preferred_broker(const struct topic *topic, int32_t partition) {
+  struct cursor brokers;
+  struct slice broker = slice_of(NULL, 0);
+  uint32_t count = db_array_open(&brokers, buffer_slice(&topic->preferred));
+  if (partition < 0 || (uint32_t)partition >= count) return broker;
+  for (int32_t i = 0; i <= partition; i++) broker = db_array_next(&brokers);
+  return broker;
 }
 
 int32_t topic_leader_epoch(const struct topic *topic, int32_t partition) {

@@ -34,7 +34,7 @@ extern const struct control_statement topic_create, topic_alter, topic_truncate,
 #define TOPIC_DESCRIBE_COLUMNS                                               \
   TOPIC_BASE_COLUMNS                                                         \
   "NULL, NULL, NULL, partition, leader_epoch, earliest_offset, end_offset, " \
-  "preferred_node, high_watermark"
+  "preferred_broker, high_watermark"
 
 enum topic_column {
   TOPIC_NAME,
@@ -117,7 +117,7 @@ struct topic *topic_retain(struct topic *topic);
 void topic_release(struct topic *topic);
 
 /* The elected leader of a partition; empty if there is none. */
-struct slice topic_preferred_node(const struct topic *topic, int32_t partition);
+struct slice topic_preferred_broker(const struct topic *topic, int32_t partition);
 
 /* The partition's leader epoch (KIP-101); 0 for a partition that the topic does not have. */
 int32_t topic_leader_epoch(const struct topic *topic, int32_t partition);

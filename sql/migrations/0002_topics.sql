@@ -119,7 +119,7 @@ CREATE TABLE pgcursus_internal.partition_states (
   -- Counts leader elections. Clients see it added to the current log epoch (log_epochs).
   leader_epoch    bigint NOT NULL DEFAULT 0 CHECK (leader_epoch >= 0),
   -- The broker elected as leader, if any.
-  preferred_node  text   COLLATE "C",
+  preferred_broker text   COLLATE "C",
   -- Log start offset.
   earliest_offset bigint NOT NULL DEFAULT 0 CHECK (earliest_offset >= 0),
   -- Log end offset when housekeeping last removed the final batch. Use partition_tail() for the

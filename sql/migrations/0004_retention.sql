@@ -129,4 +129,4 @@ CREATE TABLE pgcursus_internal.housekeeping_progress (
   reserve_failed_at  timestamptz
 );
 INSERT INTO pgcursus_internal.housekeeping_progress (task)
-VALUES ('retention'), ('compaction'), ('producers'), ('slices');
+VALUES ('retention'), ('compaction'), ('producers'), ('storage_tables');

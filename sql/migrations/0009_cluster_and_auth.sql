@@ -29,13 +29,13 @@ CREATE TABLE pgcursus_internal.cluster_settings (
 );
 INSERT INTO pgcursus_internal.cluster_settings DEFAULT VALUES;
 
--- Registered brokers; see the view nodes. A broker is alive while its connection holds the advisory
+-- Registered brokers; see the view brokers. A broker is alive while its connection holds the advisory
 -- lock (1885823844, lock_key), so a crash is visible at once and no heartbeat is written. A broker
 -- deletes its row at shutdown; housekeeping expires the row of one that crashed.
 CREATE TABLE pgcursus_internal.broker_registrations (
   -- The broker's configured ID.
-  node_id    text        COLLATE "C" NOT NULL PRIMARY KEY
-                         CHECK (octet_length(node_id) BETWEEN 1 AND 300),
+  broker_id  text        COLLATE "C" NOT NULL PRIMARY KEY
+                         CHECK (octet_length(broker_id) BETWEEN 1 AND 300),
   lock_key   int         GENERATED ALWAYS AS IDENTITY UNIQUE,  -- Second key of its advisory lock.
   address    text        NOT NULL,                             -- Advertised host:port.
   started_at timestamptz NOT NULL DEFAULT clock_timestamp(),   -- When it registered.

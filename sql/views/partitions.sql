@@ -1,27 +1,27 @@
 -- partitions: the partitions of all topics, with their offsets.
 --
 -- Columns:
---   topic             topic name
---   partition         partition number, from 0
---   earliest_offset   log start offset
---   end_offset        log end offset: the offset of the next record
---   stable_offset     last stable offset, where read_committed consumers stop
---   records_bound     end_offset - earliest_offset, an upper bound on the number of records
---   last_appended_at  time of the last append
---   leader_epoch      incremented by each leader election, crash, failover and restore
---   preferred_node    the broker that clients are directed to; NULL: any
---   log_id            internal ID of the topic's log
---   high_watermark    where consumers stop: end_offset, unless a synchronous standby may lack the last records
+--   topic                topic name
+--   partition            partition number, from 0
+--   earliest_offset      log start offset
+--   end_offset           log end offset: the offset of the next record
+--   stable_offset        last stable offset, where read_committed consumers stop
+--   records_upper_bound  end_offset - earliest_offset, an upper bound on the number of records
+--   last_appended_at     time of the last append
+--   leader_epoch         incremented by each leader election, crash, failover and restore
+--   preferred_broker     the broker that clients are directed to; NULL: any
+--   log_id               internal ID of the topic's log
+--   high_watermark       where consumers stop: end_offset, unless a synchronous standby may lack the last records
 CREATE OR REPLACE VIEW pgcursus.partitions AS
 SELECT t.name AS topic,
        p.partition,
        p.earliest_offset,
        bounds.end_offset,
        coalesce(undecided.first_offset, bounds.end_offset) AS stable_offset,
-       bounds.end_offset - p.earliest_offset AS records_bound,
+       bounds.end_offset - p.earliest_offset AS records_upper_bound,
        last_batch.appended_at AS last_appended_at,
        (SELECT max(e.epoch) FROM pgcursus_internal.log_epochs e) + p.leader_epoch AS leader_epoch,
-       p.preferred_node,
+       p.preferred_broker,
        p.log_id,
        pgcursus_internal.high_watermark(p.log_id, p.partition) AS high_watermark
   FROM pgcursus_internal.topic_definitions t

@@ -1,12 +1,12 @@
 -- queues: the backlog of each work queue, by partition.
 --
 -- Columns:
---   group       queue name
---   topic       topic name
---   partition   partition number, from 0
---   waiting     number of available records: new, released, or with an expired lease
---   taken       number of leased records
---   lease_ends  earliest expiry of those leases
+--   group              queue name
+--   topic              topic name
+--   partition          partition number, from 0
+--   waiting            number of available records: new, released, or with an expired lease
+--   taken              number of leased records
+--   next_lease_expiry  earliest expiry of those leases
 CREATE OR REPLACE VIEW pgcursus.queues AS
 SELECT g.name AS "group",
        t.name AS topic,
@@ -18,14 +18,14 @@ SELECT g.name AS "group",
                                ORDER BY q.version DESC
                                LIMIT 1), p.earliest_offset), 0) + coalesce(d.waiting, 0) AS waiting,
        coalesce(d.taken, 0) AS taken,
-       d.lease_ends
+       d.next_lease_expiry
   FROM pgcursus_internal.group_definitions g
   JOIN pgcursus_internal.topic_definitions t ON t.name = ANY (g.topics)
   JOIN pgcursus_internal.partition_states p ON p.log_id = t.log_id
  CROSS JOIN LATERAL (
     SELECT sum(upper(o) - lower(o)) FILTER (WHERE x.leased_until > clock_timestamp()) AS taken,
            sum(upper(o) - lower(o)) FILTER (WHERE (x.leased_until > clock_timestamp()) IS NOT TRUE) AS waiting,
-           min(x.leased_until) FILTER (WHERE x.leased_until > clock_timestamp()) AS lease_ends
+           min(x.leased_until) FILTER (WHERE x.leased_until > clock_timestamp()) AS next_lease_expiry
       FROM pgcursus_internal.queue_deliveries x
      CROSS JOIN LATERAL unnest(x.offsets) AS o
      WHERE x.log_id = p.log_id AND x.partition = p.partition AND x.group_id = g.group_id) d

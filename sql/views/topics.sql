@@ -1,6 +1,6 @@
 -- topics: all topics, with their configuration and size.
 --
--- records_bound includes transaction markers and offsets removed by compaction; it costs one index lookup per
+-- records_upper_bound includes transaction markers and offsets removed by compaction; it costs one index lookup per
 -- partition. bytes is the size last measured by retention plus the batches appended since.
 --
 -- Columns:
@@ -23,7 +23,7 @@
 --   lifecycle_epoch       incremented when the topic is truncated
 --   created_at            time of creation
 --   log_id                internal ID of the topic's log; changes when the topic is truncated
---   records_bound         upper bound on the number of records
+--   records_upper_bound   upper bound on the number of records
 --   bytes                 total size of keys and payloads
 --   retention_ms          retention time in milliseconds; -1: unlimited; NULL: retention_hours applies
 --   max_batch_bytes       maximum size of a produced batch, where the protocol enforces it; NULL: no topic limit
@@ -48,7 +48,7 @@ SELECT t.name AS topic,
        t.log_id,
        (SELECT sum(p.end_offset - p.earliest_offset)::bigint
           FROM pgcursus.partitions p
-         WHERE p.topic = t.name) AS records_bound,
+         WHERE p.topic = t.name) AS records_upper_bound,
        (SELECT sum(coalesce(u.closed_bytes + u.active_bytes, 0) + coalesce(
                  (SELECT sum(b.byte_count)
                     FROM pgcursus_internal.record_batches b

@@ -16,8 +16,8 @@
 --   messages          number of records; NULL if they were appended in batches and not counted
 --   offsets           number of consumer offsets that it commits
 --   group             the consumer group of those offsets
---   touched           the partitions written, as topic/partition; a deleted or truncated topic is shown by its log ID
---   holds_back        records in those partitions that are hidden from read_committed consumers by this or other open
+--   partitions        the partitions written, as topic/partition; a deleted or truncated topic is shown by its log ID
+--   blocked_records   records in those partitions that are hidden from read_committed consumers by this or other open
 --                     transactions
 --   session_epoch     the epoch at which the producer was initialized, shared by all its transactions
 CREATE OR REPLACE VIEW pgcursus.transactions AS
@@ -31,11 +31,11 @@ SELECT t.transactional_id,
        t.changed_at,
        CASE WHEN t.state IN ('committed', 'aborted') THEN t.changed_at ELSE clock_timestamp() END
          - t.begun_at AS age,
-       CASE WHEN counted.messages > 0 OR touched.partitions = '{}' THEN counted.messages END AS messages,
+       CASE WHEN counted.messages > 0 OR written.partitions = '{}' THEN counted.messages END AS messages,
        CASE WHEN t.state = 'open' THEN counts.offsets ELSE t.offset_count END AS offsets,
        t.group_name AS "group",
-       touched.partitions AS touched,
-       touched.holds_back,
+       written.partitions,
+       written.blocked_records,
        t.session_epoch
   FROM pgcursus_internal.transaction_states t
   LEFT JOIN LATERAL (
@@ -49,9 +49,9 @@ SELECT t.transactional_id,
     SELECT coalesce(array_agg(coalesce(d.name, p.log_id::text) || '/' || p.partition
                               ORDER BY d.name, p.partition), '{}') AS partitions,
            coalesce(sum(CASE WHEN p.resolved THEN 0 ELSE b.end_offset - b.stable_offset END), 0)::bigint
-             AS holds_back
+             AS blocked_records
       FROM pgcursus_internal.transaction_partitions p
       LEFT JOIN pgcursus_internal.topic_definitions d USING (log_id)
       LEFT JOIN pgcursus.partitions b
         ON NOT p.resolved AND b.log_id = p.log_id AND b.partition = p.partition
-     WHERE p.transaction_id = t.transaction_id) touched;
+     WHERE p.transaction_id = t.transaction_id) written;

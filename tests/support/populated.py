@@ -223,7 +223,7 @@ def public_columns(dsn):
           FROM pg_class c
           JOIN pg_attribute a ON a.attrelid = c.oid
          WHERE c.relnamespace = 'pgcursus'::regnamespace AND c.relkind = 'v' AND a.attname <> 'age'
-           AND c.relname NOT IN ('nodes', 'partition_holders')
+           AND c.relname NOT IN ('brokers', 'partition_holders')
          GROUP BY c.relname""",
         )
     )

@@ -4,7 +4,7 @@
 
 #include "base/clock.h"
 #include "base/text.h"
-#include "cluster/nodes.h"
+#include "cluster/broker_registry.h"
 #include "cluster/stats.h"
 #include "db/health.h"
 #include "http/console/api.h"
@@ -27,20 +27,21 @@ static CONTROL_STATEMENT(
 
 /* ------------------------------------------------------------------ response sections */
 
-static void append_nodes(struct api_call *call, struct buffer *out) {
-  struct node_list nodes = nodes_list(call->front_end->nodes, &call->arena);
+static void append_brokers(struct api_call *call, struct buffer *out) {
+  struct registration_list registrations =
+      broker_registry_list(call->front_end->broker_registry, &call->arena);
   buffer_append_text(out, "\"nodes\":[");
-  for (size_t i = 0; i < nodes.count; i++) {
-    const struct node_entry *node = &nodes.entries[i];
+  for (size_t i = 0; i < registrations.count; i++) {
+    const struct broker_registration *registration = &registrations.entries[i];
     buffer_append_format(out, "%s{\"id\":", i ? "," : "");
-    text_append_json_string(out, slice_text(node->id));
+    text_append_json_string(out, slice_text(registration->id));
     buffer_append_text(out, ",\"address\":");
-    text_append_json_string(out, slice_text(node->address));
-    buffer_append_format(out,
-                         ",\"started_at\":%lld,\"last_seen\":%lld,\"is_alive\":%s,\"is_this\":%s}",
-                         (long long)node->started_at / 1000, (long long)node->last_seen / 1000,
-                         node->is_alive ? "true" : "false",
-                         strcmp(node->id, call->front_end->node_id) == 0 ? "true" : "false");
+    text_append_json_string(out, slice_text(registration->address));
+    buffer_append_format(
+        out, ",\"started_at\":%lld,\"last_seen\":%lld,\"is_alive\":%s,\"is_this\":%s}",
+        (long long)registration->started_at / 1000, (long long)registration->last_seen / 1000,
+        registration->is_alive ? "true" : "false",
+        strcmp(registration->id, call->front_end->broker_id) == 0 ? "true" : "false");
   }
   buffer_append_text(out, "],");
 }
@@ -157,7 +158,7 @@ static void respond_overview(struct api_call *call) {
   const struct console *console = call->console;
   struct buffer *body = &call->reply.body;
   buffer_append_u8(body, '{');
-  append_nodes(call, body);
+  append_brokers(call, body);
   append_database(call, body);
   const struct stats_results *stats = stats_latest(call->front_end->stats, INT64_MAX);
   append_totals(body, stats);

@@ -8,7 +8,7 @@
 #include "auth/users.h"
 #include "base/clock.h"
 #include "base/text.h"
-#include "cluster/nodes.h"
+#include "cluster/broker_registry.h"
 #include "http/console/api.h"
 #include "http/console/console_private.h"
 #include "http/json.h"
@@ -177,7 +177,7 @@ void login_show(struct api_call *call) {
   json_object_object_add(response, "principal",
                          principal ? json_object_new_string(principal) : NULL);
   json_object_object_add(response, "permissions", names);
-  json_object_object_add(response, "node", json_object_new_string(front_end->node_id));
+  json_object_object_add(response, "node", json_object_new_string(front_end->broker_id));
   json_append_value(&call->reply.body, response);
   api_respond(call);
 }

@@ -11,7 +11,7 @@
 #include "base/clock.h"
 #include "base/metrics.h"
 #include "base/text.h"
-#include "cluster/nodes.h"
+#include "cluster/broker_registry.h"
 #include "cluster/stats.h"
 #include "db/health.h"
 #include "http/console/console_private.h"
@@ -49,11 +49,11 @@ static bool standby_is_missing(struct situation *at) {
 
 static bool broker_is_down(struct situation *at) {
   struct arena arena = {0};
-  struct node_list nodes = nodes_list(at->parts->nodes, &arena);
+  struct registration_list registrations = broker_registry_list(at->parts->broker_registry, &arena);
   bool is_lost = false;
-  for (size_t i = 0; i < nodes.count && !is_lost; i++) {
-    is_lost = !nodes.entries[i].is_alive;
-    if (is_lost) find(at, "%s (%s)", nodes.entries[i].id, nodes.entries[i].address);
+  for (size_t i = 0; i < registrations.count && !is_lost; i++) {
+    is_lost = !registrations.entries[i].is_alive;
+    if (is_lost) find(at, "%s (%s)", registrations.entries[i].id, registrations.entries[i].address);
   }
   arena_release(&arena);
   return is_lost;

@@ -5,7 +5,7 @@
 #include <time.h>
 
 #include "base/text.h"
-#include "cluster/nodes.h"
+#include "cluster/broker_registry.h"
 #include "cluster/placement.h"
 #include "db/control.h"
 #include "protocol/crs2/call.h"
@@ -24,7 +24,7 @@ static CONTROL_STATEMENT(
     .is_read_only = true);
 static CONTROL_STATEMENT(cluster_partitions,
                          .sql =
-                             "SELECT topic, partition, leader_epoch, preferred_node, end_offset"
+                             "SELECT topic, partition, leader_epoch, preferred_broker, end_offset"
                              " FROM pgcursus_internal.cluster_partitions()",
                          .is_read_only = true);
 enum cluster_partition_column {
@@ -42,15 +42,15 @@ static CONTROL_STATEMENT(elect_leader,
 
 /* Results of the earlier queries of CLUSTER_STATUS. */
 struct cluster {
-  struct node_list nodes;
+  struct registration_list registrations;
   int64_t wal_position;
   struct slice leader; /* ID of the housekeeping leader; empty if unknown */
 };
 
 /* ------------------------------------------------------------------ LIST_CLUSTER */
 
-static const char *status_of(const struct node_entry *node) {
-  return node->is_alive ? "active" : "inactive";
+static const char *status_of(const struct broker_registration *registration) {
+  return registration->is_alive ? "active" : "inactive";
 }
 
 static struct json_object *utc_json(int64_t microseconds) {
@@ -63,17 +63,17 @@ static struct json_object *utc_json(int64_t microseconds) {
 }
 
 static void respond_list(struct call *call, const PGresult *rows) {
-  struct node_list nodes = node_list_read(rows, &call->arena);
+  struct registration_list registrations = registration_list_read(rows, &call->arena);
   struct json_object *list = json_object_new_array();
   struct buffer out = {0};
-  for (size_t i = 0; i < nodes.count; i++) {
-    const struct node_entry *node = &nodes.entries[i];
+  for (size_t i = 0; i < registrations.count; i++) {
+    const struct broker_registration *registration = &registrations.entries[i];
     struct json_object *item = json_object_new_object();
-    json_add_text(item, "id", node->id);
-    json_add_text(item, "addr", node->address);
-    json_add_text(item, "client_addr", node->address);
-    json_add_text(item, "status", status_of(node));
-    json_object_object_add(item, "last_seen", utc_json(node->last_seen));
+    json_add_text(item, "id", registration->id);
+    json_add_text(item, "addr", registration->address);
+    json_add_text(item, "client_addr", registration->address);
+    json_add_text(item, "status", status_of(registration));
+    json_object_object_add(item, "last_seen", utc_json(registration->last_seen));
     json_object_array_add(list, item);
   }
   buffer_append_text(&out, "OK brokers=");
@@ -83,32 +83,33 @@ static void respond_list(struct call *call, const PGresult *rows) {
 }
 
 void handle_list_cluster(struct call *call) {
-  call_query(call, &nodes_registered, respond_list);
+  call_query(call, &broker_registry_query, respond_list);
 }
 
 /* ------------------------------------------------------------------ CLUSTER_STATUS */
 
-static struct json_object *broker_json(const struct node_entry *node) {
+static struct json_object *broker_json(const struct broker_registration *registration) {
   struct json_object *item = json_object_new_object();
-  json_add_text(item, "id", node->id);
-  json_add_text(item, "status", status_of(node));
-  json_add_text(item, "addr", node->address);
-  json_add_text(item, "client_addr", node->address);
+  json_add_text(item, "id", registration->id);
+  json_add_text(item, "status", status_of(registration));
+  json_add_text(item, "addr", registration->address);
+  json_add_text(item, "client_addr", registration->address);
   return item;
 }
 
 static size_t count_alive(const struct cluster *cluster) {
   size_t alive = 0;
-  for (size_t i = 0; i < cluster->nodes.count; i++) alive += cluster->nodes.entries[i].is_alive;
+  for (size_t i = 0; i < cluster->registrations.count; i++)
+    alive += cluster->registrations.entries[i].is_alive;
   return alive;
 }
 
 /* There is no Raft, so the housekeeping leader and the WAL position are reported instead. */
 static void add_raft(struct json_object *status, const struct call *call) {
   const struct cluster *cluster = call->state;
-  const struct node_entry *leader =
-      placement_find(cluster->nodes.entries, cluster->nodes.count, cluster->leader);
-  bool is_self = slice_equals_text(cluster->leader, call->crs2->node_id);
+  const struct broker_registration *leader =
+      placement_find(cluster->registrations.entries, cluster->registrations.count, cluster->leader);
+  bool is_self = slice_equals_text(cluster->leader, call->crs2->broker_id);
   json_add_text(status, "raft_leader", leader ? leader->address : "");
   json_add_text(status, "raft_state", is_self ? "Leader" : "Follower");
   json_add_number(status, "raft_applied_index", cluster->wal_position);
@@ -125,28 +126,29 @@ static struct json_object *summary_json(const struct call *call) {
   size_t alive = count_alive(cluster);
   struct json_object *status = json_object_new_object();
   add_raft(status, call);
-  json_add_number(status, "broker_count", (int64_t)cluster->nodes.count);
+  json_add_number(status, "broker_count", (int64_t)cluster->registrations.count);
   json_add_number(status, "active_brokers", (int64_t)alive);
-  json_add_number(status, "inactive_brokers", (int64_t)(cluster->nodes.count - alive));
+  json_add_number(status, "inactive_brokers", (int64_t)(cluster->registrations.count - alive));
   json_add_number(status, "partition_count", partitions);
   json_add_number(status, "leaderless_partitions", alive ? 0 : partitions);
   json_add_number(status, "under_replicated_partitions",
-                  alive < cluster->nodes.count ? partitions : 0);
+                  alive < cluster->registrations.count ? partitions : 0);
   struct json_object *brokers = json_object_new_array();
-  for (size_t i = 0; i < cluster->nodes.count; i++) {
-    json_object_array_add(brokers, broker_json(&cluster->nodes.entries[i]));
+  for (size_t i = 0; i < cluster->registrations.count; i++) {
+    json_object_array_add(brokers, broker_json(&cluster->registrations.entries[i]));
   }
   json_object_object_add(status, "brokers", brokers);
   return status;
 }
 
 /* Every registered broker is a replica of every partition, and live brokers are in sync. */
-void append_replicas(struct buffer *out, const struct node_list *nodes) {
+void append_replicas(struct buffer *out, const struct registration_list *registrations) {
   struct json_object *all = json_object_new_array(), *alive = json_object_new_array();
-  for (size_t i = 0; i < nodes->count; i++) {
-    const struct node_entry *node = &nodes->entries[i];
-    json_object_array_add(all, json_object_new_string(node->id));
-    if (node->is_alive) json_object_array_add(alive, json_object_new_string(node->id));
+  for (size_t i = 0; i < registrations->count; i++) {
+    const struct broker_registration *registration = &registrations->entries[i];
+    json_object_array_add(all, json_object_new_string(registration->id));
+    if (registration->is_alive)
+      json_object_array_add(alive, json_object_new_string(registration->id));
   }
   buffer_append_text(out, ",\"replicas\":");
   json_append(out, all);
@@ -162,9 +164,9 @@ static void append_partition(struct buffer *out, const struct call *call, int ro
   const PGresult *rows = call->rows;
   struct slice topic = db_get_bytes(rows, row, CLUSTER_PARTITION_TOPIC);
   int32_t partition = db_get_int4(rows, row, CLUSTER_PARTITION_NUMBER);
-  const struct node_entry *leader =
-      placement_leader(cluster->nodes.entries, cluster->nodes.count, topic, partition,
-                       db_get_bytes(rows, row, CLUSTER_PARTITION_PREFERRED_NODE));
+  const struct broker_registration *leader =
+      placement_leader(cluster->registrations.entries, cluster->registrations.count, topic,
+                       partition, db_get_bytes(rows, row, CLUSTER_PARTITION_PREFERRED_NODE));
   int length = (int)topic.length;
   const char *name = (const char *)topic.data;
   buffer_append_format(
@@ -184,9 +186,10 @@ static void build_status(struct call *call, struct buffer *out) {
   const struct cluster *cluster = call->state;
   size_t alive = count_alive(cluster);
   struct buffer replicas = {0}, status = {0};
-  append_replicas(&replicas, &cluster->nodes);
+  append_replicas(&replicas, &cluster->registrations);
   buffer_append_format(&status, ",\"leader_available\":%s,\"under_replicated\":%s}",
-                       alive ? "true" : "false", alive < cluster->nodes.count ? "true" : "false");
+                       alive ? "true" : "false",
+                       alive < cluster->registrations.count ? "true" : "false");
 
   buffer_append_text(out, "OK cluster=");
   json_append_open(out, summary_json(call));
@@ -201,7 +204,8 @@ static void build_status(struct call *call, struct buffer *out) {
 
 static void respond_status(struct call *call, const PGresult *rows) {
   const struct cluster *cluster = call->state;
-  size_t size_of_each = STATUS_PARTITION_BYTES + 2 * STATUS_REPLICA_BYTES * cluster->nodes.count;
+  size_t size_of_each =
+      STATUS_PARTITION_BYTES + 2 * STATUS_REPLICA_BYTES * cluster->registrations.count;
   size_t expected = (size_t)PQntuples(rows) * size_of_each;
   call_set_charge(call, call->charged + 2 * expected);
   call_reply_built(call, expected, build_status, NULL);
@@ -209,7 +213,7 @@ static void respond_status(struct call *call, const PGresult *rows) {
 
 static void status_nodes_read(struct call *call, const PGresult *rows) {
   struct cluster *cluster = call->state;
-  cluster->nodes = node_list_read(rows, &call->arena);
+  cluster->registrations = registration_list_read(rows, &call->arena);
   call_query(call, &cluster_partitions, respond_status);
 }
 
@@ -217,7 +221,7 @@ static void status_state_read(struct call *call, const PGresult *rows) {
   struct cluster *cluster = call->state = arena_allocate_zeroed(&call->arena, sizeof *cluster);
   cluster->wal_position = db_get_int8(rows, 0, 0);
   cluster->leader = db_get_bytes(rows, 0, 1);
-  call_query(call, &nodes_registered, status_nodes_read);
+  call_query(call, &broker_registry_query, status_nodes_read);
 }
 
 void handle_cluster_status(struct call *call) {
@@ -239,15 +243,15 @@ static void respond_election(struct call *call, const PGresult *rows) {
 /* The update compares the leader epoch, so one of two concurrent elections is rejected. */
 static void election_partition_read(struct call *call, const PGresult *rows) {
   const struct arguments *given = &call->arguments;
-  const struct node_list *nodes = call->state;
+  const struct registration_list *registrations = call->state;
   if (PQntuples(rows) == 0 || db_is_null(rows, 0, TOPIC_PARTITION)) {
     call_fail(call, "partition_not_found", FIELD_SLICE("topic", given->topic),
               FIELD_NUMBER(call, "partition", given->partition));
     return;
   }
-  const struct node_entry *leader =
-      placement_leader(nodes->entries, nodes->count, given->topic, (int32_t)given->partition,
-                       db_get_bytes(rows, 0, TOPIC_PREFERRED_NODE));
+  const struct broker_registration *leader =
+      placement_leader(registrations->entries, registrations->count, given->topic,
+                       (int32_t)given->partition, db_get_bytes(rows, 0, TOPIC_PREFERRED_NODE));
   call_query(call, &elect_leader, respond_election, db_text(given->topic),
              db_number(given->partition), db_text(given->broker),
              db_text(slice_text(leader ? leader->id : NULL)),
@@ -255,14 +259,15 @@ static void election_partition_read(struct call *call, const PGresult *rows) {
 }
 
 static void election_nodes_read(struct call *call, const PGresult *rows) {
-  struct node_list *nodes = call->state = arena_allocate(&call->arena, sizeof *nodes);
-  *nodes = node_list_read(rows, &call->arena);
+  struct registration_list *registrations = call->state =
+      arena_allocate(&call->arena, sizeof *registrations);
+  *registrations = registration_list_read(rows, &call->arena);
   call_query(call, &topic_describe, election_partition_read, db_text(call->arguments.topic),
              db_number(call->arguments.partition));
 }
 
 void handle_elect_leader(struct call *call) {
-  call_query(call, &nodes_registered, election_nodes_read);
+  call_query(call, &broker_registry_query, election_nodes_read);
 }
 
 /* ------------------------------------------------------------------ FIND_COORDINATOR */
@@ -273,11 +278,13 @@ void handle_find_coordinator(struct call *call) {
   const struct crs2 *crs2 = call->crs2;
   const char *id = "standalone", *address = crs2->advertised;
   if (call->config->enabled_distribution) {
-    struct node_list nodes = nodes_list(crs2->nodes, &call->arena);
-    const struct node_entry *node = placement_choose(
-        nodes.entries, nodes.count, given->group.length ? given->group : given->transactional_id);
-    id = node ? node->id : crs2->node_id;
-    if (node) address = node->address;
+    struct registration_list registrations =
+        broker_registry_list(crs2->broker_registry, &call->arena);
+    const struct broker_registration *registration =
+        placement_choose(registrations.entries, registrations.count,
+                         given->group.length ? given->group : given->transactional_id);
+    id = registration ? registration->id : crs2->broker_id;
+    if (registration) address = registration->address;
   }
   const char *colon = strrchr(address, ':');
   size_t host = colon ? (size_t)(colon - address) : strlen(address);

@@ -3,7 +3,7 @@
 #include <string.h>
 
 #include "base/text.h"
-#include "cluster/nodes.h"
+#include "cluster/broker_registry.h"
 #include "cluster/placement.h"
 #include "protocol/crs2/call.h"
 #include "protocol/crs2/commands.h"
@@ -25,9 +25,11 @@ static void reply_partitions(struct call *call, const PGresult *rows,
     call_fail(call, "topic_not_found", FIELD_SLICE("topic", call->arguments.topic));
     return;
   }
-  struct node_list *nodes = arena_allocate_zeroed(&call->arena, sizeof *nodes);
-  if (call->config->enabled_distribution) *nodes = nodes_list(call->crs2->nodes, &call->arena);
-  call->state = nodes;
+  struct registration_list *registrations =
+      arena_allocate_zeroed(&call->arena, sizeof *registrations);
+  if (call->config->enabled_distribution)
+    *registrations = broker_registry_list(call->crs2->broker_registry, &call->arena);
+  call->state = registrations;
   size_t expected = (size_t)PQntuples(rows) * PARTITION_BYTES;
   call_set_charge(call, call->charged + 2 * expected);
   call_reply_built(call, expected, build, NULL);
@@ -94,11 +96,11 @@ static struct json_object *definition_json(const struct topic *topic) {
 
 /* This broker is the leader if it knows of no others. */
 static const char *leader_address(const struct call *call, int row) {
-  const struct node_list *nodes = call->state;
-  const struct node_entry *leader =
-      placement_leader(nodes->entries, nodes->count, db_get_bytes(call->rows, row, TOPIC_NAME),
-                       db_get_int4(call->rows, row, TOPIC_PARTITION),
-                       db_get_bytes(call->rows, row, TOPIC_PREFERRED_NODE));
+  const struct registration_list *registrations = call->state;
+  const struct broker_registration *leader = placement_leader(
+      registrations->entries, registrations->count, db_get_bytes(call->rows, row, TOPIC_NAME),
+      db_get_int4(call->rows, row, TOPIC_PARTITION),
+      db_get_bytes(call->rows, row, TOPIC_PREFERRED_NODE));
   return leader ? leader->address : call->crs2->advertised;
 }
 
@@ -111,10 +113,10 @@ static void build_describe(struct call *call, struct buffer *out) {
   json_object_object_add(response, "definition", definition_json(topic));
   topic_release(topic);
   struct buffer replicas = {0};
-  const struct node_list alone = {
-      1, &(struct node_entry){.id = call->crs2->node_id, .is_alive = true}};
-  const struct node_list *nodes = call->state;
-  append_replicas(&replicas, nodes->count ? nodes : &alone);
+  const struct registration_list alone = {
+      1, &(struct broker_registration){.id = call->crs2->broker_id, .is_alive = true}};
+  const struct registration_list *registrations = call->state;
+  append_replicas(&replicas, registrations->count ? registrations : &alone);
   json_append_open(out, response);
   buffer_append_text(out, ",\"partitions\":[");
   for (int row = 0; row < PQntuples(rows); row++) {

@@ -8,7 +8,7 @@
 struct buffer;
 struct call;
 struct field_error;
-struct node_list;
+struct registration_list;
 
 /* cmd_connection.c */
 void handle_auth(struct call *call);
@@ -45,7 +45,7 @@ void handle_elect_leader(struct call *call);
 void handle_find_coordinator(struct call *call);
 
 /* Appends the members `replicas` and `isr` of a partition. */
-void append_replicas(struct buffer *out, const struct node_list *nodes);
+void append_replicas(struct buffer *out, const struct registration_list *registrations);
 
 /* push.c */
 void handle_stream(struct call *call);

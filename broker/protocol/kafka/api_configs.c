@@ -5,8 +5,8 @@
 
 #include "admin/broker_settings.h"
 #include "admin/config_overrides.h"
-#include "cluster/nodes.h"
-#include "db/control.h"
+#include "cluster/broker_registry.h"
+    #include "db/control.h"
 #include "protocol/kafka/apis.h"
 #include "protocol/kafka/changes.h"
 #include "protocol/kafka/kafka.h"
@@ -14,13 +14,13 @@
 #include "protocol/kafka/topics.h"
 #include "topic/topic_configs.h"
 
-enum resource_type {
-  RESOURCE_TOPIC = 2,
-  RESOURCE_BROKER = 4,
-  RESOURCE_LOGGERS = 8,
-  RESOURCE_CLIENT_METRICS = 16,
-  RESOURCE_GROUP = 32,
-};
+    enum resource_type {
+      RESOURCE_TOPIC = 2,
+      RESOURCE_BROKER = 4,
+      RESOURCE_LOGGERS = 8,
+      RESOURCE_CLIENT_METRICS = 16,
+      RESOURCE_GROUP = 32,
+    };
 
 /* An empty key list selects all configs. */
 static bool is_wanted(const struct describe_configs_request_resources *resource, const char *name) {
@@ -105,7 +105,8 @@ static void describe_broker(struct kafka_call *call,
                             const struct describe_configs_request_resources *resource,
                             struct describe_configs_response_results *result) {
   char own[16];
-  snprintf(own, sizeof own, "%d", (int)nodes_own_number(call->front_end->nodes));
+  snprintf(own, sizeof own, "%d",
+           (int)broker_registry_own_number(call->front_end->broker_registry));
   if (resource->resource_name.length && !slice_equals_text(resource->resource_name, own)) {
     result->error_code = KAFKA_INVALID_REQUEST;
     result->error_message = slice_text(

@@ -5,7 +5,7 @@
 #include "base/metrics.h"
 #include "base/report.h"
 #include "base/text.h"
-#include "cluster/nodes.h"
+#include "cluster/broker_registry.h"
 #include "coordinator/park.h"
 #include "net/connection.h"
 #include "protocol/kafka/fetch.h"
@@ -131,7 +131,8 @@ static void kafka_read_message(struct kafka_call *call) {
 static const char *kafka_check_call(const struct kafka_call *call) {
   int16_t key = call->api->key;
   if (key == API_VERSIONS) return NULL;
-  if (nodes_own_number(call->front_end->nodes) == 0 || !access_is_known(call->front_end)) {
+  if (broker_registry_own_number(call->front_end->broker_registry) == 0 ||
+      !access_is_known(call->front_end)) {
     return "broker has not loaded the cluster state yet";
   }
   bool is_login = key == SASL_HANDSHAKE || key == SASL_AUTHENTICATE;

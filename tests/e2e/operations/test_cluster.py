@@ -121,7 +121,7 @@ def test_membership_and_leadership_follow_a_kill_and_a_shutdown(trio, new_name):
     )
     assert status(a)["raft_leader"] == trio.address(housekeeping_leaders[0])
 
-    rows = sql(trio.dsn, "SELECT node_id, address, alive FROM pgcursus.nodes ORDER BY 1")
+    rows = sql(trio.dsn, "SELECT broker_id, address, alive FROM pgcursus.brokers ORDER BY 1")
     assert rows == [[n, trio.address(n), "t"] for n in "abc"]
 
     # A killed broker stays listed as inactive.

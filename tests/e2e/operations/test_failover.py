@@ -295,7 +295,7 @@ def test_a_broker_starts_after_a_crash_while_a_notifying_commit_waits_for_the_st
                 what="a commit that waits",
             )
             broker = start_broker(dsn)
-            wait_until(lambda: sql(dsn, "SELECT 1 FROM pgcursus.nodes WHERE alive"), what="the registration")
+            wait_until(lambda: sql(dsn, "SELECT 1 FROM pgcursus.brokers WHERE alive"), what="the registration")
         finally:
             application.kill()
     with broker.client() as client:

@@ -21,7 +21,7 @@ READERS = [
     "SELECT count(*) FROM pgcursus.records",
     "SELECT max(version) FROM pgcursus.streams WHERE last_event_at IS NOT NULL",
     "SELECT end_offset FROM pgcursus.partitions",
-    "SELECT records_bound FROM pgcursus.topics",
+    "SELECT records_upper_bound FROM pgcursus.topics",
     "SELECT lag FROM pgcursus.group_lag WHERE \"group\" = 'consumers'",
     "SELECT waiting FROM pgcursus.queues",
 ]

@@ -8,11 +8,11 @@ SELECT ok(pgcursus_internal.register_broker('b', 'host:2'), 'a_node_registers');
 SELECT ok(pgcursus_internal.register_broker('b', 'host:2'), 'registering_again_is_harmless');
 SELECT is((SELECT count(*)::int FROM pg_locks WHERE locktype = 'advisory' AND classid = 1885823844
              AND pid = pg_backend_pid()), 1, 'one_lock_is_held');
-INSERT INTO pgcursus_internal.broker_registrations (node_id, address) VALUES ('a', 'host:1');
-SELECT results_eq('SELECT node_id, address, is_alive FROM pgcursus_internal.registered_brokers()',
+INSERT INTO pgcursus_internal.broker_registrations (broker_id, address) VALUES ('a', 'host:1');
+SELECT results_eq('SELECT broker_id, address, is_alive FROM pgcursus_internal.registered_brokers()',
                   $$VALUES ('a', 'host:1', false), ('b', 'host:2', true)$$,
                   'nodes_are_listed_by_id_with_whether_they_live');
-SELECT results_eq('SELECT node_id, alive FROM pgcursus.nodes ORDER BY 1', $$VALUES ('a', false), ('b', true)$$,
+SELECT results_eq('SELECT broker_id, alive FROM pgcursus.brokers ORDER BY 1', $$VALUES ('a', false), ('b', true)$$,
                   'the_view_shows_the_same');
 
 -- Housekeeping.
@@ -20,15 +20,15 @@ SELECT results_eq('SELECT done, more FROM pgcursus_internal.expire_dead_brokers(
                   'a_dead_node_is_noted');
 SELECT results_eq('SELECT done, more FROM pgcursus_internal.expire_dead_brokers(60000)', 'VALUES (0::bigint, false)',
                   'once');
-SELECT ok((SELECT lost_at IS NULL FROM pgcursus_internal.broker_registrations WHERE node_id = 'b'),
+SELECT ok((SELECT lost_at IS NULL FROM pgcursus_internal.broker_registrations WHERE broker_id = 'b'),
           'a_living_node_is_not_noted');
-UPDATE pgcursus_internal.broker_registrations SET lost_at = clock_timestamp() - interval '30 s' WHERE node_id = 'a';
+UPDATE pgcursus_internal.broker_registrations SET lost_at = clock_timestamp() - interval '30 s' WHERE broker_id = 'a';
 SELECT ok((SELECT last_seen < clock_timestamp() - interval '29 s' FROM pgcursus_internal.registered_brokers()
-            WHERE node_id = 'a'), 'a_dead_node_was_last_seen_when_it_was_noted');
+            WHERE broker_id = 'a'), 'a_dead_node_was_last_seen_when_it_was_noted');
 SELECT results_eq('SELECT done FROM pgcursus_internal.expire_dead_brokers(60000)', 'VALUES (0::bigint)', 'it_is_kept_for_a_while');
 UPDATE pgcursus_internal.broker_registrations SET lost_at = clock_timestamp() - interval '61 s';
 SELECT results_eq('SELECT done FROM pgcursus_internal.expire_dead_brokers(60000)', 'VALUES (1::bigint)', 'and_then_forgotten');
-SELECT results_eq('SELECT node_id FROM pgcursus_internal.registered_brokers()', $$VALUES ('b')$$, 'a_living_node_never_is');
+SELECT results_eq('SELECT broker_id FROM pgcursus_internal.registered_brokers()', $$VALUES ('b')$$, 'a_living_node_never_is');
 
 -- Electing.
 SELECT count(*) FROM pg_temp.create_topic('t', 2) \g /dev/null
@@ -38,9 +38,9 @@ SELECT results_eq($$SELECT * FROM pgcursus_internal.elect_leader('t', 1, 'b', 'b
                   'electing_the_leader_changes_nothing');
 SELECT results_eq($$SELECT * FROM pgcursus_internal.elect_leader('t', 0, 'b', 'b', 0)$$, $$VALUES ('b', 'b', 0::bigint, false)$$,
                   'a_node_that_leads_by_itself_is_pinned_without_an_epoch');
-SELECT results_eq($$SELECT partition, leader_epoch, preferred_node FROM pgcursus_internal.describe_topic('t')$$,
+SELECT results_eq($$SELECT partition, leader_epoch, preferred_broker FROM pgcursus_internal.describe_topic('t')$$,
                   $$VALUES (0, 0::bigint, 'b'), (1, 1::bigint, 'b')$$, 'the_partition_remembers_it');
-SELECT results_eq($$SELECT topic, partition, leader_epoch, preferred_node, end_offset FROM pgcursus_internal.cluster_partitions()$$,
+SELECT results_eq($$SELECT topic, partition, leader_epoch, preferred_broker, end_offset FROM pgcursus_internal.cluster_partitions()$$,
                   $$VALUES ('t', 0, 0::bigint, 'b', 0::bigint), ('t', 1, 1::bigint, 'b', 0::bigint)$$,
                   'the_cluster_shows_it');
 SELECT throws_ok($$SELECT pgcursus_internal.elect_leader('t', 2, 'b', 'b', 0)$$, 'PC001', 'partition_not_found',
@@ -49,7 +49,7 @@ SELECT throws_ok($$SELECT pgcursus_internal.elect_leader('u', 0, 'b', 'b', 0)$$,
                  'no_such_topic');
 SELECT throws_ok($$SELECT pgcursus_internal.elect_leader('t', 1, 'x', 'b', 1)$$, 'PC001', 'leader_election_rejected',
                  'an_unknown_node_is_not_elected');
-INSERT INTO pgcursus_internal.broker_registrations (node_id, address) VALUES ('dead', 'host:3');
+INSERT INTO pgcursus_internal.broker_registrations (broker_id, address) VALUES ('dead', 'host:3');
 SELECT throws_ok($$SELECT pgcursus_internal.elect_leader('t', 1, 'dead', 'b', 1)$$, 'PC001', 'leader_election_rejected',
                  'a_dead_node_is_not_elected');
 SELECT throws_ok($$SELECT pgcursus_internal.elect_leader('t', 1, 'b', 'b', 0)$$, 'PC001', 'leader_election_rejected',

@@ -30,7 +30,7 @@ SELECT is(pg_temp.got('ann', 2), '0:a:1 1:b:1', 'the_earliest_come_first');
 SELECT is(pg_temp.got('bob', 3), '2:c:1 3:d:1 4:e:1', 'nobody_else_gets_them');
 SELECT is((SELECT ("group", selector, topics)::text FROM groups), '(g,queue,{t})', 'the_group_is_a_queue');
 SELECT is((SELECT (committed, lag)::text FROM group_lag), '(0,8)', 'nothing_is_done_yet');
-SELECT is((SELECT (waiting, taken, lease_ends > now())::text FROM queues), '(3,5,t)', 'queues_tell_what_is_in_work');
+SELECT is((SELECT (waiting, taken, next_lease_expiry > now())::text FROM queues), '(3,5,t)', 'queues_tell_what_is_in_work');
 SELECT lives_ok($$SELECT acknowledge(VARIADIC pg_temp.receipts('ann', 0, 1))$$, 'done');
 SELECT is((SELECT (committed, lag)::text FROM group_lag), '(2,6)', 'what_is_done_counts');
 SELECT is(ARRAY[(fetch_offset('g', 't', 0)).next_offset, c], '{2,2}', 'also_over_the_network')
@@ -48,7 +48,7 @@ SELECT is(pg_temp.left_over(), '{[2,3)}*2 {[4,5)}*1 {[5,7)}*1', 'and_then_nothin
 
 -- Leases
 SELECT pg_temp.expire() \g /dev/null
-SELECT is((SELECT (waiting, taken, lease_ends)::text FROM queues), '(5,0,)', 'what_was_kept_for_too_long_waits');
+SELECT is((SELECT (waiting, taken, next_lease_expiry)::text FROM queues), '(5,0,)', 'what_was_kept_for_too_long_waits');
 SELECT lives_ok($$SELECT acknowledge(VARIADIC pg_temp.receipts('bob', 4))$$, 'who_is_late_may_be_in_time');
 SELECT extend('1 h', VARIADIC pg_temp.receipts('eve', 6)) \g /dev/null
 SELECT is(pg_temp.got('ann', 1), '2:c:3', 'what_was_kept_for_too_long_goes_to_others');

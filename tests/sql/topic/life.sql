@@ -72,7 +72,7 @@ SELECT is(pg_temp.refusal($$SELECT * FROM truncate_topic('t', 9)$$),
             "reason": "current revision 1, expected 9"}', 'another_revision_is_a_conflict');
 SELECT is(pg_temp.refusal($$SELECT * FROM truncate_topic('t', 18446744073709551615)$$) ->> 'expected',
           '18446744073709551615', 'whatever_its_size');
-UPDATE partition_states SET leader_epoch = 4, preferred_node = 'n1'
+UPDATE partition_states SET leader_epoch = 4, preferred_broker = 'n1'
  WHERE log_id = (SELECT log_id FROM topic_definition('t'));
 SELECT is((SELECT (r.revision, r.lifecycle_epoch, r.partition_count)::text FROM truncate_topic('t', 1) r),
           '(2,2,1)', 'truncation_raises_revision_and_epoch');

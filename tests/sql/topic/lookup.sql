@@ -23,7 +23,7 @@ SELECT is((SELECT array_agg(d.partition || ':' || d.end_offset) FROM describe_to
 SELECT is((SELECT (count(*), max(d.topic), max(d.partition))::text FROM describe_topic('b', 7) d),
           '(1,b,)', 'an_unknown_partition_of_a_known_topic_is_a_row_without_it');
 
-SELECT is((SELECT (t.partitions, t.records_bound, t.read_acl)::text FROM topics t WHERE t.topic = 'b'),
+SELECT is((SELECT (t.partitions, t.records_upper_bound, t.read_acl)::text FROM topics t WHERE t.topic = 'b'),
           '(2,2,{})', 'the_view_topics_counts');
 SELECT is((SELECT array_agg((p.partition, p.earliest_offset, p.end_offset, p.stable_offset)::text
                             ORDER BY p.partition)

@@ -157,7 +157,7 @@ UPDATE transaction_requests SET sequence = sequence - 9000, byte_total = 6710886
 SELECT is(pg_temp.add('tx-4', 0, 't', 0, 3, 'x'), 'capacity 67108864', 'bytes_are_limited_too');
 
 -- The view.
-SELECT is((SELECT (x.state, x.is_final, x.messages, x.touched, x.holds_back)::text
+SELECT is((SELECT (x.state, x.is_final, x.messages, x.partitions, x.blocked_records)::text
              FROM transactions x WHERE x.transactional_id = 'tx-4'),
           '(open,f,2,{t/0},2)', 'the_view_shows_what_a_transaction_holds_back');
 SELECT is((SELECT string_agg(x.state, ' ' ORDER BY x.producer_epoch) FROM transactions x

@@ -110,14 +110,14 @@ SELECT is(pg_temp.next(0), 'open', 'which_begins');
 SELECT is(pg_temp.put(0, 1), 'appended 0-1', 'and_takes_it');
 SELECT is(pg_temp.put(0, 1), 'duplicate of 1', 'once');
 SELECT is(pg_temp.stable('t', 0), '0 of 2', 'nobody_reads_it_yet');
-SELECT is((SELECT (x.touched, x.messages)::text FROM transactions x WHERE x.state = 'open'), '({t/0},)', 'one_sees_where_it_wrote');
+SELECT is((SELECT (x.partitions, x.messages)::text FROM transactions x WHERE x.state = 'open'), '({t/0},)', 'one_sees_where_it_wrote');
 SELECT is(pg_temp.ends(0, true), 'committed 0', 'until_it_is_committed');
 SELECT is(pg_temp.stable('t', 0), '3 of 3', 'with_a_marker');
 SELECT pg_temp.next(0) \g /dev/null
 SELECT is(pg_temp.put(0, 3), 'appended 3-4', 'the_next_transaction_counts_on');
 SELECT is(pg_temp.put(1, 5), 'fenced', 'another_epoch_is_refused');
 SELECT results_eq($$SELECT DISTINCT r.producer_epoch, r.transaction_state FROM records r WHERE r.topic = 't' ORDER BY 1$$,
-                  $$SELECT x.producer_epoch, x.state FROM transactions x WHERE x.touched <> '{}' ORDER BY 1$$,
+                  $$SELECT x.producer_epoch, x.state FROM transactions x WHERE x.partitions <> '{}' ORDER BY 1$$,
                   'records_have_the_number_of_their_transaction');
 UPDATE transaction_states SET deadline = now() - interval '1 s' WHERE state = 'open';
 SELECT is(pg_temp.put(0, 5), 'timed out', 'what_comes_too_late_is_refused');

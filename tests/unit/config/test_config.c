@@ -373,9 +373,9 @@ static void users_are_read_from_the_file_and_from_a_file_of_their_own(void **sta
   assert_int_equal(config->sasl_users.count, 2);
   struct config_user *alice = &config->sasl_users.items[0];
   assert_string_equal(alice->principal, "alice");
-  assert_string_equal(alice->token, "s3cret");
+  assert_string_equal(alice->password, "s3cret");
   assert_int_equal(alice->permissions, CONFIG_PERMISSION_TOPIC_READ | CONFIG_PERMISSION_GROUP);
-  assert_string_equal(config->sasl_users.items[1].token, " x ");
+  assert_string_equal(config->sasl_users.items[1].password, " x ");
   assert_int_equal(config->sasl_users.items[1].permissions, CONFIG_PERMISSION_ALL);
   config_free(config);
   const char *path = file("a.yaml",

@@ -2,7 +2,7 @@
 --
 -- Tables:    delegation_tokens (read).
 CREATE OR REPLACE FUNCTION pgcursus_internal.login_tokens()
-RETURNS TABLE (principal text, owner text, token text, expires_ms bigint)
+RETURNS TABLE (principal text, owner text, password text, expires_ms bigint)
 LANGUAGE sql STABLE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$

@@ -3,11 +3,11 @@
 -- Returns:   one row per partition, ordered bytewise by '<topic>-<partition>'. end_offset is the high watermark.
 -- Tables:    topic_definitions, partition_states, record_batches (read).
 CREATE OR REPLACE FUNCTION pgcursus_internal.cluster_partitions()
-RETURNS TABLE (topic text, partition int, leader_epoch bigint, preferred_node text, end_offset bigint)
+RETURNS TABLE (topic text, partition int, leader_epoch bigint, preferred_broker text, end_offset bigint)
 LANGUAGE sql STABLE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
-  SELECT t.name, p.partition, (SELECT log_epoch()) + p.leader_epoch, p.preferred_node,
+  SELECT t.name, p.partition, (SELECT log_epoch()) + p.leader_epoch, p.preferred_broker,
          (SELECT e.high_watermark FROM partition_tail(p.log_id, p.partition) e)
     FROM topic_definitions t
     JOIN partition_states p USING (log_id)

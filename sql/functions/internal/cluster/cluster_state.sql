@@ -8,10 +8,10 @@ LANGUAGE sql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
   SELECT pg_wal_lsn_diff(pg_current_wal_lsn(), '0/0')::bigint,
-         (SELECT n.node_id
+         (SELECT n.broker_id
             FROM pg_locks l
             JOIN pg_stat_activity a ON a.pid = l.pid
-            JOIN broker_registrations n ON a.application_name = left('pgcursus ' || n.node_id, 63)
+            JOIN broker_registrations n ON a.application_name = left('pgcursus ' || n.broker_id, 63)
            WHERE l.locktype = 'advisory' AND l.classid = 1885823843 AND l.objid = 2
              AND l.objsubid = 2 AND l.granted
              AND l.database = (SELECT d.oid FROM pg_database d WHERE d.datname = current_database())

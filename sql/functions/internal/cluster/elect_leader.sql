@@ -17,18 +17,18 @@ DECLARE
   _is_alive boolean;
   _reason   text;
 BEGIN
-  SELECT p.log_id, log_epoch() + p.leader_epoch AS leader_epoch, n.node_id AS elected INTO _state
+  SELECT p.log_id, log_epoch() + p.leader_epoch AS leader_epoch, n.broker_id AS elected INTO _state
     FROM topic_definitions t
     JOIN partition_states p ON p.log_id = t.log_id AND p.partition = _partition
     LEFT JOIN broker_registrations n
-      ON n.node_id = p.preferred_node AND n.lock_key = ANY (live_broker_keys())
+      ON n.broker_id = p.preferred_broker AND n.lock_key = ANY (live_broker_keys())
    WHERE t.name = _topic
      FOR UPDATE OF p;
   IF NOT FOUND THEN
     PERFORM raise_error('partition_not_found', jsonb_build_object('topic', _topic, 'partition', _partition));
   END IF;
   SELECT n.lock_key = ANY (live_broker_keys()) INTO _is_alive
-    FROM broker_registrations n WHERE n.node_id = _broker;
+    FROM broker_registrations n WHERE n.broker_id = _broker;
   IF _is_alive IS NULL THEN
     _reason := 'the broker is not registered';
   ELSIF NOT _is_alive THEN
@@ -47,7 +47,7 @@ BEGIN
   changed := previous_leader <> _broker;
   leader_epoch := _state.leader_epoch + changed::int;
   UPDATE partition_states p
-     SET preferred_node = _broker, leader_epoch = p.leader_epoch + changed::int
+     SET preferred_broker = _broker, leader_epoch = p.leader_epoch + changed::int
    WHERE p.log_id = _state.log_id AND p.partition = _partition;
   IF changed THEN
     PERFORM notify_brokers('control', 'topic ' || _topic);

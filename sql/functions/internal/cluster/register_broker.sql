@@ -5,7 +5,7 @@
 -- Tables:    broker_registrations (read, written), pg_locks (read).
 --
 -- The broker is alive for as long as this connection holds its session-level advisory lock.
-CREATE OR REPLACE FUNCTION pgcursus_internal.register_broker(_node_id text, _address text)
+CREATE OR REPLACE FUNCTION pgcursus_internal.register_broker(_broker_id text, _address text)
 RETURNS boolean
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
@@ -13,10 +13,10 @@ AS $$
 DECLARE
   _lock_key int;
 BEGIN
-  INSERT INTO broker_registrations (node_id, address) VALUES (_node_id, _address)
-  ON CONFLICT (node_id) DO NOTHING;
+  INSERT INTO broker_registrations (broker_id, address) VALUES (_broker_id, _address)
+  ON CONFLICT (broker_id) DO NOTHING;
   -- The row lock keeps housekeeping from deleting the registration meanwhile.
-  SELECT n.lock_key INTO _lock_key FROM broker_registrations n WHERE n.node_id = _node_id FOR UPDATE;
+  SELECT n.lock_key INTO _lock_key FROM broker_registrations n WHERE n.broker_id = _broker_id FOR UPDATE;
   IF _lock_key IS NULL THEN
     RETURN false;
   END IF;
@@ -30,11 +30,11 @@ BEGIN
   END IF;
   UPDATE broker_registrations n
      SET address = _address, started_at = clock_timestamp(), lost_at = NULL
-   WHERE n.node_id = _node_id;
+   WHERE n.broker_id = _broker_id;
   -- NOTIFY takes a global lock, which another commit keeps while it waits for a standby. Other brokers also poll the list.
   IF current_setting('synchronous_standby_names') = ''
      OR NOT EXISTS (SELECT FROM pg_locks l WHERE l.locktype = 'object' AND l.classid = 'pg_database'::regclass AND l.objid = 0) THEN
-    PERFORM notify_brokers('control', 'nodes');
+    PERFORM notify_brokers('control', 'brokers');
   END IF;
   RETURN true;
 END

@@ -1,13 +1,13 @@
 -- unregister_broker: deletes a broker's registration. Called on the connection that holds it.
 --
 -- Tables:    broker_registrations (written).
-CREATE OR REPLACE FUNCTION pgcursus_internal.unregister_broker(_node_id text)
+CREATE OR REPLACE FUNCTION pgcursus_internal.unregister_broker(_broker_id text)
 RETURNS void
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
 BEGIN
-  DELETE FROM broker_registrations n WHERE n.node_id = _node_id;
-  PERFORM notify_brokers('control', 'nodes');
+  DELETE FROM broker_registrations n WHERE n.broker_id = _broker_id;
+  PERFORM notify_brokers('control', 'brokers');
 END
 $$;

@@ -27,7 +27,8 @@ AS $$
                    ORDER BY p.since LIMIT 100) h),
          (SELECT coalesce(json_agg(json_build_object(
                    'transactional_id', t.transactional_id, 'producer_id', t.producer_id, 'state', t.state,
-                   'begun_at', t.begun_at, 'deadline', t.deadline, 'touched', t.touched, 'holds_back', t.holds_back)
+                   'begun_at', t.begun_at, 'deadline', t.deadline, 'touched', t.partitions,
+                   'holds_back', t.blocked_records)
                    ORDER BY t.begun_at), '[]')
             FROM (SELECT * FROM pgcursus.transactions x
                    WHERE x.state IN ('open', 'prepare_commit', 'prepare_abort')

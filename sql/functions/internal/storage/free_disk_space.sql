@@ -31,7 +31,7 @@ BEGIN
                                            WHERE p.reserve_failed_at BETWEEN _now - interval '1 minute' AND _now) THEN
       UPDATE housekeeping_progress p
          SET reserve_failed_at = CASE WHEN NOT create_disk_reserve(_target) THEN _now END
-       WHERE p.task = 'slices';
+       WHERE p.task = 'storage_tables';
     END IF;
     RETURN false;
   END IF;

@@ -24,7 +24,7 @@ DECLARE
   _pass  housekeeping_progress;
   _waits boolean;
 BEGIN
-  SELECT p.* INTO STRICT _pass FROM housekeeping_progress p WHERE p.task = 'slices';
+  SELECT p.* INTO STRICT _pass FROM housekeeping_progress p WHERE p.task = 'storage_tables';
   IF _pass.guard_holders && lock_holders('batch_slice_guard') THEN
     RETURN false;
   END IF;
@@ -34,13 +34,13 @@ BEGIN
     SET LOCAL lock_timeout = '8s';
   END IF;
   LOCK TABLE batch_slice_guard IN ACCESS EXCLUSIVE MODE;
-  UPDATE housekeeping_progress p SET guard_holders = NULL WHERE p.task = 'slices' AND p.guard_holders IS NOT NULL;
+  UPDATE housekeeping_progress p SET guard_holders = NULL WHERE p.task = 'storage_tables' AND p.guard_holders IS NOT NULL;
   RETURN true;
 EXCEPTION WHEN lock_not_available OR deadlock_detected THEN
   UPDATE housekeeping_progress p
      SET guard_holders = lock_holders('batch_slice_guard'),
          guard_timed_out_at = CASE WHEN _waits THEN clock_timestamp() ELSE p.guard_timed_out_at END
-   WHERE p.task = 'slices';
+   WHERE p.task = 'storage_tables';
   RETURN false;
 END
 $$;

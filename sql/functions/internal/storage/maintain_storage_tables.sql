@@ -30,7 +30,7 @@ BEGIN
   records := 0;
   bytes := 0;
   more := false;
-  PERFORM FROM housekeeping_progress p WHERE p.task = 'slices' FOR UPDATE SKIP LOCKED;
+  PERFORM FROM housekeeping_progress p WHERE p.task = 'storage_tables' FOR UPDATE SKIP LOCKED;
   IF NOT FOUND THEN
     RETURN;
   END IF;

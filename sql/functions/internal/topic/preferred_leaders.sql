@@ -11,7 +11,7 @@ RETURNS text[]
 LANGUAGE sql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
-  SELECT CASE WHEN count(p.preferred_node) > 0 THEN array_agg(coalesce(p.preferred_node, '') ORDER BY p.partition) END
+  SELECT CASE WHEN count(p.preferred_broker) > 0 THEN array_agg(coalesce(p.preferred_broker, '') ORDER BY p.partition) END
     FROM partition_states p
    WHERE p.log_id = _log_id
 $$;

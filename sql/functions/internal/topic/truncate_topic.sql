@@ -35,8 +35,8 @@ BEGIN
   PERFORM check_topic_unused(_topic, _current.log_id);
   PERFORM abandon_log(_current);
   _log_id := nextval('log_ids');
-  INSERT INTO partition_states (log_id, partition, leader_epoch, first_epoch, preferred_node)
-  SELECT _log_id, p.partition, p.leader_epoch + 1, log_epoch() + p.leader_epoch + 1, p.preferred_node
+  INSERT INTO partition_states (log_id, partition, leader_epoch, first_epoch, preferred_broker)
+  SELECT _log_id, p.partition, p.leader_epoch + 1, log_epoch() + p.leader_epoch + 1, p.preferred_broker
     FROM partition_states p
    WHERE p.log_id = _current.log_id;
   UPDATE topic_definitions t

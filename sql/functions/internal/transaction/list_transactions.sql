@@ -12,8 +12,8 @@ LANGUAGE sql STABLE SECURITY DEFINER ROWS 10
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
   SELECT x.transactional_id, x.producer_id, x.producer_epoch, x.state,
-         floor(extract(epoch FROM x.age) * 1000)::bigint, x.messages, x.offsets, x.holds_back,
-         x.touched
+         floor(extract(epoch FROM x.age) * 1000)::bigint, x.messages, x.offsets, x.blocked_records,
+         x.partitions
     FROM transactions x
    WHERE x.state IN ('open', 'prepare_commit', 'prepare_abort')
    ORDER BY x.begun_at

@@ -1,5 +1,5 @@
 /* The registry of nodes: what a node makes of the list. */
-#include "cluster/nodes.h"
+#include "cluster/broker_registry.h"
 
 #include "base/report.h"
 #include "capture.h"
@@ -25,8 +25,8 @@ static PGresult *list(unsigned alive) {
   return rows;
 }
 
-static const char *logged_with(struct nodes *nodes, unsigned alive) {
-  nodes_refresh(nodes);
+static const char *logged_with(struct broker_registry *registry, unsigned alive) {
+  broker_registry_refresh(registry);
   capture_begin();
   commit(list(alive));
   return capture_end();
@@ -35,19 +35,19 @@ static const char *logged_with(struct nodes *nodes, unsigned alive) {
 static void sessions_that_fill_postgresql_are_warned_of_as_nodes_come(void **state) {
   (void)state;
   db_fixture_begin();
-  struct nodes *nodes = nodes_open(&(struct nodes_options){
-      .database = &database, .node_id = "n0", .address = "host:9000", .sessions = 26});
+  struct broker_registry *registry = broker_registry_open(&(struct broker_registry_options){
+      .database = &database, .broker_id = "n0", .address = "host:9000", .sessions = 26});
   db_fixture_connect();
   PGresult *registered = db_fixture_result(1);
   db_fixture_set_bool(registered, 0, 0, true);
   commit(registered);
   commit(list(1));
-  assert_string_equal(logged_with(nodes, 2), "");
-  assert_non_null(strstr(logged_with(nodes, 3), "brokers=3 sessions=78 connections=97"));
-  assert_string_equal(logged_with(nodes, 3), ""); /* once is enough */
-  assert_string_equal(logged_with(nodes, 2), "");
-  assert_non_null(strstr(logged_with(nodes, 4), "brokers=4 sessions=104 connections=97"));
-  nodes_close(nodes);
+  assert_string_equal(logged_with(registry, 2), "");
+  assert_non_null(strstr(logged_with(registry, 3), "brokers=3 sessions=78 connections=97"));
+  assert_string_equal(logged_with(registry, 3), ""); /* once is enough */
+  assert_string_equal(logged_with(registry, 2), "");
+  assert_non_null(strstr(logged_with(registry, 4), "brokers=4 sessions=104 connections=97"));
+  broker_registry_close(registry);
   db_fixture_end();
 }
 

@@ -1,13 +1,13 @@
--- nodes: the registered brokers.
+-- brokers: the registered brokers.
 --
 -- A broker that has failed stays listed for a while; last_seen is then roughly the time when the failure was detected.
 --
 -- Columns:
---   node_id     broker ID
+--   broker_id   broker ID
 --   address     advertised address
 --   started_at  time of registration
 --   last_seen   last time the broker was known to be alive
 --   alive       whether the broker is connected to the database
-CREATE OR REPLACE VIEW pgcursus.nodes AS
-SELECT n.node_id, n.address, n.started_at, n.last_seen, n.is_alive AS alive
+CREATE OR REPLACE VIEW pgcursus.brokers AS
+SELECT n.broker_id, n.address, n.started_at, n.last_seen, n.is_alive AS alive
   FROM pgcursus_internal.registered_brokers() n;

@@ -1,0 +1,332 @@
+/* Owns the connection that holds the registration lock, and also uses it to terminate the backends
+ * of frozen brokers. The list may be stale, so correctness must never depend on it. */
+#include "cluster/broker_registry.h"
+
+#include <ev.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/arena.h"
+#include "base/clock.h"
+#include "base/memory.h"
+#include "base/report.h"
+#include "db/control.h"
+#include "db/database.h"
+
+#define REFRESH_SECONDS 2.0
+#define RESPONSE_TIMEOUT_MS 5000
+#define TRUST_US 10000000 /* an older list is treated as unknown */
+/* Warn when the brokers need this percentage of PostgreSQL's connections. */
+#define WARN_CONNECTIONS_PERCENT 80
+
+/* The idle timeout deregisters a frozen or partitioned broker. Brokers register again after a
+ * failover, so registration does not wait for a standby. */
+static const char *const setup[] = {"SET statement_timeout = '5s'", "SET lock_timeout = '1s'",
+                                    "SET idle_session_timeout = '10s'",
+                                    "SET synchronous_commit = local", NULL};
+
+/* The columns of registration_list_read(), and the additional ones of STATEMENT_LIST. */
+#define REGISTRATION_COLUMNS "broker_id, address, started_at, last_seen, is_alive"
+enum { CONNECTIONS_COLUMN = 5, NUMBER_COLUMN, CLUSTER_COLUMN };
+
+CONTROL_STATEMENT(broker_registry_query,
+                  .sql = "SELECT " REGISTRATION_COLUMNS
+                         " FROM pgcursus_internal.registered_brokers()",
+                  .is_read_only = true);
+
+enum { STATEMENT_REGISTER, STATEMENT_LIST, STATEMENT_LEAVE, STATEMENT_TERMINATE };
+
+static const struct db_statement statements[] = {
+    [STATEMENT_REGISTER] = {"register_broker",
+                            "SELECT pgcursus_internal.register_broker($1, $2)",
+                            {DB_TEXT, DB_TEXT}},
+    [STATEMENT_LIST] = {"registered_brokers",
+                        "SELECT " REGISTRATION_COLUMNS ", current_setting('max_connections')::int"
+                        " - current_setting('superuser_reserved_connections')::int"
+                        ", pgcursus_internal.broker_number(address), pgcursus_internal.cluster_id()"
+                        " FROM pgcursus_internal.registered_brokers()",
+                        {0}},
+    [STATEMENT_LEAVE] = {"unregister_broker",
+                         "SELECT pgcursus_internal.unregister_broker($1)",
+                         {DB_TEXT}},
+    /* Must run at most once per tick, because it measures time by counting its calls. */
+    [STATEMENT_TERMINATE] = {"terminate_stalled_sessions",
+                             "SELECT pid::text, application_name, error FROM "
+                             "pgcursus_internal.terminate_stalled_sessions()",
+                             {0}},
+};
+
+struct broker_registry {
+  struct db_batch batch; /* first */
+  struct broker_registry_options options;
+  struct db_connection *connection;
+  struct db_parameter parameters[2];
+  struct db_call call;
+  unsigned sent_statement; /* the statement in flight */
+  bool is_dirty;           /* the list needs reloading */
+  bool is_check_due;       /* for stalled sessions */
+  bool is_registered;
+  bool leaving;
+  bool has_failed;   /* a statement failed, for example on a full disk */
+  bool is_duplicate; /* a duplicate broker id has been logged */
+  ev_timer timer;
+  struct registration_list list;
+  struct arena arena; /* of the list */
+  int64_t read_at_us;
+  int32_t own_number;
+  struct cluster_identity cluster;
+  unsigned warned_count; /* the highest broker count warned about */
+};
+
+/* ------------------------------------------------------------------ the list */
+
+struct registration_list registration_list_read(const PGresult *rows, struct arena *arena) {
+  struct registration_list list = {.count = (size_t)PQntuples(rows)};
+  list.entries = arena_allocate(arena, list.count * sizeof *list.entries);
+  for (int row = 0; row < (int)list.count; row++) {
+    list.entries[row] = (struct broker_registration){
+        .id = PQgetvalue(rows, row, 0),
+        .address = PQgetvalue(rows, row, 1),
+        .started_at = db_get_int8(rows, row, 2) + DB_EPOCH_US,
+        .last_seen = db_get_int8(rows, row, 3) + DB_EPOCH_US,
+        .is_alive = db_get_bool(rows, row, 4),
+    };
+  }
+  return list;
+}
+
+static struct registration_list registration_list_copy(struct registration_list list,
+                                                       struct arena *arena) {
+  const struct broker_registration *entries = list.entries;
+  list.entries = arena_allocate(arena, list.count * sizeof *list.entries);
+  for (size_t i = 0; i < list.count; i++) {
+    list.entries[i] = entries[i];
+    list.entries[i].id = arena_copy_text(arena, slice_text(entries[i].id));
+    list.entries[i].address = arena_copy_text(arena, slice_text(entries[i].address));
+  }
+  return list;
+}
+
+struct registration_list broker_registry_list(const struct broker_registry *registry,
+                                              struct arena *arena) {
+  return registration_list_copy(registry->list, arena);
+}
+
+bool broker_registry_is_settled(const struct broker_registry *registry) {
+  return registry->own_number != 0 || registry->is_duplicate || registry->has_failed;
+}
+
+int32_t broker_registry_own_number(const struct broker_registry *registry) {
+  return registry->own_number;
+}
+
+const struct cluster_identity *broker_registry_cluster(const struct broker_registry *registry) {
+  return &registry->cluster;
+}
+
+/* Stores the cluster id and its unpadded base64url form. */
+static void note_cluster(struct broker_registry *registry, struct slice id) {
+  static const char digits[] = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_";
+  struct cluster_identity *cluster = &registry->cluster;
+  if (id.length != sizeof cluster->bytes) return;
+  memcpy(cluster->bytes, id.data, id.length);
+  for (unsigned i = 0; i < sizeof cluster->text - 1; i++) {
+    unsigned bit = i * 6, byte = bit / 8;
+    unsigned pair = (unsigned)cluster->bytes[byte] << 8;
+    if (byte + 1 < sizeof cluster->bytes) pair |= cluster->bytes[byte + 1];
+    cluster->text[i] = digits[pair >> (10 - bit % 8) & 63];
+  }
+}
+
+bool broker_registry_has_others(const struct broker_registry *registry) {
+  if (!registry->is_registered || clock_monotonic_us() - registry->read_at_us > TRUST_US)
+    return true;
+  for (size_t i = 0; i < registry->list.count; i++) {
+    const struct broker_registration *entry = &registry->list.entries[i];
+    if (entry->is_alive && strcmp(entry->id, registry->options.broker_id) != 0) return true;
+  }
+  return false;
+}
+
+/* Exhausting max_connections would also lock out the operator's psql. */
+static void warn_of_connection_usage(struct broker_registry *registry, int connections) {
+  unsigned alive = 0;
+  for (size_t i = 0; i < registry->list.count; i++) alive += registry->list.entries[i].is_alive;
+  unsigned needed = alive * registry->options.sessions;
+  if (alive <= registry->warned_count ||
+      needed * 100ull < (uint64_t)connections * WARN_CONNECTIONS_PERCENT)
+    return;
+  registry->warned_count = alive;
+  char counts[3][16];
+  snprintf(counts[0], sizeof counts[0], "%u", alive);
+  snprintf(counts[1], sizeof counts[1], "%u", needed);
+  snprintf(counts[2], sizeof counts[2], "%d", connections);
+  report_event(REPORT_WARN,
+               "the brokers use most of PostgreSQL's connections, so other clients may be "
+               "rejected; raise max_connections, or lower append_connections and read_connections",
+               "brokers", counts[0], "sessions", counts[1], "connections", counts[2], NULL);
+}
+
+static void take_list(struct broker_registry *registry, const PGresult *rows) {
+  arena_release(&registry->arena);
+  struct registration_list list = registration_list_read(rows, &registry->arena);
+  for (int row = 0; row < (int)list.count; row++) {
+    list.entries[row].number = db_get_int4(rows, row, NUMBER_COLUMN);
+    note_cluster(registry, db_get_bytes(rows, row, CLUSTER_COLUMN));
+  }
+  registry->list = registration_list_copy(list, &registry->arena);
+  registry->read_at_us = clock_monotonic_us();
+  if (registry->list.count)
+    warn_of_connection_usage(registry, db_get_int4(rows, 0, CONNECTIONS_COLUMN));
+  /* A registration that appeared dead may have been removed. */
+  const struct broker_registration *own = placement_find(
+      registry->list.entries, registry->list.count, slice_text(registry->options.broker_id));
+  if (own) registry->own_number = own->number;
+  if (own == NULL || !own->is_alive) registry->is_registered = false;
+}
+
+/* ------------------------------------------------------------------ the connection */
+
+static void broker_registry_send_statement(struct broker_registry *registry, unsigned statement) {
+  registry->sent_statement = statement;
+  registry->parameters[0] = db_bytes(slice_text(registry->options.broker_id));
+  registry->parameters[1] = db_bytes(slice_text(registry->options.address));
+  registry->call = (struct db_call){.statement = statement, .parameters = registry->parameters};
+  db_connection_send(registry->connection, &registry->batch, &registry->call, 1);
+}
+
+static void broker_registry_proceed(struct broker_registry *registry) {
+  if (!db_connection_is_free(registry->connection)) return;
+  if (registry->leaving) {
+    if (registry->is_registered) broker_registry_send_statement(registry, STATEMENT_LEAVE);
+  } else if (registry->is_check_due) {
+    registry->is_check_due = false;
+    broker_registry_send_statement(registry, STATEMENT_TERMINATE);
+  } else if (!registry->is_registered && registry->sent_statement != STATEMENT_REGISTER) {
+    broker_registry_send_statement(registry, STATEMENT_REGISTER);
+  } else if (registry->is_dirty) {
+    registry->is_dirty = false;
+    broker_registry_send_statement(registry, STATEMENT_LIST);
+  }
+}
+
+static void note_registration(struct broker_registry *registry, bool registered) {
+  registry->is_registered = registered;
+  if (registered) registry->is_dirty = true; /* otherwise listing and registering would alternate */
+  if (!registered && !registry->is_duplicate) {
+    report_event(REPORT_ERROR,
+                 "broker id is already in use; set a unique --broker-id or --advertised-host",
+                 "broker", registry->options.broker_id, NULL);
+  }
+  registry->is_duplicate = !registered;
+}
+
+static void report_terminations(const PGresult *rows) {
+  for (int row = 0; row < PQntuples(rows); row++) {
+    bool has_failed = !db_is_null(rows, row, 2);
+    report_event(has_failed ? REPORT_ERROR : REPORT_WARN,
+                 has_failed ? "cannot terminate the session of a frozen or disconnected broker"
+                            : "terminated the session of a frozen or disconnected broker",
+                 "pid", PQgetvalue(rows, row, 0), "application", PQgetvalue(rows, row, 1), "reason",
+                 has_failed ? PQgetvalue(rows, row, 2) : NULL, NULL);
+  }
+}
+
+static void broker_registry_on_result(struct db_batch *batch, unsigned call,
+                                      const PGresult *result) {
+  struct broker_registry *registry = (struct broker_registry *)batch;
+  (void)call;
+  if (registry->sent_statement == STATEMENT_LIST) {
+    take_list(registry, result);
+  } else if (registry->sent_statement == STATEMENT_TERMINATE) {
+    report_terminations(result);
+  } else if (registry->sent_statement == STATEMENT_REGISTER && PQntuples(result) == 1) {
+    note_registration(registry, db_get_bool(result, 0, 0));
+  }
+}
+
+static void broker_registry_on_done(struct db_batch *batch, enum db_outcome outcome,
+                                    const struct db_failure *failure) {
+  struct broker_registry *registry = (struct broker_registry *)batch;
+  if (registry->sent_statement == STATEMENT_LEAVE) registry->is_registered = false;
+  if (outcome == DB_ROLLED_BACK) {
+    registry->has_failed = true;
+    report_event(REPORT_WARN, "could not access the broker registry", "sqlstate", failure->sqlstate,
+                 "reason", failure->message, NULL);
+    if (registry->sent_statement != STATEMENT_TERMINATE) return; /* the next tick tries again */
+  }
+  broker_registry_proceed(registry);
+}
+
+static void broker_registry_on_tick(struct ev_loop *loop, ev_timer *timer, int events) {
+  struct broker_registry *registry = timer->data;
+  (void)loop;
+  (void)events;
+  if (db_connection_in_flight(registry->connection) == 0)
+    registry->sent_statement = STATEMENT_LIST; /* allows a failed registration to be retried */
+  registry->is_dirty = true;
+  registry->is_check_due = true;
+  broker_registry_proceed(registry);
+}
+
+/* The lock ended with the old connection. */
+static void broker_registry_on_state(struct db_connection *connection, void *owner, bool ready,
+                                     const char *reason) {
+  struct broker_registry *registry = owner;
+  (void)connection;
+  (void)reason;
+  registry->is_registered = false;
+  if (!ready) return;
+  registry->sent_statement = STATEMENT_LIST;
+  registry->is_dirty = true;
+  broker_registry_proceed(registry);
+}
+
+/* ------------------------------------------------------------------ lifecycle */
+
+struct broker_registry *broker_registry_open(const struct broker_registry_options *options) {
+  struct broker_registry *registry = memory_allocate_zeroed(1, sizeof *registry);
+  registry->options = *options;
+  registry->sent_statement = STATEMENT_LIST;
+  registry->batch.on_result = broker_registry_on_result;
+  registry->batch.on_done = broker_registry_on_done;
+  const struct db_connection_options connection_options = {
+      .database = options->database,
+      .setup = setup,
+      .statements = statements,
+      .statement_count = sizeof statements / sizeof *statements,
+      .response_timeout_ms = RESPONSE_TIMEOUT_MS,
+      .on_state = broker_registry_on_state,
+      .owner = registry,
+  };
+  registry->connection = db_connection_open(&connection_options);
+  ev_timer_init(&registry->timer, broker_registry_on_tick, REFRESH_SECONDS, REFRESH_SECONDS);
+  registry->timer.data = registry;
+  ev_timer_start(options->database->loop, &registry->timer);
+  return registry;
+}
+
+void broker_registry_refresh(struct broker_registry *registry) {
+  registry->is_dirty = true;
+  broker_registry_proceed(registry);
+}
+
+void broker_registry_leave(struct broker_registry *registry) {
+  registry->leaving = true;
+  ev_timer_stop(registry->options.database->loop, &registry->timer);
+  broker_registry_proceed(registry);
+}
+
+bool broker_registry_has_left(const struct broker_registry *registry) {
+  return !registry->is_registered && db_connection_in_flight(registry->connection) == 0;
+}
+
+void broker_registry_close(struct broker_registry *registry) {
+  ev_timer_stop(registry->options.database->loop, &registry->timer);
+  registry->leaving = true;
+  registry->is_registered = false;
+  db_connection_close(registry->connection);
+  arena_release(&registry->arena);
+  free(registry);
+}
