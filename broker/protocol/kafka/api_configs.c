@@ -6,7 +6,7 @@
 #include "admin/broker_settings.h"
 #include "admin/config_overrides.h"
 #include "cluster/broker_registry.h"
-    #include "db/control.h"
+#include "db/control.h"
 #include "protocol/kafka/apis.h"
 #include "protocol/kafka/changes.h"
 #include "protocol/kafka/kafka.h"
@@ -14,13 +14,13 @@
 #include "protocol/kafka/topics.h"
 #include "topic/topic_configs.h"
 
-    enum resource_type {
-      RESOURCE_TOPIC = 2,
-      RESOURCE_BROKER = 4,
-      RESOURCE_LOGGERS = 8,
-      RESOURCE_CLIENT_METRICS = 16,
-      RESOURCE_GROUP = 32,
-    };
+enum resource_type {
+  RESOURCE_TOPIC = 2,
+  RESOURCE_BROKER = 4,
+  RESOURCE_LOGGERS = 8,
+  RESOURCE_CLIENT_METRICS = 16,
+  RESOURCE_GROUP = 32,
+};
 
 /* An empty key list selects all configs. */
 static bool is_wanted(const struct describe_configs_request_resources *resource, const char *name) {
