@@ -365,11 +365,33 @@ static bool produce_is_large(struct produced *part) {
   return error == KAFKA_MESSAGE_TOO_LARGE;
 }
 
+/* The message is repeated for each partition, so a long name must not multiply the response. */
+#define MAX_ECHOED_NAME 255
+
+/* Returns the message for a topic whose lookup ended with an error. */
+static const char *produce_lookup_reason(struct kafka_call *call,
+                                         const struct topic_set_item *topic) {
+  switch (topic->error) {
+    case KAFKA_UNKNOWN_TOPIC_OR_PARTITION:
+    case KAFKA_UNKNOWN_TOPIC_ID:
+      return "topic does not exist";
+    case KAFKA_INVALID_TOPIC:
+      return kafka_invalid_topic_name(
+          call, slice_of(topic->name.data, topic->name.length < MAX_ECHOED_NAME ? topic->name.length
+                                                                                : MAX_ECHOED_NAME));
+    case KAFKA_TOPIC_AUTHORIZATION_FAILED:
+      return arena_format(&call->arena, "permission denied to write to topic \"%.*s\"",
+                          SLICE_PRINT(topic->name));
+    default:
+      return "could not look up the topic in the database";
+  }
+}
+
 static void produce_begin_part(struct produced *part, const struct topic_set_item *topic) {
   const struct produce_request *request = part->of->call->body;
   struct kafka_call *call = part->of->call;
-  const char *reason = "topic does not exist";
   enum kafka_error error = topic->error;
+  const char *reason = error ? produce_lookup_reason(call, topic) : NULL;
   if (error == KAFKA_NONE) error = produce_validate_batch(part, topic->topic, &reason);
   if (error) {
     produce_reject(part, error, reason);

@@ -653,3 +653,21 @@ def test_librdkafka_authenticates(brokers, mechanism):
     )
     assert done.returncode == 0, done.stderr
     assert len(json.loads(done.stdout)["brokers"]) == 2
+
+
+def test_produce_reports_why_the_topic_lookup_failed(brokers, new_name):
+    admin, ann = log_in(brokers[0], "PLAIN", "root", "root-token"), log_in(brokers[0], "PLAIN", "ann", "secret")
+    topic, missing = make_topic(admin, new_name()), new_name()
+
+    def produce(client, name):
+        data = [{"name": name, "partition_data": [{"records": {"records": [["k", "v"]]}}]}]
+        response = client.call("produce", 9, acks=1, timeout_ms=9000, topic_data=data)
+        partition = response["responses"][0]["partition_responses"][0]
+        return partition["error_code"], partition["error_message"]
+
+    assert produce(ann, topic) == (29, f'permission denied to write to topic "{topic}"')
+    assert produce(admin, missing) == (3, "topic does not exist")
+    error, message = produce(admin, "a b")
+    assert error == 17 and message.startswith('invalid topic name "a b"')
+    admin.close()
+    ann.close()
