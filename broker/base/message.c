@@ -3,6 +3,8 @@
 
 #include <limits.h>
 
+#include "base/text.h"
+
 /* The common layout of all generated array types. */
 struct any_array {
   void *items;
@@ -386,6 +388,16 @@ static void message_write_length(const struct writing *writing, bool is_short, i
   }
 }
 
+/* Replaces each byte that is not part of a UTF-8 character with "?", which keeps the length. */
+static void message_append_utf8(struct buffer *out, struct slice text) {
+  while (text.length > 0) {
+    size_t length = text_utf8_length(text);
+    struct slice character = length ? slice_of(text.data, length) : slice_text("?");
+    buffer_append_slice(out, character);
+    text = slice_of(text.data + character.length, text.length - character.length);
+  }
+}
+
 /* Null is written as empty if the field is not nullable in this version. */
 static void message_write_bytes(const struct writing *writing, const struct message_field *field,
                                 struct slice bytes) {
@@ -393,7 +405,11 @@ static void message_write_bytes(const struct writing *writing, const struct mess
   if (field->type == MESSAGE_STRING && bytes.length > INT16_MAX) bytes.length = INT16_MAX;
   message_write_length(writing, field->type == MESSAGE_STRING,
                        is_null ? -1 : (int32_t)bytes.length);
-  buffer_append_slice(writing->out, bytes);
+  if (field->is_error_message) {
+    message_append_utf8(writing->out, bytes);
+  } else {
+    buffer_append_slice(writing->out, bytes);
+  }
 }
 
 static void message_write_pieces(const struct writing *writing,

@@ -65,9 +65,10 @@ struct message_field {
   size_t counted_at; /* MESSAGE_COUNT_APART: offset of the count in the same struct */
   struct message_versions versions;
   struct message_versions nullable;
-  int tag;         /* -1: not a tagged field */
-  int64_t initial; /* default value of a numeric field */
-  bool is_error;   /* the field is an error code */
+  int tag;               /* -1: not a tagged field */
+  int64_t initial;       /* default value of a numeric field */
+  bool is_error;         /* the field is an error code */
+  bool is_error_message; /* free text that may quote client input; written as valid UTF-8 */
   const struct message_layout *members;
 };
 

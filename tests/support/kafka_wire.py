@@ -104,7 +104,7 @@ def encode_value(field, version, flexible, value):
     if field.kind == "records":
         data = value if isinstance(value, bytes) else encode_batch(**value)
     else:
-        data = value.encode() if field.kind == "string" else bytes.fromhex(value)
+        data = value.encode(errors="surrogateescape") if field.kind == "string" else bytes.fromhex(value)
     return length(len(data), flexible, field.kind == "string") + data
 
 

@@ -210,3 +210,13 @@ def test_validation_errors_name_the_object(kafka):
     assert kafka.create("named_twice", {})[0] == 0
     assert kafka.create("named_twice", {})[1] == 'topic "named_twice" already exists'
     assert kafka.alter("a b", {"retention.ms": "1"})[1].startswith('invalid topic name "a b"')
+
+
+@pytest.mark.parametrize(
+    "name, ending",
+    [("é\udcff\udcc3", '"é??"'), ("x" + "é" * 16380, "éé?")],
+    ids=["invalid bytes", "truncated inside a character"],
+)
+def test_error_messages_are_valid_utf8(kafka, name, ending):
+    error, message = kafka.alter("any", {name: "1"})
+    assert error == INVALID_CONFIG and message.endswith(ending)
