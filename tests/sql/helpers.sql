@@ -1,4 +1,4 @@
--- What the tests share: short ways to call the functions of the protocol, gone with the session.
+-- Shared test helpers: temporary wrappers around the internal functions.
 
 SET search_path = pgcursus_internal, pgcursus, public;
 
@@ -57,7 +57,7 @@ LANGUAGE sql AS $$
            _whole) a
 $$;
 
--- What append() said, as 'status base-last' or 'status current/expected'.
+-- Formats the result of append() as 'status base-last' or 'status current/expected'.
 CREATE FUNCTION pg_temp.outcome(_result pgcursus_internal.append_result) RETURNS text
 LANGUAGE sql AS $$
   SELECT CASE (_result).status
@@ -74,7 +74,7 @@ LANGUAGE sql AS $$
          END
 $$;
 
--- The refusal of a statement as JSON: {"code": ..., fields}, or NULL when it was not refused.
+-- Runs a statement and returns its error as JSON, {"code": ..., fields}, or NULL if it succeeds.
 CREATE FUNCTION pg_temp.refusal(_statement text) RETURNS jsonb
 LANGUAGE plpgsql AS $$
 DECLARE
@@ -124,7 +124,7 @@ LANGUAGE sql AS $$
   SELECT pg_temp.assigned(array_agg(j)) FROM pgcursus_internal.join_group(_group, _member, _topic, _session_timeout_ms) j
 $$;
 
--- The whole id of the only member whose id begins like this.
+-- Returns the id of the only member whose id has this prefix.
 CREATE FUNCTION pg_temp.member(_group text, _base text) RETURNS text
 LANGUAGE sql AS $$
   SELECT m.member_id FROM pgcursus_internal.group_members m
@@ -132,7 +132,7 @@ LANGUAGE sql AS $$
    WHERE g.name = _group AND m.member_id LIKE _base || '-____'
 $$;
 
--- What every member has: 'a-: t:P0 t:P1; b-: t:P2'.
+-- The assignments of all members: 'a-: t:P0 t:P1; b-: t:P2'.
 CREATE FUNCTION pg_temp.assignments(_group text) RETURNS text
 LANGUAGE sql AS $$
   SELECT string_agg(s.line, '; ' ORDER BY s.member_id COLLATE "C")
@@ -144,7 +144,7 @@ $$;
 CREATE FUNCTION pg_temp.generation(_group text) RETURNS bigint
 LANGUAGE sql AS $$ SELECT g.generation FROM pgcursus_internal.group_definitions g WHERE g.name = _group $$;
 
--- commit_offsets(): 'committed', 'busy', or the refusal as JSON.
+-- commit_offsets(): 'committed', 'busy', or the error as JSON.
 CREATE FUNCTION pg_temp.commit_offsets(_group text, _topic text, _member text, _generation bigint,
   _partitions int[], _offsets bigint[], _epoch bigint DEFAULT NULL) RETURNS text
 LANGUAGE sql AS $$
@@ -181,7 +181,7 @@ LANGUAGE sql AS $$
            _producer, CASE WHEN _event_id IS NOT NULL THEN _epoch END, _sequence) a
 $$;
 
--- What append_events() said, as 'appended base-last', or 'status value' of each event, or of the call.
+-- Formats the result of append_events() as 'appended base-last', or as 'status value' per event or for the call.
 CREATE FUNCTION pg_temp.events_outcome(_result pgcursus_internal.append_events_result) RETURNS text
 LANGUAGE sql AS $$
   SELECT CASE WHEN (_result).status <> 'appended'
@@ -201,7 +201,7 @@ LANGUAGE sql AS $$
          END
 $$;
 
--- A stream as its events say it: '1:a1@0 2:a2@3', version, payload and offset.
+-- A stream's events as version:payload@offset, for example '1:a1@0 2:a2@3'.
 CREATE FUNCTION pg_temp.stream(_topic text, _key text) RETURNS text
 LANGUAGE sql AS $$
   SELECT string_agg(format('%s:%s@%s', e.version, convert_from(e.payload, 'UTF8'), e."offset"), ' '

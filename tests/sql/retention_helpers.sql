@@ -1,6 +1,6 @@
--- Short ways to run retention and compaction; helpers.sql comes first.
+-- Wrappers for retention and compaction. Include helpers.sql first.
 
--- Steps until there is no more: 'rows records bytes' removed. Each pass begins at the first partition.
+-- Runs all steps and returns the removed 'rows records bytes'. Each pass begins at the first partition.
 CREATE FUNCTION pg_temp.retain(
   _hours bigint DEFAULT 168, _bytes bigint DEFAULT -1, _segment_bytes bigint DEFAULT 100,
   _roll_ms bigint DEFAULT 604800000, OUT removed text, OUT steps int)
@@ -55,14 +55,14 @@ LANGUAGE sql AS $$
    GROUP BY u.active_base, u.active_bytes
 $$;
 
--- 'earliest-end' as clients are told.
+-- The log start and end offsets that clients see: 'earliest-end'.
 CREATE FUNCTION pg_temp.bounds(_topic text, _partition int DEFAULT 0) RETURNS text
 LANGUAGE sql AS $$
   SELECT format('%s-%s', d.earliest_offset, d.end_offset)
     FROM pgcursus_internal.describe_topic(_topic, _partition) d
 $$;
 
--- Makes what is stored of a topic, from one offset to another, older.
+-- Backdates a topic's batches in an offset range.
 CREATE FUNCTION pg_temp.age(_topic text, _age interval, _from bigint DEFAULT 0,
                             _to bigint DEFAULT 1000000) RETURNS void
 LANGUAGE sql AS $$
@@ -95,7 +95,7 @@ LANGUAGE sql AS $$
   UPDATE pgcursus_internal.housekeeping_progress SET reviewed_at = reviewed_at - _time;
 $$;
 
--- A topic of one partition as CreateTopics makes it, and a change of its configs.
+-- Create a topic with one partition as CreateTopics does, and alter its configs.
 CREATE FUNCTION pg_temp.make(_topic text, _columns jsonb DEFAULT '{}') RETURNS void
 LANGUAGE sql AS $$
   SELECT FROM pgcursus_internal.create_topic_with_configs(_topic, 1, 1, _columns, '{}', false, 1, 'delete', 1000, 10, 1000)

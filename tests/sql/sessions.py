@@ -1,7 +1,7 @@
-"""What the scripts with several sessions share: interactive psql sessions, the migrator, and TAP.
+"""Shared by the multi-connection scripts: interactive psql sessions, the migrator and TAP output.
 
-A script gets the URI of a database of its own in PGCURSUS_TEST_URI and the daemon in PGCURSUSD (empty when there is
-none), and prints TAP.
+Each script gets the URI of its own database in PGCURSUS_TEST_URI and the path of the broker in PGCURSUSD (empty
+if there is none), and prints TAP.
 """
 
 import json
@@ -82,7 +82,7 @@ class Session:
         self.process.stdin.flush()
 
     def answer(self, timeout=TIMEOUT):
-        """The output of the oldest statement sent whose answer was not taken yet."""
+        """Returns the output of the oldest statement whose result has not been read."""
         with self.changed:
             if not self.changed.wait_for(lambda: self.answers, timeout):
                 raise TimeoutError("no answer from psql")
@@ -114,13 +114,13 @@ def wait_until_blocked(observer, session):
 
 
 def pages(session, query):
-    """How many pages a query touches: the least of a few runs, as the first is planned and now and then a page is split."""
+    """Returns the pages that a query touches: the minimum of several runs, since planning and page splits add some."""
     plans = [json.loads(session.run(f"EXPLAIN (ANALYZE, BUFFERS, FORMAT JSON) {query}"))[0]["Plan"] for _ in range(4)]
     return min(plan["Shared Hit Blocks"] + plan["Shared Read Blocks"] for plan in plans)
 
 
 def psql(statements, uri=None):
-    """Runs statements in a session of their own; the output."""
+    """Runs statements on a new connection and returns the output."""
     done = subprocess.run(
         ["psql", "-X", "-q", "-A", "-t", "-v", "ON_ERROR_STOP=1", uri or URI],
         input=statements,
@@ -163,7 +163,7 @@ def create_topic(topic, fields=""):
 
 
 def append(topic, payload, log="NULL", producer="NULL", sequence="NULL"):
-    """The statement that appends one record to partition 0; answers status|base_offset."""
+    """The statement that appends one record to partition 0 and returns status|base_offset."""
     log_id = f"(SELECT log_id FROM pgcursus_internal.topic_definition('{topic}'))" if log == "NULL" else log
     idempotent = "false" if producer == "NULL" else "true"
     return (

@@ -1,6 +1,6 @@
--- Draining in the calling session, as the broker does it.
+-- Runs the outbox relay in the calling session, as the broker does.
 
--- Moves what is staged until nothing is left; how many records got into the log.
+-- Relays until the outbox is empty and returns the number of appended records.
 CREATE FUNCTION pg_temp.drain() RETURNS bigint
 LANGUAGE plpgsql AS $$
 DECLARE

@@ -1,4 +1,4 @@
--- Short ways to call the transaction functions; helpers.sql comes first.
+-- Wrappers for the transaction functions. Include helpers.sql first.
 
 CREATE FUNCTION pg_temp.producer(_id text) RETURNS text LANGUAGE sql AS $$
   SELECT 'txn-' || left(encode(sha256(convert_to(_id, 'UTF8')), 'hex'), 16)

@@ -1,4 +1,4 @@
--- What the policies of topics let roles of the database do, wherever records are shown or written.
+-- Topic authorization policies apply to database roles in every function and view that reads or writes records.
 BEGIN;
 \ir ../helpers.sql
 SELECT no_plan();
@@ -19,7 +19,7 @@ GRANT EXECUTE ON ALL FUNCTIONS IN SCHEMA pgcursus, pgcursus_internal TO test_poo
 GRANT USAGE ON SCHEMA pgcursus, pgcursus_internal TO test_pool;
 GRANT SELECT ON pgcursus.records, pgcursus.streams TO test_pool;
 
--- The topics for which a statement, with %L for the topic, is not denied to a role.
+-- Returns the topics for which a role may run a statement. %L in the statement is the topic.
 CREATE FUNCTION pg_temp.allowed(_role text, _statement text) RETURNS text LANGUAGE plpgsql AS $$
 DECLARE
   _topic text;
@@ -66,20 +66,20 @@ SELECT is(pg_temp.allowed(r, s), e, r || ' ' || substring(s FROM '\w+\('))
  CROSS JOIN unnest(ARRAY[$$SELECT pgcursus.publish(%L, 'k', 'v')$$,
                          $$SELECT pgcursus.append_stream(%L, 'k', 2, 'e', 'v')$$]) AS u (s);
 
--- The role that has logged in counts when there is no SET ROLE, and an owner's function lends nothing.
+-- Without SET ROLE the session user is checked. A SECURITY DEFINER function does not lend its owner's access.
 CREATE FUNCTION public.lent() RETURNS bigint LANGUAGE sql SECURITY DEFINER AS $$ SELECT count(*) FROM pgcursus.read('team', 0) $$;
 ALTER FUNCTION public.lent() OWNER TO test_team;
 SET LOCAL SESSION AUTHORIZATION test_team;
 SELECT count(*) AS seen FROM pgcursus.read('team', 0) \gset
 SELECT public.lent() AS lent \gset
 RESET SESSION AUTHORIZATION;
-SELECT is(:seen + :lent, 2, 'who_has_logged_in_counts');
+SELECT is(:seen + :lent, 2, 'the_session_user_is_checked');
 SELECT is(pg_temp.allowed('test_user', 'SELECT public.lent(), %L'), '', 'a_function_does_not_lend_the_rights_of_its_owner');
 SELECT throws_like($$SET LOCAL ROLE test_user; SELECT * FROM pgcursus.read('team', 0)$$,
                    'the auth_policy acl of topic "team" denies read access to role "test_user"', 'the_error_names_the_role');
 RESET ROLE;
 
--- A condition that tells what it sees is not shown what its caller may not see.
+-- A leaky function in a WHERE clause does not receive rows that the caller may not read.
 CREATE FUNCTION public.peek(bytea) RETURNS boolean LANGUAGE plpgsql COST 0.0001 AS $$
 BEGIN
   PERFORM set_config('test.seen', current_setting('test.seen') || ' ' || convert_from($1, 'UTF8'), false);

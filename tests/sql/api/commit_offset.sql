@@ -1,4 +1,4 @@
--- commit_offset(): what SQL users may commit.
+-- commit_offset(): offset commits by SQL clients.
 BEGIN;
 \ir ../helpers.sql
 SELECT no_plan();
@@ -25,8 +25,8 @@ SELECT throws_ok(r.statement, r.state::char(5), NULL, r.name)
 SELECT pg_temp.join_group('g', 'm', 't') \g /dev/null
 SELECT throws_ok($$SELECT commit_offset('g', 't', 0, 9)$$, '55006', NULL, 'a_group_with_members_is_theirs');
 SELECT lives_ok(format('SELECT commit_offset(%L, %L, 1, 9, %L, 1)', 'g', 't', pg_temp.member('g', 'm')),
-                'a_member_commits_what_it_owns');
+                'a_member_commits_its_assigned_partitions');
 SELECT throws_like(format('SELECT commit_offset(%L, %L, 1, 10, %L, 0)', 'g', 't', pg_temp.member('g', 'm')),
-                   '%wrong_generation%', 'an_old_generation_is_refused');
+                   '%wrong_generation%', 'an_old_generation_is_rejected');
 SELECT * FROM finish();
 ROLLBACK;

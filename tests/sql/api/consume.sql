@@ -1,4 +1,4 @@
--- consume() and project(): what a worker gets, what moves the group's offset, and what is refused.
+-- consume() and project(): the records returned, the committed offset, and errors.
 BEGIN;
 \ir ../helpers.sql
 SELECT no_plan();
@@ -6,7 +6,7 @@ SELECT pg_temp.create_topic(t, 1) FROM unnest('{t,other}'::text[]) t \g /dev/nul
 SELECT log_id AS log FROM topic_definition('t') \gset
 SELECT pg_temp.append('t', ARRAY[p]) FROM unnest('{a,b,c,d,e,f,g,h}'::text[]) p \g /dev/null
 
--- b and the marker c are of a transaction that was aborted, f of one that is open.
+-- b and the marker c belong to an aborted transaction, f to an open one.
 INSERT INTO transaction_states (transactional_id, producer_id, producer_epoch, state, deadline)
 VALUES ('x', 'p', 1, 'aborted', 'infinity'), ('y', 'p', 1, 'open', 'infinity');
 INSERT INTO transaction_partitions (transaction_id, log_id, partition, first_offset, resolved)
@@ -23,8 +23,8 @@ $$;
 SELECT is(pg_temp.got(0), NULL, 'none_are_none');
 SELECT is((SELECT g.topics FROM groups g WHERE g."group" = 'g'), '{t}', 'but_the_group_is_registered');
 SELECT is(pg_temp.got(1), '0:a', 'the_earliest_comes_first');
-SELECT is(pg_temp.committed('g', 't'), 3::bigint, 'what_nobody_shall_see_is_passed_over');
-SELECT is(pg_temp.got(), '3:d 4:e', 'what_follows_up_to_an_open_transaction');
+SELECT is(pg_temp.committed('g', 't'), 3::bigint, 'aborted_records_and_markers_are_skipped');
+SELECT is(pg_temp.got(), '3:d 4:e', 'later_records_are_returned_up_to_an_open_transaction');
 SELECT is(pg_temp.got(), NULL, 'and_no_further');
 SELECT is(pg_temp.committed('g', 't'), 5::bigint, 'there_the_group_waits');
 UPDATE transaction_partitions SET resolved = true;
@@ -34,9 +34,9 @@ SELECT is(pg_temp.got(_bytes => 0), '7:h', 'but_the_first_always_comes');
 SELECT is(pg_temp.committed('g', 't'), 8::bigint, 'the_group_has_everything');
 SELECT is(pg_temp.got(_group => 'h'), '0:a 3:d 4:e 6:g 7:h', 'each_group_gets_all');
 
--- Rows without records, which mark an end, hold nobody up.
+-- Empty batches, which only record the end offset, do not block consumers.
 UPDATE record_batches SET record_count = 0, payloads = '{}' WHERE log_id = :log AND base_offset = 7;
-SELECT is((pg_temp.got(_group => 'i'), pg_temp.committed('i', 't'))::text, '("0:a 3:d 4:e 6:g",8)', 'an_emptied_row_is_passed_over');
+SELECT is((pg_temp.got(_group => 'i'), pg_temp.committed('i', 't'))::text, '("0:a 3:d 4:e 6:g",8)', 'an_empty_batch_is_skipped');
 SELECT is_empty($$SELECT * FROM lagging_partitions((SELECT group_id FROM groups WHERE "group" = 'i'), $$ || :log || ', NULL)',
                 'nothing_waits_then');
 
@@ -72,6 +72,6 @@ SELECT pg_temp.append('t', '{good,bad}') \g /dev/null
 SELECT throws_ok($$SELECT project('p', 't', 'public.count_record')$$, 'P0001', 'bad record', 'its_error_is_the_caller_s');
 SELECT is(pg_temp.committed('p', 't'), 8::bigint, 'and_leaves_the_group_where_it_was');
 SELECT throws_like($$SET LOCAL ROLE test_mover; SELECT pgcursus.consume('p', 't')$$, 'role "test_mover" is not allowed to read records',
-                   'who_may_not_read_may_not_consume');
+                   'consume_requires_read_permission');
 SELECT * FROM finish();
 ROLLBACK;

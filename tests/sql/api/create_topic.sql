@@ -1,11 +1,11 @@
--- create_topic() as people call it, in a migration of an application for example.
+-- create_topic(), the public function, as an application's migration would call it.
 BEGIN;
 \ir ../helpers.sql
 SELECT no_plan();
 
 SELECT ok(create_topic('orders', 4, '{"cleanup_policy": "compact", "retention_ms": 60000}'), 'a_topic_is_new');
 SELECT is((SELECT format('%s %s %s', t.partition_count, t.cleanup_policy, t.retention_ms)
-             FROM topic_definitions t WHERE t.name = 'orders'), '4 compact 60000', 'it_is_as_was_asked');
+             FROM topic_definitions t WHERE t.name = 'orders'), '4 compact 60000', 'the_topic_has_the_requested_settings');
 SELECT lives_ok($$SELECT publish('orders', key => 'a', payload => 'b')$$, 'the_same_transaction_may_publish');
 SELECT ok(create_topic('plain'), 'a_name_is_enough');
 

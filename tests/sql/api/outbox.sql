@@ -1,4 +1,4 @@
--- outbox(): a user's table whose rows are published: which, by whom, under awkward names.
+-- outbox(): publishing the rows of a user's table; privileges; identifiers that need quoting.
 BEGIN;
 \ir ../helpers.sql
 \ir ../staging_helpers.sql
@@ -31,7 +31,7 @@ INSERT INTO "My Shop"."Order's" (id, "Name") VALUES (1, 'x'), (2, 'y');
 RESET ROLE;
 SELECT is(pg_temp.published(), '1={"h": null, "id": 1, "doc": null, "raw": null, "Name": "x"}; '
                                '2={"h": null, "id": 2, "doc": null, "raw": null, "Name": "y"}',
-          'rows_are_published_whoever_writes_them');
+          'rows_are_published_for_any_writing_role');
 UPDATE "My Shop"."Order's" SET doc = '{"a":1,  "b": "\\u0041"}', raw = '\x00ff', h = '{"trace": "4f1"}' WHERE id = 1;
 DELETE FROM "My Shop"."Order's" WHERE id = 2;
 DELETE FROM "My Shop"."Order's" WHERE id = 2;
@@ -64,12 +64,12 @@ CREATE TABLE pg_temp.stock (c int PRIMARY KEY);
 SELECT outbox('pg_temp.stock', 't', events => '{insert,update}') \g /dev/null
 SELECT set_config('pgcursus.rows_1_' || md5('t'), '{{NULL,NULL,1/1/1/1,t666,t666,NULL}}', true) \g /dev/null
 INSERT INTO pg_temp.stock VALUES (1);
-SELECT is(pg_temp.published(), '1={"c": 1}', 'who_writes_cannot_slip_in_other_rows');
+SELECT is(pg_temp.published(), '1={"c": 1}', 'a_writer_cannot_inject_other_rows');
 INSERT INTO pg_temp.stock VALUES (1), (2) ON CONFLICT (c) DO UPDATE SET c = 3;
 SELECT is(pg_temp.published(), '3={"c": 3}; 2={"c": 2}', 'one_statement_may_update_and_insert');
 SELECT format('DROP TRIGGER pgcursus_outbox_%s_collect ON pg_temp.stock', left(md5('t'), 8)) \gexec
 SELECT set_config('pgcursus.rows_1_' || md5('t'), '{{NULL,NULL,1/1/1/1,t666,t666,NULL}}', true) \g /dev/null
-SELECT throws_ok('INSERT INTO pg_temp.stock VALUES (4)', '55000', NULL, 'half_an_outbox_takes_nobody_s_word');
+SELECT throws_ok('INSERT INTO pg_temp.stock VALUES (4)', '55000', NULL, 'a_partly_removed_outbox_rejects_writes');
 SELECT outbox('pg_temp.stock', 't', events => '{insert,update}') \g /dev/null
 SELECT format('ALTER TRIGGER pgcursus_outbox_%s_publish ON pg_temp.stock RENAME TO renamed', left(md5('t'), 8)) \gexec
 ALTER TABLE pg_temp.stock DISABLE TRIGGER renamed;
@@ -78,7 +78,7 @@ SELECT unalike(current_setting('pgcursus.rows_1_' || md5('t')), '%773%', 'the_ot
 SELECT remove_outbox('pg_temp.stock', 't') \g /dev/null
 SELECT is((SELECT count(*) FROM pg_trigger t WHERE t.tgrelid = 'pg_temp.stock'::regclass), 0::bigint, 'names_do_not_matter');
 
--- Keys and values that need care.
+-- Unusual keys and values.
 CREATE TABLE pg_temp.odd ("k %s" text, doc json, h json);
 SELECT throws_ok($$SELECT outbox('pg_temp.odd', 't', events => '{delete}')$$, '22023', NULL, 'deletes_need_a_key');
 SELECT outbox('pg_temp.odd', 't', 'k %s', 'doc', 'h', '{insert,update,delete}') \g /dev/null
@@ -112,10 +112,10 @@ $$;
 CREATE TRIGGER a AFTER INSERT OR UPDATE ON pg_temp.odd FOR EACH ROW EXECUTE FUNCTION pg_temp.count_up();
 INSERT INTO pg_temp.odd VALUES ('n', '1');
 SELECT is(pg_temp.published(), (SELECT string_agg('n=' || n, '; ') FROM generate_series(1, 12) n),
-          'nested_changes_are_published_in_the_order_in_which_they_were_made');
+          'nested_changes_are_published_in_order');
 DROP TRIGGER a ON pg_temp.odd;
 
--- Changes of the table.
+-- ALTER TABLE on the source table.
 SELECT throws_ok('ALTER TABLE pg_temp.odd DROP "k %s"', '2BP01', NULL, 'a_named_column_cannot_be_dropped');
 SELECT throws_ok('ALTER TABLE pg_temp.odd ALTER doc TYPE jsonb', '0A000', NULL, 'nor_get_another_type');
 SET client_min_messages = error;
@@ -174,7 +174,7 @@ ALTER TABLE "My Shop".things OWNER TO shop;
 CREATE FUNCTION pg_temp.acl(_change text, _principal text) RETURNS text LANGUAGE sql AS $$
   SELECT format($f$%s_acl_entries('{topic}', '{u}', '{literal}', '{User:%s}', '{*}', '{write}', '{allow}')$f$, _change, _principal)
 $$;
-SELECT alike(pg_temp.reason($$delete_topic('u', false)$$), '%table "My Shop".things%', 'deleting_the_topic_is_refused');
+SELECT alike(pg_temp.reason($$delete_topic('u', false)$$), '%table "My Shop".things%', 'deleting_the_topic_is_rejected');
 SELECT alike(pg_temp.reason($$pg_temp.create_topic('u', _auth_policy => 'deny_write')$$), '%"My Shop".things%role:shop%',
              'so_is_a_policy_that_denies_the_owner');
 SELECT alike(pg_temp.reason(pg_temp.acl('add', 'alice')), '%"My Shop".things%', 'and_an_acl_that_leaves_the_owner_out');
@@ -184,7 +184,7 @@ SELECT alike(pg_temp.reason(pg_temp.acl('remove', 'role:shop')), '%"My Shop".thi
 DROP TABLE "My Shop".things;
 SELECT is(pg_temp.reason($$delete_topic('u', false)$$), NULL, 'a_dropped_table_leaves_nothing_behind');
 
--- Who may do it.
+-- Privileges.
 CREATE FUNCTION pg_temp.refusal_of(_role text, _call text) RETURNS text LANGUAGE plpgsql AS $$
 BEGIN
   EXECUTE format('SET LOCAL ROLE %I', _role);

@@ -1,4 +1,4 @@
--- Values of the caller's own types. Whoever owns a type may give it casts, and these must not run as the schema's owner.
+-- Values of user-defined types. A type's owner can define casts, which must not run as the schema owner.
 BEGIN;
 \ir ../helpers.sql
 \ir ../staging_helpers.sql
@@ -23,7 +23,7 @@ RESET ROLE;
 SET search_path = pgcursus_internal, pgcursus, public;
 SELECT pg_temp.drain() \g /dev/null
 SELECT is(array_agg(text_of(r.key) || ' ' || r.payload_text), array_fill('mallory mallory'::text, '{9}'),
-          'casts_run_as_who_publishes')
+          'casts_run_as_the_publishing_role')
   FROM records r;
 SELECT is(text_of(e.value), 'mallory', 'or_puts') FROM kv_entries e;
 

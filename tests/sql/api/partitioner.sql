@@ -3,8 +3,8 @@ BEGIN;
 \ir ../helpers.sql
 SELECT no_plan();
 
--- The hash itself, put together from its remainders: 65536 shows its low 16 bits, and 65521 and 65519
--- are primes, so that a wrong bit anywhere else shows too.
+-- Checks the hash by its remainders: modulo 65536 gives the low 16 bits, and the primes 65521 and 65519 detect an error
+-- in any other bit.
 CREATE FUNCTION pg_temp.matches(_key text, _hash numeric) RETURNS boolean LANGUAGE sql AS $$
   SELECT bool_and(partition_of_key(convert_to(_key, 'UTF8'), n) = _hash % n)
     FROM unnest(ARRAY[1, 2, 3, 4, 7, 1024, 65536, 65521, 65519]) n
@@ -24,7 +24,7 @@ SELECT is((SELECT array_agg(partition_of_key(convert_to(k, 'UTF8'), 4))
           ARRAY[1, 0, 3], 'the_published_examples_of_event_streams');
 SELECT ok(partition_of_key('\x00ff80', 65536) BETWEEN 0 AND 65535, 'any_byte_is_a_byte');
 
--- Where many clients of other protocols send a key.
+-- murmur2, the hash of Kafka's default partitioner.
 SELECT is((SELECT array_agg(murmur2(convert_to(k, 'UTF8')) % 12 ORDER BY n)
              FROM unnest('{"",a,ab,abc,abcd,key-1,orders/42,0123456789abcdef,über}'::text[]) WITH ORDINALITY u (k, n)),
           '{9,4,2,3,8,0,3,0,3}'::bigint[], 'the_published_examples_of_murmur2');

@@ -1,4 +1,4 @@
--- publish(): every way to write a call, what is stored for it, and what is refused.
+-- publish(): call forms, stored values and errors.
 BEGIN;
 \ir ../helpers.sql
 \ir ../staging_helpers.sql
@@ -13,7 +13,7 @@ INSERT INTO pg_temp.orders VALUES (
   7, 9000000000, 'c-7', E'na\u00efve', '2026-01-31', '{"b": 1, "a": "A"}', '{"b":1,  "b": "C:\\temp" }', '\x00ff5c',
   '\x5c78', 'a0eebc99-9c0b-4ef8-bb6d-6bb9bd380a11', 1.50, true, '{x,y}');
 
--- What a call stores, as the bytes of key and payload escaped.
+-- Returns the key and payload that a call stores, as escaped bytes.
 CREATE FUNCTION pg_temp.stored(_call text) RETURNS text LANGUAGE plpgsql AS $$
 BEGIN
   EXECUTE format('SELECT %s FROM pg_temp.orders o', _call);
@@ -24,7 +24,7 @@ END
 $$;
 SELECT is(pg_temp.stored(c.call), c.stored, c.call)
   FROM (VALUES
-    -- A literal is text, whatever it looks like.
+    -- An untyped literal is always text.
     ($$publish('t', 'order-7', '{"path":"C:\\temp"}')$$, $$order-7|{"path":"C:\\\\temp"}$$),
     ($$publish('t', 'k', payload => '\x41')$$, $$k|\\x41$$),
     ($$publish('t', 'k', '{"x":"a\u0041"}')$$, $$k|{"x":"a\\u0041"}$$),
@@ -63,7 +63,7 @@ SELECT is(pg_temp.stored(c.call), c.stored, c.call)
     ($$publish('t', convert_to('k', 'UTF8'), convert_to('p', 'UTF8'), 0, 'made', 'm', now(), '{}')$$, 'k|p')
   ) AS c (call, stored);
 
--- Drivers send values without saying of what type they are.
+-- Drivers send untyped parameters.
 PREPARE driver AS SELECT publish($1, $2, $3, headers => $4);
 PREPARE typed (int, jsonb) AS SELECT publish('t', $1, $2);
 EXECUTE driver('t', 'k', '{"x": "\u0041"}', '{}') \g /dev/null
@@ -71,19 +71,19 @@ EXECUTE typed(7, '{"x":1}') \g /dev/null
 SELECT is(pg_temp.drain(), 2::bigint, 'parameters_of_drivers_are_taken');
 SELECT is((SELECT string_agg(convert_from(r.payload, 'UTF8'), ' ' ORDER BY r."offset")
              FROM (SELECT * FROM records r WHERE r.topic = 't' ORDER BY r."offset" DESC LIMIT 2) r),
-          '{"x": "\u0041"} {"x": 1}', 'as_text_unless_they_say_more');
+          '{"x": "\u0041"} {"x": 1}', 'untyped_parameters_are_text');
 
 SELECT cmp_ok(publish('t', 'k', 'a'), '<', publish('t', 'k', 'b'), 'the_number_that_is_returned_rises');
 SELECT publish('four', 'order-123', 'v'), publish('four', 'order-123', 'w', partition => 3),
        publish('four', '', 'any', partition => 0, event_type => 'made', metadata => 'm',
                created_at => '2020-01-02 03:04:05.678+00', headers => '{"trace": "4f1"}') \g /dev/null
 SELECT is((SELECT count(*) FROM records r WHERE r.topic = 'four'), 0::bigint, 'nothing_is_in_the_log_at_once');
-SELECT is(pg_temp.drain(), 5::bigint, 'all_that_is_staged_gets_into_the_log');
+SELECT is(pg_temp.drain(), 5::bigint, 'all_outbox_records_reach_the_log');
 SELECT is((SELECT string_agg(r.partition || ':' || convert_from(r.payload, 'UTF8'), ' ' ORDER BY r.partition)
-             FROM records r WHERE r.topic = 'four'), '0:any 2:v 3:w', 'a_key_goes_where_the_nodes_put_it');
+             FROM records r WHERE r.topic = 'four'), '0:any 2:v 3:w', 'keys_are_partitioned_as_by_the_broker');
 SELECT is((SELECT (r.event_type, r.metadata, r."timestamp" = '2020-01-02 03:04:05.678+00', r.headers)::text
              FROM records r WHERE r.topic = 'four' AND r.partition = 0), '(made,m,t,"{""trace"": ""4f1""}")',
-          'a_record_has_what_it_was_given');
+          'a_record_has_the_given_fields');
 
 SELECT throws_ok(c.call, c.code, NULL, c.name)
   FROM (VALUES
@@ -98,6 +98,6 @@ SELECT throws_ok(c.call, c.code, NULL, c.name)
        (SELECT count(*) FROM pg_temp.create_topic('closed', _auth_policy => 'deny_write')) one,
        (SELECT count(*) FROM pg_temp.create_topic('replay', _event_sourcing => true, _idempotent => true,
                                                   _aggregate_replay => true)) two;
-SELECT is((SELECT count(*) FROM outbox_records), 0::bigint, 'nothing_refused_is_staged');
+SELECT is((SELECT count(*) FROM outbox_records), 0::bigint, 'rejected_records_do_not_enter_the_outbox');
 SELECT * FROM finish();
 ROLLBACK;

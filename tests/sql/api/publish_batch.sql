@@ -1,4 +1,4 @@
--- publish_batch() and publish_batch_now(): arrays of any type, where they go, what they answer.
+-- publish_batch() and publish_batch_now(): array types, partitioning and results.
 BEGIN;
 \ir ../helpers.sql
 \ir ../staging_helpers.sql
@@ -34,10 +34,10 @@ SELECT publish_batch('t', ARRAY['k'], ARRAY['p'], event_types => ARRAY['made'], 
 SELECT is(pg_temp.drain(), 1::bigint, 'a_batch_of_one');
 SELECT is((SELECT (r.event_type, r.metadata, r."timestamp" = '2020-01-02 03:04:05+00', r.headers)::text
              FROM records r WHERE r.topic = 't' ORDER BY r."offset" DESC LIMIT 1), '(made,m,t,"{""h"": ""1""}")',
-          'each_record_has_what_it_was_given');
+          'each_record_has_the_given_fields');
 SELECT throws_ok($$SELECT publish_batch('t', ARRAY[1], ARRAY['a', 'b'])$$, '22023', NULL,
-                 'arrays_of_different_lengths_are_refused');
-SELECT throws_ok($$SELECT publish_batch('t', NULL, ARRAY['a'], 7)$$, '22023', NULL, 'an_unknown_partition_is_refused');
+                 'arrays_of_different_lengths_are_rejected');
+SELECT throws_ok($$SELECT publish_batch('t', NULL, ARRAY['a'], 7)$$, '22023', NULL, 'an_unknown_partition_is_rejected');
 
 SELECT is((SELECT array_agg((b.record_partition, b.record_offset)::text ORDER BY n)
              FROM publish_batch_now('four', ARRAY['order-123', 'a', 'order-123', 'user-1'], ARRAY[1, 2, 3, 4])
@@ -47,6 +47,6 @@ SELECT is((SELECT array_agg((b.record_partition, b.record_offset)::text ORDER BY
           'publish_batch_now_tells_each_record_s_partition_and_offset');
 SELECT is((SELECT string_agg(convert_from(r.payload, 'UTF8'), ' ' ORDER BY r.payload) FROM records r
             WHERE r.topic = 'four'), '1 2 3 4', 'and_they_are_in_the_log');
-SELECT is((SELECT count(*) FROM outbox_records), 0::bigint, 'and_no_longer_staged');
+SELECT is((SELECT count(*) FROM outbox_records), 0::bigint, 'and_removed_from_the_outbox');
 SELECT * FROM finish();
 ROLLBACK;

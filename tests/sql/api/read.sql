@@ -1,4 +1,4 @@
--- read(): range, isolation, errors, and that it finds its place by the index.
+-- read(): ranges, isolation, errors and index use.
 BEGIN;
 \ir ../helpers.sql
 SELECT no_plan();
@@ -19,7 +19,7 @@ SELECT is(pg_temp.got(1, 3), '1:b 2:c 3:d', 'no_more_than_max_records');
 SELECT is(pg_temp.got(0, 0), NULL, 'zero_records_are_none');
 SELECT is(pg_temp.got(6), NULL, 'nothing_at_the_end');
 SELECT throws_like($$SELECT pg_temp.got(7)$$, 'offset 7 is beyond the end of partition 0 of topic "t" (log end offset 6)',
-                   'an_offset_beyond_the_end_is_refused');
+                   'an_offset_beyond_the_end_is_rejected');
 SELECT is(pg_temp.got(_partition => 1), NULL, 'nothing_in_an_empty_partition');
 SELECT is((SELECT count(*) FROM read('t', 0)), 6::bigint, 'offset_and_limit_have_defaults');
 SELECT is((SELECT max(r.topic) FROM read(topic => 't', partition => 0, from_offset => 5) r), 't',
@@ -62,7 +62,7 @@ UPDATE transaction_states SET state = 'aborted';
 SELECT is(pg_temp.got(_partition => 2), '0:p 2:q', 'an_abort_hides_them');
 SELECT is(pg_temp.got(1, 1, _partition => 2), '2:q', 'hidden_records_do_not_count');
 
--- Cost: 1,000 batches of 10 records, with the planner knowing nothing and then everything.
+-- Cost: 1,000 batches of 10 records, with and without planner statistics.
 SELECT pg_temp.append('t', array_fill(repeat('y', 100), ARRAY[10]), 1) FROM generate_series(1, 1000)
 \g /dev/null
 SELECT cmp_ok(pg_temp.buffers($$SELECT * FROM read('t', 1, 9995)$$), '<', 60,

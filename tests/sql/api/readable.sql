@@ -1,4 +1,4 @@
--- What people read: texts, JSON, times; and being told of new records.
+-- Reading records as text and JSON and by time; notifications of new records.
 BEGIN;
 \ir ../helpers.sql
 SELECT no_plan();
@@ -12,11 +12,11 @@ SELECT results_eq(
   $$SELECT "offset", key, left(payload, 9), left(encode(raw, 'escape'), 9) FROM read_text('t', 0)$$,
   $$VALUES (0::bigint, 'k', '{"id": 7}', NULL), (1, '\xff', 'plain', NULL), (2, NULL, NULL, '\000\377'), (3, '', 'null', NULL),
            (4, 'k', NULL, NULL), (5, NULL, E'"\\u0000"', NULL), (6, NULL, '[[[[[[[[[', NULL), (7, NULL, '1e999999', NULL)$$,
-  'what_is_no_text_is_in_raw');
+  'non_text_values_are_in_raw');
 SELECT results_eq(
   $$SELECT "offset", payload, left(encode(raw, 'escape'), 3) FROM read_json('t', 0) WHERE "offset" <> 2$$,
   $$VALUES (0::bigint, '{"id": 7}'::jsonb, NULL), (1, NULL, 'pla'), (3, 'null', NULL), (4, NULL, NULL), (5, NULL, E'"\\\\'),
-           (6, NULL, '[[['), (7, NULL, '1e9')$$, 'what_is_no_json_is_in_raw');
+           (6, NULL, '[[['), (7, NULL, '1e9')$$, 'non_json_values_are_in_raw');
 SELECT results_eq($$SELECT payload_text, payload_json, batch_offset FROM records WHERE topic = 't' AND "offset" < 3$$,
                   $$VALUES ('{"id": 7}', '{"id": 7}'::jsonb, 0::bigint), ('plain', NULL, 1), (NULL, NULL, 2)$$,
                   'the_view_shows_both');
@@ -50,10 +50,10 @@ SELECT is((SELECT t.bytes FROM topics t WHERE t.topic = 't'),
           (SELECT sum(b.byte_count) FROM record_batches b JOIN partition_states p USING (log_id, partition)
             WHERE b.base_offset >= p.earliest_offset), 'also_when_retention_has_counted');
 
--- A topic is told of when somebody listens and its end has moved.
-SELECT is((SELECT w::text FROM wake_listeners() w), '(0,f)', 'nobody_listens');
+-- A notification is sent when the topic has a listener and its end offset has advanced.
+SELECT is((SELECT w::text FROM wake_listeners() w), '(0,f)', 'there_are_no_listeners');
 SELECT matches(listen('t'), '^pgcursus_[0-9a-f]{32}$', 'listening_to_a_topic');
-SELECT is((SELECT done FROM wake_listeners()), 1::bigint, 'who_has_just_begun_is_told_once');
+SELECT is((SELECT done FROM wake_listeners()), 1::bigint, 'a_new_listener_is_notified_once');
 SELECT is((SELECT done FROM wake_listeners()), 0::bigint, 'and_not_again');
 SELECT pg_temp.append('t', '{abc}'), pg_temp.append('t', '{abc}') \g /dev/null
 SELECT is((SELECT done FROM wake_listeners()), 1::bigint, 'several_appends_make_one_notification');

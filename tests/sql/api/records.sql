@@ -1,4 +1,4 @@
--- The view records: the columns of the contract, and what each shows.
+-- The records view: its documented columns and their values.
 BEGIN;
 \ir ../helpers.sql
 SELECT no_plan();

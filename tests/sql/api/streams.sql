@@ -52,9 +52,9 @@ SELECT throws_ok($$SELECT append_stream('r', 'm', 2, NULL, 'x', event_id => 'e2'
 SELECT is(append_stream('r', 'm', 2, NULL, 'x', event_id => 'e2', producer_id => 'p', sequence => 1,
                         producer_epoch => 2), 1::bigint, 'a_new_epoch_begins_again');
 SELECT throws_ok($$SELECT append_stream('r', 'm', 3, NULL, 'x', event_id => 'e3', producer_id => 'p', sequence => 2)$$,
-                 '55000', NULL, 'an_older_epoch_is_refused');
+                 '55000', NULL, 'an_older_epoch_is_rejected');
 SELECT is((SELECT status FROM aggregate_proof((SELECT log_id FROM topic_definition('r')), 0, 'm', 2)), 'complete',
-          'what_sql_appends_can_be_proved');
+          'events_appended_from_sql_can_be_proved');
 
 SELECT count(*) FROM pg_temp.create_topic('t', 9) \g /dev/null
 SELECT is(append_stream('t', 'order-123', 3, NULL, 'three'), 2::bigint, 'a_stream_keeps_its_partition');

@@ -1,8 +1,8 @@
--- Entries of acl_entries: added, listed and removed.
+-- Adding, listing and removing ACL entries.
 BEGIN;
 \ir ../helpers.sql
 SELECT no_plan();
--- 'type name pattern principal host operation permission', one a line.
+-- Each entry is 'type name pattern principal host operation permission'.
 CREATE FUNCTION pg_temp.call(_function text, _entries text[]) RETURNS SETOF text LANGUAGE plpgsql AS $$
 DECLARE
   _columns text;

@@ -1,4 +1,4 @@
--- What entries say of roles of the database, in SQL.
+-- ACL entries applied to database roles.
 BEGIN;
 \ir ../helpers.sql
 SELECT no_plan();
@@ -16,10 +16,10 @@ SELECT is(pg_temp.may('write', 'analyst'), true, 'which_is_open');
 SELECT pg_temp.entry('t', 'literal', 'User:role:analyst', 'read', 'allow') \g /dev/null
 SELECT is(array[pg_temp.may('read', 'analyst'), pg_temp.may('read', 'intern'), pg_temp.may('write', 'analyst'),
                 pg_temp.may('read', 'pg_monitor'), pg_temp.may('write', 'pg_monitor', 'u')], '{t,t,f,f,t}',
-          'an_entry_lets_in_who_inherits_the_role_and_nobody_else');
+          'an_entry_admits_only_roles_that_inherit_the_role');
 SELECT is(pg_temp.may('write', session_user), true, 'administrators_are_above_entries');
 SELECT pg_temp.entry('*', 'literal', 'User:*', 'all', 'allow'), pg_temp.entry('t', 'prefixed', 'User:role:intern', 'all', 'deny') \g /dev/null
 SELECT is(array[pg_temp.may('write', 'analyst'), pg_temp.may('read', 'intern'), pg_temp.may('write', 'pg_monitor', 'u')], '{t,f,t}',
-          'who_is_denied_something_stays_so');
+          'a_deny_entry_takes_precedence');
 SELECT * FROM finish();
 ROLLBACK;

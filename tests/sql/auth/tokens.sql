@@ -1,4 +1,4 @@
--- Delegation tokens: for how long they are good, and who may handle them.
+-- Delegation tokens: lifetime, and permission to renew and expire them.
 BEGIN;
 \ir ../helpers.sql
 SELECT no_plan();
@@ -10,17 +10,17 @@ $$;
 SELECT is(pg_temp.make(1, 0), '86400000 604800000', 'a_day_and_seven_at_most');
 SELECT is(pg_temp.make(2, 5000), '5000 5000', 'or_less');
 SELECT ok((SELECT bool_or(l.owner || l.token = 'ann' || encode(sha256('1'), 'hex')) FROM login_tokens() l),
-          'nodes_know_what_logs_in');
+          'brokers_can_list_the_tokens_for_login');
 SELECT is((SELECT array_agg((SELECT count(*) FROM list_delegation_tokens(a, o)))
              FROM (VALUES ('ann', NULL::text[]), ('bob', '{ann}'), ('eve', NULL), (NULL, '{eve}'), (NULL, NULL)) v (a, o)),
           '{2,2,0,0,2}', 'owners_renewers_and_administrators_see_them');
-SELECT is(change_delegation_token(sha256('2'), 'bob', 9000000) - unix_ms(now()), 5000::bigint, 'nobody_renews_beyond_the_end');
-SELECT is(change_delegation_token(sha256('1'), 'eve', 0), NULL, 'strangers_change_nothing');
-SELECT is(change_delegation_token(sha256('1'), NULL, -1), unix_ms(now()), 'who_may_ends_it');
+SELECT is(change_delegation_token(sha256('2'), 'bob', 9000000) - unix_ms(now()), 5000::bigint, 'renewal_is_capped_at_the_max_lifetime');
+SELECT is(change_delegation_token(sha256('1'), 'eve', 0), NULL, 'other_users_cannot_change_a_token');
+SELECT is(change_delegation_token(sha256('1'), NULL, -1), unix_ms(now()), 'an_authorized_user_can_expire_a_token');
 SELECT is(change_delegation_token(sha256('1'), NULL, 1000), NULL, 'for_good');
 SELECT is((SELECT f.done FROM expire_delegation_tokens() f), 1::bigint, 'and_it_is_forgotten');
 
--- Whoever has got at a user's own token may have made these with it.
+-- An attacker with the user's password may have created these tokens.
 CREATE FUNCTION pg_temp.after(_change text) RETURNS bigint LANGUAGE plpgsql AS $$
 DECLARE
   _left bigint;
@@ -32,7 +32,7 @@ BEGIN
   RETURN _left;
 END
 $$;
-SELECT is(pg_temp.after($$set_user('ann', '{admin}', NULL, NULL, NULL, true)$$), 1::bigint, 'other_permissions_end_no_token');
+SELECT is(pg_temp.after($$set_user('ann', '{admin}', NULL, NULL, NULL, true)$$), 1::bigint, 'changing_permissions_keeps_delegation_tokens');
 SELECT is(pg_temp.after(c), 0::bigint, 'tokens_end_with_' || split_part(c, '(', 1))
   FROM unnest(ARRAY[
     $$set_user('ann', '{group}', decode(repeat('01', 16), 'hex'), 20000, decode(repeat('03', 32), 'hex'), true)$$,

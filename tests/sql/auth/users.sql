@@ -18,18 +18,18 @@ SELECT throws_ok($$SELECT pg_temp.set_user('a')$$, '23505', 'user "a" already ex
                  'a_user_is_not_replaced_by_accident');
 SELECT is(pg_temp.set_user('a', '{admin}', true, 2), false, 'a_user_can_be_replaced');
 SELECT is((SELECT (l.permissions, encode(l.hash, 'hex'), l.iterations)::text FROM login_users() l),
-          '(admin,' || repeat('02', 32) || ',20000)', 'replacing_takes_token_and_permissions');
-SELECT is(set_user('a', '{*}', NULL, NULL, NULL, true), false, 'the_token_can_be_kept');
+          '(admin,' || repeat('02', 32) || ',20000)', 'replacing_a_user_sets_password_and_permissions');
+SELECT is(set_user('a', '{*}', NULL, NULL, NULL, true), false, 'the_password_can_be_kept');
 SELECT is((SELECT (l.permissions, encode(l.hash, 'hex'))::text FROM login_users() l),
-          '(*,' || repeat('02', 32) || ')', 'keeping_the_token_changes_the_permissions');
+          '(*,' || repeat('02', 32) || ')', 'permissions_can_change_while_the_password_is_kept');
 SELECT set_user('a', '{*}', decode(repeat('01', 16), 'hex'), 20000, decode(repeat('02', 32) || repeat('03', 64), 'hex'),
                 true), set_user('a', '{admin}', NULL, NULL, NULL, true) \g /dev/null
 SELECT is((SELECT (encode(u.hash, 'hex'), encode(u.hash_sha512, 'hex'))::text FROM users u WHERE u.principal = 'a'),
           format('(%s,%s)', repeat('02', 32), repeat('03', 64)), 'a_second_hash_is_kept_beside_the_first');
 SELECT pg_temp.set_user('a', '{*}', true, 2) \g /dev/null
-SELECT is((SELECT u.hash_sha512 FROM users u WHERE u.principal = 'a'), NULL, 'and_goes_with_the_token');
+SELECT is((SELECT u.hash_sha512 FROM users u WHERE u.principal = 'a'), NULL, 'and_goes_with_the_password');
 SELECT throws_ok($$SELECT set_user('b', '{*}', NULL, NULL, NULL, true)$$, 'P0002', NULL,
-                 'there_is_no_token_to_keep_of_an_unknown_user');
+                 'an_unknown_user_has_no_password_to_keep');
 
 SELECT throws_ok(format('SELECT pg_temp.set_user(%L)', p), '22023', NULL, 'no_principal_' || coalesce(p, 'null'))
   FROM unnest(ARRAY['', ' ', 'a b', 'a,b', E'a\n', E'a\x01', '*', 'role:a', repeat('x', 250), NULL]) p;
@@ -39,11 +39,11 @@ SELECT throws_ok(format('SELECT pg_temp.set_user(''c'', %L)', p), '22023', NULL,
                  'no_permissions_' || coalesce(p, 'null'))
   FROM unnest(ARRAY['{}', '{read}', '{admin,NULL}', '{""}', NULL]) p;
 SELECT throws_ok($$SELECT set_user('d', '{*}', '\x00', 20000, decode(repeat('00', 32), 'hex'))$$, '23514', NULL,
-                 'a_short_salt_is_refused');
+                 'a_short_salt_is_rejected');
 SELECT throws_ok($$SELECT set_user('d', '{*}', decode(repeat('00', 16), 'hex'), 20000, '\x00')$$, '23514', NULL,
-                 'a_short_hash_is_refused');
+                 'a_short_hash_is_rejected');
 SELECT throws_ok($$SELECT set_user('d', '{*}', decode(repeat('00', 16), 'hex'), 1, decode(repeat('00', 32), 'hex'))$$,
-                 '23514', NULL, 'a_fast_hash_is_refused');
+                 '23514', NULL, 'a_fast_hash_is_rejected');
 
 SELECT is((SELECT array_agg(left(l.principal, 4)) FROM list_users() l),
           ARRAY['**', 'A', 'a', 'user', 'xxxx', 'ä'], 'users_are_listed_in_bytewise_order');
@@ -51,7 +51,7 @@ SELECT ok(remove_user('a'), 'a_user_is_removed');
 SELECT is(remove_user('a'), false, 'once');
 SELECT is((SELECT count(*) FROM login_users() l WHERE l.principal = 'a'), 0::bigint, 'and_is_gone');
 
-SELECT is(require_authentication(false), false, 'a_node_without_the_setting_asks_nobody');
+SELECT is(require_authentication(false), false, 'authentication_is_not_required_without_the_setting');
 SELECT ok(require_authentication(true), 'one_with_it_requires_authentication');
 SELECT ok(require_authentication(false), 'of_the_others_too');
 SELECT waive_authentication() \g /dev/null

@@ -1,11 +1,11 @@
--- Groups whose members divide the partitions: who comes too late, who may come back, and whose group it is.
--- Conversations with clients are in tests/vectors/kafka.json.
+-- Classic groups: rebalance deadlines, static members and protocol changes. The request and response sequences are in
+-- tests/vectors/kafka.json.
 BEGIN;
 \ir ../helpers.sql
 SELECT no_plan();
 SELECT pg_temp.create_topic('t', 2) \g /dev/null
 
--- 'done 3 led by a: a b', or what else a member is told. A newcomer is called as it asks to be.
+-- Joins a group and returns the outcome, such as 'done 3 led by a: a b'. A new member gets the id that it requests.
 CREATE FUNCTION pg_temp.peer(_group text, _member text, _instance text DEFAULT NULL, _type text DEFAULT 'consumer',
   _is_new boolean DEFAULT false, _format text DEFAULT 'classic', _protocols text[] DEFAULT '{range}')
 RETURNS text LANGUAGE sql AS $$
@@ -28,13 +28,13 @@ CREATE FUNCTION pg_temp.phase(_group text) RETURNS text LANGUAGE sql AS $$
     FROM group_definitions g WHERE g.name = _group
 $$;
 
--- What is refused leaves nothing.
-SELECT is(pg_temp.peer('g', 'a', _is_new => true, _type => ''), 'inconsistent', 'who_says_nothing_of_itself_is_refused');
+-- A rejected join stores nothing.
+SELECT is(pg_temp.peer('g', 'a', _is_new => true, _type => ''), 'inconsistent', 'a_join_without_a_protocol_type_is_rejected');
 SELECT is(pg_temp.peer('g', 'a'), 'unknown_member', 'so_is_a_member_of_no_group');
-SELECT is((SELECT count(*) FROM group_definitions), 0::bigint, 'a_refused_join_registers_nothing');
+SELECT is((SELECT count(*) FROM group_definitions), 0::bigint, 'a_rejected_join_registers_nothing');
 
--- Three members, of whom one sleeps.
-SELECT is(pg_temp.peer('g', 'a', _is_new => true), 'done 1 led by a: a', 'a_lone_member_waits_for_nobody');
+-- Three members, one of which does not rejoin.
+SELECT is(pg_temp.peer('g', 'a', _is_new => true), 'done 1 led by a: a', 'a_single_member_does_not_wait');
 SELECT is(pg_temp.peer('g', 'b', _is_new => true), 'wait', 'the_next_one_waits_for_the_first');
 SELECT is(pg_temp.peer('g', 'a'), 'done 2 led by a: a b', 'which_joins_again');
 SELECT is(pg_temp.sync('g', 'b', 2), 'wait', 'nothing_is_divided_yet');
@@ -44,13 +44,13 @@ SELECT is(pg_temp.peer('g', 'c', _is_new => true), 'wait', 'a_third_one_comes');
 SELECT is(pg_temp.peer('g', 'a'), 'wait', 'b_is_missing');
 SELECT pg_temp.pass_deadline('g');
 SELECT is(pg_temp.peer('g', 'c'), 'done 3 led by a:', 'at_the_deadline_it_is_left_behind');
-SELECT is(pg_temp.peer('g', 'b'), 'unknown_member', 'and_told_so');
+SELECT is(pg_temp.peer('g', 'b'), 'unknown_member', 'and_that_is_reported');
 SELECT is(pg_temp.sync('g', 'c', 3), 'wait', 'now_the_leader_sleeps');
 SELECT pg_temp.pass_deadline('g');
 SELECT is(pg_temp.sync('g', 'c', 3), 'rebalancing', 'until_the_others_begin_without_it');
 SELECT is(pg_temp.peer('g', 'c'), 'done 4 led by c: c', 'under_another_leader');
 
--- A member that keeps its name over restarts is waited for as long as its session lasts.
+-- The rebalance waits for a static member until its session timeout.
 SELECT pg_temp.peer('s', m, 'i' || m, _is_new => true) FROM unnest('{x,y}'::text[]) m \g /dev/null
 SELECT pg_temp.peer('s', 'x', 'ix') \g /dev/null
 SELECT is(pg_temp.phase('s'), 'syncing 2 x y', 'two_named_members');
@@ -58,11 +58,11 @@ SELECT pg_temp.sync('s', m, 2, '{x,y}') FROM unnest('{x,y}'::text[]) m \g /dev/n
 SELECT classic_group_advance(classic_group_begin_join(lock_group('s'), NULL)) \g /dev/null
 SELECT pg_temp.pass_deadline('s');
 SELECT classic_group_advance(lock_group('s')) \g /dev/null
-SELECT is(pg_temp.phase('s'), 'joining 2 x y', 'when_nobody_has_come_it_waits_once_more');
+SELECT is(pg_temp.phase('s'), 'joining 2 x y', 'the_wait_is_extended_if_no_member_has_rejoined');
 SELECT is(pg_temp.peer('s', 'y', 'iy'), 'wait', 'for_both_of_them');
-SELECT is(pg_temp.peer('s', 'x', 'ix'), 'done 3 led by x: x y', 'who_then_go_on_together');
+SELECT is(pg_temp.peer('s', 'x', 'ix'), 'done 3 led by x: x y', 'the_members_then_continue_together');
 
--- From one protocol to another, and back.
+-- Switching the group protocol, and back.
 SELECT pg_temp.join_group('moved', 'm', 't') \g /dev/null
 SELECT is(pg_temp.peer('moved', 'a', _is_new => true), 'inconsistent', 'a_group_with_members_stays_as_it_is');
 SELECT leave_group('moved', pg_temp.member('moved', 'm'), 't', NULL) \g /dev/null

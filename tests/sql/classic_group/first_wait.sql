@@ -1,4 +1,4 @@
--- Members that come to an empty group one after another all take part in its first generation.
+-- Initial rebalance delay: members that join an empty group in quick succession are all in its first generation.
 BEGIN;
 \ir ../helpers.sql
 SELECT no_plan();
@@ -16,7 +16,7 @@ SELECT is(pg_temp.join('', 'first'), 'id_needed', 'a_newcomer_gets_an_id');
 SELECT is(pg_temp.join('first'), 'wait', 'and_waits_for_others');
 UPDATE group_definitions SET phase_deadline = clock_timestamp() + interval '1 s' WHERE name = 'g';
 SELECT is(pg_temp.join('', 'second'), 'id_needed', 'another_one_comes');
-SELECT cmp_ok(pg_temp.wait_left(), '>', '50 s'::interval, 'for_which_the_wait_begins_anew');
+SELECT cmp_ok(pg_temp.wait_left(), '>', '50 s'::interval, 'and_the_delay_restarts');
 SELECT is(pg_temp.join('second'), 'wait', 'it_waits_too');
 UPDATE group_definitions SET phase_deadline = clock_timestamp() WHERE name = 'g';
 SELECT is(pg_temp.join('first'), 'done 1 2', 'one_generation_has_them_all');

@@ -1,4 +1,4 @@
--- What protocols with numbers call brokers and the cluster.
+-- Numeric broker ids and the cluster id.
 BEGIN;
 \ir ../helpers.sql
 SELECT plan(4);

@@ -1,4 +1,4 @@
--- What metrics are told of groups and topics.
+-- Group and topic stats for metrics.
 BEGIN;
 \ir ../helpers.sql
 SELECT no_plan();
@@ -22,11 +22,11 @@ SELECT results_eq('SELECT partition, total FROM pgcursus_internal.group_lag_stat
 
 SELECT results_eq('SELECT topic, partitions, records, bytes, record_bytes FROM pgcursus_internal.topic_size_stats()',
                   $$VALUES ('a', 2, 6::bigint, 60::bigint, 10::float8), ('b', 1, 1, 1, 1)$$,
-                  'what_retention_has_not_counted_is_estimated_by_the_last_row');
+                  'unmeasured_bytes_are_estimated_from_the_last_batch');
 SELECT count(*) FROM pgcursus_internal.retain_logs(168, -1, 1 << 30, 604800000) \g /dev/null
 SELECT count(*) FROM pg_temp.append('a', ARRAY['01234']) \g /dev/null
 SELECT results_eq('SELECT records, bytes FROM pgcursus_internal.topic_size_stats() LIMIT 1', $$VALUES (7::bigint, 65::bigint)$$,
-                  'and_added_to_what_it_has');
+                  'and_added_to_the_measured_bytes');
 
 SELECT ok(connections >= 1 AND connections_maximum > connections AND database_bytes > 1000000
           AND standby_delay_seconds = 0 AND slot_bytes = 0, 'the_server_tells_how_much_of_it_is_in_use')

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Two sessions append to one partition: the second waits, and continues from what the first committed."""
+"""Two connections append to one partition: the second waits and continues at the first one's end offset."""
 
 import os
 import sys
@@ -14,7 +14,7 @@ with Session() as first, Session() as second, Session() as observer:
     second.run("BEGIN")
     second.send(append("t", "b"))
     ok(wait_until_blocked(observer, second), "the_second_waits_for_the_first")
-    equal(observer.run("SELECT count(*) FROM records"), "0", "nobody_sees_what_is_not_committed")
+    equal(observer.run("SELECT count(*) FROM records"), "0", "uncommitted_records_are_invisible")
     first.run("COMMIT")
     equal(second.answer(), "appended|1", "the_second_follows_the_committed_one")
     second.run("COMMIT")
@@ -45,17 +45,17 @@ with Session() as first, Session() as second, Session() as observer:
     first.run("ROLLBACK")
     equal(second.answer(), "appended|4", "its_retry_after_a_roll_back_is_appended")
 
-    # Another partition is not in the way.
+    # Appends to another partition are not blocked.
     first.run("BEGIN")
     first.run(append("t", "d"))
     second.run("SET lock_timeout = '5s'")
     equal(second.run("SELECT publish_now('t', NULL, 'e', 1)"), "0", "another_partition_does_not_wait")
     first.run("COMMIT")
 
-    # Numbers that an application would lock, its orders' for instance; the first is that of a partition long ago.
+    # Advisory lock keys that an application might use, such as order ids. The first was once a partition's lock key.
     log = first.run("SELECT log_id FROM topic_definition('t')")
     first.run(f"BEGIN; SELECT pg_advisory_xact_lock(n) FROM unnest(ARRAY[{log}::bigint << 16, 1]) n")
-    equal(second.run("SELECT publish_now('t', NULL, 'e', 0)"), "6", "an_application_s_own_locks_hold_up_no_publish")
+    equal(second.run("SELECT publish_now('t', NULL, 'e', 0)"), "6", "application_advisory_locks_do_not_block_publish")
     equal(second.run(create_topic("u")), "1", "nor_the_creation_of_a_topic")
     first.run("COMMIT")
 

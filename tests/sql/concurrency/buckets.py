@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Key-value buckets between transactions: revisions follow commits, and a held bucket holds up no other."""
+"""Concurrent writes to key-value buckets: revisions follow commit order, and a locked bucket blocks no other."""
 
 
 from sessions import Session, equal, finish, ok, psql, wait_until_blocked
@@ -9,14 +9,14 @@ NODE = "SELECT status, first_revision FROM pgcursus_internal.change_bucket('{}',
 
 with Session() as one, Session() as two, Session() as node:
     one.run("BEGIN; SELECT pgcursus.kv_put('a', 'k', 'one')")
-    equal(node.run(NODE.format("a")), "2|", "a_node_does_not_wait_for_an_application")
-    equal(node.run(NODE.format("b")), "0|1", "other_buckets_go_on")
+    equal(node.run(NODE.format("a")), "2|", "a_broker_does_not_wait_for_an_application")
+    equal(node.run(NODE.format("b")), "0|1", "other_buckets_are_not_blocked")
     two.send("SELECT pgcursus.kv_put('a', 'k', 'two')")
     wait_until_blocked(node, two)
     shown = node.run("BEGIN ISOLATION LEVEL REPEATABLE READ; SELECT count(*) FROM pgcursus.kv")
-    equal(shown, "1", "nobody_sees_what_is_not_committed")
+    equal(shown, "1", "uncommitted_entries_are_invisible")
     one.run("COMMIT")
-    equal(two.answer(), "2", "who_waited_gets_the_next_revision")
+    equal(two.answer(), "2", "the_waiter_gets_the_next_revision")
     ok("concurrently" in node.run("SELECT pgcursus.kv_put('a', 'k', 'old')"), "an_old_snapshot_gives_out_no_revision")
     node.run("ROLLBACK")
 
@@ -24,9 +24,9 @@ with Session() as one, Session() as two, Session() as node:
     two.send("SELECT pgcursus.kv_put('b', 'lock', 'two', expected_revision => 0) IS NULL")
     wait_until_blocked(node, two)
     one.run("COMMIT")
-    equal(two.answer(), "t", "one_of_two_gets_what_was_free")
+    equal(two.answer(), "t", "only_one_of_two_writers_gets_the_free_key")
 
-    # What housekeeping has removed since is no room for an old snapshot.
+    # An old snapshot must not reuse a revision that housekeeping has since removed.
     node.run("BEGIN ISOLATION LEVEL REPEATABLE READ; SELECT count(*) FROM pgcursus.kv")
     one.run("SELECT pgcursus.kv_put('a', 'l', ''), pgcursus.kv_purge('a', 'l'), pgcursus.kv_put('a', 'k', 'three')")
     one.run(

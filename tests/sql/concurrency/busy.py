@@ -1,5 +1,7 @@
 #!/usr/bin/env python3
-"""A node's sessions pass by what another transaction has locked, and wait for it elsewhere."""
+"""A broker's append connection skips partitions that another transaction has locked; another connection waits for
+them.
+"""
 
 
 from sessions import Session, append, create_topic, equal, finish, ok, psql, wait_until_blocked
@@ -34,8 +36,8 @@ with Session() as holder, Session() as node, Session() as waiter, Session() as o
     equal(node.run(add(0)), "appended|0", "a_neighbour_is_stored")
     equal(node.run(add(1)), "partition_locked|", "a_partition_that_is_taken_is_passed_by")
     holder.run("COMMIT")
-    equal(node.run(add(1)), "partition_locked|", "what_comes_after_is_passed_by_too_though_the_partition_is_free_now")
-    equal(node.run(add(2)), "appended|0", "those_behind_go_on")
+    equal(node.run(add(1)), "partition_locked|", "later_appends_are_skipped_too_although_the_partition_is_free_now")
+    equal(node.run(add(2)), "appended|0", "the_following_appends_proceed")
     node.run("COMMIT")
     equal(node.run(add(1)), "appended|1", "the_next_transaction_gets_it")
 
@@ -43,7 +45,7 @@ with Session() as holder, Session() as node, Session() as waiter, Session() as o
     equal(node.run(add_event()), "partition_locked", "an_event_is_passed_by")
     holder.run("ROLLBACK")
 
-    # A transaction that is being changed.
+    # A transaction whose state is locked.
     epoch = psql("SELECT producer_epoch FROM pgcursus_internal.init_producer_id('tx', 100000, 200)")
     producer = psql("SELECT producer_id FROM pgcursus_internal.producers")
     psql(f"SELECT * FROM pgcursus_internal.begin_transaction('tx', '{producer}', {epoch}, 60000)")
@@ -57,12 +59,14 @@ with Session() as holder, Session() as node, Session() as waiter, Session() as o
     equal(node.run(add(3)), "partition_locked|", "and_the_partition_keeps_its_order")
     node.run("COMMIT")
     holder.run("ROLLBACK")
-    equal(node.run(add_transactional(epoch, 1, 3)), "appended", "it_goes_on_afterwards")
+    equal(node.run(add_transactional(epoch, 1, 3)), "appended", "it_continues_afterwards")
 
-    # Waiting elsewhere.
+    # Waiting on another connection.
     holder.run("BEGIN; SELECT publish_now('t', NULL, 'held', 2)")
     equal(
-        node.run(f"SELECT * FROM free_partitions('{{{log_id},{log_id}}}', '{{2,3}}')"), "2", "a_look_finds_what_is_free"
+        node.run(f"SELECT * FROM free_partitions('{{{log_id},{log_id}}}', '{{2,3}}')"),
+        "2",
+        "a_poll_finds_the_free_partitions",
     )
     waiter.send(f"SELECT await_partition({log_id}, 2)")
     ok(wait_until_blocked(observer, waiter), "a_session_waits_for_one_partition")
@@ -71,15 +75,15 @@ with Session() as holder, Session() as node, Session() as waiter, Session() as o
     equal(node.run(add(2)), "partition_locked|", "it_is_locked_between_transactions")
     waiter.run("BEGIN")
     waiter.run(f"SELECT adopt_partition_lock({log_id}, 2, true)")
-    equal(waiter.run("SHOW synchronous_commit"), "on", "the_transaction_has_the_durability_that_was_asked_for")
-    equal(waiter.run(add(2)), "appended|2", "what_has_arrived_is_stored")
+    equal(waiter.run("SHOW synchronous_commit"), "on", "the_transaction_has_the_requested_durability")
+    equal(waiter.run(add(2)), "appended|2", "the_received_records_are_stored")
     equal(node.run(add(2)), "partition_locked|", "until_the_commit")
     waiter.run("COMMIT")
-    equal(node.run(add(2)), "appended|3", "nobody_else_sees_it_free")
+    equal(node.run(add(2)), "appended|3", "other_connections_see_it_as_locked")
     equal(waiter.run(f"SELECT await_partition({log_id}, 2)"), "t", "a_free_partition_is_not_waited_for")
     waiter.run(f"BEGIN; SELECT adopt_partition_lock({log_id}, 2, false); ROLLBACK")
     equal(node.run(add(2)), "appended|4", "a_roll_back_releases_it_too")
     waiter.run(f"SELECT await_partition({log_id}, 2)")
     node.run("SET pgcursus.busy_partition = ''")
-    equal(node.run(add(2)), "appended|5", "who_is_frozen_while_it_has_a_partition_loses_it")
+    equal(node.run(add(2)), "appended|5", "a_frozen_connection_loses_its_partition_lock")
 finish()

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Creators of one topic race: their patches of disjoint fields both survive, and all agree on the topic."""
+"""Concurrent creation of one topic: patches of disjoint fields both apply, and all callers get the same definition."""
 
 import os
 import sys
@@ -33,7 +33,7 @@ with Session() as first, Session() as second, Session() as observer:
         "concurrent_creators_agree",
     )
 
-    # As the nodes call it: the loser's snapshot is older than its wait.
+    # Called as the broker does: the second caller's snapshot predates its lock wait.
     for statement, what in (("_partitions => 3", "a_creator"), ("_retention_hours => 9", "a_patch")):
         first.run("BEGIN ISOLATION LEVEL SERIALIZABLE")
         second.run("\\set VERBOSITY sqlstate\nBEGIN ISOLATION LEVEL SERIALIZABLE")

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Commits of transactions whose writes wait race: with each other, with the same again, and with a late write."""
+"""Commits of SRWV cross-topic transactions race with each other, with a retry and with a late write."""
 
 import os
 import sys
@@ -30,9 +30,9 @@ with Session() as first, Session() as second, Session() as observer:
     equal(first.run(commit_of(one)), "committed|2", "a_commit_writes")
     second.send(commit_of(other))
     ok(wait_until_blocked(observer, second), "another_one_waits_for_the_partitions")
-    equal(observer.run("SELECT count(*) FROM records"), "0", "nobody_sees_a_part_of_it")
+    equal(observer.run("SELECT count(*) FROM records"), "0", "a_partial_transaction_is_invisible")
     first.run("COMMIT")
-    equal(second.answer(), "committed|2", "in_whatever_order_they_were_written_to")
+    equal(second.answer(), "committed|2", "regardless_of_write_order")
 
     one = first.run("SELECT begin_srwv_transaction(NULL, 60000)")
     write(first, one, 0)
@@ -41,7 +41,7 @@ with Session() as first, Session() as second, Session() as observer:
     second.send(commit_of(one))
     ok(wait_until_blocked(observer, second), "the_same_again_waits")
     first.run("COMMIT")
-    equal(second.answer(), "committed|1", "and_is_told_the_same")
+    equal(second.answer(), "committed|1", "and_gets_the_same_result")
     equal(observer.run("SELECT count(*) FROM records"), "5", "nothing_is_written_twice")
 
     one = first.run("SELECT begin_srwv_transaction(NULL, 60000)")
@@ -50,7 +50,7 @@ with Session() as first, Session() as second, Session() as observer:
     second.send(f"SELECT state FROM add_srwv_transaction_write('{one}', 1, 0, NULL, 'x', 100, 100)")
     ok(wait_until_blocked(observer, second), "a_late_write_waits")
     first.run("COMMIT")
-    equal(second.answer(), "committed", "and_is_refused_rather_than_lost")
+    equal(second.answer(), "committed", "and_is_rejected_rather_than_lost")
 
     one = first.run("SELECT begin_srwv_transaction(NULL, 60000)")
     write(first, one, 0)

@@ -74,7 +74,7 @@ equal(
     "0",
     "no_offset_is_missing_in_the_copy",
 )
-equal(psql(append("t", "after"), copied), f"appended|{ends['0']}", "the_copy_goes_on_from_there")
+equal(psql(append("t", "after"), copied), f"appended|{ends['0']}", "the_copy_continues_from_there")
 psql(create_topic("later"), copied)
 equal(
     psql("SELECT count(DISTINCT log_id) = count(*) FROM pgcursus.topics", copied),

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Two sessions append events of one stream: one waits, and its version is then taken; also across two partitions."""
+"""Two connections append to one stream: one waits and then gets a version conflict, even in another partition."""
 
 import os
 import sys
@@ -32,7 +32,7 @@ with Session() as first, Session() as second, Session() as observer:
     first.run("ROLLBACK")
     equal(second.answer(), "appended|||1", "and_appends_when_the_first_did_not")
 
-    # Two nodes that disagree about the partition, as when partitions have just been added.
+    # Two brokers choose different partitions, as can happen just after partitions are added.
     first.run("BEGIN")
     equal(first.run(append("b", 1, 0)), "appended|||2", "a_new_stream_begins_in_one_partition")
     second.send(append("b", 1, 1))

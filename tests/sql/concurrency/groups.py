@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Commits, rebalances and the growth of topics race: what was checked stays true until it is stored."""
+"""Offset commits, rebalances and partition increases race: each check stays valid until the write commits."""
 
 
 from sessions import Session, create_topic, equal, finish, ok, psql, wait_until_blocked
@@ -37,35 +37,35 @@ with Session() as first, Session() as second, Session() as third, Session() as o
     for session in (second, third):
         session.run("SET default_transaction_isolation = 'serializable'")
 
-    # A commit in progress holds a rebalance up, not the other way round.
+    # A commit in progress blocks a rebalance.
     first.run("BEGIN")
     equal(first.run(commit(a, 1, 3, 10)), "0|", "the_owner_commits")
     second.send(join("b"))
     ok(wait_until_blocked(observer, second), "a_join_waits_for_a_commit_in_progress")
     equal(third.run(commit(a, 1, 2, 5)), "2|", "a_commit_does_not_wait_for_a_join_that_waits")
     first.run("COMMIT")
-    equal(second.answer(), "2", "the_join_goes_on_when_the_commit_is_done")
-    equal(committed(3), "10", "what_was_committed_is_stored")
+    equal(second.answer(), "2", "the_join_continues_after_the_commit")
+    equal(committed(3), "10", "the_committed_offset_is_stored")
     equal(first.run(commit(a, 1, 0, 10)), "1|wrong_generation", "the_old_generation_is_fenced")
     equal(first.run(commit(a, 2, 3, 11)), "1|not_owner", "the_old_owner_is_fenced")
 
-    # A rebalance in progress: commits are told to come again.
+    # A rebalance in progress does not block commits: they must retry.
     second.run("BEGIN")
     second.run(join("c"))
     equal(first.run(commit(a, 2, 0, 10)), "2|", "a_commit_does_not_wait_for_a_rebalance")
     second.run("ROLLBACK")
     equal(first.run(commit(a, 2, 0, 10)), "0|", "and_succeeds_when_the_rebalance_did_not_happen")
 
-    # Two joins: the second sees that the group has changed, and is repeated by the node.
+    # Two joins: the second detects that the group has changed, and the broker retries it.
     second.run("BEGIN")
     second.run(join("d"))
     third.send(join("e"))
     ok(wait_until_blocked(observer, third), "joins_of_a_group_wait_for_one_another")
     second.run("COMMIT")
-    ok("could not serialize" in third.answer(), "a_join_overtaken_is_told_so")
+    ok("could not serialize" in third.answer(), "an_overtaken_join_reports_the_conflict")
     equal(third.run(join("e")), "4", "and_succeeds_when_repeated")
 
-    # A heartbeat waits for nobody.
+    # A heartbeat never waits for a lock.
     second.run("BEGIN")
     second.run(join("0"))
     group_id = psql("SELECT group_id FROM pgcursus_internal.group_definitions WHERE name = 'g'")
@@ -85,7 +85,7 @@ with Session() as first, Session() as second, Session() as third, Session() as o
         "and_is_written_when_it_comes_again",
     )
 
-    # One that comes at the last moment counts.
+    # A heartbeat that races with expiry keeps the member.
     psql(join("z", "late"))
     psql("UPDATE pgcursus_internal.group_members SET last_heartbeat = '2020-01-01' WHERE member_id LIKE 'z-%'")
     first.run(
@@ -101,7 +101,7 @@ with Session() as first, Session() as second, Session() as third, Session() as o
         "DELETE FROM pgcursus_internal.group_members WHERE member_id LIKE 'z-%'; DELETE FROM pgcursus_internal.group_definitions WHERE name = 'late'"
     )
 
-    # A sweep leaves a group alone that a transaction holds.
+    # Expiry skips a group that a transaction has locked.
     psql(
         "UPDATE pgcursus_internal.group_members SET last_heartbeat = '2020-01-01'; UPDATE pgcursus_internal.member_heartbeats SET heartbeat_at = '2020-01-01'"
     )
@@ -119,7 +119,7 @@ with Session() as first, Session() as second, Session() as third, Session() as o
         "and_finds_the_group_the_next_time",
     )
 
-    # Registration and growth: the group has every partition, whichever comes first.
+    # Registration races with a partition increase: in either order the group gets every partition.
     second.run("BEGIN")
     second.run("SELECT pgcursus_internal.register_group('fresh', 'topic', 't')")
     third.send(create_topic("t", "_partitions => 6"))
@@ -148,7 +148,7 @@ with Session() as first, Session() as second, Session() as third, Session() as o
     second.run("ROLLBACK")
     equal(committed(0, "snap"), "", "nothing_was_stored")
 
-    # Row and advisory lock are taken in one order everywhere.
+    # The row lock and the advisory lock are always taken in the same order.
     psql("SELECT pgcursus.commit_offset('sql', 't', 0, 1)")
     for isolation in ("READ COMMITTED", "SERIALIZABLE"):
         second.run("BEGIN")
@@ -162,10 +162,11 @@ with Session() as first, Session() as second, Session() as third, Session() as o
             first.run("ROLLBACK")
         second.run("ROLLBACK")
         if isolation == "SERIALIZABLE":
-            equal(first.answer(), "", "and_goes_on")
+            equal(first.answer(), "", "and_continues")
             first.run("COMMIT")
 
-    # A transaction that ends frees the row first: whoever has waited for it is not refused in between.
+    # An ending transaction releases the row lock first. A waiter must not be rejected before the advisory lock is
+    # released.
     second.run("BEGIN")
     second.run("SELECT pg_advisory_xact_lock(pgcursus_internal.group_lock_key('sql'))")
     first.run("BEGIN ISOLATION LEVEL REPEATABLE READ")
@@ -175,7 +176,7 @@ with Session() as first, Session() as second, Session() as third, Session() as o
     equal(first.answer(), "", "and_succeeds")
     first.run("COMMIT")
 
-    # A member of a group that is being registered again waits at the row as well, and not with the lock in hand.
+    # While a group is re-registered, a member also waits for the row lock, without holding the advisory lock.
     psql(
         create_topic("w") + ";" + join("m", "again").replace("'t'", "'w'") + ";"
         "DELETE FROM pgcursus_internal.group_members m USING pgcursus_internal.group_definitions g"
@@ -192,15 +193,15 @@ with Session() as first, Session() as second, Session() as third, Session() as o
         "without_the_lock",
     )
     second.run("ROLLBACK")
-    ok("group_not_found" in first.answer(), "and_is_refused_then")
+    ok("group_not_found" in first.answer(), "and_is_rejected_then")
     first.run("ROLLBACK")
 
-    # Two that commit for one partition: the greater one stays.
+    # Two commits for one partition: the greater offset wins.
     first.run("BEGIN")
     psql(join("z", "lone"))
     z = member("z", "lone")
     first.run(commit(z, 1, 0, 20, "lone"))
-    equal(psql(commit(z, 1, 0, 7, "lone")), "0|", "a_smaller_one_comes_before_what_is_not_committed_yet")
+    equal(psql(commit(z, 1, 0, 7, "lone")), "0|", "a_smaller_offset_is_ordered_before_an_uncommitted_one")
     first.run("COMMIT")
     equal(committed(0, "lone"), "20", "the_greatest_counts")
 
@@ -215,5 +216,5 @@ with Session() as first, Session() as second, Session() as third, Session() as o
     equal(psql("SELECT * FROM pgcursus_internal.trim_offset_commits()"), "0|f", "trimming_passes_by")
     second.run("COMMIT")
     psql("SELECT * FROM pgcursus_internal.trim_offset_commits()")
-    equal(committed(0, "sql"), "1", "what_was_set_is_kept")
+    equal(committed(0, "sql"), "1", "the_reset_offset_is_kept")
 finish()

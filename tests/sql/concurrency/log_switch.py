@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""An append races with a switch of the topic's log: what waits for the switch is told that its log is stale."""
+"""An append races with a switch of the topic's log: after waiting for the switch it reports a stale log id."""
 
 
 from sessions import Session, append, create_topic, equal, finish, ok, psql, wait_until_blocked

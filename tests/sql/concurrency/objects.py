@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Objects between transactions: pieces that come at the same time are all kept."""
+"""Concurrent uploads to one object: all chunks are kept."""
 
 import os
 import sys
@@ -19,6 +19,6 @@ with Session() as one, Session() as two, Session() as observer:
     two.send(f"SELECT pgcursus.object_finish({upload})")
     wait_until_blocked(observer, two)
     one.run("COMMIT")
-    equal(two.answer(), "10", "the_last_step_counts_what_it_waited_for")
+    equal(two.answer(), "10", "the_last_step_counts_the_chunks_it_waited_for")
     equal(one.run("SELECT pgcursus.text_of(pgcursus.object_get('s', 'a'))"), "onesecond.", "and_nothing_is_lost")
 finish()

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""While a snapshot keeps every old row, what is done again and again touches no more pages than it did at first."""
+"""While an old snapshot prevents vacuum, the page count of frequent operations does not grow."""
 
 
 from sessions import Session, create_topic, equal, finish, ok, pages, psql
@@ -40,7 +40,7 @@ LOOKS = {
 
 
 def clean_up(session):
-    """As housekeeping has done some minutes later."""
+    """Runs the housekeeping that would follow within minutes."""
     session.run("; ".join(["SELECT clean_transactions()"] * 3))
 
 
@@ -61,14 +61,16 @@ with Session() as holder, Session() as node, Session() as other:
     for name in early:
         ok(late[name] <= early[name] + 10, f"{name}_costs_no_more", f"{early[name]} pages at first, then {late[name]}")
     early = pages(node, "SELECT clean_transactions()")
-    node.run("DO $$ BEGIN FOR i IN 1 .. 1440 LOOP PERFORM clean_transactions(); COMMIT; END LOOP; END $$")  # a day's
+    node.run(
+        "DO $$ BEGIN FOR i IN 1 .. 1440 LOOP PERFORM clean_transactions(); COMMIT; END LOOP; END $$"
+    )  # one day's worth
     late = pages(node, "SELECT clean_transactions()")
     ok(late <= early + 10, "cleaning_costs_no_more", f"{early} pages at first, then {late}")
     holder.run("COMMIT")
     node.run("SELECT trim_offset_commits()")
     equal(node.run("SELECT count(*) FROM offset_commits"), "1", "superseded_offsets_go_when_the_snapshot_has_gone")
 
-    # What lets others pass over finished transactions never hides an unfinished one.
+    # The optimization that skips finished transactions never hides an open one.
     stable = node.run("SELECT end_offset FROM partitions")
     node.run("SELECT begin_one('open', 600000)")
     pages_after(node, 100)
@@ -77,7 +79,7 @@ with Session() as holder, Session() as node, Session() as other:
         stable,
         "an_open_transaction_holds_readers_back_while_others_end",
     )
-    equal(node.run(f"SELECT count(*) FROM read('t', 0, {stable} + 1)"), "0", "also_those_who_begin_behind_it")
+    equal(node.run(f"SELECT count(*) FROM read('t', 0, {stable} + 1)"), "0", "also_for_readers_that_start_after_it")
     node.run("SELECT init_producer_id('open', 100, 200); SELECT init_producer_id('slow', 100, 200)")
     other.run(
         "BEGIN; SELECT begin_transaction('slow', p.producer_id, p.producer_epoch, 1) FROM current_producer('slow') p"

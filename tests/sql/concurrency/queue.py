@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Workers take jobs of a queue and are killed at random: each job is acknowledged once, with what came of it."""
+"""Share consumers are killed at random: each record is acknowledged exactly once, together with its result."""
 
 import random
 import subprocess
@@ -16,14 +16,16 @@ psql(
 )
 psql("CREATE TABLE results (job text)")
 
-# Takes a few, and stores what came of them with the acknowledgement. A worker that is late is told so, and leaves nothing.
+# Acquires a few records and commits their results with the acknowledgement. After the lease expires, that fails and
+# stores nothing.
 STEPS = r"""SELECT coalesce(array_agg(receipt), '{}') AS jobs FROM pgcursus.take('g', 't', 7, '300 ms') \gset
 BEGIN;
 INSERT INTO results SELECT (regexp_match(j, '^\d+-(\d+-\d+-\d+)'))[1] FROM unnest(:'jobs'::text[]) j;
 SELECT pgcursus.acknowledge(VARIADIC :'jobs');
 COMMIT;
 """
-# On a slow machine five workers in a row may be late with a job. It is a dead letter then, which stays staged without a node.
+# On a slow machine a record's lease may expire five times. It is then dead-lettered, and stays in the outbox because
+# no broker runs.
 ENDED = """SELECT r.payload FROM results JOIN records r ON job LIKE concat('%-', r.partition, '-', r."offset")
            UNION ALL SELECT payload FROM outbox_records"""
 
@@ -36,7 +38,7 @@ def worker():
         stderr=subprocess.DEVNULL,
         text=True,
     )
-    process.stdin.write(STEPS * 100)  # what a pipe holds
+    process.stdin.write(STEPS * 100)  # the capacity of a pipe
     process.stdin.flush()
     return process
 
@@ -50,7 +52,7 @@ with Session() as observer:
     while done < PARTITIONS * RECORDS and time.monotonic() < deadline:
         time.sleep(0.005)
         done = int(observer.run("SELECT count(*) + (SELECT count(*) FROM outbox_records) FROM results"))
-        if done > last + 100:  # some work between one death and the next
+        if done > last + 100:  # allow some progress between kills
             last = done
             killed += 1
             observer.run(
@@ -67,13 +69,13 @@ with Session() as observer:
     equal(
         observer.run(f"SELECT count(*), count(DISTINCT payload) FROM ({ENDED}) e"),
         f"{PARTITIONS * RECORDS}|{PARTITIONS * RECORDS}",
-        "each_job_was_done_once_or_given_up",
+        "each_job_was_processed_once_or_dead_lettered",
     )
     given_up = int(observer.run("SELECT count(*) FROM outbox_records"))
     ok(given_up < PARTITIONS * RECORDS / 5, "few_were_given_up", given_up)
     equal(observer.run("SELECT sum(lag) FROM group_lag"), "0", "nothing_is_left")
 
-# Step by step: who waits for whom.
+# Lock waits, step by step.
 TAKE = "SELECT string_agg(partition || ':' || \"offset\", ' ') FROM pgcursus.take('h', 't', 1)"
 with Session() as first, Session() as second, Session() as observer:
     first.run(TAKE)
@@ -96,17 +98,17 @@ with Session() as first, Session() as second, Session() as observer:
     first.run("ROLLBACK")
     second.run("ROLLBACK")
 
-    # The lease of a job runs out while its worker still has it.
+    # A lease expires while the worker is still processing the record.
     first.run("SELECT receipt AS job FROM pgcursus.take('late', 't', 1, '1 ms') \\gset\n")
     second.run("SELECT pg_sleep(0.01)")
     second.run("BEGIN")
     equal(second.run("SELECT max(delivery) FROM pgcursus.take('late', 't', 2000)"), "2", "another_worker_gets_it")
     first.send("SELECT pgcursus.acknowledge(:'job')")
-    ok(wait_until_blocked(observer, first), "the_first_waits_for_what_becomes_of_that")
+    ok(wait_until_blocked(observer, first), "the_first_worker_waits_for_that_transaction")
     second.run("COMMIT")
-    ok("the lease on the record is no longer held" in first.answer(), "and_is_told")
+    ok("the lease on the record is no longer held" in first.answer(), "and_gets_an_error")
 
-    # A worker settles its jobs in several sessions at once.
+    # A worker acknowledges its records on several connections at once.
     first.run("SELECT array_agg(receipt) AS jobs FROM pgcursus.take('many', 't', 3) \\gset\n")
     jobs = first.run("SELECT :'jobs'")
     for name, step in ("extended", "extend('1 h', VARIADIC '{jobs}')"), (
@@ -119,12 +121,12 @@ with Session() as first, Session() as second, Session() as observer:
         first.run("COMMIT")
         equal(second.answer(), "", f"and_stays_its_workers_when_they_were_{name}")
 
-    # A queue is moved while a worker is done with a job and takes the next.
+    # The group's offset is reset while a worker acknowledges a record and acquires the next.
     first.run("SELECT receipt AS job FROM pgcursus.take('moved', 't') \\gset\n")
     first.run("BEGIN; SELECT acknowledge(:'job')")
     second.send("SELECT max(committed) FROM reset_offset('moved', 't', NULL, 'earliest')")
-    ok(wait_until_blocked(observer, second), "who_moves_a_queue_waits_for_its_workers")
-    ok(first.run("SELECT count(*) FROM pgcursus.take('moved', 't')") == "1", "who_do_not_wait_for_him")
+    ok(wait_until_blocked(observer, second), "an_offset_reset_waits_for_the_workers")
+    ok(first.run("SELECT count(*) FROM pgcursus.take('moved', 't')") == "1", "the_workers_do_not_wait_for_the_reset")
     first.run("COMMIT")
     ok("ERROR" not in second.answer(), "it_is_moved")
     equal(
@@ -132,26 +134,26 @@ with Session() as first, Session() as second, Session() as observer:
             "SELECT count(*) FROM queue_deliveries JOIN group_definitions g USING (group_id) WHERE name = 'moved'"
         ),
         "0",
-        "with_nothing_left_of_what_was_handed_out",
+        "no_acquired_records_remain",
     )
 
-    # Transactions of workers that stay open.
+    # Long-running worker transactions.
     first.run("SELECT receipt AS job FROM pgcursus.take('slow', 't', 1, '1 ms') \\gset\n")
     first.run("BEGIN; SELECT pgcursus.reject(:'job')")
     second.run("SET lock_timeout = '1 s'")
-    equal(second.run(create_topic("new")).count("ERROR"), 0, "a_dead_letter_holds_up_no_new_topic")
+    equal(second.run(create_topic("new")).count("ERROR"), 0, "a_dead_letter_does_not_block_topic_creation")
     group, log, place = first.run("SELECT array_to_string((string_to_array(:'job', '-'))[:3], ' ')").split()
     ask = f"SELECT max(wait_ms) FROM take_records({group}, '{{{log}}}', '{{{place}}}', 'w', 9999, 1 << 30, 3600000, false, 0)"
     equal(second.run(ask), "", "others_get_the_rest")
     second.run(ask)
-    ok(int(second.run(ask)) > 100, "and_do_not_ask_all_the_time_whether_its_lease_has_ended")
+    ok(int(second.run(ask)) > 100, "and_do_not_keep_polling_for_its_lease_expiry")
     first.run("ROLLBACK")
     first.run("BEGIN")
     first.run("SELECT FROM pgcursus.take('slow', 't')")
     equal(
         second.run("SELECT status FROM share_member_heartbeat('slow', 'w', 0, '{t}', NULL, '', '', 1000)"),
         "",
-        "who_takes_lets_others_join",
+        "take_does_not_block_other_workers_from_joining",
     )
     second.run("UPDATE group_members SET last_heartbeat = now() - interval '1 h'")
     equal(second.run("SELECT done FROM expire_group_members(1000)"), "1", "and_be_forgotten")

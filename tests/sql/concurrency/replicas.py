@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""acks=all with a real synchronous standby: the replica count follows it as it comes and goes."""
+"""acks=all with a real synchronous standby: the replica count changes as the standby connects and disconnects."""
 
 import pathlib
 import shutil
@@ -29,7 +29,7 @@ def append(topic, minimum=1):
 
 
 def settled(ask, expected):
-    """The answer once it is the expected one, or the last of half a minute."""
+    """Polls for up to 30 seconds until the result is the expected one, and returns the last result."""
     deadline = time.monotonic() + 30
     while (answer := ask()) != expected and time.monotonic() < deadline:
         time.sleep(0.1)
@@ -37,14 +37,14 @@ def settled(ask, expected):
 
 
 def ask_for(names):
-    """Sets synchronous_standby_names. New sessions have it then; the state of the standby follows."""
+    """Sets synchronous_standby_names. New connections see it immediately; the standby's state changes later."""
     psql(f"ALTER SYSTEM SET synchronous_standby_names = '{names}'", uri)
     psql("SELECT pg_reload_conf()", uri)
     assert settled(lambda: psql("SHOW synchronous_standby_names", uri), names) == names
 
 
 def held_back(names, expected):
-    """What append() says of acks=all when the group has looked at the standbys before."""
+    """Returns the status of an acks=all append after the append batch has checked the standbys."""
     ask_for(names)
     group = "SET synchronous_commit = local; BEGIN; SELECT pgcursus_internal.check_standbys(); " + APPEND + "; ROLLBACK"
     return settled(lambda: psql(group.format(topic="t", minimum=1), uri).strip(), expected)
@@ -117,8 +117,8 @@ try:
         "acks_all_is_held_back_while_the_standby_is_gone",
     )
     equal(compacted("standby"), 0, "nothing_is_compacted_while_a_standby_is_missing")
-    equal(held_back("", "appended||"), "appended||", "nothing_is_held_back_when_none_is_asked_for")
-    equal(compacted(""), 1, "and_it_is_compacted_when_none_is_asked_for")
+    equal(held_back("", "appended||"), "appended||", "nothing_is_held_back_without_synchronous_standbys")
+    equal(compacted(""), 1, "and_it_is_compacted_without_synchronous_standbys")
 finally:
     for directory in (standby, primary):
         subprocess.run([TOOL, "stop", str(directory), "--mode", "immediate"], check=False)

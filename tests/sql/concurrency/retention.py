@@ -1,12 +1,12 @@
 #!/usr/bin/env python3
-"""Retention and compaction beside appends, readers, old snapshots, other janitors, removals and crashes."""
+"""Retention and compaction concurrent with appends, readers, old snapshots, other cleaners, deletions and crashes."""
 
 
 from sessions import Session, append, create_topic, equal, finish, ok, pages, psql, wait_until_blocked
 
 COMPACT = "SELECT run_steps('compact_logs(0.1, 10, 604800000)')"
 
-# Steps until there is no more, in one transaction; the rows they changed.
+# Runs all steps in one transaction and returns the number of changed rows.
 RUN_STEPS = """
 CREATE FUNCTION pgcursus.run_steps(_step text) RETURNS bigint LANGUAGE plpgsql AS $$
 DECLARE
@@ -60,28 +60,28 @@ with Session() as first, Session() as second, Session() as janitor, Session() as
     equal(
         first.run("SELECT next_offset FROM (SELECT end_offset AS next_offset FROM describe_topic('t', 0)) d"),
         "5",
-        "nor_who_asks_for_the_end",
+        "nor_does_an_end_offset_query",
     )
 
-    # Two janitors, and a crash.
-    equal(second.run(retain()), "0", "another_janitor_leaves_it_alone")
+    # Two cleaners, and a crash.
+    equal(second.run(retain()), "0", "another_cleaner_leaves_it_alone")
     equal(observer.run(earliest("t")), "2|5", "nothing_shows_before_the_commit")
     janitor.run("ROLLBACK")
     equal(observer.run(earliest("t") + "; " + rows("t")), "2|5\n3", "a_step_that_is_lost_leaves_nothing_half_done")
     equal(janitor.run(retain()), "2", "it_is_done_again")
-    equal(observer.run(earliest("t") + "; " + rows("t")), "4|5\n1", "with_what_came_meanwhile")
+    equal(observer.run(earliest("t") + "; " + rows("t")), "4|5\n1", "including_concurrent_appends")
 
     # A reader with an old snapshot.
     fill("t", 4)
     first.run("BEGIN ISOLATION LEVEL REPEATABLE READ")
     equal(first.run("SELECT count(*) FROM read('t', 0, 4)"), "5", "a_reader_has_begun")
     equal(janitor.run(retain()), "4", "nothing_waits_for_it")
-    equal(first.run("SELECT count(*) FROM read('t', 0, 4)"), "5", "it_reads_on_what_it_saw")
+    equal(first.run("SELECT count(*) FROM read('t', 0, 4)"), "5", "the_reader_continues_in_its_snapshot")
     equal(first.run("SELECT count(*) FROM records"), "5", "in_the_view_too")
     first.run("COMMIT")
     equal(first.run("SELECT count(*) FROM read('t', 0, 4)"), "1", "others_do_not")
 
-    # Dead rows that no vacuum may remove are in nobody's way.
+    # Dead rows that vacuum cannot remove yet do not slow down retention.
     psql(create_topic("old", "_partitions => 1"))
     psql("SELECT count(pgcursus.publish_now('old', NULL, 'xxxxxxxxxx', 0)) FROM generate_series(1, 5000)")
     first.run("BEGIN ISOLATION LEVEL REPEATABLE READ; SELECT 1")
@@ -110,12 +110,16 @@ with Session() as first, Session() as second, Session() as janitor, Session() as
     equal(second.run(COMPACT), "0", "so_does_another_compaction")
     equal(second.run(append("c", "x" * 10)), "appended|6", "an_append_does_not_wait")
     janitor.run("COMMIT")
-    equal(first.run("SELECT count(*) FROM read('c', 0)"), "6", "the_reader_sees_what_it_saw")
+    equal(first.run("SELECT count(*) FROM read('c', 0)"), "6", "the_reader_still_sees_its_snapshot")
     first.run("COMMIT")
-    equal(first.run("SELECT string_agg(\"offset\"::text, ' ') FROM read('c', 0)"), "4 5 6", "and_then_what_is_left")
+    equal(
+        first.run("SELECT string_agg(\"offset\"::text, ' ') FROM read('c', 0)"),
+        "4 5 6",
+        "and_then_the_remaining_records",
+    )
     equal(second.run(retain() + "; " + earliest("c")), "2\n6|7", "retention_comes_again")
 
-    # A snapshot that is older than a removal must not give out offsets again.
+    # A snapshot that predates a removal must not reuse offsets.
     psql(create_topic("s", "_partitions => 1; _event_sourcing => true"))
     psql(create_topic("k", "_partitions => 1; _cleanup_policy => 'compact'"))
     publish = {
@@ -143,7 +147,7 @@ with Session() as first, Session() as second, Session() as janitor, Session() as
         equal(janitor.run(COMPACT if topic == "k" else retain()), "0", f"and_holds_off_what_would_remove_from_{topic}")
         second.run("ROLLBACK")
 
-    # A log that is removed while a step is under way leaves nothing.
+    # Deleting a log during a step leaves no rows behind.
     psql(create_topic("gone", "_partitions => 1"))
     fill("gone", 3)
     log = observer.run("SELECT log_id FROM topic_definition('gone')")
@@ -166,7 +170,7 @@ with Session() as first, Session() as second, Session() as janitor, Session() as
         "and_takes_all_that_it_wrote",
     )
 
-    # What the nodes are told.
+    # Notifications to brokers.
     first.run("SELECT listen_for_notifications()")
     fill("t", 2)
     janitor.run(retain())

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Retention passes by partitions that have a pause, and hears of everything that gives it something to do there."""
+"""The retention schedule: idle partitions are skipped until a change gives retention work to do."""
 
 import json
 
@@ -13,7 +13,7 @@ def log(topic):
 
 
 def retain(limits=LIMITS):
-    """Two passes: one does what there is to do, the next finds nothing."""
+    """Runs two passes: the first does the work and the second finds none."""
     assert not janitor.run(f"DO $$ BEGIN WHILE (retain_logs({limits})).more LOOP COMMIT; END LOOP; END $$;" * 2)
 
 
@@ -70,7 +70,7 @@ with Session() as janitor, Session() as client:
     equal(due("t"), "1", "only_the_first_append_after_a_pause_writes_a_reminder")
     equal(after_retention("measured_offset", "t"), "5", "which_retention_follows")
     client.run(append("t", "x"))
-    equal(after_retention("measured_offset", "t"), "6", "and_it_goes_on_watching")
+    equal(after_retention("measured_offset", "t"), "6", "and_it_continues_watching")
     client.run("BEGIN; " + append("t", "x"))
     let_pass("2 minutes")
     client.run("COMMIT")
@@ -91,7 +91,7 @@ with Session() as janitor, Session() as client:
 
     with_pause("trimmed")
     client.run(f"SELECT trim_partition({log('trimmed')}, 0, 2)")
-    equal(after_retention("removed_offset", "trimmed"), "2", "what_is_trimmed_is_removed")
+    equal(after_retention("removed_offset", "trimmed"), "2", "trimmed_records_are_removed")
 
     with_pause("changed")
     client.run("BEGIN; " + create_topic("changed", "_partitions => 1; _retention_bytes => 10"))
@@ -107,14 +107,14 @@ with Session() as janitor, Session() as client:
     equal(after_retention("earliest_offset", "aged"), "3", "also_one_that_was_closed_for_compaction")
     let_pass("7 days")
     equal(after_retention("earliest_offset", "t"), "7", "and_the_active_one_is_closed_in_its_time")
-    equal(janitor.run("SELECT count(*) FROM retention_schedule"), "0", "nothing_is_planned_for_what_has_no_records")
+    equal(janitor.run("SELECT count(*) FROM retention_schedule"), "0", "an_empty_partition_is_not_scheduled")
 
     with_pause("limited")
     retain("168, 10, 10, 604800000")
     equal(after_retention("earliest_offset", "limited"), "2", "other_limits_of_the_broker_count_at_once")
 
     client.run(append("limited", "x") + "; DELETE FROM retention_schedule")
-    equal(after_retention("measured_offset", "limited"), "3", "what_the_agenda_has_missed")
+    equal(after_retention("measured_offset", "limited"), "3", "work_missed_by_the_schedule_is_done")
     client.run("UPDATE housekeeping_progress SET reviewed_at = reviewed_at - interval '1 day'")
     equal(after_retention("measured_offset", "limited"), "4", "is_found_by_the_daily_review")
 

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Slices are closed and truncated beside SQL transactions that overlap without a gap, and brokers append meanwhile."""
+"""Storage tables are rotated and truncated while SQL transactions overlap continuously and brokers append."""
 
 import os
 import sys
@@ -67,7 +67,7 @@ with Session() as first, Session() as second, Session() as janitor, Session() as
 
     first.run("BEGIN; " + WORK["read"])
     janitor.run(RELEASE)
-    equal([janitor.run(TRUNCATE) for _ in range(3)], ["f"] * 3, "a_long_transaction_keeps_the_slice")
+    equal([janitor.run(TRUNCATE) for _ in range(3)], ["f"] * 3, "a_long_transaction_keeps_the_storage_table")
     equal(
         janitor.run("SELECT count(guard_timed_out_at) FROM housekeeping_progress"),
         "0",
@@ -79,7 +79,7 @@ with Session() as first, Session() as second, Session() as janitor, Session() as
     # As after a restore from a server that had run more transactions, and whose clock was ahead.
     janitor.run("UPDATE storage_tables SET (released_xid, released_at) = (1e12, 'infinity') WHERE slice = 8")
     second.run("BEGIN; SELECT pg_current_xact_id()")  # this becomes the xmin of later snapshots
-    equal(janitor.run(TRUNCATE), "f", "an_old_snapshot_keeps_the_slice")
+    equal(janitor.run(TRUNCATE), "f", "an_old_snapshot_keeps_the_storage_table")
     # If the transaction of another test ends in between, the new snapshot looks imported; hence the repetition.
     for _ in range(50):
         first.run("COMMIT; BEGIN ISOLATION LEVEL REPEATABLE READ; SELECT 1")

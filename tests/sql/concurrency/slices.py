@@ -1,12 +1,14 @@
 #!/usr/bin/env python3
-"""Slices are opened, moved and emptied at full speed beside appends, readers, old snapshots and a dump."""
+"""Storage tables are rotated, copied and truncated continuously, concurrent with appends, readers, old snapshots and
+a dump.
+"""
 
 
 from sessions import Session, append, create_topic, equal, finish, ok, psql
 
 APPENDS = 1500
 
-# Each runs transaction by transaction until _last records are there, or the others have ended.
+# Each procedure runs transactions until _last records exist or the others have finished.
 HELPERS = """
 CREATE TABLE public.race (who text PRIMARY KEY, done bigint NOT NULL DEFAULT 0, problem text);
 
@@ -99,7 +101,7 @@ psql(HELPERS)
 psql(create_topic("t", "_partitions => 1"))
 psql(create_topic("kept", "_partitions => 1; _retention_bytes => 1000000000"))
 
-# No slice is replaced while somebody appends to it, none emptied that somebody reads or has an older snapshot for.
+# A storage table is not rotated during an append, and not truncated while a reader or an older snapshot needs it.
 NEWEST = "SELECT slice FROM storage_tables WHERE state = 'newest'"
 STEPS = (
     "SELECT FROM maintain_storage_tables(40000, 0, 168, 0, 10, 0)"
@@ -109,25 +111,25 @@ with Session() as writer, Session() as reader, Session() as janitor:
     psql(create_topic("one", "_partitions => 1"))
     writer.run("BEGIN; " + append("one", "x" * 10))
     janitor.run(STEPS)
-    equal(janitor.run(NEWEST), "1", "a_slice_that_is_appended_to_stays_the_newest")
+    equal(janitor.run(NEWEST), "1", "a_storage_table_that_is_appended_to_stays_the_newest")
     writer.run("COMMIT")
     reader.run("BEGIN ISOLATION LEVEL REPEATABLE READ; SELECT 1 FROM topic_definitions")
     janitor.run(STEPS)
     equal(janitor.run(NEWEST), "2", "the_next_one_is_opened_afterwards")
     first = "SELECT state FROM storage_tables WHERE slice = 1"
-    equal(janitor.run(first), "released", "nobody_needs_the_first_any_more")
+    equal(janitor.run(first), "released", "the_first_table_is_no_longer_needed")
     equal(reader.run("SELECT count(*) FROM read('one', 0)"), "1", "but_an_old_snapshot_has_everything")
     kept_for = (
         "UPDATE storage_tables SET (due_at, kept_since) = (now(), now() - interval '{} s') WHERE slice = 1; " + STEPS
     )
     ok(
         f"transactions end: pid {reader.pid} (" in janitor.run(kept_for.format(299)),
-        "who_keeps_it_is_named_after_five_minutes",
+        "the_blocker_is_reported_after_five_minutes",
     )
     ok("WARNING" not in janitor.run(kept_for.format(400)), "and_not_at_every_try")
     reader.run("COMMIT")
     janitor.run("UPDATE storage_tables SET due_at = '-infinity' WHERE due_at < 'infinity'; " + STEPS)
-    equal(janitor.run(first), "empty", "it_is_emptied_when_that_is_gone")
+    equal(janitor.run(first), "empty", "it_is_truncated_after_the_blocker_ends")
     old = "BEGIN ISOLATION LEVEL REPEATABLE READ; SELECT 1 FROM topic_definitions"
     writer.run(old)
     janitor.run("SELECT publish_now('one', 'k', 'x', 0); " + STEPS)
@@ -160,6 +162,6 @@ with (
     equal(
         observer.run("SELECT count(*) = max(\"offset\") + 1 FROM records WHERE topic = 'kept'"),
         "t",
-        "what_is_kept_is_all_there",
+        "all_retained_records_are_present",
     )
 finish()

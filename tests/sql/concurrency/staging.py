@@ -1,5 +1,7 @@
 #!/usr/bin/env python3
-"""publish() beside other transactions: it waits for nobody, and what commits gets into the log once and in order."""
+"""publish() with concurrent transactions: it never blocks, and committed records reach the log exactly once and in
+order.
+"""
 
 import os
 import sys
@@ -18,99 +20,102 @@ def publish(payload, topic="t", partition=0):
     return f"SELECT count(pgcursus.publish('{topic}', 'k', '{payload}', {partition}))"
 
 
-with Session() as one, Session() as two, Session() as drainer:
-    # Nobody waits, whatever is open; a long transaction delays its own records only.
+with Session() as one, Session() as two, Session() as relay:
+    # Open transactions block nothing; a long transaction delays only its own records.
     one.run("BEGIN; " + publish("a1"))
     two.run("SET lock_timeout = '5s'; BEGIN ISOLATION LEVEL SERIALIZABLE; " + publish("b1") + ";" + publish("b", "u"))
     one.run(publish("a", "u"))
-    equal(drainer.run(DRAIN), "", "nothing_is_moved_before_the_commit")
+    equal(relay.run(DRAIN), "", "nothing_is_moved_before_the_commit")
     two.run(publish("b2") + "; COMMIT")
-    equal(drainer.run(DRAIN), "0|2|f\n0|1|f", "what_has_committed_is_moved_at_once")
-    equal(drainer.run(DRAIN), "", "and_only_once")
+    equal(relay.run(DRAIN), "0|2|f\n0|1|f", "committed_records_are_relayed_immediately")
+    equal(relay.run(DRAIN), "", "and_only_once")
     one.run(publish("a2") + "; COMMIT")
     one.run("BEGIN; " + publish("never") + "; ROLLBACK")
-    equal(drainer.run(DRAIN), "0|2|f\n0|1|f", "the_longer_transaction_follows_when_it_commits")
-    equal(drainer.run(LOG.format("t")), "b1 b2 a1 a2", "in_the_order_of_the_calls")
+    equal(relay.run(DRAIN), "0|2|f\n0|1|f", "the_longer_transaction_follows_when_it_commits")
+    equal(relay.run(LOG.format("t")), "b1 b2 a1 a2", "in_the_order_of_the_calls")
 
     # The younger transaction commits first, and the older one publishes after that.
     one.run("BEGIN; SELECT count(pg_current_xact_id())")
     two.run(publish("first"))
     one.run(publish("second") + "; COMMIT")
-    drainer.run(DRAIN)
-    ok(drainer.run(LOG.format("t")).endswith("a2 first second"), "who_could_have_seen_a_record_comes_after_it")
+    relay.run(DRAIN)
+    ok(
+        relay.run(LOG.format("t")).endswith("a2 first second"),
+        "a_transaction_that_could_see_a_record_is_ordered_after_it",
+    )
 
-    # Much has piled up, in one transaction and many, and an older one commits while it is moved.
+    # A large backlog from one big and many small transactions. An older transaction commits while it is relayed.
     one.run("BEGIN; " + publish("late", "u"))
     two.run("SELECT count(publish('u', NULL, n)) FROM generate_series(1, 5000) n")
-    equal(drainer.run("SELECT record_count, more FROM relay_outbox_records()"), "2000|t", "a_step_is_bounded")
+    equal(relay.run("SELECT record_count, more FROM relay_outbox_records()"), "2000|t", "a_step_is_bounded")
     one.run("COMMIT")
-    equal(drainer.run("SELECT record_count, more FROM relay_outbox_records()"), "2000|t", "the_next_goes_on")
+    equal(relay.run("SELECT record_count, more FROM relay_outbox_records()"), "2000|t", "the_next_continues")
     two.run(publish("last", "u"))
-    equal(drainer.run("SELECT record_count, more FROM relay_outbox_records()"), "1002|f", "until_nothing_is_left")
+    equal(relay.run("SELECT record_count, more FROM relay_outbox_records()"), "1002|f", "until_nothing_is_left")
     equal(
-        drainer.run(LOG.format("u")).split()[2:],
+        relay.run(LOG.format("u")).split()[2:],
         [str(n) for n in range(1, 2001)] + ["late"] + [str(n) for n in range(2001, 5001)] + ["last"],
         "everything_is_in_the_log_once_and_in_order",
     )
-    equal(drainer.run("SELECT count(*) FROM outbox_progress"), "1", "one_row_says_how_far_it_came")
+    equal(relay.run("SELECT count(*) FROM outbox_progress"), "1", "one_row_stores_the_relay_progress")
 
-    # Somebody has a partition, and does not let go.
+    # A long transaction has locked a partition.
     one.run("BEGIN; SELECT publish_now('t', 'k', 'held', 0)")
     two.run(publish("x1") + ";" + publish("y", partition=1))
-    equal(drainer.run(DRAIN), "0|0|t\n1|1|f", "a_busy_partition_holds_up_no_other")
+    equal(relay.run(DRAIN), "0|0|t\n1|1|f", "a_locked_partition_blocks_no_other")
     held = "SELECT partition, record_count, is_held FROM relay_held_records(0, 0)"
-    equal(drainer.run(held), "0|0|t", "whoever_waits_for_it_gives_up_soon")
+    equal(relay.run(held), "0|0|t", "waiting_for_it_times_out_quickly")
     two.run(publish("x2"))
     one.run("COMMIT")
-    equal(drainer.run(DRAIN), "0|0|t", "later_records_do_not_overtake_those_that_are_held")
-    equal(drainer.run(held), "0|2|f", "a_partition_that_is_free_again_gets_them")
-    equal(drainer.run(held), "", "and_none_is_held_any_more")
-    ok(drainer.run(LOG.format("t")).endswith("second held x1 x2"), "in_order")
+    equal(relay.run(DRAIN), "0|0|t", "later_records_do_not_overtake_those_that_are_held")
+    equal(relay.run(held), "0|2|f", "a_partition_that_is_free_again_gets_them")
+    equal(relay.run(held), "", "and_none_is_held_any_more")
+    ok(relay.run(LOG.format("t")).endswith("second held x1 x2"), "in_order")
 
-    # Large enough for several rows, all of which stay behind.
+    # A backlog that fills several batches, none of which can be appended.
     psql(create_topic("full", "_partitions => 1"))
     one.run("BEGIN; SELECT publish_now('full', 'k', 'held')")
     psql(
         """SELECT pgcursus.publish('full', n, repeat('x', 200000), NULL, 'e', 'm', 'epoch', '{"h": "v"}', (n % 3)::text)
               FROM generate_series(1, 4) n"""
     )
-    drainer.run(DRAIN)
+    relay.run(DRAIN)
     one.run("ROLLBACK")
-    drainer.run(held)
+    relay.run(held)
     equal(
-        drainer.run(
+        relay.run(
             "SELECT text_of(key), length(payload), event_type, metadata, timestamp = 'epoch', headers FROM read('full', 0)"
         ),
         "\n".join(f'{n}|200000|e|m|t|{{"h": "v"}}' for n in (1, 2, 3)),
         "held_records_keep_all_they_have_and_come_once",
     )
 
-    # At once, in the order of everybody.
+    # publish_batch_now() locks partitions in the standard order.
     one.run("BEGIN; SELECT * FROM publish_batch_now('t', ARRAY['order-123', 'b'], ARRAY['n1', 'n2'])")
     two.send("SELECT count(*) FROM publish_batch_now('t', ARRAY['b', 'order-123'], ARRAY['n3', 'n4'])")
-    ok(wait_until_blocked(drainer, two), "who_publishes_now_waits")
+    ok(wait_until_blocked(relay, two), "publish_now_waits")
     equal(
         one.run("SELECT count(*) FROM publish_batch_now('t', ARRAY['b', 'order-123'], ARRAY['n5', 'n6'])"),
         "2",
         "and_holds_nothing_that_the_other_one_wants",
     )
     one.run("COMMIT")
-    equal(two.answer(), "2", "and_then_goes_on")
+    equal(two.answer(), "2", "and_then_continues")
 
-    # One drainer at a time, and only with fresh eyes.
+    # Only one relay runs at a time, and it needs a fresh snapshot.
     two.run(publish("z"))
     one.run("BEGIN; " + DRAIN)
-    equal(drainer.run(DRAIN), "", "a_second_drainer_does_nothing")
+    equal(relay.run(DRAIN), "", "a_second_relay_does_nothing")
     one.run("ROLLBACK")
-    drainer.run("BEGIN ISOLATION LEVEL REPEATABLE READ")
-    ok("requires isolation level READ COMMITTED" in drainer.run(DRAIN), "an_old_snapshot_is_refused")
-    drainer.run("ROLLBACK")
-    equal(drainer.run(DRAIN), "0|1|f", "what_a_drainer_did_not_commit_the_next_one_does")
+    relay.run("BEGIN ISOLATION LEVEL REPEATABLE READ")
+    ok("requires isolation level READ COMMITTED" in relay.run(DRAIN), "an_old_snapshot_is_rejected")
+    relay.run("ROLLBACK")
+    equal(relay.run(DRAIN), "0|1|f", "the_next_relay_repeats_an_uncommitted_step")
 
-    # Without a node.
+    # Without a broker.
     one.run("BEGIN; SELECT publish_now('t', 'k', 'held', 0)")
     two.run(publish("o1") + ";" + publish("o2", partition=1) + "; CALL drain_outbox()")
-    equal(two.run("SELECT count(*) FROM outbox_records"), "1", "by_hand_all_is_moved_but_what_somebody_holds")
+    equal(two.run("SELECT count(*) FROM outbox_records"), "1", "a_manual_relay_moves_all_but_locked_partitions")
     one.run("COMMIT; CALL drain_outbox()")
     equal(two.run("SELECT count(*) FROM outbox_records"), "0", "and_that_the_next_time")
 
@@ -143,17 +148,18 @@ with Session() as one, Session() as two, Session() as drainer:
         "drain_outbox_reports_dropped_records",
     )
 
-    # The drainer rests, and is told. Not while somebody who was not asked to tell has something to commit.
+    # An idle relay is woken by a notification. It cannot go idle while an open transaction has published without
+    # notifying.
     one.run("BEGIN; " + publish("r1"))
-    equal(drainer.run("SELECT set_relay_idle(true)"), "f", "a_drainer_does_not_rest_beside_an_open_transaction")
+    equal(relay.run("SELECT set_relay_idle(true)"), "f", "the_relay_does_not_go_idle_during_an_open_transaction")
     one.run("COMMIT")
-    equal(drainer.run("SELECT set_relay_idle(true)"), "f", "nor_while_there_is_something_to_move")
-    drainer.run(DRAIN)
+    equal(relay.run("SELECT set_relay_idle(true)"), "f", "nor_while_there_is_something_to_move")
+    relay.run(DRAIN)
     one.run("BEGIN ISOLATION LEVEL REPEATABLE READ; SELECT 1")
-    equal(drainer.run("SELECT listen_for_notifications(); SELECT set_relay_idle(true)").strip(), "t", "else_it_may")
+    equal(relay.run("SELECT listen_for_notifications(); SELECT set_relay_idle(true)").strip(), "t", "else_it_may")
     one.run(publish("r2") + "; " + publish("r3") + "; COMMIT")
-    equal(drainer.run("SELECT 1").count('"staged"'), 1, "then_a_transaction_tells_it_once")
-    equal(drainer.run("SELECT set_relay_idle(false)"), "f", "until_it_looks_by_itself_again")
+    equal(relay.run("SELECT 1").count('"staged"'), 1, "then_a_transaction_tells_it_once")
+    equal(relay.run("SELECT set_relay_idle(false)"), "f", "until_the_relay_resumes_polling")
     one.run(publish("r4"))
-    equal(drainer.run("SELECT 1"), "1", "and_nobody_tells")
+    equal(relay.run("SELECT 1"), "1", "and_no_notification_is_sent")
 finish()

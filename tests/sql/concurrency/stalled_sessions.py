@@ -46,7 +46,7 @@ with Session() as observer:
     equal(
         calls[3],
         [str(waiter.pid), str(frozen.pid)],
-        "the_fourth_terminates_what_a_silent_broker_has_locked_waiters_first",
+        "the_fourth_call_terminates_a_silent_brokers_sessions_waiters_first",
     )
     equal(
         set(calls[4]) - set(calls[3]), {str(cut_off.pid)}, "the_fifth_terminates_a_dead_connection_of_a_running_broker"

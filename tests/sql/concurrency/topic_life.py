@@ -1,5 +1,7 @@
 #!/usr/bin/env python3
-"""Deletion and truncation race with members, transactions and appends: whoever is second sees what the first did."""
+"""Topic deletion and truncation race with members, transactions and appends: the second operation sees the result of
+the first.
+"""
 
 
 from sessions import Session, append, create_topic, equal, finish, ok, psql, wait_until_blocked
@@ -36,7 +38,7 @@ with Session() as first, Session() as second, Session() as observer:
     first.send(SERIALIZABLE + ";" + join("g1", "t"))
     ok(wait_until_blocked(observer, first), "a_member_waits_for_the_deletion")
     second.run("COMMIT")
-    ok("could not serialize" in first.answer(), "and_has_to_look_again")
+    ok("could not serialize" in first.answer(), "and_must_repeat_the_lookup")
     first.run("ROLLBACK")
     ok("topic_not_found" in first.run(join("g1", "t")), "to_see_that_the_topic_is_gone")
 
@@ -68,7 +70,7 @@ with Session() as first, Session() as second, Session() as observer:
         equal(first.answer(), "stale_topic|", "the_append_is_stale_then")
         ok("topic_revision_conflict" in third.answer(), "the_other_truncation_a_conflict")
 
-    # Whoever holds a partition for long is not waited for; what is held meanwhile is short.
+    # Truncation times out on a partition that stays locked, so it holds its other locks only briefly.
     log = log_of("t")
     first.run("BEGIN")
     first.run(append("t", "b", log=log))
@@ -84,7 +86,7 @@ with Session() as first, Session() as second, Session() as observer:
     first.run("COMMIT")
     equal(second.run("SELECT delete_topic('t', false)"), "t", "the_next_attempt_succeeds")
 
-    # A transaction of SQL whose snapshot is older than the switch of the log, at each level that has one.
+    # An SQL transaction whose snapshot predates the log switch, at each isolation level that keeps a snapshot.
     for level in ("REPEATABLE READ", "SERIALIZABLE"):
         for number, change in enumerate(
             (

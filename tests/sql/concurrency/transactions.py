@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Ends of transactions race with what belongs to them: appends, new sessions, commits of offsets, rebalances."""
+"""The end of a transaction races with its appends, producer initialization, offset commits and rebalances."""
 
 
 from sessions import Session, append, create_topic, equal, finish, ok, psql, wait_until_blocked
@@ -41,7 +41,7 @@ psql(create_topic("t", "_partitions => 3"))
 LOG = psql("SELECT log_id FROM pgcursus_internal.topic_definition('t')")
 
 with Session() as first, Session() as second, Session() as third, Session() as observer:
-    # An append in flight, then the end: the end waits, and its marker is behind the record.
+    # An append in flight, then the end: the end waits, and its marker follows the record.
     epoch = start(first, "a")
     first.run("BEGIN")
     equal(first.run(add("a", epoch, 1)), "appended|0", "a_record_is_appended")
@@ -55,7 +55,7 @@ with Session() as first, Session() as second, Session() as third, Session() as o
         "the_marker_is_last",
     )
 
-    # The end in flight, then an append: it is too late.
+    # The end in flight, then an append: the append is rejected.
     epoch = start(first, "a")
     first.run("BEGIN")
     equal(first.run(end("a", epoch, False)), "aborted", "an_end_is_in_progress")
@@ -64,7 +64,7 @@ with Session() as first, Session() as second, Session() as third, Session() as o
     first.run("COMMIT")
     equal(second.answer(), "not_open|", "and_finds_the_transaction_ended")
 
-    # A new session while the old one commits: whoever is first wins, and there is one outcome.
+    # A new producer epoch races with the old epoch's commit: the first one wins, and there is one outcome.
     epoch = start(first, "a")
     first.run(add("a", epoch, 1))
     first.run("BEGIN")
@@ -90,7 +90,7 @@ with Session() as first, Session() as second, Session() as third, Session() as o
         "the_new_session_has_aborted_it",
     )
 
-    # Two first sessions of one id.
+    # Two concurrent initializations of a new transactional id.
     first.run("BEGIN")
     equal(first.run(init("new")), "0", "a_first_session")
     second.send(init("new"))
@@ -98,7 +98,7 @@ with Session() as first, Session() as second, Session() as third, Session() as o
     first.run("COMMIT")
     equal(second.answer(), "1", "and_is_the_next")
 
-    # The lock order: a group that appends to partitions 0 and 2 has locked the transaction first.
+    # Lock order: an append batch for partitions 0 and 2 locks the transaction first.
     epoch = start(first, "b")
     first.run(add("b", epoch, 1, 2))
     first.run("BEGIN")
@@ -106,18 +106,18 @@ with Session() as first, Session() as second, Session() as third, Session() as o
     first.run(append("t", "plain"))
     second.send(end("b", epoch))
     ok(wait_until_blocked(observer, second), "the_end_waits_before_it_locks_any_partition")
-    equal(first.run(add("b", epoch, 2, 2)).split("|")[0], "appended", "so_the_group_goes_on")
+    equal(first.run(add("b", epoch, 2, 2)).split("|")[0], "appended", "so_the_group_continues")
     first.run("COMMIT")
     equal(second.answer(), "committed", "and_then_the_end")
 
-    # Changes that share a database transaction: all locks before the first change, in the one order.
+    # A commit batch takes all locks, in the standard order, before its first change.
     epochs = {name: start(first, name) for name in "de"}
     first.run(add("d", epochs["d"], 1, 2))
     first.run(add("e", epochs["e"], 1, 0))
     first.run("BEGIN")
     equal(first.run("SELECT lock_changes('{e,d}', '{d,e}', '{}')"), "", "two_ends_are_to_share_a_transaction")
     second.send("SELECT pg_advisory_xact_lock_shared(transaction_lock_key('e'))")
-    ok(wait_until_blocked(observer, second), "nobody_appends_to_one_that_is_to_end")
+    ok(wait_until_blocked(observer, second), "an_append_waits_for_an_ending_transaction")
     third.send(append("t", "plain"))
     ok(wait_until_blocked(observer, third), "nor_to_a_partition_of_it_in_between")
     equal(first.run(end("d", epochs["d"])), "committed", "one_ends")
@@ -128,10 +128,14 @@ with Session() as first, Session() as second, Session() as third, Session() as o
     first.run("BEGIN")
     first.run("SELECT lock_changes('{d,e}', '{}', '{}')")
     second.run("SET lock_timeout = '20s'")
-    equal(second.run(append("t", "plain")).split("|")[0], "appended", "what_ends_nothing_locks_no_partition")
+    equal(
+        second.run(append("t", "plain")).split("|")[0],
+        "appended",
+        "a_change_that_ends_no_transaction_locks_no_partition",
+    )
     first.run("COMMIT")
 
-    # The same request in two partitions at once: one of them.
+    # The same request in two partitions at once: only one is appended.
     epoch = start(first, "c")
     first.run("BEGIN")
     equal(first.run(add("c", epoch, 1, 0, -1)).split("|")[0], "appended", "a_request_is_served")
@@ -139,9 +143,9 @@ with Session() as first, Session() as second, Session() as third, Session() as o
     ok(wait_until_blocked(observer, second), "the_same_one_elsewhere_waits")
     first.run("COMMIT")
     ok("concurrently appended" in second.answer(), "and_has_to_try_again")
-    equal(second.run(add("c", epoch, 1, 1, -1)).split("|")[0], "duplicate", "to_find_what_was_done")
+    equal(second.run(add("c", epoch, 1, 1, -1)).split("|")[0], "duplicate", "and_then_sees_the_outcome")
 
-    # A commit of offsets under a rebalance.
+    # An offset commit during a rebalance.
     psql("SELECT FROM pgcursus_internal.join_group('g', 'm', 't', 30000)")
     member = psql("SELECT member_id FROM pgcursus_internal.group_members")
     second.run(
@@ -161,7 +165,7 @@ with Session() as first, Session() as second, Session() as third, Session() as o
     second.answer()
     equal(psql("SELECT max(next_offset) >= 5 FROM pgcursus_internal.offset_commits"), "t", "the_offset_is_committed")
 
-    # Two transactions are overdue, and somebody holds a partition of the first.
+    # Two transactions have timed out, and another connection has locked a partition of the first.
     for partition, name in enumerate(("held", "free")):
         third.run(add(name, start(third, name), 1, partition))
         psql(
@@ -180,7 +184,7 @@ with Session() as first, Session() as second, Session() as third, Session() as o
         ["0|t", "1|t", "0|f"],
         "an_overdue_transaction_that_is_held_is_passed_by",
     )
-    equal(psql(states), "open aborted", "and_does_not_hold_up_another")
+    equal(psql(states), "open aborted", "and_does_not_block_another")
     first.run("COMMIT")
     equal(second.run(overdue), "1|t", "the_next_pass_ends_it")
     equal(psql(states), "aborted aborted", "as_soon_as_it_can")

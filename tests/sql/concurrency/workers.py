@@ -16,7 +16,7 @@ psql(
 )
 psql("CREATE TABLE results (place serial, partition int, record bigint)")
 
-# A transaction each time, for as long as the session lives; the pause stands for work.
+# One transaction per iteration until the connection is killed. The sleep simulates work.
 STEPS = (
     "WITH work AS MATERIALIZED (SELECT * FROM pgcursus.consume('g', 't', 7))"
     ' INSERT INTO results (partition, record) SELECT partition, "offset" FROM work, pg_sleep(0.003) \\watch 0.001\n'
@@ -45,7 +45,7 @@ with Session() as observer:
     while done < PARTITIONS * RECORDS and time.monotonic() < deadline:
         time.sleep(0.005)
         done = int(observer.run("SELECT count(*) FROM results"))
-        if done < last + 50:  # some work between one death and the next
+        if done < last + 50:  # allow some progress between kills
             continue
         last = done
         killed += 1
@@ -77,21 +77,21 @@ with Session() as observer:
     )
     equal(observer.run("SELECT sum(lag) FROM pgcursus.group_lag"), "0", "nothing_is_left")
 
-# Step by step: who has what.
+# Partition ownership, step by step.
 TAKE = "SELECT string_agg(partition || ':' || \"offset\", ' ') FROM pgcursus.consume('h', 't', 2)"
 with Session() as first, Session() as second, Session() as third, Session() as observer:
     first.run("BEGIN")
     equal(first.run(TAKE), "0:0 0:1", "a_new_group_begins_with_the_earliest")
-    equal(second.run(TAKE), "", "who_registers_it_has_it_alone")
+    equal(second.run(TAKE), "", "registering_a_group_locks_it_exclusively")
     first.run("COMMIT; BEGIN")
     equal(first.run(TAKE), "1:0 1:1", "the_partition_that_waits_longest_comes_first")
     equal(first.run(TAKE), "1:2 1:3", "a_transaction_stays_where_it_is")
     second.run("BEGIN")
     equal(second.run(TAKE), "2:0 2:1", "another_worker_gets_another_partition")
     first.run("ROLLBACK")
-    equal(third.run(TAKE), "1:0 1:1", "what_was_rolled_back_goes_to_the_next")
+    equal(third.run(TAKE), "1:0 1:1", "rolled_back_records_go_to_the_next_worker")
     second.run("SAVEPOINT s")
-    equal(second.run(TAKE), "2:2 2:3", "further_calls_go_on")
+    equal(second.run(TAKE), "2:2 2:3", "further_calls_continue")
     second.run("ROLLBACK TO s")
     equal(second.run(TAKE), "2:2 2:3", "also_after_a_savepoint")
 
@@ -101,7 +101,7 @@ with Session() as first, Session() as second, Session() as third, Session() as o
     equal(first.run(TAKE), "", "workers_do_not_wait_for_it")
     second.run("COMMIT")
     equal(third.answer(), "4", "and_then_it_has_all_partitions")
-    ok("has active members" in first.run(TAKE), "workers_are_refused_while_there_are_members")
+    ok("has active members" in first.run(TAKE), "workers_are_rejected_while_there_are_members")
     first.run("BEGIN ISOLATION LEVEL REPEATABLE READ")
-    ok("READ COMMITTED" in first.run(TAKE), "an_old_snapshot_is_refused")
+    ok("READ COMMITTED" in first.run(TAKE), "an_old_snapshot_is_rejected")
 finish()

@@ -1,10 +1,10 @@
--- Groups whose members choose what they read and divide the partitions themselves.
+-- Groups whose members choose their subscriptions and assign the partitions themselves.
 BEGIN;
 \ir ../helpers.sql
 SELECT no_plan();
 SELECT pg_temp.create_topic(t, n) FROM (VALUES ('t', 2), ('u', 1)) AS v (t, n) \g /dev/null
 
--- As a protocol would fill them.
+-- Creates a group with members, as a protocol handler would.
 CREATE FUNCTION pg_temp.make(_group text, _members text[], _topics text[] DEFAULT '{t,u}') RETURNS void LANGUAGE plpgsql AS $$
 BEGIN
   PERFORM add_group_topics(_group, _topics);
@@ -28,13 +28,13 @@ SELECT pg_temp.make('g', '{a,b}') \g /dev/null
 SELECT is((SELECT array_agg((d.generation, d.member_format, d.protocol_type, d.protocol, d.phase, d.leader_id,
                              d.member_id, d.client_id, d.metadata, d.assignment)::text) FROM describe_members('g') d),
           ARRAY['(3,f,consumer,range,stable,a,a,"client a","\\x72","\\x61")',
-                '(3,f,consumer,range,stable,a,b,"client b","\\x72","\\x62")'], 'members_are_shown_with_what_they_told');
+                '(3,f,consumer,range,stable,a,b,"client b","\\x72","\\x62")'], 'members_are_listed_with_their_client_details');
 SELECT is((SELECT (d.selector, d.topics, d.phase, d.member_id)::text FROM describe_members('g') d LIMIT 1),
-          '(members,"{t,u}",stable,a)', 'and_what_they_read');
+          '(members,"{t,u}",stable,a)', 'and_their_subscriptions');
 SELECT is((SELECT string_agg(concat_ws('/', l.topic, l.partition, l.member), ' ' ORDER BY l.topic, l.partition)
-             FROM group_lag l WHERE l."group" = 'g'), 't/0 t/1 u/0', 'their_lag_is_seen_but_not_who_reads');
+             FROM group_lag l WHERE l."group" = 'g'), 't/0 t/1 u/0', 'lag_is_shown_without_partition_owners');
 
--- Whoever leaves makes the others join again.
+-- A member that leaves triggers a rebalance.
 SELECT leave_group('g', 'b', 't', NULL) \g /dev/null
 SELECT is(pg_temp.state('g'), 'members 3 joining left 60', 'a_leave_begins_a_rebalance');
 UPDATE group_definitions SET phase_deadline = now() + interval '30 s' WHERE name = 'g';
@@ -44,7 +44,7 @@ SELECT leave_group('g', 'a', 't', NULL) \g /dev/null
 SELECT is(pg_temp.state('g'), 'members 3 empty left ', 'without_members_it_is_over');
 SELECT isnt((SELECT g.emptied_at FROM group_definitions g WHERE g.name = 'g'), NULL, 'and_the_time_is_noted');
 
--- Silence: each member has its own timeout.
+-- Each member has its own session timeout.
 SELECT pg_temp.make('quiet', '{a,b}') \g /dev/null
 UPDATE group_members SET session_timeout_ms = 3600000 WHERE member_id = 'b';
 UPDATE group_members SET last_heartbeat = now() - interval '1 minute';
@@ -52,32 +52,32 @@ SELECT is((SELECT e.done FROM expire_group_members(30000) e), 1::bigint, 'silent
 SELECT is((SELECT string_agg(d.member_id || ' ' || d.phase, ',') FROM describe_members('quiet') d), 'b joining',
           'by_their_own_timeouts');
 
--- Topics come, grow and go; the group stays.
+-- The group survives the creation, growth and deletion of topics.
 SELECT pg_temp.make('h', '{a}') \g /dev/null
 SELECT pg_temp.create_topic('t', 5) \g /dev/null
 SELECT is((SELECT (g.partitions, g.generation)::text FROM groups g WHERE g."group" = 'h'), '(6,3)',
           'new_partitions_are_the_members_business');
 SELECT is(delete_topic('t', false), true, 'members_that_choose_do_not_keep_a_topic');
 SELECT is((SELECT (g.topics, g.partitions, g.members)::text FROM groups g WHERE g."group" = 'h'), '({u},1,1)',
-          'the_group_goes_on_without_it');
+          'the_group_continues_without_it');
 SELECT pg_temp.create_topic('t', 2) \g /dev/null
 
--- One protocol after another.
+-- Switching protocols.
 SELECT is(pg_temp.refusal($$SELECT pg_temp.join_group('h', 'x', 'u')$$) ->> 'code', 'no_member_id',
-          'nobody_else_joins_while_it_has_members');
+          'another_protocol_cannot_join_while_it_has_members');
 SELECT is(pg_temp.refusal($$SELECT register_group('h', 'topic', 'u')$$) ->> 'code', 'no_member_id', 'nor_registers_it');
 SELECT leave_group('h', 'a', 'u', NULL) \g /dev/null
 SELECT (SELECT group_id FROM groups WHERE "group" = 'h') AS id \gset
 INSERT INTO offset_commits (group_id, log_id, partition, next_offset)
 SELECT :id, t.log_id, 0, 0 FROM topic_definition('u') t;
-SELECT is(pg_temp.join_group('h', 'x', 'u'), '4 x: u:P0', 'an_empty_group_is_taken_over_and_its_generation_goes_on');
+SELECT is(pg_temp.join_group('h', 'x', 'u'), '4 x: u:P0', 'an_empty_group_is_taken_over_and_its_generation_continues');
 SELECT is(ARRAY[(SELECT group_id FROM groups WHERE "group" = 'h'), pg_temp.committed('h', 'u')], ARRAY[:id, 0]::bigint[],
           'its_offsets_stay');
 SELECT is((SELECT (g.selector, g.protocol, g.leader_id, g.phase)::text FROM group_definitions g WHERE g.name = 'h'),
           '(topic,,,)', 'nothing_of_the_other_protocol_does');
 SELECT is(register_group('g', 'pattern', 'u*'), 'u', 'registering_takes_over_too');
 
--- Removed, by hand or when nobody has used it for long.
+-- Deleting a group, explicitly or by expiry.
 SELECT is(pg_temp.refusal($$SELECT remove_group('h')$$), '{"code": "group_in_use", "group": "h"}',
           'a_group_with_members_is_not_removed');
 SELECT is(pg_temp.refusal($$SELECT remove_group('nope')$$) ->> 'code', 'group_not_found', 'nor_is_an_unknown_one');

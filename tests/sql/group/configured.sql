@@ -1,4 +1,4 @@
--- register_configured_group: what a node registers from its configuration.
+-- register_configured_group(): groups that a broker registers from its configuration.
 BEGIN;
 \ir ../helpers.sql
 SELECT no_plan();
@@ -13,11 +13,11 @@ SELECT lives_ok($$SELECT register_configured_group('one', '{a}', '{0}')$$, 'a_gr
 SELECT is(pg_temp.registered('one'), 'topic a 1', 'one_topic_makes_a_group_of_one_topic');
 SELECT lives_ok($$SELECT register_configured_group('two', '{b,a}', '{2,0}')$$, 'the_number_of_partitions_may_be_named');
 SELECT is(pg_temp.registered('two'), 'topics b,a 1', 'several_make_a_subscription');
-SELECT lives_ok($$SELECT register_configured_group('two', '{b,a}', '{2,4}')$$, 'a_node_that_starts_again_is_content');
+SELECT lives_ok($$SELECT register_configured_group('two', '{b,a}', '{2,4}')$$, 'a_restarted_broker_can_register_again');
 SELECT is(pg_temp.registered('two'), 'topics b,a 1', 'and_changes_nothing');
 
 SELECT is(pg_temp.refusal($$SELECT register_configured_group('x', '{a,b}', '{4,3}')$$),
-          '{"code": "group_differs", "reason": "topic b has 2 partitions, not 3"}', 'another_number_is_refused');
+          '{"code": "group_differs", "reason": "topic b has 2 partitions, not 3"}', 'another_number_is_rejected');
 SELECT is(pg_temp.registered('x'), NULL, 'then_nothing_is_registered');
 SELECT is(pg_temp.refusal($$SELECT register_configured_group('x', '{a,nope}', '{0,0}')$$),
           '{"code": "topic_not_found", "topic": "nope"}', 'a_missing_topic_is_named');

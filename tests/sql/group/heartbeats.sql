@@ -1,4 +1,4 @@
--- record_heartbeats: what is written down, and what a node learns.
+-- record_heartbeats(): stored times and the result returned to the broker.
 BEGIN;
 \ir ../helpers.sql
 SELECT no_plan();
@@ -10,13 +10,13 @@ SELECT pg_temp.member('g', 'a') AS a, pg_temp.member('g', 'b') AS b \gset
 
 SELECT is((SELECT array_agg(format('%s %s', b.current_generation, b.is_written))
              FROM record_heartbeats(ARRAY[:g, :g, 999]::bigint[], ARRAY['nobody', :'a', :'a']) b),
-          '{" f","2 t"," f"}', 'answers_come_in_order_with_the_current_generation');
+          '{" f","2 t"," f"}', 'results_are_in_order_and_have_the_current_generation');
 SELECT is((SELECT string_agg(m.member_id, ' ') FROM group_members m
             WHERE last_heartbeat_time(m) > clock_timestamp() - interval '1 min'), :'a',
-          'those_who_beat_are_renewed_and_nobody_else');
-SELECT is((SELECT count(*) FROM record_heartbeats('{}', '{}')), 0::bigint, 'no_heartbeats_no_answers');
+          'only_members_that_sent_a_heartbeat_are_renewed');
+SELECT is((SELECT count(*) FROM record_heartbeats('{}', '{}')), 0::bigint, 'no_heartbeats_give_no_results');
 SELECT is((SELECT e.done FROM expire_group_members(30000) e), 1::bigint, 'the_silent_one_expires');
-SELECT is((SELECT string_agg(m.member_id, ' ') FROM group_members m), :'a', 'and_who_has_beaten_stays');
+SELECT is((SELECT string_agg(m.member_id, ' ') FROM group_members m), :'a', 'a_member_that_sent_a_heartbeat_stays');
 UPDATE member_heartbeats SET heartbeat_at = now() - interval '10 min';
 SELECT is((SELECT e.done FROM expire_group_members(3600000) e), 0::bigint, 'a_heartbeat_counts_for_as_long_as_the_timeout_is');
 SELECT record_heartbeats(ARRAY[:g, :g], ARRAY[:'a', :'a']) \g /dev/null

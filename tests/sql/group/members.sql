@@ -32,18 +32,18 @@ SELECT is(pg_temp.refusal(format('SELECT * FROM sync_group(%L, %L, %L, %L)', r.n
      'another_topic_is_refused')) AS r (name, member, topic, generation, refusal, code);
 SELECT is(pg_temp.refusal(format('SELECT * FROM sync_group(%L, %L, %L, 1)', 'g', pg_temp.member('g', 'c'), 't')),
           jsonb_build_object('code', 'wrong_generation', 'current', 2, 'requested', 1, 'group', 'g', 'member',
-                             pg_temp.member('g', 'c')), 'an_old_generation_is_told_the_current_one');
+                             pg_temp.member('g', 'c')), 'an_old_generation_gets_the_current_one_in_the_error');
 SELECT is(pg_temp.refusal($$SELECT * FROM join_group('x', 'm', 'nope', NULL)$$),
           '{"code": "topic_not_found", "topic": "nope"}', 'joining_needs_an_existing_topic');
 SELECT is(pg_temp.refusal($$SELECT * FROM join_group('x', 'm', NULL, NULL)$$),
           '{"code": "topic_needed"}', 'joining_an_unknown_group_needs_a_topic');
-SELECT is((SELECT count(*) FROM list_groups()), 1::bigint, 'a_refused_join_registers_nothing');
+SELECT is((SELECT count(*) FROM list_groups()), 1::bigint, 'a_rejected_join_registers_nothing');
 
 SELECT leave_group('g', pg_temp.member('g', 'a'), 't', 2) \g /dev/null
-SELECT is(pg_temp.assignments('g'), 'c: t:P0 t:P1 t:P2 t:P3 t:P4', 'those_who_stay_get_what_was_left');
+SELECT is(pg_temp.assignments('g'), 'c: t:P0 t:P1 t:P2 t:P3 t:P4', 'the_remaining_members_get_the_released_partitions');
 SELECT is(pg_temp.generation('g'), 3::bigint, 'leaving_is_a_step');
 SELECT is(pg_temp.refusal($$SELECT leave_group('g', 'a-0000', 't', NULL)$$) ->> 'code', 'member_not_found',
-          'nobody_leaves_twice');
+          'a_member_cannot_leave_twice');
 SELECT is(pg_temp.refusal(format('SELECT leave_group(%L, %L, %L, 2)', 'g', pg_temp.member('g', 'c'), 't'))
           ->> 'code', 'wrong_generation', 'leaving_is_fenced_when_a_generation_is_given');
 SELECT leave_group('g', pg_temp.member('g', 'c'), 't', NULL) \g /dev/null
@@ -59,11 +59,11 @@ SELECT is((SELECT pg_temp.assigned(array_agg(s))
              FROM sync_group('s', pg_temp.member('s', 'm2'), 'b', 3) s), '3 m2: b:P0',
           'a_topic_given_shows_that_topic_only');
 SELECT is(pg_temp.refusal($$SELECT * FROM join_group('s', 'm', 't', NULL)$$),
-          '{"code": "topic_not_assigned_to_group", "actual": "t"}', 'a_subscription_refuses_other_topics');
+          '{"code": "topic_not_assigned_to_group", "actual": "t"}', 'a_subscription_rejects_other_topics');
 SELECT pg_temp.join_group('w', m, 'two') FROM unnest('{b,c,z}'::text[]) m \g /dev/null
 SELECT is(pg_temp.assignments('w'), 'b: two:P0; c: two:P1; z:', 'members_beyond_the_partitions_get_nothing');
 
--- Every size of group: disjoint, complete, and as the formula has it.
+-- For every group size, assignments are disjoint, complete and match the formula.
 CREATE FUNCTION pg_temp.check_shares(_members int) RETURNS boolean LANGUAGE plpgsql AS $$
 DECLARE
   _name text := 'n' || _members;
@@ -80,12 +80,12 @@ BEGIN
 END $$;
 SELECT ok(pg_temp.check_shares(n), 'the_formula_holds_for_members: ' || n) FROM generate_series(1, 7) n;
 
--- Expiry: once a sweep, whatever the number; on touch as well.
+-- Expiry: one rebalance per sweep, however many members expire. Accessing the group also expires members.
 UPDATE group_members SET last_heartbeat = clock_timestamp() - interval '33 s' WHERE member_id LIKE 'm2-%'
    OR member_id LIKE 'm3-%' OR member_id LIKE 'z-%';
-SELECT is(expire_group_members(40000)::text, '(0,f)', 'nobody_is_removed_before_the_time');
+SELECT is(expire_group_members(40000)::text, '(0,f)', 'no_member_expires_before_its_timeout');
 SELECT set_config('pgcursus.contact_since', (clock_timestamp() - interval '20 s')::text, true) \g /dev/null
-SELECT is(expire_group_members(30000)::text, '(0,f)', 'nobody_is_removed_soon_after_an_outage');
+SELECT is(expire_group_members(30000)::text, '(0,f)', 'no_member_expires_soon_after_an_outage');
 SELECT set_config('pgcursus.contact_since', (clock_timestamp() - interval '31 s')::text, true) \g /dev/null
 SELECT is(expire_group_members(30000)::text, '(2,f)', 'a_sweep_counts_the_groups_that_lost_members');
 SELECT is(pg_temp.generation('s'), 4::bigint, 'a_sweep_is_one_step');
@@ -96,7 +96,7 @@ SELECT is(pg_temp.join_group('s', 'm9', 'a', 30000), '6 m9: a:P0 a:P1 a:P2',
           'joining_removes_the_overdue_first_a_step_each');
 SELECT is(pg_temp.assignments('w'), 'b: two:P0; c: two:P1', 'idle_members_expire_too');
 
--- Partitions that are added.
+-- Adding partitions.
 SELECT pg_temp.create_topic(t, n) FROM (VALUES ('b', 4), ('two', 3)) AS v (t, n) \g /dev/null
 SELECT is(pg_temp.assignments('s'), 'm9: a:P0 a:P1 a:P2 b:P0 b:P1 b:P2 b:P3', 'new_partitions_are_shared_out');
 SELECT is(pg_temp.generation('s'), 7::bigint, 'growth_is_a_step');
@@ -106,9 +106,9 @@ SELECT pg_temp.create_topic(t, n) FROM (VALUES ('t', 6)) AS v (t, n) \g /dev/nul
 SELECT is((SELECT (g.generation, g.partitions)::text FROM groups g WHERE g."group" = 'g'), '(4,6)',
           'without_members_only_the_expansion_grows');
 SELECT is(pg_temp.join_group('g', 'late', 't'), '5 late: t:P0 t:P1 t:P2 t:P3 t:P4 t:P5',
-          'whoever_joins_then_gets_them_all');
+          'the_next_member_to_join_gets_all_partitions');
 
--- Who is gone does not come back under its id: a base name has 10000 of them, and they are used in turn.
+-- A departed member's id is not reused immediately: each base name cycles through 10000 ids.
 CREATE FUNCTION pg_temp.come_and_go(_times int) RETURNS SETOF text LANGUAGE plpgsql AS $$
 DECLARE
   _member text;
@@ -133,6 +133,6 @@ INSERT INTO group_members (group_id, member_id)
 SELECT g.group_id, 'full-' || lpad(i::text, 4, '0') FROM group_definitions g, generate_series(0, 9999) i
  WHERE g.name = 'g';
 SELECT is(pg_temp.refusal($$SELECT * FROM join_group('g', 'full', 't', NULL)$$) ->> 'code', 'no_member_id',
-          'no_free_id_is_a_refusal');
+          'running_out_of_ids_is_an_error');
 SELECT * FROM finish();
 ROLLBACK;

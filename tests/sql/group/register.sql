@@ -1,4 +1,4 @@
--- register_group: what is registered, and what is refused.
+-- register_group(): registrations and errors.
 BEGIN;
 \ir ../helpers.sql
 SELECT no_plan();
@@ -20,15 +20,15 @@ SELECT is(register_group('under', 'pattern', '*_*'), 'order_s', 'an_underscore_m
 SELECT is(register_group('all', 'pattern', '*'), 'audit,order_s,orders', 'a_star_matches_every_topic');
 
 SELECT is(pg_temp.refusal($$SELECT register_group('x', 'topic', 'nope')$$),
-          '{"code": "topic_not_found", "topic": "nope"}', 'an_unknown_topic_is_refused');
+          '{"code": "topic_not_found", "topic": "nope"}', 'an_unknown_topic_is_rejected');
 SELECT is(pg_temp.refusal($$SELECT register_group('x', 'topics', 'orders,nope,none')$$),
           '{"code": "topic_not_found", "topic": "nope"}', 'the_first_unknown_topic_is_named');
 SELECT is(pg_temp.refusal($$SELECT register_group('x', 'topics', 'orders,')$$),
           '{"code": "topic_not_found", "topic": ""}', 'an_empty_element_is_an_unknown_topic');
 SELECT is(pg_temp.refusal($$SELECT register_group('x', 'topics', 'orders,audit,orders')$$) ->> 'code',
-          'group_differs', 'a_topic_twice_is_refused');
+          'group_differs', 'a_topic_twice_is_rejected');
 SELECT is(pg_temp.refusal($$SELECT register_group('x', 'pattern', 'z*')$$) ->> 'code',
-          'invalid_subscription', 'a_pattern_that_matches_nothing_is_refused');
+          'invalid_subscription', 'a_pattern_that_matches_nothing_is_rejected');
 SELECT is(pg_temp.refusal($$SELECT register_group('x', 'pattern', '%')$$) ->> 'code',
           'invalid_subscription', 'a_percent_sign_matches_itself_only');
 SELECT is(pg_temp.refusal(format('SELECT register_group(%L, %L, %L)', n.name, n.selector, n.text)) ->> 'code',
@@ -39,14 +39,14 @@ SELECT is(pg_temp.refusal(format('SELECT register_group(%L, %L, %L)', n.name, n.
 SELECT is((SELECT string_agg(l.name, ' ') FROM list_groups() l), 'all both glob one under',
           'groups_are_listed_in_order');
 
--- A topic that comes later is not added to a pattern, whose group is then another.
+-- A topic created later is not added to a pattern subscription; the pattern then resolves to a different registration.
 SELECT pg_temp.create_topic(t, n) FROM (VALUES ('orderly', 1)) AS v (t, n) \g /dev/null
 SELECT is((SELECT g.topics FROM groups g WHERE g."group" = 'glob'), '{order_s,orders}',
           'a_pattern_is_fixed_at_registration');
 SELECT is(pg_temp.refusal($$SELECT register_group('glob', 'pattern', 'o?der*')$$) ->> 'code',
           'group_differs', 'a_pattern_that_now_means_more_is_another_subscription');
 
--- A topic's end is that of its groups.
+-- Deleting a topic deletes its groups.
 SELECT is(group_in_use('audit'), NULL, 'a_group_without_members_is_not_in_use');
 SELECT is(pg_temp.join_group('both', 'm'), '1 m: audit:P0 audit:P1 orders:P0 orders:P1 orders:P2 orders:P3',
           'a_subscription_needs_no_topic_to_join');

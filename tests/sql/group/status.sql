@@ -12,7 +12,7 @@ SELECT is(pg_temp.assignments('g'), 'a: t:P0; b: t:P1; c: t:P2; d: u:P0; e:', 'm
 SELECT ok((SELECT bool_and(s.last_heartbeat <= clock_timestamp() AND s.last_rebalance <= clock_timestamp())
              FROM describe_group('g') s), 'times_are_known');
 SELECT is(pg_temp.refusal($$SELECT * FROM describe_group('nope')$$),
-          '{"code": "group_not_found", "group": "nope"}', 'an_unknown_group_is_refused');
+          '{"code": "group_not_found", "group": "nope"}', 'an_unknown_group_is_rejected');
 
 SELECT pg_temp.append('t', '{1,2,3,4,5}', p) FROM unnest('{0,1,2}'::int[]) p \g /dev/null
 SELECT is(pg_temp.commit_offsets('g', 't', pg_temp.member('g', 'b'), 5, '{1}', '{3}'), 'committed', 'b_commits');
@@ -23,6 +23,6 @@ SELECT is((SELECT array_agg(format('%s:%s %s %s %s', l.topic, l.partition, left(
                                    coalesce(l.committed::text, 'none'), l.lag) ORDER BY l.topic, l.partition)
              FROM group_lag l WHERE l."group" = 'g'),
           '{"t:0 a none 5","t:1 b 3 2","t:2 c 2 0","u:0 d none 0"}',
-          'lag_counts_what_is_retained_and_unknown_is_not_0');
+          'lag_counts_retained_records_and_unknown_is_not_0');
 SELECT * FROM finish();
 ROLLBACK;

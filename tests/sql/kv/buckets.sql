@@ -1,4 +1,4 @@
--- Key-value buckets: revisions, histories, what SQL users see, and what housekeeping leaves.
+-- Key-value buckets: revisions, history, the SQL API and housekeeping.
 BEGIN;
 \ir ../helpers.sql
 SELECT no_plan();
@@ -15,7 +15,7 @@ LANGUAGE sql AS $$
   SELECT string_agg(concat(h.revision, ':', h.operation, ' ' || text_of(h.value)), ', ' ORDER BY h.revision)
     FROM kv_history(_bucket, _key) h
 $$;
--- All that is stored, as 'revision operation key'.
+-- All stored entries, as 'revision operation key'.
 CREATE FUNCTION pg_temp.stored(_bucket text) RETURNS text
 LANGUAGE sql AS $$
   SELECT string_agg(concat_ws(' ', e.revision, e.operation, text_of(e.key)), ', ' ORDER BY e.revision)
@@ -34,14 +34,14 @@ SELECT is(pg_temp.refusal('SELECT create_bucket($$c$$, 0)') ->> 'code', 'bucket_
 SELECT is(pg_temp.change('c', '{k}', '{v}'), '1', 'a_bucket_must_be_there');
 SELECT is(pg_temp.change('b', '{k,l,k,m}', '{1,2,3,toolong}'), '0 1', 'changes_get_revisions_in_order');
 SELECT is(pg_temp.history('b', 'k'), '1:put 1, 3:put 3', 'a_key_may_change_twice_in_a_call');
-SELECT is(kv_put('b', 'k', '5'), 4::bigint, 'what_is_too_long_takes_no_revision');
+SELECT is(kv_put('b', 'k', '5'), 4::bigint, 'an_oversized_value_uses_no_revision');
 SELECT is(pg_temp.history('b', 'k'), '3:put 3, 4:put 5', 'a_history_has_its_length');
-SELECT is((SELECT h.pid FROM partition_holders h WHERE h.topic = '_kv_b'), pg_backend_pid(), 'who_has_put_holds_the_bucket');
+SELECT is((SELECT h.pid FROM partition_holders h WHERE h.topic = '_kv_b'), pg_backend_pid(), 'a_put_locks_the_bucket');
 SELECT is(kv_delete('b', 'k'), 5::bigint, 'a_delete_has_a_revision');
 SELECT is(pg_temp.history('b', 'k'), '4:put 5, 5:delete', 'a_delete_is_history');
 SELECT is(kv_get('b', 'k'), NULL, 'a_deleted_key_has_no_value');
 SELECT is(kv_put('b', 'k', '6', 5), NULL, 'a_deleted_key_has_no_revision_to_expect');
-SELECT is(ARRAY[kv_put('b', 'k', '6', 0), kv_put('b', 'k', 7, 0), kv_put('b', 'k', 7, 6)], '{6,NULL,7}', 'who_expects_changes_only_that');
+SELECT is(ARRAY[kv_put('b', 'k', '6', 0), kv_put('b', 'k', 7, 0), kv_put('b', 'k', 7, 6)], '{6,NULL,7}', 'a_conditional_put_changes_only_the_expected_revision');
 SELECT kv_purge('b', 'k') \g /dev/null
 SELECT is(pg_temp.history('b', 'k'), NULL, 'a_purge_takes_the_history');
 SELECT throws_ok($$SELECT kv_put('b', 'k', 'toolong')$$, '22023', NULL, 'a_value_has_its_limit');
@@ -57,11 +57,11 @@ SELECT is(string_agg(concat_ws(' ', length(k.key), k.revision, k.value_json, k.v
 SELECT is((SELECT string_agg(length(k)::text, ' ') FROM list_keys('view', 20000) k), '1 19996', 'a_list_has_its_length');
 SELECT is((SELECT string_agg(concat_ws(' ', c.revision, c.operation, length(c.key)), ', ') FROM changes_of_bucket(
              (SELECT b.bucket_id FROM kv_buckets b WHERE b.name = 'view'), 2, NULL, 1000) c),
-          '3 0 1, 4 0 1, 5 1 1, 5', 'changes_come_in_order_and_say_how_far_they_reach');
+          '3 0 1, 4 0 1, 5 1 1, 5', 'changes_are_ordered_and_report_their_last_revision');
 SELECT is((SELECT c.revision FROM changes_of_bucket((SELECT b.bucket_id FROM kv_buckets b WHERE b.name = 'view'), 99, NULL, 1000) c),
-          5::bigint, 'who_has_seen_what_is_lost_goes_back');
+          5::bigint, 'a_watcher_ahead_of_the_bucket_is_rewound');
 SELECT is((SELECT string_agg(concat_ws(' ', c.revision, c.operation, c.key, c.value), ', ') FROM kv_changes('view', 2, 2) c),
-          '3 put a \xff, 4 put b \x', 'changes_are_told_in_sql_from_a_revision_on');
+          '3 put a \xff, 4 put b \x', 'sql_returns_changes_from_a_revision');
 SELECT is((SELECT string_agg(concat_ws(' ', c.operation, c.key, c.value), ', ') FROM kv_changes('view', 4) c), 'delete b',
           'a_delete_is_a_change');
 SELECT is((SELECT string_agg(concat_ws(' ', f.has_bucket, f.revision, f.byte_count, text_of(f.value)), ', ')
@@ -69,20 +69,20 @@ SELECT is((SELECT string_agg(concat_ws(' ', f.has_bucket, f.revision, f.byte_cou
           't, f, t 1 8', 'a_long_value_is_found_and_not_shown');
 
 SELECT kv_listen('view') \g /dev/null
-SELECT is((SELECT array_agg(w.done) FROM wake_listeners() w), '{1}', 'who_listens_is_told_once');
+SELECT is((SELECT array_agg(w.done) FROM wake_listeners() w), '{1}', 'a_listener_is_notified_once');
 SELECT is((SELECT array_agg(w.done) FROM wake_listeners() w), '{0}', 'and_not_again');
 SELECT kv_put('view', 'c', '') \g /dev/null
 SELECT is((SELECT array_agg(w.done) FROM wake_listeners() w), '{1}', 'until_something_changes');
 
--- ACLs know a bucket as a topic.
+-- ACLs treat a bucket as a topic.
 CREATE ROLE kv_user IN ROLE pgcursus_reader, pgcursus_writer;
 SELECT add_acl_entries('{topic}', '{_kv_b}', '{literal}', '{User:role:kv_user}', '{*}', '{read}', '{allow}') \g /dev/null
 SELECT add_acl_entries('{topic}', '{_kv_view}', '{literal}', '{User:somebody}', '{*}', '{all}', '{allow}') \g /dev/null
 SET ROLE kv_user;
-SELECT public.is(pgcursus.kv_get('b', 'l'), '2'::bytea, 'who_is_let_in_may_read');
+SELECT public.is(pgcursus.kv_get('b', 'l'), '2'::bytea, 'an_authorized_role_may_read');
 SELECT public.throws_ok($$SELECT pgcursus.kv_put('b', 'l', '')$$, '42501', NULL, 'and_only_that');
 SELECT public.is((SELECT count(*) FROM pgcursus.kv WHERE bucket = 'view'), 0::bigint, 'others_do_not_see_it');
-SELECT public.throws_ok($$SELECT pgcursus.kv_changes('view')$$, '42501', NULL, 'nor_what_changes');
+SELECT public.throws_ok($$SELECT pgcursus.kv_changes('view')$$, '42501', NULL, 'nor_the_changes');
 SELECT public.throws_ok($$SELECT pgcursus.create_bucket('c')$$, '42501', NULL, 'administrators_make_buckets');
 RESET ROLE;
 
@@ -93,10 +93,10 @@ SELECT kv_purge('trim', 'b') \g /dev/null
 SELECT count(*) FROM trim_buckets() \g /dev/null
 SELECT is(pg_temp.stored('trim'), '1 0 a, 2 0 a, 3 0 a, 4 0 b, 5 0 c, 6 0 c, 7 2 b', 'for_a_minute_watches_find_everything');
 SELECT pg_temp.grow_older('trim', '2 minutes') \g /dev/null
-SELECT is((SELECT (t.done, t.more)::text FROM trim_buckets() t), '(2,t)', 'what_is_superseded_goes');
+SELECT is((SELECT (t.done, t.more)::text FROM trim_buckets() t), '(2,t)', 'superseded_entries_are_removed');
 SELECT kv_put('trim', 'c', '2') \g /dev/null
 SELECT pg_temp.grow_older('trim', '2 minutes') \g /dev/null
-SELECT is((SELECT (t.done, t.more)::text FROM trim_buckets() t), '(2,t)', 'so_does_what_was_purged');
+SELECT is((SELECT (t.done, t.more)::text FROM trim_buckets() t), '(2,t)', 'purged_entries_are_removed');
 SELECT is(pg_temp.stored('trim'), '2 0 a, 3 0 a, 6 0 c, 8 0 c', 'the_rest_stays');
 SELECT is((SELECT (t.done, t.more)::text FROM trim_buckets() t), '(0,f)', 'then_there_is_nothing_to_do');
 SELECT delete_bucket('trim') \g /dev/null
@@ -109,7 +109,7 @@ SELECT pg_temp.change('short', '{a,b}', '{1,1}') \g /dev/null
 SELECT pg_temp.grow_older('short', '61 minutes') \g /dev/null
 SELECT kv_put('short', 'b', '2') \g /dev/null
 SELECT is((SELECT string_agg(text_of(k), ' ') FROM list_keys('short', 100) k), 'b', 'an_old_entry_is_missing_at_once');
-SELECT is(kv_get('short', 'a'), NULL, 'also_when_it_is_asked_for');
+SELECT is(kv_get('short', 'a'), NULL, 'also_when_requested');
 SELECT is((SELECT e.done FROM expire_buckets() e), 1::bigint, 'only_the_newest_of_a_key_is_deleted');
 SELECT is(pg_temp.history('short', 'a'), '1:put 1, 4:delete', 'a_delete_follows');
 SELECT is((SELECT (e.done, e.more)::text FROM expire_buckets() e), '(0,f)', 'once');
@@ -119,7 +119,7 @@ SELECT kv_put('short', 'c', '2') \g /dev/null
 SELECT is((SELECT e.done FROM expire_buckets() e), 3::bigint, 'a_deleted_key_is_forgotten_after_the_same_time');
 SELECT is(pg_temp.stored('short'), '2 0 b, 3 0 b, 5 0 c, 6 0 c, 7 1 b', 'with_its_history');
 
--- What an older step has seen is not in the way of a later one.
+-- Progress recorded by an earlier step does not affect a later one.
 SELECT create_bucket('again', 5, ttl => '1 hour') \g /dev/null
 SELECT pg_temp.change('again', array_agg('k' || i), array_agg(text ''), array_agg(o))
   FROM generate_series(1, 501) i, unnest(ARRAY[1, 0, 1]) o \g /dev/null
@@ -129,13 +129,13 @@ DO 'BEGIN FOR i IN 1 .. 10 LOOP PERFORM expire_buckets(); END LOOP; END';
 SELECT is(pg_temp.stored('again'), '1504 0 last, 1505 1 last', 'keys_that_had_a_value_between_are_forgotten_too');
 SELECT is((SELECT (e.done, e.more)::text FROM expire_buckets() e), '(0,f)', 'then_there_is_nothing_to_do_again');
 SELECT is((SELECT count(*) FROM kv_cleaner_states u WHERE u.expires_at <= now()),
-          0::bigint, 'and_nobody_looks_before_there_is');
+          0::bigint, 'and_no_check_is_scheduled_until_then');
 SELECT create_bucket('history', 5), pg_temp.change('history', '{k,k,l}', '{1,"",1}', '{0,1,0}') \g /dev/null
 SELECT pg_temp.grow_older('history', '1 year') \g /dev/null
 SELECT count(*) FROM expire_buckets() \g /dev/null
 SELECT is(pg_temp.history('history', 'k'), '1:put 1, 2:delete', 'without_a_time_to_live_a_history_stays');
 
--- What a century is too short for is for ever, and a value fits a frame.
+-- A TTL of more than a century is unlimited, and the value size is capped at the frame size.
 SELECT create_bucket('eternal', max_value_bytes => 2000000000, ttl => '10000 years'), kv_put('eternal', 'k', 'v') \g /dev/null
 SELECT is(text_of(kv_get('eternal', 'k')), 'v', 'no_time_is_too_long');
 SELECT is((SELECT b.max_value_bytes FROM kv_buckets b WHERE b.name = 'eternal'), 104791600, 'every_protocol_can_carry_a_value');

@@ -1,4 +1,4 @@
--- append: offsets, refusals and their order, what is stored.
+-- append(): offsets, errors and their precedence, stored values.
 BEGIN;
 \ir ../helpers.sql
 SELECT no_plan();
@@ -16,7 +16,7 @@ UPDATE partition_states SET earliest_offset = 100, end_offset = 100
 DELETE FROM record_batches
  WHERE log_id = (SELECT log_id FROM topic_definition('t')) AND partition = 1;
 SELECT is(pg_temp.outcome(pg_temp.append('t', '{z}', 1)), 'appended 100-100',
-          'after_full_retention_offsets_go_on_from_the_recorded_end');
+          'after_full_retention_offsets_continue_from_the_recorded_end');
 
 SELECT is(pg_temp.outcome(pg_temp.append('t', '{x}', _log_id => 999999)), 'stale',
           'a_log_that_is_not_current_is_stale');
@@ -25,16 +25,16 @@ SELECT is(pg_temp.outcome(pg_temp.append('t', '{x}', _revision => 2)), 'stale',
 SELECT is(pg_temp.outcome(pg_temp.append('t', '{x}', _revision => 1)), 'appended 6-6',
           'the_current_revision_is_not_stale');
 SELECT is(pg_temp.outcome(pg_temp.append('t', '{x}', 2)), 'no partition',
-          'a_partition_beyond_the_count_is_refused');
+          'a_partition_beyond_the_count_is_rejected');
 SELECT is(pg_temp.outcome(pg_temp.append('t', '{x}', -1)), 'no partition',
-          'a_negative_partition_is_refused');
+          'a_negative_partition_is_rejected');
 SELECT is(pg_temp.outcome(pg_temp.append('t', '{x}', 65536)), 'no partition',
-          'a_partition_beyond_16_bits_is_refused');
+          'a_partition_beyond_16_bits_is_rejected');
 SELECT is(pg_temp.outcome(pg_temp.append('t', '{x}', 9, _revision => 7)), 'stale',
           'stale_is_checked_before_the_partition');
 
 SELECT is(pg_temp.outcome(pg_temp.append('t', '{x}', _require_isr => true, _min_insync => 2)),
-          '1 of 2 replicas', 'too_few_replicas_are_refused');
+          '1 of 2 replicas', 'too_few_replicas_are_rejected');
 SELECT is(pg_temp.outcome(pg_temp.append('t', '{x}', _min_insync => 2)), 'appended 7-7',
           'replicas_count_for_acks_all_only');
 SELECT is(pg_temp.outcome(pg_temp.append('t', '{x}', _require_isr => true)), 'appended 8-8',

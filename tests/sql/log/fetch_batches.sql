@@ -1,4 +1,4 @@
--- fetch_batches: which batches come, the bounds, and what it does not touch.
+-- fetch_batches(): returned batches, offset bounds and cost.
 BEGIN;
 \ir ../helpers.sql
 SELECT no_plan();
@@ -26,7 +26,7 @@ SELECT is(pg_temp.bases(0, 3), '0 2', 'a_batch_comes_whole');
 SELECT is(pg_temp.bases(0, 1000, 40), '0 2', 'it_stops_before_the_bytes_are_passed');
 SELECT is(pg_temp.bases(0, 1000, 39), '0', 'a_batch_that_would_pass_the_bytes_stays_out');
 SELECT is(pg_temp.bases(5, 1000, 1), '5', 'the_first_batch_always_comes');
-SELECT is(pg_temp.bases(0, 0), NULL, 'zero_records_ask_for_the_bounds_only');
+SELECT is(pg_temp.bases(0, 0), NULL, 'a_limit_of_zero_returns_only_the_bounds');
 
 CREATE FUNCTION pg_temp.bounds(_log_id bigint, _partition int, _from bigint) RETURNS text
 LANGUAGE sql AS $$
@@ -50,7 +50,7 @@ SELECT is(pg_temp.bases(4), '5', 'in_a_gap_the_next_batch_comes');
 SELECT is(pg_temp.bounds(:log, 0, 8), '(t,2,8,8,)', 'the_earliest_offset_is_the_recorded_one');
 SELECT is(pg_temp.bases(2, 1), '2', 'a_gap_before_does_not_count_as_records');
 
--- Transactions bound what is stable and tell each batch's state.
+-- Open transactions limit the last stable offset, and each batch reports its transaction state.
 INSERT INTO transaction_states (transactional_id, producer_id, producer_epoch, state, deadline)
 VALUES ('x', 'p', 1, 'open', 'infinity') RETURNING transaction_id AS xid \gset
 INSERT INTO transaction_partitions VALUES (:xid, :log, 0, 5, NULL, false);

@@ -1,4 +1,4 @@
--- find_offsets(): where partitions begin and end, and which record has a time, or the greatest.
+-- find_offsets(): log start and end offsets, and lookup by timestamp or by maximum timestamp.
 BEGIN;
 \ir ../helpers.sql
 SELECT no_plan();
@@ -19,7 +19,7 @@ SELECT is(pg_temp.found(:t, r.time), r.answer, r.what)
 SELECT is(pg_temp.found(:t, 9223372036854775807, 1), '0-0', 'an_empty_partition_has_none');
 SELECT is(pg_temp.found(:t, 0, 2), '', 'a_partition_that_is_not_there_has_nothing');
 
--- Of a long partition only what may have the greatest time is looked into.
+-- In a long partition, only batches that may contain the maximum timestamp are read.
 CREATE FUNCTION pg_temp.fill(_log_id bigint, _rows int) RETURNS void LANGUAGE plpgsql AS $$
 BEGIN
   FOR _n IN 0 .. _rows - 1 LOOP

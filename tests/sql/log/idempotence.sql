@@ -48,13 +48,13 @@ SELECT is((SELECT (b.record_count, b.first_sequence, b.last_sequence, b.sequence
              FROM record_batches b
             WHERE b.log_id = (SELECT log_id FROM topic_definition('t')) AND b.base_offset = 7
               AND b.partition = 0),
-          '(2,4,5,t,2)', 'the_row_describes_exactly_what_was_appended');
+          '(2,4,5,t,2)', 'the_row_describes_exactly_the_appended_records');
 SELECT is(pg_temp.many('p1', 1, 4, 5), 'duplicate of 8', 'a_repeated_batch_is_a_duplicate');
 SELECT is(pg_temp.many('p1', 1, 2, 3), 'duplicate of 6',
           'the_original_of_the_last_record_is_reported');
 SELECT is(pg_temp.many('p1', 1, 5, 4), 'duplicate of 7',
           'the_last_record_need_not_have_the_last_sequence');
-SELECT is(pg_temp.many('p1', 1, 6, 8), 'gap, expected 7 got 8', 'a_gap_inside_a_batch_is_refused');
+SELECT is(pg_temp.many('p1', 1, 6, 8), 'gap, expected 7 got 8', 'a_gap_inside_a_batch_is_rejected');
 SELECT is(pg_temp.many('p1', 1, 6, 6, 7), 'appended 9-10', 'repeats_inside_a_batch_are_skipped');
 SELECT is(pg_temp.many('p1', 1, 8, 9, 8, 7, 10), 'appended 11-13',
           'duplicates_anywhere_in_a_batch_are_skipped');
@@ -83,22 +83,22 @@ SELECT is((SELECT array_agg((convert_from(r.payload, 'UTF8'), convert_from(r.key
 SELECT is((SELECT (b.event_ids, b.payload_digests)::text FROM record_batches b WHERE b.producer_id = 'p3'),
           (ARRAY['i', NULL], ARRAY[NULL, 'f'])::text, 'skipping_skips_event_ids_and_digests_too');
 
--- What outlives the rows.
+-- Producer state outlives the batches.
 DELETE FROM record_batches WHERE producer_id = 'p1';
-SELECT is(pg_temp.one('p1', 2, 1), 'appended 19-19', 'without_any_trace_a_producer_starts_anew');
+SELECT is(pg_temp.one('p1', 2, 1), 'appended 19-19', 'without_any_trace_a_producer_starts_again');
 DELETE FROM record_batches WHERE producer_id = 'p1';
 INSERT INTO producer_states (log_id, partition, producer_id, producer_epoch, last_sequence, last_offset)
 SELECT log_id, 0, 'p1', 2, 2, 15 FROM topic_definition('t');
 SELECT is(pg_temp.one('p1', 2, 2), 'duplicate of 15', 'the_kept_state_knows_its_last_offset');
 SELECT is(pg_temp.one('p1', 2, 1), 'duplicate of 15',
           'a_duplicate_whose_original_is_gone_gets_the_kept_offset');
-SELECT is(pg_temp.one('p1', 2, 4), 'gap, expected 3 got 4', 'the_kept_state_refuses_gaps');
+SELECT is(pg_temp.one('p1', 2, 4), 'gap, expected 3 got 4', 'the_kept_state_rejects_gaps');
 SELECT is(pg_temp.one('p1', 1, 3), 'stale epoch, current 2', 'the_kept_state_fences');
 SELECT is(pg_temp.one('p1', 2, 3), 'appended 19-19', 'the_kept_state_is_continued');
 SELECT is(pg_temp.one('p1', 2, 4), 'appended 20-20', 'newer_rows_win_over_the_kept_state');
 SELECT is(pg_temp.one('p1', 2, 2), 'duplicate of 15', 'and_the_kept_offset_is_still_known');
 
--- Compaction leaves holes, and each original where it was.
+-- Compaction leaves gaps, and the remaining records keep their offsets.
 UPDATE record_batches
    SET offset_deltas = '{0,2}', sequences = '{1,3}', payloads = payloads[1:2], record_count = 2,
        base_offset = 5000, last_offset = 5002, first_sequence = 1, last_sequence = 3,

@@ -1,4 +1,4 @@
--- offset_at_time: which record a time leads to, and what is passed over on the way.
+-- offset_at_time(): the record found for a timestamp, and the batches skipped.
 BEGIN;
 \ir ../helpers.sql
 \ir ../transaction_helpers.sql
@@ -6,13 +6,13 @@ SELECT no_plan();
 SELECT count(*) FROM pg_temp.create_topic('t', 3) \g /dev/null
 SELECT log_id AS log FROM topic_definition('t') \gset
 
--- The offset that a time in milliseconds leads to.
+-- Returns the offset for a timestamp in milliseconds.
 CREATE FUNCTION pg_temp.at(_ms numeric, _partition int DEFAULT 0) RETURNS bigint LANGUAGE sql AS $$
   SELECT offset_at_time((SELECT log_id FROM topic_definition('t')), _partition,
                         timestamptz 'epoch' + _ms * interval '1 millisecond')
 $$;
 
--- Offsets 0-2, 3-4, 5-7, as of a mirrored topic: times do not rise.
+-- Offsets 0-2, 3-4 and 5-7 with unordered timestamps, as in a mirrored topic.
 SELECT pg_temp.append('t', '{a,b,c}', _timestamps => '{1000,5000,2000}') \g /dev/null
 SELECT pg_temp.append('t', '{d,e}', _timestamps => '{3000,4000}') \g /dev/null
 SELECT pg_temp.append('t', '{f,g,h}', _timestamps => '{6000,7000,NULL}') \g /dev/null
@@ -36,17 +36,17 @@ SELECT is(ARRAY[offset_at_timestamp(:log, 1, 0), offset_at_timestamp(:log, 1, 17
                 offset_at_timestamp(:log, 1, 1700000000000000002)], '{1,1,NULL}'::bigint[],
           'an_unusual_timestamp_is_not_replaced_by_the_time_of_appending');
 
--- What is gone, or is no record.
+-- Removed records and control records.
 UPDATE record_batches SET offset_deltas = '{0,2}', payloads = '{a,c}', timestamps = '{1000,2000}', record_count = 2
  WHERE log_id = :log AND partition = 0 AND base_offset = 0;
-SELECT is(ARRAY[pg_temp.at(1500), pg_temp.at(5000)], '{2,5}'::bigint[], 'what_compaction_removed_is_not_found');
+SELECT is(ARRAY[pg_temp.at(1500), pg_temp.at(5000)], '{2,5}'::bigint[], 'compacted_records_are_not_found');
 UPDATE partition_states SET earliest_offset = 3 WHERE log_id = :log AND partition = 0;
-SELECT is(pg_temp.at(0), 3::bigint, 'what_retention_gave_up_is_not_found');
+SELECT is(pg_temp.at(0), 3::bigint, 'expired_records_are_not_found');
 SELECT pg_temp.append('t', '{m}', 2) \g /dev/null
 UPDATE record_batches SET kind = 1 WHERE log_id = :log AND partition = 2;
 SELECT is(pg_temp.at(0, 2), NULL, 'a_marker_is_no_record');
 
--- Whoever writes a row tells its greatest time, and the greatest so far among 65536 offsets.
+-- Each batch stores its maximum timestamp and the running maximum within its range of 65536 offsets.
 SELECT count(*) FROM pg_temp.create_topic('u', 1) \g /dev/null
 SELECT log_id AS log FROM topic_definition('u') \gset
 CREATE FUNCTION pg_temp.times() RETURNS text LANGUAGE sql AS $$
@@ -57,20 +57,20 @@ SELECT pg_temp.append('u', '{a,b}', _timestamps => '{5000,8000}') \g /dev/null
 SELECT pg_temp.append('u', '{c}', _timestamps => '{7000}') \g /dev/null
 UPDATE record_batches SET last_offset = 65535 WHERE log_id = :log AND base_offset = 2;
 SELECT pg_temp.append('u', '{d}', _timestamps => '{6000}') \g /dev/null
-SELECT is(pg_temp.times(), '8000/8000 7000/8000 6000/6000', 'the_greatest_so_far_begins_anew_every_65536_offsets');
+SELECT is(pg_temp.times(), '8000/8000 7000/8000 6000/6000', 'the_running_maximum_restarts_every_65536_offsets');
 SELECT is((SELECT a.last_offset FROM append(:log, NULL, 0, 1, 1, false, false, 1, false, NULL, NULL, NULL, NULL, '{e}',
                                             NULL, '{6500}', NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL,
-                                            _max_timestamp => 6500) a), 65537::bigint, 'a_node_may_tell_the_greatest');
+                                            _max_timestamp => 6500) a), 65537::bigint, 'the_broker_may_supply_the_max_timestamp');
 SELECT is(pg_temp.times(), '8000/8000 7000/8000 6000/6000 6500/6500', 'then_it_is_believed');
 SELECT is(ARRAY[offset_at_time(:log, 0, 'epoch'::timestamptz + interval '6.4 s'),
                 offset_at_time(:log, 0, 'epoch'::timestamptz + interval '8.1 s')], '{1,NULL}'::bigint[],
           'times_are_found_across_that_border');
--- A row of an earlier release in the middle: it may hide any time until the next border.
+-- A batch from an earlier release has no maximum, so any timestamp may occur up to the end of its range.
 UPDATE record_batches SET max_timestamp = NULL, peak_timestamp = NULL, timestamps = '{9000}'
  WHERE log_id = :log AND base_offset = 65537;
 SELECT pg_temp.append('u', '{f}', _timestamps => '{6000}') \g /dev/null
 SELECT is(offset_at_time(:log, 0, 'epoch'::timestamptz + interval '8.1 s'), 65537::bigint,
-          'rows_that_do_not_know_their_time_are_looked_into');
+          'batches_without_a_max_timestamp_are_scanned');
 
 SELECT pg_temp.init('tx') \g /dev/null
 SELECT begin_transaction('tx', pg_temp.producer('tx'), 0, 60000) \g /dev/null
@@ -81,7 +81,7 @@ SELECT is((SELECT string_agg((b.max_timestamp = floor(extract(epoch FROM b.appen
              FROM record_batches b JOIN topic_definition('t') t USING (log_id) WHERE b.partition = 2),
           'true true true', 'records_and_markers_of_transactions_have_the_time_of_their_appending');
 
--- 305 borders and 32 rows between each, of which one is looked at.
+-- 305 ranges of 32 batches each, of which only one is read.
 INSERT INTO newest_batches (log_id, partition, base_offset, last_offset, appended_at, record_count, byte_count, kind,
                             idempotent, payloads, headers, timestamps, max_timestamp, peak_timestamp)
 SELECT -7, 0, n * 2000, n * 2000, now(), 1, 1, 0, false, '{x}', NULL, ARRAY[1000 + n % 3], 1000 + n % 3, 1002
@@ -89,6 +89,6 @@ SELECT -7, 0, n * 2000, n * 2000, now(), 1, 1, 0, false, '{x}', NULL, ARRAY[1000
 INSERT INTO partition_states (log_id, partition) VALUES (-7, 0);
 ANALYZE record_batches;
 SELECT cmp_ok(pg_temp.buffers($$SELECT offset_at_time(-7, 0, 'epoch'::timestamptz + interval '2 s')$$), '<', 7000,
-              'what_cannot_hold_the_time_is_passed_over');
+              'batches_that_cannot_contain_the_timestamp_are_skipped');
 SELECT * FROM finish();
 ROLLBACK;

@@ -1,4 +1,4 @@
--- append() of whole batches: producers that number without end, and may begin anywhere.
+-- append() of whole batches: sequence numbers wrap around and may start at any value.
 BEGIN;
 \ir ../helpers.sql
 SELECT no_plan();
@@ -11,23 +11,23 @@ LANGUAGE sql AS $$
 $$;
 
 SELECT is(pg_temp.whole('a', 0, 11), 'appended 0-4', 'an_unknown_producer_may_begin_anywhere');
-SELECT is(pg_temp.whole('a', 0, 16), 'appended 5-9', 'and_goes_on_from_there');
+SELECT is(pg_temp.whole('a', 0, 16), 'appended 5-9', 'and_continues_from_there');
 SELECT is(pg_temp.whole('a', 0, 11), 'duplicate of 4', 'a_batch_sent_again_is_found_however_old');
 SELECT is(pg_temp.whole('a', 0, 19, 2), 'duplicate of 9', 'also_as_a_part_of_one');
-SELECT is(pg_temp.whole('a', 0, 22), 'gap, expected 21 got 22', 'a_gap_is_refused');
-SELECT is(pg_temp.whole('a', 0, 19), 'gap, expected 21 got 19', 'so_is_what_is_partly_stored');
-SELECT is(pg_temp.whole('a', 0, 6), 'gap, expected 21 got 6', 'and_what_came_before_the_beginning');
+SELECT is(pg_temp.whole('a', 0, 22), 'gap, expected 21 got 22', 'a_gap_is_rejected');
+SELECT is(pg_temp.whole('a', 0, 19), 'gap, expected 21 got 19', 'a_partly_stored_batch_is_rejected');
+SELECT is(pg_temp.whole('a', 0, 6), 'gap, expected 21 got 6', 'a_batch_before_the_first_sequence_is_rejected');
 SELECT is(pg_temp.whole('a', 1, 21), 'wrong first, expected 1 got 21', 'a_new_epoch_begins_at_1');
 SELECT is(pg_temp.whole('a', 1, 1), 'appended 10-14', 'there_it_does');
 SELECT is(pg_temp.whole('a', 0, 21), 'stale epoch, current 1', 'which_fences_the_old_one');
 
 SELECT is(pg_temp.whole('w', 0, 2147483640), 'appended 15-19', 'near_the_last_number');
 SELECT is(pg_temp.whole('w', 0, 2147483645), 'appended 20-24', 'a_batch_may_pass_it');
-SELECT is(pg_temp.whole('w', 0, 2), 'appended 25-29', 'and_the_next_goes_on_behind');
+SELECT is(pg_temp.whole('w', 0, 2), 'appended 25-29', 'and_the_next_batch_follows_it');
 SELECT is(pg_temp.whole('w', 0, 7), 'appended 30-34', 'so_does_the_one_after');
-SELECT is(pg_temp.whole('w', 0, 2147483645), 'duplicate of 24', 'what_was_before_is_still_known');
-SELECT is(pg_temp.whole('w', 0, 2), 'duplicate of 29', 'what_came_behind_too');
-SELECT is(pg_temp.whole('w', 0, 13), 'gap, expected 12 got 13', 'a_gap_behind_is_told_in_clients_numbers');
+SELECT is(pg_temp.whole('w', 0, 2147483645), 'duplicate of 24', 'earlier_batches_are_still_known');
+SELECT is(pg_temp.whole('w', 0, 2), 'duplicate of 29', 'later_batches_are_known_too');
+SELECT is(pg_temp.whole('w', 0, 13), 'gap, expected 12 got 13', 'a_later_gap_is_reported_in_client_sequence_numbers');
 
 DELETE FROM record_batches WHERE producer_id = 'w';
 INSERT INTO producer_states (log_id, partition, producer_id, producer_epoch, last_sequence, last_offset)

@@ -1,4 +1,4 @@
--- Objects: whole or not there, whoever replaces them; and what housekeeping removes.
+-- Objects: atomic replacement, and cleanup by housekeeping.
 BEGIN;
 \ir ../helpers.sql
 SELECT no_plan();
@@ -7,7 +7,7 @@ CREATE FUNCTION pg_temp.found(_name text) RETURNS text
 LANGUAGE sql AS $$
   SELECT concat_ws(' ', o.bytes, o.content_type, text_of(object_get('s', o.name))) FROM objects o WHERE o.store = 's' AND o.name = _name
 $$;
--- What each step of housekeeping has removed.
+-- Returns the amount removed by each housekeeping step.
 CREATE FUNCTION pg_temp.steps() RETURNS text
 LANGUAGE plpgsql AS $$
 DECLARE
@@ -32,34 +32,34 @@ SELECT is(object_put('s', 'empty', ''), 0::bigint, 'it_may_be_empty');
 SELECT is(object_get('s', 'empty'), ''::bytea, 'which_is_not_nothing');
 SELECT is(object_get('s', 'none'), NULL, 'as_one_that_is_not_there');
 
--- In pieces.
+-- Chunked uploads.
 SELECT object_begin('s', 'a') AS upload \gset
 SELECT is(object_append(:upload, convert_to(repeat('x', 200000), 'UTF8')), 200000::bigint, 'a_piece_may_be_long');
 SELECT is(object_append(:upload, 'end'), 200003::bigint, 'and_short');
-SELECT is(pg_temp.found('a'), '3 text/plain one', 'nobody_sees_a_part');
+SELECT is(pg_temp.found('a'), '3 text/plain one', 'a_partial_upload_is_invisible');
 SELECT is(append_to_object(:upload, 200000, 'end'), 200003::bigint, 'the_same_piece_may_come_again');
 SELECT is(object_finish(:upload), 200003::bigint, 'the_last_step_tells_the_length');
-SELECT is(right(pg_temp.found('a'), 4), 'xend', 'then_it_takes_the_place_of_the_old_one');
+SELECT is(right(pg_temp.found('a'), 4), 'xend', 'then_it_replaces_the_old_object');
 SELECT is((SELECT string_agg(concat(p.position, '+', length(p.data)), ' ') FROM object_parts('s', 'a') p), '0+131072 131072+68928 200000+3',
           'it_is_read_in_pieces_too');
 SELECT throws_ok(format('SELECT object_append(%s, %L)', :upload, 'x'), '42704', NULL, 'and_has_no_more_pieces');
 SELECT is(finish_object(:upload, 7), (SELECT o.created_at FROM objects o WHERE o.name = 'a'), 'the_last_step_may_be_repeated');
 
--- What nobody can read goes in steps.
+-- Unreachable chunks are removed in steps.
 SELECT is(pg_temp.steps(), '0 ', 'readers_have_a_minute_to_end');
 SELECT object_delete('s', 'a') \g /dev/null
 SELECT is(pg_temp.refusal($$SELECT object_delete('s', 'a')$$), '{"code": "object_not_found", "object": "a"}', 'a_deleted_object_is_gone');
 SELECT object_begin('s', 'b') AS given_up, object_begin('s', 'b') AS busy \gset
 UPDATE object_versions v SET touched_at = v.touched_at - interval '2 minutes';
 UPDATE object_versions v SET touched_at = v.touched_at - interval '1 hour' WHERE v.object_id = :given_up;
-SELECT is(pg_temp.steps(), '7 0 ', 'what_was_replaced_deleted_or_given_up_is_removed');
+SELECT is(pg_temp.steps(), '7 0 ', 'replaced_deleted_and_abandoned_objects_are_removed');
 SELECT is((SELECT string_agg(v.state, ' ' ORDER BY v.state) FROM object_versions v), 'current written', 'and_nothing_else');
 
 SELECT object_put('s', 'large', convert_to(repeat('x', 8500000), 'UTF8')), object_delete('s', 'large') \g /dev/null
 UPDATE object_versions v SET touched_at = v.touched_at - interval '2 minutes' WHERE v.state = 'replaced';
 SELECT is(pg_temp.steps(), '64 2 0 ', 'a_large_one_in_parts');
 
--- Between two steps of its removal an object has a hole.
+-- A partly removed object has missing chunks.
 SELECT object_begin('s', 'resumed') AS resumed \gset
 SELECT count(object_append(:resumed, 'x')) FROM generate_series(1, 70) \g /dev/null
 UPDATE object_versions v SET touched_at = v.touched_at - interval '61 minutes' WHERE v.object_id = :resumed;
@@ -68,7 +68,7 @@ SELECT throws_ok(format('SELECT object_append(%s, %L)', :resumed, 'x'), '42704',
 SELECT is(ARRAY[pg_temp.refusal(format('SELECT append_to_object(%s, 70, %L)', :resumed, 'x')) ->> 'code',
                 pg_temp.refusal(format('SELECT finish_object(%s, 70)', :resumed)) ->> 'code'],
           '{object_not_found,object_not_found}', 'nor_by_a_broker');
-SELECT is(pg_temp.steps(), '7 0 ', 'its_removal_goes_on');
+SELECT is(pg_temp.steps(), '7 0 ', 'its_removal_continues');
 SELECT object_begin('s', 'read') AS being_read \gset
 SELECT count(object_append(:being_read, 'x')) FROM generate_series(1, 70) \g /dev/null
 SELECT object_finish(:being_read), object_delete('s', 'read') \g /dev/null
@@ -84,8 +84,8 @@ SELECT is(pg_temp.refusal(format('SELECT finish_object(%s, 6)', :gap)) ->> 'code
 CREATE ROLE object_user IN ROLE pgcursus_reader, pgcursus_writer;
 SELECT add_acl_entries('{topic}', '{_obj_s}', '{literal}', '{User:role:object_user}', '{*}', '{read}', '{allow}') \g /dev/null
 SET ROLE object_user;
-SELECT public.is(pgcursus.object_get('s', 'empty'), ''::bytea, 'an_acl_lets_in_who_may_read');
-SELECT public.throws_ok($$SELECT pgcursus.object_put('s', 'a', '')$$, '42501', NULL, 'and_lets_nobody_else_write');
+SELECT public.is(pgcursus.object_get('s', 'empty'), ''::bytea, 'an_acl_admits_its_readers');
+SELECT public.throws_ok($$SELECT pgcursus.object_put('s', 'a', '')$$, '42501', NULL, 'and_rejects_unlisted_writers');
 SELECT public.throws_ok(format('SELECT pgcursus.object_append(%s, %L)', :busy, 'x'), '42501', NULL, 'not_even_a_piece');
 RESET ROLE;
 SELECT * FROM finish();

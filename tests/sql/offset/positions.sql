@@ -1,4 +1,4 @@
--- commit_group_offsets(): the last commit counts; who may, and what becomes of the group.
+-- commit_group_offsets(): the last commit wins; fencing; effects on the group.
 BEGIN;
 \ir ../helpers.sql
 SELECT no_plan();
@@ -6,7 +6,7 @@ SELECT pg_temp.create_topic(t, n) FROM (VALUES ('t', 2), ('u', 1), ('v', 1)) AS 
 SELECT (SELECT log_id FROM topic_definition('t')) AS t, (SELECT log_id FROM topic_definition('u')) AS u,
        (SELECT log_id FROM topic_definition('v')) AS v \gset
 
--- 'committed', with what is unknown, or the refusal.
+-- Returns 'committed' with any unknown partitions, or the error.
 CREATE FUNCTION pg_temp.commit(_group text, _logs bigint[], _partitions int[], _offsets bigint[], _metadata text[] DEFAULT NULL,
   _epochs int[] DEFAULT NULL, _member text DEFAULT NULL, _generation bigint DEFAULT NULL, _force boolean DEFAULT false)
 RETURNS text LANGUAGE sql AS $$
@@ -14,7 +14,7 @@ RETURNS text LANGUAGE sql AS $$
                        ELSE c.refusal || ' ' || c.fields END
     FROM commit_group_offsets(_group, _member, _generation, _force, _logs, _partitions, _offsets, _epochs, _metadata) c
 $$;
--- What a group has: 't/0:5 ...', with epoch and metadata where there are some.
+-- A group's committed offsets as 't/0:5 ...', with leader epoch and metadata if present.
 CREATE FUNCTION pg_temp.positions(_group text, _logs bigint[] DEFAULT NULL, _partitions int[] DEFAULT NULL)
 RETURNS text LANGUAGE sql AS $$
   SELECT string_agg(format('%s/%s:%s', p.topic, p.partition, concat_ws(',', p.next_offset, p.leader_epoch, p.metadata)), ' ')
@@ -28,10 +28,10 @@ SELECT is((SELECT (g.selector, g.topics, g.partitions, g.generation)::text FROM 
           '(members,"{t,u}",3,0)', 'an_unknown_group_comes_into_being');
 SELECT is(pg_temp.commit('g', ARRAY[:t, :t], '{0,1}', '{2,5}', '{NULL,n}'), 'committed', 'an_offset_may_fall');
 SELECT is(pg_temp.positions('g'), 't/0:2 t/1:5,n u/0:7', 'and_metadata_may_change_alone');
-SELECT is((SELECT count(*) FROM offset_commits), 3::bigint, 'what_was_above_is_gone');
+SELECT is((SELECT count(*) FROM offset_commits), 3::bigint, 'the_higher_offset_is_replaced');
 SELECT is(pg_temp.commit('g', ARRAY[:t, :u], '{0,0}', '{-1,8}'), 'committed', 'a_negative_one_takes_back');
 SELECT is(pg_temp.positions('g'), 't/1:5,n u/0:8', 'then_nothing_is_committed_there');
-SELECT is(pg_temp.positions('g', ARRAY[:t, :u], '{0,0}'), 'u/0:8', 'single_partitions_can_be_asked_for');
+SELECT is(pg_temp.positions('g', ARRAY[:t, :u], '{0,0}'), 'u/0:8', 'single_partitions_can_be_requested');
 SELECT is(pg_temp.commit('g', ARRAY[:t, :t, 999, :u, :t], '{2,1,0,0,-1}', '{1,6,1,9,1}'), 'committed but {1,3,5}',
           'partitions_that_are_not_there_do_not_harm_the_others');
 SELECT is(pg_temp.positions('g'), 't/1:6 u/0:9', 'these_are_committed');
@@ -40,7 +40,7 @@ SELECT is((SELECT count(*) FROM groups g WHERE g."group" = 'none'), 0::bigint, '
 SELECT is(pg_temp.commit('g', ARRAY[:v], '{0}', '{1}'), 'committed', 'another_topic');
 SELECT is((SELECT g.topics FROM groups g WHERE g."group" = 'g'), '{t,u,v}', 'is_added_to_the_group');
 
--- Committed again and again: a sign of life once a day.
+-- Recommitting the same offset updates its timestamp once a day.
 UPDATE offset_commits SET committed_at = committed_at - interval '23 hours' WHERE log_id = :u;
 UPDATE offset_commits SET committed_at = committed_at - interval '25 hours' WHERE log_id = :v;
 SELECT pg_temp.commit('g', ARRAY[:u, :v], '{0,0}', '{9,1}') \g /dev/null
@@ -49,12 +49,12 @@ SELECT is((SELECT string_agg(format('%s %s', t.name, o.committed_at > now() - in
             WHERE (t.name, o.next_offset) IN (('u', 9), ('v', 1))), 'u f v t',
           'the_same_again_is_noted_once_a_day');
 
--- A group with members: theirs are the offsets, in their generation.
+-- In a group with members, only a member of the current generation may commit.
 INSERT INTO group_members (group_id, member_id, joined_generation) SELECT g.group_id, 'm', 4 FROM groups g WHERE g."group" = 'g';
 UPDATE group_definitions SET generation = 4, phase = 'stable' WHERE name = 'g';
 SELECT is(pg_temp.commit(r.name, ARRAY[:u], '{0}', '{3}', _member => r.member, _generation => r.generation, _force => r.force),
           r.answer, r.what)
-  FROM (VALUES ('g', NULL, NULL::bigint, false, 'member_not_found {"group": "g", "current": 4}', 'a_stranger_is_refused'),
+  FROM (VALUES ('g', NULL, NULL::bigint, false, 'member_not_found {"group": "g", "current": 4}', 'a_non_member_is_rejected'),
                ('g', 'x', 4, false, 'member_not_found {"group": "g", "member": "x", "current": 4, "requested": 4}',
                 'so_is_an_unknown_member'),
                ('g', 'm', 3, false, 'wrong_generation {"group": "g", "member": "m", "current": 4, "requested": 3}',
@@ -68,7 +68,7 @@ UPDATE group_definitions SET phase = 'syncing' WHERE name = 'g';
 SELECT is(pg_temp.commit('g', ARRAY[:u], '{0}', '{4}', _member => 'm', _generation => 4), 'group_rebalancing {"group": "g"}',
           'not_while_partitions_are_divided');
 
--- A group that has its topics itself.
+-- A group that is registered for specific topics.
 SELECT pg_temp.join_group('own', 'a', 't') \g /dev/null
 SELECT pg_temp.commit('own', ARRAY[:t, :u], '{0,0}', '{3,3}', _force => true) \g /dev/null
 SELECT is((SELECT (g.selector, g.topics)::text FROM groups g WHERE g."group" = 'own'), '(topic,{t})',

@@ -1,4 +1,4 @@
--- reset_offset(): a group goes on somewhere else, and nobody commits over it.
+-- reset_offset(): moves a group's committed offset and fences earlier members.
 BEGIN;
 \ir ../helpers.sql
 SELECT no_plan();
@@ -21,11 +21,11 @@ SELECT is(pg_temp.reset('earliest', _preview => true), 'P0:42>0 P1:7>0', 'a_prev
 SELECT is(pg_temp.both(), '{42,7}', 'and_does_nothing');
 SELECT is(pg_temp.reset('12', 0), 'P0:42>12', 'to_an_offset');
 SELECT is(pg_temp.both(), '{12,7}', 'of_one_partition_only');
-SELECT lives_ok($$SELECT commit_offset('g', 'orders', 0, 13)$$, 'commits_go_on_from_there');
+SELECT lives_ok($$SELECT commit_offset('g', 'orders', 0, 13)$$, 'commits_continue_from_there');
 SELECT is((SELECT array_agg(o.next_offset ORDER BY o.next_offset) FROM offset_commits o WHERE o.partition = 0), '{12,13}',
-          'what_was_committed_beyond_is_forgotten');
+          'higher_committed_offsets_are_discarded');
 SELECT trim_offset_commits() \g /dev/null
-SELECT is(pg_temp.both(), '{13,7}', 'trimming_keeps_what_counts');
+SELECT is(pg_temp.both(), '{13,7}', 'trimming_keeps_the_current_offsets');
 SELECT is(pg_temp.reset('latest'), 'P0:13>50 P1:7>50', 'to_the_end');
 SELECT is(pg_temp.reset('earliest'), 'P0:50>0 P1:50>0', 'to_the_beginning');
 SELECT is(pg_temp.reset((now() - h * interval '1 hour')::text, 0, _preview => true), 'P0:0>' || o, 'to_the_time_' || n)
@@ -50,21 +50,21 @@ SELECT pg_temp.join_group('g', 'm', 'orders') \g /dev/null
 SELECT pg_temp.member('g', 'm') AS m, pg_temp.generation('g') AS n \gset
 SELECT is(pg_temp.commit_offsets('g', 'orders', :'m', :n, '{0}', '{40}'), 'committed', 'a_member_reads_on');
 SELECT throws_ok($$SELECT pg_temp.reset('10')$$, '55006', 'group "g" has active members', 'a_group_at_work_is_left_alone');
-SELECT is(pg_temp.reset('10', 0, _preview => true), 'P0:40>10', 'but_may_be_looked_at');
+SELECT is(pg_temp.reset('10', 0, _preview => true), 'P0:40>10', 'but_a_dry_run_is_allowed');
 SELECT is(pg_temp.reset('10', 0, _force => true), 'P0:40>10', 'unless_it_is_forced');
 SELECT is(pg_temp.commit_offsets('g', 'orders', :'m', :n, '{0}', '{41}')::jsonb ->> 'code', 'member_not_found',
-          'who_was_a_member_cannot_commit_over_it');
+          'a_former_member_cannot_overwrite_it');
 SELECT pg_temp.join_group('g', 'm', 'orders') \g /dev/null
 SELECT is(pg_temp.commit_offsets('g', 'orders', pg_temp.member('g', 'm'), :n, '{0}', '{41}')::jsonb ->> 'code',
           'wrong_generation', 'nor_with_the_old_generation');
-SELECT is(pg_temp.both(), '{10,0}', 'what_was_set_stays');
+SELECT is(pg_temp.both(), '{10,0}', 'the_reset_offset_is_kept');
 
--- Who consumes by a pattern commits by it.
+-- A consumer that subscribes by pattern also commits by pattern.
 SELECT is(pg_temp.committed('g', 'ord*'), 10::bigint, 'a_pattern_of_the_group_s_topic_is_fetched');
 SELECT is(pg_temp.commit_offsets('g', 'o?ders', pg_temp.member('g', 'm'), pg_temp.generation('g'), '{0}', '{11}'),
           'committed', 'and_committed');
 SELECT is(pg_temp.committed('g', 'orders'), 11::bigint, 'for_the_topic');
 SELECT is(pg_temp.refusal($$SELECT fetch_offset('g', 'oth*', 0)$$) ->> 'code', 'topic_not_assigned_to_group',
-          'a_pattern_of_another_topic_is_refused');
+          'a_pattern_of_another_topic_is_rejected');
 SELECT * FROM finish();
 ROLLBACK;

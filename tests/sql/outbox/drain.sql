@@ -1,4 +1,4 @@
--- Moving published records into the log: rows, repetitions, truncated topics, restored databases.
+-- The outbox relay: batching, idempotency keys, truncated topics and restored databases.
 BEGIN;
 \ir ../helpers.sql
 \ir ../staging_helpers.sql
@@ -10,7 +10,7 @@ UPDATE outbox_progress SET (server_started_at, position) = (pg_postmaster_start_
 SELECT publish('t', n, repeat('x', 1000) || n, n % 2) FROM generate_series(1, 1000) n \g /dev/null
 SELECT is((SELECT string_agg(format('%s:%s %s %s', d.partition, d.end_offset, d.record_count, d.more), '; '
                              ORDER BY d.partition) FROM relay_outbox_records() d),
-          '0:500 500 f; 1:500 500 f', 'a_drain_tells_how_far_each_partition_reaches');
+          '0:500 500 f; 1:500 500 f', 'the_relay_returns_each_partitions_end_offset');
 SELECT is((SELECT array_agg(b.record_count ORDER BY b.partition, b.base_offset) FROM record_batches b),
           ARRAY[261, 239, 261, 239], 'the_log_gets_rows_of_some_256_KiB');
 SELECT is((SELECT count(*) FROM records r WHERE convert_from(r.key, 'UTF8')::int <> 2 * r."offset" + 2 - r.partition),
@@ -22,7 +22,7 @@ SELECT is(pg_temp.drain(), 1::bigint, 'of_two_with_one_idempotency_key_the_first
 SELECT publish('u', 3, 3, idempotency_key => 'a'), publish('u', 4, 4, idempotency_key => 'b'),
        publish('t', 5, 5, idempotency_key => 'a') \g /dev/null
 SELECT is(pg_temp.drain(), 2::bigint, 'a_later_repetition_is_dropped_and_another_topic_has_keys_of_its_own');
-SELECT is(pg_temp.contents('u'), '0:1 1:4', 'what_came_first_is_in_the_log');
+SELECT is(pg_temp.contents('u'), '0:1 1:4', 'earlier_records_are_in_the_log');
 SELECT is(expire_published_keys(3600000)::text, '(0,f)', 'a_key_is_known_for_its_time');
 SELECT is(expire_published_keys(0)::text, '(3,f)', 'and_then_forgotten');
 SELECT publish('u', 6, 6, idempotency_key => 'a') \g /dev/null
@@ -32,14 +32,14 @@ SELECT publish('u', n, n, idempotency_key => 'a') FROM generate_series(1, 2001) 
 SELECT is((SELECT format('%s %s', d.duplicate_count, d.more) FROM relay_outbox_records() d), '2000 t',
           'a_step_of_nothing_but_duplicates_counts_them_and_is_not_the_last');
 
--- Topics that are not what they were.
+-- Topics that changed after publish().
 SELECT publish('u', 7, 7), publish('t', 8, 8, 0) \g /dev/null
 SELECT count(*) FROM truncate_topic('u', NULL) \g /dev/null
 SELECT publish('u', 9, 9) \g /dev/null
 SELECT is((SELECT string_agg(format('%s +%s -%s', d.topic, d.record_count, d.dropped_count), ', ' ORDER BY d.log_id)
              FROM relay_outbox_records() d WHERE d.log_id IS NOT NULL),
           't +1 -0, u +0 -1, u +1 -0', 'records_published_before_a_truncation_are_dropped_and_counted');
-SELECT is(pg_temp.contents('u'), '0:9', 'and_what_came_after_it_is_kept');
+SELECT is(pg_temp.contents('u'), '0:9', 'and_later_records_are_kept');
 SELECT is((SELECT count(*) FROM outbox_records), 0::bigint, 'nothing_stays_behind');
 
 -- After a restore, the stored transaction ids belong to another history, even if the system identifier is the same.
@@ -59,9 +59,9 @@ UPDATE outbox_progress SET seen = '8000000000:8000000000:';
 SELECT is(pg_temp.drain(), 2::bigint, 'a_snapshot_from_the_future_is_not_used');
 SELECT pg_temp.stage_foreign(14) \g /dev/null
 UPDATE outbox_records SET staged_at = now() - interval '1 hour';
-SELECT ok(c.was_missed AND c.delay_us >= 3600e6, 'the_check_finds_records_that_were_loaded_behind_the_position')
+SELECT ok(c.was_missed AND c.delay_us >= 3600e6, 'the_check_finds_records_loaded_behind_the_relay_progress')
   FROM check_outbox_delay() c;
-SELECT is(pg_temp.drain(), 2::bigint, 'and_the_drain_then_moves_them');
+SELECT is(pg_temp.drain(), 2::bigint, 'and_the_relay_then_moves_them');
 SELECT is(pg_temp.contents('u'), '0:9 1:10 2:11 3:12 4:13 5:14 6:15', 'once_and_in_order');
 SELECT is(check_outbox_delay()::text, '(0,f)', 'an_empty_table_has_no_delay');
 
@@ -87,6 +87,6 @@ SELECT copy_dead_letters(t.log_id, 0, '{[0,2)}', '.dlq', header_block('{"h": "v"
   FROM topic_definitions t WHERE t.name = 'u' \g /dev/null
 SET pgcursus.busy_partition = '';
 SELECT pg_temp.drain() \g /dev/null
-SELECT is(pg_temp.contents('u.dlq'), '0:9 1:10', 'dead_letters_that_append_rejects_are_staged');
+SELECT is(pg_temp.contents('u.dlq'), '0:9 1:10', 'dead_letters_that_append_rejects_go_to_the_outbox');
 SELECT * FROM finish();
 ROLLBACK;

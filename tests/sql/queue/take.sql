@@ -1,4 +1,4 @@
--- take() and what a worker says afterwards: who gets what, how often, and what is left behind.
+-- take() and acknowledgements: delivery, delivery counts and cleanup.
 BEGIN;
 \ir ../helpers.sql
 SELECT no_plan();
@@ -8,7 +8,7 @@ SELECT pg_temp.append('t', ARRAY[p]) FROM unnest('{a,b,c}'::text[]) p \g /dev/nu
 SELECT pg_temp.append('t', '{d,e,f,g,h}') \g /dev/null
 CREATE TEMP TABLE had (label text, "offset" bigint, delivery int, receipt text);
 
--- What a worker gets, as offset:payload:delivery; the receipts are kept under its name.
+-- Acquires records and returns them as offset:payload:delivery. The receipts are saved under the label.
 CREATE FUNCTION pg_temp.got(_label text, _most int, _group text DEFAULT 'g', _topic text DEFAULT 't', _lease interval DEFAULT '1 h',
                             _bytes bigint DEFAULT 1000000)
 RETURNS text LANGUAGE sql AS $$
@@ -18,7 +18,7 @@ RETURNS text LANGUAGE sql AS $$
 $$;
 CREATE FUNCTION pg_temp.receipts(_label text, VARIADIC _offsets bigint[]) RETURNS text[] LANGUAGE sql AS
   'SELECT array_agg(h.receipt) FROM had h WHERE h.label = _label AND h."offset" = ANY (_offsets)';
--- A lease runs out: for tests time goes by here.
+-- Simulates the expiry of leases.
 CREATE FUNCTION pg_temp.expire() RETURNS void LANGUAGE sql AS $$
   UPDATE pgcursus_internal.queue_deliveries SET leased_until = now() - interval '1 s' WHERE leased_until IS NOT NULL;
   UPDATE pgcursus_internal.queue_positions SET next_expiry = now() - interval '1 s';
@@ -27,32 +27,32 @@ CREATE FUNCTION pg_temp.left_over() RETURNS text LANGUAGE sql AS
   $$SELECT string_agg(format('%s*%s', d.offsets, d.delivery_count), ' ' ORDER BY d.first_offset) FROM pgcursus_internal.queue_deliveries d$$;
 
 SELECT is(pg_temp.got('ann', 2), '0:a:1 1:b:1', 'the_earliest_come_first');
-SELECT is(pg_temp.got('bob', 3), '2:c:1 3:d:1 4:e:1', 'nobody_else_gets_them');
+SELECT is(pg_temp.got('bob', 3), '2:c:1 3:d:1 4:e:1', 'no_other_worker_gets_them');
 SELECT is((SELECT ("group", selector, topics)::text FROM groups), '(g,queue,{t})', 'the_group_is_a_queue');
 SELECT is((SELECT (committed, lag)::text FROM group_lag), '(0,8)', 'nothing_is_done_yet');
-SELECT is((SELECT (waiting, taken, next_lease_expiry > now())::text FROM queues), '(3,5,t)', 'queues_tell_what_is_in_work');
+SELECT is((SELECT (waiting, taken, next_lease_expiry > now())::text FROM queues), '(3,5,t)', 'the_queues_view_shows_acquired_records');
 SELECT lives_ok($$SELECT acknowledge(VARIADIC pg_temp.receipts('ann', 0, 1))$$, 'done');
-SELECT is((SELECT (committed, lag)::text FROM group_lag), '(2,6)', 'what_is_done_counts');
+SELECT is((SELECT (committed, lag)::text FROM group_lag), '(2,6)', 'acknowledged_records_are_counted');
 SELECT is(ARRAY[(fetch_offset('g', 't', 0)).next_offset, c], '{2,2}', 'also_over_the_network')
   FROM committed_offsets('{g}', ARRAY[:log], '{0}') c;
 SELECT throws_ok($$SELECT acknowledge(VARIADIC pg_temp.receipts('ann', 0))$$, '55000', 'the lease on the record is no longer held',
                  'nothing_is_done_twice');
 
--- One by one, and in any way.
+-- Individual acknowledgements of each type.
 SELECT acknowledge(VARIADIC pg_temp.receipts('bob', 3)) \g /dev/null
-SELECT is(pg_temp.left_over(), '{[2,3),[4,5)}*1', 'what_is_not_done_stays');
+SELECT is(pg_temp.left_over(), '{[2,3),[4,5)}*1', 'unacknowledged_records_remain');
 SELECT release(VARIADIC pg_temp.receipts('bob', 2)) \g /dev/null
-SELECT is(pg_temp.got('eve', 3), '2:c:2 5:f:1 6:g:1', 'what_was_given_back_comes_first');
+SELECT is(pg_temp.got('eve', 3), '2:c:2 5:f:1 6:g:1', 'released_records_are_delivered_first');
 SELECT throws_ok($$SELECT acknowledge(VARIADIC pg_temp.receipts('bob', 2, 4))$$, '55000', NULL, 'it_is_no_longer_the_first_workers');
 SELECT is(pg_temp.left_over(), '{[2,3)}*2 {[4,5)}*1 {[5,7)}*1', 'and_then_nothing_of_the_call_counts');
 
 -- Leases
 SELECT pg_temp.expire() \g /dev/null
-SELECT is((SELECT (waiting, taken, next_lease_expiry)::text FROM queues), '(5,0,)', 'what_was_kept_for_too_long_waits');
-SELECT lives_ok($$SELECT acknowledge(VARIADIC pg_temp.receipts('bob', 4))$$, 'who_is_late_may_be_in_time');
+SELECT is((SELECT (waiting, taken, next_lease_expiry)::text FROM queues), '(5,0,)', 'records_with_an_expired_lease_are_waiting');
+SELECT lives_ok($$SELECT acknowledge(VARIADIC pg_temp.receipts('bob', 4))$$, 'a_late_acknowledgement_succeeds_before_redelivery');
 SELECT extend('1 h', VARIADIC pg_temp.receipts('eve', 6)) \g /dev/null
-SELECT is(pg_temp.got('ann', 1), '2:c:3', 'what_was_kept_for_too_long_goes_to_others');
-SELECT is(pg_temp.got('ann', 9), '5:f:2 7:h:1', 'but_not_what_was_extended');
+SELECT is(pg_temp.got('ann', 1), '2:c:3', 'records_with_an_expired_lease_are_redelivered');
+SELECT is(pg_temp.got('ann', 9), '5:f:2 7:h:1', 'but_not_those_with_an_extended_lease');
 SELECT extend('1 ms', VARIADIC pg_temp.receipts('eve', 6)), pg_sleep(0.01) \g /dev/null
 SELECT is(pg_temp.got('ann', 9), NULL, 'extend_never_shortens_a_lease');
 SELECT throws_ok($$SELECT extend('1 h', VARIADIC pg_temp.receipts('eve', 5))$$, '55000', NULL, 'too_late_to_extend');
@@ -64,8 +64,8 @@ SELECT is(pg_temp.got('x', 1), '5:f:3', 'five_times_is_enough');
 SELECT reject(VARIADIC pg_temp.receipts('eve', 6)) \g /dev/null
 SELECT is((SELECT string_agg(convert_from(s.payload, 'UTF8') || headers_of(s.headers)::text, ' ' ORDER BY s.id)
              FROM outbox_records s JOIN topic_definitions t USING (log_id) WHERE t.name = 't.dlq'),
-          'c{"delivery-count": "5"} g{"delivery-count": "1"}', 'what_was_given_up_or_rejected_is_copied');
-SELECT is((SELECT (partition_count, retention_hours)::text FROM topic_definition('t.dlq')), '(1,168)', 'to_a_topic_made_for_it');
+          'c{"delivery-count": "5"} g{"delivery-count": "1"}', 'exhausted_and_rejected_records_are_dead_lettered');
+SELECT is((SELECT (partition_count, retention_hours)::text FROM topic_definition('t.dlq')), '(1,168)', 'to_an_automatically_created_topic');
 SELECT create_topic('closed', 1, '{"auth_policy": "acl", "read_acl": ["ann"], "write_acl": ["bob"]}'::jsonb),
        add_acl_entries('{topic}', '{closed}', '{literal}', '{User:eve}', '{*}', '{read}', '{deny}') \g /dev/null
 SELECT dead_letter_topic(t.log_id, '.dlq') FROM topic_definition('closed') t \g /dev/null
@@ -81,7 +81,7 @@ SELECT acknowledge(VARIADIC array_agg(t.receipt)) FROM take('g', 't', 9) t \g /d
 SELECT is(pg_temp.left_over(), NULL, 'a_queue_that_is_done_has_no_rows');
 SELECT is((SELECT lag FROM group_lag WHERE topic = 't'), 0::bigint, 'and_no_lag');
 
--- What nobody shall see: b and the marker c are of a transaction that was aborted, f and g of one that is open.
+-- Invisible records: b and the marker c belong to an aborted transaction, f and g to an open one.
 INSERT INTO transaction_states (transactional_id, producer_id, producer_epoch, state, deadline)
 VALUES ('x', 'p', 1, 'aborted', 'infinity'), ('y', 'p', 1, 'open', 'infinity');
 SELECT pg_temp.append('u', ARRAY[p]) FROM unnest('{a,b,c,d,e,f,g}'::text[]) p \g /dev/null
@@ -95,13 +95,13 @@ SELECT is(pg_temp.got('ann', 9, 'h', 'u'), '0:a:1 3:d:1 4:e:1', 'aborted_records
 -- Compaction has removed a and e meanwhile.
 UPDATE record_batches SET record_count = 0, payloads = '{}' WHERE log_id = :other AND base_offset IN (0, 4);
 SELECT pg_temp.expire() \g /dev/null
-SELECT is(pg_temp.got('ann', 9, 'h', 'u'), '3:d:2', 'what_was_removed_is_forgotten');
+SELECT is(pg_temp.got('ann', 9, 'h', 'u'), '3:d:2', 'removed_records_are_dropped_from_the_queue');
 SELECT is(pg_temp.left_over(), '{[3,4)}*2', 'with_its_lease');
 SELECT take('m', 'u'), reset_offset('m', 'u', NULL, '6') \g /dev/null
 SELECT is(pg_temp.got('ann', 9, 'm', 'u'), NULL, 'also_by_a_queue_that_begins_in_the_middle_of_them');
 UPDATE transaction_partitions SET resolved = true;
 UPDATE transaction_states SET state = 'committed';
-SELECT is(pg_temp.got('ann', 1, 'h', 'u'), '5:f:1', 'what_was_committed_follows');
+SELECT is(pg_temp.got('ann', 1, 'h', 'u'), '5:f:1', 'committed_records_follow');
 SELECT is(pg_temp.got('ann', 9, 'm', 'u'), '6:g:1', 'for_each_queue');
 
 -- Rows of several records, some of which were compacted away.
@@ -112,12 +112,12 @@ SELECT is(pg_temp.got('ann', 3, 'h', 'other'), '0:a:1 2:b:1 3:c:1', 'holes_are_n
 SELECT is(pg_temp.got('ann', 9, 'h', 'other', _bytes => 0), '5:d:1', 'max_bytes_limits_but_the_first_always_comes');
 SELECT is(pg_temp.got('ann', 9, 'h', 'other', _bytes => 1), '6:g:1', 'a_part_of_a_row_is_possible');
 
--- More than one call gives up. Who asks gets something all the same.
+-- More records than one call dead-letters. The caller still receives a record.
 SELECT pg_temp.append('other', array_agg(n::text)) FROM generate_series(1, 1500) n \g /dev/null
 SELECT take('many', 'other', 9999), pg_temp.expire() \g /dev/null
 UPDATE queue_deliveries SET delivery_count = 5 WHERE upper(offsets) > 1000;
 SELECT pg_temp.append('other', '{new}') \g /dev/null
-SELECT is(pg_temp.got('ann', 1, 'many', 'other'), '1508:new:1', 'what_is_given_up_stands_in_nobodys_way');
+SELECT is(pg_temp.got('ann', 1, 'many', 'other'), '1508:new:1', 'dead_lettered_records_do_not_block_delivery');
 SELECT is((SELECT count(*) FROM outbox_records JOIN topic_definitions t USING (log_id) WHERE t.name = 'other.dlq'), 1000::bigint,
           'in_steps');
 SELECT pg_temp.got('ann', 1, 'many', 'other') \g /dev/null
@@ -125,7 +125,7 @@ SELECT is((SELECT count(DISTINCT payload) FROM outbox_records JOIN topic_definit
           1506::bigint, 'until_all_are_copied');
 SELECT remove_group('many') \g /dev/null
 
--- Kinds of groups
+-- Group types
 SELECT consume('c', 't', 1) \g /dev/null
 SELECT throws_ok(r.statement, r.state::char(5), NULL, r.name)
   FROM (VALUES ($$SELECT take('c', 't')$$, '22023', 'a_group_that_consumes_is_no_queue'),
@@ -140,16 +140,16 @@ SELECT throws_ok(r.statement, r.state::char(5), NULL, r.name)
                ($$SELECT acknowledge('1-2-3')$$, '22023', 'what_is_no_receipt_is_refused'),
                ($$SELECT acknowledge('1-1-0-9223372036854775807-a')$$, '22023', 'nor_has_one_such_numbers')) AS r (statement, state, name);
 SELECT is((classic_group_join_member('g', '', 'm', NULL, 'c', 'h', 1000, 1000, 'kafka', 'consumer', '{range}', '{""}', NULL, false, false, 0)).status,
-          'inconsistent', 'peers_cannot_join_a_queue');
+          'inconsistent', 'classic_members_cannot_join_a_share_group');
 SELECT is((commit_group_offsets('g', NULL, NULL, true, ARRAY[:log], '{0}', '{1}', NULL, NULL)).refusal, 'group_not_found',
           'nor_commit_for_it');
 
--- Going back, and the end
+-- Offset reset and topic deletion
 SELECT is((SELECT (committed, next_offset)::text FROM reset_offset('g', 't', NULL, '6')), '(8,6)', 'an_administrator_moves_a_queue');
-SELECT is(pg_temp.got('ann', 9), '6:g:1 7:h:1', 'it_goes_on_there');
+SELECT is(pg_temp.got('ann', 9), '6:g:1 7:h:1', 'it_continues_there');
 SELECT truncate_topic('u', 1) \g /dev/null
-SELECT is((SELECT topics FROM groups WHERE "group" = 'h'), '{other}', 'a_queue_goes_on_without_a_topic_that_was_emptied');
-SELECT throws_ok($$SELECT acknowledge(VARIADIC pg_temp.receipts('ann', 5))$$, '55000', NULL, 'whose_records_are_nobodys');
+SELECT is((SELECT topics FROM groups WHERE "group" = 'h'), '{other}', 'a_queue_continues_after_its_topic_is_truncated');
+SELECT throws_ok($$SELECT acknowledge(VARIADIC pg_temp.receipts('ann', 5))$$, '55000', NULL, 'receipts_of_the_old_log_are_invalid');
 SELECT delete_topic('t', false) \g /dev/null
 SELECT throws_ok($$SELECT acknowledge(VARIADIC pg_temp.receipts('ann', 5))$$, '55000', NULL, 'nor_are_those_of_one_that_is_gone');
 SELECT is((SELECT count(*) FROM groups WHERE "group" = 'g'), 0::bigint, 'and_ends_with_its_last_one');

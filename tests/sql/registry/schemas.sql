@@ -1,8 +1,9 @@
--- Schemas and the versions of subjects: registered, found, compared and deleted.
+-- Schema registry: registration, lookup, compatibility checks and deletion.
 BEGIN;
 \ir ../helpers.sql
 SELECT no_plan();
--- Registers a schema as a node does that has just compared it; 'id/version'. What it refers to: 'subject version', one each.
+-- Registers a schema as the broker does after its compatibility check, and returns 'id/version'. Each reference is
+-- 'subject version'.
 CREATE FUNCTION pg_temp.register(_subject text, _text text, _refers_to text[] DEFAULT '{}') RETURNS text LANGUAGE sql AS $$
   SELECT r.schema_id || '/' || r.version
     FROM schemas_to_compare(_subject, NULL, NULL) c
@@ -21,15 +22,15 @@ $$;
 
 SELECT is(array[pg_temp.register('a', 'one'), pg_temp.register('a', 'two'), pg_temp.register('b', 'two')], '{1/1,2/2,2/1}',
           'ids_are_those_of_schemas_and_versions_those_of_subjects');
-SELECT is(pg_temp.register('a', 'one'), '1/1', 'what_is_there_stays_as_it_is');
+SELECT is(pg_temp.register('a', 'one'), '1/1', 'an_existing_schema_is_unchanged');
 SELECT is(pg_temp.refusal($$SELECT register_schema('a', 1, 'AVRO', 'x', 'x', '{}', '{}', '{}')$$) ->> 'code', 'subject_changed',
-          'what_was_compared_before_a_change_is_compared_again');
+          'a_stale_compatibility_check_is_repeated');
 SELECT is((SELECT f.version || f.schema_text FROM find_schema('a', -1, NULL, false) f), '2two', 'the_latest_is_found');
 SELECT is(array[pg_temp.refusal($$SELECT find_schema('a', 3, NULL, true)$$) ->> 'code',
                 pg_temp.refusal($$SELECT find_schema('a', NULL, 'x', true)$$) ->> 'code',
                 pg_temp.refusal($$SELECT find_schema('c', 1, NULL, true)$$) ->> 'code',
                 pg_temp.refusal($$SELECT schema_of_id(3, true)$$) ->> 'code'],
-          '{version_not_found,schema_not_found,subject_not_found,schema_not_found}', 'it_says_what_there_is_not');
+          '{version_not_found,schema_not_found,subject_not_found,schema_not_found}', 'the_error_names_the_missing_object');
 
 SELECT is(array[pg_temp.compared('a'), pg_temp.compared('a', 1), pg_temp.compared('a', -1), pg_temp.compared('c', -1),
                 pg_temp.compared('a', NULL, 2)], '{2,1,2,NULL,NULL}',
@@ -49,14 +50,14 @@ SELECT is(pg_temp.register('c', 'refers', '{a 1}'), '6/1', 'a_schema_may_refer_t
 SELECT is(pg_temp.register('d', 'refers', '{c 1,b 1}'), '7/1', 'and_these_to_others');
 SELECT is((SELECT string_agg(r.name || r.schema_text, ' ') FROM referenced_schemas('{c 1,b 1}', '{c,b}', '{1,1}') r), 'a 1one b 1two c 1refers',
           'those_come_first_that_others_need');
-SELECT is((SELECT c.import_texts FROM schemas_to_compare('d', -1, NULL) c), '{one,two,refers}', 'as_they_do_with_what_is_compared');
+SELECT is((SELECT c.import_texts FROM schemas_to_compare('d', -1, NULL) c), '{one,two,refers}', 'the_same_holds_for_the_compared_versions');
 SELECT is(pg_temp.refusal($$SELECT referenced_schemas('{x}', '{a}', '{9}')$$), '{"code": "reference_not_found", "name": "x", "subject": "a", "version": 9}',
-          'a_reference_to_nothing_is_refused');
-SELECT is(array(SELECT list_schema_referrers('a', 1, false)), '{6}', 'it_tells_who_refers_to_a_schema');
+          'a_reference_to_nothing_is_rejected');
+SELECT is(array(SELECT list_schema_referrers('a', 1, false)), '{6}', 'referencing_schemas_are_listed');
 SELECT is(pg_temp.refusal($$SELECT pg_temp.deleted('a')$$) ->> 'code', 'schema_in_use', 'which_keeps_it');
 
 SELECT is(pg_temp.deleted('a', -1), '2', 'a_version_is_deleted');
-SELECT is((SELECT s.schema_text || s.subjects::text FROM schema_of_id(2, false) s), 'two{b}', 'its_id_still_says_what_it_means');
+SELECT is((SELECT s.schema_text || s.subjects::text FROM schema_of_id(2, false) s), 'two{b}', 'its_id_still_resolves');
 SELECT is(array[pg_temp.refusal($$SELECT pg_temp.deleted('a', 2)$$) ->> 'code', pg_temp.refusal($$SELECT pg_temp.deleted('b', NULL, true)$$) ->> 'code'],
           '{deleted_already,not_deleted_yet}', 'deleting_has_two_steps');
 SELECT is(pg_temp.refusal($$SELECT pg_temp.register('e', 'refers', '{a 2}')$$) ->> 'code', 'reference_not_found', 'and_no_other_may_refer_to_it_from_now_on');
@@ -78,7 +79,7 @@ CREATE FUNCTION pg_temp.import(_id int, _version int, _text text) RETURNS text L
     FROM import_schema('old', _id, _version, 'AVRO', _text, sha256(convert_to(_text || '{}', 'UTF8')), '{}', '{}', '{}') i
 $$;
 SELECT is(array[pg_temp.import(900, 7, 'old'), pg_temp.import(901, NULL, 'old'), pg_temp.import(900, 7, 'old'), pg_temp.import(901, NULL, 'old')],
-          '{900/7,901/8,900/7,901/8}', 'what_comes_from_another_registry_keeps_its_numbers');
+          '{900/7,901/8,900/7,901/8}', 'imported_schemas_keep_their_ids_and_versions');
 SELECT is(array[pg_temp.refusal($$SELECT pg_temp.import(900, 9, 'new')$$) ->> 'code', pg_temp.refusal($$SELECT pg_temp.import(902, 7, 'new')$$) ->> 'code',
                 pg_temp.refusal($$SELECT pg_temp.register('old', 'new')$$) ->> 'code'],
           '{number_taken,number_taken,mode_forbids}', 'unless_they_are_taken');

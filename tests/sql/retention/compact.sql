@@ -1,4 +1,4 @@
--- Compaction: what stays and what goes, when a pass runs, and what readers and producers see afterwards.
+-- Compaction: which records are kept, when a pass runs, and the effect on consumers and producers.
 BEGIN;
 \ir ../helpers.sql
 \ir ../retention_helpers.sql
@@ -36,7 +36,7 @@ SELECT pg_temp.close('t') \g /dev/null
 SELECT pg_temp.append('t', '{late}', _keys => '{c}') \g /dev/null
 SELECT is(pg_temp.compacted(0.001, 900), '2 2 4', 'superseded_records_go');
 SELECT is(pg_temp.shown('t'), '2:-=1 3:a=2 4:-=x 5:-=y 6:-=2 7:b= 8:c=1 10:c=late',
-          'keyless_ones_stay_and_an_empty_payload_is_a_value_and_what_is_active_supersedes_nothing');
+          'keyless_records_and_empty_payloads_stay_and_the_active_segment_supersedes_nothing');
 SELECT is(pg_temp.bounds('t'), '0-11', 'the_bounds_do_not_move');
 SELECT is(pg_temp.batches('t'), '2-2:1 3-3:1 4-4:1 5-5:1 6-6:1 7-7:1 8-8:1 9-9:1 10-10:1', 'empty_rows_go');
 SELECT is(pg_temp.compacted(0.01, 900), '0 0 0', 'nothing_is_left_to_do');
@@ -45,7 +45,7 @@ SELECT is((SELECT array_agg(r."offset") FROM read('t', 0, 0, 2) r), '{2,3}',
 SELECT is((SELECT f.base_offset FROM fetch_batches((SELECT log_id FROM topic_definition('t')), 0, 1, 1, 1) f),
           2::bigint, 'also_for_clients');
 SELECT is((SELECT array_agg(s.byte_count ORDER BY s.base_offset) FROM log_segments s
-            WHERE s.log_id = (SELECT log_id FROM topic_definition('t'))), '{9,1000}', 'sizes_are_what_is_stored');
+            WHERE s.log_id = (SELECT log_id FROM topic_definition('t'))), '{9,1000}', 'sizes_match_the_stored_data');
 SELECT pg_temp.close('t') \g /dev/null
 SELECT is(pg_temp.compacted(0.001, 900), '1 1 2', 'once_closed_it_does');
 SELECT is(pg_temp.shown('t'), '2:-=1 3:a=2 4:-=x 5:-=y 6:-=2 7:b= 10:c=late', 'across_segments');
@@ -59,15 +59,15 @@ SELECT pg_temp.append('p', '{5,6}', _producer_ids => '{free,other}', _producer_e
 SELECT pg_temp.append('p', '{7}', _keys => '{c}') \g /dev/null
 SELECT pg_temp.append('p', '{8}', _keys => '{b}') \g /dev/null
 SELECT pg_temp.close('p') \g /dev/null
-SELECT is(pg_temp.compacted(0.01, 900), '2 3 6', 'what_neither_key_nor_producer_needs_goes');
+SELECT is(pg_temp.compacted(0.01, 900), '2 3 6', 'records_needed_by_neither_key_nor_producer_are_removed');
 SELECT is(pg_temp.shown('p'), '2:c=3 4:b=5 5:a=6 6:c=7 7:b=8', 'the_newest_of_a_producer_stays');
-SELECT is(pg_temp.batches('p'), '0-2:1 4-5:2 6-6:1 7-7:1 8-8:1', 'a_row_keeps_its_place');
+SELECT is(pg_temp.batches('p'), '0-2:1 4-5:2 6-6:1 7-7:1 8-8:1', 'a_batch_keeps_its_offsets');
 SELECT is((SELECT r.sequence FROM read('p', 0, 0) r WHERE r."offset" = 2), 3::bigint, 'and_its_sequences');
 SELECT is((SELECT (b.first_sequence, b.last_sequence, b.offset_deltas, b.sequences)::text FROM record_batches b
             WHERE b.producer_id = 'idem'), '(1,3,{2},{3})', 'and_their_range');
 SELECT is(pg_temp.outcome(pg_temp.append('p', '{x}', 0, 'idem', 1, 1)), 'duplicate of 0',
           'a_duplicate_of_a_removed_record_gets_its_original_offset');
-SELECT is(pg_temp.outcome(pg_temp.append('p', '{x}', 0, 'idem', 1, 5)), 'gap, expected 4 got 5', 'gaps_are_refused');
+SELECT is(pg_temp.outcome(pg_temp.append('p', '{x}', 0, 'idem', 1, 5)), 'gap, expected 4 got 5', 'gaps_are_rejected');
 SELECT is(pg_temp.outcome(pg_temp.append('p', '{x}', 0, 'idem', 1, 4, _keys => '{c}')), 'appended 9-9',
           'the_next_is_appended');
 SELECT pg_temp.append('p', '{y}', 0, 'idem', 1, 1, _idempotent => false, _keys => '{y}') \g /dev/null
@@ -75,10 +75,10 @@ SELECT pg_temp.append('p', '{z}', 0, NULL, _keys => '{c}') \g /dev/null
 SELECT pg_temp.close('p') \g /dev/null
 SELECT is(pg_temp.compacted(0.001, 900), '3 3 6', 'a_newer_record_that_is_not_idempotent_takes_the_anchor');
 SELECT is(pg_temp.outcome(pg_temp.append('p', '{x}', 0, 'idem', 1, 4)), 'duplicate of 9', 'the_state_is_kept_all_the_same');
-SELECT is(pg_temp.outcome(pg_temp.append('p', '{x}', 0, 'idem', 1, 2)), 'duplicate of 9', 'also_of_what_was_before');
-SELECT is(pg_temp.outcome(pg_temp.append('p', '{x}', 0, 'idem', 1, 5)), 'appended 13-13', 'and_goes_on');
+SELECT is(pg_temp.outcome(pg_temp.append('p', '{x}', 0, 'idem', 1, 2)), 'duplicate of 9', 'also_for_earlier_records');
+SELECT is(pg_temp.outcome(pg_temp.append('p', '{x}', 0, 'idem', 1, 5)), 'appended 13-13', 'and_continues');
 
--- Transactions neither go nor supersede anything.
+-- Transactional records are not removed and supersede nothing.
 SELECT count(*) FROM pg_temp.create_topic('x', 1, _cleanup_policy => 'compact') \g /dev/null
 SELECT pg_temp.append('x', '{1}', _keys => '{k}') \g /dev/null
 SELECT pg_temp.init('id') \g /dev/null
@@ -93,7 +93,7 @@ SELECT pg_temp.close('x') \g /dev/null
 SELECT is(pg_temp.compacted(0.001, 900), '1 1 2', 'but_ordinary_ones_go_around_them');
 SELECT is((SELECT array_agg(r."offset") FROM read('x', 0) r WHERE r.key = 'k'), '{1,2,6}', 'these_stay');
 
--- The dirty ratio: of 10 keyed bytes in 20 closed ones 8 can go.
+-- Dirty ratio: the closed segments hold 20 bytes, 10 of them keyed, of which 8 are removable.
 SELECT count(*) FROM pg_temp.create_topic('r', 1, _cleanup_policy => 'compact') \g /dev/null
 SELECT pg_temp.keyed('r', '{k=1,k=2,k=3,k=4,k=5,-=0123456789}') \g /dev/null
 SELECT pg_temp.close('r') \g /dev/null
@@ -108,7 +108,7 @@ SELECT pg_temp.append('ra', '{3}', 0, 'p', 1, 2) \g /dev/null
 SELECT pg_temp.close('ra') \g /dev/null
 SELECT is(pg_temp.compacted(0.001, 900), '1 1 2', 'until_there_is_a_newer_one');
 
--- The last row stays whole, whatever of it is superseded.
+-- The last batch is kept intact even if some of its records are superseded.
 SELECT count(*) FROM pg_temp.create_topic('whole', 1, _cleanup_policy => 'compact') \g /dev/null
 SELECT pg_temp.append('whole', '{1,2,3,4}', _keys => '{k,k,k,k}'), pg_temp.age('whole', '10 days') \g /dev/null
 SELECT pg_temp.compacted() \g /dev/null
@@ -136,7 +136,7 @@ SELECT pg_temp.close('w') \g /dev/null
 SELECT is(pg_temp.compacted(0.001, 900), '1 1 2', 'a_row_may_be_compacted_again');
 SELECT is(pg_temp.shown('w'), '2:-=3 4:b=5 6:a=6', 'and_keeps_its_offsets');
 
--- Without payload.
+-- Null payloads.
 SELECT count(*) FROM pg_temp.create_topic('n', 1, _cleanup_policy => 'compact') \g /dev/null
 SELECT pg_temp.append('n', '{1,NULL,2,NULL}', _keys => '{a,a,b,b}') \g /dev/null
 SELECT pg_temp.append('n', '{NULL}', _keys => '{a}') \g /dev/null
@@ -145,12 +145,12 @@ SELECT is(pg_temp.compacted(0.01, 900), '1 3 5', 'a_record_without_payload_is_th
 SELECT is((SELECT string_agg(r."offset" || ':' || coalesce(length(r.payload)::text, 'none'), ' ' ORDER BY r."offset")
              FROM records r WHERE r.topic = 'n'), '3:none 4:none 5:1000', 'and_stays');
 
--- A key that was deleted: the record without payload goes once everybody has had the time to read it.
+-- A tombstone is removed after consumers have had time to read it.
 SELECT count(*) FROM pg_temp.create_topic('g', 1, _cleanup_policy => 'compact') \g /dev/null
 SELECT set_topic_configs('g', '{"delete_retention_ms": 3600000}', '{}', 'delete', false, false) \g /dev/null
 SELECT pg_temp.append('g', '{1,2,3}', _keys => '{a,b,a}'), pg_temp.append('g', '{NULL,NULL}', _keys => '{a,c}') \g /dev/null
 SELECT pg_temp.close('g') \g /dev/null
-SELECT is(pg_temp.compacted(0.01, 900), '1 2 4', 'what_was_deleted_goes');
+SELECT is(pg_temp.compacted(0.01, 900), '1 2 4', 'deleted_keys_are_removed');
 SELECT is(pg_temp.compacted(0.001, 900), '0 0 0', 'that_it_was_is_kept');
 UPDATE latest_keys SET deleted_at = deleted_at - interval '61 minutes';
 UPDATE cleaner_states SET deleted_since = deleted_since - interval '61 minutes';
@@ -158,7 +158,7 @@ SELECT is(pg_temp.compacted(1, 900), '0 0 0', 'for_that_alone_no_pass_runs_at_on
 UPDATE cleaner_states SET deleted_since = deleted_since - interval '61 minutes';
 SELECT is(pg_temp.compacted(1, 900), '1 2 2', 'but_after_twice_the_time');
 SELECT is((SELECT (u.keyed_bytes, u.latest_bytes, u.deleted_since)::text FROM cleaner_states u
-            WHERE u.log_id = (SELECT log_id FROM topic_definition('g'))), '(2,2,)', 'the_sums_are_those_of_what_is_left');
+            WHERE u.log_id = (SELECT log_id FROM topic_definition('g'))), '(2,2,)', 'the_totals_match_the_remaining_records');
 SELECT is(pg_temp.bounds('g'), '0-6', 'and_the_end_is_where_it_was');
 
 -- An empty key is a key, as in Kafka. (CRS2 stores its empty key as NULL.)
@@ -174,7 +174,7 @@ SELECT pg_temp.retained(_bytes => 1000, _segment_bytes => 900) \g /dev/null
 SELECT is((SELECT count(*) FROM latest_keys k WHERE k.log_id = (SELECT log_id FROM topic_definition('e'))),
           0::bigint, 'retention_removes_the_empty_key_from_the_index');
 
--- Transactions whose records carry sequences, as Kafka's do: what was committed counts, what was aborted goes.
+-- Kafka transactions, whose records have sequence numbers: committed records supersede, aborted records are removed.
 SELECT count(*) FROM pg_temp.create_topic('k', 1, _cleanup_policy => 'compact') \g /dev/null
 SELECT pg_temp.init('s') \g /dev/null
 SELECT begin_transaction('s', pg_temp.producer('s'), 0, 60000), pg_temp.add('s', 0, 'k', 0, 1, '1', 'a') \g /dev/null
@@ -189,7 +189,7 @@ SELECT pg_temp.close('k') \g /dev/null
 SELECT is(pg_temp.compacted(0.01, 900), '2 2 4', 'changelogs_of_transactions_shrink');
 SELECT is((SELECT string_agg(convert_from(r.payload, 'UTF8'), ' ') FROM read('k', 0) r WHERE r.key = 'a'), '2',
           'to_the_newest_that_was_committed');
-UPDATE topic_definitions SET cleanup_policy = 'delete', retention_bytes = -1 WHERE name = 'k';  -- the checks at the end know other records only
+UPDATE topic_definitions SET cleanup_policy = 'delete', retention_bytes = -1 WHERE name = 'k';  -- the final checks do not cover these records
 DELETE FROM latest_keys k WHERE k.log_id = (SELECT log_id FROM topic_definition('k'));
 DELETE FROM cleaner_states u WHERE u.log_id = (SELECT log_id FROM topic_definition('k'));
 DELETE FROM log_segments s WHERE s.log_id = (SELECT log_id FROM topic_definition('k'));
@@ -201,11 +201,11 @@ SELECT pg_temp.close('b') \g /dev/null
 SELECT is(pg_temp.compacted(0.01, 900), '1 1 2', 'with_both_policies_it_is_compacted');
 SELECT is(pg_temp.retained(_bytes => 1000, _segment_bytes => 900), '2 2 4', 'and_trimmed');
 SELECT is((SELECT count(*) FROM latest_keys k WHERE k.log_id = (SELECT log_id FROM topic_definition('b'))),
-          0::bigint, 'what_is_gone_is_forgotten');
+          0::bigint, 'state_of_removed_records_is_dropped');
 SELECT pg_temp.keyed('b', '{a=3,a=4}') \g /dev/null
 SELECT pg_temp.close('b') \g /dev/null
-SELECT is(pg_temp.compacted(0.0001, 900), '1 1 2', 'and_it_goes_on');
-SELECT is(pg_temp.shown('b') || ' ' || pg_temp.bounds('b'), '5:a=4 3-7', 'with_what_is_there');
+SELECT is(pg_temp.compacted(0.0001, 900), '1 1 2', 'and_it_continues');
+SELECT is(pg_temp.shown('b') || ' ' || pg_temp.bounds('b'), '5:a=4 3-7', 'with_the_remaining_records');
 SELECT is((SELECT (u.keyed_bytes, u.latest_bytes, u.closed_bytes)::text FROM cleaner_states u
             WHERE u.log_id = (SELECT log_id FROM topic_definition('b'))), '(2,2,1002)', 'the_sums_are_right');
 SELECT pg_temp.age('b', '9 days') \g /dev/null
@@ -219,9 +219,9 @@ SELECT is((SELECT (u.keyed_bytes, u.latest_bytes)::text FROM cleaner_states u
 SELECT count(*) FROM pg_temp.create_topic('l', 1, _cleanup_policy => 'compact') \g /dev/null
 SELECT pg_temp.append('l', '{1,2,3}', _keys => ARRAY[repeat('k', 65000), repeat('k', 64999), repeat('k', 65000)]) \g /dev/null
 SELECT pg_temp.close('l') \g /dev/null
-SELECT is(pg_temp.compacted(0.01, 900), '1 1 65001', 'keys_of_any_length_are_told_apart');
+SELECT is(pg_temp.compacted(0.01, 900), '1 1 65001', 'keys_of_any_length_are_distinguished');
 
--- The rules once more, by window functions over a random log of many rows and segments.
+-- Compares compaction of a random log with the same rules written as window functions.
 SELECT setseed(0.29);
 SELECT count(*) FROM pg_temp.create_topic('any', 3, _cleanup_policy => 'compact') \g /dev/null
 SELECT count(pg_temp.append(
@@ -261,7 +261,7 @@ SELECT is((SELECT count(*) FROM (TABLE expected
                                  EXCEPT ALL SELECT partition, "offset", payload FROM records WHERE topic = 'any') e),
           0::bigint, 'nothing_goes_that_should_stay');
 
--- What is written down of segments, keys and producers is what is there.
+-- The recorded segments, keys and producers match the stored batches.
 CREATE FUNCTION pg_temp.faults() RETURNS text LANGUAGE sql AS $$
   SELECT concat_ws(', ',
     (SELECT 'segment at ' || min(s.base_offset)
@@ -313,9 +313,9 @@ CREATE FUNCTION pg_temp.faults() RETURNS text LANGUAGE sql AS $$
       WHERE k.producer_key IS NULL OR n.producer_key IS NULL
      HAVING count(*) > 0))
 $$;
-SELECT is(pg_temp.faults(), '', 'what_is_written_down_is_what_is_there');
+SELECT is(pg_temp.faults(), '', 'cleaner_state_matches_the_stored_batches');
 
--- Both policies, in turn and in single steps, while it grows.
+-- Both policies, alternating in single steps while the log grows.
 SELECT count(*) FROM pg_temp.create_topic('any', _cleanup_policy => 'delete,compact', _retention_bytes => 2000) \g /dev/null
 CREATE FUNCTION pg_temp.churn(_rounds int) RETURNS text LANGUAGE plpgsql AS $$
 DECLARE

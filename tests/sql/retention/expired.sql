@@ -1,4 +1,4 @@
--- Expired records stay in their slice until it is truncated. No reader may return them meanwhile.
+-- Expired records stay in their storage table until it is truncated. No reader may return them meanwhile.
 BEGIN;
 \ir ../helpers.sql
 \ir ../retention_helpers.sql

@@ -1,4 +1,4 @@
--- expire_producers(): who numbers the records of one run only is forgotten some time after the last of them.
+-- expire_producers(): the state of a producer with an assigned id expires some time after its last record.
 BEGIN;
 \ir ../helpers.sql
 SELECT no_plan();
@@ -27,7 +27,7 @@ SELECT is(pg_temp.forgotten(7200000), 0::bigint, 'the_young_stay');
 SELECT is(pg_temp.forgotten(1800000), 8::bigint, 'the_old_go_in_every_partition');
 SELECT is((SELECT string_agg(DISTINCT s.producer_id, ' ' ORDER BY s.producer_id) FROM producer_states s
             WHERE s.kept_at < now()),
-          'orders1 pgcursus-cli-mine1 producer x1 producer-11', 'who_has_a_name_of_its_own_stays');
+          'orders1 pgcursus-cli-mine1 producer x1 producer-11', 'a_named_producer_does_not_expire');
 
 INSERT INTO producer_states SELECT 3, 0, 'producer ' || n, 1, 1, 1, '-infinity' FROM generate_series(1, 1200) n;
 DO $$

@@ -5,7 +5,8 @@ BEGIN;
 \ir ../transaction_helpers.sql
 SELECT no_plan();
 
--- The bounds of a topic after some time. race/retention_schedule.py tests the same for partitions that are not watched.
+-- Returns a topic's offset bounds after some time. concurrency/retention_schedule.py tests the same for idle
+-- partitions.
 CREATE FUNCTION pg_temp.after(_time interval, _topic text, _hours bigint DEFAULT 168, _bytes bigint DEFAULT -1)
 RETURNS text LANGUAGE sql AS $$
   SELECT pg_temp.retain(_hours, _bytes, 1000000);

@@ -1,4 +1,4 @@
--- Beginnings of partitions that somebody gives up, at the edge of a row and within one.
+-- Advancing the log start offset (DeleteRecords), to a batch boundary and into a batch.
 BEGIN;
 \ir ../helpers.sql
 \ir ../retention_helpers.sql
@@ -19,18 +19,18 @@ SELECT is(pg_temp.trimmed('t', 0), '0', 'at_the_beginning_nothing_happens');
 SELECT is(pg_temp.trimmed('t', 8), '0 beyond', 'behind_the_end_neither');
 SELECT is(pg_temp.trimmed('t', 0, 7), '', 'there_must_be_a_partition');
 SELECT is(pg_temp.trimmed('t', 5), '5', 'a_row_is_cut');
-SELECT is(pg_temp.values_of('t') || ' ' || pg_temp.bounds('t'), '5f 6g 5-7', 'what_follows_stays_in_its_place');
+SELECT is(pg_temp.values_of('t') || ' ' || pg_temp.bounds('t'), '5f 6g 5-7', 'later_records_keep_their_offsets');
 SELECT is((SELECT string_agg(convert_from(r.key, 'UTF8') || r.sequence, ' ' ORDER BY r."offset") FROM read('t', 0) r),
           'm6 n7', 'with_its_keys_and_sequences');
 SELECT is(pg_temp.trimmed('t', 4), '5', 'a_beginning_never_moves_back');
 SELECT is(pg_temp.outcome(pg_temp.append('t', '{d,e,f,g}', 0, 'p', 1, 4)), 'duplicate of 6', 'duplicates_are_still_known');
-SELECT is(pg_temp.retained(), '1 3 3', 'what_was_given_up_is_removed');
+SELECT is(pg_temp.retained(), '1 3 3', 'trimmed_records_are_removed');
 SELECT is(pg_temp.batches('t'), '5-6:2', 'and_nothing_else');
 SELECT is(pg_temp.trimmed('t', -1), '7', 'all_of_it');
-SELECT is(pg_temp.outcome(pg_temp.append('t', '{h}', 0, 'p', 1, 8)), 'appended 7-7', 'the_producer_goes_on');
+SELECT is(pg_temp.outcome(pg_temp.append('t', '{h}', 0, 'p', 1, 8)), 'appended 7-7', 'the_producer_continues');
 SELECT is(pg_temp.values_of('t'), '7h', 'and_so_do_readers');
 
--- Segments are cut with it.
+-- Segments are trimmed too.
 SELECT count(*) FROM pg_temp.create_topic('s', 1, _cleanup_policy => 'delete,compact') \g /dev/null
 SELECT count(pg_temp.append('s', ARRAY[repeat('x', 49), repeat('x', 49)], _keys => ARRAY['a', 'b' || n]))
   FROM generate_series(1, 6) n \g /dev/null
@@ -44,9 +44,9 @@ SELECT pg_temp.trimmed('s', 11) \g /dev/null
 SELECT is(pg_temp.segments('s'), '-: 11+51', 'also_the_active_one');
 SELECT pg_temp.append('s', '{y}', _keys => '{z}') \g /dev/null
 SELECT pg_temp.retain(_segment_bytes => 1000) \g /dev/null
-SELECT is(pg_temp.segments('s') || ' ' || pg_temp.batches('s'), '-: 11+53 11-11:1 12-12:1', 'measuring_goes_on');
+SELECT is(pg_temp.segments('s') || ' ' || pg_temp.batches('s'), '-: 11+53 11-11:1 12-12:1', 'measuring_continues');
 
--- What a transaction has written stays until it has ended.
+-- Records of an open transaction are kept until it ends.
 SELECT count(*) FROM pg_temp.create_topic('x', 1) \g /dev/null
 SELECT pg_temp.append('x', '{1,2}') \g /dev/null
 SELECT pg_temp.init('id') \g /dev/null
@@ -56,6 +56,6 @@ SELECT pg_temp.finish('id', 0, true) \g /dev/null
 SELECT is(pg_temp.trimmed('x', -1), (SELECT end_offset::text FROM describe_topic('x', 0)), 'decided_ones_go');
 
 SELECT is((SELECT string_agg(format('%s/%s:%s', s.topic, s.partition, s.byte_count), ' ') FROM partition_sizes('{t,s,no}') s),
-          's/0:53 t/0:1', 'sizes_are_told');
+          's/0:53 t/0:1', 'sizes_are_reported');
 SELECT * FROM finish();
 ROLLBACK;

@@ -1,4 +1,4 @@
--- Whether what is stored is whole.
+-- Integrity checks of stored batches.
 CREATE EXTENSION IF NOT EXISTS pg_surgery;
 BEGIN;
 \ir ../helpers.sql
@@ -6,7 +6,7 @@ BEGIN;
 SELECT no_plan();
 
 CREATE FUNCTION pg_temp.verified(_topic text DEFAULT NULL, _only int DEFAULT NULL) RETURNS text LANGUAGE sql AS $$
-  -- A step ends after some time, and the next goes on behind its last row.
+  -- A step has a time limit, and the next one resumes after its last row.
   WITH RECURSIVE steps AS (
     SELECT f.*, f.ordinality = count(*) OVER () AS ends_step FROM verify_logs(_topic, _only, 0, 0, 0) WITH ORDINALITY f
      UNION ALL
@@ -35,7 +35,7 @@ UPDATE record_batches b SET keys = '{k}' FROM pg_temp.batches_of('a') o WHERE b.
 SELECT is(pg_temp.verified('a'), '3 12 2 a 0{2}{4}', 'columns_agree_about_the_records');
 ROLLBACK TO whole;
 DELETE FROM record_batches b USING pg_temp.batches_of('a') o WHERE b.log_id = o.log_id AND b.base_offset = 2;
-SELECT is(pg_temp.verified('a'), '2 8 2 a 0{4}{4}', 'what_is_missing_is_a_gap');
+SELECT is(pg_temp.verified('a'), '2 8 2 a 0{4}{4}', 'missing_offsets_are_reported_as_a_gap');
 ROLLBACK TO whole;
 
 -- Bytes that PostgreSQL has lost.
@@ -43,6 +43,6 @@ SELECT pg_temp.append('a', ARRAY[(SELECT string_agg(md5(n::text), '') FROM gener
        pg_temp.append('a', '{x}', 1) \g /dev/null
 SELECT heap_force_kill(c.reltoastrelid::regclass, ARRAY['(0,1)']::tid[])
   FROM pg_class c WHERE c.oid = (SELECT b.tableoid FROM record_batches b LIMIT 1) \g /dev/null
-SELECT is(pg_temp.verified('a', 1), '2 32001 1 a 1{0}{32000}', 'as_is_what_cannot_be_read');
+SELECT is(pg_temp.verified('a', 1), '2 32001 1 a 1{0}{32000}', 'unreadable_batches_are_reported_too');
 SELECT * FROM finish();
 ROLLBACK;

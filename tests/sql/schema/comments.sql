@@ -1,4 +1,4 @@
--- Every object says what it is, for \d+ and schema browsers.
+-- Every object has a comment, for \d+ and schema browsers.
 BEGIN;
 \ir ../helpers.sql
 SELECT no_plan();
@@ -8,7 +8,7 @@ SELECT is((SELECT array_agg(DISTINCT p.proname::text) FROM pg_proc p
 SELECT is((SELECT array_agg(c.relname::text) FROM pg_class c
             WHERE c.relnamespace IN ('pgcursus'::regnamespace, 'pgcursus_internal'::regnamespace) AND c.relkind IN ('r', 'p', 'v', 'S')
               AND obj_description(c.oid, 'pg_class') IS NULL
-              AND NOT EXISTS (SELECT FROM pg_depend d  -- what belongs to a column, or is a part of another table
+              AND NOT EXISTS (SELECT FROM pg_depend d  -- owned by a column, or internal to another table
                                WHERE d.objid = c.oid AND d.deptype IN ('a', 'i') AND d.refclassid = 'pg_class'::regclass)),
           NULL, 'relations_without_a_comment');
 SELECT is((SELECT array_agg(a.attrelid::regclass || '.' || a.attname) FROM pg_class c
@@ -26,6 +26,6 @@ SELECT is((SELECT array_agg(a.attrelid::regclass || '.' || a.attname) FROM pg_cl
 SET LOCAL ROLE pgcursus_reader;
 SELECT string_agg(DISTINCT h.name, ' ') AS names FROM pgcursus.help h \gset
 RESET ROLE;
-SELECT is(:'names'::text, 'json_of kv_changes kv_get kv_history kv_listen listen object_get object_parts offset_at read read_json read_stream read_text records schema_id_of text_of', 'help_shows_what_the_role_may_call');
+SELECT is(:'names'::text, 'json_of kv_changes kv_get kv_history kv_listen listen object_get object_parts offset_at read read_json read_stream read_text records schema_id_of text_of', 'help_lists_the_functions_that_the_role_may_call');
 SELECT * FROM finish();
 ROLLBACK;

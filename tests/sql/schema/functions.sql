@@ -29,7 +29,7 @@ SELECT is((SELECT array_agg(o.name) FROM pg_temp.ours o WHERE o.proacl IS NULL),
           'no_function_has_the_default_privileges');
 SELECT is((SELECT array_agg(o.name) FROM pg_temp.ours o, aclexplode(o.proacl) a
             WHERE NOT o.prosecdef AND a.grantee <> o.proowner
-              -- They run a function of their caller's, make triggers on his tables, and commit.
+              -- These run the caller's function, create triggers on the caller's tables, or commit.
               AND o.proname NOT IN ('project', 'outbox', 'remove_outbox', 'collect_rows', 'drain_outbox')
               -- They see and terminate the sessions of their caller's role.
               AND o.proname NOT IN ('broker_sessions', 'terminate_stalled_sessions')
@@ -54,7 +54,7 @@ SELECT is((SELECT array_agg(c.relname::text) FROM pg_class c
           'every_table_can_be_published');
 SELECT is((SELECT array_agg(o.name) FROM pg_temp.ours o JOIN pg_proc p USING (oid)
             WHERE p.prosrc ~ '<< *16' AND o.proname <> 'partition_lock_key'), NULL,
-          'only_partition_lock_key_makes_keys_of_partitions');  -- two kinds of key would keep nobody apart
+          'only_partition_lock_key_makes_keys_of_partitions');  -- the two key forms do not conflict
 -- A body is parsed in the caller's session, where standard_conforming_strings may be off.
 SELECT is((SELECT array_agg(DISTINCT o.proname::text) FROM pg_temp.ours o JOIN pg_proc p USING (oid),
                   regexp_matches(p.prosrc, $$--[^\n]*|\mE'(?:[^'\\]|\\.|'')*'|'(?:[^']|'')*'$$, 'g') AS m (token)

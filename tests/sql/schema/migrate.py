@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""The migrator: empty, current, changed, newer and restored databases; several at once; who may run it."""
+"""The migrator: empty, current, modified, newer and restored databases; concurrent runs; privileges."""
 
 import subprocess
 import sys
@@ -66,7 +66,7 @@ status, output = migrate(uri)
 ok(status != 0 and "9999" in output and "newer" in output, "a_newer_schema_is_refused", output)
 equal(psql(SNAPSHOT, uri), before, "and_left_alone")
 
-# An upgrade, seen from the older version's database, beside a running node.
+# Upgrading an older database while a broker is running.
 uri = fresh("older")
 migrate(uri)
 psql(create_topic("t"), uri)
@@ -84,14 +84,14 @@ with Session(uri) as node, Session(uri) as dump:
     status, output = migrate(uri)
     ok(status == 0, "an_upgrade_waits_neither_for_writers_nor_for_a_dump", output)
     node.run("COMMIT")
-    equal(node.run("SELECT topic FROM list_topics()"), "t", "running_nodes_see_the_new_functions")
+    equal(node.run("SELECT topic FROM list_topics()"), "t", "running_brokers_see_the_new_functions")
 equal(
     psql("SELECT count(*) FROM pgcursus_internal.schema_files WHERE name LIKE '%gone%' OR checksum = 'old'", uri),
     "0",
     "an_upgrade_re_applies_functions_and_forgets_those_that_are_gone",
 )
 
-# A lock that is held for ever is reported; how long to wait may be chosen.
+# A lock that is never released is reported after a configurable timeout.
 uri = fresh("locked")
 with Session(uri) as holder:
     holder.run("SELECT pg_advisory_lock(1885823843, 1)")
@@ -115,7 +115,7 @@ def owner_of_all(uri):
 
 
 def may(statement, uri):
-    """Whether it is allowed."""
+    """Returns whether the statement is permitted."""
     try:
         psql(statement, uri)
         return True
@@ -157,9 +157,13 @@ psql("UPDATE pgcursus_internal.schema_files SET checksum = 'old' WHERE name = 'g
 status, output = migrate(as_user(database("first"), "node"))
 ok(status != 0, "and_cannot_change_one_that_is_not", output)
 status, output = migrate(database("first"))
-equal((status, owner_of_all(database("first"))), (0, "pgcursus_first_owner"), "an_owner_stays_whoever_migrates_later")
+equal(
+    (status, owner_of_all(database("first"))),
+    (0, "pgcursus_first_owner"),
+    "the_owner_is_kept_when_another_role_migrates",
+)
 
-psql("CREATE ROLE tenant LOGIN; CREATE ROLE pgcursus_rented_reader; CREATE ROLE stranger LOGIN")
+psql("CREATE ROLE tenant LOGIN; CREATE ROLE pgcursus_rented_reader; CREATE ROLE outsider LOGIN")
 uri = as_user(fresh("rented", "tenant"), "tenant")
 for user in "tenant", "tenant", "postgres":
     status, output = migrate(as_user(uri, user))
@@ -171,18 +175,18 @@ equal(
         uri,
     ),
     "pgcursus_rented_reader",
-    "and_others_get_privileges_when_an_administrator_has_made_them",
+    "other_roles_get_privileges_once_an_administrator_creates_them",
 )
 equal(psql(create_topic("t") + "; SELECT pgcursus.publish_now('t', 'k', 'v')", uri), "1\n0", "and_it_works")
-status, output = migrate(as_user(uri, "stranger"))
-ok(status != 0 and "permission denied" in output, "a_stranger_finds_nothing", output)
-psql("CREATE DATABASE strangers")
-status, output = migrate(as_user(database("strangers"), "stranger"))
+status, output = migrate(as_user(uri, "outsider"))
+ok(status != 0 and "permission denied" in output, "an_unrelated_role_finds_nothing", output)
+psql("CREATE DATABASE outsiders")
+status, output = migrate(as_user(database("outsiders"), "outsider"))
 ok(status != 0 and "may not install" in output, "who_owns_no_database_is_told_so", output)
 
 
-# A dump that was restored without owners and privileges: functions are then open to everybody.
-def who_may_manage_users(uri):
+# A dump restored without owners and privileges leaves functions executable by PUBLIC.
+def user_admin_roles(uri):
     return psql(
         "SELECT string_agg(rolname, ' ') FROM pg_roles WHERE NOT rolsuper AND rolname !~ '^pg_|_owner$'"
         " AND has_function_privilege(oid, 'pgcursus.list_users()', 'EXECUTE')",
@@ -193,10 +197,10 @@ def who_may_manage_users(uri):
 uri = fresh("orphan")
 dump = subprocess.run(["pg_dump", "-Fc", database("older")], capture_output=True, timeout=60).stdout
 subprocess.run(["pg_restore", "--no-owner", "--no-privileges", "-d", uri], input=dump, check=True, timeout=60)
-ok("stranger" in who_may_manage_users(uri), "without_privileges_everybody_may_manage_users")
+ok("outsider" in user_admin_roles(uri), "without_privileges_any_role_may_manage_users")
 status, output = migrate(uri)
 ok(status == 0, "a_database_restored_without_owners_is_taken_over", output)
-equal(who_may_manage_users(uri), "", "and_closed_to_everybody_else")
+equal(user_admin_roles(uri), "", "and_closed_to_all_other_roles")
 equal(
     psql(
         "SELECT DISTINCT pg_get_userbyid(relowner) FROM pg_class WHERE relnamespace IN ('pgcursus'::regnamespace, 'pgcursus_internal'::regnamespace)"
@@ -217,10 +221,10 @@ equal(
 )
 equal(psql("SELECT pgcursus.publish_now('t', NULL, 'w', 0) >= 0", uri), "t", "and_works")
 
-# Owners are right, privileges are not: what a restore by the owner leaves.
+# A restore by the owner leaves correct owners but wrong privileges.
 psql(
     "GRANT EXECUTE ON FUNCTION pgcursus_internal.login_users TO public; REVOKE SELECT ON pgcursus.topics FROM pgcursus_reader;"
-    "GRANT EXECUTE ON FUNCTION pgcursus.list_users TO stranger",
+    "GRANT EXECUTE ON FUNCTION pgcursus.list_users TO outsider",
     uri,
 )
 done = subprocess.run([DAEMON, "--no-migrate", "--database", uri], capture_output=True, text=True, timeout=60)
@@ -232,8 +236,8 @@ ok(
 migrate(uri)
 equal(
     psql(
-        "SELECT has_function_privilege('stranger', 'pgcursus_internal.login_users()', 'EXECUTE'),"
-        " has_function_privilege('stranger', 'pgcursus.list_users()', 'EXECUTE'),"
+        "SELECT has_function_privilege('outsider', 'pgcursus_internal.login_users()', 'EXECUTE'),"
+        " has_function_privilege('outsider', 'pgcursus.list_users()', 'EXECUTE'),"
         " has_table_privilege('pgcursus_reader', 'pgcursus.topics', 'SELECT')",
         uri,
     ),
@@ -252,7 +256,7 @@ def dump_of(uri):
     return [line for line in dump.splitlines() if "restrict " not in line]  # \restrict has a random key
 
 
-# The same as a script, for those who apply it themselves: on an empty database and on an earlier version.
+# The script from `migrate --print`, applied to an empty database and to an earlier version.
 script = subprocess.run([DAEMON, "migrate", "--print"], capture_output=True, text=True, check=True, timeout=60).stdout
 by_hand = fresh("by_hand")
 for what in "installs", "and_changes_nothing_the_second_time":

@@ -1,4 +1,4 @@
--- Transactions whose writes wait in the database.
+-- SRWV cross-topic transactions, whose writes are buffered in the database until commit.
 BEGIN;
 \ir ../helpers.sql
 SELECT no_plan();
@@ -28,13 +28,13 @@ SELECT is(ARRAY(SELECT pg_temp.add(:'id', v.topic, v.partition, v.text)
                   FROM (VALUES ('u', 0, 'a'), ('t', 1, 'k'), ('t', 0, 'c'), ('u', 0, 'd')) v (topic, partition, text)),
           '{open 1,open 2,open 3,open 4}'::text[], 'writes_are_counted');
 SELECT is(pg_temp.contents(), NULL::text, 'and_are_in_no_topic_yet');
-SELECT is(ARRAY(SELECT c.topic FROM srwv_transaction_topics(:'id') c ORDER BY 1), '{t,u}'::text[], 'one_is_told_where_they_are_to_go');
+SELECT is(ARRAY(SELECT c.topic FROM srwv_transaction_topics(:'id') c ORDER BY 1), '{t,u}'::text[], 'the_target_partitions_are_returned');
 SELECT is(pg_temp.end(:'id'), 'committed 2 4 {0,1,0} {1,1,2}', 'the_commit_writes_them');
 SELECT is(pg_temp.contents(), 't/0:=c t/1:k=k u/0:=a u/0:=d', 'in_their_order');
-SELECT is(pg_temp.end(:'id'), 'committed 2 4', 'and_says_the_same_again');
-SELECT is(pg_temp.end(:'id', 'no'), 'committed 2 4', 'whatever_has_changed_since');
+SELECT is(pg_temp.end(:'id'), 'committed 2 4', 'a_retry_returns_the_same_result');
+SELECT is(pg_temp.end(:'id', 'no'), 'committed 2 4', 'regardless_of_later_changes');
 SELECT is(pg_temp.contents(), 't/0:=c t/1:k=k u/0:=a u/0:=d', 'without_writing_twice');
-SELECT is(pg_temp.add(:'id', 't', 0, 'e'), 'committed 0', 'nothing_is_added_to_what_has_ended');
+SELECT is(pg_temp.add(:'id', 't', 0, 'e'), 'committed 0', 'an_ended_transaction_accepts_no_writes');
 SELECT abort_srwv_transaction(:'id') \g /dev/null
 SELECT is(pg_temp.end(:'id'), 'committed 2 4', 'nor_is_it_aborted');
 
@@ -47,7 +47,7 @@ SELECT abort_srwv_transaction(:'id') \g /dev/null
 SELECT is(ARRAY[pg_temp.add(:'id', 't', 0, 'b'), pg_temp.end(:'id'), pg_temp.end('x')], '{aborted 0,aborted,""}',
           'an_aborted_one_is_over_and_another_unknown');
 
--- Large ones.
+-- Large transactions.
 SELECT pg_temp.start() AS id \gset
 SELECT count(pg_temp.add(:'id', 't', 0, n || repeat('x', 1000))) FROM generate_series(1, 600) n \g /dev/null
 SELECT is(pg_temp.end(:'id'), 'committed 1 600 {0,0,0} {262,523,601}', 'the_log_gets_rows_of_some_256_KiB');
@@ -55,21 +55,21 @@ SELECT is((SELECT count(*) FROM records r WHERE r.topic = 't' AND r.partition = 
                                             AND convert_from(r.payload, 'UTF8') <> r."offset" || repeat('x', 1000)), 0::bigint,
           'in_their_order');
 
--- What cannot be committed.
+-- Rejected commits.
 SELECT pg_temp.start() AS id \gset
 SELECT pg_temp.add(:'id', 't', 0, 'a'), pg_temp.add(:'id', 'u', 0, 'a') \g /dev/null
 SELECT throws_ok(format('SELECT pg_temp.end(%L, NULL, 3)', :'id'), '55P03', 'too few replicas are in sync',
                  'it_waits_for_replicas_and_stays_open');
 SELECT count(*) FROM truncate_topic('u', NULL) \g /dev/null
-SELECT is(pg_temp.end(:'id'), 'refused a topic was truncated or deleted after it was written to', 'topics_must_be_what_they_were');
+SELECT is(pg_temp.end(:'id'), 'refused a topic was truncated or deleted after it was written to', 'topics_must_be_unchanged');
 SELECT is(pg_temp.end(:'id'), 'refused a topic was truncated or deleted after it was written to', 'which_is_the_end');
 SELECT is((SELECT count(*) FROM srwv_transaction_writes), 0::bigint, 'and_leaves_nothing');
 SELECT pg_temp.start() AS id \gset
-SELECT is(pg_temp.end(:'id', 'not allowed'), 'refused not allowed', 'the_node_may_say_no');
+SELECT is(pg_temp.end(:'id', 'not allowed'), 'refused not allowed', 'the_broker_may_reject_the_commit');
 
--- Late ones.
+-- Timeouts.
 SELECT pg_temp.start(-1) AS id \gset
-SELECT is(ARRAY[pg_temp.add(:'id', 't', 0, 'a'), pg_temp.end(:'id')], '{timed_out 0,timed_out}', 'a_late_one_hears_so');
+SELECT is(ARRAY[pg_temp.add(:'id', 't', 0, 'a'), pg_temp.end(:'id')], '{timed_out 0,timed_out}', 'a_timed_out_transaction_gets_an_error');
 SELECT expire_srwv_transactions() \g /dev/null
 SELECT is(pg_temp.end(:'id'), 'timed_out', 'for_some_time');
 SELECT pg_temp.start() AS id \gset

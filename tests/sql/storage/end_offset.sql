@@ -1,4 +1,4 @@
--- The end offset of a partition never decreases, in whatever order its slices are truncated.
+-- The end offset of a partition never decreases, in whatever order its storage tables are truncated.
 BEGIN;
 \ir ../helpers.sql
 \ir ../retention_helpers.sql
@@ -9,7 +9,7 @@ SELECT log_id FROM topic_definition('t') \gset
 SELECT count(*) FROM consume('readers', 't', 0) \g /dev/null
 SELECT count(*) FROM take('workers', 't', 1) \g /dev/null
 
--- Offset 0 is in slice 1 and offsets 1 to 3 are in slice 2. All are deleted, and slice 2 is truncated first.
+-- Offset 0 is in storage table 1 and offsets 1 to 3 are in table 2. All are deleted, and table 2 is truncated first.
 SELECT pg_temp.append('t', '{a}'), rotate_storage_table(0) \g /dev/null
 SELECT pg_temp.append('t', '{b,c,d}'), rotate_storage_table(0) \g /dev/null
 SELECT trim_partition(:log_id, 0, -1) \g /dev/null

@@ -1,4 +1,4 @@
--- Small rows are merged as they leave their slice, and nobody can tell.
+-- Small batches are merged when they are copied out of their storage table, with no visible effect.
 BEGIN;
 \ir ../helpers.sql
 \ir ../retention_helpers.sql
@@ -34,7 +34,7 @@ SELECT pg_temp.retained(_segment_bytes => 10);
 SELECT pg_temp.append('late', '{b}') FROM generate_series(1, 2);
 SELECT consume('workers', 'plain', 2);
 
--- All that is said of a record, and where its time leads.
+-- All columns of each record, and the offset found for its timestamp.
 CREATE VIEW pg_temp.seen AS
 SELECT r.topic, r."offset", to_jsonb(r) - 'batch_offset' AS record, time_of_record(p.log_id, 0, r."offset"),
        (SELECT a.appended_at FROM append_time_at(p.log_id, 0, r."offset") a), p.last_appended_at,
@@ -60,12 +60,12 @@ SELECT is(pg_temp.batches('many'), '0-15:16 16-19:4', 'a_merged_row_is_bounded')
 SELECT is(pg_temp.batches('headers'), '0-0:1 1-1:1', 'headers_count_however_well_they_are_compressed');
 SELECT is(pg_temp.batches('events') || ' ' || pg_temp.batches('latest'), '0-0:1 1-1:1 0-0:1 1-1:1 2-2:1 3-3:1',
           'event_streams_and_compacted_topics_keep_their_rows');
-SELECT bag_eq('TABLE pg_temp.seen', 'TABLE before', 'every_record_is_what_it_was_and_is_found_by_its_times');
+SELECT bag_eq('TABLE pg_temp.seen', 'TABLE before', 'every_record_is_unchanged_and_found_by_timestamp');
 SELECT is((SELECT count(*) FROM records WHERE topic = 'plain' AND batch_offset >= 3), 7::bigint, 'batch_offset_hides_nothing');
-SELECT is((SELECT array_agg(c."offset") FROM consume('workers', 'plain', 2) c), '{2,3}', 'a_worker_goes_on_within_a_row');
+SELECT is((SELECT array_agg(c."offset") FROM consume('workers', 'plain', 2) c), '{2,3}', 'a_worker_continues_within_a_row');
 SELECT is(pg_temp.outcome(pg_temp.append('numbered', '{a,b}', 0, 'p', 1, 3, _whole => true)), 'duplicate of 3',
           'a_repetition_is_found');
-SELECT is(pg_temp.outcome(pg_temp.append('numbered', '{c}', 0, 'p', 1, 7)), 'appended 12-12', 'and_the_producer_goes_on');
+SELECT is(pg_temp.outcome(pg_temp.append('numbered', '{c}', 0, 'p', 1, 7)), 'appended 12-12', 'and_the_producer_continues');
 
 SELECT trim_partition(t.log_id, 0, 3) FROM topic_definition('plain') t \g /dev/null
 SELECT bag_eq($$SELECT * FROM pg_temp.seen WHERE topic = 'plain' AND "offset" < 7$$,

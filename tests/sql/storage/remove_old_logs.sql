@@ -1,4 +1,4 @@
--- remove_old_logs: everything of a removed log goes, in steps, and nothing of another.
+-- remove_old_logs(): removes all rows of a deleted log, in steps, and leaves other logs intact.
 BEGIN;
 \ir ../helpers.sql
 SELECT no_plan();
@@ -58,7 +58,7 @@ DELETE FROM topic_definitions t WHERE t.name = 'old';
 SELECT is((SELECT c.removed FROM removed_logs r, remove_log_chunk(r) c), 500::bigint,
           'a_chunk_has_a_limit');
 
--- All steps until there is no more, and what they removed in all.
+-- Runs all steps and returns the total removed.
 CREATE FUNCTION pg_temp.remove_everything(OUT removed bigint, OUT steps int) LANGUAGE plpgsql AS $$
 DECLARE
   _step record;

@@ -1,4 +1,4 @@
--- append_events: the version check, calls with several events, partitions that were added, refusals.
+-- append_events(): version checks, calls with several events, added partitions and errors.
 BEGIN;
 \ir ../helpers.sql
 SELECT no_plan();
@@ -24,14 +24,14 @@ SELECT is(pg_temp.events_outcome(pg_temp.append_events('t', '{b,c,d}', '{1,1,1}'
 SELECT is(pg_temp.events_outcome(pg_temp.append_events('t', '{b,c,d,e}', '{2,7,2,1}')),
           'appended, conflict at 1, appended, appended', 'a_conflict_leaves_its_neighbours_alone');
 SELECT is((SELECT pg_temp.stream('t', k) FROM unnest(ARRAY['b']) k), '1:b1@2 2:b2@5', 'the_first_neighbour');
-SELECT is(pg_temp.stream('t', 'c'), '1:c1@3', 'the_refused_event_is_not_there');
-SELECT is(pg_temp.stream('t', 'd'), '1:d1@4 2:d2@6', 'offsets_skip_the_refused_event');
+SELECT is(pg_temp.stream('t', 'c'), '1:c1@3', 'the_rejected_event_is_not_there');
+SELECT is(pg_temp.stream('t', 'd'), '1:d1@4 2:d2@6', 'offsets_skip_the_rejected_event');
 SELECT is(pg_temp.contents('t'), '0:a1 1:a2 2:b1 3:c1 4:d1 5:b2 6:d2 7:e1',
           'events_are_ordinary_records');
 SELECT is((SELECT (b.record_count, b.byte_count, b.aggregate_versions, b.idempotent)::text
              FROM record_batches b
             WHERE b.log_id = (SELECT log_id FROM topic_definition('t')) AND b.base_offset = 5),
-          (3, 9, ARRAY[2, 2, 1], false)::text, 'a_shared_row_holds_what_was_appended');
+          (3, 9, ARRAY[2, 2, 1], false)::text, 'a_shared_batch_holds_the_appended_events');
 
 SELECT pg_temp.append_events('t', '{f,g,h}', '{1,5,1}', _event_types => '{F,G,H}',
                              _metadata => '{mf,mg,NULL}') \g /dev/null
@@ -40,7 +40,7 @@ SELECT is((SELECT string_agg(concat_ws('/', convert_from(r.key, 'UTF8'), r.event
              FROM records r WHERE r.topic = 't' AND r."offset" >= 8),
           'f/F/mf/1 h/H/1', 'the_other_columns_follow_the_events_that_are_kept');
 
--- Refusals of the whole call.
+-- Errors that reject the whole call.
 SELECT is(pg_temp.events_outcome(pg_temp.append_events('t', '{z}', '{1}', _log_id => 99999, _partition => 0)),
           'call stale_topic /', 'a_log_that_is_not_current_is_stale');
 SELECT is(pg_temp.events_outcome(pg_temp.append_events('t', '{z}', '{9}', _log_id => 99999, _partition => 0)),
@@ -50,11 +50,11 @@ SELECT is(pg_temp.events_outcome(pg_temp.append_events('t', '{a}', '{3}', _revis
 SELECT is(pg_temp.events_outcome(pg_temp.append_events('t', '{a}', '{9}', _revision => 7)), 'call stale_topic /',
           'a_conflict_under_another_revision_is_stale');
 SELECT is(pg_temp.events_outcome(pg_temp.append_events('t', '{z}', '{1}', _partition => 5)), 'call no_partition /',
-          'a_partition_that_is_not_there_is_refused');
+          'a_partition_that_is_not_there_is_rejected');
 SELECT is(pg_temp.events_outcome(pg_temp.append_events('t', '{z}', '{1}', _require_isr => true,
                                                        _min_insync => 2)),
-          'call too_few_replicas 1/2', 'too_few_replicas_are_refused');
-SELECT is(pg_temp.stream('t', 'z'), NULL, 'a_refused_call_leaves_nothing');
+          'call too_few_replicas 1/2', 'too_few_replicas_are_rejected');
+SELECT is(pg_temp.stream('t', 'z'), NULL, 'a_rejected_call_leaves_nothing');
 SELECT throws_ok($$SELECT append_events(1, NULL, 0, 1, false, 1, '{a,b}', '{1,1}', '{x}', NULL, NULL, NULL,
                                         NULL, NULL, NULL, NULL, NULL)$$,
                  '22023', NULL, 'arrays_that_do_not_fit_are_an_error');
@@ -65,7 +65,7 @@ SELECT throws_ok($$SELECT append_events(1, NULL, NULL, 1, false, 1, '{a}', '{1}'
                                         NULL, NULL, NULL, NULL, NULL)$$,
                  '22023', NULL, 'a_missing_partition_is_an_error');
 
--- Partitions that are added.
+-- Adding partitions.
 SELECT count(*) FROM pg_temp.create_topic('g', 1, _event_sourcing => true) \g /dev/null
 SELECT pg_temp.append_events('g', '{k1}', '{1}') \g /dev/null
 SELECT count(*) FROM pg_temp.create_topic('g', 8) \g /dev/null
@@ -73,15 +73,15 @@ SELECT isnt(partition_of_key('k1', 8), 0, 'the_key_now_maps_elsewhere');
 SELECT is(pg_temp.events_outcome(pg_temp.append_events('g', '{k1}', '{2}')), 'in partition 0',
           'a_stream_stays_in_its_partition');
 SELECT is(pg_temp.events_outcome(pg_temp.append_events('g', '{k1}', '{2}', _partition => 0)), 'appended 1-1',
-          'and_goes_on_there');
+          'and_continues_there');
 SELECT is(pg_temp.events_outcome(pg_temp.append_events('g', '{k1}', '{9}')), 'in partition 0',
-          'the_partition_is_told_before_a_conflict');
+          'a_wrong_partition_is_reported_before_a_conflict');
 
 -- Long keys.
 SELECT is(pg_temp.events_outcome(pg_temp.append_events('t', ARRAY[repeat('k', 60000)], '{1}')),
           'appended 10-10', 'a_key_may_be_longer_than_an_index_admits');
 SELECT is(pg_temp.events_outcome(pg_temp.append_events('t', ARRAY[repeat('k', 59999)], '{1}')),
-          'appended 11-11', 'long_keys_are_told_apart');
+          'appended 11-11', 'long_keys_are_distinguished');
 SELECT is(pg_temp.events_outcome(pg_temp.append_events('t', ARRAY[repeat('k', 60000)], '{2}')),
           'appended 12-12', 'a_long_key_is_found_again');
 SELECT is(octet_length(short_key(convert_to(repeat('k', 999), 'UTF8'))), 999, 'a_key_below_the_limit_is_kept');

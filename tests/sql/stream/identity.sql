@@ -1,4 +1,4 @@
--- Events with an identity: repeats, conflicts, producers, in topics with aggregate_replay.
+-- Event ids in topics with aggregate_replay: retries, conflicts and producers.
 BEGIN;
 \ir ../helpers.sql
 SELECT no_plan();
@@ -29,17 +29,17 @@ SELECT is(pg_temp.put('b', 5, 'e1', 2), 'event id taken', 'which_comes_before_th
 SELECT is(pg_temp.put('b', 5, 'e2', 2), 'conflict at 0', 'then_the_version_is_checked');
 SELECT is(pg_temp.put('b', 0, 'e2', 2), 'conflict at 0', 'version_0_conflicts');
 SELECT is(pg_temp.put('b', 1, 'e2', 4), 'call sequence_gap 4/2', 'then_the_sequence_must_follow');
-SELECT is(pg_temp.put('b', 1, 'e2', 1), 'call original_unknown /', 'a_used_sequence_is_refused');
+SELECT is(pg_temp.put('b', 1, 'e2', 1), 'call original_unknown /', 'a_used_sequence_is_rejected');
 SELECT is(pg_temp.put('b', 1, 'e2', 2, _producer => 'new'), 'call wrong_first_sequence 2/1', 'a_producer_begins_with_1');
 SELECT is(pg_temp.put('b', 1, 'e2', 2), 'appended 1-1', 'the_sequence_counts_for_the_partition');
 SELECT is(pg_temp.put('b', 2, 'e3', 1, _epoch => 3), 'appended 2-2', 'a_new_epoch_begins_again');
-SELECT is(pg_temp.put('b', 3, 'e4', 3), 'call stale_epoch 3/', 'an_older_epoch_is_refused');
+SELECT is(pg_temp.put('b', 3, 'e4', 3), 'call stale_epoch 3/', 'an_older_epoch_is_rejected');
 
--- What retention removes.
+-- Events removed by retention.
 UPDATE partition_states SET earliest_offset = 1
  WHERE log_id = (SELECT log_id FROM topic_definition('r'));
 DELETE FROM record_batches WHERE log_id = (SELECT log_id FROM topic_definition('r')) AND base_offset = 0;
-SELECT is(pg_temp.put('a', 1, 'e1', 1), 'original gone', 'what_is_gone_cannot_be_compared');
+SELECT is(pg_temp.put('a', 1, 'e1', 1), 'original gone', 'removed_events_cannot_be_compared');
 SELECT is(pg_temp.put('a', 2, 'e1', 2, _epoch => 3), 'appended 3-3', 'its_event_id_is_free_again');
 SELECT is(pg_temp.put('b', 3, 'e1', 3, _epoch => 3), 'event id taken', 'until_it_is_used_again');
 SELECT is(pg_temp.put('a', 3, repeat('i', 60000), 3, 'x', _epoch => 3), 'appended 4-4',

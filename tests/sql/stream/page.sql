@@ -1,4 +1,4 @@
--- read_stream_page: pages, snapshots, open transactions, what retention has left, and what it touches.
+-- read_stream_page(): pages, snapshots, open transactions, retention and cost.
 BEGIN;
 \ir ../helpers.sql
 SELECT no_plan();
@@ -37,7 +37,7 @@ SELECT is(pg_temp.page('a', _bytes => 3 * 259), 'head 5, 1 to 3: 1:a1@0 2:a2@2 3
 SELECT is(pg_temp.page('a', _bytes => 3 * 259 - 1), 'head 5, 1 to 2: 1:a1@0 2:a2@2',
           'the_last_byte_counts');
 SELECT is(pg_temp.page('a', 2, _bytes => 258), 'head 5, 2 to 1: 0, next 259 bytes at 2',
-          'an_event_that_is_too_large_is_told');
+          'an_oversized_event_is_reported');
 SELECT is(pg_temp.page('a', 5, _bytes => 67, _overhead => 64), 'head 5, 5 to 5: 5:a5@8',
           'the_overhead_is_the_callers');
 
@@ -45,7 +45,7 @@ SELECT save_snapshot((SELECT log_id FROM topic_definition('t')), 'a', 3, 'snap')
 SELECT is(pg_temp.page('a'), 'head 5, snapshot 3 snap, 4 to 5: 4:a4@6 5:a5@8',
           'a_snapshot_comes_first');
 SELECT is(pg_temp.page('a', 3), 'head 5, snapshot 3 snap, 4 to 5: 4:a4@6 5:a5@8',
-          'a_snapshot_of_the_version_asked_for_is_used');
+          'a_snapshot_of_the_requested_version_is_used');
 SELECT is(pg_temp.page('a', 4), 'head 5, 4 to 5: 4:a4@6 5:a5@8', 'an_older_one_is_not');
 SELECT is(pg_temp.page('a', _snapshot => false), 'head 5, 1 to 5: 1:a1@0 2:a2@2 3:a3@4 4:a4@6 5:a5@8',
           'nor_one_that_is_not_wanted');
@@ -69,13 +69,13 @@ $$;
 SELECT is(pg_temp.page('c'), 'head 4, 1 to 4: 1:c1@10 2:c2@11 3:c3@12 4:c4@13',
           'a_stream_that_is_alone_is_read_without_its_neighbours');
 SELECT is(pg_temp.page('c', 2, 3), 'head 4, 2 to 3: 2:c2@11 3:c3@12', 'and_a_part_of_it');
-SELECT is(pg_temp.arrays('c', 2, 4), 'versions {2}, offsets {11}', 'of_what_follows_directly_the_first_is_told');
+SELECT is(pg_temp.arrays('c', 2, 4), 'versions {2}, offsets {11}', 'the_first_of_the_directly_following_events_is_reported');
 SELECT is(pg_temp.page('d'), 'head 1, 1 to 1: 1:d1@14', 'an_event_may_be_the_second_of_its_row');
 SELECT pg_temp.append('t', ARRAY['x']) \g /dev/null
 SELECT pg_temp.append_events('t', '{d,c}', '{2,5}') \g /dev/null
 SELECT pg_temp.append_events('t', '{c}', '{6}') \g /dev/null
 SELECT is(pg_temp.page('c'), 'head 6, 1 to 6: 1:c1@10 2:c2@11 3:c3@12 4:c4@13 5:c5@17 6:c6@18',
-          'what_lies_between_is_left_out');
+          'records_in_between_are_omitted');
 SELECT is(pg_temp.page('c', 5), 'head 6, 5 to 6: 5:c5@17 6:c6@18',
           'events_in_a_row_may_begin_inside_one');
 -- An event of a transaction has a producer, the others have none.
@@ -85,7 +85,7 @@ SELECT is((SELECT p.producer_ids::text || p.sequences::text || p.payloads::text
              FROM read_stream_page((SELECT log_id FROM topic_definition('t')), 'c', 1, 3, false, 9, 9999, 256) p),
           '{NULL,p,NULL}{NULL,3,NULL}{"\\x6331","\\x6332","\\x6333"}', 'producers_stay_with_their_events');
 
--- An event far from the next: one by one instead of side by side.
+-- Sparse events are looked up individually instead of by a range scan.
 SELECT pg_temp.append('t', ARRAY['x']) FROM generate_series(1, 100) \g /dev/null
 SELECT pg_temp.append_events('t', '{b}', '{6}') \g /dev/null
 SELECT is(pg_temp.page('b', 5), 'head 6, 5 to 6: 5:b5@9 6:b6@119', 'events_may_lie_far_apart');
@@ -93,15 +93,15 @@ SELECT is(pg_temp.page('b', 5), 'head 6, 5 to 6: 5:b5@9 6:b6@119', 'events_may_l
 UPDATE partition_states SET earliest_offset = 4
  WHERE log_id = (SELECT log_id FROM topic_definition('t'));
 SELECT is(pg_temp.page('b'), 'head 6, 1 to 6: 3:b3@5 4:b4@7 5:b5@9 6:b6@119',
-          'what_lies_before_the_earliest_offset_is_gone');
+          'events_before_the_log_start_offset_are_gone');
 DELETE FROM record_batches WHERE log_id = (SELECT log_id FROM topic_definition('t')) AND base_offset < 8;
-SELECT is(pg_temp.page('b'), 'head 6, 1 to 6: 5:b5@9 6:b6@119', 'what_is_not_there_is_left_out');
+SELECT is(pg_temp.page('b'), 'head 6, 1 to 6: 5:b5@9 6:b6@119', 'missing_events_are_omitted');
 SELECT is(stream_version((SELECT log_id FROM topic_definition('t')), 'b'), 6::bigint,
           'the_version_outlives_its_events');
 SELECT is(pg_temp.refusal($$SELECT * FROM read_stream_page(999, 'a', 1, NULL, true, 1, 1, 1)$$),
           '{"code": "stale_log", "log": 999}', 'a_log_that_is_not_current_is_stale');
 
--- Several rows, and what is touched.
+-- Several batches, and the cost of reading them.
 SELECT pg_temp.append_events('t', '{long}', ARRAY[n]) FROM generate_series(1, 700) n \g /dev/null
 SELECT pg_temp.append('t', ARRAY['x']) \g /dev/null
 SELECT pg_temp.append_events('t', '{long}', ARRAY[n]) FROM generate_series(701, 2000) n \g /dev/null
@@ -124,7 +124,7 @@ CREATE FUNCTION pg_temp.cost(_from bigint) RETURNS int LANGUAGE sql AS $$
 $$;
 SELECT pg_temp.cost(1) AS with_snapshot \gset
 DELETE FROM stream_snapshots;
-SELECT cmp_ok(pg_temp.cost(1) - :with_snapshot, '>', 60, 'with_a_snapshot_only_what_follows_is_touched');
-SELECT cmp_ok(pg_temp.cost(1) - pg_temp.cost(1999), '>', 60, 'from_a_version_on_only_what_follows_is');
+SELECT cmp_ok(pg_temp.cost(1) - :with_snapshot, '>', 60, 'with_a_snapshot_only_later_events_are_read');
+SELECT cmp_ok(pg_temp.cost(1) - pg_temp.cost(1999), '>', 60, 'with_a_start_version_only_later_events_are_read');
 SELECT * FROM finish();
 ROLLBACK;

@@ -31,14 +31,14 @@ SELECT is(pg_temp.proof('nobody'), 'not_found f: 0 events - at - - hwm 6', 'an_u
 SELECT is(pg_temp.range(1, 3), 'complete 3 1:e1:a1@0 2:e3:a2@2 3:e5:a3@4', 'a_range_comes_with_its_events');
 SELECT is(pg_temp.range(2, 2), 'complete 1 2:e3:a2@2', 'a_part_of_it');
 SELECT is(pg_temp.range(1, 3, 2), 'complete 2 1:e1:a1@0 2:e3:a2@2', 'at_most_so_many');
-SELECT is(pg_temp.range(3, 9), 'complete 1 3:e5:a3@4', 'what_is_not_there_is_not_counted');
-SELECT is(pg_temp.range(4, 9), 'complete 0', 'nor_what_lies_beyond_the_end');
+SELECT is(pg_temp.range(3, 9), 'complete 1 3:e5:a3@4', 'missing_events_are_not_counted');
+SELECT is(pg_temp.range(4, 9), 'complete 0', 'nor_are_events_beyond_the_end');
 SELECT is(pg_temp.range(1, 9223372036854775807, 9223372036854), 'complete 3 1:e1:a1@0 2:e3:a2@2 3:e5:a3@4',
           'large_numbers_are_no_trouble');
 SELECT is(pg_temp.range(9223372036854775807, 9223372036854775807), 'complete 0', 'nor_is_the_greatest');
 SELECT ok(pg_temp.range(1, 3, 100, 600) LIKE 'complete 0%', 'a_range_that_is_too_large_is_not_returned');
 
--- The stable end.
+-- The last stable offset.
 INSERT INTO transaction_states (transactional_id, producer_id, producer_epoch, state, deadline)
 VALUES ('x', 'x', 0, 'open', now() + interval '1 hour');
 INSERT INTO transaction_partitions (transaction_id, log_id, partition, first_offset)
@@ -73,7 +73,7 @@ DELETE FROM record_batches WHERE log_id = :log_id AND base_offset = 2;
 SELECT ok(pg_temp.proof('a') LIKE 'sequence_gap f: 1 %', 'a_missing_record_is_a_gap');
 ROLLBACK TO intact;
 UPDATE partition_states SET earliest_offset = 2 WHERE log_id = :log_id;
-SELECT is(pg_temp.proof('a'), 'retention_gap f: 2 events 2-3 at 2-4 e3-e5 hwm 6', 'what_retention_took_is_told');
+SELECT is(pg_temp.proof('a'), 'retention_gap f: 2 events 2-3 at 2-4 e3-e5 hwm 6', 'events_removed_by_retention_are_reported');
 UPDATE partition_states SET earliest_offset = 6 WHERE log_id = :log_id;
 SELECT is(pg_temp.proof('a'), 'not_found f: 0 events - at - - hwm 6', 'nothing_left_is_not_found');
 ROLLBACK TO intact;

@@ -1,4 +1,4 @@
--- set_topic_configs() and topic_configs(): what may be set, and what CRS2's commands make of it.
+-- set_topic_configs() and topic_configs(): valid configs, and their interaction with CRS2 commands.
 BEGIN;
 \ir ../helpers.sql
 SELECT no_plan();
@@ -19,19 +19,19 @@ CREATE FUNCTION pg_temp.revision(_topic text) RETURNS bigint LANGUAGE sql AS $$
   SELECT t.revision FROM topic_definition(_topic) t
 $$;
 
-SELECT is(pg_temp.configs('t'), '(delete,,5,0,,,{})', 'a_new_topic_has_what_it_was_made_with');
+SELECT is(pg_temp.configs('t'), '(delete,,5,0,,,{})', 'a_new_topic_has_its_initial_configs');
 SELECT pg_temp.set_configs('t', '{"cleanup_policy": "delete,compact", "retention_ms": 90000, "retention_bytes": -1,
   "min_in_sync_replicas": 2, "max_batch_bytes": 1000}', '{"a.b": "1", "c": ""}') \g /dev/null
 SELECT is(pg_temp.configs('t'), '("delete,compact",90000,0,-1,2,1000,"{""c"": """", ""a.b"": ""1""}")',
           'all_of_it_is_set_at_once');
 SELECT is(pg_temp.revision('t'), 2::bigint, 'a_change_raises_the_revision_by_one');
 SELECT pg_temp.set_configs('t', '{"retention_ms": 90000}', '{"a.b": "1"}') \g /dev/null
-SELECT is(pg_temp.revision('t'), 2::bigint, 'what_changes_nothing_does_not');
+SELECT is(pg_temp.revision('t'), 2::bigint, 'a_no_op_change_has_no_effect');
 SELECT pg_temp.set_configs('t', '{"max_batch_bytes": null}', '{"a.b": "2", "c": null, "x": null}') \g /dev/null
 SELECT is(pg_temp.configs('t'), '("delete,compact",90000,0,-1,2,,"{""a.b"": ""2""}")',
           'null_goes_back_to_the_default_and_the_rest_stays');
 
--- A client that knows hours only.
+-- A CRS2 client sets retention only in hours.
 SELECT pg_temp.create_topic('t', _auth_policy => 'deny_write') \g /dev/null
 SELECT is(pg_temp.configs('t'), '("delete,compact",90000,0,-1,2,,"{""a.b"": ""2""}")',
           'a_patch_of_something_else_leaves_them');
@@ -63,7 +63,7 @@ SELECT pg_temp.set_configs('t', '{"retention_ms": -1}', '{"n": "1"}', true, true
 SELECT is((SELECT (c.retention_hours, c.configs)::text FROM topic_configs('{t}') c), '(7,"{""a.b"": ""2""}")',
           'a_preview_changes_nothing');
 SELECT pg_temp.set_configs('t', '{"retention_ms": -1}', '{"n": "1"}', true) \g /dev/null
-SELECT is(pg_temp.configs('t'), '(delete,-1,0,0,,,"{""n"": ""1""}")', 'replacing_takes_back_what_is_not_given');
+SELECT is(pg_temp.configs('t'), '(delete,-1,0,0,,,"{""n"": ""1""}")', 'replacing_resets_omitted_configs');
 SELECT is((SELECT string_agg(c.topic, ' ') FROM topic_configs('{t,nope,e}') c), 't e', 'several_topics_keep_their_order');
 SELECT delete_topic('t', false) \g /dev/null
 SELECT is((SELECT count(*) FROM pgcursus_internal.topic_configs), 0::bigint, 'they_go_with_the_topic');

@@ -1,4 +1,4 @@
--- create_topic: what a new topic is, and what a patch of an existing one changes.
+-- create_topic(): the defaults of a new topic, and patches of an existing one.
 BEGIN;
 \ir ../helpers.sql
 SELECT no_plan();

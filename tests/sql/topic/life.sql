@@ -1,4 +1,4 @@
--- alter_topic, delete_topic, truncate_topic: what they change, what they refuse, what they leave.
+-- alter_topic(), delete_topic() and truncate_topic(): effects and errors.
 BEGIN;
 \ir ../helpers.sql
 SELECT no_plan();
@@ -20,7 +20,7 @@ CREATE FUNCTION pg_temp.register(_group text, _topics text[]) RETURNS void LANGU
     SET (registered, topics, partition_counts) = (true, excluded.topics, excluded.partition_counts)
 $$;
 
--- On a full disk a table without a page could not take the row that every deletion begins with.
+-- Every deletion first inserts a row here. The table needs a preallocated page for that to work on a full disk.
 SELECT ok(pg_relation_size('removed_logs') > 0
           AND (SELECT 'vacuum_truncate=off' = ANY (c.reloptions) FROM pg_class c
                 WHERE c.oid = 'removed_logs'::regclass), 'there_is_always_room_to_delete_a_topic');
@@ -37,9 +37,9 @@ SELECT is((SELECT (a.min_in_sync_replicas, a.revision)::text FROM alter_topic('t
           'the_default_twice_changes_nothing');
 SELECT is(pg_temp.refusal($$SELECT * FROM alter_topic('t', 4)$$),
           '{"code": "invalid_min_in_sync_replicas", "value": 4, "replication_factor": 3}',
-          'more_than_the_replication_factor_is_refused');
+          'more_than_the_replication_factor_is_rejected');
 SELECT is(pg_temp.refusal($$SELECT * FROM alter_topic('t', 9223372036854775807)$$) ->> 'value',
-          '9223372036854775807', 'a_huge_minimum_is_refused_as_sent');
+          '9223372036854775807', 'a_huge_minimum_is_rejected_as_sent');
 SELECT is(pg_temp.refusal($$SELECT * FROM alter_topic('nope', 1)$$),
           '{"code": "topic_not_found", "topic": "nope"}', 'an_unknown_topic_is_not_altered');
 
@@ -59,7 +59,7 @@ SELECT is((SELECT count(*) FROM record_batches b WHERE b.log_id = :old), 1::bigi
 SELECT is(pg_temp.outcome(pg_temp.append('t', '{late}', _log_id => :old)), 'stale',
           'nothing_is_appended_to_a_deleted_log');
 SELECT is((SELECT (c.revision, c.lifecycle_epoch, c.partition_count)::text
-             FROM pg_temp.create_topic('t', 1) c), '(1,1,1)', 'a_namesake_starts_anew');
+             FROM pg_temp.create_topic('t', 1) c), '(1,1,1)', 'a_recreated_topic_starts_empty');
 SELECT is(pg_temp.outcome(pg_temp.append('t', '{c}', 0, 'p', 1, 1)), 'appended 0-0',
           'and_inherits_no_producer_state');
 SELECT isnt((SELECT t.log_id FROM topic_definition('t') t), :old::bigint, 'its_log_is_another');
@@ -71,21 +71,21 @@ SELECT is(pg_temp.refusal($$SELECT * FROM truncate_topic('t', 9)$$),
           '{"code": "topic_revision_conflict", "topic": "t", "expected": 9,
             "reason": "current revision 1, expected 9"}', 'another_revision_is_a_conflict');
 SELECT is(pg_temp.refusal($$SELECT * FROM truncate_topic('t', 18446744073709551615)$$) ->> 'expected',
-          '18446744073709551615', 'whatever_its_size');
+          '18446744073709551615', 'regardless_of_its_size');
 UPDATE partition_states SET leader_epoch = 4, preferred_broker = 'n1'
  WHERE log_id = (SELECT log_id FROM topic_definition('t'));
 SELECT is((SELECT (r.revision, r.lifecycle_epoch, r.partition_count)::text FROM truncate_topic('t', 1) r),
           '(2,2,1)', 'truncation_raises_revision_and_epoch');
 SELECT is((SELECT (d.leader_epoch, d.earliest_offset, d.end_offset)::text FROM describe_topic('t') d),
-          '(5,0,0)', 'partitions_start_anew_one_leader_epoch_later');
+          '(5,0,0)', 'partitions_restart_with_the_next_leader_epoch');
 SELECT is(pg_temp.contents('t'), NULL, 'nothing_is_left');
 SELECT is(pg_temp.outcome(pg_temp.append('t', '{d}', 0, 'p', 1, 1)), 'appended 0-0',
-          'producers_start_anew_too');
+          'producer_state_is_reset_too');
 SELECT is(pg_temp.refusal($$SELECT * FROM truncate_topic('t', 1)$$) ->> 'code',
-          'topic_revision_conflict', 'the_same_request_again_says_that_it_happened');
+          'topic_revision_conflict', 'a_retry_reports_that_it_was_applied');
 SELECT is((SELECT count(*) FROM removed_logs), 2::bigint, 'the_truncated_log_is_left_to_housekeeping');
 
--- What is in the way
+-- Blockers
 SELECT count(*) FROM pg_temp.create_topic('busy', 1) \g /dev/null
 SELECT count(*) FROM pg_temp.create_topic('other', 1) \g /dev/null
 SELECT pg_temp.register('g', '{busy,other}');
@@ -108,7 +108,7 @@ SELECT is(pg_temp.refusal($$SELECT * FROM truncate_topic('busy', 1)$$) ->> 'code
 DELETE FROM transaction_partitions;
 INSERT INTO transaction_offsets SELECT :tx, t.log_id, 0, 0, 1 FROM topic_definition('busy') t;
 SELECT is(pg_temp.refusal($$SELECT delete_topic('busy', false)$$) ->> 'code', 'topic_in_use',
-          'so_does_one_that_staged_an_offset');
+          'so_does_one_with_a_pending_offset');
 UPDATE transaction_states SET state = 'aborted';
 SELECT ok(delete_topic('busy', false), 'a_finished_transaction_blocks_nothing');
 SELECT is((SELECT (g.registered, g.registration_epoch)::text FROM group_definitions g WHERE g.name = 'g'),
@@ -128,7 +128,7 @@ SELECT is(pg_temp.refusal($$SELECT * FROM pg_temp.create_topic('missing', 1, _re
 SELECT ok(NOT delete_topic('missing', true), 'without_members_a_missing_topic_is_no_trouble');
 SELECT pg_temp.join_as('g', 'missing', 'm-1');
 SELECT is(pg_temp.refusal($$SELECT delete_topic('missing', true)$$) ->> 'code', 'topic_in_use',
-          'members_block_even_the_deletion_of_what_is_not_there');
+          'members_block_even_the_deletion_of_a_missing_topic');
 SELECT is(pg_temp.refusal($$SELECT * FROM truncate_topic('missing', 1)$$) ->> 'code',
           'topic_in_use', 'and_its_truncation');
 SELECT is(pg_temp.refusal($$SELECT delete_topic('missing', false)$$) ->> 'code', 'topic_not_found',

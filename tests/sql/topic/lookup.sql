@@ -10,7 +10,7 @@ SELECT pg_temp.append('b', '{one,two}', 1) \g /dev/null
 SELECT is((SELECT array_agg(l.topic) FROM list_topics() l), ARRAY['B', 'a-1', 'b'],
           'topics_are_listed_in_bytewise_order');
 SELECT is((SELECT (l.auth_policy, l.read_acl)::text FROM list_topics() l WHERE l.topic = 'B'),
-          '(acl,"x,y")', 'the_list_says_who_may_read');
+          '(acl,"x,y")', 'the_list_includes_the_read_acl');
 SELECT is((SELECT count(*) FROM topic_definition('__consumer_offsets')), 0::bigint,
           'the_internal_topic_does_not_exist');
 SELECT is((SELECT count(*) FROM topic_definition('nope')), 0::bigint, 'an_unknown_topic_has_no_row');
@@ -19,7 +19,7 @@ SELECT is((SELECT count(*) FROM describe_topic('nope')), 0::bigint,
 SELECT is((SELECT array_agg(d.partition || ':' || d.end_offset) FROM describe_topic('b') d),
           ARRAY['0:0', '1:2'], 'a_topic_is_described_partition_by_partition');
 SELECT is((SELECT array_agg(d.partition || ':' || d.end_offset) FROM describe_topic('b', 1) d),
-          ARRAY['1:2'], 'one_partition_may_be_asked_for');
+          ARRAY['1:2'], 'one_partition_can_be_requested');
 SELECT is((SELECT (count(*), max(d.topic), max(d.partition))::text FROM describe_topic('b', 7) d),
           '(1,b,)', 'an_unknown_partition_of_a_known_topic_is_a_row_without_it');
 
@@ -32,6 +32,6 @@ SELECT is((SELECT array_agg((p.partition, p.earliest_offset, p.end_offset, p.sta
 UPDATE partition_states SET earliest_offset = 9, end_offset = 9
  WHERE log_id = (SELECT log_id FROM topic_definition('b')) AND partition = 0;
 SELECT is((SELECT (d.earliest_offset, d.end_offset)::text FROM describe_topic('b', 0) d), '(9,9)',
-          'an_emptied_partition_keeps_its_end');
+          'an_empty_partition_keeps_its_end_offset');
 SELECT * FROM finish();
 ROLLBACK;

@@ -1,4 +1,4 @@
--- create_topic: what is refused, with which fields, and in which order.
+-- create_topic(): errors, their fields and their precedence.
 BEGIN;
 \ir ../helpers.sql
 SELECT no_plan();
@@ -15,17 +15,17 @@ CREATE FUNCTION pg_temp.reason(_arguments text) RETURNS text LANGUAGE sql AS
 
 SELECT is(pg_temp.refused($$'z', _replication_factor => 1, _min_in_sync_replicas => 2$$),
           '{"code": "invalid_min_in_sync_replicas", "value": 2, "replication_factor": 1}',
-          'a_minimum_above_the_given_replication_factor_is_refused');
+          'a_minimum_above_the_given_replication_factor_is_rejected');
 SELECT is(pg_temp.refused($$'old', _min_in_sync_replicas => 4$$),
           '{"code": "invalid_min_in_sync_replicas", "value": 4, "replication_factor": 3}',
-          'a_minimum_above_the_existing_replication_factor_is_refused');
+          'a_minimum_above_the_existing_replication_factor_is_rejected');
 SELECT is(pg_temp.refused($$'z', _min_in_sync_replicas => 9$$) ->> 'replication_factor', '3',
-          'a_minimum_above_the_default_replication_factor_is_refused');
+          'a_minimum_above_the_default_replication_factor_is_rejected');
 
 SELECT is(pg_temp.refused($$'old', _partitions => 1$$) - 'reason',
-          '{"code": "topic_refused", "topic": "old"}', 'fewer_partitions_are_refused');
+          '{"code": "topic_refused", "topic": "old"}', 'fewer_partitions_are_rejected');
 SELECT is(pg_temp.code($$'old', _replication_factor => 2$$), 'topic_refused',
-          'another_replication_factor_is_refused');
+          'another_replication_factor_is_rejected');
 SELECT alike(pg_temp.reason($$'old', _replication_factor => 2$$), '%replication_factor%',
              'the_reason_names_replication_factor');
 SELECT alike(pg_temp.reason($$'old', _idempotent => true$$), '%idempotent%',
@@ -38,7 +38,7 @@ SELECT is(pg_temp.code($$'matches', _partitions => 3$$), 'topic_refused',
           'partitions_of_a_replay_topic_are_fixed');
 
 SELECT is(pg_temp.code($$'z', _retention_hours => -1$$), 'invalid_topic_policy',
-          'negative_retention_hours_are_refused');
+          'negative_retention_hours_are_rejected');
 SELECT alike(pg_temp.reason($$'z', _retention_hours => -1$$), '%retention_hours%',
              'the_reason_names_retention_hours');
 SELECT alike(pg_temp.reason($$'z', _retention_bytes => -1$$), '%retention_bytes%',
@@ -49,7 +49,7 @@ SELECT is(pg_temp.refused($$'z', _event_sourcing => true, _cleanup_policy => 'co
 SELECT is(pg_temp.code($$'matches', _cleanup_policy => 'delete,compact'$$), 'invalid_topic_policy',
           'the_existing_flag_counts_for_compaction');
 SELECT is(pg_temp.code($$'z', _aggregate_replay => true$$), 'topic_refused',
-          'replay_without_its_flags_is_refused');
+          'replay_without_its_flags_is_rejected');
 SELECT is(pg_temp.code($$'__consumer_offsets'$$), 'topic_refused', 'the_internal_name_is_reserved');
 
 SELECT alike(pg_temp.reason($$'z', _partitions => 5, _max_partitions_per_topic => 4$$),
@@ -69,8 +69,8 @@ SELECT alike(pg_temp.reason($$'old', _partitions => 1, _idempotent => true$$), '
 SELECT is(pg_temp.code($$'old', _idempotent => true, _retention_hours => -1$$), 'topic_refused',
           'immutable_fields_are_checked_before_retention');
 
-SELECT is((SELECT count(*) FROM topic_definition('z')), 0::bigint, 'a_refused_topic_is_not_created');
+SELECT is((SELECT count(*) FROM topic_definition('z')), 0::bigint, 'a_rejected_topic_is_not_created');
 SELECT is((SELECT t.revision FROM topic_definition('matches') t), 1::bigint,
-          'a_refused_patch_changes_nothing');
+          'a_rejected_patch_changes_nothing');
 SELECT * FROM finish();
 ROLLBACK;

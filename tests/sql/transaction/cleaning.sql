@@ -1,4 +1,4 @@
--- What finished transactions leave behind, and what becomes of transactional ids that rest.
+-- Cleanup of finished transactions, and expiry of idle transactional ids.
 BEGIN;
 \ir ../helpers.sql
 \ir ../transaction_helpers.sql
@@ -28,14 +28,14 @@ SELECT is(pg_temp.run('a', false), 'aborted 2 0', 'one_is_aborted');
 SELECT is(pg_temp.run('b', NULL), 'left open', 'one_is_open');
 SELECT is(pg_temp.run('c', true), 'committed 2 0', 'and_one_is_committed_after_it');
 INSERT INTO transaction_offsets SELECT transaction_id, 1, 0, 5, 1 FROM transaction_states;
-SELECT is((SELECT (c.done, c.more)::text FROM clean_transactions() c), '(0,f)', 'what_is_new_stays');
+SELECT is((SELECT (c.done, c.more)::text FROM clean_transactions() c), '(0,f)', 'recent_rows_are_kept');
 SELECT pg_temp.older() \g /dev/null
 SELECT is((SELECT (c.done, c.more)::text FROM clean_transactions() c), '(6,f)',
-          'what_only_an_unfinished_one_needs_goes');
+          'rows_needed_only_by_unfinished_transactions_are_removed');
 SELECT is(pg_temp.left_over(), '4 transactions, 8 partitions, 4 requests, 2 offsets',
           'up_to_the_first_that_is_open');
 SELECT is(pg_temp.status('a'), 'aborted 2 2 0', 'the_counts_stay');
-SELECT is((SELECT count(*) FROM read('t', 0)), 1::bigint, 'and_readers_know_what_was_committed');
+SELECT is((SELECT count(*) FROM read('t', 0)), 1::bigint, 'and_readers_still_see_the_commit');
 SELECT is(pg_temp.finish('b', 0, false), 'aborted 2 1', 'when_that_one_has_ended');
 SELECT is((SELECT (c.done, c.more)::text FROM clean_transactions() c), '(6,f)', 'the_rest_goes');
 SELECT is(pg_temp.left_over(), '4 transactions, 8 partitions, 0 requests, 0 offsets', 'but_no_decision');
@@ -56,7 +56,7 @@ UPDATE producers SET expired = true;
 SELECT is((SELECT (c.done, c.more)::text FROM clean_transactions() c), '(1,f)',
           'or_some_partition_still_has_records');
 
--- Resting ids.
+-- Idle transactional ids.
 UPDATE producers SET expired = false;
 SELECT is((SELECT (e.done, e.more)::text FROM expire_transactional_ids(60000) e), '(0,f)', 'ids_in_use_are_known');
 UPDATE producers SET changed_at = changed_at - interval '1 hour' WHERE transactional_id <> 'c';
@@ -69,12 +69,12 @@ SELECT is(pg_temp.refusal($$SELECT transaction_status('b', 200)$$) ->> 'code', '
           'it_is_not_found');
 SELECT is(pg_temp.add('b', 0, 't', 0, 2, 'x'), 'not found', 'and_cannot_publish');
 SELECT is(pg_temp.refusal($$SELECT pg_temp.finish('b', 0, true)$$) ->> 'code', 'producer_not_found', 'nor_end');
-SELECT is(pg_temp.init('b'), pg_temp.producer('b') || ' 1', 'its_epoch_goes_on_counting');
+SELECT is(pg_temp.init('b'), pg_temp.producer('b') || ' 1', 'its_epoch_keeps_increasing');
 SELECT is(pg_temp.status('c'), 'committed 2 2 0', 'others_stay');
 SELECT is(pg_temp.run('d', NULL), 'left open', 'an_open_transaction');
 UPDATE producers SET changed_at = changed_at - interval '1 hour';
 UPDATE transaction_states SET changed_at = changed_at - interval '1 hour';
-SELECT ok((SELECT e.done FROM expire_transactional_ids(60000) e) > 0, 'whatever_its_age');
+SELECT ok((SELECT e.done FROM expire_transactional_ids(60000) e) > 0, 'regardless_of_its_age');
 SELECT is(pg_temp.status('d'), 'open 2 2 0', 'keeps_its_id_known');
 SELECT * FROM finish();
 ROLLBACK;

@@ -26,7 +26,7 @@ SELECT clean_transactions(), clean_transactions() \g /dev/null
 SELECT pg_temp.step_back('1 day') \g /dev/null
 SELECT add_transaction_offsets('offsets', s.producer_id::bigint, 0, true, 'g', NULL, NULL, true, ARRAY[t.log_id], '{0}', '{5}', NULL, NULL, 10, 200)
   FROM init_producer_epoch('offsets', NULL, NULL, 600000, 10, 200) s, topic_definitions t \g /dev/null
-SELECT is((SELECT is_staged FROM fetch_group_offsets('g', NULL, NULL)), true, 'offsets_staged_after_a_step_back_are_unstable');
+SELECT is((SELECT is_staged FROM fetch_group_offsets('g', NULL, NULL)), true, 'pending_offsets_after_a_clock_step_back_are_unstable');
 SELECT pg_temp.opened('after', 0) \g /dev/null
 SELECT is(pg_temp.state_after_housekeeping('after'), 'aborted', 'a_transaction_begun_after_a_step_back_times_out');
 
@@ -39,7 +39,7 @@ SELECT pg_temp.opened('prepared', 60000), pg_temp.finish('prepared', 0, true, _b
 SELECT is(pg_temp.state_after_housekeeping('prepared'), 'committed', 'an_interrupted_commit_is_finished');
 
 SELECT pg_temp.step_back('-30 days'), clean_transactions(), clean_transactions() \g /dev/null
-SELECT is((SELECT done FROM expire_groups(60000)), 0::bigint, 'a_group_with_staged_offsets_does_not_expire');
+SELECT is((SELECT done FROM expire_groups(60000)), 0::bigint, 'a_group_with_pending_offsets_does_not_expire');
 SELECT is((SELECT is_staged FROM fetch_group_offsets('g', NULL, NULL)), true, 'they_stay_unstable_after_a_step_forward');
 SELECT is(pg_temp.state_after_housekeeping('offsets'), 'aborted', 'until_the_transaction_has_timed_out');
 SELECT is((SELECT done FROM expire_groups(60000)), 1::bigint, 'then_the_group_expires');

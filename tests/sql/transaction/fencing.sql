@@ -5,7 +5,7 @@ BEGIN;
 SELECT no_plan();
 SELECT count(*) FROM pg_temp.create_topic('t', 4) \g /dev/null
 
--- Each helper is one request of a client that holds a producer id and an epoch. It returns the outcome or the refusal.
+-- Each helper is one request of a client that holds a producer id and an epoch. It returns the outcome or the error.
 CREATE TYPE pg_temp.client AS (id text, producer bigint, epoch bigint);
 CREATE FUNCTION pg_temp.ask(_call text) RETURNS transaction_result LANGUAGE plpgsql AS $$
 DECLARE

@@ -1,4 +1,4 @@
--- Transactions of more partitions than one database transaction marks: prepared, continued, finished.
+-- Transactions with more partitions than one database transaction writes markers for: prepare, continue, finish.
 BEGIN;
 \ir ../helpers.sql
 \ir ../transaction_helpers.sql
@@ -15,7 +15,7 @@ BEGIN
   RETURN pg_temp.status(_id);
 END
 $$;
--- Of the transactional id: markers written, and partitions that readers still wait for.
+-- For a transactional id, returns the markers written and the partitions that still block readers.
 CREATE FUNCTION pg_temp.progress(_id text) RETURNS text LANGUAGE sql AS $$
   SELECT format('%s marked, %s held', count(p.marker_offset), count(*) FILTER (WHERE NOT p.resolved))
     FROM transaction_partitions p JOIN transaction_states t USING (transaction_id)
@@ -41,32 +41,32 @@ SELECT is((SELECT (e.state, cardinality(e.log_ids), e.end_offsets)::text
           '(committed,7,"{2,2,2,2,2,2,2}")', 'the_last_step_names_all_partitions');
 SELECT is(pg_temp.progress('a'), '7 marked, 0 held', 'and_releases_them');
 SELECT is((SELECT count(*) FROM read('t', 6)), 1::bigint, 'now_readers_see_it');
-SELECT is(pg_temp.finish('a', 0, true, _batch => 3), 'committed 7 0', 'a_retry_says_the_same');
+SELECT is(pg_temp.finish('a', 0, true, _batch => 3), 'committed 7 0', 'a_retry_returns_the_same_result');
 SELECT is((SELECT count(*) FROM records WHERE is_control), 7::bigint, 'there_is_one_marker_a_partition');
 
 SELECT is(pg_temp.opened('b', 5), 'open 5 5 0', 'another_one');
 SELECT is(pg_temp.init('b', 2), 'more', 'a_new_session_aborts_it_step_by_step');
 SELECT is(pg_temp.refusal($$SELECT pg_temp.begin_of('b', 1)$$), NULL, 'and_has_no_epoch_yet');
 SELECT is((SELECT producer_epoch FROM producers WHERE transactional_id = 'b'), 0::bigint, 'the_old_one_stays_until_then');
-SELECT is(pg_temp.status('b', 2), 'more prepare_abort', 'whatever_touches_it_goes_on');
+SELECT is(pg_temp.status('b', 2), 'more prepare_abort', 'any_request_for_it_continues_the_end');
 SELECT is(pg_temp.status('b', 2), 'aborted 5 5 0', 'to_the_end');
 SELECT is(pg_temp.init('b', 2), pg_temp.producer('b') || ' 1', 'then_the_session_begins');
 
 SELECT is(pg_temp.opened('c', 5), 'open 5 5 0', 'one_that_is_left_half_committed');
-SELECT is(pg_temp.finish('c', 0, true, _batch => 2), 'more prepare_commit', 'by_its_node');
+SELECT is(pg_temp.finish('c', 0, true, _batch => 2), 'more prepare_commit', 'by_its_broker');
 SELECT is((SELECT (a.done, a.more)::text FROM abort_overdue_transactions(2) a), '(0,f)',
-          'housekeeping_gives_the_node_some_time');
+          'housekeeping_gives_the_broker_some_time');
 UPDATE transaction_states SET changed_at = changed_at - interval '11 seconds' WHERE transactional_id = 'c';
-SELECT is((SELECT (a.done, a.more)::text FROM abort_overdue_transactions(2) a), '(1,t)', 'then_it_goes_on');
+SELECT is((SELECT (a.done, a.more)::text FROM abort_overdue_transactions(2) a), '(1,t)', 'then_it_continues');
 UPDATE transaction_states SET changed_at = changed_at - interval '11 seconds' WHERE transactional_id = 'c';
 SELECT is((SELECT (a.done, a.more)::text FROM abort_overdue_transactions(2) a), '(1,t)', 'and_on');
 SELECT is(pg_temp.status('c'), 'committed 5 5 0', 'until_it_is_committed');
-SELECT is((SELECT count(*) FROM transaction_partitions WHERE NOT resolved), 0::bigint, 'and_holds_nobody');
+SELECT is((SELECT count(*) FROM transaction_partitions WHERE NOT resolved), 0::bigint, 'and_blocks_no_reader');
 
--- What is to share a database transaction with others.
+-- Changes that are part of a commit batch.
 SELECT count(*) FROM pg_temp.create_topic('wide', 257) \g /dev/null
 SELECT is(pg_temp.opened('w', 257, 'wide'), 'open 257 257 0', 'a_transaction_of_257_partitions');
 SELECT throws_ok($$SELECT lock_changes('{w}', '{w}', '{}')$$, '54000', NULL, 'a_large_one_ends_alone');
-SELECT lives_ok($$SELECT lock_changes('{w}', '{}', '{g}')$$, 'but_shares_what_does_not_end_it');
+SELECT lives_ok($$SELECT lock_changes('{w}', '{}', '{g}')$$, 'but_other_changes_share_a_commit_batch');
 SELECT * FROM finish();
 ROLLBACK;

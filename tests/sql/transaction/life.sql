@@ -1,4 +1,4 @@
--- The life of a transaction: sessions, states, markers, counts, visibility, deadlines.
+-- Transaction lifecycle: producer epochs, states, markers, counts, visibility and timeouts.
 BEGIN;
 \ir ../helpers.sql
 \ir ../transaction_helpers.sql
@@ -6,7 +6,7 @@ SELECT no_plan();
 SELECT count(*) FROM pg_temp.create_topic('t', 2) \g /dev/null
 SELECT count(*) FROM pg_temp.create_topic('u', 1) \g /dev/null
 
--- Sessions.
+-- Producer initialization.
 SELECT is(pg_temp.init('tx-1'), 'txn-045ef594d81d2f21 0', 'the_first_session_has_epoch_0_and_an_id_by_hash');
 SELECT is(pg_temp.init('tx-1'), 'txn-045ef594d81d2f21 1', 'the_next_session_has_the_same_id_and_a_higher_epoch');
 SELECT is(pg_temp.refusal($$SELECT init_producer_id('another', 1, 200)$$) ->> 'code', 'producer_refused',
@@ -42,7 +42,7 @@ SELECT is(pg_temp.add('tx-1', 1, 't', 0, 1, 'a', _key => 'k'), 'other content', 
 SELECT is(pg_temp.add('tx-1', 1, 't', 0, 1, 'b', _requested => -1), 'appended 1-1',
           'a_number_is_of_a_requested_partition');
 SELECT is(pg_temp.add('tx-1', 1, 't', 1, 1, 'b', _requested => -1), 'duplicate of 1',
-          'what_was_left_to_the_broker_stays_where_it_went');
+          'a_partition_chosen_by_the_broker_is_kept_on_retry');
 SELECT is(pg_temp.add('tx-1', 1, 't', 0, 7, 'c'), 'appended 2-2', 'client_numbers_may_have_gaps');
 SELECT is(pg_temp.add('tx-1', 1, 't', 1, 1, 'd'), 'appended 0-0', 'another_partition_counts_for_itself');
 SELECT is((SELECT string_agg(format('%s:%s', r.sequence, r.transaction_state), ' ' ORDER BY r."offset")
@@ -53,7 +53,7 @@ SELECT is(pg_temp.stable('t', 0), '0 of 4', 'the_stable_end_is_the_first_open_re
 SELECT is((SELECT count(*) FROM read('t', 0)), 0::bigint, 'read_committed_stops_there');
 SELECT is(pg_temp.status('tx-1'), 'open 4 2 0', 'records_and_participants_are_counted_once');
 
--- Fences and states.
+-- Fencing and states.
 SELECT is(pg_temp.add('never', 0, 't', 0, 1, 'x'), 'not found', 'publish_needs_a_session');
 SELECT is(pg_temp.add('tx-1', 0, 't', 0, 1, 'x'), 'fenced, current 1', 'a_lower_epoch_is_fenced');
 SELECT is(pg_temp.add('tx-1', 2, 't', 0, 1, 'x'), 'fenced, current 1', 'a_higher_epoch_is_fenced');
@@ -71,9 +71,9 @@ SELECT is((SELECT (b.kind, b.producer_id, b.producer_epoch, b.first_sequence, b.
 SELECT is(pg_temp.stable('t', 0), '5 of 5', 'the_partition_is_stable_again');
 SELECT is((SELECT string_agg(convert_from(payload, 'UTF8'), ' ' ORDER BY "offset") FROM read('t', 0)),
           'a b c plain', 'read_committed_shows_the_records_but_no_marker');
-SELECT is(pg_temp.finish('tx-1', 1, true), 'committed 4 0', 'commit_again_says_the_same');
+SELECT is(pg_temp.finish('tx-1', 1, true), 'committed 4 0', 'a_repeated_commit_returns_the_same_result');
 SELECT is(pg_temp.finish('tx-1', 1, false), 'transaction_already_committed {"transactional_id": "tx-1"}',
-          'abort_after_commit_is_refused');
+          'abort_after_commit_is_rejected');
 SELECT is((SELECT count(*) FROM records WHERE is_control), 2::bigint, 'a_retry_writes_no_second_marker');
 SELECT is(pg_temp.status('tx-1'), 'committed 4 2 0', 'the_counts_stay');
 SELECT is(pg_temp.add('tx-1', 1, 't', 0, 9, 'x'), 'not open 3', 'nothing_is_added_after_the_end');
@@ -82,24 +82,24 @@ SELECT is(pg_temp.refusal(pg_temp.begin_of('tx-1', 1)) ->> 'code', 'producer_rei
 
 -- Abort; ends without a transaction.
 SELECT is(pg_temp.finish('tx-2', 0, true), 'transaction_aborted {"transactional_id": "tx-2"}',
-          'commit_of_what_was_not_begun_is_refused');
-SELECT is(pg_temp.finish('tx-2', 0, false), 'aborted 0 0', 'abort_of_what_was_not_begun_is_fine');
+          'commit_without_begin_is_rejected');
+SELECT is(pg_temp.finish('tx-2', 0, false), 'aborted 0 0', 'abort_without_begin_succeeds');
 SELECT is(pg_temp.refusal(pg_temp.begin_of('tx-2', 0)), NULL, 'and_it_may_still_begin');
 SELECT is(pg_temp.add('tx-2', 0, 't', 0, 1, 'lost'), 'appended 5-5', 'a_record_to_be_aborted');
 SELECT is(pg_temp.finish('tx-2', 0, false), 'aborted 1 0', 'abort_reports_counts_too');
-SELECT is(pg_temp.finish('tx-2', 0, false), 'aborted 1 0', 'abort_again_says_the_same');
+SELECT is(pg_temp.finish('tx-2', 0, false), 'aborted 1 0', 'a_repeated_abort_returns_the_same_result');
 SELECT is(pg_temp.finish('tx-2', 0, true), 'transaction_aborted {"transactional_id": "tx-2"}',
-          'commit_after_abort_is_refused');
+          'commit_after_abort_is_rejected');
 SELECT is((SELECT string_agg(convert_from(payload, 'UTF8'), ' ' ORDER BY "offset") FROM read('t', 0, 3)),
           'plain', 'aborted_records_are_never_shown');
 SELECT is((SELECT kind FROM record_batches WHERE producer_id = 'txn-marker:tx-2:0:abort'), 2::smallint,
-          'the_marker_says_abort');
+          'the_marker_is_an_abort_marker');
 SELECT is(pg_temp.refusal($$SELECT pg_temp.finish('tx-2', 1, true)$$) ->> 'code', 'producer_fenced',
           'end_with_another_epoch_is_fenced');
 SELECT is(pg_temp.refusal($$SELECT pg_temp.finish('never', 0, true)$$) ->> 'code', 'producer_not_found',
           'end_of_an_unknown_id_is_not_found');
 
--- A new session aborts what the last one left open.
+-- A new epoch aborts the previous epoch's open transaction.
 SELECT is(pg_temp.init('tx-2'), 'txn-' || left(encode(sha256('tx-2'), 'hex'), 16) || ' 1', 'a_new_session');
 SELECT is(pg_temp.refusal(pg_temp.begin_of('tx-2', 1)), NULL, 'begins');
 SELECT is(pg_temp.add('tx-2', 1, 'u', 0, 1, 'left'), 'appended 0-0', 'and_leaves_a_record');
@@ -111,9 +111,9 @@ SELECT is(pg_temp.add('tx-2', 1, 'u', 0, 2, 'late'), 'fenced, current 2', 'and_f
 -- Deadlines.
 SELECT is(pg_temp.refusal(pg_temp.begin_of('tx-2', 2, _timeout => 0)), NULL, 'a_transaction_without_time');
 SELECT is(pg_temp.add('tx-2', 2, 'u', 0, 1, 'x'), 'overdue', 'is_overdue_for_a_publish');
-SELECT is(pg_temp.status('tx-2'), 'aborted 0 0 0', 'and_aborted_by_whatever_touches_it');
+SELECT is(pg_temp.status('tx-2'), 'aborted 0 0 0', 'and_aborted_by_the_next_request');
 SELECT is(pg_temp.finish('tx-2', 2, true), 'transaction_aborted {"transactional_id": "tx-2"}',
-          'so_that_commit_is_refused');
+          'so_that_commit_is_rejected');
 SELECT is(pg_temp.init('tx-2') LIKE '% 3', true, 'another_session');
 SELECT is(pg_temp.refusal(pg_temp.begin_of('tx-2', 3, _timeout => 0)), NULL, 'without_time');
 SELECT is(pg_temp.finish('tx-2', 3, true), 'transaction_aborted {"transactional_id": "tx-2"}',
@@ -122,13 +122,13 @@ SELECT is(pg_temp.init('tx-2') LIKE '% 4', true, 'one_more_session');
 SELECT is(pg_temp.refusal(pg_temp.begin_of('tx-2', 4)), NULL, 'with_a_record');
 SELECT is(pg_temp.add('tx-2', 4, 'u', 0, 1, 'x'), 'appended 2-2', 'that_is_left');
 SELECT is((SELECT (a.done, a.more)::text FROM abort_overdue_transactions(200) a), '(0,f)',
-          'housekeeping_leaves_what_has_time');
+          'housekeeping_leaves_transactions_before_their_deadline');
 UPDATE transaction_states SET deadline = clock_timestamp() WHERE transactional_id = 'tx-2' AND state = 'open';
 SELECT is((SELECT (a.done, a.more)::text FROM abort_overdue_transactions(200) a), '(1,t)',
-          'housekeeping_aborts_what_is_overdue');
-SELECT is(pg_temp.stable('u', 0), '4 of 4', 'and_readers_go_on');
+          'housekeeping_aborts_timed_out_transactions');
+SELECT is(pg_temp.stable('u', 0), '4 of 4', 'and_readers_continue');
 
--- What commit checks.
+-- Checks at commit.
 SELECT is(pg_temp.init('tx-3') LIKE '% 0', true, 'a_third_producer');
 SELECT is(pg_temp.refusal(pg_temp.begin_of('tx-3', 0)), NULL, 'begins_again');
 SELECT is(pg_temp.add('tx-3', 0, 'u', 0, 1, 'x'), 'appended 4-4', 'with_one_record');
@@ -141,7 +141,7 @@ SELECT is(pg_temp.finish('tx-3', 0, true, 'alice'), 'committed 1 0', 'with_it_it
 SELECT pg_temp.init('tx-acl') \g /dev/null
 SELECT pg_temp.refusal(pg_temp.begin_of('tx-acl', 0)), pg_temp.add('tx-acl', 0, 'u', 0, 1, 'x'),
        add_acl_entries('{topic}', '{u}', '{literal}', '{User:bob}', '{*}', '{write}', '{allow}') \g /dev/null
-SELECT is(pg_temp.finish('tx-acl', 0, true, 'bob'), 'committed 1 0', 'whom_an_entry_allows_to_write_may_commit');
+SELECT is(pg_temp.finish('tx-acl', 0, true, 'bob'), 'committed 1 0', 'a_principal_with_write_permission_may_commit');
 
 -- Limits.
 SELECT is(pg_temp.init('tx-4') LIKE '% 0', true, 'a_fourth_producer');
@@ -159,7 +159,7 @@ SELECT is(pg_temp.add('tx-4', 0, 't', 0, 3, 'x'), 'capacity 67108864', 'bytes_ar
 -- The view.
 SELECT is((SELECT (x.state, x.is_final, x.messages, x.partitions, x.blocked_records)::text
              FROM transactions x WHERE x.transactional_id = 'tx-4'),
-          '(open,f,2,{t/0},2)', 'the_view_shows_what_a_transaction_holds_back');
+          '(open,f,2,{t/0},2)', 'the_view_shows_the_records_that_a_transaction_holds_back');
 SELECT is((SELECT string_agg(x.state, ' ' ORDER BY x.producer_epoch) FROM transactions x
             WHERE x.transactional_id = 'tx-1'), 'committed', 'and_finished_ones');
 SELECT * FROM finish();

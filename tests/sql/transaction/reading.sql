@@ -1,7 +1,7 @@
--- What transactions cost readers, and what a fetch of committed records returns.
+-- The cost of transactions for readers, and the result of a read_committed fetch.
 \ir ../helpers.sql
 \ir ../transaction_helpers.sql
-SET enable_seqscan = off;  -- as the nodes have it
+SET enable_seqscan = off;  -- as on broker connections
 SELECT no_plan();
 SELECT count(*) FROM pg_temp.create_topic('t', 2) \g /dev/null
 SELECT log_id AS log FROM topic_definition('t') \gset
@@ -19,7 +19,7 @@ SELECT pg_temp.add('a', 0, 't', 0, 1, 'x'), pg_temp.append('t', '{y}'), pg_temp.
 SELECT is(pg_temp.fetched(0, 0, true), 'stable 0:', 'nothing_undecided_is_fetched');
 SELECT is(pg_temp.fetched(0, 0, false), 'stable 0: 0 open a 1 2 open b', 'unless_it_is_wanted');
 SELECT is(pg_temp.finish('b', 0, false), 'aborted 1 0', 'the_second_ends_first');
-SELECT is(pg_temp.fetched(0, 0, true), 'stable 0:', 'the_first_still_holds_everybody');
+SELECT is(pg_temp.fetched(0, 0, true), 'stable 0:', 'the_first_still_blocks_all_readers');
 SELECT is(pg_temp.finish('a', 0, true), 'committed 1 0', 'until_it_ends');
 SELECT is(pg_temp.fetched(0, 0, true), 'stable 5: 0 committed a 1 2 aborted b 3 aborted b 4 committed a',
           'every_decision_comes_with_its_batch');
@@ -58,5 +58,5 @@ SELECT is((SELECT stable_offset FROM partitions WHERE topic = 't' AND partition 
 SELECT cmp_ok(pg_temp.cost(20004, 20005), '<=', :before + 10, 'they_cost_a_reader_at_the_end_nothing_even_before_a_vacuum');
 SELECT cmp_ok(pg_temp.cost(10000, 20005), '<=', :before + 10, 'nor_one_in_the_middle');
 VACUUM transaction_partitions;
-SELECT cmp_ok(pg_temp.cost(20004, 0), '<=', :before + 10, 'nor_after_one_a_node_that_knows_nothing_yet');
+SELECT cmp_ok(pg_temp.cost(20004, 0), '<=', :before + 10, 'nor_after_one_for_a_broker_with_no_cached_state');
 SELECT * FROM finish();

@@ -1,4 +1,4 @@
--- Sessions with several transactions, and offsets of several groups in one.
+-- Several transactions in one producer epoch, and offsets of several groups in one transaction.
 BEGIN;
 \ir ../helpers.sql
 \ir ../transaction_helpers.sql
@@ -30,25 +30,25 @@ $$;
 
 SELECT is(pg_temp.session(), '0', 'the_first_session_has_epoch_0');
 SELECT is(pg_temp.next(0), 'open', 'a_transaction_begins');
-SELECT is(pg_temp.next(0), 'open', 'and_is_there_when_asked_for_again');
+SELECT is(pg_temp.next(0), 'open', 'and_a_retry_finds_it');
 SELECT is(pg_temp.ends(0, true), 'committed 0', 'it_ends');
-SELECT is(pg_temp.ends(0, true), 'committed 0', 'and_has_ended_when_asked_again');
-SELECT is(pg_temp.ends(0, false), 'transaction_already_committed', 'the_other_way_is_refused');
+SELECT is(pg_temp.ends(0, true), 'committed 0', 'and_a_retry_finds_it_ended');
+SELECT is(pg_temp.ends(0, false), 'transaction_already_committed', 'the_opposite_outcome_is_rejected');
 SELECT is(pg_temp.next(0), 'open', 'the_next_one_follows_in_the_same_session');
 SELECT is(pg_temp.epochs(), '1 of session 0', 'each_has_a_number_of_its_own');
 SELECT is((SELECT array_agg((x.producer_epoch, x.session_epoch, x.state)::text ORDER BY x.producer_epoch) FROM transactions x),
           '{"(0,0,committed)","(1,0,open)"}', 'both_are_shown_with_their_session');
 
-SELECT is(pg_temp.session(0), 'aborted 1 0', 'who_names_its_session_gets_the_next');
-SELECT is((SELECT x.state FROM transactions x WHERE x.producer_epoch = 1), 'aborted', 'what_was_open_is_aborted');
-SELECT is(pg_temp.session(0), '1', 'and_the_same_again_when_the_answer_was_lost');
+SELECT is(pg_temp.session(0), 'aborted 1 0', 'passing_the_current_epoch_returns_the_next');
+SELECT is((SELECT x.state FROM transactions x WHERE x.producer_epoch = 1), 'aborted', 'the_open_transaction_is_aborted');
+SELECT is(pg_temp.session(0), '1', 'and_a_retry_after_a_lost_response_returns_the_same');
 SELECT is(pg_temp.refusal('SELECT pg_temp.session(7)') ->> 'code', 'producer_fenced', 'another_session_is_fenced');
 SELECT is(pg_temp.refusal('SELECT pg_temp.next(0)'),
           '{"code": "producer_fenced", "current_epoch": 1, "requested_epoch": 0, "transactional_id": "tx"}',
           'so_is_an_older_one');
 SELECT is(pg_temp.refusal($$SELECT pg_temp.session(0, 'never')$$) ->> 'code', 'producer_not_found',
           'an_unknown_id_has_no_session');
-SELECT is(pg_temp.session(), '2', 'who_knows_of_none_gets_a_new_one');
+SELECT is(pg_temp.session(), '2', 'a_client_without_an_epoch_gets_a_new_one');
 SELECT is(pg_temp.refusal('SELECT pg_temp.session(1)') ->> 'code', 'producer_fenced', 'whose_last_one_is_fenced');
 SELECT is(pg_temp.init('tx'), pg_temp.producer('tx') || ' 4', 'a_client_with_a_transaction_a_session_counts_on');
 SELECT is(pg_temp.epochs(), '4 of session 3', 'and_ends_the_other_session');
@@ -56,10 +56,10 @@ UPDATE producers SET session_epoch = 32767;
 SELECT is(pg_temp.session(32767), '0', 'after_32767_the_epoch_is_0_with_a_new_producer_id');
 SELECT is(pg_temp.next(0), 'open', 'which_is_not_the_first_session');
 
--- Too late.
+-- Timeouts.
 UPDATE transaction_states SET deadline = now() - interval '1 s' WHERE state = 'open';
 SELECT is(pg_temp.next(0), 'transaction_timed_out', 'after_the_deadline_no_other_begins');
-SELECT is(pg_temp.next(0), 'transaction_timed_out', 'however_often_it_is_asked_for');
+SELECT is(pg_temp.next(0), 'transaction_timed_out', 'however_often_it_is_requested');
 SELECT is(pg_temp.ends(0, true), 'transaction_timed_out', 'nor_can_it_be_committed');
 SELECT is(pg_temp.ends(0, false), 'aborted 0', 'until_its_owner_has_given_it_up');
 SELECT is(pg_temp.next(0), 'open', 'then_the_next_one_begins');
@@ -77,10 +77,10 @@ CREATE FUNCTION pg_temp.positions(_group text) RETURNS text LANGUAGE sql AS $$
     FROM fetch_group_offsets(_group, NULL, NULL) p
 $$;
 SELECT commit_group_offsets('g', NULL, NULL, false, ARRAY[:t]::bigint[], '{0}', '{9}', NULL, NULL) \g /dev/null
-SELECT is(pg_temp.stage('g', ARRAY[:t, :u, 999], '{5,6,7}'), 'open 2', 'offsets_are_staged_where_there_is_a_partition');
+SELECT is(pg_temp.stage('g', ARRAY[:t, :u, 999], '{5,6,7}'), 'open 2', 'offsets_are_pending_for_existing_partitions');
 SELECT is(pg_temp.stage('h', ARRAY[:t], '{3}'), 'open 1', 'of_several_groups');
 SELECT is(pg_temp.stage('g', ARRAY[:t], '{4}'), 'open 1', 'the_last_one_counts');
-SELECT is(pg_temp.stage('g', ARRAY[:t], '{4}', 'x'), 'member_not_found', 'a_stranger_stages_nothing');
+SELECT is(pg_temp.stage('g', ARRAY[:t], '{4}', 'x'), 'member_not_found', 'a_non_member_cannot_add_offsets');
 SELECT is(pg_temp.refusal(format('SELECT pg_temp.stage(%L, %L, %L, NULL, 3)', 'i', ARRAY[:t], '{4}')) ->> 'code', 'offsets_refused',
           'there_is_a_limit');
 SELECT is(pg_temp.positions('g'), 't:9? u:?', 'until_the_end_they_are_uncertain');
@@ -90,11 +90,11 @@ SELECT pg_temp.next(0) \g /dev/null
 SELECT pg_temp.stage('g', ARRAY[:t], '{8}') \g /dev/null
 SELECT pg_temp.ends(0, false) \g /dev/null
 SELECT is(pg_temp.positions('g'), 't:4m u:6m', 'an_abort_leaves_them');
-SELECT is(pg_temp.stage('g', ARRAY[:t], '{8}'), 'offsets_refused', 'without_a_transaction_none_are_staged');
+SELECT is(pg_temp.stage('g', ARRAY[:t], '{8}'), 'offsets_refused', 'offsets_cannot_be_added_without_a_transaction');
 SELECT is(pg_temp.refusal('SELECT begin_next_transaction(''tx'', 1, 0, 200)') ->> 'code', 'producer_not_found',
           'a_producer_of_another_number_has_no_session');
 
--- Records: batches that count on through a session.
+-- Records: sequence numbers continue across the transactions of an epoch.
 CREATE FUNCTION pg_temp.put(_epoch bigint, _sequence bigint, _may_begin boolean DEFAULT false, _topic text DEFAULT 't')
 RETURNS text LANGUAGE sql AS $$
   SELECT CASE a.status WHEN 'no_transaction' THEN 'not found' WHEN 'fenced' THEN 'fenced'
@@ -109,35 +109,35 @@ SELECT is(pg_temp.put(0, 1), 'not open 4', 'a_batch_needs_a_transaction');
 SELECT is(pg_temp.next(0), 'open', 'which_begins');
 SELECT is(pg_temp.put(0, 1), 'appended 0-1', 'and_takes_it');
 SELECT is(pg_temp.put(0, 1), 'duplicate of 1', 'once');
-SELECT is(pg_temp.stable('t', 0), '0 of 2', 'nobody_reads_it_yet');
+SELECT is(pg_temp.stable('t', 0), '0 of 2', 'it_is_not_readable_yet');
 SELECT is((SELECT (x.partitions, x.messages)::text FROM transactions x WHERE x.state = 'open'), '({t/0},)', 'one_sees_where_it_wrote');
 SELECT is(pg_temp.ends(0, true), 'committed 0', 'until_it_is_committed');
 SELECT is(pg_temp.stable('t', 0), '3 of 3', 'with_a_marker');
 SELECT pg_temp.next(0) \g /dev/null
 SELECT is(pg_temp.put(0, 3), 'appended 3-4', 'the_next_transaction_counts_on');
-SELECT is(pg_temp.put(1, 5), 'fenced', 'another_epoch_is_refused');
+SELECT is(pg_temp.put(1, 5), 'fenced', 'another_epoch_is_rejected');
 SELECT results_eq($$SELECT DISTINCT r.producer_epoch, r.transaction_state FROM records r WHERE r.topic = 't' ORDER BY 1$$,
                   $$SELECT x.producer_epoch, x.state FROM transactions x WHERE x.partitions <> '{}' ORDER BY 1$$,
                   'records_have_the_number_of_their_transaction');
 UPDATE transaction_states SET deadline = now() - interval '1 s' WHERE state = 'open';
-SELECT is(pg_temp.put(0, 5), 'timed out', 'what_comes_too_late_is_refused');
-SELECT is(pg_temp.ends(0, false), 'aborted 0', 'and_the_transaction_given_up');
+SELECT is(pg_temp.put(0, 5), 'timed out', 'a_request_after_the_timeout_is_rejected');
+SELECT is(pg_temp.ends(0, false), 'aborted 0', 'and_the_transaction_is_aborted');
 
 -- An epoch for each transaction.
 SELECT is(pg_temp.session(0), '1', 'a_new_session');
 SELECT is(pg_temp.put(1, 1, true), 'appended 6-7', 'begins_its_transaction_with_a_batch');
 SELECT is(pg_temp.put(1, 1, true, 'u'), 'appended 0-1', 'which_others_join');
 SELECT is(pg_temp.ends_session(1, true), 'committed 2 0', 'and_ends_with_it');
-SELECT is(pg_temp.ends_session(1, true), 'committed 2', 'which_is_said_again_to_who_asks_again');
+SELECT is(pg_temp.ends_session(1, true), 'committed 2', 'a_retry_gets_the_same_error');
 SELECT is(pg_temp.ends_session(1, false), 'transaction_already_committed', 'but_not_the_other_way');
 SELECT is(pg_temp.put(1, 3, true), 'fenced', 'nothing_late_gets_into_the_next');
-SELECT is(pg_temp.put(2, 2, true), 'wrong first, expected 1 got 2', 'whose_sequences_begin_anew');
+SELECT is(pg_temp.put(2, 2, true), 'wrong first, expected 1 got 2', 'its_sequences_restart');
 SELECT is(pg_temp.stage('g', ARRAY[:t], '{5}', _epoch => 2, _may_begin => true), 'open 1', 'offsets_begin_one_too');
 SELECT is(pg_temp.ends_session(2, false), 'aborted 3 1', 'an_abort_raises_the_epoch');
 SELECT is(pg_temp.ends_session(3, false), 'aborted 4 0', 'also_of_nothing');
 SELECT is(pg_temp.ends_session(4, true), 'transaction_not_begun', 'nothing_cannot_be_committed');
 
--- Looking.
+-- Describing transactions.
 SELECT is(pg_temp.put(4, 1, true), 'appended 9-10', 'one_is_open');
 SELECT is((SELECT (d.epoch, d.state, d.topics, d.partitions)::text FROM describe_transactional_ids('{tx,nobody}') d), '(4,open,{t},{0})',
           'a_session_is_described');
@@ -151,7 +151,7 @@ SELECT is(ARRAY(SELECT l.transactional_id FROM list_transactional_ids(s, p, a, m
                ('name', NULL, NULL, NULL, 't|tx', '{tx}'), ('another_name', NULL, NULL, NULL, 't', '{}')) v (n, s, p, a, m, w);
 SELECT is(pg_temp.refusal($$SELECT list_transactional_ids(NULL, NULL, NULL, '(')$$) ->> 'code', 'invalid_pattern', 'a_pattern_may_be_wrong');
 
--- Several in a session, each begun by what comes first.
+-- Several transactions in one epoch, each started by its first request.
 SELECT pg_temp.session(4) \g /dev/null
 SELECT is(ARRAY[pg_temp.put(5, 1, true), pg_temp.ends(5, true), pg_temp.put(5, 3), pg_temp.put(5, 3, true)],
           '{appended 12-13,committed 0,not open 3,appended 15-16}', 'a_batch_begins_the_next_one_if_it_may');

@@ -1,4 +1,4 @@
--- Events in transactions: reserved streams, versions that count after the commit only.
+-- Events in transactions: streams are reserved, and versions take effect only at commit.
 BEGIN;
 \ir ../helpers.sql
 \ir ../transaction_helpers.sql
@@ -40,10 +40,10 @@ SELECT is(pg_temp.event('a', 0, 'k', 3, 1), 'conflict, at 1', 'the_version_must_
 SELECT is(pg_temp.event('a', 0, 'k', 2, 1), 'appended 1-1', 'an_event_is_appended');
 SELECT is(pg_temp.event('a', 0, 'k', 2, 1), 'duplicate of 1', 'once');
 SELECT is(pg_temp.event('a', 0, 'k', 3, 1), 'other content', 'the_version_is_content');
-SELECT is(pg_temp.event('a', 0, 'k', 2, 2), 'reserved', 'a_second_one_in_the_transaction_is_refused');
+SELECT is(pg_temp.event('a', 0, 'k', 2, 2), 'reserved', 'a_second_one_in_the_transaction_is_rejected');
 SELECT is(pg_temp.event('b', 0, 'k', 2, 1), 'reserved', 'and_one_of_another_transaction');
 SELECT is(pg_temp.plain('k', 2), 'reserved by a', 'and_one_without');
-SELECT is(pg_temp.plain('k', 9), 'reserved by a', 'whatever_its_version');
+SELECT is(pg_temp.plain('k', 9), 'reserved by a', 'regardless_of_its_version');
 SELECT is(pg_temp.plain('other', 1), 'appended 2', 'other_streams_are_free');
 SELECT is(pg_temp.event('a', 0, 'new', 1, 3), 'appended 3-3', 'a_stream_may_begin_in_a_transaction');
 SELECT is(pg_temp.version('k'), 1::bigint, 'before_the_commit_the_version_stays');
@@ -61,7 +61,7 @@ SELECT is(pg_temp.version('k'), 3::bigint, 'and_leaves_the_version');
 SELECT is(pg_temp.plain('k', 4), 'appended 8', 'which_is_taken_again');
 SELECT is((SELECT count(*) FROM stream_reservations), 0::bigint, 'nothing_is_reserved_any_more');
 
--- A large one: reserved until all of it is done.
+-- A large transaction reserves its streams until all markers are written.
 SELECT pg_temp.init('b') \g /dev/null
 SELECT pg_temp.refusal(pg_temp.begin_of('b', 1)) \g /dev/null
 SELECT is(pg_temp.event('b', 1, 'p', 1, 1, 0), 'appended 9-9', 'one_partition');
