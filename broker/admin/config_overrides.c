@@ -1,7 +1,6 @@
 #include "admin/config_overrides.h"
 
 #include "coordinator/classic_group.h"
-#include "coordinator/share_group.h"
 #include "server/rows.h"
 #include "server/topic_set.h"
 
@@ -87,6 +86,15 @@ void config_overrides_set(struct request *request, struct slice topic, struct sl
                           db_number(replaces), db_number(validate_only)),
                 on_done);
 }
+
+static CONTROL_STATEMENT(
+    queue_settings,
+    .sql = "SELECT group_name, from_end FROM pgcursus_internal.queue_settings_of($1)",
+    .types = {DB_TEXT_ARRAY}, .is_read_only = true);
+enum queue_setting_column { QUEUE_NAME, QUEUE_FROM_END };
+
+static CONTROL_STATEMENT(queue_set, .sql = "SELECT pgcursus_internal.set_queue_start($1, $2)",
+                         .types = {DB_TEXT, DB_BOOL}, .is_repeatable = true, .is_exclusive = true);
 
 void config_overrides_list_groups(struct request *request, struct name_list groups,
                                   request_callback on_done) {

@@ -1,8 +1,7 @@
 #include "admin/group_views.h"
 
-#include <stdlib.h>
-
 #include "db/array.h"
+#include "server/rows.h"
 
 static struct slice group_state_name(struct slice state) {
   static const char *const states[][2] = {{"empty", "Empty"},
@@ -51,10 +50,9 @@ void group_views_list(struct request *request, request_callback on_done) {
   request_query(request, &describe_group_views, DB_VALUES(DB_NULL), on_done);
 }
 
-void group_views_describe(struct request *request, const struct slice *names, int32_t count,
+void group_views_describe(struct request *request, struct name_list names,
                           request_callback on_done) {
-  request_query(request, &describe_group_views,
-                DB_VALUES(db_text(db_array_of_texts(names, (size_t)count, &request->arena))),
+  request_query(request, &describe_group_views, DB_VALUES(rows_text_array(request, &names, NULL)),
                 on_done);
 }
 
@@ -104,8 +102,7 @@ struct group_views group_views_decode(struct request *request,
 }
 
 const struct group_view *group_views_find(struct group_views groups, struct slice name) {
-  return bsearch(&name, groups.items, (size_t)groups.count, sizeof *groups.items,
-                 slice_compare_keys);
+  return rows_find(groups.items, (size_t)groups.count, sizeof *groups.items, name);
 }
 
 void group_views_delete(struct request *request, struct slice name, request_callback on_done) {
@@ -132,9 +129,9 @@ enum lag_column {
   LAG_STABLE,
 };
 
-void group_lags_query(struct request *request, const struct slice *name, request_callback on_done) {
-  request_query(request, &list_group_offsets,
-                DB_VALUES(name ? db_text(db_array_of_texts(name, 1, &request->arena)) : DB_NULL),
+void group_lags_query(struct request *request, const struct name_list *names,
+                      request_callback on_done) {
+  request_query(request, &list_group_offsets, DB_VALUES(rows_text_array(request, names, NULL)),
                 on_done);
 }
 

@@ -9,6 +9,7 @@
 #include <stdint.h>
 
 #include "db/control.h"
+#include "server/name_list.h"
 #include "server/request.h"
 
 struct group_member_view {
@@ -39,7 +40,7 @@ struct group_views {
 void group_views_list(struct request *request, request_callback on_done);
 
 /* Queries the named groups with their members. Unknown groups are omitted. */
-void group_views_describe(struct request *request, const struct slice *names, int32_t count,
+void group_views_describe(struct request *request, struct name_list names,
                           request_callback on_done);
 
 /* Decodes the result of either query. */
@@ -77,8 +78,9 @@ struct group_lags {
   int32_t count;
 };
 
-/* Queries the lag of one group, or of all groups if `name` is NULL. An unknown group is omitted. */
-void group_lags_query(struct request *request, const struct slice *name, request_callback on_done);
+/* Queries the lag of the named groups, or of all if `names` is NULL. Unknown groups are omitted. */
+void group_lags_query(struct request *request, const struct name_list *names,
+                      request_callback on_done);
 struct group_lags group_lags_decode(struct request *request, const struct control_result *result);
 
 #endif

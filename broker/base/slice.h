@@ -36,11 +36,6 @@ static inline int slice_compare(struct slice a, struct slice b) {
   return order ? order : (a.length > b.length) - (a.length < b.length);
 }
 
-/* For bsearch() and qsort() on slices, or on structs that start with one. */
-static inline int slice_compare_keys(const void *a, const void *b) {
-  return slice_compare(*(const struct slice *)a, *(const struct slice *)b);
-}
-
 static inline bool slice_equals_text(struct slice a, const char *text) {
   return slice_equals(a, slice_text(text));
 }

@@ -7,7 +7,7 @@
 #include "coordinator/heartbeats.h"
 #include "db/control.h"
 #include "server/client.h"
-#include "server/request.h"
+#include "server/rows.h"
 
 #define CLASSIC_COLUMNS                                                          \
   "status, wait_ms, member_id, generation, protocol_type, protocol, leader_id, " \
@@ -213,8 +213,8 @@ void classic_join_add_protocol(struct classic_join *join, struct slice protocol,
 }
 
 void classic_join_set_topics(struct request *request, struct classic_join *join,
-                             const struct slice *topics, size_t count) {
-  join->topics = db_array_of_texts(topics, count, &request->arena);
+                             struct name_list topics, bool (*is_valid)(struct slice name)) {
+  join->topics = rows_text_array(request, &topics, is_valid).bytes;
 }
 
 void classic_group_join(struct request *request, struct classic_join *join) {
@@ -345,7 +345,7 @@ static void leave_on_result(struct request *request, const struct control_result
   enum classic_status *statuses =
       arena_allocate(&request->arena, (leave->count + 1) * sizeof *statuses);
   struct cursor words;
-  db_array_open(&words, db_get_bytes(result->rows, 0, 0));
+  db_array_open(&words, db_get_bytes(result->rows, 0, ONLY_COLUMN));
   for (uint32_t i = 0; i < leave->count; i++)
     statuses[i] = classic_status_of(db_array_next(&words));
   leave->on_done(request, CLASSIC_OK, statuses);

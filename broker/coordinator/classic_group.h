@@ -12,6 +12,7 @@
 #include "base/slice.h"
 #include "coordinator/park.h"
 #include "db/array.h"
+#include "server/name_list.h"
 
 struct control_result;
 struct request;
@@ -73,9 +74,9 @@ struct classic_join {
 void classic_join_add_protocol(struct classic_join *join, struct slice protocol,
                                struct slice metadata);
 
-/* Records the subscribed topics, for group descriptions. Optional. */
+/* Records the subscribed topics that pass `is_valid`, for group descriptions. Optional. */
 void classic_join_set_topics(struct request *request, struct classic_join *join,
-                             const struct slice *topics, size_t count);
+                             struct name_list topics, bool (*is_valid)(struct slice name));
 
 void classic_group_join(struct request *request, struct classic_join *join);
 

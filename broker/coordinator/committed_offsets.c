@@ -2,6 +2,8 @@
 
 #include <stdlib.h>
 
+#include "server/rows.h"
+
 static CONTROL_STATEMENT(fetch_group_offsets,
                          .sql =
                              "SELECT topic, log_id, partition, coalesce(next_offset, -1), "
@@ -80,8 +82,8 @@ static int compare_partition(const void *key, const void *item) {
 
 const struct committed_offset *committed_offsets_find(struct committed_offsets offsets,
                                                       struct slice topic, int32_t partition) {
-  const struct committed_topic *found = bsearch(&topic, offsets.topics, (size_t)offsets.topic_count,
-                                                sizeof *found, slice_compare_keys);
+  const struct committed_topic *found =
+      rows_find(offsets.topics, (size_t)offsets.topic_count, sizeof *found, topic);
   if (found == NULL) return NULL;
   return bsearch(&partition, found->partitions, (size_t)found->partition_count,
                  sizeof *found->partitions, compare_partition);

@@ -56,12 +56,6 @@ static CONTROL_STATEMENT(release_statement,
                          .types = {DB_TEXT, DB_TEXT, DB_INT8_ARRAY, DB_INT4_ARRAY},
                          .isolation = CONTROL_READ_COMMITTED, .is_repeatable = true);
 
-CONTROL_STATEMENT(queue_settings,
-                  .sql = "SELECT group_name, from_end FROM pgcursus_internal.queue_settings_of($1)",
-                  .types = {DB_TEXT_ARRAY}, .is_read_only = true);
-CONTROL_STATEMENT(queue_set, .sql = "SELECT pgcursus_internal.set_queue_start($1, $2)",
-                  .types = {DB_TEXT, DB_BOOL}, .is_repeatable = true, .is_exclusive = true);
-
 /* ------------------------------------------------------------------ waiting */
 
 static void acquire_query(struct request *request);

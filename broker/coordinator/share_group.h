@@ -22,10 +22,6 @@ struct topic;
 /* Default acquisition lock duration. */
 #define SHARE_LOCK_DURATION_MS 30000
 
-/* Describe and alter the settings of share groups. */
-extern const struct control_statement queue_settings, queue_set;
-enum queue_setting_column { QUEUE_NAME, QUEUE_FROM_END };
-
 /* ---- acquiring records ---- */
 
 /* A partition to acquire records from. */

@@ -1,9 +1,8 @@
 #include "coordinator/share_members.h"
 
-#include <stdlib.h>
-
 #include "db/array.h"
 #include "server/client.h"
+#include "server/rows.h"
 #include "topic/topics.h"
 
 /* ------------------------------------------------------------------ heartbeats */
@@ -21,14 +20,12 @@ enum heartbeat_column { HEARTBEAT_STATUS, HEARTBEAT_EPOCH, HEARTBEAT_TOPICS };
 void share_heartbeat(struct request *request, const struct share_heartbeat *heartbeat,
                      request_callback on_done) {
   const char *host = arena_format(&request->arena, "%s", client_peer(request->client));
-  struct slice topics = {0};
-  if (heartbeat->topic_count >= 0) {
-    topics = db_array_of_texts(heartbeat->topics, (size_t)heartbeat->topic_count, &request->arena);
-  }
+  const struct name_list topics = {heartbeat->topics, (size_t)heartbeat->topic_count};
   request_query(
       request, &heartbeat_statement,
       DB_VALUES(db_text(heartbeat->group), db_text(heartbeat->member), db_number(heartbeat->epoch),
-                db_text(topics), db_text(heartbeat->rack_id), db_text(heartbeat->client_id),
+                rows_text_array(request, heartbeat->topic_count < 0 ? NULL : &topics, NULL),
+                db_text(heartbeat->rack_id), db_text(heartbeat->client_id),
                 db_text(slice_text(host)), db_number(SHARE_SESSION_TIMEOUT_MS)),
       on_done);
 }
@@ -82,10 +79,9 @@ enum member_column {
   MEMBER_EPOCH,
 };
 
-void share_groups_describe(struct request *request, const struct slice *names, int32_t count,
+void share_groups_describe(struct request *request, struct name_list names,
                            request_callback on_done) {
-  request_query(request, &describe_share_groups,
-                DB_VALUES(db_text(db_array_of_texts(names, (size_t)count, &request->arena))),
+  request_query(request, &describe_share_groups, DB_VALUES(rows_text_array(request, &names, NULL)),
                 on_done);
 }
 
@@ -136,7 +132,7 @@ struct share_group_views *share_groups_decode(struct request *request,
 bool share_groups_take(struct share_group_views *groups, struct slice name,
                        struct share_group_view *group) {
   struct share_group_view *found =
-      bsearch(&name, groups->items, (size_t)groups->count, sizeof *found, slice_compare_keys);
+      rows_find(groups->items, (size_t)groups->count, sizeof *found, name);
   if (found == NULL) return false;
   *group = *found;
   found->member_count = 0;

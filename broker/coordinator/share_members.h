@@ -11,6 +11,7 @@
 
 #include "coordinator/classic_group.h"
 #include "db/control.h"
+#include "server/name_list.h"
 #include "server/request.h"
 
 struct topic;
@@ -22,9 +23,9 @@ struct topic;
 /* A heartbeat, which also joins or leaves the group. Strings must be valid PostgreSQL text. */
 struct share_heartbeat {
   struct slice group, member;
-  int64_t epoch;              /* member epoch; 0 joins, SHARE_LEAVE_EPOCH leaves */
-  const struct slice *topics; /* the subscription */
-  int32_t topic_count;        /* negative: unchanged */
+  int64_t epoch;        /* member epoch; 0 joins, SHARE_LEAVE_EPOCH leaves */
+  struct slice *topics; /* the subscription */
+  int32_t topic_count;  /* negative: unchanged */
   struct slice rack_id, client_id;
 };
 
@@ -67,7 +68,7 @@ struct share_group_views {
 };
 
 /* Queries the named share groups with their members. Unknown groups are omitted. */
-void share_groups_describe(struct request *request, const struct slice *names, int32_t count,
+void share_groups_describe(struct request *request, struct name_list names,
                            request_callback on_done);
 struct share_group_views *share_groups_decode(struct request *request,
                                               const struct control_result *result);

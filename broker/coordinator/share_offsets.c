@@ -1,8 +1,7 @@
 #include "coordinator/share_offsets.h"
 
-#include <stdlib.h>
-
 #include "db/error_code.h"
+#include "server/rows.h"
 
 /* ------------------------------------------------------------------ describing */
 
@@ -55,8 +54,8 @@ struct share_offsets share_offsets_decode(struct request *request,
 struct share_topic_offsets share_offsets_select(struct request *request,
                                                 struct share_offsets offsets, struct slice topic,
                                                 const int32_t *partitions, int32_t count) {
-  const struct share_topic_offsets *found = bsearch(
-      &topic, offsets.topics, (size_t)offsets.topic_count, sizeof *found, slice_compare_keys);
+  const struct share_topic_offsets *found =
+      rows_find(offsets.topics, (size_t)offsets.topic_count, sizeof *found, topic);
   struct share_topic_offsets selected =
       found ? *found : (struct share_topic_offsets){.name = topic};
   selected.partition_count = count > 0 ? count : 0;

@@ -76,15 +76,6 @@ static inline struct slice db_array_keep(struct db_array *array, struct arena *a
   return kept;
 }
 
-/* Encodes a text array in the arena. */
-static inline struct slice db_array_of_texts(const struct slice *texts, size_t count,
-                                             struct arena *arena) {
-  struct db_array array = {0};
-  db_array_begin(&array, DB_TEXT);
-  for (size_t i = 0; i < count; i++) db_array_add_bytes(&array, texts[i]);
-  return db_array_keep(&array, arena);
-}
-
 /* Starts reading a result array and positions the cursor at its first element. Returns the number
  * of elements, or 0 if the array is empty or malformed. */
 static inline uint32_t db_array_open(struct cursor *cursor, struct slice array) {

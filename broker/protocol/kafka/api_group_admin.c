@@ -168,7 +168,8 @@ static void offset_delete_on_members(struct request *base, const struct control_
 static void offset_delete_on_topics(struct request *base) {
   struct kafka_call *call = (struct kafka_call *)base;
   const struct offset_delete_request *request = call->body;
-  group_views_describe(base, &request->group_id, 1, offset_delete_on_members);
+  struct slice name = request->group_id;
+  group_views_describe(base, (struct name_list){&name, 1}, offset_delete_on_members);
 }
 
 void kafka_handle_offset_delete(struct kafka_call *call) {

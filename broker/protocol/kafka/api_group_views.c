@@ -150,8 +150,7 @@ static void describe_on_rows(struct request *base, const struct control_result *
 void kafka_handle_describe_groups(struct kafka_call *call) {
   const struct describe_groups_request *request = call->body;
   struct describe_groups_response *response = call->response;
-  struct slice *names = arena_allocate(&call->arena, (size_t)request->groups.count * sizeof *names);
-  int32_t count = 0;
+  struct name_list names = name_list_create(&call->arena, request->groups.count);
   KAFKA_ARRAY(call, response->groups, describe_groups_response_groups, request->groups.count);
   for (int32_t i = 0; i < request->groups.count; i++) {
     struct describe_groups_response_groups *group = &response->groups.items[i];
@@ -161,8 +160,8 @@ void kafka_handle_describe_groups(struct kafka_call *call) {
     } else if (!kafka_text_is_valid(group->group_id)) {
       group->error_code = KAFKA_INVALID_GROUP_ID;
     } else {
-      names[count++] = group->group_id;
+      names.items[names.count++] = group->group_id;
     }
   }
-  group_views_describe(&call->request, names, count, describe_on_rows);
+  group_views_describe(&call->request, names, describe_on_rows);
 }

@@ -93,12 +93,8 @@ static void join_note_topics(struct kafka_call *call, struct classic_join *join,
   int version = (int16_t)cursor_u16(&cursor);
   if (version > layout->versions.last) version = layout->versions.last;
   if (version < 0 || !message_decode(layout, version, &cursor, &call->arena, &subscription)) return;
-  struct slice *topics = subscription.topics.items;
-  size_t count = 0;
-  for (int32_t i = 0; i < subscription.topics.count; i++) {
-    if (kafka_text_is_valid(topics[i])) topics[count++] = topics[i];
-  }
-  classic_join_set_topics(&call->request, join, topics, count);
+  struct name_list topics = {subscription.topics.items, (size_t)subscription.topics.count};
+  classic_join_set_topics(&call->request, join, topics, kafka_text_is_valid);
 }
 
 static enum kafka_error join_check(const struct kafka_call *call) {

@@ -246,9 +246,7 @@ static void describe_on_rows(struct request *request, const struct control_resul
 void kafka_handle_share_group_describe(struct kafka_call *call) {
   const struct share_group_describe_request *request = call->body;
   struct share_group_describe_response *response = call->response;
-  struct slice *names =
-      arena_allocate(&call->arena, (size_t)request->group_ids.count * sizeof *names);
-  int32_t count = 0;
+  struct name_list names = name_list_create(&call->arena, request->group_ids.count);
   KAFKA_ARRAY(call, response->groups, share_group_describe_response_groups,
               request->group_ids.count);
   for (int32_t i = 0; i < request->group_ids.count; i++) {
@@ -262,8 +260,8 @@ void kafka_handle_share_group_describe(struct kafka_call *call) {
     } else if (group->group_id.length == 0 || !kafka_text_is_valid(group->group_id)) {
       group->error_code = KAFKA_INVALID_GROUP_ID;
     } else {
-      names[count++] = group->group_id;
+      names.items[names.count++] = group->group_id;
     }
   }
-  share_groups_describe(&call->request, names, count, describe_on_rows);
+  share_groups_describe(&call->request, names, describe_on_rows);
 }

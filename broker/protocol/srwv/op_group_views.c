@@ -93,7 +93,8 @@ static void describe_on_checked(struct request *base, const struct access_result
   struct srwv_call *call = (struct srwv_call *)base;
   const struct srwv_describe_group_request *request = call->body;
   if (srwv_view_is_denied(call, result)) return;
-  group_views_describe(base, &request->group_id, 1, describe_on_rows);
+  struct slice name = request->group_id;
+  group_views_describe(base, (struct name_list){&name, 1}, describe_on_rows);
 }
 
 void srwv_handle_describe_group(struct srwv_call *call) {
@@ -173,7 +174,8 @@ static void lag_on_checked(struct request *base, const struct access_result *res
   struct srwv_call *call = (struct srwv_call *)base;
   const struct srwv_get_group_lag_request *request = call->body;
   if (srwv_view_is_denied(call, result)) return;
-  group_lags_query(base, &request->group_id, lag_on_rows);
+  struct slice name = request->group_id;
+  group_lags_query(base, &(struct name_list){&name, 1}, lag_on_rows);
 }
 
 void srwv_handle_get_group_lag(struct srwv_call *call) {

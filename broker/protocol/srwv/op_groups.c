@@ -88,14 +88,11 @@ static void join_note_topics(struct srwv_call *call, struct classic_join *join,
                              struct slice metadata) {
   struct srwv_consumer_subscription subscription = {0};
   struct cursor cursor = cursor_over(metadata);
-  bool is_valid =
-      message_decode(&srwv_consumer_subscription_layout, 0, &cursor, &call->arena, &subscription);
-  struct slice *topics = subscription.topics.items;
-  size_t count = 0;
-  for (int32_t i = 0; is_valid && i < subscription.topics.count; i++) {
-    if (topic_name_is_valid(topics[i])) topics[count++] = topics[i];
+  struct name_list topics = {0};
+  if (message_decode(&srwv_consumer_subscription_layout, 0, &cursor, &call->arena, &subscription)) {
+    topics = (struct name_list){subscription.topics.items, (size_t)subscription.topics.count};
   }
-  classic_join_set_topics(&call->request, join, topics, count);
+  classic_join_set_topics(&call->request, join, topics, topic_name_is_valid);
 }
 
 static bool join_check(struct srwv_call *call) {

@@ -2,12 +2,12 @@
  * are shared by all protocols. */
 #include <stddef.h>
 
+#include "admin/partition_logs.h"
 #include "coordinator/offset_commit.h"
 #include "coordinator/offset_lookups.h"
 #include "protocol/srwv/groups.h"
 #include "protocol/srwv/handlers.h"
 #include "protocol/srwv/srwv.h"
-#include "topic/partitions.h"
 
 /* ------------------------------------------------------------------ CommitOffset */
 
@@ -105,18 +105,17 @@ static void list_offsets_on_bounds(struct request *base, const struct control_re
     srwv_fail_with(call, result);
     return;
   }
-  const PGresult *rows = result->rows;
-  if (PQgetisnull(rows, 0, BOUNDS_END)) {
+  struct log_offsets log = partition_logs_offsets(result, 0);
+  if (!log.exists) {
     srwv_fail(call, SRWV_TOPIC_NOT_FOUND, "topic was deleted");
     return;
   }
-  int64_t end = db_get_int8(rows, 0, BOUNDS_STABLE);
-  response->offset = end;
+  response->offset = log.last_stable_offset;
   if (request->timestamp == WANTED_EARLIEST) {
-    response->offset = db_get_int8(rows, 0, BOUNDS_EARLIEST);
-  } else if (!PQgetisnull(rows, 0, BOUNDS_OFFSET) && db_get_int8(rows, 0, BOUNDS_OFFSET) < end &&
-             db_get_int8(rows, 0, BOUNDS_TIME) >= request->timestamp) {
-    response->offset = db_get_int8(rows, 0, BOUNDS_OFFSET);
+    response->offset = log.log_start_offset;
+  } else if (log.has_match && log.match_offset < log.last_stable_offset &&
+             log.match_timestamp >= request->timestamp) {
+    response->offset = log.match_offset;
   }
   srwv_respond(call);
 }
@@ -129,10 +128,8 @@ static void list_offsets_on_topic(struct srwv_call *call, struct topic *topic) {
   }
   /* INT64_MAX looks up the max timestamp, so list_offsets_on_bounds() checks the result. */
   int64_t time = request->timestamp < 0 ? NO_NUMBER : request->timestamp;
-  struct db_value values[PARTITION_QUERY_VALUES];
-  partition_queries_encode(&(struct partition_query){topic->log_id, request->partition, time}, 1,
-                           &call->arena, values);
-  request_query(&call->request, &partition_bounds, values, list_offsets_on_bounds);
+  const struct partition_query query = {topic->log_id, request->partition, time};
+  partition_logs_find_offsets(&call->request, &query, 1, list_offsets_on_bounds);
 }
 
 void srwv_handle_list_offsets(struct srwv_call *call) {

@@ -196,12 +196,10 @@ static void describe_on_rows(struct request *request, const struct control_resul
 
 void srwv_handle_share_group_describe(struct srwv_call *call) {
   const struct srwv_share_group_describe_request *request = call->body;
-  size_t capacity = request->group_ids.count > 0 ? (size_t)request->group_ids.count : 0;
-  struct slice *names = arena_allocate(&call->arena, capacity * sizeof *names);
-  int32_t count = 0;
+  struct name_list names = name_list_create(&call->arena, request->group_ids.count);
   for (int32_t i = 0; i < request->group_ids.count; i++) {
     struct slice name = request->group_ids.items[i];
-    if (describe_may_see(call, name)) names[count++] = name;
+    if (describe_may_see(call, name)) names.items[names.count++] = name;
   }
-  share_groups_describe(&call->request, names, count, describe_on_rows);
+  share_groups_describe(&call->request, names, describe_on_rows);
 }

@@ -6,13 +6,13 @@
 #include <stdlib.h>
 #include <utlist.h>
 
+#include "admin/partition_logs.h"
 #include "base/clock.h"
 #include "base/memory.h"
 #include "protocol/srwv/fetch_result.h"
 #include "protocol/srwv/handlers.h"
 #include "protocol/srwv/srwv.h"
 #include "protocol/srwv/wire/records.h"
-#include "topic/partitions.h"
 
 #define DEFAULT_BYTES (1 << 20)
 #define MAX_BYTES (16 << 20)
@@ -396,6 +396,12 @@ static bool subscribe_is_rejected(struct srwv_call *call) {
   return true;
 }
 
+/* An empty partition list means all partitions. */
+static int32_t subscribe_count_partitions(const struct srwv_subscribe_request *request,
+                                          const struct topic *topic) {
+  return request->partitions.count > 0 ? request->partitions.count : topic->partition_count;
+}
+
 /* The latest offset is resolved before responding, so no later record is missed. */
 static void subscribe_on_bounds(struct request *base, const struct control_result *result) {
   struct srwv_call *call = (struct srwv_call *)base;
@@ -407,20 +413,21 @@ static void subscribe_on_bounds(struct request *base, const struct control_resul
     return;
   }
   if (subscribe_is_rejected(call)) return; /* recheck after the query */
-  int count = PQntuples(result->rows);
+  int32_t count = subscribe_count_partitions(request, call->topics.items->topic);
   response->subscription_id = request->subscription_id;
   response->partitions.count = count;
   response->partitions.items =
       arena_allocate(&call->arena, (size_t)count * sizeof *response->partitions.items);
-  for (int i = 0; i < count; i++) {
+  for (int32_t i = 0; i < count; i++) {
     struct fetcher_source *source = &sources[i];
-    if (PQgetisnull(result->rows, i, BOUNDS_END)) {
+    struct log_offsets log = partition_logs_offsets(result, (size_t)i);
+    if (!log.exists) {
       srwv_fail(call, SRWV_TOPIC_NOT_FOUND, "topic \"%s\" was deleted", source->topic->name);
       return;
     }
     if (source->offset < 0) {
-      source->offset = db_get_int8(
-          result->rows, i, source->offset == START_LATEST ? BOUNDS_STABLE : BOUNDS_EARLIEST);
+      source->offset =
+          source->offset == START_LATEST ? log.last_stable_offset : log.log_start_offset;
     }
     response->partitions.items[i] = source->partition;
   }
@@ -428,15 +435,14 @@ static void subscribe_on_bounds(struct request *base, const struct control_resul
   srwv_respond(call);
 }
 
-/* An empty partition list means all partitions, from the latest offset. */
+/* Without a partition list, every partition starts at its latest offset. */
 static void subscribe_on_topic(struct srwv_call *call, struct topic *topic) {
   const struct srwv_subscribe_request *request = call->body;
   bool is_all = request->partitions.count <= 0;
-  int32_t count = is_all ? topic->partition_count : request->partitions.count;
+  int32_t count = subscribe_count_partitions(request, topic);
   struct fetcher_source *sources =
       arena_allocate_zeroed(&call->arena, (size_t)count * sizeof *sources);
   struct partition_query *queries = arena_allocate(&call->arena, (size_t)count * sizeof *queries);
-  struct db_value values[PARTITION_QUERY_VALUES];
   bool is_valid = count <= topic->partition_count;
   for (int32_t i = 0; i < count; i++) {
     int32_t partition = is_all ? i : request->partitions.items[i].partition;
@@ -456,8 +462,7 @@ static void subscribe_on_topic(struct srwv_call *call, struct topic *topic) {
     return;
   }
   call->state = sources;
-  partition_queries_encode(queries, (size_t)count, &call->arena, values);
-  request_query(&call->request, &partition_bounds, values, subscribe_on_bounds);
+  partition_logs_find_offsets(&call->request, queries, (size_t)count, subscribe_on_bounds);
 }
 
 void srwv_handle_subscribe(struct srwv_call *call) {
