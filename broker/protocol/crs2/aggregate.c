@@ -21,7 +21,7 @@ static void aggregate_load_topic(struct aggregate *aggregate) {
 
 /* ------------------------------------------------------------------ query */
 
-static void aggregate_on_result(struct request *request, const struct control_result *result) {
+void aggregate_on_result(struct request *request, const struct control_result *result) {
   struct aggregate *aggregate = request->state;
   struct call *call = aggregate->call;
   if (result->status == CONTROL_REJECTED &&
@@ -35,28 +35,16 @@ static void aggregate_on_result(struct request *request, const struct control_re
   } else if (result->status != CONTROL_OK) {
     call_fail_control(call, result);
   } else {
-    aggregate->on_rows(aggregate, result->rows);
+    aggregate->on_success(aggregate, result);
   }
-}
-
-/* Statements for proofs and ranges take the partition as their second parameter. */
-static bool needs_replay(const struct aggregate *aggregate) {
-  return aggregate->statement->types[1] == DB_INT4;
-}
-
-static void aggregate_submit(struct aggregate *aggregate, const struct topic *topic) {
-  struct db_value values[CONTROL_MAX_PARAMETERS] = {db_number(topic->log_id)}, *next = values + 1;
-  if (needs_replay(aggregate)) *next++ = db_number(aggregate->partition);
-  *next++ = db_text(aggregate->call->arguments.key);
-  if (aggregate->set_values && !aggregate->set_values(aggregate, next)) return;
-  request_query(&aggregate->call->request, aggregate->statement, values, aggregate_on_result);
 }
 
 /* ------------------------------------------------------------------ topic lookup */
 
 static void aggregate_take_topic(struct aggregate *aggregate, const struct topic *topic) {
   struct call *call = aggregate->call;
-  bool is_replay = needs_replay(aggregate);
+  bool is_replay = call->command->id == COMMAND_AGGREGATE_REPLAY_PROOF ||
+                   call->command->id == COMMAND_AGGREGATE_EVENT_RANGE_READ;
   int64_t wanted = is_replay ? call->arguments.partition : ABSENT;
   if (!(is_replay ? topic->aggregate_replay : topic->event_sourcing)) {
     if (!aggregate->is_fresh) {
@@ -69,14 +57,14 @@ static void aggregate_take_topic(struct aggregate *aggregate, const struct topic
     return;
   }
   uint64_t hash = hash_fnv1a64(call->arguments.key);
-  aggregate->partition = (int32_t)(hash % (uint64_t)topic->partition_count);
-  if (wanted != ABSENT && wanted != aggregate->partition) {
+  int32_t partition = (int32_t)(hash % (uint64_t)topic->partition_count);
+  if (wanted != ABSENT && wanted != partition) {
     call->is_rejected = true;
-    call_fail(call, "aggregate_partition_mismatch",
-              FIELD_NUMBER(call, "expected", aggregate->partition),
+    call_fail(call, "aggregate_partition_mismatch", FIELD_NUMBER(call, "expected", partition),
               FIELD_SLICE("got", call_field(call, "partition")));
   } else if (command_check_deferred(call, AFTER_TOPIC)) {
-    aggregate_submit(aggregate, topic);
+    aggregate->stream = (struct event_stream){topic->log_id, partition, call->arguments.key};
+    aggregate->submit(aggregate);
   }
 }
 
@@ -94,15 +82,14 @@ static void aggregate_on_topic(struct topic_load *load, enum control_status stat
   }
 }
 
-void aggregate_query(struct call *call, size_t size, const struct control_statement *statement,
-                     bool (*set_values)(struct aggregate *aggregate, struct db_value *values),
-                     void (*on_rows)(struct aggregate *aggregate, const PGresult *rows)) {
+void aggregate_query(struct call *call, size_t size, void (*submit)(struct aggregate *aggregate),
+                     void (*on_success)(struct aggregate *aggregate,
+                                        const struct control_result *result)) {
   struct aggregate *aggregate = arena_allocate_zeroed(&call->arena, size);
   call->state = aggregate;
   aggregate->call = call;
-  aggregate->statement = statement;
-  aggregate->set_values = set_values;
-  aggregate->on_rows = on_rows;
+  aggregate->submit = submit;
+  aggregate->on_success = on_success;
   aggregate->load.on_done = aggregate_on_topic;
   struct topic *topic = topics_find(call->crs2->topics, call->arguments.topic);
   if (topic) {

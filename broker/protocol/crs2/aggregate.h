@@ -6,31 +6,32 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include "db/control.h"
+#include "coordinator/event_stream.h"
 #include "protocol/crs2/call.h"
 #include "topic/topics.h"
 
+_Static_assert(ABSENT == EVENT_STREAM_UNSET, "omitted fields are passed on unchanged");
+
 /* The first member of the handler's state. */
 struct aggregate {
-  struct topic_load load; /* first; private, like all after `partition` */
+  struct topic_load load; /* first; private, like all after `stream` */
   struct call *call;
-  int32_t partition; /* of the key, by the current partition count */
-  const struct control_statement *statement;
-  bool (*set_values)(struct aggregate *aggregate, struct db_value *values);
-  void (*on_rows)(struct aggregate *aggregate, const PGresult *rows);
+  struct event_stream stream; /* by the current topic definition */
+  void (*submit)(struct aggregate *aggregate);
+  void (*on_success)(struct aggregate *aggregate, const struct control_result *result);
   unsigned attempts;
   bool is_fresh; /* the topic was loaded for this call */
 };
 
 /* Looks up the topic, checks that it has event_sourcing (aggregate_replay for proofs and ranges),
- * validates the remaining fields and runs the statement. The last callback gets the rows; on any
- * failure, an error is sent instead. The call's state becomes a zeroed struct of `size` bytes.
+ * validates the remaining fields and calls `submit`. The call's state becomes a zeroed struct of
+ * `size` bytes.
  *
- * The statement's first parameters are log ID and key, or log ID, partition and key for proofs and
- * ranges. `set_values`, if not NULL, supplies the remaining ones. It returns false if it has
- * rejected the call. */
-void aggregate_query(struct call *call, size_t size, const struct control_statement *statement,
-                     bool (*set_values)(struct aggregate *aggregate, struct db_value *values),
-                     void (*on_rows)(struct aggregate *aggregate, const PGresult *rows));
+ * `submit` either rejects the call or starts a query with aggregate_on_result() as its callback. It
+ * is called again if the topic definition was stale. On any other failure, an error is sent. */
+void aggregate_query(struct call *call, size_t size, void (*submit)(struct aggregate *aggregate),
+                     void (*on_success)(struct aggregate *aggregate,
+                                        const struct control_result *result));
+void aggregate_on_result(struct request *request, const struct control_result *result);
 
 #endif

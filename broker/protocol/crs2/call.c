@@ -38,19 +38,18 @@ bool call_has_field(const struct call *call, const char *name) {
 
 void call_on_result(struct request *request, const struct control_result *result) {
   struct call *call = (struct call *)request;
-  call->rows = result->rows;
   if (result->status == CONTROL_OK) {
-    call->on_rows(call, result->rows);
+    call->on_success(call, result);
   } else {
     call_fail_control(call, result);
   }
 }
 
-void call_query_with(struct call *call, const struct control_statement *statement,
-                     void (*on_rows)(struct call *call, const PGresult *rows),
-                     const struct db_value *values) {
-  call->on_rows = on_rows;
-  request_query(&call->request, statement, values, call_on_result);
+request_callback call_then(struct call *call,
+                           void (*on_success)(struct call *call,
+                                              const struct control_result *result)) {
+  call->on_success = on_success;
+  return call_on_result;
 }
 
 /* ------------------------------------------------------------------ responses */

@@ -7,7 +7,6 @@
 #include <stdint.h>
 
 #include "base/compress.h"
-#include "db/values.h"
 #include "protocol/crs2/arguments.h"
 #include "protocol/crs2/wire/batch.h"
 #include "protocol/crs2/wire/error.h"
@@ -42,9 +41,8 @@ struct call {
   bool is_malformed_batch;  /* a malformed batch: respond, do not disconnect */
   bool wants_no_response;   /* acks=0: never send a frame */
   bool is_rejected;         /* a client error, whatever its error class */
-  /* The callback and the result of the last query. */
-  void (*on_rows)(struct call *call, const PGresult *rows);
-  const PGresult *rows;
+  /* Set by call_then(). */
+  void (*on_success)(struct call *call, const struct control_result *result);
   /* Called once at the end of the call, to free handler state outside the arena. */
   void (*on_free)(struct call *call);
 
@@ -99,15 +97,13 @@ void call_fail_with(struct call *call, const char *code, const struct error_fiel
 /* Responds with `code {command=<name>}`, the most common form. */
 void call_fail_command(struct call *call, const char *code);
 
-/* Runs a statement, with one struct db_value per parameter. The callback gets the rows, which live
- * as long as the call. On failure, an error is sent instead (protocol/crs2/errors.c). */
-#define call_query(call, statement, on_rows, ...) \
-  call_query_with((call), (statement), (on_rows), DB_VALUES(__VA_ARGS__))
-void call_query_with(struct call *call, const struct control_statement *statement,
-                     void (*on_rows)(struct call *call, const PGresult *rows),
-                     const struct db_value *values);
+/* Returns the callback to pass to a core function. It calls `on_success` if the query succeeds, and
+ * otherwise sends an error (protocol/crs2/errors.c). */
+request_callback call_then(struct call *call,
+                           void (*on_success)(struct call *call,
+                                              const struct control_result *result));
 
-/* The default result handler, for callers that submit a query with their own callback. */
+/* That callback itself, for handlers that wrap it. */
 void call_on_result(struct request *request, const struct control_result *result);
 
 /* Returns the value of a request field, or a null slice if it is absent. */

@@ -3,6 +3,7 @@
 #include <openssl/evp.h>
 #include <stdlib.h>
 
+#include "coordinator/single_transaction.h"
 #include "protocol/crs2/commands.h"
 #include "protocol/crs2/crs2.h"
 #include "protocol/crs2/handlers.h"
@@ -13,15 +14,11 @@
 /* ------------------------------------------------------------------ responses */
 
 /* The append result has only the number of the transaction that reserved the stream. */
-static CONTROL_STATEMENT(transactional_id_of,
-                         .sql = "SELECT pgcursus_internal.transactional_id_of($1)",
-                         .types = {DB_INT8}, .is_read_only = true);
-
-static void respond_reserved(struct call *call, const PGresult *rows) {
+static void respond_reserved(struct call *call, const struct control_result *result) {
   const struct publish *publish = call->state;
   call_fail(call, "stream_version_reserved", FIELD_SLICE("topic", publish->produce.item.topic),
             FIELD_SLICE("key", publish->produce.item.stream_key),
-            FIELD_SLICE("transactional_id", db_get_bytes(rows, 0, 0)));
+            FIELD_SLICE("transactional_id", single_txn_found_id(result)));
 }
 
 static bool respond_append(struct publish *publish, const struct append_result *result) {
@@ -30,7 +27,8 @@ static bool respond_append(struct publish *publish, const struct append_result *
                       (long long)publish->record.aggregate_version, (long long)result->last_offset,
                       publish->produce.item.partition);
   } else if (result->status == APPEND_RESERVED) {
-    call_query(publish->call, &transactional_id_of, respond_reserved, db_number(result->current));
+    single_txn_find_id(&publish->call->request, result->current,
+                       call_then(publish->call, respond_reserved));
   } else {
     return false;
   }
@@ -59,7 +57,7 @@ static enum produce_verdict check_append(struct publish *publish, const struct t
     call->arguments.event_id = publish_keep(call, call->arguments.event_id);
     if (!publish_take_record(publish)) return PRODUCE_REJECTED;
   } else if (topic->aggregate_replay != (publish->record.event_id.length > 0)) {
-    call_fail_control_status(call, CONTROL_UNAVAILABLE, "the topic has just been created again");
+    call_fail_control_status(call, CONTROL_UNAVAILABLE, "the topic has just been recreated");
     return PRODUCE_REJECTED;
   }
   partition_by_key(publish, topic);

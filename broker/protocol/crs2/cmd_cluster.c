@@ -4,47 +4,26 @@
 #include <string.h>
 #include <time.h>
 
+#include "admin/cluster_status.h"
+#include "admin/topic_definitions.h"
 #include "base/text.h"
 #include "cluster/broker_registry.h"
 #include "cluster/placement.h"
-#include "db/control.h"
 #include "protocol/crs2/call.h"
 #include "protocol/crs2/commands.h"
 #include "protocol/crs2/crs2.h"
 #include "protocol/crs2/handlers.h"
 #include "protocol/crs2/json.h"
-#include "topic/topics.h"
 
 /* Estimated size of a partition, and of a replica ID, in the CLUSTER_STATUS response. */
 #define STATUS_PARTITION_BYTES 240
 #define STATUS_REPLICA_BYTES 20
 
-static CONTROL_STATEMENT(
-    cluster_state, .sql = "SELECT wal_position, leader FROM pgcursus_internal.cluster_state()",
-    .is_read_only = true);
-static CONTROL_STATEMENT(cluster_partitions,
-                         .sql =
-                             "SELECT topic, partition, leader_epoch, preferred_broker, end_offset"
-                             " FROM pgcursus_internal.cluster_partitions()",
-                         .is_read_only = true);
-enum cluster_partition_column {
-  CLUSTER_PARTITION_TOPIC,
-  CLUSTER_PARTITION_NUMBER,
-  CLUSTER_PARTITION_LEADER_EPOCH,
-  CLUSTER_PARTITION_PREFERRED_NODE,
-  CLUSTER_PARTITION_END_OFFSET,
-};
-static CONTROL_STATEMENT(elect_leader,
-                         .sql =
-                             "SELECT previous_leader, leader, leader_epoch, changed"
-                             " FROM pgcursus_internal.elect_leader($1,$2,$3,$4,$5)",
-                         .types = {DB_TEXT, DB_INT4, DB_TEXT, DB_TEXT, DB_INT8});
-
-/* Results of the earlier queries of CLUSTER_STATUS. */
+/* The results of the three queries of CLUSTER_STATUS. */
 struct cluster {
+  struct cluster_progress progress;
   struct registration_list registrations;
-  int64_t wal_position;
-  struct slice leader; /* ID of the housekeeping leader; empty if unknown */
+  struct cluster_partition_list partitions;
 };
 
 /* ------------------------------------------------------------------ LIST_CLUSTER */
@@ -62,8 +41,8 @@ static struct json_object *utc_json(int64_t microseconds) {
   return json_object_new_string(text);
 }
 
-static void respond_list(struct call *call, const PGresult *rows) {
-  struct registration_list registrations = registration_list_read(rows, &call->arena);
+static void respond_list(struct call *call, const struct control_result *result) {
+  struct registration_list registrations = cluster_status_brokers(&call->request, result);
   struct json_object *list = json_object_new_array();
   struct buffer out = {0};
   for (size_t i = 0; i < registrations.count; i++) {
@@ -83,7 +62,7 @@ static void respond_list(struct call *call, const PGresult *rows) {
 }
 
 void handle_list_cluster(struct call *call) {
-  call_query(call, &broker_registry_query, respond_list);
+  cluster_status_read_brokers(&call->request, call_then(call, respond_list));
 }
 
 /* ------------------------------------------------------------------ CLUSTER_STATUS */
@@ -108,13 +87,13 @@ static size_t count_alive(const struct cluster *cluster) {
 static void add_raft(struct json_object *status, const struct call *call) {
   const struct cluster *cluster = call->state;
   const struct broker_registration *leader =
-      placement_find(cluster->registrations.entries, cluster->registrations.count, cluster->leader);
-  bool is_self = slice_equals_text(cluster->leader, call->crs2->broker_id);
+      placement_find(cluster->registrations.entries, cluster->registrations.count, cluster->progress.leader);
+  bool is_self = slice_equals_text(cluster->progress.leader, call->crs2->broker_id);
   json_add_text(status, "raft_leader", leader ? leader->address : "");
   json_add_text(status, "raft_state", is_self ? "Leader" : "Follower");
-  json_add_number(status, "raft_applied_index", cluster->wal_position);
-  json_add_number(status, "raft_commit_index", cluster->wal_position);
-  json_add_number(status, "raft_last_log_index", cluster->wal_position);
+  json_add_number(status, "raft_applied_index", cluster->progress.wal_position);
+  json_add_number(status, "raft_commit_index", cluster->progress.wal_position);
+  json_add_number(status, "raft_last_log_index", cluster->progress.wal_position);
   json_add_number(status, "raft_last_snapshot_index", 0);
   json_add_number(status, "raft_last_snapshot_term", 0);
 }
@@ -122,7 +101,7 @@ static void add_raft(struct json_object *status, const struct call *call) {
 /* Builds everything except the partitions. */
 static struct json_object *summary_json(const struct call *call) {
   const struct cluster *cluster = call->state;
-  int partitions = PQntuples(call->rows);
+  int64_t partitions = (int64_t)cluster->partitions.count;
   size_t alive = count_alive(cluster);
   struct json_object *status = json_object_new_object();
   add_raft(status, call);
@@ -158,26 +137,22 @@ void append_replicas(struct buffer *out, const struct registration_list *registr
 
 /* There may be 100,000 partitions, so they are written directly as text. Topic names need no
  * escaping. */
-static void append_partition(struct buffer *out, const struct call *call, int row,
+static void append_partition(struct buffer *out, const struct cluster *cluster, size_t index,
                              struct slice replicas, struct slice status) {
-  const struct cluster *cluster = call->state;
-  const PGresult *rows = call->rows;
-  struct slice topic = db_get_bytes(rows, row, CLUSTER_PARTITION_TOPIC);
-  int32_t partition = db_get_int4(rows, row, CLUSTER_PARTITION_NUMBER);
-  const struct broker_registration *leader =
-      placement_leader(cluster->registrations.entries, cluster->registrations.count, topic,
-                       partition, db_get_bytes(rows, row, CLUSTER_PARTITION_PREFERRED_NODE));
+  const struct cluster_partition *item = &cluster->partitions.items[index];
+  struct slice topic = item->topic;
+  int32_t partition = item->partition;
+  const struct broker_registration *leader = placement_leader(
+      cluster->registrations.entries, cluster->registrations.count, topic, partition, item->preferred_broker);
   int length = (int)topic.length;
   const char *name = (const char *)topic.data;
-  buffer_append_format(
-      out, "%s{\"key\":\"%.*s-%d\",\"topic\":\"%.*s\",\"partition\":%d,\"leader\":", row ? "," : "",
-      length, name, partition, length, name, partition);
+  buffer_append_format(out,
+                       "%s{\"key\":\"%.*s-%d\",\"topic\":\"%.*s\",\"partition\":%d,\"leader\":",
+                       index ? "," : "", length, name, partition, length, name, partition);
   text_append_json_string(out, slice_text(leader ? leader->id : ""));
-  buffer_append_format(out, ",\"leader_epoch\":%lld",
-                       (long long)db_get_int8(rows, row, CLUSTER_PARTITION_LEADER_EPOCH));
+  buffer_append_format(out, ",\"leader_epoch\":%lld", (long long)item->leader_epoch);
   buffer_append_slice(out, replicas);
-  buffer_append_format(out, ",\"committed_hwm\":%lld",
-                       (long long)db_get_int8(rows, row, CLUSTER_PARTITION_END_OFFSET));
+  buffer_append_format(out, ",\"committed_hwm\":%lld", (long long)item->end_offset);
   buffer_append_slice(out, status);
 }
 
@@ -194,80 +169,81 @@ static void build_status(struct call *call, struct buffer *out) {
   buffer_append_text(out, "OK cluster=");
   json_append_open(out, summary_json(call));
   buffer_append_text(out, ",\"partitions\":[");
-  for (int row = 0; row < PQntuples(call->rows); row++) {
-    append_partition(out, call, row, buffer_slice(&replicas), buffer_slice(&status));
+  for (size_t i = 0; i < cluster->partitions.count; i++) {
+    append_partition(out, cluster, i, buffer_slice(&replicas), buffer_slice(&status));
   }
   buffer_append_text(out, "]}");
   buffer_release(&replicas);
   buffer_release(&status);
 }
 
-static void respond_status(struct call *call, const PGresult *rows) {
-  const struct cluster *cluster = call->state;
+static void respond_status(struct call *call, const struct control_result *result) {
+  struct cluster *cluster = call->state;
+  cluster->partitions = cluster_status_partitions(&call->request, result);
   size_t size_of_each =
       STATUS_PARTITION_BYTES + 2 * STATUS_REPLICA_BYTES * cluster->registrations.count;
-  size_t expected = (size_t)PQntuples(rows) * size_of_each;
+  size_t expected = cluster->partitions.count * size_of_each;
   call_set_charge(call, call->charged + 2 * expected);
   call_reply_built(call, expected, build_status, NULL);
 }
 
-static void status_nodes_read(struct call *call, const PGresult *rows) {
+static void status_brokers_read(struct call *call, const struct control_result *result) {
   struct cluster *cluster = call->state;
-  cluster->registrations = registration_list_read(rows, &call->arena);
-  call_query(call, &cluster_partitions, respond_status);
+  cluster->registrations = cluster_status_brokers(&call->request, result);
+  cluster_status_read_partitions(&call->request, call_then(call, respond_status));
 }
 
-static void status_state_read(struct call *call, const PGresult *rows) {
+static void status_progress_read(struct call *call, const struct control_result *result) {
   struct cluster *cluster = call->state = arena_allocate_zeroed(&call->arena, sizeof *cluster);
-  cluster->wal_position = db_get_int8(rows, 0, 0);
-  cluster->leader = db_get_bytes(rows, 0, 1);
-  call_query(call, &broker_registry_query, status_nodes_read);
+  cluster->progress = cluster_status_progress(result);
+  cluster_status_read_brokers(&call->request, call_then(call, status_brokers_read));
 }
 
 void handle_cluster_status(struct call *call) {
-  call_query(call, &cluster_state, status_state_read);
+  cluster_status_read_progress(&call->request, call_then(call, status_progress_read));
 }
 
 /* ------------------------------------------------------------------ ELECT_LEADER */
 
-static void respond_election(struct call *call, const PGresult *rows) {
+static void respond_election(struct call *call, const struct control_result *result) {
   const struct arguments *given = &call->arguments;
+  struct partition_election election = cluster_status_election(result);
   call_reply_format(call,
                     "OK topic=%.*s partition=%lld previous_leader=%.*s leader=%.*s "
                     "leader_epoch=%lld changed=%s",
                     SLICE_PRINT(given->topic), (long long)given->partition,
-                    SLICE_PRINT(db_get_bytes(rows, 0, 0)), SLICE_PRINT(db_get_bytes(rows, 0, 1)),
-                    (long long)db_get_int8(rows, 0, 2), db_get_bool(rows, 0, 3) ? "true" : "false");
+                    SLICE_PRINT(election.previous_leader), SLICE_PRINT(election.leader),
+                    (long long)election.leader_epoch, election.changed ? "true" : "false");
 }
 
 /* The update compares the leader epoch, so one of two concurrent elections is rejected. */
-static void election_partition_read(struct call *call, const PGresult *rows) {
+static void election_partition_read(struct call *call, const struct control_result *result) {
   const struct arguments *given = &call->arguments;
   const struct registration_list *registrations = call->state;
-  if (PQntuples(rows) == 0 || db_is_null(rows, 0, TOPIC_PARTITION)) {
+  struct partition_states found = topic_definitions_partitions(&call->request, result);
+  if (found.count == 0) {
     call_fail(call, "partition_not_found", FIELD_SLICE("topic", given->topic),
               FIELD_NUMBER(call, "partition", given->partition));
     return;
   }
   const struct broker_registration *leader =
-      placement_leader(registrations->entries, registrations->count, given->topic,
-                       (int32_t)given->partition, db_get_bytes(rows, 0, TOPIC_PREFERRED_NODE));
-  call_query(call, &elect_leader, respond_election, db_text(given->topic),
-             db_number(given->partition), db_text(given->broker),
-             db_text(slice_text(leader ? leader->id : NULL)),
-             db_number(db_get_int8(rows, 0, TOPIC_LEADER_EPOCH)));
+      placement_leader(registrations->entries, registrations->count, given->topic, (int32_t)given->partition,
+                       found.items->preferred_broker);
+  cluster_status_elect_leader(&call->request, given->topic, given->partition, given->broker,
+                              leader ? leader->id : NULL, found.items->leader_epoch,
+                              call_then(call, respond_election));
 }
 
-static void election_nodes_read(struct call *call, const PGresult *rows) {
+static void election_brokers_read(struct call *call, const struct control_result *result) {
   struct registration_list *registrations = call->state =
       arena_allocate(&call->arena, sizeof *registrations);
-  *registrations = registration_list_read(rows, &call->arena);
-  call_query(call, &topic_describe, election_partition_read, db_text(call->arguments.topic),
-             db_number(call->arguments.partition));
+  *registrations = cluster_status_brokers(&call->request, result);
+  topic_definitions_describe(&call->request, call->arguments.topic, call->arguments.partition,
+                             TOPIC_UNSET, call_then(call, election_partition_read));
 }
 
 void handle_elect_leader(struct call *call) {
-  call_query(call, &broker_registry_query, election_nodes_read);
+  cluster_status_read_brokers(&call->request, call_then(call, election_brokers_read));
 }
 
 /* ------------------------------------------------------------------ FIND_COORDINATOR */

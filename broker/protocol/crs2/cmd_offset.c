@@ -3,6 +3,7 @@
 #include <stddef.h>
 #include <string.h>
 
+#include "coordinator/assigned_group.h"
 #include "coordinator/commit_batch.h"
 #include "protocol/crs2/call.h"
 #include "protocol/crs2/commands.h"
@@ -14,21 +15,14 @@
 
 /* ------------------------------------------------------------------ FETCH_OFFSET */
 
-static CONTROL_STATEMENT(
-    fetch_offset,
-    .sql = "SELECT next_offset, registration_epoch FROM pgcursus_internal.fetch_offset($1,$2,$3)",
-    .types = {DB_TEXT, DB_TEXT, DB_INT4}, .is_read_only = true);
-enum fetch_offset_column { FETCH_NEXT_OFFSET, FETCH_REGISTRATION_EPOCH };
-
-static void respond_fetch(struct call *call, const PGresult *rows) {
-  bool is_found = !db_is_null(rows, 0, FETCH_NEXT_OFFSET);
+static void respond_fetch(struct call *call, const struct control_result *result) {
+  struct assigned_offset offset = assigned_group_fetched_offset(result);
   struct buffer out = {0};
-  buffer_append_format(&out, "OK offset=%lld", (long long)db_get_int8(rows, 0, FETCH_NEXT_OFFSET));
+  buffer_append_format(&out, "OK offset=%lld", (long long)offset.next_offset);
   if (call->arguments.include_found) {
-    buffer_append_text(&out, is_found ? " found=true" : " found=false");
+    buffer_append_text(&out, offset.is_found ? " found=true" : " found=false");
     if (call->arguments.include_epoch) {
-      buffer_append_format(&out, " registration_epoch=%lld",
-                           (long long)db_get_int8(rows, 0, FETCH_REGISTRATION_EPOCH));
+      buffer_append_format(&out, " registration_epoch=%lld", (long long)offset.registration_epoch);
     }
   }
   call_reply_bytes(call, buffer_slice(&out));
@@ -37,8 +31,8 @@ static void respond_fetch(struct call *call, const PGresult *rows) {
 
 void handle_fetch_offset(struct call *call) {
   const struct arguments *given = &call->arguments;
-  call_query(call, &fetch_offset, respond_fetch, db_text(given->group), db_text(given->topic),
-             db_number(given->partition));
+  assigned_group_fetch_offset(&call->request, given->group, given->topic, given->partition,
+                              call_then(call, respond_fetch));
 }
 
 /* ------------------------------------------------------------------ committing */
@@ -97,24 +91,18 @@ static void submit_commit(struct call *call, const int32_t *partitions, const in
   offset_commits_submit(call->crs2->offset_commits, &commit->item);
 }
 
-static CONTROL_STATEMENT(validate_commit,
-                         .sql = "SELECT pgcursus_internal.validate_commit($1,$2,$3,$4,$5,$6,$7)",
-                         .types = {DB_TEXT, DB_TEXT, DB_TEXT, DB_INT8, DB_INT8, DB_INT4, DB_INT8},
-                         .is_repeatable = true, .skips_standby = true);
-
-static void respond_validated(struct call *call, const PGresult *rows) {
-  (void)rows;
+static void respond_validated(struct call *call, const struct control_result *result) {
+  (void)result;
   call_reply_bytes(call, slice_text("OK validated=true"));
 }
 
 void handle_commit_offset(struct call *call) {
   const struct arguments *given = &call->arguments;
   if (given->validate_only) { /* dry run */
-    int64_t epoch = given->registration_epoch;
-    call_query(call, &validate_commit, respond_validated, db_text(given->group),
-               db_text(given->topic), db_text(given->member), db_number(given->generation),
-               db_number_if(epoch != 0, epoch), db_number(given->partition),
-               db_number_if(!given->ownership_only, given->offset));
+    struct assigned_member member = {given->group, given->member, given->topic, given->generation};
+    assigned_group_validate_commit(&call->request, member, given->registration_epoch,
+                                   given->partition, given->ownership_only ? NULL : &given->offset,
+                                   call_then(call, respond_validated));
     return;
   }
   int32_t *partition = arena_allocate(&call->arena, sizeof *partition);

@@ -176,14 +176,14 @@ static bool check_history(struct read_stream *read) {
   return false;
 }
 
-static void read_stream_respond(struct aggregate *aggregate, const PGresult *rows) {
+static void read_stream_respond(struct aggregate *aggregate, const struct control_result *result) {
   struct read_stream *read = (struct read_stream *)aggregate;
   struct call *call = aggregate->call;
-  if (!stream_page_read(rows, &call->arena, &read->page)) {
+  if (!event_stream_page(&call->request, result, &read->page)) {
     call_fail(call, "stream_index_failed", FIELD_TEXT("reason", "the stored events are damaged"));
     return;
   }
-  read->partition = read->page.partition < 0 ? aggregate->partition : read->page.partition;
+  read->partition = read->page.partition < 0 ? aggregate->stream.partition : read->page.partition;
   if (!(is_history(call) ? check_history(read) : check_page(read))) return;
   size_t size = wire_size(read) + read->page.snapshot_payload.length;
   call_set_charge(call, call->charged + 2 * size);
@@ -203,20 +203,21 @@ static void choose_limits(struct read_stream *read, struct arguments *given) {
   }
 }
 
-static bool set_page(struct aggregate *aggregate, struct db_value *values) {
+static void submit_page(struct aggregate *aggregate) {
   struct arguments *given = &aggregate->call->arguments;
   bool is_all = !is_history(aggregate->call);
   if (is_all) choose_limits((struct read_stream *)aggregate, given);
-  values[0] = db_number(given->from);
-  values[1] = db_number_if(!is_all && given->to != ABSENT, given->to);
-  values[2] = db_number(is_all);
-  values[3] = db_number(given->max_records);
-  values[4] = db_number(given->max_bytes);
-  values[5] = db_number(is_all ? READ_EVENT_OVERHEAD : HISTORY_EVENT_OVERHEAD);
-  return true;
+  struct event_page_limits limits = {
+      .first_version = given->from,
+      .last_version = is_all ? EVENT_STREAM_UNSET : given->to,
+      .from_snapshot = is_all,
+      .max_events = given->max_records,
+      .max_bytes = given->max_bytes,
+      .event_overhead = is_all ? READ_EVENT_OVERHEAD : HISTORY_EVENT_OVERHEAD};
+  event_stream_read_page(&aggregate->call->request, &aggregate->stream, &limits,
+                         aggregate_on_result);
 }
 
 void handle_read_stream(struct call *call) {
-  aggregate_query(call, sizeof(struct read_stream), &stream_page_statement, set_page,
-                  read_stream_respond);
+  aggregate_query(call, sizeof(struct read_stream), submit_page, read_stream_respond);
 }

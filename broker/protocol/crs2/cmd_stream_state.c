@@ -7,22 +7,22 @@
 
 /* ------------------------------------------------------------------ STREAM_VERSION */
 
-static void respond_version(struct aggregate *aggregate, const PGresult *rows) {
-  call_reply_format(aggregate->call, "OK version=%lld", (long long)db_get_int8(rows, 0, 0));
+static void respond_version(struct aggregate *aggregate, const struct control_result *result) {
+  call_reply_format(aggregate->call, "OK version=%lld", (long long)event_stream_version(result));
 }
 
-static CONTROL_STATEMENT(stream_version, .sql = "SELECT pgcursus_internal.stream_version($1,$2)",
-                         .types = {DB_INT8, DB_BYTEA}, .isolation = CONTROL_SNAPSHOT,
-                         .is_read_only = true);
+static void submit_version(struct aggregate *aggregate) {
+  event_stream_read_version(&aggregate->call->request, &aggregate->stream, aggregate_on_result);
+}
 
 void handle_stream_version(struct call *call) {
-  aggregate_query(call, sizeof(struct aggregate), &stream_version, NULL, respond_version);
+  aggregate_query(call, sizeof(struct aggregate), submit_version, respond_version);
 }
 
 /* ------------------------------------------------------------------ SAVE_SNAPSHOT */
 
-static void respond_saved(struct aggregate *aggregate, const PGresult *rows) {
-  int32_t partition = db_is_null(rows, 0, 0) ? aggregate->partition : db_get_int4(rows, 0, 0);
+static void respond_saved(struct aggregate *aggregate, const struct control_result *result) {
+  int32_t partition = event_stream_saved_partition(&aggregate->stream, result);
   call_reply_format(aggregate->call, "OK version=%lld partition=%d",
                     (long long)aggregate->call->arguments.version, partition);
 }
@@ -38,46 +38,42 @@ static size_t json_length(struct slice payload) {
   return length;
 }
 
-static CONTROL_STATEMENT(save_snapshot,
-                         .sql = "SELECT pgcursus_internal.save_snapshot($1,$2,$3,$4)",
-                         .types = {DB_INT8, DB_BYTEA, DB_INT8, DB_BYTEA});
-
-static bool set_snapshot(struct aggregate *aggregate, struct db_value *values) {
+static void submit_save(struct aggregate *aggregate) {
   struct call *call = aggregate->call;
   if (json_length(call->arguments.message) > FRAME_SAFE_PAYLOAD) {
     call_fail(call, "snapshot_save_failed",
               FIELD_TEXT("reason", "the snapshot is too large to be read in one frame"));
-    return false;
+    return;
   }
-  values[0] = db_number(call->arguments.version);
-  values[1] = db_text(call->arguments.message);
-  return true;
+  struct event_snapshot snapshot = {call->arguments.version, call->arguments.message};
+  event_stream_save_snapshot(&call->request, &aggregate->stream, snapshot, aggregate_on_result);
 }
 
 void handle_save_snapshot(struct call *call) {
-  aggregate_query(call, sizeof(struct aggregate), &save_snapshot, set_snapshot, respond_saved);
+  aggregate_query(call, sizeof(struct aggregate), submit_save, respond_saved);
 }
 
 /* ------------------------------------------------------------------ READ_SNAPSHOT */
 
-static CONTROL_STATEMENT(
-    read_snapshot, .sql = "SELECT version, payload FROM pgcursus_internal.read_snapshot($1,$2)",
-    .types = {DB_INT8, DB_BYTEA}, .isolation = CONTROL_SNAPSHOT, .is_read_only = true);
-
-static void respond_snapshot(struct aggregate *aggregate, const PGresult *rows) {
-  if (PQntuples(rows) == 0) {
+static void respond_snapshot(struct aggregate *aggregate, const struct control_result *result) {
+  struct event_snapshot snapshot;
+  if (!event_stream_snapshot(result, &snapshot)) {
     call_reply_format(aggregate->call, "OK snapshot=null");
     return;
   }
   struct buffer out = {0};
-  buffer_append_format(
-      &out, "OK snapshot={\"version\":%lld,\"payload\":", (long long)db_get_int8(rows, 0, 0));
-  text_append_json_string(&out, db_get_bytes(rows, 0, 1));
+  buffer_append_format(&out,
+                       "OK snapshot={\"version\":%lld,\"payload\":", (long long)snapshot.version);
+  text_append_json_string(&out, snapshot.payload);
   buffer_append_u8(&out, '}');
   call_reply_bytes(aggregate->call, buffer_slice(&out));
   buffer_release(&out);
 }
 
+static void submit_read(struct aggregate *aggregate) {
+  event_stream_read_snapshot(&aggregate->call->request, &aggregate->stream, aggregate_on_result);
+}
+
 void handle_read_snapshot(struct call *call) {
-  aggregate_query(call, sizeof(struct aggregate), &read_snapshot, NULL, respond_snapshot);
+  aggregate_query(call, sizeof(struct aggregate), submit_read, respond_snapshot);
 }

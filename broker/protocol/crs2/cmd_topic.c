@@ -2,6 +2,8 @@
  * 2.9). Each queries PostgreSQL, so responses are never stale. */
 #include <string.h>
 
+#include "admin/topic_admin.h"
+#include "admin/topic_definitions.h"
 #include "base/text.h"
 #include "cluster/broker_registry.h"
 #include "cluster/placement.h"
@@ -17,44 +19,66 @@
 /* Estimated cost of one partition in a response, in bytes. */
 #define PARTITION_BYTES 100
 
-/* Sends a response with one entry per partition, built on a worker thread if there are many. The
- * broker list is copied first for that reason. */
-static void reply_partitions(struct call *call, const PGresult *rows,
-                             void (*build)(struct call *call, struct buffer *out)) {
-  if (PQntuples(rows) == 0) {
+/* The state of a command whose response has one entry per partition. It holds everything that a
+ * worker thread needs to build the response. */
+struct description {
+  struct topic *topic;
+  struct partition_states partitions;
+  struct registration_list registrations;
+};
+
+static void release_description(struct call *call) {
+  topic_release(((struct description *)call->state)->topic);
+}
+
+/* Decodes the result into the call's state. For an unknown topic, fails the call and returns NULL.
+ */
+static struct description *take_description(struct call *call,
+                                            const struct control_result *result) {
+  struct topic *topic = topic_definitions_topic(result);
+  if (topic == NULL) {
     call_fail(call, "topic_not_found", FIELD_SLICE("topic", call->arguments.topic));
-    return;
+    return NULL;
   }
-  struct registration_list *registrations =
-      arena_allocate_zeroed(&call->arena, sizeof *registrations);
-  if (call->config->enabled_distribution)
-    *registrations = broker_registry_list(call->crs2->broker_registry, &call->arena);
-  call->state = registrations;
-  size_t expected = (size_t)PQntuples(rows) * PARTITION_BYTES;
+  struct description *description = arena_allocate(&call->arena, sizeof *description);
+  *description = (struct description){
+      .topic = topic, .partitions = topic_definitions_partitions(&call->request, result)};
+  if (call->config->enabled_distribution) {
+    description->registrations = broker_registry_list(call->crs2->broker_registry, &call->arena);
+  }
+  call->state = description;
+  call->on_free = release_description;
+  return description;
+}
+
+static void reply_partitions(struct call *call,
+                             void (*build)(struct call *call, struct buffer *out)) {
+  const struct description *description = call->state;
+  size_t expected = description->partitions.count * PARTITION_BYTES;
   call_set_charge(call, call->charged + 2 * expected);
   call_reply_built(call, expected, build, NULL);
 }
 
 /* ------------------------------------------------------------------ LIST */
 
-static void respond_list(struct call *call, const PGresult *rows) {
+static void respond_list(struct call *call, const struct control_result *result) {
   struct buffer names = {0};
   unsigned count = 0;
-  for (int row = 0; row < PQntuples(rows); row++) {
-    struct topic *topic = topic_from_list_row(rows, row);
-    bool is_shown = access_allows(&call->request, TOPIC_READ_ACCESS, topic);
-    topic_release(topic);
-    if (!is_shown) continue;
+  struct listed_topics topics =
+      topic_definitions_listed(&call->request, result, NULL, slice_of(NULL, 0));
+  for (unsigned i = 0; i < topics.count; i++) {
+    if (!access_allows(&call->request, TOPIC_READ_ACCESS, topics.items[i])) continue;
     if (count++) buffer_append_u8(&names, ',');
-    buffer_append_slice(&names, db_get_bytes(rows, row, TOPIC_LIST_NAME));
+    buffer_append_text(&names, topics.items[i]->name);
   }
+  listed_topics_release(topics);
   call_reply_format(call, "OK count=%u topics=%.*s", count, (int)names.length,
                     names.length ? (const char *)names.data : "");
   buffer_release(&names);
 }
 
 void handle_list(struct call *call) {
-  call_query(call, &topic_list, respond_list);
+  topic_admin_list(&call->request, call_then(call, respond_list));
 }
 
 /* ------------------------------------------------------------------ DESCRIBE */
@@ -95,49 +119,47 @@ static struct json_object *definition_json(const struct topic *topic) {
 }
 
 /* This broker is the leader if it knows of no others. */
-static const char *leader_address(const struct call *call, int row) {
-  const struct registration_list *registrations = call->state;
+static const char *leader_address(const struct call *call, const struct partition_state *state) {
+  const struct description *description = call->state;
   const struct broker_registration *leader = placement_leader(
-      registrations->entries, registrations->count, db_get_bytes(call->rows, row, TOPIC_NAME),
-      db_get_int4(call->rows, row, TOPIC_PARTITION),
-      db_get_bytes(call->rows, row, TOPIC_PREFERRED_NODE));
+      description->registrations.entries, description->registrations.count, slice_text(description->topic->name),
+      state->partition, state->preferred_broker);
   return leader ? leader->address : call->crs2->advertised;
 }
 
 static void build_describe(struct call *call, struct buffer *out) {
-  const PGresult *rows = call->rows;
-  struct topic *topic = topic_from_row(rows, 0);
+  const struct description *description = call->state;
+  const struct topic *topic = description->topic;
   struct json_object *response = json_object_new_object();
   json_add_text(response, "status", "OK");
   json_add_text(response, "topic", topic->name);
   json_object_object_add(response, "definition", definition_json(topic));
-  topic_release(topic);
   struct buffer replicas = {0};
   const struct registration_list alone = {
       1, &(struct broker_registration){.id = call->crs2->broker_id, .is_alive = true}};
-  const struct registration_list *registrations = call->state;
+  const struct registration_list *registrations = &description->registrations;
   append_replicas(&replicas, registrations->count ? registrations : &alone);
   json_append_open(out, response);
   buffer_append_text(out, ",\"partitions\":[");
-  for (int row = 0; row < PQntuples(rows); row++) {
-    long long end = (long long)db_get_int8(rows, row, TOPIC_END_OFFSET);
-    buffer_append_format(out, "%s{\"id\":%d,\"leader\":", row ? "," : "",
-                         db_get_int4(rows, row, TOPIC_PARTITION));
-    text_append_json_string(out, slice_text(leader_address(call, row)));
+  for (size_t i = 0; i < description->partitions.count; i++) {
+    const struct partition_state *state = &description->partitions.items[i];
+    long long end = (long long)state->end_offset;
+    buffer_append_format(out, "%s{\"id\":%d,\"leader\":", i ? "," : "", state->partition);
+    text_append_json_string(out, slice_text(leader_address(call, state)));
     buffer_append_slice(out, buffer_slice(&replicas));
-    buffer_append_format(out, ",\"leo\":%lld,\"hwm\":%lld}", end,
-                         (long long)db_get_int8(rows, row, TOPIC_HIGH_WATERMARK));
+    buffer_append_format(out, ",\"leo\":%lld,\"hwm\":%lld}", end, (long long)state->high_watermark);
   }
   buffer_append_text(out, "]}");
   buffer_release(&replicas);
 }
 
-static void respond_describe(struct call *call, const PGresult *rows) {
-  reply_partitions(call, rows, build_describe);
+static void respond_describe(struct call *call, const struct control_result *result) {
+  if (take_description(call, result)) reply_partitions(call, build_describe);
 }
 
 void handle_describe(struct call *call) {
-  call_query(call, &topic_describe, respond_describe, db_text(call->arguments.topic), DB_NULL);
+  topic_definitions_describe(&call->request, call->arguments.topic, TOPIC_UNSET, TOPIC_UNSET,
+                             call_then(call, respond_describe));
 }
 
 /* ------------------------------------------------------------------ METADATA */
@@ -147,18 +169,20 @@ static const char *flag_text(bool flag) {
 }
 
 static void build_metadata(struct call *call, struct buffer *out) {
-  const PGresult *rows = call->rows;
-  struct topic *topic = topic_from_row(rows, 0);
+  const struct description *description = call->state;
+  const struct topic *topic = description->topic;
   bool has_epochs = call->config->enabled_distribution;
   buffer_append_format(out, "OK topic=%s partitions=%d leaders=", topic->name,
                        topic->partition_count);
-  for (int row = 0; row < PQntuples(rows); row++) {
-    buffer_append_format(out, "%s%s", row ? "," : "", leader_address(call, row));
+  for (size_t i = 0; i < description->partitions.count; i++) {
+    const struct partition_state *state = &description->partitions.items[i];
+    buffer_append_format(out, "%s%s", i ? "," : "", leader_address(call, state));
   }
   buffer_append_text(out, " epochs=");
-  for (int row = 0; row < PQntuples(rows); row++) {
-    int64_t epoch = has_epochs ? db_get_int8(rows, row, TOPIC_LEADER_EPOCH) : 0;
-    buffer_append_format(out, "%s%lld", row ? "," : "", (long long)epoch);
+  for (size_t i = 0; i < description->partitions.count; i++) {
+    const struct partition_state *state = &description->partitions.items[i];
+    int64_t epoch = has_epochs ? state->leader_epoch : 0;
+    buffer_append_format(out, "%s%lld", i ? "," : "", (long long)epoch);
   }
   buffer_append_format(
       out,
@@ -169,74 +193,56 @@ static void build_metadata(struct call *call, struct buffer *out) {
       flag_text(topic->event_sourcing), topic->cleanup_policy, topic->partitioner,
       topic->auth_policy, topic->read_acl, topic->write_acl, (long long)topic->retention_hours,
       (long long)topic->retention_bytes, (long long)topic->lifecycle_epoch);
-  topic_release(topic);
 }
 
-static void respond_metadata(struct call *call, const PGresult *rows) {
-  reply_partitions(call, rows, build_metadata);
+static void respond_metadata(struct call *call, const struct control_result *result) {
+  if (take_description(call, result)) reply_partitions(call, build_metadata);
 }
 
 void handle_metadata(struct call *call) {
-  call_query(call, &topic_describe, respond_metadata, db_text(call->arguments.topic), DB_NULL);
+  topic_definitions_describe(&call->request, call->arguments.topic, TOPIC_UNSET, TOPIC_UNSET,
+                             call_then(call, respond_metadata));
 }
 
 /* ------------------------------------------------------------------ LIST_OFFSETS */
 
-/* Also returns the first offset appended at or after the time `since`. */
-static CONTROL_STATEMENT(topic_describe_since,
-                         .sql = "SELECT " TOPIC_DESCRIBE_COLUMNS
-                                ", pgcursus_internal.offset_appended_at(log_id, partition,"
-                                " earliest_offset, high_watermark, to_timestamp($3 / 1000.0))"
-                                " FROM pgcursus_internal.describe_topic($1,$2)",
-                         .types = {DB_TEXT, DB_INT4, DB_INT8}, .is_read_only = true);
-enum { DESCRIBE_SINCE_OFFSET = TOPIC_HIGH_WATERMARK + 1 };
-
 static void build_offsets(struct call *call, struct buffer *out) {
-  const PGresult *rows = call->rows;
+  const struct description *description = call->state;
   buffer_append_format(out,
-                       "OK topic=%.*s partitions=%d offsets=", SLICE_PRINT(call->arguments.topic),
-                       PQntuples(rows));
-  for (int row = 0; row < PQntuples(rows); row++) {
-    long long end = db_get_int8(rows, row, TOPIC_END_OFFSET);
-    long long hwm = db_get_int8(rows, row, TOPIC_HIGH_WATERMARK);
-    buffer_append_format(out, "%sP%d:earliest=%lld:latest=%lld:leo=%lld:hwm=%lld", row ? "," : "",
-                         db_get_int4(rows, row, TOPIC_PARTITION),
-                         (long long)db_get_int8(rows, row, TOPIC_EARLIEST_OFFSET), hwm, end, hwm);
+                       "OK topic=%.*s partitions=%zu offsets=", SLICE_PRINT(call->arguments.topic),
+                       description->partitions.count);
+  for (size_t i = 0; i < description->partitions.count; i++) {
+    const struct partition_state *state = &description->partitions.items[i];
+    long long end = state->end_offset;
+    long long hwm = state->high_watermark;
+    buffer_append_format(out, "%sP%d:earliest=%lld:latest=%lld:leo=%lld:hwm=%lld", i ? "," : "",
+                         state->partition, (long long)state->earliest_offset, hwm, end, hwm);
     if (call->arguments.since == ABSENT) continue;
-    buffer_append_format(out, ":since=%lld",
-                         (long long)db_get_int8(rows, row, DESCRIBE_SINCE_OFFSET));
+    buffer_append_format(out, ":since=%lld", (long long)state->since_offset);
   }
 }
 
 /* Topic and authorization errors take precedence over partition errors. */
-static void respond_list_offsets(struct call *call, const PGresult *rows) {
-  if (PQntuples(rows) > 0) {
-    struct topic *topic = topic_from_row(rows, 0);
-    bool allowed = access_allows(&call->request, TOPIC_READ_ACCESS, topic);
-    int32_t partition_count = topic->partition_count;
-    topic_release(topic);
-    if (!allowed) {
-      call_fail(call, "NOT_AUTHORIZED_FOR_TOPIC", FIELD_TEXT("operation", "read"),
-                FIELD_SLICE("topic", call->arguments.topic));
-      return;
-    }
-    if (!command_check_deferred(call, AFTER_TOPIC)) return;
-    int64_t partition = call->arguments.partition;
-    if (partition != ABSENT && (partition < 0 || partition >= partition_count)) {
-      call_fail(call, "partition_not_found", FIELD_NUMBER(call, "partition", partition));
-      return;
-    }
+static void respond_list_offsets(struct call *call, const struct control_result *result) {
+  const struct description *description = take_description(call, result);
+  if (description == NULL) return;
+  if (!access_allows(&call->request, TOPIC_READ_ACCESS, description->topic)) {
+    call_fail(call, "NOT_AUTHORIZED_FOR_TOPIC", FIELD_TEXT("operation", "read"),
+              FIELD_SLICE("topic", call->arguments.topic));
+    return;
   }
-  reply_partitions(call, rows, build_offsets);
+  if (!command_check_deferred(call, AFTER_TOPIC)) return;
+  int64_t partition = call->arguments.partition;
+  if (partition != ABSENT && (partition < 0 || partition >= description->topic->partition_count)) {
+    call_fail(call, "partition_not_found", FIELD_NUMBER(call, "partition", partition));
+    return;
+  }
+  reply_partitions(call, build_offsets);
 }
 
 void handle_list_offsets(struct call *call) {
-  int64_t partition = call->arguments.partition, since = call->arguments.since;
-  if (since != ABSENT) {
-    call_query(call, &topic_describe_since, respond_list_offsets, db_text(call->arguments.topic),
-               db_number_if(partition >= 0, partition), db_number(since));
-    return;
-  }
-  call_query(call, &topic_describe, respond_list_offsets, db_text(call->arguments.topic),
-             db_number_if(partition >= 0, partition));
+  const struct arguments *given = &call->arguments;
+  topic_definitions_describe(&call->request, given->topic,
+                             given->partition >= 0 ? given->partition : TOPIC_UNSET, given->since,
+                             call_then(call, respond_list_offsets));
 }

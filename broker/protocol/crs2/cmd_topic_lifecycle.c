@@ -1,50 +1,33 @@
 /* CREATE, ALTER_TOPIC_CONFIG, DELETE and TRUNCATE (CRS2 command specification, part 1, sections 2.1
  * to 2.4). Checks beyond single fields are done by the SQL functions. */
-#include <string.h>
-
-#include "db/array.h"
-#include "db/control.h"
+#include "admin/topic_definitions.h"
 #include "protocol/crs2/call.h"
 #include "protocol/crs2/crs2.h"
 #include "protocol/crs2/handlers.h"
 #include "topic/topics.h"
 
+_Static_assert(ABSENT == TOPIC_UNSET, "omitted fields are passed on unchanged");
+
 /* Invalidates the cached topic whatever the outcome. The result is not cached either, since a
  * concurrent change may already have superseded it. */
 static void topic_on_changed(struct request *request, const struct control_result *result) {
-  topics_forget(request->front_end->topics, ((struct call *)request)->arguments.topic);
+  struct call *call = (struct call *)request;
+  topics_forget(request->front_end->topics, call->arguments.topic);
   call_on_result(request, result);
 }
 
-static void topic_change(struct call *call, const struct control_statement *statement,
-                         void (*on_rows)(struct call *call, const PGresult *rows),
-                         const struct db_value *values) {
-  call->on_rows = on_rows;
-  request_query(&call->request, statement, values, topic_on_changed);
+/* Like call_then(), for a query that changes the topic. */
+static request_callback after_change(struct call *call,
+                                     void (*on_success)(struct call *call,
+                                                        const struct control_result *result)) {
+  call->on_success = on_success;
+  return topic_on_changed;
 }
 
 /* ------------------------------------------------------------------ CREATE */
 
-/* Converts to a text array. An omitted field is NULL, which keeps an existing topic's value. */
-static struct db_value list_value(struct call *call, struct slice csv) {
-  struct db_array array = {0};
-  if (csv.data == NULL) return DB_NULL;
-  db_array_begin(&array, DB_TEXT);
-  for (size_t start = 0; start < csv.length;) {
-    const uint8_t *comma = memchr(csv.data + start, ',', csv.length - start);
-    size_t end = comma ? (size_t)(comma - csv.data) : csv.length;
-    db_array_add_bytes(&array, slice_of(csv.data + start, end - start));
-    start = end + 1;
-  }
-  return db_text(db_array_keep(&array, &call->arena));
-}
-
-static struct db_value number(int64_t given) {
-  return db_number_if(given != ABSENT, given);
-}
-
-static void respond_create(struct call *call, const PGresult *rows) {
-  struct topic *topic = topic_from_row(rows, 0);
+static void respond_create(struct call *call, const struct control_result *result) {
+  struct topic *topic = topic_definitions_topic(result);
   int64_t effective = topic_effective_min_in_sync(topic, call->crs2->config->min_insync_replicas);
   const char *own = topic->min_in_sync_replicas
                         ? arena_format(&call->arena, "%d", topic->min_in_sync_replicas)
@@ -66,24 +49,27 @@ static void respond_create(struct call *call, const PGresult *rows) {
 
 void handle_create(struct call *call) {
   const struct arguments *given = &call->arguments;
-  const struct config *config = call->config;
-  topic_change(
-      call, &topic_create, respond_create,
-      DB_VALUES(db_text(given->topic), number(given->partitions), number(given->replication_factor),
-                number(given->idempotent), number(given->event_sourcing),
-                number(given->aggregate_replay), number(given->min_in_sync_replicas),
-                db_text(given->cleanup_policy), number(given->retention_hours),
-                number(given->retention_bytes), db_text(given->partitioner),
-                db_text(given->auth_policy), list_value(call, given->read_acl),
-                list_value(call, given->write_acl), db_number(config->default_replication_factor),
-                db_text(slice_text(config->log_cleanup_policy)), db_number(config->max_topics),
-                db_number(config->max_partitions_per_topic), db_number(config->max_partitions)));
+  struct topic_settings settings = {.partitions = given->partitions,
+                                    .replication_factor = given->replication_factor,
+                                    .idempotent = given->idempotent,
+                                    .event_sourcing = given->event_sourcing,
+                                    .aggregate_replay = given->aggregate_replay,
+                                    .min_in_sync_replicas = given->min_in_sync_replicas,
+                                    .retention_hours = given->retention_hours,
+                                    .retention_bytes = given->retention_bytes,
+                                    .cleanup_policy = given->cleanup_policy,
+                                    .partitioner = given->partitioner,
+                                    .auth_policy = given->auth_policy,
+                                    .read_acl = given->read_acl,
+                                    .write_acl = given->write_acl};
+  topic_definitions_create(&call->request, given->topic, &settings,
+                           after_change(call, respond_create));
 }
 
 /* ------------------------------------------------------------------ ALTER_TOPIC_CONFIG */
 
-static void respond_alter(struct call *call, const PGresult *rows) {
-  struct topic *topic = topic_from_row(rows, 0);
+static void respond_alter(struct call *call, const struct control_result *result) {
+  struct topic *topic = topic_definitions_topic(result);
   int64_t effective = topic_effective_min_in_sync(topic, call->crs2->config->min_insync_replicas);
   if (topic->min_in_sync_replicas) {
     call_reply_format(call,
@@ -99,27 +85,27 @@ static void respond_alter(struct call *call, const PGresult *rows) {
 
 void handle_alter_topic_config(struct call *call) {
   const struct arguments *given = &call->arguments; /* ABSENT resets the minimum */
-  topic_change(call, &topic_alter, respond_alter,
-               DB_VALUES(db_text(given->topic), number(given->min_in_sync_replicas)));
+  topic_definitions_set_min_in_sync(&call->request, given->topic, given->min_in_sync_replicas,
+                                    after_change(call, respond_alter));
 }
 
 /* ------------------------------------------------------------------ DELETE */
 
-static void respond_delete(struct call *call, const PGresult *rows) {
+static void respond_delete(struct call *call, const struct control_result *result) {
   call_reply_format(call, "OK topic=%.*s deleted=%s", SLICE_PRINT(call->arguments.topic),
-                    db_get_bool(rows, 0, 0) ? "true" : "false");
+                    topic_definitions_deleted(result) ? "true" : "false");
 }
 
 void handle_delete(struct call *call) {
   const struct arguments *given = &call->arguments;
-  topic_change(call, &topic_delete, respond_delete,
-               DB_VALUES(db_text(given->topic), db_number(given->if_exists)));
+  topic_definitions_delete(&call->request, given->topic, given->if_exists != 0,
+                           after_change(call, respond_delete));
 }
 
 /* ------------------------------------------------------------------ TRUNCATE */
 
-static void respond_truncate(struct call *call, const PGresult *rows) {
-  struct topic *topic = topic_from_row(rows, 0);
+static void respond_truncate(struct call *call, const struct control_result *result) {
+  struct topic *topic = topic_definitions_topic(result);
   call_reply_format(call,
                     "OK topic=%s truncated=true revision=%lld lifecycle_epoch=%lld leo=0 hwm=0",
                     topic->name, (long long)topic->revision, (long long)topic->lifecycle_epoch);
@@ -128,9 +114,6 @@ static void respond_truncate(struct call *call, const PGresult *rows) {
 
 void handle_truncate(struct call *call) {
   const struct arguments *given = &call->arguments;
-  /* Passed as text, because it may exceed a bigint. */
-  const char *revision =
-      arena_format(&call->arena, "%llu", (unsigned long long)given->expected_revision);
-  topic_change(call, &topic_truncate, respond_truncate,
-               DB_VALUES(db_text(given->topic), db_text(slice_text(revision))));
+  topic_definitions_truncate(&call->request, given->topic, (uint64_t)given->expected_revision,
+                             after_change(call, respond_truncate));
 }

@@ -1,7 +1,6 @@
 /* INIT_PRODUCER_ID, BEGIN_TXN, SEND_OFFSETS_TO_TXN, END_TXN and TXN_STATUS (CRS2 command
  * specification, part 2, section 4). The state machine is implemented in SQL. */
-#include "db/array.h"
-#include "log/transactions.h"
+#include "coordinator/single_transaction.h"
 #include "protocol/crs2/call.h"
 #include "protocol/crs2/commands.h"
 #include "protocol/crs2/crs2.h"
@@ -9,137 +8,98 @@
 #include "protocol/crs2/json.h"
 #include "protocol/crs2/offset_list.h"
 #include "protocol/crs2/session.h"
-#include "server/access.h"
 
 #define LIST_DEFAULT 1000
 
+static struct single_txn_producer producer_of(const struct call *call) {
+  const struct arguments *given = &call->arguments;
+  return (struct single_txn_producer){given->transactional_id, given->producer_id, given->epoch};
+}
+
 /* ------------------------------------------------------------------ INIT_PRODUCER_ID */
 
-static void respond_init(struct call *call, const PGresult *rows) {
+static void respond_init(struct call *call, const struct control_result *result) {
+  struct single_txn_status status = single_txn_read_status(result);
   call_reply_format(call, "OK transactional_id=%.*s producerId=%.*s epoch=%lld",
-                    SLICE_PRINT(call->arguments.transactional_id),
-                    SLICE_PRINT(db_get_bytes(rows, 0, TRANSACTION_PRODUCER_ID)),
-                    (long long)db_get_int8(rows, 0, TRANSACTION_PRODUCER_EPOCH));
+                    SLICE_PRINT(call->arguments.transactional_id), SLICE_PRINT(status.producer_id),
+                    (long long)status.producer_epoch);
 }
 
 void handle_init_producer_id(struct call *call) {
-  call_query(call, &transaction_init_producer, respond_init,
-             db_text(call->arguments.transactional_id), db_number(TRANSACTION_MAX_IDS),
-             db_number(TRANSACTION_MARKER_BATCH));
+  single_txn_init_producer(&call->request, call->arguments.transactional_id,
+                           call_then(call, respond_init));
 }
 
 /* ------------------------------------------------------------------ BEGIN_TXN */
 
-static void respond_begin(struct call *call, const PGresult *rows) {
-  (void)rows;
+static void respond_begin(struct call *call, const struct control_result *result) {
+  (void)result;
   call_reply_format(call, "OK transactional_id=%.*s state=open producerId=%.*s epoch=%lld",
                     SLICE_PRINT(call->arguments.transactional_id),
                     SLICE_PRINT(call->arguments.producer_id), (long long)call->arguments.epoch);
 }
 
 void handle_begin_txn(struct call *call) {
-  const struct arguments *given = &call->arguments;
-  call_query(call, &transaction_begin, respond_begin, db_text(given->transactional_id),
-             db_text(given->producer_id), db_number(given->epoch),
-             db_number(call->config->transaction_timeout_ms));
+  single_txn_begin(&call->request, producer_of(call), call_then(call, respond_begin));
 }
 
 /* ------------------------------------------------------------------ SEND_OFFSETS_TO_TXN */
 
-static void respond_staged(struct call *call, const PGresult *rows) {
+static void respond_staged(struct call *call, const struct control_result *result) {
+  struct single_txn_status status = single_txn_read_status(result);
   call_reply_format(call, "OK transactional_id=%.*s staged_offsets=%lld",
-                    SLICE_PRINT(call->arguments.transactional_id),
-                    (long long)db_get_int8(rows, 0, TRANSACTION_OFFSETS));
+                    SLICE_PRINT(call->arguments.transactional_id), (long long)status.offsets);
 }
 
 void handle_send_offsets_to_txn(struct call *call) {
   const struct arguments *given = &call->arguments;
-  struct db_array partitions = {0}, offsets = {0};
-  db_array_begin(&partitions, DB_INT4);
-  db_array_begin(&offsets, DB_INT8);
-  for (unsigned i = 0; i < given->offsets->count; i++) {
-    db_array_add_int4(&partitions, given->offsets->partitions[i]);
-    db_array_add_int8(&offsets, given->offsets->offsets[i]);
-  }
-  call_query(call, &transaction_stage_offsets, respond_staged, db_text(given->transactional_id),
-             db_text(given->producer_id), db_number(given->epoch), db_text(given->group),
-             db_text(given->topic), db_text(given->member), db_number(given->generation),
-             db_text(db_array_keep(&partitions, &call->arena)),
-             db_text(db_array_keep(&offsets, &call->arena)), db_number(TRANSACTION_MAX_OFFSETS),
-             db_number(TRANSACTION_MARKER_BATCH));
+  struct assigned_member member = {given->group, given->member, given->topic, given->generation};
+  single_txn_add_offsets(&call->request, producer_of(call), member, given->offsets->partitions,
+                         given->offsets->offsets, given->offsets->count,
+                         call_then(call, respond_staged));
 }
 
 /* ------------------------------------------------------------------ END_TXN */
 
-static void respond_end(struct call *call, const PGresult *rows) {
+static void respond_end(struct call *call, const struct control_result *result) {
+  struct single_txn_status status = single_txn_read_status(result);
   call_reply_format(call, "OK transactional_id=%.*s state=%.*s messages=%lld offsets=%lld",
-                    SLICE_PRINT(call->arguments.transactional_id),
-                    SLICE_PRINT(db_get_bytes(rows, 0, TRANSACTION_STATE)),
-                    (long long)db_get_int8(rows, 0, TRANSACTION_MESSAGES),
-                    (long long)db_get_int8(rows, 0, TRANSACTION_OFFSETS));
+                    SLICE_PRINT(call->arguments.transactional_id), SLICE_PRINT(status.state),
+                    (long long)status.messages, (long long)status.offsets);
 }
 
 /* The specification validates `result` after the producer epoch, which only the database knows. An
  * invalid result fails either way, so it is rejected earlier, with the other fields. */
 void handle_end_txn(struct call *call) {
-  const struct arguments *given = &call->arguments;
-  struct slice principal = slice_text(access_user(&call->request));
-  if (principal.data) {
-    principal = slice_of(arena_copy_text(&call->arena, principal), principal.length);
-  }
-  call_query(call, &transaction_end, respond_end, db_text(given->transactional_id),
-             db_text(given->producer_id), db_number(given->epoch),
-             db_number(slice_equals_text(given->result, "commit")), db_text(principal),
-             db_number(TRANSACTION_MARKER_BATCH));
+  single_txn_end(&call->request, producer_of(call),
+                 slice_equals_text(call->arguments.result, "commit"), call_then(call, respond_end));
 }
 
 /* ------------------------------------------------------------------ TXN_STATUS */
 
-static void respond_status(struct call *call, const PGresult *rows) {
+static void respond_status(struct call *call, const struct control_result *result) {
+  struct single_txn_status status = single_txn_read_status(result);
   call_reply_format(
       call,
       "OK transactional_id=%.*s mode=exactly_once state=%.*s messages=%lld participants=%lld "
       "offsets=%lld",
-      SLICE_PRINT(call->arguments.transactional_id),
-      SLICE_PRINT(db_get_bytes(rows, 0, TRANSACTION_STATE)),
-      (long long)db_get_int8(rows, 0, TRANSACTION_MESSAGES),
-      (long long)db_get_int8(rows, 0, TRANSACTION_PARTICIPANTS),
-      (long long)db_get_int8(rows, 0, TRANSACTION_OFFSETS));
+      SLICE_PRINT(call->arguments.transactional_id), SLICE_PRINT(status.state),
+      (long long)status.messages, (long long)status.participants, (long long)status.offsets);
 }
 
-static CONTROL_STATEMENT(
-    list_transactions,
-    .sql =
-        "SELECT transactional_id, producer_id, producer_epoch, state, age_ms, messages, offsets,"
-        " holds_back, touched FROM pgcursus_internal.list_transactions($1)",
-    .types = {DB_INT8}, .is_read_only = true);
-enum transaction_list_column {
-  TRANSACTION_LIST_ID,
-  TRANSACTION_LIST_PRODUCER_ID,
-  TRANSACTION_LIST_EPOCH,
-  TRANSACTION_LIST_STATE,
-  TRANSACTION_LIST_AGE_MS,
-  TRANSACTION_LIST_MESSAGES,
-  TRANSACTION_LIST_OFFSETS,
-  TRANSACTION_LIST_HOLDS_BACK,
-  TRANSACTION_LIST_TOUCHED,
-};
-
-static struct json_object *list_row(const PGresult *rows, int row) {
+static struct json_object *listing_json(const struct single_txn_listing *item) {
   struct json_object *object = json_object_new_object();
-  json_add_slice(object, "transactional_id", db_get_bytes(rows, row, TRANSACTION_LIST_ID));
-  json_add_slice(object, "producer_id", db_get_bytes(rows, row, TRANSACTION_LIST_PRODUCER_ID));
-  json_add_number(object, "epoch", db_get_int8(rows, row, TRANSACTION_LIST_EPOCH));
-  json_add_slice(object, "state", db_get_bytes(rows, row, TRANSACTION_LIST_STATE));
-  json_add_number(object, "age_ms", db_get_int8(rows, row, TRANSACTION_LIST_AGE_MS));
-  json_add_number(object, "messages", db_get_int8(rows, row, TRANSACTION_LIST_MESSAGES));
-  json_add_number(object, "offsets", db_get_int8(rows, row, TRANSACTION_LIST_OFFSETS));
-  json_add_number(object, "holds_back", db_get_int8(rows, row, TRANSACTION_LIST_HOLDS_BACK));
+  json_add_slice(object, "transactional_id", item->id);
+  json_add_slice(object, "producer_id", item->producer_id);
+  json_add_number(object, "epoch", item->epoch);
+  json_add_slice(object, "state", item->state);
+  json_add_number(object, "age_ms", item->age_ms);
+  json_add_number(object, "messages", item->messages);
+  json_add_number(object, "offsets", item->offsets);
+  json_add_number(object, "holds_back", item->holds_back);
   struct json_object *touched = json_object_new_array();
-  struct cursor cursor;
-  uint32_t count = db_array_open(&cursor, db_get_bytes(rows, row, TRANSACTION_LIST_TOUCHED));
-  for (uint32_t i = 0; i < count; i++) {
-    struct slice name = db_array_next(&cursor);
+  for (size_t i = 0; i < item->touched_count; i++) {
+    struct slice name = item->touched[i];
     json_object_array_add(touched,
                           json_object_new_string_len((const char *)name.data, (int)name.length));
   }
@@ -147,9 +107,12 @@ static struct json_object *list_row(const PGresult *rows, int row) {
   return object;
 }
 
-static void respond_list(struct call *call, const PGresult *rows) {
+static void respond_list(struct call *call, const struct control_result *result) {
   struct json_object *list = json_object_new_array();
-  for (int row = 0; row < PQntuples(rows); row++) json_object_array_add(list, list_row(rows, row));
+  struct single_txn_listings listings = single_txn_listed(&call->request, result);
+  for (size_t i = 0; i < listings.count; i++) {
+    json_object_array_add(list, listing_json(&listings.items[i]));
+  }
   json_reply(call, list);
 }
 
@@ -157,10 +120,9 @@ static void respond_list(struct call *call, const PGresult *rows) {
 void handle_txn_status(struct call *call) {
   const struct arguments *given = &call->arguments;
   if (given->transactional_id.length) {
-    call_query(call, &transaction_status, respond_status, db_text(given->transactional_id),
-               db_number(TRANSACTION_MARKER_BATCH));
+    single_txn_describe(&call->request, given->transactional_id, call_then(call, respond_status));
   } else if (given->list) {
-    call_query(call, &list_transactions, respond_list, db_number(LIST_DEFAULT));
+    single_txn_list(&call->request, LIST_DEFAULT, call_then(call, respond_list));
   } else {
     call_fail_command(call, "missing_transactional_id");
   }

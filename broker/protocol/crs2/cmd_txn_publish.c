@@ -3,7 +3,7 @@
 #include <string.h>
 
 #include "base/hash.h"
-#include "log/transactions.h"
+#include "coordinator/single_transaction.h"
 #include "protocol/crs2/commands.h"
 #include "protocol/crs2/crs2.h"
 #include "protocol/crs2/handlers.h"
@@ -11,16 +11,16 @@
 
 /* ------------------------------------------------------------------ responses */
 
-static void respond_overdue(struct call *call, const PGresult *rows) {
-  (void)rows;
+static void respond_overdue(struct call *call, const struct control_result *result) {
+  (void)result;
   publish_fail(call->state,
                &(struct append_result){.status = APPEND_NOT_OPEN, .current = TRANSACTION_ABORTED});
 }
 
 /* Any access to a timed-out transaction aborts it, so a status query is enough. */
 static void end_overdue(struct publish *publish) {
-  call_query(publish->call, &transaction_status, respond_overdue,
-             db_text(publish->transaction.transactional_id), db_number(TRANSACTION_MARKER_BATCH));
+  single_txn_describe(&publish->call->request, publish->transaction.transactional_id,
+                      call_then(publish->call, respond_overdue));
 }
 
 static void respond_appended(struct publish *publish, const struct append_result *result) {

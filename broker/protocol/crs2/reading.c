@@ -1,6 +1,8 @@
 /* Resolves topics and start offsets, with checks in the order of the specification (CRS2 command
  * specification, part 1, section 3.2). */
 #include "protocol/crs2/reading.h"
+#include "admin/topic_admin.h"
+#include "admin/topic_definitions.h"
 
 #include <stdlib.h>
 
@@ -195,27 +197,16 @@ static void reading_on_topic(struct topic_load *load, enum control_status status
   }
 }
 
-static void reading_on_list(struct control_call *list, const struct control_result *result) {
-  struct reading *reading = (struct reading *)((char *)list - offsetof(struct reading, list));
-  if (result->status != CONTROL_OK) {
-    call_fail_control(reading->call, result);
-    return;
-  }
-  unsigned count = 0;
-  int rows = PQntuples(result->rows);
-  struct topic **topics = memory_allocate_zeroed((size_t)rows + 1, sizeof(struct topic *));
-  for (int row = 0; row < rows; row++) {
-    struct slice name = db_get_bytes(result->rows, row, TOPIC_LIST_NAME);
-    if (!field_matches_pattern(reading->call->arguments.topic, name)) continue;
-    topics[count++] = topic_from_list_row(result->rows, row);
-  }
-  if (count == 0) {
+static void reading_on_list(struct call *call, const struct control_result *result) {
+  struct reading *reading = call->state;
+  struct listed_topics topics = topic_definitions_listed(
+      &call->request, result, field_matches_pattern, call->arguments.topic);
+  if (topics.count == 0) {
     reading_fail_not_found(reading);
   } else {
-    reading_take_topics(reading, topics, count);
+    reading_take_topics(reading, topics.items, topics.count);
   }
-  for (unsigned i = 0; i < count; i++) topic_release(topics[i]);
-  free(topics);
+  listed_topics_release(topics);
 }
 
 void reading_find(struct reading *reading) {
@@ -223,9 +214,7 @@ void reading_find(struct reading *reading) {
   int64_t deadline_us = reading->call->deadline_us;
   struct slice name = reading->call->arguments.topic;
   if (reading->is_pattern) {
-    reading->list = (struct control_call){
-        .statement = &topic_list, .deadline_us = deadline_us, .on_done = reading_on_list};
-    control_submit(crs2->control, &reading->list, NULL);
+    topic_admin_list(&reading->call->request, call_then(reading->call, reading_on_list));
     return;
   }
   if (field_check_topic_name(name) != NULL) {

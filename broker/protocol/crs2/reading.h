@@ -41,7 +41,6 @@ struct reading {
   enum control_status start_status; /* the first failure */
   const char *start_reason;
   struct topic_load load;
-  struct control_call list;
 };
 
 /* Allocates `size` zeroed bytes as the call's state, and initializes the fetcher from the

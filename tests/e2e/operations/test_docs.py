@@ -268,7 +268,7 @@ def names(output):
 
 def test_responses_have_the_documented_fields(client, new_name):
     page = (DOCS / "reference/commands.md").read_text()
-    shown = dict(re.findall(r"^## (\w+)$.*?^answers `(.*?)`$", page, re.MULTILINE | re.DOTALL))
+    shown = dict(re.findall(r"^## (\w+)$.*?^returns `(.*?)`$", page, re.MULTILINE | re.DOTALL))
 
     def check(command, **fields):
         output = client.call(command, **fields)

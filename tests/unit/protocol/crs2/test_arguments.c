@@ -5,7 +5,7 @@
 
 #include "unit.h"
 
-#define FIELD(argument) .names = #argument, .place = offsetof(struct arguments, argument)
+#define FIELD(argument) .names = #argument, .offset = offsetof(struct arguments, argument)
 
 static struct arena arena;
 static struct arguments arguments;
@@ -35,7 +35,7 @@ static void the_first_row_that_fails_is_the_answer(void **state) {
 static void a_row_waits_for_its_turn(void **state) {
   (void)state;
   static const struct field rows[] = {
-      {FIELD(version), IS_UNSIGNED, "invalid", "missing", .turn = AFTER_TOPIC}, {.names = NULL}};
+      {FIELD(version), IS_UNSIGNED, "invalid", "missing", .phase = AFTER_TOPIC}, {.names = NULL}};
   assert_null(read_one(rows, 0, "version=x"));
   assert_null(read_one(rows, AFTER_GROUP, "version=x"));
   assert_string_equal(read_one(rows, AFTER_TOPIC | AFTER_REPLAY_TOPIC, "version=x"), "invalid");
@@ -111,7 +111,7 @@ static void of_several_names_the_first_with_a_value_counts(void **state) {
   static const struct field rows[] = {
       {.names = "topics pattern", .rule = IS_ONLY_ONE, .missing = "missing", .invalid = "several"},
       {.names = "pattern topics",
-       .place = offsetof(struct arguments, pattern),
+       .offset = offsetof(struct arguments, pattern),
        .rule = IS_PATTERN,
        .invalid = "invalid"},
       {.names = NULL}};

@@ -41,7 +41,7 @@ static void a_row_is_complete(void **state) {
   const struct command *rows = command_table(&count);
   for (size_t i = 0; i < count; i++) {
     CHECK(rows[i].name, *rows[i].summary != '\0');
-    CHECK(rows[i].name, !rows[i].handle || rows[i].answer);
+    CHECK(rows[i].name, !rows[i].handle || rows[i].example);
     CHECK(rows[i].name, rows[i].fields[COMMAND_MAX_FIELDS - 1].names == NULL);
     for (const struct field *field = rows[i].fields; field->names; field++) {
       bool has_words = field->rule == IS_WORD || field->rule == IS_WORDS;
@@ -129,7 +129,7 @@ static void every_command_needs_what_the_matrix_says(void **state) {
       found++;
       CHECK(rows[i].name, rows[i].permissions == matrix[j].permissions);
     }
-    CHECK(rows[i].name, found == 1); /* a command without a row would be open to everybody */
+    CHECK(rows[i].name, found == 1); /* a command without a row would be open to every user */
   }
 }
 

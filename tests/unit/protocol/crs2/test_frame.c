@@ -122,7 +122,7 @@ static void lengths_up_to_the_limit_are_taken(void **state) {
   assert_non_null(decode(bytes, &header));
 }
 
-/* Nobody who has not even said hello may make the broker read more than a handshake. */
+/* Before the handshake, a client cannot make the broker read a larger frame. */
 static void a_handshake_is_short(void **state) {
   (void)state;
   uint8_t bytes[FRAME_HEADER_SIZE];

@@ -1,0 +1,89 @@
+#include "admin/cluster_status.h"
+
+#include "db/control.h"
+
+static CONTROL_STATEMENT(
+    cluster_state, .sql = "SELECT wal_position, leader FROM pgcursus_internal.cluster_state()",
+    .is_read_only = true);
+enum cluster_state_column { CLUSTER_WAL_POSITION, CLUSTER_LEADER };
+
+static CONTROL_STATEMENT(cluster_partitions,
+                         .sql =
+                             "SELECT topic, partition, leader_epoch, preferred_broker, end_offset"
+                             " FROM pgcursus_internal.cluster_partitions()",
+                         .is_read_only = true);
+enum cluster_partition_column {
+  CLUSTER_PARTITION_TOPIC,
+  CLUSTER_PARTITION_NUMBER,
+  CLUSTER_PARTITION_LEADER_EPOCH,
+  CLUSTER_PARTITION_PREFERRED_BROKER,
+  CLUSTER_PARTITION_END_OFFSET,
+};
+
+static CONTROL_STATEMENT(elect_leader,
+                         .sql =
+                             "SELECT previous_leader, leader, leader_epoch, changed"
+                             " FROM pgcursus_internal.elect_leader($1,$2,$3,$4,$5)",
+                         .types = {DB_TEXT, DB_INT4, DB_TEXT, DB_TEXT, DB_INT8});
+enum election_column {
+  ELECTION_PREVIOUS_LEADER,
+  ELECTION_LEADER,
+  ELECTION_LEADER_EPOCH,
+  ELECTION_CHANGED,
+};
+
+void cluster_status_read_progress(struct request *request, request_callback on_done) {
+  request_query(request, &cluster_state, NULL, on_done);
+}
+
+struct cluster_progress cluster_status_progress(const struct control_result *result) {
+  return (struct cluster_progress){db_get_int8(result->rows, 0, CLUSTER_WAL_POSITION),
+                                   db_get_bytes(result->rows, 0, CLUSTER_LEADER)};
+}
+
+void cluster_status_read_brokers(struct request *request, request_callback on_done) {
+  request_query(request, &broker_registry_query, NULL, on_done);
+}
+
+struct registration_list cluster_status_brokers(struct request *request,
+                                        const struct control_result *result) {
+  return registration_list_read(result->rows, &request->arena);
+}
+
+void cluster_status_read_partitions(struct request *request, request_callback on_done) {
+  request_query(request, &cluster_partitions, NULL, on_done);
+}
+
+struct cluster_partition_list cluster_status_partitions(struct request *request,
+                                                        const struct control_result *result) {
+  const PGresult *rows = result->rows;
+  int count = PQntuples(rows);
+  struct cluster_partition *items = arena_allocate(&request->arena, (size_t)count * sizeof *items);
+  for (int row = 0; row < count; row++) {
+    items[row] = (struct cluster_partition){
+        .topic = db_get_bytes(rows, row, CLUSTER_PARTITION_TOPIC),
+        .partition = db_get_int4(rows, row, CLUSTER_PARTITION_NUMBER),
+        .leader_epoch = db_get_int8(rows, row, CLUSTER_PARTITION_LEADER_EPOCH),
+        .end_offset = db_get_int8(rows, row, CLUSTER_PARTITION_END_OFFSET),
+        .preferred_broker = db_get_bytes(rows, row, CLUSTER_PARTITION_PREFERRED_BROKER)};
+  }
+  return (struct cluster_partition_list){items, (size_t)count};
+}
+
+void cluster_status_elect_leader(struct request *request, struct slice topic, int64_t partition,
+                                 struct slice broker, const char *current_leader,
+                                 int64_t leader_epoch, request_callback on_done) {
+  request_query(request, &elect_leader,
+                DB_VALUES(db_text(topic), db_number(partition), db_text(broker),
+                          db_text(slice_text(current_leader)), db_number(leader_epoch)),
+                on_done);
+}
+
+struct partition_election cluster_status_election(const struct control_result *result) {
+  const PGresult *rows = result->rows;
+  return (struct partition_election){
+      .previous_leader = db_get_bytes(rows, 0, ELECTION_PREVIOUS_LEADER),
+      .leader = db_get_bytes(rows, 0, ELECTION_LEADER),
+      .leader_epoch = db_get_int8(rows, 0, ELECTION_LEADER_EPOCH),
+      .changed = db_get_bool(rows, 0, ELECTION_CHANGED)};
+}

@@ -1,0 +1,82 @@
+/* Creates, changes, describes and lists topics by their native definition (struct topic), bypassing
+ * the topic cache. After a change, the caller must invalidate the cached topic.
+ *
+ * Rejections carry a code from db/error_code.h. The decoders take a successful result. */
+#ifndef PGCURSUS_ADMIN_TOPIC_DEFINITIONS_H
+#define PGCURSUS_ADMIN_TOPIC_DEFINITIONS_H
+
+#include "base/slice.h"
+#include "server/request.h"
+#include "topic/topics.h"
+
+/* The value of an omitted optional number. */
+#define TOPIC_UNSET INT64_MIN
+
+/* An omitted member, TOPIC_UNSET or a null slice, takes its default or keeps its current value. */
+struct topic_settings {
+  int64_t partitions, replication_factor, min_in_sync_replicas, retention_hours, retention_bytes;
+  int64_t idempotent, event_sourcing, aggregate_replay; /* booleans */
+  struct slice cleanup_policy, partitioner, auth_policy;
+  struct slice read_acl, write_acl; /* comma-separated */
+};
+
+/* Creates the topic, or applies the settings to an existing one. */
+void topic_definitions_create(struct request *request, struct slice name,
+                              const struct topic_settings *settings, request_callback on_done);
+
+/* TOPIC_UNSET restores the broker's default. */
+void topic_definitions_set_min_in_sync(struct request *request, struct slice name, int64_t replicas,
+                                       request_callback on_done);
+
+/* Removes all records, unless the topic has another revision. */
+void topic_definitions_truncate(struct request *request, struct slice name,
+                                uint64_t expected_revision, request_callback on_done);
+
+/* Reads the topic and its partitions in one snapshot. `partition` optionally selects one partition,
+ * and `since_ms` (milliseconds since 1970) optionally requests `since_offset`. */
+void topic_definitions_describe(struct request *request, struct slice name, int64_t partition,
+                                int64_t since_ms, request_callback on_done);
+
+/* Decodes the topic from the result of any function above; NULL if it does not exist. The caller
+ * owns one reference and must not cache it. */
+struct topic *topic_definitions_topic(const struct control_result *result)
+    __attribute__((warn_unused_result));
+
+struct partition_state {
+  int32_t partition;
+  int64_t leader_epoch, earliest_offset, end_offset, high_watermark;
+  int64_t since_offset;        /* the first offset appended at or after `since_ms` */
+  struct slice preferred_broker; /* empty: none */
+};
+
+/* In partition order; valid as long as the request. */
+struct partition_states {
+  struct partition_state *items;
+  size_t count; /* 0: the topic or the selected partition does not exist */
+};
+
+/* Decodes the partitions from the result of topic_definitions_describe(). */
+struct partition_states topic_definitions_partitions(struct request *request,
+                                                     const struct control_result *result);
+
+/* The decoder returns false if `if_exists` was set and there was no such topic. */
+void topic_definitions_delete(struct request *request, struct slice name, bool if_exists,
+                              request_callback on_done);
+bool topic_definitions_deleted(const struct control_result *result);
+
+/* Partial definitions, see topic_from_list_row(). They are independent of the request and must be
+ * passed to listed_topics_release(). */
+struct listed_topics {
+  struct topic **items;
+  unsigned count;
+};
+
+/* Decodes the result of topic_admin_list() and frees its rows. Returns the topics that match
+ * `pattern`, or all if `matches` is NULL. */
+struct listed_topics topic_definitions_listed(
+    struct request *request, const struct control_result *result,
+    bool (*matches)(struct slice pattern, struct slice name), struct slice pattern)
+    __attribute__((warn_unused_result));
+void listed_topics_release(struct listed_topics topics);
+
+#endif
