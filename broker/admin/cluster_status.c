@@ -46,7 +46,7 @@ void cluster_status_read_brokers(struct request *request, request_callback on_do
 }
 
 struct registration_list cluster_status_brokers(struct request *request,
-                                        const struct control_result *result) {
+                                                const struct control_result *result) {
   return registration_list_read(result->rows, &request->arena);
 }
 

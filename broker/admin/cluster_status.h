@@ -20,7 +20,7 @@ struct cluster_progress cluster_status_progress(const struct control_result *res
 /* All registered brokers. Unlike broker_registry_list(), this is never stale. */
 void cluster_status_read_brokers(struct request *request, request_callback on_done);
 struct registration_list cluster_status_brokers(struct request *request,
-                                        const struct control_result *result);
+                                                const struct control_result *result);
 
 struct cluster_partition {
   struct slice topic;

@@ -45,7 +45,7 @@ struct topic *topic_definitions_topic(const struct control_result *result)
 struct partition_state {
   int32_t partition;
   int64_t leader_epoch, earliest_offset, end_offset, high_watermark;
-  int64_t since_offset;        /* the first offset appended at or after `since_ms` */
+  int64_t since_offset;          /* the first offset appended at or after `since_ms` */
   struct slice preferred_broker; /* empty: none */
 };
 

@@ -33,7 +33,6 @@ enum assignment_column {
   ASSIGNMENT_PARTITION,
 };
 
-
 static struct db_value optional_topic(struct slice topic) {
   return topic.length ? db_text(topic) : DB_NULL;
 }
@@ -124,7 +123,6 @@ enum group_status_column {
   GROUP_PARTITION,
 };
 
-
 void assigned_group_describe(struct request *request, struct slice group,
                              request_callback on_done) {
   request_query(request, &describe_group, DB_VALUES(db_text(group)), on_done);
@@ -169,7 +167,7 @@ void assigned_group_list(struct request *request, request_callback on_done) {
 }
 
 struct name_list assigned_group_listed(struct request *request,
-                                                  const struct control_result *result) {
+                                       const struct control_result *result) {
   return rows_to_names(request, result);
 }
 

@@ -80,7 +80,7 @@ struct assigned_group_status assigned_group_described(struct request *request,
 
 void assigned_group_list(struct request *request, request_callback on_done);
 struct name_list assigned_group_listed(struct request *request,
-                                                  const struct control_result *result);
+                                       const struct control_result *result);
 
 /* ---- committed offsets ---- */
 

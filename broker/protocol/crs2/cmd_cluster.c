@@ -86,8 +86,8 @@ static size_t count_alive(const struct cluster *cluster) {
 /* There is no Raft, so the housekeeping leader and the WAL position are reported instead. */
 static void add_raft(struct json_object *status, const struct call *call) {
   const struct cluster *cluster = call->state;
-  const struct broker_registration *leader =
-      placement_find(cluster->registrations.entries, cluster->registrations.count, cluster->progress.leader);
+  const struct broker_registration *leader = placement_find(
+      cluster->registrations.entries, cluster->registrations.count, cluster->progress.leader);
   bool is_self = slice_equals_text(cluster->progress.leader, call->crs2->broker_id);
   json_add_text(status, "raft_leader", leader ? leader->address : "");
   json_add_text(status, "raft_state", is_self ? "Leader" : "Follower");
@@ -142,8 +142,9 @@ static void append_partition(struct buffer *out, const struct cluster *cluster, 
   const struct cluster_partition *item = &cluster->partitions.items[index];
   struct slice topic = item->topic;
   int32_t partition = item->partition;
-  const struct broker_registration *leader = placement_leader(
-      cluster->registrations.entries, cluster->registrations.count, topic, partition, item->preferred_broker);
+  const struct broker_registration *leader =
+      placement_leader(cluster->registrations.entries, cluster->registrations.count, topic,
+                       partition, item->preferred_broker);
   int length = (int)topic.length;
   const char *name = (const char *)topic.data;
   buffer_append_format(out,
@@ -227,8 +228,8 @@ static void election_partition_read(struct call *call, const struct control_resu
     return;
   }
   const struct broker_registration *leader =
-      placement_leader(registrations->entries, registrations->count, given->topic, (int32_t)given->partition,
-                       found.items->preferred_broker);
+      placement_leader(registrations->entries, registrations->count, given->topic,
+                       (int32_t)given->partition, found.items->preferred_broker);
   cluster_status_elect_leader(&call->request, given->topic, given->partition, given->broker,
                               leader ? leader->id : NULL, found.items->leader_epoch,
                               call_then(call, respond_election));

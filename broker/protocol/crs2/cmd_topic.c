@@ -122,8 +122,8 @@ static struct json_object *definition_json(const struct topic *topic) {
 static const char *leader_address(const struct call *call, const struct partition_state *state) {
   const struct description *description = call->state;
   const struct broker_registration *leader = placement_leader(
-      description->registrations.entries, description->registrations.count, slice_text(description->topic->name),
-      state->partition, state->preferred_broker);
+      description->registrations.entries, description->registrations.count,
+      slice_text(description->topic->name), state->partition, state->preferred_broker);
   return leader ? leader->address : call->crs2->advertised;
 }
 
