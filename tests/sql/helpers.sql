@@ -75,7 +75,7 @@ LANGUAGE sql AS $$
 $$;
 
 -- Runs a statement and returns its error as JSON, {"code": ..., fields}, or NULL if it succeeds.
-CREATE FUNCTION pg_temp.refusal(_statement text) RETURNS jsonb
+CREATE FUNCTION pg_temp.error_of(_statement text) RETURNS jsonb
 LANGUAGE plpgsql AS $$
 DECLARE
   _detail text;

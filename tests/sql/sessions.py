@@ -60,7 +60,7 @@ class Session:
             stderr=subprocess.STDOUT,
             text=True,
         )
-        self.answers = []
+        self.responses = []
         self.changed = threading.Condition()
         threading.Thread(target=self._read, daemon=True).start()
         self.pid = int(self.run("SET search_path = pgcursus_internal, pgcursus, public; SELECT pg_backend_pid()"))
@@ -73,7 +73,7 @@ class Session:
                 lines.append(line)
                 continue
             with self.changed:
-                self.answers.append("\n".join(lines))
+                self.responses.append("\n".join(lines))
                 self.changed.notify_all()
             lines = []
 
@@ -81,16 +81,16 @@ class Session:
         self.process.stdin.write(f"{statements};\n\\echo {self.MARK}\n")
         self.process.stdin.flush()
 
-    def answer(self, timeout=TIMEOUT):
+    def response(self, timeout=TIMEOUT):
         """Returns the output of the oldest statement whose result has not been read."""
         with self.changed:
-            if not self.changed.wait_for(lambda: self.answers, timeout):
-                raise TimeoutError("no answer from psql")
-            return self.answers.pop(0)
+            if not self.changed.wait_for(lambda: self.responses, timeout):
+                raise TimeoutError("no response from psql")
+            return self.responses.pop(0)
 
     def run(self, statements):
         self.send(statements)
-        return self.answer()
+        return self.response()
 
     def close(self):
         self.process.stdin.close()

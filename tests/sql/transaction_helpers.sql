@@ -9,7 +9,7 @@ CREATE FUNCTION pg_temp.init(_id text, _batch int DEFAULT 200) RETURNS text LANG
     FROM pgcursus_internal.init_producer_id(_id, 100000, _batch) a
 $$;
 
--- The statement, for pg_temp.refusal().
+-- The statement, for pg_temp.error_of().
 CREATE FUNCTION pg_temp.begin_of(_id text, _epoch bigint, _producer text DEFAULT NULL,
                                  _timeout bigint DEFAULT 60000)
 RETURNS text LANGUAGE sql AS $$

@@ -5,7 +5,7 @@ SELECT no_plan();
 SELECT pg_temp.create_topic(t, 1, _auth_policy => p, _read_acl => r::text[], _write_acl => w::text[], _event_sourcing => true)
   FROM (VALUES ('free', 'open', '{}', '{}'), ('closed', 'deny_read', '{*}', '{*}'), ('fixed', 'deny_write', '{*}', '{*}'),
                ('star', 'acl', '{*}', '{*}'), ('team', 'acl', '{alice,role:test_team}', '{role:test_head}'),
-               ('nobody', 'acl', '{test_team}', '{role:test_ghost}')) AS v (t, p, r, w) \g /dev/null
+               ('locked', 'acl', '{test_team}', '{role:test_ghost}')) AS v (t, p, r, w) \g /dev/null
 SELECT pg_temp.append_events(t.name, '{k}', '{1}') FROM topic_definitions t \g /dev/null
 
 CREATE ROLE test_user;
@@ -25,7 +25,7 @@ DECLARE
   _topic text;
   _found text[] := '{}';
 BEGIN
-  FOREACH _topic IN ARRAY '{free,closed,fixed,star,team,nobody}'::text[] LOOP
+  FOREACH _topic IN ARRAY '{free,closed,fixed,star,team,locked}'::text[] LOOP
     BEGIN
       EXECUTE format('SET LOCAL ROLE %I', _role);
       EXECUTE format(_statement, _topic);
@@ -52,12 +52,12 @@ $$;
 SELECT is(pg_temp.allowed(r, s), e, r || ' ' || substring(s FROM '\w+\('))
   FROM (VALUES ('test_user', 'free fixed star'), ('test_team', 'free fixed star team'),
                ('test_head', 'free fixed star team'), ('test_pool', 'free fixed star'),
-               ('test_admin', 'free closed fixed star team nobody')) AS v (r, e)
+               ('test_admin', 'free closed fixed star team locked')) AS v (r, e)
  CROSS JOIN unnest(ARRAY['SELECT * FROM pgcursus.read(%L, 0)', $$SELECT * FROM pgcursus.read_stream(%L, 'k')$$,
                          $$SELECT pgcursus.commit_offset('g' || %L, %1$L, 0, 1)$$]) AS u (s);
 SELECT is(pg_temp.shown(r, v), e, r || ' sees ' || v)
   FROM (VALUES ('test_user', 'fixed free star'), ('test_head', 'fixed free star team'), ('test_pool', 'fixed free star'),
-               ('test_admin', 'closed fixed free nobody star team')) AS w (r, e)
+               ('test_admin', 'closed fixed free locked star team')) AS w (r, e)
  CROSS JOIN unnest('{records,streams}'::text[]) AS u (v);
 SELECT is(pg_temp.allowed(r, s), e, r || ' ' || substring(s FROM '\w+\('))
   FROM (VALUES ('test_user', 'free closed star'), ('test_team', 'free closed star'),
@@ -96,10 +96,10 @@ SELECT is(current_setting('test.seen'), ' k k k k k k', 'conditions_see_readable
 -- Comparisons do pass a security barrier, and EXPLAIN ANALYZE tells how many rows they let through.
 SELECT publish_now('closed', 'secret', 'secret', NULL, 'secret', 'secret'), append_stream('closed', 'secret', 1, 'e', 'x'),
        create_bucket('open'), kv_put('open', 'k', 'v'), create_bucket('closed'), kv_put('closed', 'secret', 'secret'),
-       add_acl_entries('{topic}', '{_kv_closed}', '{literal}', '{User:somebody}', '{*}', '{all}', '{allow}') \g /dev/null
+       add_acl_entries('{topic}', '{_kv_closed}', '{literal}', '{User:alice}', '{*}', '{all}', '{allow}') \g /dev/null
 SELECT register_schema(s, c.revision, 'AVRO', s, s::bytea, '{}', '{}', '{}')
   FROM unnest('{open,secret}'::text[]) s, schemas_to_compare(s, NULL, NULL) c \g /dev/null
-SELECT add_acl_entries('{topic}', '{_schema_secret}', '{literal}', '{User:somebody}', '{*}', '{all}', '{allow}') \g /dev/null
+SELECT add_acl_entries('{topic}', '{_schema_secret}', '{literal}', '{User:alice}', '{*}', '{all}', '{allow}') \g /dev/null
 CREATE FUNCTION pg_temp.counted(_query text, _guess text) RETURNS jsonb LANGUAGE plpgsql
 SET role = test_user SET enable_nestloop = off SET enable_mergejoin = off SET jit = off
 SET join_collapse_limit = 1 SET from_collapse_limit = 1

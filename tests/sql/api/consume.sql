@@ -20,33 +20,33 @@ LANGUAGE sql AS $$
   SELECT string_agg(c."offset" || ':' || convert_from(c.payload, 'UTF8'), ' ')
     FROM pgcursus.consume(_group, 't', _max, _bytes) c
 $$;
-SELECT is(pg_temp.got(0), NULL, 'none_are_none');
+SELECT is(pg_temp.got(0), NULL, 'a_limit_of_zero_returns_nothing');
 SELECT is((SELECT g.topics FROM groups g WHERE g."group" = 'g'), '{t}', 'but_the_group_is_registered');
 SELECT is(pg_temp.got(1), '0:a', 'the_earliest_comes_first');
 SELECT is(pg_temp.committed('g', 't'), 3::bigint, 'aborted_records_and_markers_are_skipped');
 SELECT is(pg_temp.got(), '3:d 4:e', 'later_records_are_returned_up_to_an_open_transaction');
 SELECT is(pg_temp.got(), NULL, 'and_no_further');
-SELECT is(pg_temp.committed('g', 't'), 5::bigint, 'there_the_group_waits');
+SELECT is(pg_temp.committed('g', 't'), 5::bigint, 'the_group_waits_at_the_open_transaction');
 UPDATE transaction_partitions SET resolved = true;
 UPDATE transaction_states SET state = 'aborted';
 SELECT is(pg_temp.got(_bytes => 1), '6:g', 'max_bytes_limits');
-SELECT is(pg_temp.got(_bytes => 0), '7:h', 'but_the_first_always_comes');
+SELECT is(pg_temp.got(_bytes => 0), '7:h', 'but_the_first_record_is_always_returned');
 SELECT is(pg_temp.committed('g', 't'), 8::bigint, 'the_group_has_everything');
-SELECT is(pg_temp.got(_group => 'h'), '0:a 3:d 4:e 6:g 7:h', 'each_group_gets_all');
+SELECT is(pg_temp.got(_group => 'h'), '0:a 3:d 4:e 6:g 7:h', 'each_group_gets_all_records');
 
 -- Empty batches, which only record the end offset, do not block consumers.
 UPDATE record_batches SET record_count = 0, payloads = '{}' WHERE log_id = :log AND base_offset = 7;
 SELECT is((pg_temp.got(_group => 'i'), pg_temp.committed('i', 't'))::text, '("0:a 3:d 4:e 6:g",8)', 'an_empty_batch_is_skipped');
 SELECT is_empty($$SELECT * FROM lagging_partitions((SELECT group_id FROM groups WHERE "group" = 'i'), $$ || :log || ', NULL)',
-                'nothing_waits_then');
+                'no_records_remain');
 
 SELECT throws_ok(r.statement, r.state::char(5), NULL, r.name)
-  FROM (VALUES ($$SELECT consume('g', 'nope')$$, '42704', 'an_unknown_topic_is_refused'),
-               ($$SELECT consume('g', 'other')$$, '22023', 'a_topic_of_others_is_refused'),
-               ($$SELECT consume('a b', 't')$$, '22023', 'a_blank_in_the_name_is_refused'),
-               ($$SELECT consume(NULL, 't')$$, '22023', 'no_name_is_refused'),
-               ($$SELECT consume('g', 't', -1)$$, '22023', 'a_negative_number_is_refused'),
-               ($$SELECT consume('g', 't', 1, NULL)$$, '22023', 'no_number_is_refused')) AS r (statement, state, name);
+  FROM (VALUES ($$SELECT consume('g', 'nope')$$, '42704', 'an_unknown_topic_is_rejected'),
+               ($$SELECT consume('g', 'other')$$, '22023', 'a_topic_outside_the_group_is_rejected'),
+               ($$SELECT consume('a b', 't')$$, '22023', 'a_blank_in_the_name_is_rejected'),
+               ($$SELECT consume(NULL, 't')$$, '22023', 'a_null_name_is_rejected'),
+               ($$SELECT consume('g', 't', -1)$$, '22023', 'a_negative_number_is_rejected'),
+               ($$SELECT consume('g', 't', 1, NULL)$$, '22023', 'a_null_limit_is_rejected')) AS r (statement, state, name);
 
 -- project()
 CREATE TABLE public.totals (key text PRIMARY KEY, n int);
@@ -69,8 +69,8 @@ RESET ROLE;
 SELECT is(format('%s %s %s', :first, :second, :third), '3 1 0', 'a_handler_gets_each_record_once');
 SELECT is((SELECT array_agg(t::text) FROM public.totals t), '{"(test_worker,4)"}', 'it_runs_as_the_caller');
 SELECT pg_temp.append('t', '{good,bad}') \g /dev/null
-SELECT throws_ok($$SELECT project('p', 't', 'public.count_record')$$, 'P0001', 'bad record', 'its_error_is_the_caller_s');
-SELECT is(pg_temp.committed('p', 't'), 8::bigint, 'and_leaves_the_group_where_it_was');
+SELECT throws_ok($$SELECT project('p', 't', 'public.count_record')$$, 'P0001', 'bad record', 'a_handler_error_propagates_to_the_caller');
+SELECT is(pg_temp.committed('p', 't'), 8::bigint, 'and_leaves_the_committed_offset_unchanged');
 SELECT throws_like($$SET LOCAL ROLE test_mover; SELECT pgcursus.consume('p', 't')$$, 'role "test_mover" is not allowed to read records',
                    'consume_requires_read_permission');
 SELECT * FROM finish();

@@ -1,7 +1,7 @@
 -- outbox(): publishing the rows of a user's table; privileges; identifiers that need quoting.
 BEGIN;
 \ir ../helpers.sql
-\ir ../staging_helpers.sql
+\ir ../outbox_helpers.sql
 SELECT no_plan();
 SELECT count(*) FROM pg_temp.create_topic('t', 1) \g /dev/null
 SELECT count(*) FROM pg_temp.create_topic('u', 1) \g /dev/null
@@ -20,7 +20,7 @@ CREATE FUNCTION pg_temp.published(_topic text DEFAULT 't') RETURNS text LANGUAGE
 DECLARE
   _before bigint := (SELECT p.end_offset FROM pgcursus.partitions p WHERE p.topic = _topic);
 BEGIN
-  PERFORM pg_temp.drain();
+  PERFORM pg_temp.relay();
   RETURN (SELECT string_agg(coalesce(encode(r.key, 'escape'), 'NULL') || '=' || coalesce(encode(r.payload, 'escape'), 'NULL')
                             || coalesce(' ' || r.headers::text, ''), '; ' ORDER BY r."offset")
             FROM pgcursus.read(_topic, 0, _before) r);
@@ -46,7 +46,7 @@ SELECT is((SELECT string_agg(encode(r.key, 'escape') || '=' || encode(r.payload,
             WHERE r.topic = 'u'), $$1=\000\377$$, 'to_several_topics_if_need_be');
 SELECT remove_outbox('"My Shop"."Order''s"', 'u') \g /dev/null
 UPDATE "My Shop"."Order's" SET id = id WHERE id = 1;
-SELECT is(pg_temp.drain(), 1::bigint, 'one_outbox_may_be_removed');
+SELECT is(pg_temp.relay(), 1::bigint, 'one_outbox_may_be_removed');
 SELECT remove_outbox('"My Shop"."Order''s"') \g /dev/null
 SELECT is((SELECT count(*) FROM pg_trigger t WHERE t.tgrelid = '"My Shop"."Order''s"'::regclass), 0::bigint, 'or_all');
 
@@ -74,7 +74,7 @@ SELECT outbox('pg_temp.stock', 't', events => '{insert,update}') \g /dev/null
 SELECT format('ALTER TRIGGER pgcursus_outbox_%s_publish ON pg_temp.stock RENAME TO renamed', left(md5('t'), 8)) \gexec
 ALTER TABLE pg_temp.stock DISABLE TRIGGER renamed;
 UPDATE pg_temp.stock SET c = c + 770;
-SELECT unalike(current_setting('pgcursus.rows_1_' || md5('t')), '%773%', 'the_other_half_leaves_no_rows_to_be_seen');
+SELECT unalike(current_setting('pgcursus.rows_1_' || md5('t')), '%773%', 'the_remaining_trigger_exposes_no_rows');
 SELECT remove_outbox('pg_temp.stock', 't') \g /dev/null
 SELECT is((SELECT count(*) FROM pg_trigger t WHERE t.tgrelid = 'pg_temp.stock'::regclass), 0::bigint, 'names_do_not_matter');
 
@@ -125,7 +125,7 @@ SELECT is(pg_temp.published(), NULL, 'after_cascade_writes_succeed_and_nothing_w
 DROP TABLE pg_temp.odd;
 CREATE TABLE public.items (id int PRIMARY KEY);
 SELECT outbox('public.items', 'u', events => '{insert,update,delete}') \g /dev/null
-SELECT pg_temp.drain() \g /dev/null
+SELECT pg_temp.relay() \g /dev/null
 INSERT INTO public.items VALUES (1), (2);
 ALTER TABLE public.items ALTER id TYPE bigint;
 ALTER TABLE public.items RENAME id TO number;
@@ -185,7 +185,7 @@ DROP TABLE "My Shop".things;
 SELECT is(pg_temp.reason($$delete_topic('u', false)$$), NULL, 'a_dropped_table_leaves_nothing_behind');
 
 -- Privileges.
-CREATE FUNCTION pg_temp.refusal_of(_role text, _call text) RETURNS text LANGUAGE plpgsql AS $$
+CREATE FUNCTION pg_temp.error_as(_role text, _call text) RETURNS text LANGUAGE plpgsql AS $$
 BEGIN
   EXECUTE format('SET LOCAL ROLE %I', _role);
   EXECUTE 'SELECT ' || _call;
@@ -197,11 +197,11 @@ $$;
 GRANT USAGE ON SCHEMA "My Shop" TO pgcursus_writer;
 CREATE TABLE "My Shop".clerks (id int PRIMARY KEY);
 ALTER TABLE "My Shop".clerks OWNER TO clerk;
-SELECT is(pg_temp.refusal_of(r.role, r.call), r.code, r.name)
+SELECT is(pg_temp.error_as(r.role, r.call), r.code, r.name)
   FROM (VALUES
-    ('clerk', $$pgcursus.outbox('"My Shop".clerks', 't')$$, '42501', 'who_may_not_publish_has_no_outbox'),
-    ('pgcursus_writer', $$pgcursus.outbox('"My Shop"."Order''s"', 't')$$, '42501', 'nor_has_another_s_table_one'),
-    ('shop', $$pgcursus.outbox('"My Shop"."Order''s"', 'nope')$$, '42704', 'an_unknown_topic_is_refused'),
+    ('clerk', $$pgcursus.outbox('"My Shop".clerks', 't')$$, '42501', 'creating_an_outbox_requires_write_permission'),
+    ('pgcursus_writer', $$pgcursus.outbox('"My Shop"."Order''s"', 't')$$, '42501', 'creating_an_outbox_requires_table_ownership'),
+    ('shop', $$pgcursus.outbox('"My Shop"."Order''s"', 'nope')$$, '42704', 'an_unknown_topic_is_rejected'),
     ('shop', $$pgcursus.outbox('"My Shop"."Order''s"', 't', key => 'nope')$$, '42703', 'so_is_an_unknown_column'),
     ('shop', $$pgcursus.outbox('"My Shop"."Order''s"', 't', events => '{truncate}')$$, '22023', 'and_another_event'),
     ('shop', $$pgcursus.outbox('"My Shop"."Order''s"', 't')$$, NULL, 'the_owner_may')) AS r (role, call, code, name);

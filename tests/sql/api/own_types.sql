@@ -1,7 +1,7 @@
 -- Values of user-defined types. A type's owner can define casts, which must not run as the schema owner.
 BEGIN;
 \ir ../helpers.sql
-\ir ../staging_helpers.sql
+\ir ../outbox_helpers.sql
 SELECT no_plan();
 SELECT FROM pg_temp.create_topic('t', 1) t, pg_temp.create_topic('s', 1, _event_sourcing => true) s, create_bucket('b') \g /dev/null
 CREATE ROLE mallory IN ROLE pgcursus_writer;
@@ -21,7 +21,7 @@ SELECT pgcursus.publish('t', x, x), pgcursus.publish('t', x, 'mallory'),
   FROM pg_temp.traps, pgcursus.publish_batch_now('t', ARRAY[x], ARRAY[x]) \g /dev/null
 RESET ROLE;
 SET search_path = pgcursus_internal, pgcursus, public;
-SELECT pg_temp.drain() \g /dev/null
+SELECT pg_temp.relay() \g /dev/null
 SELECT is(array_agg(text_of(r.key) || ' ' || r.payload_text), array_fill('mallory mallory'::text, '{9}'),
           'casts_run_as_the_publishing_role')
   FROM records r;
@@ -30,7 +30,7 @@ SELECT is(text_of(e.value), 'mallory', 'or_puts') FROM kv_entries e;
 SELECT FROM pg_temp.create_topic('u', 1) \g /dev/null
 CREATE TABLE pg_temp.orders AS VALUES (1, 'b'), (2, 'a');
 SELECT publish_batch('u', NULL, array_agg(o)) FROM pg_temp.orders o \g /dev/null
-SELECT pg_temp.drain() \g /dev/null
+SELECT pg_temp.relay() \g /dev/null
 SELECT is(array_agg(r.payload_text ORDER BY r."offset"), ARRAY['{"column1": 1, "column2": "b"}', '{"column1": 2, "column2": "a"}'],
           'rows_in_an_array_are_published_whole_and_in_their_order')
   FROM records r

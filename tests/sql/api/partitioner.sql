@@ -22,14 +22,14 @@ SELECT is((SELECT array_agg(partition_of_key(convert_to(k, 'UTF8'), 3) || '/' ||
 SELECT is((SELECT array_agg(partition_of_key(convert_to(k, 'UTF8'), 4))
              FROM unnest('{order-1,match-1,match-42}'::text[]) k),
           ARRAY[1, 0, 3], 'the_published_examples_of_event_streams');
-SELECT ok(partition_of_key('\x00ff80', 65536) BETWEEN 0 AND 65535, 'any_byte_is_a_byte');
+SELECT ok(partition_of_key('\x00ff80', 65536) BETWEEN 0 AND 65535, 'all_byte_values_are_hashed');
 
 -- murmur2, the hash of Kafka's default partitioner.
 SELECT is((SELECT array_agg(murmur2(convert_to(k, 'UTF8')) % 12 ORDER BY n)
              FROM unnest('{"",a,ab,abc,abcd,key-1,orders/42,0123456789abcdef,über}'::text[]) WITH ORDINALITY u (k, n)),
           '{9,4,2,3,8,0,3,0,3}'::bigint[], 'the_published_examples_of_murmur2');
 SELECT is((SELECT array_agg(choose_partition('murmur2', 12, NULL, convert_to(k, 'UTF8')) ORDER BY n)
-             FROM unnest('{a,ab,abc}'::text[]) WITH ORDINALITY u (k, n)), '{4,2,3}', 'publish_keeps_to_it');
+             FROM unnest('{a,ab,abc}'::text[]) WITH ORDINALITY u (k, n)), '{4,2,3}', 'publish_uses_the_partitioner');
 SELECT is((SELECT array_agg(DISTINCT choose_partition('murmur2', 12, NULL, '')) FROM generate_series(1, 20)), '{9}',
           'murmur2_hashes_the_empty_key_as_the_java_producer_does');
 SELECT * FROM finish();

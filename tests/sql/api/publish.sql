@@ -1,7 +1,7 @@
 -- publish(): call forms, stored values and errors.
 BEGIN;
 \ir ../helpers.sql
-\ir ../staging_helpers.sql
+\ir ../outbox_helpers.sql
 SELECT no_plan();
 SELECT count(*) FROM pg_temp.create_topic('t', 1) \g /dev/null
 SELECT count(*) FROM pg_temp.create_topic('four', 4) \g /dev/null
@@ -17,7 +17,7 @@ INSERT INTO pg_temp.orders VALUES (
 CREATE FUNCTION pg_temp.stored(_call text) RETURNS text LANGUAGE plpgsql AS $$
 BEGIN
   EXECUTE format('SELECT %s FROM pg_temp.orders o', _call);
-  PERFORM pg_temp.drain();
+  PERFORM pg_temp.relay();
   RETURN (SELECT format('%s|%s', coalesce(encode(r.key, 'escape'), 'NULL'), coalesce(encode(r.payload, 'escape'), 'NULL'))
             FROM pgcursus.records r WHERE r.topic = 't' ORDER BY r."offset" DESC LIMIT 1);
 END
@@ -68,17 +68,17 @@ PREPARE driver AS SELECT publish($1, $2, $3, headers => $4);
 PREPARE typed (int, jsonb) AS SELECT publish('t', $1, $2);
 EXECUTE driver('t', 'k', '{"x": "\u0041"}', '{}') \g /dev/null
 EXECUTE typed(7, '{"x":1}') \g /dev/null
-SELECT is(pg_temp.drain(), 2::bigint, 'parameters_of_drivers_are_taken');
+SELECT is(pg_temp.relay(), 2::bigint, 'untyped_driver_parameters_are_accepted');
 SELECT is((SELECT string_agg(convert_from(r.payload, 'UTF8'), ' ' ORDER BY r."offset")
              FROM (SELECT * FROM records r WHERE r.topic = 't' ORDER BY r."offset" DESC LIMIT 2) r),
           '{"x": "\u0041"} {"x": 1}', 'untyped_parameters_are_text');
 
-SELECT cmp_ok(publish('t', 'k', 'a'), '<', publish('t', 'k', 'b'), 'the_number_that_is_returned_rises');
+SELECT cmp_ok(publish('t', 'k', 'a'), '<', publish('t', 'k', 'b'), 'the_returned_number_increases');
 SELECT publish('four', 'order-123', 'v'), publish('four', 'order-123', 'w', partition => 3),
        publish('four', '', 'any', partition => 0, event_type => 'made', metadata => 'm',
                created_at => '2020-01-02 03:04:05.678+00', headers => '{"trace": "4f1"}') \g /dev/null
 SELECT is((SELECT count(*) FROM records r WHERE r.topic = 'four'), 0::bigint, 'nothing_is_in_the_log_at_once');
-SELECT is(pg_temp.drain(), 5::bigint, 'all_outbox_records_reach_the_log');
+SELECT is(pg_temp.relay(), 5::bigint, 'all_outbox_records_reach_the_log');
 SELECT is((SELECT string_agg(r.partition || ':' || convert_from(r.payload, 'UTF8'), ' ' ORDER BY r.partition)
              FROM records r WHERE r.topic = 'four'), '0:any 2:v 3:w', 'keys_are_partitioned_as_by_the_broker');
 SELECT is((SELECT (r.event_type, r.metadata, r."timestamp" = '2020-01-02 03:04:05.678+00', r.headers)::text
@@ -87,14 +87,14 @@ SELECT is((SELECT (r.event_type, r.metadata, r."timestamp" = '2020-01-02 03:04:0
 
 SELECT throws_ok(c.call, c.code, NULL, c.name)
   FROM (VALUES
-    ($$SELECT publish('nope', 'k', 'v')$$, '42704', 'an_unknown_topic_is_refused'),
-    ($$SELECT publish('t', 'k', 'v', 1)$$, '22023', 'an_unknown_partition_is_refused'),
-    ($$SELECT publish('t', 'k', 'v', headers => '["a"]')$$, '22023', 'headers_that_are_a_list_are_refused'),
-    ($$SELECT publish('t', 'k', repeat('x', 67000000))$$, '22023', 'what_no_frame_can_carry_is_refused'),
+    ($$SELECT publish('nope', 'k', 'v')$$, '42704', 'an_unknown_topic_is_rejected'),
+    ($$SELECT publish('t', 'k', 'v', 1)$$, '22023', 'an_unknown_partition_is_rejected'),
+    ($$SELECT publish('t', 'k', 'v', headers => '["a"]')$$, '22023', 'headers_that_are_a_list_are_rejected'),
+    ($$SELECT publish('t', 'k', repeat('x', 67000000))$$, '22023', 'a_record_larger_than_a_frame_is_rejected'),
     ($$SELECT publish('t', 'k', 'v', idempotency_key => repeat('x', 256))$$, '22023',
-     'an_idempotency_key_that_no_index_can_hold_is_refused'),
-    ($$SELECT publish('closed', 'k', 'v')$$, '42501', 'deny_write_is_refused'),
-    ($$SELECT publish('replay', 'k', 'v')$$, '0A000', 'a_replay_topic_is_refused')) AS c (call, code, name),
+     'an_idempotency_key_too_long_for_the_index_is_rejected'),
+    ($$SELECT publish('closed', 'k', 'v')$$, '42501', 'deny_write_is_rejected'),
+    ($$SELECT publish('replay', 'k', 'v')$$, '0A000', 'a_replay_topic_is_rejected')) AS c (call, code, name),
        (SELECT count(*) FROM pg_temp.create_topic('closed', _auth_policy => 'deny_write')) one,
        (SELECT count(*) FROM pg_temp.create_topic('replay', _event_sourcing => true, _idempotent => true,
                                                   _aggregate_replay => true)) two;

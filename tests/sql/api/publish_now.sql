@@ -36,7 +36,7 @@ SELECT throws_ok($$SELECT publish_now('t', 'k', 'v', -1)$$, '22023', NULL, 'a_ne
 SELECT publish_now('t', 'k', NULL, 1), publish_now('t', '', '', 1) \g /dev/null
 SELECT is((SELECT array_agg((r.key, r.payload)::text ORDER BY r."offset") FROM records r
             WHERE r.topic = 't' AND r.partition = 1 AND r.payload IS DISTINCT FROM 'v'),
-          ARRAY['("\\x6b",)', '("\\x","\\x")'], 'no_payload_is_not_an_empty_one');
+          ARRAY['("\\x6b",)', '("\\x","\\x")'], 'a_null_payload_differs_from_an_empty_one');
 
 -- Headers.
 CREATE FUNCTION pg_temp.kept(_headers jsonb) RETURNS jsonb LANGUAGE plpgsql AS $$
@@ -50,7 +50,7 @@ SELECT is(pg_temp.kept(h), h, 'headers_come_back: ' || h::text)
                     '{"a": {"base64": "AAECAwQFBgc="}, "b": {"base64": "/w=="}}']::jsonb[]) h;
 SELECT is(pg_temp.kept('{"n": 1.5, "y": true, "o": {"base64": "eA==", "a": []}}'),
           '{"n": "1.5", "y": "true", "o": "{\"a\": [], \"base64\": \"eA==\"}"}', 'other_values_are_stored_as_their_text');
-SELECT is(pg_temp.kept('{}'), NULL, 'no_header_is_none');
+SELECT is(pg_temp.kept('{}'), NULL, 'absent_headers_are_null');
 SELECT throws_ok($$SELECT publish_now('t', 'k', 'v', headers => '["a"]')$$, '22023', NULL, 'a_list_is_rejected');
 SELECT is(headers_of(decode('00000003' || '00000001610000000131' || '00000001610000000132' || '00000001ff00000002c0af', 'hex')),
           '{"a": "2", "/w==": {"base64": "wK8="}}', 'the_last_duplicate_header_wins_and_binary_values_are_base64');

@@ -16,7 +16,7 @@ $$;
 SELECT is(pg_temp.got(), '0:a 1:b 2:c 3:d 4:e 5:f', 'everything_in_offset_order');
 SELECT is(pg_temp.got(3), '3:d 4:e 5:f', 'from_an_offset_inside_a_batch');
 SELECT is(pg_temp.got(1, 3), '1:b 2:c 3:d', 'no_more_than_max_records');
-SELECT is(pg_temp.got(0, 0), NULL, 'zero_records_are_none');
+SELECT is(pg_temp.got(0, 0), NULL, 'a_limit_of_zero_returns_nothing');
 SELECT is(pg_temp.got(6), NULL, 'nothing_at_the_end');
 SELECT throws_like($$SELECT pg_temp.got(7)$$, 'offset 7 is beyond the end of partition 0 of topic "t" (log end offset 6)',
                    'an_offset_beyond_the_end_is_rejected');
@@ -28,12 +28,12 @@ SELECT is((SELECT max(r.topic) FROM read(topic => 't', partition => 0, from_offs
 SELECT throws_ok($$SELECT * FROM read('nope', 0)$$, '42704', 'topic "nope" does not exist',
                  'an_unknown_topic_is_an_error');
 SELECT throws_ok($$SELECT * FROM read(NULL, 0)$$, '42704', 'topic "" does not exist',
-                 'no_topic_is_an_error');
+                 'a_null_topic_is_an_error');
 SELECT throws_ok($$SELECT * FROM read('t', 3)$$, '22023',
                  'partition 3 of topic "t" does not exist',
                  'an_unknown_partition_is_an_error');
 SELECT throws_ok($$SELECT * FROM read('t', -1)$$, '22023', NULL, 'a_negative_partition_is_an_error');
-SELECT throws_ok($$SELECT * FROM read('t', NULL)$$, '22023', NULL, 'no_partition_is_an_error');
+SELECT throws_ok($$SELECT * FROM read('t', NULL)$$, '22023', NULL, 'a_null_partition_is_an_error');
 SELECT throws_ok($$SELECT * FROM read('t', 0, 0, 10, 'dirty')$$, '22023',
                  'invalid isolation level "dirty"', 'an_unknown_isolation_is_an_error');
 SELECT throws_ok($$SELECT * FROM read('t', 0, -5)$$, '22023', NULL, 'a_negative_offset_is_an_error');
@@ -48,7 +48,7 @@ INSERT INTO transaction_partitions VALUES (:xid, :log, 2, 1, NULL, false);
 UPDATE record_batches SET transaction_id = :xid
  WHERE log_id = :log AND partition = 2 AND base_offset = 1;
 SELECT is(pg_temp.got(_partition => 2), '0:p', 'read_committed_stops_at_an_open_transaction');
-SELECT is(pg_temp.got(_from => 2, _partition => 2), NULL, 'also_when_it_starts_behind_it');
+SELECT is(pg_temp.got(_from => 2, _partition => 2), NULL, 'also_when_it_starts_after_it');
 SELECT is(pg_temp.got(_isolation => 'read_uncommitted', _partition => 2), '0:p 1:x 2:q 3:m',
           'read_uncommitted_shows_everything');
 SELECT is((SELECT r.transaction_state FROM read('t', 2, 1, 1, 'read_uncommitted') r), 'open',

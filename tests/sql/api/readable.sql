@@ -35,13 +35,13 @@ SELECT bag_eq($$SELECT to_jsonb(r) FROM records('t') r$$, $$SELECT to_jsonb(r) -
               'the_function_has_the_rows_of_the_view');
 SELECT is((SELECT array_agg(r."offset") FROM records('t', since => now() - interval '1 hour') r), '{6,7}', 'from_a_time_on');
 SELECT is((SELECT array_agg(r."offset") FROM records('t', 0, 3, max_records => 2) r), '{3,4}', 'or_an_offset');
-SELECT is((SELECT count(*) FROM records('t', from_offset => 99)), 0::bigint, 'behind_the_end_there_is_nothing');
+SELECT is((SELECT count(*) FROM records('t', from_offset => 99)), 0::bigint, 'nothing_is_returned_past_the_end');
 SELECT throws_ok(r.statement, r.state::char(5), NULL, r.name)
-  FROM (VALUES ($$SELECT offset_at('nope', 0, now())$$, '42704', 'an_unknown_topic_is_refused'),
-               ($$SELECT offset_at('t', 1, now())$$, '22023', 'a_partition_that_is_not_there_is_refused'),
-               ($$SELECT offset_at('t', NULL, now())$$, '22023', 'no_partition_is_refused'),
-               ($$SELECT offset_at('t', 0, NULL)$$, '22023', 'no_time_is_refused'),
-               ($$SELECT read_json('t', 0, 9)$$, '22023', 'an_offset_beyond_the_end_is_refused')) AS r (statement, state, name);
+  FROM (VALUES ($$SELECT offset_at('nope', 0, now())$$, '42704', 'an_unknown_topic_is_rejected'),
+               ($$SELECT offset_at('t', 1, now())$$, '22023', 'an_unknown_partition_is_rejected'),
+               ($$SELECT offset_at('t', NULL, now())$$, '22023', 'a_null_partition_is_rejected'),
+               ($$SELECT offset_at('t', 0, NULL)$$, '22023', 'a_null_time_is_rejected'),
+               ($$SELECT read_json('t', 0, 9)$$, '22023', 'an_offset_beyond_the_end_is_rejected')) AS r (statement, state, name);
 
 SELECT is((SELECT t.bytes FROM topics t WHERE t.topic = 't'), (SELECT sum(b.byte_count) FROM record_batches b), 'topics_shows_bytes');
 SELECT retain_logs(1, -1, 1000, 3600000) \g /dev/null
@@ -57,7 +57,7 @@ SELECT is((SELECT done FROM wake_listeners()), 1::bigint, 'a_new_listener_is_not
 SELECT is((SELECT done FROM wake_listeners()), 0::bigint, 'and_not_again');
 SELECT pg_temp.append('t', '{abc}'), pg_temp.append('t', '{abc}') \g /dev/null
 SELECT is((SELECT done FROM wake_listeners()), 1::bigint, 'several_appends_make_one_notification');
-SELECT throws_ok($$SELECT listen('nope')$$, '42704', NULL, 'a_topic_must_be_there');
+SELECT throws_ok($$SELECT listen('nope')$$, '42704', NULL, 'the_topic_must_exist');
 SELECT pg_advisory_unlock_all() \g /dev/null
 SELECT * FROM finish();
 ROLLBACK;

@@ -16,7 +16,7 @@ SELECT is(pg_temp.columns_of('records'),
   'producer_epoch bigint, sequence bigint, transaction_state text, is_control boolean, '
   'event_type text, schema_version integer, aggregate_version bigint, metadata text, headers jsonb, '
   'payload_text text, payload_json jsonb, batch_offset bigint',
-  'the_columns_are_those_of_the_contract');
+  'the_columns_are_as_documented');
 SELECT is(pg_temp.columns_of('log_record') || ', payload_text text, payload_json jsonb, batch_offset bigint',
           pg_temp.columns_of('records'), 'read_returns_all_but_the_last_ones');
 
@@ -53,7 +53,7 @@ SELECT is((SELECT count(*) FROM records r WHERE r.topic = 't' AND r.is_control),
           'markers_are_shown_as_control_records');
 UPDATE record_batches SET transaction_id = 77 WHERE log_id = :log AND partition = 1 AND base_offset = 0;
 SELECT is((SELECT min(r.transaction_state) FROM records r WHERE r.topic = 't'), 'open',
-          'a_transaction_that_is_not_there_counts_as_open');
+          'an_unknown_transaction_counts_as_open');
 SELECT is((SELECT count(*) FROM records r WHERE r.topic = 'nope'), 0::bigint,
           'an_unknown_topic_has_no_records');
 SELECT * FROM finish();

@@ -16,17 +16,17 @@ SELECT is((SELECT e::text FROM read_stream('t', 'order-123') e WHERE e.version =
              FROM records r WHERE r.topic = 't' AND r."offset" = 0),
           'read_stream_shows_all_of_an_event');
 SELECT is((SELECT array_agg(e.version) FROM read_stream('t', 'order-123', 2) e), '{2}', 'from_a_version_on');
-SELECT is((SELECT count(*) FROM read_stream('t', 'nobody')), 0::bigint, 'an_unknown_key_has_none');
+SELECT is((SELECT count(*) FROM read_stream('t', 'missing')), 0::bigint, 'an_unknown_key_has_none');
 SELECT throws_ok($$SELECT * FROM read_stream('nowhere', 'k')$$, '42704', NULL, 'an_unknown_topic_is_an_error');
 
 SELECT throws_matching($$SELECT append_stream('t', 'order-123', 2, NULL, 'x')$$,
                        'version_conflict: the stream is at version 2', 'a_conflict_is_an_error');
 SELECT throws_ok($$SELECT append_stream('t', 'order-123', 9, NULL, 'x')$$, '40001', NULL,
-                 'a_conflict_can_be_tried_again');
+                 'a_conflict_can_be_retried');
 SELECT throws_ok($$SELECT append_stream('plain', 'k', 1, NULL, 'x')$$, '55000', NULL,
                  'a_topic_without_streams_takes_no_events');
 SELECT throws_ok($$SELECT append_stream('closed', 'k', 1, NULL, 'x')$$, '42501', NULL, 'a_denied_write_is_denied');
-SELECT throws_ok($$SELECT append_stream('nowhere', 'k', 1, NULL, 'x')$$, '42704', NULL, 'a_topic_must_be_there');
+SELECT throws_ok($$SELECT append_stream('nowhere', 'k', 1, NULL, 'x')$$, '42704', NULL, 'the_topic_must_exist');
 SELECT throws_ok($$SELECT append_stream('t', '', 1, NULL, 'x')$$, '22023', NULL, 'a_key_must_not_be_empty');
 SELECT throws_ok($$SELECT append_stream('t', NULL, 1, NULL, 'x')$$, '22023', NULL, 'nor_be_null');
 SELECT throws_ok($$SELECT append_stream('t', 'k', 1, NULL, '')$$, '22023', NULL, 'a_payload_must_not_be_empty');
@@ -50,7 +50,7 @@ SELECT throws_ok($$SELECT append_stream('r', 'm', 2, NULL, 'x', event_id => 'e2'
 SELECT throws_ok($$SELECT append_stream('r', 'm', 2, NULL, 'x', event_id => 'e2', producer_id => 'p', sequence => 1)$$,
                  '55000', NULL, 'a_sequence_is_used_once');
 SELECT is(append_stream('r', 'm', 2, NULL, 'x', event_id => 'e2', producer_id => 'p', sequence => 1,
-                        producer_epoch => 2), 1::bigint, 'a_new_epoch_begins_again');
+                        producer_epoch => 2), 1::bigint, 'a_new_epoch_restarts_the_sequence');
 SELECT throws_ok($$SELECT append_stream('r', 'm', 3, NULL, 'x', event_id => 'e3', producer_id => 'p', sequence => 2)$$,
                  '55000', NULL, 'an_older_epoch_is_rejected');
 SELECT is((SELECT status FROM aggregate_proof((SELECT log_id FROM topic_definition('r')), 0, 'm', 2)), 'complete',

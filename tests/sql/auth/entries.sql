@@ -23,16 +23,16 @@ $$;
 SELECT is(pg_temp.call('add_acl_entries', '{topic t literal User:a * read allow,group g- prefixed User:* * all deny}'),
           '2', 'entries_are_added');
 SELECT is(pg_temp.call('add_acl_entries', '{topic t literal User:a * read allow,topic * literal User:a * read allow}'),
-          '1', 'one_that_is_there_is_no_error');
+          '1', 'adding_an_existing_entry_is_no_error');
 SELECT is(pg_temp.entries(), 'group g- prefixed User:* * all deny; topic * literal User:a * read allow; '
                              'topic t literal User:a * read allow', 'all_are_listed');
 SELECT throws_ok(format('SELECT pg_temp.call(%L, %L)', 'add_acl_entries', ARRAY['topic u literal User:a * read allow', e]),
-                 '23514', NULL, 'refused: ' || e)
+                 '23514', NULL, 'rejected: ' || e)
   FROM unnest('{any t literal User:a * read allow,topic t match User:a * read allow,topic t literal User:a * any allow,
                 topic t literal User:a * read any}'::text[]) e;
 SELECT is((SELECT string_agg(r, ' ') FROM pg_temp.call('remove_acl_entries',
              '{topic nope literal User:a * read allow,topic t literal User:a * read allow}') r), '2',
-          'it_tells_which_were_removed');
+          'the_removed_entries_are_reported');
 SELECT is(pg_temp.entries(), 'group g- prefixed User:* * all deny; topic * literal User:a * read allow',
           'the_others_stay');
 SELECT * FROM finish();

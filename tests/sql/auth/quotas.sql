@@ -7,13 +7,13 @@ CREATE FUNCTION pg_temp.quotas() RETURNS text LANGUAGE sql AS $$
     FROM list_client_quotas() q
 $$;
 SELECT set_client_quota('ann', '', '{"producer_byte_rate": 1000}'), set_client_quota('*', 'app', '{"consumer_byte_rate": 5}') \g /dev/null
-SELECT is(pg_temp.quotas(), '*/app:,5 ann/:1000,', 'each_rate_is_set_for_itself');
+SELECT is(pg_temp.quotas(), '*/app:,5 ann/:1000,', 'each_rate_is_set_independently');
 SELECT set_client_quota('ann', '', '{"consumer_byte_rate": 7}'), set_client_quota('*', 'app', '{"consumer_byte_rate": null}') \g /dev/null
-SELECT is(pg_temp.quotas(), 'ann/:1000,7', 'a_quota_without_rates_is_none');
+SELECT is(pg_temp.quotas(), 'ann/:1000,7', 'a_quota_without_rates_is_removed');
 SELECT throws_ok($$SELECT set_client_quota('', '', '{"producer_byte_rate": 1}')$$, '23514', NULL, 'a_quota_needs_a_user_or_client_id');
 SELECT throws_ok($$SELECT set_client_quota('ann', '', '{"producer_byte_rate": 0}')$$, '23514', NULL, 'a_zero_quota_is_rejected');
 SELECT set_quota_config(false, '{"producer_byte_rate": 9}'), set_quota_config(NULL, '{"consumer_byte_rate": 8}') \g /dev/null
-SELECT is(q::text, '(f,9,8)', 'quotas_are_kept_while_they_are_out_of_force')
+SELECT is(q::text, '(f,9,8)', 'quotas_are_kept_while_not_enforced')
   FROM quota_config() q;
 SELECT * FROM finish();
 ROLLBACK;

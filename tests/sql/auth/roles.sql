@@ -17,7 +17,7 @@ SELECT pg_temp.entry('t', 'literal', 'User:role:analyst', 'read', 'allow') \g /d
 SELECT is(array[pg_temp.may('read', 'analyst'), pg_temp.may('read', 'intern'), pg_temp.may('write', 'analyst'),
                 pg_temp.may('read', 'pg_monitor'), pg_temp.may('write', 'pg_monitor', 'u')], '{t,t,f,f,t}',
           'an_entry_admits_only_roles_that_inherit_the_role');
-SELECT is(pg_temp.may('write', session_user), true, 'administrators_are_above_entries');
+SELECT is(pg_temp.may('write', session_user), true, 'administrators_bypass_acl_entries');
 SELECT pg_temp.entry('*', 'literal', 'User:*', 'all', 'allow'), pg_temp.entry('t', 'prefixed', 'User:role:intern', 'all', 'deny') \g /dev/null
 SELECT is(array[pg_temp.may('write', 'analyst'), pg_temp.may('read', 'intern'), pg_temp.may('write', 'pg_monitor', 'u')], '{t,f,t}',
           'a_deny_entry_takes_precedence');

@@ -7,7 +7,7 @@ CREATE FUNCTION pg_temp.make(_number int, _lifetime_ms bigint) RETURNS text LANG
     FROM create_delegation_token(format('token-%s', md5(_number::text) || '0000'), sha256(_number::text::bytea), 'ann', 'root',
                                  '{bob}', _lifetime_ms) c
 $$;
-SELECT is(pg_temp.make(1, 0), '86400000 604800000', 'a_day_and_seven_at_most');
+SELECT is(pg_temp.make(1, 0), '86400000 604800000', 'a_token_lasts_one_day_and_at_most_seven');
 SELECT is(pg_temp.make(2, 5000), '5000 5000', 'or_less');
 SELECT ok((SELECT bool_or(l.owner || l.token = 'ann' || encode(sha256('1'), 'hex')) FROM login_tokens() l),
           'brokers_can_list_the_tokens_for_login');

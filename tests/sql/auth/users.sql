@@ -52,8 +52,8 @@ SELECT is(remove_user('a'), false, 'once');
 SELECT is((SELECT count(*) FROM login_users() l WHERE l.principal = 'a'), 0::bigint, 'and_is_gone');
 
 SELECT is(require_authentication(false), false, 'authentication_is_not_required_without_the_setting');
-SELECT ok(require_authentication(true), 'one_with_it_requires_authentication');
-SELECT ok(require_authentication(false), 'of_the_others_too');
+SELECT ok(require_authentication(true), 'a_broker_with_the_setting_requires_authentication');
+SELECT ok(require_authentication(false), 'on_the_other_brokers_too');
 SELECT waive_authentication() \g /dev/null
 SELECT is(require_authentication(false), false, 'until_an_administrator_waives_it');
 SELECT * FROM finish();

@@ -6,7 +6,7 @@ SELECT no_plan();
 SELECT pg_temp.create_topic('t', 2) \g /dev/null
 
 -- Joins a group and returns the outcome, such as 'done 3 led by a: a b'. A new member gets the id that it requests.
-CREATE FUNCTION pg_temp.peer(_group text, _member text, _instance text DEFAULT NULL, _type text DEFAULT 'consumer',
+CREATE FUNCTION pg_temp.join_classic(_group text, _member text, _instance text DEFAULT NULL, _type text DEFAULT 'consumer',
   _is_new boolean DEFAULT false, _format text DEFAULT 'classic', _protocols text[] DEFAULT '{range}')
 RETURNS text LANGUAGE sql AS $$
   SELECT concat_ws(' ', a.status, a.generation, 'led by ' || a.leader_id || ':', array_to_string(a.members, ' '))
@@ -29,48 +29,48 @@ CREATE FUNCTION pg_temp.phase(_group text) RETURNS text LANGUAGE sql AS $$
 $$;
 
 -- A rejected join stores nothing.
-SELECT is(pg_temp.peer('g', 'a', _is_new => true, _type => ''), 'inconsistent', 'a_join_without_a_protocol_type_is_rejected');
-SELECT is(pg_temp.peer('g', 'a'), 'unknown_member', 'so_is_a_member_of_no_group');
+SELECT is(pg_temp.join_classic('g', 'a', _is_new => true, _type => ''), 'inconsistent', 'a_join_without_a_protocol_type_is_rejected');
+SELECT is(pg_temp.join_classic('g', 'a'), 'unknown_member', 'an_unknown_member_is_rejected');
 SELECT is((SELECT count(*) FROM group_definitions), 0::bigint, 'a_rejected_join_registers_nothing');
 
 -- Three members, one of which does not rejoin.
-SELECT is(pg_temp.peer('g', 'a', _is_new => true), 'done 1 led by a: a', 'a_single_member_does_not_wait');
-SELECT is(pg_temp.peer('g', 'b', _is_new => true), 'wait', 'the_next_one_waits_for_the_first');
-SELECT is(pg_temp.peer('g', 'a'), 'done 2 led by a: a b', 'which_joins_again');
-SELECT is(pg_temp.sync('g', 'b', 2), 'wait', 'nothing_is_divided_yet');
-SELECT is(pg_temp.sync('g', 'a', 2, '{a,b}'), 'done for a', 'the_leader_divides');
-SELECT is(pg_temp.sync('g', 'b', 2), 'done for b', 'and_the_others_get_their_part');
-SELECT is(pg_temp.peer('g', 'c', _is_new => true), 'wait', 'a_third_one_comes');
-SELECT is(pg_temp.peer('g', 'a'), 'wait', 'b_is_missing');
+SELECT is(pg_temp.join_classic('g', 'a', _is_new => true), 'done 1 led by a: a', 'a_single_member_does_not_wait');
+SELECT is(pg_temp.join_classic('g', 'b', _is_new => true), 'wait', 'the_next_one_waits_for_the_first');
+SELECT is(pg_temp.join_classic('g', 'a'), 'done 2 led by a: a b', 'which_joins_again');
+SELECT is(pg_temp.sync('g', 'b', 2), 'wait', 'no_assignment_exists_yet');
+SELECT is(pg_temp.sync('g', 'a', 2, '{a,b}'), 'done for a', 'the_leader_assigns_partitions');
+SELECT is(pg_temp.sync('g', 'b', 2), 'done for b', 'and_the_others_get_their_assignments');
+SELECT is(pg_temp.join_classic('g', 'c', _is_new => true), 'wait', 'a_third_member_joins');
+SELECT is(pg_temp.join_classic('g', 'a'), 'wait', 'b_is_missing');
 SELECT pg_temp.pass_deadline('g');
-SELECT is(pg_temp.peer('g', 'c'), 'done 3 led by a:', 'at_the_deadline_it_is_left_behind');
-SELECT is(pg_temp.peer('g', 'b'), 'unknown_member', 'and_that_is_reported');
-SELECT is(pg_temp.sync('g', 'c', 3), 'wait', 'now_the_leader_sleeps');
+SELECT is(pg_temp.join_classic('g', 'c'), 'done 3 led by a:', 'at_the_deadline_it_is_removed');
+SELECT is(pg_temp.join_classic('g', 'b'), 'unknown_member', 'and_that_is_reported');
+SELECT is(pg_temp.sync('g', 'c', 3), 'wait', 'now_the_leader_does_not_rejoin');
 SELECT pg_temp.pass_deadline('g');
 SELECT is(pg_temp.sync('g', 'c', 3), 'rebalancing', 'until_the_others_begin_without_it');
-SELECT is(pg_temp.peer('g', 'c'), 'done 4 led by c: c', 'under_another_leader');
+SELECT is(pg_temp.join_classic('g', 'c'), 'done 4 led by c: c', 'under_another_leader');
 
 -- The rebalance waits for a static member until its session timeout.
-SELECT pg_temp.peer('s', m, 'i' || m, _is_new => true) FROM unnest('{x,y}'::text[]) m \g /dev/null
-SELECT pg_temp.peer('s', 'x', 'ix') \g /dev/null
-SELECT is(pg_temp.phase('s'), 'syncing 2 x y', 'two_named_members');
+SELECT pg_temp.join_classic('s', m, 'i' || m, _is_new => true) FROM unnest('{x,y}'::text[]) m \g /dev/null
+SELECT pg_temp.join_classic('s', 'x', 'ix') \g /dev/null
+SELECT is(pg_temp.phase('s'), 'syncing 2 x y', 'two_static_members');
 SELECT pg_temp.sync('s', m, 2, '{x,y}') FROM unnest('{x,y}'::text[]) m \g /dev/null
 SELECT classic_group_advance(classic_group_begin_join(lock_group('s'), NULL)) \g /dev/null
 SELECT pg_temp.pass_deadline('s');
 SELECT classic_group_advance(lock_group('s')) \g /dev/null
 SELECT is(pg_temp.phase('s'), 'joining 2 x y', 'the_wait_is_extended_if_no_member_has_rejoined');
-SELECT is(pg_temp.peer('s', 'y', 'iy'), 'wait', 'for_both_of_them');
-SELECT is(pg_temp.peer('s', 'x', 'ix'), 'done 3 led by x: x y', 'the_members_then_continue_together');
+SELECT is(pg_temp.join_classic('s', 'y', 'iy'), 'wait', 'for_both_of_them');
+SELECT is(pg_temp.join_classic('s', 'x', 'ix'), 'done 3 led by x: x y', 'the_members_then_continue_together');
 
 -- Switching the group protocol, and back.
 SELECT pg_temp.join_group('moved', 'm', 't') \g /dev/null
-SELECT is(pg_temp.peer('moved', 'a', _is_new => true), 'inconsistent', 'a_group_with_members_stays_as_it_is');
+SELECT is(pg_temp.join_classic('moved', 'a', _is_new => true), 'inconsistent', 'a_group_with_members_stays_as_it_is');
 SELECT leave_group('moved', pg_temp.member('moved', 'm'), 't', NULL) \g /dev/null
 SELECT commit_group_offsets('moved', NULL, NULL, false, ARRAY[log_id], '{0}', '{7}', NULL, NULL) FROM topic_definition('t') \g /dev/null
-SELECT matches(pg_temp.peer('moved', 'a', _is_new => true), '^done \d+ led by a: a$', 'an_empty_one_is_taken_over');
-SELECT is(pg_temp.peer('moved', 'z', _is_new => true, _format => 'other'), 'inconsistent', 'by_one_kind_of_members');
+SELECT matches(pg_temp.join_classic('moved', 'a', _is_new => true), '^done \d+ led by a: a$', 'an_empty_one_is_taken_over');
+SELECT is(pg_temp.join_classic('moved', 'z', _is_new => true, _format => 'other'), 'inconsistent', 'by_one_kind_of_members');
 SELECT is((SELECT p.next_offset FROM fetch_group_offsets('moved', NULL, NULL) p), 7::bigint, 'with_its_offsets');
-SELECT is((pg_temp.refusal($$SELECT * FROM join_group('moved', 'm', 't', 30000)$$) ->> 'code') IS NOT NULL, true,
+SELECT is((pg_temp.error_of($$SELECT * FROM join_group('moved', 'm', 't', 30000)$$) ->> 'code') IS NOT NULL, true,
           'it_is_not_taken_back_while_it_has_members');
 SELECT is(classic_group_remove_members('moved', '{a}', '{NULL}'), '{NULL}', 'until_they_have_left');
 SELECT matches(pg_temp.join_group('moved', 'm', 't'), 'm: t:P0 t:P1$', 'and_then_it_is');

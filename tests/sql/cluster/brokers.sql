@@ -3,9 +3,9 @@ BEGIN;
 \ir ../helpers.sql
 SELECT plan(4);
 SELECT is(ARRAY[broker_number('a:1'), broker_number('b:1'), broker_number('a:1'), broker_number('[::1]:1')], '{1,2,1,3}',
-          'each_address_has_a_number_for_good');
+          'each_address_has_a_permanent_broker_id');
 INSERT INTO broker_numbers VALUES ('c:1', 7);
-SELECT is(broker_number('d:1'), 8, 'a_number_is_never_given_twice');
+SELECT is(broker_number('d:1'), 8, 'a_broker_id_is_never_reused');
 SELECT is(cluster_id(), cluster_id(), 'the_cluster_keeps_its_id');
 SELECT isnt(cluster_id(), NULL, 'it_has_one_from_the_beginning');
 SELECT * FROM finish();

@@ -16,7 +16,7 @@ with Session() as first, Session() as second, Session() as observer:
     ok(wait_until_blocked(observer, second), "the_second_waits_for_the_first")
     equal(observer.run("SELECT count(*) FROM records"), "0", "uncommitted_records_are_invisible")
     first.run("COMMIT")
-    equal(second.answer(), "appended|1", "the_second_follows_the_committed_one")
+    equal(second.response(), "appended|1", "the_second_follows_the_committed_one")
     second.run("COMMIT")
 
     first.run("BEGIN")
@@ -24,7 +24,7 @@ with Session() as first, Session() as second, Session() as observer:
     second.send(append("t", "c"))
     wait_until_blocked(observer, second)
     first.run("ROLLBACK")
-    equal(second.answer(), "appended|2", "the_offset_of_a_rolled_back_append_goes_to_the_next")
+    equal(second.response(), "appended|2", "the_offset_of_a_rolled_back_append_goes_to_the_next")
     equal(
         observer.run("SELECT string_agg(convert_from(payload, 'UTF8'), '' ORDER BY \"offset\") FROM records"),
         "abc",
@@ -36,14 +36,14 @@ with Session() as first, Session() as second, Session() as observer:
     second.send(append("t", "p1", producer="'p'", sequence=1))
     wait_until_blocked(observer, second)
     first.run("COMMIT")
-    equal(second.answer(), "duplicate|", "its_retry_elsewhere_waits_and_is_a_duplicate")
+    equal(second.response(), "duplicate|", "its_retry_elsewhere_waits_and_is_a_duplicate")
 
     first.run("BEGIN")
     first.run(append("t", "p2", producer="'p'", sequence=2))
     second.send(append("t", "p2", producer="'p'", sequence=2))
     wait_until_blocked(observer, second)
     first.run("ROLLBACK")
-    equal(second.answer(), "appended|4", "its_retry_after_a_roll_back_is_appended")
+    equal(second.response(), "appended|4", "its_retry_after_a_roll_back_is_appended")
 
     # Appends to another partition are not blocked.
     first.run("BEGIN")
@@ -62,8 +62,8 @@ with Session() as first, Session() as second, Session() as observer:
     # publish() in a transaction whose snapshot is older than another's append.
     first.run("BEGIN ISOLATION LEVEL REPEATABLE READ; SELECT 1 FROM records LIMIT 1")
     second.run("SELECT publish_now('t', NULL, 'f', 0)")
-    answer = first.run("SELECT publish_now('t', NULL, 'g', 0)")
-    ok("concurrently" in answer, "publish_with_an_old_snapshot_is_told_to_try_again", answer)
+    response = first.run("SELECT publish_now('t', NULL, 'g', 0)")
+    ok("concurrently" in response, "publish_with_an_old_snapshot_must_retry", response)
     first.run("ROLLBACK")
     second.run("BEGIN ISOLATION LEVEL SERIALIZABLE")
     equal(second.run("SELECT publish_now('t', NULL, 'g', 0)"), "8", "publish_works_in_a_serializable_transaction")

@@ -28,21 +28,21 @@ def add_transactional(epoch, sequence, partition):
     )
 
 
-with Session() as holder, Session() as node, Session() as waiter, Session() as observer:
-    node.run("SET pgcursus.busy_partition = 'none'")
+with Session() as holder, Session() as broker, Session() as waiter, Session() as observer:
+    broker.run("SET pgcursus.busy_partition = 'none'")
     waiter.run("SET pgcursus.busy_partition = 'none'")
     holder.run("BEGIN; SELECT publish_now('t', NULL, 'held', 1)")
-    node.run("BEGIN")
-    equal(node.run(add(0)), "appended|0", "a_neighbour_is_stored")
-    equal(node.run(add(1)), "partition_locked|", "a_partition_that_is_taken_is_passed_by")
+    broker.run("BEGIN")
+    equal(broker.run(add(0)), "appended|0", "an_append_to_another_partition_is_stored")
+    equal(broker.run(add(1)), "partition_locked|", "a_locked_partition_is_skipped")
     holder.run("COMMIT")
-    equal(node.run(add(1)), "partition_locked|", "later_appends_are_skipped_too_although_the_partition_is_free_now")
-    equal(node.run(add(2)), "appended|0", "the_following_appends_proceed")
-    node.run("COMMIT")
-    equal(node.run(add(1)), "appended|1", "the_next_transaction_gets_it")
+    equal(broker.run(add(1)), "partition_locked|", "later_appends_are_skipped_too_although_the_partition_is_free_now")
+    equal(broker.run(add(2)), "appended|0", "the_following_appends_proceed")
+    broker.run("COMMIT")
+    equal(broker.run(add(1)), "appended|1", "the_next_transaction_gets_it")
 
     holder.run("BEGIN; SELECT publish_now('t', NULL, 'held', 0)")
-    equal(node.run(add_event()), "partition_locked", "an_event_is_passed_by")
+    equal(broker.run(add_event()), "partition_locked", "an_event_for_a_locked_partition_is_skipped")
     holder.run("ROLLBACK")
 
     # A transaction whose state is locked.
@@ -50,40 +50,40 @@ with Session() as holder, Session() as node, Session() as waiter, Session() as o
     producer = psql("SELECT producer_id FROM pgcursus_internal.producers")
     psql(f"SELECT * FROM pgcursus_internal.begin_transaction('tx', '{producer}', {epoch}, 60000)")
     holder.run("BEGIN; SELECT lock_changes('{tx}', '{}', '{}')")
-    node.run("BEGIN")
+    broker.run("BEGIN")
     equal(
-        node.run(add_transactional(epoch, 1, 3)),
+        broker.run(add_transactional(epoch, 1, 3)),
         "transaction_locked",
         "a_transaction_that_is_being_changed_is_not_waited_for",
     )
-    equal(node.run(add(3)), "partition_locked|", "and_the_partition_keeps_its_order")
-    node.run("COMMIT")
+    equal(broker.run(add(3)), "partition_locked|", "and_the_partition_keeps_its_order")
+    broker.run("COMMIT")
     holder.run("ROLLBACK")
-    equal(node.run(add_transactional(epoch, 1, 3)), "appended", "it_continues_afterwards")
+    equal(broker.run(add_transactional(epoch, 1, 3)), "appended", "it_continues_afterwards")
 
     # Waiting on another connection.
     holder.run("BEGIN; SELECT publish_now('t', NULL, 'held', 2)")
     equal(
-        node.run(f"SELECT * FROM free_partitions('{{{log_id},{log_id}}}', '{{2,3}}')"),
+        broker.run(f"SELECT * FROM free_partitions('{{{log_id},{log_id}}}', '{{2,3}}')"),
         "2",
         "a_poll_finds_the_free_partitions",
     )
     waiter.send(f"SELECT await_partition({log_id}, 2)")
     ok(wait_until_blocked(observer, waiter), "a_session_waits_for_one_partition")
     holder.run("COMMIT")
-    equal(waiter.answer(), "f", "and_gets_it_when_it_is_free")
-    equal(node.run(add(2)), "partition_locked|", "it_is_locked_between_transactions")
+    equal(waiter.response(), "f", "and_gets_it_when_it_is_free")
+    equal(broker.run(add(2)), "partition_locked|", "it_is_locked_between_transactions")
     waiter.run("BEGIN")
     waiter.run(f"SELECT adopt_partition_lock({log_id}, 2, true)")
     equal(waiter.run("SHOW synchronous_commit"), "on", "the_transaction_has_the_requested_durability")
     equal(waiter.run(add(2)), "appended|2", "the_received_records_are_stored")
-    equal(node.run(add(2)), "partition_locked|", "until_the_commit")
+    equal(broker.run(add(2)), "partition_locked|", "until_the_commit")
     waiter.run("COMMIT")
-    equal(node.run(add(2)), "appended|3", "other_connections_see_it_as_locked")
+    equal(broker.run(add(2)), "appended|3", "other_connections_see_it_as_locked")
     equal(waiter.run(f"SELECT await_partition({log_id}, 2)"), "t", "a_free_partition_is_not_waited_for")
     waiter.run(f"BEGIN; SELECT adopt_partition_lock({log_id}, 2, false); ROLLBACK")
-    equal(node.run(add(2)), "appended|4", "a_roll_back_releases_it_too")
+    equal(broker.run(add(2)), "appended|4", "a_roll_back_releases_it_too")
     waiter.run(f"SELECT await_partition({log_id}, 2)")
-    node.run("SET pgcursus.busy_partition = ''")
-    equal(node.run(add(2)), "appended|5", "a_frozen_connection_loses_its_partition_lock")
+    broker.run("SET pgcursus.busy_partition = ''")
+    equal(broker.run(add(2)), "appended|5", "a_frozen_connection_loses_its_partition_lock")
 finish()

@@ -14,7 +14,7 @@ with Session() as first, Session() as second, Session() as observer:
     second.send(create_topic("t", "_auth_policy => 'deny_write'"))
     ok(wait_until_blocked(observer, second), "the_second_patch_waits")
     first.run("COMMIT")
-    equal(second.answer(), "3", "the_second_patch_makes_revision_3")
+    equal(second.response(), "3", "the_second_patch_makes_revision_3")
     equal(
         observer.run("SELECT retention_hours, auth_policy, revision FROM topic_definition('t')"),
         "7|deny_write|3",
@@ -26,7 +26,7 @@ with Session() as first, Session() as second, Session() as observer:
     second.send(create_topic("new"))
     wait_until_blocked(observer, second)
     first.run("COMMIT")
-    equal(second.answer(), "1", "a_concurrent_creator_finds_the_topic")
+    equal(second.response(), "1", "a_concurrent_creator_finds_the_topic")
     equal(
         observer.run("SELECT partition_count, revision FROM topic_definition('new')"),
         "3|1",
@@ -41,8 +41,8 @@ with Session() as first, Session() as second, Session() as observer:
         second.send(create_topic("serial", statement.replace("3", "4").replace("9", "8")))
         wait_until_blocked(observer, second)
         first.run("COMMIT")
-        answer = second.answer()
-        ok("40001" in answer, f"{what}_with_an_old_snapshot_gets_a_serialization_failure", answer)
+        response = second.response()
+        ok("40001" in response, f"{what}_with_an_old_snapshot_gets_a_serialization_failure", response)
         second.run("ROLLBACK")
     equal(
         observer.run("SELECT partition_count, retention_hours, revision FROM topic_definition('serial')"),
@@ -53,8 +53,8 @@ with Session() as first, Session() as second, Session() as observer:
     second.run("SELECT listen_for_notifications()")
     second.run("\\set VERBOSITY terse")
     first.run(create_topic("serial", "_retention_hours => 10"))
-    answer = second.run("SELECT 1")
-    ok('_control" with payload "topic serial"' in answer, "a_change_is_notified", answer)
+    response = second.run("SELECT 1")
+    ok('_control" with payload "topic serial"' in response, "a_change_is_notified", response)
     first.run(create_topic("serial", "_retention_hours => 10"))
     equal(second.run("SELECT 1"), "1", "no_change_is_not_notified")
 finish()

@@ -32,7 +32,7 @@ with Session() as first, Session() as second, Session() as observer:
     ok(wait_until_blocked(observer, second), "another_one_waits_for_the_partitions")
     equal(observer.run("SELECT count(*) FROM records"), "0", "a_partial_transaction_is_invisible")
     first.run("COMMIT")
-    equal(second.answer(), "committed|2", "regardless_of_write_order")
+    equal(second.response(), "committed|2", "regardless_of_write_order")
 
     one = first.run("SELECT begin_srwv_transaction(NULL, 60000)")
     write(first, one, 0)
@@ -41,7 +41,7 @@ with Session() as first, Session() as second, Session() as observer:
     second.send(commit_of(one))
     ok(wait_until_blocked(observer, second), "the_same_again_waits")
     first.run("COMMIT")
-    equal(second.answer(), "committed|1", "and_gets_the_same_result")
+    equal(second.response(), "committed|1", "and_gets_the_same_result")
     equal(observer.run("SELECT count(*) FROM records"), "5", "nothing_is_written_twice")
 
     one = first.run("SELECT begin_srwv_transaction(NULL, 60000)")
@@ -50,7 +50,7 @@ with Session() as first, Session() as second, Session() as observer:
     second.send(f"SELECT state FROM add_srwv_transaction_write('{one}', 1, 0, NULL, 'x', 100, 100)")
     ok(wait_until_blocked(observer, second), "a_late_write_waits")
     first.run("COMMIT")
-    equal(second.answer(), "committed", "and_is_rejected_rather_than_lost")
+    equal(second.response(), "committed", "and_is_rejected_rather_than_lost")
 
     one = first.run("SELECT begin_srwv_transaction(NULL, 60000)")
     write(first, one, 0)
@@ -60,5 +60,5 @@ with Session() as first, Session() as second, Session() as observer:
     second.run(f"UPDATE srwv_transactions SET deadline = now() - interval '1 hour' WHERE transaction_id = '{one}'")
     second.run("SELECT expire_srwv_transactions()")
     observer.run("ROLLBACK")
-    equal(first.answer(), "committed|1", "cleanup_leaves_its_writes_when_the_clock_steps_forward_meanwhile")
+    equal(first.response(), "committed|1", "cleanup_leaves_its_writes_when_the_clock_steps_forward_meanwhile")
 finish()

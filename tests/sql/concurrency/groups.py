@@ -44,7 +44,7 @@ with Session() as first, Session() as second, Session() as third, Session() as o
     ok(wait_until_blocked(observer, second), "a_join_waits_for_a_commit_in_progress")
     equal(third.run(commit(a, 1, 2, 5)), "2|", "a_commit_does_not_wait_for_a_join_that_waits")
     first.run("COMMIT")
-    equal(second.answer(), "2", "the_join_continues_after_the_commit")
+    equal(second.response(), "2", "the_join_continues_after_the_commit")
     equal(committed(3), "10", "the_committed_offset_is_stored")
     equal(first.run(commit(a, 1, 0, 10)), "1|wrong_generation", "the_old_generation_is_fenced")
     equal(first.run(commit(a, 2, 3, 11)), "1|not_owner", "the_old_owner_is_fenced")
@@ -62,7 +62,7 @@ with Session() as first, Session() as second, Session() as third, Session() as o
     third.send(join("e"))
     ok(wait_until_blocked(observer, third), "joins_of_a_group_wait_for_one_another")
     second.run("COMMIT")
-    ok("could not serialize" in third.answer(), "an_overtaken_join_reports_the_conflict")
+    ok("could not serialize" in third.response(), "an_overtaken_join_reports_the_conflict")
     equal(third.run(join("e")), "4", "and_succeeds_when_repeated")
 
     # A heartbeat never waits for a lock.
@@ -82,7 +82,7 @@ with Session() as first, Session() as second, Session() as third, Session() as o
             f"SELECT current_generation, is_written FROM pgcursus_internal.record_heartbeats(ARRAY[{group_id}], ARRAY['{a}'])"
         ),
         "4|t",
-        "and_is_written_when_it_comes_again",
+        "and_is_written_on_retry",
     )
 
     # A heartbeat that races with expiry keeps the member.
@@ -96,7 +96,7 @@ with Session() as first, Session() as second, Session() as third, Session() as o
     )
     ok(wait_until_blocked(observer, second), "a_sweep_waits_for_a_heartbeat_that_is_being_written")
     first.run("COMMIT")
-    equal(second.answer(), "0", "and_its_member_stays")
+    equal(second.response(), "0", "and_its_member_stays")
     psql(
         "DELETE FROM pgcursus_internal.group_members WHERE member_id LIKE 'z-%'; DELETE FROM pgcursus_internal.group_definitions WHERE name = 'late'"
     )
@@ -125,10 +125,10 @@ with Session() as first, Session() as second, Session() as third, Session() as o
     third.send(create_topic("t", "_partitions => 6"))
     ok(wait_until_blocked(observer, third), "growth_waits_for_a_registration")
     second.run("COMMIT")
-    answer = third.answer()
-    if "could not serialize" in answer:
-        answer = third.run(create_topic("t", "_partitions => 6"))
-    equal(answer, "2", "the_topic_grows")
+    response = third.response()
+    if "could not serialize" in response:
+        response = third.run(create_topic("t", "_partitions => 6"))
+    equal(response, "2", "the_topic_grows")
     equal(
         psql("SELECT string_agg(partition_counts::text, ' ' ORDER BY name) FROM pgcursus_internal.group_definitions"),
         "{6} {6}",
@@ -158,11 +158,11 @@ with Session() as first, Session() as second, Session() as third, Session() as o
         if isolation == "SERIALIZABLE":
             ok(wait_until_blocked(observer, first), "above_read_committed_a_commit_waits_for_the_row")
         else:
-            ok("being rebalanced" in first.answer(), "a_commit_does_not_wait_for_a_rebalance_of_its_group")
+            ok("being rebalanced" in first.response(), "a_commit_does_not_wait_for_a_rebalance_of_its_group")
             first.run("ROLLBACK")
         second.run("ROLLBACK")
         if isolation == "SERIALIZABLE":
-            equal(first.answer(), "", "and_continues")
+            equal(first.response(), "", "and_continues")
             first.run("COMMIT")
 
     # An ending transaction releases the row lock first. A waiter must not be rejected before the advisory lock is
@@ -173,7 +173,7 @@ with Session() as first, Session() as second, Session() as third, Session() as o
     first.send("SELECT pgcursus.commit_offset('sql', 't', 0, 3)")
     ok(wait_until_blocked(observer, first), "above_read_committed_a_commit_waits_for_the_lock_behind_the_row")
     second.run("ROLLBACK")
-    equal(first.answer(), "", "and_succeeds")
+    equal(first.response(), "", "and_succeeds")
     first.run("COMMIT")
 
     # While a group is re-registered, a member also waits for the row lock, without holding the advisory lock.
@@ -193,7 +193,7 @@ with Session() as first, Session() as second, Session() as third, Session() as o
         "without_the_lock",
     )
     second.run("ROLLBACK")
-    ok("group_not_found" in first.answer(), "and_is_rejected_then")
+    ok("group_not_found" in first.response(), "and_is_rejected_then")
     first.run("ROLLBACK")
 
     # Two commits for one partition: the greater offset wins.
@@ -212,8 +212,8 @@ with Session() as first, Session() as second, Session() as third, Session() as o
     second.send("SELECT committed, next_offset FROM pgcursus.reset_offset('sql', 't', 0, '1')")
     ok(wait_until_blocked(observer, second), "a_reset_waits_for_a_commit_in_progress")
     first.run("COMMIT")
-    equal(second.answer(), "9|1", "and_counts_it")
-    equal(psql("SELECT * FROM pgcursus_internal.trim_offset_commits()"), "0|f", "trimming_passes_by")
+    equal(second.response(), "9|1", "and_counts_it")
+    equal(psql("SELECT * FROM pgcursus_internal.trim_offset_commits()"), "0|f", "trimming_skips_locked_rows")
     second.run("COMMIT")
     psql("SELECT * FROM pgcursus_internal.trim_offset_commits()")
     equal(committed(0, "sql"), "1", "the_reset_offset_is_kept")

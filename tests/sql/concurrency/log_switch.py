@@ -19,7 +19,7 @@ with Session() as appender, Session() as switcher, Session() as observer:
     appender.send(append("t", "a", log=log))
     ok(wait_until_blocked(observer, appender), "an_append_waits_for_the_switch")
     switcher.run("COMMIT")
-    equal(appender.answer(), "stale_topic|", "and_is_stale_then")
+    equal(appender.response(), "stale_topic|", "and_is_stale_then")
     equal(appender.run(append("t", "b", log=new_log)), "appended|0", "the_new_log_starts_at_0")
     equal(observer.run("SELECT count(*) FROM records WHERE topic = 't'"), "1", "nothing_went_to_the_old_log")
 
@@ -33,7 +33,7 @@ with Session() as appender, Session() as switcher, Session() as observer:
     )
     ok(wait_until_blocked(observer, switcher), "the_switch_waits_for_it")
     appender.run("COMMIT")
-    switcher.answer()
+    switcher.response()
     switcher.run("COMMIT")
     equal(observer.run("SELECT count(*) FROM records WHERE topic = 't'"), "0", "the_topic_is_empty_after_the_switch")
 finish()

@@ -188,7 +188,7 @@ with Session() as one, Session() as two, Session() as reader:
             f"every_version_of_a_{name}_row_is_published",
             published ^ set(map(int, written)),
         )
-    equal(reader.run("SELECT count(*) FROM outbox_key_states"), "0", "the_drain_removes_the_state_of_keys")
+    equal(reader.run("SELECT count(*) FROM outbox_key_states"), "0", "the_relay_removes_the_state_of_keys")
 
     # The transaction that began first changes the row last.
     psql(
@@ -201,7 +201,7 @@ with Session() as one, Session() as two, Session() as reader:
     one.send("INSERT INTO c VALUES (0, 1, 'a', 'one'); COMMIT")
     wait_until_blocked(reader, one)
     two.run("INSERT INTO c VALUES (0, 1, 'a', 'two'); DELETE FROM c WHERE id = 1; COMMIT")
-    one.answer()
+    one.response()
     equal(
         [row and row["v"] for key, row in records(reader, "c") if key == "1"],
         [None, "two", None, "one"],
@@ -221,7 +221,7 @@ with Session() as one, Session() as two, Session() as reader:
 
     # Changes of the catalog that a snapshot does not show.
     one.run("BEGIN ISOLATION LEVEL REPEATABLE READ; SELECT 1")
-    ok("cannot truncate table public.c" in one.run("TRUNCATE c"), "truncate_is_refused_where_it_could_miss_rows")
+    ok("cannot truncate table public.c" in one.run("TRUNCATE c"), "truncate_is_rejected_where_it_could_miss_rows")
     two.run(f"DELETE FROM c WHERE id = 3; SELECT outbox('c', 'c', key => 'code', payload => 'v', {ALL})")
     ok(
         "after the snapshot" in one.run("INSERT INTO c (id) VALUES (4); ROLLBACK"),

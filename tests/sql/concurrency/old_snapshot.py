@@ -28,11 +28,11 @@ CALLS = {
     "a_commit": f"commit_offsets('g', 't', '{MEMBER}', 1, NULL, '{{0}}', ARRAY[partition_end(t.log_id, 0)]) FROM topic_definitions t",
 }
 LOOKS = {
-    "the_look_for_silent_members": "expire_group_members(600000)",
-    "the_look_for_overdue_transactions": "abort_overdue_transactions(200)",
-    "the_look_for_rested_ids": "expire_transactional_ids(604800000)",
-    "the_look_for_superseded_offsets": "trim_offset_commits()",
-    "the_look_for_committed_offsets": "fetch_group_offsets('g', ARRAY[t.log_id], '{0}') FROM topic_definitions t",
+    "the_check_for_expired_members": "expire_group_members(600000)",
+    "the_check_for_timed_out_transactions": "abort_overdue_transactions(200)",
+    "the_check_for_idle_ids": "expire_transactional_ids(604800000)",
+    "the_check_for_superseded_offsets": "trim_offset_commits()",
+    "the_lookup_of_committed_offsets": "fetch_group_offsets('g', ARRAY[t.log_id], '{0}') FROM topic_definitions t",
     "reading": "read('t', 0, 0, 1)",
     "the_view_partitions": "* FROM partitions",
     "the_view_group_lag": "* FROM group_lag",
@@ -51,46 +51,48 @@ def pages_after(session, rounds):
     return {name: pages(session, f"SELECT {call}") for name, call in (LOOKS | CALLS).items()}
 
 
-with Session() as holder, Session() as node, Session() as other:
-    node.run(
+with Session() as holder, Session() as broker, Session() as other:
+    broker.run(
         "SET enable_seqscan = off; SET enable_bitmapscan = off; SET jit = off; SET plan_cache_mode = force_generic_plan;"
         " SELECT share_member_heartbeat('q', 'w', 0, '{t}', NULL, NULL, NULL, 600000)"
     )
     holder.run("BEGIN ISOLATION LEVEL REPEATABLE READ; SELECT FROM topic_definitions")
-    early, late = pages_after(node, 500), pages_after(node, 2500)
+    early, late = pages_after(broker, 500), pages_after(broker, 2500)
     for name in early:
         ok(late[name] <= early[name] + 10, f"{name}_costs_no_more", f"{early[name]} pages at first, then {late[name]}")
-    early = pages(node, "SELECT clean_transactions()")
-    node.run(
+    early = pages(broker, "SELECT clean_transactions()")
+    broker.run(
         "DO $$ BEGIN FOR i IN 1 .. 1440 LOOP PERFORM clean_transactions(); COMMIT; END LOOP; END $$"
     )  # one day's worth
-    late = pages(node, "SELECT clean_transactions()")
+    late = pages(broker, "SELECT clean_transactions()")
     ok(late <= early + 10, "cleaning_costs_no_more", f"{early} pages at first, then {late}")
     holder.run("COMMIT")
-    node.run("SELECT trim_offset_commits()")
-    equal(node.run("SELECT count(*) FROM offset_commits"), "1", "superseded_offsets_go_when_the_snapshot_has_gone")
+    broker.run("SELECT trim_offset_commits()")
+    equal(
+        broker.run("SELECT count(*) FROM offset_commits"), "1", "superseded_offsets_are_removed_after_the_snapshot_ends"
+    )
 
     # The optimization that skips finished transactions never hides an open one.
-    stable = node.run("SELECT end_offset FROM partitions")
-    node.run("SELECT begin_one('open', 600000)")
-    pages_after(node, 100)
+    stable = broker.run("SELECT end_offset FROM partitions")
+    broker.run("SELECT begin_one('open', 600000)")
+    pages_after(broker, 100)
     equal(
-        node.run("SELECT stable_offset FROM partitions"),
+        broker.run("SELECT stable_offset FROM partitions"),
         stable,
         "an_open_transaction_holds_readers_back_while_others_end",
     )
-    equal(node.run(f"SELECT count(*) FROM read('t', 0, {stable} + 1)"), "0", "also_for_readers_that_start_after_it")
-    node.run("SELECT init_producer_id('open', 100, 200); SELECT init_producer_id('slow', 100, 200)")
+    equal(broker.run(f"SELECT count(*) FROM read('t', 0, {stable} + 1)"), "0", "also_for_readers_that_start_after_it")
+    broker.run("SELECT init_producer_id('open', 100, 200); SELECT init_producer_id('slow', 100, 200)")
     other.run(
         "BEGIN; SELECT begin_transaction('slow', p.producer_id, p.producer_epoch, 1) FROM current_producer('slow') p"
     )
-    node.run(f"SELECT {CALLS['a_transaction']}")  # a later id, which is visible earlier
-    clean_up(node)
+    broker.run(f"SELECT {CALLS['a_transaction']}")  # a later id, which is visible earlier
+    clean_up(broker)
     other.run("COMMIT")
-    clean_up(node)
+    clean_up(broker)
     equal(
-        node.run("SELECT done FROM abort_overdue_transactions(200)"),
+        broker.run("SELECT done FROM abort_overdue_transactions(200)"),
         "1",
-        "one_that_shows_only_after_its_deadline_is_aborted",
+        "one_that_commits_after_its_deadline_is_aborted",
     )
 finish()

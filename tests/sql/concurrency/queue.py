@@ -72,7 +72,7 @@ with Session() as observer:
         "each_job_was_processed_once_or_dead_lettered",
     )
     given_up = int(observer.run("SELECT count(*) FROM outbox_records"))
-    ok(given_up < PARTITIONS * RECORDS / 5, "few_were_given_up", given_up)
+    ok(given_up < PARTITIONS * RECORDS / 5, "few_were_dead_lettered", given_up)
     equal(observer.run("SELECT sum(lag) FROM group_lag"), "0", "nothing_is_left")
 
 # Lock waits, step by step.
@@ -81,15 +81,15 @@ with Session() as first, Session() as second, Session() as observer:
     first.run(TAKE)
     first.run("BEGIN")
     held = first.run(TAKE).split(":")[0]
-    equal(second.run(TAKE).split(":")[0], str(1 - int(held)), "a_partition_that_is_just_taken_from_is_passed_by")
+    equal(second.run(TAKE).split(":")[0], str(1 - int(held)), "a_locked_partition_is_skipped")
     second.run("BEGIN")
     second.run(TAKE)
     with Session() as third:
         third.send(TAKE)
-        ok(wait_until_blocked(observer, third), "when_all_are_one_waits")
+        ok(wait_until_blocked(observer, third), "take_waits_when_all_partitions_are_locked")
         first.run("COMMIT")
         second.run("COMMIT")
-        ok(third.answer() != "", "until_a_transaction_ends")
+        ok(third.response() != "", "until_a_transaction_ends")
         first.run("BEGIN")
         first.run(TAKE)
         second.run("BEGIN")
@@ -106,7 +106,7 @@ with Session() as first, Session() as second, Session() as observer:
     first.send("SELECT pgcursus.acknowledge(:'job')")
     ok(wait_until_blocked(observer, first), "the_first_worker_waits_for_that_transaction")
     second.run("COMMIT")
-    ok("the lease on the record is no longer held" in first.answer(), "and_gets_an_error")
+    ok("the lease on the record is no longer held" in first.response(), "and_gets_an_error")
 
     # A worker acknowledges its records on several connections at once.
     first.run("SELECT array_agg(receipt) AS jobs FROM pgcursus.take('many', 't', 3) \\gset\n")
@@ -119,7 +119,7 @@ with Session() as first, Session() as second, Session() as observer:
         second.send(f"SELECT acknowledge(('{jobs}'::text[])[{2 + (name == 'given_back')}])")
         ok(wait_until_blocked(observer, second), f"one_job_is_done_while_others_are_{name}")
         first.run("COMMIT")
-        equal(second.answer(), "", f"and_stays_its_workers_when_they_were_{name}")
+        equal(second.response(), "", f"and_stays_its_workers_when_they_were_{name}")
 
     # The group's offset is reset while a worker acknowledges a record and acquires the next.
     first.run("SELECT receipt AS job FROM pgcursus.take('moved', 't') \\gset\n")
@@ -128,7 +128,7 @@ with Session() as first, Session() as second, Session() as observer:
     ok(wait_until_blocked(observer, second), "an_offset_reset_waits_for_the_workers")
     ok(first.run("SELECT count(*) FROM pgcursus.take('moved', 't')") == "1", "the_workers_do_not_wait_for_the_reset")
     first.run("COMMIT")
-    ok("ERROR" not in second.answer(), "it_is_moved")
+    ok("ERROR" not in second.response(), "the_offset_is_reset")
     equal(
         observer.run(
             "SELECT count(*) FROM queue_deliveries JOIN group_definitions g USING (group_id) WHERE name = 'moved'"

@@ -31,9 +31,9 @@ def append(topic, minimum=1):
 def settled(ask, expected):
     """Polls for up to 30 seconds until the result is the expected one, and returns the last result."""
     deadline = time.monotonic() + 30
-    while (answer := ask()) != expected and time.monotonic() < deadline:
+    while (response := ask()) != expected and time.monotonic() < deadline:
         time.sleep(0.1)
-    return answer
+    return response
 
 
 def ask_for(names):

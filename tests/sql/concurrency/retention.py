@@ -43,19 +43,19 @@ def fill(topic, count, size=10):
 
 psql(RUN_STEPS)
 psql(create_topic("t", "_partitions => 1"))
-with Session() as first, Session() as second, Session() as janitor, Session() as observer:
-    for session in (first, second, janitor):
+with Session() as first, Session() as second, Session() as cleaner, Session() as observer:
+    for session in (first, second, cleaner):
         session.run("SET lock_timeout = '2s'")
     fill("t", 3)
 
     # Appends.
     first.run("BEGIN")
     equal(first.run(append("t", "x" * 10)), "appended|3", "an_append_is_not_committed")
-    equal(janitor.run(retain()), "2", "retention_does_not_wait_for_it")
-    equal(janitor.run(earliest("t")), "2|3", "and_keeps_the_newest_segment_that_it_sees")
+    equal(cleaner.run(retain()), "2", "retention_does_not_wait_for_it")
+    equal(cleaner.run(earliest("t")), "2|3", "and_keeps_the_newest_segment_that_it_sees")
     first.run("COMMIT")
-    janitor.run("BEGIN")
-    equal(janitor.run(retain()), "1", "a_step_is_not_committed")
+    cleaner.run("BEGIN")
+    equal(cleaner.run(retain()), "1", "a_step_is_not_committed")
     equal(first.run(append("t", "x" * 10)), "appended|4", "nor_does_an_append_wait_for_it")
     equal(
         first.run("SELECT next_offset FROM (SELECT end_offset AS next_offset FROM describe_topic('t', 0)) d"),
@@ -64,18 +64,18 @@ with Session() as first, Session() as second, Session() as janitor, Session() as
     )
 
     # Two cleaners, and a crash.
-    equal(second.run(retain()), "0", "another_cleaner_leaves_it_alone")
+    equal(second.run(retain()), "0", "another_cleaner_skips_it")
     equal(observer.run(earliest("t")), "2|5", "nothing_shows_before_the_commit")
-    janitor.run("ROLLBACK")
+    cleaner.run("ROLLBACK")
     equal(observer.run(earliest("t") + "; " + rows("t")), "2|5\n3", "a_step_that_is_lost_leaves_nothing_half_done")
-    equal(janitor.run(retain()), "2", "it_is_done_again")
+    equal(cleaner.run(retain()), "2", "it_is_done_again")
     equal(observer.run(earliest("t") + "; " + rows("t")), "4|5\n1", "including_concurrent_appends")
 
     # A reader with an old snapshot.
     fill("t", 4)
     first.run("BEGIN ISOLATION LEVEL REPEATABLE READ")
     equal(first.run("SELECT count(*) FROM read('t', 0, 4)"), "5", "a_reader_has_begun")
-    equal(janitor.run(retain()), "4", "nothing_waits_for_it")
+    equal(cleaner.run(retain()), "4", "nothing_waits_for_it")
     equal(first.run("SELECT count(*) FROM read('t', 0, 4)"), "5", "the_reader_continues_in_its_snapshot")
     equal(first.run("SELECT count(*) FROM records"), "5", "in_the_view_too")
     first.run("COMMIT")
@@ -86,7 +86,7 @@ with Session() as first, Session() as second, Session() as janitor, Session() as
     psql("SELECT count(pgcursus.publish_now('old', NULL, 'xxxxxxxxxx', 0)) FROM generate_series(1, 5000)")
     first.run("BEGIN ISOLATION LEVEL REPEATABLE READ; SELECT 1")
     second.run(retain(roll_ms=1))
-    equal(observer.run(earliest("old")), "5000|5000", "everything_is_gone_while_a_snapshot_is_held")
+    equal(observer.run(earliest("old")), "5000|5000", "all_records_are_removed_while_a_snapshot_is_held")
     log = observer.run("SELECT log_id FROM topic_definition('old')")
     for what, query in {
         "the_end": f"SELECT end_offset FROM partition_ends(ARRAY[{log}]::bigint[], '{{0}}')",
@@ -94,22 +94,22 @@ with Session() as first, Session() as second, Session() as janitor, Session() as
         "an_append": "SELECT publish_now('old', NULL, 'x', 0)",
     }.items():
         touched = pages(observer, query)
-        ok(touched < 60, f"{what}_does_not_walk_over_what_is_gone", touched)
+        ok(touched < 60, f"{what}_does_not_scan_removed_rows", touched)
     first.run("COMMIT")
 
-    janitor.run(retain())
+    cleaner.run(retain())
 
     # Compaction and retention of one partition, and a reader in the middle of it.
     psql(create_topic("c", "_partitions => 1; _cleanup_policy => 'delete,compact'"))
     fill("c", 6)
     first.run("BEGIN ISOLATION LEVEL REPEATABLE READ")
     equal(first.run("SELECT count(*) FROM read('c', 0)"), "6", "a_reader_has_begun_there")
-    janitor.run("BEGIN")
-    equal(janitor.run(COMPACT), "4", "a_step_of_compaction_is_not_committed")
-    equal(second.run(retain() + "; " + earliest("c")), "0\n0|6", "retention_passes_by")
+    cleaner.run("BEGIN")
+    equal(cleaner.run(COMPACT), "4", "a_step_of_compaction_is_not_committed")
+    equal(second.run(retain() + "; " + earliest("c")), "0\n0|6", "retention_skips_it")
     equal(second.run(COMPACT), "0", "so_does_another_compaction")
     equal(second.run(append("c", "x" * 10)), "appended|6", "an_append_does_not_wait")
-    janitor.run("COMMIT")
+    cleaner.run("COMMIT")
     equal(first.run("SELECT count(*) FROM read('c', 0)"), "6", "the_reader_still_sees_its_snapshot")
     first.run("COMMIT")
     equal(
@@ -117,7 +117,7 @@ with Session() as first, Session() as second, Session() as janitor, Session() as
         "4 5 6",
         "and_then_the_remaining_records",
     )
-    equal(second.run(retain() + "; " + earliest("c")), "2\n6|7", "retention_comes_again")
+    equal(second.run(retain() + "; " + earliest("c")), "2\n6|7", "retention_retries")
 
     # A snapshot that predates a removal must not reuse offsets.
     psql(create_topic("s", "_partitions => 1; _event_sourcing => true"))
@@ -133,32 +133,32 @@ with Session() as first, Session() as second, Session() as janitor, Session() as
         before = first.run(earliest(topic)).split("|")[1]
         for key in "bcd":
             psql(f"SELECT pgcursus.{call.format(key=key)}")
-        janitor.run(COMPACT if topic == "k" else retain())
+        cleaner.run(COMPACT if topic == "k" else retain())
         found = observer.run(
             f"SELECT count(*) FROM record_batches b JOIN topic_definitions d USING (log_id)"
             f" WHERE d.name = '{topic}' AND b.base_offset = {before}"
         )
         equal(found, "0", f"the_row_that_followed_is_gone_from_{topic}")
-        answer = first.run("SELECT " + call.format(key="e"))
-        ok("could not serialize" in answer, f"an_old_snapshot_appends_nothing_to_{topic}", answer)
+        response = first.run("SELECT " + call.format(key="e"))
+        ok("could not serialize" in response, f"an_old_snapshot_appends_nothing_to_{topic}", response)
         first.run("ROLLBACK")
         second.run("BEGIN ISOLATION LEVEL SERIALIZABLE")
         ok(second.run("SELECT " + call.format(key="e")).isdigit(), f"a_new_one_does_to_{topic}")
-        equal(janitor.run(COMPACT if topic == "k" else retain()), "0", f"and_holds_off_what_would_remove_from_{topic}")
+        equal(cleaner.run(COMPACT if topic == "k" else retain()), "0", f"and_blocks_removals_from_{topic}")
         second.run("ROLLBACK")
 
     # Deleting a log during a step leaves no rows behind.
     psql(create_topic("gone", "_partitions => 1"))
     fill("gone", 3)
     log = observer.run("SELECT log_id FROM topic_definition('gone')")
-    janitor.run("BEGIN")
-    janitor.run(retain(1000))
+    cleaner.run("BEGIN")
+    cleaner.run(retain(1000))
     observer.run("SELECT delete_topic('gone', false)")
     second.run("SET lock_timeout = 0")
     second.send("SELECT done FROM remove_old_logs(); SELECT more FROM remove_old_logs()")
     ok(wait_until_blocked(observer, second), "the_removal_waits_for_the_step")
-    janitor.run("COMMIT")
-    second.answer()
+    cleaner.run("COMMIT")
+    second.response()
     while second.run("SELECT more FROM remove_old_logs()") == "t":
         pass
     equal(
@@ -167,15 +167,15 @@ with Session() as first, Session() as second, Session() as janitor, Session() as
             f" (SELECT count(*) FROM log_segments WHERE log_id = {log})"
         ),
         "0|0",
-        "and_takes_all_that_it_wrote",
+        "and_removes_all_rows_that_the_step_wrote",
     )
 
     # Notifications to brokers.
     first.run("SELECT listen_for_notifications()")
     fill("t", 2)
-    janitor.run(retain())
+    cleaner.run(retain())
     heard = first.run("SELECT 1")
     log = observer.run("SELECT log_id FROM topic_definition('t')")
     offset = observer.run(earliest("t")).split("|")[0]
-    ok(f'"trimmed {log} 0 {offset}"' in heard, "the_nodes_are_told_what_is_gone", heard)
+    ok(f'"trimmed {log} 0 {offset}"' in heard, "brokers_are_notified_of_removed_records", heard)
 finish()

@@ -57,12 +57,12 @@ with Session() as observer:
         "other_sessions_are_left_alone",
     )
     observer.run(f"SELECT pg_cancel_backend({busy.pid})")
-    ok("canceling statement" in busy.answer(), "and_so_is_one_that_does_not_wait_for_its_client")
+    ok("canceling statement" in busy.response(), "and_so_is_one_that_does_not_wait_for_its_client")
 
 with Session() as observer:
     frozen = broker("c3", "SELECT pg_advisory_xact_lock(5)")
     observer.run("CREATE ROLE stalled_observer IN ROLE pgcursus_broker, pg_read_all_stats; SET ROLE stalled_observer")
-    answers = [observer.run("SELECT pid, error IS NOT NULL FROM terminate_stalled_sessions()") for _ in range(4)]
-    equal(answers[3], f"{frozen.pid}|t", "a_missing_privilege_is_reported")
+    responses = [observer.run("SELECT pid, error IS NOT NULL FROM terminate_stalled_sessions()") for _ in range(4)]
+    equal(responses[3], f"{frozen.pid}|t", "a_missing_privilege_is_reported")
 
 finish()

@@ -29,7 +29,7 @@ with Session() as first, Session() as second, Session() as observer:
         second.send("SELECT delete_topic('t', false)")
         ok(wait_until_blocked(observer, second), f"deletion_waits_for_a_member_that_joins_{case}")
         first.run("COMMIT")
-        ok("topic_in_use" in second.answer(), f"and_is_blocked_by_it_{case}")
+        ok("topic_in_use" in second.response(), f"and_is_blocked_by_it_{case}")
 
     # A member that joins while the topic is being deleted.
     psql("DELETE FROM pgcursus_internal.group_members")
@@ -38,7 +38,7 @@ with Session() as first, Session() as second, Session() as observer:
     first.send(SERIALIZABLE + ";" + join("g1", "t"))
     ok(wait_until_blocked(observer, first), "a_member_waits_for_the_deletion")
     second.run("COMMIT")
-    ok("could not serialize" in first.answer(), "and_must_repeat_the_lookup")
+    ok("could not serialize" in first.response(), "and_must_repeat_the_lookup")
     first.run("ROLLBACK")
     ok("topic_not_found" in first.run(join("g1", "t")), "to_see_that_the_topic_is_gone")
 
@@ -55,7 +55,7 @@ with Session() as first, Session() as second, Session() as observer:
     second.send("SELECT revision FROM truncate_topic('t', 1)")
     ok(wait_until_blocked(observer, second), "truncation_waits_for_a_transaction_that_appends")
     first.run("COMMIT")
-    ok("topic_in_use" in second.answer(), "and_is_blocked_by_it")
+    ok("topic_in_use" in second.response(), "and_is_blocked_by_it")
     psql("UPDATE pgcursus_internal.transaction_states SET state = 'aborted'")
 
     # An append that waits for the truncation, and a second truncation of the same revision.
@@ -67,14 +67,14 @@ with Session() as first, Session() as second, Session() as observer:
         third.send("SELECT revision FROM truncate_topic('t', 1)")
         ok(wait_until_blocked(observer, third), "so_does_another_truncation")
         second.run("COMMIT")
-        equal(first.answer(), "stale_topic|", "the_append_is_stale_then")
-        ok("topic_revision_conflict" in third.answer(), "the_other_truncation_a_conflict")
+        equal(first.response(), "stale_topic|", "the_append_is_stale_then")
+        ok("topic_revision_conflict" in third.response(), "the_other_truncation_a_conflict")
 
     # Truncation times out on a partition that stays locked, so it holds its other locks only briefly.
     log = log_of("t")
     first.run("BEGIN")
     first.run(append("t", "b", log=log))
-    ok("lock timeout" in second.run("SELECT delete_topic('t', false)"), "deletion_gives_up_waiting_for_a_partition")
+    ok("lock timeout" in second.run("SELECT delete_topic('t', false)"), "deletion_times_out_waiting_for_a_partition")
     equal(
         observer.run(
             "SELECT count(*) FROM pg_locks JOIN pg_database d ON d.oid = database "
@@ -111,7 +111,7 @@ with Session() as first, Session() as second, Session() as observer:
         equal(
             first.run("SELECT publish_now('t', NULL, 'x', partition => 0)"),
             "0",
-            f"another_change_is_no_trouble_{level}",
+            f"an_unrelated_change_causes_no_error_{level}",
         )
         psql(create_topic("t", "_retention_hours => 4"))
         first.run("COMMIT")

@@ -48,7 +48,7 @@ with Session() as first, Session() as second, Session() as third, Session() as o
     second.send(end("a", epoch))
     ok(wait_until_blocked(observer, second), "the_end_waits_for_the_append")
     first.run("COMMIT")
-    equal(second.answer(), "committed", "and_commits_it")
+    equal(second.response(), "committed", "and_commits_it")
     equal(
         psql("SELECT string_agg(kind::text, ' ' ORDER BY base_offset) FROM pgcursus_internal.record_batches"),
         "0 1",
@@ -62,7 +62,7 @@ with Session() as first, Session() as second, Session() as third, Session() as o
     second.send(add("a", epoch, 1))
     ok(wait_until_blocked(observer, second), "an_append_waits_for_it")
     first.run("COMMIT")
-    equal(second.answer(), "not_open|", "and_finds_the_transaction_ended")
+    equal(second.response(), "not_open|", "and_finds_the_transaction_ended")
 
     # A new producer epoch races with the old epoch's commit: the first one wins, and there is one outcome.
     epoch = start(first, "a")
@@ -70,33 +70,33 @@ with Session() as first, Session() as second, Session() as third, Session() as o
     first.run("BEGIN")
     equal(first.run(end("a", epoch)), "committed", "a_commit_is_in_progress")
     second.send(init("a"))
-    ok(wait_until_blocked(observer, second), "a_new_session_waits_for_it")
+    ok(wait_until_blocked(observer, second), "a_new_epoch_waits_for_it")
     first.run("COMMIT")
-    equal(second.answer(), str(int(epoch) + 1), "and_leaves_it_committed")
+    equal(second.response(), str(int(epoch) + 1), "and_leaves_it_committed")
     epoch = second.run("SELECT producer_epoch FROM producers WHERE transactional_id = 'a'")
     second.run(begin("a", epoch))
     second.run(add("a", epoch, 1))
     first.run("BEGIN")
     first.run(init("a"))
     second.send(end("a", epoch))
-    ok(wait_until_blocked(observer, second), "a_commit_waits_for_a_new_session")
+    ok(wait_until_blocked(observer, second), "a_commit_waits_for_a_new_epoch")
     first.run("COMMIT")
-    ok("producer_fenced" in second.answer(), "and_is_fenced")
+    ok("producer_fenced" in second.response(), "and_is_fenced")
     equal(
         psql(
             f"SELECT state FROM pgcursus_internal.transaction_states WHERE transactional_id = 'a' AND producer_epoch = {epoch}"
         ),
         "aborted",
-        "the_new_session_has_aborted_it",
+        "the_new_epoch_has_aborted_it",
     )
 
     # Two concurrent initializations of a new transactional id.
     first.run("BEGIN")
-    equal(first.run(init("new")), "0", "a_first_session")
+    equal(first.run(init("new")), "0", "a_first_initialization")
     second.send(init("new"))
     ok(wait_until_blocked(observer, second), "another_one_waits")
     first.run("COMMIT")
-    equal(second.answer(), "1", "and_is_the_next")
+    equal(second.response(), "1", "and_is_the_next")
 
     # Lock order: an append batch for partitions 0 and 2 locks the transaction first.
     epoch = start(first, "b")
@@ -108,14 +108,14 @@ with Session() as first, Session() as second, Session() as third, Session() as o
     ok(wait_until_blocked(observer, second), "the_end_waits_before_it_locks_any_partition")
     equal(first.run(add("b", epoch, 2, 2)).split("|")[0], "appended", "so_the_group_continues")
     first.run("COMMIT")
-    equal(second.answer(), "committed", "and_then_the_end")
+    equal(second.response(), "committed", "and_then_the_end")
 
     # A commit batch takes all locks, in the standard order, before its first change.
     epochs = {name: start(first, name) for name in "de"}
     first.run(add("d", epochs["d"], 1, 2))
     first.run(add("e", epochs["e"], 1, 0))
     first.run("BEGIN")
-    equal(first.run("SELECT lock_changes('{e,d}', '{d,e}', '{}')"), "", "two_ends_are_to_share_a_transaction")
+    equal(first.run("SELECT lock_changes('{e,d}', '{d,e}', '{}')"), "", "two_ends_share_a_commit_batch")
     second.send("SELECT pg_advisory_xact_lock_shared(transaction_lock_key('e'))")
     ok(wait_until_blocked(observer, second), "an_append_waits_for_an_ending_transaction")
     third.send(append("t", "plain"))
@@ -123,8 +123,8 @@ with Session() as first, Session() as second, Session() as third, Session() as o
     equal(first.run(end("d", epochs["d"])), "committed", "one_ends")
     equal(first.run(end("e", epochs["e"])), "committed", "and_the_other_though_its_partition_comes_earlier")
     first.run("COMMIT")
-    second.answer()
-    third.answer()
+    second.response()
+    third.response()
     first.run("BEGIN")
     first.run("SELECT lock_changes('{d,e}', '{}', '{}')")
     second.run("SET lock_timeout = '20s'")
@@ -142,7 +142,7 @@ with Session() as first, Session() as second, Session() as third, Session() as o
     second.send(add("c", epoch, 1, 1, -1))
     ok(wait_until_blocked(observer, second), "the_same_one_elsewhere_waits")
     first.run("COMMIT")
-    ok("concurrently appended" in second.answer(), "and_has_to_try_again")
+    ok("concurrently appended" in second.response(), "and_must_retry")
     equal(second.run(add("c", epoch, 1, 1, -1)).split("|")[0], "duplicate", "and_then_sees_the_outcome")
 
     # An offset commit during a rebalance.
@@ -162,7 +162,7 @@ with Session() as first, Session() as second, Session() as third, Session() as o
         "ordinary_commits_do_not_wait",
     )
     first.run("COMMIT")
-    second.answer()
+    second.response()
     equal(psql("SELECT max(next_offset) >= 5 FROM pgcursus_internal.offset_commits"), "t", "the_offset_is_committed")
 
     # Two transactions have timed out, and another connection has locked a partition of the first.
@@ -179,11 +179,7 @@ with Session() as first, Session() as second, Session() as third, Session() as o
     overdue = "SELECT done, more FROM abort_overdue_transactions(200)"
     first.run("BEGIN")
     first.run("SELECT publish_now('t', NULL, 'x', 0)")
-    equal(
-        [second.run(overdue) for _ in range(3)],
-        ["0|t", "1|t", "0|f"],
-        "an_overdue_transaction_that_is_held_is_passed_by",
-    )
+    equal([second.run(overdue) for _ in range(3)], ["0|t", "1|t", "0|f"], "a_locked_timed_out_transaction_is_skipped")
     equal(psql(states), "open aborted", "and_does_not_block_another")
     first.run("COMMIT")
     equal(second.run(overdue), "1|t", "the_next_pass_ends_it")

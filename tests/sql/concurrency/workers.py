@@ -100,7 +100,7 @@ with Session() as first, Session() as second, Session() as third, Session() as o
     ok(wait_until_blocked(observer, third), "a_member_joins_when_the_workers_are_done")
     equal(first.run(TAKE), "", "workers_do_not_wait_for_it")
     second.run("COMMIT")
-    equal(third.answer(), "4", "and_then_it_has_all_partitions")
+    equal(third.response(), "4", "and_then_it_has_all_partitions")
     ok("has active members" in first.run(TAKE), "workers_are_rejected_while_there_are_members")
     first.run("BEGIN ISOLATION LEVEL REPEATABLE READ")
     ok("READ COMMITTED" in first.run(TAKE), "an_old_snapshot_is_rejected")

@@ -56,16 +56,16 @@ SELECT is((SELECT string_agg(d.member_id || ' ' || d.phase, ',') FROM describe_m
 SELECT pg_temp.make('h', '{a}') \g /dev/null
 SELECT pg_temp.create_topic('t', 5) \g /dev/null
 SELECT is((SELECT (g.partitions, g.generation)::text FROM groups g WHERE g."group" = 'h'), '(6,3)',
-          'new_partitions_are_the_members_business');
-SELECT is(delete_topic('t', false), true, 'members_that_choose_do_not_keep_a_topic');
+          'new_partitions_are_left_to_the_members');
+SELECT is(delete_topic('t', false), true, 'a_subscription_does_not_block_topic_deletion');
 SELECT is((SELECT (g.topics, g.partitions, g.members)::text FROM groups g WHERE g."group" = 'h'), '({u},1,1)',
           'the_group_continues_without_it');
 SELECT pg_temp.create_topic('t', 2) \g /dev/null
 
 -- Switching protocols.
-SELECT is(pg_temp.refusal($$SELECT pg_temp.join_group('h', 'x', 'u')$$) ->> 'code', 'no_member_id',
+SELECT is(pg_temp.error_of($$SELECT pg_temp.join_group('h', 'x', 'u')$$) ->> 'code', 'no_member_id',
           'another_protocol_cannot_join_while_it_has_members');
-SELECT is(pg_temp.refusal($$SELECT register_group('h', 'topic', 'u')$$) ->> 'code', 'no_member_id', 'nor_registers_it');
+SELECT is(pg_temp.error_of($$SELECT register_group('h', 'topic', 'u')$$) ->> 'code', 'no_member_id', 'nor_registers_it');
 SELECT leave_group('h', 'a', 'u', NULL) \g /dev/null
 SELECT (SELECT group_id FROM groups WHERE "group" = 'h') AS id \gset
 INSERT INTO offset_commits (group_id, log_id, partition, next_offset)
@@ -78,11 +78,11 @@ SELECT is((SELECT (g.selector, g.protocol, g.leader_id, g.phase)::text FROM grou
 SELECT is(register_group('g', 'pattern', 'u*'), 'u', 'registering_takes_over_too');
 
 -- Deleting a group, explicitly or by expiry.
-SELECT is(pg_temp.refusal($$SELECT remove_group('h')$$), '{"code": "group_in_use", "group": "h"}',
+SELECT is(pg_temp.error_of($$SELECT remove_group('h')$$), '{"code": "group_in_use", "group": "h"}',
           'a_group_with_members_is_not_removed');
-SELECT is(pg_temp.refusal($$SELECT remove_group('nope')$$) ->> 'code', 'group_not_found', 'nor_is_an_unknown_one');
+SELECT is(pg_temp.error_of($$SELECT remove_group('nope')$$) ->> 'code', 'group_not_found', 'nor_is_an_unknown_one');
 SELECT remove_group('g') \g /dev/null
-SELECT is(pg_temp.refusal($$SELECT pg_temp.committed('g', 'u')$$) ->> 'code', 'group_not_found', 'any_other_is');
+SELECT is(pg_temp.error_of($$SELECT pg_temp.committed('g', 'u')$$) ->> 'code', 'group_not_found', 'any_other_is');
 SELECT pg_temp.make(g, '{}') FROM unnest('{old,committing,young}'::text[]) g \g /dev/null
 SELECT pg_temp.make('used', '{a}') \g /dev/null
 UPDATE group_definitions SET emptied_at = now() - interval '8 days' WHERE name IN ('old', 'committing', 'used');
@@ -90,7 +90,7 @@ UPDATE group_definitions SET emptied_at = now() WHERE name = 'young';
 INSERT INTO offset_commits (group_id, log_id, partition, next_offset, committed_at)
 SELECT g.group_id, 7, 0, 1, now() - CASE g.name WHEN 'old' THEN 9 ELSE 1 END * interval '1 day'
   FROM group_definitions g WHERE g.name IN ('old', 'committing');
-SELECT is((SELECT e::text FROM expire_groups(604800000) e), '(1,f)', 'one_that_rested_for_long_goes');
+SELECT is((SELECT e::text FROM expire_groups(604800000) e), '(1,f)', 'an_idle_group_expires');
 SELECT is((SELECT string_agg(l.name, ' ') FROM list_groups() l), 'committing h quiet used young', 'the_others_stay');
 SELECT * FROM finish();
 ROLLBACK;

@@ -9,13 +9,13 @@ SELECT group_id AS g FROM group_definitions \gset
 SELECT pg_temp.member('g', 'a') AS a, pg_temp.member('g', 'b') AS b \gset
 
 SELECT is((SELECT array_agg(format('%s %s', b.current_generation, b.is_written))
-             FROM record_heartbeats(ARRAY[:g, :g, 999]::bigint[], ARRAY['nobody', :'a', :'a']) b),
+             FROM record_heartbeats(ARRAY[:g, :g, 999]::bigint[], ARRAY['missing', :'a', :'a']) b),
           '{" f","2 t"," f"}', 'results_are_in_order_and_have_the_current_generation');
 SELECT is((SELECT string_agg(m.member_id, ' ') FROM group_members m
             WHERE last_heartbeat_time(m) > clock_timestamp() - interval '1 min'), :'a',
           'only_members_that_sent_a_heartbeat_are_renewed');
 SELECT is((SELECT count(*) FROM record_heartbeats('{}', '{}')), 0::bigint, 'no_heartbeats_give_no_results');
-SELECT is((SELECT e.done FROM expire_group_members(30000) e), 1::bigint, 'the_silent_one_expires');
+SELECT is((SELECT e.done FROM expire_group_members(30000) e), 1::bigint, 'a_member_without_heartbeats_expires');
 SELECT is((SELECT string_agg(m.member_id, ' ') FROM group_members m), :'a', 'a_member_that_sent_a_heartbeat_stays');
 UPDATE member_heartbeats SET heartbeat_at = now() - interval '10 min';
 SELECT is((SELECT e.done FROM expire_group_members(3600000) e), 0::bigint, 'a_heartbeat_counts_for_as_long_as_the_timeout_is');

@@ -8,31 +8,31 @@ SELECT is(register_group('one', 'topic', 'orders'), 'orders', 'a_single_topic_is
 SELECT is((SELECT (g.state, g.generation, g.members, g.registration_epoch, g.topics, g.partitions)::text
              FROM groups g WHERE g."group" = 'one'), '(Empty,0,0,1,{orders},4)',
           'a_new_group_has_generation_0_and_no_member');
-SELECT is(register_group('one', 'topic', 'orders'), 'orders', 'registering_alike_is_idempotent');
+SELECT is(register_group('one', 'topic', 'orders'), 'orders', 'an_identical_registration_is_idempotent');
 SELECT is((SELECT g.registration_epoch FROM groups g WHERE g."group" = 'one'), 1::bigint,
-          'registering_alike_changes_nothing');
+          'an_identical_registration_changes_nothing');
 SELECT is(register_group('both', 'topics', 'orders,audit'), 'audit,orders', 'topics_are_kept_sorted');
 SELECT is(register_group('both', 'topics', 'audit,orders'), 'audit,orders',
           'the_order_of_topics_does_not_matter');
 SELECT is(register_group('glob', 'pattern', 'o?der*'), 'order_s,orders', 'a_pattern_stands_for_its_topics');
 SELECT is(register_group('glob', 'pattern', 'o?der*'), 'order_s,orders', 'a_pattern_is_idempotent');
-SELECT is(register_group('under', 'pattern', '*_*'), 'order_s', 'an_underscore_means_itself');
+SELECT is(register_group('under', 'pattern', '*_*'), 'order_s', 'an_underscore_is_literal');
 SELECT is(register_group('all', 'pattern', '*'), 'audit,order_s,orders', 'a_star_matches_every_topic');
 
-SELECT is(pg_temp.refusal($$SELECT register_group('x', 'topic', 'nope')$$),
+SELECT is(pg_temp.error_of($$SELECT register_group('x', 'topic', 'nope')$$),
           '{"code": "topic_not_found", "topic": "nope"}', 'an_unknown_topic_is_rejected');
-SELECT is(pg_temp.refusal($$SELECT register_group('x', 'topics', 'orders,nope,none')$$),
+SELECT is(pg_temp.error_of($$SELECT register_group('x', 'topics', 'orders,nope,none')$$),
           '{"code": "topic_not_found", "topic": "nope"}', 'the_first_unknown_topic_is_named');
-SELECT is(pg_temp.refusal($$SELECT register_group('x', 'topics', 'orders,')$$),
+SELECT is(pg_temp.error_of($$SELECT register_group('x', 'topics', 'orders,')$$),
           '{"code": "topic_not_found", "topic": ""}', 'an_empty_element_is_an_unknown_topic');
-SELECT is(pg_temp.refusal($$SELECT register_group('x', 'topics', 'orders,audit,orders')$$) ->> 'code',
+SELECT is(pg_temp.error_of($$SELECT register_group('x', 'topics', 'orders,audit,orders')$$) ->> 'code',
           'group_differs', 'a_topic_twice_is_rejected');
-SELECT is(pg_temp.refusal($$SELECT register_group('x', 'pattern', 'z*')$$) ->> 'code',
+SELECT is(pg_temp.error_of($$SELECT register_group('x', 'pattern', 'z*')$$) ->> 'code',
           'invalid_subscription', 'a_pattern_that_matches_nothing_is_rejected');
-SELECT is(pg_temp.refusal($$SELECT register_group('x', 'pattern', '%')$$) ->> 'code',
+SELECT is(pg_temp.error_of($$SELECT register_group('x', 'pattern', '%')$$) ->> 'code',
           'invalid_subscription', 'a_percent_sign_matches_itself_only');
-SELECT is(pg_temp.refusal(format('SELECT register_group(%L, %L, %L)', n.name, n.selector, n.text)) ->> 'code',
-          'group_differs', 'another_subscription_is_refused: ' || n.name || ' ' || n.text)
+SELECT is(pg_temp.error_of(format('SELECT register_group(%L, %L, %L)', n.name, n.selector, n.text)) ->> 'code',
+          'group_differs', 'another_subscription_is_rejected: ' || n.name || ' ' || n.text)
   FROM (VALUES ('one', 'topic', 'audit'), ('one', 'topics', 'orders'), ('both', 'topics', 'audit'),
                ('glob', 'pattern', 'order*'), ('glob', 'topics', 'orders,order_s'))
          AS n (name, selector, text);
@@ -43,8 +43,8 @@ SELECT is((SELECT string_agg(l.name, ' ') FROM list_groups() l), 'all both glob 
 SELECT pg_temp.create_topic(t, n) FROM (VALUES ('orderly', 1)) AS v (t, n) \g /dev/null
 SELECT is((SELECT g.topics FROM groups g WHERE g."group" = 'glob'), '{order_s,orders}',
           'a_pattern_is_fixed_at_registration');
-SELECT is(pg_temp.refusal($$SELECT register_group('glob', 'pattern', 'o?der*')$$) ->> 'code',
-          'group_differs', 'a_pattern_that_now_means_more_is_another_subscription');
+SELECT is(pg_temp.error_of($$SELECT register_group('glob', 'pattern', 'o?der*')$$) ->> 'code',
+          'group_differs', 'a_pattern_with_new_matches_is_another_subscription');
 
 -- Deleting a topic deletes its groups.
 SELECT is(group_in_use('audit'), NULL, 'a_group_without_members_is_not_in_use');
@@ -55,10 +55,10 @@ SELECT leave_group('both', pg_temp.member('both', 'm'), NULL, NULL) \g /dev/null
 SELECT retire_groups('audit') \g /dev/null
 SELECT is((SELECT string_agg(l.name, ' ') FROM list_groups() l), 'glob one under',
           'groups_of_the_topic_are_gone_others_stay');
-SELECT is(pg_temp.refusal($$SELECT * FROM describe_group('both')$$),
+SELECT is(pg_temp.error_of($$SELECT * FROM describe_group('both')$$),
           '{"code": "group_not_found", "group": "both"}', 'a_tombstone_is_not_found');
 SELECT is(register_group('both', 'topic', 'orders'), 'orders', 'a_name_may_be_registered_again');
 SELECT is((SELECT (g.registration_epoch, g.generation)::text FROM groups g WHERE g."group" = 'both'), '(3,0)',
-          'the_registration_epoch_never_goes_back');
+          'the_registration_epoch_never_decreases');
 SELECT * FROM finish();
 ROLLBACK;

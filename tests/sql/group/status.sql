@@ -11,7 +11,7 @@ SELECT pg_temp.join_group('g', m) FROM unnest('{a,b,c,d,e}'::text[]) m \g /dev/n
 SELECT is(pg_temp.assignments('g'), 'a: t:P0; b: t:P1; c: t:P2; d: u:P0; e:', 'members_come_in_order');
 SELECT ok((SELECT bool_and(s.last_heartbeat <= clock_timestamp() AND s.last_rebalance <= clock_timestamp())
              FROM describe_group('g') s), 'times_are_known');
-SELECT is(pg_temp.refusal($$SELECT * FROM describe_group('nope')$$),
+SELECT is(pg_temp.error_of($$SELECT * FROM describe_group('nope')$$),
           '{"code": "group_not_found", "group": "nope"}', 'an_unknown_group_is_rejected');
 
 SELECT pg_temp.append('t', '{1,2,3,4,5}', p) FROM unnest('{0,1,2}'::int[]) p \g /dev/null

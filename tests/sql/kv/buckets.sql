@@ -28,23 +28,23 @@ LANGUAGE sql AS $$
 $$;
 
 SELECT create_bucket('b', 2, 5) \g /dev/null
-SELECT is(pg_temp.refusal($$SELECT create_bucket('b')$$), '{"code": "bucket_exists", "bucket": "b"}', 'a_name_is_used_once');
-SELECT lives_ok($$SELECT create_bucket('b', if_not_exists => true)$$, 'unless_that_is_expected');
-SELECT is(pg_temp.refusal('SELECT create_bucket($$c$$, 0)') ->> 'code', 'bucket_refused', 'a_key_keeps_one_entry_at_least');
-SELECT is(pg_temp.change('c', '{k}', '{v}'), '1', 'a_bucket_must_be_there');
+SELECT is(pg_temp.error_of($$SELECT create_bucket('b')$$), '{"code": "bucket_exists", "bucket": "b"}', 'a_name_is_used_once');
+SELECT lives_ok($$SELECT create_bucket('b', if_not_exists => true)$$, 'unless_if_not_exists_is_set');
+SELECT is(pg_temp.error_of('SELECT create_bucket($$c$$, 0)') ->> 'code', 'bucket_refused', 'a_key_keeps_one_entry_at_least');
+SELECT is(pg_temp.change('c', '{k}', '{v}'), '1', 'the_bucket_must_exist');
 SELECT is(pg_temp.change('b', '{k,l,k,m}', '{1,2,3,toolong}'), '0 1', 'changes_get_revisions_in_order');
 SELECT is(pg_temp.history('b', 'k'), '1:put 1, 3:put 3', 'a_key_may_change_twice_in_a_call');
 SELECT is(kv_put('b', 'k', '5'), 4::bigint, 'an_oversized_value_uses_no_revision');
-SELECT is(pg_temp.history('b', 'k'), '3:put 3, 4:put 5', 'a_history_has_its_length');
+SELECT is(pg_temp.history('b', 'k'), '3:put 3, 4:put 5', 'history_length_is_limited');
 SELECT is((SELECT h.pid FROM partition_holders h WHERE h.topic = '_kv_b'), pg_backend_pid(), 'a_put_locks_the_bucket');
 SELECT is(kv_delete('b', 'k'), 5::bigint, 'a_delete_has_a_revision');
-SELECT is(pg_temp.history('b', 'k'), '4:put 5, 5:delete', 'a_delete_is_history');
+SELECT is(pg_temp.history('b', 'k'), '4:put 5, 5:delete', 'a_delete_appears_in_the_history');
 SELECT is(kv_get('b', 'k'), NULL, 'a_deleted_key_has_no_value');
 SELECT is(kv_put('b', 'k', '6', 5), NULL, 'a_deleted_key_has_no_revision_to_expect');
 SELECT is(ARRAY[kv_put('b', 'k', '6', 0), kv_put('b', 'k', 7, 0), kv_put('b', 'k', 7, 6)], '{6,NULL,7}', 'a_conditional_put_changes_only_the_expected_revision');
 SELECT kv_purge('b', 'k') \g /dev/null
-SELECT is(pg_temp.history('b', 'k'), NULL, 'a_purge_takes_the_history');
-SELECT throws_ok($$SELECT kv_put('b', 'k', 'toolong')$$, '22023', NULL, 'a_value_has_its_limit');
+SELECT is(pg_temp.history('b', 'k'), NULL, 'a_purge_removes_the_history');
+SELECT throws_ok($$SELECT kv_put('b', 'k', 'toolong')$$, '22023', NULL, 'value_size_is_limited');
 SELECT throws_ok($$SELECT kv_put('b', '', '')$$, '22023', NULL, 'a_key_is_not_empty');
 SELECT throws_ok($$SELECT kv_get('c', 'k')$$, '42704', 'bucket "c" does not exist', 'an_unknown_bucket_is_named');
 
@@ -54,7 +54,7 @@ SELECT kv_put('view', repeat('long', 5000), '{"a": 1}'::jsonb), kv_put('view', r
 SELECT is(string_agg(concat_ws(' ', length(k.key), k.revision, k.value_json, k.value_text), ', ' ORDER BY k.key COLLATE "C"),
           '1 3, 19996 2 7 7, 20000 1 {"a": 1} {"a": 1}', 'keys_are_of_any_length_and_values_of_any_type')
   FROM kv k WHERE k.bucket = 'view';
-SELECT is((SELECT string_agg(length(k)::text, ' ') FROM list_keys('view', 20000) k), '1 19996', 'a_list_has_its_length');
+SELECT is((SELECT string_agg(length(k)::text, ' ') FROM list_keys('view', 20000) k), '1 19996', 'list_length_is_limited');
 SELECT is((SELECT string_agg(concat_ws(' ', c.revision, c.operation, length(c.key)), ', ') FROM changes_of_bucket(
              (SELECT b.bucket_id FROM kv_buckets b WHERE b.name = 'view'), 2, NULL, 1000) c),
           '3 0 1, 4 0 1, 5 1 1, 5', 'changes_are_ordered_and_report_their_last_revision');
@@ -77,13 +77,13 @@ SELECT is((SELECT array_agg(w.done) FROM wake_listeners() w), '{1}', 'until_some
 -- ACLs treat a bucket as a topic.
 CREATE ROLE kv_user IN ROLE pgcursus_reader, pgcursus_writer;
 SELECT add_acl_entries('{topic}', '{_kv_b}', '{literal}', '{User:role:kv_user}', '{*}', '{read}', '{allow}') \g /dev/null
-SELECT add_acl_entries('{topic}', '{_kv_view}', '{literal}', '{User:somebody}', '{*}', '{all}', '{allow}') \g /dev/null
+SELECT add_acl_entries('{topic}', '{_kv_view}', '{literal}', '{User:alice}', '{*}', '{all}', '{allow}') \g /dev/null
 SET ROLE kv_user;
 SELECT public.is(pgcursus.kv_get('b', 'l'), '2'::bytea, 'an_authorized_role_may_read');
 SELECT public.throws_ok($$SELECT pgcursus.kv_put('b', 'l', '')$$, '42501', NULL, 'and_only_that');
 SELECT public.is((SELECT count(*) FROM pgcursus.kv WHERE bucket = 'view'), 0::bigint, 'others_do_not_see_it');
 SELECT public.throws_ok($$SELECT pgcursus.kv_changes('view')$$, '42501', NULL, 'nor_the_changes');
-SELECT public.throws_ok($$SELECT pgcursus.create_bucket('c')$$, '42501', NULL, 'administrators_make_buckets');
+SELECT public.throws_ok($$SELECT pgcursus.create_bucket('c')$$, '42501', NULL, 'only_administrators_create_buckets');
 RESET ROLE;
 
 -- Housekeeping.
@@ -91,7 +91,7 @@ SELECT create_bucket('trim', 2) \g /dev/null
 SELECT pg_temp.change('trim', '{a,a,a,b,c,c}', '{1,2,3,1,1,1}') \g /dev/null
 SELECT kv_purge('trim', 'b') \g /dev/null
 SELECT count(*) FROM trim_buckets() \g /dev/null
-SELECT is(pg_temp.stored('trim'), '1 0 a, 2 0 a, 3 0 a, 4 0 b, 5 0 c, 6 0 c, 7 2 b', 'for_a_minute_watches_find_everything');
+SELECT is(pg_temp.stored('trim'), '1 0 a, 2 0 a, 3 0 a, 4 0 b, 5 0 c, 6 0 c, 7 2 b', 'watchers_see_all_changes_for_a_minute');
 SELECT pg_temp.grow_older('trim', '2 minutes') \g /dev/null
 SELECT is((SELECT (t.done, t.more)::text FROM trim_buckets() t), '(2,t)', 'superseded_entries_are_removed');
 SELECT kv_put('trim', 'c', '2') \g /dev/null
@@ -100,7 +100,7 @@ SELECT is((SELECT (t.done, t.more)::text FROM trim_buckets() t), '(2,t)', 'purge
 SELECT is(pg_temp.stored('trim'), '2 0 a, 3 0 a, 6 0 c, 8 0 c', 'the_rest_stays');
 SELECT is((SELECT (t.done, t.more)::text FROM trim_buckets() t), '(0,f)', 'then_there_is_nothing_to_do');
 SELECT delete_bucket('trim') \g /dev/null
-SELECT is((SELECT (t.done, t.more)::text FROM trim_buckets() t), '(4,t)', 'a_deleted_bucket_goes_in_steps');
+SELECT is((SELECT (t.done, t.more)::text FROM trim_buckets() t), '(4,t)', 'a_deleted_bucket_is_removed_in_steps');
 SELECT count(*) FROM trim_buckets() \g /dev/null
 SELECT is((SELECT count(*) FROM kv_cleaner_states), 2::bigint, 'and_leaves_nothing');
 

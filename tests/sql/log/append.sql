@@ -7,7 +7,7 @@ SELECT count(*) FROM pg_temp.create_topic('t', 2, _replication_factor => 3) \g /
 SELECT is(pg_temp.outcome(pg_temp.append('t', '{a,b,c}')), 'appended 0-2', 'offsets_start_at_0');
 SELECT is(pg_temp.outcome(pg_temp.append('t', '{d}')), 'appended 3-3', 'offsets_are_dense');
 SELECT is(pg_temp.outcome(pg_temp.append('t', '{a}', 1)), 'appended 0-0',
-          'partitions_count_for_themselves');
+          'each_partition_has_its_own_offsets');
 SELECT is(pg_temp.contents('t'), '0:a 1:b 2:c 3:d', 'records_are_kept_in_order');
 SELECT is((pg_temp.append('t', '{e,f}')).appended_count, 2, 'the_result_counts_the_records');
 
@@ -38,7 +38,7 @@ SELECT is(pg_temp.outcome(pg_temp.append('t', '{x}', _require_isr => true, _min_
 SELECT is(pg_temp.outcome(pg_temp.append('t', '{x}', _min_insync => 2)), 'appended 7-7',
           'replicas_count_for_acks_all_only');
 SELECT is(pg_temp.outcome(pg_temp.append('t', '{x}', _require_isr => true)), 'appended 8-8',
-          'one_replica_is_always_there');
+          'one_replica_is_always_available');
 SELECT is(pg_temp.outcome(pg_temp.append('t', '{x}', 9, _require_isr => true, _min_insync => 2)),
           'no partition', 'the_partition_is_checked_before_replicas');
 SELECT is(pg_temp.outcome(pg_temp.append('t', '{x}', _require_isr => true, _min_insync => 2,
@@ -48,13 +48,13 @@ SELECT count(*) FROM pg_temp.create_topic('t', _min_in_sync_replicas => 1) \g /d
 SELECT is(pg_temp.outcome(pg_temp.append('t', '{x}', _require_isr => true, _min_insync => 2)),
           'appended 9-9', 'the_topic_s_own_minimum_wins');
 
-SELECT is(pg_temp.refusal($$SELECT pg_temp.append('t', '{x}', 5, _strict => true)$$),
+SELECT is(pg_temp.error_of($$SELECT pg_temp.append('t', '{x}', 5, _strict => true)$$),
           '{"code": "no_partition", "current": null, "expected": null}', 'strict_raises_the_status');
-SELECT is(pg_temp.refusal($$SELECT pg_temp.append('t', '{x}', _strict => true, _producer => 'p',
+SELECT is(pg_temp.error_of($$SELECT pg_temp.append('t', '{x}', _strict => true, _producer => 'p',
                                                   _epoch => 1, _first => 5)$$),
-          '{"code": "wrong_first_sequence", "current": 5, "expected": 1}', 'strict_tells_current_and_expected');
+          '{"code": "wrong_first_sequence", "current": 5, "expected": 1}', 'strict_reports_current_and_expected');
 SELECT is(pg_temp.outcome(pg_temp.append('t', '{x}', _strict => true)), 'appended 10-10',
-          'strict_does_not_matter_when_all_is_well');
+          'strict_has_no_effect_on_success');
 SELECT throws_ok($$SELECT append(1, NULL, 0, 2, 1, false, false, 1, false, NULL, NULL, NULL, NULL,
                                  '{a}', NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL,
                                  NULL, NULL)$$,

@@ -22,10 +22,10 @@ SELECT is(pg_temp.bases(8), NULL, 'at_the_end_there_is_nothing');
 SELECT is(pg_temp.bases(99), NULL, 'beyond_the_end_there_is_nothing');
 SELECT is(pg_temp.bases(0, 2), '0', 'it_stops_when_enough_records_are_covered');
 SELECT is(pg_temp.bases(1, 2), '0 2', 'records_before_the_offset_do_not_count');
-SELECT is(pg_temp.bases(0, 3), '0 2', 'a_batch_comes_whole');
-SELECT is(pg_temp.bases(0, 1000, 40), '0 2', 'it_stops_before_the_bytes_are_passed');
-SELECT is(pg_temp.bases(0, 1000, 39), '0', 'a_batch_that_would_pass_the_bytes_stays_out');
-SELECT is(pg_temp.bases(5, 1000, 1), '5', 'the_first_batch_always_comes');
+SELECT is(pg_temp.bases(0, 3), '0 2', 'a_batch_is_returned_whole');
+SELECT is(pg_temp.bases(0, 1000, 40), '0 2', 'it_stops_before_max_bytes_is_exceeded');
+SELECT is(pg_temp.bases(0, 1000, 39), '0', 'a_batch_that_would_exceed_max_bytes_is_omitted');
+SELECT is(pg_temp.bases(5, 1000, 1), '5', 'the_first_batch_is_always_returned');
 SELECT is(pg_temp.bases(0, 0), NULL, 'a_limit_of_zero_returns_only_the_bounds');
 
 CREATE FUNCTION pg_temp.bounds(_log_id bigint, _partition int, _from bigint) RETURNS text
@@ -36,7 +36,7 @@ LANGUAGE sql AS $$
 $$;
 SELECT log_id AS log FROM topic_definition('t') \gset
 SELECT is(pg_temp.bounds(:log, 0, 5), '(t,0,8,8,5)', 'every_row_has_the_bounds');
-SELECT is(pg_temp.bounds(:log, 0, 8), '(t,0,8,8,)', 'the_bounds_come_without_batches_too');
+SELECT is(pg_temp.bounds(:log, 0, 8), '(t,0,8,8,)', 'bounds_are_returned_without_batches_too');
 SELECT is(pg_temp.bounds(:log, 1, 0), '(t,0,0,0,)', 'an_empty_partition_has_bounds');
 SELECT is(pg_temp.bounds(:log, 9, 0), '(t,,,,)', 'an_unknown_partition_has_none');
 SELECT is(pg_temp.bounds(987654, 0, 0), '(f,,,,)', 'an_unknown_log_is_not_current');
@@ -44,9 +44,9 @@ SELECT is(pg_temp.bounds(987654, 0, 0), '(f,,,,)', 'an_unknown_log_is_not_curren
 -- Retention and compaction leave gaps between batches.
 DELETE FROM record_batches WHERE log_id = :log AND base_offset IN (0, 4);
 UPDATE partition_states SET earliest_offset = 2 WHERE log_id = :log AND partition = 0;
-SELECT is(pg_temp.bounds(:log, 0, 1), '(t,2,8,8,)', 'below_the_earliest_offset_only_the_bounds_come');
-SELECT is(pg_temp.bases(2), '2 5', 'from_the_earliest_offset_on_batches_come');
-SELECT is(pg_temp.bases(4), '5', 'in_a_gap_the_next_batch_comes');
+SELECT is(pg_temp.bounds(:log, 0, 1), '(t,2,8,8,)', 'below_the_log_start_offset_only_bounds_are_returned');
+SELECT is(pg_temp.bases(2), '2 5', 'batches_are_returned_from_the_log_start_offset');
+SELECT is(pg_temp.bases(4), '5', 'in_a_gap_the_next_batch_is_returned');
 SELECT is(pg_temp.bounds(:log, 0, 8), '(t,2,8,8,)', 'the_earliest_offset_is_the_recorded_one');
 SELECT is(pg_temp.bases(2, 1), '2', 'a_gap_before_does_not_count_as_records');
 

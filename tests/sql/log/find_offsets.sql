@@ -10,14 +10,14 @@ CREATE FUNCTION pg_temp.found(_log_id bigint, _time bigint, _partition int DEFAU
   SELECT concat_ws(' ', f.earliest_offset || '-' || f.end_offset, f.found_offset, f.found_time)
     FROM find_offsets(ARRAY[_log_id], ARRAY[_partition], ARRAY[_time]) f
 $$;
-SELECT is(pg_temp.found(:t, r.time), r.answer, r.what)
-  FROM (VALUES (NULL, '0-5', 'nothing_is_looked_for'),
+SELECT is(pg_temp.found(:t, r.time), r.expected, r.description)
+  FROM (VALUES (NULL, '0-5', 'no_timestamp_is_requested'),
                (6000, '0-5 1 9000', 'the_first_record_that_is_not_older'),
                (9001, '0-5', 'there_is_none'),
                (9223372036854775806, '0-5', 'however_late'),
-               (9223372036854775807, '0-5 1 9000', 'the_first_of_those_with_the_greatest_time')) AS r (time, answer, what);
+               (9223372036854775807, '0-5 1 9000', 'the_first_of_those_with_the_greatest_time')) AS r (time, expected, description);
 SELECT is(pg_temp.found(:t, 9223372036854775807, 1), '0-0', 'an_empty_partition_has_none');
-SELECT is(pg_temp.found(:t, 0, 2), '', 'a_partition_that_is_not_there_has_nothing');
+SELECT is(pg_temp.found(:t, 0, 2), '', 'an_unknown_partition_has_no_result');
 
 -- In a long partition, only batches that may contain the maximum timestamp are read.
 CREATE FUNCTION pg_temp.fill(_log_id bigint, _rows int) RETURNS void LANGUAGE plpgsql AS $$

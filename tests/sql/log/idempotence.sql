@@ -32,7 +32,7 @@ SELECT is(pg_temp.one('none', 5, 9223372036854775807), 'gap, expected 3 got 9223
 SELECT is(pg_temp.one('none', 6, 3), 'wrong first, expected 1 got 3',
           'a_higher_epoch_must_start_at_1');
 SELECT is(pg_temp.one('none', 6, 1), 'appended 2-2', 'a_higher_epoch_starts_at_1');
-SELECT is(pg_temp.one('none', 5, 3), 'stale epoch, current 6', 'a_higher_epoch_fences_the_older_session');
+SELECT is(pg_temp.one('none', 5, 3), 'stale epoch, current 6', 'a_higher_epoch_fences_the_older_one');
 SELECT is(pg_temp.one('none', 6, 1), 'duplicate of 2', 'duplicates_are_of_the_current_epoch');
 
 -- State is per partition and per producer.
@@ -85,7 +85,7 @@ SELECT is((SELECT (b.event_ids, b.payload_digests)::text FROM record_batches b W
 
 -- Producer state outlives the batches.
 DELETE FROM record_batches WHERE producer_id = 'p1';
-SELECT is(pg_temp.one('p1', 2, 1), 'appended 19-19', 'without_any_trace_a_producer_starts_again');
+SELECT is(pg_temp.one('p1', 2, 1), 'appended 19-19', 'without_any_state_a_producer_restarts');
 DELETE FROM record_batches WHERE producer_id = 'p1';
 INSERT INTO producer_states (log_id, partition, producer_id, producer_epoch, last_sequence, last_offset)
 SELECT log_id, 0, 'p1', 2, 2, 15 FROM topic_definition('t');
@@ -104,7 +104,7 @@ UPDATE record_batches
        base_offset = 5000, last_offset = 5002, first_sequence = 1, last_sequence = 3,
        producer_id = 'compacted'
  WHERE producer_id = 'p3';
-SELECT is(pg_temp.one('compacted', 1, 3), 'duplicate of 5002', 'a_compacted_row_still_tells_the_original');
+SELECT is(pg_temp.one('compacted', 1, 3), 'duplicate of 5002', 'a_compacted_batch_still_reports_the_original_offset');
 SELECT is(pg_temp.one('compacted', 1, 2), 'duplicate of 5001',
           'also_of_a_record_that_it_has_removed');
 
@@ -114,7 +114,7 @@ SELECT is(pg_temp.outcome(pg_temp.append('t', '{x}', 1, 'free', 1, 7, _idempoten
 SELECT is(pg_temp.outcome(pg_temp.append('t', '{x}', 1, 'free', 1, 7, _idempotent => false)),
           'appended 2-2', 'without_idempotence_nothing_is_deduplicated');
 SELECT is(pg_temp.one('free', 1, 1, 1), 'appended 3-3', 'and_no_state_is_left_behind');
-SELECT is(pg_temp.refusal($$SELECT pg_temp.append('t', '{x}', 1, 'free', 1, 9, _strict => true)$$),
+SELECT is(pg_temp.error_of($$SELECT pg_temp.append('t', '{x}', 1, 'free', 1, 9, _strict => true)$$),
           '{"code": "sequence_gap", "current": 9, "expected": 2}', 'strict_raises_a_gap');
 SELECT is(pg_temp.outcome(pg_temp.append('t', '{x}', 1, 'free', 1, 1, _strict => true)),
           'duplicate of 3', 'strict_does_not_raise_a_duplicate');

@@ -19,8 +19,8 @@ SELECT pg_temp.append('t', '{f,g,h}', _timestamps => '{6000,7000,NULL}') \g /dev
 SELECT is(ARRAY[pg_temp.at(0), pg_temp.at(1000), pg_temp.at(1001), pg_temp.at(5000)], '{0,0,1,1}'::bigint[],
           'the_first_record_whose_time_is_not_before');
 SELECT is(ARRAY[pg_temp.at(5001), pg_temp.at(6000.5), pg_temp.at(7000)], '{5,6,6}'::bigint[],
-          'a_row_without_such_a_record_is_passed_over');
-SELECT is(pg_temp.at(7001), 7::bigint, 'a_record_without_a_time_has_that_of_its_appending');
+          'a_batch_without_such_a_record_is_skipped');
+SELECT is(pg_temp.at(7001), 7::bigint, 'a_record_without_a_timestamp_has_the_append_time');
 SELECT is((SELECT offset_at_time(:log, 0, b.appended_at) FROM record_batches b WHERE b.base_offset = 5), 7::bigint,
           'the_time_of_appending_counts_to_the_microsecond');
 SELECT is((SELECT offset_at_time(:log, 0, b.appended_at + interval '1 microsecond') FROM record_batches b
@@ -61,10 +61,10 @@ SELECT is(pg_temp.times(), '8000/8000 7000/8000 6000/6000', 'the_running_maximum
 SELECT is((SELECT a.last_offset FROM append(:log, NULL, 0, 1, 1, false, false, 1, false, NULL, NULL, NULL, NULL, '{e}',
                                             NULL, '{6500}', NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL,
                                             _max_timestamp => 6500) a), 65537::bigint, 'the_broker_may_supply_the_max_timestamp');
-SELECT is(pg_temp.times(), '8000/8000 7000/8000 6000/6000 6500/6500', 'then_it_is_believed');
+SELECT is(pg_temp.times(), '8000/8000 7000/8000 6000/6000 6500/6500', 'the_supplied_maximum_is_trusted');
 SELECT is(ARRAY[offset_at_time(:log, 0, 'epoch'::timestamptz + interval '6.4 s'),
                 offset_at_time(:log, 0, 'epoch'::timestamptz + interval '8.1 s')], '{1,NULL}'::bigint[],
-          'times_are_found_across_that_border');
+          'timestamps_are_found_across_a_range_boundary');
 -- A batch from an earlier release has no maximum, so any timestamp may occur up to the end of its range.
 UPDATE record_batches SET max_timestamp = NULL, peak_timestamp = NULL, timestamps = '{9000}'
  WHERE log_id = :log AND base_offset = 65537;

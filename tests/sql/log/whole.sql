@@ -12,7 +12,7 @@ $$;
 
 SELECT is(pg_temp.whole('a', 0, 11), 'appended 0-4', 'an_unknown_producer_may_begin_anywhere');
 SELECT is(pg_temp.whole('a', 0, 16), 'appended 5-9', 'and_continues_from_there');
-SELECT is(pg_temp.whole('a', 0, 11), 'duplicate of 4', 'a_batch_sent_again_is_found_however_old');
+SELECT is(pg_temp.whole('a', 0, 11), 'duplicate of 4', 'a_resent_batch_is_found_regardless_of_age');
 SELECT is(pg_temp.whole('a', 0, 19, 2), 'duplicate of 9', 'also_as_a_part_of_one');
 SELECT is(pg_temp.whole('a', 0, 22), 'gap, expected 21 got 22', 'a_gap_is_rejected');
 SELECT is(pg_temp.whole('a', 0, 19), 'gap, expected 21 got 19', 'a_partly_stored_batch_is_rejected');

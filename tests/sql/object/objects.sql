@@ -24,31 +24,31 @@ END
 $$;
 
 SELECT create_object_store('s'), create_object_store('s') \g /dev/null
-SELECT throws_ok($$SELECT object_put('none', 'a', '')$$, '42704', 'object store "none" does not exist', 'a_store_must_be_there');
-SELECT is(pg_temp.refusal($$SELECT object_put('s', '', '')$$) ->> 'code', 'object_refused', 'an_object_has_a_name');
-SELECT is(object_put('s', 'a', 'one', 'text/plain'), 3::bigint, 'an_object_has_its_length');
+SELECT throws_ok($$SELECT object_put('none', 'a', '')$$, '42704', 'object store "none" does not exist', 'the_store_must_exist');
+SELECT is(pg_temp.error_of($$SELECT object_put('s', '', '')$$) ->> 'code', 'object_refused', 'an_object_has_a_name');
+SELECT is(object_put('s', 'a', 'one', 'text/plain'), 3::bigint, 'object_size_is_limited');
 SELECT is(pg_temp.found('a'), '3 text/plain one', 'it_comes_back');
 SELECT is(object_put('s', 'empty', ''), 0::bigint, 'it_may_be_empty');
-SELECT is(object_get('s', 'empty'), ''::bytea, 'which_is_not_nothing');
-SELECT is(object_get('s', 'none'), NULL, 'as_one_that_is_not_there');
+SELECT is(object_get('s', 'empty'), ''::bytea, 'an_empty_object_is_not_null');
+SELECT is(object_get('s', 'none'), NULL, 'a_missing_object_is_null');
 
 -- Chunked uploads.
 SELECT object_begin('s', 'a') AS upload \gset
-SELECT is(object_append(:upload, convert_to(repeat('x', 200000), 'UTF8')), 200000::bigint, 'a_piece_may_be_long');
+SELECT is(object_append(:upload, convert_to(repeat('x', 200000), 'UTF8')), 200000::bigint, 'a_chunk_may_be_long');
 SELECT is(object_append(:upload, 'end'), 200003::bigint, 'and_short');
 SELECT is(pg_temp.found('a'), '3 text/plain one', 'a_partial_upload_is_invisible');
-SELECT is(append_to_object(:upload, 200000, 'end'), 200003::bigint, 'the_same_piece_may_come_again');
-SELECT is(object_finish(:upload), 200003::bigint, 'the_last_step_tells_the_length');
+SELECT is(append_to_object(:upload, 200000, 'end'), 200003::bigint, 'a_chunk_may_be_resent');
+SELECT is(object_finish(:upload), 200003::bigint, 'the_last_step_returns_the_length');
 SELECT is(right(pg_temp.found('a'), 4), 'xend', 'then_it_replaces_the_old_object');
 SELECT is((SELECT string_agg(concat(p.position, '+', length(p.data)), ' ') FROM object_parts('s', 'a') p), '0+131072 131072+68928 200000+3',
-          'it_is_read_in_pieces_too');
-SELECT throws_ok(format('SELECT object_append(%s, %L)', :upload, 'x'), '42704', NULL, 'and_has_no_more_pieces');
+          'it_is_read_in_chunks_too');
+SELECT throws_ok(format('SELECT object_append(%s, %L)', :upload, 'x'), '42704', NULL, 'and_has_no_more_chunks');
 SELECT is(finish_object(:upload, 7), (SELECT o.created_at FROM objects o WHERE o.name = 'a'), 'the_last_step_may_be_repeated');
 
 -- Unreachable chunks are removed in steps.
-SELECT is(pg_temp.steps(), '0 ', 'readers_have_a_minute_to_end');
+SELECT is(pg_temp.steps(), '0 ', 'readers_have_a_minute_to_finish');
 SELECT object_delete('s', 'a') \g /dev/null
-SELECT is(pg_temp.refusal($$SELECT object_delete('s', 'a')$$), '{"code": "object_not_found", "object": "a"}', 'a_deleted_object_is_gone');
+SELECT is(pg_temp.error_of($$SELECT object_delete('s', 'a')$$), '{"code": "object_not_found", "object": "a"}', 'a_deleted_object_is_gone');
 SELECT object_begin('s', 'b') AS given_up, object_begin('s', 'b') AS busy \gset
 UPDATE object_versions v SET touched_at = v.touched_at - interval '2 minutes';
 UPDATE object_versions v SET touched_at = v.touched_at - interval '1 hour' WHERE v.object_id = :given_up;
@@ -65,8 +65,8 @@ SELECT count(object_append(:resumed, 'x')) FROM generate_series(1, 70) \g /dev/n
 UPDATE object_versions v SET touched_at = v.touched_at - interval '61 minutes' WHERE v.object_id = :resumed;
 SELECT is(remove_objects()::text, '(64,t)', 'the_removal_of_an_idle_upload_begins');
 SELECT throws_ok(format('SELECT object_append(%s, %L)', :resumed, 'x'), '42704', NULL, 'it_cannot_be_resumed_in_sql');
-SELECT is(ARRAY[pg_temp.refusal(format('SELECT append_to_object(%s, 70, %L)', :resumed, 'x')) ->> 'code',
-                pg_temp.refusal(format('SELECT finish_object(%s, 70)', :resumed)) ->> 'code'],
+SELECT is(ARRAY[pg_temp.error_of(format('SELECT append_to_object(%s, 70, %L)', :resumed, 'x')) ->> 'code',
+                pg_temp.error_of(format('SELECT finish_object(%s, 70)', :resumed)) ->> 'code'],
           '{object_not_found,object_not_found}', 'nor_by_a_broker');
 SELECT is(pg_temp.steps(), '7 0 ', 'its_removal_continues');
 SELECT object_begin('s', 'read') AS being_read \gset
@@ -78,15 +78,15 @@ SELECT remove_objects() \g /dev/null
 SELECT is((SELECT count(*) FROM read_object(:being_read, 14, 4)), 0::bigint, 'until_its_removal_has_begun');
 SELECT begin_object('s', 'gap', NULL) AS gap \gset
 SELECT append_to_object(:gap, 3, 'two') \g /dev/null
-SELECT is(pg_temp.refusal(format('SELECT finish_object(%s, 6)', :gap)) ->> 'code', 'object_refused',
-          'an_upload_that_lost_a_piece_cannot_be_finished');
+SELECT is(pg_temp.error_of(format('SELECT finish_object(%s, 6)', :gap)) ->> 'code', 'object_refused',
+          'an_upload_that_lost_a_chunk_cannot_be_finished');
 
 CREATE ROLE object_user IN ROLE pgcursus_reader, pgcursus_writer;
 SELECT add_acl_entries('{topic}', '{_obj_s}', '{literal}', '{User:role:object_user}', '{*}', '{read}', '{allow}') \g /dev/null
 SET ROLE object_user;
 SELECT public.is(pgcursus.object_get('s', 'empty'), ''::bytea, 'an_acl_admits_its_readers');
 SELECT public.throws_ok($$SELECT pgcursus.object_put('s', 'a', '')$$, '42501', NULL, 'and_rejects_unlisted_writers');
-SELECT public.throws_ok(format('SELECT pgcursus.object_append(%s, %L)', :busy, 'x'), '42501', NULL, 'not_even_a_piece');
+SELECT public.throws_ok(format('SELECT pgcursus.object_append(%s, %L)', :busy, 'x'), '42501', NULL, 'not_even_a_chunk');
 RESET ROLE;
 SELECT * FROM finish();
 ROLLBACK;

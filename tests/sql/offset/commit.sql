@@ -8,7 +8,7 @@ SELECT pg_temp.append(t, array_fill('x'::text, '{20}'), p)
 SELECT pg_temp.join_group('g', m, 't') FROM unnest('{a,b}'::text[]) m \g /dev/null
 SELECT pg_temp.member('g', 'a') AS a, pg_temp.member('g', 'b') AS b \gset
 
-SELECT is(pg_temp.committed('g', 't'), NULL, 'nothing_committed_is_unknown');
+SELECT is(pg_temp.committed('g', 't'), NULL, 'no_committed_offset_is_reported_as_unknown');
 SELECT is(pg_temp.commit_offsets('g', 't', :'a', 2, '{0}', '{5}'), 'committed', 'the_owner_commits');
 SELECT is(pg_temp.committed('g', 't'), 5::bigint, 'the_committed_offset_is_fetched');
 SELECT is(pg_temp.commit_offsets('g', 't', :'a', 2, '{0}', '{5}'), 'committed', 'the_same_again_is_accepted');
@@ -21,9 +21,9 @@ SELECT is(pg_temp.commit_offsets('g', 't', :'a', 2, '{1}', '{0}'), 'committed', 
 SELECT is(pg_temp.committed('g', 't', 1), 0::bigint, 'a_committed_zero_is_not_unknown');
 SELECT is(pg_temp.commit_offsets('g', 't', :'a', 2, p, o)::jsonb,
           '{"code": "offset_out_of_range", "partition": 1, "requested": 21, "earliest": 0, "latest": 20}', n)
-  FROM (VALUES ('{1}'::int[], '{21}'::bigint[], 'an_offset_beyond_the_end_is_refused'),
-               ('{0,1}', '{20,21}', 'one_beyond_the_end_refuses_all')) AS v (p, o, n);
-SELECT is(pg_temp.refusal(format('SELECT validate_commit(%L, %L, %L, 2, NULL, 1, 21)', 'g', 't', :'a')) ->> 'code',
+  FROM (VALUES ('{1}'::int[], '{21}'::bigint[], 'an_offset_beyond_the_end_is_rejected'),
+               ('{0,1}', '{20,21}', 'one_offset_beyond_the_end_rejects_all')) AS v (p, o, n);
+SELECT is(pg_temp.error_of(format('SELECT validate_commit(%L, %L, %L, 2, NULL, 1, 21)', 'g', 't', :'a')) ->> 'code',
           'offset_out_of_range', 'and_is_not_valid');
 SELECT is(pg_temp.committed('g', 't'), 7::bigint, 'then_nothing_is_stored');
 SELECT is(pg_temp.commit_offsets('g', 't', :'a', 2, '{0}', '{20}'), 'committed', 'the_end_may_be_committed');
@@ -32,19 +32,19 @@ SELECT is(pg_temp.commit_offsets(r.name, r.topic, r.member, r.generation, r.part
           r.refusal::jsonb, r.code)
   FROM (VALUES
     ('nope', 't', :'a', 2, '{2,3,0}'::int[], NULL::bigint, '{"code": "group_not_found", "group": "nope"}',
-     'an_unknown_group_is_refused'),
+     'an_unknown_group_is_rejected'),
     ('g', 'u', 'x', 9, '{0}', NULL, '{"code": "topic_not_assigned_to_group", "expected": "t", "actual": "u"}',
-     'another_topic_is_refused_before_the_member'),
+     'another_topic_is_rejected_before_the_member'),
     ('g', 't', 'x', 9, '{0}', NULL, '{"code": "member_not_found", "member": "x", "group": "g"}',
-     'an_unknown_member_is_refused_before_the_generation'),
+     'an_unknown_member_is_rejected_before_the_generation'),
     ('g', 't', 'x', 9, '{0}', 2, '{"code": "group_epoch_mismatch", "group": "g"}',
-     'another_incarnation_is_refused'),
+     'another_incarnation_is_rejected'),
     ('g', 't', :'b', 1, '{0}', 1, '{"code": "wrong_generation", "current": 2, "requested": 1, "group": "g",
-      "member": "' || :'b' || '"}', 'an_old_generation_is_refused_before_the_owner'),
+      "member": "' || :'b' || '"}', 'an_old_generation_is_rejected_before_the_owner'),
     ('g', 't', :'b', 2, '{2,1,0}', NULL, '{"code": "not_owner", "partition": 1, "group": "g", "generation": 2,
       "member": "' || :'b' || '"}', 'the_first_partition_of_another_is_named'),
     ('g', 't', :'b', 2, '{4}', NULL, '{"code": "not_owner", "partition": 4, "group": "g", "generation": 2,
-      "member": "' || :'b' || '"}', 'a_partition_that_is_not_there_has_no_owner'))
+      "member": "' || :'b' || '"}', 'an_unknown_partition_has_no_owner'))
   AS r (name, topic, member, generation, partitions, epoch, refusal, code);
 
 SELECT is(pg_temp.commit_offsets('g', 't', :'b', 2, '{3,2}', '{4,8}'), 'committed', 'several_at_once');
@@ -68,10 +68,10 @@ SELECT is(pg_temp.commit_offsets('s', 't', pg_temp.member('s', 'n'), 2, '{2}', '
           'not_owner', 'another_members_partition_is_rejected');
 
 -- Fetching.
-SELECT is(pg_temp.committed('g', 't', 99), NULL, 'a_partition_that_is_not_there_is_unknown');
-SELECT is(pg_temp.refusal($$SELECT fetch_offset('nope', 't', 0)$$), '{"code": "group_not_found", "group": "nope"}',
+SELECT is(pg_temp.committed('g', 't', 99), NULL, 'an_unknown_partition_has_no_offset');
+SELECT is(pg_temp.error_of($$SELECT fetch_offset('nope', 't', 0)$$), '{"code": "group_not_found", "group": "nope"}',
           'fetching_needs_a_group');
-SELECT is(pg_temp.refusal($$SELECT fetch_offset('g', 'u', 0)$$),
+SELECT is(pg_temp.error_of($$SELECT fetch_offset('g', 'u', 0)$$),
           '{"code": "topic_not_assigned_to_group", "expected": "t", "actual": "u"}', 'and_its_topic');
 SELECT is((SELECT array_agg(c) FROM committed_offsets(
              '{g,nope,g,s}', ARRAY[l.log_id, l.log_id, 999, l.log_id], '{2,2,2,3}') c), '{8,NULL,NULL,1}',
@@ -79,7 +79,7 @@ SELECT is((SELECT array_agg(c) FROM committed_offsets(
   FROM topic_definition('t') l;
 
 -- Trimming keeps the current ones.
-SELECT is(trim_offset_commits()::text, '(3,f)', 'the_superseded_go');
+SELECT is(trim_offset_commits()::text, '(3,f)', 'superseded_offsets_are_removed');
 SELECT is(trim_offset_commits()::text, '(0,f)', 'and_only_they');
 SELECT is(pg_temp.committed('g', 't', 3), 9::bigint, 'current_offsets_are_kept');
 

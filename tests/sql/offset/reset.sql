@@ -17,7 +17,7 @@ $$;
 CREATE FUNCTION pg_temp.both() RETURNS bigint[]
 LANGUAGE sql AS $$ SELECT ARRAY[pg_temp.committed('g', 'orders', 0), pg_temp.committed('g', 'orders', 1)] $$;
 
-SELECT is(pg_temp.reset('earliest', _preview => true), 'P0:42>0 P1:7>0', 'a_preview_tells');
+SELECT is(pg_temp.reset('earliest', _preview => true), 'P0:42>0 P1:7>0', 'a_dry_run_reports_the_offsets');
 SELECT is(pg_temp.both(), '{42,7}', 'and_does_nothing');
 SELECT is(pg_temp.reset('12', 0), 'P0:42>12', 'to_an_offset');
 SELECT is(pg_temp.both(), '{12,7}', 'of_one_partition_only');
@@ -36,20 +36,20 @@ SELECT is(pg_temp.reset('00:00', 0, _preview => true), pg_temp.reset(current_dat
 
 SELECT throws_ok(format('SELECT * FROM reset_offset(%L, %L, %L, %L)', r.name, r.topic, r.partition, r.target),
                  r.state::char(5), NULL, r.test)
-  FROM (VALUES ('nope', 'orders', 0, '1', '42704', 'an_unknown_group_is_refused'),
-               ('g', 'nope', 0, '1', '42704', 'an_unknown_topic_is_refused'),
-               ('g', 'other', 0, '1', '22023', 'a_topic_of_others_is_refused'),
-               ('g', 'orders', 2, '1', '22023', 'a_partition_that_is_not_there_is_refused'),
-               ('g', 'orders', 0, '51', '22023', 'an_offset_beyond_the_end_is_refused'),
-               ('g', 'orders', 0, 'soon', '22007', 'a_word_is_refused'),
-               ('g', 'orders', 0, NULL, '22023', 'no_target_is_refused'))
+  FROM (VALUES ('nope', 'orders', 0, '1', '42704', 'an_unknown_group_is_rejected'),
+               ('g', 'nope', 0, '1', '42704', 'an_unknown_topic_is_rejected'),
+               ('g', 'other', 0, '1', '22023', 'a_topic_outside_the_group_is_rejected'),
+               ('g', 'orders', 2, '1', '22023', 'an_unknown_partition_is_rejected'),
+               ('g', 'orders', 0, '51', '22023', 'an_offset_beyond_the_end_is_rejected'),
+               ('g', 'orders', 0, 'soon', '22007', 'a_word_is_rejected'),
+               ('g', 'orders', 0, NULL, '22023', 'a_null_target_is_rejected'))
        AS r (name, topic, partition, target, state, test);
 
 -- Members.
 SELECT pg_temp.join_group('g', 'm', 'orders') \g /dev/null
 SELECT pg_temp.member('g', 'm') AS m, pg_temp.generation('g') AS n \gset
-SELECT is(pg_temp.commit_offsets('g', 'orders', :'m', :n, '{0}', '{40}'), 'committed', 'a_member_reads_on');
-SELECT throws_ok($$SELECT pg_temp.reset('10')$$, '55006', 'group "g" has active members', 'a_group_at_work_is_left_alone');
+SELECT is(pg_temp.commit_offsets('g', 'orders', :'m', :n, '{0}', '{40}'), 'committed', 'a_member_keeps_reading');
+SELECT throws_ok($$SELECT pg_temp.reset('10')$$, '55006', 'group "g" has active members', 'an_active_group_is_not_reset');
 SELECT is(pg_temp.reset('10', 0, _preview => true), 'P0:40>10', 'but_a_dry_run_is_allowed');
 SELECT is(pg_temp.reset('10', 0, _force => true), 'P0:40>10', 'unless_it_is_forced');
 SELECT is(pg_temp.commit_offsets('g', 'orders', :'m', :n, '{0}', '{41}')::jsonb ->> 'code', 'member_not_found',
@@ -64,7 +64,7 @@ SELECT is(pg_temp.committed('g', 'ord*'), 10::bigint, 'a_pattern_of_the_group_s_
 SELECT is(pg_temp.commit_offsets('g', 'o?ders', pg_temp.member('g', 'm'), pg_temp.generation('g'), '{0}', '{11}'),
           'committed', 'and_committed');
 SELECT is(pg_temp.committed('g', 'orders'), 11::bigint, 'for_the_topic');
-SELECT is(pg_temp.refusal($$SELECT fetch_offset('g', 'oth*', 0)$$) ->> 'code', 'topic_not_assigned_to_group',
+SELECT is(pg_temp.error_of($$SELECT fetch_offset('g', 'oth*', 0)$$) ->> 'code', 'topic_not_assigned_to_group',
           'a_pattern_of_another_topic_is_rejected');
 SELECT * FROM finish();
 ROLLBACK;

@@ -26,25 +26,25 @@ $$;
 CREATE FUNCTION pg_temp.left_over() RETURNS text LANGUAGE sql AS
   $$SELECT string_agg(format('%s*%s', d.offsets, d.delivery_count), ' ' ORDER BY d.first_offset) FROM pgcursus_internal.queue_deliveries d$$;
 
-SELECT is(pg_temp.got('ann', 2), '0:a:1 1:b:1', 'the_earliest_come_first');
+SELECT is(pg_temp.got('ann', 2), '0:a:1 1:b:1', 'the_earliest_records_are_delivered_first');
 SELECT is(pg_temp.got('bob', 3), '2:c:1 3:d:1 4:e:1', 'no_other_worker_gets_them');
-SELECT is((SELECT ("group", selector, topics)::text FROM groups), '(g,queue,{t})', 'the_group_is_a_queue');
-SELECT is((SELECT (committed, lag)::text FROM group_lag), '(0,8)', 'nothing_is_done_yet');
+SELECT is((SELECT ("group", selector, topics)::text FROM groups), '(g,queue,{t})', 'the_group_is_a_share_group');
+SELECT is((SELECT (committed, lag)::text FROM group_lag), '(0,8)', 'nothing_is_acknowledged_yet');
 SELECT is((SELECT (waiting, taken, next_lease_expiry > now())::text FROM queues), '(3,5,t)', 'the_queues_view_shows_acquired_records');
 SELECT lives_ok($$SELECT acknowledge(VARIADIC pg_temp.receipts('ann', 0, 1))$$, 'done');
 SELECT is((SELECT (committed, lag)::text FROM group_lag), '(2,6)', 'acknowledged_records_are_counted');
 SELECT is(ARRAY[(fetch_offset('g', 't', 0)).next_offset, c], '{2,2}', 'also_over_the_network')
   FROM committed_offsets('{g}', ARRAY[:log], '{0}') c;
 SELECT throws_ok($$SELECT acknowledge(VARIADIC pg_temp.receipts('ann', 0))$$, '55000', 'the lease on the record is no longer held',
-                 'nothing_is_done_twice');
+                 'a_record_cannot_be_acknowledged_twice');
 
 -- Individual acknowledgements of each type.
 SELECT acknowledge(VARIADIC pg_temp.receipts('bob', 3)) \g /dev/null
 SELECT is(pg_temp.left_over(), '{[2,3),[4,5)}*1', 'unacknowledged_records_remain');
 SELECT release(VARIADIC pg_temp.receipts('bob', 2)) \g /dev/null
 SELECT is(pg_temp.got('eve', 3), '2:c:2 5:f:1 6:g:1', 'released_records_are_delivered_first');
-SELECT throws_ok($$SELECT acknowledge(VARIADIC pg_temp.receipts('bob', 2, 4))$$, '55000', NULL, 'it_is_no_longer_the_first_workers');
-SELECT is(pg_temp.left_over(), '{[2,3)}*2 {[4,5)}*1 {[5,7)}*1', 'and_then_nothing_of_the_call_counts');
+SELECT throws_ok($$SELECT acknowledge(VARIADIC pg_temp.receipts('bob', 2, 4))$$, '55000', NULL, 'the_first_worker_no_longer_holds_it');
+SELECT is(pg_temp.left_over(), '{[2,3)}*2 {[4,5)}*1 {[5,7)}*1', 'and_the_whole_call_fails');
 
 -- Leases
 SELECT pg_temp.expire() \g /dev/null
@@ -60,7 +60,7 @@ SELECT is(pg_temp.got('ann', 9), NULL, 'nothing_is_left');
 
 -- Dead letters
 SELECT pg_temp.expire(), pg_temp.got('x', 1), pg_temp.expire(), pg_temp.got('x', 1), pg_temp.expire() \g /dev/null
-SELECT is(pg_temp.got('x', 1), '5:f:3', 'five_times_is_enough');
+SELECT is(pg_temp.got('x', 1), '5:f:3', 'the_delivery_limit_is_five');
 SELECT reject(VARIADIC pg_temp.receipts('eve', 6)) \g /dev/null
 SELECT is((SELECT string_agg(convert_from(s.payload, 'UTF8') || headers_of(s.headers)::text, ' ' ORDER BY s.id)
              FROM outbox_records s JOIN topic_definitions t USING (log_id) WHERE t.name = 't.dlq'),
@@ -108,8 +108,8 @@ SELECT is(pg_temp.got('ann', 9, 'm', 'u'), '6:g:1', 'for_each_queue');
 SELECT pg_temp.append('other', '{a,b,c,d,e,f}'), pg_temp.append('other', '{g,h}') \g /dev/null
 UPDATE record_batches b SET (record_count, payloads, offset_deltas) = (4, b.payloads[1:4], '{0,2,3,5}')
  WHERE b.log_id = (SELECT log_id FROM topic_definition('other')) AND b.base_offset = 0;
-SELECT is(pg_temp.got('ann', 3, 'h', 'other'), '0:a:1 2:b:1 3:c:1', 'holes_are_no_records');
-SELECT is(pg_temp.got('ann', 9, 'h', 'other', _bytes => 0), '5:d:1', 'max_bytes_limits_but_the_first_always_comes');
+SELECT is(pg_temp.got('ann', 3, 'h', 'other'), '0:a:1 2:b:1 3:c:1', 'offset_gaps_are_not_delivered');
+SELECT is(pg_temp.got('ann', 9, 'h', 'other', _bytes => 0), '5:d:1', 'max_bytes_applies_but_the_first_record_is_always_returned');
 SELECT is(pg_temp.got('ann', 9, 'h', 'other', _bytes => 1), '6:g:1', 'a_part_of_a_row_is_possible');
 
 -- More records than one call dead-letters. The caller still receives a record.
@@ -128,16 +128,16 @@ SELECT remove_group('many') \g /dev/null
 -- Group types
 SELECT consume('c', 't', 1) \g /dev/null
 SELECT throws_ok(r.statement, r.state::char(5), NULL, r.name)
-  FROM (VALUES ($$SELECT take('c', 't')$$, '22023', 'a_group_that_consumes_is_no_queue'),
+  FROM (VALUES ($$SELECT take('c', 't')$$, '22023', 'a_consumer_group_is_not_a_share_group'),
                ($$SELECT consume('g', 't')$$, '55000', 'nor_the_other_way_round'),
                ($$SELECT commit_offset('g', 't', 0, 1)$$, '55000', 'a_queue_has_no_offset_to_commit'),
                ($$SELECT register_group('g', 'topic', 't')$$, 'PC001', 'a_queue_cannot_be_registered'),
                ($$SELECT join_group('g', 'm', 't', 1000)$$, 'PC001', 'or_joined_like_other_groups'),
-               ($$SELECT take('g', 'nope')$$, '42704', 'an_unknown_topic_is_refused'),
-               ($$SELECT take('a b', 't')$$, '22023', 'a_blank_in_the_name_is_refused'),
-               ($$SELECT take('g', 't', 0)$$, '22023', 'none_is_refused'),
-               ($$SELECT take('g', 't', 1, '0')$$, '22023', 'no_lease_is_refused'),
-               ($$SELECT acknowledge('1-2-3')$$, '22023', 'what_is_no_receipt_is_refused'),
+               ($$SELECT take('g', 'nope')$$, '42704', 'an_unknown_topic_is_rejected'),
+               ($$SELECT take('a b', 't')$$, '22023', 'a_blank_in_the_name_is_rejected'),
+               ($$SELECT take('g', 't', 0)$$, '22023', 'a_limit_of_zero_records_is_rejected'),
+               ($$SELECT take('g', 't', 1, '0')$$, '22023', 'an_invalid_lease_is_rejected'),
+               ($$SELECT acknowledge('1-2-3')$$, '22023', 'an_invalid_receipt_is_rejected'),
                ($$SELECT acknowledge('1-1-0-9223372036854775807-a')$$, '22023', 'nor_has_one_such_numbers')) AS r (statement, state, name);
 SELECT is((classic_group_join_member('g', '', 'm', NULL, 'c', 'h', 1000, 1000, 'kafka', 'consumer', '{range}', '{""}', NULL, false, false, 0)).status,
           'inconsistent', 'classic_members_cannot_join_a_share_group');
@@ -145,7 +145,7 @@ SELECT is((commit_group_offsets('g', NULL, NULL, true, ARRAY[:log], '{0}', '{1}'
           'nor_commit_for_it');
 
 -- Offset reset and topic deletion
-SELECT is((SELECT (committed, next_offset)::text FROM reset_offset('g', 't', NULL, '6')), '(8,6)', 'an_administrator_moves_a_queue');
+SELECT is((SELECT (committed, next_offset)::text FROM reset_offset('g', 't', NULL, '6')), '(8,6)', 'an_administrator_resets_a_queues_offset');
 SELECT is(pg_temp.got('ann', 9), '6:g:1 7:h:1', 'it_continues_there');
 SELECT truncate_topic('u', 1) \g /dev/null
 SELECT is((SELECT topics FROM groups WHERE "group" = 'h'), '{other}', 'a_queue_continues_after_its_topic_is_truncated');

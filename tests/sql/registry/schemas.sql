@@ -21,15 +21,15 @@ RETURNS text LANGUAGE sql AS $$
 $$;
 
 SELECT is(array[pg_temp.register('a', 'one'), pg_temp.register('a', 'two'), pg_temp.register('b', 'two')], '{1/1,2/2,2/1}',
-          'ids_are_those_of_schemas_and_versions_those_of_subjects');
+          'ids_are_per_schema_and_versions_per_subject');
 SELECT is(pg_temp.register('a', 'one'), '1/1', 'an_existing_schema_is_unchanged');
-SELECT is(pg_temp.refusal($$SELECT register_schema('a', 1, 'AVRO', 'x', 'x', '{}', '{}', '{}')$$) ->> 'code', 'subject_changed',
+SELECT is(pg_temp.error_of($$SELECT register_schema('a', 1, 'AVRO', 'x', 'x', '{}', '{}', '{}')$$) ->> 'code', 'subject_changed',
           'a_stale_compatibility_check_is_repeated');
 SELECT is((SELECT f.version || f.schema_text FROM find_schema('a', -1, NULL, false) f), '2two', 'the_latest_is_found');
-SELECT is(array[pg_temp.refusal($$SELECT find_schema('a', 3, NULL, true)$$) ->> 'code',
-                pg_temp.refusal($$SELECT find_schema('a', NULL, 'x', true)$$) ->> 'code',
-                pg_temp.refusal($$SELECT find_schema('c', 1, NULL, true)$$) ->> 'code',
-                pg_temp.refusal($$SELECT schema_of_id(3, true)$$) ->> 'code'],
+SELECT is(array[pg_temp.error_of($$SELECT find_schema('a', 3, NULL, true)$$) ->> 'code',
+                pg_temp.error_of($$SELECT find_schema('a', NULL, 'x', true)$$) ->> 'code',
+                pg_temp.error_of($$SELECT find_schema('c', 1, NULL, true)$$) ->> 'code',
+                pg_temp.error_of($$SELECT schema_of_id(3, true)$$) ->> 'code'],
           '{version_not_found,schema_not_found,subject_not_found,schema_not_found}', 'the_error_names_the_missing_object');
 
 SELECT is(array[pg_temp.compared('a'), pg_temp.compared('a', 1), pg_temp.compared('a', -1), pg_temp.compared('c', -1),
@@ -41,32 +41,32 @@ SELECT is(array[pg_temp.compared('a'), pg_temp.compared('a', NULL, 2), pg_temp.c
 SELECT pg_temp.register('large', repeat(n::text, 700000)) FROM generate_series(1, 3) n \g /dev/null
 SELECT is(array[pg_temp.compared('large'), pg_temp.compared('large', NULL, 2)], '{3 2,1}', 'a_page_has_about_a_megabyte');
 SELECT set_subject_settings('a', '{"compatibility": "NONE", "mode": "READONLY"}') \g /dev/null
-SELECT is(pg_temp.compared('a'), NULL, 'a_subject_s_own_mode_goes_before_that_of_all');
-SELECT is(array[pg_temp.refusal($$SELECT pg_temp.register('a', 'three')$$) ->> 'code', pg_temp.refusal($$SELECT pg_temp.deleted('a')$$) ->> 'code'],
+SELECT is(pg_temp.compared('a'), NULL, 'a_subjects_mode_overrides_the_global_mode');
+SELECT is(array[pg_temp.error_of($$SELECT pg_temp.register('a', 'three')$$) ->> 'code', pg_temp.error_of($$SELECT pg_temp.deleted('a')$$) ->> 'code'],
           '{mode_forbids,mode_forbids}', 'a_read_only_subject_stays_as_it_is');
 SELECT set_subject_settings('a', '{"mode": null}') \g /dev/null
 
 SELECT is(pg_temp.register('c', 'refers', '{a 1}'), '6/1', 'a_schema_may_refer_to_others');
 SELECT is(pg_temp.register('d', 'refers', '{c 1,b 1}'), '7/1', 'and_these_to_others');
 SELECT is((SELECT string_agg(r.name || r.schema_text, ' ') FROM referenced_schemas('{c 1,b 1}', '{c,b}', '{1,1}') r), 'a 1one b 1two c 1refers',
-          'those_come_first_that_others_need');
+          'dependencies_are_returned_first');
 SELECT is((SELECT c.import_texts FROM schemas_to_compare('d', -1, NULL) c), '{one,two,refers}', 'the_same_holds_for_the_compared_versions');
-SELECT is(pg_temp.refusal($$SELECT referenced_schemas('{x}', '{a}', '{9}')$$), '{"code": "reference_not_found", "name": "x", "subject": "a", "version": 9}',
+SELECT is(pg_temp.error_of($$SELECT referenced_schemas('{x}', '{a}', '{9}')$$), '{"code": "reference_not_found", "name": "x", "subject": "a", "version": 9}',
           'a_reference_to_nothing_is_rejected');
 SELECT is(array(SELECT list_schema_referrers('a', 1, false)), '{6}', 'referencing_schemas_are_listed');
-SELECT is(pg_temp.refusal($$SELECT pg_temp.deleted('a')$$) ->> 'code', 'schema_in_use', 'which_keeps_it');
+SELECT is(pg_temp.error_of($$SELECT pg_temp.deleted('a')$$) ->> 'code', 'schema_in_use', 'which_keeps_it');
 
 SELECT is(pg_temp.deleted('a', -1), '2', 'a_version_is_deleted');
 SELECT is((SELECT s.schema_text || s.subjects::text FROM schema_of_id(2, false) s), 'two{b}', 'its_id_still_resolves');
-SELECT is(array[pg_temp.refusal($$SELECT pg_temp.deleted('a', 2)$$) ->> 'code', pg_temp.refusal($$SELECT pg_temp.deleted('b', NULL, true)$$) ->> 'code'],
+SELECT is(array[pg_temp.error_of($$SELECT pg_temp.deleted('a', 2)$$) ->> 'code', pg_temp.error_of($$SELECT pg_temp.deleted('b', NULL, true)$$) ->> 'code'],
           '{deleted_already,not_deleted_yet}', 'deleting_has_two_steps');
-SELECT is(pg_temp.refusal($$SELECT pg_temp.register('e', 'refers', '{a 2}')$$) ->> 'code', 'reference_not_found', 'and_no_other_may_refer_to_it_from_now_on');
+SELECT is(pg_temp.error_of($$SELECT pg_temp.register('e', 'refers', '{a 2}')$$) ->> 'code', 'reference_not_found', 'and_no_other_may_refer_to_it_from_now_on');
 SELECT is(pg_temp.register('a', 'two'), '2/3', 'deleted_versions_do_not_come_back');
 SELECT is(array[pg_temp.deleted('d', NULL, true, true), pg_temp.deleted('c', NULL, true, true), pg_temp.deleted('a', NULL, true, true)],
-          '{1,1,"1 2 3"}', 'a_subject_goes_with_all_its_versions');
-SELECT is(array[pg_temp.refusal($$SELECT schema_of_id(1, true)$$) ->> 'code', (SELECT s.subjects::text FROM schema_of_id(2, true) s)],
+          '{1,1,"1 2 3"}', 'deleting_a_subject_deletes_all_its_versions');
+SELECT is(array[pg_temp.error_of($$SELECT schema_of_id(1, true)$$) ->> 'code', (SELECT s.subjects::text FROM schema_of_id(2, true) s)],
           '{schema_not_found,"{b}"}', 'and_with_the_schemas_that_no_other_has');
-SELECT is(pg_temp.register('a', 'one'), '8/4', 'no_number_is_given_twice');
+SELECT is(pg_temp.register('a', 'one'), '8/4', 'numbers_are_never_reused');
 SELECT is((SELECT s.own_compatibility FROM read_subject_settings('a') s), NULL, 'its_settings_are_gone_too');
 
 SELECT is((SELECT string_agg(concat_ws(' ', s.subject, s.versions, s.latest_version, s.compatibility, s.mode), ', ' ORDER BY s.subject) FROM subjects s),
@@ -80,15 +80,15 @@ CREATE FUNCTION pg_temp.import(_id int, _version int, _text text) RETURNS text L
 $$;
 SELECT is(array[pg_temp.import(900, 7, 'old'), pg_temp.import(901, NULL, 'old'), pg_temp.import(900, 7, 'old'), pg_temp.import(901, NULL, 'old')],
           '{900/7,901/8,900/7,901/8}', 'imported_schemas_keep_their_ids_and_versions');
-SELECT is(array[pg_temp.refusal($$SELECT pg_temp.import(900, 9, 'new')$$) ->> 'code', pg_temp.refusal($$SELECT pg_temp.import(902, 7, 'new')$$) ->> 'code',
-                pg_temp.refusal($$SELECT pg_temp.register('old', 'new')$$) ->> 'code'],
+SELECT is(array[pg_temp.error_of($$SELECT pg_temp.import(900, 9, 'new')$$) ->> 'code', pg_temp.error_of($$SELECT pg_temp.import(902, 7, 'new')$$) ->> 'code',
+                pg_temp.error_of($$SELECT pg_temp.register('old', 'new')$$) ->> 'code'],
           '{number_taken,number_taken,mode_forbids}', 'unless_they_are_taken');
 SELECT set_subject_settings('old', '{"mode": null}') \g /dev/null
 SELECT is(array[pg_temp.register('old', 'old'), pg_temp.register('old', 'new'), pg_temp.register('b', 'old')], '{901/8,902/9,900/2}',
           'and_new_ones_follow_them');
 
 SELECT pg_temp.register('long', repeat(n::text, 3000000)) FROM generate_series(1, 4) n \g /dev/null
-SELECT is(array(SELECT s.version FROM list_schemas('{long}', false, false, 0, -1) s), '{1,2,3}', 'a_list_ends_behind_about_eight_megabytes');
+SELECT is(array(SELECT s.version FROM list_schemas('{long}', false, false, 0, -1) s), '{1,2,3}', 'a_list_ends_after_about_eight_megabytes');
 
 SELECT is(array(SELECT schema_id_of(p) FROM unnest('{"\\x000000010203","\\x0000000102","\\x00000001","\\x0100000102",""}'::bytea[]) p),
           '{258,258,NULL,NULL,NULL}', 'a_record_names_its_schema');

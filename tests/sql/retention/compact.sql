@@ -8,7 +8,7 @@ SELECT no_plan();
 SELECT is(pg_temp.compacted(), '0 0 0', 'without_topics_there_is_nothing_to_do');
 SELECT count(*) FROM pg_temp.create_topic('d', 1) \g /dev/null
 SELECT count(pg_temp.append('d', ARRAY[repeat('x', 99)], _keys => '{k}')) FROM generate_series(1, 9) \g /dev/null
-SELECT is(pg_temp.compacted(0.01), '0 0 0', 'without_the_policy_compact_nothing_goes');
+SELECT is(pg_temp.compacted(0.01), '0 0 0', 'without_the_compact_policy_nothing_is_removed');
 
 -- The rules, in rows of one record; the last record closes the segments before it.
 CREATE FUNCTION pg_temp.keyed(_topic text, _records text[]) RETURNS void LANGUAGE plpgsql AS $$
@@ -34,11 +34,11 @@ SELECT pg_temp.keyed('t', '{a=1,b=1,-=1,a=2,-=x,-=y,-=2,b=,c=1}') \g /dev/null
 SELECT is(pg_temp.compacted(0.01, 1000), '0 0 0', 'the_active_segment_is_never_compacted');
 SELECT pg_temp.close('t') \g /dev/null
 SELECT pg_temp.append('t', '{late}', _keys => '{c}') \g /dev/null
-SELECT is(pg_temp.compacted(0.001, 900), '2 2 4', 'superseded_records_go');
+SELECT is(pg_temp.compacted(0.001, 900), '2 2 4', 'superseded_records_are_removed');
 SELECT is(pg_temp.shown('t'), '2:-=1 3:a=2 4:-=x 5:-=y 6:-=2 7:b= 8:c=1 10:c=late',
           'keyless_records_and_empty_payloads_stay_and_the_active_segment_supersedes_nothing');
 SELECT is(pg_temp.bounds('t'), '0-11', 'the_bounds_do_not_move');
-SELECT is(pg_temp.batches('t'), '2-2:1 3-3:1 4-4:1 5-5:1 6-6:1 7-7:1 8-8:1 9-9:1 10-10:1', 'empty_rows_go');
+SELECT is(pg_temp.batches('t'), '2-2:1 3-3:1 4-4:1 5-5:1 6-6:1 7-7:1 8-8:1 9-9:1 10-10:1', 'empty_batches_are_removed');
 SELECT is(pg_temp.compacted(0.01, 900), '0 0 0', 'nothing_is_left_to_do');
 SELECT is((SELECT array_agg(r."offset") FROM read('t', 0, 0, 2) r), '{2,3}',
           'a_read_at_a_removed_offset_returns_the_next');
@@ -97,7 +97,7 @@ SELECT is((SELECT array_agg(r."offset") FROM read('x', 0) r WHERE r.key = 'k'), 
 SELECT count(*) FROM pg_temp.create_topic('r', 1, _cleanup_policy => 'compact') \g /dev/null
 SELECT pg_temp.keyed('r', '{k=1,k=2,k=3,k=4,k=5,-=0123456789}') \g /dev/null
 SELECT pg_temp.close('r') \g /dev/null
-SELECT is(pg_temp.compacted(0.41, 900), '0 0 0', 'below_the_ratio_nothing_goes');
+SELECT is(pg_temp.compacted(0.41, 900), '0 0 0', 'below_the_ratio_nothing_is_removed');
 SELECT is(pg_temp.compacted(0.4, 900), '4 4 8', 'at_the_ratio_it_does');
 SELECT count(*) FROM pg_temp.create_topic('ra', 1, _cleanup_policy => 'compact') \g /dev/null
 SELECT pg_temp.append('ra', '{1}', 0, 'p', 1, 1, _keys => '{k}') \g /dev/null
@@ -123,7 +123,7 @@ SELECT pg_temp.append('w', '{1,2,3,4}', _keys => '{a,b,NULL,a}', _timestamps => 
                       _headers => ARRAY['{"h": "1"}', '{"h": "2"}', '{"h": "3"}', '{"h": "4"}']::jsonb[]) \g /dev/null
 SELECT pg_temp.append('w', '{5}', _keys => '{b}') \g /dev/null
 SELECT pg_temp.close('w') \g /dev/null
-SELECT is(pg_temp.compacted(0.01, 900), '1 2 4', 'of_a_wide_row_some_records_go');
+SELECT is(pg_temp.compacted(0.01, 900), '1 2 4', 'some_records_of_a_wide_batch_are_removed');
 SELECT is((SELECT array_agg((r."offset", convert_from(r.payload, 'UTF8'), convert_from(r.key, 'UTF8'),
                              (extract(epoch FROM r."timestamp") * 1000)::int, r.producer_id, r.producer_epoch,
                              r.sequence, r.schema_version, r.metadata, r.headers ->> 'h')::text ORDER BY r."offset")
@@ -250,16 +250,16 @@ SELECT c.partition, c."offset", c.payload
  WHERE (c.is_closed AND c.key IS NOT NULL AND c.transaction_state IS NULL AND c.newer_of_key > 1
             AND (c.producer_id IS NULL OR c.newer_of_producer > 1)) IS NOT TRUE;
 SELECT cmp_ok((SELECT count(*) FROM expected), '<', (SELECT count(*) / 2 FROM records WHERE topic = 'any'),
-              'much_can_go');
+              'many_records_are_removable');
 CREATE TEMPORARY TABLE before AS
 SELECT (SELECT count(*) FROM records r WHERE r.topic = 'any') AS records;
 SELECT is(split_part(pg_temp.compacted(0.3, 200), ' ', 2)::bigint,
-          (SELECT b.records FROM before b) - (SELECT count(*) FROM expected), 'so_much_goes');
+          (SELECT b.records FROM before b) - (SELECT count(*) FROM expected), 'many_records_are_removed');
 SELECT is((SELECT count(*) FROM (SELECT partition, "offset", payload FROM records WHERE topic = 'any'
-                                 EXCEPT ALL TABLE expected) e), 0::bigint, 'nothing_stays_that_should_go');
+                                 EXCEPT ALL TABLE expected) e), 0::bigint, 'no_removable_record_is_kept');
 SELECT is((SELECT count(*) FROM (TABLE expected
                                  EXCEPT ALL SELECT partition, "offset", payload FROM records WHERE topic = 'any') e),
-          0::bigint, 'nothing_goes_that_should_stay');
+          0::bigint, 'no_live_record_is_removed');
 
 -- The recorded segments, keys and producers match the stored batches.
 CREATE FUNCTION pg_temp.faults() RETURNS text LANGUAGE sql AS $$

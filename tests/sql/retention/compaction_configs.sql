@@ -76,7 +76,7 @@ SELECT is(pg_temp.after('11 minutes', 'erase'), 'bob=1 ann', 'the_maximum_lag_er
 SELECT is(pg_temp.after('5 hours', 'erase') || ' ' || pg_temp.bounds('erase'), 'bob=1 ann 0-3', 'the_last_record_stays');
 SELECT pg_temp.put('erase', 'eve=1') \g /dev/null
 SELECT is(pg_temp.after('61 minutes', 'erase'), 'bob=1 eve=1', 'until_another_follows');
-SELECT is(pg_temp.refusal($$SELECT pg_temp.alter('erase', '{"min_compaction_lag_ms": 3600001}')$$) ->> 'code',
+SELECT is(pg_temp.error_of($$SELECT pg_temp.alter('erase', '{"min_compaction_lag_ms": 3600001}')$$) ->> 'code',
           'invalid_topic_policy', 'the_minimum_lag_may_not_exceed_the_maximum');
 
 -- delete.retention.ms counts from the removal of the deleted value: a consumer may have read that just before.

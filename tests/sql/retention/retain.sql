@@ -10,7 +10,7 @@ SELECT is(pg_temp.retained(), '0 0 0', 'without_topics_there_is_nothing_to_do');
 
 -- Segments.
 SELECT count(*) FROM pg_temp.create_topic('t', 2) \g /dev/null
-SELECT is(pg_temp.retained(), '0 0 0', 'empty_partitions_are_no_trouble');
+SELECT is(pg_temp.retained(), '0 0 0', 'empty_partitions_cause_no_error');
 SELECT count(pg_temp.append('t', ARRAY[repeat('x', 40), repeat('y', 10)])) FROM generate_series(1, 5) \g /dev/null
 SELECT is(pg_temp.retained(), '0 0 0', 'recent_records_are_kept');
 SELECT is(pg_temp.segments('t'), '0-4:100 4-8:100 8+50', 'a_row_that_would_make_a_segment_larger_begins_the_next');
@@ -38,20 +38,20 @@ SELECT is(pg_temp.retained(), '0 0 0', 'a_younger_segment_before_it_keeps_an_old
 UPDATE log_segments SET last_appended_at = last_appended_at - interval '10 days'
  WHERE base_offset = 0 AND log_id = (SELECT log_id FROM topic_definition('slow'));
 SELECT is(pg_temp.retained(_hours => 250), '0 0 0', 'the_limit_is_in_hours');
-SELECT is(pg_temp.retained(_hours => 239), '6 6 6', 'old_segments_go_oldest_first');
+SELECT is(pg_temp.retained(_hours => 239), '6 6 6', 'old_segments_are_removed_oldest_first');
 SELECT is(pg_temp.bounds('slow') || ' ' || pg_temp.contents('slow'), '6-7 6:b', 'the_active_one_stays_however_old');
 SELECT is(pg_temp.batches('slow'), '6-6:1', 'and_no_other_row');
 SELECT is(pg_temp.segments('t'), '0-4:100 4-8:100 8-10:50 10-11:500 11+1', 'other_topics_keep_their_records');
 
 -- By size.
 SELECT is(pg_temp.retained(_bytes => 751), '0 0 0', 'records_within_the_size_limit_are_kept');
-SELECT is(pg_temp.retained(_bytes => 750), '2 4 100', 'a_segment_goes_while_the_partition_has_too_much');
+SELECT is(pg_temp.retained(_bytes => 750), '2 4 100', 'segments_are_removed_while_the_partition_exceeds_its_size_limit');
 SELECT is(pg_temp.bounds('t'), '4-12', 'the_earliest_offset_is_the_first_remaining_segments');
 SELECT count(*) FROM pg_temp.create_topic('t', _retention_bytes => 550) \g /dev/null
-SELECT is(pg_temp.retained(), '3 6 150', 'the_topics_own_limit_goes_first');
+SELECT is(pg_temp.retained(), '3 6 150', 'the_topic_limit_takes_precedence');
 SELECT is(pg_temp.retained(_bytes => 0), '0 0 0', 'regardless_of_the_broker_default');
 SELECT count(*) FROM pg_temp.create_topic('t', _retention_bytes => 0) \g /dev/null
-SELECT is(pg_temp.retained(_bytes => 0), '1 1 500', 'without_its_own_the_brokers_counts');
+SELECT is(pg_temp.retained(_bytes => 0), '1 1 500', 'otherwise_the_broker_limit_applies');
 SELECT is(pg_temp.bounds('t') || ' ' || pg_temp.bounds('t', 1), '11-12 0-0', 'but_the_active_segment_stays');
 SELECT count(*) FROM pg_temp.create_topic('t', _retention_hours => 1) \g /dev/null
 SELECT pg_temp.age('t', '2 hours') \g /dev/null
@@ -59,7 +59,7 @@ SELECT pg_temp.append('t', ARRAY[repeat('n', 100)]) \g /dev/null
 SELECT pg_temp.retain() \g /dev/null
 SELECT is(pg_temp.bounds('t'), '11-13', 'measured_segments_keep_their_time');
 UPDATE log_segments SET last_appended_at = last_appended_at - interval '2 hours';
-SELECT is(pg_temp.retained(), '1 1 1', 'the_topics_own_hours_go_first');
+SELECT is(pg_temp.retained(), '1 1 1', 'the_topic_retention_hours_take_precedence');
 
 SELECT count(*) FROM pg_temp.create_topic('ms', 1) \g /dev/null
 SELECT count(pg_temp.append('ms', ARRAY[repeat('x', 100)])) FROM generate_series(1, 2) \g /dev/null
@@ -80,7 +80,7 @@ DELETE FROM topic_definitions WHERE name = 'ms';
 -- Policies.
 SELECT count(*) FROM pg_temp.create_topic('c', 1, _cleanup_policy => 'compact') \g /dev/null
 SELECT count(pg_temp.append('c', ARRAY[repeat('x', 60)])) FROM generate_series(1, 3) \g /dev/null
-SELECT is(pg_temp.retained(_bytes => 0), '0 0 0', 'without_the_policy_delete_nothing_goes');
+SELECT is(pg_temp.retained(_bytes => 0), '0 0 0', 'without_the_delete_policy_nothing_is_removed');
 SELECT is(pg_temp.segments('c'), '0-1:60 1-2:60 2+60', 'but_segments_are_closed');
 SELECT count(*) FROM pg_temp.create_topic('c', _cleanup_policy => 'delete,compact') \g /dev/null
 SELECT is(pg_temp.retained(_bytes => 0), '2 2 120', 'with_both_it_does');
@@ -92,7 +92,7 @@ SELECT register_group('g', 'topic', 'all') \g /dev/null
 INSERT INTO offset_commits (group_id, log_id, partition, next_offset)
 SELECT g.group_id, t.log_id, 0, 10 FROM group_definitions g, topic_definition('all') t WHERE g.name = 'g';
 SELECT pg_temp.age('all', '9 days') \g /dev/null
-SELECT is(pg_temp.retained(), '500 1000 1000', 'all_segments_may_go');
+SELECT is(pg_temp.retained(), '500 1000 1000', 'all_segments_may_be_removed');
 SELECT is(pg_temp.bounds('all'), '1000-1000', 'the_end_stays');
 SELECT is(pg_temp.contents('all'), NULL, 'no_record_is_shown');
 SELECT is((SELECT count(*) FROM read('all', 0, 0)), 0::bigint, 'nor_read');
@@ -104,7 +104,7 @@ SELECT is((SELECT (l.committed, l.earliest_offset, l.end_offset, l.lag)::text FR
 SELECT is(pg_temp.batches('all'), '998-999:0', 'the_last_row_stays_empty_to_mark_the_end');
 SELECT is(pg_temp.retained(), '0 0 0', 'nothing_is_left_to_do');
 SELECT is(pg_temp.outcome(pg_temp.append('all', '{c}')), 'appended 1000-1000', 'appending_continues_at_the_end');
-SELECT is(pg_temp.retained(), '1 0 0', 'the_mark_goes_when_another_row_is_there');
+SELECT is(pg_temp.retained(), '1 0 0', 'the_empty_batch_is_removed_after_the_next_append');
 SELECT is(pg_temp.batches('all') || ' ' || pg_temp.bounds('all'), '1000-1000:1 1000-1001', 'which_marks_the_end');
 
 -- Idempotent producers (CASES 7): p has no row any more.
@@ -113,7 +113,7 @@ SELECT is((SELECT (s.producer_epoch, s.last_sequence, s.last_offset)::text FROM 
 SELECT is(pg_temp.outcome(pg_temp.append('all', '{x}', 0, 'p', 3, 1000)), 'duplicate of 999',
           'the_last_record_is_still_known');
 SELECT is(pg_temp.outcome(pg_temp.append('all', '{x}', 0, 'p', 3, 1)), 'duplicate of 999',
-          'the_first_sequence_is_no_new_beginning');
+          'the_first_sequence_does_not_restart_the_producer');
 SELECT is(pg_temp.outcome(pg_temp.append('all', '{x}', 0, 'p', 3, 1002)), 'gap, expected 1001 got 1002',
           'gaps_are_still_rejected');
 SELECT is(pg_temp.outcome(pg_temp.append('all', '{x}', 0, 'p', 2, 1)), 'stale epoch, current 3',
@@ -140,11 +140,11 @@ SELECT pg_temp.init('id') \g /dev/null
 SELECT begin_transaction('id', pg_temp.producer('id'), 0, 60000) \g /dev/null
 SELECT is(pg_temp.add('id', 0, 'x', 0, 1, repeat('t', 90)), 'appended 1-1', 'a_transaction_is_open');
 SELECT count(pg_temp.append('x', ARRAY[repeat('a', 90)])) FROM generate_series(1, 2) \g /dev/null
-SELECT is(pg_temp.retained(_bytes => 0), '1 1 90', 'segments_below_the_stable_offset_go');
+SELECT is(pg_temp.retained(_bytes => 0), '1 1 90', 'segments_below_the_last_stable_offset_are_removed');
 SELECT is(pg_temp.bounds('x') || ' ' || pg_temp.stable('x', 0), '1-4 1 of 4', 'an_open_transaction_keeps_the_rest');
 SELECT is(pg_temp.add('id', 0, 'x', 0, 2, repeat('u', 90)), 'appended 4-4', 'it_continues');
 SELECT is(pg_temp.finish('id', 0, true), 'committed 2 0', 'it_is_committed');
-SELECT is(pg_temp.retained(_bytes => 150), '3 3 270', 'its_records_go_like_others');
+SELECT is(pg_temp.retained(_bytes => 150), '3 3 270', 'its_records_are_removed_like_others');
 SELECT is((SELECT string_agg(r."offset" || r.transaction_state, ' ') FROM read('x', 0) r), '4committed',
           'a_record_that_stays_is_still_committed');
 UPDATE transaction_states SET begun_at = begun_at - interval '2 minutes';
@@ -154,7 +154,7 @@ SELECT is(pg_temp.status('id'), 'committed 2 1 0', 'and_so_is_the_decision');
 -- Event streams.
 SELECT count(*) FROM pg_temp.create_topic('e', 1, _event_sourcing => true, _retention_bytes => 70) \g /dev/null
 SELECT count(append_stream('e', 'k', n, 'T', convert_to(repeat('e', 60), 'UTF8'))) FROM generate_series(1, 3) n \g /dev/null
-SELECT is(pg_temp.retained(), '2 2 122', 'events_go_like_records');
+SELECT is(pg_temp.retained(), '2 2 122', 'events_are_removed_like_records');
 SELECT is((SELECT array_agg(s.version) FROM read_stream('e', 'k') s), '{3}', 'removed_events_are_not_read');
 SELECT is((SELECT s.version FROM streams s WHERE s.topic = 'e'), 3::bigint, 'the_version_stays');
 SELECT is(append_stream('e', 'k', 4, NULL, 'x'), 3::bigint, 'and_continues');
@@ -165,6 +165,6 @@ SELECT truncate_topic('t', NULL) \g /dev/null
 SELECT count(r) FROM generate_series(1, 20) n, LATERAL (SELECT remove_old_logs() WHERE n > 0) r \g /dev/null
 SELECT is((SELECT count(*) FROM cleaner_states u WHERE u.log_id = :log)
           + (SELECT count(*) FROM log_segments s WHERE s.log_id = :log), 0::bigint, 'a_removed_log_has_no_segments');
-SELECT is(pg_temp.bounds('t'), '0-0', 'the_new_one_begins_again');
+SELECT is(pg_temp.bounds('t'), '0-0', 'the_new_log_starts_empty');
 SELECT * FROM finish();
 ROLLBACK;

@@ -15,14 +15,14 @@ $$;
 SELECT count(*) FROM pg_temp.create_topic('t', 1) \g /dev/null
 SELECT pg_temp.append('t', '{a,b,c}', 0, 'p', 1, 1) \g /dev/null
 SELECT pg_temp.append('t', '{d,e,f,g}', 0, 'p', 1, 4, _keys => '{k,l,m,n}') \g /dev/null
-SELECT is(pg_temp.trimmed('t', 0), '0', 'at_the_beginning_nothing_happens');
-SELECT is(pg_temp.trimmed('t', 8), '0 beyond', 'behind_the_end_neither');
-SELECT is(pg_temp.trimmed('t', 0, 7), '', 'there_must_be_a_partition');
+SELECT is(pg_temp.trimmed('t', 0), '0', 'trimming_to_the_log_start_changes_nothing');
+SELECT is(pg_temp.trimmed('t', 8), '0 beyond', 'trimming_past_the_end_changes_nothing');
+SELECT is(pg_temp.trimmed('t', 0, 7), '', 'the_partition_must_exist');
 SELECT is(pg_temp.trimmed('t', 5), '5', 'a_row_is_cut');
 SELECT is(pg_temp.values_of('t') || ' ' || pg_temp.bounds('t'), '5f 6g 5-7', 'later_records_keep_their_offsets');
 SELECT is((SELECT string_agg(convert_from(r.key, 'UTF8') || r.sequence, ' ' ORDER BY r."offset") FROM read('t', 0) r),
           'm6 n7', 'with_its_keys_and_sequences');
-SELECT is(pg_temp.trimmed('t', 4), '5', 'a_beginning_never_moves_back');
+SELECT is(pg_temp.trimmed('t', 4), '5', 'the_log_start_offset_never_decreases');
 SELECT is(pg_temp.outcome(pg_temp.append('t', '{d,e,f,g}', 0, 'p', 1, 4)), 'duplicate of 6', 'duplicates_are_still_known');
 SELECT is(pg_temp.retained(), '1 3 3', 'trimmed_records_are_removed');
 SELECT is(pg_temp.batches('t'), '5-6:2', 'and_nothing_else');
@@ -53,7 +53,7 @@ SELECT pg_temp.init('id') \g /dev/null
 SELECT begin_transaction('id', pg_temp.producer('id'), 0, 60000) \g /dev/null
 SELECT pg_temp.add('id', 0, 'x', 0, 1, '3', 'k') \g /dev/null
 SELECT pg_temp.finish('id', 0, true) \g /dev/null
-SELECT is(pg_temp.trimmed('x', -1), (SELECT end_offset::text FROM describe_topic('x', 0)), 'decided_ones_go');
+SELECT is(pg_temp.trimmed('x', -1), (SELECT end_offset::text FROM describe_topic('x', 0)), 'records_of_finished_transactions_are_removed');
 
 SELECT is((SELECT string_agg(format('%s/%s:%s', s.topic, s.partition, s.byte_count), ' ') FROM partition_sizes('{t,s,no}') s),
           's/0:53 t/0:1', 'sizes_are_reported');

@@ -48,14 +48,14 @@ equal(psql(SNAPSHOT, uri), before, "migrating_twice_is_a_no_op")
 
 uri = fresh("at_once")
 outputs = [(process.communicate(timeout=90)[0], process.returncode) for process in [start(uri) for _ in range(6)]]
-ok(all(status == 0 for _, status in outputs), "several_nodes_may_migrate_at_once", *outputs)
+ok(all(status == 0 for _, status in outputs), "several_brokers_may_migrate_at_once", *outputs)
 equal(sum(output.count("migrations_applied") for output, _ in outputs), 1, "one_of_them_applies")
 
 uri = fresh("changed")
 migrate(uri)
 psql("UPDATE pgcursus_internal.schema_migrations SET checksum = repeat('0', 64) WHERE version = 2", uri)
 status, output = migrate(uri)
-ok(status != 0 and "migrations/0002_topics.sql" in output, "a_changed_migration_is_refused_by_name", output)
+ok(status != 0 and "migrations/0002_topics.sql" in output, "a_changed_migration_is_rejected_by_name", output)
 
 uri = fresh("newer")
 migrate(uri)
@@ -63,7 +63,7 @@ psql("INSERT INTO pgcursus_internal.schema_migrations VALUES (9999, 'migrations/
 psql("UPDATE pgcursus_internal.schema_files SET checksum = 'future'", uri)
 before = psql(SNAPSHOT, uri)
 status, output = migrate(uri)
-ok(status != 0 and "9999" in output and "newer" in output, "a_newer_schema_is_refused", output)
+ok(status != 0 and "9999" in output and "newer" in output, "a_newer_schema_is_rejected", output)
 equal(psql(SNAPSHOT, uri), before, "and_left_alone")
 
 # Upgrading an older database while a broker is running.
@@ -78,13 +78,13 @@ psql(
     "INSERT INTO pgcursus_internal.schema_files VALUES ('functions/topic/gone.sql', 'x')",
     uri,
 )
-with Session(uri) as node, Session(uri) as dump:
-    node.run("BEGIN; SELECT publish_now('t', NULL, 'v')")
+with Session(uri) as broker, Session(uri) as dump:
+    broker.run("BEGIN; SELECT publish_now('t', NULL, 'v')")
     dump.run("BEGIN; LOCK TABLE pgcursus.records, pgcursus.topics IN ACCESS SHARE MODE")
     status, output = migrate(uri)
     ok(status == 0, "an_upgrade_waits_neither_for_writers_nor_for_a_dump", output)
-    node.run("COMMIT")
-    equal(node.run("SELECT topic FROM list_topics()"), "t", "running_brokers_see_the_new_functions")
+    broker.run("COMMIT")
+    equal(broker.run("SELECT topic FROM list_topics()"), "t", "running_brokers_see_the_new_functions")
 equal(
     psql("SELECT count(*) FROM pgcursus_internal.schema_files WHERE name LIKE '%gone%' OR checksum = 'old'", uri),
     "0",
@@ -101,7 +101,7 @@ with Session(uri) as holder:
     ok("waiting for another session" in waiting.stdout.readline(), "a_migrator_waits_for_another")
     holder.run("SELECT pg_advisory_unlock(1885823843, 1)")
     output, _ = waiting.communicate(timeout=60)
-    ok(waiting.returncode == 0, "and_goes_on_when_that_is_done", output)
+    ok(waiting.returncode == 0, "and_continues_when_it_finishes", output)
 
 
 # Ordinary roles that own their databases: two that may create roles, with an installation each, and one that may not.
@@ -145,8 +145,8 @@ for user, other in ("first", "second"), ("second", "first"):
         and not may(f"SET ROLE pgcursus_{other}_owner; SELECT * FROM pgcursus_internal.record_batches", foreign),
         f"the_{user}_installation_s_owner_sees_nothing_of_the_{other}",
     )
-psql("CREATE ROLE node LOGIN IN ROLE pgcursus_first_broker; CREATE ROLE analyst LOGIN IN ROLE pgcursus_first_reader")
-status, output = migrate(as_user(database("first"), "node"))
+psql("CREATE ROLE broker LOGIN IN ROLE pgcursus_first_broker; CREATE ROLE analyst LOGIN IN ROLE pgcursus_first_reader")
+status, output = migrate(as_user(database("first"), "broker"))
 ok(status == 0, "a_role_that_may_only_execute_finds_a_current_schema_current", output)
 equal(
     [may("SELECT * FROM pgcursus.records", as_user(database(name), "analyst")) for name in ("first", "second")],
@@ -154,7 +154,7 @@ equal(
     "readers_read_their_own_installation_only",
 )
 psql("UPDATE pgcursus_internal.schema_files SET checksum = 'old' WHERE name = 'grants.sql'", database("first"))
-status, output = migrate(as_user(database("first"), "node"))
+status, output = migrate(as_user(database("first"), "broker"))
 ok(status != 0, "and_cannot_change_one_that_is_not", output)
 status, output = migrate(database("first"))
 equal(
@@ -182,7 +182,7 @@ status, output = migrate(as_user(uri, "outsider"))
 ok(status != 0 and "permission denied" in output, "an_unrelated_role_finds_nothing", output)
 psql("CREATE DATABASE outsiders")
 status, output = migrate(as_user(database("outsiders"), "outsider"))
-ok(status != 0 and "may not install" in output, "who_owns_no_database_is_told_so", output)
+ok(status != 0 and "may not install" in output, "a_role_that_owns_no_database_gets_an_error", output)
 
 
 # A dump restored without owners and privileges leaves functions executable by PUBLIC.
@@ -230,7 +230,7 @@ psql(
 done = subprocess.run([DAEMON, "--no-migrate", "--database", uri], capture_output=True, text=True, timeout=60)
 ok(
     done.returncode != 0 and "pgcursus_internal.login_users" in done.stderr,
-    "a_node_that_may_not_mend_privileges_refuses_them",
+    "a_broker_that_cannot_repair_privileges_rejects_them",
     done.stderr,
 )
 migrate(uri)
@@ -242,7 +242,7 @@ equal(
         uri,
     ),
     "f|t|t",
-    "another_mends_them_and_leaves_an_administrator_s_own_grants",
+    "another_role_repairs_them_and_keeps_an_administrators_grants",
 )
 
 
@@ -296,7 +296,7 @@ with Session(uri) as curious:
 # An installation that shared its roles gets its own.
 psql("CREATE ROLE pgcursus_apart_owner; ALTER SCHEMA pgcursus OWNER TO pgcursus_apart_owner", by_hand)
 migrate(by_hand)
-equal(owner_of_all(by_hand), "pgcursus_apart_owner", "a_schema_that_gets_another_owner_brings_all_along")
+equal(owner_of_all(by_hand), "pgcursus_apart_owner", "changing_the_schema_owner_transfers_all_objects")
 equal(
     psql(
         "SELECT string_agg(rolname, ' ' ORDER BY rolname) FROM pg_roles WHERE rolname ~ '^pgcursus' AND"

@@ -42,7 +42,7 @@ SELECT pg_temp.start() AS id \gset
 SELECT is(pg_temp.end(:'id'), 'committed 0 0', 'an_empty_one_commits');
 SELECT pg_temp.start() AS id \gset
 SELECT is(ARRAY[pg_temp.add(:'id', 't', 0, 'a', 1), pg_temp.add(:'id', 't', 0, 'b', 1), pg_temp.add(:'id', 't', 0, 'b', 9, 1)],
-          '{open 1,full 1,full 1}', 'it_takes_so_many_writes_and_bytes');
+          '{open 1,full 1,full 1}', 'writes_and_bytes_are_limited');
 SELECT abort_srwv_transaction(:'id') \g /dev/null
 SELECT is(ARRAY[pg_temp.add(:'id', 't', 0, 'b'), pg_temp.end(:'id'), pg_temp.end('x')], '{aborted 0,aborted,""}',
           'an_aborted_one_is_over_and_another_unknown');
@@ -62,7 +62,7 @@ SELECT throws_ok(format('SELECT pg_temp.end(%L, NULL, 3)', :'id'), '55P03', 'too
                  'it_waits_for_replicas_and_stays_open');
 SELECT count(*) FROM truncate_topic('u', NULL) \g /dev/null
 SELECT is(pg_temp.end(:'id'), 'refused a topic was truncated or deleted after it was written to', 'topics_must_be_unchanged');
-SELECT is(pg_temp.end(:'id'), 'refused a topic was truncated or deleted after it was written to', 'which_is_the_end');
+SELECT is(pg_temp.end(:'id'), 'refused a topic was truncated or deleted after it was written to', 'the_rejection_is_final');
 SELECT is((SELECT count(*) FROM srwv_transaction_writes), 0::bigint, 'and_leaves_nothing');
 SELECT pg_temp.start() AS id \gset
 SELECT is(pg_temp.end(:'id', 'not allowed'), 'refused not allowed', 'the_broker_may_reject_the_commit');

@@ -55,7 +55,7 @@ SELECT is(pg_temp.batches('numbered'), '0-5:6 6-7:2 8-11:4', 'an_idempotent_row_
 SELECT is(pg_temp.batches('mixed'), '0-1:2 2-2:1 3-3:1 4-4:1 5-5:1 6-6:1', 'large_rows_and_transactions_stay');
 SELECT is(pg_temp.batches('segments'), '0-1:2 2-3:2 4-5:2', 'a_row_lies_in_one_segment');
 SELECT is(pg_temp.batches('late'), '0-3:4 4-4:1 5-5:1', 'which_has_been_measured');
-SELECT is(pg_temp.batches('far'), '65534-65535:2 65536-65537:2', 'and_under_one_peak_of_times');
+SELECT is(pg_temp.batches('far'), '65534-65535:2 65536-65537:2', 'and_within_one_running_max_timestamp');
 SELECT is(pg_temp.batches('many'), '0-15:16 16-19:4', 'a_merged_row_is_bounded');
 SELECT is(pg_temp.batches('headers'), '0-0:1 1-1:1', 'headers_count_however_well_they_are_compressed');
 SELECT is(pg_temp.batches('events') || ' ' || pg_temp.batches('latest'), '0-0:1 1-1:1 0-0:1 1-1:1 2-2:1 3-3:1',
@@ -64,7 +64,7 @@ SELECT bag_eq('TABLE pg_temp.seen', 'TABLE before', 'every_record_is_unchanged_a
 SELECT is((SELECT count(*) FROM records WHERE topic = 'plain' AND batch_offset >= 3), 7::bigint, 'batch_offset_hides_nothing');
 SELECT is((SELECT array_agg(c."offset") FROM consume('workers', 'plain', 2) c), '{2,3}', 'a_worker_continues_within_a_row');
 SELECT is(pg_temp.outcome(pg_temp.append('numbered', '{a,b}', 0, 'p', 1, 3, _whole => true)), 'duplicate of 3',
-          'a_repetition_is_found');
+          'a_duplicate_is_detected');
 SELECT is(pg_temp.outcome(pg_temp.append('numbered', '{c}', 0, 'p', 1, 7)), 'appended 12-12', 'and_the_producer_continues');
 
 SELECT trim_partition(t.log_id, 0, 3) FROM topic_definition('plain') t \g /dev/null

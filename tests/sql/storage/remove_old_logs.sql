@@ -80,7 +80,7 @@ SELECT is(pg_temp.rows_of(:kept), '1 1800 1200 30 1 1200 600 1800 3', 'another_l
 SELECT is((SELECT count(*) FROM removed_logs), 0::bigint, 'the_log_is_then_forgotten');
 
 INSERT INTO removed_logs (log_id, partition_count) VALUES (999999, 2), (999998, 0);
-SELECT is((SELECT r.removed FROM pg_temp.remove_everything() r), 0::bigint, 'a_log_without_rows_is_no_trouble');
+SELECT is((SELECT r.removed FROM pg_temp.remove_everything() r), 0::bigint, 'a_log_without_rows_causes_no_error');
 SELECT is((SELECT count(*) FROM removed_logs), 0::bigint, 'and_is_forgotten_too');
 SELECT * FROM finish();
 ROLLBACK;

@@ -50,14 +50,14 @@ SELECT is(pg_temp.events_outcome(pg_temp.append_events('t', '{a}', '{3}', _revis
 SELECT is(pg_temp.events_outcome(pg_temp.append_events('t', '{a}', '{9}', _revision => 7)), 'call stale_topic /',
           'a_conflict_under_another_revision_is_stale');
 SELECT is(pg_temp.events_outcome(pg_temp.append_events('t', '{z}', '{1}', _partition => 5)), 'call no_partition /',
-          'a_partition_that_is_not_there_is_rejected');
+          'an_unknown_partition_is_rejected');
 SELECT is(pg_temp.events_outcome(pg_temp.append_events('t', '{z}', '{1}', _require_isr => true,
                                                        _min_insync => 2)),
           'call too_few_replicas 1/2', 'too_few_replicas_are_rejected');
 SELECT is(pg_temp.stream('t', 'z'), NULL, 'a_rejected_call_leaves_nothing');
 SELECT throws_ok($$SELECT append_events(1, NULL, 0, 1, false, 1, '{a,b}', '{1,1}', '{x}', NULL, NULL, NULL,
                                         NULL, NULL, NULL, NULL, NULL)$$,
-                 '22023', NULL, 'arrays_that_do_not_fit_are_an_error');
+                 '22023', NULL, 'arrays_of_different_lengths_are_an_error');
 SELECT throws_ok($$SELECT append_events(1, NULL, 0, 1, false, 1, '{a,b}', '{1,1}', '{x,y}', NULL, NULL, NULL,
                                         '{i,j}', '{d,e}', 'p', 0, 1)$$,
                  '22023', NULL, 'events_with_identities_come_one_by_one');

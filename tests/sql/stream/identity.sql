@@ -32,7 +32,7 @@ SELECT is(pg_temp.put('b', 1, 'e2', 4), 'call sequence_gap 4/2', 'then_the_seque
 SELECT is(pg_temp.put('b', 1, 'e2', 1), 'call original_unknown /', 'a_used_sequence_is_rejected');
 SELECT is(pg_temp.put('b', 1, 'e2', 2, _producer => 'new'), 'call wrong_first_sequence 2/1', 'a_producer_begins_with_1');
 SELECT is(pg_temp.put('b', 1, 'e2', 2), 'appended 1-1', 'the_sequence_counts_for_the_partition');
-SELECT is(pg_temp.put('b', 2, 'e3', 1, _epoch => 3), 'appended 2-2', 'a_new_epoch_begins_again');
+SELECT is(pg_temp.put('b', 2, 'e3', 1, _epoch => 3), 'appended 2-2', 'a_new_epoch_restarts_the_sequence');
 SELECT is(pg_temp.put('b', 3, 'e4', 3), 'call stale_epoch 3/', 'an_older_epoch_is_rejected');
 
 -- Events removed by retention.

@@ -23,7 +23,7 @@ LANGUAGE sql AS $$
 $$;
 SELECT pg_temp.append_events('t', ARRAY['a', 'b'], ARRAY[n, n]) FROM generate_series(1, 5) n \g /dev/null
 
-SELECT is(pg_temp.page('nobody'), 'head 0, 1 to 0: 0', 'an_unknown_key_has_no_events');
+SELECT is(pg_temp.page('missing'), 'head 0, 1 to 0: 0', 'an_unknown_key_has_no_events');
 SELECT is(pg_temp.page('a'), 'head 5, 1 to 5: 1:a1@0 2:a2@2 3:a3@4 4:a4@6 5:a5@8',
           'a_stream_is_read_in_order');
 SELECT is(pg_temp.page('a', 4), 'head 5, 4 to 5: 4:a4@6 5:a5@8', 'from_a_version');
@@ -31,9 +31,9 @@ SELECT is(pg_temp.page('a', 6), 'head 5, 6 to 5: 0', 'beyond_the_end_is_nothing'
 SELECT is(pg_temp.page('a', 9223372036854775807),
           'head 5, 9223372036854775807 to 9223372036854775806: 0', 'however_far_beyond');
 SELECT is(pg_temp.page('a', 2, 3), 'head 5, 2 to 3: 2:a2@2 3:a3@4', 'up_to_a_version');
-SELECT is(pg_temp.page('a', 2, _events => 2), 'head 5, 2 to 3: 2:a2@2 3:a3@4', 'at_most_so_many_events');
+SELECT is(pg_temp.page('a', 2, _events => 2), 'head 5, 2 to 3: 2:a2@2 3:a3@4', 'the_event_limit_applies');
 SELECT is(pg_temp.page('a', _bytes => 3 * 259), 'head 5, 1 to 3: 1:a1@0 2:a2@2 3:a3@4',
-          'at_most_so_many_bytes');
+          'the_byte_limit_applies');
 SELECT is(pg_temp.page('a', _bytes => 3 * 259 - 1), 'head 5, 1 to 2: 1:a1@0 2:a2@2',
           'the_last_byte_counts');
 SELECT is(pg_temp.page('a', 2, _bytes => 258), 'head 5, 2 to 1: 0, next 259 bytes at 2',
@@ -98,7 +98,7 @@ DELETE FROM record_batches WHERE log_id = (SELECT log_id FROM topic_definition('
 SELECT is(pg_temp.page('b'), 'head 6, 1 to 6: 5:b5@9 6:b6@119', 'missing_events_are_omitted');
 SELECT is(stream_version((SELECT log_id FROM topic_definition('t')), 'b'), 6::bigint,
           'the_version_outlives_its_events');
-SELECT is(pg_temp.refusal($$SELECT * FROM read_stream_page(999, 'a', 1, NULL, true, 1, 1, 1)$$),
+SELECT is(pg_temp.error_of($$SELECT * FROM read_stream_page(999, 'a', 1, NULL, true, 1, 1, 1)$$),
           '{"code": "stale_log", "log": 999}', 'a_log_that_is_not_current_is_stale');
 
 -- Several batches, and the cost of reading them.

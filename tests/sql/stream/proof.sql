@@ -26,7 +26,7 @@ $$;
 SELECT is(pg_temp.proof('a'), 'complete t: 3 events 1-3 at 0-4 e1-e5 hwm 6', 'a_whole_stream_is_complete');
 SELECT is(pg_temp.proof('b', 3), 'complete t: 3 events 1-3 at 1-5 e2-e6 hwm 6', 'with_the_last_sequence_expected');
 SELECT is(pg_temp.proof('b', 4), 'proof_unavailable t: 3 events 1-3 at 1-5 e2-e6 hwm 6', 'with_another_one_expected');
-SELECT is(pg_temp.proof('nobody'), 'not_found f: 0 events - at - - hwm 6', 'an_unknown_key_is_not_found');
+SELECT is(pg_temp.proof('missing'), 'not_found f: 0 events - at - - hwm 6', 'an_unknown_key_is_not_found');
 
 SELECT is(pg_temp.range(1, 3), 'complete 3 1:e1:a1@0 2:e3:a2@2 3:e5:a3@4', 'a_range_comes_with_its_events');
 SELECT is(pg_temp.range(2, 2), 'complete 1 2:e3:a2@2', 'a_part_of_it');
@@ -34,7 +34,7 @@ SELECT is(pg_temp.range(1, 3, 2), 'complete 2 1:e1:a1@0 2:e3:a2@2', 'at_most_so_
 SELECT is(pg_temp.range(3, 9), 'complete 1 3:e5:a3@4', 'missing_events_are_not_counted');
 SELECT is(pg_temp.range(4, 9), 'complete 0', 'nor_are_events_beyond_the_end');
 SELECT is(pg_temp.range(1, 9223372036854775807, 9223372036854), 'complete 3 1:e1:a1@0 2:e3:a2@2 3:e5:a3@4',
-          'large_numbers_are_no_trouble');
+          'large_numbers_cause_no_error');
 SELECT is(pg_temp.range(9223372036854775807, 9223372036854775807), 'complete 0', 'nor_is_the_greatest');
 SELECT ok(pg_temp.range(1, 3, 100, 600) LIKE 'complete 0%', 'a_range_that_is_too_large_is_not_returned');
 
@@ -43,7 +43,7 @@ INSERT INTO transaction_states (transactional_id, producer_id, producer_epoch, s
 VALUES ('x', 'x', 0, 'open', now() + interval '1 hour');
 INSERT INTO transaction_partitions (transaction_id, log_id, partition, first_offset)
 SELECT t.transaction_id, :log_id, 0, 3 FROM transaction_states t;
-SELECT is(pg_temp.proof('a'), 'complete t: 2 events 1-2 at 0-2 e1-e3 hwm 3', 'a_proof_keeps_to_the_stable_end');
+SELECT is(pg_temp.proof('a'), 'complete t: 2 events 1-2 at 0-2 e1-e3 hwm 3', 'a_proof_stops_at_the_last_stable_offset');
 SELECT is(pg_temp.range(1, 3), 'complete 2 1:e1:a1@0 2:e3:a2@2', 'so_does_a_range');
 DELETE FROM transaction_partitions;
 
@@ -64,7 +64,7 @@ SELECT ok(pg_temp.proof('a') LIKE 'identity_conflict f: 1 %', 'a_sequence_must_b
 ROLLBACK TO intact;
 UPDATE record_batches SET event_ids = ARRAY['e1'] WHERE log_id = :log_id AND base_offset = 4;
 SELECT ok(pg_temp.proof('a') LIKE 'identity_conflict f: 2 %', 'an_event_id_must_not_come_again');
-SELECT ok(pg_temp.proof('b') LIKE 'complete t: 3 %', 'another_stream_is_no_concern');
+SELECT ok(pg_temp.proof('b') LIKE 'complete t: 3 %', 'another_stream_has_no_effect');
 ROLLBACK TO intact;
 UPDATE record_batches SET aggregate_versions = ARRAY[5] WHERE log_id = :log_id AND base_offset = 2;
 SELECT ok(pg_temp.proof('a') LIKE 'sequence_gap f: 1 %', 'sequences_must_follow_each_other');
@@ -77,7 +77,7 @@ SELECT is(pg_temp.proof('a'), 'retention_gap f: 2 events 2-3 at 2-4 e3-e5 hwm 6'
 UPDATE partition_states SET earliest_offset = 6 WHERE log_id = :log_id;
 SELECT is(pg_temp.proof('a'), 'not_found f: 0 events - at - - hwm 6', 'nothing_left_is_not_found');
 ROLLBACK TO intact;
-SELECT is(pg_temp.refusal($$SELECT aggregate_proof(999, 0, 'a', NULL)$$), '{"code": "stale_log", "log": 999}',
+SELECT is(pg_temp.error_of($$SELECT aggregate_proof(999, 0, 'a', NULL)$$), '{"code": "stale_log", "log": 999}',
           'a_log_that_is_not_current_is_stale');
 SELECT * FROM finish();
 ROLLBACK;

@@ -12,22 +12,22 @@ SELECT is(save_snapshot(:log_id, 'a', 2, 'two'), 0, 'a_snapshot_is_saved');
 SELECT is((SELECT s::text FROM read_snapshot(:log_id, 'a') s), (2, 'two'::bytea)::text, 'and_read');
 SELECT is(save_snapshot(:log_id, 'a', 2, 'again'), 0, 'the_same_version_replaces_it');
 SELECT is(save_snapshot(:log_id, 'a', 3, 'three'), 0, 'so_does_a_later_one');
-SELECT is(pg_temp.refusal(format('SELECT save_snapshot(%s, ''a'', 2, ''x'')', :log_id)),
+SELECT is(pg_temp.error_of(format('SELECT save_snapshot(%s, ''a'', 2, ''x'')', :log_id)),
           '{"code": "snapshot_outdated", "reason": "snapshot version regression: 3 is stored, got 2"}',
           'an_earlier_one_is_rejected');
-SELECT is(pg_temp.refusal(format('SELECT save_snapshot(%s, ''a'', 4, ''x'')', :log_id)),
+SELECT is(pg_temp.error_of(format('SELECT save_snapshot(%s, ''a'', 4, ''x'')', :log_id)),
           '{"code": "snapshot_version_exceeds_stream", "version": 4, "current": 3}',
-          'a_version_that_is_not_there_yet_is_rejected');
-SELECT is(pg_temp.refusal(format('SELECT save_snapshot(%s, ''b'', 1, ''x'')', :log_id)),
+          'a_future_version_is_rejected');
+SELECT is(pg_temp.error_of(format('SELECT save_snapshot(%s, ''b'', 1, ''x'')', :log_id)),
           '{"code": "snapshot_version_exceeds_stream", "version": 1, "current": 0}',
           'an_unknown_key_has_nothing_to_save');
 SELECT is((SELECT s::text FROM read_snapshot(:log_id, 'a') s), (3, 'three'::bytea)::text,
           'a_rejected_snapshot_changes_nothing');
-SELECT is(pg_temp.refusal('SELECT stream_version(999, ''a'')'), '{"code": "stale_log", "log": 999}',
+SELECT is(pg_temp.error_of('SELECT stream_version(999, ''a'')'), '{"code": "stale_log", "log": 999}',
           'stream_version_notices_a_stale_log');
-SELECT is(pg_temp.refusal('SELECT * FROM read_snapshot(999, ''a'')'), '{"code": "stale_log", "log": 999}',
+SELECT is(pg_temp.error_of('SELECT * FROM read_snapshot(999, ''a'')'), '{"code": "stale_log", "log": 999}',
           'read_snapshot_notices_a_stale_log');
-SELECT is(pg_temp.refusal('SELECT save_snapshot(999, ''a'', 1, ''x'')'), '{"code": "stale_log", "log": 999}',
+SELECT is(pg_temp.error_of('SELECT save_snapshot(999, ''a'', 1, ''x'')'), '{"code": "stale_log", "log": 999}',
           'save_snapshot_notices_a_stale_log');
 SELECT * FROM finish();
 ROLLBACK;

@@ -35,37 +35,37 @@ SELECT is(pg_temp.configs('t'), '("delete,compact",90000,0,-1,2,,"{""a.b"": ""2"
 SELECT pg_temp.create_topic('t', _auth_policy => 'deny_write') \g /dev/null
 SELECT is(pg_temp.configs('t'), '("delete,compact",90000,0,-1,2,,"{""a.b"": ""2""}")',
           'a_patch_of_something_else_leaves_them');
-SELECT is(pg_temp.refusal($$SELECT pg_temp.create_topic('t', _retention_bytes => -2)$$) ->> 'code',
+SELECT is(pg_temp.error_of($$SELECT pg_temp.create_topic('t', _retention_bytes => -2)$$) ->> 'code',
           'invalid_topic_policy', 'it_may_not_set_a_negative_size_itself');
 SELECT pg_temp.create_topic('t', _retention_hours => 7) \g /dev/null
 SELECT is((SELECT (c.retention_ms, c.retention_hours)::text FROM topic_configs('{t}') c), '(,7)',
           'hours_that_are_set_later_count');
 
-SELECT is(pg_temp.refusal(format('SELECT pg_temp.set_configs(%L, %L)', r.topic, r.columns)) ->> 'code', r.code, r.name)
+SELECT is(pg_temp.error_of(format('SELECT pg_temp.set_configs(%L, %L)', r.topic, r.columns)) ->> 'code', r.code, r.name)
   FROM (VALUES
-    ('nope', '{}', 'topic_not_found', 'an_unknown_topic_is_refused'),
-    ('t', '{"min_in_sync_replicas": 3}', 'invalid_min_in_sync_replicas', 'more_replicas_than_there_are_are_refused'),
-    ('t', '{"min_in_sync_replicas": 0}', 'invalid_min_in_sync_replicas', 'no_replica_is_refused'),
-    ('t', '{"cleanup_policy": "shred"}', 'invalid_topic_policy', 'an_unknown_policy_is_refused'),
+    ('nope', '{}', 'topic_not_found', 'an_unknown_topic_is_rejected'),
+    ('t', '{"min_in_sync_replicas": 3}', 'invalid_min_in_sync_replicas', 'more_replicas_than_exist_are_rejected'),
+    ('t', '{"min_in_sync_replicas": 0}', 'invalid_min_in_sync_replicas', 'zero_replicas_are_rejected'),
+    ('t', '{"cleanup_policy": "shred"}', 'invalid_topic_policy', 'an_unknown_policy_is_rejected'),
     ('e', '{"cleanup_policy": "compact"}', 'invalid_topic_policy', 'event_streams_are_not_compacted'),
-    ('t', '{"retention_ms": -2}', 'invalid_topic_policy', 'a_time_below_for_ever_is_refused'),
-    ('t', '{"retention_bytes": -2}', 'invalid_topic_policy', 'a_size_below_any_is_refused'),
-    ('t', '{"max_batch_bytes": -1}', 'invalid_topic_policy', 'a_negative_limit_is_refused'))
+    ('t', '{"retention_ms": -2}', 'invalid_topic_policy', 'a_time_below_minus_one_is_rejected'),
+    ('t', '{"retention_bytes": -2}', 'invalid_topic_policy', 'a_size_below_minus_one_is_rejected'),
+    ('t', '{"max_batch_bytes": -1}', 'invalid_topic_policy', 'a_negative_limit_is_rejected'))
        AS r (topic, columns, code, name);
-SELECT is(pg_temp.refusal(format('SELECT pg_temp.set_configs(%L, %L, %L)', 't', '{}', r.configs)) ->> 'code',
+SELECT is(pg_temp.error_of(format('SELECT pg_temp.set_configs(%L, %L, %L)', 't', '{}', r.configs)) ->> 'code',
           'invalid_topic_policy', r.name)
-  FROM (VALUES (jsonb_build_object(repeat('k', 250), 'v'), 'a_long_name_is_refused'),
-               ('{"": "v"}', 'an_empty_name_is_refused'),
-               (jsonb_build_object('k', repeat('v', 65536)), 'more_than_64_kib_are_refused')) AS r (configs, name);
+  FROM (VALUES (jsonb_build_object(repeat('k', 250), 'v'), 'a_long_name_is_rejected'),
+               ('{"": "v"}', 'an_empty_name_is_rejected'),
+               (jsonb_build_object('k', repeat('v', 65536)), 'more_than_64_kib_are_rejected')) AS r (configs, name);
 SELECT throws_ok($$SELECT pg_temp.set_configs('t', '{"log_id": 7}')$$, '22023', NULL, 'other_columns_cannot_be_set');
 
 SELECT pg_temp.set_configs('t', '{"retention_ms": -1}', '{"n": "1"}', true, true) \g /dev/null
 SELECT is((SELECT (c.retention_hours, c.configs)::text FROM topic_configs('{t}') c), '(7,"{""a.b"": ""2""}")',
-          'a_preview_changes_nothing');
+          'a_dry_run_changes_nothing');
 SELECT pg_temp.set_configs('t', '{"retention_ms": -1}', '{"n": "1"}', true) \g /dev/null
 SELECT is(pg_temp.configs('t'), '(delete,-1,0,0,,,"{""n"": ""1""}")', 'replacing_resets_omitted_configs');
 SELECT is((SELECT string_agg(c.topic, ' ') FROM topic_configs('{t,nope,e}') c), 't e', 'several_topics_keep_their_order');
 SELECT delete_topic('t', false) \g /dev/null
-SELECT is((SELECT count(*) FROM pgcursus_internal.topic_configs), 0::bigint, 'they_go_with_the_topic');
+SELECT is((SELECT count(*) FROM pgcursus_internal.topic_configs), 0::bigint, 'configs_are_deleted_with_the_topic');
 SELECT * FROM finish();
 ROLLBACK;

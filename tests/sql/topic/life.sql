@@ -35,16 +35,16 @@ SELECT is((SELECT (a.min_in_sync_replicas, a.revision)::text FROM alter_topic('t
           'the_default_comes_back');
 SELECT is((SELECT (a.min_in_sync_replicas, a.revision)::text FROM alter_topic('t', NULL) a), '(,3)',
           'the_default_twice_changes_nothing');
-SELECT is(pg_temp.refusal($$SELECT * FROM alter_topic('t', 4)$$),
+SELECT is(pg_temp.error_of($$SELECT * FROM alter_topic('t', 4)$$),
           '{"code": "invalid_min_in_sync_replicas", "value": 4, "replication_factor": 3}',
           'more_than_the_replication_factor_is_rejected');
-SELECT is(pg_temp.refusal($$SELECT * FROM alter_topic('t', 9223372036854775807)$$) ->> 'value',
+SELECT is(pg_temp.error_of($$SELECT * FROM alter_topic('t', 9223372036854775807)$$) ->> 'value',
           '9223372036854775807', 'a_huge_minimum_is_rejected_as_sent');
-SELECT is(pg_temp.refusal($$SELECT * FROM alter_topic('nope', 1)$$),
+SELECT is(pg_temp.error_of($$SELECT * FROM alter_topic('nope', 1)$$),
           '{"code": "topic_not_found", "topic": "nope"}', 'an_unknown_topic_is_not_altered');
 
 -- delete_topic
-SELECT is(pg_temp.refusal($$SELECT delete_topic('nope', false)$$),
+SELECT is(pg_temp.error_of($$SELECT delete_topic('nope', false)$$),
           '{"code": "topic_not_found", "topic": "nope"}', 'an_unknown_topic_is_not_deleted');
 SELECT ok(NOT delete_topic('nope', true), 'unless_it_need_not_exist');
 SELECT pg_temp.append('t', '{a,b}', 1, 'p', 1, 1) \g /dev/null
@@ -65,12 +65,12 @@ SELECT is(pg_temp.outcome(pg_temp.append('t', '{c}', 0, 'p', 1, 1)), 'appended 0
 SELECT isnt((SELECT t.log_id FROM topic_definition('t') t), :old::bigint, 'its_log_is_another');
 
 -- truncate_topic
-SELECT is(pg_temp.refusal($$SELECT * FROM truncate_topic('nope', 1)$$),
+SELECT is(pg_temp.error_of($$SELECT * FROM truncate_topic('nope', 1)$$),
           '{"code": "topic_not_found", "topic": "nope"}', 'an_unknown_topic_is_not_truncated');
-SELECT is(pg_temp.refusal($$SELECT * FROM truncate_topic('t', 9)$$),
+SELECT is(pg_temp.error_of($$SELECT * FROM truncate_topic('t', 9)$$),
           '{"code": "topic_revision_conflict", "topic": "t", "expected": 9,
             "reason": "current revision 1, expected 9"}', 'another_revision_is_a_conflict');
-SELECT is(pg_temp.refusal($$SELECT * FROM truncate_topic('t', 18446744073709551615)$$) ->> 'expected',
+SELECT is(pg_temp.error_of($$SELECT * FROM truncate_topic('t', 18446744073709551615)$$) ->> 'expected',
           '18446744073709551615', 'regardless_of_its_size');
 UPDATE partition_states SET leader_epoch = 4, preferred_broker = 'n1'
  WHERE log_id = (SELECT log_id FROM topic_definition('t'));
@@ -81,7 +81,7 @@ SELECT is((SELECT (d.leader_epoch, d.earliest_offset, d.end_offset)::text FROM d
 SELECT is(pg_temp.contents('t'), NULL, 'nothing_is_left');
 SELECT is(pg_temp.outcome(pg_temp.append('t', '{d}', 0, 'p', 1, 1)), 'appended 0-0',
           'producer_state_is_reset_too');
-SELECT is(pg_temp.refusal($$SELECT * FROM truncate_topic('t', 1)$$) ->> 'code',
+SELECT is(pg_temp.error_of($$SELECT * FROM truncate_topic('t', 1)$$) ->> 'code',
           'topic_revision_conflict', 'a_retry_reports_that_it_was_applied');
 SELECT is((SELECT count(*) FROM removed_logs), 2::bigint, 'the_truncated_log_is_left_to_housekeeping');
 
@@ -90,48 +90,48 @@ SELECT count(*) FROM pg_temp.create_topic('busy', 1) \g /dev/null
 SELECT count(*) FROM pg_temp.create_topic('other', 1) \g /dev/null
 SELECT pg_temp.register('g', '{busy,other}');
 SELECT pg_temp.join_as('g', 'busy', 'm-1');
-SELECT is(pg_temp.refusal($$SELECT delete_topic('busy', false)$$),
+SELECT is(pg_temp.error_of($$SELECT delete_topic('busy', false)$$),
           '{"code": "topic_in_use", "topic": "busy",
             "reason": "consumer group g has active members"}', 'members_block_deletion');
-SELECT is(pg_temp.refusal($$SELECT * FROM truncate_topic('busy', 99)$$) ->> 'code',
+SELECT is(pg_temp.error_of($$SELECT * FROM truncate_topic('busy', 99)$$) ->> 'code',
           'topic_in_use', 'members_block_truncation_before_the_revision_counts');
 DELETE FROM group_members;
 INSERT INTO transaction_states (transactional_id, producer_id, producer_epoch, state, deadline)
 VALUES ('tx', 'p', 1, 'open', now()) RETURNING transaction_id AS tx \gset
 INSERT INTO transaction_partitions SELECT :tx, t.log_id, 0, 0, NULL, false FROM topic_definition('busy') t;
-SELECT is(pg_temp.refusal($$SELECT delete_topic('busy', false)$$),
+SELECT is(pg_temp.error_of($$SELECT delete_topic('busy', false)$$),
           '{"code": "topic_in_use", "topic": "busy", "reason": "transaction tx is not finished"}',
           'an_open_transaction_blocks_deletion');
 UPDATE transaction_states SET state = 'prepare_abort';
-SELECT is(pg_temp.refusal($$SELECT * FROM truncate_topic('busy', 1)$$) ->> 'code',
+SELECT is(pg_temp.error_of($$SELECT * FROM truncate_topic('busy', 1)$$) ->> 'code',
           'topic_in_use', 'one_being_aborted_blocks_truncation');
 DELETE FROM transaction_partitions;
 INSERT INTO transaction_offsets SELECT :tx, t.log_id, 0, 0, 1 FROM topic_definition('busy') t;
-SELECT is(pg_temp.refusal($$SELECT delete_topic('busy', false)$$) ->> 'code', 'topic_in_use',
+SELECT is(pg_temp.error_of($$SELECT delete_topic('busy', false)$$) ->> 'code', 'topic_in_use',
           'so_does_one_with_a_pending_offset');
 UPDATE transaction_states SET state = 'aborted';
 SELECT ok(delete_topic('busy', false), 'a_finished_transaction_blocks_nothing');
 SELECT is((SELECT (g.registered, g.registration_epoch)::text FROM group_definitions g WHERE g.name = 'g'),
           '(f,2)', 'the_groups_of_a_deleted_topic_are_retired');
 SELECT count(*) FROM pg_temp.create_topic('busy', 1) \g /dev/null
-SELECT is(pg_temp.revision('busy'), '1/1', 'a_retired_group_keeps_no_namesake_from_being_created');
+SELECT is(pg_temp.revision('busy'), '1/1', 'a_retired_group_does_not_block_recreating_the_topic');
 
 SELECT pg_temp.register('g', '{missing}');
-SELECT is(pg_temp.refusal($$SELECT * FROM pg_temp.create_topic('missing', 1)$$),
+SELECT is(pg_temp.error_of($$SELECT * FROM pg_temp.create_topic('missing', 1)$$),
           '{"code": "topic_refused", "topic": "missing",
             "reason": "lifecycle cleanup is pending: group g belongs to a deleted topic of this name"}',
-          'leftovers_of_a_namesake_keep_a_topic_from_being_created');
-SELECT is(pg_temp.refusal($$SELECT * FROM pg_temp.create_topic('missing', 1, _min_in_sync_replicas => 9)$$) ->> 'code',
+          'leftovers_of_a_deleted_topic_block_recreating_it');
+SELECT is(pg_temp.error_of($$SELECT * FROM pg_temp.create_topic('missing', 1, _min_in_sync_replicas => 9)$$) ->> 'code',
           'invalid_min_in_sync_replicas', 'after_the_replica_minimum');
-SELECT is(pg_temp.refusal($$SELECT * FROM pg_temp.create_topic('missing', 1, _retention_hours => -1)$$) ->> 'code',
+SELECT is(pg_temp.error_of($$SELECT * FROM pg_temp.create_topic('missing', 1, _retention_hours => -1)$$) ->> 'code',
           'topic_refused', 'before_the_policy');
-SELECT ok(NOT delete_topic('missing', true), 'without_members_a_missing_topic_is_no_trouble');
+SELECT ok(NOT delete_topic('missing', true), 'without_members_a_missing_topic_causes_no_error');
 SELECT pg_temp.join_as('g', 'missing', 'm-1');
-SELECT is(pg_temp.refusal($$SELECT delete_topic('missing', true)$$) ->> 'code', 'topic_in_use',
+SELECT is(pg_temp.error_of($$SELECT delete_topic('missing', true)$$) ->> 'code', 'topic_in_use',
           'members_block_even_the_deletion_of_a_missing_topic');
-SELECT is(pg_temp.refusal($$SELECT * FROM truncate_topic('missing', 1)$$) ->> 'code',
+SELECT is(pg_temp.error_of($$SELECT * FROM truncate_topic('missing', 1)$$) ->> 'code',
           'topic_in_use', 'and_its_truncation');
-SELECT is(pg_temp.refusal($$SELECT delete_topic('missing', false)$$) ->> 'code', 'topic_not_found',
+SELECT is(pg_temp.error_of($$SELECT delete_topic('missing', false)$$) ->> 'code', 'topic_not_found',
           'where_a_topic_must_exist_that_comes_first');
 SELECT * FROM finish();
 ROLLBACK;

@@ -37,7 +37,7 @@ SELECT is(pg_temp.left_over(), '4 transactions, 8 partitions, 4 requests, 2 offs
 SELECT is(pg_temp.status('a'), 'aborted 2 2 0', 'the_counts_stay');
 SELECT is((SELECT count(*) FROM read('t', 0)), 1::bigint, 'and_readers_still_see_the_commit');
 SELECT is(pg_temp.finish('b', 0, false), 'aborted 2 1', 'when_that_one_has_ended');
-SELECT is((SELECT (c.done, c.more)::text FROM clean_transactions() c), '(6,f)', 'the_rest_goes');
+SELECT is((SELECT (c.done, c.more)::text FROM clean_transactions() c), '(6,f)', 'the_remaining_rows_are_removed');
 SELECT is(pg_temp.left_over(), '4 transactions, 8 partitions, 0 requests, 0 offsets', 'but_no_decision');
 
 -- Retention has removed the records of the first two: markers at 1 and 3 of each partition.
@@ -47,7 +47,7 @@ CREATE FUNCTION pg_temp.retain(_partition int, _earliest bigint) RETURNS void LA
 $$;
 SELECT pg_temp.retain(0, 4), pg_temp.retain(1, 4) \g /dev/null
 SELECT is((SELECT (c.done, c.more)::text FROM clean_transactions() c), '(1,f)',
-          'a_transaction_whose_records_are_gone_goes');
+          'a_transaction_whose_records_are_gone_is_removed');
 SELECT is((SELECT string_agg(transactional_id || producer_epoch, ' ' ORDER BY 1) FROM
              (SELECT transactional_id, producer_epoch FROM transaction_states ORDER BY 1, 2) s), 'a1 b0 c0',
           'unless_it_is_the_latest_of_its_id');
@@ -61,14 +61,14 @@ UPDATE producers SET expired = false;
 SELECT is((SELECT (e.done, e.more)::text FROM expire_transactional_ids(60000) e), '(0,f)', 'ids_in_use_are_known');
 UPDATE producers SET changed_at = changed_at - interval '1 hour' WHERE transactional_id <> 'c';
 SELECT is((SELECT (e.done, e.more)::text FROM expire_transactional_ids(60000) e), '(1,f)',
-          'one_that_rests_and_has_no_transaction_is_forgotten');
+          'an_idle_id_without_a_transaction_expires');
 UPDATE transaction_states SET changed_at = changed_at - interval '1 hour';
 SELECT is((SELECT (e.done, e.more)::text FROM expire_transactional_ids(60000) e), '(1,f)',
-          'and_one_whose_transaction_rests_too');
-SELECT is(pg_temp.refusal($$SELECT transaction_status('b', 200)$$) ->> 'code', 'producer_not_found',
+          'so_does_one_with_an_idle_transaction');
+SELECT is(pg_temp.error_of($$SELECT transaction_status('b', 200)$$) ->> 'code', 'producer_not_found',
           'it_is_not_found');
 SELECT is(pg_temp.add('b', 0, 't', 0, 2, 'x'), 'not found', 'and_cannot_publish');
-SELECT is(pg_temp.refusal($$SELECT pg_temp.finish('b', 0, true)$$) ->> 'code', 'producer_not_found', 'nor_end');
+SELECT is(pg_temp.error_of($$SELECT pg_temp.finish('b', 0, true)$$) ->> 'code', 'producer_not_found', 'nor_end');
 SELECT is(pg_temp.init('b'), pg_temp.producer('b') || ' 1', 'its_epoch_keeps_increasing');
 SELECT is(pg_temp.status('c'), 'committed 2 2 0', 'others_stay');
 SELECT is(pg_temp.run('d', NULL), 'left open', 'an_open_transaction');

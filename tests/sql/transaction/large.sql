@@ -29,8 +29,8 @@ SELECT is(pg_temp.status('a'), 'prepare_commit 7 7 0', 'the_decision_is_there_an
 SELECT is(pg_temp.finish('a', 0, false), 'transaction_not_abortable {"state": "prepare_commit", "transactional_id": "a"}',
           'it_cannot_be_aborted_any_more');
 SELECT is(pg_temp.add('a', 0, 't', 0, 2, 'x'), 'not open 1', 'nor_added_to');
-SELECT is(pg_temp.refusal($$SELECT pg_temp.init('a')$$) ->> 'code', 'transaction_committing',
-          'nor_left_behind_by_a_new_session');
+SELECT is(pg_temp.error_of($$SELECT pg_temp.init('a')$$) ->> 'code', 'transaction_committing',
+          'nor_abandoned_by_a_new_epoch');
 UPDATE transaction_states SET deadline = clock_timestamp();
 SELECT is(pg_temp.status('a'), 'prepare_commit 7 7 0', 'its_deadline_does_not_matter_any_more');
 SELECT is((SELECT count(*) FROM read('t', 6)), 0::bigint, 'readers_see_nothing_yet');
@@ -45,12 +45,12 @@ SELECT is(pg_temp.finish('a', 0, true, _batch => 3), 'committed 7 0', 'a_retry_r
 SELECT is((SELECT count(*) FROM records WHERE is_control), 7::bigint, 'there_is_one_marker_a_partition');
 
 SELECT is(pg_temp.opened('b', 5), 'open 5 5 0', 'another_one');
-SELECT is(pg_temp.init('b', 2), 'more', 'a_new_session_aborts_it_step_by_step');
-SELECT is(pg_temp.refusal($$SELECT pg_temp.begin_of('b', 1)$$), NULL, 'and_has_no_epoch_yet');
+SELECT is(pg_temp.init('b', 2), 'more', 'a_new_epoch_aborts_it_step_by_step');
+SELECT is(pg_temp.error_of($$SELECT pg_temp.begin_of('b', 1)$$), NULL, 'and_has_no_epoch_yet');
 SELECT is((SELECT producer_epoch FROM producers WHERE transactional_id = 'b'), 0::bigint, 'the_old_one_stays_until_then');
 SELECT is(pg_temp.status('b', 2), 'more prepare_abort', 'any_request_for_it_continues_the_end');
 SELECT is(pg_temp.status('b', 2), 'aborted 5 5 0', 'to_the_end');
-SELECT is(pg_temp.init('b', 2), pg_temp.producer('b') || ' 1', 'then_the_session_begins');
+SELECT is(pg_temp.init('b', 2), pg_temp.producer('b') || ' 1', 'then_the_new_epoch_begins');
 
 SELECT is(pg_temp.opened('c', 5), 'open 5 5 0', 'one_that_is_left_half_committed');
 SELECT is(pg_temp.finish('c', 0, true, _batch => 2), 'more prepare_commit', 'by_its_broker');

@@ -14,7 +14,7 @@ CREATE FUNCTION pg_temp.fetched(_from bigint, _known bigint, _committed boolean)
     FROM fetch_batches((SELECT log_id FROM topic_definition('t')), 0, _from, 100, 1000000, _known, _committed) f
 $$;
 SELECT pg_temp.init('a'), pg_temp.init('b') \g /dev/null
-SELECT pg_temp.refusal(pg_temp.begin_of('a', 0)), pg_temp.refusal(pg_temp.begin_of('b', 0)) \g /dev/null
+SELECT pg_temp.error_of(pg_temp.begin_of('a', 0)), pg_temp.error_of(pg_temp.begin_of('b', 0)) \g /dev/null
 SELECT pg_temp.add('a', 0, 't', 0, 1, 'x'), pg_temp.append('t', '{y}'), pg_temp.add('b', 0, 't', 0, 1, 'z') \g /dev/null
 SELECT is(pg_temp.fetched(0, 0, true), 'stable 0:', 'nothing_undecided_is_fetched');
 SELECT is(pg_temp.fetched(0, 0, false), 'stable 0: 0 open a 1 2 open b', 'unless_it_is_wanted');
@@ -43,9 +43,9 @@ BEGIN
     FROM transaction_states t WHERE t.transaction_id = p.transaction_id AND t.transactional_id = 'old';
 END
 $$;
-SELECT pg_temp.refusal(pg_temp.begin_of('b', 1)) \g /dev/null
+SELECT pg_temp.error_of(pg_temp.begin_of('b', 1)) \g /dev/null
 SELECT pg_temp.init('b') \g /dev/null
-SELECT pg_temp.refusal(pg_temp.begin_of('b', 1)), pg_temp.add('b', 1, 't', 1, 1, 'x') \g /dev/null
+SELECT pg_temp.error_of(pg_temp.begin_of('b', 1)), pg_temp.add('b', 1, 't', 1, 1, 'x') \g /dev/null
 VACUUM ANALYZE transaction_partitions, transaction_states, record_batches;
 CREATE FUNCTION pg_temp.cost(_from bigint, _known bigint) RETURNS int LANGUAGE sql AS $$
   SELECT pg_temp.buffers(format('SELECT * FROM pgcursus_internal.fetch_batches(%s, 0, %s, 1, 1000, %s, true)',

@@ -35,7 +35,7 @@ $$;
 
 SELECT is(pg_temp.plain('k', 1), 'appended 0', 'a_stream_has_one_event');
 SELECT pg_temp.init('a'), pg_temp.init('b') \g /dev/null
-SELECT pg_temp.refusal(pg_temp.begin_of('a', 0)), pg_temp.refusal(pg_temp.begin_of('b', 0)) \g /dev/null
+SELECT pg_temp.error_of(pg_temp.begin_of('a', 0)), pg_temp.error_of(pg_temp.begin_of('b', 0)) \g /dev/null
 SELECT is(pg_temp.event('a', 0, 'k', 3, 1), 'conflict, at 1', 'the_version_must_be_the_next');
 SELECT is(pg_temp.event('a', 0, 'k', 2, 1), 'appended 1-1', 'an_event_is_appended');
 SELECT is(pg_temp.event('a', 0, 'k', 2, 1), 'duplicate of 1', 'once');
@@ -63,7 +63,7 @@ SELECT is((SELECT count(*) FROM stream_reservations), 0::bigint, 'nothing_is_res
 
 -- A large transaction reserves its streams until all markers are written.
 SELECT pg_temp.init('b') \g /dev/null
-SELECT pg_temp.refusal(pg_temp.begin_of('b', 1)) \g /dev/null
+SELECT pg_temp.error_of(pg_temp.begin_of('b', 1)) \g /dev/null
 SELECT is(pg_temp.event('b', 1, 'p', 1, 1, 0), 'appended 9-9', 'one_partition');
 SELECT is(pg_temp.event('b', 1, 'q', 1, 2, 1), 'appended 0-0', 'another_partition');
 SELECT is(pg_temp.finish('b', 1, true, _batch => 1), 'more prepare_commit', 'a_first_step');

@@ -34,27 +34,27 @@ psql("SELECT FROM pgcursus.consume('consumers', 'jobs', 0); SELECT FROM pgcursus
 def succeeds_beside_workers(step, work, name):
     """One of the two workers is in a transaction at all times."""
     first.run("BEGIN; " + work.format(0))
-    refused = janitor.run(step)
+    first_attempt = cleaner.run(step)
     second.run("BEGIN; " + work.format(1))
     first.run("COMMIT")
-    janitor.send(step)
-    wait_until_blocked(broker, janitor)
+    cleaner.send(step)
+    wait_until_blocked(broker, cleaner)
     first.send("BEGIN; " + work.format(0))
     wait_until_blocked(broker, first)
     appended = broker.run(append("other", "x"))
     second.run("COMMIT")
-    outcome = (refused, appended.split("|")[0], janitor.answer(), first.answer().isdigit())
+    outcome = (first_attempt, appended.split("|")[0], cleaner.response(), first.response().isdigit())
     equal(outcome, ("f", "appended", "t", True), name)
     first.run("COMMIT")
 
 
-with Session() as first, Session() as second, Session() as janitor, Session() as broker:
+with Session() as first, Session() as second, Session() as cleaner, Session() as broker:
     for kind, work in WORK.items():
-        janitor.run(RELEASE)
-        succeeds_beside_workers(TRUNCATE, work, f"a_slice_is_truncated_beside_{kind}")
+        cleaner.run(RELEASE)
+        succeeds_beside_workers(TRUNCATE, work, f"a_storage_table_is_truncated_during_{kind}")
     for kind in "consume", "read", "publish_now", "view_partitions":
-        succeeds_beside_workers(ROTATE, WORK[kind], f"the_newest_slice_is_closed_beside_{kind}")
-    janitor.run(
+        succeeds_beside_workers(ROTATE, WORK[kind], f"the_newest_storage_table_is_closed_during_{kind}")
+    cleaner.run(
         RELEASE + "; UPDATE storage_tables SET (byte_count, due_at) = (0, 'infinity');"
         " UPDATE storage_tables SET (state, released_xid, released_at) = ('released', 0, 'infinity') WHERE slice = 7"
     )
@@ -62,14 +62,14 @@ with Session() as first, Session() as second, Session() as janitor, Session() as
         "SELECT FROM maintain_storage_tables(0, 0, 168, -1, 1000, 1000000);"
         " SELECT array_agg(state ORDER BY slice) = '{released,empty}' FROM storage_tables WHERE slice IN (7, 8)",
         WORK["read"],
-        "the_drain_that_closes_a_slice_also_truncates_only_an_overdue_one",
+        "rotation_also_truncates_only_an_overdue_table",
     )
 
     first.run("BEGIN; " + WORK["read"])
-    janitor.run(RELEASE)
-    equal([janitor.run(TRUNCATE) for _ in range(3)], ["f"] * 3, "a_long_transaction_keeps_the_storage_table")
+    cleaner.run(RELEASE)
+    equal([cleaner.run(TRUNCATE) for _ in range(3)], ["f"] * 3, "a_long_transaction_keeps_the_storage_table")
     equal(
-        janitor.run("SELECT count(guard_timed_out_at) FROM housekeeping_progress"),
+        cleaner.run("SELECT count(guard_timed_out_at) FROM housekeeping_progress"),
         "0",
         "but_no_worker_is_queued_behind_it",
     )
@@ -77,14 +77,14 @@ with Session() as first, Session() as second, Session() as janitor, Session() as
 
     first.run("BEGIN ISOLATION LEVEL REPEATABLE READ; SELECT 1")
     # As after a restore from a server that had run more transactions, and whose clock was ahead.
-    janitor.run("UPDATE storage_tables SET (released_xid, released_at) = (1e12, 'infinity') WHERE slice = 8")
+    cleaner.run("UPDATE storage_tables SET (released_xid, released_at) = (1e12, 'infinity') WHERE slice = 8")
     second.run("BEGIN; SELECT pg_current_xact_id()")  # this becomes the xmin of later snapshots
-    equal(janitor.run(TRUNCATE), "f", "an_old_snapshot_keeps_the_storage_table")
+    equal(cleaner.run(TRUNCATE), "f", "an_old_snapshot_keeps_the_storage_table")
     # If the transaction of another test ends in between, the new snapshot looks imported; hence the repetition.
     for _ in range(50):
         first.run("COMMIT; BEGIN ISOLATION LEVEL REPEATABLE READ; SELECT 1")
-        if (answer := janitor.run(TRUNCATE)) == "t":
+        if (response := cleaner.run(TRUNCATE)) == "t":
             break
-    equal(answer, "t", "neither_a_restored_transaction_id_nor_a_later_snapshot_keeps_it")
+    equal(response, "t", "neither_a_restored_transaction_id_nor_a_later_snapshot_keeps_it")
     ok(first.run(WORK["read"]).isdigit(), "the_later_snapshot_is_not_too_old")
 finish()

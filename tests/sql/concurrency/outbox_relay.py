@@ -9,7 +9,7 @@ import sys
 from sessions import Session, create_topic, equal, finish, ok, psql, wait_until_blocked
 
 psql(create_topic("t", "_partitions => 2") + ";" + create_topic("u", "_partitions => 1"))
-DRAIN = "SELECT partition, record_count, is_held FROM relay_outbox_records() ORDER BY 1"
+RELAY = "SELECT partition, record_count, is_held FROM relay_outbox_records() ORDER BY 1"
 LOG = (
     "SELECT string_agg(convert_from(payload, 'UTF8'), ' ' ORDER BY \"offset\") FROM records"
     " WHERE topic = '{}' AND partition = 0"
@@ -25,20 +25,20 @@ with Session() as one, Session() as two, Session() as relay:
     one.run("BEGIN; " + publish("a1"))
     two.run("SET lock_timeout = '5s'; BEGIN ISOLATION LEVEL SERIALIZABLE; " + publish("b1") + ";" + publish("b", "u"))
     one.run(publish("a", "u"))
-    equal(relay.run(DRAIN), "", "nothing_is_moved_before_the_commit")
+    equal(relay.run(RELAY), "", "nothing_is_moved_before_the_commit")
     two.run(publish("b2") + "; COMMIT")
-    equal(relay.run(DRAIN), "0|2|f\n0|1|f", "committed_records_are_relayed_immediately")
-    equal(relay.run(DRAIN), "", "and_only_once")
+    equal(relay.run(RELAY), "0|2|f\n0|1|f", "committed_records_are_relayed_immediately")
+    equal(relay.run(RELAY), "", "and_only_once")
     one.run(publish("a2") + "; COMMIT")
     one.run("BEGIN; " + publish("never") + "; ROLLBACK")
-    equal(relay.run(DRAIN), "0|2|f\n0|1|f", "the_longer_transaction_follows_when_it_commits")
+    equal(relay.run(RELAY), "0|2|f\n0|1|f", "the_longer_transaction_follows_when_it_commits")
     equal(relay.run(LOG.format("t")), "b1 b2 a1 a2", "in_the_order_of_the_calls")
 
     # The younger transaction commits first, and the older one publishes after that.
     one.run("BEGIN; SELECT count(pg_current_xact_id())")
     two.run(publish("first"))
     one.run(publish("second") + "; COMMIT")
-    relay.run(DRAIN)
+    relay.run(RELAY)
     ok(
         relay.run(LOG.format("t")).endswith("a2 first second"),
         "a_transaction_that_could_see_a_record_is_ordered_after_it",
@@ -62,12 +62,12 @@ with Session() as one, Session() as two, Session() as relay:
     # A long transaction has locked a partition.
     one.run("BEGIN; SELECT publish_now('t', 'k', 'held', 0)")
     two.run(publish("x1") + ";" + publish("y", partition=1))
-    equal(relay.run(DRAIN), "0|0|t\n1|1|f", "a_locked_partition_blocks_no_other")
+    equal(relay.run(RELAY), "0|0|t\n1|1|f", "a_locked_partition_blocks_no_other")
     held = "SELECT partition, record_count, is_held FROM relay_held_records(0, 0)"
     equal(relay.run(held), "0|0|t", "waiting_for_it_times_out_quickly")
     two.run(publish("x2"))
     one.run("COMMIT")
-    equal(relay.run(DRAIN), "0|0|t", "later_records_do_not_overtake_those_that_are_held")
+    equal(relay.run(RELAY), "0|0|t", "later_records_do_not_overtake_those_that_are_held")
     equal(relay.run(held), "0|2|f", "a_partition_that_is_free_again_gets_them")
     equal(relay.run(held), "", "and_none_is_held_any_more")
     ok(relay.run(LOG.format("t")).endswith("second held x1 x2"), "in_order")
@@ -79,7 +79,7 @@ with Session() as one, Session() as two, Session() as relay:
         """SELECT pgcursus.publish('full', n, repeat('x', 200000), NULL, 'e', 'm', 'epoch', '{"h": "v"}', (n % 3)::text)
               FROM generate_series(1, 4) n"""
     )
-    relay.run(DRAIN)
+    relay.run(RELAY)
     one.run("ROLLBACK")
     relay.run(held)
     equal(
@@ -97,20 +97,20 @@ with Session() as one, Session() as two, Session() as relay:
     equal(
         one.run("SELECT count(*) FROM publish_batch_now('t', ARRAY['b', 'order-123'], ARRAY['n5', 'n6'])"),
         "2",
-        "and_holds_nothing_that_the_other_one_wants",
+        "and_holds_no_lock_that_the_other_needs",
     )
     one.run("COMMIT")
-    equal(two.answer(), "2", "and_then_continues")
+    equal(two.response(), "2", "and_then_continues")
 
     # Only one relay runs at a time, and it needs a fresh snapshot.
     two.run(publish("z"))
-    one.run("BEGIN; " + DRAIN)
-    equal(relay.run(DRAIN), "", "a_second_relay_does_nothing")
+    one.run("BEGIN; " + RELAY)
+    equal(relay.run(RELAY), "", "a_second_relay_does_nothing")
     one.run("ROLLBACK")
     relay.run("BEGIN ISOLATION LEVEL REPEATABLE READ")
-    ok("requires isolation level READ COMMITTED" in relay.run(DRAIN), "an_old_snapshot_is_rejected")
+    ok("requires isolation level READ COMMITTED" in relay.run(RELAY), "an_old_snapshot_is_rejected")
     relay.run("ROLLBACK")
-    equal(relay.run(DRAIN), "0|1|f", "the_next_relay_repeats_an_uncommitted_step")
+    equal(relay.run(RELAY), "0|1|f", "the_next_relay_repeats_an_uncommitted_step")
 
     # Without a broker.
     one.run("BEGIN; SELECT publish_now('t', 'k', 'held', 0)")
@@ -153,12 +153,16 @@ with Session() as one, Session() as two, Session() as relay:
     one.run("BEGIN; " + publish("r1"))
     equal(relay.run("SELECT set_relay_idle(true)"), "f", "the_relay_does_not_go_idle_during_an_open_transaction")
     one.run("COMMIT")
-    equal(relay.run("SELECT set_relay_idle(true)"), "f", "nor_while_there_is_something_to_move")
-    relay.run(DRAIN)
+    equal(relay.run("SELECT set_relay_idle(true)"), "f", "nor_while_the_outbox_has_records")
+    relay.run(RELAY)
     one.run("BEGIN ISOLATION LEVEL REPEATABLE READ; SELECT 1")
-    equal(relay.run("SELECT listen_for_notifications(); SELECT set_relay_idle(true)").strip(), "t", "else_it_may")
+    equal(
+        relay.run("SELECT listen_for_notifications(); SELECT set_relay_idle(true)").strip(),
+        "t",
+        "otherwise_it_goes_idle",
+    )
     one.run(publish("r2") + "; " + publish("r3") + "; COMMIT")
-    equal(relay.run("SELECT 1").count('"staged"'), 1, "then_a_transaction_tells_it_once")
+    equal(relay.run("SELECT 1").count('"staged"'), 1, "then_a_transaction_notifies_it_once")
     equal(relay.run("SELECT set_relay_idle(false)"), "f", "until_the_relay_resumes_polling")
     one.run(publish("r4"))
     equal(relay.run("SELECT 1"), "1", "and_no_notification_is_sent")

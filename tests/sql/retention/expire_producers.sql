@@ -23,8 +23,8 @@ BEGIN
   RETURN _done;
 END
 $$;
-SELECT is(pg_temp.forgotten(7200000), 0::bigint, 'the_young_stay');
-SELECT is(pg_temp.forgotten(1800000), 8::bigint, 'the_old_go_in_every_partition');
+SELECT is(pg_temp.forgotten(7200000), 0::bigint, 'recent_producers_are_kept');
+SELECT is(pg_temp.forgotten(1800000), 8::bigint, 'old_producers_expire_in_every_partition');
 SELECT is((SELECT string_agg(DISTINCT s.producer_id, ' ' ORDER BY s.producer_id) FROM producer_states s
             WHERE s.kept_at < now()),
           'orders1 pgcursus-cli-mine1 producer x1 producer-11', 'a_named_producer_does_not_expire');

@@ -16,9 +16,9 @@ UPDATE pgcursus_internal.record_batches SET appended_at = clock_timestamp() - (6
 SELECT pgcursus.commit_offset('g', 'a', 0, 3) \g /dev/null
 SELECT results_eq('SELECT lag, round(waits_seconds / 3600) FROM pgcursus_internal.group_lag_stats(10)',
                   $$VALUES (3::bigint, 4::float8), (0, 0)$$,
-                  'the_wait_is_that_of_the_first_record_not_read');
+                  'time_lag_is_the_age_of_the_first_unread_record');
 SELECT results_eq('SELECT partition, total FROM pgcursus_internal.group_lag_stats(1)', 'VALUES (0, 2::bigint)',
-                  'where_there_are_too_many_those_that_lag_most_are_shown');
+                  'above_the_limit_the_groups_with_most_lag_are_shown');
 
 SELECT results_eq('SELECT topic, partitions, records, bytes, record_bytes FROM pgcursus_internal.topic_size_stats()',
                   $$VALUES ('a', 2, 6::bigint, 60::bigint, 10::float8), ('b', 1, 1, 1, 1)$$,
@@ -29,7 +29,7 @@ SELECT results_eq('SELECT records, bytes FROM pgcursus_internal.topic_size_stats
                   'and_added_to_the_measured_bytes');
 
 SELECT ok(connections >= 1 AND connections_maximum > connections AND database_bytes > 1000000
-          AND standby_delay_seconds = 0 AND slot_bytes = 0, 'the_server_tells_how_much_of_it_is_in_use')
+          AND standby_delay_seconds = 0 AND slot_bytes = 0, 'the_server_reports_its_resource_usage')
   FROM pgcursus_internal.postgresql_stats();
 
 SELECT * FROM finish();

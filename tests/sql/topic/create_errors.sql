@@ -6,23 +6,23 @@ SELECT count(*) FROM pg_temp.create_topic('old', _partitions => 4) \g /dev/null
 SELECT count(*) FROM pg_temp.create_topic('matches', 2, _event_sourcing => true, _idempotent => true,
                                           _aggregate_replay => true) \g /dev/null
 
-CREATE FUNCTION pg_temp.refused(_arguments text) RETURNS jsonb LANGUAGE sql AS
-  $$ SELECT pg_temp.refusal('SELECT pg_temp.create_topic(' || _arguments || ')') $$;
+CREATE FUNCTION pg_temp.create_error(_arguments text) RETURNS jsonb LANGUAGE sql AS
+  $$ SELECT pg_temp.error_of('SELECT pg_temp.create_topic(' || _arguments || ')') $$;
 CREATE FUNCTION pg_temp.code(_arguments text) RETURNS text LANGUAGE sql AS
-  $$ SELECT pg_temp.refused(_arguments) ->> 'code' $$;
+  $$ SELECT pg_temp.create_error(_arguments) ->> 'code' $$;
 CREATE FUNCTION pg_temp.reason(_arguments text) RETURNS text LANGUAGE sql AS
-  $$ SELECT pg_temp.refused(_arguments) ->> 'reason' $$;
+  $$ SELECT pg_temp.create_error(_arguments) ->> 'reason' $$;
 
-SELECT is(pg_temp.refused($$'z', _replication_factor => 1, _min_in_sync_replicas => 2$$),
+SELECT is(pg_temp.create_error($$'z', _replication_factor => 1, _min_in_sync_replicas => 2$$),
           '{"code": "invalid_min_in_sync_replicas", "value": 2, "replication_factor": 1}',
           'a_minimum_above_the_given_replication_factor_is_rejected');
-SELECT is(pg_temp.refused($$'old', _min_in_sync_replicas => 4$$),
+SELECT is(pg_temp.create_error($$'old', _min_in_sync_replicas => 4$$),
           '{"code": "invalid_min_in_sync_replicas", "value": 4, "replication_factor": 3}',
           'a_minimum_above_the_existing_replication_factor_is_rejected');
-SELECT is(pg_temp.refused($$'z', _min_in_sync_replicas => 9$$) ->> 'replication_factor', '3',
+SELECT is(pg_temp.create_error($$'z', _min_in_sync_replicas => 9$$) ->> 'replication_factor', '3',
           'a_minimum_above_the_default_replication_factor_is_rejected');
 
-SELECT is(pg_temp.refused($$'old', _partitions => 1$$) - 'reason',
+SELECT is(pg_temp.create_error($$'old', _partitions => 1$$) - 'reason',
           '{"code": "topic_refused", "topic": "old"}', 'fewer_partitions_are_rejected');
 SELECT is(pg_temp.code($$'old', _replication_factor => 2$$), 'topic_refused',
           'another_replication_factor_is_rejected');
@@ -43,7 +43,7 @@ SELECT alike(pg_temp.reason($$'z', _retention_hours => -1$$), '%retention_hours%
              'the_reason_names_retention_hours');
 SELECT alike(pg_temp.reason($$'z', _retention_bytes => -1$$), '%retention_bytes%',
              'the_reason_names_retention_bytes');
-SELECT is(pg_temp.refused($$'z', _event_sourcing => true, _cleanup_policy => 'compact'$$) - 'reason',
+SELECT is(pg_temp.create_error($$'z', _event_sourcing => true, _cleanup_policy => 'compact'$$) - 'reason',
           '{"code": "invalid_topic_policy", "field": "cleanup_policy"}',
           'an_event_sourced_topic_cannot_be_compacted');
 SELECT is(pg_temp.code($$'matches', _cleanup_policy => 'delete,compact'$$), 'invalid_topic_policy',
@@ -60,7 +60,7 @@ SELECT alike(pg_temp.reason($$'z', _max_topics => 2$$), '%max_topics%', 'the_lim
 SELECT is(pg_temp.code($$'old', _retention_hours => 1, _max_topics => 1, _max_partitions => 1$$), NULL,
           'a_patch_that_adds_nothing_ignores_the_limits');
 SELECT is(pg_temp.code($$'z', _partitions => 70000, _max_partitions_per_topic => 100000$$),
-          'topic_refused', 'no_topic_has_more_partitions_than_lock_keys_can_tell_apart');
+          'topic_refused', 'the_partition_count_is_limited_by_the_lock_key_space');
 
 SELECT is(pg_temp.code($$'old', _partitions => 1, _min_in_sync_replicas => 9$$),
           'invalid_min_in_sync_replicas', 'the_minimum_is_checked_before_partitions');

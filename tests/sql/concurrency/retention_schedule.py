@@ -14,7 +14,7 @@ def log(topic):
 
 def retain(limits=LIMITS):
     """Runs two passes: the first does the work and the second finds none."""
-    assert not janitor.run(f"DO $$ BEGIN WHILE (retain_logs({limits})).more LOOP COMMIT; END LOOP; END $$;" * 2)
+    assert not cleaner.run(f"DO $$ BEGIN WHILE (retain_logs({limits})).more LOOP COMMIT; END LOOP; END $$;" * 2)
 
 
 def let_pass(time):
@@ -46,35 +46,35 @@ def configure(topic, columns):
 
 
 def due(topic):
-    return janitor.run(f"SELECT count(*) FROM retention_schedule WHERE log_id = {log(topic)} AND due_at <= now()")
+    return cleaner.run(f"SELECT count(*) FROM retention_schedule WHERE log_id = {log(topic)} AND due_at <= now()")
 
 
 def after_retention(column, topic):
     retain()
-    return janitor.run(
+    return cleaner.run(
         f"SELECT {column} FROM cleaner_states JOIN partition_states USING (log_id) WHERE log_id = {log(topic)}"
     )
 
 
-with Session() as janitor, Session() as client:
+with Session() as cleaner, Session() as client:
     with_pause("t")
-    few = pages(janitor, f"SELECT retain_logs({LIMITS})")
+    few = pages(cleaner, f"SELECT retain_logs({LIMITS})")
     psql(create_topic("many", "_partitions => 100"))
     client.run("SELECT publish_now('many', 'k', 'x', p) FROM generate_series(0, 99) p")
     let_pass("2 minutes")
-    many = pages(janitor, f"SELECT retain_logs({LIMITS})")
-    ok(many <= few + 10, "partitions_with_a_pause_cost_nothing", f"{few} pages, then {many}")
+    many = pages(cleaner, f"SELECT retain_logs({LIMITS})")
+    ok(many <= few + 10, "idle_partitions_cost_nothing", f"{few} pages, then {many}")
 
     client.run(append("t", "x"))
     client.run(append("t", "x"))
-    equal(due("t"), "1", "only_the_first_append_after_a_pause_writes_a_reminder")
+    equal(due("t"), "1", "only_the_first_append_to_an_idle_partition_schedules_a_check")
     equal(after_retention("measured_offset", "t"), "5", "which_retention_follows")
     client.run(append("t", "x"))
     equal(after_retention("measured_offset", "t"), "6", "and_it_continues_watching")
     client.run("BEGIN; " + append("t", "x"))
     let_pass("2 minutes")
     client.run("COMMIT")
-    equal(after_retention("measured_offset", "t"), "7", "an_append_that_commits_late_is_no_pause")
+    equal(after_retention("measured_offset", "t"), "7", "a_late_commit_keeps_the_partition_active")
 
     with_pause("transacted")
     producer = client.run(
@@ -84,7 +84,7 @@ with Session() as janitor, Session() as client:
         f"SELECT begin_transaction({producer}, 600000);"
         f" SELECT append_transactional({log('transacted')}, NULL, 0, 1, {producer}, 0, 1, '{{x}}', NULL, NULL, NULL, NULL, NULL)"
     )
-    equal(after_retention("measured_offset", "transacted"), "4", "a_transactions_record_ends_a_pause")
+    equal(after_retention("measured_offset", "transacted"), "4", "a_transactional_record_reactivates_a_partition")
     let_pass("2 minutes")
     client.run(f"SELECT end_transaction({producer}, true, NULL, 200)")
     equal(after_retention("measured_offset", "transacted"), "5", "and_so_does_its_marker")
@@ -95,19 +95,19 @@ with Session() as janitor, Session() as client:
 
     with_pause("changed")
     client.run("BEGIN; " + create_topic("changed", "_partitions => 1; _retention_bytes => 10"))
-    janitor.run(f"SELECT schedule_retention({log('changed')}, 0)")
+    cleaner.run(f"SELECT schedule_retention({log('changed')}, 0)")
     equal(after_retention("earliest_offset", "changed"), "0", "a_topics_limit_is_being_changed")
     client.run("COMMIT")
     equal(after_retention("earliest_offset", "changed"), "2", "it_counts_although_retention_came_in_between")
 
     with_pause("aged", "_retention_hours => 1", "_cleanup_policy => 'delete,compact'")
     let_pass("1 hour")
-    equal(after_retention("earliest_offset", "aged"), "2", "segments_go_when_their_time_has_come")
+    equal(after_retention("earliest_offset", "aged"), "2", "segments_are_removed_when_they_expire")
     client.run("SELECT compact_now(0, 0, 0, 10, 604800000)")
     equal(after_retention("earliest_offset", "aged"), "3", "also_one_that_was_closed_for_compaction")
     let_pass("7 days")
     equal(after_retention("earliest_offset", "t"), "7", "and_the_active_one_is_closed_in_its_time")
-    equal(janitor.run("SELECT count(*) FROM retention_schedule"), "0", "an_empty_partition_is_not_scheduled")
+    equal(cleaner.run("SELECT count(*) FROM retention_schedule"), "0", "an_empty_partition_is_not_scheduled")
 
     with_pause("limited")
     retain("168, 10, 10, 604800000")

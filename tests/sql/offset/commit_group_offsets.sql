@@ -25,15 +25,15 @@ SELECT is(pg_temp.commit('g', ARRAY[:t, :u, :t], '{1,0,0}', '{5,7,9}', '{m,NULL,
           'offsets_of_several_topics_at_once');
 SELECT is(pg_temp.positions('g'), 't/0:9 t/1:5,3,m u/0:7', 'with_all_that_belongs_to_them');
 SELECT is((SELECT (g.selector, g.topics, g.partitions, g.generation)::text FROM groups g WHERE g."group" = 'g'),
-          '(members,"{t,u}",3,0)', 'an_unknown_group_comes_into_being');
-SELECT is(pg_temp.commit('g', ARRAY[:t, :t], '{0,1}', '{2,5}', '{NULL,n}'), 'committed', 'an_offset_may_fall');
+          '(members,"{t,u}",3,0)', 'an_unknown_group_is_created');
+SELECT is(pg_temp.commit('g', ARRAY[:t, :t], '{0,1}', '{2,5}', '{NULL,n}'), 'committed', 'an_offset_may_decrease');
 SELECT is(pg_temp.positions('g'), 't/0:2 t/1:5,n u/0:7', 'and_metadata_may_change_alone');
 SELECT is((SELECT count(*) FROM offset_commits), 3::bigint, 'the_higher_offset_is_replaced');
-SELECT is(pg_temp.commit('g', ARRAY[:t, :u], '{0,0}', '{-1,8}'), 'committed', 'a_negative_one_takes_back');
+SELECT is(pg_temp.commit('g', ARRAY[:t, :u], '{0,0}', '{-1,8}'), 'committed', 'a_negative_offset_deletes_the_commit');
 SELECT is(pg_temp.positions('g'), 't/1:5,n u/0:8', 'then_nothing_is_committed_there');
 SELECT is(pg_temp.positions('g', ARRAY[:t, :u], '{0,0}'), 'u/0:8', 'single_partitions_can_be_requested');
 SELECT is(pg_temp.commit('g', ARRAY[:t, :t, 999, :u, :t], '{2,1,0,0,-1}', '{1,6,1,9,1}'), 'committed but {1,3,5}',
-          'partitions_that_are_not_there_do_not_harm_the_others');
+          'unknown_partitions_do_not_affect_the_others');
 SELECT is(pg_temp.positions('g'), 't/1:6 u/0:9', 'these_are_committed');
 SELECT is(pg_temp.commit('none', '{999}', '{0}', '{1}'), 'committed but {1}', 'nothing_that_is_there');
 SELECT is((SELECT count(*) FROM groups g WHERE g."group" = 'none'), 0::bigint, 'makes_no_group');
@@ -53,26 +53,26 @@ SELECT is((SELECT string_agg(format('%s %s', t.name, o.committed_at > now() - in
 INSERT INTO group_members (group_id, member_id, joined_generation) SELECT g.group_id, 'm', 4 FROM groups g WHERE g."group" = 'g';
 UPDATE group_definitions SET generation = 4, phase = 'stable' WHERE name = 'g';
 SELECT is(pg_temp.commit(r.name, ARRAY[:u], '{0}', '{3}', _member => r.member, _generation => r.generation, _force => r.force),
-          r.answer, r.what)
+          r.expected, r.description)
   FROM (VALUES ('g', NULL, NULL::bigint, false, 'member_not_found {"group": "g", "current": 4}', 'a_non_member_is_rejected'),
                ('g', 'x', 4, false, 'member_not_found {"group": "g", "member": "x", "current": 4, "requested": 4}',
                 'so_is_an_unknown_member'),
                ('g', 'm', 3, false, 'wrong_generation {"group": "g", "member": "m", "current": 4, "requested": 3}',
                 'and_one_of_another_generation'),
                ('nope', 'm', 0, false, 'group_not_found {"group": "nope", "member": "m", "requested": 0}',
-                'a_member_s_group_must_be_there'),
+                'a_members_group_must_exist'),
                ('g', 'm', 4, false, 'committed', 'a_member_commits'),
-               ('g', 'y', 9, true, 'committed', 'who_is_not_asked_commits_too'))
-       AS r (name, member, generation, force, answer, what);
+               ('g', 'y', 9, true, 'committed', 'a_forced_commit_skips_the_member_check'))
+       AS r (name, member, generation, force, expected, description);
 UPDATE group_definitions SET phase = 'syncing' WHERE name = 'g';
 SELECT is(pg_temp.commit('g', ARRAY[:u], '{0}', '{4}', _member => 'm', _generation => 4), 'group_rebalancing {"group": "g"}',
-          'not_while_partitions_are_divided');
+          'not_during_a_rebalance');
 
 -- A group that is registered for specific topics.
 SELECT pg_temp.join_group('own', 'a', 't') \g /dev/null
 SELECT pg_temp.commit('own', ARRAY[:t, :u], '{0,0}', '{3,3}', _force => true) \g /dev/null
 SELECT is((SELECT (g.selector, g.topics)::text FROM groups g WHERE g."group" = 'own'), '(topic,{t})',
-          'a_group_that_divides_by_its_topics_keeps_them');
+          'a_group_with_broker_side_assignment_keeps_its_topics');
 SELECT leave_group('own', pg_temp.member('own', 'a'), 't', NULL) \g /dev/null
 SELECT pg_temp.commit('own', ARRAY[:u], '{0}', '{4}') \g /dev/null
 SELECT is((SELECT (g.selector, g.topics)::text FROM groups g WHERE g."group" = 'own'), '(members,"{t,u}")',

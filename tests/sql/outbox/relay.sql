@@ -1,7 +1,7 @@
 -- The outbox relay: batching, idempotency keys, truncated topics and restored databases.
 BEGIN;
 \ir ../helpers.sql
-\ir ../staging_helpers.sql
+\ir ../outbox_helpers.sql
 SELECT no_plan();
 SELECT count(*) FROM pg_temp.create_topic('t', 2) \g /dev/null
 SELECT count(*) FROM pg_temp.create_topic('u', 1) \g /dev/null
@@ -18,15 +18,15 @@ SELECT is((SELECT count(*) FROM records r WHERE convert_from(r.key, 'UTF8')::int
 
 -- Idempotency keys.
 SELECT publish('u', n, n, idempotency_key => 'a') FROM generate_series(1, 2) n \g /dev/null
-SELECT is(pg_temp.drain(), 1::bigint, 'of_two_with_one_idempotency_key_the_first_counts');
+SELECT is(pg_temp.relay(), 1::bigint, 'of_two_with_one_idempotency_key_the_first_counts');
 SELECT publish('u', 3, 3, idempotency_key => 'a'), publish('u', 4, 4, idempotency_key => 'b'),
        publish('t', 5, 5, idempotency_key => 'a') \g /dev/null
-SELECT is(pg_temp.drain(), 2::bigint, 'a_later_repetition_is_dropped_and_another_topic_has_keys_of_its_own');
+SELECT is(pg_temp.relay(), 2::bigint, 'a_later_repetition_is_dropped_and_another_topic_has_keys_of_its_own');
 SELECT is(pg_temp.contents('u'), '0:1 1:4', 'earlier_records_are_in_the_log');
-SELECT is(expire_published_keys(3600000)::text, '(0,f)', 'a_key_is_known_for_its_time');
+SELECT is(expire_published_keys(3600000)::text, '(0,f)', 'an_idempotency_key_is_kept_for_its_retention_time');
 SELECT is(expire_published_keys(0)::text, '(3,f)', 'and_then_forgotten');
 SELECT publish('u', 6, 6, idempotency_key => 'a') \g /dev/null
-SELECT is(pg_temp.drain(), 1::bigint, 'so_that_it_may_come_again');
+SELECT is(pg_temp.relay(), 1::bigint, 'so_that_it_may_be_reused');
 
 SELECT publish('u', n, n, idempotency_key => 'a') FROM generate_series(1, 2001) n \g /dev/null
 SELECT is((SELECT format('%s %s', d.duplicate_count, d.more) FROM relay_outbox_records() d), '2000 t',
@@ -43,7 +43,7 @@ SELECT is(pg_temp.contents('u'), '0:9', 'and_later_records_are_kept');
 SELECT is((SELECT count(*) FROM outbox_records), 0::bigint, 'nothing_stays_behind');
 
 -- After a restore, the stored transaction ids belong to another history, even if the system identifier is the same.
-CREATE FUNCTION pg_temp.stage_foreign(_first int) RETURNS void LANGUAGE sql AS $$
+CREATE FUNCTION pg_temp.insert_foreign(_first int) RETURNS void LANGUAGE sql AS $$
   SELECT pgcursus.publish('u', n, n) FROM generate_series(_first, _first + 1) n;
   UPDATE pgcursus_internal.outbox_records SET xid = CASE id % 2 WHEN 0 THEN '3' ELSE '9000000000' END::xid8;
   UPDATE pgcursus_internal.outbox_progress
@@ -51,17 +51,17 @@ CREATE FUNCTION pg_temp.stage_foreign(_first int) RETURNS void LANGUAGE sql AS $
          (SELECT system_identifier, pg_postmaster_start_time(), pg_current_snapshot(), 9223372036854775807
             FROM pg_control_system());
 $$;
-SELECT pg_temp.stage_foreign(10) \g /dev/null
+SELECT pg_temp.insert_foreign(10) \g /dev/null
 UPDATE outbox_progress SET server_started_at = server_started_at - interval '1 day';
-SELECT is(pg_temp.drain(), 2::bigint, 'a_snapshot_from_before_the_server_started_is_not_used');
-SELECT pg_temp.stage_foreign(12) \g /dev/null
+SELECT is(pg_temp.relay(), 2::bigint, 'a_snapshot_from_before_the_server_started_is_not_used');
+SELECT pg_temp.insert_foreign(12) \g /dev/null
 UPDATE outbox_progress SET seen = '8000000000:8000000000:';
-SELECT is(pg_temp.drain(), 2::bigint, 'a_snapshot_from_the_future_is_not_used');
-SELECT pg_temp.stage_foreign(14) \g /dev/null
+SELECT is(pg_temp.relay(), 2::bigint, 'a_snapshot_from_the_future_is_not_used');
+SELECT pg_temp.insert_foreign(14) \g /dev/null
 UPDATE outbox_records SET staged_at = now() - interval '1 hour';
 SELECT ok(c.was_missed AND c.delay_us >= 3600e6, 'the_check_finds_records_loaded_behind_the_relay_progress')
   FROM check_outbox_delay() c;
-SELECT is(pg_temp.drain(), 2::bigint, 'and_the_relay_then_moves_them');
+SELECT is(pg_temp.relay(), 2::bigint, 'and_the_relay_then_moves_them');
 SELECT is(pg_temp.contents('u'), '0:9 1:10 2:11 3:12 4:13 5:14 6:15', 'once_and_in_order');
 SELECT is(check_outbox_delay()::text, '(0,f)', 'an_empty_table_has_no_delay');
 
@@ -86,7 +86,7 @@ SELECT set_config('pgcursus.busy_partition', partition_lock_key(dead_letter_topi
 SELECT copy_dead_letters(t.log_id, 0, '{[0,2)}', '.dlq', header_block('{"h": "v"}'))
   FROM topic_definitions t WHERE t.name = 'u' \g /dev/null
 SET pgcursus.busy_partition = '';
-SELECT pg_temp.drain() \g /dev/null
+SELECT pg_temp.relay() \g /dev/null
 SELECT is(pg_temp.contents('u.dlq'), '0:9 1:10', 'dead_letters_that_append_rejects_go_to_the_outbox');
 SELECT * FROM finish();
 ROLLBACK;

@@ -6,7 +6,7 @@ BEGIN;
 SELECT no_plan();
 
 -- Runs all steps and returns 'rows records bytes'. Any non-empty table is large enough to rotate.
-CREATE FUNCTION pg_temp.recycled(_slice_bytes bigint DEFAULT 40000, _retention_ms bigint DEFAULT 1000000000)
+CREATE FUNCTION pg_temp.rotated(_slice_bytes bigint DEFAULT 40000, _retention_ms bigint DEFAULT 1000000000)
 RETURNS text LANGUAGE plpgsql AS $$
 DECLARE
   _step record;
@@ -26,7 +26,7 @@ CREATE FUNCTION pg_temp.later() RETURNS void LANGUAGE sql AS $$
      SET (due_at, needed_since) = (s.due_at - interval '1 day', s.needed_since - interval '1 day')
    WHERE s.due_at < 'infinity'
 $$;
-CREATE FUNCTION pg_temp.slices() RETURNS text LANGUAGE sql AS $$
+CREATE FUNCTION pg_temp.table_states() RETURNS text LANGUAGE sql AS $$
   SELECT string_agg(s.slice || ' ' || s.state, ', ' ORDER BY s.slice) FROM storage_tables s WHERE s.state <> 'empty'
 $$;
 -- The storage tables that hold a topic's batches, in offset order.
@@ -38,16 +38,16 @@ $$;
 
 SELECT count(*) FROM pg_temp.create_topic('short', 1, _retention_bytes => 25) \g /dev/null
 SELECT count(*) FROM pg_temp.create_topic('long', 2) \g /dev/null
-SELECT is(pg_temp.recycled(1000000), '0 0 0', 'a_storage_table_is_filled_first');
-SELECT is(pg_temp.slices(), '1 newest', 'and_stays_the_newest');
+SELECT is(pg_temp.rotated(1000000), '0 0 0', 'a_storage_table_is_filled_first');
+SELECT is(pg_temp.table_states(), '1 newest', 'and_stays_the_newest');
 SELECT pg_temp.append('short', '{0123456789}', 0, 'p', 1, 1) \g /dev/null
 SELECT pg_temp.append('long', ARRAY[repeat('a', 1500)], 1) \g /dev/null
-SELECT is(pg_temp.recycled(), '0 0 0', 'a_full_one_is_closed');
-SELECT is(pg_temp.slices(), '1 closed, 2 newest', 'and_the_next_is_opened');
+SELECT is(pg_temp.rotated(), '0 0 0', 'a_full_one_is_closed');
+SELECT is(pg_temp.table_states(), '1 closed, 2 newest', 'and_the_next_is_opened');
 
 -- Lookups of the end offset and of sequence numbers also search older storage tables.
 SELECT is(pg_temp.outcome(pg_temp.append('short', '{0123456789}', 0, 'p', 1, 1)), 'duplicate of 0',
-          'a_repetition_is_found_in_the_closed_one');
+          'a_duplicate_is_detected_in_the_closed_table');
 SELECT is(pg_temp.outcome(pg_temp.append('short', '{0123456789}', 0, 'p', 1, 3)), 'gap, expected 2 got 3',
           'and_so_is_the_last_sequence');
 SELECT is(pg_temp.bounds('short'), '0-1', 'and_the_end');
@@ -60,23 +60,23 @@ SELECT is((SELECT array_agg(f.base_offset) FROM fetch_batches((SELECT log_id FRO
 
 -- Expired rows are dropped by the truncation; live rows are copied first.
 SELECT is(pg_temp.retained(_segment_bytes => 10), '0 0 0', 'retention_removes_no_row');
-SELECT is(pg_temp.bounds('short'), '1-3', 'it_moves_the_beginning');
+SELECT is(pg_temp.bounds('short'), '1-3', 'it_advances_the_log_start_offset');
 SELECT pg_temp.later() \g /dev/null
-SELECT is(pg_temp.recycled(1000000), '0 0 0', 'a_storage_table_that_is_needed_stays');
+SELECT is(pg_temp.rotated(1000000), '0 0 0', 'a_storage_table_that_is_needed_stays');
 SELECT is(pg_temp.places('long'), 't_1', 'with_everything_in_it');
 SELECT pg_temp.later() \g /dev/null
-SELECT is(pg_temp.recycled(1000000, 0), '2 1 10', 'long_lived_rows_are_copied_and_the_rest_dropped');
+SELECT is(pg_temp.rotated(1000000, 0), '2 1 10', 'long_lived_rows_are_copied_and_the_rest_dropped');
 SELECT is(pg_temp.places('long') || ' ' || pg_temp.places('short'), 't t_2 t_2', 'to_the_table_of_rows');
-SELECT is(pg_temp.slices(), '2 newest', 'the_storage_table_is_empty');
+SELECT is(pg_temp.table_states(), '2 newest', 'the_storage_table_is_empty');
 SELECT is(pg_temp.contents('long', 1), '0:' || repeat('a', 1500), 'readers_see_no_difference');
 SELECT is(pg_temp.outcome(pg_temp.append('long', ARRAY[repeat('b', 1500)], 1)), 'appended 1-1', 'nor_do_writers');
 
 -- A whole partition.
-SELECT is(pg_temp.recycled(), '0 0 0', 'the_next_one');
+SELECT is(pg_temp.rotated(), '0 0 0', 'the_next_one');
 SELECT is(pg_temp.retained(_hours => 0, _roll_ms => 0) IS NOT NULL, true, 'all_records_have_expired');
 SELECT pg_temp.later() \g /dev/null
-SELECT is(pg_temp.recycled(1000000, 0), '3 3 1520', 'it_goes');
-SELECT is(pg_temp.slices(), '1 newest', 'the_second_is_empty');
+SELECT is(pg_temp.rotated(1000000, 0), '3 3 1520', 'it_goes');
+SELECT is(pg_temp.table_states(), '1 newest', 'the_second_is_empty');
 SELECT is(pg_temp.bounds('short') || ' ' || pg_temp.bounds('long', 1), '3-3 2-2', 'the_ends_are_known');
 SELECT is(pg_temp.outcome(pg_temp.append('short', '{x}', 0, 'p', 1, 3)), 'duplicate of 2', 'and_the_producers');
 SELECT is(pg_temp.outcome(pg_temp.append('short', '{x}', 0, 'p', 1, 5)), 'gap, expected 4 got 5', 'all_of_them');
@@ -84,14 +84,14 @@ SELECT is(pg_temp.outcome(pg_temp.append('short', '{x}', 0, 'p', 1, 4)), 'append
 
 UPDATE storage_tables SET (state, due_at) = ('released', CASE slice WHEN 7 THEN now() ELSE now() + '1 hour' END) WHERE slice >= 7;
 SELECT maintain_storage_tables(1000000, 0, 168, -1, 10, 604800000) \g /dev/null
-SELECT is(pg_temp.slices(), '1 newest', 'one_step_truncates_every_released_storage_table');
+SELECT is(pg_temp.table_states(), '1 newest', 'one_step_truncates_every_released_storage_table');
 
 -- The clock steps back by a year while a storage table is waiting for its next check.
-SELECT pg_temp.append('long', ARRAY[repeat('c', 100000)]), pg_temp.recycled(), pg_temp.recycled(1000000) \g /dev/null
-SELECT is(pg_temp.slices(), '1 closed, 2 newest', 'a_storage_table_is_waiting');
+SELECT pg_temp.append('long', ARRAY[repeat('c', 100000)]), pg_temp.rotated(), pg_temp.rotated(1000000) \g /dev/null
+SELECT is(pg_temp.table_states(), '1 closed, 2 newest', 'a_storage_table_is_waiting');
 UPDATE storage_tables s SET (opened_at, closed_at, due_at, needed_since) =
   (s.opened_at + '1 year', s.closed_at + '1 year', s.due_at + '1 year', s.needed_since + '1 year');
-SELECT pg_temp.retained(_hours => 0, _roll_ms => 0), pg_temp.recycled(1000000) \g /dev/null
-SELECT is(pg_temp.slices(), '2 newest', 'a_clock_that_steps_back_does_not_keep_it');
+SELECT pg_temp.retained(_hours => 0, _roll_ms => 0), pg_temp.rotated(1000000) \g /dev/null
+SELECT is(pg_temp.table_states(), '2 newest', 'a_clock_that_steps_back_does_not_keep_it');
 SELECT * FROM finish();
 ROLLBACK;

@@ -12,10 +12,10 @@ CREATE FUNCTION pg_temp.wait_left() RETURNS interval LANGUAGE sql AS $$
   SELECT g.phase_deadline - clock_timestamp() FROM group_definitions g WHERE g.name = 'g'
 $$;
 
-SELECT is(pg_temp.join('', 'first'), 'id_needed', 'a_newcomer_gets_an_id');
+SELECT is(pg_temp.join('', 'first'), 'id_needed', 'a_new_member_gets_an_id');
 SELECT is(pg_temp.join('first'), 'wait', 'and_waits_for_others');
 UPDATE group_definitions SET phase_deadline = clock_timestamp() + interval '1 s' WHERE name = 'g';
-SELECT is(pg_temp.join('', 'second'), 'id_needed', 'another_one_comes');
+SELECT is(pg_temp.join('', 'second'), 'id_needed', 'another_member_joins');
 SELECT cmp_ok(pg_temp.wait_left(), '>', '50 s'::interval, 'and_the_delay_restarts');
 SELECT is(pg_temp.join('second'), 'wait', 'it_waits_too');
 UPDATE group_definitions SET phase_deadline = clock_timestamp() WHERE name = 'g';

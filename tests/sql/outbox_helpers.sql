@@ -1,7 +1,7 @@
 -- Runs the outbox relay in the calling session, as the broker does.
 
 -- Relays until the outbox is empty and returns the number of appended records.
-CREATE FUNCTION pg_temp.drain() RETURNS bigint
+CREATE FUNCTION pg_temp.relay() RETURNS bigint
 LANGUAGE plpgsql AS $$
 DECLARE
   _total bigint := 0;

@@ -74,12 +74,12 @@ BEGIN
 END
 $$;
 
--- Housekeeping without a rest, until the writers have ended. Half of the slices have something that stays.
+-- Runs housekeeping continuously until the writers finish. Half of the storage tables get long-lived rows.
 CREATE PROCEDURE public.keeps_house() LANGUAGE plpgsql AS $$
 DECLARE
   _n int := 0;
 BEGIN
-  INSERT INTO public.race (who) VALUES ('janitor');
+  INSERT INTO public.race (who) VALUES ('cleaner');
   WHILE (SELECT count(*) < 2 FROM public.race WHERE done = -1) LOOP
     PERFORM pgcursus_internal.retain_logs(168, 20000, 2000, 604800000);
     COMMIT;
@@ -92,7 +92,7 @@ BEGIN
     COMMIT;
     _n := _n + 1;
   END LOOP;
-  UPDATE public.race SET done = _n WHERE who = 'janitor';
+  UPDATE public.race SET done = _n WHERE who = 'cleaner';
 END
 $$;
 """
@@ -107,56 +107,56 @@ STEPS = (
     "SELECT FROM maintain_storage_tables(40000, 0, 168, 0, 10, 0)"
     + "; SELECT FROM maintain_storage_tables(40000, 0, 168, 0, 10, 0)" * 9
 )
-with Session() as writer, Session() as reader, Session() as janitor:
+with Session() as writer, Session() as reader, Session() as cleaner:
     psql(create_topic("one", "_partitions => 1"))
     writer.run("BEGIN; " + append("one", "x" * 10))
-    janitor.run(STEPS)
-    equal(janitor.run(NEWEST), "1", "a_storage_table_that_is_appended_to_stays_the_newest")
+    cleaner.run(STEPS)
+    equal(cleaner.run(NEWEST), "1", "a_storage_table_that_is_appended_to_stays_the_newest")
     writer.run("COMMIT")
     reader.run("BEGIN ISOLATION LEVEL REPEATABLE READ; SELECT 1 FROM topic_definitions")
-    janitor.run(STEPS)
-    equal(janitor.run(NEWEST), "2", "the_next_one_is_opened_afterwards")
+    cleaner.run(STEPS)
+    equal(cleaner.run(NEWEST), "2", "the_next_one_is_opened_afterwards")
     first = "SELECT state FROM storage_tables WHERE slice = 1"
-    equal(janitor.run(first), "released", "the_first_table_is_no_longer_needed")
+    equal(cleaner.run(first), "released", "the_first_table_is_no_longer_needed")
     equal(reader.run("SELECT count(*) FROM read('one', 0)"), "1", "but_an_old_snapshot_has_everything")
     kept_for = (
         "UPDATE storage_tables SET (due_at, kept_since) = (now(), now() - interval '{} s') WHERE slice = 1; " + STEPS
     )
     ok(
-        f"transactions end: pid {reader.pid} (" in janitor.run(kept_for.format(299)),
+        f"transactions end: pid {reader.pid} (" in cleaner.run(kept_for.format(299)),
         "the_blocker_is_reported_after_five_minutes",
     )
-    ok("WARNING" not in janitor.run(kept_for.format(400)), "and_not_at_every_try")
+    ok("WARNING" not in cleaner.run(kept_for.format(400)), "and_not_at_every_try")
     reader.run("COMMIT")
-    janitor.run("UPDATE storage_tables SET due_at = '-infinity' WHERE due_at < 'infinity'; " + STEPS)
-    equal(janitor.run(first), "empty", "it_is_truncated_after_the_blocker_ends")
+    cleaner.run("UPDATE storage_tables SET due_at = '-infinity' WHERE due_at < 'infinity'; " + STEPS)
+    equal(cleaner.run(first), "empty", "it_is_truncated_after_the_blocker_ends")
     old = "BEGIN ISOLATION LEVEL REPEATABLE READ; SELECT 1 FROM topic_definitions"
     writer.run(old)
-    janitor.run("SELECT publish_now('one', 'k', 'x', 0); " + STEPS)
-    answer = writer.run("SELECT publish_now('one', 'k', 'x', 0)")
-    ok("could not serialize" in answer, "a_snapshot_from_before_another_slice_was_opened_appends_nothing", answer)
+    cleaner.run("SELECT publish_now('one', 'k', 'x', 0); " + STEPS)
+    response = writer.run("SELECT publish_now('one', 'k', 'x', 0)")
+    ok("could not serialize" in response, "a_snapshot_from_before_a_rotation_cannot_append", response)
     writer.run("ROLLBACK")
 with (
     Session() as one,
     Session() as two,
     Session() as near,
     Session() as far,
-    Session() as janitor,
+    Session() as cleaner,
     Session() as observer,
 ):
     one.send(f"CALL public.appends('t', 'one', {APPENDS})")
     two.send(f"CALL public.appends('t', 'two', {APPENDS})")
     near.send("CALL public.reads('t', 'near', 10)")
     far.send("CALL public.reads('t', 'far', 3)")
-    janitor.send("CALL public.keeps_house()")
-    for session in (one, two, near, far, janitor):
-        equal(session.answer(), "", "nothing_fails")
+    cleaner.send("CALL public.keeps_house()")
+    for session in (one, two, near, far, cleaner):
+        equal(session.response(), "", "nothing_fails")
     equal(observer.run("SELECT string_agg(who || ': ' || problem, '; ') FROM public.race"), "", "no_hole_and_no_loss")
     equal(observer.run("SELECT end_offset FROM describe_topic('t', 0)"), str(2 * APPENDS), "every_record_has_an_offset")
     equal(
         observer.run("SELECT array_agg(done) FROM public.race WHERE who IN ('near', 'far')"),
         f"{{{2 * APPENDS},{2 * APPENDS}}}",
-        "the_readers_got_to_the_end",
+        "the_readers_reached_the_end",
     )
     print("#", observer.run("SELECT string_agg(who || ' ' || done, ', ') FROM public.race"))
     equal(
