@@ -1,4 +1,4 @@
-/* Who is next among logins that wait, and what the log says of those that fail. */
+/* Fair scheduling of queued logins, and logging of failed logins. */
 #include "auth/login_queue.h"
 
 #include <ev.h>
@@ -20,7 +20,7 @@ static void add(struct login_queue *queue, const char *address, const char *prin
   login_queue_add(queue, ticket);
 }
 
-/* The next that is taken, as "ADDRESS PRINCIPAL"; empty when there is none. */
+/* Dequeues a login and returns it as "ADDRESS PRINCIPAL", or "" if the queue is empty. */
 static const char *next(struct login_queue *queue) {
   static char text[100];
   const struct login_ticket *ticket = login_queue_take(queue);
@@ -33,7 +33,7 @@ static const char *next(struct login_queue *queue) {
   return text;
 }
 
-static void whoever_has_cost_least_goes_first(void **state) {
+static void the_least_served_address_and_user_go_first(void **state) {
   (void)state;
   ticket_count = 0;
   struct login_queue *queue = login_queue_create();
@@ -42,16 +42,16 @@ static void whoever_has_cost_least_goes_first(void **state) {
   add(queue, "bad", "neighbour");
   add(queue, "good", "victim");
   assert_string_equal(next(queue), "good victim");   /* another address */
-  assert_string_equal(next(queue), "bad neighbour"); /* another user there */
+  assert_string_equal(next(queue), "bad neighbour"); /* same address, another user */
   assert_string_equal(next(queue), "bad victim");
-  login_queue_remove(queue, &tickets[2]); /* it has gone */
+  login_queue_remove(queue, &tickets[2]); /* the client disconnected */
   for (unsigned i = 3; i < 20; i++) assert_string_equal(next(queue), "bad victim");
   assert_string_equal(next(queue), "");
   login_queue_free(queue);
   login_queue_free(NULL);
 }
 
-/* How often `text` stands in what was logged since `log` was rewound. */
+/* Counts the lines of `log` that contain `text`. */
 static unsigned count_lines(FILE *log, const char *text) {
   char line[1000];
   unsigned count = 0;
@@ -60,7 +60,7 @@ static unsigned count_lines(FILE *log, const char *text) {
   return count;
 }
 
-static void failures_are_counted_in_a_line_each(void **state) {
+static void repeated_failures_are_summarized_in_one_line(void **state) {
   (void)state;
   struct ev_loop *loop = ev_loop_new(EVFLAG_AUTO);
   struct login_report *report = login_report_open(loop);
@@ -77,7 +77,7 @@ static void failures_are_counted_in_a_line_each(void **state) {
     login_report_failure(report, slice_text("10.0.0.8"), slice_text(name));
   }
   login_report_flush(report);
-  login_report_flush(report); /* nothing has happened since */
+  login_report_flush(report); /* no new failures to log */
   login_report_close(report);
   dup2(saved, STDERR_FILENO);
   close(saved);
@@ -91,8 +91,8 @@ static void failures_are_counted_in_a_line_each(void **state) {
 
 int main(void) {
   const struct CMUnitTest tests[] = {
-      cmocka_unit_test(whoever_has_cost_least_goes_first),
-      cmocka_unit_test(failures_are_counted_in_a_line_each),
+      cmocka_unit_test(the_least_served_address_and_user_go_first),
+      cmocka_unit_test(repeated_failures_are_summarized_in_one_line),
   };
   return cmocka_run_group_tests(tests, NULL, NULL);
 }

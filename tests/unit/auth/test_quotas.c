@@ -1,4 +1,4 @@
-/* Quotas of clients: whose counts, and how long somebody has to wait who is over it. */
+/* Client quotas: which quota applies, and the throttle time when it is exceeded. */
 #include "auth/quotas.h"
 
 #include <ev.h>
@@ -31,25 +31,25 @@ static int64_t sent(const char *principal, const char *client_id, size_t bytes) 
   return quotas_charge(quotas, QUOTA_SENT, slice_text(principal), slice_text(client_id), bytes);
 }
 
-static void a_second_is_free_and_the_rest_is_waited_for(void **state) {
+static void one_second_of_burst_is_free_and_the_excess_is_throttled(void **state) {
   (void)state;
   set("ann", "", 1000);
   assert_int_equal(sent("ann", "a", 1000), 0);
   assert_in_range(sent("ann", "a", 2000), 1900, 2001);
-  assert_in_range(sent("ann", "other", 1000), 2900, 3001); /* it is the user's */
+  assert_in_range(sent("ann", "other", 1000), 2900, 3001); /* a user quota spans client IDs */
   assert_int_equal(sent("bob", "a", 1000000), 0);
   assert_int_equal(
       quotas_charge(quotas, QUOTA_FETCHED, slice_text("ann"), slice_text("a"), 1000000), 0);
 }
 
-static void nobody_waits_for_ever(void **state) {
+static void the_throttle_time_is_capped(void **state) {
   (void)state;
   set("ann", "", 1);
   assert_int_equal(sent("ann", "", 1 << 30), QUOTA_MAX_THROTTLE_MS);
   assert_int_equal(sent("ann", "", 1), QUOTA_MAX_THROTTLE_MS);
 }
 
-static void the_most_telling_quota_counts(void **state) {
+static void the_most_specific_quota_applies(void **state) {
   (void)state;
   set("", "*", 10);
   assert_true(sent("ann", "a", 1010) > 30000 - 1);
@@ -59,20 +59,20 @@ static void the_most_telling_quota_counts(void **state) {
   assert_in_range(sent("ann", "b", 2000), 900, 1001);
 }
 
-static void everybody_has_a_default_for_himself(void **state) {
+static void the_default_quota_applies_to_each_user_separately(void **state) {
   (void)state;
   set("*", "", 1000);
   assert_true(sent("ann", "a", 3000) > 0);
   assert_int_equal(sent("bob", "a", 1000), 0);
-  for (int i = 0; i < 5000; i++) { /* names that nobody uses again */
+  for (int i = 0; i < 5000; i++) { /* one-off user names */
     char name[16];
     snprintf(name, sizeof name, "n%d", i);
     assert_int_equal(sent(name, "", 0), 0);
   }
-  assert_true(sent("ann", "b", 1) > 1000); /* who waits is not forgotten */
+  assert_true(sent("ann", "b", 1) > 1000); /* a throttled user is not evicted */
 }
 
-static void who_uses_a_default_is_listed_beside_it(void **state) {
+static void users_of_a_default_quota_are_listed(void **state) {
   (void)state;
   struct arena arena = {0};
   struct quota_use *uses;
@@ -89,11 +89,11 @@ static void who_uses_a_default_is_listed_beside_it(void **state) {
 int main(void) {
 #define TEST(function) cmocka_unit_test_setup_teardown(function, open_quotas, close_quotas)
   const struct CMUnitTest tests[] = {
-      TEST(a_second_is_free_and_the_rest_is_waited_for),
-      TEST(nobody_waits_for_ever),
-      TEST(the_most_telling_quota_counts),
-      TEST(everybody_has_a_default_for_himself),
-      TEST(who_uses_a_default_is_listed_beside_it),
+      TEST(one_second_of_burst_is_free_and_the_excess_is_throttled),
+      TEST(the_throttle_time_is_capped),
+      TEST(the_most_specific_quota_applies),
+      TEST(the_default_quota_applies_to_each_user_separately),
+      TEST(users_of_a_default_quota_are_listed),
   };
   return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,4 +1,4 @@
-/* Logins by SCRAM: the exchange of RFC 7677, and what is refused. */
+/* SCRAM authentication: the example exchange of RFC 7677, and malformed messages. */
 #include "auth/scram.h"
 #include "unit.h"
 
@@ -10,37 +10,37 @@
 static const uint8_t salt[] = {0x5b, 0x6d, 0x99, 0x68, 0x9d, 0x12, 0x35, 0x8e,
                                0xec, 0xa0, 0x4b, 0x14, 0x12, 0x36, 0xfa, 0x81};
 
-/* A login after its second message. */
+/* Returns the state after the server-first message. */
 static struct scram challenged(const char *first) {
   struct scram scram = {0};
-  struct buffer answer = {0};
+  struct buffer response = {0};
   assert_true(scram_begin(&scram, PASSWORD_SHA256, slice_text(first)));
   scram_challenge(&scram, slice_of(salt, sizeof salt), 4096,
-                  slice_text("%hvYDpWUa2RaTCAfuxFIlj)hNlF$k0"), &answer);
-  assert_true(slice_equals_text(buffer_slice(&answer), SERVER_FIRST));
-  buffer_release(&answer);
+                  slice_text("%hvYDpWUa2RaTCAfuxFIlj)hNlF$k0"), &response);
+  assert_true(slice_equals_text(buffer_slice(&response), SERVER_FIRST));
+  buffer_release(&response);
   return scram;
 }
 
-static void who_knows_the_token_is_let_in(void **state) {
+static void the_correct_password_authenticates(void **state) {
   (void)state;
   uint8_t hash[PASSWORD_HASH_SIZE];
-  struct buffer answer = {0};
+  struct buffer response = {0};
   struct scram scram = challenged("n,,n=user,r=" CLIENT_NONCE);
   assert_true(slice_equals_text(buffer_slice(&scram.user), "user"));
   assert_true(scram_take_proof(&scram, slice_text(FINAL)));
   password_hash_sha256(slice_text("pencil"), slice_of(salt, sizeof salt), 4096, hash);
   assert_true(scram_is_proved(&scram, hash));
-  scram_prove(&scram, hash, &answer);
+  scram_prove(&scram, hash, &response);
   assert_true(
-      slice_equals_text(buffer_slice(&answer), "v=6rriTRBi23WpRR/wtup+mMhUZUn/dB5nLTJRsjl95G4="));
+      slice_equals_text(buffer_slice(&response), "v=6rriTRBi23WpRR/wtup+mMhUZUn/dB5nLTJRsjl95G4="));
   password_hash_sha256(slice_text("Pencil"), slice_of(salt, sizeof salt), 4096, hash);
   assert_false(scram_is_proved(&scram, hash));
-  buffer_release(&answer);
+  buffer_release(&response);
   scram_release(&scram);
 }
 
-static void a_proof_belongs_to_its_login(void **state) {
+static void an_invalid_client_final_message_is_rejected(void **state) {
   (void)state;
   static const char *const proofs[] = {
       "",
@@ -65,7 +65,7 @@ static void names_are_unescaped(void **state) {
   scram_release(&scram);
 }
 
-static void what_makes_no_sense_is_refused(void **state) {
+static void a_malformed_client_first_message_is_rejected(void **state) {
   (void)state;
   static const char *const firsts[] = {
       "",
@@ -88,10 +88,10 @@ static void what_makes_no_sense_is_refused(void **state) {
 
 int main(void) {
   const struct CMUnitTest tests[] = {
-      cmocka_unit_test(who_knows_the_token_is_let_in),
-      cmocka_unit_test(a_proof_belongs_to_its_login),
+      cmocka_unit_test(the_correct_password_authenticates),
+      cmocka_unit_test(an_invalid_client_final_message_is_rejected),
       cmocka_unit_test(names_are_unescaped),
-      cmocka_unit_test(what_makes_no_sense_is_refused),
+      cmocka_unit_test(a_malformed_client_first_message_is_rejected),
   };
   return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,5 +1,5 @@
-/* Compression, from the side of somebody who lies: bombs, wrong lengths, cut and padded data, and
- * the forms other encoders send. The golden vectors are in test_wire_vectors.c. */
+/* Compression codecs on hostile input (decompression bombs, wrong lengths, truncated and padded
+ * data) and on the output of other encoders. The golden vectors are in test_wire_vectors.c. */
 #include <lz4frame.h>
 #include <snappy-c.h>
 #include <zlib.h>
@@ -20,26 +20,26 @@ static struct buffer compressed(enum compression id, struct slice plain) {
   return out;
 }
 
-/* Decodes and expects exactly these bytes, after what `out` already held. */
+/* Asserts that decoding appends exactly `plain` to the output buffer. */
 static void assert_decodes(enum compression id, struct slice encoded, struct slice plain) {
   struct buffer out = {0};
   buffer_append_text(&out, "kept");
-  const char *refusal = compress_decode(id, encoded, (uint32_t)plain.length, &out);
-  if (refusal) fail_msg("%s: %s", compression_name(id), refusal);
+  const char *error = compress_decode(id, encoded, (uint32_t)plain.length, &out);
+  if (error) fail_msg("%s: %s", compression_name(id), error);
   assert_int_equal(out.length, plain.length + 4);
   assert_memory_equal(out.data, "kept", 4);
   assert_slices(slice_of(out.data + 4, plain.length), plain);
   buffer_release(&out);
 }
 
-/* Expects a refusal that leaves `out` as it was and took no more than `most` bytes of memory. */
-static void assert_refused(enum compression id, struct slice encoded, uint32_t length,
-                           size_t most) {
+/* Asserts that decoding fails, leaves the output unchanged and allocates at most `max` bytes. */
+static void assert_rejected(enum compression id, struct slice encoded, uint32_t length,
+                            size_t max) {
   struct buffer out = {0};
   buffer_append_text(&out, "kept");
   assert_non_null(compress_decode(id, encoded, length, &out));
   assert_slice_text(buffer_slice(&out), "kept");
-  assert_true(out.capacity <= most);
+  assert_true(out.capacity <= max);
   buffer_release(&out);
 }
 
@@ -50,7 +50,7 @@ static struct slice sample_text(char *text, size_t size) {
   return slice_of(text, length);
 }
 
-static void what_is_encoded_decodes(void **state) {
+static void every_codec_round_trips(void **state) {
   (void)state;
   uint64_t noise = 88172645463325252u;
   static const size_t sizes[] = {0, 1, 2, 63, 64, 65, 1000, 4096, 65535, 65536, 65537, 1 << 20};
@@ -76,22 +76,23 @@ static void an_empty_payload_is_still_encoded(void **state) {
     assert_true(encoded.length > 0);
     assert_decodes(compressors[i], buffer_slice(&encoded), slice_of("", 0));
     buffer_release(&encoded);
-    assert_refused(compressors[i], slice_of(NULL, 0), 0, 4096);
-    assert_refused(compressors[i], slice_of(NULL, 0), 100, 4096);
+    assert_rejected(compressors[i], slice_of(NULL, 0), 0, 4096);
+    assert_rejected(compressors[i], slice_of(NULL, 0), 100, 4096);
   }
 }
 
-/* A record that only just fits a frame must fit a compressed one as far as the format allows. */
-static void noise_grows_no_more_than_the_format_demands(void **state) {
+/* Incompressible data may grow only by the format's own overhead, so that a record near the frame
+ * limit still fits. */
+static void incompressible_data_grows_only_by_the_format_overhead(void **state) {
   (void)state;
-  static const size_t most[] = {18 + 5 * 65, 10, 15 + 4 * 4 + 4 + 4}; /* 4 MiB */
+  static const size_t max[] = {18 + 5 * 65, 10, 15 + 4 * 4 + 4 + 4}; /* 4 MiB */
   size_t length = 4 * MEBIBYTE;
   uint8_t *noise = memory_allocate(length);
   uint64_t seed = 1234567;
   noise_fill(&seed, noise, length);
   for (size_t i = 0; i < COMPRESSOR_COUNT; i++) {
     struct buffer out = compressed(compressors[i], slice_of(noise, length));
-    assert_true(out.length > length && out.length <= length + most[i]);
+    assert_true(out.length > length && out.length <= length + max[i]);
     assert_decodes(compressors[i], buffer_slice(&out), slice_of(noise, length));
     buffer_release(&out);
   }
@@ -100,12 +101,12 @@ static void noise_grows_no_more_than_the_format_demands(void **state) {
 
 static void none_keeps_both_lengths_equal(void **state) {
   (void)state;
-  assert_refused(COMPRESSION_NONE, slice_text("abc"), 2, 4096);
-  assert_refused(COMPRESSION_NONE, slice_text("abc"), 4, 4096);
+  assert_rejected(COMPRESSION_NONE, slice_text("abc"), 2, 4096);
+  assert_rejected(COMPRESSION_NONE, slice_text("abc"), 4, 4096);
   assert_decodes(COMPRESSION_NONE, slice_of(NULL, 0), slice_of("", 0));
 }
 
-static void sixty_four_mebibytes_of_zeros(void **state) {
+static void a_decompression_bomb_is_bounded_by_its_declared_length(void **state) {
   (void)state;
   size_t length = 64 * MEBIBYTE;
   uint8_t *zeros = calloc(1, length);
@@ -113,30 +114,30 @@ static void sixty_four_mebibytes_of_zeros(void **state) {
     struct buffer encoded = compressed(compressors[i], slice_of(zeros, length));
     struct slice bytes = buffer_slice(&encoded);
     assert_decodes(compressors[i], bytes, slice_of(zeros, length));
-    /* Claims far below and just around the truth. What is produced before the refusal follows the
-     * claim or the bytes that came, whichever is less. */
-    assert_refused(compressors[i], bytes, 1, 64 + 4096);
-    assert_refused(compressors[i], bytes, 100000, 4 * 100000);
-    assert_refused(compressors[i], bytes, (uint32_t)length - 1, 2 * length + 64);
-    assert_refused(compressors[i], bytes, (uint32_t)length + 1, 2 * length + 64);
+    /* Declared lengths far below and next to the real one. Memory use is bounded by the smaller of
+     * the declared and the real length. */
+    assert_rejected(compressors[i], bytes, 1, 64 + 4096);
+    assert_rejected(compressors[i], bytes, 100000, 4 * 100000);
+    assert_rejected(compressors[i], bytes, (uint32_t)length - 1, 2 * length + 64);
+    assert_rejected(compressors[i], bytes, (uint32_t)length + 1, 2 * length + 64);
     buffer_release(&encoded);
   }
   free(zeros);
 }
 
-static void a_claim_reserves_no_memory(void **state) {
+static void a_declared_length_reserves_no_memory(void **state) {
   (void)state;
   char text[2048];
   struct slice plain = sample_text(text, sizeof text);
   for (size_t i = 0; i < COMPRESSOR_COUNT; i++) {
     struct buffer encoded = compressed(compressors[i], plain);
-    assert_refused(compressors[i], buffer_slice(&encoded), 64 * MEBIBYTE, 32768);
-    assert_refused(compressors[i], buffer_slice(&encoded), UINT32_MAX, 32768);
+    assert_rejected(compressors[i], buffer_slice(&encoded), 64 * MEBIBYTE, 32768);
+    assert_rejected(compressors[i], buffer_slice(&encoded), UINT32_MAX, 32768);
     buffer_release(&encoded);
   }
 }
 
-static void data_cut_at_any_byte_is_refused(void **state) {
+static void truncated_data_is_rejected(void **state) {
   (void)state;
   char text[1500];
   struct slice plain = sample_text(text, sizeof text);
@@ -145,29 +146,29 @@ static void data_cut_at_any_byte_is_refused(void **state) {
     for (size_t length = 0; length < encoded.length; length++) {
       uint8_t *copy = malloc(length ? length : 1);
       memcpy(copy, encoded.data, length);
-      assert_refused(compressors[i], slice_of(copy, length), (uint32_t)plain.length, 16384);
+      assert_rejected(compressors[i], slice_of(copy, length), (uint32_t)plain.length, 16384);
       free(copy);
     }
     buffer_release(&encoded);
   }
 }
 
-static void a_byte_after_the_end_is_refused(void **state) {
+static void trailing_data_is_rejected(void **state) {
   (void)state;
   struct slice plain = slice_text("twelve bytes");
   for (size_t i = 0; i < COMPRESSOR_COUNT; i++)
     for (unsigned extra = 0; extra < 256; extra++) {
       struct buffer encoded = compressed(compressors[i], plain);
       buffer_append_u8(&encoded, (uint8_t)extra);
-      assert_refused(compressors[i], buffer_slice(&encoded), 12, 4096);
-      assert_refused(compressors[i], buffer_slice(&encoded), 13, 4096);
+      assert_rejected(compressors[i], buffer_slice(&encoded), 12, 4096);
+      assert_rejected(compressors[i], buffer_slice(&encoded), 13, 4096);
       buffer_release(&encoded);
     }
 }
 
-/* Every bit of gzip and lz4 but a few of gzip's header is covered by a check; snappy has none, so
- * for it only safety is tested. */
-static void flipped_bits_are_noticed(void **state) {
+/* Checksums cover all of lz4 and all of gzip except a few header bits. Snappy has no checksum, so
+ * only memory safety is tested for it. */
+static void flipped_bits_are_detected(void **state) {
   (void)state;
   char text[300];
   struct slice plain = sample_text(text, sizeof text);
@@ -176,10 +177,10 @@ static void flipped_bits_are_noticed(void **state) {
     for (size_t bit = 0; bit < encoded.length * 8; bit++) {
       struct buffer out = {0};
       encoded.data[bit / 8] ^= (uint8_t)(1u << bit % 8);
-      const char *refusal =
+      const char *error =
           compress_decode(compressors[i], buffer_slice(&encoded), (uint32_t)plain.length, &out);
-      bool same = !refusal && slice_equals(buffer_slice(&out), plain);
-      assert_true(refusal || same || compressors[i] == COMPRESSION_SNAPPY);
+      bool same = !error && slice_equals(buffer_slice(&out), plain);
+      assert_true(error || same || compressors[i] == COMPRESSION_SNAPPY);
       encoded.data[bit / 8] ^= (uint8_t)(1u << bit % 8);
       buffer_release(&out);
     }
@@ -199,11 +200,11 @@ static void gzip_members_are_joined(void **state) {
   buffer_append_slice(&all, buffer_slice(&second));
   buffer_append_slice(&all, buffer_slice(&empty));
   assert_decodes(COMPRESSION_GZIP, buffer_slice(&all), slice_text("first second"));
-  /* A second member that is wrong or cut spoils the whole. */
+  /* A corrupt or truncated later member fails the whole payload. */
   all.data[all.length - 1] ^= 1;
-  assert_refused(COMPRESSION_GZIP, buffer_slice(&all), 12, 65536);
+  assert_rejected(COMPRESSION_GZIP, buffer_slice(&all), 12, 65536);
   all.length--;
-  assert_refused(COMPRESSION_GZIP, buffer_slice(&all), 12, 65536);
+  assert_rejected(COMPRESSION_GZIP, buffer_slice(&all), 12, 65536);
   buffer_release(&all);
   buffer_release(&empty);
   buffer_release(&first);
@@ -234,9 +235,9 @@ static void only_the_gzip_wrapper_is_gzip(void **state) {
     assert_decodes(COMPRESSION_GZIP, slice_of(out, length), plain);
   }
   size_t zlib_length = deflate_as(15, 6, plain, out, sizeof out);
-  assert_refused(COMPRESSION_GZIP, slice_of(out, zlib_length), (uint32_t)plain.length, 16384);
+  assert_rejected(COMPRESSION_GZIP, slice_of(out, zlib_length), (uint32_t)plain.length, 16384);
   size_t raw_length = deflate_as(-15, 6, plain, out, sizeof out);
-  assert_refused(COMPRESSION_GZIP, slice_of(out, raw_length), (uint32_t)plain.length, 16384);
+  assert_rejected(COMPRESSION_GZIP, slice_of(out, raw_length), (uint32_t)plain.length, 16384);
 }
 
 /* ---- snappy ---- */
@@ -264,52 +265,52 @@ static void xerial_blocks_are_joined(void **state) {
     append_block(&out, slice_of(NULL, 0));
   }
   assert_decodes(COMPRESSION_SNAPPY, buffer_slice(&out), plain);
-  memset(out.data + 8, 0xFF, 8); /* the two versions mean nothing */
+  memset(out.data + 8, 0xFF, 8); /* the two version fields are ignored */
   assert_decodes(COMPRESSION_SNAPPY, buffer_slice(&out), plain);
   uint32_t length = (uint32_t)plain.length;
-  assert_refused(COMPRESSION_SNAPPY, buffer_slice(&out), length - 1, 64);
-  assert_refused(COMPRESSION_SNAPPY, buffer_slice(&out), length + 1, 2 * length);
+  assert_rejected(COMPRESSION_SNAPPY, buffer_slice(&out), length - 1, 64);
+  assert_rejected(COMPRESSION_SNAPPY, buffer_slice(&out), length + 1, 2 * length);
   buffer_release(&out);
   free(text);
 }
 
-static void broken_xerial_is_refused(void **state) {
+static void broken_xerial_is_rejected(void **state) {
   (void)state;
   struct buffer out = {0};
   buffer_append(&out, xerial_header, sizeof xerial_header);
   for (size_t length = 8; length < 16; length++)
-    assert_refused(COMPRESSION_SNAPPY, slice_of(xerial_header, length), 0, 64);
+    assert_rejected(COMPRESSION_SNAPPY, slice_of(xerial_header, length), 0, 64);
   append_block(&out, slice_text("whole"));
   size_t whole = out.length;
   append_block(&out, slice_text("second block"));
   for (size_t length = 17; length < out.length; length++) {
-    assert_refused(COMPRESSION_SNAPPY, slice_of(out.data, length), 17, 128);
-    if (length != whole) assert_refused(COMPRESSION_SNAPPY, slice_of(out.data, length), 5, 128);
+    assert_rejected(COMPRESSION_SNAPPY, slice_of(out.data, length), 17, 128);
+    if (length != whole) assert_rejected(COMPRESSION_SNAPPY, slice_of(out.data, length), 5, 128);
   }
-  buffer_append_u32(&out, 0); /* a block of no bytes lacks its own length */
-  assert_refused(COMPRESSION_SNAPPY, buffer_slice(&out), 17, 128);
+  buffer_append_u32(&out, 0); /* an empty block lacks its length prefix */
+  assert_rejected(COMPRESSION_SNAPPY, buffer_slice(&out), 17, 128);
   buffer_release(&out);
 }
 
-/* The block's own header is a claim like any other. */
-static void a_snappy_claim_must_be_plausible(void **state) {
+/* The length in a block's header is untrusted too. */
+static void a_snappy_block_length_must_be_plausible(void **state) {
   (void)state;
   static const uint8_t one_gibibyte[] = {0x80, 0x80, 0x80, 0x80, 0x04, 0x00, 'x'};
-  assert_refused(COMPRESSION_SNAPPY, slice_of(one_gibibyte, sizeof one_gibibyte), 1u << 30, 64);
+  assert_rejected(COMPRESSION_SNAPPY, slice_of(one_gibibyte, sizeof one_gibibyte), 1u << 30, 64);
   static const uint8_t sixty_four_mebibytes[] = {0x80, 0x80, 0x80, 0x20, 0x00, 'x'};
-  assert_refused(COMPRESSION_SNAPPY, slice_of(sixty_four_mebibytes, sizeof sixty_four_mebibytes),
-                 64u << 20, 64);
+  assert_rejected(COMPRESSION_SNAPPY, slice_of(sixty_four_mebibytes, sizeof sixty_four_mebibytes),
+                  64u << 20, 64);
   static const uint8_t endless_varint[] = {0xFF, 0xFF, 0xFF, 0xFF, 0xFF, 0xFF};
-  assert_refused(COMPRESSION_SNAPPY, slice_of(endless_varint, sizeof endless_varint), 5, 64);
-  /* Many blocks whose claims each pass must still add up to what the frame says. */
+  assert_rejected(COMPRESSION_SNAPPY, slice_of(endless_varint, sizeof endless_varint), 5, 64);
+  /* Individually plausible block lengths must still add up to the frame's declared length. */
   struct buffer out = {0};
   buffer_append(&out, xerial_header, sizeof xerial_header);
   for (unsigned i = 0; i < 1000; i++) append_block(&out, slice_text("ten bytes."));
-  assert_refused(COMPRESSION_SNAPPY, buffer_slice(&out), 9999, 64);
+  assert_rejected(COMPRESSION_SNAPPY, buffer_slice(&out), 9999, 64);
   buffer_release(&out);
 }
 
-/* The densest legal block: copies of 64 bytes in three. The bound must let it pass. */
+/* The densest valid block encodes 64 bytes in 3. The plausibility check must accept it. */
 static void the_densest_snappy_block_passes(void **state) {
   (void)state;
   enum { COPIES = 10000 };
@@ -352,13 +353,13 @@ static void every_lz4_option_is_read(void **state) {
             .contentSize = options & 32 ? plain.length : 0}};
     struct buffer encoded = lz4_with(&preferences, plain);
     assert_decodes(COMPRESSION_LZ4, buffer_slice(&encoded), plain);
-    assert_refused(COMPRESSION_LZ4, buffer_slice(&encoded), (uint32_t)plain.length - 1, 1 << 20);
+    assert_rejected(COMPRESSION_LZ4, buffer_slice(&encoded), (uint32_t)plain.length - 1, 1 << 20);
     buffer_release(&encoded);
   }
   free(text);
 }
 
-static void our_lz4_descriptor_is_the_references(void **state) {
+static void the_lz4_descriptor_matches_cursus(void **state) {
   (void)state;
   static const uint8_t start[] = {0x04, 0x22, 0x4D, 0x18, 0x64, 0x70, 0xB9};
   const char *plain[] = {"", "short", "a longer text a longer text a longer text"};
@@ -369,27 +370,27 @@ static void our_lz4_descriptor_is_the_references(void **state) {
   }
 }
 
-static void foreign_lz4_forms_are_refused(void **state) {
+static void unsupported_lz4_frames_are_rejected(void **state) {
   (void)state;
   struct slice plain = slice_text("some plain text");
   LZ4F_preferences_t with_dictionary = {.frameInfo = {.dictID = 7}};
   struct buffer encoded = lz4_with(&with_dictionary, plain);
-  assert_refused(COMPRESSION_LZ4, buffer_slice(&encoded), 15, 4096);
+  assert_rejected(COMPRESSION_LZ4, buffer_slice(&encoded), 15, 4096);
   buffer_release(&encoded);
-  /* A skippable frame, alone and in front of a good one; a legacy frame. */
+  /* A skippable frame, alone and before a valid frame; then a legacy frame. */
   struct buffer frame = compressed(COMPRESSION_LZ4, plain), out = {0};
   buffer_append(&out, "\x50\x2A\x4D\x18\x04\0\0\0skip", 12);
-  assert_refused(COMPRESSION_LZ4, buffer_slice(&out), 0, 4096);
+  assert_rejected(COMPRESSION_LZ4, buffer_slice(&out), 0, 4096);
   buffer_append_slice(&out, buffer_slice(&frame));
-  assert_refused(COMPRESSION_LZ4, buffer_slice(&out), 15, 4096);
+  assert_rejected(COMPRESSION_LZ4, buffer_slice(&out), 15, 4096);
   out.length = 0;
   buffer_append(&out, "\x02\x21\x4C\x18\x02\0\0\0\x10x", 10);
-  assert_refused(COMPRESSION_LZ4, buffer_slice(&out), 1, 4096);
-  /* Two frames in a row are bytes after the first. */
+  assert_rejected(COMPRESSION_LZ4, buffer_slice(&out), 1, 4096);
+  /* A second frame counts as trailing data. */
   out.length = 0;
   buffer_append_slice(&out, buffer_slice(&frame));
   buffer_append_slice(&out, buffer_slice(&frame));
-  assert_refused(COMPRESSION_LZ4, buffer_slice(&out), 30, 4096);
+  assert_rejected(COMPRESSION_LZ4, buffer_slice(&out), 30, 4096);
   buffer_release(&frame);
   buffer_release(&out);
 }
@@ -404,11 +405,11 @@ static void zstd_is_read_up_to_the_limit(void **state) {
   assert_null(compress_decode_unsized(COMPRESSION_ZSTD, buffer_slice(&frame), 20000, &out));
   assert_slices(buffer_slice(&out), plain);
   uint32_t length = (uint32_t)plain.length;
-  assert_refused(COMPRESSION_ZSTD, buffer_slice(&frame), length - 1, 65536);
-  assert_refused(COMPRESSION_ZSTD, slice_of(frame.data, frame.length - 1), length, 65536);
-  assert_refused(COMPRESSION_ZSTD, slice_text("no zstd at all"), length, 65536);
-  assert_refused(COMPRESSION_ZSTD, slice_text(""), 0, 64);
-  struct buffer both = {0}; /* two frames, one after the other */
+  assert_rejected(COMPRESSION_ZSTD, buffer_slice(&frame), length - 1, 65536);
+  assert_rejected(COMPRESSION_ZSTD, slice_of(frame.data, frame.length - 1), length, 65536);
+  assert_rejected(COMPRESSION_ZSTD, slice_text("no zstd at all"), length, 65536);
+  assert_rejected(COMPRESSION_ZSTD, slice_text(""), 0, 64);
+  struct buffer both = {0}; /* two concatenated frames */
   buffer_append_slice(&both, buffer_slice(&frame));
   buffer_append_slice(&both, buffer_slice(&frame));
   buffer_append_slice(&out, plain);
@@ -418,7 +419,7 @@ static void zstd_is_read_up_to_the_limit(void **state) {
   buffer_release(&out);
 }
 
-static void an_unknown_compression_is_refused(void **state) {
+static void an_unknown_compression_is_rejected(void **state) {
   (void)state;
   struct buffer out = {0};
   assert_non_null(compress_encode((enum compression)5, slice_text("x"), &out));
@@ -430,26 +431,26 @@ static void an_unknown_compression_is_refused(void **state) {
 
 int main(void) {
   const struct CMUnitTest tests[] = {
-      cmocka_unit_test(what_is_encoded_decodes),
+      cmocka_unit_test(every_codec_round_trips),
       cmocka_unit_test(an_empty_payload_is_still_encoded),
       cmocka_unit_test(none_keeps_both_lengths_equal),
-      cmocka_unit_test(sixty_four_mebibytes_of_zeros),
-      cmocka_unit_test(a_claim_reserves_no_memory),
-      cmocka_unit_test(data_cut_at_any_byte_is_refused),
-      cmocka_unit_test(a_byte_after_the_end_is_refused),
-      cmocka_unit_test(flipped_bits_are_noticed),
+      cmocka_unit_test(a_decompression_bomb_is_bounded_by_its_declared_length),
+      cmocka_unit_test(a_declared_length_reserves_no_memory),
+      cmocka_unit_test(truncated_data_is_rejected),
+      cmocka_unit_test(trailing_data_is_rejected),
+      cmocka_unit_test(flipped_bits_are_detected),
       cmocka_unit_test(gzip_members_are_joined),
       cmocka_unit_test(only_the_gzip_wrapper_is_gzip),
       cmocka_unit_test(xerial_blocks_are_joined),
-      cmocka_unit_test(broken_xerial_is_refused),
-      cmocka_unit_test(a_snappy_claim_must_be_plausible),
+      cmocka_unit_test(broken_xerial_is_rejected),
+      cmocka_unit_test(a_snappy_block_length_must_be_plausible),
       cmocka_unit_test(the_densest_snappy_block_passes),
       cmocka_unit_test(every_lz4_option_is_read),
-      cmocka_unit_test(our_lz4_descriptor_is_the_references),
-      cmocka_unit_test(foreign_lz4_forms_are_refused),
+      cmocka_unit_test(the_lz4_descriptor_matches_cursus),
+      cmocka_unit_test(unsupported_lz4_frames_are_rejected),
       cmocka_unit_test(zstd_is_read_up_to_the_limit),
-      cmocka_unit_test(an_unknown_compression_is_refused),
-      cmocka_unit_test(noise_grows_no_more_than_the_format_demands),
+      cmocka_unit_test(an_unknown_compression_is_rejected),
+      cmocka_unit_test(incompressible_data_grows_only_by_the_format_overhead),
   };
   return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,4 +1,4 @@
-/* What the metrics say about the turns of the loop. */
+/* The metric for the duration of event loop iterations. */
 #include "base/deferred.h"
 
 #include "base/clock.h"
@@ -16,7 +16,7 @@ static void work(struct ev_loop *loop, ev_timer *timer, int events) {
   }
 }
 
-static void a_turn_lasts_as_long_as_its_work_and_sleep_does_not_count(void **state) {
+static void iteration_time_includes_work_and_excludes_sleep(void **state) {
   (void)state;
   struct ev_loop *loop = ev_loop_new(EVFLAG_AUTO);
   deferred_measure_iterations(loop);
@@ -25,7 +25,7 @@ static void a_turn_lasts_as_long_as_its_work_and_sleep_does_not_count(void **sta
   ev_timer_start(loop, &timer);
   int64_t start = clock_monotonic_us();
   ev_run(loop, 0);
-  /* The last turn ends with the next sleep. */
+  /* An iteration is recorded only when the loop next polls. */
   ev_timer_set(&timer, 0., 0.);
   ev_timer_start(loop, &timer);
   ev_run(loop, EVRUN_ONCE);
@@ -37,7 +37,7 @@ static void a_turn_lasts_as_long_as_its_work_and_sleep_does_not_count(void **sta
 
 int main(void) {
   const struct CMUnitTest tests[] = {
-      cmocka_unit_test(a_turn_lasts_as_long_as_its_work_and_sleep_does_not_count),
+      cmocka_unit_test(iteration_time_includes_work_and_excludes_sleep),
   };
   return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,4 +1,4 @@
-/* Buffers, arenas and the allocator under them. */
+/* Buffers, arenas and the allocation wrappers. */
 #include "base/arena.h"
 #include "base/buffer.h"
 #include "base/cursor.h"
@@ -42,15 +42,15 @@ static void reserving_changes_no_length(void **state) {
   (void)state;
   struct buffer out = {0};
   assert_non_null(buffer_reserve(&out, 0));
-  uint8_t *place = buffer_reserve(&out, 1000);
+  uint8_t *reserved = buffer_reserve(&out, 1000);
   assert_int_equal(out.length, 0);
   assert_true(out.capacity >= 1000);
-  assert_ptr_equal(buffer_extend(&out, 1000), place);
+  assert_ptr_equal(buffer_extend(&out, 1000), reserved);
   assert_int_equal(out.length, 1000);
   buffer_release(&out);
 }
 
-static void nothing_may_be_appended(void **state) {
+static void appending_zero_bytes_is_allowed(void **state) {
   (void)state;
   struct buffer out = {0};
   buffer_append(&out, NULL, 0);
@@ -119,7 +119,7 @@ static void arena_blocks_are_aligned_and_apart(void **state) {
   assert_int_equal(arena.allocated, 0);
 }
 
-/* The budget is charged by what an arena holds, so that must stay near what was asked for. */
+/* The memory budget is charged for an arena's capacity, so overhead must stay small. */
 static void an_arena_wastes_little(void **state) {
   (void)state;
   struct arena arena = {0};
@@ -148,7 +148,7 @@ static void arena_text(void **state) {
   arena_release(&arena);
 }
 
-static void empty_blocks_are_blocks(void **state) {
+static void zero_size_allocations_succeed(void **state) {
   (void)state;
   void *block = memory_allocate(0);
   block = memory_resize(block, 0);
@@ -164,14 +164,14 @@ int main(void) {
       cmocka_unit_test(integers_are_in_network_order),
       cmocka_unit_test(a_buffer_grows_and_keeps_its_bytes),
       cmocka_unit_test(reserving_changes_no_length),
-      cmocka_unit_test(nothing_may_be_appended),
+      cmocka_unit_test(appending_zero_bytes_is_allowed),
       cmocka_unit_test(text_and_formats_have_no_nul),
       cmocka_unit_test(patching_and_dropping),
       cmocka_unit_test(a_cursor_stays_failed),
       cmocka_unit_test(arena_blocks_are_aligned_and_apart),
       cmocka_unit_test(an_arena_wastes_little),
       cmocka_unit_test(arena_text),
-      cmocka_unit_test(empty_blocks_are_blocks),
+      cmocka_unit_test(zero_size_allocations_succeed),
   };
   return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,5 +1,5 @@
-/* Metrics, as a Prometheus server reads them. Families live as long as the program, so each test
- * looks for its own lines in the whole page. */
+/* The Prometheus exposition format. Metric families are never freed, so each test searches the
+ * whole page for its own lines. */
 #include "base/metrics.h"
 
 #include <math.h>
@@ -46,7 +46,7 @@ static void histograms_are_cumulative(void **state) {
   struct metric *histogram = metric_histogram("test_seconds", "Time.", "command", NULL, bounds, 3);
   struct metric_series *series = metric_with(histogram, "PUBLISH", NULL);
   metric_observe(series, 0.001);
-  metric_observe(series, 0.005); /* a bound belongs to its bucket */
+  metric_observe(series, 0.005); /* upper bounds are inclusive */
   metric_observe(series, 0.5);
   metric_observe(series, 7);
   assert_shows(
@@ -80,14 +80,14 @@ static void text_is_escaped(void **state) {
   assert_shows("test_odd_total{l=\"a\\\"b\\\\c\\nd\"} 1\n");
 }
 
-static void series_are_found_again(void **state) {
+static void the_same_labels_return_the_same_series(void **state) {
   (void)state;
   struct metric *gauge = metric_gauge("test_lag", "Lag.", "a", "b");
   struct metric_series *first = metric_with(gauge, "x", "y");
   assert_ptr_equal(metric_with(gauge, "x", "y"), first);
   assert_ptr_not_equal(metric_with(gauge, "xy", ""), first);
   assert_ptr_not_equal(metric_with(gauge, "x", NULL), first);
-  /* What a value contains cannot make two series look like one. */
+  /* A crafted label value cannot make two series collide. */
   assert_ptr_not_equal(metric_with(gauge, "1\",b=\"2", NULL), metric_with(gauge, "1", "2"));
   assert_ptr_equal(metric_gauge("test_lag", "Lag.", "a", "b"), gauge);
 }
@@ -112,9 +112,12 @@ static void numbers_read_back_exactly(void **state) {
 
 int main(void) {
   const struct CMUnitTest tests[] = {
-      cmocka_unit_test(counters_and_gauges),        cmocka_unit_test(histograms_are_cumulative),
-      cmocka_unit_test(a_histogram_without_labels), cmocka_unit_test(text_is_escaped),
-      cmocka_unit_test(series_are_found_again),     cmocka_unit_test(numbers_read_back_exactly),
+      cmocka_unit_test(counters_and_gauges),
+      cmocka_unit_test(histograms_are_cumulative),
+      cmocka_unit_test(a_histogram_without_labels),
+      cmocka_unit_test(text_is_escaped),
+      cmocka_unit_test(the_same_labels_return_the_same_series),
+      cmocka_unit_test(numbers_read_back_exactly),
   };
   return cmocka_run_group_tests(tests, NULL, NULL);
 }

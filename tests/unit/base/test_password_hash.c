@@ -1,4 +1,4 @@
-/* Hashes of tokens against published values, and comparison. */
+/* Password hashes against published test vectors, and hash comparison. */
 #include "base/password_hash.h"
 #include "unit.h"
 
@@ -18,8 +18,8 @@ static void hashes_are_pbkdf2_hmac_sha256(void **state) {
   assert_hash(hash, "4ddcd8f60b98be21830cee5ef22701f9641a4418d04c0414aeff08876b34ab56");
 }
 
-/* As Python's hashlib computes it. */
-static void the_other_hash_is_pbkdf2_hmac_sha512(void **state) {
+/* Expected values computed with Python's hashlib. */
+static void sha512_hashes_are_pbkdf2_hmac_sha512(void **state) {
   (void)state;
   uint8_t hash[PASSWORD_SHA512_SIZE];
   password_hash_sha512(slice_text("passwd"), slice_text("salt"), 1, hash);
@@ -35,7 +35,7 @@ static void digests_are_hmac_sha256(void **state) {
   assert_hash(digest, "5bdcc146bf60754e6a042426089575c75a003f089d2739839dec58b964ec3843");
 }
 
-static void an_empty_token_has_a_hash_like_any_other(void **state) {
+static void an_empty_password_can_be_hashed(void **state) {
   (void)state;
   uint8_t hash[PASSWORD_HASH_SIZE], digest[PASSWORD_HASH_SIZE];
   password_hash_sha256(slice_of(NULL, 0), slice_text("salt"), 1, hash);
@@ -44,7 +44,7 @@ static void an_empty_token_has_a_hash_like_any_other(void **state) {
   assert_true(password_hash_equals(hash, hash));
 }
 
-static void every_byte_counts(void **state) {
+static void comparison_checks_every_byte(void **state) {
   (void)state;
   uint8_t a[PASSWORD_HASH_SIZE] = {0}, b[PASSWORD_HASH_SIZE] = {0};
   for (int i = 0; i < PASSWORD_HASH_SIZE; i++) {
@@ -58,10 +58,10 @@ static void every_byte_counts(void **state) {
 int main(void) {
   const struct CMUnitTest tests[] = {
       cmocka_unit_test(hashes_are_pbkdf2_hmac_sha256),
-      cmocka_unit_test(the_other_hash_is_pbkdf2_hmac_sha512),
+      cmocka_unit_test(sha512_hashes_are_pbkdf2_hmac_sha512),
       cmocka_unit_test(digests_are_hmac_sha256),
-      cmocka_unit_test(an_empty_token_has_a_hash_like_any_other),
-      cmocka_unit_test(every_byte_counts),
+      cmocka_unit_test(an_empty_password_can_be_hashed),
+      cmocka_unit_test(comparison_checks_every_byte),
   };
   return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,4 +1,4 @@
-/* The log, read back through a pipe put in the place of standard error. */
+/* Log output, captured by redirecting standard error. */
 #include "base/report.h"
 
 #include <errno.h>
@@ -16,7 +16,7 @@ static int reset(void **state) {
   return 0;
 }
 
-/* Checks the shape of the time stamp and returns what follows it. */
+/* Checks the timestamp format and returns the rest of the line. */
 static const char *after_timestamp(const char *line) {
   static const char shape[] = "dddd-dd-ddTdd:dd:dd.dddZ ";
   for (size_t i = 0; shape[i]; i++) {
@@ -80,7 +80,7 @@ static void levels_below_the_threshold_are_silent(void **state) {
   assert_string_equal(capture_end(), "");
 }
 
-static void a_long_value_is_cut_at_a_character(void **state) {
+static void a_long_value_is_truncated_at_a_character_boundary(void **state) {
   (void)state;
   char value[5000];
   for (size_t i = 0; i + 2 < sizeof value; i += 2) memcpy(value + i, "\xC3\xA9", 2);
@@ -94,7 +94,7 @@ static void a_long_value_is_cut_at_a_character(void **state) {
   assert_null(strchr(line, '"'));
 }
 
-static void errno_is_left_alone(void **state) {
+static void errno_is_preserved(void **state) {
   (void)state;
   capture_begin();
   close(STDERR_FILENO); /* the write fails */
@@ -113,9 +113,9 @@ static void lines_of_threads_do_not_mix(void **state) {
   (void)state;
   report_set_level(REPORT_DEBUG);
   pthread_t threads[4];
-  static char who[4][2] = {"a", "b", "c", "d"};
+  static char thread_names[4][2] = {"a", "b", "c", "d"};
   capture_begin();
-  for (unsigned i = 0; i < 4; i++) pthread_create(&threads[i], NULL, write_lines, who[i]);
+  for (unsigned i = 0; i < 4; i++) pthread_create(&threads[i], NULL, write_lines, thread_names[i]);
   for (unsigned i = 0; i < 4; i++) pthread_join(threads[i], NULL);
   unsigned count = 0;
   for (char *line = strtok(capture_end(), "\n"); line; line = strtok(NULL, "\n"), count++) {
@@ -132,7 +132,7 @@ static unsigned count_lines(const char *text) {
   return count;
 }
 
-static void a_flood_of_one_message_is_counted(void **state) {
+static void repeated_messages_are_suppressed_and_counted(void **state) {
   (void)state;
   capture_begin();
   for (int i = 0; i < 1000; i++) {
@@ -160,7 +160,7 @@ static void a_flood_of_one_message_is_counted(void **state) {
   assert_non_null(strstr(line, " reason=\"no room for block 0\"\n"));
 }
 
-static void who_debugs_sees_all(void **state) {
+static void debug_level_disables_suppression(void **state) {
   (void)state;
   report_set_level(REPORT_DEBUG);
   capture_begin();
@@ -168,7 +168,7 @@ static void who_debugs_sees_all(void **state) {
   assert_int_equal(count_lines(capture_end()), 100);
 }
 
-static void reasons_that_a_peer_invents_do_not_help_it(void **state) {
+static void varying_the_reason_does_not_bypass_suppression(void **state) {
   (void)state;
   capture_begin();
   for (int i = 0; i < 2000; i++) {
@@ -188,12 +188,12 @@ int main(void) {
       cmocka_unit_test_setup(a_message_cannot_break_the_line, reset),
       cmocka_unit_test_setup(a_json_line_is_one_object, reset),
       cmocka_unit_test_setup(levels_below_the_threshold_are_silent, reset),
-      cmocka_unit_test_setup(a_long_value_is_cut_at_a_character, reset),
-      cmocka_unit_test_setup(errno_is_left_alone, reset),
+      cmocka_unit_test_setup(a_long_value_is_truncated_at_a_character_boundary, reset),
+      cmocka_unit_test_setup(errno_is_preserved, reset),
       cmocka_unit_test_setup(lines_of_threads_do_not_mix, reset),
-      cmocka_unit_test_setup(a_flood_of_one_message_is_counted, reset),
-      cmocka_unit_test_setup(who_debugs_sees_all, reset),
-      cmocka_unit_test_setup(reasons_that_a_peer_invents_do_not_help_it, reset),
+      cmocka_unit_test_setup(repeated_messages_are_suppressed_and_counted, reset),
+      cmocka_unit_test_setup(debug_level_disables_suppression, reset),
+      cmocka_unit_test_setup(varying_the_reason_does_not_bypass_suppression, reset),
   };
   return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,4 +1,4 @@
-/* The notifications to a service manager, received as the manager would. */
+/* systemd notifications (sd_notify protocol), received on a test socket. */
 #include <stdlib.h>
 #include <sys/socket.h>
 #include <sys/un.h>
@@ -11,7 +11,7 @@ static char folder[] = "/tmp/pgcursus-service-XXXXXX";
 static char path[64];
 static int manager = -1;
 
-/* Listens at `name` as $NOTIFY_SOCKET has it. */
+/* Binds a socket to `name` and sets $NOTIFY_SOCKET. */
 static void listen_at(const char *name) {
   struct sockaddr_un address = {.sun_family = AF_UNIX};
   size_t length = strlen(name);
@@ -69,7 +69,7 @@ static void each_state_is_one_datagram(void **state) {
   assert_string_equal(received(), "");
 }
 
-static void the_socket_may_be_in_the_abstract_space(void **state) {
+static void the_socket_may_be_in_the_abstract_namespace(void **state) {
   (void)state;
   char name[64];
   snprintf(name, sizeof name, "@pgcursus-service-%d", (int)getpid());
@@ -78,7 +78,7 @@ static void the_socket_may_be_in_the_abstract_space(void **state) {
   assert_string_equal(received(), "STOPPING=1");
 }
 
-static void a_manager_that_is_not_there_or_does_not_read_is_no_trouble(void **state) {
+static void a_missing_or_stalled_manager_does_not_block(void **state) {
   (void)state;
   static char too_long[200];
   memset(too_long, 'x', sizeof too_long - 1);
@@ -97,9 +97,8 @@ static void a_manager_that_is_not_there_or_does_not_read_is_no_trouble(void **st
 int main(void) {
   const struct CMUnitTest tests[] = {
       cmocka_unit_test_teardown(each_state_is_one_datagram, end_listening),
-      cmocka_unit_test_teardown(the_socket_may_be_in_the_abstract_space, end_listening),
-      cmocka_unit_test_teardown(a_manager_that_is_not_there_or_does_not_read_is_no_trouble,
-                                end_listening),
+      cmocka_unit_test_teardown(the_socket_may_be_in_the_abstract_namespace, end_listening),
+      cmocka_unit_test_teardown(a_missing_or_stalled_manager_does_not_block, end_listening),
   };
   return cmocka_run_group_tests(tests, set_up, clean_up);
 }

@@ -1,11 +1,11 @@
-/* Checksums, hashes, clocks, and text that may be anything. */
+/* Checksums, hashes, clocks and handling of untrusted text. */
 #include "base/clock.h"
 #include "base/crc32c.h"
 #include "base/hash.h"
 #include "base/text.h"
 #include "unit.h"
 
-/* The definition, bit by bit. */
+/* Bitwise reference implementation. */
 static uint32_t crc32c_slowly(struct slice bytes) {
   uint32_t crc = 0xFFFFFFFFu;
   for (size_t i = 0; i < bytes.length; i++) {
@@ -40,7 +40,7 @@ static void murmur2_gives_the_published_values(void **state) {
   (void)state;
   static const struct {
     const char *key;
-    int32_t hash; /* with its top bit */
+    int32_t hash; /* before the sign bit is masked */
   } published[] = {{"", 275646681},
                    {"a", -1563381124},
                    {"ab", 316155434},
@@ -79,7 +79,7 @@ static void only_valid_utf8_is_utf8(void **state) {
       {"\xEF\xBF\xBF", 3},
       {"\xF0\x90\x80\x80", 4},
       {"\xF4\x8F\xBF\xBF", 4},
-      /* overlong, surrogate, too large, cut short, stray */
+      /* overlong, surrogate, out of range, truncated, stray byte */
       {"\xC0\x80", 0},
       {"\xC1\xBF", 0},
       {"\xE0\x9F\xBF", 0},
@@ -139,7 +139,7 @@ static void a_list_gives_its_items_one_by_one(void **state) {
   assert_false(text_take_item(&list, ',', &item));
 }
 
-static void the_nearest_name_is_found_if_one_is_near(void **state) {
+static void the_nearest_name_is_suggested_only_if_similar(void **state) {
   (void)state;
   static const char *const names[] = {"payments", "orders", "order-lines"};
   static const char *const wanted[][2] = {
@@ -153,7 +153,7 @@ static void the_nearest_name_is_found_if_one_is_near(void **state) {
 
 int main(void) {
   const struct CMUnitTest tests[] = {
-      cmocka_unit_test(the_nearest_name_is_found_if_one_is_near),
+      cmocka_unit_test(the_nearest_name_is_suggested_only_if_similar),
       cmocka_unit_test(crc32c_follows_its_definition),
       cmocka_unit_test(fnv1a_gives_the_published_values),
       cmocka_unit_test(murmur2_gives_the_published_values),

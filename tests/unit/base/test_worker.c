@@ -10,7 +10,7 @@
 #include "unit.h"
 
 struct test_job {
-  struct worker_job job; /* first, so that a job is its test_job */
+  struct worker_job job; /* first */
   struct worker_pool *pool;
   struct ev_loop *loop;
   pthread_t ran_on;
@@ -113,7 +113,7 @@ static void done_may_submit_again(void **state) {
   worker_pool_stop(pool);
 }
 
-static void stopping_finishes_what_is_queued(void **state) {
+static void stopping_finishes_queued_jobs(void **state) {
   struct ev_loop *loop = *state;
   struct worker_pool *pool = worker_pool_start(loop, 2);
   struct test_job jobs[10];
@@ -141,7 +141,7 @@ static void read_mask(struct worker_job *job) {
   ((struct test_job *)job)->order = sigismember(&blocked, SIGTERM) == 1;
 }
 
-static void workers_take_no_signals(void **state) {
+static void workers_block_signals(void **state) {
   struct worker_pool *pool = worker_pool_start(*state, 1);
   struct test_job job = {.job = {.run = read_mask, .done = done}, .pool = pool, .loop = *state};
   worker_pool_submit(pool, &job.job);
@@ -157,9 +157,9 @@ int main(void) {
       cmocka_unit_test_setup_teardown(jobs_run_on_threads_and_end_on_the_loop, reset, tear_down),
       cmocka_unit_test_setup_teardown(one_thread_keeps_the_order, reset, tear_down),
       cmocka_unit_test_setup_teardown(done_may_submit_again, reset, tear_down),
-      cmocka_unit_test_setup_teardown(stopping_finishes_what_is_queued, reset, tear_down),
+      cmocka_unit_test_setup_teardown(stopping_finishes_queued_jobs, reset, tear_down),
       cmocka_unit_test_setup_teardown(an_idle_pool_does_not_keep_the_loop_alive, reset, tear_down),
-      cmocka_unit_test_setup_teardown(workers_take_no_signals, reset, tear_down),
+      cmocka_unit_test_setup_teardown(workers_block_signals, reset, tear_down),
   };
   return cmocka_run_group_tests(tests, NULL, NULL);
 }

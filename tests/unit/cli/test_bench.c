@@ -1,4 +1,4 @@
-/* The load generator's parts that are pure: histogram, prepared requests, the lean batch reader. */
+/* The pure parts of the load generator: histogram, prepared requests and batch scanner. */
 #include "cli/bench/histogram.c"
 #include "cli/bench/load.c"
 #include "cli/bench/scan.c"
@@ -35,20 +35,20 @@ static void extreme_values_have_a_bucket(void **state) {
   }
 }
 
-struct sight {
+struct verifier {
   uint64_t next;
   uint64_t wrong;
 };
 
-static void see(void *own, struct slice payload) {
-  struct sight *sight = own;
+static void verify_payload(void *own, struct slice payload) {
+  struct verifier *verifier = own;
   uint32_t producer;
   uint64_t sequence;
-  if (!load_read_payload(payload, &producer, &sequence) || sequence != sight->next++)
-    sight->wrong++;
+  if (!load_read_payload(payload, &producer, &sequence) || sequence != verifier->next++)
+    verifier->wrong++;
 }
 
-/* What a request holds, as the broker would read it. */
+/* Decodes a request frame and returns its payload. */
 static struct slice open_request(struct buffer *frame, enum compression compression,
                                  struct buffer *storage) {
   struct frame_header header;
@@ -88,15 +88,15 @@ static void a_prepared_batch_is_numbered_and_keyed(void **state) {
     assert_int_equal(batch.record_count, 50);
     assert_int_equal(batch.batch_start, round * 50 + 1);
     assert_int_equal(batch.batch_end, round * 50 + 50);
-    struct sight sight = {.next = round * 50};
+    struct verifier verifier = {.next = round * 50};
     for (uint32_t i = 0; i < 50; i++) {
       assert_int_equal(batch.records[i].sequence, round * 50 + i + 1);
       assert_int_equal(hash_fnv1a64(batch.records[i].key) % 3, 2);
       assert_int_equal(batch.records[i].producer_id.length, PRODUCER_LENGTH);
       assert_memory_equal(batch.records[i].producer_id.data + PRODUCER_LENGTH - 3, "001", 3);
-      see(&sight, batch.records[i].payload);
+      verify_payload(&verifier, batch.records[i].payload);
     }
-    assert_int_equal(sight.wrong, 0);
+    assert_int_equal(verifier.wrong, 0);
     arena_release(&arena);
   }
   buffer_release(&storage);
@@ -120,16 +120,16 @@ static void a_prepared_single_is_numbered(void **state) {
     assert_true(slice_equals_text(*request_find(&request, "seqNum"),
                                   round == 0 ? "00000000000000000001" : "00000000000000000002"));
     assert_true(slice_equals_text(*request_find(&request, "partition"), "1"));
-    struct sight sight = {.next = round};
-    see(&sight, *request_find(&request, "message"));
-    assert_int_equal(sight.wrong, 0);
+    struct verifier verifier = {.next = round};
+    verify_payload(&verifier, *request_find(&request, "message"));
+    assert_int_equal(verifier.wrong, 0);
     arena_release(&arena);
   }
   buffer_release(&storage);
   load_close(&load);
 }
 
-static void a_damaged_payload_is_noticed(void **state) {
+static void a_corrupt_payload_is_detected(void **state) {
   (void)state;
   uint8_t payload[40] = {0};
   uint32_t producer;
@@ -153,7 +153,7 @@ static void encode_offsets(struct buffer *out, const uint64_t *offsets, uint32_t
   batch_writer_finish(&writer);
 }
 
-static void offsets_are_followed(void **state) {
+static void the_scanner_tracks_offsets_and_gaps(void **state) {
   (void)state;
   struct buffer bytes = {0};
   encode_offsets(&bytes, (const uint64_t[]){10, 11, 14}, 3);
@@ -167,7 +167,7 @@ static void offsets_are_followed(void **state) {
   buffer_release(&bytes);
 }
 
-static void no_cut_batch_is_accepted(void **state) {
+static void a_truncated_batch_is_rejected(void **state) {
   (void)state;
   struct buffer bytes = {0};
   encode_offsets(&bytes, (const uint64_t[]){0, 1}, 2);
@@ -190,9 +190,9 @@ int main(void) {
       cmocka_unit_test(extreme_values_have_a_bucket),
       cmocka_unit_test(a_prepared_batch_is_numbered_and_keyed),
       cmocka_unit_test(a_prepared_single_is_numbered),
-      cmocka_unit_test(a_damaged_payload_is_noticed),
-      cmocka_unit_test(offsets_are_followed),
-      cmocka_unit_test(no_cut_batch_is_accepted),
+      cmocka_unit_test(a_corrupt_payload_is_detected),
+      cmocka_unit_test(the_scanner_tracks_offsets_and_gaps),
+      cmocka_unit_test(a_truncated_batch_is_rejected),
   };
   return cmocka_run_group_tests(tests, NULL, NULL);
 }

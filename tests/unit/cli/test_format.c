@@ -1,5 +1,4 @@
-/* How the command line shows records. The file under test belongs to a program, not to a library,
- * hence the inclusion. */
+/* Record output formats of the CLI. The source file is included because it is not in a library. */
 #include "cli/format.c"
 
 #include "unit.h"
@@ -27,7 +26,7 @@ static void every_directive_is_replaced(void **state) {
   assert_written(&out, "orders|3|12|key|hi|1700000000123|2023-11-14T22:13:20.123Z|2|3|%\tA\\\n");
 }
 
-static void invalid_formats_are_named(void **state) {
+static void invalid_formats_are_rejected(void **state) {
   (void)state;
   assert_null(format_check("%s\\n"));
   assert_null(format_check(""));
@@ -49,7 +48,7 @@ static void json_escapes_what_it_must(void **state) {
                  "\"a\\\"b\\\\c\\nd\\u0001\xc3\xa9\"}\n");
 }
 
-static void bytes_that_are_no_text_come_as_base64(void **state) {
+static void non_utf8_bytes_are_written_as_base64(void **state) {
   (void)state;
   static const char *const bytes[] = {"\xff",     "\xff\xfe",     "\xff\xfe\xfd",
                                       "\xc0\x80", "\xed\xa0\x80", "\xf4\x90\x80\x80"};
@@ -66,7 +65,7 @@ static void bytes_that_are_no_text_come_as_base64(void **state) {
   }
 }
 
-static void a_listing_has_a_line_a_record(void **state) {
+static void a_listing_has_one_line_per_record(void **state) {
   (void)state;
   const struct pgcursus_batch batch = {
       .topic = pgcursus_text("orders"), .partition = 2, .record_count = 1, .records = sample()};
@@ -80,10 +79,10 @@ static void a_listing_has_a_line_a_record(void **state) {
 int main(void) {
   const struct CMUnitTest tests[] = {
       cmocka_unit_test(every_directive_is_replaced),
-      cmocka_unit_test(invalid_formats_are_named),
+      cmocka_unit_test(invalid_formats_are_rejected),
       cmocka_unit_test(json_escapes_what_it_must),
-      cmocka_unit_test(bytes_that_are_no_text_come_as_base64),
-      cmocka_unit_test(a_listing_has_a_line_a_record),
+      cmocka_unit_test(non_utf8_bytes_are_written_as_base64),
+      cmocka_unit_test(a_listing_has_one_line_per_record),
   };
   return cmocka_run_group_tests(tests, NULL, NULL);
 }

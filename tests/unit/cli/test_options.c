@@ -1,4 +1,4 @@
-/* The option parser of the command line, and its input lines. */
+/* The CLI's option parser and line reader. */
 #include "cli/lines.c"
 #include "cli/options.c"
 
@@ -29,7 +29,7 @@ static enum option_outcome parse(struct values *values, int *words, int argc, ch
   int words = 0;                              \
   enum option_outcome outcome = parse(&values, &words, (int)(sizeof argv / sizeof *argv) - 1, argv)
 
-static void options_and_words_mix(void **state) {
+static void options_and_positional_arguments_may_be_mixed(void **state) {
   (void)state;
   PARSE("a", "-en3", "b", "--offset=-5", "--idempotent", "--", "-c");
   assert_int_equal(outcome, OPTIONS_PARSED);
@@ -52,22 +52,22 @@ static void a_value_may_look_like_an_option(void **state) {
   assert_int_equal(words, 1);
 }
 
-#define REFUSED(name, ...)                    \
+#define REJECTED(name, ...)                   \
   static void name(void **state) {            \
     (void)state;                              \
     PARSE(__VA_ARGS__);                       \
     assert_int_equal(outcome, OPTIONS_WRONG); \
   }
 
-REFUSED(an_unknown_option_is_refused, "--nothing")
-REFUSED(an_unknown_letter_is_refused, "-x")
-REFUSED(a_missing_value_is_refused, "-n")
-REFUSED(a_number_out_of_range_is_refused, "-n", "11")
-REFUSED(a_number_with_more_behind_it_is_refused, "--count=1x")
-REFUSED(a_flag_takes_no_value, "--exit=yes")
+REJECTED(an_unknown_option_is_rejected, "--nothing")
+REJECTED(an_unknown_letter_is_rejected, "-x")
+REJECTED(a_missing_value_is_rejected, "-n")
+REJECTED(a_number_out_of_range_is_rejected, "-n", "11")
+REJECTED(a_number_with_trailing_text_is_rejected, "--count=1x")
+REJECTED(a_flag_takes_no_value, "--exit=yes")
 
-/* The last line needs no line feed, and a file ends its line. */
-static void lines_are_cut_from_several_files(void **state) {
+/* The last line needs no line feed: the end of a file also ends the line. */
+static void lines_are_read_across_files(void **state) {
   (void)state;
   char first[] = "/tmp/pgcursus-lines-XXXXXX";
   char second[] = "/tmp/pgcursus-lines-XXXXXX";
@@ -98,7 +98,7 @@ static void lines_are_cut_from_several_files(void **state) {
   unlink(second);
 }
 
-static void a_file_that_is_not_there_is_a_problem(void **state) {
+static void a_missing_file_is_an_error(void **state) {
   (void)state;
   char missing[] = "/nonexistent/file";
   char *files[] = {missing};
@@ -110,16 +110,16 @@ static void a_file_that_is_not_there_is_a_problem(void **state) {
 
 int main(void) {
   const struct CMUnitTest tests[] = {
-      cmocka_unit_test(options_and_words_mix),
+      cmocka_unit_test(options_and_positional_arguments_may_be_mixed),
       cmocka_unit_test(a_value_may_look_like_an_option),
-      cmocka_unit_test(an_unknown_option_is_refused),
-      cmocka_unit_test(an_unknown_letter_is_refused),
-      cmocka_unit_test(a_missing_value_is_refused),
-      cmocka_unit_test(a_number_out_of_range_is_refused),
-      cmocka_unit_test(a_number_with_more_behind_it_is_refused),
+      cmocka_unit_test(an_unknown_option_is_rejected),
+      cmocka_unit_test(an_unknown_letter_is_rejected),
+      cmocka_unit_test(a_missing_value_is_rejected),
+      cmocka_unit_test(a_number_out_of_range_is_rejected),
+      cmocka_unit_test(a_number_with_trailing_text_is_rejected),
       cmocka_unit_test(a_flag_takes_no_value),
-      cmocka_unit_test(lines_are_cut_from_several_files),
-      cmocka_unit_test(a_file_that_is_not_there_is_a_problem),
+      cmocka_unit_test(lines_are_read_across_files),
+      cmocka_unit_test(a_missing_file_is_an_error),
   };
   return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,4 +1,4 @@
-/* What `produce` sends again after a refusal, in which order, and when it gives up. */
+/* Retries in `produce`: which batches are resent, in which order, and for how long. */
 #include "cli/explain.c"
 #include "cli/retry.c"
 #include "cli/send_buffer.c"
@@ -8,14 +8,14 @@
 #include "protocol/crs2/wire/error.h"
 #include "unit.h"
 
-/* ---- what the outbox needs of the command line ---- */
+/* ---- stubs for the rest of the CLI ---- */
 
-static char complaint[1000];
+static char last_error[1000];
 
 int cli_error(const char *format, ...) {
   va_list arguments;
   va_start(arguments, format);
-  vsnprintf(complaint, sizeof complaint, format, arguments);
+  vsnprintf(last_error, sizeof last_error, format, arguments);
   va_end(arguments);
   return EXIT_UNUSABLE;
 }
@@ -25,7 +25,7 @@ bool cli_is_stopping(void) {
 }
 
 struct pgcursus *cli_connect(struct cli *cli, int *status) {
-  snprintf(cli->connect_problem, CLI_PROBLEM, "nobody there");
+  snprintf(cli->connect_problem, CLI_PROBLEM, "connection refused");
   *status = EXIT_UNUSABLE;
   return NULL;
 }
@@ -37,7 +37,7 @@ enum pgcursus_result produce_txn_send(struct produce_txn *txn, struct pgcursus *
   return PGCURSUS_INVALID;
 }
 
-/* ---- */
+/* ---- fixture ---- */
 
 struct run {
   struct client_fixture fixture;
@@ -78,17 +78,17 @@ static void accept(struct run *run, uint64_t request) {
   client_fixture_respond(&run->fixture, COMMAND_PUBLISH, request, "{\"last_offset\":0}");
 }
 
-static void refuse(struct run *run, uint64_t request, const char *code, bool retryable) {
+static void reject(struct run *run, uint64_t request, const char *code, bool retryable) {
   const struct wire_error error = {
       .code = slice_text(code), .error_class = ERROR_AVAILABILITY, .retryable = retryable};
   struct buffer payload = {0};
   assert_null(error_encode(&error, &payload));
-  client_fixture_answer(&run->fixture, COMPRESSION_NONE, FRAME_RESPONSE, COMMAND_PUBLISH,
-                        FRAME_ERROR, request, buffer_slice(&payload));
+  client_fixture_send_frame(&run->fixture, COMPRESSION_NONE, FRAME_RESPONSE, COMMAND_PUBLISH,
+                            FRAME_ERROR, request, buffer_slice(&payload));
   buffer_release(&payload);
 }
 
-/* The next batch that was sent is this one. */
+/* Asserts the partition and sequence of the next batch sent. */
 static void assert_sent(struct run *run, int32_t partition, uint64_t sequence) {
   struct buffer storage = {0};
   struct arena arena = {0};
@@ -113,17 +113,17 @@ static void send_three(struct run *run) {
   assert_sent(run, 0, 2);
 }
 
-static void what_is_not_stored_is_sent_again_in_its_order(void **state) {
+static void failed_batches_are_resent_in_order(void **state) {
   struct run *run = *state;
   send_three(run);
-  refuse(run, 1, "cluster_metadata_unavailable", true);
+  reject(run, 1, "cluster_metadata_unavailable", true);
   accept(run, 2);
   assert_int_equal(send_buffer_work(&run->sender), EXIT_DONE);
-  assert_int_equal(run->fixture.to_broker.length, 0); /* not while an answer is due */
-  refuse(run, 3, "broker_error", false);              /* the gap that the first one left */
+  assert_int_equal(run->fixture.to_broker.length, 0); /* not while a response is pending */
+  reject(run, 3, "broker_error", false);              /* sequence gap left by the first */
   assert_int_equal(send_buffer_work(&run->sender), EXIT_DONE);
   assert_false(send_buffer_has_room(&run->sender));
-  run->sender.retry_at = 1; /* the pause is over */
+  run->sender.retry_at = 1; /* skip the backoff */
   assert_int_equal(send_buffer_work(&run->sender), EXIT_DONE);
   assert_sent(run, 0, 1);
   assert_sent(run, 0, 2);
@@ -136,45 +136,45 @@ static void what_is_not_stored_is_sent_again_in_its_order(void **state) {
   assert_true(send_buffer_has_room(&run->sender));
 }
 
-static void what_will_not_pass_ends_the_run(void **state) {
+static void a_non_retryable_error_ends_the_run(void **state) {
   struct run *run = *state;
   send_three(run);
   accept(run, 1);
   accept(run, 2);
-  refuse(run, 3, "topic_not_found", false);
+  reject(run, 3, "topic_not_found", false);
   assert_int_equal(send_buffer_work(&run->sender), EXIT_REJECTED);
-  assert_non_null(strstr(complaint, "line 3: topic not found"));
+  assert_non_null(strstr(last_error, "line 3: topic not found"));
   assert_int_equal(send_buffer_first_line(&run->sender), 3);
 }
 
-static void without_numbers_nothing_is_sent_twice(void **state) {
+static void nothing_is_resent_without_sequence_numbers(void **state) {
   struct run *run = *state;
   run->sender.is_numbered = false;
   add(run, 0, 0, 1);
   assert_int_equal(send_buffer_work(&run->sender), EXIT_DONE);
-  refuse(run, 1, "cluster_metadata_unavailable", true);
+  reject(run, 1, "cluster_metadata_unavailable", true);
   assert_int_equal(send_buffer_work(&run->sender), EXIT_REJECTED);
 }
 
-static void it_gives_up_when_nothing_gets_through_for_too_long(void **state) {
+static void retries_end_at_the_timeout(void **state) {
   struct run *run = *state;
   send_three(run);
   run->fixture.closes = true;
   assert_int_equal(send_buffer_work(&run->sender), EXIT_DONE);
-  assert_non_null(strstr(complaint, "retrying"));
+  assert_non_null(strstr(last_error, "retrying"));
   run->sender.retry_at = run->sender.retry.give_up_at = 1;
   assert_int_equal(send_buffer_work(&run->sender), EXIT_UNUSABLE);
-  assert_non_null(strstr(complaint, "line 1: nobody there"));
+  assert_non_null(strstr(last_error, "line 1: connection refused"));
 }
 
 #define RUN_TEST(name) cmocka_unit_test_setup_teardown(name, begin, end)
 
 int main(void) {
   const struct CMUnitTest tests[] = {
-      RUN_TEST(what_is_not_stored_is_sent_again_in_its_order),
-      RUN_TEST(what_will_not_pass_ends_the_run),
-      RUN_TEST(without_numbers_nothing_is_sent_twice),
-      RUN_TEST(it_gives_up_when_nothing_gets_through_for_too_long),
+      RUN_TEST(failed_batches_are_resent_in_order),
+      RUN_TEST(a_non_retryable_error_ends_the_run),
+      RUN_TEST(nothing_is_resent_without_sequence_numbers),
+      RUN_TEST(retries_end_at_the_timeout),
   };
   return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,5 +1,4 @@
-/* What the command line says and understands: tables and their JSON, sentences for refusals, times.
- */
+/* CLI text: tables and their JSON form, error messages, time parsing and retry backoff. */
 #include "cli/explain.c"
 #include "cli/retry.c"
 #include "cli/table.c"
@@ -37,7 +36,7 @@ static void fill_table(struct table *table) {
   table_add_response(table, pgcursus_text("OK topic=t next_offset= ready=false kept=72"));
 }
 
-static void a_table_is_aligned_and_shows_what_is_missing(void **state) {
+static void a_table_is_aligned_and_marks_missing_values(void **state) {
   (void)state;
   struct table table = TABLE(columns);
   struct buffer out = {0};
@@ -50,7 +49,7 @@ static void a_table_is_aligned_and_shows_what_is_missing(void **state) {
   table_clear(&table);
 }
 
-static void its_json_has_the_columns_by_name_and_type(void **state) {
+static void table_json_has_named_and_typed_columns(void **state) {
   (void)state;
   struct table table = TABLE(columns);
   struct buffer out = {0};
@@ -63,7 +62,7 @@ static void its_json_has_the_columns_by_name_and_type(void **state) {
   table_clear(&table);
 }
 
-/* ---- sentences ------------------------------------------------------------------------------- */
+/* ---- error messages ---- */
 
 static void assert_explained(const char *code, struct pgcursus_field field, const char *message) {
   const struct pgcursus_error error = {
@@ -78,7 +77,7 @@ static void assert_explained(const char *code, struct pgcursus_field field, cons
     pgcursus_text(name), pgcursus_text(value) \
   }
 
-static void refusals_are_sentences(void **state) {
+static void error_codes_are_explained(void **state) {
   (void)state;
   assert_explained("topic_not_found", FIELD("topic", "t"), "topic t does not exist");
   assert_explained("topic_not_found", FIELD("other", "t"), "topic not found (other t)");
@@ -95,7 +94,7 @@ static void assert_time(const char *text, int64_t seconds) {
   assert_int_equal(time_ms, seconds * 1000);
 }
 
-static void times_are_understood_as_people_write_them(void **state) {
+static void relative_and_absolute_times_are_parsed(void **state) {
   (void)state;
   setenv("TZ", "UTC-2", 1); /* two hours east */
   tzset();
@@ -104,7 +103,7 @@ static void times_are_understood_as_people_write_them(void **state) {
   assert_time("2023-11-14 22:13:20Z", 1700000000);
   assert_time("2023-11-14T23:13:20+01:00", 1700000000);
   assert_time("2023-11-15 00:13:20", 1700000000);
-  assert_time("00:13", 1700000000 - 20); /* which is today there */
+  assert_time("00:13", 1700000000 - 20); /* today in the local time zone */
   int64_t time_ms;
   static const char *const wrong[] = {"", "soon", "10", "10 apples", "25:00", "2023-11-14x", "-1m"};
   for (size_t i = 0; i < sizeof wrong / sizeof *wrong; i++) {
@@ -112,7 +111,7 @@ static void times_are_understood_as_people_write_them(void **state) {
   }
 }
 
-static void attempts_become_rarer_and_end(void **state) {
+static void retries_back_off_and_end(void **state) {
   (void)state;
   struct retry retry = {0};
   int64_t now = 1000000, last = 0, attempts = 0;
@@ -126,11 +125,11 @@ static void attempts_become_rarer_and_end(void **state) {
 
 int main(void) {
   const struct CMUnitTest tests[] = {
-      cmocka_unit_test(a_table_is_aligned_and_shows_what_is_missing),
-      cmocka_unit_test(its_json_has_the_columns_by_name_and_type),
-      cmocka_unit_test(refusals_are_sentences),
-      cmocka_unit_test(times_are_understood_as_people_write_them),
-      cmocka_unit_test(attempts_become_rarer_and_end),
+      cmocka_unit_test(a_table_is_aligned_and_marks_missing_values),
+      cmocka_unit_test(table_json_has_named_and_typed_columns),
+      cmocka_unit_test(error_codes_are_explained),
+      cmocka_unit_test(relative_and_absolute_times_are_parsed),
+      cmocka_unit_test(retries_back_off_and_end),
   };
   return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,4 +1,4 @@
-/* The registry of nodes: what a node makes of the list. */
+/* The broker registry's warning about max_connections. */
 #include "cluster/broker_registry.h"
 
 #include "base/report.h"
@@ -7,10 +7,10 @@
 #include "unit.h"
 
 static void commit(PGresult *rows) {
-  db_fixture_commit(session, &rows, 1);
+  db_fixture_commit(first_connection, &rows, 1);
 }
 
-/* The first `alive` of four nodes live; PostgreSQL takes 97 connections. */
+/* Four brokers, of which the first `alive` are alive. PostgreSQL allows 97 connections. */
 static PGresult *list(unsigned alive) {
   PGresult *rows = db_fixture_result(5 + 1);
   for (int i = 0; i < 4; i++) {
@@ -32,7 +32,7 @@ static const char *logged_with(struct broker_registry *registry, unsigned alive)
   return capture_end();
 }
 
-static void sessions_that_fill_postgresql_are_warned_of_as_nodes_come(void **state) {
+static void a_warning_is_logged_when_brokers_near_max_connections(void **state) {
   (void)state;
   db_fixture_begin();
   struct broker_registry *registry = broker_registry_open(&(struct broker_registry_options){
@@ -44,7 +44,7 @@ static void sessions_that_fill_postgresql_are_warned_of_as_nodes_come(void **sta
   commit(list(1));
   assert_string_equal(logged_with(registry, 2), "");
   assert_non_null(strstr(logged_with(registry, 3), "brokers=3 sessions=78 connections=97"));
-  assert_string_equal(logged_with(registry, 3), ""); /* once is enough */
+  assert_string_equal(logged_with(registry, 3), ""); /* logged only once */
   assert_string_equal(logged_with(registry, 2), "");
   assert_non_null(strstr(logged_with(registry, 4), "brokers=4 sessions=104 connections=97"));
   broker_registry_close(registry);
@@ -53,7 +53,7 @@ static void sessions_that_fill_postgresql_are_warned_of_as_nodes_come(void **sta
 
 int main(void) {
   const struct CMUnitTest tests[] = {
-      cmocka_unit_test(sessions_that_fill_postgresql_are_warned_of_as_nodes_come),
+      cmocka_unit_test(a_warning_is_logged_when_brokers_near_max_connections),
   };
   return cmocka_run_group_tests(tests, NULL, NULL);
 }

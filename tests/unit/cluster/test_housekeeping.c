@@ -1,5 +1,4 @@
-/* The table of housekeeping tasks: what a row must keep so that the session can prepare and run it.
- */
+/* Housekeeping: consistency of the task table, leader election and task scheduling. */
 #include "cluster/housekeeping.h"
 
 #include <ev.h>
@@ -11,7 +10,7 @@
 #include "db_fixture.h"
 #include "unit.h"
 
-static void a_task_has_a_name_of_its_own_and_an_interval(void **state) {
+static void each_task_has_a_unique_name_and_an_interval(void **state) {
   (void)state;
   assert_true(housekeeping_task_count > 0);
   for (unsigned i = 0; i < housekeeping_task_count; i++) {
@@ -30,9 +29,9 @@ static void a_task_has_a_setting_for_each_parameter_and_no_other(void **state) {
     unsigned settings = 0;
     while (settings < HOUSEKEEPING_MAX_PARAMETERS && task->parameters[settings].type) settings++;
     for (unsigned j = 1; j <= HOUSEKEEPING_MAX_PARAMETERS; j++) {
-      char place[8];
-      snprintf(place, sizeof place, "$%u", j);
-      assert_int_equal(strstr(task->statement, place) != NULL, j <= settings);
+      char placeholder[8];
+      snprintf(placeholder, sizeof placeholder, "$%u", j);
+      assert_int_equal(strstr(task->statement, placeholder) != NULL, j <= settings);
     }
     const char *columns = task->counts_removed
                               ? "SELECT done, more, records, bytes FROM pgcursus_internal."
@@ -42,9 +41,9 @@ static void a_task_has_a_setting_for_each_parameter_and_no_other(void **state) {
   }
 }
 
-/* ---- two tasks over a played PostgreSQL ---- */
+/* ---- two tasks against a mock PostgreSQL ---- */
 
-enum { PLAIN = 3, SERIALIZABLE = 4 }; /* statements; those of the session itself come first */
+enum { PLAIN = 3, SERIALIZABLE = 4 }; /* statement indexes, after the built-in ones */
 
 static struct config config;
 static char policy[] = "compact";
@@ -84,29 +83,30 @@ static int close_all(void **state) {
   return 0;
 }
 
-static void answer_lock(bool granted) {
+static void complete_lock(bool granted) {
   PGresult *rows = db_fixture_result(1);
   db_fixture_set_bool(rows, 0, 0, granted);
-  db_fixture_commit(session, &rows, 1);
+  db_fixture_commit(first_connection, &rows, 1);
 }
 
-static void answer_step(int64_t done, bool more) {
+static void complete_step(int64_t done, bool more) {
   PGresult *rows = db_fixture_result(4);
   db_fixture_set_int8(rows, 0, 0, done);
   db_fixture_set_bool(rows, 0, 1, more);
   db_fixture_set_int8(rows, 0, 2, done * 10);
   db_fixture_set_int8(rows, 0, 3, done * 1000);
-  PGresult *results[] = {NULL, rows}; /* the first is that of choosing the isolation level */
-  unsigned count = session->sent[0].count;
-  db_fixture_commit(session, results + 2 - count, count);
+  PGresult *results[] = {NULL, rows}; /* the first call sets the isolation level */
+  unsigned count = first_connection->sent[0].count;
+  db_fixture_commit(first_connection, results + 2 - count, count);
 }
 
-/* Until something is in flight; its statement. `seconds` is how long that may take. */
+/* Runs the loop for up to `seconds` until a statement is in flight, and returns its index. */
 static unsigned next_statement(double seconds) {
   int64_t deadline = clock_monotonic_us() + (int64_t)(seconds * 1e6);
-  while (session->in_flight == 0 && clock_monotonic_us() < deadline) ev_run(loop, EVRUN_ONCE);
-  assert_true(session->in_flight > 0);
-  const struct sent *sent = &session->sent[0];
+  while (first_connection->in_flight == 0 && clock_monotonic_us() < deadline)
+    ev_run(loop, EVRUN_ONCE);
+  assert_true(first_connection->in_flight > 0);
+  const struct sent *sent = &first_connection->sent[0];
   return sent->calls[sent->count - 1].statement;
 }
 
@@ -118,61 +118,61 @@ static double steps_of(const char *task) {
   return total_of("pgcursus_housekeeping_steps_total", task);
 }
 
-static void a_node_asks_for_the_lock_and_again_after_a_second(void **state) {
+static void a_broker_retries_the_leader_lock_every_second(void **state) {
   (void)state;
-  assert_int_equal(session->in_flight, 1); /* at once */
+  assert_int_equal(first_connection->in_flight, 1); /* at once */
   int64_t start = clock_monotonic_us();
   ev_now_update(loop);
-  answer_lock(false);
+  complete_lock(false);
   assert_false(housekeeping_is_active(housekeeping));
-  assert_int_equal(session->in_flight, 0);
+  assert_int_equal(first_connection->in_flight, 0);
   assert_int_equal(next_statement(5), 0);
   assert_true(clock_monotonic_us() - start >= 900000);
-  answer_lock(true);
+  complete_lock(true);
   assert_true(housekeeping_is_active(housekeeping));
 }
 
-static void each_task_runs_at_take_over_with_its_settings(void **state) {
+static void each_task_runs_with_its_settings_on_becoming_leader(void **state) {
   (void)state;
-  answer_lock(true);
+  complete_lock(true);
   assert_int_equal(next_statement(1), PLAIN);
-  assert_int_equal(db_fixture_number(&session->sent[0], 0, 0), 77);
-  assert_slice_text(db_fixture_bytes(&session->sent[0], 0, 1), "compact");
-  answer_step(3, false);
-  assert_int_equal(session->in_flight, 0); /* not at once: others come first */
+  assert_int_equal(db_fixture_number(&first_connection->sent[0], 0, 0), 77);
+  assert_slice_text(db_fixture_bytes(&first_connection->sent[0], 0, 1), "compact");
+  complete_step(3, false);
+  assert_int_equal(first_connection->in_flight, 0); /* yields to the event loop first */
   assert_int_equal(next_statement(5), SERIALIZABLE);
-  assert_int_equal(session->sent[0].count, 2); /* behind the isolation level */
-  answer_step(0, false);
+  assert_int_equal(first_connection->sent[0].count, 2); /* preceded by the isolation level */
+  complete_step(0, false);
   ev_run(loop, EVRUN_NOWAIT);
-  assert_int_equal(session->in_flight, 0);
+  assert_int_equal(first_connection->in_flight, 0);
 }
 
-static void a_step_with_more_to_do_is_followed_by_another(void **state) {
+static void an_unfinished_task_runs_another_step(void **state) {
   (void)state;
-  answer_lock(true);
-  answer_step(1, true);
+  complete_lock(true);
+  complete_step(1, true);
   assert_int_equal(next_statement(5), SERIALIZABLE); /* the other task is not starved */
-  answer_step(0, false);
+  complete_step(0, false);
   assert_int_equal(next_statement(5), PLAIN);
-  answer_step(1, true);
+  complete_step(1, true);
   assert_int_equal(next_statement(5), PLAIN);
-  assert_int_equal(session->in_flight, 1);
-  answer_step(1, false);
+  assert_int_equal(first_connection->in_flight, 1);
+  complete_step(1, false);
 }
 
-static void what_a_step_removed_is_counted_once_it_is_committed(void **state) {
+static void removals_are_counted_only_after_the_commit(void **state) {
   (void)state;
   static const char rows[] = "pgcursus_housekeeping_rows_total";
   static const char records[] = "pgcursus_housekeeping_records_total";
   static const char bytes[] = "pgcursus_housekeeping_bytes_total";
   double rows_before = total_of(rows, "plain"), records_before = total_of(records, "plain");
   double bytes_before = total_of(bytes, "plain");
-  answer_lock(true);
-  answer_step(3, true);
+  complete_lock(true);
+  complete_step(3, true);
   assert_int_equal(next_statement(5), SERIALIZABLE);
-  answer_step(5, false);
+  complete_step(5, false);
   assert_int_equal(next_statement(5), PLAIN);
-  db_fixture_refuse(session, 0, "40001", "a conflict", "");
+  db_fixture_fail(first_connection, 0, "40001", "a conflict", "");
   assert_int_equal((int)(total_of(rows, "plain") - rows_before), 3);
   assert_int_equal((int)(total_of(records, "plain") - records_before), 30);
   assert_int_equal((int)(total_of(bytes, "plain") - bytes_before), 3000);
@@ -181,68 +181,68 @@ static void what_a_step_removed_is_counted_once_it_is_committed(void **state) {
 static void an_interval_counts_from_the_last_step(void **state) {
   (void)state;
   config.log_retention_check_interval_ms = 200;
-  answer_lock(true);
-  answer_step(0, false);
+  complete_lock(true);
+  complete_step(0, false);
   int64_t start = clock_monotonic_us();
   ev_now_update(loop);
   assert_int_equal(next_statement(5), SERIALIZABLE);
-  answer_step(0, false);
+  complete_step(0, false);
   assert_int_equal(next_statement(5), PLAIN);
   assert_true(clock_monotonic_us() - start >= 190000);
 }
 
-static void a_conflict_is_tried_again_soon_and_an_error_later(void **state) {
+static void a_lock_conflict_is_retried_sooner_than_an_error(void **state) {
   (void)state;
-  answer_lock(true);
+  complete_lock(true);
   double before = steps_of("plain");
-  db_fixture_refuse(session, 0, "55P03", "canceling statement due to lock timeout", "");
+  db_fixture_fail(first_connection, 0, "55P03", "canceling statement due to lock timeout", "");
   assert_int_equal(next_statement(5), SERIALIZABLE);
-  db_fixture_refuse(session, 0, "XX000", "something is broken", "");
-  assert_int_equal(next_statement(5), PLAIN); /* long before its interval is over */
+  db_fixture_fail(first_connection, 0, "XX000", "something is broken", "");
+  assert_int_equal(next_statement(5), PLAIN); /* well before its interval elapses */
   assert_true(steps_of("plain") - before == 1);
-  answer_step(0, false);
+  complete_step(0, false);
   ev_run(loop, EVRUN_NOWAIT);
-  assert_int_equal(session->in_flight, 0);
+  assert_int_equal(first_connection->in_flight, 0);
 }
 
-static void a_lost_session_is_no_keeper_and_its_successor_asks_anew(void **state) {
+static void a_lost_connection_ends_leadership(void **state) {
   (void)state;
-  answer_lock(true);
+  complete_lock(true);
   assert_true(housekeeping_is_active(housekeeping));
-  db_fixture_lose(session); /* in the middle of a step */
+  db_fixture_lose(first_connection); /* in the middle of a step */
   assert_false(housekeeping_is_active(housekeeping));
-  db_fixture_make_down(session);
-  db_fixture_make_ready(session);
+  db_fixture_make_down(first_connection);
+  db_fixture_make_ready(first_connection);
   assert_int_equal(next_statement(1), 0);
-  answer_lock(false);
+  complete_lock(false);
   assert_false(housekeeping_is_active(housekeeping));
 }
 
-static void a_new_configuration_counts_from_the_next_step_on(void **state) {
+static void a_new_configuration_applies_from_the_next_step(void **state) {
   (void)state;
   struct config changed = config;
   changed.log_retention_hours = 5;
   housekeeping_set_config(housekeeping, &changed);
-  answer_lock(true);
-  assert_int_equal(db_fixture_number(&session->sent[0], 0, 0), 5);
+  complete_lock(true);
+  assert_int_equal(db_fixture_number(&first_connection->sent[0], 0, 0), 5);
   housekeeping_set_config(housekeeping, &config);
-  answer_step(0, false);
+  complete_step(0, false);
 }
 
-#define PLAYED(test) cmocka_unit_test_setup_teardown(test, open_all, close_all)
+#define TEST(test) cmocka_unit_test_setup_teardown(test, open_all, close_all)
 
 int main(void) {
   const struct CMUnitTest tests[] = {
-      cmocka_unit_test(a_task_has_a_name_of_its_own_and_an_interval),
+      cmocka_unit_test(each_task_has_a_unique_name_and_an_interval),
       cmocka_unit_test(a_task_has_a_setting_for_each_parameter_and_no_other),
-      PLAYED(a_node_asks_for_the_lock_and_again_after_a_second),
-      PLAYED(each_task_runs_at_take_over_with_its_settings),
-      PLAYED(a_step_with_more_to_do_is_followed_by_another),
-      PLAYED(what_a_step_removed_is_counted_once_it_is_committed),
-      PLAYED(an_interval_counts_from_the_last_step),
-      PLAYED(a_conflict_is_tried_again_soon_and_an_error_later),
-      PLAYED(a_lost_session_is_no_keeper_and_its_successor_asks_anew),
-      PLAYED(a_new_configuration_counts_from_the_next_step_on),
+      TEST(a_broker_retries_the_leader_lock_every_second),
+      TEST(each_task_runs_with_its_settings_on_becoming_leader),
+      TEST(an_unfinished_task_runs_another_step),
+      TEST(removals_are_counted_only_after_the_commit),
+      TEST(an_interval_counts_from_the_last_step),
+      TEST(a_lock_conflict_is_retried_sooner_than_an_error),
+      TEST(a_lost_connection_ends_leadership),
+      TEST(a_new_configuration_applies_from_the_next_step),
   };
   return cmocka_run_group_tests(tests, NULL, NULL);
 }

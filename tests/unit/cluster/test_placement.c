@@ -1,4 +1,4 @@
-/* Rendezvous placement: even, stable, and the same on every node. */
+/* Rendezvous hashing: balanced, stable and identical on every broker. */
 #include <stdio.h>
 #include <string.h>
 
@@ -43,7 +43,7 @@ static void partitions_of_a_topic_are_spread_too(void **state) {
   for (int i = 0; i < BROKERS; i++) assert_in_range(counts[i], 140, 260);
 }
 
-static void a_node_that_goes_moves_only_what_it_had(void **state) {
+static void a_failed_broker_moves_only_its_own_keys(void **state) {
   (void)state;
   const struct broker_registration *before[KEYS];
   for (int key = 0; key < KEYS; key++) before[key] = choose(key);
@@ -66,7 +66,7 @@ static void the_order_of_the_list_does_not_matter(void **state) {
   }
 }
 
-static void nobody_alive_leads_nothing(void **state) {
+static void there_is_no_leader_without_live_brokers(void **state) {
   (void)state;
   for (int i = 0; i < BROKERS; i++) brokers[i].is_alive = false;
   assert_null(choose(1));
@@ -74,7 +74,7 @@ static void nobody_alive_leads_nothing(void **state) {
   assert_null(placement_leader(brokers, BROKERS, slice_text("orders"), 0, slice_text("d")));
 }
 
-static void an_elected_node_leads_while_it_lives(void **state) {
+static void an_elected_broker_leads_while_it_is_alive(void **state) {
   (void)state;
   for (int partition = 0; partition < 20; partition++) {
     struct slice topic = slice_text("orders");
@@ -95,10 +95,10 @@ int main(void) {
   const struct CMUnitTest tests[] = {
       cmocka_unit_test_setup(keys_are_spread_evenly, revive),
       cmocka_unit_test_setup(partitions_of_a_topic_are_spread_too, revive),
-      cmocka_unit_test_setup(a_node_that_goes_moves_only_what_it_had, revive),
+      cmocka_unit_test_setup(a_failed_broker_moves_only_its_own_keys, revive),
       cmocka_unit_test_setup(the_order_of_the_list_does_not_matter, revive),
-      cmocka_unit_test_setup(nobody_alive_leads_nothing, revive),
-      cmocka_unit_test_setup(an_elected_node_leads_while_it_lives, revive),
+      cmocka_unit_test_setup(there_is_no_leader_without_live_brokers, revive),
+      cmocka_unit_test_setup(an_elected_broker_leads_while_it_is_alive, revive),
   };
   return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,4 +1,4 @@
-/* The survey of the cluster: when PostgreSQL is asked, and what becomes of the answers. */
+/* The stats collector: when it queries PostgreSQL, and how results are cached and exported. */
 #include "cluster/stats.h"
 
 #include "base/buffer.h"
@@ -29,10 +29,10 @@ static int end(void **state) {
   return 0;
 }
 
-static void answer(PGresult *rows) {
-  turn();
-  assert_int_equal(session->in_flight, 1);
-  db_fixture_commit(session, &rows, 1);
+static void respond(PGresult *rows) {
+  run_iteration();
+  assert_int_equal(first_connection->in_flight, 1);
+  db_fixture_commit(first_connection, &rows, 1);
 }
 
 static void add_group(PGresult *rows, int row, const char *group, int partition, int lag,
@@ -47,7 +47,7 @@ static void add_group(PGresult *rows, int row, const char *group, int partition,
   db_fixture_set_int8(rows, row, 5, 7);
 }
 
-static void answer_all(int lag) {
+static void respond_to_all(int lag) {
   PGresult *groups = db_fixture_result(6), *topics = db_fixture_result(11);
   add_group(groups, 0, "bills", 0, 1, 0.5);
   add_group(groups, 1, "bills", 1, lag, 90);
@@ -63,9 +63,9 @@ static void answer_all(int lag) {
   db_fixture_set_int4(server, 0, 0, 30);
   db_fixture_set_int4(server, 0, 1, 97);
   db_fixture_set_int8(server, 0, 2, 1 << 20);
-  answer(groups);
-  answer(topics);
-  answer(server);
+  respond(groups);
+  respond(topics);
+  respond(server);
 }
 
 static char *metrics(void) {
@@ -75,25 +75,25 @@ static char *metrics(void) {
   return (char *)out.data;
 }
 
-static void nothing_is_asked_unless_somebody_wants_to_know(void **state) {
+static void stats_are_collected_only_on_demand(void **state) {
   (void)state;
-  turn();
-  assert_int_equal(session->batches, 0);
+  run_iteration();
+  assert_int_equal(first_connection->batches, 0);
   assert_null(stats_latest(stats, 0));
-  assert_null(stats_latest(stats, 0)); /* once */
-  answer_all(20);
-  assert_int_equal(session->batches, 3);
+  assert_null(stats_latest(stats, 0)); /* starts no second collection */
+  respond_to_all(20);
+  assert_int_equal(first_connection->batches, 3);
   assert_non_null(stats_latest(stats, 60000000));
-  turn();
-  assert_int_equal(session->batches, 3);
+  run_iteration();
+  assert_int_equal(first_connection->batches, 3);
 }
 
-static void lag_is_shown_by_partition_and_its_age_by_topic(void **state) {
+static void lag_is_exported_by_partition_and_its_age_by_topic(void **state) {
   (void)state;
   char *text = metrics();
   assert_string_equal(text, "");
   free(text);
-  answer_all(20);
+  respond_to_all(20);
   text = metrics();
   assert_non_null(strstr(
       text, "pgcursus_group_lag_records{group=\"bills\",topic=\"orders\",partition=\"1\"} 20\n"));
@@ -107,18 +107,18 @@ static void lag_is_shown_by_partition_and_its_age_by_topic(void **state) {
   free(text);
 }
 
-static void a_failure_leaves_what_is_known_and_ends_the_survey(void **state) {
+static void a_failure_ends_the_collection_and_keeps_cached_stats(void **state) {
   (void)state;
   stats_latest(stats, 0);
-  answer_all(20);
+  respond_to_all(20);
   const struct stats_results *known;
-  /* It rests after the first one. */
-  run_until(stats_latest(stats, 0) && (turn(), session->in_flight == 1));
-  db_fixture_refuse(session, 0, "57014", "canceling statement due to statement timeout", "");
+  /* The collector pauses after the first collection. */
+  run_until(stats_latest(stats, 0) && (run_iteration(), first_connection->in_flight == 1));
+  db_fixture_fail(first_connection, 0, "57014", "canceling statement due to statement timeout", "");
   known = stats_latest(stats, 60000000);
   assert_int_equal(known->groups[1].lag, 20);
-  turn();
-  assert_int_equal(session->in_flight, 0);
+  run_iteration();
+  assert_int_equal(first_connection->in_flight, 0);
 }
 
 static const struct stats_results *shown;
@@ -128,31 +128,31 @@ static void show(struct stats_wait *wait, const struct stats_results *results) {
   shown = results;
 }
 
-static void who_has_changed_something_gets_a_survey_that_began_later(void **state) {
+static void a_waiter_gets_stats_collected_after_its_change(void **state) {
   (void)state;
   struct stats_wait wait = {.on_done = show};
   appended = 100;
   stats_latest(stats, 0);
-  turn();
+  run_iteration();
   stats_wait(stats, &wait, clock_monotonic_us());
-  answer_all(20);
+  respond_to_all(20);
   assert_null(shown);
   appended = 300;
-  answer_all(20);
+  respond_to_all(20);
   assert_non_null(shown);
   assert_true(shown->topics[1].records_per_second > 0);
   shown = NULL;
-  stats_wait(stats, &wait, 0); /* what is there will do */
+  stats_wait(stats, &wait, 0); /* the cached result is recent enough */
   assert_non_null(shown);
 }
 
 int main(void) {
 #define CASE(name) cmocka_unit_test_setup_teardown(name, begin, end)
   const struct CMUnitTest tests[] = {
-      CASE(nothing_is_asked_unless_somebody_wants_to_know),
-      CASE(lag_is_shown_by_partition_and_its_age_by_topic),
-      CASE(who_has_changed_something_gets_a_survey_that_began_later),
-      CASE(a_failure_leaves_what_is_known_and_ends_the_survey),
+      CASE(stats_are_collected_only_on_demand),
+      CASE(lag_is_exported_by_partition_and_its_age_by_topic),
+      CASE(a_waiter_gets_stats_collected_after_its_change),
+      CASE(a_failure_ends_the_collection_and_keeps_cached_stats),
   };
   return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,5 +1,4 @@
-/* Configuration: the order of its layers, what is refused and how it is said, and that secrets stay
- * secret. */
+/* Configuration: precedence of sources, validation errors and masking of secrets. */
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -19,7 +18,7 @@ static int remove_directory(void **state) {
   return rmdir(directory);
 }
 
-/* A file in the test's directory; the path is valid until the next call. */
+/* Writes a file in the test directory. The last four returned paths stay valid. */
 static const char *file(const char *name, const char *text) {
   static char paths[4][128];
   static unsigned next;
@@ -52,7 +51,7 @@ static struct config *load(const char *unused, ...) {
   return config;
 }
 
-static void assert_refused(const char *message, ...) {
+static void assert_rejected(const char *message, ...) {
   char *error = NULL;
   va_list list;
   va_start(list, message);
@@ -79,7 +78,7 @@ static void assert_warned(const struct config *config, const char *message) {
   fail_msg("no warning says \"%s\"", message);
 }
 
-/* Layers */
+/* Precedence */
 
 static void defaults_are_those_of_the_specification(void **state) {
   (void)state;
@@ -106,7 +105,7 @@ static void defaults_are_those_of_the_specification(void **state) {
   config_free(config);
 }
 
-static void a_flag_wins_over_the_environment_and_that_over_the_file(void **state) {
+static void flags_override_the_environment_which_overrides_the_file(void **state) {
   (void)state;
   const char *path = file("a.yaml",
                           "# comment\n"
@@ -146,17 +145,17 @@ static void the_file_may_be_named_by_the_environment_and_be_json(void **state) {
 
 static void a_named_file_must_exist_and_be_yaml(void **state) {
   (void)state;
-  assert_refused("No such file", "--config", "/nonexistent/x.yaml", NULL);
+  assert_rejected("No such file", "--config", "/nonexistent/x.yaml", NULL);
   const char *path = file("bad.yaml", "a: [1\nb: 2\n");
-  assert_refused("bad.yaml:", "--config", path, NULL);
+  assert_rejected("bad.yaml:", "--config", path, NULL);
   path = file("bad.yaml", "- a\n");
-  assert_refused("settings are expected", "--config", path, NULL);
+  assert_rejected("settings are expected", "--config", path, NULL);
   path = file("bad.yaml", "max_topics: 1\nmax-topics: 2\n");
-  assert_refused("set twice", "--config", path, NULL);
+  assert_rejected("set twice", "--config", path, NULL);
   path = file("bad.yaml", "max_topics: [1]\n");
-  assert_refused("bad.yaml:1: max_topics: one value is expected", "--config", path, NULL);
+  assert_rejected("bad.yaml:1: max_topics: one value is expected", "--config", path, NULL);
   path = file("bad.yaml", "config: other.yaml\n");
-  assert_refused("cannot be set in a file", "--config", path, NULL);
+  assert_rejected("cannot be set in a file", "--config", path, NULL);
   unlink(path);
 }
 
@@ -174,7 +173,7 @@ static void a_name_without_a_value_in_the_file_changes_nothing(void **state) {
 
 /* Command line */
 
-static void the_command_line_has_two_commands_and_two_questions(void **state) {
+static void subcommands_help_and_version_are_parsed(void **state) {
   (void)state;
   static const struct {
     const char *argument;
@@ -192,10 +191,10 @@ static void the_command_line_has_two_commands_and_two_questions(void **state) {
   struct config *config = load("", "migrate", "--print", NULL);
   assert_true(config->action == CONFIG_MIGRATE && config->print);
   config_free(config);
-  assert_refused("print", "--print", NULL);
-  assert_refused("unexpected \"serve\"", "serve", NULL);
-  assert_refused("unexpected", "migrate", "check-config", NULL);
-  assert_refused("needs a value", "--max-topics", NULL);
+  assert_rejected("print", "--print", NULL);
+  assert_rejected("unexpected \"serve\"", "serve", NULL);
+  assert_rejected("unexpected", "migrate", "check-config", NULL);
+  assert_rejected("needs a value", "--max-topics", NULL);
 }
 
 static void a_boolean_flag_needs_no_value(void **state) {
@@ -211,21 +210,21 @@ static void a_boolean_flag_needs_no_value(void **state) {
 
 /* Names */
 
-static void an_unknown_name_is_an_error_that_names_the_nearest(void **state) {
+static void an_unknown_setting_is_an_error_with_a_suggestion(void **state) {
   (void)state;
-  assert_refused("did you mean min_insync_replicas", "--min-insync-replica", "1", NULL);
-  assert_refused("did you mean listen", "--listn=1:2", NULL);
-  assert_refused("--help lists all", "--zzzzzzzzzzzzzzzz", "1", NULL);
+  assert_rejected("did you mean min_insync_replicas", "--min-insync-replica", "1", NULL);
+  assert_rejected("did you mean listen", "--listn=1:2", NULL);
+  assert_rejected("--help lists all", "--zzzzzzzzzzzzzzzz", "1", NULL);
   setenv("PGCURSUS_MAX_TOPIC", "1", 1);
-  assert_refused("did you mean max_topics", NULL);
+  assert_rejected("did you mean max_topics", NULL);
   unsetenv("PGCURSUS_MAX_TOPIC");
   const char *path = file("a.yaml", "max_topics: 1\nuse_tsl: true\n");
-  assert_refused("a.yaml:2: unknown setting \"use_tsl\"; did you mean use_tls", "--config", path,
-                 NULL);
+  assert_rejected("a.yaml:2: unknown setting \"use_tsl\"; did you mean use_tls", "--config", path,
+                  NULL);
   unlink(path);
 }
 
-static void settings_of_the_reference_that_mean_nothing_here_are_ignored(void **state) {
+static void inapplicable_cursus_settings_are_ignored_with_a_warning(void **state) {
   (void)state;
   const char *path = file("a.yaml",
                           "log_dir: /x\n"
@@ -244,11 +243,11 @@ static void settings_of_the_reference_that_mean_nothing_here_are_ignored(void **
   unlink(path);
 }
 
-static void variables_that_are_no_settings_are_left_alone(void **state) {
+static void unrelated_environment_variables_are_ignored(void **state) {
   (void)state;
   static const char *const variables[][2] = {
       {"PGCURSUS_PORT", "tcp://10.0.0.1:9000"},
-      {"PGCURSUS_BROKER_PORT", "tcp://10.0.0.1:9000"}, /* of a service named pgcursus-broker */
+      {"PGCURSUS_BROKER_PORT", "tcp://10.0.0.1:9000"}, /* Kubernetes service variable */
       {"PGCURSUS_SERVICE_HOST", "10.0.0.1"},
       {"PGCURSUS_SERVICE_PORT_CLIENTS", "9000"},
       {"PGCURSUS_PORT_9000_TCP_ADDR", "10.0.0.1"},
@@ -284,7 +283,7 @@ static void numbers_out_of_range_fall_back_with_a_warning(void **state) {
   config_free(config);
 }
 
-static void text_that_is_no_value_is_an_error(void **state) {
+static void an_unparsable_value_is_an_error(void **state) {
   (void)state;
   static const char *const cases[][2] = {
       {"--max-topics", "ten"},    {"--max-topics", "10x"},
@@ -298,12 +297,12 @@ static void text_that_is_no_value_is_an_error(void **state) {
       {"--database", "host"},     {"--log-min-cleanable-dirty-ratio", "half"},
   };
   for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
-    assert_refused(cases[i][0][2] == 'u' ? "neither true" : "flag --", cases[i][0], cases[i][1],
-                   NULL);
+    assert_rejected(cases[i][0][2] == 'u' ? "neither true" : "flag --", cases[i][0], cases[i][1],
+                    NULL);
   }
 }
 
-static void durations_and_addresses_have_their_own_forms(void **state) {
+static void durations_and_addresses_are_parsed(void **state) {
   (void)state;
   struct config *config = load("", "--stream-timeout", "1h30m5s10ms", "--listen", "[::1]:0",
                                "--http", "*:8080", "--advertise", "lb.example:19000", NULL);
@@ -317,7 +316,7 @@ static void durations_and_addresses_have_their_own_forms(void **state) {
   config_free(config);
 }
 
-static void the_reference_s_names_set_parts_of_an_address(void **state) {
+static void cursus_settings_set_the_host_or_port_of_an_address(void **state) {
   (void)state;
   const char *path = file("a.yaml", "broker_port: 9100\nhealth_check_port: 9180\n");
   struct config *config = load("", "--config", path, NULL);
@@ -325,7 +324,7 @@ static void the_reference_s_names_set_parts_of_an_address(void **state) {
   assert_string_equal(config->listen.port, "9100");
   assert_string_equal(config->http.port, "9180");
   config_free(config);
-  config = load("", "--config", path, "--listen", "*:9200", NULL); /* the stronger place wins */
+  config = load("", "--config", path, "--listen", "*:9200", NULL); /* the flag overrides the file */
   assert_string_equal(config->listen.port, "9200");
   char *text = printed(config);
   assert_null(strstr(text, "broker_port"));
@@ -354,7 +353,7 @@ static void the_heartbeat_check_stays_below_the_session_timeout(void **state) {
   config_free(config);
 }
 
-static void cleanup_policies_are_stored_in_one_form(void **state) {
+static void cleanup_policies_are_normalized(void **state) {
   (void)state;
   struct config *config = load("", "--log-cleanup-policy", " Compact , DELETE,compact", NULL);
   assert_string_equal(config->log_cleanup_policy, "delete,compact");
@@ -363,7 +362,7 @@ static void cleanup_policies_are_stored_in_one_form(void **state) {
 
 /* Security */
 
-static void users_are_read_from_the_file_and_from_a_file_of_their_own(void **state) {
+static void users_are_read_inline_or_from_a_separate_file(void **state) {
   (void)state;
   const char *users =
       "- {principal: alice, token: s3cret, permissions: [topic.read, Group]}\n"
@@ -391,7 +390,7 @@ static void users_are_read_from_the_file_and_from_a_file_of_their_own(void **sta
   unlink(list);
 }
 
-static void unusable_users_stop_the_start_when_sasl_is_on(void **state) {
+static void invalid_users_are_an_error_when_sasl_is_on(void **state) {
   (void)state;
   static const char *const cases[][2] = {
       {"[{principal: ' ', token: t, permissions: [admin]}]", "has a blank principal"},
@@ -409,14 +408,14 @@ static void unusable_users_stop_the_start_when_sasl_is_on(void **state) {
   };
   for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
     const char *path = file("users.yaml", cases[i][0]);
-    assert_refused(cases[i][1], "--enable-sasl", "--sasl-users", path, NULL);
-    config_free(load("", "--sasl-users", path, NULL)); /* sasl is off: nobody is admitted */
+    assert_rejected(cases[i][1], "--enable-sasl", "--sasl-users", path, NULL);
+    config_free(load("", "--sasl-users", path, NULL)); /* not validated with SASL off */
     unlink(path);
   }
-  config_free(load("", "--enable-sasl", NULL)); /* there is also the table of the database */
+  config_free(load("", "--enable-sasl", NULL)); /* users may also be stored in PostgreSQL */
 }
 
-static void users_of_another_shape_are_an_error_in_any_case(void **state) {
+static void a_malformed_user_list_is_always_an_error(void **state) {
   (void)state;
   static const char *const cases[][2] = {
       {"a: b", "a list is expected"},
@@ -429,7 +428,7 @@ static void users_of_another_shape_are_an_error_in_any_case(void **state) {
   };
   for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
     const char *path = file("users.yaml", cases[i][0]);
-    assert_refused(cases[i][1], "--sasl-users", path, NULL);
+    assert_rejected(cases[i][1], "--sasl-users", path, NULL);
     unlink(path);
   }
 }
@@ -437,12 +436,12 @@ static void users_of_another_shape_are_an_error_in_any_case(void **state) {
 static void tls_needs_files_that_can_be_read(void **state) {
   (void)state;
   const char *path = file("cert.pem", "x");
-  assert_refused("use_tls needs tls_cert_path", "--use-tls", NULL);
-  assert_refused("use_tls needs tls_key_path", "--use-tls", "--tls-cert-path", path, NULL);
-  assert_refused("/nonexistent", "--use-tls", "--tls-cert-path", path, "--tls-key-path",
-                 "/nonexistent", NULL);
-  assert_refused("use_tls needs tls_ca_path", "--use-tls", "--tls-cert-path", path,
-                 "--tls-key-path", path, "--require-client-cert", NULL);
+  assert_rejected("use_tls needs tls_cert_path", "--use-tls", NULL);
+  assert_rejected("use_tls needs tls_key_path", "--use-tls", "--tls-cert-path", path, NULL);
+  assert_rejected("/nonexistent", "--use-tls", "--tls-cert-path", path, "--tls-key-path",
+                  "/nonexistent", NULL);
+  assert_rejected("use_tls needs tls_ca_path", "--use-tls", "--tls-cert-path", path,
+                  "--tls-key-path", path, "--require-client-cert", NULL);
   config_free(load("", "--use-tls", "--tls-cert-path", path, "--tls-key-path", path, NULL));
   unlink(path);
 }
@@ -494,19 +493,19 @@ static void static_groups_are_read(void **state) {
   assert_string_equal(group->topics[2].topic, "c");
   config_free(config);
   path = file("a.yaml", "static_consumer_groups: [{topics: [a]}]");
-  assert_refused("a group needs a name", "--config", path, NULL);
+  assert_rejected("a group needs a name", "--config", path, NULL);
   path = file("a.yaml", "static_consumer_groups: [{name: g h, topics: [a]}]");
-  assert_refused("without white space", "--config", path, NULL);
+  assert_rejected("without white space", "--config", path, NULL);
   path = file("a.yaml", "static_consumer_groups: [{name: g}]");
-  assert_refused("no topics for group g", "--config", path, NULL);
+  assert_rejected("no topics for group g", "--config", path, NULL);
   path = file("a.yaml", "static_consumer_groups: [{name: g, consumer_count: 0}]");
-  assert_refused("must be a positive integer", "--config", path, NULL);
+  assert_rejected("must be a positive integer", "--config", path, NULL);
   unlink(path);
 }
 
 /* Output and reload */
 
-static void what_check_config_prints_is_a_file_with_the_same_meaning(void **state) {
+static void check_config_output_loads_as_the_same_configuration(void **state) {
   (void)state;
   struct config *config =
       load("", "--listen", "[::1]:0", "--node-id", "a \"b\" # c", "--http", "off",
@@ -540,7 +539,7 @@ static void help_names_every_setting(void **state) {
   free(text);
 }
 
-static void a_reload_changes_what_may_change_and_warns_of_the_rest(void **state) {
+static void a_reload_applies_reloadable_settings_and_warns_about_others(void **state) {
   (void)state;
   const char *path = file("a.yaml", "log_level: info\nmax_topics: 5\n");
   struct config *config = load("", "--config", path, NULL);
@@ -566,7 +565,7 @@ static void a_reload_changes_what_may_change_and_warns_of_the_rest(void **state)
   unlink(path);
 }
 
-static void who_holds_a_configuration_may_use_the_later_ones_too(void **state) {
+static void retaining_a_configuration_keeps_its_successors_alive(void **state) {
   (void)state;
   struct config *first = load("", NULL), *second = load("", NULL), *third = load("", NULL);
   struct config *held = config_retain(first);
@@ -583,31 +582,31 @@ static void who_holds_a_configuration_may_use_the_later_ones_too(void **state) {
 int main(void) {
   const struct CMUnitTest tests[] = {
       cmocka_unit_test(defaults_are_those_of_the_specification),
-      cmocka_unit_test(a_flag_wins_over_the_environment_and_that_over_the_file),
+      cmocka_unit_test(flags_override_the_environment_which_overrides_the_file),
       cmocka_unit_test(the_file_may_be_named_by_the_environment_and_be_json),
       cmocka_unit_test(a_named_file_must_exist_and_be_yaml),
       cmocka_unit_test(a_name_without_a_value_in_the_file_changes_nothing),
-      cmocka_unit_test(the_command_line_has_two_commands_and_two_questions),
+      cmocka_unit_test(subcommands_help_and_version_are_parsed),
       cmocka_unit_test(a_boolean_flag_needs_no_value),
-      cmocka_unit_test(an_unknown_name_is_an_error_that_names_the_nearest),
-      cmocka_unit_test(settings_of_the_reference_that_mean_nothing_here_are_ignored),
-      cmocka_unit_test(variables_that_are_no_settings_are_left_alone),
+      cmocka_unit_test(an_unknown_setting_is_an_error_with_a_suggestion),
+      cmocka_unit_test(inapplicable_cursus_settings_are_ignored_with_a_warning),
+      cmocka_unit_test(unrelated_environment_variables_are_ignored),
       cmocka_unit_test(numbers_out_of_range_fall_back_with_a_warning),
-      cmocka_unit_test(text_that_is_no_value_is_an_error),
-      cmocka_unit_test(durations_and_addresses_have_their_own_forms),
-      cmocka_unit_test(the_reference_s_names_set_parts_of_an_address),
+      cmocka_unit_test(an_unparsable_value_is_an_error),
+      cmocka_unit_test(durations_and_addresses_are_parsed),
+      cmocka_unit_test(cursus_settings_set_the_host_or_port_of_an_address),
       cmocka_unit_test(the_heartbeat_check_stays_below_the_session_timeout),
-      cmocka_unit_test(cleanup_policies_are_stored_in_one_form),
-      cmocka_unit_test(users_are_read_from_the_file_and_from_a_file_of_their_own),
-      cmocka_unit_test(unusable_users_stop_the_start_when_sasl_is_on),
-      cmocka_unit_test(users_of_another_shape_are_an_error_in_any_case),
+      cmocka_unit_test(cleanup_policies_are_normalized),
+      cmocka_unit_test(users_are_read_inline_or_from_a_separate_file),
+      cmocka_unit_test(invalid_users_are_an_error_when_sasl_is_on),
+      cmocka_unit_test(a_malformed_user_list_is_always_an_error),
       cmocka_unit_test(tls_needs_files_that_can_be_read),
       cmocka_unit_test(secrets_are_never_shown),
       cmocka_unit_test(static_groups_are_read),
-      cmocka_unit_test(what_check_config_prints_is_a_file_with_the_same_meaning),
+      cmocka_unit_test(check_config_output_loads_as_the_same_configuration),
       cmocka_unit_test(help_names_every_setting),
-      cmocka_unit_test(a_reload_changes_what_may_change_and_warns_of_the_rest),
-      cmocka_unit_test(who_holds_a_configuration_may_use_the_later_ones_too),
+      cmocka_unit_test(a_reload_applies_reloadable_settings_and_warns_about_others),
+      cmocka_unit_test(retaining_a_configuration_keeps_its_successors_alive),
   };
   return cmocka_run_group_tests(tests, make_directory, remove_directory);
 }

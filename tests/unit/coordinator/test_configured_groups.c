@@ -1,4 +1,4 @@
-/* When the configuration's groups are registered, and when again. */
+/* Registration of the groups in static_consumer_groups, and its retries. */
 #include "coordinator/configured_groups.h"
 
 #include <ev.h>
@@ -19,8 +19,8 @@ void control_submit(struct control *control, struct control_call *call,
   sent[sent_count++] = call;
 }
 
-/* Answers the oldest call. */
-static void answer(enum control_status status, const char *code) {
+/* Completes the oldest call. */
+static void complete(enum control_status status, const char *code) {
   assert_true(sent_count > 0);
   struct control_call *call = sent[0];
   memmove(sent, sent + 1, --sent_count * sizeof *sent);
@@ -41,7 +41,7 @@ static int open_groups(void **state) {
 static int close_groups(void **state) {
   (void)state;
   configured_groups_stop(configured);
-  while (sent_count) answer(CONTROL_UNAVAILABLE, "stopping");
+  while (sent_count) complete(CONTROL_UNAVAILABLE, "stopping");
   configured_groups_free(configured);
   configured_groups_free(NULL);
   ev_loop_destroy(loop);
@@ -52,28 +52,28 @@ static void note(const char *topic) {
   configured_groups_note_topic(configured, slice_text(topic));
 }
 
-static void all_are_settled_when_each_has_an_answer(void **state) {
+static void groups_are_settled_once_each_has_a_result(void **state) {
   (void)state;
   assert_int_equal(sent_count, 2);
-  answer(CONTROL_REJECTED, "topic_not_found");
+  complete(CONTROL_REJECTED, "topic_not_found");
   assert_false(configured_groups_are_settled(configured));
-  answer(CONTROL_OK, "");
+  complete(CONTROL_OK, "");
   assert_true(configured_groups_are_settled(configured));
 }
 
-static void a_refused_group_is_tried_again_when_a_topic_of_its_own_changes(void **state) {
+static void a_rejected_group_is_retried_when_one_of_its_topics_changes(void **state) {
   (void)state;
-  answer(CONTROL_REJECTED, "topic_not_found");
-  answer(CONTROL_OK, "");
+  complete(CONTROL_REJECTED, "topic_not_found");
+  complete(CONTROL_OK, "");
   note("c");
   assert_int_equal(sent_count, 0);
   note("b");
   assert_int_equal(sent_count, 1);
-  answer(CONTROL_REJECTED, "topic_not_found");
+  complete(CONTROL_REJECTED, "topic_not_found");
   assert_int_equal(sent_count, 0);
-  note(""); /* perhaps any */
+  note(""); /* any topic may have changed */
   assert_int_equal(sent_count, 1);
-  answer(CONTROL_OK, "");
+  complete(CONTROL_OK, "");
   note("a");
   assert_int_equal(sent_count, 0); /* both are registered */
 }
@@ -81,22 +81,22 @@ static void a_refused_group_is_tried_again_when_a_topic_of_its_own_changes(void 
 static void a_change_during_the_call_is_not_missed(void **state) {
   (void)state;
   note("a");
-  answer(CONTROL_REJECTED, "topic_not_found");
-  answer(CONTROL_OK, "");
+  complete(CONTROL_REJECTED, "topic_not_found");
+  complete(CONTROL_OK, "");
   assert_int_equal(sent_count, 1);
-  answer(CONTROL_REJECTED, "topic_not_found");
+  complete(CONTROL_REJECTED, "topic_not_found");
   assert_int_equal(sent_count, 0);
 }
 
-static void while_postgresql_is_away_it_is_tried_again(void **state) {
+static void registration_is_retried_while_postgresql_is_unavailable(void **state) {
   (void)state;
-  answer(CONTROL_UNAVAILABLE, "down");
-  answer(CONTROL_TIMED_OUT, "slow");
+  complete(CONTROL_UNAVAILABLE, "down");
+  complete(CONTROL_TIMED_OUT, "slow");
   assert_int_equal(sent_count, 0);
   assert_false(configured_groups_are_settled(configured));
   while (sent_count < 2) ev_run(loop, EVRUN_ONCE);
-  answer(CONTROL_OK, "");
-  answer(CONTROL_FAILED, "broken");
+  complete(CONTROL_OK, "");
+  complete(CONTROL_FAILED, "broken");
   assert_true(configured_groups_are_settled(configured));
 }
 
@@ -105,10 +105,10 @@ static void while_postgresql_is_away_it_is_tried_again(void **state) {
 int main(void) {
   report_set_level(REPORT_ERROR + 1);
   const struct CMUnitTest tests[] = {
-      TEST(all_are_settled_when_each_has_an_answer),
-      TEST(a_refused_group_is_tried_again_when_a_topic_of_its_own_changes),
+      TEST(groups_are_settled_once_each_has_a_result),
+      TEST(a_rejected_group_is_retried_when_one_of_its_topics_changes),
       TEST(a_change_during_the_call_is_not_missed),
-      TEST(while_postgresql_is_away_it_is_tried_again),
+      TEST(registration_is_retried_while_postgresql_is_unavailable),
   };
   return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,4 +1,4 @@
-/* Heartbeats: which are answered from memory, and what is written down. */
+/* Heartbeats: when the cache can accept them, and how they are flushed to PostgreSQL. */
 #include "coordinator/heartbeats.h"
 
 #include <ev.h>
@@ -31,22 +31,22 @@ static void learn(const char *member, int64_t generation) {
                    slice_text("t"), 11, generation);
 }
 
-/* The generation that is answered, or -1 when PostgreSQL must be asked. */
-static int64_t beat(const char *member, const char *topic, int64_t claimed) {
+/* Returns the cached generation, or -1 if PostgreSQL must be queried. */
+static int64_t heartbeat(const char *member, const char *topic, int64_t claimed) {
   int64_t generation;
   bool known = heartbeats_accept(heartbeats, slice_text("g"), slice_text(member), slice_text(topic),
                                  claimed < 0 ? NULL : &claimed, &generation);
   return known ? generation : -1;
 }
 
-/* Runs the loop until the timer that writes down has fired. */
-static void write_down(void) {
-  unsigned before = session->batches;
-  for (int i = 0; i < 400 && session->batches == before; i++) {
+/* Runs the loop until the flush timer has fired. */
+static void run_until_flush(void) {
+  unsigned before = first_connection->batches;
+  for (int i = 0; i < 400 && first_connection->batches == before; i++) {
     ev_now_update(loop);
     ev_run(loop, EVRUN_ONCE);
   }
-  assert_int_equal(session->batches, before + 1);
+  assert_int_equal(first_connection->batches, before + 1);
 }
 
 static PGresult *written(int64_t generation, bool is_written) {
@@ -56,109 +56,109 @@ static PGresult *written(int64_t generation, bool is_written) {
   return result;
 }
 
-static void only_what_was_confirmed_is_answered(void **state) {
+static void only_confirmed_members_are_accepted_from_the_cache(void **state) {
   (void)state;
-  assert_int_equal(beat("m", "t", -1), -1);
+  assert_int_equal(heartbeat("m", "t", -1), -1);
   learn("m", 4);
-  assert_int_equal(beat("m", "t", 4), 4);
-  assert_int_equal(beat("m", "t", -1), 4);
-  assert_int_equal(beat("m", "t", 3), -1);
-  assert_int_equal(beat("m", "t", 5), -1);
-  assert_int_equal(beat("m", "u", 4), -1);
-  assert_int_equal(beat("m", "", 4), -1);
-  assert_int_equal(beat("n", "t", 4), -1);
+  assert_int_equal(heartbeat("m", "t", 4), 4);
+  assert_int_equal(heartbeat("m", "t", -1), 4);
+  assert_int_equal(heartbeat("m", "t", 3), -1);
+  assert_int_equal(heartbeat("m", "t", 5), -1);
+  assert_int_equal(heartbeat("m", "u", 4), -1);
+  assert_int_equal(heartbeat("m", "", 4), -1);
+  assert_int_equal(heartbeat("n", "t", 4), -1);
 }
 
-static void a_change_is_noticed(void **state) {
+static void a_group_change_invalidates_the_cache(void **state) {
   (void)state;
   learn("m", 4);
   heartbeats_forget_group(heartbeats, slice_text("other"));
-  assert_int_equal(beat("m", "t", 4), 4);
+  assert_int_equal(heartbeat("m", "t", 4), 4);
   heartbeats_forget_group(heartbeats, slice_text("g"));
-  assert_int_equal(beat("m", "t", 4), -1);
+  assert_int_equal(heartbeat("m", "t", 4), -1);
 }
 
-static void an_answer_that_a_change_may_have_overtaken_is_not_kept(void **state) {
+static void a_result_that_raced_with_a_group_change_is_not_cached(void **state) {
   (void)state;
   uint64_t changes = heartbeats_changes(heartbeats);
   heartbeats_forget_group(heartbeats, slice_text("g"));
   heartbeats_learn(heartbeats, changes, slice_text("g"), slice_text("m"), slice_text("t"), 11, 4);
-  assert_int_equal(beat("m", "t", 4), -1);
+  assert_int_equal(heartbeat("m", "t", 4), -1);
 }
 
-static void nothing_is_answered_while_changes_are_not_heard(void **state) {
+static void the_cache_is_bypassed_without_notifications(void **state) {
   (void)state;
   learn("m", 4);
   heartbeats_set_listening(heartbeats, false);
-  assert_int_equal(beat("m", "t", 4), -1);
+  assert_int_equal(heartbeat("m", "t", 4), -1);
   learn("m", 4);
-  assert_int_equal(beat("m", "t", 4), -1);
+  assert_int_equal(heartbeat("m", "t", 4), -1);
   heartbeats_set_listening(heartbeats, true);
-  assert_int_equal(beat("m", "t", 4), -1);
+  assert_int_equal(heartbeat("m", "t", 4), -1);
 }
 
-static void heartbeats_are_written_down_together_and_only_once(void **state) {
+static void heartbeats_are_coalesced_into_one_flush(void **state) {
   (void)state;
   learn("m", 4);
-  assert_int_equal(beat("m", "t", 4), 4);
-  assert_int_equal(beat("m", "t", 4), 4);
-  write_down();
-  assert_int_equal(session->sent[0].count, 1);
-  assert_int_equal(session->in_flight, 1);
+  assert_int_equal(heartbeat("m", "t", 4), 4);
+  assert_int_equal(heartbeat("m", "t", 4), 4);
+  run_until_flush();
+  assert_int_equal(first_connection->sent[0].count, 1);
+  assert_int_equal(first_connection->in_flight, 1);
   PGresult *results[] = {written(4, true)};
-  db_fixture_commit(session, results, 1);
-  assert_int_equal(beat("m", "t", 4), 4);
+  db_fixture_commit(first_connection, results, 1);
+  assert_int_equal(heartbeat("m", "t", 4), 4);
 }
 
-static void a_later_generation_is_noticed_when_writing(void **state) {
+static void a_flush_detects_a_newer_generation(void **state) {
   (void)state;
   learn("m", 4);
-  assert_int_equal(beat("m", "t", 4), 4);
-  write_down();
+  assert_int_equal(heartbeat("m", "t", 4), 4);
+  run_until_flush();
   PGresult *results[] = {written(5, true)};
-  db_fixture_commit(session, results, 1);
-  assert_int_equal(beat("m", "t", 4), -1);
+  db_fixture_commit(first_connection, results, 1);
+  assert_int_equal(heartbeat("m", "t", 4), -1);
 }
 
-static void what_could_not_be_written_comes_again(void **state) {
+static void a_failed_flush_is_retried(void **state) {
   (void)state;
   learn("m", 4);
-  assert_int_equal(beat("m", "t", 4), 4);
-  write_down();
+  assert_int_equal(heartbeat("m", "t", 4), 4);
+  run_until_flush();
   PGresult *results[] = {written(4, false)};
-  db_fixture_commit(session, results, 1);
-  write_down();
-  db_fixture_lose(session);
-  unsigned before = session->batches;
-  db_fixture_make_ready(session);
-  assert_int_equal(session->batches, before + 1); /* at once */
+  db_fixture_commit(first_connection, results, 1);
+  run_until_flush();
+  db_fixture_lose(first_connection);
+  unsigned before = first_connection->batches;
+  db_fixture_make_ready(first_connection);
+  assert_int_equal(first_connection->batches, before + 1); /* at once */
   PGresult *gone[] = {written(-1, false)};
-  db_fixture_commit(session, gone, 1);
-  assert_int_equal(beat("m", "t", 4), -1);
+  db_fixture_commit(first_connection, gone, 1);
+  assert_int_equal(heartbeat("m", "t", 4), -1);
 }
 
-static void what_was_accepted_before_a_change_is_still_written(void **state) {
+static void heartbeats_accepted_before_a_group_change_are_still_flushed(void **state) {
   (void)state;
   learn("m", 4);
-  assert_int_equal(beat("m", "t", 4), 4);
+  assert_int_equal(heartbeat("m", "t", 4), 4);
   heartbeats_forget_group(heartbeats, slice_text("g"));
-  write_down();
+  run_until_flush();
   PGresult *results[] = {written(5, true)};
-  db_fixture_commit(session, results, 1);
+  db_fixture_commit(first_connection, results, 1);
 }
 
 int main(void) {
   report_set_level(REPORT_ERROR);
 #define TEST(name) cmocka_unit_test_setup_teardown(name, open_all, close_all)
   const struct CMUnitTest tests[] = {
-      TEST(only_what_was_confirmed_is_answered),
-      TEST(a_change_is_noticed),
-      TEST(an_answer_that_a_change_may_have_overtaken_is_not_kept),
-      TEST(nothing_is_answered_while_changes_are_not_heard),
-      TEST(heartbeats_are_written_down_together_and_only_once),
-      TEST(a_later_generation_is_noticed_when_writing),
-      TEST(what_could_not_be_written_comes_again),
-      TEST(what_was_accepted_before_a_change_is_still_written),
+      TEST(only_confirmed_members_are_accepted_from_the_cache),
+      TEST(a_group_change_invalidates_the_cache),
+      TEST(a_result_that_raced_with_a_group_change_is_not_cached),
+      TEST(the_cache_is_bypassed_without_notifications),
+      TEST(heartbeats_are_coalesced_into_one_flush),
+      TEST(a_flush_detects_a_newer_generation),
+      TEST(a_failed_flush_is_retried),
+      TEST(heartbeats_accepted_before_a_group_change_are_still_flushed),
   };
   return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,4 +1,4 @@
-/* Control-plane calls: what is tried again and until when, and what each caller is told. */
+/* Control-plane calls: retries, deadlines, batching and the status that each caller receives. */
 #include "db/control.h"
 
 #include <ev.h>
@@ -12,7 +12,7 @@
 enum { CALLS = 16, LONG_AGO = 1 };
 
 static CONTROL_STATEMENT(durable, .types = {DB_TEXT});
-/* The others skip the standby, so that a transaction has only the calls that a test is about. */
+/* The others skip the standby wait, so that a transaction contains only the calls under test. */
 static CONTROL_STATEMENT(changes, .types = {DB_TEXT}, .skips_standby = true);
 static CONTROL_STATEMENT(repeatable, .types = {DB_TEXT}, .is_repeatable = true,
                          .skips_standby = true);
@@ -33,12 +33,12 @@ static CONTROL_STATEMENT(shares_and_ends, .types = {DB_TEXT}, .lock = &locks, .l
 static CONTROL_STATEMENT(shares_two, .types = {DB_TEXT, DB_TEXT}, .lock = &locks,
                          .locks = {1, 0, 2}, .skips_standby = true);
 
-/* Sessions know statements by their place among all. */
+/* Connections identify a statement by its index in this section. */
 extern const struct control_statement all_statements[] __asm__("__start_control_statements");
 
 struct caller {
   struct control_call call; /* first */
-  unsigned answers;
+  unsigned completions;
   enum control_status status;
   int rows;
   int32_t value;
@@ -84,7 +84,7 @@ static int close_all(void **state) {
 
 static void on_done(struct control_call *call, const struct control_result *result) {
   struct caller *caller = (struct caller *)call;
-  caller->answers++;
+  caller->completions++;
   caller->status = result->status;
   caller->rows = result->rows ? PQntuples(result->rows) : -1;
   if (caller->rows > 0) caller->value = db_get_int4(result->rows, 0, 0);
@@ -111,8 +111,8 @@ static void assert_statement(const struct db_connection *connection, unsigned ca
   assert_string_equal(all_statements[connection->sent[0].calls[call].statement].name, want->name);
 }
 
-static void assert_told(const struct caller *caller, enum control_status status) {
-  assert_int_equal(caller->answers, 1);
+static void assert_completed(const struct caller *caller, enum control_status status) {
+  assert_int_equal(caller->completions, 1);
   assert_int_equal(caller->status, status);
 }
 
@@ -122,99 +122,99 @@ static void commit(struct db_connection *connection, int32_t value) {
   db_fixture_commit(connection, &rows, 1);
 }
 
-/* Until a call is in flight again. */
+/* Runs the loop until the call is in flight again. */
 static void wait_for_retry(void) {
-  run_until(session->in_flight);
-  assert_int_equal(session->in_flight, 1);
+  run_until(first_connection->in_flight);
+  assert_int_equal(first_connection->in_flight, 1);
 }
 
-/* ---- the common way ---- */
+/* ---- successful calls ---- */
 
 static void a_call_is_one_transaction_and_its_rows_reach_the_caller(void **state) {
   (void)state;
   struct caller *caller = submit(&changes);
-  assert_int_equal(session->batches, 0); /* never before submit has returned */
-  turn();
-  assert_int_equal(session->sent[0].count, 1);
-  assert_statement(session, 0, &changes);
-  assert_slice_text(db_fixture_bytes(&session->sent[0], 0, 0), "t");
-  commit(session, 42);
-  assert_told(caller, CONTROL_OK);
+  assert_int_equal(first_connection->batches, 0); /* never before submit has returned */
+  run_iteration();
+  assert_int_equal(first_connection->sent[0].count, 1);
+  assert_statement(first_connection, 0, &changes);
+  assert_slice_text(db_fixture_bytes(&first_connection->sent[0], 0, 0), "t");
+  commit(first_connection, 42);
+  assert_completed(caller, CONTROL_OK);
   assert_int_equal(caller->rows, 1);
   assert_int_equal(caller->value, 42);
 }
 
-static void calls_wait_their_turn_in_order(void **state) {
+static void calls_run_in_submission_order(void **state) {
   (void)state;
   for (unsigned i = 0; i < 5; i++) submit(&changes);
-  turn();
+  run_iteration();
   for (unsigned i = 0; i < 5; i++) {
-    assert_int_equal(session->in_flight, 1);
-    for (unsigned j = 0; j < 5; j++) assert_int_equal(callers[j].answers, j < i);
-    commit(session, (int32_t)i);
+    assert_int_equal(first_connection->in_flight, 1);
+    for (unsigned j = 0; j < 5; j++) assert_int_equal(callers[j].completions, j < i);
+    commit(first_connection, (int32_t)i);
     assert_int_equal(callers[i].value, i);
   }
 }
 
-static void a_call_without_rows_has_none(void **state) {
+static void an_empty_result_has_zero_rows(void **state) {
   (void)state;
   struct caller *caller = submit(&changes);
-  turn();
+  run_iteration();
   PGresult *none = db_fixture_result(1);
-  db_fixture_commit(session, &none, 1);
-  assert_told(caller, CONTROL_OK);
+  db_fixture_commit(first_connection, &none, 1);
+  assert_completed(caller, CONTROL_OK);
   assert_int_equal(caller->rows, 0);
 }
 
-/* ---- refusals and conflicts ---- */
+/* ---- rejections and conflicts ---- */
 
-static void a_refusal_by_rule_is_passed_on(void **state) {
+static void a_rejection_reaches_the_caller(void **state) {
   (void)state;
   struct caller *caller = submit(&changes);
-  turn();
-  db_fixture_refuse(session, 0, "PC001", "topic_exists", "{\"topic\": \"t\"}");
-  assert_told(caller, CONTROL_REJECTED);
+  run_iteration();
+  db_fixture_fail(first_connection, 0, "PC001", "topic_exists", "{\"topic\": \"t\"}");
+  assert_completed(caller, CONTROL_REJECTED);
   assert_string_equal(caller->code, "topic_exists");
   assert_string_equal(caller->detail, "{\"topic\": \"t\"}");
   assert_int_equal(caller->rows, -1);
 }
 
-static void conflicts_are_tried_again_until_they_pass(void **state) {
+static void conflicts_are_retried_until_the_call_succeeds(void **state) {
   (void)state;
   static const char *const conflicts[] = {"40001", "40P01", "55P03", "40001", "40001",
                                           "40001", "40001", "40001", "40001", "40001"};
   struct caller *caller = submit(&changes);
-  turn();
+  run_iteration();
   for (unsigned i = 0; i < 10; i++) {
-    db_fixture_refuse(session, 0, conflicts[i], "conflict", "");
-    assert_int_equal(caller->answers, 0);
-    assert_int_equal(session->in_flight, 0); /* not at once: the other one must get on */
+    db_fixture_fail(first_connection, 0, conflicts[i], "conflict", "");
+    assert_int_equal(caller->completions, 0);
+    assert_int_equal(first_connection->in_flight, 0); /* backs off before retrying */
     wait_for_retry();
   }
-  commit(session, 7);
-  assert_told(caller, CONTROL_OK);
+  commit(first_connection, 7);
+  assert_completed(caller, CONTROL_OK);
   assert_int_equal(caller->value, 7);
-  assert_int_equal(session->batches, 11);
+  assert_int_equal(first_connection->batches, 11);
 }
 
 static void conflicts_end_at_the_deadline(void **state) {
   (void)state;
   struct caller *caller = submit(&changes);
-  turn();
+  run_iteration();
   caller->call.queued.deadline_us = LONG_AGO;
-  db_fixture_refuse(session, 0, "40001", "conflict", "");
-  run_until(caller->answers);
-  assert_told(caller, CONTROL_TIMED_OUT);
+  db_fixture_fail(first_connection, 0, "40001", "conflict", "");
+  run_until(caller->completions);
+  assert_completed(caller, CONTROL_TIMED_OUT);
 
   struct caller *waiting = submit(&changes);
-  turn();
-  db_fixture_refuse(session, 0, "40001", "conflict", "");
+  run_iteration();
+  db_fixture_fail(first_connection, 0, "40001", "conflict", "");
   waiting->call.queued.deadline_us = LONG_AGO;
-  run_until(waiting->answers);
-  assert_told(waiting, CONTROL_TIMED_OUT);
+  run_until(waiting->completions);
+  assert_completed(waiting, CONTROL_TIMED_OUT);
 }
 
-static void errors_that_pass_are_told_from_those_that_do_not(void **state) {
+static void transient_errors_are_distinguished_from_permanent_ones(void **state) {
   (void)state;
   static const struct {
     const char *sqlstate;
@@ -227,9 +227,9 @@ static void errors_that_pass_are_told_from_those_that_do_not(void **state) {
                {"XX000", CONTROL_FAILED}};
   for (size_t i = 0; i < sizeof cases / sizeof *cases; i++) {
     struct caller *caller = submit(&reading);
-    turn();
-    db_fixture_refuse(session, 0, cases[i].sqlstate, "what happened", "");
-    assert_told(caller, cases[i].status);
+    run_iteration();
+    db_fixture_fail(first_connection, 0, cases[i].sqlstate, "what happened", "");
+    assert_completed(caller, cases[i].status);
     assert_string_equal(caller->code, "what happened");
   }
 }
@@ -237,74 +237,74 @@ static void errors_that_pass_are_told_from_those_that_do_not(void **state) {
 /* ---- durability ---- */
 
 static void assert_begins_durably(unsigned calls) {
-  assert_int_equal(session->in_flight, 1);
-  assert_int_equal(session->sent[0].count, calls);
-  assert_string_equal(all_statements[session->sent[0].calls[0].statement].name,
+  assert_int_equal(first_connection->in_flight, 1);
+  assert_int_equal(first_connection->sent[0].count, calls);
+  assert_string_equal(all_statements[first_connection->sent[0].calls[0].statement].name,
                       "begin_durable_change");
 }
 
-static void a_refusal_is_reported_once_the_standby_has_what_it_saw(void **state) {
+static void a_rejection_is_reported_only_after_the_standby_confirms(void **state) {
   (void)state;
   struct caller *caller = submit(&durable);
-  turn();
+  run_iteration();
   assert_begins_durably(2);
-  db_fixture_refuse(session, 1, "PC001", "topic_exists", "{}");
+  db_fixture_fail(first_connection, 1, "PC001", "topic_exists", "{}");
   assert_begins_durably(1);
-  assert_int_equal(caller->answers, 0);
-  commit(session, 0);
-  assert_told(caller, CONTROL_REJECTED);
+  assert_int_equal(caller->completions, 0);
+  commit(first_connection, 0);
+  assert_completed(caller, CONTROL_REJECTED);
   assert_int_equal(caller->rows, -1);
   assert_string_equal(caller->code, "topic_exists");
   assert_string_equal(caller->detail, "{}");
 }
 
-static void a_refusal_that_cannot_be_confirmed_is_decided_again(void **state) {
+static void an_unconfirmed_rejection_is_retried(void **state) {
   (void)state;
   struct caller *caller = submit(&durable);
-  turn();
-  db_fixture_refuse(session, 1, "PC001", "topic_exists", "{}");
-  db_fixture_lose(session);
-  db_fixture_make_ready(session);
+  run_iteration();
+  db_fixture_fail(first_connection, 1, "PC001", "topic_exists", "{}");
+  db_fixture_lose(first_connection);
+  db_fixture_make_ready(first_connection);
   assert_begins_durably(2);
   PGresult *rows[] = {NULL, db_fixture_result(1)};
-  db_fixture_commit(session, rows, 2);
-  assert_told(caller, CONTROL_OK);
+  db_fixture_commit(first_connection, rows, 2);
+  assert_completed(caller, CONTROL_OK);
 }
 
 static void reads_do_not_queue_behind_changes_that_wait_for_a_standby(void **state) {
   (void)state;
   submit(&durable);
-  turn();
+  run_iteration();
   struct caller *reader = submit(&reading);
-  turn();
+  run_iteration();
   commit(db_fixture[CONTROL_SNAPSHOT], 1);
-  assert_told(reader, CONTROL_OK);
+  assert_completed(reader, CONTROL_OK);
 }
 
 /* ---- isolation ---- */
 
-static void each_isolation_level_has_sessions_of_its_own(void **state) {
+static void each_isolation_level_has_its_own_connections(void **state) {
   (void)state;
   submit(&changes);
   submit(&waits_for_locks);
   submit(&large);
-  turn();
+  run_iteration();
   assert_statement(db_fixture[0], 0, &changes);
   assert_statement(db_fixture[1], 0, &waits_for_locks);
   assert_statement(db_fixture[2], 0, &large);
   for (unsigned i = 0; i < 3; i++) {
     assert_int_equal(db_fixture[i]->in_flight, 1);
     commit(db_fixture[i], (int32_t)i);
-    assert_told(&callers[i], CONTROL_OK);
+    assert_completed(&callers[i], CONTROL_OK);
   }
 }
 
-static void calls_that_exclude_each_other_run_one_after_another(void **state) {
+static void exclusive_calls_on_one_key_run_serially(void **state) {
   (void)state;
   submit_two(&exclusive, "g", NULL);
   submit_two(&exclusive, "g", NULL);
   submit_two(&exclusive, "h", NULL);
-  turn();
+  run_iteration();
   assert_slice_text(db_fixture_bytes(&db_fixture[0]->sent[0], 0, 0), "g");
   assert_slice_text(db_fixture_bytes(&db_fixture[1]->sent[0], 0, 0), "h");
   commit(db_fixture[1], 1);
@@ -315,7 +315,7 @@ static void calls_that_exclude_each_other_run_one_after_another(void **state) {
 
 /* ---- values ---- */
 
-static void values_are_encoded_as_the_statement_says(void **state) {
+static void values_are_encoded_with_the_declared_types(void **state) {
   (void)state;
   static CONTROL_STATEMENT(typed, .types = {DB_INT8, DB_INT4, DB_BOOL, DB_TEXT, DB_TEXT, DB_INT8},
                            .skips_standby = true);
@@ -325,8 +325,8 @@ static void values_are_encoded_as_the_statement_says(void **state) {
   control_submit(control, &caller->call,
                  DB_VALUES(db_number(INT64_MIN), db_number(INT64_MAX), db_number(2),
                            db_text(slice_text("")), db_text(slice_of(NULL, 0)), DB_NULL));
-  turn();
-  const struct sent *sent = &session->sent[0];
+  run_iteration();
+  const struct sent *sent = &first_connection->sent[0];
   assert_true(db_fixture_number(sent, 0, 0) == INT64_MIN);
   assert_true(db_fixture_number(sent, 0, 1) == INT32_MAX);
   assert_int_equal(db_fixture_bytes(sent, 0, 2).length, 1);
@@ -334,85 +334,85 @@ static void values_are_encoded_as_the_statement_says(void **state) {
   assert_false(db_fixture_is_null(sent, 0, 3));
   assert_true(db_fixture_is_null(sent, 0, 4));
   assert_true(db_fixture_is_null(sent, 0, 5));
-  commit(session, 1);
+  commit(first_connection, 1);
 }
 
 /* ---- lost connections ---- */
 
-static void only_a_reading_call_is_repeated_after_a_loss(void **state) {
+static void a_read_is_retried_after_a_lost_connection_but_a_write_is_not(void **state) {
   (void)state;
   struct caller *reads = submit(&reading), *writes = submit(&changes);
-  turn();
+  run_iteration();
   db_fixture_lose(db_fixture[0]);
   db_fixture_lose(db_fixture[1]);
-  assert_told(writes, CONTROL_UNKNOWN);
-  assert_int_equal(reads->answers, 0);
+  assert_completed(writes, CONTROL_UNKNOWN);
+  assert_int_equal(reads->completions, 0);
   db_fixture_make_ready(db_fixture[1]);
   commit(db_fixture[1], 3);
-  assert_told(reads, CONTROL_OK);
+  assert_completed(reads, CONTROL_OK);
   assert_int_equal(reads->value, 3);
 }
 
-/* A change that may be repeated, after its first attempt was lost. */
+/* Submits an idempotent write and drops the connection during its first attempt. */
 static struct caller *submit_and_lose(void) {
   struct caller *caller = submit(&repeatable);
-  turn();
-  db_fixture_lose(session);
-  assert_int_equal(caller->answers, 0);
+  run_iteration();
+  db_fixture_lose(first_connection);
+  assert_int_equal(caller->completions, 0);
   return caller;
 }
 
-static void a_lost_change_is_done_when_its_repetition_says_so(void **state) {
+static void a_lost_idempotent_write_succeeds_if_its_retry_does(void **state) {
   (void)state;
   struct caller *caller = submit_and_lose();
-  db_fixture_make_ready(session);
-  db_fixture_refuse(session, 0, "40001", "conflict", "");
+  db_fixture_make_ready(first_connection);
+  db_fixture_fail(first_connection, 0, "40001", "conflict", "");
   wait_for_retry();
-  commit(session, 5);
-  assert_told(caller, CONTROL_OK);
+  commit(first_connection, 5);
+  assert_completed(caller, CONTROL_OK);
   assert_int_equal(caller->value, 5);
 }
 
-static void a_lost_change_whose_time_ends_is_unknown(void **state) {
+static void a_lost_write_that_times_out_is_unknown(void **state) {
   (void)state;
   struct caller *caller = submit_and_lose();
   caller->call.queued.deadline_us = LONG_AGO;
-  run_until(caller->answers);
-  assert_told(caller, CONTROL_UNKNOWN);
+  run_until(caller->completions);
+  assert_completed(caller, CONTROL_UNKNOWN);
 }
 
-static void a_lost_change_is_unknown_when_its_repetition_fails(void **state) {
+static void a_lost_write_is_unknown_if_its_retry_fails(void **state) {
   (void)state;
-  static const char *const refusals[] = {"PC001", "53300", "42501"};
-  for (size_t i = 0; i < sizeof refusals / sizeof *refusals; i++) {
+  static const char *const sqlstates[] = {"PC001", "53300", "42501"};
+  for (size_t i = 0; i < sizeof sqlstates / sizeof *sqlstates; i++) {
     struct caller *caller = submit_and_lose();
-    db_fixture_make_ready(session);
-    db_fixture_refuse(session, 0, refusals[i], "producer_fenced", "{}");
-    assert_told(caller, CONTROL_UNKNOWN);
+    db_fixture_make_ready(first_connection);
+    db_fixture_fail(first_connection, 0, sqlstates[i], "producer_fenced", "{}");
+    assert_completed(caller, CONTROL_UNKNOWN);
     assert_string_equal(caller->detail, "");
   }
 }
 
-static void a_lost_change_is_unknown_when_postgresql_stays_away(void **state) {
+static void a_lost_write_is_unknown_if_postgresql_stays_unavailable(void **state) {
   (void)state;
   struct caller *caller = submit_and_lose();
-  db_fixture_make_down(session);
-  assert_told(caller, CONTROL_UNKNOWN);
+  db_fixture_make_down(first_connection);
+  assert_completed(caller, CONTROL_UNKNOWN);
 }
 
-static void rows_of_a_transaction_that_was_lost_are_forgotten(void **state) {
+static void rows_of_a_lost_transaction_are_discarded(void **state) {
   (void)state;
   struct caller *caller = submit(&reading);
-  turn();
+  run_iteration();
   PGresult *rows = db_fixture_result(1);
   db_fixture_set_int4(rows, 0, 0, 1);
-  session->sent[0].batch->on_result(session->sent[0].batch, 0, rows);
+  first_connection->sent[0].batch->on_result(first_connection->sent[0].batch, 0, rows);
   PQclear(rows);
-  db_fixture_lose(session);
-  db_fixture_make_ready(session);
+  db_fixture_lose(first_connection);
+  db_fixture_make_ready(first_connection);
   PGresult *none[1] = {NULL};
-  db_fixture_commit(session, none, 1);
-  assert_told(caller, CONTROL_OK);
+  db_fixture_commit(first_connection, none, 1);
+  assert_completed(caller, CONTROL_OK);
   assert_int_equal(caller->rows, -1);
 }
 
@@ -422,87 +422,87 @@ static void calls_wait_while_connecting_and_fail_when_all_is_down(void **state) 
   db_fixture_make_down(db_fixture[0]);
   db_fixture_lose(db_fixture[1]);
   struct caller *first = submit(&changes);
-  turn();
-  assert_int_equal(first->answers, 0);
+  run_iteration();
+  assert_int_equal(first->completions, 0);
   db_fixture_make_down(db_fixture[1]);
-  assert_told(first, CONTROL_UNAVAILABLE);
+  assert_completed(first, CONTROL_UNAVAILABLE);
   struct caller *second = submit(&reading);
-  turn();
-  assert_told(second, CONTROL_UNAVAILABLE);
+  run_iteration();
+  assert_completed(second, CONTROL_UNAVAILABLE);
 }
 
-static void a_deadline_that_passes_in_the_queue_means_that_nothing_happened(void **state) {
+static void a_call_that_times_out_in_the_queue_is_never_sent(void **state) {
   (void)state;
   submit(&changes);
-  turn();
+  run_iteration();
   struct caller *late = submit(&changes), *patient = submit(&changes);
   late->call.queued.deadline_us = LONG_AGO;
-  turn();
-  run_until(late->answers);
-  assert_told(late, CONTROL_TIMED_OUT);
-  commit(session, 1);
-  commit(session, 2);
-  assert_told(patient, CONTROL_OK);
+  run_iteration();
+  run_until(late->completions);
+  assert_completed(late, CONTROL_TIMED_OUT);
+  commit(first_connection, 1);
+  commit(first_connection, 2);
+  assert_completed(patient, CONTROL_OK);
 }
 
-/* ---- callbacks and the end ---- */
+/* ---- callbacks and shutdown ---- */
 
 static void submit_again(struct control_call *call, const struct control_result *result) {
   struct caller *caller = (struct caller *)call;
   on_done(call, result);
-  if (caller->answers < 3) control_submit(control, call, NULL);
+  if (caller->completions < 3) control_submit(control, call, NULL);
 }
 
-static void a_call_may_be_submitted_again_from_its_answer(void **state) {
+static void a_call_may_be_resubmitted_from_its_callback(void **state) {
   (void)state;
   struct caller *caller = submit(&changes);
   caller->call.on_done = submit_again;
   for (unsigned i = 0; i < 3; i++) {
-    turn();
-    commit(session, (int32_t)i);
+    run_iteration();
+    commit(first_connection, (int32_t)i);
   }
-  assert_int_equal(caller->answers, 3);
+  assert_int_equal(caller->completions, 3);
   assert_int_equal(caller->value, 2);
-  caller->answers = 0;
-  db_fixture_lose(session);
-  db_fixture_make_down(session);
+  caller->completions = 0;
+  db_fixture_lose(first_connection);
+  db_fixture_make_down(first_connection);
   control_submit(control, &caller->call, NULL);
-  turn(); /* ends, though each failure is followed by another call */
-  for (unsigned i = 0; i < 5; i++) turn();
-  assert_int_equal(caller->answers, 3);
+  run_iteration(); /* returns although each failure submits another call */
+  for (unsigned i = 0; i < 5; i++) run_iteration();
+  assert_int_equal(caller->completions, 3);
 }
 
-static void closing_tells_everybody(void **state) {
+static void closing_completes_every_call(void **state) {
   (void)state;
   struct caller *writes = submit(&changes), *reads = submit(&reading), *queued = submit(&changes);
-  turn();
-  db_fixture_refuse(db_fixture[0], 0, "40001", "conflict", ""); /* `writes` waits for its retry */
+  run_iteration();
+  db_fixture_fail(db_fixture[0], 0, "40001", "conflict", ""); /* `writes` waits for its retry */
   control_close(control);
   control = NULL;
-  assert_told(reads, CONTROL_UNAVAILABLE);
-  assert_int_equal(writes->answers, 1);
-  assert_int_equal(queued->answers, 1);
+  assert_completed(reads, CONTROL_UNAVAILABLE);
+  assert_int_equal(writes->completions, 1);
+  assert_int_equal(queued->completions, 1);
 }
 
 /* ---- calls that share a transaction ---- */
 
-/* A text parameter of the call that locks. */
+/* Asserts the value of a text array parameter of the locking call. */
 static void assert_texts(unsigned parameter, const char *const want[], unsigned count) {
   struct cursor cursor;
-  assert_int_equal(db_array_open(&cursor, db_fixture_bytes(&session->sent[0], 0, parameter)),
-                   count);
+  assert_int_equal(
+      db_array_open(&cursor, db_fixture_bytes(&first_connection->sent[0], 0, parameter)), count);
   for (unsigned i = 0; i < count; i++) assert_slice_text(db_array_next(&cursor), want[i]);
 }
 
-static void calls_that_say_what_they_lock_share_a_transaction(void **state) {
+static void calls_that_declare_their_locks_share_a_transaction(void **state) {
   (void)state;
   submit_two(&shares, "a", NULL);
   submit_two(&shares_and_ends, "b", NULL);
   submit_two(&shares_two, "c", "g");
-  turn();
-  assert_int_equal(session->in_flight, 1);
-  assert_int_equal(session->sent[0].count, 4);
-  assert_statement(session, 0, &locks);
+  run_iteration();
+  assert_int_equal(first_connection->in_flight, 1);
+  assert_int_equal(first_connection->sent[0].count, 4);
+  assert_statement(first_connection, 0, &locks);
   assert_texts(0, (const char *const[]){"a", "b", "c"}, 3);
   assert_texts(1, (const char *const[]){"b"}, 1);
   assert_texts(2, (const char *const[]){"g"}, 1);
@@ -511,22 +511,22 @@ static void calls_that_say_what_they_lock_share_a_transaction(void **state) {
     rows[i] = db_fixture_result(1);
     db_fixture_set_int4(rows[i], 0, 0, (int32_t)i);
   }
-  db_fixture_commit(session, rows, 4);
+  db_fixture_commit(first_connection, rows, 4);
   for (unsigned i = 0; i < 3; i++) {
-    assert_told(&callers[i], CONTROL_OK);
+    assert_completed(&callers[i], CONTROL_OK);
     assert_int_equal(callers[i].value, i + 1);
   }
 }
 
-/* In their order, and not beside one of them that is under way. */
-static void calls_that_exclude_each_other_may_share_a_transaction(void **state) {
+/* They run in submission order, and never concurrently with one that is already in flight. */
+static void exclusive_calls_may_share_a_transaction(void **state) {
   (void)state;
   submit_two(&shares_in_order, "g", NULL);
   submit_two(&shares_in_order, "g", NULL);
-  turn();
+  run_iteration();
   submit_two(&shares_in_order, "g", NULL);
   submit_two(&shares_in_order, "h", NULL);
-  turn();
+  run_iteration();
   assert_int_equal(db_fixture[0]->sent[0].count, 3);
   assert_int_equal(db_fixture[1]->sent[0].count, 1);
   assert_slice_text(db_fixture_bytes(&db_fixture[1]->sent[0], 0, 0), "h");
@@ -535,36 +535,36 @@ static void calls_that_exclude_each_other_may_share_a_transaction(void **state) 
   assert_slice_text(db_fixture_bytes(&db_fixture[0]->sent[0], 0, 0), "g");
 }
 
-static void a_call_that_shares_and_is_alone_locks_by_itself(void **state) {
+static void a_single_batchable_call_needs_no_lock_statement(void **state) {
   (void)state;
   submit(&shares);
   submit(&changes);
-  turn();
-  assert_int_equal(session->sent[0].count, 1);
-  assert_statement(session, 0, &shares);
-  commit(session, 1);
-  assert_statement(session, 0, &changes);
-  commit(session, 2);
-  assert_told(&callers[1], CONTROL_OK);
+  run_iteration();
+  assert_int_equal(first_connection->sent[0].count, 1);
+  assert_statement(first_connection, 0, &shares);
+  commit(first_connection, 1);
+  assert_statement(first_connection, 0, &changes);
+  commit(first_connection, 2);
+  assert_completed(&callers[1], CONTROL_OK);
 }
 
-static void a_refusal_is_one_callers_and_the_others_go_again_alone(void **state) {
+static void a_rejected_batch_is_retried_one_call_at_a_time(void **state) {
   (void)state;
   for (unsigned i = 0; i < 3; i++) submit(&shares);
-  turn();
-  db_fixture_refuse(session, 2, "PC001", "producer_fenced", "{}");
-  for (unsigned i = 0; i < 3; i++) assert_int_equal(callers[i].answers, 0);
-  assert_int_equal(session->sent[0].count, 1);
-  commit(session, 1);
-  db_fixture_refuse(session, 0, "PC001", "producer_fenced", "{}");
-  commit(session, 3);
-  assert_told(&callers[0], CONTROL_OK);
-  assert_told(&callers[1], CONTROL_REJECTED);
-  assert_told(&callers[2], CONTROL_OK);
+  run_iteration();
+  db_fixture_fail(first_connection, 2, "PC001", "producer_fenced", "{}");
+  for (unsigned i = 0; i < 3; i++) assert_int_equal(callers[i].completions, 0);
+  assert_int_equal(first_connection->sent[0].count, 1);
+  commit(first_connection, 1);
+  db_fixture_fail(first_connection, 0, "PC001", "producer_fenced", "{}");
+  commit(first_connection, 3);
+  assert_completed(&callers[0], CONTROL_OK);
+  assert_completed(&callers[1], CONTROL_REJECTED);
+  assert_completed(&callers[2], CONTROL_OK);
   assert_int_equal(callers[2].value, 3);
 }
 
-static void a_batch_is_bounded_and_the_rest_goes_next(void **state) {
+static void calls_beyond_the_batch_limit_go_in_the_next_batch(void **state) {
   (void)state;
   static struct caller many[CONTROL_BATCH_MAX + 2];
   memset(many, 0, sizeof many);
@@ -573,14 +573,14 @@ static void a_batch_is_bounded_and_the_rest_goes_next(void **state) {
         (struct control_call){.statement = &shares, .deadline_us = INT64_MAX, .on_done = on_done};
     control_submit(control, &many[i].call, DB_VALUES(db_text(slice_text("a"))));
   }
-  turn();
-  assert_int_equal(session->sent[0].count, CONTROL_BATCH_MAX + 1);
+  run_iteration();
+  assert_int_equal(first_connection->sent[0].count, CONTROL_BATCH_MAX + 1);
   PGresult *rows[CONTROL_BATCH_MAX + 1] = {NULL};
-  db_fixture_commit(session, rows, CONTROL_BATCH_MAX + 1);
-  assert_told(&many[CONTROL_BATCH_MAX - 1], CONTROL_OK);
-  assert_int_equal(session->sent[0].count, 3);
-  db_fixture_lose(session);
-  assert_told(&many[CONTROL_BATCH_MAX + 1], CONTROL_UNKNOWN);
+  db_fixture_commit(first_connection, rows, CONTROL_BATCH_MAX + 1);
+  assert_completed(&many[CONTROL_BATCH_MAX - 1], CONTROL_OK);
+  assert_int_equal(first_connection->sent[0].count, 3);
+  db_fixture_lose(first_connection);
+  assert_completed(&many[CONTROL_BATCH_MAX + 1], CONTROL_UNKNOWN);
 }
 
 #define ONE(test) cmocka_unit_test_setup_teardown(test, open_one, close_all)
@@ -591,33 +591,33 @@ int main(void) {
   report_set_level(REPORT_ERROR + 1);
   const struct CMUnitTest tests[] = {
       ONE(a_call_is_one_transaction_and_its_rows_reach_the_caller),
-      ONE(calls_wait_their_turn_in_order),
-      ONE(a_call_without_rows_has_none),
-      ONE(a_refusal_by_rule_is_passed_on),
-      ONE(conflicts_are_tried_again_until_they_pass),
+      ONE(calls_run_in_submission_order),
+      ONE(an_empty_result_has_zero_rows),
+      ONE(a_rejection_reaches_the_caller),
+      ONE(conflicts_are_retried_until_the_call_succeeds),
       ONE(conflicts_end_at_the_deadline),
-      ONE(errors_that_pass_are_told_from_those_that_do_not),
-      ONE(a_refusal_is_reported_once_the_standby_has_what_it_saw),
-      ONE(a_refusal_that_cannot_be_confirmed_is_decided_again),
+      ONE(transient_errors_are_distinguished_from_permanent_ones),
+      ONE(a_rejection_is_reported_only_after_the_standby_confirms),
+      ONE(an_unconfirmed_rejection_is_retried),
       EACH(reads_do_not_queue_behind_changes_that_wait_for_a_standby),
-      EACH(each_isolation_level_has_sessions_of_its_own),
-      TWO(calls_that_exclude_each_other_run_one_after_another),
-      TWO(calls_that_exclude_each_other_may_share_a_transaction),
-      ONE(values_are_encoded_as_the_statement_says),
-      TWO(only_a_reading_call_is_repeated_after_a_loss),
-      ONE(a_lost_change_is_done_when_its_repetition_says_so),
-      ONE(a_lost_change_whose_time_ends_is_unknown),
-      ONE(a_lost_change_is_unknown_when_its_repetition_fails),
-      ONE(a_lost_change_is_unknown_when_postgresql_stays_away),
-      ONE(rows_of_a_transaction_that_was_lost_are_forgotten),
+      EACH(each_isolation_level_has_its_own_connections),
+      TWO(exclusive_calls_on_one_key_run_serially),
+      TWO(exclusive_calls_may_share_a_transaction),
+      ONE(values_are_encoded_with_the_declared_types),
+      TWO(a_read_is_retried_after_a_lost_connection_but_a_write_is_not),
+      ONE(a_lost_idempotent_write_succeeds_if_its_retry_does),
+      ONE(a_lost_write_that_times_out_is_unknown),
+      ONE(a_lost_write_is_unknown_if_its_retry_fails),
+      ONE(a_lost_write_is_unknown_if_postgresql_stays_unavailable),
+      ONE(rows_of_a_lost_transaction_are_discarded),
       TWO(calls_wait_while_connecting_and_fail_when_all_is_down),
-      ONE(a_deadline_that_passes_in_the_queue_means_that_nothing_happened),
-      ONE(a_call_may_be_submitted_again_from_its_answer),
-      ONE(calls_that_say_what_they_lock_share_a_transaction),
-      ONE(a_call_that_shares_and_is_alone_locks_by_itself),
-      ONE(a_refusal_is_one_callers_and_the_others_go_again_alone),
-      ONE(a_batch_is_bounded_and_the_rest_goes_next),
-      TWO(closing_tells_everybody),
+      ONE(a_call_that_times_out_in_the_queue_is_never_sent),
+      ONE(a_call_may_be_resubmitted_from_its_callback),
+      ONE(calls_that_declare_their_locks_share_a_transaction),
+      ONE(a_single_batchable_call_needs_no_lock_statement),
+      ONE(a_rejected_batch_is_retried_one_call_at_a_time),
+      ONE(calls_beyond_the_batch_limit_go_in_the_next_batch),
+      TWO(closing_completes_every_call),
   };
   return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,11 +1,11 @@
-/* Connection strings taken apart into the places that they name. */
+/* Splitting connection strings into hosts. */
 #include <unistd.h>
 
 #include "db/hosts.h"
 #include "unit.h"
 
-/* The places of a connection string, one after the other. */
-static char *places(const char *conninfo, const char *preferred, int64_t *timeout_ms) {
+/* Returns the hosts of a connection string, separated by spaces. */
+static char *list_hosts(const char *conninfo, const char *preferred, int64_t *timeout_ms) {
   struct db_hosts hosts;
   db_hosts_find(&hosts, conninfo, "test", 5000);
   db_hosts_prefer(&hosts, preferred);
@@ -25,7 +25,7 @@ static char *places(const char *conninfo, const char *preferred, int64_t *timeou
 
 static void check(const char *conninfo, const char *preferred, const char *want, int64_t want_ms) {
   int64_t timeout_ms;
-  char *got = places(conninfo, preferred, &timeout_ms);
+  char *got = list_hosts(conninfo, preferred, &timeout_ms);
   CHECK(conninfo, strcmp(got, want) == 0);
   CHECK(conninfo, timeout_ms == want_ms);
   free(got);
@@ -39,7 +39,7 @@ static int clear_environment(void **state) {
   return 0;
 }
 
-static void every_host_is_a_place(void **state) {
+static void a_host_list_is_split(void **state) {
   (void)state;
   check("host=127.0.0.1 port=7", NULL, "127.0.0.1,127.0.0.1,7", 5000);
   check("host=127.0.0.1,127.0.0.2 port=7", NULL, "127.0.0.1,127.0.0.1,7 127.0.0.2,127.0.0.2,7",
@@ -49,7 +49,7 @@ static void every_host_is_a_place(void **state) {
   check("hostaddr=10.0.0.1,10.0.0.2 port=1,2", NULL, ",10.0.0.1,1 ,10.0.0.2,2", 5000);
 }
 
-static void what_cannot_be_taken_apart_is_one_place(void **state) {
+static void an_unsplittable_string_is_passed_to_libpq_whole(void **state) {
   (void)state;
   check("dbname=d", NULL, ",,", 5000);
   check("host=127.0.0.1,", NULL, ",,", 5000);
@@ -61,7 +61,7 @@ static void what_cannot_be_taken_apart_is_one_place(void **state) {
   check("not a connection string", NULL, ",,", 5000);
 }
 
-static void the_environment_and_services_count(void **state) {
+static void the_environment_and_service_files_are_honoured(void **state) {
   (void)state;
   setenv("PGHOST", "127.0.0.1,127.0.0.2", 1);
   setenv("PGCONNECT_TIMEOUT", "3", 1);
@@ -77,13 +77,13 @@ static void the_environment_and_services_count(void **state) {
   unsetenv("PGSERVICEFILE");
 }
 
-static void the_time_is_what_the_connection_string_says(void **state) {
+static void connect_timeout_overrides_the_default(void **state) {
   (void)state;
   check("host=127.0.0.1 port=7 connect_timeout=1", NULL, "127.0.0.1,127.0.0.1,7", 1000);
   check("host=127.0.0.1 port=7 connect_timeout=0", NULL, "127.0.0.1,127.0.0.1,7", 5000);
 }
 
-static void the_preferred_place_is_first_and_the_others_keep_their_order(void **state) {
+static void the_preferred_host_moves_to_the_front(void **state) {
   (void)state;
   const char *three = "hostaddr=10.0.0.1,10.0.0.2,10.0.0.3 port=7";
   check(three, ",10.0.0.3,7", ",10.0.0.3,7 ,10.0.0.1,7 ,10.0.0.2,7", 5000);
@@ -93,12 +93,11 @@ static void the_preferred_place_is_first_and_the_others_keep_their_order(void **
 
 int main(void) {
   const struct CMUnitTest tests[] = {
-      cmocka_unit_test_setup(every_host_is_a_place, clear_environment),
-      cmocka_unit_test_setup(what_cannot_be_taken_apart_is_one_place, clear_environment),
-      cmocka_unit_test_setup(the_environment_and_services_count, clear_environment),
-      cmocka_unit_test_setup(the_time_is_what_the_connection_string_says, clear_environment),
-      cmocka_unit_test_setup(the_preferred_place_is_first_and_the_others_keep_their_order,
-                             clear_environment),
+      cmocka_unit_test_setup(a_host_list_is_split, clear_environment),
+      cmocka_unit_test_setup(an_unsplittable_string_is_passed_to_libpq_whole, clear_environment),
+      cmocka_unit_test_setup(the_environment_and_service_files_are_honoured, clear_environment),
+      cmocka_unit_test_setup(connect_timeout_overrides_the_default, clear_environment),
+      cmocka_unit_test_setup(the_preferred_host_moves_to_the_front, clear_environment),
   };
   return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,4 +1,4 @@
-/* What a node knows of its primary. The session that looks for another is played by the test. */
+/* Tracking of the primary across failovers. The probe connection is mocked. */
 #include <ev.h>
 
 #include "base/report.h"
@@ -11,36 +11,36 @@
 static struct ev_loop *loop;
 static struct database database;
 static struct primary *primary;
-static struct primary_observer follower;
+static struct primary_observer observer;
 static unsigned changes;
-static struct db_connect *look;
-static unsigned looks;
+static struct db_connect *probe;
+static unsigned probes;
 
 void db_connect_start(struct db_connect *connect) {
-  look = connect;
-  looks++;
+  probe = connect;
+  probes++;
 }
 
 static void on_change(struct primary_observer *one) {
-  assert_ptr_equal(one, &follower);
+  assert_ptr_equal(one, &observer);
   changes++;
 }
 
-static int open_it(void **state) {
+static int set_up(void **state) {
   (void)state;
   report_set_level(REPORT_ERROR);
   loop = ev_loop_new(0);
   database = (struct database){.loop = loop, .connect_workers = worker_pool_start(loop, 1)};
   primary = primary_create(&database);
-  follower = (struct primary_observer){.on_change = on_change};
-  primary_add_observer(primary, &follower);
-  changes = looks = 0;
+  observer = (struct primary_observer){.on_change = on_change};
+  primary_add_observer(primary, &observer);
+  changes = probes = 0;
   return 0;
 }
 
-static int close_it(void **state) {
+static int tear_down(void **state) {
   (void)state;
-  primary_remove_observer(primary, &follower);
+  primary_remove_observer(primary, &observer);
   primary_free(primary);
   worker_pool_stop(database.connect_workers);
   ev_loop_destroy(loop);
@@ -57,7 +57,7 @@ static void assert_host(const char *want) {
   free(host);
 }
 
-static void the_first_primary_is_no_change(void **state) {
+static void the_first_primary_is_not_a_failover(void **state) {
   (void)state;
   assert_null(primary_host(primary));
   assert_true(primary_admit(primary, server(7, 1), "a"));
@@ -68,12 +68,12 @@ static void the_first_primary_is_no_change(void **state) {
   assert_host("a");
 }
 
-static void a_later_timeline_is_followed_once(void **state) {
+static void a_later_timeline_is_reported_once(void **state) {
   (void)state;
   assert_true(primary_admit(primary, server(7, 1), "a"));
   primary_notify_observers(primary);
   assert_true(primary_admit(primary, server(7, 2), "b"));
-  assert_int_equal(changes, 0); /* not before the loop says so */
+  assert_int_equal(changes, 0); /* observers are notified on the loop */
   primary_notify_observers(primary);
   primary_notify_observers(primary);
   assert_int_equal(changes, 1);
@@ -82,7 +82,7 @@ static void a_later_timeline_is_followed_once(void **state) {
   assert_host("b");
 }
 
-static void an_earlier_timeline_is_not_gone_back_to(void **state) {
+static void an_earlier_timeline_is_rejected(void **state) {
   (void)state;
   assert_true(primary_admit(primary, server(7, 2), "b"));
   primary_notify_observers(primary);
@@ -93,7 +93,7 @@ static void an_earlier_timeline_is_not_gone_back_to(void **state) {
   assert_host("b");
 }
 
-static void another_system_has_timelines_of_its_own(void **state) {
+static void timelines_are_not_compared_across_system_identifiers(void **state) {
   (void)state;
   assert_true(primary_admit(primary, server(7, 5), "a"));
   primary_notify_observers(primary);
@@ -102,9 +102,9 @@ static void another_system_has_timelines_of_its_own(void **state) {
   assert_int_equal(changes, 1);
 }
 
-static void a_server_that_once_does_not_say_which_it_is_changes_nothing(void **state) {
+static void an_unidentified_server_cannot_replace_a_known_primary(void **state) {
   (void)state;
-  assert_true(primary_admit(primary, server(0, 0), "a")); /* none ever says, maybe */
+  assert_true(primary_admit(primary, server(0, 0), "a")); /* identity may be unavailable */
   assert_true(primary_admit(primary, server(7, 1), "a"));
   primary_notify_observers(primary);
   assert_false(primary_admit(primary, server(0, 0), "b"));
@@ -114,32 +114,34 @@ static void a_server_that_once_does_not_say_which_it_is_changes_nothing(void **s
   assert_host("a");
 }
 
-static void one_look_at_a_time_tells_of_what_it_found(void **state) {
+static void one_probe_runs_at_a_time_and_reports_a_failover(void **state) {
   (void)state;
   assert_true(primary_admit(primary, server(7, 1), "a"));
   primary_notify_observers(primary);
   primary_probe(primary);
   primary_probe(primary);
-  assert_int_equal(looks, 1);
-  assert_ptr_equal(look->database, &database);
-  assert_true(primary_admit(primary, server(7, 2), "b")); /* on its thread */
-  look->done(look);
+  assert_int_equal(probes, 1);
+  assert_ptr_equal(probe->database, &database);
+  assert_true(primary_admit(primary, server(7, 2), "b")); /* on the worker thread */
+  probe->done(probe);
   assert_int_equal(changes, 1);
   primary_probe(primary);
-  assert_int_equal(looks, 2);
-  look->done(look); /* it found the same */
+  assert_int_equal(probes, 2);
+  probe->done(probe); /* found the same primary */
   assert_int_equal(changes, 1);
 }
 
 int main(void) {
   const struct CMUnitTest tests[] = {
-      cmocka_unit_test_setup_teardown(the_first_primary_is_no_change, open_it, close_it),
-      cmocka_unit_test_setup_teardown(a_later_timeline_is_followed_once, open_it, close_it),
-      cmocka_unit_test_setup_teardown(an_earlier_timeline_is_not_gone_back_to, open_it, close_it),
-      cmocka_unit_test_setup_teardown(another_system_has_timelines_of_its_own, open_it, close_it),
-      cmocka_unit_test_setup_teardown(a_server_that_once_does_not_say_which_it_is_changes_nothing,
-                                      open_it, close_it),
-      cmocka_unit_test_setup_teardown(one_look_at_a_time_tells_of_what_it_found, open_it, close_it),
+      cmocka_unit_test_setup_teardown(the_first_primary_is_not_a_failover, set_up, tear_down),
+      cmocka_unit_test_setup_teardown(a_later_timeline_is_reported_once, set_up, tear_down),
+      cmocka_unit_test_setup_teardown(an_earlier_timeline_is_rejected, set_up, tear_down),
+      cmocka_unit_test_setup_teardown(timelines_are_not_compared_across_system_identifiers, set_up,
+                                      tear_down),
+      cmocka_unit_test_setup_teardown(an_unidentified_server_cannot_replace_a_known_primary, set_up,
+                                      tear_down),
+      cmocka_unit_test_setup_teardown(one_probe_runs_at_a_time_and_reports_a_failover, set_up,
+                                      tear_down),
   };
   return cmocka_run_group_tests(tests, NULL, NULL);
 }

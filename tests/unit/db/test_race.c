@@ -1,5 +1,5 @@
-/* Connecting to several places at once. The servers are threads that know the first words of
- * PostgreSQL's protocol. */
+/* Connecting to several hosts concurrently. The servers are threads that implement only the startup
+ * phase of the PostgreSQL protocol. */
 #include <arpa/inet.h>
 #include <pthread.h>
 #include <stdatomic.h>
@@ -13,11 +13,11 @@
 enum { SERVERS = 2, SESSIONS = 64 };
 
 enum behaviour {
-  REFUSING, /* nobody listens */
+  REFUSING, /* does not listen */
   SILENT,
   STANDBY,
   PRIMARY,
-  PROMOTED, /* a standby for the first, a primary for the second who asks */
+  PROMOTED, /* a standby on the first connection, then a primary */
 };
 
 struct server {
@@ -26,21 +26,21 @@ struct server {
   int port;
   pthread_t thread;
   int sessions[SESSIONS];
-  atomic_uint asked;
+  atomic_uint accepted;
 };
 
 static struct server servers[SERVERS];
 static struct db_hosts hosts;
-static struct db_wait_limit patience;
+static struct db_wait_limit wait_limit;
 static char conninfo[200];
 
 /* ------------------------------------------------------------------ servers */
 
-static size_t put(char *place, char type, const void *body, size_t size) {
+static size_t put(char *out, char type, const void *body, size_t size) {
   uint32_t length = htonl((uint32_t)size + 4);
-  place[0] = type;
-  memcpy(place + 1, &length, 4);
-  memcpy(place + 5, body, size);
+  out[0] = type;
+  memcpy(out + 1, &length, 4);
+  memcpy(out + 5, body, size);
   return size + 5;
 }
 
@@ -66,7 +66,7 @@ static void greet(int session, bool is_standby) {
   size += put(text + size, 'S', writable, sizeof writable);
   size += put(text + size, 'K', zeros, 8);
   size += put(text + size, 'Z', "I", 1);
-  send(session, text, size, MSG_NOSIGNAL); /* a client that went away is none to serve */
+  send(session, text, size, MSG_NOSIGNAL); /* the client may have disconnected */
 }
 
 static void *serve(void *argument) {
@@ -75,13 +75,13 @@ static void *serve(void *argument) {
     int session = accept(server->listener, NULL, NULL);
     if (session < 0) return NULL;
     char startup[1000];
-    unsigned number = atomic_load(&server->asked);
+    unsigned number = atomic_load(&server->accepted);
     if (number == SESSIONS || read(session, startup, sizeof startup) <= 0) {
       close(session);
       continue;
     }
     server->sessions[number] = session;
-    atomic_store(&server->asked, number + 1);
+    atomic_store(&server->accepted, number + 1);
     greet(session, server->behaviour == STANDBY || (server->behaviour == PROMOTED && number == 0));
   }
 }
@@ -104,7 +104,7 @@ static void stop_server(struct server *server) {
   shutdown(server->listener, SHUT_RDWR);
   if (server->behaviour > SILENT) pthread_join(server->thread, NULL);
   close(server->listener);
-  for (unsigned i = 0; i < atomic_load(&server->asked); i++) close(server->sessions[i]);
+  for (unsigned i = 0; i < atomic_load(&server->accepted); i++) close(server->sessions[i]);
 }
 
 static void start_servers(enum behaviour first, enum behaviour second) {
@@ -115,7 +115,7 @@ static void start_servers(enum behaviour first, enum behaviour second) {
            servers[0].port, servers[1].port);
   db_hosts_find(&hosts, conninfo, "test", 60000);
   assert_int_equal(hosts.count, 2);
-  patience = (struct db_wait_limit){.deadline_us = clock_monotonic_us() + 60000000};
+  wait_limit = (struct db_wait_limit){.deadline_us = clock_monotonic_us() + 60000000};
 }
 
 static int stop_servers(void **state) {
@@ -125,83 +125,83 @@ static int stop_servers(void **state) {
   return 0;
 }
 
-/* The place of the first session; -1 with `answers` when there is none. */
-static int run(char **answers) {
+/* Returns the index of the first host to connect, or -1 with each host's error in `errors`. */
+static int run(char **errors) {
   unsigned number;
-  struct db_race *race = db_race_start(&hosts, &patience);
+  struct db_race *race = db_race_start(&hosts, &wait_limit);
   PGconn *pg = db_race_next(race, &number);
-  *answers = db_race_end(race);
+  *errors = db_race_end(race);
   if (pg == NULL) return -1;
   PQfinish(pg);
   return (int)number;
 }
 
 static void assert_winner(int want) {
-  char *answers;
-  assert_int_equal(run(&answers), want);
-  free(answers);
+  char *errors;
+  assert_int_equal(run(&errors), want);
+  free(errors);
 }
 
-/* ------------------------------------------------------------------ rules */
+/* ------------------------------------------------------------------ tests */
 
-static void a_silent_place_is_not_waited_for(void **state) {
+static void an_unresponsive_host_is_not_waited_for(void **state) {
   (void)state;
   start_servers(SILENT, PRIMARY);
   assert_winner(1);
 }
 
-static void a_place_that_refuses_is_passed_over(void **state) {
+static void a_host_that_refuses_connections_is_skipped(void **state) {
   (void)state;
   start_servers(REFUSING, PRIMARY);
   assert_winner(1);
 }
 
-static void a_standby_is_passed_over(void **state) {
+static void a_standby_is_skipped(void **state) {
   (void)state;
   start_servers(STANDBY, PRIMARY);
   assert_winner(1);
 }
 
-static void a_standby_is_asked_again_while_another_place_is_silent(void **state) {
+static void a_standby_is_retried_while_another_host_is_unresponsive(void **state) {
   (void)state;
   start_servers(SILENT, PROMOTED);
   assert_winner(1);
-  assert_int_equal(servers[1].asked, 2);
+  assert_int_equal(servers[1].accepted, 2);
 }
 
-static void the_race_ends_when_all_have_refused(void **state) {
+static void the_race_ends_when_all_hosts_have_failed(void **state) {
   (void)state;
   start_servers(STANDBY, REFUSING);
-  char *answers, port[16];
-  assert_int_equal(run(&answers), -1);
-  assert_non_null(strstr(answers, "read-only"));
-  assert_non_null(strstr(answers, "refused"));
+  char *errors, port[16];
+  assert_int_equal(run(&errors), -1);
+  assert_non_null(strstr(errors, "read-only"));
+  assert_non_null(strstr(errors, "refused"));
   for (unsigned i = 0; i < SERVERS; i++) {
     snprintf(port, sizeof port, "port %d", servers[i].port);
-    assert_non_null(strstr(answers, port));
+    assert_non_null(strstr(errors, port));
   }
-  assert_int_equal(servers[0].asked, 1);
-  free(answers);
+  assert_int_equal(servers[0].accepted, 1);
+  free(errors);
 }
 
-static void the_race_ends_when_patience_does(void **state) {
+static void the_race_ends_on_timeout_or_cancellation(void **state) {
   (void)state;
   start_servers(SILENT, SILENT);
-  patience.deadline_us = clock_monotonic_us() + 400000;
-  char *answers;
-  assert_int_equal(run(&answers), -1);
-  assert_non_null(strstr(answers, "timed out"));
-  free(answers);
+  wait_limit.deadline_us = clock_monotonic_us() + 400000;
+  char *errors;
+  assert_int_equal(run(&errors), -1);
+  assert_non_null(strstr(errors, "timed out"));
+  free(errors);
   atomic_bool is_cancelled = true;
-  patience = (struct db_wait_limit){.deadline_us = INT64_MAX, .is_cancelled = &is_cancelled};
-  assert_int_equal(run(&answers), -1);
-  free(answers);
+  wait_limit = (struct db_wait_limit){.deadline_us = INT64_MAX, .is_cancelled = &is_cancelled};
+  assert_int_equal(run(&errors), -1);
+  free(errors);
 }
 
-static void the_race_goes_on_when_a_session_is_not_wanted(void **state) {
+static void the_race_continues_after_a_connection_is_rejected(void **state) {
   (void)state;
   start_servers(PRIMARY, PRIMARY);
-  struct db_race *race = db_race_start(&hosts, &patience);
+  struct db_race *race = db_race_start(&hosts, &wait_limit);
   unsigned first, second;
   PGconn *pg = db_race_next(race, &first);
   assert_non_null(pg);
@@ -213,22 +213,22 @@ static void the_race_goes_on_when_a_session_is_not_wanted(void **state) {
   db_race_reject(race, second, "nor that one");
   PQfinish(pg);
   assert_null(db_race_next(race, &second));
-  char *answers = db_race_end(race);
-  assert_non_null(strstr(answers, "not this one"));
-  assert_non_null(strstr(answers, "nor that one"));
-  free(answers);
+  char *errors = db_race_end(race);
+  assert_non_null(strstr(errors, "not this one"));
+  assert_non_null(strstr(errors, "nor that one"));
+  free(errors);
 }
 
 int main(void) {
   const struct CMUnitTest tests[] = {
-      cmocka_unit_test_teardown(a_silent_place_is_not_waited_for, stop_servers),
-      cmocka_unit_test_teardown(a_place_that_refuses_is_passed_over, stop_servers),
-      cmocka_unit_test_teardown(a_standby_is_passed_over, stop_servers),
-      cmocka_unit_test_teardown(a_standby_is_asked_again_while_another_place_is_silent,
+      cmocka_unit_test_teardown(an_unresponsive_host_is_not_waited_for, stop_servers),
+      cmocka_unit_test_teardown(a_host_that_refuses_connections_is_skipped, stop_servers),
+      cmocka_unit_test_teardown(a_standby_is_skipped, stop_servers),
+      cmocka_unit_test_teardown(a_standby_is_retried_while_another_host_is_unresponsive,
                                 stop_servers),
-      cmocka_unit_test_teardown(the_race_ends_when_all_have_refused, stop_servers),
-      cmocka_unit_test_teardown(the_race_ends_when_patience_does, stop_servers),
-      cmocka_unit_test_teardown(the_race_goes_on_when_a_session_is_not_wanted, stop_servers),
+      cmocka_unit_test_teardown(the_race_ends_when_all_hosts_have_failed, stop_servers),
+      cmocka_unit_test_teardown(the_race_ends_on_timeout_or_cancellation, stop_servers),
+      cmocka_unit_test_teardown(the_race_continues_after_a_connection_is_rejected, stop_servers),
   };
   return cmocka_run_group_tests(tests, NULL, NULL);
 }

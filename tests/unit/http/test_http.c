@@ -1,4 +1,4 @@
-/* The HTTP end points, asked over a socket: exact answers. */
+/* The health and metrics endpoints, tested over a socket. */
 #include <arpa/inet.h>
 #include <ev.h>
 #include <netinet/in.h>
@@ -63,22 +63,22 @@ static int dial(void) {
   return fd;
 }
 
-/* The whole answer, as text the caller frees. */
-static char *ask(const char *request) {
+/* Sends a request and returns the whole response. The caller frees it. */
+static char *send_request(const char *request) {
   int fd = dial();
   assert_int_equal(send(fd, request, strlen(request), 0), strlen(request));
-  struct buffer answer = {0};
+  struct buffer response = {0};
   int64_t end = clock_monotonic_us() + 60000000;
   for (ssize_t count = -1; count != 0;) {
-    if (clock_monotonic_us() > end) fail_msg("no end of the answer to %s", request);
+    if (clock_monotonic_us() > end) fail_msg("incomplete response to %s", request);
     ev_run(loop, EVRUN_NOWAIT);
     char bytes[4096];
     count = recv(fd, bytes, sizeof bytes, MSG_DONTWAIT);
-    if (count > 0) buffer_append(&answer, bytes, (size_t)count);
+    if (count > 0) buffer_append(&response, bytes, (size_t)count);
   }
   close(fd);
-  buffer_append_u8(&answer, 0);
-  return (char *)answer.data;
+  buffer_append_u8(&response, 0);
+  return (char *)response.data;
 }
 
 static char *get(const char *method, const char *path) {
@@ -86,100 +86,100 @@ static char *get(const char *method, const char *path) {
   buffer_append_format(&request, "%s %s HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n", method,
                        path);
   buffer_append_u8(&request, 0);
-  char *answer = ask((char *)request.data);
+  char *response = send_request((char *)request.data);
   buffer_release(&request);
-  return answer;
+  return response;
 }
 
-static void assert_answer(char *answer, int status, const char *body) {
+static void assert_response(char *response, int status, const char *body) {
   char line[32];
   snprintf(line, sizeof line, "HTTP/1.1 %d ", status);
-  assert_memory_equal(answer, line, strlen(line));
-  assert_string_equal(strstr(answer, "\r\n\r\n") + 4, body);
-  free(answer);
+  assert_memory_equal(response, line, strlen(line));
+  assert_string_equal(strstr(response, "\r\n\r\n") + 4, body);
+  free(response);
 }
 
-static void live_is_live(void **state) {
+static void live_succeeds_without_the_database(void **state) {
   (void)state;
   database_state = "down";
-  assert_answer(get("GET", "/live"), 200, "{\"status\":\"live\"}");
+  assert_response(get("GET", "/live"), 200, "{\"status\":\"live\"}");
 }
 
 static void ready_shows_every_check(void **state) {
   (void)state;
-  char *answer = get("GET", "/ready");
-  assert_non_null(strstr(answer, "Content-Type: application/json\r\n"));
-  assert_answer(answer, 200,
-                "{\"status\":\"ready\",\"checks\":{\"database\":\"ok\",\"listener\":\"ok\"}}");
+  char *response = get("GET", "/ready");
+  assert_non_null(strstr(response, "Content-Type: application/json\r\n"));
+  assert_response(response, 200,
+                  "{\"status\":\"ready\",\"checks\":{\"database\":\"ok\",\"listener\":\"ok\"}}");
   database_state = "cannot reach a/b: \"refused\"";
-  assert_answer(get("GET", "/ready"), 503,
-                "{\"status\":\"not_ready\",\"checks\":{\"database\":"
-                "\"cannot reach a/b: \\\"refused\\\"\",\"listener\":\"ok\"}}");
+  assert_response(get("GET", "/ready"), 503,
+                  "{\"status\":\"not_ready\",\"checks\":{\"database\":"
+                  "\"cannot reach a/b: \\\"refused\\\"\",\"listener\":\"ok\"}}");
 }
 
-static void what_may_pass_is_shown_and_counts_as_ready(void **state) {
+static void a_tolerated_failure_is_shown_and_counts_as_ready(void **state) {
   (void)state;
   database_state = "restarting";
   is_tolerated = true;
-  assert_answer(get("GET", "/ready"), 200,
-                "{\"status\":\"ready\",\"checks\":{\"database\":\"restarting\","
-                "\"listener\":\"ok\"}}");
-  assert_answer(get("GET", "/health"), 200, "OK");
+  assert_response(get("GET", "/ready"), 200,
+                  "{\"status\":\"ready\",\"checks\":{\"database\":\"restarting\","
+                  "\"listener\":\"ok\"}}");
+  assert_response(get("GET", "/health"), 200, "OK");
 }
 
 static void before_the_first_check_the_broker_is_starting(void **state) {
   (void)state;
   starting = true;
-  assert_answer(get("GET", "/ready"), 503,
-                "{\"status\":\"not_ready\",\"checks\":{\"broker\":\"starting\"}}");
-  assert_answer(get("GET", "/health"), 503, "broker: starting\n");
+  assert_response(get("GET", "/ready"), 503,
+                  "{\"status\":\"not_ready\",\"checks\":{\"broker\":\"starting\"}}");
+  assert_response(get("GET", "/health"), 503, "broker: starting\n");
 }
 
-static void health_is_one_word_or_the_reasons(void **state) {
+static void health_returns_ok_or_the_failed_checks(void **state) {
   (void)state;
-  assert_answer(get("GET", "/health"), 200, "OK");
-  assert_answer(get("GET", "/"), 200, "OK");
-  assert_answer(get("GET", "/health?verbose=1"), 200, "OK");
+  assert_response(get("GET", "/health"), 200, "OK");
+  assert_response(get("GET", "/"), 200, "OK");
+  assert_response(get("GET", "/health?verbose=1"), 200, "OK");
   database_state = "no connection";
-  char *answer = get("GET", "/");
-  assert_non_null(strstr(answer, "Content-Type: text/plain"));
-  assert_answer(answer, 503, "database: no connection\n");
+  char *response = get("GET", "/");
+  assert_non_null(strstr(response, "Content-Type: text/plain"));
+  assert_response(response, 503, "database: no connection\n");
 }
 
 static void head_has_the_headers_only(void **state) {
   (void)state;
-  char *answer = get("HEAD", "/health");
-  assert_non_null(strstr(answer, "Content-Length: 2\r\n"));
-  assert_answer(answer, 200, "");
+  char *response = get("HEAD", "/health");
+  assert_non_null(strstr(response, "Content-Length: 2\r\n"));
+  assert_response(response, 200, "");
   database_state = "no";
-  assert_answer(get("HEAD", "/ready"), 503, "");
+  assert_response(get("HEAD", "/ready"), 503, "");
 }
 
-static void other_methods_are_refused(void **state) {
+static void other_methods_are_rejected(void **state) {
   (void)state;
   static const char *const methods[] = {"POST", "PUT", "DELETE", "OPTIONS", "PATCH"};
   for (size_t i = 0; i < sizeof methods / sizeof methods[0]; i++) {
-    char *answer = get(methods[i], "/ready");
-    assert_non_null(strstr(answer, "Allow: GET, HEAD\r\n"));
-    assert_answer(answer, 405, "method not allowed\n");
+    char *response = get(methods[i], "/ready");
+    assert_non_null(strstr(response, "Allow: GET, HEAD\r\n"));
+    assert_response(response, 405, "method not allowed\n");
   }
-  char *answer =
-      ask("POST /live HTTP/1.1\r\nHost: x\r\nContent-Length: 5\r\nConnection: close\r\n\r\nhello");
-  assert_answer(answer, 405, "method not allowed\n");
+  char *response = send_request(
+      "POST /live HTTP/1.1\r\nHost: x\r\nContent-Length: 5\r\nConnection: close\r\n\r\nhello");
+  assert_response(response, 405, "method not allowed\n");
 }
 
 static void an_unknown_path_is_not_found(void **state) {
   (void)state;
-  char *answer = get("GET", "/nothing");
-  assert_memory_equal(answer, "HTTP/1.1 404 ", 13);
-  free(answer);
+  char *response = get("GET", "/nothing");
+  assert_memory_equal(response, "HTTP/1.1 404 ", 13);
+  free(response);
 }
 
-static void metrics_have_their_type(void **state) {
+static void metrics_have_the_prometheus_content_type(void **state) {
   (void)state;
-  char *answer = get("GET", "/metrics");
-  assert_non_null(strstr(answer, "Content-Type: text/plain; version=0.0.4"));
-  assert_answer(answer, 200, "pgcursus_test_total 3\n");
+  char *response = get("GET", "/metrics");
+  assert_non_null(strstr(response, "Content-Type: text/plain; version=0.0.4"));
+  assert_response(response, 200, "pgcursus_test_total 3\n");
 }
 
 static void on_tick(struct ev_loop *of, ev_timer *timer, int revents) {
@@ -188,14 +188,14 @@ static void on_tick(struct ev_loop *of, ev_timer *timer, int revents) {
   (void)revents;
 }
 
-static void an_idle_server_uses_no_time(void **state) {
+static void an_idle_server_does_not_spin(void **state) {
   (void)state;
   free(get("GET", "/live"));
-  int fd = dial(); /* says nothing */
+  int fd = dial(); /* sends nothing */
   for (int i = 0; i < 20; i++) ev_run(loop, EVRUN_NOWAIT);
   ev_timer timer;
   ev_timer_init(&timer, on_tick, 0.1, 0.);
-  unsigned turns = ev_iteration(loop);
+  unsigned iterations = ev_iteration(loop);
   int64_t end = clock_monotonic_us() + 200000;
   while (clock_monotonic_us() < end) {
     ev_timer_set(&timer, 0.1, 0.);
@@ -203,22 +203,22 @@ static void an_idle_server_uses_no_time(void **state) {
     ev_run(loop, EVRUN_ONCE);
     ev_timer_stop(loop, &timer);
   }
-  assert_true(ev_iteration(loop) - turns < 8);
+  assert_true(ev_iteration(loop) - iterations < 8);
   close(fd);
 }
 
-static void idle_clients_keep_nobody_out(void **state) {
+static void idle_clients_do_not_lock_out_new_ones(void **state) {
   (void)state;
   int fds[2 * HTTP_CONNECTIONS_MAX];
   for (int i = 0; i < 2 * HTTP_CONNECTIONS_MAX; i++) {
     fds[i] = dial();
     ev_run(loop, EVRUN_NOWAIT);
   }
-  assert_answer(get("GET", "/live"), 200, "{\"status\":\"live\"}");
+  assert_response(get("GET", "/live"), 200, "{\"status\":\"live\"}");
   for (int i = 0; i < 2 * HTTP_CONNECTIONS_MAX; i++) close(fds[i]);
 }
 
-static void accepting_goes_on_when_there_are_descriptors_again(void **state) {
+static void accepting_resumes_when_file_descriptors_are_available(void **state) {
   (void)state;
   int inside = dial();
   for (int i = 0; i < 20; i++) ev_run(loop, EVRUN_NOWAIT);
@@ -233,11 +233,11 @@ static void accepting_goes_on_when_there_are_descriptors_again(void **state) {
   for (int i = 0; i < 20; i++) ev_run(loop, EVRUN_NOWAIT);
   setrlimit(RLIMIT_NOFILE, &limit);
   close(inside);
-  assert_answer(get("GET", "/live"), 200, "{\"status\":\"live\"}");
+  assert_response(get("GET", "/live"), 200, "{\"status\":\"live\"}");
   close(waiting);
 }
 
-static void a_taken_port_is_an_error_that_says_so(void **state) {
+static void a_port_in_use_is_reported(void **state) {
   (void)state;
   char *reason = NULL;
   struct http_options options = {.host = "127.0.0.1", .port = http_address(server) + 10};
@@ -249,19 +249,19 @@ static void a_taken_port_is_an_error_that_says_so(void **state) {
 int main(void) {
 #define CASE(name) cmocka_unit_test_setup_teardown(name, start, stop)
   const struct CMUnitTest tests[] = {
-      CASE(live_is_live),
+      CASE(live_succeeds_without_the_database),
       CASE(ready_shows_every_check),
-      CASE(what_may_pass_is_shown_and_counts_as_ready),
+      CASE(a_tolerated_failure_is_shown_and_counts_as_ready),
       CASE(before_the_first_check_the_broker_is_starting),
-      CASE(health_is_one_word_or_the_reasons),
+      CASE(health_returns_ok_or_the_failed_checks),
       CASE(head_has_the_headers_only),
-      CASE(other_methods_are_refused),
+      CASE(other_methods_are_rejected),
       CASE(an_unknown_path_is_not_found),
-      CASE(metrics_have_their_type),
-      CASE(an_idle_server_uses_no_time),
-      CASE(idle_clients_keep_nobody_out),
-      CASE(accepting_goes_on_when_there_are_descriptors_again),
-      CASE(a_taken_port_is_an_error_that_says_so),
+      CASE(metrics_have_the_prometheus_content_type),
+      CASE(an_idle_server_does_not_spin),
+      CASE(idle_clients_do_not_lock_out_new_ones),
+      CASE(accepting_resumes_when_file_descriptors_are_available),
+      CASE(a_port_in_use_is_reported),
   };
   return cmocka_run_group_tests(tests, NULL, NULL);
 }

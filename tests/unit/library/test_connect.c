@@ -17,8 +17,8 @@ static struct pgcursus *connect_to(struct client_fixture *fixture, char *problem
 static void choose(struct client_fixture *fixture, enum compression compression) {
   struct buffer payload = {0};
   negotiation_encode_response(compression, &payload);
-  client_fixture_answer(fixture, COMPRESSION_NONE, FRAME_NEGOTIATION_RESPONSE, COMMAND_NEGOTIATE,
-                        FRAME_OK, 0, buffer_slice(&payload));
+  client_fixture_send_frame(fixture, COMPRESSION_NONE, FRAME_NEGOTIATION_RESPONSE,
+                            COMMAND_NEGOTIATE, FRAME_OK, 0, buffer_slice(&payload));
   buffer_release(&payload);
 }
 
@@ -54,7 +54,7 @@ static void the_offer_keeps_the_callers_order(void **state) {
   client_fixture_close(&fixture);
 }
 
-static void a_compression_that_was_not_offered_is_refused(void **state) {
+static void a_compression_that_was_not_offered_is_rejected(void **state) {
   (void)state;
   struct client_fixture fixture;
   client_fixture_open(&fixture);
@@ -77,7 +77,7 @@ static void a_silent_broker_times_out(void **state) {
   assert_fails(&fixture, "timed out");
 }
 
-static void something_else_is_no_broker(void **state) {
+static void a_non_crs2_server_fails_the_handshake(void **state) {
   (void)state;
   struct client_fixture fixture;
   client_fixture_open(&fixture);
@@ -85,7 +85,7 @@ static void something_else_is_no_broker(void **state) {
   assert_fails(&fixture, "not a CRS2 broker");
 }
 
-static void a_response_is_no_negotiation(void **state) {
+static void an_ordinary_response_fails_the_handshake(void **state) {
   (void)state;
   struct client_fixture fixture;
   client_fixture_open(&fixture);
@@ -97,8 +97,8 @@ static void an_error_status_is_a_rejection(void **state) {
   (void)state;
   struct client_fixture fixture;
   client_fixture_open(&fixture);
-  client_fixture_answer(&fixture, COMPRESSION_NONE, FRAME_NEGOTIATION_RESPONSE, COMMAND_NEGOTIATE,
-                        FRAME_ERROR, 0, slice_text("xyz"));
+  client_fixture_send_frame(&fixture, COMPRESSION_NONE, FRAME_NEGOTIATION_RESPONSE,
+                            COMMAND_NEGOTIATE, FRAME_ERROR, 0, slice_text("xyz"));
   assert_fails(&fixture, "rejected");
 }
 
@@ -122,11 +122,11 @@ static void compressions_have_names(void **state) {
 int main(void) {
   const struct CMUnitTest tests[] = {
       cmocka_unit_test(the_offer_keeps_the_callers_order),
-      cmocka_unit_test(a_compression_that_was_not_offered_is_refused),
+      cmocka_unit_test(a_compression_that_was_not_offered_is_rejected),
       cmocka_unit_test(a_closing_broker_fails_the_handshake),
       cmocka_unit_test(a_silent_broker_times_out),
-      cmocka_unit_test(something_else_is_no_broker),
-      cmocka_unit_test(a_response_is_no_negotiation),
+      cmocka_unit_test(a_non_crs2_server_fails_the_handshake),
+      cmocka_unit_test(an_ordinary_response_fails_the_handshake),
       cmocka_unit_test(an_error_status_is_a_rejection),
       cmocka_unit_test(an_unreachable_address_is_reported),
       cmocka_unit_test(compressions_have_names),

@@ -1,5 +1,4 @@
-/* Requests and answers of the client: order, pipelining, errors, and frames that a broker must not
- * send. */
+/* Client requests and responses: ordering, pipelining, errors and protocol violations. */
 #include "client_fixture.h"
 #include "protocol/crs2/wire/error.h"
 #include "unit.h"
@@ -39,12 +38,12 @@ static void add_error(struct client_fixture *fixture, uint16_t command, uint64_t
                                    .fields = fields};
   struct buffer payload = {0};
   assert_null(error_encode(&error, &payload));
-  client_fixture_answer(fixture, COMPRESSION_NONE, FRAME_RESPONSE, command, FRAME_ERROR, id,
-                        buffer_slice(&payload));
+  client_fixture_send_frame(fixture, COMPRESSION_NONE, FRAME_RESPONSE, command, FRAME_ERROR, id,
+                            buffer_slice(&payload));
   buffer_release(&payload);
 }
 
-static void a_call_sends_its_fields_and_returns_the_answer(void **state) {
+static void a_call_sends_its_fields_and_returns_the_response(void **state) {
   struct session *session = *state;
   client_fixture_respond(&session->fixture, COMMAND_DESCRIBE, 1, "{}");
   const struct pgcursus_field fields[] = {{pgcursus_text("topic"), pgcursus_text("orders")}};
@@ -62,7 +61,7 @@ static void a_call_sends_its_fields_and_returns_the_answer(void **state) {
   buffer_release(&storage);
 }
 
-static void answers_may_arrive_byte_by_byte(void **state) {
+static void responses_may_arrive_byte_by_byte(void **state) {
   struct session *session = *state;
   session->fixture.read_limit = 1;
   client_fixture_respond(&session->fixture, COMMAND_HELP, 1, "OK one");
@@ -92,7 +91,7 @@ static void many_requests_may_be_in_flight(void **state) {
   assert_int_equal(pgcursus_outstanding(session->client), 0);
 }
 
-static void an_error_is_a_refusal_and_the_connection_goes_on(void **state) {
+static void an_error_response_leaves_the_connection_usable(void **state) {
   struct session *session = *state;
   add_error(&session->fixture, COMMAND_LIST, 1);
   client_fixture_respond(&session->fixture, COMMAND_HELP, 2, "OK");
@@ -118,47 +117,47 @@ static void assert_broken(struct session *session) {
   assert_int_equal(pgcursus_call(session->client, COMMAND_HELP, NULL, 0, &reply), PGCURSUS_BROKEN);
 }
 
-static void an_answer_to_another_request_breaks(void **state) {
+static void a_wrong_request_id_breaks_the_connection(void **state) {
   struct session *session = *state;
   client_fixture_respond(&session->fixture, COMMAND_HELP, 7, "OK");
   assert_broken(session);
 }
 
-static void an_answer_to_another_command_breaks(void **state) {
+static void a_wrong_command_breaks_the_connection(void **state) {
   struct session *session = *state;
   client_fixture_respond(&session->fixture, COMMAND_LIST, 1, "OK");
   assert_broken(session);
 }
 
-static void a_request_from_the_broker_breaks(void **state) {
+static void a_request_from_the_broker_breaks_the_connection(void **state) {
   struct session *session = *state;
-  client_fixture_answer(&session->fixture, COMPRESSION_NONE, FRAME_REQUEST, COMMAND_HELP,
-                        FRAME_NONE, 1, slice_text("x"));
+  client_fixture_send_frame(&session->fixture, COMPRESSION_NONE, FRAME_REQUEST, COMMAND_HELP,
+                            FRAME_NONE, 1, slice_text("x"));
   assert_broken(session);
 }
 
-static void another_compression_breaks(void **state) {
+static void a_wrong_compression_breaks_the_connection(void **state) {
   struct session *session = *state;
-  client_fixture_answer(&session->fixture, COMPRESSION_GZIP, FRAME_RESPONSE, COMMAND_HELP, FRAME_OK,
-                        1, slice_text("OK"));
+  client_fixture_send_frame(&session->fixture, COMPRESSION_GZIP, FRAME_RESPONSE, COMMAND_HELP,
+                            FRAME_OK, 1, slice_text("OK"));
   assert_broken(session);
 }
 
-static void a_damaged_payload_breaks(void **state) {
+static void a_corrupt_payload_breaks_the_connection(void **state) {
   struct session *session = *state;
   client_fixture_respond(&session->fixture, COMMAND_HELP, 1, "OK");
   session->fixture.from_broker.data[session->fixture.from_broker.length - 1] ^= 1;
   assert_broken(session);
 }
 
-static void a_malformed_error_breaks(void **state) {
+static void a_malformed_error_breaks_the_connection(void **state) {
   struct session *session = *state;
-  client_fixture_answer(&session->fixture, COMPRESSION_NONE, FRAME_RESPONSE, COMMAND_HELP,
-                        FRAME_ERROR, 1, slice_text("no error"));
+  client_fixture_send_frame(&session->fixture, COMPRESSION_NONE, FRAME_RESPONSE, COMMAND_HELP,
+                            FRAME_ERROR, 1, slice_text("no error"));
   assert_broken(session);
 }
 
-static void the_end_inside_a_frame_breaks(void **state) {
+static void eof_inside_a_frame_breaks_the_connection(void **state) {
   struct session *session = *state;
   client_fixture_respond(&session->fixture, COMMAND_HELP, 1, "OK and more");
   session->fixture.from_broker.length -= 3;
@@ -167,7 +166,7 @@ static void the_end_inside_a_frame_breaks(void **state) {
   assert_non_null(strstr(pgcursus_problem(session->client), "inside a frame"));
 }
 
-static void a_late_answer_times_out_and_can_still_be_had(void **state) {
+static void a_response_can_be_received_after_a_timeout(void **state) {
   struct session *session = *state;
   struct pgcursus_reply reply;
   assert_int_equal(pgcursus_call(session->client, COMMAND_HELP, NULL, 0, &reply), PGCURSUS_TIMEOUT);
@@ -187,7 +186,7 @@ static void invalid_fields_are_not_sent(void **state) {
   assert_int_equal(pgcursus_outstanding(session->client), 0);
 }
 
-static void acks_0_awaits_nothing(void **state) {
+static void acks_0_expects_no_response(void **state) {
   struct session *session = *state;
   const struct pgcursus_field fields[] = {{pgcursus_text("topic"), pgcursus_text("a")},
                                           {pgcursus_text("acks"), pgcursus_text(" 0 ")}};
@@ -199,7 +198,7 @@ static void acks_0_awaits_nothing(void **state) {
   assert_int_equal(pgcursus_call(session->client, COMMAND_HELP, NULL, 0, &reply), PGCURSUS_OK);
 }
 
-/* READ_STREAM is answered by two frames, of either kind. */
+/* The response to READ_STREAM is two frames, of either kind. */
 static void two_frames_belong_to_one_read_stream(void **state) {
   struct session *session = *state;
   const enum frame_kind kinds[] = {FRAME_STREAM, FRAME_RESPONSE};
@@ -207,8 +206,8 @@ static void two_frames_belong_to_one_read_stream(void **state) {
   for (uint64_t i = 0; i < 2; i++) {
     uint64_t id = 2 * i + 1;
     for (int part = 0; part < 2; part++) {
-      client_fixture_answer(&session->fixture, COMPRESSION_NONE, kinds[i], COMMAND_READ_STREAM,
-                            FRAME_OK, id, slice_text(part == 0 ? "{}" : "batch"));
+      client_fixture_send_frame(&session->fixture, COMPRESSION_NONE, kinds[i], COMMAND_READ_STREAM,
+                                FRAME_OK, id, slice_text(part == 0 ? "{}" : "batch"));
     }
     client_fixture_respond(&session->fixture, COMMAND_HELP, id + 1, "OK");
     assert_int_equal(pgcursus_call(session->client, COMMAND_READ_STREAM, NULL, 0, &reply),
@@ -225,8 +224,8 @@ static void a_stream_runs_to_its_end(void **state) {
   struct session *session = *state;
   const char *const payloads[] = {"data", "", "STREAM_CONTROL type=CLOSE reason=stopped offset=1"};
   for (int i = 0; i < 3; i++) {
-    client_fixture_answer(&session->fixture, COMPRESSION_NONE, FRAME_STREAM, COMMAND_STREAM,
-                          i == 2 ? FRAME_STREAM_END : FRAME_OK, 1, slice_text(payloads[i]));
+    client_fixture_send_frame(&session->fixture, COMPRESSION_NONE, FRAME_STREAM, COMMAND_STREAM,
+                              i == 2 ? FRAME_STREAM_END : FRAME_OK, 1, slice_text(payloads[i]));
   }
   struct pgcursus_reply reply;
   assert_int_equal(pgcursus_call(session->client, COMMAND_STREAM, NULL, 0, &reply), PGCURSUS_OK);
@@ -258,20 +257,20 @@ static void a_prepared_frame_gets_the_next_id(void **state) {
 
 int main(void) {
   const struct CMUnitTest tests[] = {
-      SESSION_TEST(a_call_sends_its_fields_and_returns_the_answer),
-      SESSION_TEST(answers_may_arrive_byte_by_byte),
+      SESSION_TEST(a_call_sends_its_fields_and_returns_the_response),
+      SESSION_TEST(responses_may_arrive_byte_by_byte),
       SESSION_TEST(many_requests_may_be_in_flight),
-      SESSION_TEST(an_error_is_a_refusal_and_the_connection_goes_on),
-      SESSION_TEST(an_answer_to_another_request_breaks),
-      SESSION_TEST(an_answer_to_another_command_breaks),
-      SESSION_TEST(a_request_from_the_broker_breaks),
-      SESSION_TEST(another_compression_breaks),
-      SESSION_TEST(a_damaged_payload_breaks),
-      SESSION_TEST(a_malformed_error_breaks),
-      SESSION_TEST(the_end_inside_a_frame_breaks),
-      SESSION_TEST(a_late_answer_times_out_and_can_still_be_had),
+      SESSION_TEST(an_error_response_leaves_the_connection_usable),
+      SESSION_TEST(a_wrong_request_id_breaks_the_connection),
+      SESSION_TEST(a_wrong_command_breaks_the_connection),
+      SESSION_TEST(a_request_from_the_broker_breaks_the_connection),
+      SESSION_TEST(a_wrong_compression_breaks_the_connection),
+      SESSION_TEST(a_corrupt_payload_breaks_the_connection),
+      SESSION_TEST(a_malformed_error_breaks_the_connection),
+      SESSION_TEST(eof_inside_a_frame_breaks_the_connection),
+      SESSION_TEST(a_response_can_be_received_after_a_timeout),
       SESSION_TEST(invalid_fields_are_not_sent),
-      SESSION_TEST(acks_0_awaits_nothing),
+      SESSION_TEST(acks_0_expects_no_response),
       SESSION_TEST(two_frames_belong_to_one_read_stream),
       SESSION_TEST(a_stream_runs_to_its_end),
       SESSION_TEST(a_prepared_frame_gets_the_next_id),

@@ -1,12 +1,12 @@
-/* libpgcursus when memory is exhausted: each allocation in turn fails once, which is a result that
- * leaves the handle as it was, so that the same call then succeeds. Linked with --wrap for the
- * allocator. */
+/* Out-of-memory handling in libpgcursus. Each allocation fails once in turn. The failure must leave
+ * the handle unchanged, so that repeating the call succeeds. The allocator is replaced with the
+ * linker's --wrap. */
 #include "client_fixture.h"
 #include "protocol/crs2/wire/batch.h"
 #include "protocol/crs2/wire/error.h"
 #include "unit.h"
 
-static unsigned fails_in; /* allocations until one fails; 0: none does */
+static unsigned fails_in; /* allocations until the next failure; 0 disables */
 
 static bool fails_now(void) {
   return fails_in > 0 && --fails_in == 0;
@@ -33,10 +33,10 @@ void *__wrap_realloc(void *block, size_t size) {
 
 static unsigned failures;
 
-/* Makes the call with its `place`-th allocation failing, and again if that was one too many. */
+/* Makes the call with allocation number `nth` failing, and repeats it if it ran out of memory. */
 #define SURVIVES(expected, call)                 \
   do {                                           \
-    fails_in = place;                            \
+    fails_in = nth;                              \
     enum pgcursus_result outcome = (call);       \
     if (fails_in == 0) failures++;               \
     fails_in = 0;                                \
@@ -47,27 +47,27 @@ static unsigned failures;
     assert_int_equal(outcome, expected);         \
   } while (0)
 
-static void answer_all(struct client_fixture *fixture, enum compression compression,
-                       const struct batch *batch) {
+static void queue_responses(struct client_fixture *fixture, enum compression compression,
+                            const struct batch *batch) {
   struct buffer payload = {0};
-  client_fixture_answer(fixture, compression, FRAME_RESPONSE, COMMAND_PUBLISH, FRAME_OK, 1,
-                        slice_text("{\"last_offset\":2}"));
+  client_fixture_send_frame(fixture, compression, FRAME_RESPONSE, COMMAND_PUBLISH, FRAME_OK, 1,
+                            slice_text("{\"last_offset\":2}"));
   struct error_field field = {slice_text("topic"), slice_text("t")};
   const struct wire_error error = {.code = slice_text("topic_not_found"),
                                    .error_class = ERROR_NOT_FOUND,
                                    .field_count = 1,
                                    .fields = &field};
   assert_null(error_encode(&error, &payload));
-  client_fixture_answer(fixture, compression, FRAME_RESPONSE, COMMAND_DESCRIBE, FRAME_ERROR, 2,
-                        buffer_slice(&payload));
+  client_fixture_send_frame(fixture, compression, FRAME_RESPONSE, COMMAND_DESCRIBE, FRAME_ERROR, 2,
+                            buffer_slice(&payload));
   payload.length = 0;
   assert_null(batch_encode(batch, &payload));
-  client_fixture_answer(fixture, compression, FRAME_RESPONSE, COMMAND_CONSUME, FRAME_OK, 3,
-                        buffer_slice(&payload));
+  client_fixture_send_frame(fixture, compression, FRAME_RESPONSE, COMMAND_CONSUME, FRAME_OK, 3,
+                            buffer_slice(&payload));
   buffer_release(&payload);
 }
 
-static void exchange(enum compression compression, unsigned place) {
+static void exchange(enum compression compression, unsigned nth) {
   static const char text[100000];
   struct record stored[3] = {{.payload = slice_of(text, sizeof text)}};
   struct pgcursus_record records[3] = {{.payload = {text, sizeof text}}};
@@ -76,8 +76,8 @@ static void exchange(enum compression compression, unsigned place) {
   client_fixture_open(&fixture);
   struct pgcursus *client =
       client_fixture_connect(&fixture, (enum pgcursus_compression)compression);
-  answer_all(&fixture, compression, &batch);
-  /* The fixture's own memory is not what is tested. */
+  queue_responses(&fixture, compression, &batch);
+  /* Preallocate, so that the fixture's own allocations cannot fail. */
   assert_non_null(buffer_reserve(&fixture.to_broker, 4 * sizeof text));
 
   const struct pgcursus_batch published = {
@@ -103,28 +103,28 @@ static void exchange(enum compression compression, unsigned place) {
 static void any_allocation_may_fail(void **state) {
   (void)state;
   for (int compression = COMPRESSION_NONE; compression < COMPRESSION_COUNT; compression++) {
-    unsigned place = 0;
+    unsigned nth = 0;
     do {
       failures = 0;
-      exchange((enum compression)compression, ++place);
+      exchange((enum compression)compression, ++nth);
     } while (failures > 0);
-    assert_true(place > 2);
+    assert_true(nth > 2);
   }
 }
 
 static void connecting_without_memory_fails_with_a_reason(void **state) {
   (void)state;
   bool connected = false;
-  for (unsigned place = 1; !connected; place++) {
+  for (unsigned nth = 1; !connected; nth++) {
     struct client_fixture fixture;
     client_fixture_open(&fixture);
     assert_non_null(buffer_reserve(&fixture.to_broker, 1000));
     const uint8_t chosen[] = {0, 2, COMPRESSION_NONE};
-    client_fixture_answer(&fixture, COMPRESSION_NONE, FRAME_NEGOTIATION_RESPONSE, COMMAND_NEGOTIATE,
-                          FRAME_OK, 0, slice_of(chosen, sizeof chosen));
+    client_fixture_send_frame(&fixture, COMPRESSION_NONE, FRAME_NEGOTIATION_RESPONSE,
+                              COMMAND_NEGOTIATE, FRAME_OK, 0, slice_of(chosen, sizeof chosen));
     const struct pgcursus_options options = {.transport = client_fixture_transport(&fixture)};
     char problem[100] = "";
-    fails_in = place;
+    fails_in = nth;
     struct pgcursus *client = pgcursus_connect(&options, problem, sizeof problem);
     connected = fails_in > 0;
     fails_in = 0;

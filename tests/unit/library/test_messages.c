@@ -1,4 +1,4 @@
-/* Records through the client: publishing, acknowledgements, consuming. */
+/* Publishing, acknowledgements and consuming through the client library. */
 #include "client_fixture.h"
 #include "protocol/crs2/wire/batch.h"
 #include "protocol/crs2/wire/request.h"
@@ -31,8 +31,8 @@ static int close_session(void **state) {
 }
 
 static void respond(struct session *session, uint16_t command, uint64_t id, struct slice payload) {
-  client_fixture_answer(&session->fixture, COMPRESSION_LZ4, FRAME_RESPONSE, command, FRAME_OK, id,
-                        payload);
+  client_fixture_send_frame(&session->fixture, COMPRESSION_LZ4, FRAME_RESPONSE, command, FRAME_OK,
+                            id, payload);
 }
 
 static void assert_bytes(struct pgcursus_bytes bytes, const char *text) {
@@ -70,7 +70,7 @@ static void a_record_is_published_with_its_fields(void **state) {
   buffer_release(&storage);
 }
 
-static void acks_0_is_not_answered(void **state) {
+static void acks_0_expects_no_response(void **state) {
   struct session *session = *state;
   const struct pgcursus_record record = {.payload = pgcursus_text("x"),
                                          .producer_id = pgcursus_text("p")};
@@ -129,7 +129,7 @@ static void a_batch_is_published_whole(void **state) {
   buffer_release(&storage);
 }
 
-static void an_answer_that_is_no_acknowledgement_breaks(void **state) {
+static void a_malformed_acknowledgement_breaks_the_connection(void **state) {
   struct session *session = *state;
   respond(session, COMMAND_PUBLISH, 1, slice_text("OK"));
   const struct pgcursus_record record = {.payload = pgcursus_text("x"),
@@ -178,7 +178,7 @@ static void consume_gives_the_records(void **state) {
   buffer_release(&payload);
 }
 
-static void keys_are_placed_as_the_broker_places_them(void **state) {
+static void keys_are_partitioned_as_on_the_broker(void **state) {
   (void)state;
   assert_int_equal(pgcursus_partition_of_key(pgcursus_text("a"), 3), 1);
   assert_int_equal(pgcursus_partition_of_key(pgcursus_text("user-1"), 3), 2);
@@ -204,12 +204,12 @@ static void fields_of_an_ok_line_are_found(void **state) {
 int main(void) {
   const struct CMUnitTest tests[] = {
       SESSION_TEST(a_record_is_published_with_its_fields),
-      SESSION_TEST(acks_0_is_not_answered),
+      SESSION_TEST(acks_0_expects_no_response),
       SESSION_TEST(a_batch_is_published_whole),
-      SESSION_TEST(an_answer_that_is_no_acknowledgement_breaks),
+      SESSION_TEST(a_malformed_acknowledgement_breaks_the_connection),
       SESSION_TEST(too_many_records_are_not_sent),
       SESSION_TEST(consume_gives_the_records),
-      cmocka_unit_test(keys_are_placed_as_the_broker_places_them),
+      cmocka_unit_test(keys_are_partitioned_as_on_the_broker),
       cmocka_unit_test(fields_of_an_ok_line_are_found),
   };
   return cmocka_run_group_tests(tests, NULL, NULL);

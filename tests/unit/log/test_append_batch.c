@@ -1,4 +1,4 @@
-/* A group of appends: its order, what is merged, how it is encoded, and whose answer is whose. */
+/* Append batches: ordering, merging of rows, parameter encoding and matching results to rows. */
 #include "base/memory.h"
 #include "db_fixture.h"
 #include "log/append/append_batch.h"
@@ -7,16 +7,16 @@
 
 enum { LOG, REVISION, PARTITION, RECORDS, BYTES, IDEMPOTENT, WAITS, MINIMUM, STRICT, PRODUCER };
 enum { MAX_TIMESTAMP = PRODUCER + 4 + COLUMN_COUNT };
-enum { MOST = 400 };
+enum { MAX_ITEMS = 400 };
 
-static struct append_batch group;
-static struct append_item items[MOST];
+static struct append_batch current_batch;
+static struct append_item items[MAX_ITEMS];
 static unsigned used;
 
 static int reset(void **state) {
   (void)state;
-  append_batch_release(&group);
-  group = (struct append_batch){0};
+  append_batch_release(&current_batch);
+  current_batch = (struct append_batch){0};
   for (unsigned i = 0; i < used; i++) columns_free_list(items[i].rows);
   used = 0;
   return 0;
@@ -27,7 +27,7 @@ static struct append_item *add(int64_t log_id, int32_t partition, struct columns
   *item = (struct append_item){
       .log_id = log_id, .revision = 1, .partition = partition, .arrival = used++, .rows = rows};
   for (; rows; rows = rows->next) item->row_count++;
-  append_batch_add(&group, item);
+  append_batch_add(&current_batch, item);
   return item;
 }
 
@@ -37,7 +37,7 @@ static struct columns *plain(const char *payload) {
 }
 
 static struct sent sent(void) {
-  return (struct sent){.calls = group.calls, .count = group.call_count};
+  return (struct sent){.calls = current_batch.calls, .count = current_batch.call_count};
 }
 
 static int64_t number(unsigned call, unsigned parameter) {
@@ -53,18 +53,18 @@ static unsigned count_parameters(unsigned statement) {
 
 /* ---- order ---- */
 
-static void items_are_sorted_by_log_and_partition_and_keep_their_order_of_arrival(void **state) {
+static void items_are_sorted_by_log_partition_and_arrival(void **state) {
   (void)state;
   uint64_t noise = 3;
-  for (unsigned i = 0; i < MOST; i++) {
+  for (unsigned i = 0; i < MAX_ITEMS; i++) {
     struct columns *row = plain("x");
-    row->idempotent = true; /* a row of its own */
+    row->idempotent = true; /* prevents merging */
     add((int64_t)noise_below(&noise, 3), (int32_t)noise_below(&noise, 3), row);
   }
-  append_batch_encode(&group, NULL, false, 1);
-  assert_int_equal(group.call_count, MOST);
-  for (unsigned i = 1; i < MOST; i++) {
-    const struct append_item *before = group.items[i - 1], *item = group.items[i];
+  append_batch_encode(&current_batch, NULL, false, 1);
+  assert_int_equal(current_batch.call_count, MAX_ITEMS);
+  for (unsigned i = 1; i < MAX_ITEMS; i++) {
+    const struct append_item *before = current_batch.items[i - 1], *item = current_batch.items[i];
     if (before->log_id == item->log_id && before->partition == item->partition) {
       assert_true(before->arrival < item->arrival);
     } else {
@@ -87,15 +87,15 @@ static const struct append_transaction second_transaction = {
     .requested_partition = 3,
     .client_sequence = 8};
 
-static void a_record_of_a_transaction_names_it_and_its_request(void **state) {
+static void a_transactional_record_carries_its_transaction_and_request(void **state) {
   (void)state;
   add(1, 0, plain("plain"));
   add(1, 0, plain("a"))->transaction = &first_transaction;
   add(1, 3, plain("b"))->transaction = &second_transaction;
-  append_batch_encode(&group, NULL, false, 1);
-  assert_int_equal(group.call_count, 3);
-  assert_int_equal(group.calls[0].statement, STATEMENT_APPEND);
-  assert_int_equal(group.calls[1].statement, STATEMENT_APPEND_TRANSACTIONAL);
+  append_batch_encode(&current_batch, NULL, false, 1);
+  assert_int_equal(current_batch.call_count, 3);
+  assert_int_equal(current_batch.calls[0].statement, STATEMENT_APPEND);
+  assert_int_equal(current_batch.calls[1].statement, STATEMENT_APPEND_TRANSACTIONAL);
   struct sent view = sent();
   assert_slices(db_fixture_bytes(&view, 1, 4), first_transaction.transactional_id);
   assert_int_equal(number(1, 7), -1);
@@ -103,42 +103,42 @@ static void a_record_of_a_transaction_names_it_and_its_request(void **state) {
   assert_int_equal(number(2, 7), 3);
 }
 
-static void records_of_a_session_name_it_and_may_begin_its_transaction(void **state) {
+static void a_transactional_producer_may_begin_its_transaction_with_an_append(void **state) {
   (void)state;
   struct append_item *item = add(1, 0, plain("a"));
   item->session = slice_text("tx");
   item->may_begin = true;
-  append_batch_encode(&group, NULL, false, 1);
-  assert_int_equal(group.calls[0].statement, STATEMENT_APPEND_IN_TRANSACTION);
+  append_batch_encode(&current_batch, NULL, false, 1);
+  assert_int_equal(current_batch.calls[0].statement, STATEMENT_APPEND_IN_TRANSACTION);
   struct sent view = sent();
   unsigned count = count_parameters(STATEMENT_APPEND_IN_TRANSACTION);
   assert_slices(db_fixture_bytes(&view, 0, count - 2), item->session);
   assert_int_equal(number(0, count - 1), 1);
 }
 
-static void records_of_transactions_share_no_row(void **state) {
+static void transactional_records_are_not_merged(void **state) {
   (void)state;
   add(1, 0, plain("a"))->transaction = &first_transaction;
   add(1, 0, plain("b"))->transaction = &first_transaction;
   add(1, 0, plain("plain"));
-  append_batch_encode(&group, NULL, false, 1);
-  assert_int_equal(group.row_count, 3);
+  append_batch_encode(&current_batch, NULL, false, 1);
+  assert_int_equal(current_batch.row_count, 3);
 }
 
-static void answers_are_counted_from_the_first_row(void **state) {
+static void result_indexes_skip_the_leading_call(void **state) {
   (void)state;
   add(1, 0, plain("a"))->transaction = &first_transaction;
   add(1, 0, plain("b"))->transaction = &first_transaction;
-  append_batch_encode(&group, NULL, true, 1);
+  append_batch_encode(&current_batch, NULL, true, 1);
   PGresult *result = db_fixture_result(7);
   db_fixture_set_bytes(result, 0, 0, slice_text("fenced"));
   db_fixture_set_int8(result, 0, 5, 3);
-  append_batch_read_result(&group, 0, result);
-  assert_false(group.rows[0].has_result);
-  append_batch_read_result(&group, 1, result);
-  assert_true(group.rows[0].has_result);
-  assert_int_equal(group.rows[0].status, APPEND_FENCED);
-  assert_int_equal(group.rows[0].current, 3);
+  append_batch_read_result(&current_batch, 0, result);
+  assert_false(current_batch.rows[0].has_result);
+  append_batch_read_result(&current_batch, 1, result);
+  assert_true(current_batch.rows[0].has_result);
+  assert_int_equal(current_batch.rows[0].status, APPEND_FENCED);
+  assert_int_equal(current_batch.rows[0].current, 3);
   PQclear(result);
 }
 
@@ -148,18 +148,18 @@ static void plain_items_of_a_partition_share_a_row(void **state) {
   (void)state;
   const struct log_record want[3] = {plain_record("a"), plain_record("b"), plain_record("c")};
   for (unsigned i = 0; i < 3; i++) add(1, 0, row_of(&want[i], 1));
-  append_batch_encode(&group, NULL, false, 1);
-  assert_int_equal(group.call_count, 1);
+  append_batch_encode(&current_batch, NULL, false, 1);
+  assert_int_equal(current_batch.call_count, 1);
   assert_int_equal(number(0, RECORDS), 3);
   assert_int_equal(number(0, BYTES), 3);
   assert_int_equal(number(0, STRICT), 0);
-  struct log_batch *batch = batch_of(group.rows[0].columns, 0);
+  struct log_batch *batch = batch_of(current_batch.rows[0].columns, 0);
   assert_batch_holds(batch, want, 3);
   log_batch_release(batch);
-  assert_int_equal(items[0].rows->record_count, 1); /* the items keep theirs */
+  assert_int_equal(items[0].rows->record_count, 1); /* the items are unchanged */
 }
 
-static void what_differs_does_not_share_a_row(void **state) {
+static void incompatible_items_are_not_merged(void **state) {
   (void)state;
   add(1, 0, plain("x"));
   add(1, 1, plain("another partition"));
@@ -169,8 +169,8 @@ static void what_differs_does_not_share_a_row(void **state) {
   add(4, 0, plain("x"));
   add(4, 0, plain("deduplicated"))->rows->idempotent = true;
   add(4, 0, plain("x"));
-  append_batch_encode(&group, NULL, false, 1);
-  assert_int_equal(group.call_count, 8);
+  append_batch_encode(&current_batch, NULL, false, 1);
+  assert_int_equal(current_batch.call_count, 8);
   for (unsigned i = 0; i < 8; i++) assert_int_equal(number(i, IDEMPOTENT), i == 6);
 }
 
@@ -184,8 +184,8 @@ static void a_shared_row_stays_within_its_bytes(void **state) {
   record.metadata = slice_of(metadata, COLUMNS_ROW_BYTES);
   add(1, 0, row_of(&record, 1));
   free(metadata);
-  append_batch_encode(&group, NULL, false, 1);
-  assert_int_equal(group.call_count, 3);
+  append_batch_encode(&current_batch, NULL, false, 1);
+  assert_int_equal(current_batch.call_count, 3);
   assert_int_equal(number(0, BYTES), COLUMNS_ROW_BYTES);
   assert_int_equal(number(1, BYTES), 1);
 }
@@ -195,8 +195,8 @@ static void a_shared_row_stays_within_its_records(void **state) {
   add(1, 0, row_of_size(COLUMNS_ROW_RECORDS - 1, 1));
   add(1, 0, plain("x"));
   add(1, 0, plain("x"));
-  append_batch_encode(&group, NULL, false, 1);
-  assert_int_equal(group.call_count, 2);
+  append_batch_encode(&current_batch, NULL, false, 1);
+  assert_int_equal(current_batch.call_count, 2);
   assert_int_equal(number(0, RECORDS), COLUMNS_ROW_RECORDS);
 }
 
@@ -208,12 +208,12 @@ static void an_item_of_several_rows_is_strict(void **state) {
   rows->next = plain("b");
   rows->next->next = plain("c");
   add(1, 0, rows);
-  append_batch_encode(&group, NULL, false, 1);
-  assert_int_equal(group.call_count, 3);
+  append_batch_encode(&current_batch, NULL, false, 1);
+  assert_int_equal(current_batch.call_count, 3);
   for (unsigned i = 0; i < 3; i++) {
     assert_int_equal(number(i, STRICT), 1);
-    assert_int_equal(group.rows[i].first_item, 0);
-    assert_int_equal(group.rows[i].item_count, i == 0);
+    assert_int_equal(current_batch.rows[i].first_item, 0);
+    assert_int_equal(current_batch.rows[i].item_count, i == 0);
   }
 }
 
@@ -230,7 +230,7 @@ static void a_row_is_sent_with_all_its_values(void **state) {
   item->revision = 12;
   item->wait_for_replicas = true;
   item->is_whole = true;
-  append_batch_encode(&group, NULL, false, 3);
+  append_batch_encode(&current_batch, NULL, false, 3);
   struct sent view = sent();
   static const int64_t want[] = {7, 12, 2, 1, 4, 0, 1, 3, 0};
   for (unsigned i = 0; i < PRODUCER; i++) assert_int_equal(number(0, i), want[i]);
@@ -247,45 +247,45 @@ static void a_row_is_sent_with_all_its_values(void **state) {
   assert_int_equal(count_parameters(STATEMENT_APPEND), MAX_TIMESTAMP + 2);
 }
 
-static void nobody_as_producer_is_null(void **state) {
+static void a_missing_producer_is_null(void **state) {
   (void)state;
   add(1, 0, plain("x"));
-  append_batch_encode(&group, NULL, false, 1);
+  append_batch_encode(&current_batch, NULL, false, 1);
   struct sent view = sent();
   assert_true(db_fixture_is_null(&view, 0, PRODUCER));
-  assert_true(db_fixture_is_null(&view, 0, MAX_TIMESTAMP)); /* nor has it a time */
+  assert_true(db_fixture_is_null(&view, 0, MAX_TIMESTAMP)); /* no timestamp either */
 }
 
-static void standbys_are_looked_at_before_the_first_row(void **state) {
+static void standbys_are_checked_before_the_first_row(void **state) {
   (void)state;
   for (int32_t i = 0; i < 2; i++) add(1, i, plain("x"));
-  append_batch_encode(&group, NULL, true, 1);
-  assert_int_equal(group.call_count, 3);
-  assert_int_equal(group.calls[0].statement, STATEMENT_NOTE_STANDBYS);
-  assert_int_equal(group.calls[1].statement, STATEMENT_APPEND);
-  assert_int_equal(group.calls[2].statement, STATEMENT_APPEND);
+  append_batch_encode(&current_batch, NULL, true, 1);
+  assert_int_equal(current_batch.call_count, 3);
+  assert_int_equal(current_batch.calls[0].statement, STATEMENT_NOTE_STANDBYS);
+  assert_int_equal(current_batch.calls[1].statement, STATEMENT_APPEND);
+  assert_int_equal(current_batch.calls[2].statement, STATEMENT_APPEND);
 }
 
-static void a_session_that_has_locked_a_partition_begins_with_its_lock(void **state) {
+static void a_batch_for_a_locked_partition_starts_by_taking_over_the_lock(void **state) {
   (void)state;
   const struct append_lock lock = {.log_id = 5, .partition = 6};
-  append_batch_encode(&group, &lock, false, 1); /* nothing is left to send */
-  assert_int_equal(group.call_count, 1);
-  append_batch_reset(&group);
+  append_batch_encode(&current_batch, &lock, false, 1); /* no rows are left to send */
+  assert_int_equal(current_batch.call_count, 1);
+  append_batch_reset(&current_batch);
   add(5, 6, plain("x"));
-  append_batch_encode(&group, &lock, true, 1);
+  append_batch_encode(&current_batch, &lock, true, 1);
   static const unsigned want[] = {STATEMENT_KEEP_PARTITION, STATEMENT_NOTE_STANDBYS,
                                   STATEMENT_APPEND};
-  assert_int_equal(group.call_count, 3);
-  for (unsigned i = 0; i < 3; i++) assert_int_equal(group.calls[i].statement, want[i]);
+  assert_int_equal(current_batch.call_count, 3);
+  for (unsigned i = 0; i < 3; i++) assert_int_equal(current_batch.calls[i].statement, want[i]);
   assert_int_equal(number(0, 0), 5);
   assert_int_equal(number(0, 1), 6);
   assert_int_equal(number(0, 2), true);
 }
 
-/* ---- answers ---- */
+/* ---- results ---- */
 
-static PGresult *answer(const char *status, int64_t base_offset) {
+static PGresult *result_row(const char *status, int64_t base_offset) {
   PGresult *result = db_fixture_result(7);
   db_fixture_set_bytes(result, 0, 0, slice_text(status));
   db_fixture_set_int8(result, 0, 1, base_offset);
@@ -297,21 +297,21 @@ static PGresult *answer(const char *status, int64_t base_offset) {
   return result;
 }
 
-static void answers_find_their_rows(void **state) {
+static void results_are_matched_to_their_rows(void **state) {
   (void)state;
   static const char *const labels[] = {"appended", "duplicate", "stale_topic", "no_partition"};
   static const enum append_status statuses[] = {APPEND_OK, APPEND_DUPLICATE, APPEND_STALE,
                                                 APPEND_NO_PARTITION};
   for (unsigned notes = 0; notes < 2; notes++) {
     for (int i = 0; i < 3; i++) add(1, i, plain("x"));
-    append_batch_encode(&group, NULL, notes, 1);
-    for (unsigned i = 0; i < group.call_count; i++) {
-      PGresult *result = answer(labels[i], 100 * i);
-      append_batch_read_result(&group, i, result);
+    append_batch_encode(&current_batch, NULL, notes, 1);
+    for (unsigned i = 0; i < current_batch.call_count; i++) {
+      PGresult *result = result_row(labels[i], 100 * i);
+      append_batch_read_result(&current_batch, i, result);
       PQclear(result);
     }
     for (unsigned i = 0; i < 3; i++) {
-      const struct append_row *row = &group.rows[i];
+      const struct append_row *row = &current_batch.rows[i];
       assert_true(row->has_result);
       assert_int_equal(row->status, statuses[i + notes]);
       assert_int_equal(row->base_offset, 100 * (i + notes));
@@ -321,21 +321,21 @@ static void answers_find_their_rows(void **state) {
       assert_int_equal(row->current, 33);
       assert_int_equal(row->expected, 44);
     }
-    append_batch_reset(&group);
+    append_batch_reset(&current_batch);
   }
 }
 
-static void answers_that_make_no_sense_are_passed_over(void **state) {
+static void invalid_results_are_ignored(void **state) {
   (void)state;
   add(1, 0, plain("x"));
-  append_batch_encode(&group, NULL, false, 1);
-  PGresult *result = answer("appended", 0);
-  append_batch_read_result(&group, 1, result); /* no such call */
+  append_batch_encode(&current_batch, NULL, false, 1);
+  PGresult *result = result_row("appended", 0);
+  append_batch_read_result(&current_batch, 1, result); /* no such call */
   PQclear(result);
   result = db_fixture_result(7); /* no row */
-  append_batch_read_result(&group, 0, result);
+  append_batch_read_result(&current_batch, 0, result);
   PQclear(result);
-  assert_false(group.rows[0].has_result);
+  assert_false(current_batch.rows[0].has_result);
 }
 
 /* ---- events ---- */
@@ -357,17 +357,17 @@ static void events_of_different_streams_share_a_call(void **state) {
   add_event(0, "b", 7);
   add_event(1, "c", 1);
   add(1, 0, plain("no event"));
-  append_batch_encode(&group, NULL, false, 2);
-  assert_int_equal(group.call_count, 3);
-  assert_int_equal(group.calls[0].statement, STATEMENT_APPEND_EVENTS);
-  assert_int_equal(group.calls[1].statement, STATEMENT_APPEND);
-  assert_int_equal(group.rows[0].item_count, 2);
-  assert_int_equal(group.rows[0].columns->record_count, 2);
+  append_batch_encode(&current_batch, NULL, false, 2);
+  assert_int_equal(current_batch.call_count, 3);
+  assert_int_equal(current_batch.calls[0].statement, STATEMENT_APPEND_EVENTS);
+  assert_int_equal(current_batch.calls[1].statement, STATEMENT_APPEND);
+  assert_int_equal(current_batch.rows[0].item_count, 2);
+  assert_int_equal(current_batch.rows[0].columns->record_count, 2);
   static const int64_t want[] = {1, 1, 0, 4, 0, 2};
   for (unsigned i = 0; i < EVENT_KEYS; i++) assert_int_equal(number(0, i), want[i]);
   struct sent view = sent();
   assert_slices(db_fixture_bytes(&view, 0, EVENT_VERSIONS),
-                buffer_slice(&group.rows[0].columns->arrays[COLUMN_AGGREGATE_VERSIONS]));
+                buffer_slice(&current_batch.rows[0].columns->arrays[COLUMN_AGGREGATE_VERSIONS]));
   for (unsigned i = EVENT_IDS; i < count_parameters(STATEMENT_APPEND_EVENTS); i++) {
     assert_true(db_fixture_is_null(&view, 0, i));
   }
@@ -379,12 +379,12 @@ static void a_call_has_no_stream_twice_and_events_keep_their_order(void **state)
   uint64_t noise = 11;
   static const char *const keys[] = {"a", "b", "cc", "dd", "eee"};
   for (unsigned i = 0; i < 100; i++) add_event(0, keys[noise_below(&noise, 5)], i);
-  append_batch_encode(&group, NULL, false, 1);
+  append_batch_encode(&current_batch, NULL, false, 1);
   unsigned covered = 0;
-  for (unsigned row = 0; row < group.row_count; row++) {
+  for (unsigned row = 0; row < current_batch.row_count; row++) {
     bool seen[5] = {false};
-    for (unsigned i = 0; i < group.rows[row].item_count; i++) {
-      const struct append_item *item = group.items[group.rows[row].first_item + i];
+    for (unsigned i = 0; i < current_batch.rows[row].item_count; i++) {
+      const struct append_item *item = current_batch.items[current.rows[row].first_item + i];
       for (unsigned k = 0; k < 5; k++) {
         if (!slice_equals(item->stream_key, slice_text(keys[k]))) continue;
         assert_false(seen[k]);
@@ -407,14 +407,14 @@ static void events_that_share_a_row_stay_small(void **state) {
     record.key = slice_text(keys[i]);
     add(1, 0, row_of(&record, 1))->stream_key = record.key;
   }
-  append_batch_encode(&group, NULL, false, 1);
-  assert_in_range(group.row_count, 14, 20);
-  for (unsigned i = 0; i < group.row_count; i++) {
-    assert_in_range(group.rows[i].columns->stored_bytes, 1, 1536);
+  append_batch_encode(&current_batch, NULL, false, 1);
+  assert_in_range(current_batch.row_count, 14, 20);
+  for (unsigned i = 0; i < current_batch.row_count; i++) {
+    assert_in_range(current_batch.rows[i].columns->stored_bytes, 1, 1536);
   }
 }
 
-static void an_event_with_an_identity_goes_alone(void **state) {
+static void an_event_with_an_id_is_not_merged(void **state) {
   (void)state;
   static const char *const keys[] = {"a", "b"};
   for (unsigned i = 0; i < 2; i++) {
@@ -428,15 +428,15 @@ static void an_event_with_an_identity_goes_alone(void **state) {
     record.sequence = 5;
     add(1, 0, row_of(&record, 1))->stream_key = record.key;
   }
-  append_batch_encode(&group, NULL, false, 1);
-  assert_int_equal(group.call_count, 2);
+  append_batch_encode(&current_batch, NULL, false, 1);
+  assert_int_equal(current_batch.call_count, 2);
   struct sent view = sent();
   assert_slice_text(db_fixture_bytes(&view, 0, EVENT_PRODUCER), "p");
   assert_int_equal(number(0, EVENT_PRODUCER + 1), 3);
   assert_int_equal(number(0, EVENT_PRODUCER + 2), 5);
 }
 
-/* An array as PostgreSQL sends it. */
+/* Sets a column to an integer array in PostgreSQL's binary format. */
 static void set_array(PGresult *result, int column, const struct slice *elements, unsigned count) {
   struct buffer array = {0};
   const uint32_t head[] = {1, 0, 0, count, 1};
@@ -449,7 +449,7 @@ static void set_array(PGresult *result, int column, const struct slice *elements
   buffer_release(&array);
 }
 
-static void events_have_answers_of_their_own(void **state) {
+static void each_event_has_its_own_result(void **state) {
   (void)state;
   static const enum append_status statuses[] = {APPEND_OK, APPEND_VERSION_CONFLICT,
                                                 APPEND_OTHER_PARTITION};
@@ -463,72 +463,73 @@ static void events_have_answers_of_their_own(void **state) {
     add_event(0, "a", 1);
     add_event(0, "b", 1);
     add_event(0, "c", 1);
-    append_batch_encode(&group, NULL, false, 1);
+    append_batch_encode(&current_batch, NULL, false, 1);
     PGresult *result = db_fixture_result(9);
     db_fixture_set_bytes(result, 0, 0, slice_text("appended"));
     set_array(result, 7, labels, wrong ? 2 : 3);
     set_array(result, 8, numbers, 3);
-    append_batch_read_result(&group, 0, result);
+    append_batch_read_result(&current_batch, 0, result);
     PQclear(result);
-    assert_int_equal(group.rows[0].has_result, !wrong);
+    assert_int_equal(current_batch.rows[0].has_result, !wrong);
     for (unsigned i = 0; !wrong && i < 3; i++) {
-      assert_int_equal(group.rows[0].event_results[i].status, statuses[i]);
-      assert_int_equal(group.rows[0].event_results[i].value, values[i]);
+      assert_int_equal(current_batch.rows[0].event_results[i].status, statuses[i]);
+      assert_int_equal(current_batch.rows[0].event_results[i].value, values[i]);
     }
-    append_batch_reset(&group);
+    append_batch_reset(&current_batch);
   }
 }
 
-static void events_without_answers_share_their_rows(void **state) {
+static void events_without_results_take_the_status_of_their_row(void **state) {
   (void)state;
   add_event(0, "a", 1);
-  append_batch_encode(&group, NULL, false, 1);
+  append_batch_encode(&current_batch, NULL, false, 1);
   PGresult *result = db_fixture_result(9);
   db_fixture_set_bytes(result, 0, 0, slice_text("stale_topic"));
-  append_batch_read_result(&group, 0, result);
+  append_batch_read_result(&current_batch, 0, result);
   PQclear(result);
-  assert_true(group.rows[0].has_result);
-  assert_int_equal(group.rows[0].status, APPEND_STALE);
-  assert_null(group.rows[0].event_results);
+  assert_true(current_batch.rows[0].has_result);
+  assert_int_equal(current_batch.rows[0].status, APPEND_STALE);
+  assert_null(current_batch.rows[0].event_results);
 }
 
-static void a_group_is_used_again(void **state) {
+static void a_batch_can_be_reused(void **state) {
   (void)state;
   for (unsigned round = 0; round < 3; round++) {
     for (unsigned i = 0; i < 100; i++) add(1, (int32_t)(i % 7), plain("x"));
-    append_batch_encode(&group, NULL, false, 1);
-    assert_int_equal(group.call_count, 7);
-    append_batch_reset(&group);
-    assert_int_equal(group.item_count, 0);
+    append_batch_encode(&current_batch, NULL, false, 1);
+    assert_int_equal(current_batch.call_count, 7);
+    append_batch_reset(&current_batch);
+    assert_int_equal(current_batch.item_count, 0);
   }
 }
 
 int main(void) {
   const struct CMUnitTest tests[] = {
-      cmocka_unit_test_teardown(
-          items_are_sorted_by_log_and_partition_and_keep_their_order_of_arrival, reset),
-      cmocka_unit_test_teardown(a_record_of_a_transaction_names_it_and_its_request, reset),
-      cmocka_unit_test_teardown(records_of_a_session_name_it_and_may_begin_its_transaction, reset),
-      cmocka_unit_test_teardown(records_of_transactions_share_no_row, reset),
-      cmocka_unit_test_teardown(answers_are_counted_from_the_first_row, reset),
+      cmocka_unit_test_teardown(items_are_sorted_by_log_partition_and_arrival, reset),
+      cmocka_unit_test_teardown(a_transactional_record_carries_its_transaction_and_request, reset),
+      cmocka_unit_test_teardown(a_transactional_producer_may_begin_its_transaction_with_an_append,
+                                reset),
+      cmocka_unit_test_teardown(transactional_records_are_not_merged, reset),
+      cmocka_unit_test_teardown(result_indexes_skip_the_leading_call, reset),
       cmocka_unit_test_teardown(plain_items_of_a_partition_share_a_row, reset),
-      cmocka_unit_test_teardown(what_differs_does_not_share_a_row, reset),
+      cmocka_unit_test_teardown(incompatible_items_are_not_merged, reset),
       cmocka_unit_test_teardown(a_shared_row_stays_within_its_bytes, reset),
       cmocka_unit_test_teardown(a_shared_row_stays_within_its_records, reset),
       cmocka_unit_test_teardown(an_item_of_several_rows_is_strict, reset),
       cmocka_unit_test_teardown(a_row_is_sent_with_all_its_values, reset),
-      cmocka_unit_test_teardown(nobody_as_producer_is_null, reset),
-      cmocka_unit_test_teardown(standbys_are_looked_at_before_the_first_row, reset),
-      cmocka_unit_test_teardown(a_session_that_has_locked_a_partition_begins_with_its_lock, reset),
-      cmocka_unit_test_teardown(answers_find_their_rows, reset),
-      cmocka_unit_test_teardown(answers_that_make_no_sense_are_passed_over, reset),
+      cmocka_unit_test_teardown(a_missing_producer_is_null, reset),
+      cmocka_unit_test_teardown(standbys_are_checked_before_the_first_row, reset),
+      cmocka_unit_test_teardown(a_batch_for_a_locked_partition_starts_by_taking_over_the_lock,
+                                reset),
+      cmocka_unit_test_teardown(results_are_matched_to_their_rows, reset),
+      cmocka_unit_test_teardown(invalid_results_are_ignored, reset),
       cmocka_unit_test_teardown(events_of_different_streams_share_a_call, reset),
       cmocka_unit_test_teardown(a_call_has_no_stream_twice_and_events_keep_their_order, reset),
       cmocka_unit_test_teardown(events_that_share_a_row_stay_small, reset),
-      cmocka_unit_test_teardown(an_event_with_an_identity_goes_alone, reset),
-      cmocka_unit_test_teardown(events_have_answers_of_their_own, reset),
-      cmocka_unit_test_teardown(events_without_answers_share_their_rows, reset),
-      cmocka_unit_test_teardown(a_group_is_used_again, reset),
+      cmocka_unit_test_teardown(an_event_with_an_id_is_not_merged, reset),
+      cmocka_unit_test_teardown(each_event_has_its_own_result, reset),
+      cmocka_unit_test_teardown(events_without_results_take_the_status_of_their_row, reset),
+      cmocka_unit_test_teardown(a_batch_can_be_reused, reset),
   };
   return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,4 +1,4 @@
-/* Order: what has to wait keeps its place, makes its own partition wait, and no other. */
+/* Append ordering: a delayed item keeps its position and blocks only its own partition. */
 #include "append_fixture.h"
 #include "base/clock.h"
 #include "base/report.h"
@@ -10,35 +10,35 @@ static int open_one(void **state) {
   return append_fixture_open(1, 1 << 20, 100);
 }
 
-static int open_small_groups(void **state) {
+static int open_small_batches(void **state) {
   (void)state;
   return append_fixture_open(1, 3000, 100);
 }
 
 /* Parameter `number` of row `row` in flight. */
 static int64_t value(unsigned row, unsigned number) {
-  return db_fixture_number(&lane->sent[0], row, number);
+  return db_fixture_number(&current_connection->sent[0], row, number);
 }
 
-static void what_does_not_fit_holds_up_its_own_partition_only(void **state) {
+static void an_oversized_item_blocks_only_its_own_partition(void **state) {
   (void)state;
   submit(plain(0));
   struct publish *large = submit(prepare(1, row_of_size(1, 10000)));
   struct publish *behind = submit(plain(1));
   struct publish *other = submit(plain(2));
-  turn();
+  run_iteration();
   assert_int_equal(rows_in_flight(), 2);
   commit();
-  assert_told(other, APPEND_OK);
-  assert_int_equal(large->answers + behind->answers, 0);
+  assert_completed(other, APPEND_OK);
+  assert_int_equal(large->completions + behind->completions, 0);
   commit();
-  assert_told(large, APPEND_OK);
-  assert_int_equal(behind->answers, 0);
+  assert_completed(large, APPEND_OK);
+  assert_int_equal(behind->completions, 0);
   commit();
-  assert_told(behind, APPEND_OK);
+  assert_completed(behind, APPEND_OK);
 }
 
-/* ---- topics that change ---- */
+/* ---- topic changes ---- */
 
 static PGresult *definition(int64_t log_id, int64_t revision, int32_t partitions) {
   PGresult *rows = db_fixture_result(TOPIC_PARTITION);
@@ -49,11 +49,11 @@ static PGresult *definition(int64_t log_id, int64_t revision, int32_t partitions
   return rows;
 }
 
-static void answer_query(PGresult *rows) {
+static void complete_query(PGresult *rows) {
   db_fixture_commit(queries, &rows, 1);
 }
 
-/* Passes while the topic has the item's partition. */
+/* Accepts the new definition if the topic still has the item's partition. */
 static bool renew(struct append_item *item, const struct topic *topic) {
   if (topic == NULL || item->partition >= topic->partition_count) {
     ((struct publish *)item)->status = APPEND_NO_PARTITION;
@@ -70,22 +70,22 @@ static struct publish *renewable(int32_t partition) {
   return publish;
 }
 
-static void a_topic_that_has_changed_is_read_once_and_its_items_go_on_in_order(void **state) {
+static void a_changed_topic_is_reloaded_once_and_its_items_resume_in_order(void **state) {
   (void)state;
   struct publish *old[4];
   for (int32_t i = 0; i < 4; i++) old[i] = submit(renewable(i / 2));
-  turn();
-  struct publish *queued = submit(renewable(0)); /* still by the old definition */
+  run_iteration();
+  struct publish *queued = submit(renewable(0)); /* still has the old revision */
   commit_with((const char *[]){"stale_topic", "stale_topic", "stale_topic", "stale_topic"});
   struct publish *fresh = renewable(0);
   fresh->item.log_id = 7;
   fresh->item.revision = 3;
   submit(fresh);
   run_until(queries->in_flight);
-  assert_int_equal(answers + lane->in_flight, 0);
-  answer_query(definition(7, 3, 2));
+  assert_int_equal(completions + current_connection->in_flight, 0);
+  complete_query(definition(7, 3, 2));
   assert_int_equal(queries->in_flight, 0);
-  turn();
+  run_iteration();
   assert_int_equal(rows_in_flight(), 6);
   for (unsigned i = 0; i < 6; i++) {
     assert_int_equal(value(i, 0), 7);
@@ -95,47 +95,47 @@ static void a_topic_that_has_changed_is_read_once_and_its_items_go_on_in_order(v
   assert_true(old[0]->last_offset < old[1]->last_offset);
   assert_true(old[1]->last_offset < queued->last_offset);
   assert_true(queued->last_offset < fresh->last_offset);
-  assert_told(old[3], APPEND_OK);
+  assert_completed(old[3], APPEND_OK);
 }
 
-static void items_of_two_definitions_never_leave_together(void **state) {
+static void items_of_different_revisions_never_share_a_batch(void **state) {
   (void)state;
   submit(renewable(0));
   struct publish *fresh = renewable(0);
   fresh->item.revision = 2;
   submit(fresh);
   submit(renewable(1));
-  turn();
+  run_iteration();
   assert_int_equal(rows_in_flight(), 2);
   commit();
   assert_int_equal(rows_in_flight(), 1);
   commit();
-  assert_told(fresh, APPEND_OK);
+  assert_completed(fresh, APPEND_OK);
 }
 
-static void who_is_refused_by_the_new_definition_lets_others_go_on(void **state) {
+static void an_item_rejected_after_a_reload_does_not_block_others(void **state) {
   (void)state;
-  struct publish *refused = submit(renewable(5)), *passes = submit(renewable(0));
-  turn();
+  struct publish *rejected = submit(renewable(5)), *passes = submit(renewable(0));
+  run_iteration();
   commit_with((const char *[]){"stale_topic", "stale_topic"});
   run_until(queries->in_flight);
-  answer_query(definition(1, 2, 3));
-  turn();
+  complete_query(definition(1, 2, 3));
+  run_iteration();
   commit();
-  assert_told(passes, APPEND_OK);
-  assert_int_equal(refused->answers, 0); /* the callback has answered */
-  assert_int_equal(refused->status, APPEND_NO_PARTITION);
+  assert_completed(passes, APPEND_OK);
+  assert_int_equal(rejected->completions, 0); /* on_renew has completed it */
+  assert_int_equal(rejected->status, APPEND_NO_PARTITION);
   assert_int_equal(append_pending(append), 0);
 }
 
-static void a_definition_that_cannot_be_read_is_told(void **state) {
+static void a_failed_reload_is_reported_as_unavailable(void **state) {
   (void)state;
   struct publish *publish = submit(renewable(0));
-  turn();
+  run_iteration();
   commit_with((const char *[]){"stale_topic"});
   run_until(queries->in_flight);
-  db_fixture_refuse(queries, 0, "53300", "too many", "");
-  assert_told(publish, APPEND_UNAVAILABLE);
+  db_fixture_fail(queries, 0, "53300", "too many", "");
+  assert_completed(publish, APPEND_UNAVAILABLE);
 }
 
 static void an_event_follows_its_stream_to_another_partition(void **state) {
@@ -143,98 +143,98 @@ static void an_event_follows_its_stream_to_another_partition(void **state) {
   struct publish *event = plain(0);
   event->item.transaction = &(struct append_transaction){.transactional_id = slice_text("tx")};
   submit(event);
-  turn();
-  commit_with((const char *[]){"other_partition"}); /* answers 33 */
-  turn();
+  run_iteration();
+  commit_with((const char *[]){"other_partition"}); /* redirects to partition 33 */
+  run_iteration();
   assert_int_equal(value(0, 2), 33);
   commit_with((const char *[]){"appended"});
-  assert_told(event, APPEND_OK);
+  assert_completed(event, APPEND_OK);
   assert_int_equal(event->partition, 33);
 }
 
 /* ---- partitions that another transaction has locked ---- */
 
-static void answer_wait(bool was_free) {
+static void complete_wait(bool was_free) {
   PGresult *result = db_fixture_result(1);
   db_fixture_set_bool(result, 0, 0, was_free);
   assert_int_equal(waiting->sent[0].calls[0].statement, STATEMENT_AWAIT_PARTITION);
   db_fixture_commit(waiting, &result, 1);
 }
 
-static void a_busy_partition_is_waited_for_elsewhere_with_all_that_comes_for_it(void **state) {
+static void a_locked_partition_moves_to_a_waiting_connection(void **state) {
   (void)state;
   struct publish *busy = submit(idempotent(0)), *neighbour = submit(idempotent(1));
-  turn();
+  run_iteration();
   commit_with((const char *[]){"partition_locked", "appended"});
-  assert_told(neighbour, APPEND_OK);
+  assert_completed(neighbour, APPEND_OK);
   assert_int_equal(db_fixture_number(&waiting->sent[0], 0, 1), 0);
   struct publish *later = submit(idempotent(0));
   neighbour = submit(idempotent(1));
-  turn();
+  run_iteration();
   assert_int_equal(rows_in_flight(), 1);
   commit();
-  assert_told(neighbour, APPEND_OK);
-  assert_int_equal(busy->answers + later->answers, 0);
+  assert_completed(neighbour, APPEND_OK);
+  assert_int_equal(busy->completions + later->completions, 0);
 
-  struct db_connection *home = lane;
-  answer_wait(true);
-  lane = waiting;
-  assert_int_equal(lane->sent[0].calls[0].statement, STATEMENT_KEEP_PARTITION);
+  struct db_connection *home = current_connection;
+  complete_wait(true);
+  current_connection = waiting;
+  assert_int_equal(current_connection->sent[0].calls[0].statement, STATEMENT_KEEP_PARTITION);
   assert_int_equal(rows_in_flight(), 2);
   commit();
-  assert_told(busy, APPEND_OK);
+  assert_completed(busy, APPEND_OK);
   assert_true(busy->last_offset < later->last_offset);
 
-  lane = home; /* where it goes on */
+  current_connection = home; /* back on its regular connection */
   submit(idempotent(0));
-  turn();
+  run_iteration();
   assert_int_equal(rows_in_flight(), 1);
 }
 
-static void a_partition_that_many_want_stays_in_the_line(void **state) {
+static void a_contended_partition_stays_on_the_waiting_connection(void **state) {
   (void)state;
   submit(plain(0));
-  turn();
+  run_iteration();
   commit_with((const char *[]){"partition_locked"});
-  answer_wait(false);
+  complete_wait(false);
   struct publish *next = submit(plain(0));
-  lane = waiting;
+  current_connection = waiting;
   commit();
-  assert_int_equal(next->answers, 0);
-  answer_wait(false);
+  assert_int_equal(next->completions, 0);
+  complete_wait(false);
   commit();
-  assert_told(next, APPEND_OK);
+  assert_completed(next, APPEND_OK);
   assert_int_equal(waiting->in_flight, 0);
 }
 
-static void without_a_session_left_a_free_partition_is_found_by_looking(void **state) {
+static void locked_partitions_are_polled_when_no_waiting_connection_is_free(void **state) {
   (void)state;
   for (int32_t i = 0; i < 3; i++) submit(plain(i));
-  turn();
+  run_iteration();
   commit_with((const char *[]){"partition_locked", "partition_locked", "partition_locked"});
-  run_until(scout->in_flight);
-  assert_int_equal(scout->sent[0].calls[0].statement, STATEMENT_FREE_PARTITIONS);
+  run_until(poller->in_flight);
+  assert_int_equal(poller->sent[0].calls[0].statement, STATEMENT_FREE_PARTITIONS);
   PGresult *result = db_fixture_result(1);
   db_fixture_set_int4(result, 0, 0, 2);
-  db_fixture_commit(scout, &result, 1);
-  turn();
+  db_fixture_commit(poller, &result, 1);
+  run_iteration();
   assert_int_equal(rows_in_flight(), 1);
-  assert_int_equal(value(0, 2), 2); /* the first is waited for, and is not asked about */
+  assert_int_equal(value(0, 2), 2); /* the first is awaited, so it is not polled */
   commit();
-  assert_told(&publishes[2], APPEND_OK);
+  assert_completed(&publishes[2], APPEND_OK);
 }
 
-static void time_that_ends_while_a_partition_is_busy_is_surely_not_appended(void **state) {
+static void an_item_that_expires_on_a_locked_partition_is_unavailable(void **state) {
   (void)state;
   struct publish *publish = submit(plain(0));
-  turn();
+  run_iteration();
   commit_with((const char *[]){"partition_locked"});
   publish->item.deadline_us = LONG_AGO;
-  run_until(publish->answers);
-  assert_told(publish, APPEND_UNAVAILABLE);
+  run_until(publish->completions);
+  assert_completed(publish, APPEND_UNAVAILABLE);
   assert_string_equal(publish->reason,
                       "timed out waiting for a partition locked by another transaction");
-  answer_wait(true); /* the lock has to be given back nevertheless */
+  complete_wait(true); /* the lock must still be released */
   assert_int_equal(waiting->sent[0].count, 1);
   assert_int_equal(waiting->sent[0].calls[0].statement, STATEMENT_KEEP_PARTITION);
 }
@@ -242,78 +242,78 @@ static void time_that_ends_while_a_partition_is_busy_is_surely_not_appended(void
 static void a_failed_transaction_leaves_no_partition_locked(void **state) {
   (void)state;
   struct publish *publish = submit(plain(0));
-  turn();
+  run_iteration();
   commit_with((const char *[]){"partition_locked"});
-  answer_wait(true);
-  db_fixture_refuse(waiting, 1, "22003", "out of range", "");
-  assert_told(publish, APPEND_FAILED);
+  complete_wait(true);
+  db_fixture_fail(waiting, 1, "22003", "out of range", "");
+  assert_completed(publish, APPEND_FAILED);
   assert_int_equal(waiting->sent[0].calls[0].statement, STATEMENT_RELEASE_PARTITIONS);
 }
 
-static void a_missing_standby_is_not_asked_for_again_and_again_by_who_waits(void **state) {
+static void a_waiting_connection_does_not_spin_on_a_missing_standby(void **state) {
   (void)state;
   struct publish *publish = plain(0);
   publish->item.wait_for_replicas = true;
   submit(publish);
-  turn();
-  struct db_connection *home = lane = db_fixture[2];
+  run_iteration();
+  struct db_connection *home = current_connection = db_fixture[2];
   commit_with((const char *[]){"partition_locked"});
-  answer_wait(false);
-  lane = waiting;
+  complete_wait(false);
+  current_connection = waiting;
   commit_with((const char *[]){"standby_missing"});
-  turn();
+  run_iteration();
   assert_int_equal(waiting->in_flight + home->in_flight, 0);
-  run_until(home->in_flight); /* after a rest */
-  lane = home;
+  run_until(home->in_flight); /* after a backoff */
+  current_connection = home;
   commit();
-  assert_told(publish, APPEND_OK);
+  assert_completed(publish, APPEND_OK);
 }
 
-/* ---- everything at once ---- */
+/* ---- randomized faults ---- */
 
 enum { PARTITIONS = 4 };
 
-/* A PostgreSQL that stores what is sent, or finds one of the reasons not to. */
-struct world {
+/* A mock PostgreSQL that stores appends and injects random faults. */
+struct model {
   uint64_t noise;
   int64_t revision;
   int64_t stored[PARTITIONS]; /* the last sequence */
-  unsigned troubles;          /* still to come */
+  unsigned faults;            /* left to inject */
   unsigned connections;
 };
 
-static bool is_trouble(struct world *world, unsigned one_in) {
-  if (world->troubles == 0 || noise_below(&world->noise, one_in) != 0) return false;
-  world->troubles--;
+static bool inject_fault(struct model *model, unsigned one_in) {
+  if (model->faults == 0 || noise_below(&model->noise, one_in) != 0) return false;
+  model->faults--;
   return true;
 }
 
-static const char *store(struct world *world, const struct sent *sent, unsigned call,
+static const char *store(struct model *model, const struct sent *sent, unsigned call,
                          const bool *busy) {
   int64_t partition = db_fixture_number(sent, call, 2);
   int64_t sequence = db_fixture_number(sent, call, 11);
   if (busy[partition]) return "partition_locked";
-  if (db_fixture_number(sent, call, 1) != world->revision) return "stale_topic";
-  if (sequence <= world->stored[partition]) return "duplicate";
-  world->stored[partition] = sequence; /* gaps are allowed, going back is not: it would be lost */
+  if (db_fixture_number(sent, call, 1) != model->revision) return "stale_topic";
+  if (sequence <= model->stored[partition]) return "duplicate";
+  model->stored[partition] = sequence; /* gaps are allowed, so a reordered item would be lost */
   return "appended";
 }
 
-static void answer_group(struct world *world, struct db_connection *connection) {
+static void complete_batch(struct model *model, struct db_connection *connection) {
   const struct sent *sent = &connection->sent[0];
   bool busy[PARTITIONS] = {false};
-  for (unsigned i = 0; i < PARTITIONS; i++) busy[i] = connection == lane && is_trouble(world, 4);
-  if (is_trouble(world, 8)) {
-    db_fixture_refuse(connection, (unsigned)noise_below(&world->noise, sent->count), "40001", "",
-                      "");
+  for (unsigned i = 0; i < PARTITIONS; i++)
+    busy[i] = connection == current_connection && inject_fault(model, 4);
+  if (inject_fault(model, 8)) {
+    db_fixture_fail(connection, (unsigned)noise_below(&model->noise, sent->count), "40001", "", "");
     return;
   }
-  PGresult *results[MOST] = {NULL};
+  PGresult *results[MAX_ITEMS] = {NULL};
   for (unsigned i = 0; i < sent->count; i++) {
     if (sent->calls[i].statement != STATEMENT_APPEND) continue;
-    results[i] = answer(store(world, sent, i, busy), 0, 1);
+    results[i] = append_result_row(store(model, sent, i, busy), 0, 1);
   }
-  if (!is_trouble(world, 8)) {
+  if (!inject_fault(model, 8)) {
     db_fixture_commit(connection, results, sent->count);
     return;
   }
@@ -322,68 +322,69 @@ static void answer_group(struct world *world, struct db_connection *connection) 
   db_fixture_make_ready(connection);
 }
 
-static void answer_anybody(struct world *world) {
-  for (unsigned i = 1; i <= world->connections; i++) {
-    lane = db_fixture[i];
-    if (lane->in_flight && noise_below(&world->noise, 4) > 0) answer_group(world, lane);
+static void complete_pending(struct model *model) {
+  for (unsigned i = 1; i <= model->connections; i++) {
+    current_connection = db_fixture[i];
+    if (current_connection->in_flight && noise_below(&model->noise, 4) > 0)
+      complete_batch(model, current_connection);
   }
-  if (queries->in_flight) answer_query(definition(1, world->revision, PARTITIONS));
-  if (waiting->in_flight && noise_below(&world->noise, 3) == 0) {
+  if (queries->in_flight) complete_query(definition(1, model->revision, PARTITIONS));
+  if (waiting->in_flight && noise_below(&model->noise, 3) == 0) {
     unsigned statement = waiting->sent[0].calls[0].statement;
     if (statement == STATEMENT_AWAIT_PARTITION) {
-      answer_wait(noise_below(&world->noise, 2));
+      complete_wait(noise_below(&model->noise, 2));
     } else if (statement == STATEMENT_KEEP_PARTITION) {
-      answer_group(world, waiting);
+      complete_batch(model, waiting);
     } else {
-      PGresult *nothing = NULL;
-      db_fixture_commit(waiting, &nothing, 1);
+      PGresult *empty_fetch = NULL;
+      db_fixture_commit(waiting, &empty_fetch, 1);
     }
   }
-  if (scout->in_flight) {
+  if (poller->in_flight) {
     PGresult *result = db_fixture_result(1);
     db_fixture_set_int4(result, 0, 0, 1);
-    db_fixture_commit(scout, &result, 1);
+    db_fixture_commit(poller, &result, 1);
   }
 }
 
 static void submit_and_check_order(unsigned connections) {
-  struct world world = {.noise = 5, .revision = 1, .troubles = 150, .connections = connections};
+  struct model model = {.noise = 5, .revision = 1, .faults = 150, .connections = connections};
   int64_t sequences[PARTITIONS] = {0};
   const int64_t limit_us = clock_monotonic_us() + 20000000;
-  while (used < MOST || append_pending(append)) {
+  while (used < MAX_ITEMS || append_pending(append)) {
     assert_true(clock_monotonic_us() < limit_us);
-    for (uint64_t i = noise_below(&world.noise, 12); i > 0 && used < MOST; i--) {
-      int32_t partition = (int32_t)noise_below(&world.noise, PARTITIONS);
+    for (uint64_t i = noise_below(&model.noise, 12); i > 0 && used < MAX_ITEMS; i--) {
+      int32_t partition = (int32_t)noise_below(&model.noise, PARTITIONS);
       struct publish *publish = renewable(partition);
       publish->item.rows->first_sequence = ++sequences[partition];
-      publish->item.revision = world.revision - (int64_t)noise_below(&world.noise, 2);
-      if (noise_below(&world.noise, 8) == 0) publish->item.rows->stored_bytes = 1 << 18;
+      publish->item.revision = model.revision - (int64_t)noise_below(&model.noise, 2);
+      if (noise_below(&model.noise, 8) == 0) publish->item.rows->stored_bytes = 1 << 18;
       submit(publish);
     }
-    if (is_trouble(&world, 6)) world.revision++;
-    turn();
-    answer_anybody(&world);
+    if (inject_fault(&model, 6)) model.revision++;
+    run_iteration();
+    complete_pending(&model);
   }
-  /* An item that was passed by would have been taken for a duplicate that was never stored. */
+  /* An overtaken item would have been reported as a duplicate without being stored. */
   for (unsigned i = 0; i < used; i++) {
     const struct publish *publish = &publishes[i];
-    assert_int_equal(publish->answers, 1);
+    assert_int_equal(publish->completions, 1);
     assert_true(publish->status == APPEND_OK ||
                 (publish->status == APPEND_DUPLICATE && publish->item.maybe_appended));
   }
 }
 
-static void whatever_happens_a_partition_keeps_the_order_of_submission(void **state) {
+static void a_partition_keeps_submission_order_under_random_faults(void **state) {
   (void)state;
   submit_and_check_order(1);
 }
 
-static int open_lanes(void **state) {
+static int open_four(void **state) {
   (void)state;
   return append_fixture_open(4, 1 << 20, 100);
 }
 
-static void it_keeps_the_order_also_when_lanes_send_for_each_other(void **state) {
+static void order_is_kept_when_connections_share_batches(void **state) {
   (void)state;
   submit_and_check_order(4);
 }
@@ -393,22 +394,22 @@ static void it_keeps_the_order_also_when_lanes_send_for_each_other(void **state)
 int main(void) {
   report_set_level(REPORT_ERROR);
   const struct CMUnitTest tests[] = {
-      cmocka_unit_test_setup_teardown(what_does_not_fit_holds_up_its_own_partition_only,
-                                      open_small_groups, append_fixture_close),
-      ONE(a_topic_that_has_changed_is_read_once_and_its_items_go_on_in_order),
-      ONE(items_of_two_definitions_never_leave_together),
-      ONE(who_is_refused_by_the_new_definition_lets_others_go_on),
-      ONE(a_definition_that_cannot_be_read_is_told),
+      cmocka_unit_test_setup_teardown(an_oversized_item_blocks_only_its_own_partition,
+                                      open_small_batches, append_fixture_close),
+      ONE(a_changed_topic_is_reloaded_once_and_its_items_resume_in_order),
+      ONE(items_of_different_revisions_never_share_a_batch),
+      ONE(an_item_rejected_after_a_reload_does_not_block_others),
+      ONE(a_failed_reload_is_reported_as_unavailable),
       ONE(an_event_follows_its_stream_to_another_partition),
-      ONE(a_busy_partition_is_waited_for_elsewhere_with_all_that_comes_for_it),
-      ONE(a_partition_that_many_want_stays_in_the_line),
-      ONE(without_a_session_left_a_free_partition_is_found_by_looking),
-      ONE(time_that_ends_while_a_partition_is_busy_is_surely_not_appended),
+      ONE(a_locked_partition_moves_to_a_waiting_connection),
+      ONE(a_contended_partition_stays_on_the_waiting_connection),
+      ONE(locked_partitions_are_polled_when_no_waiting_connection_is_free),
+      ONE(an_item_that_expires_on_a_locked_partition_is_unavailable),
       ONE(a_failed_transaction_leaves_no_partition_locked),
-      ONE(a_missing_standby_is_not_asked_for_again_and_again_by_who_waits),
-      ONE(whatever_happens_a_partition_keeps_the_order_of_submission),
-      cmocka_unit_test_setup_teardown(it_keeps_the_order_also_when_lanes_send_for_each_other,
-                                      open_lanes, append_fixture_close),
+      ONE(a_waiting_connection_does_not_spin_on_a_missing_standby),
+      ONE(a_partition_keeps_submission_order_under_random_faults),
+      cmocka_unit_test_setup_teardown(order_is_kept_when_connections_share_batches, open_four,
+                                      append_fixture_close),
   };
   return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,5 +1,5 @@
-/* Immutable batches: what PostgreSQL sends is checked once, so that nothing that walks a batch can
- * leave it. */
+/* Immutable batches. Data from PostgreSQL is validated once, so that iteration cannot read out of
+ * bounds. */
 #include <endian.h>
 
 #include "base/memory.h"
@@ -9,8 +9,8 @@
 
 enum { RECORDS = 5 };
 
-/* A batch as PostgreSQL would send it, each array in a block of exactly its size, so that the
- * address sanitizer sees a step too far. */
+/* A batch as PostgreSQL would send it. Each array has an exactly sized allocation, so that ASan
+ * detects overreads. */
 struct source {
   struct log_batch batch;
   uint8_t *blocks[COLUMN_COUNT + 1]; /* the last one: offset_deltas */
@@ -76,7 +76,7 @@ static void make_noise_source(struct source *source, struct log_record *records,
   columns_free(columns);
 }
 
-static bool is_taken(const struct source *source) {
+static bool is_accepted(const struct source *source) {
   struct log_batch *batch = log_batch_copy(&source->batch);
   log_batch_release(batch);
   return batch != NULL;
@@ -104,7 +104,7 @@ static void walk(const struct log_batch *batch) {
   assert_true(sum > 0);
 }
 
-/* ---- what is sound ---- */
+/* ---- valid batches ---- */
 
 static void a_copy_holds_the_records_and_outlives_its_source(void **state) {
   (void)state;
@@ -125,7 +125,7 @@ static void a_copy_holds_the_records_and_outlives_its_source(void **state) {
   arena_release(&arena);
 }
 
-static void appended_columns_make_the_batch_that_would_be_read(void **state) {
+static void a_batch_built_from_columns_matches_a_stored_one(void **state) {
   (void)state;
   uint64_t noise = 5;
   struct arena arena = {0};
@@ -145,7 +145,7 @@ static void appended_columns_make_the_batch_that_would_be_read(void **state) {
   arena_release(&arena);
 }
 
-static void offset_deltas_place_the_records(void **state) {
+static void offset_deltas_determine_record_offsets(void **state) {
   (void)state;
   static const int32_t deltas[RECORDS] = {0, 2, 3, 7, 40};
   struct arena arena = {0};
@@ -211,14 +211,14 @@ static void check_split(const int32_t *deltas, bool is_numbered) {
   arena_release(&arena);
 }
 
-static void a_merged_row_is_cut_into_what_was_appended(void **state) {
+static void a_merged_row_is_split_into_its_original_appends(void **state) {
   (void)state;
   check_split(NULL, false);
   check_split(NULL, true);
   check_split((const int32_t[RECORDS]){1, 2, 5, 7, 40}, false);
 }
 
-/* ---- what is not ---- */
+/* ---- invalid batches ---- */
 
 static void check_deltas(const char *name, const int32_t *deltas, int64_t last_offset,
                          bool expected) {
@@ -226,12 +226,12 @@ static void check_deltas(const char *name, const int32_t *deltas, int64_t last_o
   struct source source;
   make_source(&source, columns, deltas);
   source.batch.last_offset = last_offset;
-  CHECK(name, is_taken(&source) == expected);
+  CHECK(name, is_accepted(&source) == expected);
   release_source(&source);
   columns_free(columns);
 }
 
-static void offsets_that_contradict_each_other_are_refused(void **state) {
+static void inconsistent_offsets_are_rejected(void **state) {
   (void)state;
   check_deltas("holes", (const int32_t[]){0, 1, 5}, 1005, true);
   check_deltas("holes at both ends", (const int32_t[]){2, 3, 5}, 1010, true);
@@ -245,22 +245,22 @@ static void offsets_that_contradict_each_other_are_refused(void **state) {
   check_deltas("an end before the start", NULL, 999, false);
 }
 
-static void offsets_near_the_greatest_number_do_not_overflow(void **state) {
+static void offsets_near_int64_max_do_not_overflow(void **state) {
   (void)state;
   struct columns *columns = row_of_size(3, 4);
   struct source source;
   make_source(&source, columns, (const int32_t[]){0, 1, INT32_MAX});
   source.batch.base_offset = INT64_MAX - 10;
   source.batch.last_offset = INT64_MAX;
-  assert_false(is_taken(&source));
-  source.batch.base_offset = -5; /* no offset is below 0 */
+  assert_false(is_accepted(&source));
+  source.batch.base_offset = -5; /* offsets are never negative */
   source.batch.last_offset = INT64_MAX;
-  assert_false(is_taken(&source));
+  assert_false(is_accepted(&source));
   release_source(&source);
   columns_free(columns);
 }
 
-static void sequences_of_any_two_ends_do_not_overflow(void **state) {
+static void extreme_sequences_do_not_overflow(void **state) {
   (void)state;
   struct columns *columns = row_of_size(3, 4);
   struct source source;
@@ -274,33 +274,33 @@ static void sequences_of_any_two_ends_do_not_overflow(void **state) {
   columns_free(columns);
 }
 
-static void an_array_of_another_type_is_refused(void **state) {
+static void an_array_of_another_type_is_rejected(void **state) {
   (void)state;
   struct arena arena = {0};
   struct log_record records[RECORDS];
   for (int i = 0; i <= COLUMN_COUNT; i++) {
     struct source source;
     make_noise_source(&source, records, &arena, (const int32_t[]){0, 1, 2, 3, 4});
-    assert_true(is_taken(&source));
+    assert_true(is_accepted(&source));
     source.blocks[i][11] ^= 2;
-    assert_false(is_taken(&source));
+    assert_false(is_accepted(&source));
     release_source(&source);
   }
   arena_release(&arena);
 }
 
-static void a_batch_without_payloads_is_refused(void **state) {
+static void a_batch_without_payloads_is_rejected(void **state) {
   (void)state;
   struct columns *columns = row_of_size(3, 4);
   struct source source;
   make_source(&source, columns, NULL);
   source.batch.columns[COLUMN_PAYLOADS] = slice_of(NULL, 0);
-  assert_false(is_taken(&source));
+  assert_false(is_accepted(&source));
   release_source(&source);
   columns_free(columns);
 }
 
-static void a_null_among_the_deltas_is_refused(void **state) {
+static void a_null_among_the_deltas_is_rejected(void **state) {
   (void)state;
   struct columns *columns = row_of_size(1, 4);
   static const uint8_t null_delta[24] = {0, 0, 0, 1, 0, 0, 0, 1, 0,    0,    0,    23,
@@ -308,7 +308,7 @@ static void a_null_among_the_deltas_is_refused(void **state) {
   struct source source;
   make_source(&source, columns, NULL);
   source.batch.offset_deltas = slice_of(null_delta, sizeof null_delta);
-  assert_false(is_taken(&source));
+  assert_false(is_accepted(&source));
   release_source(&source);
   columns_free(columns);
 }
@@ -317,7 +317,7 @@ static struct slice *array_of(struct source *source, int index) {
   return index < COLUMN_COUNT ? &source->batch.columns[index] : &source->batch.offset_deltas;
 }
 
-static void every_cut_array_is_refused(void **state) {
+static void every_truncated_array_is_rejected(void **state) {
   (void)state;
   struct arena arena = {0};
   struct log_record records[RECORDS];
@@ -328,7 +328,7 @@ static void every_cut_array_is_refused(void **state) {
     for (size_t length = 1; length < whole.length; length++) {
       uint8_t *cut = exact_copy(slice_of(whole.data, length));
       *array = slice_of(cut, length);
-      assert_false(is_taken(&source));
+      assert_false(is_accepted(&source));
       free(cut);
     }
     *array = whole;
@@ -337,29 +337,29 @@ static void every_cut_array_is_refused(void **state) {
   arena_release(&arena);
 }
 
-static void every_flipped_bit_is_refused_or_harmless(void **state) {
+static void every_flipped_bit_is_rejected_or_harmless(void **state) {
   (void)state;
   struct arena arena = {0};
   struct log_record records[RECORDS];
   struct source source;
-  unsigned refused = 0, taken = 0;
+  unsigned rejected = 0, accepted = 0;
   make_noise_source(&source, records, &arena, (const int32_t[]){0, 1, 2, 3, 4});
   for (int i = 0; i <= COLUMN_COUNT; i++) {
     for (size_t bit = 0; bit < array_of(&source, i)->length * 8; bit++) {
       source.blocks[i][bit / 8] ^= (uint8_t)(1u << bit % 8);
       struct log_batch *batch = log_batch_copy(&source.batch);
       if (batch) walk(batch);
-      *(batch ? &taken : &refused) += 1;
+      *(batch ? &accepted : &rejected) += 1;
       log_batch_release(batch);
       source.blocks[i][bit / 8] ^= (uint8_t)(1u << bit % 8);
     }
   }
-  assert_true(refused > 1000 && taken > 1000);
+  assert_true(rejected > 1000 && accepted > 1000);
   release_source(&source);
   arena_release(&arena);
 }
 
-static void noise_is_refused(void **state) {
+static void random_bytes_are_rejected(void **state) {
   (void)state;
   uint64_t noise = 1;
   struct columns *columns = row_of_size(3, 4);
@@ -371,7 +371,7 @@ static void noise_is_refused(void **state) {
     struct slice some = slice_of(bytes, 1 + noise_below(&noise, sizeof bytes));
     uint8_t *block = exact_copy(some);
     source.batch.columns[COLUMN_KEYS] = slice_of(block, some.length);
-    assert_false(is_taken(&source));
+    assert_false(is_accepted(&source));
     free(block);
     release_source(&source);
   }
@@ -381,18 +381,18 @@ static void noise_is_refused(void **state) {
 int main(void) {
   const struct CMUnitTest tests[] = {
       cmocka_unit_test(a_copy_holds_the_records_and_outlives_its_source),
-      cmocka_unit_test(appended_columns_make_the_batch_that_would_be_read),
-      cmocka_unit_test(offset_deltas_place_the_records),
-      cmocka_unit_test(a_merged_row_is_cut_into_what_was_appended),
-      cmocka_unit_test(offsets_that_contradict_each_other_are_refused),
-      cmocka_unit_test(offsets_near_the_greatest_number_do_not_overflow),
-      cmocka_unit_test(sequences_of_any_two_ends_do_not_overflow),
-      cmocka_unit_test(an_array_of_another_type_is_refused),
-      cmocka_unit_test(a_batch_without_payloads_is_refused),
-      cmocka_unit_test(a_null_among_the_deltas_is_refused),
-      cmocka_unit_test(every_cut_array_is_refused),
-      cmocka_unit_test(every_flipped_bit_is_refused_or_harmless),
-      cmocka_unit_test(noise_is_refused),
+      cmocka_unit_test(a_batch_built_from_columns_matches_a_stored_one),
+      cmocka_unit_test(offset_deltas_determine_record_offsets),
+      cmocka_unit_test(a_merged_row_is_split_into_its_original_appends),
+      cmocka_unit_test(inconsistent_offsets_are_rejected),
+      cmocka_unit_test(offsets_near_int64_max_do_not_overflow),
+      cmocka_unit_test(extreme_sequences_do_not_overflow),
+      cmocka_unit_test(an_array_of_another_type_is_rejected),
+      cmocka_unit_test(a_batch_without_payloads_is_rejected),
+      cmocka_unit_test(a_null_among_the_deltas_is_rejected),
+      cmocka_unit_test(every_truncated_array_is_rejected),
+      cmocka_unit_test(every_flipped_bit_is_rejected_or_harmless),
+      cmocka_unit_test(random_bytes_are_rejected),
   };
   return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,5 +1,4 @@
-/* The column arrays of a row: what is in them, how rows merge, and that PostgreSQL could read them.
- */
+/* The column arrays of a row: contents, merging and PostgreSQL's binary array format. */
 #include "base/cursor.h"
 #include "log_fixture.h"
 #include "unit.h"
@@ -23,7 +22,7 @@ static const struct log_record full = {
     .headers = {(const uint8_t *)"\0\0\0\1\0\0\0\1h\0\0\0\0", 13},
 };
 
-/* The record without what a column holds. */
+/* Returns the full record with the value of `column` cleared. */
 static struct log_record without(enum column column) {
   struct log_record record = full;
   const struct slice none = {NULL, 0};
@@ -54,7 +53,7 @@ static void check_round_trip(const struct columns *columns, const struct log_rec
 
 /* ---- single rows ---- */
 
-static void every_column_comes_back(void **state) {
+static void every_column_round_trips(void **state) {
   (void)state;
   struct columns *columns = row_of(&full, 1);
   assert_int_equal(columns->record_count, 1);
@@ -181,7 +180,7 @@ static void merged_sequences_take_the_same_form_as_added_ones(void **state) {
 
 /* ---- timestamps ---- */
 
-static void a_row_knows_its_greatest_timestamp_while_all_have_one(void **state) {
+static void max_timestamp_is_known_only_if_every_record_has_one(void **state) {
   (void)state;
   static const struct {
     const char *name;
@@ -215,7 +214,7 @@ static void a_row_knows_its_greatest_timestamp_while_all_have_one(void **state) 
 
 /* ---- producers ---- */
 
-static void one_producer_is_stored_once_and_several_one_by_one(void **state) {
+static void a_single_producer_is_stored_once_and_mixed_ones_per_record(void **state) {
   (void)state;
   struct log_record records[3] = {full, full, full};
   struct columns *columns = row_of(records, 3);
@@ -224,7 +223,7 @@ static void one_producer_is_stored_once_and_several_one_by_one(void **state) {
   check_round_trip(columns, records, 3);
   columns_free(columns);
 
-  records[1].producer_epoch = 4; /* the same id in another session */
+  records[1].producer_epoch = 4; /* same producer, new epoch */
   records[2].producer_id = slice_text("");
   columns = row_of(records, 3);
   assert_int_not_equal(columns->arrays[COLUMN_PRODUCER_IDS].length, 0);
@@ -253,7 +252,7 @@ static void check_merge(const struct log_record *records, const unsigned *sizes,
   columns_free(merged);
 }
 
-static void every_column_merges_whoever_uses_it(void **state) {
+static void a_column_merges_whichever_rows_use_it(void **state) {
   (void)state;
   for (size_t i = 0; i < OPTIONAL; i++) {
     for (unsigned users = 0; users < 8; users++) {
@@ -274,7 +273,7 @@ static void every_column_merges_whoever_uses_it(void **state) {
 
 static void producers_merge_whatever_their_form(void **state) {
   (void)state;
-  /* Each row is uniform (of one of two producers, or of nobody) or mixed. */
+  /* Each row has producer a, producer b, no producer, or a mix. */
   static const char *const ids[4][2] = {{"a", "a"}, {"b", "b"}, {"", ""}, {"a", "b"}};
   for (unsigned first = 0; first < 4; first++) {
     for (unsigned second = 0; second < 4; second++) {
@@ -292,7 +291,7 @@ static void producers_merge_whatever_their_form(void **state) {
   }
 }
 
-static void a_merge_leaves_its_source_as_it_is(void **state) {
+static void a_merge_leaves_its_source_unchanged(void **state) {
   (void)state;
   struct log_record records[2] = {full, plain_record("x")};
   struct columns *target = row_of(records, 2), *source = row_of(records, 2);
@@ -302,7 +301,7 @@ static void a_merge_leaves_its_source_as_it_is(void **state) {
   columns_free(source);
 }
 
-static void random_records_in_random_splits_come_back(void **state) {
+static void random_records_round_trip_through_random_merges(void **state) {
   (void)state;
   uint64_t noise = 4711;
   for (unsigned round = 0; round < 300; round++) {
@@ -319,9 +318,9 @@ static void random_records_in_random_splits_come_back(void **state) {
   }
 }
 
-/* ---- form ---- */
+/* ---- binary format and size ---- */
 
-/* array_recv() of PostgreSQL reads exactly this. */
+/* This is the format that PostgreSQL's array_recv() expects. */
 static void arrays_have_postgres_binary_form(void **state) {
   (void)state;
   static const uint32_t types[COLUMN_COUNT] = {17, 17, 20, 20, 25, 20, 25, 20, 20, 25, 25, 25, 17};
@@ -344,7 +343,7 @@ static void arrays_have_postgres_binary_form(void **state) {
   columns_free(columns);
 }
 
-static void room_counts_everything_of_variable_length(void **state) {
+static void the_row_limit_counts_all_variable_length_fields(void **state) {
   (void)state;
   static uint8_t text[COLUMNS_ROW_BYTES];
   struct columns *columns = columns_create();
@@ -362,7 +361,7 @@ static void room_counts_everything_of_variable_length(void **state) {
   columns_free(columns);
 }
 
-static void memory_is_what_the_arrays_hold(void **state) {
+static void memory_use_reflects_the_array_sizes(void **state) {
   (void)state;
   struct columns *columns = row_of_size(10, 1000);
   assert_in_range(columns_memory(columns), 10000, 40000);
@@ -372,22 +371,22 @@ static void memory_is_what_the_arrays_hold(void **state) {
 
 int main(void) {
   const struct CMUnitTest tests[] = {
-      cmocka_unit_test(every_column_comes_back),
+      cmocka_unit_test(every_column_round_trips),
       cmocka_unit_test(an_unused_column_stays_null),
       cmocka_unit_test(a_column_is_filled_with_nulls_before_and_after_its_use),
       cmocka_unit_test(an_empty_payload_or_key_is_not_an_absent_one),
       cmocka_unit_test(a_finished_row_takes_more_records_when_finished_again),
       cmocka_unit_test(sequences_take_the_smallest_form_that_holds_them),
       cmocka_unit_test(merged_sequences_take_the_same_form_as_added_ones),
-      cmocka_unit_test(a_row_knows_its_greatest_timestamp_while_all_have_one),
-      cmocka_unit_test(one_producer_is_stored_once_and_several_one_by_one),
-      cmocka_unit_test(every_column_merges_whoever_uses_it),
+      cmocka_unit_test(max_timestamp_is_known_only_if_every_record_has_one),
+      cmocka_unit_test(a_single_producer_is_stored_once_and_mixed_ones_per_record),
+      cmocka_unit_test(a_column_merges_whichever_rows_use_it),
       cmocka_unit_test(producers_merge_whatever_their_form),
-      cmocka_unit_test(a_merge_leaves_its_source_as_it_is),
-      cmocka_unit_test(random_records_in_random_splits_come_back),
+      cmocka_unit_test(a_merge_leaves_its_source_unchanged),
+      cmocka_unit_test(random_records_round_trip_through_random_merges),
       cmocka_unit_test(arrays_have_postgres_binary_form),
-      cmocka_unit_test(room_counts_everything_of_variable_length),
-      cmocka_unit_test(memory_is_what_the_arrays_hold),
+      cmocka_unit_test(the_row_limit_counts_all_variable_length_fields),
+      cmocka_unit_test(memory_use_reflects_the_array_sizes),
   };
   return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,5 +1,5 @@
-/* Following partitions: what is delivered, when a follower waits, what wakes and what ends it. The
- * queries go to a PostgreSQL that a test plays, through the real cache and the real waiters. */
+/* The fetcher: which records it delivers, when it waits, and what wakes or ends it. PostgreSQL is
+ * mocked; the tail cache and the waiters are real. */
 #include "log/read/fetcher.h"
 
 #include "base/memory.h"
@@ -12,13 +12,14 @@
 
 enum { MANY = 1000, MIB = 1 << 20 };
 
+static struct db_connection *reader_connection;
 static struct control *control;
 static struct tail_cache *cache;
 static struct memory_budget budget;
-static struct fetcher_services node;
+static struct fetcher_services services;
 static struct fetcher fetcher;
 static struct fetcher_source sources[2];
-static unsigned answers;
+static unsigned completions;
 
 static bool may_read(void *owner, const char *principal, const char *peer,
                      const struct topic *topic) {
@@ -30,21 +31,21 @@ static bool may_read(void *owner, const char *principal, const char *peer,
 static int open_all(void **state) {
   (void)state;
   db_fixture_begin();
-  answers = 0;
+  completions = 0;
   budget = (struct memory_budget){.limit = 64u * MIB};
   cache = tail_cache_create(16 << 20);
   control = control_open(&(struct control_options){.database = &database, .connections = {1}});
-  node = (struct fetcher_services){
+  services = (struct fetcher_services){
       .loop = loop, .wake = wake_create(), .budget = &budget, .may_read = may_read};
-  node.topics = topics_create(&(struct topics_options){.loop = loop, .control = control});
-  topics_set_listening(node.topics, true);
-  node.reads = read_pool_open(&(struct read_options){.database = &database,
-                                                     .cache = cache,
-                                                     .wake = node.wake,
-                                                     .connections = 1,
-                                                     .poll_interval_ms = 3600000});
+  services.topics = topics_create(&(struct topics_options){.loop = loop, .control = control});
+  topics_set_listening(services.topics, true);
+  services.reads = read_pool_open(&(struct read_options){.database = &database,
+                                                         .cache = cache,
+                                                         .wake = services.wake,
+                                                         .connections = 1,
+                                                         .poll_interval_ms = 3600000});
   db_fixture_connect();
-  session = db_fixture[1]; /* that reads */
+  reader_connection = db_fixture[1];
   return 0;
 }
 
@@ -52,17 +53,17 @@ static int close_all(void **state) {
   (void)state;
   fetcher_end(&fetcher);
   assert_int_equal(budget.promised, 0);
-  assert_int_equal(wake_partition_count(node.wake), 0);
+  assert_int_equal(wake_partition_count(services.wake), 0);
   control_close(control);
-  read_pool_close(node.reads);
-  topics_free(node.topics);
+  read_pool_close(services.reads);
+  topics_free(services.topics);
   tail_cache_free(cache);
-  wake_free(node.wake);
+  wake_free(services.wake);
   db_fixture_end();
   return 0;
 }
 
-/* Log 1 is topic t. */
+/* Puts a definition of topic "t" in the topic cache. */
 static void define(int64_t log_id, int64_t revision, const char *auth_policy) {
   struct topic *topic = memory_allocate_zeroed(1, sizeof *topic);
   topic->references = 1;
@@ -72,25 +73,26 @@ static void define(int64_t log_id, int64_t revision, const char *auth_policy) {
   topic->auth_policy = memory_copy_text(auth_policy);
   topic->read_acl = memory_copy_text("alice");
   topic->write_acl = memory_copy_text("");
-  topics_forget(node.topics, slice_text("t"));
-  topics_put(node.topics, topic);
+  topics_forget(services.topics, slice_text("t"));
+  topics_put(services.topics, topic);
   topic_release(topic);
 }
 
 static void on_ready(struct fetcher *ready) {
   assert_ptr_equal(ready, &fetcher);
-  answers++;
+  completions++;
 }
 
-/* Partitions 0 and on of topic t, from `offset`; a test changes what it likes and begins. */
+/* Sets up a fetch of the first `count` partitions of "t" from `offset`. A test may adjust it before
+ * begin(). */
 static void prepare(unsigned count, int64_t offset, int64_t until_us) {
   define(1, 1, "acl");
-  struct topic *topic = topics_find(node.topics, slice_text("t"));
+  struct topic *topic = topics_find(services.topics, slice_text("t"));
   for (unsigned i = 0; i < count; i++) {
     sources[i] = (struct fetcher_source){
         .topic = topic_retain(topic), .partition = (int32_t)i, .offset = offset};
   }
-  fetcher = (struct fetcher){.services = &node,
+  fetcher = (struct fetcher){.services = &services,
                              .sources = sources,
                              .source_count = count,
                              .below_stable = true,
@@ -104,28 +106,28 @@ static void prepare(unsigned count, int64_t offset, int64_t until_us) {
 
 static void begin(void) {
   fetcher_begin(&fetcher, "alice", "gone");
-  assert_int_equal(answers, 0);
-  turn();
+  assert_int_equal(completions, 0);
+  run_iteration();
 }
 
-static void answer_with(PGresult *rows) {
-  db_fixture_commit(session, &rows, 1);
-  turn();
+static void respond_with(PGresult *rows) {
+  db_fixture_commit(reader_connection, &rows, 1);
+  run_iteration();
 }
 
-static int64_t asked_offset(void) {
-  assert_int_equal(session->in_flight, 1);
-  return db_fixture_number(&session->sent[0], 0, 2);
+static int64_t queried_offset(void) {
+  assert_int_equal(reader_connection->in_flight, 1);
+  return db_fixture_number(&reader_connection->sent[0], 0, 2);
 }
 
 static void wake(int32_t partition, int64_t end_offset) {
-  wake_signal(node.wake, 1, partition, end_offset);
-  turn();
+  wake_signal(services.wake, 1, partition, end_offset);
+  run_iteration();
 }
 
-/* The follower has delivered `records`, and ends behind them. */
+/* Asserts that the fetcher delivered `records` records and stopped at `next_offset`. */
 static void assert_delivered(int64_t records, int64_t next_offset) {
-  assert_int_equal(answers, 1);
+  assert_int_equal(completions, 1);
   assert_int_equal(sources[0].status, FETCHER_OK);
   assert_int_equal(fetcher.records, records);
   assert_int_equal(sources[0].next_offset, next_offset);
@@ -133,13 +135,13 @@ static void assert_delivered(int64_t records, int64_t next_offset) {
 
 static void take_all(void) {
   fetcher_advance(&fetcher, (struct fetcher_position){.source = fetcher.source_count});
-  answers = 0;
+  completions = 0;
 }
 
-static void go_on(void) {
+static void fetch_next(void) {
   take_all();
   fetcher_next(&fetcher);
-  turn();
+  run_iteration();
 }
 
 static int64_t in_ms(int64_t time_ms) {
@@ -154,23 +156,23 @@ static PGresult *transaction(const char *decision, int64_t base, int64_t stable,
   return rows;
 }
 
-/* ---- once ---- */
+/* ---- immediate fetches ---- */
 
-static void who_does_not_wait_has_what_is_there(void **state) {
+static void an_immediate_fetch_returns_the_available_records(void **state) {
   (void)state;
   prepare(1, 5, 0);
   begin();
-  assert_int_equal(asked_offset(), 5);
-  answer_with(batches(0, 2, 10, 1, 20));
+  assert_int_equal(queried_offset(), 5);
+  respond_with(batches(0, 2, 10, 1, 20));
   assert_delivered(15, 20);
   assert_int_equal(sources[0].end_offset, 20);
 }
 
-static void who_does_not_wait_has_nothing_at_the_end(void **state) {
+static void an_immediate_fetch_at_the_end_is_empty(void **state) {
   (void)state;
   prepare(1, 5, 0);
   begin();
-  answer_with(nothing(0, 5));
+  respond_with(empty_fetch(0, 5));
   assert_delivered(0, 5);
 }
 
@@ -179,103 +181,103 @@ static void an_offset_that_does_not_exist_is_out_of_range(void **state) {
   for (int64_t offset = 2; offset < 10; offset += 7) {
     prepare(1, offset, FETCHER_FOREVER);
     begin();
-    answer_with(nothing(3, 8));
-    assert_int_equal(answers, 1);
+    respond_with(empty_fetch(3, 8));
+    assert_int_equal(completions, 1);
     assert_int_equal(sources[0].status, FETCHER_OUT_OF_RANGE);
     assert_int_equal(sources[0].earliest_offset, 3);
     assert_int_equal(sources[0].end_offset, 8);
     fetcher_end(&fetcher);
-    answers = 0;
+    completions = 0;
   }
 }
 
-static void an_offset_below_the_earliest_may_mean_that_one(void **state) {
+static void an_offset_below_the_log_start_may_reset_to_earliest(void **state) {
   (void)state;
   prepare(1, 2, 0);
   fetcher.from_earliest = true;
   begin();
-  answer_with(nothing(5, 8));
-  assert_int_equal(asked_offset(), 5);
-  answer_with(batches(5, 1, 3, 1, 8));
+  respond_with(empty_fetch(5, 8));
+  assert_int_equal(queried_offset(), 5);
+  respond_with(batches(5, 1, 3, 1, 8));
   assert_delivered(3, 8);
 }
 
-/* ---- waiting ---- */
+/* ---- delayed fetches ---- */
 
-static void who_waits_is_woken_by_what_comes(void **state) {
+static void a_delayed_fetch_is_woken_by_an_append(void **state) {
   (void)state;
   prepare(1, 0, in_ms(60000));
   begin();
-  answer_with(nothing(0, 0));
-  assert_int_equal(answers, 0);
+  respond_with(empty_fetch(0, 0));
+  assert_int_equal(completions, 0);
   wake(1, 1); /* another partition */
-  assert_int_equal(session->in_flight, 0);
+  assert_int_equal(reader_connection->in_flight, 0);
   wake(0, 1);
-  answer_with(batches(0, 1, 1, 1, 1));
+  respond_with(batches(0, 1, 1, 1, 1));
   assert_delivered(1, 1);
 }
 
-static void what_comes_during_a_read_is_not_missed(void **state) {
+static void an_append_during_a_read_is_not_missed(void **state) {
   (void)state;
   prepare(1, 0, FETCHER_FOREVER);
   begin();
   wake(0, 1);
-  answer_with(nothing(0, 0)); /* as it was before */
-  assert_int_equal(asked_offset(), 0);
-  answer_with(batches(0, 1, 1, 1, 1));
+  respond_with(empty_fetch(0, 0)); /* a snapshot from before the append */
+  assert_int_equal(queried_offset(), 0);
+  respond_with(batches(0, 1, 1, 1, 1));
   assert_delivered(1, 1);
 }
 
-static void what_comes_while_nobody_reads_is_delivered_next(void **state) {
+static void appends_between_fetches_are_delivered_next(void **state) {
   (void)state;
   prepare(1, 0, FETCHER_FOREVER);
   begin();
-  answer_with(batches(0, 1, 1, 1, 1));
+  respond_with(batches(0, 1, 1, 1, 1));
   wake(0, 2);
   wake(0, 3);
-  assert_int_equal(session->in_flight, 0);
+  assert_int_equal(reader_connection->in_flight, 0);
   assert_delivered(1, 1);
-  go_on();
-  assert_int_equal(asked_offset(), 1);
-  answer_with(batches(1, 2, 1, 1, 3));
+  fetch_next();
+  assert_int_equal(queried_offset(), 1);
+  respond_with(batches(1, 2, 1, 1, 3));
   assert_delivered(2, 3);
 }
 
-static void what_came_between_gatherings_needs_no_wait(void **state) {
+static void a_notification_between_fetches_is_remembered(void **state) {
   (void)state;
   prepare(1, 0, in_ms(60000));
   begin();
-  answer_with(batches(0, 1, 1, 1, 1));
+  respond_with(batches(0, 1, 1, 1, 1));
   assert_delivered(1, 1);
   wake(0, 2);
   fetcher.until_us = 0;
-  go_on();
-  answer_with(batches(1, 1, 1, 1, 2));
+  fetch_next();
+  respond_with(batches(1, 1, 1, 1, 2));
   assert_delivered(1, 2);
 }
 
-static void who_never_waits_asks_again_each_time(void **state) {
+static void an_immediate_fetch_queries_every_time(void **state) {
   (void)state;
   prepare(1, 0, 0);
   begin();
-  answer_with(nothing(0, 0));
-  go_on();
-  answer_with(batches(0, 1, 1, 1, 1));
+  respond_with(empty_fetch(0, 0));
+  fetch_next();
+  respond_with(batches(0, 1, 1, 1, 1));
   assert_delivered(1, 1);
 }
 
-/* Its caller still uses what the answer gives back. */
-static void a_gathering_that_does_not_wait_asks_for_the_end(void **state) {
+/* The callback must not run inside fetcher_next(), whose caller still uses the fetcher. */
+static void an_immediate_fetch_queries_the_end_offset_without_a_notification(void **state) {
   (void)state;
   prepare(1, 0, in_ms(60000));
   begin();
-  answer_with(batches(0, 1, 1, 1, 1));
+  respond_with(batches(0, 1, 1, 1, 1));
   take_all();
   fetcher.until_us = 0;
   fetcher_next(&fetcher);
-  assert_int_equal(answers, 0);
-  turn();
-  answer_with(batches(1, 1, 1, 1, 2)); /* no notification has arrived yet */
+  assert_int_equal(completions, 0);
+  run_iteration();
+  respond_with(batches(1, 1, 1, 1, 2)); /* no notification has arrived yet */
   assert_delivered(1, 2);
 }
 
@@ -284,154 +286,154 @@ static void an_offset_beyond_the_end_may_be_waited_for(void **state) {
   prepare(1, 7, in_ms(60000));
   fetcher.waits_beyond = true;
   begin();
-  answer_with(nothing(0, 5));
+  respond_with(empty_fetch(0, 5));
   wake(0, 7);
-  assert_int_equal(answers, 0);
-  assert_int_equal(session->in_flight, 0);
+  assert_int_equal(completions, 0);
+  assert_int_equal(reader_connection->in_flight, 0);
   wake(0, 8);
-  answer_with(batches(7, 1, 1, 1, 8));
+  respond_with(batches(7, 1, 1, 1, 8));
   assert_delivered(1, 8);
 }
 
-static void a_wait_is_over_on_time_without_an_error(void **state) {
+static void a_delayed_fetch_expires_without_an_error(void **state) {
   (void)state;
   prepare(1, 0, in_ms(20));
   begin();
-  answer_with(nothing(0, 0));
-  run_until(answers > 0);
+  respond_with(empty_fetch(0, 0));
+  run_until(completions > 0);
   assert_true(clock_monotonic_us() >= fetcher.until_us);
   assert_true(fetcher.waited_us > 0 && fetcher.waits_since_us == 0);
   assert_delivered(0, 0);
 }
 
-static void who_is_hurried_waits_no_longer(void **state) {
+static void a_delayed_fetch_can_be_completed_early(void **state) {
   (void)state;
   prepare(1, 0, FETCHER_FOREVER);
   begin();
-  fetcher_stop_waiting(&fetcher); /* what is read is waited for */
-  turn();
-  assert_int_equal(answers, 0);
-  answer_with(nothing(0, 0));
+  fetcher_stop_waiting(&fetcher); /* the read in flight still completes */
+  run_iteration();
+  assert_int_equal(completions, 0);
+  respond_with(empty_fetch(0, 0));
   assert_delivered(0, 0);
   fetcher_end(&fetcher);
-  answers = 0;
+  completions = 0;
   prepare(1, 0, FETCHER_FOREVER);
   begin();
-  answer_with(nothing(0, 0));
+  respond_with(empty_fetch(0, 0));
   fetcher_stop_waiting(&fetcher);
-  assert_int_equal(answers, 0);
-  run_until(answers > 0);
+  assert_int_equal(completions, 0);
+  run_until(completions > 0);
   assert_delivered(0, 0);
 }
 
-static void from_latest_only_what_is_new_is_delivered(void **state) {
+static void a_fetch_from_latest_delivers_only_new_records(void **state) {
   (void)state;
   prepare(1, FETCHER_FROM_LATEST, FETCHER_FOREVER);
   begin();
-  answer_with(nothing(0, 7));
-  turn();
-  assert_int_equal(session->in_flight, 0);
+  respond_with(empty_fetch(0, 7));
+  run_iteration();
+  assert_int_equal(reader_connection->in_flight, 0);
   assert_int_equal(sources[0].offset, 7);
   wake(0, 8);
-  assert_int_equal(asked_offset(), 7);
-  answer_with(batches(7, 1, 1, 1, 8));
+  assert_int_equal(queried_offset(), 7);
+  respond_with(batches(7, 1, 1, 1, 8));
   assert_delivered(1, 8);
 }
 
-/* ---- what cannot be seen ---- */
+/* ---- invisible records ---- */
 
-static void aborted_records_are_passed_over_once(void **state) {
+static void aborted_records_are_read_only_once(void **state) {
   (void)state;
   prepare(1, 0, FETCHER_FOREVER);
   begin();
-  answer_with(transaction("aborted", 0, 8, 8));
-  assert_int_equal(asked_offset(), 4);
-  answer_with(transaction("aborted", 4, 8, 8));
+  respond_with(transaction("aborted", 0, 8, 8));
+  assert_int_equal(queried_offset(), 4);
+  respond_with(transaction("aborted", 4, 8, 8));
   assert_int_equal(sources[0].offset, 8);
-  wake(0, 8); /* no news */
-  assert_int_equal(session->in_flight, 0);
-  assert_int_equal(answers, 0);
+  wake(0, 8); /* already known */
+  assert_int_equal(reader_connection->in_flight, 0);
+  assert_int_equal(completions, 0);
 }
 
-/* The end of the transaction is a record, which is announced. */
-static void behind_an_open_transaction_known_records_are_no_news(void **state) {
+/* Ending the transaction appends a marker, which triggers a notification. */
+static void a_known_end_offset_behind_an_open_transaction_triggers_no_query(void **state) {
   (void)state;
   prepare(1, 0, FETCHER_FOREVER);
   begin();
   PGresult *held = fetch_rows();
   fetch_set_bounds(held, 0, 0, 0, 4);
-  answer_with(held);
+  respond_with(held);
   wake(0, 4);
-  assert_int_equal(session->in_flight, 0);
+  assert_int_equal(reader_connection->in_flight, 0);
   wake(0, 5);
-  assert_int_equal(asked_offset(), 0);
-  answer_with(transaction("committed", 0, 4, 4));
+  assert_int_equal(queried_offset(), 0);
+  respond_with(transaction("committed", 0, 4, 4));
   assert_delivered(4, 4);
 }
 
-static void offsets_that_were_removed_are_passed_over(void **state) {
+static void removed_offsets_are_skipped(void **state) {
   (void)state;
   prepare(1, 3, FETCHER_FOREVER);
   begin();
-  answer_with(nothing(0, 9));
+  respond_with(empty_fetch(0, 9));
   assert_int_equal(sources[0].offset, 9);
   wake(0, 9);
-  assert_int_equal(session->in_flight, 0);
+  assert_int_equal(reader_connection->in_flight, 0);
 }
 
-static void who_commits_ahead_is_not_sent_what_is_before(void **state) {
+static void advancing_the_offset_during_a_read_skips_earlier_records(void **state) {
   (void)state;
   prepare(1, 0, FETCHER_FOREVER);
   begin();
   sources[0].offset = 5;
-  answer_with(batches(0, 3, 4, 1, 12));
+  respond_with(batches(0, 3, 4, 1, 12));
   assert_delivered(7, 12);
   assert_int_equal(sources[0].visible.parts[0].from_offset, 5);
 }
 
 /* ---- limits ---- */
 
-static void what_was_not_delivered_comes_again(void **state) {
+static void undelivered_records_are_fetched_again(void **state) {
   (void)state;
   prepare(2, 0, FETCHER_FOREVER);
   begin();
-  answer_with(batches(0, 1, 4, 1, 4));
-  answer_with(batches(0, 1, 4, 1, 4));
+  respond_with(batches(0, 1, 4, 1, 4));
+  respond_with(batches(0, 1, 4, 1, 4));
   assert_delivered(8, 4);
   fetcher_advance(&fetcher, (struct fetcher_position){.source = 0, .offset = 3});
   assert_int_equal(sources[0].offset, 3);
   assert_int_equal(sources[1].offset, 0);
-  answers = 0;
+  completions = 0;
   fetcher_next(&fetcher);
-  for (unsigned i = 0; i < 4; i++) turn(); /* the cache has it */
+  for (unsigned i = 0; i < 4; i++) run_iteration(); /* served from the cache */
   assert_delivered(5, 4);
 }
 
-static void a_full_gathering_leaves_the_next_partition_alone(void **state) {
+static void a_full_result_skips_the_remaining_partitions(void **state) {
   (void)state;
   prepare(2, 0, 0);
   fetcher.max_records = 3;
   begin();
-  answer_with(batches(0, 1, 4, 1, 4));
+  respond_with(batches(0, 1, 4, 1, 4));
   assert_delivered(4, 4);
   assert_false(sources[1].was_read);
 }
 
-static void too_little_is_waited_for(void **state) {
+static void a_fetch_waits_for_min_bytes(void **state) {
   (void)state;
   prepare(2, 0, in_ms(60000));
   fetcher.min_bytes = 2000;
   begin();
-  answer_with(batches(0, 1, 1, 1000, 1));
-  answer_with(nothing(0, 0));
-  assert_int_equal(answers, 0);
+  respond_with(batches(0, 1, 1, 1000, 1));
+  respond_with(empty_fetch(0, 0));
+  assert_int_equal(completions, 0);
   wake(1, 1);
-  answer_with(batches(0, 1, 1, 1000, 1));
+  respond_with(batches(0, 1, 1, 1000, 1));
   assert_delivered(2, 1);
   assert_int_equal(sources[1].visible.records, 1);
 }
 
-static void less_is_read_while_memory_is_short(void **state) {
+static void reads_shrink_under_memory_pressure(void **state) {
   (void)state;
   static const struct {
     size_t used, promised;
@@ -444,100 +446,100 @@ static void less_is_read_while_memory_is_short(void **state) {
     budget.used = cases[i].used;
     budget.promised = cases[i].promised;
     begin();
-    assert_int_equal(db_fixture_number(&session->sent[0], 0, 4), cases[i].room);
+    assert_int_equal(db_fixture_number(&reader_connection->sent[0], 0, 4), cases[i].room);
     assert_int_equal(budget.promised, cases[i].promised + (size_t)cases[i].room);
-    answer_with(nothing(0, 0));
+    respond_with(empty_fetch(0, 0));
     assert_int_equal(budget.promised, cases[i].promised);
     fetcher_end(&fetcher);
-    answers = 0;
+    completions = 0;
   }
   budget.used = budget.promised = 0;
 }
 
-/* ---- definitions ---- */
+/* ---- topic changes ---- */
 
-static void a_reader_who_may_not_read_any_more_is_refused(void **state) {
+static void revoked_access_ends_the_fetch(void **state) {
   (void)state;
   prepare(1, 0, FETCHER_FOREVER);
   begin();
-  answer_with(nothing(0, 0));
-  define(1, 2, "open"); /* a change that leaves the right */
-  wake_signal_log(node.wake, 1);
-  turn();
-  answer_with(nothing(0, 0));
-  assert_int_equal(answers, 0);
+  respond_with(empty_fetch(0, 0));
+  define(1, 2, "open"); /* access is still allowed */
+  wake_signal_log(services.wake, 1);
+  run_iteration();
+  respond_with(empty_fetch(0, 0));
+  assert_int_equal(completions, 0);
   define(1, 3, "deny_read");
   wake(0, 1);
-  turn();
-  assert_int_equal(session->in_flight, 0); /* what is cached is not enough for a refusal */
+  run_iteration();
+  assert_int_equal(reader_connection->in_flight, 0); /* reloads the topic before denying */
   assert_int_equal(db_fixture[0]->in_flight, 1);
   PGresult *rows = db_fixture_result(TOPIC_PARTITION);
   db_fixture_set_bytes(rows, 0, TOPIC_NAME, slice_text("t"));
   db_fixture_set_int8(rows, 0, TOPIC_LOG_ID, 1);
   db_fixture_set_bytes(rows, 0, TOPIC_AUTH_POLICY, slice_text("deny_read"));
   db_fixture_commit(db_fixture[0], &rows, 1);
-  assert_int_equal(answers, 1);
+  assert_int_equal(completions, 1);
   assert_int_equal(sources[0].status, FETCHER_DENIED);
 }
 
-static void who_may_not_read_any_more_when_it_begins_has_nothing(void **state) {
+static void a_topic_changed_before_the_fetch_begins_is_reloaded(void **state) {
   (void)state;
   prepare(1, 0, FETCHER_FOREVER);
   define(1, 2, "deny_read");
   begin();
-  assert_int_equal(session->in_flight, 0);
-  turn();
-  db_fixture_refuse(db_fixture[0], 0, "XX000", "a failure", ""); /* the look comes again */
-  assert_int_equal(answers, 0);
+  assert_int_equal(reader_connection->in_flight, 0);
+  run_iteration();
+  db_fixture_fail(db_fixture[0], 0, "XX000", "a failure", ""); /* the load is retried */
+  assert_int_equal(completions, 0);
   fetcher_stop_waiting(&fetcher);
   run_until(fetcher.state == FETCHER_LOADING_TOPIC);
-  turn();
-  turn();
+  run_iteration();
+  run_iteration();
   PGresult *none = db_fixture_result(TOPIC_PARTITION);
   db_fixture_commit(db_fixture[0], &none, 1);
-  assert_int_equal(answers, 1);
+  assert_int_equal(completions, 1);
   assert_int_equal(sources[0].status, FETCHER_TOPIC_GONE);
 }
 
-static void a_log_that_is_gone_ends_it(void **state) {
+static void a_deleted_log_ends_the_fetch(void **state) {
   (void)state;
   prepare(1, 0, FETCHER_FOREVER);
   begin();
-  PGresult *gone = nothing(0, 0);
+  PGresult *gone = empty_fetch(0, 0);
   db_fixture_set_bool(gone, 0, 0, false);
-  answer_with(gone);
-  assert_int_equal(answers, 1);
+  respond_with(gone);
+  assert_int_equal(completions, 1);
   assert_int_equal(sources[0].status, FETCHER_TOPIC_GONE);
-  assert_null(topics_find(node.topics, slice_text("t")));
+  assert_null(topics_find(services.topics, slice_text("t")));
 }
 
-/* ---- PostgreSQL goes away ---- */
+/* ---- PostgreSQL unavailable ---- */
 
-static void who_reads_once_is_told_that_postgresql_is_away(void **state) {
+static void a_single_fetch_fails_while_postgresql_is_unavailable(void **state) {
   (void)state;
   prepare(2, 0, 0);
-  db_fixture_make_down(session);
+  db_fixture_make_down(reader_connection);
   begin();
-  assert_int_equal(answers, 1);
+  assert_int_equal(completions, 1);
   assert_int_equal(sources[0].status, FETCHER_UNAVAILABLE);
   assert_int_equal(sources[1].status, FETCHER_UNAVAILABLE);
 }
 
-static void who_reads_for_ever_tries_again(void **state) {
+static void a_streaming_fetch_retries(void **state) {
   (void)state;
   prepare(1, 0, FETCHER_FOREVER);
-  db_fixture_make_down(session);
+  db_fixture_make_down(reader_connection);
   begin();
-  db_fixture_make_ready(session);
+  db_fixture_make_ready(reader_connection);
   run_until(fetcher.state == FETCHER_READING);
-  turn();
-  answer_with(batches(0, 1, 1, 1, 1));
+  run_iteration();
+  respond_with(batches(0, 1, 1, 1, 1));
   assert_delivered(1, 1);
 }
 
-/* ---- all at once ---- */
+/* ---- randomized interleavings ---- */
 
-/* A partition, and what a follower has had of it. */
+/* A model of one partition and of the consumer's progress in it. */
 struct model {
   uint64_t noise;
   struct {
@@ -548,7 +550,7 @@ struct model {
     const char *state;
   } rows[MANY];
   unsigned count;
-  int64_t end, announced;
+  int64_t end, notified;
   int64_t first_open; /* -1: no transaction is open */
   int64_t delivered;  /* the last offset, or -1 */
   bool only_committed;
@@ -558,22 +560,22 @@ static int64_t stable_end(const struct model *model) {
   return model->first_open < 0 ? model->end : model->first_open;
 }
 
-/* As pgcursus_internal.fetch_batches() does it. */
-static void answer_from(struct model *model) {
-  if (session->in_flight == 0) return;
-  int64_t offset = asked_offset(), stable = stable_end(model);
-  bool committed = db_fixture_number(&session->sent[0], 0, 6) != 0;
+/* Completes the query in flight as pgcursus_internal.fetch_batches() would. */
+static void respond_from(struct model *model) {
+  if (reader_connection->in_flight == 0) return;
+  int64_t offset = queried_offset(), stable = stable_end(model);
+  bool committed = db_fixture_number(&reader_connection->sent[0], 0, 6) != 0;
   PGresult *rows = fetch_rows();
-  unsigned most = 1 + (unsigned)noise_below(&model->noise, 4), row = 0;
+  unsigned max_rows = 1 + (unsigned)noise_below(&model->noise, 4), row = 0;
   fetch_set_bounds(rows, 0, 0, stable, model->end);
-  for (unsigned i = 0; i < model->count && row < most; i++) {
+  for (unsigned i = 0; i < model->count && row < max_rows; i++) {
     if (model->rows[i].base + model->rows[i].records <= offset) continue;
     if (committed && model->rows[i].base >= stable) break;
     fetch_set_bounds(rows, (int)row, 0, stable, model->end);
     fetch_set_batch(rows, (int)row++, model->rows[i].kind, model->rows[i].state,
                     model->rows[i].base, model->rows[i].records, 1);
   }
-  answer_with(rows);
+  respond_with(rows);
 }
 
 static void store(struct model *model, enum batch_kind kind, bool is_transactional,
@@ -606,7 +608,7 @@ static void append(struct model *model) {
     end_transaction(model, noise_below(&model->noise, 2) ? "committed" : "aborted");
   } else {
     store(model, BATCH_DATA, false, NULL);
-    if (noise_below(&model->noise, 2)) return; /* by another node */
+    if (noise_below(&model->noise, 2)) return; /* appended by another broker */
     struct log_batch *batch =
         batch_of_size(model->rows[model->count - 1].base, model->rows[model->count - 1].records, 1);
     tail_cache_insert(cache, batch, batch->base_offset);
@@ -614,18 +616,18 @@ static void append(struct model *model) {
   }
 }
 
-static bool is_to_see(const struct model *model, unsigned row) {
+static bool is_visible(const struct model *model, unsigned row) {
   const char *state = model->rows[row].state;
   if (!model->only_committed) return true;
   return model->rows[row].kind == BATCH_DATA && (state == NULL || strcmp(state, "committed") == 0);
 }
 
-/* The next offset to see behind the last that was delivered, or -1. */
-static int64_t next_to_see(const struct model *model) {
+/* Returns the first visible offset after the last delivered one, or -1. */
+static int64_t next_visible(const struct model *model) {
   int64_t end = model->only_committed ? stable_end(model) : model->end;
   for (unsigned i = 0; i < model->count; i++) {
     int64_t last = model->rows[i].base + model->rows[i].records - 1;
-    if (last <= model->delivered || !is_to_see(model, i)) continue;
+    if (last <= model->delivered || !is_visible(model, i)) continue;
     int64_t first = model->rows[i].base;
     if (first <= model->delivered) first = model->delivered + 1;
     return first < end ? first : -1;
@@ -633,9 +635,9 @@ static int64_t next_to_see(const struct model *model) {
   return -1;
 }
 
-/* Checks what came record by record, and leaves some of it undelivered. */
+/* Checks the fetch result record by record, and sometimes leaves part of it undelivered. */
 static void deliver(struct model *model) {
-  if (answers == 0) return;
+  if (completions == 0) return;
   struct visible_iterator iterator;
   struct log_record record;
   struct fetcher_position rest = {.source = 1};
@@ -647,20 +649,20 @@ static void deliver(struct model *model) {
       rest = (struct fetcher_position){.source = 0, .offset = record.offset};
       break;
     }
-    assert_int_equal(record.offset, next_to_see(model));
+    assert_int_equal(record.offset, next_visible(model));
     model->delivered = record.offset;
   }
-  answers = 0;
+  completions = 0;
   fetcher_advance(&fetcher, rest);
   fetcher_next(&fetcher);
 }
 
-static void notifier(struct model *model) {
-  model->announced = model->end;
-  wake_signal(node.wake, 1, 0, model->end);
+static void notify(struct model *model) {
+  model->notified = model->end;
+  wake_signal(services.wake, 1, 0, model->end);
 }
 
-static void nothing_is_lost_or_repeated_however_it_comes(void **state) {
+static void no_record_is_lost_or_repeated_under_random_interleavings(void **state) {
   for (uint64_t seed = 1; seed <= 300; seed++) {
     struct model model = {.noise = seed * 7919, .first_open = -1, .delivered = -1};
     model.only_committed = seed % 2 == 0;
@@ -675,36 +677,37 @@ static void nothing_is_lost_or_repeated_however_it_comes(void **state) {
           append(&model);
           break;
         case 2:
-          notifier(&model);
+          notify(&model);
           break;
         case 3:
           deliver(&model);
           break;
         case 4:
-          answer_from(&model);
+          respond_from(&model);
           break;
         case 5:
           if (noise_below(&model.noise, 10)) break;
-          db_fixture_lose(session);
-          db_fixture_make_ready(session);
+          db_fixture_lose(reader_connection);
+          db_fixture_make_ready(reader_connection);
           break;
         default:
-          turn();
+          run_iteration();
       }
     }
     if (model.first_open >= 0) end_transaction(&model, "committed");
-    notifier(&model);
+    notify(&model);
     for (unsigned idle = 0, i = 0; idle < 4; i++) {
-      bool is_busy = session->in_flight + answers > 0 || fetcher.state != FETCHER_WAITING;
+      bool is_busy =
+          reader_connection->in_flight + completions > 0 || fetcher.state != FETCHER_WAITING;
       idle = is_busy ? 0 : idle + 1;
-      answer_from(&model);
+      respond_from(&model);
       deliver(&model);
-      turn();
-      assert_true(i < 2 * MANY); /* it comes to rest */
+      run_iteration();
+      assert_true(i < 2 * MANY); /* it must quiesce */
     }
-    assert_int_equal(next_to_see(&model), -1);
-    wake(0, model.end); /* what is known is no news */
-    assert_int_equal(session->in_flight, 0);
+    assert_int_equal(next_visible(&model), -1);
+    wake(0, model.end); /* a known end offset triggers no query */
+    assert_int_equal(reader_connection->in_flight, 0);
     close_all(state);
     open_all(state);
   }
@@ -714,34 +717,34 @@ static void nothing_is_lost_or_repeated_however_it_comes(void **state) {
 
 int main(void) {
   const struct CMUnitTest tests[] = {
-      TEST(who_does_not_wait_has_what_is_there),
-      TEST(who_does_not_wait_has_nothing_at_the_end),
+      TEST(an_immediate_fetch_returns_the_available_records),
+      TEST(an_immediate_fetch_at_the_end_is_empty),
       TEST(an_offset_that_does_not_exist_is_out_of_range),
-      TEST(an_offset_below_the_earliest_may_mean_that_one),
-      TEST(who_waits_is_woken_by_what_comes),
-      TEST(what_comes_during_a_read_is_not_missed),
-      TEST(what_comes_while_nobody_reads_is_delivered_next),
-      TEST(what_came_between_gatherings_needs_no_wait),
-      TEST(who_never_waits_asks_again_each_time),
-      TEST(a_gathering_that_does_not_wait_asks_for_the_end),
+      TEST(an_offset_below_the_log_start_may_reset_to_earliest),
+      TEST(a_delayed_fetch_is_woken_by_an_append),
+      TEST(an_append_during_a_read_is_not_missed),
+      TEST(appends_between_fetches_are_delivered_next),
+      TEST(a_notification_between_fetches_is_remembered),
+      TEST(an_immediate_fetch_queries_every_time),
+      TEST(an_immediate_fetch_queries_the_end_offset_without_a_notification),
       TEST(an_offset_beyond_the_end_may_be_waited_for),
-      TEST(a_wait_is_over_on_time_without_an_error),
-      TEST(who_is_hurried_waits_no_longer),
-      TEST(from_latest_only_what_is_new_is_delivered),
-      TEST(aborted_records_are_passed_over_once),
-      TEST(behind_an_open_transaction_known_records_are_no_news),
-      TEST(offsets_that_were_removed_are_passed_over),
-      TEST(who_commits_ahead_is_not_sent_what_is_before),
-      TEST(what_was_not_delivered_comes_again),
-      TEST(a_full_gathering_leaves_the_next_partition_alone),
-      TEST(too_little_is_waited_for),
-      TEST(less_is_read_while_memory_is_short),
-      TEST(a_reader_who_may_not_read_any_more_is_refused),
-      TEST(who_may_not_read_any_more_when_it_begins_has_nothing),
-      TEST(a_log_that_is_gone_ends_it),
-      TEST(who_reads_once_is_told_that_postgresql_is_away),
-      TEST(who_reads_for_ever_tries_again),
-      TEST(nothing_is_lost_or_repeated_however_it_comes),
+      TEST(a_delayed_fetch_expires_without_an_error),
+      TEST(a_delayed_fetch_can_be_completed_early),
+      TEST(a_fetch_from_latest_delivers_only_new_records),
+      TEST(aborted_records_are_read_only_once),
+      TEST(a_known_end_offset_behind_an_open_transaction_triggers_no_query),
+      TEST(removed_offsets_are_skipped),
+      TEST(advancing_the_offset_during_a_read_skips_earlier_records),
+      TEST(undelivered_records_are_fetched_again),
+      TEST(a_full_result_skips_the_remaining_partitions),
+      TEST(a_fetch_waits_for_min_bytes),
+      TEST(reads_shrink_under_memory_pressure),
+      TEST(revoked_access_ends_the_fetch),
+      TEST(a_topic_changed_before_the_fetch_begins_is_reloaded),
+      TEST(a_deleted_log_ends_the_fetch),
+      TEST(a_single_fetch_fails_while_postgresql_is_unavailable),
+      TEST(a_streaming_fetch_retries),
+      TEST(no_record_is_lost_or_repeated_under_random_interleavings),
   };
   return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,4 +1,4 @@
-/* Announcements of appended records: what is written is read back, what is malformed is refused. */
+/* Encoding and decoding of end offset notifications. */
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -24,7 +24,7 @@ static void ends_are_grouped_by_log(void **state) {
   assert_string_equal(text, "me 12:0=345,7=99;13:0=1");
 }
 
-static void what_is_written_is_read(void **state) {
+static void a_notification_round_trips(void **state) {
   (void)state;
   const struct partition_end ends[] = {
       {1, 0, 1}, {1, 65535, INT64_MAX}, {140737488355327, INT32_MAX, 0}};
@@ -39,7 +39,7 @@ static void what_is_written_is_read(void **state) {
   assert_int_equal(seen.ends[1].end_offset, INT64_MAX);
 }
 
-static void a_node_passes_over_its_own(void **state) {
+static void a_broker_ignores_its_own_notifications(void **state) {
   (void)state;
   static struct seen seen;
   seen.count = 0;
@@ -76,7 +76,7 @@ static void many_ends_are_split_within_the_limit(void **state) {
   }
 }
 
-static void malformed_texts_are_refused(void **state) {
+static void malformed_texts_are_rejected(void **state) {
   (void)state;
   static const char *const texts[] = {"",
                                       "me",
@@ -108,10 +108,10 @@ static void malformed_texts_are_refused(void **state) {
 int main(void) {
   const struct CMUnitTest tests[] = {
       cmocka_unit_test(ends_are_grouped_by_log),
-      cmocka_unit_test(what_is_written_is_read),
-      cmocka_unit_test(a_node_passes_over_its_own),
+      cmocka_unit_test(a_notification_round_trips),
+      cmocka_unit_test(a_broker_ignores_its_own_notifications),
       cmocka_unit_test(many_ends_are_split_within_the_limit),
-      cmocka_unit_test(malformed_texts_are_refused),
+      cmocka_unit_test(malformed_texts_are_rejected),
   };
   return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -53,7 +53,7 @@ static void append_kafka_bytes(struct buffer *out, const char *text) {
   if (text) buffer_append_text(out, text);
 }
 
-/* Returns false when a timestamp delta has wrapped around. */
+/* Returns false if a timestamp delta overflows. */
 static bool append_kafka_records(struct buffer *out, const struct sent_record *records,
                                  unsigned count, int64_t base_timestamp) {
   bool has_wrapped = false;
@@ -78,7 +78,7 @@ static bool append_kafka_records(struct buffer *out, const struct sent_record *r
   return !has_wrapped;
 }
 
-/* The row of a batch that a Kafka producer has sent. */
+/* Encodes the records as a Kafka producer would, and decodes them into a row. */
 static struct columns *produce_kafka(const struct sent_record *records, unsigned count,
                                      enum compression codec) {
   struct buffer plain = {0}, packed = {0}, unpacked = {0};
@@ -104,7 +104,7 @@ static struct columns *produce_kafka(const struct sent_record *records, unsigned
   return columns;
 }
 
-/* A Kafka consumer gets these records for the offsets from `first` on. */
+/* Asserts that a Kafka consumer receives `count` of the records, starting at offset `first`. */
 static void assert_kafka_gets(const struct log_batch *stored, const struct sent_record *records,
                               unsigned first, unsigned count) {
   struct buffer got = {0}, want = {0};
@@ -174,7 +174,7 @@ static void check_row(struct columns *columns, const struct sent_record *records
   columns_free(columns);
 }
 
-static void kafka_batches_come_back_as_sent_also_when_they_share_a_row(void **state) {
+static void kafka_batches_round_trip_even_when_merged(void **state) {
   (void)state;
   uint64_t noise = 13;
   for (unsigned round = 0; round < 2000; round++) {
@@ -192,7 +192,7 @@ static void kafka_batches_come_back_as_sent_also_when_they_share_a_row(void **st
   }
 }
 
-static void srwv_records_come_back_as_sent(void **state) {
+static void srwv_records_round_trip(void **state) {
   (void)state;
   uint64_t noise = 15;
   for (int32_t round = 0; round < 2000; round++) {
@@ -211,8 +211,8 @@ static void srwv_records_come_back_as_sent(void **state) {
 
 int main(void) {
   const struct CMUnitTest tests[] = {
-      cmocka_unit_test(kafka_batches_come_back_as_sent_also_when_they_share_a_row),
-      cmocka_unit_test(srwv_records_come_back_as_sent),
+      cmocka_unit_test(kafka_batches_round_trip_even_when_merged),
+      cmocka_unit_test(srwv_records_round_trip),
   };
   return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,4 +1,4 @@
-/* The tail cache: what is found where, what goes first, and that its memory is what it says. */
+/* The tail cache: lookup, eviction order and memory accounting. */
 #include "log/read/tail_cache.h"
 
 #include "base/memory.h"
@@ -19,7 +19,7 @@ static int close_cache(void **state) {
   return 0;
 }
 
-/* `count` records from `base_offset` on. */
+/* Inserts a batch of `count` records and returns its memory use. */
 static size_t insert(int64_t log_id, int32_t partition, int64_t base_offset, unsigned count,
                      size_t size) {
   struct log_batch *batch = batch_of_size(base_offset, count, size);
@@ -50,14 +50,14 @@ static void a_batch_is_found_by_each_of_its_offsets(void **state) {
   }
 }
 
-/* What `insert` inserts, where nothing is stored any more from `from_offset` on. */
+/* Inserts a batch that follows a gap in the log starting at `from_offset`. */
 static void insert_behind_hole(int64_t from_offset, int64_t base_offset) {
   struct log_batch *batch = batch_of_size(base_offset, 5, 1);
   tail_cache_insert(cache, batch, from_offset);
   log_batch_release(batch);
 }
 
-static void what_follows_a_hole_is_found_in_it(void **state) {
+static void an_offset_in_a_gap_finds_the_next_batch(void **state) {
   (void)state;
   insert_behind_hole(10, 20);
   assert_int_equal(find(1, 0, 9), -1);
@@ -65,14 +65,14 @@ static void what_follows_a_hole_is_found_in_it(void **state) {
   assert_int_equal(find(1, 0, 19), 20);
   insert(1, 0, 30, 5, 1);
   assert_int_equal(find(1, 0, 25), -1);
-  insert_behind_hole(25, 30); /* now it is known */
+  insert_behind_hole(25, 30); /* the gap is now known */
   assert_int_equal(find(1, 0, 25), 30);
   tail_cache_trim(cache, 1, 0, 15);
   assert_int_equal(find(1, 0, 14), -1);
   assert_int_equal(find(1, 0, 15), 20);
 }
 
-static void batches_that_follow_one_another_are_a_run(void **state) {
+static void contiguous_batches_form_a_run(void **state) {
   (void)state;
   assert_int_equal(tail_cache_run_end(cache, 1, 0, 7, 1000), 7);
   size_t memory = insert(1, 0, 10, 5, 1) + insert(1, 0, 15, 5, 1);
@@ -84,7 +84,7 @@ static void batches_that_follow_one_another_are_a_run(void **state) {
   assert_int_equal(tail_cache_run_end(cache, 1, 0, 12, memory), INT64_MAX);
 }
 
-static void partitions_and_logs_are_told_apart(void **state) {
+static void partitions_and_logs_are_separate(void **state) {
   (void)state;
   insert(1, 0, 0, 1, 1);
   insert(1, 1, 5, 1, 1);
@@ -115,14 +115,14 @@ static void batches_may_come_in_any_order(void **state) {
   }
 }
 
-static void the_oldest_insertion_goes_first_wherever_it_is(void **state) {
+static void the_oldest_insertion_is_evicted_first(void **state) {
   (void)state;
   insert(1, 0, 500, 1, 15000);
   insert(1, 1, 0, 1, 15000);
   insert(1, 0, 100, 1, 15000);
   insert(1, 0, 900, 1, 15000);
   assert_int_equal(find(1, 0, 500), 500);
-  insert(1, 1, 1, 1, 15000); /* no room: 500 was first */
+  insert(1, 1, 1, 1, 15000); /* evicts 500, the oldest */
   assert_int_equal(find(1, 0, 500), -1);
   assert_int_equal(find(1, 0, 100), 100);
   assert_int_equal(find(1, 0, 900), 900);
@@ -132,7 +132,7 @@ static void the_oldest_insertion_goes_first_wherever_it_is(void **state) {
   assert_int_equal(find(1, 1, 2), 2);
 }
 
-static void memory_stays_within_the_limit_and_returns_to_nothing(void **state) {
+static void memory_stays_within_the_limit_and_returns_to_zero(void **state) {
   (void)state;
   uint64_t noise = 21;
   for (int64_t i = 0; i < 3000; i++) {
@@ -154,7 +154,7 @@ static void memory_counts_the_batches(void **state) {
   assert_in_range(tail_cache_memory(cache), first + second, first + second + 200);
 }
 
-static void a_batch_that_is_there_is_not_inserted_again(void **state) {
+static void a_duplicate_insert_is_ignored(void **state) {
   (void)state;
   insert(1, 0, 10, 5, 1);
   size_t memory = tail_cache_memory(cache);
@@ -162,7 +162,7 @@ static void a_batch_that_is_there_is_not_inserted_again(void **state) {
   assert_int_equal(tail_cache_memory(cache), memory);
 }
 
-static void a_batch_too_large_is_left_out(void **state) {
+static void an_oversized_batch_is_not_cached(void **state) {
   (void)state;
   insert(1, 0, 0, 1, 10);
   insert(1, 0, 1, 1, 20 << 10);
@@ -242,7 +242,7 @@ static void the_stable_offset_never_falls_and_outlives_the_batches(void **state)
   assert_int_equal(tail_cache_stable(cache, 1, 0), 0);
 }
 
-static void what_was_trimmed_is_forgotten_and_not_taken_again(void **state) {
+static void trimmed_batches_are_dropped_and_not_cached_again(void **state) {
   (void)state;
   insert(1, 0, 0, 5, 1);
   insert(1, 0, 5, 5, 1);
@@ -253,19 +253,19 @@ static void what_was_trimmed_is_forgotten_and_not_taken_again(void **state) {
   assert_int_equal(find(1, 0, 9), -1);
   assert_int_equal(find(1, 0, 10), 10);
   assert_int_equal(find(1, 1, 0), 0);
-  insert(1, 0, 5, 5, 1); /* by a query that began before */
+  insert(1, 0, 5, 5, 1); /* from a query sent before the trim */
   assert_int_equal(find(1, 0, 5), -1);
-  tail_cache_trim(cache, 1, 0, 3); /* news that is late */
+  tail_cache_trim(cache, 1, 0, 3); /* a late notification */
   insert(1, 0, 5, 5, 1);
   assert_int_equal(find(1, 0, 5), -1);
-  tail_cache_trim(cache, 2, 0, 10); /* before anything of it was read */
+  tail_cache_trim(cache, 2, 0, 10); /* nothing is cached for this log yet */
   insert(2, 0, 9, 1, 1);
   insert(2, 0, 10, 1, 1);
   assert_int_equal(find(2, 0, 9), -1);
   assert_int_equal(find(2, 0, 10), 10);
 }
 
-static void who_hears_no_news_keeps_nothing(void **state) {
+static void the_cache_is_disabled_without_notifications(void **state) {
   (void)state;
   insert(1, 0, 0, 1, 1);
   tail_cache_set_listening(cache, false);
@@ -281,22 +281,22 @@ static void who_hears_no_news_keeps_nothing(void **state) {
 int main(void) {
   const struct CMUnitTest tests[] = {
       TEST(a_batch_is_found_by_each_of_its_offsets),
-      TEST(what_follows_a_hole_is_found_in_it),
-      TEST(batches_that_follow_one_another_are_a_run),
-      TEST(partitions_and_logs_are_told_apart),
+      TEST(an_offset_in_a_gap_finds_the_next_batch),
+      TEST(contiguous_batches_form_a_run),
+      TEST(partitions_and_logs_are_separate),
       TEST(batches_may_come_in_any_order),
-      TEST(the_oldest_insertion_goes_first_wherever_it_is),
-      TEST(memory_stays_within_the_limit_and_returns_to_nothing),
+      TEST(the_oldest_insertion_is_evicted_first),
+      TEST(memory_stays_within_the_limit_and_returns_to_zero),
       TEST(memory_counts_the_batches),
-      TEST(a_batch_that_is_there_is_not_inserted_again),
-      TEST(a_batch_too_large_is_left_out),
+      TEST(a_duplicate_insert_is_ignored),
+      TEST(an_oversized_batch_is_not_cached),
       TEST(a_cache_without_memory_keeps_nothing),
       TEST(dropping_a_log_leaves_the_others),
       TEST(a_retained_batch_outlives_its_eviction),
       TEST(a_cached_batch_learns_its_decision_once),
       TEST(the_stable_offset_never_falls_and_outlives_the_batches),
-      TEST(what_was_trimmed_is_forgotten_and_not_taken_again),
-      TEST(who_hears_no_news_keeps_nothing),
+      TEST(trimmed_batches_are_dropped_and_not_cached_again),
+      TEST(the_cache_is_disabled_without_notifications),
   };
   return cmocka_run_group_tests(tests, NULL, NULL);
 }

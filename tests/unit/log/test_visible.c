@@ -1,4 +1,4 @@
-/* What a reader may see of stored batches. */
+/* Visibility of stored records by offset and isolation level. */
 #include "log/read/visible.h"
 
 #include "base/buffer.h"
@@ -31,12 +31,12 @@ static void assert_offsets(const int64_t *offsets, unsigned count) {
   assert_false(visible_iterator_next(&iterator, &record));
 }
 
-static void batches_are_walked_from_where_each_was_asked_for(void **state) {
+static void each_batch_is_iterated_from_its_requested_offset(void **state) {
   (void)state;
   assert_offsets(NULL, 0);
   add(batch_of_size(10, 5, 1), 13, true);
   add(batch_of_size(15, 2, 1), 15, true);
-  add(batch_of_size(20, 2, 1), 22, true); /* behind it */
+  add(batch_of_size(20, 2, 1), 22, true); /* past its last offset */
   assert_offsets((const int64_t[]){13, 14, 15, 16}, 4);
   assert_int_equal(visible.part_count, 2);
 }
@@ -63,7 +63,7 @@ static struct log_batch *with_holes(const int32_t *deltas, unsigned count) {
   return batch;
 }
 
-static void holes_are_passed_over(void **state) {
+static void offset_gaps_are_skipped(void **state) {
   (void)state;
   static const int32_t deltas[] = {0, 3, 4, 20};
   static const int64_t offsets[] = {100, 103, 104, 120};
@@ -78,7 +78,7 @@ static void holes_are_passed_over(void **state) {
   }
 }
 
-static void only_uncommitted_readers_see_markers_and_what_was_not_committed(void **state) {
+static void only_read_uncommitted_sees_markers_and_uncommitted_records(void **state) {
   (void)state;
   for (int kind = BATCH_DATA; kind <= BATCH_ABORT_MARKER; kind++) {
     for (int decision = TRANSACTION_UNDECIDED; decision <= TRANSACTION_DECIDED_ABORT; decision++) {
@@ -98,10 +98,9 @@ static void only_uncommitted_readers_see_markers_and_what_was_not_committed(void
 
 int main(void) {
   const struct CMUnitTest tests[] = {
-      cmocka_unit_test_teardown(batches_are_walked_from_where_each_was_asked_for, reset),
-      cmocka_unit_test_teardown(holes_are_passed_over, reset),
-      cmocka_unit_test_teardown(only_uncommitted_readers_see_markers_and_what_was_not_committed,
-                                reset),
+      cmocka_unit_test_teardown(each_batch_is_iterated_from_its_requested_offset, reset),
+      cmocka_unit_test_teardown(offset_gaps_are_skipped, reset),
+      cmocka_unit_test_teardown(only_read_uncommitted_sees_markers_and_uncommitted_records, reset),
   };
   return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,4 +1,4 @@
-/* Who is woken by what, and that callbacks may do what they like with waiters. */
+/* Waking the waiters of a partition, including callbacks that add or remove waiters. */
 #include "log/wake.h"
 #include "unit.h"
 
@@ -26,7 +26,7 @@ static void note(struct wake_waiter *waiter) {
 static void note_and_wait_again(struct wake_waiter *waiter) {
   struct waiting *waiting = (struct waiting *)waiter;
   note(waiter);
-  assert_true(calls < 100); /* not for ever */
+  assert_true(calls < 100); /* guards against an endless loop */
   wake_add(wake, waiter, waiting->log_id, waiting->partition);
 }
 
@@ -62,7 +62,7 @@ static int close_wake(void **state) {
   return 0;
 }
 
-static void a_signal_wakes_those_who_wait_for_less(void **state) {
+static void a_signal_wakes_waiters_below_the_end_offset(void **state) {
   (void)state;
   for (unsigned i = 0; i < 4; i++) wait_for(i, 1, 0, 10 + i);
   wake_signal(wake, 1, 0, 10);
@@ -88,7 +88,7 @@ static void a_signal_concerns_one_partition_of_one_log(void **state) {
   assert_int_equal(calls, 1);
 }
 
-static void waiters_are_woken_in_the_order_they_came(void **state) {
+static void waiters_are_woken_in_arrival_order(void **state) {
   (void)state;
   for (unsigned i = 0; i < WAITERS; i++) wait_for(i, 1, 0, 0);
   wake_signal(wake, 1, 0, 1);
@@ -113,7 +113,7 @@ static void a_callback_may_wait_again(void **state) {
     wait_for(i, 1, 0, 0);
   }
   wake_signal(wake, 1, 0, 1);
-  assert_int_equal(calls, 3); /* each once, though each waits for the same again */
+  assert_int_equal(calls, 3); /* once each, although they re-register */
   wake_signal(wake, 1, 0, 1);
   assert_int_equal(calls, 6);
 }
@@ -127,12 +127,12 @@ static void a_signal_of_a_log_reaches_all_of_its_waiters_once(void **state) {
   wake_signal_log(wake, 1);
   assert_int_equal(calls, 5);
   assert_int_equal(waits[5].calls, 0);
-  wake_signal_log(wake, 0); /* of any log */
+  wake_signal_log(wake, 0); /* all logs */
   assert_int_equal(calls, 5 + WAITERS);
   assert_int_equal(wake_partition_count(wake), WAITERS);
 }
 
-static void a_callback_may_end_the_wait_of_others(void **state) {
+static void a_callback_may_remove_other_waiters(void **state) {
   (void)state;
   for (unsigned i = 0; i < 4; i++) {
     waits[i].waiter.on_wake = note_and_remove;
@@ -174,13 +174,13 @@ static void each_partition_that_is_waited_for_is_visited(void **state) {
 
 int main(void) {
   const struct CMUnitTest tests[] = {
-      TEST(a_signal_wakes_those_who_wait_for_less),
+      TEST(a_signal_wakes_waiters_below_the_end_offset),
       TEST(a_signal_concerns_one_partition_of_one_log),
-      TEST(waiters_are_woken_in_the_order_they_came),
+      TEST(waiters_are_woken_in_arrival_order),
       TEST(a_removed_waiter_is_not_woken),
       TEST(a_callback_may_wait_again),
       TEST(a_signal_of_a_log_reaches_all_of_its_waiters_once),
-      TEST(a_callback_may_end_the_wait_of_others),
+      TEST(a_callback_may_remove_other_waiters),
       TEST(each_partition_that_is_waited_for_is_visited),
   };
   return cmocka_run_group_tests(tests, NULL, NULL);

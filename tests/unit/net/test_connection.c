@@ -1,5 +1,4 @@
-/* A connection over loopback: what reaches the front end and when, how output leaves, how it ends.
- */
+/* A connection over loopback: input delivery, output, deadlines and closing. */
 #include <sys/socket.h>
 #include <unistd.h>
 
@@ -42,7 +41,7 @@ static void input_arrives_in_order_byte_by_byte(void **state) {
   close(fd);
 }
 
-static void input_is_delivered_only_when_the_wanted_length_is_there(void **state) {
+static void input_is_delivered_only_at_the_wanted_length(void **state) {
   (void)state;
   struct front *front;
   int fd = net_fixture_connect(fixture, &front);
@@ -59,7 +58,7 @@ static void input_is_delivered_only_when_the_wanted_length_is_there(void **state
   close(fd);
 }
 
-static void lowering_the_wanted_length_delivers_what_is_there(void **state) {
+static void lowering_the_wanted_length_delivers_buffered_input(void **state) {
   (void)state;
   struct front *front;
   int fd = net_fixture_connect(fixture, &front);
@@ -72,7 +71,7 @@ static void lowering_the_wanted_length_delivers_what_is_there(void **state) {
   close(fd);
 }
 
-static void input_that_is_not_consumed_is_not_delivered_again_without_news(void **state) {
+static void unconsumed_input_is_redelivered_only_when_more_arrives(void **state) {
   (void)state;
   fixture->on_input = front_ignore;
   struct front *front;
@@ -95,7 +94,7 @@ static void take_frame(struct front *front) {
   buffer_release(&frame);
 }
 
-static void a_large_frame_arrives_whole_and_gives_its_memory_back(void **state) {
+static void a_large_frame_arrives_whole_and_releases_its_memory(void **state) {
   (void)state;
   size_t length = 3 << 20;
   uint8_t *sent = noise(length);
@@ -105,7 +104,7 @@ static void a_large_frame_arrives_whole_and_gives_its_memory_back(void **state) 
   connection_want_input(front->connection, length);
   net_fixture_send(fixture, fd, sent, length);
   net_fixture_run_until(fixture, &front->inputs, 1);
-  assert_int_equal(front->unread_at_input, length); /* read to the frame's end, not beyond */
+  assert_int_equal(front->unread_at_input, length); /* no read past the end of the frame */
   assert_slices(buffer_slice(&front->received), slice_of(sent, length));
   assert_int_equal(fixture->budget.used, 0);
   assert_true(fixture->budget.peak <= 2 * length);
@@ -146,7 +145,7 @@ static void input_can_be_taken_in_parts_of_any_size(void **state) {
   free(sent);
 }
 
-static void memory_follows_what_arrived_not_what_was_wanted(void **state) {
+static void memory_is_charged_for_received_bytes_only(void **state) {
   (void)state;
   struct front *front;
   int fd = net_fixture_connect(fixture, &front);
@@ -163,7 +162,7 @@ static void memory_follows_what_arrived_not_what_was_wanted(void **state) {
   close(fd);
 }
 
-/* Hold */
+/* Holding input */
 
 static void a_held_connection_reads_ahead_a_little_and_delivers_nothing(void **state) {
   (void)state;
@@ -200,7 +199,7 @@ static void the_end_of_input_is_noticed_while_held(void **state) {
   assert_slice_text(buffer_slice(&front->received), "last words");
   net_fixture_run(fixture, 20);
   assert_int_equal(front->ends, 1);
-  assert_int_equal(front->closes, 0); /* that is the front end's decision */
+  assert_int_equal(front->closes, 0); /* the front end decides when to close */
   close(fd);
 }
 
@@ -231,9 +230,8 @@ static void a_reset_closes_the_connection(void **state) {
   assert_string_equal(front->reason, "connection reset by the peer");
 }
 
-/* Consumes one byte a call, holds and lifts at once, as a front end does that answers without
- * waiting. */
-static void answer_one_byte(struct front *front) {
+/* Consumes one byte per call and toggles the hold, like a front end that responds synchronously. */
+static void consume_one_byte(struct front *front) {
   if (++front->depth > front->deepest) front->deepest = front->depth;
   buffer_append_slice(&front->received, slice_of(connection_input(front->connection).data, 1));
   connection_consume(front->connection, 1);
@@ -244,7 +242,7 @@ static void answer_one_byte(struct front *front) {
 
 static void lifting_the_hold_at_once_does_not_recurse(void **state) {
   (void)state;
-  fixture->on_input = answer_one_byte;
+  fixture->on_input = consume_one_byte;
   struct front *front;
   int fd = net_fixture_connect(fixture, &front);
   uint8_t *bytes = noise(5000);
@@ -289,49 +287,49 @@ static void a_full_read_ahead_is_refilled_in_large_steps(void **state) {
   close(fd);
 }
 
-static unsigned hoard;
+static unsigned buffered;
 
-static bool hoards_input(const void *state) {
+static bool has_buffered_input(const void *state) {
   (void)state;
-  return hoard > 0;
+  return buffered > 0;
 }
 
-/* As TLS does: takes all there is from the socket, which then wakes nobody, and hands it out
- * piecemeal. */
-static ssize_t read_from_hoard(int fd, void *state, void *data, size_t length) {
+/* Like TLS, drains the socket so that it is no longer readable, and returns the bytes one at a
+ * time. */
+static ssize_t read_buffered(int fd, void *state, void *data, size_t length) {
   char bytes[16];
   ssize_t count = transport_plain.read(fd, state, bytes, sizeof bytes);
-  if (count > 0) hoard += (unsigned)count;
-  if (!hoard) return count;
-  hoard--;
+  if (count > 0) buffered += (unsigned)count;
+  if (!buffered) return count;
+  buffered--;
   memset(data, 'h', 1);
   return length ? 1 : 0;
 }
 
 static void bytes_held_by_the_transport_are_read_without_the_socket(void **state) {
   (void)state;
-  struct transport_ops hoarder = transport_plain;
-  hoarder.read = read_from_hoard;
-  hoarder.has_pending_input = hoards_input;
+  struct transport_ops buffering = transport_plain;
+  buffering.read = read_buffered;
+  buffering.has_pending_input = has_buffered_input;
   struct front *front;
   int fd = net_fixture_connect(fixture, &front);
-  front->connection->ops = &hoarder;
+  front->connection->ops = &buffering;
   assert_int_equal(send(fd, "xxxx", 4, 0), 4);
   net_fixture_run_until_size(fixture, &front->received.length, 4);
   assert_slice_text(buffer_slice(&front->received), "hhhh");
 
-  /* Nor when reading stopped before all of it was handed out. */
+  /* The same applies when reading paused while bytes were still buffered. */
   size_t limit = READ_AHEAD_LIMIT;
   front->on_input = front_ignore;
   connection_want_input(front->connection, 1);
-  hoard = (unsigned)limit + 3;
+  buffered = (unsigned)limit + 3;
   assert_int_equal(send(fd, "x", 1, 0), 1);
   while (connection_input(front->connection).length < limit) ev_run(fixture->loop, EVRUN_ONCE);
   net_fixture_run(fixture, 20);
-  assert_int_equal(hoard, 4);
+  assert_int_equal(buffered, 4);
   connection_consume(front->connection, limit);
   net_fixture_run(fixture, 20);
-  assert_int_equal(hoard, 0);
+  assert_int_equal(buffered, 0);
   assert_int_equal(connection_input(front->connection).length, 4);
   front->connection->ops = &transport_plain;
   close(fd);
@@ -384,7 +382,7 @@ static ssize_t counted_write(int fd, void *state, const struct iovec *parts, siz
   return transport_plain.write(fd, state, parts, count);
 }
 
-static void the_answers_of_one_turn_leave_in_one_write(void **state) {
+static void responses_of_one_iteration_share_a_write(void **state) {
   (void)state;
   struct transport_ops counted = transport_plain;
   counted.write = counted_write;
@@ -411,7 +409,7 @@ static ssize_t swallow(int fd, void *state, const struct iovec *parts, size_t co
   return (ssize_t)length;
 }
 
-static void one_large_answer_does_not_hold_the_loop(void **state) {
+static void a_large_response_does_not_block_the_loop(void **state) {
   (void)state;
   struct transport_ops greedy = transport_plain;
   greedy.write = swallow;
@@ -432,7 +430,7 @@ static void one_large_answer_does_not_hold_the_loop(void **state) {
 
 /* Deadlines */
 
-static void a_deadline_fires_once_when_it_was_moved_not_before(void **state) {
+static void a_postponed_deadline_fires_once_at_its_new_time(void **state) {
   (void)state;
   struct front *front;
   int fd = net_fixture_connect(fixture, &front);
@@ -461,7 +459,7 @@ static void a_deadline_can_be_brought_forward_and_cleared(void **state) {
   close(fd);
 }
 
-static void a_peer_that_takes_no_output_is_cut_off(void **state) {
+static void a_peer_that_stops_reading_is_disconnected(void **state) {
   (void)state;
   net_fixture_close(fixture);
   fixture = net_fixture_open((struct net_fixture_options){.write_timeout_ms = 150});
@@ -478,7 +476,7 @@ static void a_peer_that_takes_no_output_is_cut_off(void **state) {
   close(other);
 }
 
-static void a_slow_peer_that_makes_progress_is_not_cut_off(void **state) {
+static void a_slow_peer_that_makes_progress_stays_connected(void **state) {
   (void)state;
   net_fixture_close(fixture);
   fixture = net_fixture_open((struct net_fixture_options){.write_timeout_ms = 1500});
@@ -498,11 +496,11 @@ static void a_slow_peer_that_makes_progress_is_not_cut_off(void **state) {
   close(fd);
 }
 
-/* The end */
+/* Closing */
 
 static void close_it(struct front *front) {
   connection_close(front->connection, "enough");
-  assert_null(front->connection); /* on_closed came before the return */
+  assert_null(front->connection); /* on_closed ran synchronously */
 }
 
 static void on_input_may_close_the_connection(void **state) {
@@ -541,7 +539,7 @@ static void say_goodbye(struct front *front) {
   assert_null(late.data);
 }
 
-static void the_last_answer_arrives_although_input_was_left_unread(void **state) {
+static void the_last_response_arrives_despite_unread_input(void **state) {
   (void)state;
   fixture->on_input = say_goodbye;
   struct front *front;
@@ -557,7 +555,7 @@ static void the_last_answer_arrives_although_input_was_left_unread(void **state)
   close(fd);
 }
 
-static void closing_waits_for_the_output_but_not_longer_than_its_grace(void **state) {
+static void closing_waits_for_output_up_to_the_grace_period(void **state) {
   (void)state;
   struct front *front;
   int fd = net_fixture_connect(fixture, &front);
@@ -591,12 +589,12 @@ int main(void) {
 #define CASE(name) cmocka_unit_test_setup_teardown(name, open_fixture, close_fixture)
   const struct CMUnitTest tests[] = {
       CASE(input_arrives_in_order_byte_by_byte),
-      CASE(input_is_delivered_only_when_the_wanted_length_is_there),
-      CASE(lowering_the_wanted_length_delivers_what_is_there),
-      CASE(input_that_is_not_consumed_is_not_delivered_again_without_news),
-      CASE(a_large_frame_arrives_whole_and_gives_its_memory_back),
+      CASE(input_is_delivered_only_at_the_wanted_length),
+      CASE(lowering_the_wanted_length_delivers_buffered_input),
+      CASE(unconsumed_input_is_redelivered_only_when_more_arrives),
+      CASE(a_large_frame_arrives_whole_and_releases_its_memory),
       CASE(input_can_be_taken_in_parts_of_any_size),
-      CASE(memory_follows_what_arrived_not_what_was_wanted),
+      CASE(memory_is_charged_for_received_bytes_only),
       CASE(a_held_connection_reads_ahead_a_little_and_delivers_nothing),
       CASE(the_end_of_input_is_noticed_while_held),
       CASE(a_dead_peer_is_noticed_although_nothing_is_read),
@@ -605,16 +603,16 @@ int main(void) {
       CASE(a_full_read_ahead_is_refilled_in_large_steps),
       CASE(bytes_held_by_the_transport_are_read_without_the_socket),
       CASE(output_arrives_in_order_and_is_reported_drained_once),
-      CASE(the_answers_of_one_turn_leave_in_one_write),
-      CASE(one_large_answer_does_not_hold_the_loop),
-      CASE(a_deadline_fires_once_when_it_was_moved_not_before),
+      CASE(responses_of_one_iteration_share_a_write),
+      CASE(a_large_response_does_not_block_the_loop),
+      CASE(a_postponed_deadline_fires_once_at_its_new_time),
       CASE(a_deadline_can_be_brought_forward_and_cleared),
-      CASE(a_peer_that_takes_no_output_is_cut_off),
-      CASE(a_slow_peer_that_makes_progress_is_not_cut_off),
+      CASE(a_peer_that_stops_reading_is_disconnected),
+      CASE(a_slow_peer_that_makes_progress_stays_connected),
       CASE(on_input_may_close_the_connection),
       CASE(on_end_of_input_may_close_the_connection),
-      CASE(the_last_answer_arrives_although_input_was_left_unread),
-      CASE(closing_waits_for_the_output_but_not_longer_than_its_grace),
+      CASE(the_last_response_arrives_despite_unread_input),
+      CASE(closing_waits_for_output_up_to_the_grace_period),
       CASE(calls_after_the_close_do_nothing),
   };
   return cmocka_run_group_tests(tests, NULL, NULL);

@@ -1,5 +1,5 @@
-/* The listener: addresses, who goes when there is no room, running out of descriptors, and what an
- * idle connection costs. */
+/* The listener: addresses, connection limits and eviction, file descriptor exhaustion, and the cost
+ * of idle connections. */
 #include <arpa/inet.h>
 #include <fcntl.h>
 #include <malloc.h>
@@ -52,7 +52,7 @@ static bool host_has_ipv6(void) {
   return count > 0;
 }
 
-static void every_address_means_both_protocols_on_one_port(void **state) {
+static void a_wildcard_host_listens_on_ipv4_and_ipv6(void **state) {
   (void)state;
   static const char *const hosts[] = {"*", ""};
   for (int i = 0; i < 2; i++) {
@@ -73,7 +73,7 @@ static void every_address_means_both_protocols_on_one_port(void **state) {
   }
 }
 
-static void a_port_of_somebody_else_is_an_error_that_says_so(void **state) {
+static void a_port_in_use_is_reported(void **state) {
   (void)state;
   int fds[SOCKET_LISTEN_MAX], again[SOCKET_LISTEN_MAX];
   char *reason = NULL, address[SOCKET_ADDRESS_SIZE];
@@ -112,7 +112,7 @@ static int connect_trusted(struct net_fixture *fixture, struct front **front) {
   return fd;
 }
 
-static void who_finds_no_room_is_closed_at_once(void **state) {
+static void a_connection_over_the_limit_is_closed_immediately(void **state) {
   (void)state;
   struct net_fixture *fixture = open_with(NULL, 2);
   struct front *fronts[3];
@@ -133,7 +133,7 @@ static void who_finds_no_room_is_closed_at_once(void **state) {
   net_fixture_close(fixture);
 }
 
-static void the_longest_connected_stranger_gives_way(void **state) {
+static void the_oldest_unauthenticated_connection_is_evicted(void **state) {
   (void)state;
   struct net_fixture *fixture = open_with(NULL, 3);
   struct front *client, *older, *newer, *latest;
@@ -146,7 +146,7 @@ static void the_longest_connected_stranger_gives_way(void **state) {
   net_fixture_close(fixture);
 }
 
-static void who_floods_drives_out_his_own(void **state) {
+static void a_flooding_address_evicts_its_own_connections(void **state) {
   (void)state;
   if (!host_has_ipv6()) skip();
   struct net_fixture *fixture = open_with("*", 3);
@@ -164,10 +164,10 @@ static void who_floods_drives_out_his_own(void **state) {
   net_fixture_close(fixture);
 }
 
-static void a_stranger_has_its_time(void **state) {
+static void an_unauthenticated_connection_times_out(void **state) {
   (void)state;
   struct net_fixture *fixture =
-      net_fixture_open((struct net_fixture_options){.stranger_timeout_ms = 100});
+      net_fixture_open((struct net_fixture_options){.login_timeout_ms = 100});
   struct front *client, *first, *second;
   int fds[3] = {net_fixture_connect(fixture, &first), connect_trusted(fixture, &client)};
   net_fixture_run(fixture, 60);
@@ -179,7 +179,7 @@ static void a_stranger_has_its_time(void **state) {
   net_fixture_close(fixture);
 }
 
-static void an_address_has_its_limit(void **state) {
+static void connections_are_limited_per_address(void **state) {
   (void)state;
   struct net_fixture *fixture =
       net_fixture_open((struct net_fixture_options){.host = "*", .max_connections_per_address = 2});
@@ -202,11 +202,11 @@ static void an_address_has_its_limit(void **state) {
   net_fixture_close(fixture);
 }
 
-static void clients_leave_descriptors_to_others(void **state) {
+static void clients_cannot_use_reserved_file_descriptors(void **state) {
   (void)state;
   int next = dup(STDIN_FILENO);
   close(next);
-  /* The loop, its wake-up and the listening socket come first; then a pair of sockets a client. */
+  /* The loop and the listening socket take a few descriptors; each client here takes two. */
   struct net_fixture *fixture =
       net_fixture_open((struct net_fixture_options){.descriptor_limit = (unsigned)next + 20});
   int fds[20];
@@ -252,13 +252,13 @@ static void running_out_of_descriptors_pauses_and_recovers(void **state) {
   low = limit;
   int next = dup(waiting);
   close(next);
-  low.rlim_cur = (rlim_t)next; /* no number is left below it */
+  low.rlim_cur = (rlim_t)next; /* no free descriptor is below it */
   setrlimit(RLIMIT_NOFILE, &low);
-  unsigned turns = ev_iteration(fixture->loop);
+  unsigned iterations = ev_iteration(fixture->loop);
   net_fixture_run(fixture, 350);
   setrlimit(RLIMIT_NOFILE, &limit);
   assert_int_equal(fixture->accepted, 0);
-  assert_true(ev_iteration(fixture->loop) - turns < 15);
+  assert_true(ev_iteration(fixture->loop) - iterations < 15);
   net_fixture_run_until(fixture, &fixture->accepted, 1);
   close(waiting);
   net_fixture_close(fixture);
@@ -278,7 +278,7 @@ static void stopping_refuses_new_connections_and_keeps_open_ones(void **state) {
   net_fixture_close(fixture);
 }
 
-/* Raises the limit as far as it goes; how many connections (two descriptors each here) fit. */
+/* Raises the open file limit and returns how many connections fit, at two descriptors each. */
 static unsigned affordable_connections(void) {
   struct rlimit limit;
   getrlimit(RLIMIT_NOFILE, &limit);
@@ -298,23 +298,23 @@ static void an_idle_connection_costs_little_memory_and_no_time(void **state) {
   for (unsigned i = 0; i < count; i++) {
     struct front *front;
     fds[i] = net_fixture_connect(fixture, &front);
-    /* Each has had a request, with its deadline, and an answer. */
+    /* Give each connection one request, with a deadline, and a response. */
     connection_set_deadline(front->connection, 30000);
     net_fixture_send(fixture, fds[i], "a request", 9);
     net_fixture_run_until(fixture, &front->inputs, 1);
-    struct buffer answer = {0};
-    buffer_append_text(&answer, "an answer");
-    connection_write(front->connection, &answer);
+    struct buffer response = {0};
+    buffer_append_text(&response, "a response");
+    connection_write(front->connection, &response);
     connection_set_deadline(front->connection, 0);
   }
   net_fixture_run(fixture, 50);
   size_t cost = (mallinfo2().uordblks - before) / count;
-  print_message("%zu bytes a connection\n", cost);
+  print_message("%zu bytes per connection\n", cost);
   assert_true(cost < 1024);
   assert_int_equal(fixture->budget.used, 0);
-  unsigned turns = ev_iteration(fixture->loop);
+  unsigned iterations = ev_iteration(fixture->loop);
   net_fixture_run(fixture, 300);
-  assert_true(ev_iteration(fixture->loop) - turns < 5);
+  assert_true(ev_iteration(fixture->loop) - iterations < 5);
   for (unsigned i = 0; i < count; i++) close(fds[i]);
   free(fds);
   net_fixture_close(fixture);
@@ -323,16 +323,16 @@ static void an_idle_connection_costs_little_memory_and_no_time(void **state) {
 int main(void) {
   const struct CMUnitTest tests[] = {
       cmocka_unit_test(the_bound_address_is_reported),
-      cmocka_unit_test(every_address_means_both_protocols_on_one_port),
-      cmocka_unit_test(a_port_of_somebody_else_is_an_error_that_says_so),
+      cmocka_unit_test(a_wildcard_host_listens_on_ipv4_and_ipv6),
+      cmocka_unit_test(a_port_in_use_is_reported),
       cmocka_unit_test(two_processes_may_share_a_port),
       cmocka_unit_test(an_unknown_host_is_an_error),
-      cmocka_unit_test(who_finds_no_room_is_closed_at_once),
-      cmocka_unit_test(the_longest_connected_stranger_gives_way),
-      cmocka_unit_test(who_floods_drives_out_his_own),
-      cmocka_unit_test(a_stranger_has_its_time),
-      cmocka_unit_test(an_address_has_its_limit),
-      cmocka_unit_test(clients_leave_descriptors_to_others),
+      cmocka_unit_test(a_connection_over_the_limit_is_closed_immediately),
+      cmocka_unit_test(the_oldest_unauthenticated_connection_is_evicted),
+      cmocka_unit_test(a_flooding_address_evicts_its_own_connections),
+      cmocka_unit_test(an_unauthenticated_connection_times_out),
+      cmocka_unit_test(connections_are_limited_per_address),
+      cmocka_unit_test(clients_cannot_use_reserved_file_descriptors),
       cmocka_unit_test(evictions_keep_clients_below_the_descriptor_limit),
       cmocka_unit_test(running_out_of_descriptors_pauses_and_recovers),
       cmocka_unit_test(stopping_refuses_new_connections_and_keeps_open_ones),

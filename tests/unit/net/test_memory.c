@@ -1,5 +1,5 @@
-/* The request memory budget: who reads on while it is exceeded, who is cut off, and that it
- * balances. */
+/* The request memory budget: which connections continue or are closed while it is exceeded, and
+ * that every charge is released. */
 #include <sys/socket.h>
 #include <unistd.h>
 
@@ -29,7 +29,7 @@ static int close_fixture(void **state) {
   return 0;
 }
 
-/* Something else holds the whole budget and a little more. */
+/* Exceeds the budget with an unrelated charge. */
 static void exhaust(void) {
   memory_budget_charge(&fixture->budget, fixture->budget.limit + 1);
 }
@@ -44,7 +44,7 @@ static int connect_for_frame(struct front **front) {
   return fd;
 }
 
-static void a_budget_remembers_its_peak_and_reports_relief(void **state) {
+static void a_budget_tracks_usage_and_its_peak(void **state) {
   (void)state;
   struct memory_budget budget = {.limit = 10};
   memory_budget_charge(&budget, 10);
@@ -56,7 +56,7 @@ static void a_budget_remembers_its_peak_and_reports_relief(void **state) {
   assert_int_equal(budget.peak, 15);
 }
 
-static void small_requests_go_on_while_memory_is_short(void **state) {
+static void small_requests_continue_under_memory_pressure(void **state) {
   (void)state;
   exhaust();
   struct front *front;
@@ -111,12 +111,12 @@ static void many_large_frames_all_complete_within_bounded_memory(void **state) {
     close(fds[i]);
   }
   assert_int_equal(fixture->budget.used, 0);
-  /* The limit, one frame beyond it, and the read-ahead of the others (a block may be twice that).
-   */
+  /* The limit, one frame over it, and the other connections' read-ahead, whose buffers may be twice
+   * as large. */
   assert_true(fixture->budget.peak <= (1 << 20) + FRAME + COUNT * 4 * READ_AHEAD_LIMIT);
 }
 
-static void a_stalled_frame_is_cut_off_and_the_next_goes_on(void **state) {
+static void a_stalled_frame_is_disconnected_and_the_next_continues(void **state) {
   (void)state;
   exhaust();
   struct front *stalled, *second;
@@ -135,7 +135,7 @@ static void a_stalled_frame_is_cut_off_and_the_next_goes_on(void **state) {
   close(fd2);
 }
 
-static void a_head_that_trickles_is_not_cut_off(void **state) {
+static void a_slow_frame_that_makes_progress_stays_connected(void **state) {
   (void)state;
   exhaust();
   struct front *front;
@@ -150,7 +150,7 @@ static void a_head_that_trickles_is_not_cut_off(void **state) {
   close(fd);
 }
 
-static void relief_lets_all_read_again(void **state) {
+static void all_connections_resume_when_memory_is_freed(void **state) {
   (void)state;
   exhaust();
   struct front *fronts[4];
@@ -167,11 +167,11 @@ static void relief_lets_all_read_again(void **state) {
     assert_false(fronts[i]->connection->in_queue);
     close(fds[i]);
   }
-  net_fixture_run(fixture, 1200); /* nobody is a stalled head any more */
+  net_fixture_run(fixture, 1200); /* none counts as stalled any more */
   for (int i = 0; i < 4; i++) assert_int_equal(fronts[i]->closes, 0);
 }
 
-static void time_spent_waiting_for_memory_is_not_the_owners(void **state) {
+static void deadlines_pause_while_waiting_for_memory(void **state) {
   (void)state;
   exhaust();
   struct front *head, *waiting;
@@ -209,7 +209,7 @@ static void a_waiting_connection_that_closes_leaves_the_queue(void **state) {
   for (int i = 0; i < 3; i++) close(fds[i]);
 }
 
-/* Begins all requests that are there and may begin; their bytes are kept. */
+/* Begins every buffered request that is admitted. Its bytes stay charged. */
 static void begin_requests(struct front *front) {
   struct connection *connection = front->connection;
   connection_want_input(connection, REQUEST);
@@ -236,7 +236,7 @@ static int connect_for_requests(struct front **front) {
   return fd;
 }
 
-static void many_that_send_ahead_are_served_within_bounded_memory(void **state) {
+static void pipelining_clients_are_served_within_bounded_memory(void **state) {
   (void)state;
   enum { COUNT = 100, AHEAD = 16 };
   int fds[COUNT];
@@ -249,7 +249,7 @@ static void many_that_send_ahead_are_served_within_bounded_memory(void **state) 
       size_t left = AHEAD * REQUEST - sent[i];
       ssize_t count = send(fds[i], frame, left < FRAME ? left : FRAME, MSG_DONTWAIT | MSG_NOSIGNAL);
       if (count > 0) sent[i] += (size_t)count;
-      /* For a while nothing is answered, and everybody sends what the sockets take. */
+      /* At first no request completes, and clients send until their sockets are full. */
       if (round < 50 || fronts[i]->counter == ended[i]) continue;
       ended[i]++;
       all_ended++;
@@ -258,12 +258,12 @@ static void many_that_send_ahead_are_served_within_bounded_memory(void **state) 
     ev_run(fixture->loop, EVRUN_NOWAIT);
   }
   assert_int_equal(all_ended, COUNT * AHEAD);
-  /* The limit, the shares (4 KiB are the least), and one request. */
+  /* The limit, the per-connection shares (at least 4 KiB each), and one request. */
   assert_in_range(fixture->budget.peak, 1 << 20, (1 << 20) + COUNT * 4096 + 2 * REQUEST);
   for (int i = 0; i < COUNT; i++) close(fds[i]);
 }
 
-static void a_turn_lasts_until_its_request_has_ended_though_the_client_goes(void **state) {
+static void an_admitted_request_keeps_its_slot_after_a_disconnect(void **state) {
   (void)state;
   struct front *first, *second;
   int fd1 = connect_for_requests(&first), fd2 = connect_for_requests(&second);
@@ -299,7 +299,7 @@ static void queued_output_counts(void **state) {
   close(fd);
 }
 
-/* Queues that much output on a connection whose client reads nothing, until the socket is full. */
+/* Queues `length` bytes for a client that does not read, until the socket is full. */
 static int connect_and_stuff(struct front **front, size_t length) {
   int fd = net_fixture_connect(fixture, front);
   struct buffer block = {0};
@@ -311,7 +311,7 @@ static int connect_and_stuff(struct front **front, size_t length) {
 
 enum { MORE_THAN_SOCKETS_HOLD = 32 << 20 };
 
-static void output_that_is_not_taken_is_cut_off_while_memory_is_short(void **state) {
+static void unread_output_causes_a_disconnect_under_memory_pressure(void **state) {
   (void)state;
   struct front *front;
   int fd = connect_and_stuff(&front, MORE_THAN_SOCKETS_HOLD);
@@ -324,12 +324,12 @@ static void output_that_is_not_taken_is_cut_off_while_memory_is_short(void **sta
   close(fd);
 }
 
-static void only_as_many_are_cut_off_as_memory_needs(void **state) {
+static void disconnects_stop_once_memory_is_within_budget(void **state) {
   (void)state;
   struct front *first, *second;
   fixture->budget.limit = MORE_THAN_SOCKETS_HOLD;
   int fd1 = connect_and_stuff(&first, MORE_THAN_SOCKETS_HOLD);
-  net_fixture_run(fixture, 1500); /* there is memory enough: it may wait */
+  net_fixture_run(fixture, 1500); /* within the budget, so it stays open */
   assert_int_equal(first->closes, 0);
   int fd2 = connect_and_stuff(&second, MORE_THAN_SOCKETS_HOLD);
   net_fixture_run_until(fixture, &first->closes, 1);
@@ -339,7 +339,7 @@ static void only_as_many_are_cut_off_as_memory_needs(void **state) {
   close(fd2);
 }
 
-static void output_that_is_taken_slowly_goes_on(void **state) {
+static void a_slow_reader_stays_connected(void **state) {
   (void)state;
   struct front *front;
   uint8_t *room = memory_allocate(4 << 20);
@@ -353,7 +353,7 @@ static void output_that_is_taken_slowly_goes_on(void **state) {
   free(room);
 }
 
-static void a_little_output_may_wait_though_memory_is_short(void **state) {
+static void small_pending_output_is_tolerated_under_memory_pressure(void **state) {
   (void)state;
   struct front *front;
   uint8_t *room = memory_allocate(MORE_THAN_SOCKETS_HOLD);
@@ -374,22 +374,22 @@ static void a_little_output_may_wait_though_memory_is_short(void **state) {
 int main(void) {
 #define CASE(name) cmocka_unit_test_setup_teardown(name, open_fixture, close_fixture)
   const struct CMUnitTest tests[] = {
-      cmocka_unit_test(a_budget_remembers_its_peak_and_reports_relief),
-      CASE(small_requests_go_on_while_memory_is_short),
+      cmocka_unit_test(a_budget_tracks_usage_and_its_peak),
+      CASE(small_requests_continue_under_memory_pressure),
       CASE(a_second_large_frame_waits_until_the_first_is_done),
       CASE(many_large_frames_all_complete_within_bounded_memory),
-      CASE(a_stalled_frame_is_cut_off_and_the_next_goes_on),
-      CASE(a_head_that_trickles_is_not_cut_off),
-      CASE(relief_lets_all_read_again),
-      CASE(time_spent_waiting_for_memory_is_not_the_owners),
+      CASE(a_stalled_frame_is_disconnected_and_the_next_continues),
+      CASE(a_slow_frame_that_makes_progress_stays_connected),
+      CASE(all_connections_resume_when_memory_is_freed),
+      CASE(deadlines_pause_while_waiting_for_memory),
       CASE(a_waiting_connection_that_closes_leaves_the_queue),
-      CASE(many_that_send_ahead_are_served_within_bounded_memory),
-      CASE(a_turn_lasts_until_its_request_has_ended_though_the_client_goes),
+      CASE(pipelining_clients_are_served_within_bounded_memory),
+      CASE(an_admitted_request_keeps_its_slot_after_a_disconnect),
       CASE(queued_output_counts),
-      CASE(output_that_is_not_taken_is_cut_off_while_memory_is_short),
-      CASE(only_as_many_are_cut_off_as_memory_needs),
-      CASE(output_that_is_taken_slowly_goes_on),
-      CASE(a_little_output_may_wait_though_memory_is_short),
+      CASE(unread_output_causes_a_disconnect_under_memory_pressure),
+      CASE(disconnects_stop_once_memory_is_within_budget),
+      CASE(a_slow_reader_stays_connected),
+      CASE(small_pending_output_is_tolerated_under_memory_pressure),
   };
   return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,5 +1,5 @@
-/* Random traffic under a small memory budget: frames of all sizes, echoes, holds, sudden ends.
- * Whatever happens, what arrives is what was sent, and the budget balances at the end. */
+/* Random traffic under a small memory budget: frames of all sizes, echoes, holds and abrupt closes.
+ * Data must arrive intact, and all memory must be released at the end. */
 #include <errno.h>
 #include <sys/socket.h>
 #include <unistd.h>
@@ -20,9 +20,9 @@ struct peer {
 
 static struct net_fixture *fixture;
 static uint64_t seed = 2026;
-static unsigned frames_seen, peers_made;
+static unsigned frames_seen, peers_created;
 
-/* Frames waiting to be answered: the front end holds the connection and their charge meanwhile. */
+/* A frame awaiting its response. Meanwhile the connection is held and the frame stays charged. */
 struct work {
   struct front *front;
   struct memory_account *account;
@@ -41,7 +41,7 @@ static void check_pattern(const struct buffer *frame) {
   }
 }
 
-/* One frame a call, as a session does. */
+/* Reads one frame per call, like a real front end. */
 static void read_frame(struct front *front) {
   struct connection *connection = front->connection;
   struct slice input = connection_input(connection);
@@ -88,7 +88,7 @@ static void finish_work(unsigned index) {
 static void start_peer(struct peer *peer) {
   *peer = (struct peer){0};
   fixture->on_input = read_frame;
-  assert_true(++peers_made < NET_FIXTURE_FRONTS);
+  assert_true(++peers_created < NET_FIXTURE_FRONTS);
   peer->fd = net_fixture_connect(fixture, &peer->front);
 }
 
@@ -124,12 +124,12 @@ static bool move_bytes(struct peer *peer) {
   return count > 0 || (count < 0 && errno == EAGAIN);
 }
 
-static void random_traffic_keeps_its_content_and_the_balance(void **state) {
+static void random_traffic_arrives_intact_and_leaks_no_budget(void **state) {
   (void)state;
   fixture = net_fixture_open((struct net_fixture_options){.memory_limit = 500000});
   struct peer peers[PEERS];
   for (int i = 0; i < PEERS; i++) start_peer(&peers[i]);
-  for (unsigned round = 0; round < ROUNDS && peers_made < 500; round++) {
+  for (unsigned round = 0; round < ROUNDS && peers_created < 500; round++) {
     struct peer *peer = &peers[noise_below(&seed, PEERS)];
     bool ends = !move_bytes(peer) || noise_below(&seed, 2000) == 0;
     if (ends) {
@@ -149,7 +149,7 @@ static void random_traffic_keeps_its_content_and_the_balance(void **state) {
 
 int main(void) {
   const struct CMUnitTest tests[] = {
-      cmocka_unit_test(random_traffic_keeps_its_content_and_the_balance),
+      cmocka_unit_test(random_traffic_arrives_intact_and_leaks_no_budget),
   };
   return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,5 +1,5 @@
-/* The TLS transport over a socket pair: bytes that come in pieces, a socket that is full, and every
- * way to end. Then connections over it: no spinning, back-pressure, memory. */
+/* The TLS transport over a socket pair (fragmented input, a full socket, EOF and errors), then
+ * connections that use it (busy loops, backpressure, memory). */
 #include <errno.h>
 #include <fcntl.h>
 #include <malloc.h>
@@ -16,12 +16,12 @@
 static struct tls_fixture files;
 static struct tls_server *server;
 
-/* One connection: the transport on one end of a socket pair, the client's bytes at the other. */
+/* A socket pair with the transport at one end and the test client at the other. */
 struct pair {
   const struct transport_ops *ops;
   void *state;
   int fd;   /* the transport's */
-  int peer; /* ours */
+  int peer; /* the client's */
   struct tls_client client;
 };
 
@@ -51,13 +51,13 @@ static void assert_nothing_to_read(struct pair *pair) {
   assert_int_equal(errno, EAGAIN);
 }
 
-/* Sends bytes of the client's to the transport. */
+/* Sends the client's bytes to the transport and frees them. */
 static void deliver(struct pair *pair, struct buffer bytes) {
   assert_int_equal(send(pair->peer, bytes.data, bytes.length, 0), bytes.length);
   buffer_release(&bytes);
 }
 
-/* Takes what the transport has sent to the client. */
+/* Feeds the transport's output to the client. */
 static size_t collect(struct pair *pair) {
   uint8_t bytes[65536];
   size_t total = 0;
@@ -70,7 +70,7 @@ static size_t collect(struct pair *pair) {
 }
 
 static void shake_hands(struct pair *pair) {
-  for (int turn = 0; turn < 10; turn++) {
+  for (int round = 0; round < 10; round++) {
     bool done = tls_client_handshake(&pair->client);
     struct buffer flight = tls_client_take(&pair->client);
     if (flight.length) {
@@ -90,7 +90,7 @@ static void open_ready(struct pair *pair) {
 
 static const int versions[] = {TLS1_2_VERSION, TLS1_3_VERSION};
 
-/* Pieces */
+/* Fragmented input */
 
 static void a_handshake_of_single_bytes_succeeds(void **state) {
   (void)state;
@@ -98,7 +98,7 @@ static void a_handshake_of_single_bytes_succeeds(void **state) {
     struct pair pair;
     open_pair(&pair, versions[v]);
     bool done = false;
-    for (int turn = 0; turn < 10 && !done; turn++) {
+    for (int round = 0; round < 10 && !done; round++) {
       done = tls_client_handshake(&pair.client);
       struct buffer flight = tls_client_take(&pair.client);
       for (size_t i = 0; i < flight.length; i++) {
@@ -115,7 +115,7 @@ static void a_handshake_of_single_bytes_succeeds(void **state) {
   }
 }
 
-static void a_record_in_pieces_is_read_when_it_is_whole(void **state) {
+static void a_fragmented_record_is_read_once_complete(void **state) {
   (void)state;
   struct pair pair;
   open_ready(&pair);
@@ -123,7 +123,7 @@ static void a_record_in_pieces_is_read_when_it_is_whole(void **state) {
   for (size_t i = 0; i + 1 < record.length; i++) {
     assert_int_equal(send(pair.peer, record.data + i, 1, 0), 1);
     assert_nothing_to_read(&pair);
-    assert_false(pair.ops->has_pending_input(pair.state)); /* the loop would spin */
+    assert_false(pair.ops->has_pending_input(pair.state)); /* or the loop would spin */
   }
   assert_int_equal(send(pair.peer, record.data + record.length - 1, 1, 0), 1);
   char bytes[16];
@@ -133,7 +133,7 @@ static void a_record_in_pieces_is_read_when_it_is_whole(void **state) {
   close_pair(&pair);
 }
 
-static void what_is_left_of_a_record_is_pending(void **state) {
+static void the_rest_of_a_partly_read_record_is_pending(void **state) {
   (void)state;
   struct pair pair;
   open_ready(&pair);
@@ -182,7 +182,7 @@ static void drain(int fd, size_t length) {
   }
 }
 
-static void a_handshake_that_cannot_send_waits_for_the_socket_to_take_bytes(void **state) {
+static void a_blocked_handshake_waits_for_a_writable_socket(void **state) {
   (void)state;
   struct pair pair;
   open_pair(&pair, TLS1_3_VERSION);
@@ -221,11 +221,11 @@ static void a_write_before_the_handshake_waits_for_input(void **state) {
   close_pair(&pair);
 }
 
-/* The queue of a connection: parts of these sizes in turn, over and over. */
-static size_t gather_parts(uint8_t *bytes, size_t length, struct iovec *parts, size_t most) {
+/* Splits the bytes into iovecs of cycling sizes, like a connection's output queue. */
+static size_t gather_parts(uint8_t *bytes, size_t length, struct iovec *parts, size_t max) {
   static const size_t sizes[] = {1, 100, 16383, 16384, 40000, 7, 3000};
   size_t count = 0, at = 0;
-  while (at < length && count < most) {
+  while (at < length && count < max) {
     size_t size = sizes[count % (sizeof sizes / sizeof sizes[0])];
     if (size > length - at) size = length - at;
     parts[count++] = (struct iovec){.iov_base = bytes + at, .iov_len = size};
@@ -234,7 +234,7 @@ static size_t gather_parts(uint8_t *bytes, size_t length, struct iovec *parts, s
   return count;
 }
 
-static void output_survives_a_socket_that_takes_it_in_pieces(void **state) {
+static void output_survives_partial_writes(void **state) {
   (void)state;
   struct pair pair;
   open_ready(&pair);
@@ -245,7 +245,7 @@ static void output_survives_a_socket_that_takes_it_in_pieces(void **state) {
   uint8_t *bytes = memory_allocate(length);
   noise_fill(&seed, bytes, length);
   struct buffer plain = {0};
-  unsigned refusals = 0;
+  unsigned blocked_writes = 0;
   while (plain.length < length) {
     struct iovec parts[64];
     size_t count = gather_parts(bytes + written, length - written, parts, 64);
@@ -253,14 +253,14 @@ static void output_survives_a_socket_that_takes_it_in_pieces(void **state) {
     if (taken < 0) {
       assert_int_equal(errno, EAGAIN);
       assert_false(pair.ops->write_needs_read(pair.state));
-      refusals++;
+      blocked_writes++;
     } else {
       written += (size_t)taken;
     }
     collect(&pair);
     assert_true(tls_client_decrypt(&pair.client, &plain));
   }
-  assert_true(refusals > 3);
+  assert_true(blocked_writes > 3);
   assert_slices(buffer_slice(&plain), slice_of(bytes, length));
   buffer_release(&plain);
   free(bytes);
@@ -280,9 +280,9 @@ static void small_parts_share_a_record(void **state) {
   close_pair(&pair);
 }
 
-/* Ends */
+/* EOF and errors */
 
-static void close_notify_ends_the_input_and_leaves_the_output(void **state) {
+static void close_notify_ends_only_the_input(void **state) {
   (void)state;
   struct pair pair;
   open_ready(&pair);
@@ -296,7 +296,7 @@ static void close_notify_ends_the_input_and_leaves_the_output(void **state) {
   close_pair(&pair);
 }
 
-static void an_end_without_close_notify_leaves_the_output_too(void **state) {
+static void eof_without_close_notify_ends_only_the_input(void **state) {
   (void)state;
   struct pair pair;
   open_ready(&pair);
@@ -315,8 +315,9 @@ static void an_end_without_close_notify_leaves_the_output_too(void **state) {
   close_pair(&pair);
 }
 
-/* Only what is read tells the end; the socket itself stays silent when the peer keeps it open. */
-static void an_end_behind_a_full_record_is_pending(void **state) {
+/* close_notify is seen only by reading. If the peer keeps the socket open, no further event
+ * arrives. */
+static void close_notify_after_a_full_record_is_pending(void **state) {
   (void)state;
   struct pair pair;
   open_ready(&pair);
@@ -332,7 +333,7 @@ static void an_end_behind_a_full_record_is_pending(void **state) {
   close_pair(&pair);
 }
 
-static void an_end_inside_a_record_is_a_failure(void **state) {
+static void eof_inside_a_record_is_an_error(void **state) {
   (void)state;
   for (size_t cut = 1; cut < 25; cut += 4) {
     struct pair pair;
@@ -344,12 +345,12 @@ static void an_end_inside_a_record_is_a_failure(void **state) {
     char byte;
     assert_int_equal(read_some(&pair, &byte, 1), -1);
     assert_int_equal(errno, EPROTO);
-    assert_int_equal(read_some(&pair, &byte, 1), -1); /* and stays one */
+    assert_int_equal(read_some(&pair, &byte, 1), -1); /* the error is sticky */
     close_pair(&pair);
   }
 }
 
-static void rubbish_is_a_failure(void **state) {
+static void garbage_input_is_an_error(void **state) {
   (void)state;
   struct pair pair;
   open_ready(&pair);
@@ -363,7 +364,7 @@ static void rubbish_is_a_failure(void **state) {
   close_pair(&pair);
 }
 
-static void finishing_says_close_notify(void **state) {
+static void finishing_output_sends_close_notify(void **state) {
   (void)state;
   struct pair pair;
   open_ready(&pair);
@@ -377,7 +378,7 @@ static void finishing_says_close_notify(void **state) {
   close_pair(&pair);
 }
 
-static void closing_says_close_notify_too(void **state) {
+static void closing_sends_close_notify(void **state) {
   (void)state;
   struct pair pair;
   open_ready(&pair);
@@ -408,7 +409,7 @@ static void an_idle_connection_is_small(void **state) {
   enum { COUNT = 50 };
   static struct pair pairs[COUNT];
   struct pair first;
-  open_ready(&first); /* what OpenSSL sets up once */
+  open_ready(&first); /* excludes OpenSSL's one-time setup */
   close_pair(&first);
   size_t before = mallinfo2().uordblks;
   for (int i = 0; i < COUNT; i++) {
@@ -460,7 +461,7 @@ static void close_client(struct net_fixture *fixture, struct tls_client *client,
   net_fixture_close(fixture);
 }
 
-/* A transport whose next read, or write, waits for the other direction. */
+/* A transport whose first read needs a writable socket, and whose first write a readable one. */
 static bool crossed_read, crossed_write;
 static unsigned reads, writes;
 
@@ -500,7 +501,7 @@ static const struct transport_ops *crossing_transport(void) {
   return &ops;
 }
 
-static void a_read_that_waits_for_the_output_goes_on_when_the_socket_takes_bytes(void **state) {
+static void a_read_that_needs_to_write_resumes_when_writable(void **state) {
   (void)state;
   struct net_fixture *fixture = net_fixture_open((struct net_fixture_options){0});
   struct front *front;
@@ -521,10 +522,10 @@ static void a_write_that_waits_for_the_input_does_not_spin_the_loop(void **state
   struct front *front;
   int fd = net_fixture_connect(fixture, &front);
   front->connection->ops = crossing_transport();
-  reads = 1; /* reads are as usual */
-  struct buffer answer = {0};
-  buffer_append_text(&answer, "answer");
-  connection_write(front->connection, &answer);
+  reads = 1; /* reads behave normally */
+  struct buffer response = {0};
+  buffer_append_text(&response, "answer");
+  connection_write(front->connection, &response);
   unsigned before = ev_iteration(fixture->loop);
   net_fixture_run(fixture, 50);
   assert_int_equal(writes, 1);
@@ -552,7 +553,7 @@ static ssize_t slow_read(int fd, void *state, void *data, size_t length) {
   return transport_plain.read(fd, state, data, length);
 }
 
-static void many_handshakes_at_once_leave_the_loop_to_others(void **state) {
+static void concurrent_handshakes_do_not_starve_the_loop(void **state) {
   (void)state;
   enum { COUNT = 10 };
   struct net_fixture *fixture = net_fixture_open((struct net_fixture_options){0});
@@ -568,7 +569,7 @@ static void many_handshakes_at_once_leave_the_loop_to_others(void **state) {
   for (int i = 0; i < COUNT; i++) assert_int_equal(send(fds[i], "x", 1, 0), 1);
   slow_reads = 0;
   ev_run(fixture->loop, EVRUN_NOWAIT);
-  assert_in_range(slow_reads, 1, 2); /* 3 ms each, and 5 ms is the most */
+  assert_in_range(slow_reads, 1, 2); /* 3 ms each, with a budget of 5 ms */
   for (int i = 0; i < COUNT; i++) {
     net_fixture_run_until_size(fixture, &fronts[i]->received.length, 1);
     fronts[i]->connection->ops = &transport_plain;
@@ -578,7 +579,7 @@ static void many_handshakes_at_once_leave_the_loop_to_others(void **state) {
   net_fixture_close(fixture);
 }
 
-static void held_input_stops_at_the_read_ahead_and_goes_on(void **state) {
+static void held_input_stops_at_the_read_ahead_limit_and_resumes(void **state) {
   (void)state;
   struct net_fixture *fixture = open_listener();
   struct front *front;
@@ -613,13 +614,13 @@ static void output_is_written_whole_and_then_closed(void **state) {
   int fd = connect_ready(fixture, &client, &front);
   size_t length = 4 << 20;
   uint64_t seed = 13;
-  struct buffer answer = {0}, copy = {0}, plain = {0};
-  noise_fill(&seed, buffer_extend(&answer, length), length);
-  buffer_append_slice(&copy, buffer_slice(&answer));
-  connection_write(front->connection, &answer);
+  struct buffer response = {0}, copy = {0}, plain = {0};
+  noise_fill(&seed, buffer_extend(&response, length), length);
+  buffer_append_slice(&copy, buffer_slice(&response));
+  connection_write(front->connection, &response);
   connection_close_after_output(front->connection, 5000, "done");
   bool open = true;
-  for (int turn = 0; turn < 5000 && open; turn++) {
+  for (int round = 0; round < 5000 && open; round++) {
     pump(fixture, fd, &client);
     open = tls_client_decrypt(&client, &plain);
   }
@@ -631,7 +632,7 @@ static void output_is_written_whole_and_then_closed(void **state) {
   close_client(fixture, &client, fd);
 }
 
-static void a_new_certificate_leaves_open_connections_alone(void **state) {
+static void a_certificate_reload_keeps_open_connections(void **state) {
   (void)state;
   struct net_fixture *fixture = open_listener();
   struct front *front;
@@ -669,28 +670,28 @@ static int close_files(void **state) {
 int main(void) {
   const struct CMUnitTest tests[] = {
       cmocka_unit_test(a_handshake_of_single_bytes_succeeds),
-      cmocka_unit_test(a_record_in_pieces_is_read_when_it_is_whole),
-      cmocka_unit_test(what_is_left_of_a_record_is_pending),
+      cmocka_unit_test(a_fragmented_record_is_read_once_complete),
+      cmocka_unit_test(the_rest_of_a_partly_read_record_is_pending),
       cmocka_unit_test(full_records_are_read_in_one_go),
-      cmocka_unit_test(a_handshake_that_cannot_send_waits_for_the_socket_to_take_bytes),
+      cmocka_unit_test(a_blocked_handshake_waits_for_a_writable_socket),
       cmocka_unit_test(a_write_before_the_handshake_waits_for_input),
-      cmocka_unit_test(output_survives_a_socket_that_takes_it_in_pieces),
+      cmocka_unit_test(output_survives_partial_writes),
       cmocka_unit_test(small_parts_share_a_record),
-      cmocka_unit_test(close_notify_ends_the_input_and_leaves_the_output),
-      cmocka_unit_test(an_end_without_close_notify_leaves_the_output_too),
-      cmocka_unit_test(an_end_behind_a_full_record_is_pending),
-      cmocka_unit_test(an_end_inside_a_record_is_a_failure),
-      cmocka_unit_test(rubbish_is_a_failure),
-      cmocka_unit_test(finishing_says_close_notify),
-      cmocka_unit_test(closing_says_close_notify_too),
+      cmocka_unit_test(close_notify_ends_only_the_input),
+      cmocka_unit_test(eof_without_close_notify_ends_only_the_input),
+      cmocka_unit_test(close_notify_after_a_full_record_is_pending),
+      cmocka_unit_test(eof_inside_a_record_is_an_error),
+      cmocka_unit_test(garbage_input_is_an_error),
+      cmocka_unit_test(finishing_output_sends_close_notify),
+      cmocka_unit_test(closing_sends_close_notify),
       cmocka_unit_test(closing_within_the_handshake_is_quiet),
       cmocka_unit_test(an_idle_connection_is_small),
-      cmocka_unit_test(a_read_that_waits_for_the_output_goes_on_when_the_socket_takes_bytes),
+      cmocka_unit_test(a_read_that_needs_to_write_resumes_when_writable),
       cmocka_unit_test(a_write_that_waits_for_the_input_does_not_spin_the_loop),
-      cmocka_unit_test(many_handshakes_at_once_leave_the_loop_to_others),
-      cmocka_unit_test(held_input_stops_at_the_read_ahead_and_goes_on),
+      cmocka_unit_test(concurrent_handshakes_do_not_starve_the_loop),
+      cmocka_unit_test(held_input_stops_at_the_read_ahead_limit_and_resumes),
       cmocka_unit_test(output_is_written_whole_and_then_closed),
-      cmocka_unit_test(a_new_certificate_leaves_open_connections_alone),
+      cmocka_unit_test(a_certificate_reload_keeps_open_connections),
   };
   return cmocka_run_group_tests(tests, open_files, close_files);
 }

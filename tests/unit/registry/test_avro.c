@@ -1,4 +1,4 @@
-/* The rules of Avro: what is a schema, which texts mean the same, and what can read what. */
+/* Avro schemas: parsing, normalization and compatibility. */
 #include "schema_fixture.h"
 #include "unit.h"
 
@@ -30,7 +30,7 @@ static void reading(void **state) {
        NULL},
       {"null is a default", RECORD("{'name':'f','type':['null','int'],'default':null}"), RECORD(""),
        NULL},
-      {"a field may go", RECORD(""), FIELD("'int'"), NULL},
+      {"a field may be removed", RECORD(""), FIELD("'int'"), NULL},
       {"a field's type must fit", FIELD("'int'"), FIELD("'string'"), "R.f: "},
       {"an alias is the old name", RECORD("{'name':'g','type':'int','aliases':['f']}"),
        FIELD("'int'"), NULL},
@@ -48,7 +48,7 @@ static void reading(void **state) {
       {"a fixed has its size", "{'type':'fixed','name':'F','size':4}",
        "{'type':'fixed','name':'F','size':5}", "fixed has 5 bytes, the reader's 4"},
       {"symbols may be added", ENUM("'a','b'"), ENUM("'b'"), NULL},
-      {"symbols must not go", ENUM("'a'"), ENUM("'a','b'"), "no symbol b"},
+      {"symbols must not be removed", ENUM("'a'"), ENUM("'a','b'"), "no symbol b"},
       {"a default takes unknown symbols",
        "{'type':'enum','name':'E','symbols':['a'],'default':'a'}", ENUM("'a','b'"), NULL},
 
@@ -62,8 +62,8 @@ static void reading(void **state) {
       {"the reason lies in the branch that was meant",
        "['null'," RECORD("{'name':'f','type':'int'}") "]", RECORD(""), "R.f: "},
 
-      {"a type within itself", FIELD("['null','R']"), FIELD("['null','R']"), NULL},
-      {"a type within itself that changes",
+      {"a type that is recursive", FIELD("['null','R']"), FIELD("['null','R']"), NULL},
+      {"a type that is recursive that changes",
        RECORD("{'name':'f','type':['null','R']},{'name':'g','type':'int'}"), FIELD("['null','R']"),
        "R.g: "},
   };
@@ -81,13 +81,13 @@ static void parsing(void **state) {
        "{'name':'g','type':'a.E'},{'name':'h','type':{'type':'fixed','name':'F','namespace':'','"
        "size':1}},{'name':'i','type':'F'}]}",
        NULL},
-      {"no JSON", "{'type':\n 'int',}", "line 2, column 8"},
+      {"invalid JSON", "{'type':\n 'int',}", "line 2, column 8"},
       {"JSON that ends too early", "{'type':", "unexpected end of input"},
       {"nothing", "", "unexpected end of input"},
       {"null", "null", "null is not a valid schema"},
       {"a number", "5", "a type must be a name, an object or an array"},
       {"a number that JSON readers change", "{'type':'int','x':18446744073709551616}", "too large"},
-      {"a type that nobody knows", FIELD("'x.Foo'"),
+      {"an unknown type", FIELD("'x.Foo'"),
        "field 'f' of record 'R': the type 'x.Foo' is not defined"},
       {"a type that comes later",
        RECORD("{'name':'f','type':'E'},{'name':'g','type':" ENUM("'a'") "}"), "'E' is not defined"},
@@ -113,7 +113,7 @@ static void parsing(void **state) {
        RECORD("{'name':'f','type':{'type':'record','name':'S','fields':[{'name':'a','type':'int'},"
               "{'name':'b','type':'int','default':1}]},'default':{'a':1}}"),
        NULL},
-      {"a default within itself", RECORD("{'name':'f','type':'R','default':{}}"),
+      {"a default that is recursive", RECORD("{'name':'f','type':'R','default':{}}"),
        "invalid default"},
   };
   check_parsing(SCHEMA_AVRO, cases, COUNT(cases));
@@ -148,7 +148,7 @@ static void verdicts_of_another_registry(void **state) {
   check_vectors(SCHEMA_AVRO, "avro");
 }
 
-/* In any order, under any name, and only those that are needed. */
+/* References may have any order and name, and are parsed only when needed. */
 static void imports(void **state) {
   (void)state;
   const struct schema_import imports[] = {
@@ -176,7 +176,7 @@ static void imports(void **state) {
   free(quoted);
 }
 
-/* Of as many records without fields, of which none has a name that the other has. */
+/* Parses a union of 5000 empty records whose names start with `prefix`. */
 static struct schema *parse_wide_union(const char *prefix) {
   struct buffer text = {0};
   for (int i = 0; i < 5000; i++)

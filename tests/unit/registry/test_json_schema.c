@@ -1,4 +1,4 @@
-/* The rules of JSON Schema: what is a schema, which texts mean the same, and what can read what. */
+/* JSON Schema: parsing, normalization and compatibility. */
 #include "schema_fixture.h"
 #include "unit.h"
 
@@ -16,10 +16,11 @@ static void reading(void **state) {
   (void)state;
   static const struct reading_case cases[] = {
       {"any value may become any value", "{}", "true", NULL},
-      {"a type may go", "{}", "{'type':'string'}", NULL},
-      {"a type must not come", "{'type':'string'}", "{}",
+      {"a type may be removed", "{}", "{'type':'string'}", NULL},
+      {"a type must not be added", "{'type':'string'}", "{}",
        "the writer has any value, the reader takes a string"},
-      {"a type must stay", "{'type':'string'}", "{'type':'number'}", "the writer has a number"},
+      {"a type must not change", "{'type':'string'}", "{'type':'number'}",
+       "the writer has a number"},
       {"an integer is a number", "{'type':'number'}", "{'type':'integer'}", NULL},
       {"a number is no integer", "{'type':'integer'}", "{'type':'number'}",
        "accepts only integers"},
@@ -30,10 +31,10 @@ static void reading(void **state) {
        "{'type':'string','maxLength':4}", NULL},
       {"a limit must not be narrowed", "{'type':'string','maxLength':4}",
        "{'type':'string','maxLength':5}", "the reader's maxLength is stricter"},
-      {"a limit must not come", "{'type':'number','minimum':1}", "{'type':'number'}",
+      {"a limit must not be added", "{'type':'number','minimum':1}", "{'type':'number'}",
        "the reader's minimum"},
-      {"a pattern must stay", "{'type':'string','pattern':'a'}", "{'type':'string','pattern':'b'}",
-       "pattern"},
+      {"a pattern must not change", "{'type':'string','pattern':'a'}",
+       "{'type':'string','pattern':'b'}", "pattern"},
       {"numbers may have more steps", "{'type':'number','multipleOf':0.5}",
        "{'type':'number','multipleOf':2}", NULL},
       {"numbers must not have fewer steps", "{'type':'number','multipleOf':2}",
@@ -41,11 +42,10 @@ static void reading(void **state) {
       {"an enum may grow", "{'enum':['a',1,null]}", "{'enum':[1,'a']}", NULL},
       {"an enum must not shrink", "{'enum':['a']}", "{'enum':['a','b']}",
        "enum does not have \"b\""},
-      {"a constant must stay", "{'const':1}", "{'const':2}", "constant"},
-      {"what is excluded may be less", "{'not':{'type':'integer'}}", "{'not':{'type':'number'}}",
-       NULL},
-      {"what is excluded must not be more", "{'not':{'type':'number'}}",
-       "{'not':{'type':'integer'}}", "excludes more"},
+      {"a constant must not change", "{'const':1}", "{'const':2}", "constant"},
+      {"not may exclude less", "{'not':{'type':'integer'}}", "{'not':{'type':'number'}}", NULL},
+      {"not must not exclude more", "{'not':{'type':'number'}}", "{'not':{'type':'integer'}}",
+       "excludes more"},
 
       {"an open object may lose a property", OBJECT(""), OBJECT("'a':{'type':'string'}"), NULL},
       {"an open object must not get a property", OBJECT("'a':{'type':'string'}"), OBJECT(""),
@@ -56,13 +56,13 @@ static void reading(void **state) {
        "#/properties/a: the writer has a string, the reader takes no value"},
       {"an object may be opened", OBJECT(""), CLOSED(""), NULL},
       {"an object must not be closed", CLOSED(""), OBJECT(""), "#/additionalProperties: "},
-      {"what is left over must fit a new property",
+      {"additionalProperties must fit a new property",
        "{'properties':{'a':{'type':'string'}},'additionalProperties':{'type':'string'}}",
        "{'additionalProperties':{'type':'string'}}", NULL},
-      {"a pattern speaks for a property",
+      {"a pattern matches the property",
        "{'patternProperties':{'^a':{'type':'string'}},'additionalProperties':false}",
        "{'properties':{'ab':{'type':'string'}},'additionalProperties':false}", NULL},
-      {"a pattern speaks for others",
+      {"a pattern does not match the property",
        "{'patternProperties':{'^a':{'type':'string'}},'additionalProperties':false}",
        "{'properties':{'ba':{'type':'string'}},'additionalProperties':false}", "takes no value"},
       {"a property must not become required",
@@ -73,15 +73,16 @@ static void reading(void **state) {
        OBJECT("'a':{'type':'string'}"), NULL},
       {"a property may become optional", OBJECT("'a':{'type':'string'}"),
        "{'properties':{'a':{'type':'string'}},'required':['a']}", NULL},
-      {"a property must not bring more with it", "{'dependencies':{'a':['b','c']}}",
+      {"dependencies must not grow", "{'dependencies':{'a':['b','c']}}",
        "{'dependencies':{'a':['b']}}", "requires c beside a"},
 
       {"items must fit", "{'type':'array','items':{'type':'string'}}",
        "{'type':'array','items':{'type':'number'}}", "#/items: "},
-      {"first items of a closed array may come", MODERN("'prefixItems':[{},{}],'items':false"),
+      {"first items of a closed array may be added", MODERN("'prefixItems':[{},{}],'items':false"),
        MODERN("'prefixItems':[{}],'items':false"), NULL},
-      {"first items of a closed array must not go", "{'items':[{}],'additionalItems':false}",
-       "{'items':[{},{}],'additionalItems':false}", "#/items/1: "},
+      {"first items of a closed array must not be removed",
+       "{'items':[{}],'additionalItems':false}", "{'items':[{},{}],'additionalItems':false}",
+       "#/items/1: "},
       {"items must not become unique", "{'type':'array','uniqueItems':true}", "{'type':'array'}",
        "requires unique items"},
 
@@ -97,13 +98,14 @@ static void reading(void **state) {
       {"conditions must not be more", "{'allOf':[{'type':'string'},{'maxLength':4}]}",
        "{'allOf':[{'type':'string'}]}", "more allOf constraints"},
 
-      {"a schema within itself", "{'properties':{'a':{'$ref':'#'},'b':{}}}",
+      {"a schema that is recursive", "{'properties':{'a':{'$ref':'#'},'b':{}}}",
        "{'properties':{'a':{'$ref':'#'}}}", NULL},
-      {"a schema within itself that changes",
+      {"a schema that is recursive that changes",
        "{'properties':{'a':{'$ref':'#'},'b':{'type':'string'}}}",
        "{'properties':{'a':{'$ref':'#'},'b':{'type':'number'}}}", "#/properties/b: "},
-      /* p is found not to fit when q, which has it, has long been taken to fit. */
-      {"what was concluded too early",
+      /* q is provisionally assumed compatible while p, which it contains, is still being
+       * compared. */
+      {"a provisional result is revised",
        "{'properties':{'a':{'anyOf':[{'$ref':'#/definitions/p'},{}]},'b':{'$ref':'#/definitions/"
        "q'}}," RECURSIVE("'string'"),
        "{'properties':{'a':{'$ref':'#/definitions/p'},'b':{'$ref':'#/definitions/q'}}," RECURSIVE(
@@ -126,23 +128,21 @@ static void parsing(void **state) {
        NULL},
       {"definitions under either name", "{'$ref':'#/$defs/a','definitions':{'a':{}}}", NULL},
       {"an anchor", MODERN("'$ref':'#a','$defs':{'x':{'$anchor':'a'}}"), NULL},
-      {"no JSON", "{'type':'string'", "unexpected end of input"},
+      {"invalid JSON", "{'type':'string'", "unexpected end of input"},
       {"a text", "'string'", "a schema must be an object or a boolean"},
-      {"a type that nobody knows", OBJECT("'a':{'type':'text'}"),
-       "/properties/a: unknown type 'text'"},
-      {"a limit that is none", "{'maxLength':'4'}", "'maxLength' has a value of the wrong type"},
-      {"properties that are none", "{'properties':[]}", "'properties' has a value"},
+      {"an unknown type", OBJECT("'a':{'type':'text'}"), "/properties/a: unknown type 'text'"},
+      {"a non-numeric limit", "{'maxLength':'4'}", "'maxLength' has a value of the wrong type"},
+      {"non-object properties", "{'properties':[]}", "'properties' has a value"},
       {"a property that is no schema", OBJECT("'a':1"),
        "/properties/a: a schema must be an object"},
-      {"a pattern that is none", "{'patternProperties':{'(':{}}}", "invalid pattern '('"},
+      {"an invalid pattern", "{'patternProperties':{'(':{}}}", "invalid pattern '('"},
       {"a reference to nowhere", "{'$ref':'#/definitions/a'}",
        "the $ref '#/definitions/a' cannot be resolved"},
-      {"a reference that nobody has brought", OBJECT("'a':{'$ref':'b.json'}"),
-       "'b.json' matches no schema"},
-      {"what is beside a reference, up to draft 7",
+      {"a missing reference", OBJECT("'a':{'$ref':'b.json'}"), "'b.json' matches no schema"},
+      {"siblings of $ref, up to draft 7",
        "{'$ref':'#/definitions/a','type':'text','definitions':{'a':{}}}", NULL},
-      {"what is beside a reference, later",
-       MODERN("'$ref':'#/$defs/a','type':'text','$defs':{'a':{}}"), "unknown type"},
+      {"siblings of $ref, later", MODERN("'$ref':'#/$defs/a','type':'text','$defs':{'a':{}}"),
+       "unknown type"},
   };
   check_parsing(SCHEMA_JSON, cases, COUNT(cases));
 }
@@ -163,7 +163,7 @@ static void verdicts_of_another_registry(void **state) {
   check_vectors(SCHEMA_JSON, "json");
 }
 
-/* By the name that the reference has, or the URI that it means; and so on from there. */
+/* References resolve transitively, by name or by URI. */
 static void imports(void **state) {
   (void)state;
   const struct schema_import imports[] = {

@@ -1,4 +1,4 @@
-/* The rules of Protobuf: what is a schema, which texts mean the same, and what can read what. */
+/* Protobuf schemas: parsing, normalization and compatibility. */
 #include "schema_fixture.h"
 #include "unit.h"
 
@@ -10,11 +10,11 @@
 static void reading(void **state) {
   (void)state;
   static const struct reading_case cases[] = {
-      {"a field may come and go", MESSAGE("string b=2;"), MESSAGE("int32 a=1;"), NULL},
+      {"a field may be added or removed", MESSAGE("string b=2;"), MESSAGE("int32 a=1;"), NULL},
       {"a name does not matter", MESSAGE("int32 b=1;"), MESSAGE("int32 a=1;"), NULL},
-      {"numbers that travel alike", MESSAGE("bool a=1;"), MESSAGE("uint64 a=1;"), NULL},
+      {"same wire encoding", MESSAGE("bool a=1;"), MESSAGE("uint64 a=1;"), NULL},
       {"an enum is a number", MESSAGE("int32 a=1;"), MESSAGE("E a=1; enum E {X=0;}"), NULL},
-      {"numbers that travel otherwise", MESSAGE("sint32 a=1;"), MESSAGE("int32 a=1;"),
+      {"different wire encoding", MESSAGE("sint32 a=1;"), MESSAGE("int32 a=1;"),
        "M.a: the writer's type, int32, cannot be read as sint32"},
       {"fixed numbers have a size", MESSAGE("fixed32 a=1;"), MESSAGE("fixed64 a=1;"), "fixed64"},
       {"a string is bytes", MESSAGE("bytes a=1;"), MESSAGE("string a=1;"), NULL},
@@ -23,9 +23,9 @@ static void reading(void **state) {
       {"a list of numbers stays one", MESSAGE("int32 a=1;"), MESSAGE("repeated int32 a=1;"),
        "cannot change between"},
 
-      {"a required field must not come", OLD_MESSAGE("required int32 a=1;"), OLD_MESSAGE(""),
+      {"a required field must not be added", OLD_MESSAGE("required int32 a=1;"), OLD_MESSAGE(""),
        "M: the reader requires the field a"},
-      {"a required field must not go", OLD_MESSAGE(""), OLD_MESSAGE("required int32 a=1;"),
+      {"a required field must not be removed", OLD_MESSAGE(""), OLD_MESSAGE("required int32 a=1;"),
        "M.a: the writer requires it"},
       {"a field must not become required", OLD_MESSAGE("required string a=1;"),
        OLD_MESSAGE("optional string a=1;"), "the reader requires it"},
@@ -45,22 +45,22 @@ static void reading(void **state) {
        MESSAGE("oneof o {int32 a=1; int32 b=2;}"), NULL},
       {"a field must not leave a oneof that stays", MESSAGE("oneof o {int32 a=1;}"),
        MESSAGE("oneof o {int32 a=1; int32 b=2;}"), "M.b: it is missing in the reader's oneof o"},
-      {"a oneof may go as a whole", MESSAGE(""), MESSAGE("oneof o {int32 a=1;}"), NULL},
-      {"what proto3 calls optional is no oneof", MESSAGE(""), MESSAGE("optional int32 a=1;"), NULL},
+      {"a oneof may be removed", MESSAGE(""), MESSAGE("oneof o {int32 a=1;}"), NULL},
+      {"proto3 optional is not a oneof", MESSAGE(""), MESSAGE("optional int32 a=1;"), NULL},
 
-      {"a message must stay", PROTO3 "message N {}", MESSAGE(""),
+      {"a message must not change", PROTO3 "message N {}", MESSAGE(""),
        "M: the reader does not have this"},
-      {"a message within another must stay", MESSAGE(""), MESSAGE("message N {}"),
+      {"a message within another must not change", MESSAGE(""), MESSAGE("message N {}"),
        "M.N: the reader"},
-      {"an enum may go", MESSAGE(""), PROTO3 "message M {} enum E {X=0;}", NULL},
-      {"messages compare what they have", PROTO3 "message M {N n=1;} message N {int32 a=1;}",
+      {"an enum may be removed", MESSAGE(""), PROTO3 "message M {} enum E {X=0;}", NULL},
+      {"messages are compared by field", PROTO3 "message M {N n=1;} message N {int32 a=1;}",
        PROTO3 "message M {N n=1;} message N {string a=1;}", "M.n.a: "},
       {"a field keeps its message", PROTO3 "message M {O n=1;} message N {} message O {}",
        PROTO3 "message M {N n=1;} message N {} message O {}",
        "the writer's message is N, the reader's O"},
-      {"a message within itself", MESSAGE("M m=1; int32 a=2;"), MESSAGE("M m=1;"), NULL},
-      {"the package must stay", PROTO3 "package a; message M {}", PROTO3 "package b; message M {}",
-       "the writer's package is \"b\", the reader's \"a\""},
+      {"a message that is recursive", MESSAGE("M m=1; int32 a=2;"), MESSAGE("M m=1;"), NULL},
+      {"the package must not change", PROTO3 "package a; message M {}",
+       PROTO3 "package b; message M {}", "the writer's package is \"b\", the reader's \"a\""},
   };
   check_reading(SCHEMA_PROTOBUF, cases, COUNT(cases));
 }
@@ -85,10 +85,9 @@ static void parsing(void **state) {
        PROTO3 "import 'confluent/meta.proto'; message M { int32 a = 1 [(confluent.field_meta) = "
               "{tags: ['PII'], params: {key: 'k' value: 'v'}}]; }",
        NULL},
-      {"options that nobody defines",
-       MESSAGE("int32 a=1 [(x.y).z = {/* why */ a: -1 b {c: 'd'}}];"), NULL},
+      {"undefined options", MESSAGE("int32 a=1 [(x.y).z = {/* why */ a: -1 b {c: 'd'}}];"), NULL},
       {"words of the language as names", MESSAGE("int32 message=1; int32 optional=2;"), NULL},
-      {"types that nobody has to bring",
+      {"well-known types",
        PROTO3 GOOGLE_TYPE("calendar_period") GOOGLE_TYPE("color") GOOGLE_TYPE("date") GOOGLE_TYPE(
            "datetime") GOOGLE_TYPE("dayofweek") GOOGLE_TYPE("decimal") GOOGLE_TYPE("expr")
            GOOGLE_TYPE("fraction") GOOGLE_TYPE("interval") GOOGLE_TYPE("latlng") GOOGLE_TYPE(
@@ -103,10 +102,10 @@ static void parsing(void **state) {
                                 "google.type.PhoneNumber f13=13; google.type.PostalAddress f14=14; "
                                 "google.type.Quaternion f15=15; google.type.TimeOfDay f16=16;}",
        NULL},
-      {"an import that nobody has brought or uses", PROTO3 "import 'x.proto'; message M {}", NULL},
+      {"a missing, unused import", PROTO3 "import 'x.proto'; message M {}", NULL},
       {"nothing", "", NULL},
       {"an edition", "edition = '2023';", "line 1: expected proto2 or proto3"},
-      {"a statement that nobody knows", PROTO3 "\nmassage M {}", "line 2: expected message, enum"},
+      {"an unknown statement", PROTO3 "\nmassage M {}", "line 2: expected message, enum"},
       {"no number", PROTO3 "message M {\n int32 a;\n}", "line 2: expected =, found ;"},
       {"a number that is too large", MESSAGE("int32 a=536870912;"), "a number from 1 to 536870911"},
       {"a text that does not end", PROTO3 "import 'x;", "a closing quote on the same line"},
@@ -121,9 +120,9 @@ static void parsing(void **state) {
       {"a label that is missing", OLD_MESSAGE("int32 a=1;"),
        "expected optional, required or repeated"},
       {"a label that is gone", MESSAGE("required int32 a=1;"), "expected optional or repeated"},
-      {"keys that are no keys", MESSAGE("map<double,int32> a=1;"), "the key must be an integer"},
+      {"an invalid map key type", MESSAGE("map<double,int32> a=1;"), "the key must be an integer"},
       {"an empty enum", PROTO3 "enum E {}", "enum 'E' has no values"},
-      {"base64 that is none of ours", "AAAA", "not a valid FileDescriptorProto"},
+      {"base64 that is not a descriptor", "AAAA", "not a valid FileDescriptorProto"},
   };
   check_parsing(SCHEMA_PROTOBUF, cases, COUNT(cases));
 }
@@ -150,7 +149,7 @@ static void equality(void **state) {
       {"another name in JSON", MESSAGE("int32 a_b=1 [json_name='b'];"), MESSAGE("int32 a_b=1;"),
        false},
       {"options", MESSAGE("int32 a=1 [deprecated=true];"), MESSAGE("int32 a=1;"), false},
-      {"options that nobody defines", MESSAGE("int32 a=1 [(x)=1];"), MESSAGE("int32 a=1;"), false},
+      {"undefined options", MESSAGE("int32 a=1 [(x)=1];"), MESSAGE("int32 a=1;"), false},
       {"defaults", OLD_MESSAGE("optional int32 a=1 [default=1];"),
        OLD_MESSAGE("optional int32 a=1;"), false},
       {"presence", MESSAGE("optional int32 a=1;"), MESSAGE("int32 a=1;"), false},
@@ -159,7 +158,7 @@ static void equality(void **state) {
   check_equality(SCHEMA_PROTOBUF, cases, COUNT(cases));
 }
 
-/* Also a schema as text and as protoc makes a descriptor of it. */
+/* The vectors include schemas both as text and as protoc descriptors. */
 static void verdicts_of_another_registry(void **state) {
   (void)state;
   check_vectors(SCHEMA_PROTOBUF, "protobuf");
@@ -186,7 +185,7 @@ static void serialized_schemas_are_the_same(void **state) {
   buffer_release(&again);
 }
 
-/* Their types are compared by what is in them, wherever they are defined. */
+/* Imported types are compared structurally, regardless of their package. */
 static void imports(void **state) {
   (void)state;
   const char *old_text =

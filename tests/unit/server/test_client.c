@@ -1,7 +1,7 @@
-/* A client's requests: which of them are in progress together, when their answers leave, and what
- * becomes of them when the client goes away. In the protocol here each byte is a request: 'a' one
- * that is alone, 'o' one in order, 'r' one that is answered as soon as it is ready, 'l' likewise,
- * but it begins last, '!' none. */
+/* Request pipelining: which requests run concurrently, the order of responses, and disconnects.
+ *
+ * In the test protocol each byte is a request: 'a' runs alone, 'o' responds in order, 'r' responds
+ * when ready, 'l' is like 'r' but begins last, and '!' is invalid. */
 #include "server/client.h"
 
 #include <string.h>
@@ -21,7 +21,7 @@ static struct request *begun[200]; /* NULL: freed */
 static unsigned begun_count, freed, cancelled;
 static bool is_enqueued;
 
-static void look(struct client *client, struct next_request *next) {
+static void peek(struct client *client, struct next_request *next) {
   struct slice input = connection_input(client->connection);
   next->length = 1;
   if (input.length == 0) return;
@@ -48,7 +48,7 @@ static void free_request(struct request *request) {
 static const struct protocol byte_protocol = {.magic = "aaaa",
                                               .front_end_size = sizeof(struct front_end),
                                               .client_size = sizeof(struct client),
-                                              .peek = look,
+                                              .peek = peek,
                                               .begin = begin,
                                               .free_request = free_request};
 
@@ -81,23 +81,23 @@ static int stop(void **state) {
   return 0;
 }
 
-/* Begins after the four that tell the protocol. */
+/* Connects, completes the four requests that form the protocol's magic, then sends `requests`. */
 static int greet_and_send(const char *requests) {
   int fd = net_fixture_dial(fixture);
   net_fixture_send(fixture, fd, "aaaa", 4);
   net_fixture_run(fixture, 20);
   for (unsigned i = begun_count - 1, end = i + 4; i < end; i++) request_finish(begun[i]);
-  char answers[4];
-  assert_int_equal(net_fixture_receive(fixture, fd, answers, 4), 4);
+  char responses[4];
+  assert_int_equal(net_fixture_receive(fixture, fd, responses, 4), 4);
   net_fixture_send(fixture, fd, requests, strlen(requests));
   net_fixture_run(fixture, 20);
   return fd;
 }
 
-static void expect(int fd, const char *answers) {
+static void expect(int fd, const char *responses) {
   char received[100] = "";
-  net_fixture_receive(fixture, fd, received, strlen(answers));
-  assert_string_equal(received, answers);
+  net_fixture_receive(fixture, fd, received, strlen(responses));
+  assert_string_equal(received, responses);
 }
 
 static void end(int fd) {
@@ -107,7 +107,7 @@ static void end(int fd) {
   assert_null(front_end->clients);
 }
 
-static void a_request_that_is_alone_waits_and_is_waited_for(void **state) {
+static void an_exclusive_request_runs_alone(void **state) {
   (void)state;
   int fd = greet_and_send("oaoo");
   assert_int_equal(begun_count, 5);
@@ -121,7 +121,7 @@ static void a_request_that_is_alone_waits_and_is_waited_for(void **state) {
   end(fd);
 }
 
-static void answers_in_order_wait_for_those_before_them(void **state) {
+static void ordered_responses_wait_for_earlier_ones(void **state) {
   (void)state;
   int fd = greet_and_send("ooo");
   buffer_append_text(&begun[6]->output, "3");
@@ -135,7 +135,7 @@ static void answers_in_order_wait_for_those_before_them(void **state) {
   end(fd);
 }
 
-static void answers_as_ready_overtake_each_other(void **state) {
+static void unordered_responses_may_overtake_each_other(void **state) {
   (void)state;
   int fd = greet_and_send("rrr");
   buffer_append_text(&begun[6]->output, "3");
@@ -147,7 +147,7 @@ static void answers_as_ready_overtake_each_other(void **state) {
   end(fd);
 }
 
-static void none_begins_behind_one_that_could_be_overtaken(void **state) {
+static void the_next_request_waits_until_the_previous_is_enqueued(void **state) {
   (void)state;
   is_enqueued = false;
   int fd = greet_and_send("oo");
@@ -158,7 +158,7 @@ static void none_begins_behind_one_that_could_be_overtaken(void **state) {
   end(fd);
 }
 
-static void a_limited_number_is_in_progress(void **state) {
+static void requests_in_progress_are_limited(void **state) {
   (void)state;
   char many[101] = "";
   memset(many, 'r', 100);
@@ -169,7 +169,7 @@ static void a_limited_number_is_in_progress(void **state) {
   end(fd);
 }
 
-static void what_came_before_nonsense_is_still_answered(void **state) {
+static void requests_before_a_protocol_error_still_get_responses(void **state) {
   (void)state;
   int fd = greet_and_send("o!");
   request_finish(begun[4]);
@@ -183,18 +183,18 @@ static void finish_cancelled(struct request *request) {
   request_finish(request);
 }
 
-static void waits_end_when_the_client_has_gone(void **state) {
+static void a_disconnect_cancels_waiting_requests(void **state) {
   (void)state;
   int fd = greet_and_send("rrr");
   begun[4]->on_cancel = begun[6]->on_cancel = finish_cancelled;
   close(fd);
   net_fixture_run_until(fixture, &cancelled, 2);
   assert_int_equal(freed, 6);
-  request_finish(begun[5]); /* it was not waiting, and is kept until it is done */
+  request_finish(begun[5]); /* not cancellable, so kept until it finishes */
   end(-1);
 }
 
-static void a_stopping_node_answers_what_waits_and_closes(void **state) {
+static void draining_completes_waiting_requests_and_closes(void **state) {
   (void)state;
   int fd = greet_and_send("ar"), idle = greet_and_send("");
   begun[4]->on_cancel = finish_cancelled;
@@ -212,7 +212,7 @@ static void note_event(struct client_push *push, enum push_event event) {
   events[event]++;
 }
 
-static void a_push_writes_beside_requests_and_hears_what_happens(void **state) {
+static void a_push_writes_alongside_requests_and_receives_events(void **state) {
   (void)state;
   struct client_push push = {.on_event = note_event};
   memset(events, 0, sizeof events);
@@ -231,7 +231,7 @@ static void a_push_writes_beside_requests_and_hears_what_happens(void **state) {
   end(-1);
 }
 
-static void a_push_that_takes_over_stands_in_the_place_of_requests(void **state) {
+static void a_push_that_takes_over_stops_request_processing(void **state) {
   (void)state;
   struct client_push push = {.on_event = note_event};
   memset(events, 0, sizeof events);
@@ -251,8 +251,8 @@ static void a_push_that_takes_over_stands_in_the_place_of_requests(void **state)
   assert_int_equal(events[PUSH_CLOSED], 0);
 }
 
-/* However many wait, a further one begins; and the limit counts those that work. */
-static void a_request_that_only_waits_holds_up_nobody(void **state) {
+/* Waiting requests do not count towards the limit of requests in progress. */
+static void waiting_requests_do_not_count_towards_the_limit(void **state) {
   (void)state;
   char many[100];
   memset(many, 'r', sizeof many - 1);
@@ -267,7 +267,7 @@ static void a_request_that_only_waits_holds_up_nobody(void **state) {
   end(fd);
 }
 
-static void one_that_begins_last_waits_for_what_is_done_and_not_for_waits(void **state) {
+static void a_begins_last_request_waits_for_active_requests_only(void **state) {
   (void)state;
   int fd = greet_and_send("rrl");
   assert_int_equal(begun_count, 4 + 2);
@@ -284,18 +284,18 @@ static void one_that_begins_last_waits_for_what_is_done_and_not_for_waits(void *
 int main(void) {
 #define CLIENT_TEST(name) cmocka_unit_test_setup_teardown(name, start, stop)
   const struct CMUnitTest tests[] = {
-      CLIENT_TEST(a_request_that_is_alone_waits_and_is_waited_for),
-      CLIENT_TEST(answers_in_order_wait_for_those_before_them),
-      CLIENT_TEST(answers_as_ready_overtake_each_other),
-      CLIENT_TEST(none_begins_behind_one_that_could_be_overtaken),
-      CLIENT_TEST(a_limited_number_is_in_progress),
-      CLIENT_TEST(what_came_before_nonsense_is_still_answered),
-      CLIENT_TEST(waits_end_when_the_client_has_gone),
-      CLIENT_TEST(a_stopping_node_answers_what_waits_and_closes),
-      CLIENT_TEST(a_push_writes_beside_requests_and_hears_what_happens),
-      CLIENT_TEST(a_push_that_takes_over_stands_in_the_place_of_requests),
-      CLIENT_TEST(a_request_that_only_waits_holds_up_nobody),
-      CLIENT_TEST(one_that_begins_last_waits_for_what_is_done_and_not_for_waits),
+      CLIENT_TEST(an_exclusive_request_runs_alone),
+      CLIENT_TEST(ordered_responses_wait_for_earlier_ones),
+      CLIENT_TEST(unordered_responses_may_overtake_each_other),
+      CLIENT_TEST(the_next_request_waits_until_the_previous_is_enqueued),
+      CLIENT_TEST(requests_in_progress_are_limited),
+      CLIENT_TEST(requests_before_a_protocol_error_still_get_responses),
+      CLIENT_TEST(a_disconnect_cancels_waiting_requests),
+      CLIENT_TEST(draining_completes_waiting_requests_and_closes),
+      CLIENT_TEST(a_push_writes_alongside_requests_and_receives_events),
+      CLIENT_TEST(a_push_that_takes_over_stops_request_processing),
+      CLIENT_TEST(waiting_requests_do_not_count_towards_the_limit),
+      CLIENT_TEST(a_begins_last_request_waits_for_active_requests_only),
   };
   return cmocka_run_group_tests(tests, NULL, NULL);
 }

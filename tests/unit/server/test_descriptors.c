@@ -1,4 +1,4 @@
-/* The limit of open files: raised at start, and shared between clients and the rest. */
+/* The open file limit: raising it at startup, and the share available to clients. */
 #include "descriptors.h"
 
 #include <sys/resource.h>
@@ -12,7 +12,7 @@ static void set_soft_limit(rlim_t soft) {
   assert_int_equal(setrlimit(RLIMIT_NOFILE, &limit), 0);
 }
 
-static void the_soft_limit_becomes_the_hard_one(void **state) {
+static void the_soft_limit_is_raised_to_the_hard_limit(void **state) {
   (void)state;
   set_soft_limit(100);
   descriptors_raise_limit();
@@ -21,7 +21,7 @@ static void the_soft_limit_becomes_the_hard_one(void **state) {
   assert_true(limit.rlim_cur == limit.rlim_max);
 }
 
-static void clients_get_what_is_not_reserved_and_never_nothing(void **state) {
+static void clients_get_the_unreserved_descriptors_but_never_none(void **state) {
   (void)state;
   set_soft_limit(300);
   assert_int_equal(descriptors_for_clients(100, 50), 200);
@@ -31,8 +31,8 @@ static void clients_get_what_is_not_reserved_and_never_nothing(void **state) {
 
 int main(void) {
   const struct CMUnitTest tests[] = {
-      cmocka_unit_test(the_soft_limit_becomes_the_hard_one),
-      cmocka_unit_test(clients_get_what_is_not_reserved_and_never_nothing),
+      cmocka_unit_test(the_soft_limit_is_raised_to_the_hard_limit),
+      cmocka_unit_test(clients_get_the_unreserved_descriptors_but_never_none),
   };
   return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,4 +1,4 @@
-/* The first four bytes of a connection: who is handed on, and what the others are told. */
+/* Protocol detection from the first four bytes, and the responses to unsupported protocols. */
 #include "server/sniff.h"
 
 #include <sys/socket.h>
@@ -9,15 +9,16 @@
 
 static struct net_fixture *fixture;
 
-static void hand_on(struct connection *connection, void *context) {
+static void accept_connection(struct connection *connection, void *context) {
   (void)context;
   net_fixture_accept(connection, fixture);
 }
 
-static const struct sniff_protocol protocols[] = {{.magic = "ONE1", .accept = hand_on},
-                                                  {.magic = "TWO2", .accept = hand_on},
-                                                  {.max_first_length = 1000, .accept = hand_on},
-                                                  {.accept = NULL}};
+static const struct sniff_protocol protocols[] = {
+    {.magic = "ONE1", .accept = accept_connection},
+    {.magic = "TWO2", .accept = accept_connection},
+    {.max_first_length = 1000, .accept = accept_connection},
+    {.accept = NULL}};
 
 static int start(void **state) {
   (void)state;
@@ -66,48 +67,48 @@ static void a_protocol_may_begin_with_a_length(void **state) {
   connection_close(front->connection, "test");
 }
 
-/* What the client reads until the broker closes. */
-static size_t answer_to(const void *bytes, size_t length, char *answer, size_t size) {
+/* Sends `bytes` and reads the response until the broker closes the connection. */
+static size_t exchange(const void *bytes, size_t length, char *response, size_t size) {
   int fd = net_fixture_dial(fixture);
   if (length) net_fixture_send(fixture, fd, bytes, length);
-  size_t received = net_fixture_receive(fixture, fd, answer, size);
+  size_t received = net_fixture_receive(fixture, fd, response, size);
   assert_true(received < size);
   close(fd);
   return received;
 }
 
-static void http_is_answered_in_http(void **state) {
+static void http_gets_an_http_error(void **state) {
   (void)state;
-  char answer[1000] = "";
-  answer_to("GET / HTTP/1.1\r\nHost: x\r\n\r\n", 27, answer, sizeof answer - 1);
-  assert_string_equal(answer, "HTTP/1.1 400 Wrong port\r\n\r\n");
+  char response[1000] = "";
+  exchange("GET / HTTP/1.1\r\nHost: x\r\n\r\n", 27, response, sizeof response - 1);
+  assert_string_equal(response, "HTTP/1.1 400 Wrong port\r\n\r\n");
 }
 
-static void clients_of_the_old_protocol_are_answered_in_it(void **state) {
+static void the_legacy_protocol_gets_a_legacy_error(void **state) {
   (void)state;
   static const char *const beginnings[] = {"\x00\x00\x00\x04LIST", "\xBA\x7C\x00\x01"};
   for (int i = 0; i < 2; i++) {
-    char answer[200] = "";
-    size_t length = answer_to(beginnings[i], i ? 4 : 8, answer, sizeof answer);
-    const uint8_t *size = (const uint8_t *)answer;
+    char response[200] = "";
+    size_t length = exchange(beginnings[i], i ? 4 : 8, response, sizeof response);
+    const uint8_t *size = (const uint8_t *)response;
     assert_int_equal((size_t)(size[2] << 8 | size[3]) + 4, length);
-    assert_memory_equal(answer + 4, "ERROR: UNSUPPORTED_PROTOCOL_VERSION ", 36);
+    assert_memory_equal(response + 4, "ERROR: UNSUPPORTED_PROTOCOL_VERSION ", 36);
   }
 }
 
-static void others_are_closed_after_four_bytes(void **state) {
+static void unknown_protocols_are_closed_after_four_bytes(void **state) {
   (void)state;
-  char answer[10];
-  assert_int_equal(answer_to("\x16\x03\x01\x02", 4, answer, sizeof answer), 0);
-  assert_int_equal(answer_to("\xFF\xFE\x01\x02", 4, answer, sizeof answer), 0);
-  assert_int_equal(answer_to("ONE2", 4, answer, sizeof answer), 0);
+  char response[10];
+  assert_int_equal(exchange("\x16\x03\x01\x02", 4, response, sizeof response), 0);
+  assert_int_equal(exchange("\xFF\xFE\x01\x02", 4, response, sizeof response), 0);
+  assert_int_equal(exchange("ONE2", 4, response, sizeof response), 0);
 }
 
-static void who_says_too_little_has_the_time_of_the_handshake(void **state) {
+static void an_incomplete_magic_hits_the_handshake_timeout(void **state) {
   (void)state;
-  char answer[10];
-  assert_int_equal(answer_to("ON", 2, answer, sizeof answer), 0);
-  assert_int_equal(answer_to("", 0, answer, sizeof answer), 0);
+  char response[10];
+  assert_int_equal(exchange("ON", 2, response, sizeof response), 0);
+  assert_int_equal(exchange("", 0, response, sizeof response), 0);
   assert_int_equal(fixture->accepted, 0);
 }
 
@@ -116,10 +117,10 @@ int main(void) {
   const struct CMUnitTest tests[] = {
       CASE(a_protocol_gets_its_connection_with_every_byte),
       CASE(a_protocol_may_begin_with_a_length),
-      CASE(http_is_answered_in_http),
-      CASE(clients_of_the_old_protocol_are_answered_in_it),
-      CASE(others_are_closed_after_four_bytes),
-      CASE(who_says_too_little_has_the_time_of_the_handshake),
+      CASE(http_gets_an_http_error),
+      CASE(the_legacy_protocol_gets_a_legacy_error),
+      CASE(unknown_protocols_are_closed_after_four_bytes),
+      CASE(an_incomplete_magic_hits_the_handshake_timeout),
   };
   return cmocka_run_group_tests(tests, NULL, NULL);
 }

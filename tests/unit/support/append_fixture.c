@@ -1,4 +1,4 @@
-/* Plays what surrounds the lanes, and keeps the publishes of a test. */
+/* See append_fixture.h. */
 #include "append_fixture.h"
 
 #include "base/clock.h"
@@ -12,12 +12,12 @@ struct wake *wake;
 struct append *append;
 struct topics *topics;
 
-struct publish publishes[MOST];
-unsigned used, answers;
-struct db_connection *lane, *scout, *waiting, *queries;
+struct publish publishes[MAX_ITEMS];
+unsigned used, completions;
+struct db_connection *current_connection, *poller, *waiting, *queries;
 static struct control *control;
 
-/* The announcer's place is taken: nobody else is to be told here. */
+/* Replaces the notifier: only local waiters are woken. */
 void notify_end_offset(struct notifier *notifier, int64_t log_id, int32_t partition,
                        int64_t end_offset) {
   (void)notifier;
@@ -34,7 +34,7 @@ int append_fixture_open(unsigned connections, size_t max_bytes, unsigned max_ite
   db_fixture_begin();
   cache = tail_cache_create(1 << 20);
   wake = wake_create();
-  used = answers = 0;
+  used = completions = 0;
   memset(publishes, 0, sizeof publishes);
   control = control_open(&(struct control_options){.database = &database, .connections = {1}});
   topics = topics_create(&(struct topics_options){.loop = loop, .control = control});
@@ -48,8 +48,8 @@ int append_fixture_open(unsigned connections, size_t max_bytes, unsigned max_ite
                                                 .min_insync_replicas = 1,
                                                 .lock_timeout_ms = 1000});
   queries = db_fixture[0];
-  lane = db_fixture[1];
-  scout = db_fixture[1 + 2 * connections];
+  current_connection = db_fixture[1];
+  poller = db_fixture[1 + 2 * connections];
   waiting = db_fixture[2 + 2 * connections];
   db_fixture_connect();
   return 0;
@@ -68,10 +68,10 @@ int append_fixture_close(void **state) {
   return 0;
 }
 
-void note_answer(struct append_item *item, const struct append_result *result) {
+void record_result(struct append_item *item, const struct append_result *result) {
   struct publish *publish = (struct publish *)item;
-  publish->answers++;
-  publish->order = answers++;
+  publish->completions++;
+  publish->order = completions++;
   publish->status = result->status;
   publish->last_offset = result->last_offset;
   publish->partition = result->partition;
@@ -88,7 +88,7 @@ struct publish *prepare(int32_t partition, struct columns *rows) {
                                        .partition = partition,
                                        .deadline_us = clock_monotonic_us() + 60000000,
                                        .rows = rows,
-                                       .on_done = note_answer};
+                                       .on_done = record_result};
   for (; rows; rows = rows->next) {
     publish->item.row_count++;
     publish->item.bytes += columns_memory(rows);
@@ -101,12 +101,10 @@ struct publish *submit(struct publish *publish) {
   return publish;
 }
 
-/* A plain publish of one record. */
 struct publish *plain(int32_t partition) {
   return prepare(partition, row_of_size(1, 1));
 }
 
-/* One that carries sequences: it may be sent again. */
 struct publish *idempotent(int32_t partition) {
   struct publish *publish = plain(partition);
   publish->item.rows->idempotent = true;
@@ -114,7 +112,7 @@ struct publish *idempotent(int32_t partition) {
   return publish;
 }
 
-PGresult *answer(const char *status, int64_t base_offset, int count) {
+PGresult *append_result_row(const char *status, int64_t base_offset, int count) {
   bool is_appended = strcmp(status, "appended") == 0;
   PGresult *result = db_fixture_result(7);
   db_fixture_set_bytes(result, 0, 0, slice_text(status));
@@ -127,30 +125,28 @@ PGresult *answer(const char *status, int64_t base_offset, int count) {
   return result;
 }
 
-/* Commits the group in flight: row i begins at offset 100 i. */
 void commit(void) {
-  PGresult *results[MOST] = {NULL};
-  const struct sent *sent = &lane->sent[0];
+  PGresult *results[MAX_ITEMS] = {NULL};
+  const struct sent *sent = &current_connection->sent[0];
   unsigned count = sent->count, rows = 0;
   for (unsigned i = 0; i < count; i++) {
     if (sent->calls[i].statement != STATEMENT_APPEND) continue;
-    results[i] = answer("appended", 100 * rows++, (int)db_fixture_number(sent, i, 3));
+    results[i] = append_result_row("appended", 100 * rows++, (int)db_fixture_number(sent, i, 3));
   }
-  db_fixture_commit(lane, results, count);
+  db_fixture_commit(current_connection, results, count);
 }
 
-/* The append calls of the group in flight. */
 unsigned rows_in_flight(void) {
   unsigned rows = 0;
-  if (lane->in_flight == 0) return 0;
-  for (unsigned i = 0; i < lane->sent[0].count; i++) {
-    rows += lane->sent[0].calls[i].statement == STATEMENT_APPEND;
+  if (current_connection->in_flight == 0) return 0;
+  for (unsigned i = 0; i < current_connection->sent[0].count; i++) {
+    rows += current_connection->sent[0].calls[i].statement == STATEMENT_APPEND;
   }
   return rows;
 }
 
-void assert_told(const struct publish *publish, enum append_status status) {
-  assert_int_equal(publish->answers, 1);
+void assert_completed(const struct publish *publish, enum append_status status) {
+  assert_int_equal(publish->completions, 1);
   assert_int_equal(publish->status, status);
 }
 
@@ -161,13 +157,13 @@ struct publish *several_rows(int32_t partition) {
 }
 
 void commit_with(const char *const *statuses) {
-  PGresult *results[MOST] = {NULL};
-  const struct sent *sent = &lane->sent[0];
+  PGresult *results[MAX_ITEMS] = {NULL};
+  const struct sent *sent = &current_connection->sent[0];
   unsigned count = sent->count, rows = 0;
   for (unsigned i = 0; i < count; i++) {
     unsigned statement = sent->calls[i].statement;
     if (statement == STATEMENT_NOTE_STANDBYS || statement == STATEMENT_KEEP_PARTITION) continue;
-    results[i] = answer(statuses[rows++], 0, 1);
+    results[i] = append_result_row(statuses[rows++], 0, 1);
   }
-  db_fixture_commit(lane, results, count);
+  db_fixture_commit(current_connection, results, count);
 }

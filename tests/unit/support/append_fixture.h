@@ -1,4 +1,4 @@
-/* The lanes over a PostgreSQL that the test plays, and publishes that note what they were told. */
+/* The append path over a mock PostgreSQL, with publishes that record their results. */
 #ifndef PGCURSUS_TESTS_APPEND_FIXTURE_H
 #define PGCURSUS_TESTS_APPEND_FIXTURE_H
 
@@ -9,13 +9,13 @@
 #include "log/wake.h"
 #include "log_fixture.h"
 
-enum { MOST = 400, LONG_AGO = 1 };
+enum { MAX_ITEMS = 400, LONG_AGO = 1 };
 
-/* One publish and what it was told. */
+/* An append item and the result it received. */
 struct publish {
   struct append_item item; /* first */
-  unsigned answers;
-  unsigned order; /* of its answer among all */
+  unsigned completions;
+  unsigned order; /* position in completion order */
   enum append_status status;
   int64_t last_offset, current, expected;
   int32_t partition;
@@ -26,37 +26,37 @@ extern struct tail_cache *cache;
 extern struct wake *wake;
 extern struct append *append;
 extern struct topics *topics;
-extern struct publish publishes[MOST];
-extern unsigned used, answers;
+extern struct publish publishes[MAX_ITEMS];
+extern unsigned used, completions;
 
-/* The connections: `lane` is the one that the helpers below look at, at first the first. */
-extern struct db_connection *lane;
-extern struct db_connection *scout;   /* looks which partitions are free */
-extern struct db_connection *waiting; /* waits for one */
-extern struct db_connection *queries; /* reads definitions */
+/* The append connection that the helpers below use. Initially the first. */
+extern struct db_connection *current_connection;
+extern struct db_connection *poller;  /* polls locked partitions */
+extern struct db_connection *waiting; /* waits for a partition lock */
+extern struct db_connection *queries; /* loads topic definitions */
 
-/* For a test's set-up; topics are named "t" and belong to log 1 in revision 1. */
+/* Test setup. Publishes go to topic "t", log 1, revision 1. */
 int append_fixture_open(unsigned connections, size_t max_bytes, unsigned max_items);
 int append_fixture_close(void **state);
 
-void note_answer(struct append_item *item, const struct append_result *result);
+void record_result(struct append_item *item, const struct append_result *result);
 struct publish *prepare(int32_t partition, struct columns *rows);
 struct publish *submit(struct publish *publish);
 /* A plain publish of one record. */
 struct publish *plain(int32_t partition);
-/* One that carries sequences: it may be sent again. */
+/* An idempotent publish, which may be resent. */
 struct publish *idempotent(int32_t partition);
-/* One of two rows. */
+/* A publish of two rows. */
 struct publish *several_rows(int32_t partition);
 
-/* What the append function answers. */
-PGresult *answer(const char *status, int64_t base_offset, int count);
-/* Commits the group in flight: row i begins at offset 100 i. */
+/* Builds a result row of the SQL append function. */
+PGresult *append_result_row(const char *status, int64_t base_offset, int count);
+/* Commits the batch in flight. Row i starts at offset 100 * i. */
 void commit(void);
-/* The same with these statuses for its rows. */
+/* Commits the batch in flight with one status per row. */
 void commit_with(const char *const *statuses);
-/* The append calls of the group in flight. */
+/* Counts the append calls of the batch in flight. */
 unsigned rows_in_flight(void);
-void assert_told(const struct publish *publish, enum append_status status);
+void assert_completed(const struct publish *publish, enum append_status status);
 
 #endif

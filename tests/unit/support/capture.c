@@ -1,4 +1,4 @@
-/* Reads standard error back. */
+/* See capture.h. */
 #include "capture.h"
 
 #include <unistd.h>

@@ -1,10 +1,10 @@
-/* What the program under test logs: a pipe in the place of standard error. */
+/* Captures log output by redirecting standard error to a pipe. */
 #ifndef PGCURSUS_TESTS_CAPTURE_H
 #define PGCURSUS_TESTS_CAPTURE_H
 
 void capture_begin(void);
 
-/* What was written since capture_begin(), valid until the next one; restores standard error. */
+/* Restores standard error and returns the captured text, which is valid until the next capture. */
 char *capture_end(void);
 
 #endif

@@ -64,9 +64,9 @@ void client_fixture_close(struct client_fixture *fixture) {
   close(fixture->pipe[1]);
 }
 
-void client_fixture_answer(struct client_fixture *fixture, enum compression compression,
-                           enum frame_kind kind, uint16_t command, enum frame_status status,
-                           uint64_t request_id, struct slice payload) {
+void client_fixture_send_frame(struct client_fixture *fixture, enum compression compression,
+                               enum frame_kind kind, uint16_t command, enum frame_status status,
+                               uint64_t request_id, struct slice payload) {
   const struct frame_header header = {.kind = kind,
                                       .compression = compression,
                                       .command = command,
@@ -77,16 +77,16 @@ void client_fixture_answer(struct client_fixture *fixture, enum compression comp
 
 void client_fixture_respond(struct client_fixture *fixture, uint16_t command, uint64_t request_id,
                             const char *text) {
-  client_fixture_answer(fixture, COMPRESSION_NONE, FRAME_RESPONSE, command, FRAME_OK, request_id,
-                        slice_text(text));
+  client_fixture_send_frame(fixture, COMPRESSION_NONE, FRAME_RESPONSE, command, FRAME_OK,
+                            request_id, slice_text(text));
 }
 
 struct pgcursus *client_fixture_connect(struct client_fixture *fixture,
                                         enum pgcursus_compression compression) {
   struct buffer payload = {0};
   negotiation_encode_response((enum compression)compression, &payload);
-  client_fixture_answer(fixture, COMPRESSION_NONE, FRAME_NEGOTIATION_RESPONSE, COMMAND_NEGOTIATE,
-                        FRAME_OK, 0, buffer_slice(&payload));
+  client_fixture_send_frame(fixture, COMPRESSION_NONE, FRAME_NEGOTIATION_RESPONSE,
+                            COMMAND_NEGOTIATE, FRAME_OK, 0, buffer_slice(&payload));
   buffer_release(&payload);
   const struct pgcursus_options options = {.compressions = &compression,
                                            .compression_count = 1,

@@ -1,4 +1,4 @@
-/* Plays db/connection.c: the same promises to the sender, no socket behind them. */
+/* A mock of db/connection.c with the same contract and no socket. */
 #include "db_fixture.h"
 
 #include <endian.h>
@@ -11,7 +11,7 @@ unsigned db_fixture_count;
 struct ev_loop *loop;
 struct db_health health;
 struct database database;
-struct db_connection *session;
+struct db_connection *first_connection;
 
 /* ---- what broker code calls ---- */
 
@@ -21,7 +21,7 @@ struct db_connection *db_connection_open(const struct db_connection_options *opt
   connection->state = DB_CONNECTING;
   if (options->is_needed) db_health_add_connection(options->database->health);
   assert_true(db_fixture_count < DB_FIXTURE_CONNECTIONS);
-  if (db_fixture_count == 0) session = connection;
+  if (db_fixture_count == 0) first_connection = connection;
   db_fixture[db_fixture_count++] = connection;
   return connection;
 }
@@ -101,11 +101,11 @@ void db_fixture_end(void) {
   assert_int_equal(db_fixture_count, 0);
 }
 
-void turn(void) {
+void run_iteration(void) {
   ev_run(loop, EVRUN_NOWAIT);
 }
 
-static void on_turn_end(struct ev_loop *of, ev_prepare *watcher, int events) {
+static void on_prepare(struct ev_loop *of, ev_prepare *watcher, int events) {
   void (*submit)(void) = *(void (**)(void))watcher->data;
   (void)events;
   ev_prepare_stop(of, watcher);
@@ -118,10 +118,10 @@ static void on_alarm(struct ev_loop *of, ev_timer *alarm, int events) {
   (void)events;
 }
 
-void submit_at_turn_end(void (*submit)(void)) {
+void submit_before_sleep(void (*submit)(void)) {
   ev_prepare prepare;
   ev_timer alarm;
-  ev_prepare_init(&prepare, on_turn_end);
+  ev_prepare_init(&prepare, on_prepare);
   ev_timer_init(&alarm, on_alarm, 10., 0.);
   prepare.data = &submit;
   ev_prepare_start(loop, &prepare);
@@ -129,11 +129,11 @@ void submit_at_turn_end(void (*submit)(void)) {
   ev_run(loop, EVRUN_ONCE);
   assert_true(ev_is_active(&alarm));
   ev_timer_stop(loop, &alarm);
-  turn();
+  run_iteration();
 }
 
 bool run_once_before(int64_t limit_us) {
-  if (clock_monotonic_us() > limit_us) fail_msg("it did not happen");
+  if (clock_monotonic_us() > limit_us) fail_msg("timed out waiting for the condition");
   ev_run(loop, EVRUN_ONCE);
   return true;
 }
@@ -164,8 +164,8 @@ void db_fixture_commit(struct db_connection *connection, PGresult **results, uns
   sent.batch->on_done(sent.batch, DB_COMMITTED, NULL);
 }
 
-void db_fixture_refuse(struct db_connection *connection, unsigned call, const char *sqlstate,
-                       const char *message, const char *detail) {
+void db_fixture_fail(struct db_connection *connection, unsigned call, const char *sqlstate,
+                     const char *message, const char *detail) {
   struct db_failure failure = {.message = message, .detail = detail, .call = call};
   snprintf(failure.sqlstate, sizeof failure.sqlstate, "%s", sqlstate);
   failure.fault = db_fault_of(sqlstate);

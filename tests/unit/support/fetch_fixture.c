@@ -35,7 +35,7 @@ void fetch_set_batch(PGresult *rows, int row, enum batch_kind kind, const char *
   db_fixture_set_bytes(rows, row, 15, slice_text("tx"));
 }
 
-PGresult *nothing(int64_t earliest, int64_t end) {
+PGresult *empty_fetch(int64_t earliest, int64_t end) {
   PGresult *rows = fetch_rows();
   fetch_set_bounds(rows, 0, earliest, end, end);
   return rows;

@@ -1,4 +1,4 @@
-/* What PostgreSQL answers to a fetch: results of STATEMENT_FETCH, for db_fixture_commit(). */
+/* Builds results of STATEMENT_FETCH for db_fixture_commit(). */
 #ifndef PGCURSUS_TESTS_FETCH_FIXTURE_H
 #define PGCURSUS_TESTS_FETCH_FIXTURE_H
 
@@ -7,14 +7,14 @@
 
 #include "log/batch.h"
 
-/* Bounds, and no batch. */
+/* A result with the partition's bounds and no batch. */
 PGresult *nothing(int64_t earliest, int64_t end);
 
 /* `count` batches of `records` records of `size` bytes, from `base` on. */
 PGresult *batches(int64_t base, unsigned count, unsigned records, size_t size, int64_t end);
 
-/* Row by row: first the bounds of the partition, in each row; then a batch of small records.
- * `state` is that of its transaction 7, or NULL. */
+/* Builds a result row by row. Every row needs the partition's bounds and may have a batch. `state`
+ * is that of transaction 7, or NULL for no transaction. */
 PGresult *fetch_rows(void);
 void fetch_set_bounds(PGresult *rows, int row, int64_t earliest, int64_t stable, int64_t end);
 void fetch_set_batch(PGresult *rows, int row, enum batch_kind kind, const char *state, int64_t base,

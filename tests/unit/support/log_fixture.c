@@ -1,18 +1,18 @@
-/* Builds records and batches for tests; owns nothing. */
+/* See log_fixture.h. */
 #include "log_fixture.h"
 
 #include "base/memory.h"
 #include "unit.h"
 
-static struct slice noise_bytes(uint64_t *noise, struct arena *arena, size_t most) {
-  size_t length = noise_below(noise, most + 1);
+static struct slice noise_bytes(uint64_t *noise, struct arena *arena, size_t max) {
+  size_t length = noise_below(noise, max + 1);
   uint8_t *bytes = arena_allocate(arena, length + 1);
   noise_fill(noise, bytes, length);
   return slice_of(bytes, length);
 }
 
-static struct slice maybe_bytes(uint64_t *noise, struct arena *arena, size_t most) {
-  if (noise_below(noise, 3) == 0) return noise_bytes(noise, arena, most);
+static struct slice maybe_bytes(uint64_t *noise, struct arena *arena, size_t max) {
+  if (noise_below(noise, 3) == 0) return noise_bytes(noise, arena, max);
   return slice_of(NULL, 0);
 }
 

@@ -1,4 +1,4 @@
-/* Records, and the batches made of them, for the tests of log/. */
+/* Builds records and batches for the tests of log/. */
 #ifndef PGCURSUS_TESTS_LOG_FIXTURE_H
 #define PGCURSUS_TESTS_LOG_FIXTURE_H
 
@@ -9,27 +9,26 @@
 #include "log/columns.h"
 #include "log/record.h"
 
-/* A record of which every part is there or not, as the noise has it; its bytes live in the arena.
- */
+/* A record with a random subset of fields, allocated in the arena. */
 struct log_record noise_record(uint64_t *noise, struct arena *arena);
 
-/* A record of `payload` and nothing else. */
+/* A record with only a payload. */
 struct log_record plain_record(const char *payload);
 
-/* One new row with these records, finished; the caller frees it. */
+/* A finished row with these records. The caller frees it. */
 struct columns *row_of(const struct log_record *records, unsigned count);
 /* `count` records whose payloads are `size` bytes. */
 struct columns *row_of_size(unsigned count, size_t size);
 
-/* As it comes back from PostgreSQL, at `base_offset` of partition 0 of log 1; one reference. */
+/* The row as read from PostgreSQL, in partition 0 of log 1. The caller releases it. */
 struct log_batch *batch_of(const struct columns *columns, int64_t base_offset);
-/* The same of `count` records of `size` bytes. */
+/* Like batch_of(), for `count` records of `size` bytes. */
 struct log_batch *batch_of_size(int64_t base_offset, unsigned count, size_t size);
 
-/* Everything but the offset. */
+/* Compares all fields except the offset. */
 void assert_same_record(const struct log_record *got, const struct log_record *want);
 
-/* The batch holds exactly these records, from its base offset on. */
+/* Asserts that the batch holds exactly these records at consecutive offsets. */
 void assert_batch_holds(const struct log_batch *batch, const struct log_record *records,
                         unsigned count);
 

@@ -11,7 +11,7 @@
 #include "base/memory.h"
 #include "unit.h"
 
-enum { PATIENCE_MS = 60000 };
+enum { TIMEOUT_MS = 60000 };
 
 static void on_input(struct connection *connection, void *owner) {
   struct front *front = owner;
@@ -82,7 +82,7 @@ struct net_fixture *net_fixture_open(struct net_fixture_options options) {
   char *reason = NULL;
   fixture->listener = listener_open(fixture->loop, &listener, &reason);
   if (!fixture->listener) fail_msg("%s", reason);
-  listener_set_login_timeout(fixture->listener, options.stranger_timeout_ms);
+  listener_set_login_timeout(fixture->listener, options.login_timeout_ms);
   return fixture;
 }
 
@@ -117,13 +117,13 @@ void net_fixture_run(struct net_fixture *fixture, int milliseconds) {
   for (int64_t now; (now = clock_monotonic_us()) < end;) {
     run_once(fixture, (int)((end - now) / 1000) + 1);
   }
-  /* Once more for what became due while this process was not running. */
+  /* Handle events that became due while this process was descheduled. */
   ev_now_update(fixture->loop);
   ev_run(fixture->loop, EVRUN_NOWAIT);
 }
 
 void net_fixture_run_until(struct net_fixture *fixture, const unsigned *value, unsigned wanted) {
-  int64_t end = clock_monotonic_us() + PATIENCE_MS * 1000;
+  int64_t end = clock_monotonic_us() + TIMEOUT_MS * 1000;
   while (*value < wanted) {
     if (clock_monotonic_us() > end) fail_msg("waited for %u, have %u", wanted, *value);
     run_once(fixture, 20);
@@ -131,7 +131,7 @@ void net_fixture_run_until(struct net_fixture *fixture, const unsigned *value, u
 }
 
 void net_fixture_run_until_size(struct net_fixture *fixture, const size_t *value, size_t wanted) {
-  int64_t end = clock_monotonic_us() + PATIENCE_MS * 1000;
+  int64_t end = clock_monotonic_us() + TIMEOUT_MS * 1000;
   while (*value < wanted) {
     if (clock_monotonic_us() > end) fail_msg("waited for %zu, have %zu", wanted, *value);
     run_once(fixture, 20);
@@ -190,7 +190,7 @@ size_t net_fixture_stuff(struct net_fixture *fixture, int fd, const void *data, 
 size_t net_fixture_receive(struct net_fixture *fixture, int fd, void *data, size_t length) {
   uint8_t *bytes = data;
   size_t received = 0;
-  int64_t end = clock_monotonic_us() + PATIENCE_MS * 1000;
+  int64_t end = clock_monotonic_us() + TIMEOUT_MS * 1000;
   while (received < length) {
     if (clock_monotonic_us() > end) fail_msg("received %zu of %zu", received, length);
     ssize_t count = recv(fd, bytes + received, length - received, MSG_DONTWAIT);

@@ -15,7 +15,7 @@
 
 enum { NET_FIXTURE_FRONTS = 1100 };
 
-/* The front end of one connection: what it was told, and what it shall do. */
+/* A test front end for one connection: event counters and callbacks. */
 struct front {
   struct connection *connection; /* NULL once closed */
   unsigned inputs, ends, drains, deadlines, closes;
@@ -33,14 +33,14 @@ struct net_fixture {
   struct listener *listener;
   struct front fronts[NET_FIXTURE_FRONTS];
   unsigned accepted;
-  void (*on_input)(struct front *front); /* of the next fronts */
+  void (*on_input)(struct front *front); /* for connections accepted later */
 };
 
 struct net_fixture_options {
   const char *host;
   size_t memory_limit;
   unsigned max_connections, max_connections_per_address, descriptor_limit;
-  int64_t write_timeout_ms, stranger_timeout_ms;
+  int64_t write_timeout_ms, login_timeout_ms;
   struct tls_server *tls;
   /* NULL: net_fixture_accept() with the fixture. */
   void (*on_accept)(struct connection *connection, void *context);
@@ -49,33 +49,32 @@ struct net_fixture_options {
 
 /* Zero fields mean 127.0.0.1, 256 MiB, 2000 connections, 30 s. */
 struct net_fixture *net_fixture_open(struct net_fixture_options options);
-/* Gives the connection a recording front; the listener's accept callback, with the fixture as
- * context. */
+/* The default accept callback, which attaches a recording front end. */
 void net_fixture_accept(struct connection *connection, void *fixture);
-/* Closes everything and checks that the budget is balanced. */
+/* Closes everything and asserts that all request memory was released. */
 void net_fixture_close(struct net_fixture *fixture);
 
-/* Lets the loop run for that long. */
+/* Runs the loop for the given time. */
 void net_fixture_run(struct net_fixture *fixture, int milliseconds);
-/* Until the value is at least `wanted`; fails the test after five seconds. */
+/* Runs the loop until `*value` is at least `wanted`. Fails the test after 60 s. */
 void net_fixture_run_until(struct net_fixture *fixture, const unsigned *value, unsigned wanted);
 void net_fixture_run_until_size(struct net_fixture *fixture, const size_t *value, size_t wanted);
 
-/* A TCP connection to the listener, not yet accepted. */
+/* Opens a TCP connection to the listener without waiting for it to be accepted. */
 int net_fixture_dial(struct net_fixture *fixture);
-/* The same, accepted; its front is the last one. */
+/* Opens a connection, waits until it is accepted, and returns its front end in `front`. */
 int net_fixture_connect(struct net_fixture *fixture, struct front **front);
 
-/* All of it, running the loop while the socket is full. */
+/* Sends all the data, running the loop while the socket is full. */
 void net_fixture_send(struct net_fixture *fixture, int fd, const void *data, size_t length);
-/* As much as the sockets take without anybody reading. */
+/* Sends until the socket buffers are full, and returns the number of bytes sent. */
 size_t net_fixture_stuff(struct net_fixture *fixture, int fd, const void *data, size_t length);
 /* Reads `length` bytes, running the loop; fewer only at the end of input. */
 size_t net_fixture_receive(struct net_fixture *fixture, int fd, void *data, size_t length);
-/* The broker has closed the connection in an orderly way. */
+/* Returns true if the broker has closed the connection cleanly. */
 bool net_fixture_is_at_end(struct net_fixture *fixture, int fd);
 
-/* on_input functions: keep everything; consume everything; read nothing. */
+/* on_input callbacks that store, discard or ignore the input. */
 void front_take_all(struct front *front);
 void front_consume_all(struct front *front);
 void front_ignore(struct front *front);

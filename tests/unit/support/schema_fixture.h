@@ -1,5 +1,4 @@
-/* Tables of rules for schemas, one a language. In texts a ' stands for a ", so that JSON can be
- * read in them. */
+/* Table-driven schema tests. In the texts ' stands for ", to keep JSON readable in C strings. */
 #ifndef PGCURSUS_TESTS_SCHEMA_FIXTURE_H
 #define PGCURSUS_TESTS_SCHEMA_FIXTURE_H
 
@@ -9,31 +8,31 @@
 
 struct reading_case {
   const char *rule, *reader, *writer;
-  const char *reason; /* what a reason must hold; NULL: it can be read */
+  const char *reason; /* expected substring; NULL if compatible */
 };
 
 struct parsing_case {
   const char *rule, *text;
-  const char *problem; /* what it must hold; NULL: it parses, and its normal form to itself */
+  const char *problem; /* expected substring; NULL if it parses and round-trips */
 };
 
 struct equality_case {
   const char *rule, *left, *right;
-  bool are_equal; /* in their normal forms */
+  bool are_equal; /* after normalization */
 };
 
 void check_reading(enum schema_type type, const struct reading_case *cases, size_t count);
 void check_parsing(enum schema_type type, const struct parsing_case *cases, size_t count);
 void check_equality(enum schema_type type, const struct equality_case *cases, size_t count);
 
-/* Pairs from tests/vectors/schemas.json, with the verdicts of another registry. */
+/* Checks the pairs in tests/vectors/schemas.json, whose verdicts come from another registry. */
 void check_vectors(enum schema_type type, const char *key);
 
-/* A text that must parse; the name of an import and its text may come with it. */
+/* Parses a schema, or fails the test. */
 struct schema *parse_schema(enum schema_type type, const char *text,
                             const struct schema_import *imports, size_t import_count);
 
-/* With ' as ". Release with free(). */
+/* Returns a copy with ' replaced by ". The caller frees it. */
 char *schema_quote(const char *text);
 
 #endif

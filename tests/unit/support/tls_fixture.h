@@ -1,4 +1,4 @@
-/* Certificates in temporary files, and a TLS client whose bytes the test moves itself. */
+/* Certificates in temporary files, and a TLS client whose I/O the test drives. */
 #ifndef PGCURSUS_TESTS_TLS_FIXTURE_H
 #define PGCURSUS_TESTS_TLS_FIXTURE_H
 
@@ -20,7 +20,7 @@ void tls_fixture_close(struct tls_fixture *fixture);
 /* A server with the fixture's certificate. */
 struct tls_server *tls_fixture_server(const struct tls_fixture *fixture);
 
-/* A client between two memory buffers: nothing moves but through the functions below. */
+/* A client on memory BIOs. Bytes move only through the functions below. */
 struct tls_client {
   SSL_CTX *context;
   SSL *ssl;
@@ -31,19 +31,19 @@ struct tls_client {
 void tls_client_open(struct tls_client *client, int version);
 void tls_client_close(struct tls_client *client);
 
-/* One step of the handshake; true when it is over for the client. */
+/* Advances the handshake. Returns true once the client has completed it. */
 bool tls_client_handshake(struct tls_client *client);
 
-/* Gives the client what the server sent. */
+/* Passes the server's output to the client. */
 void tls_client_feed(struct tls_client *client, const void *bytes, size_t length);
 
-/* Takes what the client wants to send; the caller releases it. */
+/* Returns the client's pending output. The caller releases it. */
 struct buffer tls_client_take(struct tls_client *client);
 
-/* The records that carry these bytes. */
+/* Returns the TLS records for these bytes. */
 struct buffer tls_client_encrypt(struct tls_client *client, const void *bytes, size_t length);
 
-/* Appends the plain bytes that have arrived; false once the server has closed with close_notify. */
+/* Appends the received plaintext. Returns false after the server's close_notify. */
 bool tls_client_decrypt(struct tls_client *client, struct buffer *plain);
 
 #endif

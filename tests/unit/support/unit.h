@@ -1,5 +1,5 @@
-/* What every unit test includes: cmocka with the headers it forgets, and a repeatable source of
- * noise. */
+/* Included by every unit test: cmocka with its prerequisite headers, and a deterministic random
+ * number generator. */
 #ifndef PGCURSUS_TESTS_UNIT_H
 #define PGCURSUS_TESTS_UNIT_H
 
@@ -16,13 +16,13 @@
 
 #include "base/slice.h"
 
-/* A failed check names the case it belongs to. */
+/* An assertion whose failure message names the test case. */
 #define CHECK(name, condition)                                \
   do {                                                        \
     if (!(condition)) fail_msg("%s: %s", (name), #condition); \
   } while (0)
 
-/* Compares bytes and says where they differ. */
+/* Compares two slices and reports where they differ. */
 static inline void assert_slices(struct slice got, struct slice want) {
   assert_int_equal(got.length, want.length);
   if (want.length) assert_memory_equal(got.data, want.data, want.length);

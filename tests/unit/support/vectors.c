@@ -45,9 +45,9 @@ struct slice vectors_text(struct json_object *owner, const char *key) {
 
 static uint8_t hex_digit(char digit) {
   static const char digits[] = "0123456789abcdef";
-  const char *place = strchr(digits, digit);
-  if (!place || !digit) fail_msg("%c is not a hex digit", digit);
-  return (uint8_t)(place - digits);
+  const char *found = strchr(digits, digit);
+  if (!found || !digit) fail_msg("%c is not a hex digit", digit);
+  return (uint8_t)(found - digits);
 }
 
 struct slice vectors_bytes(struct json_object *hex, struct arena *arena) {
@@ -113,25 +113,25 @@ static const struct record_member {
 
 static void set_member(const struct record_member *member, struct json_object *source,
                        struct arena *arena, struct record *record) {
-  void *place = (char *)record + member->offset;
+  void *field = (char *)record + member->offset;
   switch (member->type) {
     case MEMBER_TEXT:
-      *(struct slice *)place = vectors_text(source, member->key);
+      *(struct slice *)field = vectors_text(source, member->key);
       break;
     case MEMBER_HEX:
-      *(struct slice *)place = vectors_hex(source, member->key, arena);
+      *(struct slice *)field = vectors_hex(source, member->key, arena);
       break;
     case MEMBER_I64:
-      *(int64_t *)place = (int64_t)vectors_number(source, member->key);
+      *(int64_t *)field = (int64_t)vectors_number(source, member->key);
       break;
     case MEMBER_U64:
-      *(uint64_t *)place = vectors_number(source, member->key);
+      *(uint64_t *)field = vectors_number(source, member->key);
       break;
     case MEMBER_U32:
-      *(uint32_t *)place = (uint32_t)vectors_number(source, member->key);
+      *(uint32_t *)field = (uint32_t)vectors_number(source, member->key);
       break;
     case MEMBER_I16:
-      *(int16_t *)place = (int16_t)vectors_number(source, member->key);
+      *(int16_t *)field = (int16_t)vectors_number(source, member->key);
       break;
   }
 }

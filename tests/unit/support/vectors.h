@@ -1,4 +1,4 @@
-/* Reading the golden vectors (tests/vectors/crs2-wire-v2.json, or what PGCURSUS_VECTORS names). */
+/* Reads the golden vectors from $PGCURSUS_VECTORS or tests/vectors/crs2-wire-v2.json. */
 #ifndef PGCURSUS_TESTS_VECTORS_H
 #define PGCURSUS_TESTS_VECTORS_H
 
@@ -15,7 +15,7 @@ void vectors_close(void);
 /* A member that must exist. */
 struct json_object *vectors_member(struct json_object *owner, const char *key);
 
-/* A list of the file that must exist and must not be empty: a loop over nothing proves nothing. */
+/* A top-level list. It must not be empty, or a test could pass vacuously. */
 struct json_object *vectors_list(const char *key);
 
 /* Typed members, which must exist. Text may contain NUL. */

@@ -1,5 +1,4 @@
-/* Topic definitions as a node knows them: when they are trusted, when forgotten, and who may do
- * what. */
+/* The topic cache: validity, invalidation, loading and access policy. */
 #include "topic/topics.h"
 
 #include <ev.h>
@@ -12,7 +11,7 @@
 
 struct loading {
   struct topic_load load; /* first */
-  unsigned answers;
+  unsigned completions;
   enum control_status status;
   int64_t revision; /* -1: no topic */
 };
@@ -54,46 +53,46 @@ static void put(const char *name, int64_t log_id, int64_t revision) {
   topic_release(topic);
 }
 
-/* The revision known, or -1. */
-static int64_t known(const char *name) {
+/* Returns the cached revision, or -1. */
+static int64_t cached_revision(const char *name) {
   struct topic *topic = topics_find(topics, slice_text(name));
   return topic ? topic->revision : -1;
 }
 
-/* ---- trust ---- */
+/* ---- validity ---- */
 
-static void what_was_put_is_found_while_the_node_listens(void **state) {
+static void definitions_are_cached_while_listening(void **state) {
   (void)state;
   topics_set_listening(topics, true);
-  assert_int_equal(known("t"), -1);
-  assert_int_equal(known(""), -1);
+  assert_int_equal(cached_revision("t"), -1);
+  assert_int_equal(cached_revision(""), -1);
   put("t", 1, 5);
   put("u", 2, 6);
-  assert_int_equal(known("t"), 5);
-  assert_int_equal(known("u"), 6);
-  assert_int_equal(known("tt"), -1);
+  assert_int_equal(cached_revision("t"), 5);
+  assert_int_equal(cached_revision("u"), 6);
+  assert_int_equal(cached_revision("tt"), -1);
 }
 
 static void without_listening_a_definition_is_trusted_for_a_second(void **state) {
   (void)state;
   put("t", 1, 5);
-  assert_int_equal(known("t"), 5);
+  assert_int_equal(cached_revision("t"), 5);
   ev_sleep(1.05);
-  assert_int_equal(known("t"), -1);
+  assert_int_equal(cached_revision("t"), -1);
   put("t", 1, 5);
-  assert_int_equal(known("t"), 5);
+  assert_int_equal(cached_revision("t"), 5);
 }
 
-static void a_change_of_listening_forgets_all(void **state) {
+static void a_change_of_listening_state_clears_the_cache(void **state) {
   (void)state;
   for (unsigned i = 0; i < 4; i++) {
     put("t", 1, 5);
     topics_set_listening(topics, i % 2 == 0);
-    assert_int_equal(known("t"), -1);
+    assert_int_equal(cached_revision("t"), -1);
   }
 }
 
-static void what_is_announced_is_forgotten(void **state) {
+static void a_notification_invalidates_the_definition(void **state) {
   (void)state;
   topics_set_listening(topics, true);
   put("t", 1, 5);
@@ -101,10 +100,10 @@ static void what_is_announced_is_forgotten(void **state) {
   for (unsigned i = 0; i < 2; i++) assert_int_equal(topics_forget(topics, slice_text("t")), 1);
   assert_int_equal(topics_forget(topics, slice_text("nobody")), 0);
   assert_int_equal(topics_forget(topics, slice_text("")), 0);
-  assert_int_equal(known("t"), -1);
-  assert_int_equal(known("u"), 6);
+  assert_int_equal(cached_revision("t"), -1);
+  assert_int_equal(cached_revision("u"), 6);
   topics_forget_all(topics);
-  assert_int_equal(known("u"), -1);
+  assert_int_equal(cached_revision("u"), -1);
 }
 
 static void an_older_definition_does_not_replace_a_newer_one(void **state) {
@@ -112,11 +111,11 @@ static void an_older_definition_does_not_replace_a_newer_one(void **state) {
   topics_set_listening(topics, true);
   put("t", 1, 5);
   put("t", 1, 4);
-  assert_int_equal(known("t"), 5);
+  assert_int_equal(cached_revision("t"), 5);
   put("t", 1, 6);
-  assert_int_equal(known("t"), 6);
-  put("t", 2, 1); /* created anew: another log */
-  assert_int_equal(known("t"), 1);
+  assert_int_equal(cached_revision("t"), 6);
+  put("t", 2, 1); /* recreated with a new log */
+  assert_int_equal(cached_revision("t"), 1);
 }
 
 static void a_retained_definition_outlives_the_cache(void **state) {
@@ -129,9 +128,9 @@ static void a_retained_definition_outlives_the_cache(void **state) {
   topic_release(NULL);
 }
 
-/* ---- turns ---- */
+/* ---- round-robin partitioning ---- */
 
-static void partitions_come_in_turn_and_go_on_after_a_change(void **state) {
+static void round_robin_continues_after_a_topic_change(void **state) {
   (void)state;
   put("t", 1, 5);
   struct topic *topic = topic_retain(topics_find(topics, slice_text("t")));
@@ -142,11 +141,11 @@ static void partitions_come_in_turn_and_go_on_after_a_change(void **state) {
   topic_release(topic);
 }
 
-static void partitions_come_in_turn_also_for_a_topic_that_was_not_cached(void **state) {
+static void round_robin_works_for_an_uncached_topic(void **state) {
   (void)state;
   struct topic *topic = make("t", 1, 5);
   for (int32_t i = 0; i < 4; i++) assert_int_equal(topics_next_partition(topics, topic), i % 3);
-  assert_int_equal(known("t"), -1);
+  assert_int_equal(cached_revision("t"), -1);
   topic_release(topic);
 }
 
@@ -156,27 +155,27 @@ static void on_loaded(struct topic_load *load, enum control_status status, struc
                       const char *reason) {
   struct loading *loading = (struct loading *)load;
   assert_non_null(reason);
-  loading->answers++;
+  loading->completions++;
   loading->status = status;
   loading->revision = topic ? topic->revision : -1;
 }
 
-static void ask(struct loading *loading, int64_t time_us) {
+static void submit_load(struct loading *loading, int64_t time_us) {
   *loading = (struct loading){0};
   loading->load.on_done = on_loaded;
   loading->load.deadline_us = clock_monotonic_us() + time_us;
   topics_load(topics, &loading->load, slice_text("t"));
-  assert_int_equal(loading->answers, 0);
+  assert_int_equal(loading->completions, 0);
 }
 
-static void send_questions(void) {
-  turn(); /* the topics ask at the end of one, the control plane sends at the end of the next */
-  turn();
+static void send_queries(void) {
+  run_iteration(); /* one iteration to submit the query, one to send it */
+  run_iteration();
 }
 
 static void load(struct loading *loading) {
-  ask(loading, 60000000);
-  send_questions();
+  submit_load(loading, 60000000);
+  send_queries();
 }
 
 static PGresult *definition(int64_t revision) {
@@ -194,7 +193,7 @@ static PGresult *definition(int64_t revision) {
   return rows;
 }
 
-static void answer(unsigned connection, PGresult *rows) {
+static void respond(unsigned connection, PGresult *rows) {
   db_fixture_commit(db_fixture[connection], &rows, 1);
 }
 
@@ -203,8 +202,8 @@ static void a_definition_that_was_read_is_cached(void **state) {
   struct loading loading;
   load(&loading);
   assert_slice_text(db_fixture_bytes(&db_fixture[0]->sent[0], 0, 0), "t");
-  answer(0, definition(3));
-  assert_int_equal(loading.answers, 1);
+  respond(0, definition(3));
+  assert_int_equal(loading.completions, 1);
   assert_int_equal(loading.status, CONTROL_OK);
   assert_int_equal(loading.revision, 3);
   struct topic *topic = topics_find(topics, slice_text("t"));
@@ -221,86 +220,86 @@ static void a_definition_that_was_read_is_cached(void **state) {
   assert_string_equal(topic->write_acl, "");
 }
 
-static void a_change_during_the_load_keeps_what_was_read_out_of_the_cache(void **state) {
+static void a_load_that_raced_with_a_change_is_not_cached(void **state) {
   (void)state;
   struct loading loading;
   topics_set_listening(topics, true);
   load(&loading);
   topics_forget(topics, slice_text("t"));
-  answer(0, definition(3));
-  assert_int_equal(loading.revision, 3); /* the caller may use it: the append function decides */
-  assert_int_equal(known("t"), -1);
+  respond(0, definition(3));
+  assert_int_equal(loading.revision, 3); /* still usable: the append checks it */
+  assert_int_equal(cached_revision("t"), -1);
   load(&loading);
   topics_set_listening(topics, false);
-  answer(0, definition(3));
-  assert_int_equal(known("t"), -1);
+  respond(0, definition(3));
+  assert_int_equal(cached_revision("t"), -1);
   load(&loading);
-  answer(0, definition(4));
-  assert_int_equal(known("t"), 4);
+  respond(0, definition(4));
+  assert_int_equal(cached_revision("t"), 4);
 }
 
-static void all_who_ask_for_a_topic_share_a_question(void **state) {
+static void concurrent_loads_share_a_query(void **state) {
   (void)state;
   struct loading many[100], later[2];
-  for (unsigned i = 0; i < 100; i++) ask(&many[i], 60000000);
-  send_questions();
+  for (unsigned i = 0; i < 100; i++) submit_load(&many[i], 60000000);
+  send_queries();
   assert_int_equal(db_fixture[0]->batches, 1);
-  for (unsigned i = 0; i < 2; i++) load(&later[i]); /* what is on its way may be older than they */
+  for (unsigned i = 0; i < 2; i++) load(&later[i]); /* the query in flight may be stale */
   assert_int_equal(db_fixture[0]->batches + db_fixture[1]->batches, 1);
-  answer(0, definition(3));
+  respond(0, definition(3));
   for (unsigned i = 0; i < 100; i++) assert_int_equal(many[i].revision, 3);
-  assert_int_equal(later[0].answers, 0);
-  send_questions();
-  answer(0, definition(4));
+  assert_int_equal(later[0].completions, 0);
+  send_queries();
+  respond(0, definition(4));
   for (unsigned i = 0; i < 2; i++) assert_int_equal(later[i].revision, 4);
   assert_int_equal(db_fixture[0]->batches + db_fixture[1]->batches, 2);
 }
 
-static void each_who_shares_a_question_waits_as_long_as_it_may(void **state) {
+static void each_load_of_a_shared_query_has_its_own_deadline(void **state) {
   (void)state;
   struct loading hasty, patient;
   db_fixture_lose(db_fixture[0]);
   db_fixture_lose(db_fixture[1]);
-  ask(&patient, 60000000);
-  ask(&hasty, 0);
-  run_until(hasty.answers);
+  submit_load(&patient, 60000000);
+  submit_load(&hasty, 0);
+  run_until(hasty.completions);
   assert_int_equal(hasty.status, CONTROL_TIMED_OUT);
-  assert_int_equal(patient.answers, 0);
-  send_questions();
+  assert_int_equal(patient.completions, 0);
+  send_queries();
   db_fixture_make_ready(db_fixture[0]);
-  answer(0, definition(3));
+  respond(0, definition(3));
   assert_int_equal(patient.revision, 3);
 }
 
-static void without_postgresql_everybody_hears_of_it_at_once(void **state) {
+static void an_unavailable_database_fails_all_pending_loads(void **state) {
   (void)state;
   struct loading first, second;
   load(&first);
   load(&second);
-  db_fixture_refuse(db_fixture[0], 0, "57P03", "it starts", "");
+  db_fixture_fail(db_fixture[0], 0, "57P03", "it starts", "");
   assert_int_equal(first.status, CONTROL_UNAVAILABLE);
-  assert_int_equal(second.answers, 1);
+  assert_int_equal(second.completions, 1);
   assert_int_equal(second.status, CONTROL_UNAVAILABLE);
 }
 
-static void who_asks_at_the_very_end_is_answered_too(void **state) {
+static void closing_completes_pending_loads(void **state) {
   struct loading loading;
-  ask(&loading, 60000000);
+  submit_load(&loading, 60000000);
   close_topics(state);
-  assert_int_equal(loading.answers, 1);
+  assert_int_equal(loading.completions, 1);
   assert_int_equal(loading.status, CONTROL_UNAVAILABLE);
   open_topics(state);
 }
 
-static void a_topic_that_is_gone_leaves_nothing_behind(void **state) {
+static void a_deleted_topic_leaves_the_cache(void **state) {
   (void)state;
   struct loading loading;
   put("t", 1, 5);
   load(&loading);
-  answer(0, db_fixture_result(TOPIC_PARTITION));
+  respond(0, db_fixture_result(TOPIC_PARTITION));
   assert_int_equal(loading.status, CONTROL_OK);
   assert_int_equal(loading.revision, -1);
-  assert_int_equal(known("t"), -1);
+  assert_int_equal(cached_revision("t"), -1);
 }
 
 static void a_failed_load_changes_nothing(void **state) {
@@ -308,10 +307,10 @@ static void a_failed_load_changes_nothing(void **state) {
   struct loading loading;
   put("t", 1, 5);
   load(&loading);
-  db_fixture_refuse(db_fixture[0], 0, "57P03", "it starts", "");
-  assert_int_equal(loading.answers, 1);
+  db_fixture_fail(db_fixture[0], 0, "57P03", "it starts", "");
+  assert_int_equal(loading.completions, 1);
   assert_int_equal(loading.status, CONTROL_UNAVAILABLE);
-  assert_int_equal(known("t"), 5);
+  assert_int_equal(cached_revision("t"), 5);
 }
 
 /* ---- policy ---- */
@@ -321,17 +320,17 @@ struct policy_case {
   bool reads, writes;
 };
 
-static void the_policy_decides_who_may_read_and_write(void **state) {
+static void the_policy_controls_read_and_write_access(void **state) {
   (void)state;
   static const struct policy_case cases[] = {
       {"open", "", NULL, true, true},
-      {"open", "alice", "bob", true, true}, /* lists are without effect unless the policy is acl */
+      {"open", "alice", "bob", true, true}, /* ACLs apply only to the acl policy */
       {"deny_write", "", NULL, true, false},
       {"deny_write", "*", "alice", true, false},
       {"deny_read", "", NULL, false, true},
       {"deny_read", "*", "alice", false, true},
       {"acl", "", NULL, false, false},
-      {"acl", "*", NULL, false, false}, /* any authenticated one, not anyone */
+      {"acl", "*", NULL, false, false}, /* * excludes anonymous clients */
       {"acl", "", "alice", false, false},
       {"acl", "*", "alice", true, true},
       {"acl", "alice", "alice", true, true},
@@ -343,7 +342,7 @@ static void the_policy_decides_who_may_read_and_write(void **state) {
       {"acl", "alicex", "alice", false, false},
       {"acl", "bob,alicex,al", "alice", false, false},
       {"acl", "**", "alice", false, false},
-      {"", "", "alice", false, false}, /* an unknown policy admits nobody */
+      {"", "", "alice", false, false}, /* an unknown policy denies access */
   };
   for (size_t i = 0; i < sizeof cases / sizeof *cases; i++) {
     const struct policy_case *c = &cases[i];
@@ -354,7 +353,7 @@ static void the_policy_decides_who_may_read_and_write(void **state) {
   }
 }
 
-static void each_operation_has_its_own_list(void **state) {
+static void reads_and_writes_have_separate_acls(void **state) {
   (void)state;
   struct topic *topic = make("t", 1, 1);
   topic->auth_policy = memory_copy_text("acl");
@@ -372,24 +371,24 @@ static void each_operation_has_its_own_list(void **state) {
 int main(void) {
   report_set_level(REPORT_ERROR + 1);
   const struct CMUnitTest tests[] = {
-      TEST(what_was_put_is_found_while_the_node_listens),
+      TEST(definitions_are_cached_while_listening),
       TEST(without_listening_a_definition_is_trusted_for_a_second),
-      TEST(a_change_of_listening_forgets_all),
-      TEST(what_is_announced_is_forgotten),
+      TEST(a_change_of_listening_state_clears_the_cache),
+      TEST(a_notification_invalidates_the_definition),
       TEST(an_older_definition_does_not_replace_a_newer_one),
       TEST(a_retained_definition_outlives_the_cache),
-      TEST(partitions_come_in_turn_and_go_on_after_a_change),
-      TEST(partitions_come_in_turn_also_for_a_topic_that_was_not_cached),
+      TEST(round_robin_continues_after_a_topic_change),
+      TEST(round_robin_works_for_an_uncached_topic),
       TEST(a_definition_that_was_read_is_cached),
-      TEST(a_change_during_the_load_keeps_what_was_read_out_of_the_cache),
-      TEST(all_who_ask_for_a_topic_share_a_question),
-      TEST(each_who_shares_a_question_waits_as_long_as_it_may),
-      TEST(without_postgresql_everybody_hears_of_it_at_once),
-      TEST(who_asks_at_the_very_end_is_answered_too),
-      TEST(a_topic_that_is_gone_leaves_nothing_behind),
+      TEST(a_load_that_raced_with_a_change_is_not_cached),
+      TEST(concurrent_loads_share_a_query),
+      TEST(each_load_of_a_shared_query_has_its_own_deadline),
+      TEST(an_unavailable_database_fails_all_pending_loads),
+      TEST(closing_completes_pending_loads),
+      TEST(a_deleted_topic_leaves_the_cache),
       TEST(a_failed_load_changes_nothing),
-      TEST(the_policy_decides_who_may_read_and_write),
-      TEST(each_operation_has_its_own_list),
+      TEST(the_policy_controls_read_and_write_access),
+      TEST(reads_and_writes_have_separate_acls),
   };
   return cmocka_run_group_tests(tests, NULL, NULL);
 }

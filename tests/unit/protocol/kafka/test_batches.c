@@ -1,5 +1,5 @@
-/* Record batches against those that Kafka's clients make (tests/vectors/kafka.json), broken ones,
- * and what consumers get back. */
+/* Kafka record batches: golden vectors from real clients (tests/vectors/kafka.json), malformed
+ * batches, and encoding for consumers. */
 #include "protocol/kafka/wire/record_batch.h"
 #include "unit.h"
 #include "vectors.h"
@@ -28,7 +28,7 @@ static bool same_bytes(struct slice a, struct slice b) {
   return (a.data == NULL) == (b.data == NULL) && slice_equals(a, b);
 }
 
-/* The headers of a vector as a stored block. */
+/* Encodes a vector's headers in the storage format. */
 static struct buffer header_block(struct json_object *record, struct arena *arena) {
   struct buffer block = {0};
   struct json_object *headers;
@@ -71,7 +71,7 @@ static void check_records(const char *name, struct json_object *records,
   arena_release(&arena);
 }
 
-static void what_producers_send_is_read(void **state) {
+static void producer_batches_are_decoded(void **state) {
   (void)state;
   struct json_object *batches = vectors_member(file, "batches");
   unsigned checked = 0;
@@ -119,7 +119,7 @@ static enum kafka_error read_whole(struct slice bytes, int version, size_t max_b
   return error;
 }
 
-static void broken_batches_are_refused(void **state) {
+static void malformed_batches_are_rejected(void **state) {
   (void)state;
   struct json_object *batches = vectors_member(file, "refused_batches");
   assert_true(json_object_array_length(batches) > 20);
@@ -137,7 +137,7 @@ static void broken_batches_are_refused(void **state) {
 }
 
 /* Stores records and reads them back as a consumer would. */
-static void consumers_get_what_is_stored(void **state) {
+static void stored_records_are_encoded_for_consumers(void **state) {
   (void)state;
   static const uint8_t headers[] = {0, 0,   0, 2, 0, 0, 0,   1,    'a',  0,    0,   0,
                                     1, 'b', 0, 0, 0, 1, 'c', 0xFF, 0xFF, 0xFF, 0xFF};
@@ -170,25 +170,25 @@ static void consumers_get_what_is_stored(void **state) {
   struct record_batch_reader reader;
   struct log_record record;
   record_batch_read(&reader, &batch, &arena);
-  static const int64_t timestamps[] = {5000, 4000, 6000}; /* the last has none of its own */
+  static const int64_t timestamps[] = {5000, 4000, 6000}; /* the last uses the append time */
   for (size_t i = 0; i < 3; i++) {
     assert_true(record_batch_next(&reader, &record));
     assert_true(same_bytes(record.payload, records[i].payload));
     assert_true(same_bytes(record.key, records[i].key));
     if (i < 2)
-      assert_slices(record.headers, records[i].headers); /* the last one's are its fields */
+      assert_slices(record.headers, records[i].headers); /* the last has generated headers */
     assert_slices(record.event_type, records[i].event_type);
     assert_slices(record.metadata, records[i].metadata);
     assert_int_equal(record.schema_version, records[i].schema_version);
     assert_int_equal(record.timestamp, timestamps[i]);
   }
   assert_true(record_batch_is_read(&reader));
-  /* Some of them, at their offsets. */
+  /* A subrange keeps its offsets. */
   buffer_cut(&out, 0);
   record_batch_encode_some(stored, 1, 1, &out);
   struct cursor begin = cursor_over(buffer_slice(&out));
   assert_int_equal(cursor_u64(&begin), 1);
-  buffer_patch_u32(&out, 4, 0); /* as producers have to send it */
+  buffer_patch_u32(&out, 4, 0); /* producers must send base offset 0 */
   assert_int_equal(record_batch_open(buffer_slice(&out), 9, out.length, &batch, &reason),
                    KAFKA_NONE);
   record_batch_read(&reader, &batch, &arena);
@@ -205,9 +205,9 @@ static void consumers_get_what_is_stored(void **state) {
 
 int main(void) {
   const struct CMUnitTest tests[] = {
-      cmocka_unit_test(what_producers_send_is_read),
-      cmocka_unit_test(broken_batches_are_refused),
-      cmocka_unit_test(consumers_get_what_is_stored),
+      cmocka_unit_test(producer_batches_are_decoded),
+      cmocka_unit_test(malformed_batches_are_rejected),
+      cmocka_unit_test(stored_records_are_encoded_for_consumers),
   };
   return cmocka_run_group_tests(tests, open_vectors, close_vectors);
 }

@@ -1,5 +1,5 @@
-/* Messages of Kafka against golden bytes of the Java client (tests/vectors/kafka.json), and broken
- * ones. */
+/* Kafka messages: golden bytes from the Java client (tests/vectors/kafka.json), and malformed
+ * input. */
 #include "base/arena.h"
 #include "kafka_messages.h"
 #include "unit.h"
@@ -14,7 +14,7 @@ static const struct message_layout *find_layout(struct json_object *vector) {
   for (const struct message_layout *const *layout = kafka_layouts; *layout; layout++) {
     if (strcmp((*layout)->name, name) == 0) return *layout;
   }
-  return NULL; /* of an API that is not served */
+  return NULL; /* unsupported API */
 }
 
 static struct json_object *open_vectors(void) {
@@ -23,7 +23,7 @@ static struct json_object *open_vectors(void) {
   return file;
 }
 
-static void every_message_comes_back_as_it_was(void **state) {
+static void every_message_round_trips(void **state) {
   (void)state;
   struct json_object *file = open_vectors(), *messages = vectors_member(file, "messages");
   unsigned checked = 0;
@@ -53,7 +53,7 @@ static void every_message_comes_back_as_it_was(void **state) {
   json_object_put(file);
 }
 
-static void fields_have_their_values(void **state) {
+static void fields_decode_to_their_values_or_defaults(void **state) {
   (void)state;
   struct arena arena = {0};
   struct buffer out = {0};
@@ -74,7 +74,7 @@ static void fields_have_their_values(void **state) {
   assert_slice_text(again.topics.items[0].name, "orders");
   assert_int_equal(again.topics.items[0].partitions.count, 2);
   assert_int_equal(again.topics.items[0].partitions.items[1].timestamp, 1700000000000);
-  /* Version 1 has no epochs, so they are what they are when nobody says them. */
+  /* Version 1 has no leader epoch, so the field takes its default. */
   buffer_cut(&out, 0);
   message_encode(&list_offsets_request_layout, 1, &request, &out);
   cursor = cursor_over(buffer_slice(&out));
@@ -84,7 +84,7 @@ static void fields_have_their_values(void **state) {
   arena_release(&arena);
 }
 
-/* A count is held against the bytes that are there, before anything is allocated for it. */
+/* An array count is checked against the remaining bytes before anything is allocated. */
 static void a_claimed_count_reserves_no_memory(void **state) {
   (void)state;
   static const uint8_t many[] = {0x7F, 0xFF, 0xFF, 0xFF, 0, 0, 0, 0};
@@ -98,8 +98,8 @@ static void a_claimed_count_reserves_no_memory(void **state) {
   assert_int_equal(arena.allocated, 0);
 }
 
-/* A request of some hundred KiB must not take hundreds of MiB. */
-static void a_message_has_only_so_many_elements(void **state) {
+/* A request of a few hundred KiB must not allocate hundreds of MiB. */
+static void the_number_of_elements_is_limited(void **state) {
   (void)state;
   struct arena arena = {0};
   struct buffer out = {0};
@@ -119,10 +119,10 @@ static void a_message_has_only_so_many_elements(void **state) {
 
 int main(void) {
   const struct CMUnitTest tests[] = {
-      cmocka_unit_test(every_message_comes_back_as_it_was),
-      cmocka_unit_test(fields_have_their_values),
+      cmocka_unit_test(every_message_round_trips),
+      cmocka_unit_test(fields_decode_to_their_values_or_defaults),
       cmocka_unit_test(a_claimed_count_reserves_no_memory),
-      cmocka_unit_test(a_message_has_only_so_many_elements),
+      cmocka_unit_test(the_number_of_elements_is_limited),
   };
   return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,4 +1,4 @@
-/* What a member of a share group reads over its connection. */
+/* Share sessions (KIP-932): the partition set and the epoch. */
 #include "protocol/kafka/share_session.h"
 #include "unit.h"
 

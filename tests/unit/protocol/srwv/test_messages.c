@@ -1,5 +1,4 @@
-/* Frames, messages and records of the Surgewave protocol against golden bytes
- * (tests/vectors/srwv.json), and broken ones. */
+/* SRWV frames, messages and records: golden bytes (tests/vectors/srwv.json) and malformed input. */
 #include <ctype.h>
 
 #include "base/arena.h"
@@ -29,7 +28,7 @@ static const struct message_layout *find_layout(const char *title) {
       return *layout;
     }
   }
-  return NULL; /* not served */
+  return NULL; /* unsupported */
 }
 
 static void check_records(const char *name, struct slice records, int32_t count) {
@@ -39,7 +38,7 @@ static void check_records(const char *name, struct slice records, int32_t count)
   CHECK(name, cursor_is_finished(&cursor));
 }
 
-/* Fields at the end that a peer may leave out are always written. */
+/* Optional trailing fields are always encoded, so the output may be longer than the input. */
 static void check_message(const char *name, const struct message_layout *layout,
                           struct slice payload) {
   struct arena arena = {0};
@@ -59,7 +58,7 @@ static void check_message(const char *name, const struct message_layout *layout,
   arena_release(&arena);
 }
 
-static void every_message_comes_back_as_it_was(void **state) {
+static void every_message_round_trips(void **state) {
   (void)state;
   struct json_object *file = json_object_from_file("tests/vectors/srwv.json");
   assert_non_null(file);
@@ -87,7 +86,7 @@ static void every_message_comes_back_as_it_was(void **state) {
   json_object_put(file);
 }
 
-static void frames_have_their_headers(void **state) {
+static void frame_headers_are_decoded_and_encoded(void **state) {
   (void)state;
   static const uint8_t request[] = {0x09, 0x55, 0xFF, 0, 0, 1, 0x04, 0x03, 0x06, 0x40, 0, 0};
   static const uint8_t impossible[] = {0, 0, 0, 0, 0, 1, 0, 2, 0xFF, 0xFF, 0xFF, 0xFF};
@@ -99,19 +98,19 @@ static void frames_have_their_headers(void **state) {
   assert_int_equal(header.payload_length, SRWV_MAX_PAYLOAD);
   assert_false(srwv_frame_read_header(impossible, &header));
 
-  static const uint8_t answer[] = {0, 0, 0, 0, 0, 7, 0xFF, 0, 0, 3, 0, 0, 0, 2, 'h', 'i'};
+  static const uint8_t response[] = {0, 0, 0, 0, 0, 7, 0xFF, 0, 0, 3, 0, 0, 0, 2, 'h', 'i'};
   struct buffer out = {0};
   size_t start = srwv_frame_begin(&out);
   buffer_append_text(&out, "hi");
   const struct srwv_response_header error = {
       .request_id = 7, .opcode = SRWV_OPCODE_ERROR, .error = SRWV_TOPIC_NOT_FOUND};
   srwv_frame_finish(&out, start, &error, true);
-  assert_true(slice_equals(buffer_slice(&out), slice_of(answer, sizeof answer)));
+  assert_true(slice_equals(buffer_slice(&out), slice_of(response, sizeof response)));
   buffer_release(&out);
 }
 
 /* Large payloads are sent compressed only where that makes them smaller. */
-static void what_is_compressed_comes_back(void **state) {
+static void compressed_payloads_round_trip(void **state) {
   (void)state;
   static uint8_t plain[5000];
   for (unsigned is_random = 0; is_random < 2; is_random++) {
@@ -138,7 +137,7 @@ static void what_is_compressed_comes_back(void **state) {
   }
 }
 
-/* What a few bytes cannot become is refused before there is memory for it. */
+/* An implausible uncompressed size is rejected before memory is allocated. */
 static void a_claimed_size_reserves_no_memory(void **state) {
   (void)state;
   static const uint8_t bomb[] = {0x06, 0x40, 0, 0, 0x10, 'a', 1, 0, 0, 0};
@@ -148,8 +147,8 @@ static void a_claimed_size_reserves_no_memory(void **state) {
   assert_int_equal(out.capacity, 0);
 }
 
-/* cursus-* headers set their fields and stay where they are. */
-static void fields_travel_as_headers(void **state) {
+/* cursus-* headers set the record's fields and also remain in its headers. */
+static void cursus_headers_map_to_record_fields(void **state) {
   (void)state;
   static const char *const headers[][2] = {
       {"a", "1"}, {"cursus-event-type", "Paid"}, {"cursus-schema-version", "7"}, {"b", ""}};
@@ -167,10 +166,10 @@ static void fields_travel_as_headers(void **state) {
   assert_null(record.key.data);
   assert_slice_text(record.event_type, "Paid");
   assert_int_equal(record.schema_version, 7);
-  assert_slices(record.headers, slice_of(in.data + 13, in.length - 13)); /* behind key and value */
+  assert_slices(record.headers, slice_of(in.data + 13, in.length - 13)); /* after key and value */
 
   srwv_record_append(&record, 1700000000000, &out);
-  cursor = cursor_over(slice_of(out.data + 16, out.length - 16)); /* behind offset and time */
+  cursor = cursor_over(slice_of(out.data + 16, out.length - 16)); /* after offset and timestamp */
   assert_true(srwv_record_read(&cursor, &again));
   assert_true(cursor_is_finished(&cursor));
   assert_true(slice_equals(again.headers, record.headers));
@@ -182,11 +181,11 @@ static void fields_travel_as_headers(void **state) {
 
 int main(void) {
   const struct CMUnitTest tests[] = {
-      cmocka_unit_test(every_message_comes_back_as_it_was),
-      cmocka_unit_test(frames_have_their_headers),
-      cmocka_unit_test(what_is_compressed_comes_back),
+      cmocka_unit_test(every_message_round_trips),
+      cmocka_unit_test(frame_headers_are_decoded_and_encoded),
+      cmocka_unit_test(compressed_payloads_round_trip),
       cmocka_unit_test(a_claimed_size_reserves_no_memory),
-      cmocka_unit_test(fields_travel_as_headers),
+      cmocka_unit_test(cursus_headers_map_to_record_fields),
   };
   return cmocka_run_group_tests(tests, NULL, NULL);
 }
