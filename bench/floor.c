@@ -1,9 +1,8 @@
-/* pgcursus-floor: how fast PostgreSQL itself takes the broker's append calls on this machine.
+/* pgcursus-floor: measures the append throughput of PostgreSQL alone, as a baseline for the broker.
  *
- * It calls pgcursus_internal.append() as a broker's lane does (pipeline mode, prepared, binary,
- * several calls a Sync) from any number of connections, with nothing before or behind the calls.
- * `bench/run` compares the broker with it. It writes into a topic of its own and must never be
- * pointed at a database that matters. */
+ * It calls pgcursus_internal.append() the way a broker's append connection does (pipeline mode,
+ * prepared statements, binary parameters, several calls per Sync), from any number of connections.
+ * It writes to a topic of its own. Never run it against a production database. */
 #include <errno.h>
 #include <getopt.h>
 #include <inttypes.h>
@@ -30,7 +29,7 @@ struct options {
   bool keyed, json;
 };
 
-/* The parameters of one call, which never change but for the partition. */
+/* The parameters of one call. They differ between connections only in the partition. */
 struct call {
   union db_scalar scalars[PARAMETERS];
   struct db_parameter parameters[PARAMETERS];
@@ -39,23 +38,23 @@ struct call {
   int formats[PARAMETERS];
 };
 
-struct db_queue {
+struct writer {
   PGconn *connection;
   struct call call;
   int64_t sent_at;
-  long answered; /* calls of this Sync */
+  long completed; /* calls completed in this Sync */
   bool in_flight;
 };
 
 struct floor_run {
   struct options options;
-  struct db_queue *lanes;
+  struct writer *writers;
   struct pollfd *entries;
   struct buffer payloads, keys;
   int64_t log_id;
   uint64_t records;
   int64_t started_at, finished_at;
-  uint32_t *latencies; /* microseconds, one a Sync */
+  uint32_t *latencies; /* microseconds, one per Sync */
   size_t latency_count, latency_capacity;
 };
 
@@ -73,7 +72,7 @@ static void die(const char *format, ...) {
 
 /* ---- the call -------------------------------------------------------------------------------- */
 
-/* The head of a one-dimensional bytea array without NULLs. */
+/* Writes the header of a one-dimensional bytea array without NULLs. */
 static void begin_array(struct buffer *array, long count) {
   buffer_append_u32(array, 1);
   buffer_append_u32(array, 0);
@@ -145,53 +144,55 @@ static void create_topic(struct floor_run *run, PGconn *connection) {
             "NULL, NULL, NULL, NULL, NULL, "
             "NULL, NULL, NULL, NULL, NULL, 3, 'delete', 1000000, 1000000, 10000000)",
             2, values);
-  if (PQntuples(result) != 1) die("create_topic gave nothing");
+  if (PQntuples(result) != 1) die("upsert_topic() returned no row");
   run->log_id = strtoll(PQgetvalue(result, 0, 0), NULL, 10);
   PQclear(result);
 }
 
-static void prepare_lane(struct floor_run *run, struct db_queue *lane, long index) {
+static void open_writer(struct floor_run *run, struct writer *writer, long index) {
   static const Oid types[PARAMETERS] = {
       DB_INT8,       DB_INT8,       DB_INT4,       DB_INT4,        DB_INT4,
       DB_BOOL,       DB_BOOL,       DB_INT4,       DB_BOOL,        DB_TEXT,
       DB_INT8,       DB_INT8,       DB_INT8,       DB_BYTEA_ARRAY, DB_BYTEA_ARRAY,
       DB_INT8_ARRAY, DB_INT8_ARRAY, DB_TEXT_ARRAY, DB_INT8_ARRAY,  DB_TEXT_ARRAY,
       DB_INT8_ARRAY, DB_INT8_ARRAY, DB_TEXT_ARRAY, DB_TEXT_ARRAY,  DB_TEXT_ARRAY};
-  lane->connection = PQconnectdb(run->options.database);
-  if (PQstatus(lane->connection) != CONNECTION_OK) die("%s", PQerrorMessage(lane->connection));
+  writer->connection = PQconnectdb(run->options.database);
+  if (PQstatus(writer->connection) != CONNECTION_OK) die("%s", PQerrorMessage(writer->connection));
   const char *const values[] = {run->options.synchronous_commit};
-  PQclear(query(lane->connection, "SELECT set_config('synchronous_commit', $1, false)", 1, values));
-  if (index == 0) create_topic(run, lane->connection);
+  PQclear(
+      query(writer->connection, "SELECT set_config('synchronous_commit', $1, false)", 1, values));
+  if (index == 0) create_topic(run, writer->connection);
   PGresult *result =
-      PQprepare(lane->connection, "append",
+      PQprepare(writer->connection, "append",
                 "SELECT * FROM "
                 "pgcursus_internal.append($1,$2,$3,$4,$5,$6,$7,$8,$9,$10,$11,$12,$13,$14,$15,$16,"
                 "$17,$18,$19,$20,$21,$22,$23,$24,$25)",
                 PARAMETERS, types);
-  if (PQresultStatus(result) != PGRES_COMMAND_OK) die("%s", PQerrorMessage(lane->connection));
+  if (PQresultStatus(result) != PGRES_COMMAND_OK) die("%s", PQerrorMessage(writer->connection));
   PQclear(result);
-  build_call(run, &lane->call, (int32_t)(index % run->options.partitions));
-  if (PQsetnonblocking(lane->connection, 1) != 0 || PQenterPipelineMode(lane->connection) != 1) {
-    die("%s", PQerrorMessage(lane->connection));
+  build_call(run, &writer->call, (int32_t)(index % run->options.partitions));
+  if (PQsetnonblocking(writer->connection, 1) != 0 ||
+      PQenterPipelineMode(writer->connection) != 1) {
+    die("%s", PQerrorMessage(writer->connection));
   }
 }
 
 /* ---- the loop -------------------------------------------------------------------------------- */
 
-static void send_group(const struct floor_run *run, struct db_queue *lane) {
-  struct call *call = &lane->call;
-  lane->sent_at = clock_monotonic_us();
+static void send_batch(const struct floor_run *run, struct writer *writer) {
+  struct call *call = &writer->call;
+  writer->sent_at = clock_monotonic_us();
   for (long i = 0; i < run->options.calls_per_sync; i++) {
-    if (PQsendQueryPrepared(lane->connection, "append", PARAMETERS, call->values, call->lengths,
+    if (PQsendQueryPrepared(writer->connection, "append", PARAMETERS, call->values, call->lengths,
                             call->formats, 1) != 1) {
-      die("%s", PQerrorMessage(lane->connection));
+      die("%s", PQerrorMessage(writer->connection));
     }
   }
-  if (PQpipelineSync(lane->connection) != 1 || PQflush(lane->connection) < 0) {
-    die("%s", PQerrorMessage(lane->connection));
+  if (PQpipelineSync(writer->connection) != 1 || PQflush(writer->connection) < 0) {
+    die("%s", PQerrorMessage(writer->connection));
   }
-  lane->answered = 0;
-  lane->in_flight = true;
+  writer->completed = 0;
+  writer->in_flight = true;
 }
 
 static void note_latency(struct floor_run *run, int64_t microseconds) {
@@ -202,48 +203,48 @@ static void note_latency(struct floor_run *run, int64_t microseconds) {
   run->latencies[run->latency_count++] = (uint32_t)microseconds;
 }
 
-static void take_result(struct floor_run *run, struct db_queue *lane, PGresult *result) {
+static void take_result(struct floor_run *run, struct writer *writer, PGresult *result) {
   switch (PQresultStatus(result)) {
     case PGRES_TUPLES_OK:
       if (strcmp(PQgetvalue(result, 0, 0), "appended") != 0) {
         die("append() returned status %s", PQgetvalue(result, 0, 0));
       }
-      lane->answered++;
+      writer->completed++;
       break;
     case PGRES_PIPELINE_SYNC:
       run->finished_at = clock_monotonic_us();
-      run->records += (uint64_t)(lane->answered * run->options.records_per_call);
-      note_latency(run, run->finished_at - lane->sent_at);
-      lane->in_flight = false;
+      run->records += (uint64_t)(writer->completed * run->options.records_per_call);
+      note_latency(run, run->finished_at - writer->sent_at);
+      writer->in_flight = false;
       break;
     default:
       die("%s", PQresultErrorMessage(result));
   }
 }
 
-static void serve(struct floor_run *run, struct db_queue *lane, int64_t stop_at) {
-  if (PQconsumeInput(lane->connection) != 1 || PQflush(lane->connection) < 0) {
-    die("%s", PQerrorMessage(lane->connection));
+static void serve(struct floor_run *run, struct writer *writer, int64_t stop_at) {
+  if (PQconsumeInput(writer->connection) != 1 || PQflush(writer->connection) < 0) {
+    die("%s", PQerrorMessage(writer->connection));
   }
-  while (lane->in_flight && !PQisBusy(lane->connection)) {
-    PGresult *result = PQgetResult(lane->connection);
+  while (writer->in_flight && !PQisBusy(writer->connection)) {
+    PGresult *result = PQgetResult(writer->connection);
     if (!result) continue; /* the end of one call's results */
-    take_result(run, lane, result);
+    take_result(run, writer, result);
     PQclear(result);
   }
-  if (!lane->in_flight && clock_monotonic_us() < stop_at) send_group(run, lane);
+  if (!writer->in_flight && clock_monotonic_us() < stop_at) send_batch(run, writer);
 }
 
 static bool watch(struct floor_run *run) {
   bool any = false;
   for (long i = 0; i < run->options.connections; i++) {
-    struct db_queue *lane = &run->lanes[i];
-    int pending = lane->in_flight ? PQflush(lane->connection) : 0;
+    struct writer *writer = &run->writers[i];
+    int pending = writer->in_flight ? PQflush(writer->connection) : 0;
     run->entries[i] = (struct pollfd){
-        .fd = lane->in_flight ? PQsocket(lane->connection) : -1,
+        .fd = writer->in_flight ? PQsocket(writer->connection) : -1,
         .events = (short)(POLLIN | (pending ? POLLOUT : 0)),
     };
-    any = any || lane->in_flight;
+    any = any || writer->in_flight;
   }
   return any;
 }
@@ -251,13 +252,13 @@ static bool watch(struct floor_run *run) {
 static void measure(struct floor_run *run) {
   run->started_at = clock_monotonic_us();
   int64_t stop_at = run->started_at + run->options.seconds * 1000000;
-  for (long i = 0; i < run->options.connections; i++) send_group(run, &run->lanes[i]);
+  for (long i = 0; i < run->options.connections; i++) send_batch(run, &run->writers[i]);
   while (watch(run)) {
     int ready = poll(run->entries, (nfds_t)run->options.connections, 60000);
-    if (ready == 0) die("no answer for a minute");
+    if (ready == 0) die("no response for a minute");
     if (ready < 0 && errno != EINTR) die("poll: %s", strerror(errno));
     for (long i = 0; ready > 0 && i < run->options.connections; i++) {
-      if (run->entries[i].revents) serve(run, &run->lanes[i], stop_at);
+      if (run->entries[i].revents) serve(run, &run->writers[i], stop_at);
     }
   }
 }
@@ -271,8 +272,8 @@ static int compare_latencies(const void *a, const void *b) {
 
 static double percentile(const struct floor_run *run, double percent) {
   if (run->latency_count == 0) return 0;
-  size_t place = (size_t)(percent / 100.0 * (double)(run->latency_count - 1));
-  return (double)run->latencies[place] / 1000.0;
+  size_t index = (size_t)(percent / 100.0 * (double)(run->latency_count - 1));
+  return (double)run->latencies[index] / 1000.0;
 }
 
 static void report(struct floor_run *run) {
@@ -293,7 +294,7 @@ static void report(struct floor_run *run) {
         percentile(run, 50), percentile(run, 95), percentile(run, 99), percentile(run, 100));
     return;
   }
-  printf("floor: %ld connections, %ld partitions, %ld x %ld B a call, %ld calls a commit\n",
+  printf("floor: %ld connections, %ld partitions, %ld x %ld B per call, %ld calls per commit\n",
          options->connections, options->partitions, options->records_per_call, options->size,
          options->calls_per_sync);
   printf("%-16s %" PRIu64 "\n%-16s %.3f\n%-16s %.0f\n%-16s %.2f\n", "records", run->records,
@@ -306,8 +307,7 @@ static void report(struct floor_run *run) {
 
 static const char usage_text[] =
     "Usage: pgcursus-floor --database DSN [options]\n\n"
-    "  Calls pgcursus_internal.append() as a broker does and prints how fast PostgreSQL takes "
-    "it.\n\n"
+    "  Calls pgcursus_internal.append() as a broker does and prints the throughput.\n\n"
     "  --topic NAME              created when missing; default: floor\n"
     "  --partitions N            default: 4\n"
     "  --connections N           default: 1; connection i writes to partition i modulo N\n"
@@ -388,14 +388,14 @@ int main(int argc, char **argv) {
                                       .seconds = 3}};
   parse_options(&run.options, argc, argv);
   size_t connections = (size_t)run.options.connections;
-  run.lanes = memory_allocate_zeroed(connections, sizeof *run.lanes);
+  run.writers = memory_allocate_zeroed(connections, sizeof *run.writers);
   run.entries = memory_allocate_zeroed(connections, sizeof *run.entries);
   build_arrays(&run);
-  for (long i = 0; i < run.options.connections; i++) prepare_lane(&run, &run.lanes[i], i);
+  for (long i = 0; i < run.options.connections; i++) open_writer(&run, &run.writers[i], i);
   measure(&run);
   report(&run);
-  for (size_t i = 0; i < connections; i++) PQfinish(run.lanes[i].connection);
-  free(run.lanes);
+  for (size_t i = 0; i < connections; i++) PQfinish(run.writers[i].connection);
+  free(run.writers);
   free(run.entries);
   free(run.latencies);
   buffer_release(&run.payloads);

@@ -1,12 +1,16 @@
-/* Load by a Kafka client, librdkafka, for bench/run: producers that send batches of 100-byte
- * records, or consumers that read a topic whole. Sixty-four of these clients would cost more than
- * the broker, so single records and transactions are sent over plain connections, one request at a
- * time each. Prints one JSON object.
+/* Kafka load generator for bench/run. Prints one JSON object.
  *
  *   build/kafka-load KIND HOST:PORT TOPIC CONNECTIONS BATCH SECONDS
  *
- * KIND is publish, single, consume; transactions, of a batch each, as clients send them that let
- * each have an epoch of its own; or older-transactions, which are begun by a request. */
+ * KIND is one of:
+ * - publish: librdkafka producers send batches of 100-byte records
+ * - consume: librdkafka consumers read a whole topic
+ * - single: one record per request
+ * - transactions: one batch per transaction, started implicitly (KIP-890)
+ * - older-transactions: the same, started with AddPartitionsToTxn
+ *
+ * The last three use plain sockets with one request in flight each, because 64 librdkafka clients
+ * would use more CPU than the broker. */
 #include <inttypes.h>
 #include <librdkafka/rdkafka.h>
 #include <netdb.h>
@@ -66,7 +70,7 @@ static rd_kafka_t *open_client(rd_kafka_type_t type, rd_kafka_conf_t *conf, cons
   exit(1);
 }
 
-/* Counts the batches that have been answered. */
+/* Counts the delivery reports. */
 static void take_reports(rd_kafka_queue_t *queue, int wait_ms) {
   for (rd_kafka_event_t *event; (event = rd_kafka_queue_poll(queue, wait_ms)); wait_ms = 0) {
     atomic_fetch_add(rd_kafka_event_error(event) ? &errors : &delivered,
@@ -75,8 +79,8 @@ static void take_reports(rd_kafka_queue_t *queue, int wait_ms) {
   }
 }
 
-/* Each sends to a partition of its own. The client shares the processors with what is measured, so
- * it is used in its cheapest way: by the batch. */
+/* Produces to one partition. The client shares the CPUs with the broker, so it uses the cheaper
+ * batch API. */
 static void *publish(void *argument) {
   const struct worker *worker = argument;
   rd_kafka_conf_t *conf = rd_kafka_conf_new();
@@ -124,14 +128,14 @@ static void on_record(rd_kafka_message_t *message, void *owner) {
   if (message->err != RD_KAFKA_RESP_ERR__PARTITION_EOF) atomic_fetch_add(&errors, 1);
 }
 
-/* Each reads a partition of its own to the end. */
+/* Reads one partition to the end. */
 static void *consume(void *argument) {
   const struct worker *worker = argument;
   rd_kafka_conf_t *conf = rd_kafka_conf_new();
   set(conf, "enable.partition.eof", "true");
   set(conf, "enable.auto.offset.store", "false");
-  set(conf, "fetch.wait.max.ms", "10"); /* the end is noticed by an empty answer */
-  /* With more than this in its queue the client does not ask for anything for up to a second. */
+  set(conf, "fetch.wait.max.ms", "10"); /* an empty response signals the end */
+  /* When its queue exceeds these limits, the client pauses fetching for up to a second. */
   set(conf, "queued.min.messages", "10000000");
   set(conf, "queued.max.messages.kbytes", "2000000");
   rd_kafka_t *client = open_client(RD_KAFKA_CONSUMER, conf, worker->arguments[0]);
@@ -198,7 +202,7 @@ static struct buffer batch_of(int count) {
   return records;
 }
 
-/* A whole Produce of one batch. */
+/* Builds a Produce request with one batch. */
 static struct buffer produce_frame(const char *topic, int partition, int version,
                                    const char *transactional_id, const struct buffer *records) {
   struct produce_request_topic_data_partition_data part = {.index = partition,
@@ -213,11 +217,11 @@ static struct buffer produce_frame(const char *topic, int partition, int version
   return frame_of(&produce_request_layout, 0, version, &request);
 }
 
-/* All connections from one thread. An answer is short and comes in one piece. */
+/* Drives all connections from one thread. Responses are short enough to arrive in one read. */
 static void send_singles(const char *address, const char *topic, int count, double seconds) {
   struct pollfd *sockets = calloc((size_t)count, sizeof *sockets);
   struct buffer *requests = calloc((size_t)count, sizeof *requests);
-  char answer[1000];
+  char response[1000];
   struct buffer record = batch_of(1);
   for (int i = 0; i < count; i++) {
     sockets[i] = (struct pollfd){.fd = dial(address), .events = POLLIN};
@@ -228,7 +232,7 @@ static void send_singles(const char *address, const char *topic, int count, doub
     poll(sockets, (nfds_t)count, 1000);
     for (int i = 0; i < count; i++) {
       if (!sockets[i].revents) continue;
-      if (read(sockets[i].fd, answer, sizeof answer) <= 0) exit(1);
+      if (read(sockets[i].fd, response, sizeof response) <= 0) exit(1);
       atomic_fetch_add(&delivered, 1);
       if (write(sockets[i].fd, requests[i].data, requests[i].length) < 0) exit(1);
     }
@@ -248,11 +252,11 @@ struct producer {
   int16_t epoch;
   int32_t sequence;
   struct buffer records;
-  enum step step; /* whose answer it waits for */
+  enum step step; /* the request in flight */
 };
 
-/* Puts the producer's numbers into its batch. */
-static void producer_number_batch(struct producer *producer) {
+/* Writes the producer ID, epoch and sequence into the batch, and updates its CRC. */
+static void producer_stamp_batch(struct producer *producer) {
   uint8_t *data = producer->records.data;
   data[22] = RECORD_BATCH_TRANSACTIONAL;
   buffer_patch_u32(&producer->records, 43, (uint32_t)((uint64_t)producer->number >> 32));
@@ -286,7 +290,7 @@ static struct buffer producer_request(struct producer *producer) {
       return frame_of(&add_partitions_to_txn_request_layout, 24, 3, &request);
     }
     case PRODUCES:
-      producer_number_batch(producer);
+      producer_stamp_batch(producer);
       return produce_frame(producer->topic, producer->partition, producer->is_older ? 11 : 12,
                            producer->id, &producer->records);
     default: {
@@ -306,8 +310,8 @@ static void producer_send(struct producer *producer, enum step step) {
   buffer_release(&frame);
 }
 
-/* Takes an answer and sends the next request. Of an answer with an error there is no next one. */
-static void producer_go_on(struct producer *producer) {
+/* Reads a response and sends the next request. Exits on an error response. */
+static void producer_advance(struct producer *producer) {
   static const struct message_layout *const layouts[] = {
       &init_producer_id_response_layout, &add_partitions_to_txn_response_layout,
       &produce_response_layout, &end_txn_response_layout};
@@ -319,18 +323,18 @@ static void producer_go_on(struct producer *producer) {
   struct cursor body = cursor_over(slice_of(bytes + 9, (size_t)length - 9));
   const struct message_layout *layout = layouts[producer->step];
   int version = versions[producer->step];
-  void *answer = message_allocate(&arena, layout, 1);
+  void *response = message_allocate(&arena, layout, 1);
   struct buffer again = {0};
-  if (!message_decode(layout, version, &body, &arena, answer) ||
-      message_encode(layout, version, answer, &again) != 0) {
+  if (!message_decode(layout, version, &body, &arena, response) ||
+      message_encode(layout, version, response, &again) != 0) {
     atomic_fetch_add(&errors, 1);
     exit(1);
   }
   enum step first = producer->is_older ? ADDS_PARTITION : PRODUCES;
   if (producer->step == INITIALISES) {
-    const struct init_producer_id_response *session = answer;
-    producer->number = session->producer_id;
-    producer->epoch = session->producer_epoch;
+    const struct init_producer_id_response *result = response;
+    producer->number = result->producer_id;
+    producer->epoch = result->producer_epoch;
     producer_send(producer, first);
   } else if (producer->step != ENDS) {
     producer_send(producer, producer->step + 1);
@@ -339,7 +343,7 @@ static void producer_go_on(struct producer *producer) {
     if (producer->is_older) {
       producer->sequence += producer->batch;
     } else {
-      producer->epoch = ((const struct end_txn_response *)answer)->producer_epoch;
+      producer->epoch = ((const struct end_txn_response *)response)->producer_epoch;
     }
     producer_send(producer, first);
   }
@@ -366,7 +370,7 @@ static void send_transactions(const char *const arguments[], int count, double s
   for (double end = now() + seconds; now() < end;) {
     poll(sockets, (nfds_t)count, 1000);
     for (int i = 0; i < count; i++) {
-      if (sockets[i].revents) producer_go_on(&producers[i]);
+      if (sockets[i].revents) producer_advance(&producers[i]);
     }
   }
 }

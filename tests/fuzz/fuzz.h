@@ -1,4 +1,4 @@
-/* What every fuzz target shares: a check that stops the fuzzer, and the entry point's prototype. */
+/* Shared by all fuzz targets: an assertion that aborts, and the entry point's prototype. */
 #ifndef PGCURSUS_TESTS_FUZZ_H
 #define PGCURSUS_TESTS_FUZZ_H
 

@@ -1,5 +1,5 @@
-/* CBV2 batches and single records. Input may be encoded in more ways than ours (empty sections,
- * version 3 without need), so the first re-encoding may differ; the second may not. */
+/* CBV2 batches and single records. The input may be non-canonical (empty sections, an unnecessary
+ * version 3), so the first re-encoding may differ from it. The second must equal the first. */
 #include "base/cursor.h"
 #include "fuzz.h"
 #include "protocol/crs2/wire/batch.h"

@@ -1,5 +1,5 @@
-/* Error payloads: what decodes can be rendered, and re-encodes to a fixed point when it has no more
- * fields than an encoder may send. */
+/* Error payloads. A decoded error must render, and must re-encode to a fixed point if it is within
+ * the encoder's field limit. */
 #include "fuzz.h"
 #include "protocol/crs2/wire/error.h"
 

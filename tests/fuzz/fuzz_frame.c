@@ -1,5 +1,5 @@
-/* Whole frames. The first byte chooses the connection: compression, numbering, and whether the
- * checksum is made right, without which no input would get past it. What decodes must survive a
+/* Whole frames. The first byte selects the compression, the command numbering, and whether the
+ * checksum is fixed up, since random input would never pass it. A decoded frame must survive a
  * round trip. */
 #include "base/crc32c.h"
 #include "fuzz.h"

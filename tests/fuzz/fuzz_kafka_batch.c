@@ -1,11 +1,11 @@
-/* Kafka's record batches. The length and the checksum are made right, without which no input would
- * get past them. What can be read is stored as the log stores it, encoded as consumers get it, and
- * read again: the same records come back. */
+/* Kafka record batches. The length and the checksum are fixed up, since random input would never
+ * pass them. Decoded records are stored, encoded for a consumer and decoded again, and must be
+ * unchanged. */
 #include "base/crc32c.h"
 #include "fuzz.h"
 #include "protocol/kafka/wire/record_batch.h"
 
-#define MOST_RECORDS 1000
+#define MAX_RECORDS 1000
 
 static bool same_bytes(struct slice a, struct slice b) {
   return (a.data == NULL) == (b.data == NULL) && slice_equals(a, b);
@@ -39,13 +39,13 @@ static void check_again(const struct log_batch *stored, const struct log_record 
 }
 
 static void check_records(const struct record_batch *batch) {
-  static struct log_record records[MOST_RECORDS];
+  static struct log_record records[MAX_RECORDS];
   struct arena arena = {0};
   struct record_batch_reader reader;
   struct columns *columns = columns_create();
   int32_t count = 0;
   record_batch_read(&reader, batch, &arena);
-  while (count < MOST_RECORDS && record_batch_next(&reader, &records[count])) {
+  while (count < MAX_RECORDS && record_batch_next(&reader, &records[count])) {
     columns_add(columns, &records[count++]);
   }
   if (record_batch_is_read(&reader)) {

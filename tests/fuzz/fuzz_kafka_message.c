@@ -1,6 +1,6 @@
-/* Kafka's messages, of all layouts and versions: the first two bytes choose. Input may be encoded
- * in more ways than ours (unknown tagged fields, values that are the default), so the first
- * re-encoding may differ; the second may not. */
+/* Kafka messages. The first two bytes select the layout and the version. The input may be
+ * non-canonical (unknown tagged fields, explicit defaults), so the first re-encoding may differ
+ * from it. The second must equal the first. */
 #include "fuzz.h"
 #include "kafka_messages.h"
 
@@ -28,7 +28,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size) {
     message_encode(layout, version, again, &second);
     FUZZ_CHECK(slice_equals(buffer_slice(&first), buffer_slice(&second)));
   }
-  /* An element takes two bytes at least, and some hundred here at most. */
+  /* An element takes at least two bytes on the wire and at most a few hundred in memory. */
   FUZZ_CHECK(arena.allocated <= 65536 + 512 * size);
   buffer_release(&first);
   buffer_release(&second);

@@ -1,4 +1,5 @@
-/* Handshake payloads: each has one encoding, so what decodes must encode to the same bytes. */
+/* Handshake payloads. The encoding is canonical, so decoded input must re-encode to the same
+ * bytes. */
 #include "fuzz.h"
 #include "protocol/crs2/wire/negotiate.h"
 

@@ -1,5 +1,5 @@
-/* CRQ2 requests. There is one encoding of each request, so what decodes must encode to the same
- * bytes. The same input is also read as a line of text. */
+/* CRQ2 requests. The encoding is canonical, so decoded input must re-encode to the same bytes. The
+ * input is also parsed as a text command. */
 #include "../../client/cli/request_line.c"
 #include "fuzz.h"
 

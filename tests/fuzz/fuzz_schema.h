@@ -1,5 +1,5 @@
-/* Two schemas of one language with a line of "---" between them. Whatever parses has a normal form
- * that parses to itself, and that reads and is read as the schema is. */
+/* The input is two schemas of one format, separated by a "---" line. Normalization must be
+ * idempotent and must not change the compatibility verdict. */
 #ifndef PGCURSUS_TESTS_FUZZ_SCHEMA_H
 #define PGCURSUS_TESTS_FUZZ_SCHEMA_H
 
@@ -32,12 +32,12 @@ static bool fuzz_reads(const struct schema *reader, const struct schema *writer)
 }
 
 static inline int fuzz_schemas(enum schema_type type, struct slice input) {
-  static const char border[] = "\n---\n";
+  static const char separator[] = "\n---\n";
   char problem[300];
   const uint8_t *end =
-      input.length ? memmem(input.data, input.length, border, sizeof border - 1) : NULL;
+      input.length ? memmem(input.data, input.length, separator, sizeof separator - 1) : NULL;
   size_t length = end ? (size_t)(end - input.data) : input.length;
-  size_t second = end ? length + sizeof border - 1 : length;
+  size_t second = end ? length + sizeof separator - 1 : length;
   struct schema *reader =
       schema_parse(type, slice_of(input.data, length), NULL, 0, problem, sizeof problem);
   struct schema *writer = schema_parse(type, slice_of(input.data + second, input.length - second),

@@ -1,4 +1,5 @@
-/* Two texts, or after a NUL one descriptor as bytes: base64 would hide them from the fuzzer. */
+/* The input is two schema texts, or a NUL and a raw descriptor: base64 would hide its structure
+ * from the fuzzer. */
 #include <openssl/evp.h>
 
 #include "fuzz_schema.h"

@@ -1,6 +1,5 @@
-/* The Surgewave protocol: the first byte chooses a layout, or records, or a compressed payload.
- * What was read is written in one way, so that the second reading and writing must give the same.
- */
+/* SRWV. The first byte selects a message layout, records or a compressed payload. Re-encoding must
+ * reach a fixed point after one round. */
 #include "fuzz.h"
 #include "protocol/srwv/wire/frame.h"
 #include "protocol/srwv/wire/records.h"

@@ -3,8 +3,8 @@
 
 usage: make_seeds.py CORPUS_DIRECTORY
 
-Makes CORPUS_DIRECTORY/<target>/<vector name>, valid and invalid inputs alike: an invalid one is usually
-a step away from a branch that no random mutation would find.
+Writes CORPUS_DIRECTORY/<target>/<vector name>. Invalid inputs are included, because they are often one mutation away
+from a branch that random input would not reach.
 """
 import base64
 import json
@@ -14,7 +14,7 @@ import sys
 
 ROOT = pathlib.Path(__file__).resolve().parent.parent.parent
 COMPRESSIONS = {"none": 0, "gzip": 1, "snappy": 2, "lz4": 3}
-FIX_CHECKSUM = 8  # fuzz_frame.c: the target makes the checksum right
+FIX_CHECKSUM = 8  # fuzz_frame.c: fix up the checksum
 ROUND_TRIP = 4  # fuzz_compress.c: the input is plain, not compressed
 
 
@@ -70,7 +70,7 @@ def negotiate_seeds(vectors):
 
 
 def kafka_message_seeds(vectors):
-    """The number of the layout and that of the version, as fuzz_kafka_message.c counts them."""
+    """Prefixes each message with the layout and version indexes that fuzz_kafka_message.c expects."""
     layouts = {}
     for line in (ROOT / "broker/protocol/kafka/wire/messages.tsv").read_text(encoding="utf-8").splitlines():
         if line.startswith("!"):
@@ -88,7 +88,7 @@ def kafka_batch_seeds(vectors):
 
 
 def srwv_seeds(vectors):
-    """The number of the layout, as fuzz_srwv.c counts them."""
+    """Prefixes each payload with the layout index that fuzz_srwv.c expects."""
     lines = (ROOT / "broker/protocol/srwv/wire/messages.tsv").read_text(encoding="utf-8").splitlines()
     layouts = ["_".join(line.split("\t")[2:0:-1]).removesuffix("_data") for line in lines if line.startswith("!")]
     for item in vectors["golden"]:
@@ -99,14 +99,14 @@ def srwv_seeds(vectors):
 
 
 def schema_seeds(vectors):
-    """A schema and another one, as fuzz_schema.h splits them."""
+    """Joins reader and writer with the separator that fuzz_schema.h expects."""
     for number, item in enumerate(vectors):
         texts = [item[side] if isinstance(item[side], str) else json.dumps(item[side]) for side in ("reader", "writer")]
         yield str(number), "\n---\n".join(texts).encode("utf-8")
 
 
 def protobuf_seeds(vectors):
-    """Descriptors also as bytes, as fuzz_schema_protobuf.c takes them."""
+    """Adds raw descriptors in the form that fuzz_schema_protobuf.c expects."""
     yield from schema_seeds(vectors)
     for number, item in enumerate(vectors):
         for side in ("reader", "writer"):

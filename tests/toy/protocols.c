@@ -1,4 +1,4 @@
-/* The broker's table of protocols with one row more. */
+/* The broker's protocol table, with the toy protocol added. */
 #include "node.h"
 #include "protocol/crs2/crs2.h"
 

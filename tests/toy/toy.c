@@ -1,12 +1,11 @@
-/* A protocol of one page, which proves that a further one needs nothing but a folder and a row.
- * Each request is a line, each answer is one:
+/* A minimal protocol, which shows that adding one takes only a folder and a row in the protocol
+ * table. Requests and responses are single lines:
  *
- *   TOY1                   OK              greets; comes first
- *   LOGIN principal token  OK
- *   LIST                   OK name name    the topics that the client may read
+ *   TOY1                      OK              handshake; must come first
+ *   LOGIN principal password  OK
+ *   LIST                      OK name name    the topics that the client may read
  *
- * Whatever is refused is answered with "ERROR" and a number, that of the outcome in
- * server/access.h.
+ * A rejected request gets "ERROR" and the number of its outcome in server/access.h.
  */
 #include <string.h>
 
@@ -22,7 +21,7 @@ struct toy_request {
   struct buffer line;
 };
 
-static void toy_look(struct client *client, struct next_request *next) {
+static void toy_peek(struct client *client, struct next_request *next) {
   struct slice input = connection_input(client->connection);
   const uint8_t *end = input.length ? memchr(input.data, '\n', input.length) : NULL;
   next->is_known = end != NULL;
@@ -30,7 +29,7 @@ static void toy_look(struct client *client, struct next_request *next) {
   if (next->length > TOY_MAX_LINE) next->error = "the line is too long";
 }
 
-static void toy_answer(struct request *request, const char *text) {
+static void toy_respond(struct request *request, const char *text) {
   static struct request_kind kind = {.name = "TOY"};
   buffer_append_format(&request->output, "%s\n", text);
   request_count(request, &kind);
@@ -38,9 +37,9 @@ static void toy_answer(struct request *request, const char *text) {
 }
 
 static void toy_on_login(struct request *request, const struct access_result *result) {
-  toy_answer(request, result->outcome == ACCESS_GRANTED
-                          ? "OK"
-                          : arena_format(&request->arena, "ERROR %d", (int)result->outcome));
+  toy_respond(request, result->outcome == ACCESS_GRANTED
+                           ? "OK"
+                           : arena_format(&request->arena, "ERROR %d", (int)result->outcome));
 }
 
 static void toy_on_list(struct request *request, const struct control_result *result) {
@@ -54,7 +53,7 @@ static void toy_on_list(struct request *request, const struct control_result *re
     }
     topic_release(topic);
   }
-  toy_answer(request, text);
+  toy_respond(request, text);
 }
 
 static void toy_on_access(struct request *request, const struct access_result *result) {
@@ -79,7 +78,7 @@ static void toy_begin(struct client *client) {
     const struct access_claim claim = {.permissions = CONFIG_PERMISSION_TOPIC_READ};
     access_check(request, &claim, toy_on_access);
   } else {
-    toy_answer(request, strcmp(word, "TOY1") == 0 ? "OK" : "ERROR");
+    toy_respond(request, strcmp(word, "TOY1") == 0 ? "OK" : "ERROR");
   }
 }
 
@@ -92,7 +91,7 @@ const struct protocol toy_protocol = {
     .magic = "TOY1",
     .front_end_size = sizeof(struct front_end),
     .client_size = sizeof(struct client),
-    .peek = toy_look,
+    .peek = toy_peek,
     .begin = toy_begin,
     .free_request = toy_free_request,
 };

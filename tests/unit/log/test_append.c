@@ -200,7 +200,8 @@ static void a_delayed_multi_row_item_is_resent(void **state) {
   rows->item.wait_for_replicas = true;
   submit(rows);
   run_iteration();
-  db_fixture_fail(current_connection, 1, "PC002", "standby_missing", "{\"current\": null, \"expected\": null}");
+  db_fixture_fail(current_connection, 1, "PC002", "standby_missing",
+                  "{\"current\": null, \"expected\": null}");
   assert_int_equal(completions, 0);
   wait_until_sent();
   commit();
@@ -584,14 +585,16 @@ static void a_strict_mode_rejection_reports_current_and_expected_values(void **s
   (void)state;
   struct publish *rows = submit(several_rows(0));
   run_iteration();
-  db_fixture_fail(current_connection, 1, "PC002", "sequence_gap", "{\"current\": 12, \"expected\": 7}");
+  db_fixture_fail(current_connection, 1, "PC002", "sequence_gap",
+                  "{\"current\": 12, \"expected\": 7}");
   assert_completed(rows, APPEND_SEQUENCE_GAP);
   assert_int_equal(rows->current, 12);
   assert_int_equal(rows->expected, 7);
 
   struct publish *stale = submit(several_rows(0));
   run_iteration();
-  db_fixture_fail(current_connection, 0, "PC002", "stale_topic", "{\"current\": null, \"expected\": null}");
+  db_fixture_fail(current_connection, 0, "PC002", "stale_topic",
+                  "{\"current\": null, \"expected\": null}");
   assert_completed(stale, APPEND_STALE);
 }
 
@@ -608,7 +611,8 @@ static void only_idempotent_items_are_resent_after_a_lost_connection(void **stat
   assert_int_equal(append_pending(append), 1);
   db_fixture_make_ready(current_connection);
   assert_int_equal(rows_in_flight(), 1);
-  PGresult *results[1] = {append_result_row("duplicate", 7, 1)}; /* the first attempt had committed */
+  PGresult *results[1] = {
+      append_result_row("duplicate", 7, 1)}; /* the first attempt had committed */
   db_fixture_commit(current_connection, results, 1);
   assert_completed(repeats, APPEND_DUPLICATE);
   assert_int_equal(repeats->last_offset, 7);
@@ -621,8 +625,7 @@ static void fencing_after_a_lost_connection_is_an_unknown_outcome(void **state) 
   run_iteration();
   db_fixture_lose(current_connection);
   db_fixture_make_ready(current_connection);
-  commit_with((const char *[]){
-      "stale_epoch", "sequence_gap"}); /* fenced; a gap, so never stored */
+  commit_with((const char *[]){"stale_epoch", "sequence_gap"}); /* fenced; a gap, so never stored */
   assert_completed(fenced, APPEND_UNKNOWN);
   assert_completed(ahead, APPEND_SEQUENCE_GAP);
 }

@@ -384,7 +384,7 @@ static void a_call_has_no_stream_twice_and_events_keep_their_order(void **state)
   for (unsigned row = 0; row < current_batch.row_count; row++) {
     bool seen[5] = {false};
     for (unsigned i = 0; i < current_batch.rows[row].item_count; i++) {
-      const struct append_item *item = current_batch.items[current.rows[row].first_item + i];
+      const struct append_item *item = current_batch.items[current_batch.rows[row].first_item + i];
       for (unsigned k = 0; k < 5; k++) {
         if (!slice_equals(item->stream_key, slice_text(keys[k]))) continue;
         assert_false(seen[k]);

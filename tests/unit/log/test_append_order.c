@@ -336,8 +336,8 @@ static void complete_pending(struct model *model) {
     } else if (statement == STATEMENT_KEEP_PARTITION) {
       complete_batch(model, waiting);
     } else {
-      PGresult *empty_fetch = NULL;
-      db_fixture_commit(waiting, &empty_fetch, 1);
+      PGresult *none = NULL;
+      db_fixture_commit(waiting, &none, 1);
     }
   }
   if (poller->in_flight) {

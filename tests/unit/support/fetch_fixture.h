@@ -8,7 +8,7 @@
 #include "log/batch.h"
 
 /* A result with the partition's bounds and no batch. */
-PGresult *nothing(int64_t earliest, int64_t end);
+PGresult *empty_fetch(int64_t earliest, int64_t end);
 
 /* `count` batches of `records` records of `size` bytes, from `base` on. */
 PGresult *batches(int64_t base, unsigned count, unsigned records, size_t size, int64_t end);
