@@ -183,7 +183,7 @@ static struct buffer frame_of(const struct message_layout *layout, int key, int 
 }
 
 static struct buffer batch_of(int count) {
-  uint8_t payload[RECORD_BYTES];
+  uint8_t payload[RECORD_BYTES] = {0};
   uint64_t state = 1;
   struct log_record record = {.payload = slice_of(payload, sizeof payload),
                               .has_timestamp = true,
