@@ -1,8 +1,6 @@
 #!/usr/bin/env python3
 """Two connections append to one partition: the second waits and continues at the first one's end offset."""
 
-import os
-import sys
 
 from sessions import Session, append, create_topic, equal, finish, ok, psql, wait_until_blocked
 

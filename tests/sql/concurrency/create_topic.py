@@ -1,8 +1,6 @@
 #!/usr/bin/env python3
 """Concurrent creation of one topic: patches of disjoint fields both apply, and all callers get the same definition."""
 
-import os
-import sys
 
 from sessions import Session, create_topic, equal, finish, ok, psql, wait_until_blocked
 

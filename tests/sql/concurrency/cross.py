@@ -1,8 +1,6 @@
 #!/usr/bin/env python3
 """Commits of SRWV cross-topic transactions race with each other, with a retry and with a late write."""
 
-import os
-import sys
 
 from sessions import Session, create_topic, equal, finish, ok, psql, wait_until_blocked
 

@@ -1,8 +1,6 @@
 #!/usr/bin/env python3
 """Two connections append to one stream: one waits and then gets a version conflict, even in another partition."""
 
-import os
-import sys
 
 from sessions import Session, create_topic, equal, finish, ok, psql, wait_until_blocked
 

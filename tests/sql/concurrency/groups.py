@@ -19,9 +19,9 @@ def member(name, group="g"):
     )
 
 
-def commit(who, generation, partition, offset, group="g"):
+def commit(member_id, generation, partition, offset, group="g"):
     return (
-        f"SELECT status, code FROM pgcursus_internal.commit_offsets('{group}', 't', '{who}', {generation}, NULL,"
+        f"SELECT status, code FROM pgcursus_internal.commit_offsets('{group}', 't', '{member_id}', {generation}, NULL,"
         f" ARRAY[{partition}], ARRAY[{offset}::bigint])"
     )
 

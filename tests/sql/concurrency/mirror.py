@@ -9,7 +9,6 @@ import os
 import random
 import re
 import subprocess
-import sys
 
 from sessions import URI, Session, create_topic, database, equal, finish, ok, psql, wait_until_blocked
 

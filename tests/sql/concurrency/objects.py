@@ -1,8 +1,6 @@
 #!/usr/bin/env python3
 """Concurrent uploads to one object: all chunks are kept."""
 
-import os
-import sys
 
 from sessions import Session, equal, finish, psql, wait_until_blocked
 

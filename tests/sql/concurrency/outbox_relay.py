@@ -3,8 +3,6 @@
 order.
 """
 
-import os
-import sys
 
 from sessions import Session, create_topic, equal, finish, ok, psql, wait_until_blocked
 

@@ -10,28 +10,28 @@ APPENDS = 1500
 
 # Each procedure runs transactions until _last records exist or the others have finished.
 HELPERS = """
-CREATE TABLE public.race (who text PRIMARY KEY, done bigint NOT NULL DEFAULT 0, problem text);
+CREATE TABLE public.race (worker text PRIMARY KEY, done bigint NOT NULL DEFAULT 0, problem text);
 
 CREATE PROCEDURE public.appends(_topic text, _producer text, _count int) LANGUAGE plpgsql AS $$
 DECLARE
   _log    bigint := (SELECT log_id FROM pgcursus_internal.topic_definition(_topic));
   _result pgcursus_internal.append_result;
 BEGIN
-  INSERT INTO public.race (who) VALUES (_producer);
+  INSERT INTO public.race (worker) VALUES (_producer);
   FOR _n IN 1 .. _count LOOP
     _result := pgcursus_internal.append(_log, NULL, 0, 1, 200, true, false, 1, false, _producer, 1, _n, _n,
                                ARRAY[convert_to(rpad(_producer || ' ' || _n, 200), 'UTF8')], NULL, NULL, NULL, NULL, NULL,
                                NULL, NULL, NULL, NULL, NULL, NULL);
     UPDATE public.race SET done = _n, problem = CASE WHEN _result.status <> 'appended' THEN _result::text END
-     WHERE who = _producer;
+     WHERE worker = _producer;
     COMMIT;
     EXIT WHEN _result.status <> 'appended';
   END LOOP;
-  UPDATE public.race SET done = -1 WHERE who = _producer;
+  UPDATE public.race SET done = -1 WHERE worker = _producer;
 END
 $$;
 
--- Reads on from the earliest offset until the writers have ended: offsets without a hole, each producer's numbers too.
+-- Reads from the log start until the writers finish, and checks that offsets and producer sequences have no gaps.
 CREATE PROCEDURE public.reads(_topic text, _reader text, _records int) LANGUAGE plpgsql AS $$
 DECLARE
   _log      bigint := (SELECT log_id FROM pgcursus_internal.topic_definition(_topic));
@@ -41,7 +41,7 @@ DECLARE
   _batch    record;
   _producer text;
 BEGIN
-  INSERT INTO public.race (who) VALUES (_reader);
+  INSERT INTO public.race (worker) VALUES (_reader);
   COMMIT;
   LOOP
     FOR _batch IN SELECT * FROM pgcursus_internal.fetch_batches(_log, 0, _next, _records, 100000) LOOP
@@ -58,7 +58,7 @@ BEGIN
          OR _batch.first_sequence <> (_seen ->> _producer)::bigint + 1 THEN
         UPDATE public.race SET problem = format('%s: wanted %s of %s..%s, got %s, %s after %s', _producer, _next,
           _batch.earliest_offset, _batch.end_offset, _batch.base_offset, _batch.first_sequence, _seen)
-         WHERE who = _reader;
+         WHERE worker = _reader;
         COMMIT;
         RETURN;
       END IF;
@@ -70,7 +70,7 @@ BEGIN
     _ended := (SELECT count(*) = 2 FROM public.race WHERE done = -1);
     COMMIT;
   END LOOP;
-  UPDATE public.race SET done = _next WHERE who = _reader;
+  UPDATE public.race SET done = _next WHERE worker = _reader;
 END
 $$;
 
@@ -79,7 +79,7 @@ CREATE PROCEDURE public.keeps_house() LANGUAGE plpgsql AS $$
 DECLARE
   _n int := 0;
 BEGIN
-  INSERT INTO public.race (who) VALUES ('cleaner');
+  INSERT INTO public.race (worker) VALUES ('cleaner');
   WHILE (SELECT count(*) < 2 FROM public.race WHERE done = -1) LOOP
     PERFORM pgcursus_internal.retain_logs(168, 20000, 2000, 604800000);
     COMMIT;
@@ -92,7 +92,7 @@ BEGIN
     COMMIT;
     _n := _n + 1;
   END LOOP;
-  UPDATE public.race SET done = _n WHERE who = 'cleaner';
+  UPDATE public.race SET done = _n WHERE worker = 'cleaner';
 END
 $$;
 """
@@ -151,14 +151,16 @@ with (
     cleaner.send("CALL public.keeps_house()")
     for session in (one, two, near, far, cleaner):
         equal(session.response(), "", "nothing_fails")
-    equal(observer.run("SELECT string_agg(who || ': ' || problem, '; ') FROM public.race"), "", "no_hole_and_no_loss")
+    equal(
+        observer.run("SELECT string_agg(worker || ': ' || problem, '; ') FROM public.race"), "", "no_hole_and_no_loss"
+    )
     equal(observer.run("SELECT end_offset FROM describe_topic('t', 0)"), str(2 * APPENDS), "every_record_has_an_offset")
     equal(
-        observer.run("SELECT array_agg(done) FROM public.race WHERE who IN ('near', 'far')"),
+        observer.run("SELECT array_agg(done) FROM public.race WHERE worker IN ('near', 'far')"),
         f"{{{2 * APPENDS},{2 * APPENDS}}}",
         "the_readers_reached_the_end",
     )
-    print("#", observer.run("SELECT string_agg(who || ' ' || done, ', ') FROM public.race"))
+    print("#", observer.run("SELECT string_agg(worker || ' ' || done, ', ') FROM public.race"))
     equal(
         observer.run("SELECT count(*) = max(\"offset\") + 1 FROM records WHERE topic = 'kept'"),
         "t",

@@ -1,8 +1,6 @@
 #!/usr/bin/env python3
 """Storage tables are rotated and truncated while SQL transactions overlap continuously and brokers append."""
 
-import os
-import sys
 
 from sessions import Session, append, create_topic, equal, finish, ok, psql, wait_until_blocked
 

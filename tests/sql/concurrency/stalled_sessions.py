@@ -1,8 +1,6 @@
 #!/usr/bin/env python3
 """Which sessions terminate_stalled_sessions() terminates, and after how many calls."""
 
-import os
-import sys
 
 from sessions import Session, database, equal, finish, ok, wait_until_blocked
 
