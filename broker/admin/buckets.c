@@ -93,8 +93,9 @@ void buckets_put_large(struct request *request, const struct bucket_change *chan
 struct bucket_put buckets_finish_put(struct request *request, const struct control_result *result,
                                      struct bucket_change *change) {
   const PGresult *rows = result->rows;
-  struct bucket_put put = {.status = (enum bucket_change_status)db_get_int4(rows, 0, CHANGE_STATUS),
-                           .max_value_bytes = db_get_int4(rows, 0, CHANGE_MAX_VALUE_BYTES)};
+  struct bucket_put put = {
+      .status = bucket_change_status_of_label(db_get_bytes(rows, 0, CHANGE_STATUS)),
+      .max_value_bytes = db_get_int4(rows, 0, CHANGE_MAX_VALUE_BYTES)};
   put.is_too_large = change->value.length > (size_t)put.max_value_bytes;
   if (put.status != CHANGE_DONE || put.is_too_large) return put;
   change->revision = db_get_int8(rows, 0, CHANGE_FIRST_REVISION);

@@ -13,12 +13,9 @@
 
 #define BATCH_MAX_ITEMS 256u
 
-/* The status values of commit_result in SQL. */
-enum { STATUS_COMMITTED, STATUS_REJECTED, STATUS_BUSY };
-
 struct commit_outcome {
   bool is_set;
-  int status;
+  enum commit_status status;
   const char *code, *detail; /* in the arena */
 };
 
@@ -139,14 +136,19 @@ static bool offset_commits_send_batch(void *owner, struct db_connection *connect
 
 /* ------------------------------------------------------------------ outcomes */
 
+enum commit_status commit_status_of_label(struct slice label) {
+  if (slice_equals_text(label, "committed")) return COMMIT_DONE;
+  return slice_equals_text(label, "rejected") ? COMMIT_REJECTED : COMMIT_BUSY;
+}
+
 static void offset_commits_on_result(struct db_batch *batch, unsigned call,
                                      const PGresult *result) {
   struct offset_commits *commits = (struct offset_commits *)batch;
   if (call == 0 || call > commits->item_count || PQntuples(result) != 1) return;
   struct commit_outcome *outcome = &commits->outcomes[call - 1];
   outcome->is_set = true;
-  outcome->status = db_get_int4(result, 0, 0);
-  if (outcome->status != STATUS_REJECTED) return;
+  outcome->status = commit_status_of_label(db_get_bytes(result, 0, 0));
+  if (outcome->status != COMMIT_REJECTED) return;
   outcome->code = arena_copy_text(&commits->arena, db_get_bytes(result, 0, 1));
   outcome->detail = arena_copy_text(&commits->arena, db_get_bytes(result, 0, 2));
 }
@@ -158,9 +160,9 @@ static void batch_committed(struct offset_commits *commits) {
     const struct commit_outcome *outcome = &commits->outcomes[i];
     if (!outcome->is_set) {
       offset_commits_complete(item, CONTROL_FAILED, "the commit function returned no result", "");
-    } else if (outcome->status == STATUS_COMMITTED) {
+    } else if (outcome->status == COMMIT_DONE) {
       offset_commits_complete(item, CONTROL_OK, "", "");
-    } else if (outcome->status == STATUS_REJECTED) {
+    } else if (outcome->status == COMMIT_REJECTED) {
       offset_commits_complete(item, CONTROL_REJECTED, outcome->code, outcome->detail);
     } else { /* the group is being rebalanced, which takes milliseconds */
       metric_add(commits->retries_total, 1);

@@ -53,4 +53,8 @@ void offset_commits_submit(struct offset_commits *commits, struct offset_commit 
 /* Fails queued commits, closes the connection and frees the batcher. */
 void offset_commits_close(struct offset_commits *commits);
 
+/* The SQL type commit_status. */
+enum commit_status { COMMIT_DONE, COMMIT_REJECTED, COMMIT_BUSY };
+enum commit_status commit_status_of_label(struct slice label);
+
 #endif

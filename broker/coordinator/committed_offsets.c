@@ -26,7 +26,7 @@ enum fetch_column {
 static CONTROL_STATEMENT(
     remove_offsets,
     .sql =
-        "SELECT c.status = 0 FROM (SELECT cardinality($2) AS count) n, LATERAL "
+        "SELECT c.status = 'committed' FROM (SELECT cardinality($2) AS count) n, LATERAL "
         "pgcursus_internal.commit_group_offsets($1, NULL, NULL, true, $2, $3, "
         "array_fill(-1::bigint, "
         "ARRAY[n.count]), array_fill(NULL::int, ARRAY[n.count]), array_fill(NULL::text, "

@@ -1,6 +1,7 @@
 #include "coordinator/offset_commit.h"
 
 #include "base/clock.h"
+#include "coordinator/commit_batch.h"
 #include "coordinator/heartbeats.h"
 #include "db/control.h"
 #include "server/request.h"
@@ -17,9 +18,8 @@ static CONTROL_STATEMENT(
               DB_INT4_ARRAY, DB_TEXT_ARRAY},
     .isolation = CONTROL_READ_COMMITTED, .is_repeatable = true);
 enum commit_column { COMMIT_STATUS, COMMIT_ERROR };
-enum { COMMIT_DONE, COMMIT_REJECTED, COMMIT_TRY_AGAIN }; /* status values in SQL */
 
-static enum classic_status commit_status(struct slice code) {
+static enum classic_status status_of_error(struct slice code) {
   static const struct {
     const char *word;
     enum classic_status status;
@@ -35,9 +35,11 @@ static enum classic_status commit_status(struct slice code) {
 
 static void commit_on_done(struct request *request, const struct control_result *result) {
   struct group_offsets *commit = request->state;
-  int32_t status =
-      result->status == CONTROL_OK ? db_get_int4(result->rows, 0, COMMIT_STATUS) : COMMIT_DONE;
-  if (status == COMMIT_TRY_AGAIN && clock_monotonic_us() < commit->until_us) {
+  enum commit_status status =
+      result->status == CONTROL_OK
+          ? commit_status_of_label(db_get_bytes(result->rows, 0, COMMIT_STATUS))
+          : COMMIT_DONE;
+  if (status == COMMIT_BUSY && clock_monotonic_us() < commit->until_us) {
     parked_wait((struct parked *)commit, RETRY_MS);
     return;
   }
@@ -45,7 +47,7 @@ static void commit_on_done(struct request *request, const struct control_result 
   if (result->status != CONTROL_OK) {
     commit->on_done(request, classic_status_of_failure(result));
   } else if (status == COMMIT_REJECTED) {
-    commit->on_done(request, commit_status(db_get_bytes(result->rows, 0, COMMIT_ERROR)));
+    commit->on_done(request, status_of_error(db_get_bytes(result->rows, 0, COMMIT_ERROR)));
   } else {
     commit->on_done(request, status == COMMIT_DONE ? CLASSIC_OK : CLASSIC_UNAVAILABLE);
   }

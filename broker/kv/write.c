@@ -22,7 +22,7 @@ struct bucket_group {
   union db_scalar lock_wait_ms;
   struct db_parameter parameters[5];
   bool has_result;
-  int status;
+  enum bucket_change_status status;
   int64_t bucket_id, first_revision, created_us;
   size_t max_value_bytes;
 };
@@ -51,6 +51,11 @@ static const struct db_statement statements[] = {
      "  FROM pgcursus_internal.change_bucket($1,$2,$3,$4,$5)",
      {DB_TEXT, DB_BYTEA_ARRAY, DB_BYTEA_ARRAY, DB_INT4_ARRAY, DB_INT4}},
 };
+
+enum bucket_change_status bucket_change_status_of_label(struct slice label) {
+  if (slice_equals_text(label, "applied")) return CHANGE_DONE;
+  return slice_equals_text(label, "no_bucket") ? CHANGE_NO_BUCKET : CHANGE_BUSY;
+}
 
 static void bucket_change_complete(struct bucket_change *change, enum control_status status,
                                    const char *code) {
@@ -170,7 +175,7 @@ static void bucket_changes_on_result(struct db_batch *batch, unsigned call,
   if (call >= changes->group_count || PQntuples(result) != 1) return;
   struct bucket_group *group = &changes->groups[call];
   group->has_result = true;
-  group->status = db_get_int4(result, 0, CHANGE_STATUS);
+  group->status = bucket_change_status_of_label(db_get_bytes(result, 0, CHANGE_STATUS));
   group->bucket_id = db_get_int8(result, 0, CHANGE_BUCKET_ID);
   group->first_revision = db_get_int8(result, 0, CHANGE_FIRST_REVISION);
   group->created_us = db_get_int8(result, 0, CHANGE_CREATED_AT) + DB_EPOCH_US;

@@ -50,7 +50,10 @@ enum bucket_change_column {
   CHANGE_CREATED_AT,
   CHANGE_MAX_VALUE_BYTES,
 };
+
+/* The SQL type kv_change_status. */
 enum bucket_change_status { CHANGE_DONE, CHANGE_NO_BUCKET, CHANGE_BUSY };
+enum bucket_change_status bucket_change_status_of_label(struct slice label);
 
 /* Fails queued changes, closes the connection and frees the batcher. */
 void bucket_changes_close(struct bucket_changes *changes);

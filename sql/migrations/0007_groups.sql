@@ -137,9 +137,12 @@ CREATE TYPE pgcursus_internal.commit_fence AS (
   log_id             bigint
 );
 
+-- The outcome of an offset commit. After busy (a rebalance is in progress) the caller retries.
+CREATE TYPE pgcursus_internal.commit_status AS ENUM ('committed', 'rejected', 'busy');
+
 -- The result of commit_offsets().
 CREATE TYPE pgcursus_internal.commit_result AS (
-  status int,       -- 0 committed, 1 rejected, 2 rebalance in progress: retry.
+  status pgcursus_internal.commit_status,
   code   text,      -- Error code.
   fields text       -- Error details as a JSON object.
 );

@@ -148,9 +148,12 @@ CREATE TABLE pgcursus_internal.kv_cleaner_states (
 );
 CREATE INDEX kv_cleaner_states_expires_at ON pgcursus_internal.kv_cleaner_states (expires_at);
 
+-- The outcome of change_bucket().
+CREATE TYPE pgcursus_internal.kv_change_status AS ENUM ('applied', 'no_bucket', 'busy');
+
 -- The result of change_bucket(), whose header describes the fields.
 CREATE TYPE pgcursus_internal.kv_change AS (
-  status          int,
+  status          pgcursus_internal.kv_change_status,
   bucket_id       bigint,
   first_revision  bigint,
   created_at      timestamptz,

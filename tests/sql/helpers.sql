@@ -148,7 +148,7 @@ LANGUAGE sql AS $$ SELECT g.generation FROM pgcursus_internal.group_definitions 
 CREATE FUNCTION pg_temp.commit_offsets(_group text, _topic text, _member text, _generation bigint,
   _partitions int[], _offsets bigint[], _epoch bigint DEFAULT NULL) RETURNS text
 LANGUAGE sql AS $$
-  SELECT CASE c.status WHEN 0 THEN 'committed' WHEN 2 THEN 'busy'
+  SELECT CASE c.status WHEN 'committed' THEN 'committed' WHEN 'busy' THEN 'busy'
                        ELSE (jsonb_build_object('code', c.code) || c.fields::jsonb)::text END
     FROM pgcursus_internal.commit_offsets(_group, _topic, _member, _generation, _epoch, _partitions, _offsets) c
 $$;

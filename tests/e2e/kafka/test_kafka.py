@@ -127,12 +127,16 @@ def test_a_transactional_id_has_one_producer_in_all_protocols(broker, topic):
             timeout_ms=10000,
             topic_data=[{"name": topic, "partition_data": [{"records": batch}]}],
         )
-        return response["responses"][0]["partition_responses"][0]["error_code"]
+        partition = response["responses"][0]["partition_responses"][0]
+        messages.append(partition["error_message"])
+        return partition["error_code"]
 
+    messages = []
     assert produce() == 0
     with broker.client() as client:
         own = client.call("INIT_PRODUCER_ID", transactional_id=topic).ok_fields
         assert produce() == 47
+        assert messages[-1].startswith("producer fenced: epoch 0 is older than the current epoch ")
         client.call("BEGIN_TXN", **own)
         client.call("TXN_PUBLISH", topic=topic, partition=0, seqNum=1, message="own", **own)
         session.update(kafka.call("init_producer_id", 4, transactional_id=topic, transaction_timeout_ms=60000))

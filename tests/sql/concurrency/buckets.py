@@ -9,8 +9,8 @@ BROKER = "SELECT status, first_revision FROM pgcursus_internal.change_bucket('{}
 
 with Session() as one, Session() as two, Session() as broker:
     one.run("BEGIN; SELECT pgcursus.kv_put('a', 'k', 'one')")
-    equal(broker.run(BROKER.format("a")), "2|", "a_broker_does_not_wait_for_an_application")
-    equal(broker.run(BROKER.format("b")), "0|1", "other_buckets_are_not_blocked")
+    equal(broker.run(BROKER.format("a")), "busy|", "a_broker_does_not_wait_for_an_application")
+    equal(broker.run(BROKER.format("b")), "applied|1", "other_buckets_are_not_blocked")
     two.send("SELECT pgcursus.kv_put('a', 'k', 'two')")
     wait_until_blocked(broker, two)
     shown = broker.run("BEGIN ISOLATION LEVEL REPEATABLE READ; SELECT count(*) FROM pgcursus.kv")

@@ -39,22 +39,22 @@ with Session() as first, Session() as second, Session() as third, Session() as o
 
     # A commit in progress blocks a rebalance.
     first.run("BEGIN")
-    equal(first.run(commit(a, 1, 3, 10)), "0|", "the_owner_commits")
+    equal(first.run(commit(a, 1, 3, 10)), "committed|", "the_owner_commits")
     second.send(join("b"))
     ok(wait_until_blocked(observer, second), "a_join_waits_for_a_commit_in_progress")
-    equal(third.run(commit(a, 1, 2, 5)), "2|", "a_commit_does_not_wait_for_a_join_that_waits")
+    equal(third.run(commit(a, 1, 2, 5)), "busy|", "a_commit_does_not_wait_for_a_join_that_waits")
     first.run("COMMIT")
     equal(second.response(), "2", "the_join_continues_after_the_commit")
     equal(committed(3), "10", "the_committed_offset_is_stored")
-    equal(first.run(commit(a, 1, 0, 10)), "1|wrong_generation", "the_old_generation_is_fenced")
-    equal(first.run(commit(a, 2, 3, 11)), "1|not_owner", "the_old_owner_is_fenced")
+    equal(first.run(commit(a, 1, 0, 10)), "rejected|wrong_generation", "the_old_generation_is_fenced")
+    equal(first.run(commit(a, 2, 3, 11)), "rejected|not_owner", "the_old_owner_is_fenced")
 
     # A rebalance in progress does not block commits: they must retry.
     second.run("BEGIN")
     second.run(join("c"))
-    equal(first.run(commit(a, 2, 0, 10)), "2|", "a_commit_does_not_wait_for_a_rebalance")
+    equal(first.run(commit(a, 2, 0, 10)), "busy|", "a_commit_does_not_wait_for_a_rebalance")
     second.run("ROLLBACK")
-    equal(first.run(commit(a, 2, 0, 10)), "0|", "and_succeeds_when_the_rebalance_did_not_happen")
+    equal(first.run(commit(a, 2, 0, 10)), "committed|", "and_succeeds_when_the_rebalance_did_not_happen")
 
     # Two joins: the second detects that the group has changed, and the broker retries it.
     second.run("BEGIN")
@@ -201,7 +201,7 @@ with Session() as first, Session() as second, Session() as third, Session() as o
     psql(join("z", "lone"))
     z = member("z", "lone")
     first.run(commit(z, 1, 0, 20, "lone"))
-    equal(psql(commit(z, 1, 0, 7, "lone")), "0|", "a_smaller_offset_is_ordered_before_an_uncommitted_one")
+    equal(psql(commit(z, 1, 0, 7, "lone")), "committed|", "a_smaller_offset_is_ordered_before_an_uncommitted_one")
     first.run("COMMIT")
     equal(committed(0, "lone"), "20", "the_greatest_counts")
 

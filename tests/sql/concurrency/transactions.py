@@ -158,7 +158,7 @@ with Session() as first, Session() as second, Session() as third, Session() as o
     ok(wait_until_blocked(observer, second), "a_rebalance_waits_for_it")
     equal(
         third.run(f"SELECT status FROM commit_offsets('g', 't', '{member}', 1, NULL, '{{0}}', '{{6}}')"),
-        "2",
+        "busy",
         "ordinary_commits_do_not_wait",
     )
     first.run("COMMIT")

@@ -10,7 +10,7 @@ SELECT (SELECT log_id FROM topic_definition('t')) AS t, (SELECT log_id FROM topi
 CREATE FUNCTION pg_temp.commit(_group text, _logs bigint[], _partitions int[], _offsets bigint[], _metadata text[] DEFAULT NULL,
   _epochs int[] DEFAULT NULL, _member text DEFAULT NULL, _generation bigint DEFAULT NULL, _force boolean DEFAULT false)
 RETURNS text LANGUAGE sql AS $$
-  SELECT CASE c.status WHEN 0 THEN concat_ws(' but ', 'committed', c.unknown::text) WHEN 2 THEN 'busy'
+  SELECT CASE c.status WHEN 'committed' THEN concat_ws(' but ', 'committed', c.unknown::text) WHEN 'busy' THEN 'busy'
                        ELSE c.refusal || ' ' || c.fields END
     FROM commit_group_offsets(_group, _member, _generation, _force, _logs, _partitions, _offsets, _epochs, _metadata) c
 $$;

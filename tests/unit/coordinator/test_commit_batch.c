@@ -58,9 +58,9 @@ static struct request *submit(unsigned number, const char *group, int64_t offset
   return request;
 }
 
-static PGresult *result_row(int32_t status, const char *code, const char *detail) {
+static PGresult *result_row(const char *status, const char *code, const char *detail) {
   PGresult *result = db_fixture_result(3);
-  db_fixture_set_int4(result, 0, 0, status);
+  db_fixture_set_bytes(result, 0, 0, slice_text(status));
   if (code) db_fixture_set_bytes(result, 0, 1, slice_text(code));
   if (detail) db_fixture_set_bytes(result, 0, 2, slice_text(detail));
   return result;
@@ -94,8 +94,8 @@ static void concurrent_commits_share_a_transaction_sorted_by_group(void **state)
   submit(3, "a", 9); /* waits for the next batch */
   run_iteration();
   assert_int_equal(first_connection->in_flight, 1);
-  PGresult *results[] = {result_row(0, NULL, NULL), result_row(1, "NOT_OWNER", "{}"),
-                         result_row(0, NULL, NULL)};
+  PGresult *results[] = {result_row("committed", NULL, NULL), result_row("rejected", "NOT_OWNER", "{}"),
+                         result_row("committed", NULL, NULL)};
   commit(results, 3);
   assert_completed(&requests[1], CONTROL_OK);
   assert_completed(&requests[0], CONTROL_REJECTED);
@@ -103,7 +103,7 @@ static void concurrent_commits_share_a_transaction_sorted_by_group(void **state)
   assert_string_equal(requests[0].detail, "{}");
   assert_completed(&requests[2], CONTROL_OK);
   assert_int_equal(first_connection->sent[0].count, 1 + 1);
-  PGresult *last[] = {result_row(0, NULL, NULL)};
+  PGresult *last[] = {result_row("committed", NULL, NULL)};
   commit(last, 1);
   assert_completed(&requests[3], CONTROL_OK);
 }
@@ -113,7 +113,7 @@ static void no_result_is_reported_before_the_commit(void **state) {
   struct request *request = submit(0, "g", 1);
   run_iteration();
   assert_int_equal(request->completions, 0);
-  PGresult *results[] = {result_row(0, NULL, NULL)};
+  PGresult *results[] = {result_row("committed", NULL, NULL)};
   commit(results, 1);
   assert_completed(request, CONTROL_OK);
 }
@@ -122,12 +122,12 @@ static void a_commit_for_a_locked_group_is_retried(void **state) {
   (void)state;
   struct request *request = submit(0, "g", 1);
   run_iteration();
-  PGresult *results[] = {result_row(2, NULL, NULL)};
+  PGresult *results[] = {result_row("busy", NULL, NULL)};
   commit(results, 1);
   assert_int_equal(request->completions, 0);
   run_until(first_connection->in_flight);
   assert_int_equal(first_connection->in_flight, 1);
-  PGresult *again[] = {result_row(0, NULL, NULL)};
+  PGresult *again[] = {result_row("committed", NULL, NULL)};
   commit(again, 1);
   assert_completed(request, CONTROL_OK);
 }
@@ -142,7 +142,7 @@ static void a_rejected_retry_after_a_lost_connection_has_an_unknown_outcome(void
   db_fixture_make_ready(first_connection);
   run_iteration();
   assert_int_equal(first_connection->sent[0].count, 1 + 2);
-  PGresult *results[] = {result_row(0, NULL, NULL), result_row(1, "GEN_MISMATCH", "{}")};
+  PGresult *results[] = {result_row("committed", NULL, NULL), result_row("rejected", "GEN_MISMATCH", "{}")};
   commit(results, 2);
   assert_completed(first, CONTROL_OK);
   assert_completed(second, CONTROL_UNKNOWN);
@@ -156,7 +156,7 @@ static void an_item_error_fails_that_item_and_the_others_are_retried(void **stat
   assert_completed(bad, CONTROL_FAILED);
   assert_int_equal(first->completions, 0);
   assert_int_equal(first_connection->sent[0].count, 1 + 1);
-  PGresult *results[] = {result_row(0, NULL, NULL)};
+  PGresult *results[] = {result_row("committed", NULL, NULL)};
   commit(results, 1);
   assert_completed(first, CONTROL_OK);
 }

@@ -59,9 +59,9 @@ static void put(unsigned number, const char *bucket, const char *value) {
   bucket_changes_submit(changes, &callers[number].change);
 }
 
-static PGresult *result_row(int32_t status, int64_t bucket_id, int64_t first_revision) {
+static PGresult *result_row(const char *status, int64_t bucket_id, int64_t first_revision) {
   PGresult *result = db_fixture_result(5);
-  db_fixture_set_int4(result, 0, CHANGE_STATUS, status);
+  db_fixture_set_bytes(result, 0, CHANGE_STATUS, slice_text(status));
   db_fixture_set_int8(result, 0, CHANGE_BUCKET_ID, bucket_id);
   db_fixture_set_int8(result, 0, CHANGE_FIRST_REVISION, first_revision);
   db_fixture_set_int4(result, 0, CHANGE_MAX_VALUE_BYTES, 3);
@@ -88,7 +88,7 @@ static void writes_to_a_bucket_share_a_call_and_get_consecutive_revisions(void *
   struct cursor values;
   assert_int_equal(db_array_open(&values, db_fixture_bytes(sent, 1, 2)), 3);
   assert_slice_text(db_array_next(&values), "1");
-  PGresult *results[] = {result_row(CHANGE_DONE, 0, 41), result_row(CHANGE_DONE, 1, 7)};
+  PGresult *results[] = {result_row("applied", 0, 41), result_row("applied", 1, 7)};
   db_fixture_commit(first_connection, results, 2);
   assert_completed(0, CONTROL_OK, 7);
   assert_completed(1, CONTROL_OK, 41);
@@ -104,12 +104,12 @@ static void a_locked_bucket_is_waited_for_only_once(void **state) {
   put(0, "held", "1");
   run_iteration();
   assert_true(db_fixture_number(&first_connection->sent[0], 0, 4) > 0);
-  PGresult *busy[] = {result_row(CHANGE_BUSY, 0, 0)};
+  PGresult *busy[] = {result_row("busy", 0, 0)};
   db_fixture_commit(first_connection, busy, 1);
   run_until(first_connection->in_flight > 0);
   assert_int_equal(callers[0].completions, 0);
   assert_int_equal(db_fixture_number(&first_connection->sent[0], 0, 4), 0);
-  PGresult *gone[] = {result_row(CHANGE_NO_BUCKET, 0, 0)};
+  PGresult *gone[] = {result_row("no_bucket", 0, 0)};
   db_fixture_commit(first_connection, gone, 1);
   assert_completed(0, CONTROL_REJECTED, 0);
 }
@@ -120,18 +120,18 @@ static void writes_to_a_locked_bucket_keep_their_order(void **state) {
   run_iteration();
   put(1, "held", "2");
   put(2, "free", "3");
-  PGresult *busy[] = {result_row(CHANGE_BUSY, 0, 0)};
+  PGresult *busy[] = {result_row("busy", 0, 0)};
   db_fixture_commit(first_connection, busy, 1);
   run_until(first_connection->in_flight > 0);
   assert_int_equal(first_connection->sent[0].count, 1);
   assert_slice_text(db_fixture_bytes(&first_connection->sent[0], 0, 0), "free");
-  PGresult *done[] = {result_row(CHANGE_DONE, 1, 1)};
+  PGresult *done[] = {result_row("applied", 1, 1)};
   db_fixture_commit(first_connection, done, 1);
   run_until(first_connection->in_flight > 0);
   struct cursor values;
   assert_int_equal(db_array_open(&values, db_fixture_bytes(&first_connection->sent[0], 0, 2)), 2);
   assert_slice_text(db_array_next(&values), "1");
-  PGresult *both[] = {result_row(CHANGE_DONE, 0, 1)};
+  PGresult *both[] = {result_row("applied", 0, 1)};
   db_fixture_commit(first_connection, both, 1);
   assert_completed(0, CONTROL_OK, 1);
   assert_completed(1, CONTROL_OK, 2);
@@ -144,7 +144,7 @@ static void an_error_fails_only_the_writes_of_its_bucket(void **state) {
   run_iteration();
   db_fixture_fail(first_connection, 0, "22021", "bad", "");
   assert_completed(0, CONTROL_FAILED, 0);
-  PGresult *results[] = {result_row(CHANGE_DONE, 1, 1)};
+  PGresult *results[] = {result_row("applied", 1, 1)};
   db_fixture_commit(first_connection, results, 1);
   assert_completed(1, CONTROL_OK, 1);
 }

@@ -3,8 +3,8 @@
 -- Arguments: _keys, _values, _operations  parallel arrays; an operation is 0 (put), 1 (delete) or 2 (purge), and the
 --              last two have an empty value;
 --            _timeout_ms  as in lock_bucket().
--- Returns:   status 0: applied, except values larger than max_value_bytes, which get no revision; 1: unknown bucket; 2:
---            lock timeout.
+-- Returns:   status  applied, except values larger than max_value_bytes, which get no revision; no_bucket; busy: the
+--            lock wait timed out.
 -- Errors:    as lock_bucket().
 -- Tables:    kv_buckets (read), kv_entries (read, written).
 --
@@ -26,9 +26,9 @@ DECLARE
 BEGIN
   SELECT b.bucket_id INTO _bucket_id FROM kv_buckets b WHERE b.name = _bucket;
   IF _bucket_id IS NULL THEN
-    RETURN ROW(1, NULL, NULL, NULL, NULL)::kv_change;
+    RETURN ROW('no_bucket', NULL, NULL, NULL, NULL)::kv_change;
   ELSIF NOT lock_bucket(_bucket_id, _timeout_ms) THEN
-    RETURN ROW(2, _bucket_id, NULL, NULL, NULL)::kv_change;
+    RETURN ROW('busy', _bucket_id, NULL, NULL, NULL)::kv_change;
   END IF;
   SELECT b.max_value_bytes, coalesce(t.revision, 0), greatest(clock_timestamp(), t.created_at)
     INTO _max_bytes, _last, _created_at
@@ -36,13 +36,13 @@ BEGIN
     LEFT JOIN LATERAL kv_tail(_bucket_id) t ON true
    WHERE b.bucket_id = _bucket_id;
   IF _max_bytes IS NULL THEN  -- deleted concurrently
-    RETURN ROW(1, NULL, NULL, NULL, NULL)::kv_change;
+    RETURN ROW('no_bucket', NULL, NULL, NULL, NULL)::kv_change;
   END IF;
   INSERT INTO kv_entries (bucket_id, revision, created_at, operation, key, whole_key, value)
   SELECT _bucket_id, _last + row_number() OVER (ORDER BY c.place), _created_at, c.operation, short_key(c.key),
          CASE WHEN octet_length(c.key) >= 1000 THEN c.key END, CASE WHEN c.operation = 0 THEN c.value END
     FROM unnest(_keys, _values, _operations) WITH ORDINALITY AS c (key, value, operation, place)
    WHERE octet_length(c.value) <= _max_bytes;
-  RETURN ROW(0, _bucket_id, _last + 1, _created_at, _max_bytes)::kv_change;
+  RETURN ROW('applied', _bucket_id, _last + 1, _created_at, _max_bytes)::kv_change;
 END
 $$;

@@ -44,7 +44,7 @@ BEGIN
         MESSAGE = format('bucket "%s" was changed concurrently', _bucket), HINT = 'Retry the transaction.';
     END;
   END IF;
-  IF _change.status <> 0 THEN
+  IF _change.status <> 'applied' THEN
     RAISE EXCEPTION USING ERRCODE = 'undefined_object', MESSAGE = format('bucket "%s" was deleted concurrently', _bucket);
   END IF;
   RETURN _change.first_revision;

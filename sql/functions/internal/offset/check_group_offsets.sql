@@ -6,7 +6,8 @@
 -- It takes the group's advisory lock in shared mode, so the result stays valid until the transaction ends.
 CREATE OR REPLACE FUNCTION pgcursus_internal.check_group_offsets(
   _group text, _member text, _generation bigint, _force boolean, _log_ids bigint[], _partitions int[],
-  OUT status int, OUT refusal text, OUT fields text, OUT unknown int[], OUT group_id bigint, OUT phase text)
+  OUT status pgcursus_internal.commit_status, OUT refusal text, OUT fields text,
+  OUT unknown int[], OUT group_id bigint, OUT phase text)
 LANGUAGE plpgsql VOLATILE
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
@@ -16,7 +17,7 @@ DECLARE
   _is_member   boolean;
   _topics      text[];
 BEGIN
-  status := 2;
+  status := 'busy';
   IF NOT pg_try_advisory_xact_lock_shared(group_lock_key(_group)) THEN
     RETURN;
   END IF;
@@ -32,7 +33,7 @@ BEGIN
     WHEN CASE WHEN _member IS NULL THEN _has_members ELSE NOT _is_member END THEN 'member_not_found'
     WHEN _generation <> _current.generation THEN 'wrong_generation' END;
   IF refusal IS NOT NULL THEN
-    status := 1;
+    status := 'rejected';
     fields := jsonb_strip_nulls(jsonb_build_object(
       'group', _group, 'member', _member, 'requested', _generation, 'current', _current.generation))::text;
     RETURN;
@@ -50,7 +51,7 @@ BEGIN
       RETURN;
     END IF;
   END IF;
-  status := 0;
+  status := 'committed';
   phase := _current.phase;
   group_id := CASE WHEN _topics IS NOT NULL THEN _current.group_id END;
 END

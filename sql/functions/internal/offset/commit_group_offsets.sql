@@ -6,8 +6,8 @@
 --            _force       skip the membership checks;
 --            _log_ids, _partitions, _offsets, _leader_epochs, _metadata  parallel arrays of distinct partitions; a
 --              negative offset deletes the committed offset.
--- Returns:   status   0: committed; 1: rejected (group_not_found, member_not_found, wrong_generation or
---            group_rebalancing, in that order); 2: the group is locked, retry;
+-- Returns:   status   committed; rejected (group_not_found, member_not_found, wrong_generation or
+--            group_rebalancing, in that order); busy: the group is locked, retry;
 --            unknown  the 1-based array indexes of partitions that do not exist.
 -- Tables:    as check_group_offsets() and store_group_offsets().
 --
@@ -15,7 +15,7 @@
 CREATE OR REPLACE FUNCTION pgcursus_internal.commit_group_offsets(
   _group text, _member text, _generation bigint, _force boolean, _log_ids bigint[], _partitions int[],
   _offsets bigint[], _leader_epochs int[], _metadata text[],
-  OUT status int, OUT refusal text, OUT fields text, OUT unknown int[])
+  OUT status pgcursus_internal.commit_status, OUT refusal text, OUT fields text, OUT unknown int[])
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
@@ -26,8 +26,8 @@ BEGIN
   refusal := _checked.refusal;
   fields := _checked.fields;
   unknown := _checked.unknown;
-  IF status = 0 AND _member IS NOT NULL AND _checked.phase = 'syncing' THEN
-    status := 1;
+  IF status = 'committed' AND _member IS NOT NULL AND _checked.phase = 'syncing' THEN
+    status := 'rejected';
     refusal := 'group_rebalancing';
     fields := jsonb_build_object('group', _group)::text;
   ELSIF _checked.group_id IS NOT NULL THEN

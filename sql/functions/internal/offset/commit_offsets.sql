@@ -16,18 +16,18 @@ DECLARE
   _error jsonb;
 BEGIN
   IF NOT pg_try_advisory_xact_lock_shared(group_lock_key(_group)) THEN
-    RETURN ROW(2, NULL, NULL)::commit_result;
+    RETURN ROW('busy', NULL, NULL)::commit_result;
   END IF;
   _fence := check_commit_fence(_group, _topic, _member, _generation, _partitions,
                                _registration_epoch);
   IF _fence.code IS NULL THEN
     _error := apply_offset_commit(_fence, _group, _topic, _partitions, _offsets);
     IF _error IS NULL THEN
-      RETURN ROW(0, NULL, NULL)::commit_result;
+      RETURN ROW('committed', NULL, NULL)::commit_result;
     END IF;
     _fence.code := _error ->> 'code';
     _fence.fields := _error -> 'fields';
   END IF;
-  RETURN ROW(1, _fence.code, _fence.fields::text)::commit_result;
+  RETURN ROW('rejected', _fence.code, _fence.fields::text)::commit_result;
 END
 $$;

@@ -48,9 +48,9 @@ BEGIN
   END IF;
 
   _checked := check_group_offsets(_group, _member, _generation, _force, _log_ids, _partitions);
-  IF _checked.status = 2 THEN
+  IF _checked.status = 'busy' THEN
     RAISE EXCEPTION USING ERRCODE = 'lock_not_available', MESSAGE = format('group %s is being changed', _group);
-  ELSIF _checked.status = 1 THEN
+  ELSIF _checked.status = 'rejected' THEN
     _result.refusal := _checked.refusal;
     _result.refusal_fields := _checked.fields;
     RETURN _result;
