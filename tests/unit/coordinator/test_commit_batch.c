@@ -94,7 +94,8 @@ static void concurrent_commits_share_a_transaction_sorted_by_group(void **state)
   submit(3, "a", 9); /* waits for the next batch */
   run_iteration();
   assert_int_equal(first_connection->in_flight, 1);
-  PGresult *results[] = {result_row("committed", NULL, NULL), result_row("rejected", "NOT_OWNER", "{}"),
+  PGresult *results[] = {result_row("committed", NULL, NULL),
+                         result_row("rejected", "NOT_OWNER", "{}"),
                          result_row("committed", NULL, NULL)};
   commit(results, 3);
   assert_completed(&requests[1], CONTROL_OK);
@@ -142,7 +143,8 @@ static void a_rejected_retry_after_a_lost_connection_has_an_unknown_outcome(void
   db_fixture_make_ready(first_connection);
   run_iteration();
   assert_int_equal(first_connection->sent[0].count, 1 + 2);
-  PGresult *results[] = {result_row("committed", NULL, NULL), result_row("rejected", "GEN_MISMATCH", "{}")};
+  PGresult *results[] = {result_row("committed", NULL, NULL),
+                         result_row("rejected", "GEN_MISMATCH", "{}")};
   commit(results, 2);
   assert_completed(first, CONTROL_OK);
   assert_completed(second, CONTROL_UNKNOWN);
