@@ -1,8 +1,40 @@
 #include "admin/partition_logs.h"
 
+#include "db/array.h"
 #include "server/rows.h"
 #include "server/topic_set.h"
 
+static CONTROL_STATEMENT(partition_bounds,
+                         .sql =
+                             "SELECT earliest_offset, end_offset, stable_offset, found_offset, "
+                             "found_time, leader_epoch, offset_epoch, is_catching_up FROM "
+                             "pgcursus_internal.find_offsets($1, $2, $3)",
+                         .types = {DB_INT8_ARRAY, DB_INT4_ARRAY, DB_INT8_ARRAY},
+                         .isolation = CONTROL_SNAPSHOT, .is_read_only = true);
+enum partition_bounds_column {
+  BOUNDS_EARLIEST,
+  BOUNDS_END, /* the high watermark */
+  BOUNDS_STABLE,
+  BOUNDS_OFFSET,
+  BOUNDS_TIME,
+  BOUNDS_LEADER_EPOCH,
+  BOUNDS_OFFSET_EPOCH,
+  BOUNDS_IS_CATCHING_UP,
+};
+static CONTROL_STATEMENT(partition_epoch_ends,
+                         .sql =
+                             "SELECT current_epoch, leader_epoch, end_offset"
+                             " FROM pgcursus_internal.offsets_for_leader_epochs($1, $2, $3)",
+                         .types = {DB_INT8_ARRAY, DB_INT4_ARRAY, DB_INT8_ARRAY},
+                         .isolation = CONTROL_SNAPSHOT, .is_read_only = true);
+enum partition_epoch_column { EPOCH_END_CURRENT, EPOCH_END_LEADER_EPOCH, EPOCH_END_OFFSET };
+static CONTROL_STATEMENT(partition_trim,
+                         .sql =
+                             "SELECT earliest_offset, is_beyond FROM "
+                             "pgcursus_internal.trim_partitions($1, $2, $3) ORDER BY place",
+                         .types = {DB_INT8_ARRAY, DB_INT4_ARRAY, DB_INT8_ARRAY},
+                         .isolation = CONTROL_READ_COMMITTED);
+enum partition_trim_column { TRIM_EARLIEST, TRIM_IS_BEYOND };
 static CONTROL_STATEMENT(
     partition_sizes,
     .sql =
@@ -10,6 +42,27 @@ static CONTROL_STATEMENT(
         "pgcursus_internal.partition_sizes($1) ORDER BY topic COLLATE \"C\", partition",
     .types = {DB_TEXT_ARRAY}, .isolation = CONTROL_SNAPSHOT, .is_read_only = true);
 enum partition_sizes_column { SIZE_TOPIC, SIZE_PARTITION, SIZE_BYTES };
+
+void partition_queries_encode(const struct partition_query *queries, size_t count,
+                              struct arena *arena,
+                              struct db_value values[static PARTITION_QUERY_VALUES]) {
+  struct db_array log_ids = {0}, partitions = {0}, numbers = {0};
+  db_array_begin(&log_ids, DB_INT8);
+  db_array_begin(&partitions, DB_INT4);
+  db_array_begin(&numbers, DB_INT8);
+  for (size_t i = 0; i < count; i++) {
+    db_array_add_int8(&log_ids, queries[i].log_id);
+    db_array_add_int4(&partitions, queries[i].partition);
+    if (queries[i].number == NO_NUMBER) {
+      db_array_add_null(&numbers);
+    } else {
+      db_array_add_int8(&numbers, queries[i].number);
+    }
+  }
+  values[0] = db_text(db_array_keep(&log_ids, arena));
+  values[1] = db_text(db_array_keep(&partitions, arena));
+  values[2] = db_text(db_array_keep(&numbers, arena));
+}
 
 static void query_partitions(struct request *request, const struct control_statement *statement,
                              const struct partition_query *queries, size_t count,

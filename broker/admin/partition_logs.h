@@ -3,9 +3,24 @@
 #ifndef PGCURSUS_ADMIN_PARTITION_LOGS_H
 #define PGCURSUS_ADMIN_PARTITION_LOGS_H
 
+#include "db/control.h"
 #include "server/name_list.h"
 #include "server/request.h"
-#include "topic/partitions.h"
+
+/* A partition with a timestamp, an offset, an epoch or NO_NUMBER. */
+#define NO_NUMBER INT64_MIN
+struct partition_query {
+  int64_t log_id;
+  int32_t partition;
+  int64_t number;
+};
+
+#define PARTITION_QUERY_VALUES 3
+
+/* Encodes the parameters (log IDs, partitions, numbers) in the arena. */
+void partition_queries_encode(const struct partition_query *queries, size_t count,
+                              struct arena *arena,
+                              struct db_value values[static PARTITION_QUERY_VALUES]);
 
 struct log_offsets {
   bool exists;

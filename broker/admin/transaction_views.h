@@ -3,9 +3,9 @@
 #ifndef PGCURSUS_ADMIN_TRANSACTION_VIEWS_H
 #define PGCURSUS_ADMIN_TRANSACTION_VIEWS_H
 
+#include "admin/partition_logs.h"
 #include "server/name_list.h"
 #include "server/request.h"
-#include "topic/partitions.h"
 
 struct txn_filter {
   const struct name_list *states; /* from txn_state_from_name(); NULL: any */

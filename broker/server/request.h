@@ -81,6 +81,8 @@ static inline struct request *request_of_job(struct worker_job *job) {
  * request for them. */
 void request_take_input(struct request *request, size_t length, struct buffer *body);
 
+/* Receives the result of a query. Unless they state otherwise, the functions that decode it require
+ * CONTROL_OK, and their lists and slices are valid as long as the request. */
 typedef void (*request_callback)(struct request *request, const struct control_result *result);
 
 /* Runs a statement (db/control.h) with the request's deadline. `values` has one entry per

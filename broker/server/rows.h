@@ -1,7 +1,4 @@
-/* Helpers for the core modules that run a statement for a request and decode its rows.
- *
- * In those modules, one function submits the statement and another decodes its result, which must
- * have the status CONTROL_OK. Decoded lists and slices are valid as long as the request. */
+/* Helpers for the core modules that run a statement for a request and decode its rows. */
 #ifndef PGCURSUS_SERVER_ROWS_H
 #define PGCURSUS_SERVER_ROWS_H
 
