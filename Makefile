@@ -40,8 +40,8 @@ WARNINGS := -Wall -Wextra -Wformat=2 -Wconversion -Wshadow -Wstrict-prototypes -
 DEFINES  := -D_GNU_SOURCE
 PG_CFLAGS := $(shell pkg-config --cflags libpq 2>/dev/null)
 INCLUDES := -Ibroker -Iclient -Iclient/cli -Iclient/lib -Itests/unit/support -I$(BUILD)/gen $(PG_CFLAGS)
-# A struct's first member may be another struct without a name, whose members are then its own: what all protocols
-# share is written once, in broker/front/, and read like their own.
+# -fms-extensions lets a struct embed another struct anonymously. The fields that all protocols share are
+# declared once, in broker/server/, and accessed like a protocol's own.
 DIALECT  := -std=c17 -fms-extensions
 CFLAGS   := $(DIALECT) $(OPTIMIZE) $(WARNINGS) $(DEFINES) $(INCLUDES) -pthread
 LDFLAGS  := $(OPTIMIZE) -pthread

@@ -15,7 +15,7 @@ enum db_error_code {
   /* topics */
   DB_ERROR_TOPIC_NOT_FOUND,
   DB_ERROR_TOPIC_EXISTS,
-  DB_ERROR_TOPIC_REFUSED, /* invalid name, size or alteration */
+  DB_ERROR_TOPIC_REFUSED, /* invalid name, size or change */
   DB_ERROR_TOPIC_REVISION_CONFLICT,
   DB_ERROR_TOPIC_IN_USE,
   DB_ERROR_TOPIC_ACCESS_DENIED,

@@ -59,8 +59,8 @@ struct db_queue_item *db_queue_next(const struct db_queue *queue,
                                     const struct db_queue_item *after);
 void db_queue_take(struct db_queue *queue, struct db_queue_item *item);
 
-/* Return a taken item to its original position: db_queue_requeue() for the next batch,
- * db_queue_retry() after a backoff. If the queue is closing the item fails instead;
+/* These put a taken item back at its original position: db_queue_requeue() for the next batch,
+ * db_queue_retry() after a backoff. If the queue is closing, the item fails instead.
  * db_queue_requeue() also fails an item whose deadline has passed. */
 void db_queue_requeue(struct db_queue *queue, struct db_queue_item *item);
 void db_queue_retry(struct db_queue *queue, struct db_queue_item *item);

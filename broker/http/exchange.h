@@ -53,8 +53,8 @@ struct exchange {
   struct MHD_Response *response; /* NULL until the handler responds */
 };
 
-/* Return NULL if absent. Values are valid until the response is sent. Query values are
- * unescaped. */
+/* These return NULL if the name is absent. Values are valid until the response is sent. Query
+ * values are unescaped. */
 const char *exchange_header(const struct exchange *exchange, const char *name);
 const char *exchange_cookie(const struct exchange *exchange, const char *name);
 const char *exchange_query(const struct exchange *exchange, const char *name);
@@ -64,7 +64,7 @@ bool exchange_credentials(const struct exchange *exchange, struct arena *arena, 
 
 void exchange_respond(struct exchange *exchange, struct exchange_response *response);
 
-/* For http.c, from libmicrohttpd's callbacks. */
+/* The rest is called by http.c from libmicrohttpd's callbacks. */
 struct exchange *exchange_create(struct MHD_Connection *connection, const char *uri,
                                  struct exchange_port *port)
     __attribute__((returns_nonnull, warn_unused_result));

@@ -42,7 +42,8 @@ struct pgcursus {
 enum pgcursus_result client_fail(struct pgcursus *client, enum pgcursus_result result,
                                  const char *format, ...) __attribute__((format(printf, 3, 4)));
 
-/* Records "`what`: `reason`". Returns NO_MEMORY if that is the reason, otherwise `result`. */
+/* Sets the error to "`what`: `reason`". Returns PGCURSUS_NO_MEMORY if `reason` is
+ * memory_is_exhausted, otherwise `result`. */
 enum pgcursus_result client_fail_codec(struct pgcursus *client, enum pgcursus_result result,
                                        const char *what, const char *reason);
 

@@ -1,6 +1,6 @@
 -- partition_holders: the PostgreSQL sessions that hold partition locks.
 --
--- Brokers hold these locks for milliseconds, so a lasting row indicates an open application transaction. After
+-- Brokers hold these locks for milliseconds, so a row that persists indicates an open application transaction. After
 -- publish_now() or append_stream() it blocks other writers of the partition; after consume() other workers of the group
 -- skip the partition. The activity of other roles is visible only to superusers and members of pg_read_all_stats.
 --

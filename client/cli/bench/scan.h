@@ -11,7 +11,7 @@ struct scan {
   uint64_t expected;      /* next expected offset; updated */
   uint64_t records, gaps; /* accumulated; a gap is one missing offset */
   uint64_t bytes;         /* of payload */
-  /* Called for each payload unless NULL. */
+  /* If not NULL, called for each payload. */
   void (*see)(void *own, struct slice payload);
   void *own;
 };

@@ -1,6 +1,6 @@
 -- append_time: the time at which a record was appended.
 --
--- Arguments: _appended_at  of its row; _delay  its element of append_delays, or NULL.
+-- Arguments: _appended_at  the batch's appended_at; _delay  the record's element of append_delays, or NULL.
 -- Returns:   the time.
 -- Errors:    none.
 -- Tables:    none.

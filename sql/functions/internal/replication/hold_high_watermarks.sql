@@ -6,8 +6,9 @@
 -- Errors:    none.
 -- Tables:    pg_locks (read), high_watermarks (read, written), and as partition_tail() and first_unstable_offset().
 --
--- The backend still holds the locks of its partitions. Its transaction may have lifted their limits with the next
--- version, so this takes the one after. It may also end transactions, so read_committed consumers keep their limit too.
+-- The backend still holds the locks of its partitions. Its uncommitted transaction may have inserted the next version
+-- in high_watermarks, so this function skips one version. The backend may also be ending producers' transactions, so
+-- the last stable offset is held too.
 CREATE OR REPLACE FUNCTION pgcursus_internal.hold_high_watermarks(_pid int)
 RETURNS void
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
