@@ -70,7 +70,8 @@ static int code_of(const struct acl_message *message, enum acl_part part) {
   return codes[part];
 }
 
-/* Returns false if a code is neither a known value nor "any". Both leave the part without data. */
+/* Returns false if a code is neither a known value nor "any". An unknown code and "any" both leave
+ * the part with NULL data. */
 static bool read_parts(const struct acl_numbers *numbers, const struct acl_message *message,
                        struct slice parts[ACL_PARTS]) {
   parts[ACL_PART_NAME] = message->name;

@@ -94,7 +94,8 @@ static inline Oid db_array_type(struct slice array) {
   return cursor_u32(&cursor);
 }
 
-/* Read the next element. For NULL and at the end they return false and leave `*value` unchanged. */
+/* These read the next element. For NULL and at the end they return false and leave `*value`
+ * unchanged. */
 static inline bool db_array_read_bytes(struct cursor *cursor, struct slice *value) {
   if (cursor->position == cursor->end) return false;
   uint32_t length = cursor_u32(cursor);
@@ -109,7 +110,7 @@ static inline bool db_array_read_int8(struct cursor *cursor, int64_t *value) {
   return true;
 }
 
-/* Return the next element, or an empty or zero value for NULL. */
+/* These return the next element, or an empty or zero value for NULL. */
 static inline struct slice db_array_next(struct cursor *cursor) {
   struct slice value = slice_of(NULL, 0);
   db_array_read_bytes(cursor, &value);

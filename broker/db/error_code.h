@@ -34,7 +34,7 @@ enum db_error_code {
   DB_ERROR_TOPIC_NEEDED, /* the request must name the group's topic */
   DB_ERROR_TOPIC_NOT_ASSIGNED_TO_GROUP,
   DB_ERROR_MEMBER_NOT_FOUND,
-  DB_ERROR_NO_MEMBER_ID, /* no ID is free for a new member */
+  DB_ERROR_NO_MEMBER_ID, /* wrong kind of group, or no free member ID */
   DB_ERROR_WRONG_GENERATION,
   DB_ERROR_NOT_OWNER,
   DB_ERROR_OFFSET_REGRESSION,
@@ -64,7 +64,7 @@ enum db_error_code {
   DB_ERROR_REFERENCE_NOT_FOUND,
   DB_ERROR_SUBJECT_CHANGED, /* changed since the compatibility check */
   DB_ERROR_MODE_FORBIDS,    /* not allowed in the subject's mode */
-  DB_ERROR_NUMBER_TAKEN,    /* in use by another schema */
+  DB_ERROR_NUMBER_TAKEN,    /* the ID or version belongs to another schema */
   DB_ERROR_SCHEMA_IN_USE,   /* referenced by other schemas */
   DB_ERROR_DELETED_ALREADY,
   DB_ERROR_NOT_DELETED_YET, /* a soft delete must precede a permanent one */

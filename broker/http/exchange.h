@@ -44,7 +44,7 @@ struct exchange {
   struct buffer body;
   char peer[SOCKET_ADDRESS_SIZE]; /* "address:port" */
   bool is_local;                  /* the peer is on this machine */
-  bool is_encrypted;              /* TLS was used up to the proxy, as far as known */
+  bool is_encrypted;              /* console_url is https, so a proxy terminates TLS */
   /* private to http/ */
   struct MHD_Connection *connection;
   struct exchange_port *port;

@@ -41,7 +41,8 @@ void subjects_find_id(struct request *request, int32_t id, request_callback on_d
 bool subjects_schema_of_id(struct request *request, const struct control_result *result,
                            struct subject_schema *schema);
 
-/* Read and set the compatibility level, a name from registry_find_compatibility(). An empty subject
+/* These read and set the compatibility level, a name from registry_find_compatibility(). An empty
+ * subject
  * stands for the global level. */
 void subjects_get_compatibility(struct request *request, struct slice subject,
                                 request_callback on_done);

@@ -95,7 +95,7 @@ enum topic_use {
   USE_CHANGE, /* alter or delete */
 };
 
-/* Check a request's client for permissions only, or for permissions and the topic's policy. */
+/* These authorize a request's client: by permissions only, or also by the topic's policy. */
 bool access_has(const struct request *request, unsigned permissions);
 bool access_may(const struct request *request, enum topic_use use, const struct topic *topic);
 

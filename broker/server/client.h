@@ -75,7 +75,8 @@ void client_set_principal(struct client *client, const char *principal);
 /* "address:port" of the client; "gone" for NULL. */
 const char *client_peer(const struct client *client);
 
-/* Add and remove a push that runs beside requests. A client with a push is never idle. */
+/* These add and remove a push, which runs concurrently with requests. A client with a push is never
+ * idle. */
 void client_add_push(struct client *client, struct client_push *push);
 void client_remove_push(struct client *client, struct client_push *push);
 

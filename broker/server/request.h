@@ -42,7 +42,8 @@ struct request {
   int64_t waited_us;   /* time spent in long polling */
   int64_t deadline_us; /* monotonic */
   enum request_order order;
-  /* Set once no later request of the connection can overtake it. None starts before that. */
+  /* Set once no later request of the connection can overtake it. No later request starts until
+   * then. */
   bool is_enqueued;
   unsigned permissions;  /* required; rechecked when users change */
   void *state;           /* the handler's own, in the arena */

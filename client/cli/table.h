@@ -61,7 +61,7 @@ int table_print_names(const struct cli *cli, const char *title, struct slice nam
 const char *table_lower_title(const struct table_column *column, char blank,
                               char text[static TABLE_TITLE]);
 
-/* Append the rows to `out`, as text or as one JSON array. */
+/* These append the rows to `out`, as text or as one JSON array. */
 void table_write(const struct table *table, bool is_bold, struct buffer *out);
 void table_write_array(const struct table *table, struct buffer *out);
 

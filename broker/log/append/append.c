@@ -37,9 +37,9 @@ void append_requeue(struct append *append, struct append_item *item) {
   order_put(&append->order, &append_home(append, &key)->queues, &key, item);
 }
 
-/* After an attempt with an unknown outcome, only a status based on looking up the records is
- * conclusive. Any other rejection applies only to the retry: the first attempt may have committed
- * before its cause arose. */
+/* Whether the status is conclusive after an attempt with an unknown outcome. Only statuses that
+ * come from looking up the records are. Any other rejection describes only the retry: the first
+ * attempt may have committed before the cause of the rejection arose. */
 static bool append_is_certain(enum append_status status) {
   switch (status) {
     case APPEND_OK:
@@ -142,7 +142,8 @@ static bool take_items(struct append_connection *conn, struct order_queue *queue
   return false;
 }
 
-/* Moves the next sweep forward, since it also sends the queues whose delay has ended. */
+/* Runs the next sweep within `delay_us`, because a sweep also sends the queues whose retry delay
+ * has ended. */
 static void schedule_sweep(struct append *append, int64_t delay_us) {
   struct ev_loop *loop = append->options.database->loop;
   ev_timer *timer = &append->sweep_timer;
@@ -185,8 +186,8 @@ void append_fill_batch(struct append_connection *conn) {
 
 /* ------------------------------------------------------------------ sharing a transaction */
 
-/* Items that may block inside PostgreSQL never count as small, because they would delay all
- * others. */
+/* Deducts a queue's items from `room`. Returns false if they do not fit, or if one may block inside
+ * PostgreSQL and so delay all others. */
 static bool take_share(const struct order_queue *queue, struct room *room) {
   for (const struct append_item *item = queue->head; item != NULL; item = item->next) {
     size_t bytes = item->row_count == 1 ? item->rows->stored_bytes : SIZE_MAX;
@@ -368,8 +369,8 @@ static void register_metrics(struct append *append) {
 
 static void prepare_setup(struct append *append) {
   const struct append_options *options = &append->options;
-  /* Lock waits last a third of the request timeout, so that more partitions than connections get a
-   * chance. */
+  /* A lock wait lasts a third of the request timeout, so that every busy partition gets a chance
+   * even if there are more of them than connections. */
   const int64_t timeouts[2] = {options->lock_timeout_ms,
                                options->database->statement_timeout_ms / 3};
   for (unsigned i = 0; i < 2; i++) {

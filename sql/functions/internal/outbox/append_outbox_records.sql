@@ -1,6 +1,6 @@
 -- append_outbox_records: deletes records from the outbox and appends them to the log.
 --
--- Arguments: _ids  of the records;
+-- Arguments: _ids  the records' IDs;
 --            _are_locked  the caller has locked their partitions. Otherwise records are marked as held if their
 --              partition is locked or already has held records.
 -- Returns:   a relay_result per batch, in partition and offset order, and one for any duplicates. `more` is NULL.

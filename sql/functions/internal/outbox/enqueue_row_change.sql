@@ -1,6 +1,6 @@
 -- enqueue_row_change: publishes the change of one key, so that the key's last record matches the table's row.
 --
--- Arguments: _topic; _table  the table or partition; _events  of the outbox; _key  not NULL;
+-- Arguments: _topic; _table  the table or partition; _events  the outbox's events; _key  not NULL;
 --            _old  the row version with this key that was removed, or NULL;
 --            _new  the row version with this key that was added, or NULL; both as collect_rows() names them;
 --            _payload  of the new version; _headers.

@@ -7,8 +7,8 @@
 -- Tables:    high_watermarks (read, written).
 --
 -- A transaction that does not wait for the standbys sets a limit before its records, unless there is one already. A
--- transaction that waits lifts the limit: it becomes visible when the standbys have it, and with it all earlier
--- commits.
+-- transaction that waits lifts the limit: it becomes visible only once the standbys have it, and then they also have
+-- all earlier commits.
 CREATE OR REPLACE FUNCTION pgcursus_internal.set_watermark(_log_id bigint, _partition int, _end_offset bigint)
 RETURNS boolean
 LANGUAGE plpgsql VOLATILE
@@ -24,7 +24,7 @@ BEGIN
   SELECT coalesce(max(w.version), 0), coalesce(max(w.high_watermark) < _no_limit, false) INTO _version, _has_limit
     FROM pgcursus_internal.latest_watermark(_log_id, _partition) w;
   IF _has_limit <> _needs_limit THEN
-    -- Earlier versions too: advance_high_watermarks() may have added a row to one after it was superseded.
+    -- Delete earlier versions too: advance_high_watermarks() may have added a row to an already superseded version.
     DELETE FROM pgcursus_internal.high_watermarks w
      WHERE w.ctid = ANY (ARRAY(SELECT o.ctid
                                  FROM pgcursus_internal.high_watermarks o

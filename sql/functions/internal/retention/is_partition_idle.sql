@@ -1,6 +1,6 @@
 -- is_partition_idle: whether a partition has been idle for so long that retention no longer checks it on every pass.
 --
--- Arguments: _appended_at  of its last row, or NULL if unknown; _now.
+-- Arguments: _appended_at  the append time of the partition's last row, or NULL if unknown; _now.
 -- Returns:   true if an append must call schedule_retention().
 -- Errors:    none.
 -- Tables:    none.

@@ -1,4 +1,4 @@
--- alter_topic: changes a topic's minimum of in-sync replicas.
+-- alter_topic: changes a topic's min_in_sync_replicas.
 --
 -- Arguments: _topic;
 --            _min_in_sync_replicas  at least 1; NULL: the broker's default.

@@ -5,8 +5,8 @@
 -- Errors:    lock_not_available after lock_timeout, in a session that waits.
 -- Tables:    none.
 --
--- A broker's connection does not wait, and then skips later appends to the partition too; see lock_partition(). This
--- lock precedes the partition's in the lock order.
+-- A broker's append connection does not wait. If the lock is busy, it also skips later appends to the partition; see
+-- lock_partition(). This lock precedes the partition lock in the lock order.
 --
 -- A single expression without a SET clause, so that PostgreSQL inlines it.
 CREATE OR REPLACE FUNCTION pgcursus_internal.lock_transaction(

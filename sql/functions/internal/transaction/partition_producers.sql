@@ -2,7 +2,7 @@
 --
 -- Arguments: _log_id, _partition.
 -- Returns:   producer  as producer_number(); epoch; last_sequence  NULL if its transaction has ended; appended_at;
---            first_offset  of its open transaction, or NULL.
+--            first_offset  the first offset of its open transaction, or NULL.
 -- Errors:    none.
 -- Tables:    newest_batches, transaction_partitions (read).
 --
