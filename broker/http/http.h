@@ -10,7 +10,7 @@ struct ev_loop;
 struct exchange;
 struct http_server;
 
-/* Per port. At the limit, the oldest connection is evicted. */
+/* Maximum connections per port. At the limit, the oldest connection is evicted. */
 enum { HTTP_CONNECTIONS_MAX = 64 };
 
 /* One readiness check. `state` is "ok" or a description of the problem. */
@@ -47,7 +47,7 @@ struct http_server *http_start(struct ev_loop *loop, const struct http_options *
 /* The bound "host:port". */
 const char *http_address(const struct http_server *server);
 
-/* Whether no request is waiting for its response. */
+/* True if no request is waiting for its response. */
 bool http_is_idle(const struct http_server *server);
 
 void http_stop(struct http_server *server);

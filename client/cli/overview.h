@@ -6,7 +6,7 @@
 #include "cli.h"
 #include "table.h"
 
-/* Further groups are only counted, because each costs one request per partition. */
+/* Groups beyond this many are only counted, because loading one costs a request per partition. */
 #define OVERVIEW_GROUPS 100u
 
 struct overview_broker {

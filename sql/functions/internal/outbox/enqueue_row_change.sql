@@ -3,7 +3,7 @@
 -- Arguments: _topic; _table  the table or partition; _events  the outbox's events; _key  not NULL;
 --            _old  the row version with this key that was removed, or NULL;
 --            _new  the row version with this key that was added, or NULL; both as collect_rows() names them;
---            _payload  of the new version; _headers.
+--            _payload  the new version's payload; _headers.
 -- Returns:   nothing.
 -- Errors:    as enqueue_trigger_record().
 -- Tables:    outbox_key_states, outbox_records (written).
@@ -11,7 +11,8 @@
 -- Between transactions, row locks and the unique index order the changes of a key. Within a transaction, AFTER triggers
 -- do not report them in order:
 --   * A statement that a trigger runs is reported before the statement that fired the trigger. The removal of a version
---     can therefore arrive before its addition. The removal reserves ids, which place the late record before it.
+--     can therefore arrive before its addition. The removal reserves outbox ids, so that the late addition still sorts
+--     before it.
 --   * When rows swap keys, a key gets its new row before it loses the old one. It gets a tombstone only if no version
 --     that this transaction added is still live.
 -- outbox_key_states.versions maps each live version to the id of its record, and each removed version whose addition
@@ -48,7 +49,7 @@ BEGIN
     RETURN;
   END IF;
 
-  IF _repeat_id IS NOT NULL THEN  -- this change decides again what the key's last record is
+  IF _repeat_id IS NOT NULL THEN  -- drop the repeated record: this change determines the last one
     DELETE FROM outbox_records s WHERE s.id = _repeat_id;
     _repeat_id := NULL;
   END IF;
@@ -62,7 +63,8 @@ BEGIN
   ELSIF _old IS NOT NULL AND age(split_part(_old, '/', 4)::xid) > 0 THEN  -- added by an earlier transaction
     _versions := _versions || jsonb_build_object(_old, '[]'::jsonb);
   ELSIF _old IS NOT NULL THEN
-    -- One id for each enclosing statement, and a few for cascades and volatile functions, which do not add to the depth.
+    -- Reserve one id per enclosing statement, plus a few for cascades and volatile functions, which pg_trigger_depth()
+    -- does not count.
     _versions := _versions || jsonb_build_object(_old, coalesce(_reserved, (
       SELECT jsonb_agg(r.id ORDER BY r.id DESC)
         FROM (SELECT nextval('outbox_records_id_seq') FROM generate_series(1, pg_trigger_depth() + 3)) AS r (id))));
@@ -84,7 +86,7 @@ BEGIN
     IF _id IS NULL AND 'delete' = ANY (_events) AND (_new IS NULL OR NOT _is_tombstone) THEN
       _last_id := enqueue_trigger_record(_topic, NULL, _key, NULL, _headers, _state_id);
       _is_tombstone := true;
-    ELSIF _id < _last_id THEN  -- the last record is of a removed version: repeat the live one
+    ELSIF _id < _last_id THEN  -- the last record belongs to a removed version: repeat the live one
       SELECT s.payload, s.headers INTO _payload, _headers FROM outbox_records s WHERE s.id = _id;
       IF FOUND THEN
         _repeat_id := enqueue_trigger_record(_topic, NULL, _key, _payload, _headers, _state_id);

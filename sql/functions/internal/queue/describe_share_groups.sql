@@ -1,4 +1,4 @@
--- describe_share_groups: lists the members of queues, in order; an empty queue has one row without member_id.
+-- describe_share_groups: lists the members of share groups, sorted; an empty group has one row without member_id.
 --
 -- Tables:    group_definitions, group_members (read).
 CREATE OR REPLACE FUNCTION pgcursus_internal.describe_share_groups(_groups text[])

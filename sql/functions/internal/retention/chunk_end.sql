@@ -1,8 +1,8 @@
 -- chunk_end: the end of the next chunk of rows that a housekeeping step should process.
 --
 -- Arguments: _log_id, _partition, _max_records; _from, _to  the range of base offsets, excluding _to.
--- Returns:   the offset after the chunk, which has at least one row and is limited to 500 rows, _max_records records
---            and 2 MiB; NULL if the range is empty.
+-- Returns:   the offset after the chunk, which has at least one row and ends at 500 rows, or with the row that reaches
+--            _max_records records or 2 MiB; NULL if the range is empty.
 -- Errors:    none.
 -- Tables:    record_batches (read).
 CREATE OR REPLACE FUNCTION pgcursus_internal.chunk_end(

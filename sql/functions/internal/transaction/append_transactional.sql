@@ -7,7 +7,7 @@
 --            _payloads ... _metadata  the record, as arrays of one element or NULL. With _aggregate_versions it is an
 --              event with that version.
 -- Returns:   as append(), and status
---              duplicate              of a request: current_value is the partition of the original;
+--              duplicate              a repeated request: current_value is the partition of the original;
 --              no_transaction         unknown or expired transactional id;
 --              fenced                 current_value is the current epoch;
 --              not_open               current_value is 0 never begun, 1 prepare_commit, 2 prepare_abort, 3 committed,
@@ -23,7 +23,7 @@
 --            retry.
 -- Tables:    producers, transaction_states, topic_definitions, partition_states (read), record_batches,
 --            transaction_requests, transaction_partitions, stream_reservations (read, written),
---            stream_versions (read), retention_schedule (written after a pause).
+--            stream_versions (read), retention_schedule (written if the partition was idle).
 --
 -- It takes the transaction's advisory lock shared, and ending the transaction takes it exclusively. The stored sequence
 -- counts the transaction's records in the partition, under the partition lock.
@@ -125,7 +125,8 @@ BEGIN
   END IF;
   _sequence := coalesce(_known.sequence, 0) + 1;
   _total := coalesce(_known.byte_total, 0) + _bytes;
-  -- The limits are exact for this partition. The others cost a lookup each and are added at every 16th record.
+  -- This partition's totals are checked for every record. Other partitions cost a lookup each, so their totals are
+  -- added only at every 16th record.
   IF _sequence % 16 = 1 THEN
     SELECT coalesce(sum(r.sequence), 0)::bigint, coalesce(sum(r.byte_total), 0)::bigint
       INTO _other_records, _other_bytes

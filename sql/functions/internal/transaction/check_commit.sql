@@ -1,6 +1,6 @@
 -- check_commit: whether an open transaction may be committed.
 --
--- Arguments: _transaction; _principal  the client's, or NULL if unauthenticated.
+-- Arguments: _transaction; _principal  the client's principal, or NULL if unauthenticated.
 -- Returns:   NULL, or the reason, which starts with an error code.
 -- Errors:    none.
 -- Tables:    transaction_partitions, transaction_offsets, topic_definitions, acl_entries (read), and as
