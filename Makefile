@@ -40,10 +40,7 @@ WARNINGS := -Wall -Wextra -Wformat=2 -Wconversion -Wshadow -Wstrict-prototypes -
 DEFINES  := -D_GNU_SOURCE
 PG_CFLAGS := $(shell pkg-config --cflags libpq 2>/dev/null)
 INCLUDES := -Ibroker -Iclient -Iclient/cli -Iclient/lib -Itests/unit/support -I$(BUILD)/gen $(PG_CFLAGS)
-# -fms-extensions lets a struct embed another struct anonymously. The fields that all protocols share are
-# declared once, in broker/server/, and accessed like a protocol's own.
-DIALECT  := -std=c17 -fms-extensions
-CFLAGS   := $(DIALECT) $(OPTIMIZE) $(WARNINGS) $(DEFINES) $(INCLUDES) -pthread
+CFLAGS   := -std=c17 $(OPTIMIZE) $(WARNINGS) $(DEFINES) $(INCLUDES) -pthread
 LDFLAGS  := $(OPTIMIZE) -pthread
 CODEC_LIBS  := -lz -llz4 -lsnappy -lzstd -lisal
 BROKER_LIBS := $(CODEC_LIBS) -lev -lpq -ljson-c -lpcre2-8 -lyaml -lmicrohttpd -lssl -lcrypto -lm

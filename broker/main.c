@@ -10,10 +10,10 @@
 #include "base/metrics.h"
 #include "base/report.h"
 #include "base/service.h"
+#include "broker.h"
 #include "config/config.h"
 #include "db/migrate.h"
 #include "db/schema_script.h"
-#include "node.h"
 #include "status.h"
 
 /* Before the event loop runs there is nothing to shut down. PostgreSQL rolls back an unfinished

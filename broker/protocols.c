@@ -1,5 +1,5 @@
 /* The supported wire protocols. A connection's first bytes select one. */
-#include "node.h"
+#include "broker.h"
 #include "protocol/crs2/crs2.h"
 #include "protocol/kafka/kafka.h"
 #include "protocol/srwv/srwv.h"

@@ -7,21 +7,21 @@
 #include "server/rows.h"
 
 static CONTROL_STATEMENT(listed_acls,
-                         .sql =
+                         .base.sql =
                              "SELECT resource_type, resource_name, pattern_type, principal, host, "
                              "operation, permission FROM pgcursus.list_acl_entries()",
                          .is_read_only = true);
 static CONTROL_STATEMENT(add_acls,
-                         .sql = "SELECT pgcursus.add_acl_entries($1, $2, $3, $4, $5, $6, $7)",
-                         .types = {DB_TEXT_ARRAY, DB_TEXT_ARRAY, DB_TEXT_ARRAY, DB_TEXT_ARRAY,
-                                   DB_TEXT_ARRAY, DB_TEXT_ARRAY, DB_TEXT_ARRAY},
+                         .base.sql = "SELECT pgcursus.add_acl_entries($1, $2, $3, $4, $5, $6, $7)",
+                         .base.types = {DB_TEXT_ARRAY, DB_TEXT_ARRAY, DB_TEXT_ARRAY, DB_TEXT_ARRAY,
+                                        DB_TEXT_ARRAY, DB_TEXT_ARRAY, DB_TEXT_ARRAY},
                          .is_repeatable = true);
 static CONTROL_STATEMENT(remove_acls,
-                         .sql =
+                         .base.sql =
                              "SELECT count(*) FROM pgcursus.remove_acl_entries($1, $2, $3, $4, $5, "
                              "$6, $7)",
-                         .types = {DB_TEXT_ARRAY, DB_TEXT_ARRAY, DB_TEXT_ARRAY, DB_TEXT_ARRAY,
-                                   DB_TEXT_ARRAY, DB_TEXT_ARRAY, DB_TEXT_ARRAY},
+                         .base.types = {DB_TEXT_ARRAY, DB_TEXT_ARRAY, DB_TEXT_ARRAY, DB_TEXT_ARRAY,
+                                        DB_TEXT_ARRAY, DB_TEXT_ARRAY, DB_TEXT_ARRAY},
                          .is_repeatable = true);
 
 /* ------------------------------------------------------------------ codes and names */
@@ -219,7 +219,7 @@ static void change_on_stored(struct request *request, const struct control_resul
     return;
   }
   change->wait.on_done = change_on_known;
-  acls_wait_until_read(request->front_end->acls, &change->wait);
+  acls_wait_until_read(request->front_end->services.acls, &change->wait);
 }
 
 void acl_change_store(struct acl_change *change, bool removes,

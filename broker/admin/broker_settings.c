@@ -48,7 +48,7 @@ unsigned broker_settings_list(struct request *request, struct broker_setting **s
   const struct broker_setting others[] = {
       {"broker.id",
        arena_format(&request->arena, "%d",
-                    (int)broker_registry_own_number(request->front_end->broker_registry)),
+                    (int)broker_registry_own_number(request->front_end->services.broker_registry)),
        TOPIC_CONFIG_INT, false},
       {"log.retention.ms",
        arena_format(&request->arena, "%lld", (long long)config->log_retention_hours * 3600000),

@@ -5,43 +5,44 @@
 
 static CONTROL_STATEMENT(
     create_bucket,
-    .sql = "SELECT pgcursus.create_bucket($1, $2, $3, $4 * interval '1 millisecond')",
-    .types = {DB_TEXT, DB_INT4, DB_INT4, DB_INT8}, .isolation = CONTROL_READ_COMMITTED);
-static CONTROL_STATEMENT(delete_bucket, .sql = "SELECT pgcursus.delete_bucket($1)",
-                         .types = {DB_TEXT}, .isolation = CONTROL_READ_COMMITTED);
-static CONTROL_STATEMENT(list_buckets, .sql = "SELECT * FROM pgcursus_internal.list_buckets()",
+    .base.sql = "SELECT pgcursus.create_bucket($1, $2, $3, $4 * interval '1 millisecond')",
+    .base.types = {DB_TEXT, DB_INT4, DB_INT4, DB_INT8}, .isolation = CONTROL_READ_COMMITTED);
+static CONTROL_STATEMENT(delete_bucket, .base.sql = "SELECT pgcursus.delete_bucket($1)",
+                         .base.types = {DB_TEXT}, .isolation = CONTROL_READ_COMMITTED);
+static CONTROL_STATEMENT(list_buckets, .base.sql = "SELECT * FROM pgcursus_internal.list_buckets()",
                          .isolation = CONTROL_SNAPSHOT, .is_read_only = true);
 
 static CONTROL_STATEMENT(
     find_long_entry,
-    .sql =
+    .base.sql =
         "SELECT has_bucket, revision, created_at, value"
         "  FROM pgcursus_internal.find_entries(ARRAY[$1], ARRAY[$2], 2147483647)",
-    .types = {DB_TEXT, DB_BYTEA}, .isolation = CONTROL_SNAPSHOT, .is_read_only = true);
+    .base.types = {DB_TEXT, DB_BYTEA}, .isolation = CONTROL_SNAPSHOT, .is_read_only = true);
 enum entry_column { ENTRY_HAS_BUCKET, ENTRY_REVISION, ENTRY_CREATED_AT, ENTRY_VALUE };
 
 static CONTROL_STATEMENT(
     put_long_value,
-    .sql =
+    .base.sql =
         "SELECT status, bucket_id, first_revision, created_at, max_value_bytes"
         "  FROM pgcursus_internal.change_bucket($1, ARRAY[$2], ARRAY[$3], ARRAY[0], 20)",
-    .types = {DB_TEXT, DB_BYTEA, DB_BYTEA}, .isolation = CONTROL_READ_COMMITTED,
+    .base.types = {DB_TEXT, DB_BYTEA, DB_BYTEA}, .isolation = CONTROL_READ_COMMITTED,
     .is_exclusive = true);
 
 /* Exclusive, so that concurrent listings of a large bucket cannot occupy all connections. */
-static CONTROL_STATEMENT(list_keys, .sql = "SELECT * FROM pgcursus_internal.list_keys($1, $2)",
-                         .types = {DB_TEXT, DB_INT8}, .isolation = CONTROL_SNAPSHOT,
+static CONTROL_STATEMENT(list_keys, .base.sql = "SELECT * FROM pgcursus_internal.list_keys($1, $2)",
+                         .base.types = {DB_TEXT, DB_INT8}, .isolation = CONTROL_SNAPSHOT,
                          .is_read_only = true, .is_exclusive = true);
 static CONTROL_STATEMENT(entries_of_key,
-                         .sql =
+                         .base.sql =
                              "SELECT revision, created_at, operation, value FROM "
                              "pgcursus_internal.entries_of_key($1, $2, $3)",
-                         .types = {DB_TEXT, DB_BYTEA, DB_INT8}, .isolation = CONTROL_SNAPSHOT,
+                         .base.types = {DB_TEXT, DB_BYTEA, DB_INT8}, .isolation = CONTROL_SNAPSHOT,
                          .is_read_only = true);
 enum history_column { HISTORY_REVISION, HISTORY_CREATED_AT, HISTORY_OPERATION, HISTORY_VALUE };
 
-static CONTROL_STATEMENT(watch_start, .sql = "SELECT * FROM pgcursus_internal.watch_start($1)",
-                         .types = {DB_TEXT}, .isolation = CONTROL_SNAPSHOT, .is_read_only = true);
+static CONTROL_STATEMENT(watch_start, .base.sql = "SELECT * FROM pgcursus_internal.watch_start($1)",
+                         .base.types = {DB_TEXT}, .isolation = CONTROL_SNAPSHOT,
+                         .is_read_only = true);
 enum start_column { START_BUCKET_ID, START_REVISION };
 
 void buckets_create(struct request *request, struct slice bucket, int32_t max_history,
@@ -100,8 +101,8 @@ struct bucket_put buckets_finish_put(struct request *request, const struct contr
   if (put.status != CHANGE_DONE || put.is_too_large) return put;
   change->revision = db_get_int8(rows, 0, CHANGE_FIRST_REVISION);
   change->created_us = rows_unix_us(rows, 0, CHANGE_CREATED_AT);
-  notify_end_offset(request->front_end->notifier, db_get_int8(rows, 0, CHANGE_BUCKET_ID), 0,
-                    change->revision + 1);
+  notify_end_offset(request->front_end->services.notifier, db_get_int8(rows, 0, CHANGE_BUCKET_ID),
+                    0, change->revision + 1);
   return put;
 }
 

@@ -3,22 +3,23 @@
 #include "server/rows.h"
 
 static CONTROL_STATEMENT(listed_quotas,
-                         .sql =
+                         .base.sql =
                              "SELECT principal, client_id, producer_byte_rate, consumer_byte_rate "
                              "FROM pgcursus_internal.list_client_quotas()",
                          .is_read_only = true);
 enum listed_column { LISTED_USER, LISTED_CLIENT_ID, LISTED_PRODUCER_RATE, LISTED_CONSUMER_RATE };
 static CONTROL_STATEMENT(quota_config,
-                         .sql =
+                         .base.sql =
                              "SELECT is_enforced, producer_byte_rate, consumer_byte_rate FROM "
                              "pgcursus_internal.quota_config()",
                          .is_read_only = true);
 enum config_column { ENFORCED, DEFAULT_PRODUCER_RATE, DEFAULT_CONSUMER_RATE };
 static CONTROL_STATEMENT(set_client_quota,
-                         .sql = "SELECT pgcursus.set_client_quota($1, $2, $3::jsonb)",
-                         .types = {DB_TEXT, DB_TEXT, DB_TEXT}, .is_repeatable = true);
-static CONTROL_STATEMENT(set_quota_config, .sql = "SELECT pgcursus.set_quota_config($1, $2::jsonb)",
-                         .types = {DB_BOOL, DB_TEXT}, .is_repeatable = true);
+                         .base.sql = "SELECT pgcursus.set_client_quota($1, $2, $3::jsonb)",
+                         .base.types = {DB_TEXT, DB_TEXT, DB_TEXT}, .is_repeatable = true);
+static CONTROL_STATEMENT(set_quota_config,
+                         .base.sql = "SELECT pgcursus.set_quota_config($1, $2::jsonb)",
+                         .base.types = {DB_BOOL, DB_TEXT}, .is_repeatable = true);
 
 static int64_t read_rate(const PGresult *rows, int row, int column) {
   return db_is_null(rows, row, column) ? QUOTA_UNLIMITED : db_get_int8(rows, row, column);

@@ -3,12 +3,12 @@
 #include "db/control.h"
 
 static CONTROL_STATEMENT(
-    cluster_state, .sql = "SELECT wal_position, leader FROM pgcursus_internal.cluster_state()",
+    cluster_state, .base.sql = "SELECT wal_position, leader FROM pgcursus_internal.cluster_state()",
     .is_read_only = true);
 enum cluster_state_column { CLUSTER_WAL_POSITION, CLUSTER_LEADER };
 
 static CONTROL_STATEMENT(cluster_partitions,
-                         .sql =
+                         .base.sql =
                              "SELECT topic, partition, leader_epoch, preferred_broker, end_offset"
                              " FROM pgcursus_internal.cluster_partitions()",
                          .is_read_only = true);
@@ -21,10 +21,10 @@ enum cluster_partition_column {
 };
 
 static CONTROL_STATEMENT(elect_leader,
-                         .sql =
+                         .base.sql =
                              "SELECT previous_leader, leader, leader_epoch, changed"
                              " FROM pgcursus_internal.elect_leader($1,$2,$3,$4,$5)",
-                         .types = {DB_TEXT, DB_INT4, DB_TEXT, DB_TEXT, DB_INT8});
+                         .base.types = {DB_TEXT, DB_INT4, DB_TEXT, DB_TEXT, DB_INT8});
 enum election_column {
   ELECTION_PREVIOUS_LEADER,
   ELECTION_LEADER,

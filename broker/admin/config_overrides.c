@@ -7,7 +7,7 @@
 /* Returns one row per config, and a row with a NULL name for a topic that has none. */
 static CONTROL_STATEMENT(
     topic_configs_read,
-    .sql =
+    .base.sql =
         "SELECT t.topic, s.name, s.value FROM pgcursus_internal.topic_configs($1) t "
         "LEFT JOIN LATERAL (SELECT * FROM (VALUES "
         "('cleanup.policy', nullif(t.cleanup_policy, 'delete')), "
@@ -32,12 +32,12 @@ static CONTROL_STATEMENT(
         "WHERE v.value IS NOT NULL "
         "UNION ALL SELECT * FROM jsonb_each_text(t.configs)) s ON true "
         "ORDER BY t.topic COLLATE \"C\"",
-    .types = {DB_TEXT_ARRAY}, .isolation = CONTROL_SNAPSHOT, .is_read_only = true);
+    .base.types = {DB_TEXT_ARRAY}, .isolation = CONTROL_SNAPSHOT, .is_read_only = true);
 enum topic_configs_column { SETTING_TOPIC, SETTING_NAME, SETTING_VALUE };
 static CONTROL_STATEMENT(
     topic_configs_set,
-    .sql = "SELECT pgcursus_internal.set_topic_configs($1, $2::jsonb, $3::jsonb, $4, $5, $6)",
-    .types = {DB_TEXT, DB_TEXT, DB_TEXT, DB_TEXT, DB_BOOL, DB_BOOL});
+    .base.sql = "SELECT pgcursus_internal.set_topic_configs($1, $2::jsonb, $3::jsonb, $4, $5, $6)",
+    .base.types = {DB_TEXT, DB_TEXT, DB_TEXT, DB_TEXT, DB_BOOL, DB_BOOL});
 
 void config_overrides_list(struct request *request, struct name_list topics,
                            request_callback on_done) {
@@ -89,12 +89,13 @@ void config_overrides_set(struct request *request, struct slice topic, struct sl
 
 static CONTROL_STATEMENT(
     queue_settings,
-    .sql = "SELECT group_name, from_end FROM pgcursus_internal.queue_settings_of($1)",
-    .types = {DB_TEXT_ARRAY}, .is_read_only = true);
+    .base.sql = "SELECT group_name, from_end FROM pgcursus_internal.queue_settings_of($1)",
+    .base.types = {DB_TEXT_ARRAY}, .is_read_only = true);
 enum queue_setting_column { QUEUE_NAME, QUEUE_FROM_END };
 
-static CONTROL_STATEMENT(queue_set, .sql = "SELECT pgcursus_internal.set_queue_start($1, $2)",
-                         .types = {DB_TEXT, DB_BOOL}, .is_repeatable = true, .is_exclusive = true);
+static CONTROL_STATEMENT(queue_set, .base.sql = "SELECT pgcursus_internal.set_queue_start($1, $2)",
+                         .base.types = {DB_TEXT, DB_BOOL}, .is_repeatable = true,
+                         .is_exclusive = true);
 
 void config_overrides_list_groups(struct request *request, struct name_list groups,
                                   request_callback on_done) {

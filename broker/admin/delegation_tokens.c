@@ -5,20 +5,21 @@
 #include "server/rows.h"
 
 static CONTROL_STATEMENT(create_delegation_token,
-                         .sql =
+                         .base.sql =
                              "SELECT issued_ms, expires_ms, ends_ms FROM "
                              "pgcursus_internal.create_delegation_token($1, $2, $3, $4, $5, $6)",
-                         .types = {DB_TEXT, DB_BYTEA, DB_TEXT, DB_TEXT, DB_TEXT_ARRAY, DB_INT8});
+                         .base.types = {DB_TEXT, DB_BYTEA, DB_TEXT, DB_TEXT, DB_TEXT_ARRAY,
+                                        DB_INT8});
 enum created_column { CREATED_ISSUED_MS, CREATED_EXPIRES_MS, CREATED_MAX_MS };
 static CONTROL_STATEMENT(change_delegation_token,
-                         .sql = "SELECT pgcursus_internal.change_delegation_token($1, $2, $3)",
-                         .types = {DB_BYTEA, DB_TEXT, DB_INT8});
+                         .base.sql = "SELECT pgcursus_internal.change_delegation_token($1, $2, $3)",
+                         .base.types = {DB_BYTEA, DB_TEXT, DB_INT8});
 static CONTROL_STATEMENT(
     list_delegation_tokens,
-    .sql =
+    .base.sql =
         "SELECT token_id, hmac, owner, requester, issued_ms, expires_ms, "
         "ends_ms, renewers FROM pgcursus_internal.list_delegation_tokens($1, $2)",
-    .types = {DB_TEXT, DB_TEXT_ARRAY}, .is_read_only = true);
+    .base.types = {DB_TEXT, DB_TEXT_ARRAY}, .is_read_only = true);
 enum token_column {
   TOKEN_ID,
   TOKEN_HMAC,

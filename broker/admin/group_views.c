@@ -19,13 +19,13 @@ static struct slice group_state_name(struct slice state) {
 /* One row per member, or one row without a member ID for an empty group. */
 static CONTROL_STATEMENT(
     describe_group_views,
-    .sql =
+    .base.sql =
         "SELECT name, state, protocol_type, protocol, member_format, member_id, "
         "instance_id, client_id, client_host, metadata, assignment, topics, "
         "partitions, pgcursus_internal.group_generation(name) FROM "
         "pgcursus_internal.describe_groups_with_members($1) "
         "ORDER BY name COLLATE \"C\", member_id",
-    .types = {DB_TEXT_ARRAY}, .isolation = CONTROL_SNAPSHOT, .is_read_only = true);
+    .base.types = {DB_TEXT_ARRAY}, .isolation = CONTROL_SNAPSHOT, .is_read_only = true);
 enum view_column {
   VIEW_NAME,
   VIEW_STATE,
@@ -43,8 +43,9 @@ enum view_column {
   VIEW_GENERATION,
 };
 
-static CONTROL_STATEMENT(delete_empty_group, .sql = "SELECT pgcursus_internal.remove_group($1)",
-                         .types = {DB_TEXT}, .is_exclusive = true);
+static CONTROL_STATEMENT(delete_empty_group,
+                         .base.sql = "SELECT pgcursus_internal.remove_group($1)",
+                         .base.types = {DB_TEXT}, .is_exclusive = true);
 
 void group_views_list(struct request *request, request_callback on_done) {
   request_query(request, &describe_group_views, DB_VALUES(DB_NULL), on_done);
@@ -114,10 +115,10 @@ void group_views_delete(struct request *request, struct slice name, request_call
 /* One row per committed offset, or one row without a topic for a group that has none. */
 static CONTROL_STATEMENT(
     list_group_offsets,
-    .sql =
+    .base.sql =
         "SELECT name, state, member_count, topic, partition, committed, "
         "earliest_offset, stable_offset FROM pgcursus_internal.list_group_offsets($1)",
-    .types = {DB_TEXT_ARRAY}, .isolation = CONTROL_SNAPSHOT, .is_read_only = true);
+    .base.types = {DB_TEXT_ARRAY}, .isolation = CONTROL_SNAPSHOT, .is_read_only = true);
 enum lag_column {
   LAG_GROUP,
   LAG_STATE,

@@ -5,18 +5,18 @@
 #include "server/rows.h"
 
 static CONTROL_STATEMENT(compact_now,
-                         .sql =
+                         .base.sql =
                              "SELECT next_log_id, next_partition, more, records, bytes, segments "
                              "FROM pgcursus_internal.compact_now($1, $2, $3, $4, $5)",
-                         .types = {DB_INT8, DB_INT4, DB_INT8, DB_INT8, DB_INT8},
+                         .base.types = {DB_INT8, DB_INT4, DB_INT8, DB_INT8, DB_INT8},
                          .isolation = CONTROL_READ_COMMITTED, .skips_standby = true);
 enum step_column { STEP_LOG, STEP_PARTITION, STEP_MORE, STEP_RECORDS, STEP_BYTES, STEP_SEGMENTS };
 
 static CONTROL_STATEMENT(compaction_status,
-                         .sql =
+                         .base.sql =
                              "SELECT topic, partition_count, cleanup_policy, segment_count, "
                              "byte_count FROM pgcursus_internal.compaction_status($1)",
-                         .types = {DB_TEXT_ARRAY}, .isolation = CONTROL_SNAPSHOT,
+                         .base.types = {DB_TEXT_ARRAY}, .isolation = CONTROL_SNAPSHOT,
                          .is_read_only = true);
 enum status_column {
   STATUS_TOPIC,
@@ -27,11 +27,11 @@ enum status_column {
 };
 
 static CONTROL_STATEMENT(verify_logs,
-                         .sql =
+                         .base.sql =
                              "SELECT log_id, partition, next_offset, topic, is_last, batch_count, "
                              "byte_count, broken_offsets, broken_bytes "
                              "FROM pgcursus_internal.verify_logs($1, $2, $3, $4, $5)",
-                         .types = {DB_TEXT, DB_INT4, DB_INT8, DB_INT4, DB_INT8},
+                         .base.types = {DB_TEXT, DB_INT4, DB_INT8, DB_INT4, DB_INT8},
                          .isolation = CONTROL_SNAPSHOT, .is_read_only = true);
 enum verified_column {
   VERIFIED_LOG,

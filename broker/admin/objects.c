@@ -2,47 +2,54 @@
 
 #include "server/rows.h"
 
-static CONTROL_STATEMENT(create_object_store, .sql = "SELECT pgcursus.create_object_store($1)",
-                         .types = {DB_TEXT}, .isolation = CONTROL_READ_COMMITTED,
+static CONTROL_STATEMENT(create_object_store, .base.sql = "SELECT pgcursus.create_object_store($1)",
+                         .base.types = {DB_TEXT}, .isolation = CONTROL_READ_COMMITTED,
                          .is_repeatable = true);
 /* Statements that change an object are exclusive on its name, which is therefore parameter 1. An
  * application may lock an object for a long time, and its waiters then occupy only one
  * connection. */
-static CONTROL_STATEMENT(delete_object, .sql = "SELECT pgcursus_internal.delete_object($2, $1)",
-                         .types = {DB_TEXT, DB_TEXT}, .isolation = CONTROL_READ_COMMITTED,
+static CONTROL_STATEMENT(delete_object,
+                         .base.sql = "SELECT pgcursus_internal.delete_object($2, $1)",
+                         .base.types = {DB_TEXT, DB_TEXT}, .isolation = CONTROL_READ_COMMITTED,
                          .is_exclusive = true);
-static CONTROL_STATEMENT(put_object, .sql = "SELECT pgcursus_internal.put_object($2, $1, $3, $4)",
-                         .types = {DB_TEXT, DB_TEXT, DB_TEXT, DB_BYTEA},
+static CONTROL_STATEMENT(put_object,
+                         .base.sql = "SELECT pgcursus_internal.put_object($2, $1, $3, $4)",
+                         .base.types = {DB_TEXT, DB_TEXT, DB_TEXT, DB_BYTEA},
                          .isolation = CONTROL_READ_COMMITTED, .is_exclusive = true);
-static CONTROL_STATEMENT(begin_object, .sql = "SELECT pgcursus_internal.begin_object($1, $2, $3)",
-                         .types = {DB_TEXT, DB_TEXT, DB_TEXT}, .isolation = CONTROL_READ_COMMITTED,
+static CONTROL_STATEMENT(begin_object,
+                         .base.sql = "SELECT pgcursus_internal.begin_object($1, $2, $3)",
+                         .base.types = {DB_TEXT, DB_TEXT, DB_TEXT},
+                         .isolation = CONTROL_READ_COMMITTED,
                          .is_repeatable = true); /* abandoned uploads are cleaned up */
 static CONTROL_STATEMENT(append_to_object,
-                         .sql = "SELECT pgcursus_internal.append_to_object($1, $2, $3)",
-                         .types = {DB_INT8, DB_INT8, DB_BYTEA}, .isolation = CONTROL_READ_COMMITTED,
-                         .is_repeatable = true);
-static CONTROL_STATEMENT(finish_object, .sql = "SELECT pgcursus_internal.finish_object($2, $3)",
-                         .types = {DB_TEXT, DB_INT8, DB_INT8}, .isolation = CONTROL_READ_COMMITTED,
-                         .is_repeatable = true, .is_exclusive = true);
+                         .base.sql = "SELECT pgcursus_internal.append_to_object($1, $2, $3)",
+                         .base.types = {DB_INT8, DB_INT8, DB_BYTEA},
+                         .isolation = CONTROL_READ_COMMITTED, .is_repeatable = true);
+static CONTROL_STATEMENT(finish_object,
+                         .base.sql = "SELECT pgcursus_internal.finish_object($2, $3)",
+                         .base.types = {DB_TEXT, DB_INT8, DB_INT8},
+                         .isolation = CONTROL_READ_COMMITTED, .is_repeatable = true,
+                         .is_exclusive = true);
 
 static CONTROL_STATEMENT(find_object,
-                         .sql =
+                         .base.sql =
                              "SELECT object_id, byte_count, content_type, created_at FROM "
                              "pgcursus_internal.find_object($1, $2)",
-                         .types = {DB_TEXT, DB_TEXT}, .isolation = CONTROL_SNAPSHOT,
+                         .base.types = {DB_TEXT, DB_TEXT}, .isolation = CONTROL_SNAPSHOT,
                          .is_read_only = true);
 enum find_object_column { FOUND_ID, FOUND_BYTES, FOUND_TYPE, FOUND_CREATED_AT };
 
 static CONTROL_STATEMENT(read_object,
-                         .sql = "SELECT * FROM pgcursus_internal.read_object($1, $2, $3)",
-                         .types = {DB_INT8, DB_INT8, DB_INT4}, .isolation = CONTROL_SNAPSHOT,
+                         .base.sql = "SELECT * FROM pgcursus_internal.read_object($1, $2, $3)",
+                         .base.types = {DB_INT8, DB_INT8, DB_INT4}, .isolation = CONTROL_SNAPSHOT,
                          .is_read_only = true);
 
 static CONTROL_STATEMENT(
     list_objects,
-    .sql =
+    .base.sql =
         "SELECT name, byte_count, content_type, created_at FROM pgcursus_internal.list_objects($1)",
-    .types = {DB_TEXT}, .isolation = CONTROL_SNAPSHOT, .is_read_only = true, .is_exclusive = true);
+    .base.types = {DB_TEXT}, .isolation = CONTROL_SNAPSHOT, .is_read_only = true,
+    .is_exclusive = true);
 enum listed_column { LISTED_NAME, LISTED_BYTES, LISTED_TYPE, LISTED_CREATED_AT };
 
 void objects_create_store(struct request *request, struct slice store, request_callback on_done) {

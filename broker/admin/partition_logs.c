@@ -37,10 +37,10 @@ static CONTROL_STATEMENT(partition_trim,
 enum partition_trim_column { TRIM_EARLIEST, TRIM_IS_BEYOND };
 static CONTROL_STATEMENT(
     partition_sizes,
-    .sql =
+    .base.sql =
         "SELECT topic, partition, byte_count FROM "
         "pgcursus_internal.partition_sizes($1) ORDER BY topic COLLATE \"C\", partition",
-    .types = {DB_TEXT_ARRAY}, .isolation = CONTROL_SNAPSHOT, .is_read_only = true);
+    .base.types = {DB_TEXT_ARRAY}, .isolation = CONTROL_SNAPSHOT, .is_read_only = true);
 enum partition_sizes_column { SIZE_TOPIC, SIZE_PARTITION, SIZE_BYTES };
 
 void partition_queries_encode(const struct partition_query *queries, size_t count,

@@ -4,16 +4,16 @@
 #include "server/rows.h"
 
 static CONTROL_STATEMENT(user_credentials,
-                         .sql =
+                         .base.sql =
                              "SELECT principal, iterations, CASE WHEN hash_sha512 IS NOT NULL THEN "
                              "iterations_sha512 END FROM pgcursus_internal.login_users() "
                              "WHERE $1 IS NULL OR principal = ANY ($1) "
                              "ORDER BY principal COLLATE \"C\"",
-                         .types = {DB_TEXT_ARRAY}, .is_read_only = true);
+                         .base.types = {DB_TEXT_ARRAY}, .is_read_only = true);
 enum user_credentials_column { CREDENTIAL_USER, CREDENTIAL_SHA256, CREDENTIAL_SHA512 };
 static CONTROL_STATEMENT(set_credential,
-                         .sql = "SELECT pgcursus_internal.set_credential($1, $2, $3, $4, $5)",
-                         .types = {DB_TEXT, DB_BOOL, DB_BYTEA, DB_INT4, DB_BYTEA},
+                         .base.sql = "SELECT pgcursus_internal.set_credential($1, $2, $3, $4, $5)",
+                         .base.types = {DB_TEXT, DB_BOOL, DB_BYTEA, DB_INT4, DB_BYTEA},
                          .is_repeatable = true);
 
 void scram_credentials_list(struct request *request, const struct name_list *names,

@@ -72,11 +72,11 @@ bool topic_definitions_deleted(const struct control_result *result) {
 
 /* Also returns the first offset appended at or after the time `since`. */
 static CONTROL_STATEMENT(topic_describe_since,
-                         .sql = "SELECT " TOPIC_DESCRIBE_COLUMNS
-                                ", pgcursus_internal.offset_appended_at(log_id, partition,"
-                                " earliest_offset, high_watermark, to_timestamp($3 / 1000.0))"
-                                " FROM pgcursus_internal.describe_topic($1,$2)",
-                         .types = {DB_TEXT, DB_INT4, DB_INT8}, .is_read_only = true);
+                         .base.sql = "SELECT " TOPIC_DESCRIBE_COLUMNS
+                                     ", pgcursus_internal.offset_appended_at(log_id, partition,"
+                                     " earliest_offset, high_watermark, to_timestamp($3 / 1000.0))"
+                                     " FROM pgcursus_internal.describe_topic($1,$2)",
+                         .base.types = {DB_TEXT, DB_INT4, DB_INT8}, .is_read_only = true);
 enum { DESCRIBE_SINCE_OFFSET = TOPIC_HIGH_WATERMARK + 1 };
 
 void topic_definitions_describe(struct request *request, struct slice name, int64_t partition,

@@ -6,11 +6,11 @@
 #include "server/rows.h"
 
 static CONTROL_STATEMENT(producer_sessions,
-                         .sql =
+                         .base.sql =
                              "SELECT transactional_id, producer, epoch, state FROM "
                              "pgcursus_internal.list_transactional_ids($1, $2, "
                              "$3, $4)",
-                         .types = {DB_TEXT_ARRAY, DB_INT8_ARRAY, DB_INT8, DB_TEXT},
+                         .base.types = {DB_TEXT_ARRAY, DB_INT8_ARRAY, DB_INT8, DB_TEXT},
                          .isolation = CONTROL_SNAPSHOT, .is_read_only = true);
 enum producer_sessions_column {
   SESSIONS_ID,
@@ -21,12 +21,12 @@ enum producer_sessions_column {
 
 static CONTROL_STATEMENT(
     producer_session_details,
-    .sql =
+    .base.sql =
         "SELECT transactional_id, producer, epoch, state, timeout_ms, begun_at, topics, "
         "partitions FROM pgcursus_internal.describe_transactional_ids($1) ORDER BY "
         "transactional_id COLLATE "
         "\"C\"",
-    .types = {DB_TEXT_ARRAY}, .isolation = CONTROL_SNAPSHOT, .is_read_only = true);
+    .base.types = {DB_TEXT_ARRAY}, .isolation = CONTROL_SNAPSHOT, .is_read_only = true);
 enum producer_session_details_column {
   SESSION_ID,
   SESSION_PRODUCER,
@@ -39,14 +39,14 @@ enum producer_session_details_column {
 };
 
 static CONTROL_STATEMENT(partition_producers,
-                         .sql =
+                         .base.sql =
                              "SELECT w.place, p.producer, p.epoch, p.last_sequence, p.appended_at, "
                              "p.first_offset FROM unnest($1, $2) WITH ORDINALITY "
                              "AS w (log_id, partition, place) CROSS JOIN LATERAL "
                              "pgcursus_internal.partition_producers(w.log_id, w.partition) p "
                              "ORDER BY w.place",
-                         .types = {DB_INT8_ARRAY, DB_INT4_ARRAY}, .isolation = CONTROL_SNAPSHOT,
-                         .is_read_only = true);
+                         .base.types = {DB_INT8_ARRAY, DB_INT4_ARRAY},
+                         .isolation = CONTROL_SNAPSHOT, .is_read_only = true);
 enum producers_column {
   PRODUCERS_INDEX,
   PRODUCERS_NUMBER,

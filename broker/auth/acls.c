@@ -9,7 +9,7 @@
 #include "base/memory.h"
 
 static CONTROL_STATEMENT(acl_entries,
-                         .sql =
+                         .base.sql =
                              "SELECT resource_type, resource_name, pattern_type, principal, host, "
                              "operation, permission FROM pgcursus.list_acl_entries()",
                          .is_read_only = true);

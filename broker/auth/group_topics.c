@@ -11,8 +11,8 @@
 #define MAX_GROUPS 10000u
 
 CONTROL_STATEMENT(group_topics_statement,
-                  .sql = "SELECT topic, log_id FROM pgcursus_internal.group_topics($1)",
-                  .types = {DB_TEXT}, .is_read_only = true);
+                  .base.sql = "SELECT topic, log_id FROM pgcursus_internal.group_topics($1)",
+                  .base.types = {DB_TEXT}, .is_read_only = true);
 
 struct known_group {
   char *name;

@@ -11,7 +11,7 @@
 #include "base/memory.h"
 
 static CONTROL_STATEMENT(client_quotas,
-                         .sql =
+                         .base.sql =
                              "SELECT q.principal, q.client_id, q.producer_byte_rate, "
                              "q.consumer_byte_rate FROM pgcursus_internal.quota_config() c "
                              "JOIN pgcursus_internal.list_client_quotas() q ON c.is_enforced",

@@ -20,7 +20,7 @@
 /* Always returns a row; its principal is NULL if there are no users. */
 static CONTROL_STATEMENT(
     login_users,
-    .sql =
+    .base.sql =
         "SELECT principal, u.permissions, u.salt, u.iterations, u.hash, u.salt_sha512,"
         " u.iterations_sha512, u.hash_sha512, a.required, pgcursus_internal.salt_secret(),"
         " t.owner, t.password, t.expires_ms"
@@ -29,7 +29,7 @@ static CONTROL_STATEMENT(
         "t USING "
         "(principal))"
         " ON true",
-    .types = {DB_BOOL}, .is_repeatable = true, .skips_standby = true, );
+    .base.types = {DB_BOOL}, .is_repeatable = true, .skips_standby = true, );
 enum user_column {
   USER_PRINCIPAL,
   USER_PERMISSIONS,

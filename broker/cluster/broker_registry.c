@@ -31,8 +31,8 @@ static const char *const setup[] = {"SET statement_timeout = '5s'", "SET lock_ti
 enum { CONNECTIONS_COLUMN = 5, NUMBER_COLUMN, CLUSTER_COLUMN };
 
 CONTROL_STATEMENT(broker_registry_query,
-                  .sql = "SELECT " REGISTRATION_COLUMNS
-                         " FROM pgcursus_internal.registered_brokers()",
+                  .base.sql = "SELECT " REGISTRATION_COLUMNS
+                              " FROM pgcursus_internal.registered_brokers()",
                   .is_read_only = true);
 
 enum { STATEMENT_REGISTER, STATEMENT_LIST, STATEMENT_LEAVE, STATEMENT_TERMINATE };

@@ -24,19 +24,20 @@
 #define PAUSE_FACTOR 20
 
 static CONTROL_STATEMENT(stats_groups,
-                         .sql =
+                         .base.sql =
                              "SELECT \"group\", topic, partition, lag, waits_seconds, total"
                              " FROM pgcursus_internal.group_lag_stats($1)",
-                         .types = {DB_INT4}, .isolation = CONTROL_SNAPSHOT, .is_read_only = true);
+                         .base.types = {DB_INT4}, .isolation = CONTROL_SNAPSHOT,
+                         .is_read_only = true);
 static CONTROL_STATEMENT(stats_topics,
-                         .sql =
+                         .base.sql =
                              "SELECT topic, partitions, records, bytes, appended, record_bytes,"
                              " cleanup_policy, auth_policy, read_acl, retention_ms, retention_bytes"
                              " FROM pgcursus_internal.topic_size_stats()",
                          .isolation = CONTROL_SNAPSHOT, .is_read_only = true);
 static CONTROL_STATEMENT(
     stats_server,
-    .sql =
+    .base.sql =
         "SELECT connections, connections_maximum, database_bytes,"
         " standby_delay_seconds, slot_bytes FROM pgcursus_internal.postgresql_stats()",
     .isolation = CONTROL_SNAPSHOT, .is_read_only = true);

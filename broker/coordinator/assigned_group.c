@@ -6,21 +6,23 @@
 
 #define ASSIGNMENT_COLUMNS "group_id, generation, member_id, is_subscription, topic, partition"
 
-static CONTROL_STATEMENT(register_group, .sql = "SELECT pgcursus_internal.register_group($1,$2,$3)",
-                         .types = {DB_TEXT, DB_TEXT, DB_TEXT}, .is_exclusive = true);
+static CONTROL_STATEMENT(register_group,
+                         .base.sql = "SELECT pgcursus_internal.register_group($1,$2,$3)",
+                         .base.types = {DB_TEXT, DB_TEXT, DB_TEXT}, .is_exclusive = true);
 static CONTROL_STATEMENT(join_group,
-                         .sql = "SELECT " ASSIGNMENT_COLUMNS
-                                " FROM pgcursus_internal.join_group($1,$2,$3,$4)",
-                         .types = {DB_TEXT, DB_TEXT, DB_TEXT, DB_INT8}, .is_exclusive = true);
+                         .base.sql = "SELECT " ASSIGNMENT_COLUMNS
+                                     " FROM pgcursus_internal.join_group($1,$2,$3,$4)",
+                         .base.types = {DB_TEXT, DB_TEXT, DB_TEXT, DB_INT8}, .is_exclusive = true);
 static CONTROL_STATEMENT(sync_group,
-                         .sql = "SELECT " ASSIGNMENT_COLUMNS
-                                " FROM pgcursus_internal.sync_group($1,$2,$3,$4)",
-                         .types = {DB_TEXT, DB_TEXT, DB_TEXT, DB_INT8}, .is_repeatable = true);
-static CONTROL_STATEMENT(leave_group, .sql = "SELECT pgcursus_internal.leave_group($1,$2,$3,$4)",
-                         .types = {DB_TEXT, DB_TEXT, DB_TEXT, DB_INT8}, .is_exclusive = true);
+                         .base.sql = "SELECT " ASSIGNMENT_COLUMNS
+                                     " FROM pgcursus_internal.sync_group($1,$2,$3,$4)",
+                         .base.types = {DB_TEXT, DB_TEXT, DB_TEXT, DB_INT8}, .is_repeatable = true);
+static CONTROL_STATEMENT(leave_group,
+                         .base.sql = "SELECT pgcursus_internal.leave_group($1,$2,$3,$4)",
+                         .base.types = {DB_TEXT, DB_TEXT, DB_TEXT, DB_INT8}, .is_exclusive = true);
 static CONTROL_STATEMENT(check_group_topic,
-                         .sql = "SELECT pgcursus_internal.check_group_topic($1,$2)",
-                         .types = {DB_TEXT, DB_TEXT}, .is_read_only = true);
+                         .base.sql = "SELECT pgcursus_internal.check_group_topic($1,$2)",
+                         .base.types = {DB_TEXT, DB_TEXT}, .is_read_only = true);
 
 /* One row per partition. A member without partitions has one row with a NULL topic and
  * partition. */
@@ -101,12 +103,13 @@ void assigned_group_leave(struct request *request, struct assigned_member member
 /* ------------------------------------------------------------------ describing and listing */
 
 static CONTROL_STATEMENT(describe_group,
-                         .sql =
+                         .base.sql =
                              "SELECT selector, selector_text, topics, generation, partition_count,"
                              " last_rebalance, member_id, last_heartbeat, topic, partition"
                              " FROM pgcursus_internal.describe_group($1)",
-                         .types = {DB_TEXT}, .is_read_only = true);
-static CONTROL_STATEMENT(list_groups, .sql = "SELECT name FROM pgcursus_internal.list_groups()",
+                         .base.types = {DB_TEXT}, .is_read_only = true);
+static CONTROL_STATEMENT(list_groups,
+                         .base.sql = "SELECT name FROM pgcursus_internal.list_groups()",
                          .is_read_only = true);
 
 /* describe_group() returns one row per member and partition. */
@@ -175,14 +178,15 @@ struct name_list assigned_group_listed(struct request *request,
 
 static CONTROL_STATEMENT(
     fetch_offset,
-    .sql = "SELECT next_offset, registration_epoch FROM pgcursus_internal.fetch_offset($1,$2,$3)",
-    .types = {DB_TEXT, DB_TEXT, DB_INT4}, .is_read_only = true);
+    .base.sql =
+        "SELECT next_offset, registration_epoch FROM pgcursus_internal.fetch_offset($1,$2,$3)",
+    .base.types = {DB_TEXT, DB_TEXT, DB_INT4}, .is_read_only = true);
 enum fetch_offset_column { FETCH_NEXT_OFFSET, FETCH_REGISTRATION_EPOCH };
 
-static CONTROL_STATEMENT(validate_commit,
-                         .sql = "SELECT pgcursus_internal.validate_commit($1,$2,$3,$4,$5,$6,$7)",
-                         .types = {DB_TEXT, DB_TEXT, DB_TEXT, DB_INT8, DB_INT8, DB_INT4, DB_INT8},
-                         .is_repeatable = true, .skips_standby = true);
+static CONTROL_STATEMENT(
+    validate_commit, .base.sql = "SELECT pgcursus_internal.validate_commit($1,$2,$3,$4,$5,$6,$7)",
+    .base.types = {DB_TEXT, DB_TEXT, DB_TEXT, DB_INT8, DB_INT8, DB_INT4, DB_INT8},
+    .is_repeatable = true, .skips_standby = true);
 
 void assigned_group_fetch_offset(struct request *request, struct slice group, struct slice topic,
                                  int64_t partition, request_callback on_done) {

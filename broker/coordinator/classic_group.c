@@ -29,37 +29,40 @@ enum classic_column {
 
 static CONTROL_STATEMENT(
     classic_join,
-    .sql = "SELECT " CLASSIC_COLUMNS
-           " FROM pgcursus_internal.classic_group_join_member($1, $2, $3, $4, $5, $6, "
-           "$7, $8, $9, $10, $11, $12, $13, $14, "
-           "$15, $16)",
-    .types = {DB_TEXT, DB_TEXT, DB_TEXT, DB_TEXT, DB_TEXT, DB_TEXT, DB_INT4, DB_INT4, DB_TEXT,
-              DB_TEXT, DB_TEXT_ARRAY, DB_BYTEA_ARRAY, DB_TEXT_ARRAY, DB_BOOL, DB_BOOL, DB_INT4},
+    .base.sql = "SELECT " CLASSIC_COLUMNS
+                " FROM pgcursus_internal.classic_group_join_member($1, $2, $3, $4, $5, $6, "
+                "$7, $8, $9, $10, $11, $12, $13, $14, "
+                "$15, $16)",
+    .base.types = {DB_TEXT, DB_TEXT, DB_TEXT, DB_TEXT, DB_TEXT, DB_TEXT, DB_INT4, DB_INT4, DB_TEXT,
+                   DB_TEXT, DB_TEXT_ARRAY, DB_BYTEA_ARRAY, DB_TEXT_ARRAY, DB_BOOL, DB_BOOL,
+                   DB_INT4},
     .isolation = CONTROL_READ_COMMITTED, .is_repeatable = true, .is_exclusive = true);
 static CONTROL_STATEMENT(
     classic_sync,
-    .sql = "SELECT " CLASSIC_COLUMNS
-           " FROM pgcursus_internal.classic_group_sync_member($1, $2, $3, $4, $5, $6, $7, $8)",
-    .types = {DB_TEXT, DB_TEXT, DB_TEXT, DB_INT8, DB_TEXT, DB_TEXT, DB_TEXT_ARRAY, DB_BYTEA_ARRAY},
+    .base.sql = "SELECT " CLASSIC_COLUMNS
+                " FROM pgcursus_internal.classic_group_sync_member($1, $2, $3, $4, $5, $6, $7, $8)",
+    .base.types = {DB_TEXT, DB_TEXT, DB_TEXT, DB_INT8, DB_TEXT, DB_TEXT, DB_TEXT_ARRAY,
+                   DB_BYTEA_ARRAY},
     .isolation = CONTROL_READ_COMMITTED, .is_repeatable = true, .is_exclusive = true);
 static CONTROL_STATEMENT(
     classic_sync_late,
-    .sql = "SELECT " CLASSIC_COLUMNS
-           " FROM pgcursus_internal.classic_group_sync_late($1, $2, $3, $4, $5, $6, $7, $8)",
-    .types = {DB_TEXT, DB_TEXT, DB_TEXT, DB_INT8, DB_TEXT, DB_TEXT, DB_TEXT_ARRAY, DB_BYTEA_ARRAY},
+    .base.sql = "SELECT " CLASSIC_COLUMNS
+                " FROM pgcursus_internal.classic_group_sync_late($1, $2, $3, $4, $5, $6, $7, $8)",
+    .base.types = {DB_TEXT, DB_TEXT, DB_TEXT, DB_INT8, DB_TEXT, DB_TEXT, DB_TEXT_ARRAY,
+                   DB_BYTEA_ARRAY},
     .isolation = CONTROL_READ_COMMITTED, .is_repeatable = true, .is_exclusive = true);
 static CONTROL_STATEMENT(classic_heartbeat,
-                         .sql =
+                         .base.sql =
                              "SELECT status, group_id, generation FROM "
                              "pgcursus_internal.classic_group_record_heartbeat($1, $2, $3, $4)",
-                         .types = {DB_TEXT, DB_TEXT, DB_TEXT, DB_INT8},
+                         .base.types = {DB_TEXT, DB_TEXT, DB_TEXT, DB_INT8},
                          .isolation = CONTROL_READ_COMMITTED, .is_repeatable = true,
                          .skips_standby = true);
 enum heartbeat_column { HEARTBEAT_STATUS, HEARTBEAT_GROUP_ID, HEARTBEAT_GENERATION };
-static CONTROL_STATEMENT(classic_leave,
-                         .sql = "SELECT pgcursus_internal.classic_group_remove_members($1, $2, $3)",
-                         .types = {DB_TEXT, DB_TEXT_ARRAY, DB_TEXT_ARRAY},
-                         .isolation = CONTROL_READ_COMMITTED, .is_exclusive = true);
+static CONTROL_STATEMENT(
+    classic_leave, .base.sql = "SELECT pgcursus_internal.classic_group_remove_members($1, $2, $3)",
+    .base.types = {DB_TEXT, DB_TEXT_ARRAY, DB_TEXT_ARRAY}, .isolation = CONTROL_READ_COMMITTED,
+    .is_exclusive = true);
 
 /* ------------------------------------------------------------------ results */
 
@@ -159,7 +162,7 @@ static void join_cancel(struct request *request) {
   }
   struct classic_member *member = arena_allocate_zeroed(&request->arena, sizeof *member);
   member->id = join->member;
-  classic_group_leave(request, join->group, member, 1, join_on_left);
+  classic_group_leave(request, join->base.group, member, 1, join_on_left);
 }
 
 static void join_on_result(struct request *request, const struct control_result *result) {
@@ -169,7 +172,7 @@ static void join_on_result(struct request *request, const struct control_result 
   }
   if (classic_must_wait((struct parked *)join, result)) return;
   parked_end((struct parked *)join);
-  if (join->is_cancelled && join->leaves_if_disconnected) {
+  if (join->base.is_cancelled && join->leaves_if_disconnected) {
     join_cancel(request);
     return;
   }
@@ -186,7 +189,7 @@ static void join_query(struct request *request) {
   const char *host = arena_format(&request->arena, "/%s", client_peer(request->client));
   request_query(
       request, &classic_join,
-      DB_VALUES(db_text(join->group), db_text(not_null(join->member)), db_text(join->new_id),
+      DB_VALUES(db_text(join->base.group), db_text(not_null(join->member)), db_text(join->new_id),
                 db_text(join->instance), db_text(not_null(join->client_id)),
                 db_text(slice_text(host)), db_number(join->session_ms),
                 db_number(join->rebalance_ms), db_text(slice_text(join->format)),
@@ -222,9 +225,9 @@ void classic_group_join(struct request *request, struct classic_join *join) {
                             slice_of(NULL, 0)); /* initializes empty arrays */
   join->names = db_array_keep(&join->protocol_names, &request->arena);
   join->metadata = db_array_keep(&join->protocol_metadata, &request->arena);
-  join->request = request;
-  join->query = join_query;
-  join->cancel = join_cancel;
+  join->base.request = request;
+  join->base.query = join_query;
+  join->base.cancel = join_cancel;
   request->state = join;
   parked_begin((struct parked *)join);
 }
@@ -262,7 +265,7 @@ static void sync_on_result(struct request *request, const struct control_result 
 static void sync_query(struct request *request) {
   const struct classic_sync *sync = request->state;
   request_query(request, sync->is_lenient ? &classic_sync_late : &classic_sync,
-                DB_VALUES(db_text(sync->group), db_text(sync->member), db_text(sync->instance),
+                DB_VALUES(db_text(sync->base.group), db_text(sync->member), db_text(sync->instance),
                           db_number(sync->generation), db_text(sync->type), db_text(sync->protocol),
                           db_text(sync->members), db_text(sync->assignments)),
                 sync_on_result);
@@ -277,9 +280,9 @@ void classic_group_sync(struct request *request, struct classic_sync *sync) {
   classic_sync_add_assignment(sync, slice_of(NULL, 0), slice_of(NULL, 0));
   sync->members = db_array_keep(&sync->assignment_members, &request->arena);
   sync->assignments = db_array_keep(&sync->assignment_data, &request->arena);
-  sync->request = request;
-  sync->query = sync_query;
-  sync->cancel = sync_cancel;
+  sync->base.request = request;
+  sync->base.query = sync_query;
+  sync->base.cancel = sync_cancel;
   request->state = sync;
   parked_begin((struct parked *)sync);
 }
@@ -300,7 +303,7 @@ static void heartbeat_on_result(struct request *request, const struct control_re
   }
   enum classic_status status = classic_status_of(db_get_bytes(result->rows, 0, HEARTBEAT_STATUS));
   if (status == CLASSIC_OK) {
-    heartbeats_learn(request->front_end->heartbeats, heartbeat->changes, heartbeat->group,
+    heartbeats_learn(request->front_end->services.heartbeats, heartbeat->changes, heartbeat->group,
                      heartbeat->member, slice_of(NULL, 0),
                      db_get_int8(result->rows, 0, HEARTBEAT_GROUP_ID),
                      db_get_int8(result->rows, 0, HEARTBEAT_GENERATION));
@@ -311,7 +314,7 @@ static void heartbeat_on_result(struct request *request, const struct control_re
 void classic_group_heartbeat(struct request *request, struct slice group, struct slice member,
                              struct slice instance, int64_t generation,
                              void (*on_done)(struct request *request, enum classic_status status)) {
-  struct heartbeats *heartbeats = request->front_end->heartbeats;
+  struct heartbeats *heartbeats = request->front_end->services.heartbeats;
   int64_t current;
   if (heartbeats_accept(heartbeats, group, member, slice_of(NULL, 0), &generation, &current)) {
     on_done(request, CLASSIC_OK);

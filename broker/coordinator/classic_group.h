@@ -53,7 +53,7 @@ typedef void classic_done(struct request *request, const struct classic_result *
  * the group. The request's `state` points to it until `on_done`. Strings must be valid PostgreSQL
  * text. */
 struct classic_join {
-  struct parked;       /* first */
+  struct parked base;  /* first */
   struct slice member; /* member id; empty for a new member */
   struct slice new_id; /* id to assign to a new member */
   struct slice instance, client_id;
@@ -82,7 +82,7 @@ void classic_group_join(struct request *request, struct classic_join *join);
 
 /* Allocated and filled like struct classic_join. */
 struct classic_sync {
-  struct parked; /* first */
+  struct parked base; /* first */
   struct slice member, instance;
   int64_t generation;
   struct slice type, protocol;                         /* without data: not specified */

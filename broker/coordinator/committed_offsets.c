@@ -5,12 +5,12 @@
 #include "server/rows.h"
 
 static CONTROL_STATEMENT(fetch_group_offsets,
-                         .sql =
+                         .base.sql =
                              "SELECT topic, log_id, partition, coalesce(next_offset, -1), "
                              "coalesce(leader_epoch, -1), metadata, is_staged "
                              "FROM pgcursus_internal.fetch_group_offsets($1, $2, $3) "
                              "ORDER BY topic COLLATE \"C\", partition",
-                         .types = {DB_TEXT, DB_INT8_ARRAY, DB_INT4_ARRAY},
+                         .base.types = {DB_TEXT, DB_INT8_ARRAY, DB_INT4_ARRAY},
                          .isolation = CONTROL_SNAPSHOT, .is_read_only = true);
 enum fetch_column {
   FETCH_TOPIC,
@@ -25,13 +25,13 @@ enum fetch_column {
 /* Committing a negative offset deletes the committed offset. */
 static CONTROL_STATEMENT(
     remove_offsets,
-    .sql =
+    .base.sql =
         "SELECT c.status = 'committed' FROM (SELECT cardinality($2) AS count) n, LATERAL "
         "pgcursus_internal.commit_group_offsets($1, NULL, NULL, true, $2, $3, "
         "array_fill(-1::bigint, "
         "ARRAY[n.count]), array_fill(NULL::int, ARRAY[n.count]), array_fill(NULL::text, "
         "ARRAY[n.count])) c",
-    .types = {DB_TEXT, DB_INT8_ARRAY, DB_INT4_ARRAY}, .isolation = CONTROL_READ_COMMITTED,
+    .base.types = {DB_TEXT, DB_INT8_ARRAY, DB_INT4_ARRAY}, .isolation = CONTROL_READ_COMMITTED,
     .is_repeatable = true);
 enum remove_column { REMOVE_IS_DONE };
 

@@ -16,9 +16,9 @@
 #define RETRY_SECONDS 1.0 /* while PostgreSQL is unavailable */
 
 static CONTROL_STATEMENT(register_configured_group,
-                         .sql = "SELECT pgcursus_internal.register_configured_group($1,$2,$3)",
-                         .types = {DB_TEXT, DB_TEXT_ARRAY, DB_INT4_ARRAY}, .is_repeatable = true,
-                         .skips_standby = true);
+                         .base.sql = "SELECT pgcursus_internal.register_configured_group($1,$2,$3)",
+                         .base.types = {DB_TEXT, DB_TEXT_ARRAY, DB_INT4_ARRAY},
+                         .is_repeatable = true, .skips_standby = true);
 
 enum state { WAITING, IN_FLIGHT, REGISTERED, REJECTED };
 

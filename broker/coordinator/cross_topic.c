@@ -6,32 +6,34 @@
 #define MAX_WRITES 10000
 
 static CONTROL_STATEMENT(cross_begin,
-                         .sql = "SELECT pgcursus_internal.begin_srwv_transaction($1, $2)",
-                         .types = {DB_TEXT, DB_INT8}, .isolation = CONTROL_READ_COMMITTED);
+                         .base.sql = "SELECT pgcursus_internal.begin_srwv_transaction($1, $2)",
+                         .base.types = {DB_TEXT, DB_INT8}, .isolation = CONTROL_READ_COMMITTED);
 
 /* Pipelined writes are batched into one database transaction, in order. */
-static CONTROL_STATEMENT(cross_lock, .sql = "SELECT pgcursus_internal.lock_changes($1, $2, $3)",
-                         .types = {DB_TEXT_ARRAY, DB_TEXT_ARRAY, DB_TEXT_ARRAY},
+static CONTROL_STATEMENT(cross_lock,
+                         .base.sql = "SELECT pgcursus_internal.lock_changes($1, $2, $3)",
+                         .base.types = {DB_TEXT_ARRAY, DB_TEXT_ARRAY, DB_TEXT_ARRAY},
                          .isolation = CONTROL_READ_COMMITTED);
 static CONTROL_STATEMENT(
     cross_write,
-    .sql =
+    .base.sql =
         "SELECT state, writes FROM "
         "pgcursus_internal.add_srwv_transaction_write($1, $2, $3, $4, $5, $6, $7)",
-    .types = {DB_TEXT, DB_INT8, DB_INT4, DB_BYTEA, DB_BYTEA, DB_INT4, DB_INT8},
+    .base.types = {DB_TEXT, DB_INT8, DB_INT4, DB_BYTEA, DB_BYTEA, DB_INT4, DB_INT8},
     .isolation = CONTROL_READ_COMMITTED, .is_exclusive = true, .lock = &cross_lock, .locks = {1});
 enum write_column { WRITE_STATE, WRITE_COUNT };
 
-static CONTROL_STATEMENT(srwv_transaction_topics,
-                         .sql = "SELECT topic FROM pgcursus_internal.srwv_transaction_topics($1)",
-                         .types = {DB_TEXT}, .isolation = CONTROL_SNAPSHOT, .is_read_only = true);
+static CONTROL_STATEMENT(
+    srwv_transaction_topics,
+    .base.sql = "SELECT topic FROM pgcursus_internal.srwv_transaction_topics($1)",
+    .base.types = {DB_TEXT}, .isolation = CONTROL_SNAPSHOT, .is_read_only = true);
 static CONTROL_STATEMENT(cross_commit,
-                         .sql =
+                         .base.sql =
                              "SELECT state, topics, records, duration_ms, reason, log_ids, "
                              "partitions, end_offsets FROM "
                              "pgcursus_internal.commit_srwv_transaction($1, $2, $3)",
-                         .types = {DB_TEXT, DB_TEXT, DB_INT4}, .isolation = CONTROL_READ_COMMITTED,
-                         .is_repeatable = true);
+                         .base.types = {DB_TEXT, DB_TEXT, DB_INT4},
+                         .isolation = CONTROL_READ_COMMITTED, .is_repeatable = true);
 enum commit_column {
   COMMIT_STATE,
   COMMIT_TOPICS,
@@ -43,8 +45,9 @@ enum commit_column {
   COMMIT_END_OFFSETS,
 };
 
-static CONTROL_STATEMENT(cross_abort, .sql = "SELECT pgcursus_internal.abort_srwv_transaction($1)",
-                         .types = {DB_TEXT}, .isolation = CONTROL_READ_COMMITTED,
+static CONTROL_STATEMENT(cross_abort,
+                         .base.sql = "SELECT pgcursus_internal.abort_srwv_transaction($1)",
+                         .base.types = {DB_TEXT}, .isolation = CONTROL_READ_COMMITTED,
                          .is_repeatable = true);
 
 static enum cross_topic_state read_state(const PGresult *rows, int column) {
@@ -107,7 +110,7 @@ struct cross_topic_outcome cross_topic_finish_commit(struct request *request,
       .records = db_get_int4(rows, 0, COMMIT_RECORDS),
       .duration_ms = db_get_int8(rows, 0, COMMIT_DURATION_MS)};
   if (outcome.failure == NULL && outcome.state == CROSS_TOPIC_COMMITTED) {
-    notify_end_offsets(request->front_end->notifier, db_get_bytes(rows, 0, COMMIT_LOG_IDS),
+    notify_end_offsets(request->front_end->services.notifier, db_get_bytes(rows, 0, COMMIT_LOG_IDS),
                        db_get_bytes(rows, 0, COMMIT_PARTITIONS),
                        db_get_bytes(rows, 0, COMMIT_END_OFFSETS), 0);
   }

@@ -7,8 +7,9 @@ static struct db_value optional(int64_t number) {
   return db_number_if(number != EVENT_STREAM_UNSET, number);
 }
 
-static CONTROL_STATEMENT(stream_version, .sql = "SELECT pgcursus_internal.stream_version($1,$2)",
-                         .types = {DB_INT8, DB_BYTEA}, .isolation = CONTROL_SNAPSHOT,
+static CONTROL_STATEMENT(stream_version,
+                         .base.sql = "SELECT pgcursus_internal.stream_version($1,$2)",
+                         .base.types = {DB_INT8, DB_BYTEA}, .isolation = CONTROL_SNAPSHOT,
                          .is_read_only = true);
 
 void event_stream_read_version(struct request *request, const struct event_stream *stream,
@@ -39,8 +40,8 @@ bool event_stream_page(struct request *request, const struct control_result *res
 /* ------------------------------------------------------------------ snapshots */
 
 static CONTROL_STATEMENT(save_snapshot,
-                         .sql = "SELECT pgcursus_internal.save_snapshot($1,$2,$3,$4)",
-                         .types = {DB_INT8, DB_BYTEA, DB_INT8, DB_BYTEA});
+                         .base.sql = "SELECT pgcursus_internal.save_snapshot($1,$2,$3,$4)",
+                         .base.types = {DB_INT8, DB_BYTEA, DB_INT8, DB_BYTEA});
 
 void event_stream_save_snapshot(struct request *request, const struct event_stream *stream,
                                 struct event_snapshot snapshot, request_callback on_done) {
@@ -57,8 +58,9 @@ int32_t event_stream_saved_partition(const struct event_stream *stream,
 }
 
 static CONTROL_STATEMENT(
-    read_snapshot, .sql = "SELECT version, payload FROM pgcursus_internal.read_snapshot($1,$2)",
-    .types = {DB_INT8, DB_BYTEA}, .isolation = CONTROL_SNAPSHOT, .is_read_only = true);
+    read_snapshot,
+    .base.sql = "SELECT version, payload FROM pgcursus_internal.read_snapshot($1,$2)",
+    .base.types = {DB_INT8, DB_BYTEA}, .isolation = CONTROL_SNAPSHOT, .is_read_only = true);
 enum snapshot_column { SNAPSHOT_VERSION, SNAPSHOT_PAYLOAD };
 
 void event_stream_read_snapshot(struct request *request, const struct event_stream *stream,
@@ -81,16 +83,16 @@ bool event_stream_snapshot(const struct control_result *result, struct event_sna
   "first_event_id, last_event_id, is_complete, proof_hwm, status, diagnostic"
 
 static CONTROL_STATEMENT(aggregate_proof,
-                         .sql = "SELECT " PROOF_COLUMNS
-                                " FROM pgcursus_internal.aggregate_proof($1,$2,$3,$4)",
-                         .types = {DB_INT8, DB_INT4, DB_BYTEA, DB_INT8},
+                         .base.sql = "SELECT " PROOF_COLUMNS
+                                     " FROM pgcursus_internal.aggregate_proof($1,$2,$3,$4)",
+                         .base.types = {DB_INT8, DB_INT4, DB_BYTEA, DB_INT8},
                          .isolation = CONTROL_SNAPSHOT, .is_read_only = true);
 static CONTROL_STATEMENT(
     aggregate_range,
-    .sql = "SELECT " PROOF_COLUMNS
-           ", range_count, sequences, offsets, event_ids, event_types,"
-           " payloads FROM pgcursus_internal.aggregate_range($1,$2,$3,$4,$5,$6,$7)",
-    .types = {DB_INT8, DB_INT4, DB_BYTEA, DB_INT8, DB_INT8, DB_INT8, DB_INT8},
+    .base.sql = "SELECT " PROOF_COLUMNS
+                ", range_count, sequences, offsets, event_ids, event_types,"
+                " payloads FROM pgcursus_internal.aggregate_range($1,$2,$3,$4,$5,$6,$7)",
+    .base.types = {DB_INT8, DB_INT4, DB_BYTEA, DB_INT8, DB_INT8, DB_INT8, DB_INT8},
     .isolation = CONTROL_SNAPSHOT, .is_read_only = true);
 enum proof_column {
   PROOF_EARLIEST_SEQUENCE,

@@ -1,10 +1,10 @@
 #include "coordinator/nack.h"
 
 static CONTROL_STATEMENT(nack_record,
-                         .sql =
+                         .base.sql =
                              "SELECT is_routed, retry_count FROM "
                              "pgcursus_internal.nack_record($1, $2, $3, $4, $5, $6)",
-                         .types = {DB_INT8, DB_INT4, DB_INT8, DB_INT4, DB_TEXT, DB_BYTEA},
+                         .base.types = {DB_INT8, DB_INT4, DB_INT8, DB_INT4, DB_TEXT, DB_BYTEA},
                          .isolation = CONTROL_READ_COMMITTED);
 enum nack_column { NACK_IS_DEAD_LETTERED, NACK_RETRY_COUNT };
 

@@ -11,11 +11,11 @@
 
 static CONTROL_STATEMENT(
     commit_statement,
-    .sql =
+    .base.sql =
         "SELECT status, refusal FROM "
         "pgcursus_internal.commit_group_offsets($1, $2, $3, $4, $5, $6, $7, $8, $9)",
-    .types = {DB_TEXT, DB_TEXT, DB_INT8, DB_BOOL, DB_INT8_ARRAY, DB_INT4_ARRAY, DB_INT8_ARRAY,
-              DB_INT4_ARRAY, DB_TEXT_ARRAY},
+    .base.types = {DB_TEXT, DB_TEXT, DB_INT8, DB_BOOL, DB_INT8_ARRAY, DB_INT4_ARRAY, DB_INT8_ARRAY,
+                   DB_INT4_ARRAY, DB_TEXT_ARRAY},
     .isolation = CONTROL_READ_COMMITTED, .is_repeatable = true);
 enum commit_column { COMMIT_STATUS, COMMIT_ERROR };
 
@@ -57,7 +57,8 @@ static void commit_query(struct request *request) {
   const struct group_offsets *commit = request->state;
   request_query(
       request, &commit_statement,
-      DB_VALUES(db_text(commit->group), commit->member.length ? db_text(commit->member) : DB_NULL,
+      DB_VALUES(db_text(commit->base.group),
+                commit->member.length ? db_text(commit->member) : DB_NULL,
                 db_number_if(commit->generation >= 0, commit->generation),
                 db_number(commit->is_forced), db_text(commit->log_ids), db_text(commit->partitions),
                 db_text(commit->offsets), db_text(commit->epochs), db_text(commit->metadata)),
@@ -100,8 +101,8 @@ void group_offsets_add(struct group_offsets *commit, int64_t log_id, int32_t par
 static void commit_note_heartbeat(const struct request *request,
                                   const struct group_offsets *commit) {
   int64_t generation = commit->generation, current;
-  bool is_noted = heartbeats_accept(request->front_end->heartbeats, commit->group, commit->member,
-                                    slice_of(NULL, 0), &generation, &current);
+  bool is_noted = heartbeats_accept(request->front_end->services.heartbeats, commit->base.group,
+                                    commit->member, slice_of(NULL, 0), &generation, &current);
   (void)is_noted;
 }
 
@@ -114,9 +115,9 @@ void group_offsets_commit(struct request *request, struct group_offsets *commit)
   commit->metadata = db_array_keep(&commit->columns[METADATA], &request->arena);
   if (commit->member.length) commit_note_heartbeat(request, commit);
   commit->until_us = request->deadline_us;
-  commit->request = request;
-  if (commit->query == NULL) commit->query = commit_query;
-  commit->cancel = commit_cancel;
+  commit->base.request = request;
+  if (commit->base.query == NULL) commit->base.query = commit_query;
+  commit->base.cancel = commit_cancel;
   request->state = commit;
   parked_begin((struct parked *)commit);
 }

@@ -13,7 +13,7 @@
  * it until `on_done`. In the base struct the caller sets the group and, for a transactional commit,
  * `query`, which must then call parked_end() and respond itself. */
 struct group_offsets {
-  struct parked;       /* first */
+  struct parked base;  /* first */
   struct slice member; /* empty: not a member, which requires an empty group */
   int64_t generation;  /* negative: not checked */
   bool is_forced;      /* skip the membership check */

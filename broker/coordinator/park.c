@@ -9,7 +9,7 @@
 
 static void parked_query(struct parked *parked) {
   struct request *request = parked->request;
-  ev_timer_stop(request->front_end->loop, &parked->timer);
+  ev_timer_stop(request->front_end->services.loop, &parked->timer);
   request->deadline_us = clock_monotonic_us() + request->config->client_request_timeout_ms * 1000;
   parked->is_querying = true;
   parked->is_notified = false;
@@ -52,12 +52,12 @@ void parked_wait(struct parked *parked, int64_t wait_ms) {
   /* Even after a notification, the query goes through the timer: the response must not be sent
    * before this returns. */
   ev_timer_set(&parked->timer, parked->is_notified ? 0. : (double)wait_ms / 1e3, 0.);
-  ev_timer_start(parked->request->front_end->loop, &parked->timer);
+  ev_timer_start(parked->request->front_end->services.loop, &parked->timer);
 }
 
 void parked_end(struct parked *parked) {
   struct front_end *front_end = parked->request->front_end;
-  ev_timer_stop(front_end->loop, &parked->timer);
+  ev_timer_stop(front_end->services.loop, &parked->timer);
   DL_DELETE(front_end->parked, parked);
   parked->request->on_cancel = NULL;
 }

@@ -24,12 +24,12 @@
 /* Safe to retry: records acquired by a lost attempt are redelivered when their lock expires. */
 static CONTROL_STATEMENT(
     acquire_statement,
-    .sql =
+    .base.sql =
         "SELECT log_id, partition, delivery_count, first_offset, last_offset, wait_ms FROM "
         "pgcursus_internal.share_member_acquire($1, $2, $3, $4, $5, $6, $7, $8, $9) ORDER BY 1, 2, "
         "4",
-    .types = {DB_TEXT, DB_TEXT, DB_INT8_ARRAY, DB_INT4_ARRAY, DB_INT4, DB_INT8, DB_INT8, DB_BOOL,
-              DB_INT4},
+    .base.types = {DB_TEXT, DB_TEXT, DB_INT8_ARRAY, DB_INT4_ARRAY, DB_INT4, DB_INT8, DB_INT8,
+                   DB_BOOL, DB_INT4},
     .isolation = CONTROL_READ_COMMITTED, .is_repeatable = true, .is_exclusive = true,
     .skips_standby = true);
 enum acquire_column {
@@ -43,18 +43,18 @@ enum acquire_column {
 
 static CONTROL_STATEMENT(
     acknowledge_statement,
-    .sql =
+    .base.sql =
         "SELECT log_id, partition, is_settled FROM "
         "pgcursus_internal.share_member_acknowledge($1, $2, $3, $4, $5, $6, $7, $8)",
-    .types = {DB_TEXT, DB_TEXT, DB_INT8_ARRAY, DB_INT4_ARRAY, DB_INT8_ARRAY, DB_INT8_ARRAY,
-              DB_TEXT_ARRAY, DB_INT8},
+    .base.types = {DB_TEXT, DB_TEXT, DB_INT8_ARRAY, DB_INT4_ARRAY, DB_INT8_ARRAY, DB_INT8_ARRAY,
+                   DB_TEXT_ARRAY, DB_INT8},
     .isolation = CONTROL_READ_COMMITTED);
 enum acknowledge_column { ACKNOWLEDGE_LOG, ACKNOWLEDGE_PARTITION, ACKNOWLEDGE_IS_APPLIED };
 
-static CONTROL_STATEMENT(release_statement,
-                         .sql = "SELECT pgcursus_internal.share_member_release($1, $2, $3, $4)",
-                         .types = {DB_TEXT, DB_TEXT, DB_INT8_ARRAY, DB_INT4_ARRAY},
-                         .isolation = CONTROL_READ_COMMITTED, .is_repeatable = true);
+static CONTROL_STATEMENT(
+    release_statement, .base.sql = "SELECT pgcursus_internal.share_member_release($1, $2, $3, $4)",
+    .base.types = {DB_TEXT, DB_TEXT, DB_INT8_ARRAY, DB_INT4_ARRAY},
+    .isolation = CONTROL_READ_COMMITTED, .is_repeatable = true);
 
 /* ------------------------------------------------------------------ waiting */
 
@@ -65,10 +65,11 @@ static void acquire_query(struct request *request);
 static struct share_acquire *acquire_find_similar(const struct share_acquire *acquire,
                                                   bool is_querying) {
   struct parked *parked;
-  DL_FOREACH(acquire->request->front_end->parked, parked) {
+  DL_FOREACH(acquire->base.request->front_end->parked, parked) {
     struct share_acquire *other = (struct share_acquire *)parked;
     if (parked->query == acquire_query && other != acquire && parked->is_querying == is_querying &&
-        slice_equals(other->group, acquire->group) && slice_equals(other->logs, acquire->logs) &&
+        slice_equals(other->base.group, acquire->base.group) &&
+        slice_equals(other->logs, acquire->logs) &&
         slice_equals(other->partitions, acquire->partitions)) {
       return other;
     }
@@ -85,7 +86,7 @@ static void acquire_on_wake(struct wake_waiter *waiter) {
 
 /* Registers for wake-ups before the query, so that no append is missed. */
 static void acquire_watch(struct share_acquire *acquire) {
-  struct wake *wake = acquire->request->front_end->wake;
+  struct wake *wake = acquire->base.request->front_end->services.wake;
   for (unsigned i = 0; i < acquire->source_count && acquire->wait_ms > 0; i++) {
     struct share_source *source = &acquire->sources[i];
     if (source->waiter.partition) continue;
@@ -97,13 +98,13 @@ static void acquire_watch(struct share_acquire *acquire) {
 }
 
 static void acquire_finish(struct share_acquire *acquire, const struct control_result *result) {
-  acquire->on_done(acquire->request, result);
+  acquire->on_done(acquire->base.request, result);
 }
 
 /* Called after unparking. Wakes the next request that waits for the same partitions. */
 static void acquire_end_wait(struct share_acquire *acquire) {
   for (unsigned i = 0; i < acquire->source_count; i++) {
-    wake_remove(acquire->request->front_end->wake, &acquire->sources[i].waiter);
+    wake_remove(acquire->base.request->front_end->services.wake, &acquire->sources[i].waiter);
   }
   struct share_acquire *next = acquire_find_similar(acquire, false);
   if (next) parked_wake((struct parked *)next);
@@ -175,9 +176,9 @@ static void acquire_read(struct share_acquire *acquire) {
                                         .max_bytes = INT64_MAX,
                                         .committed = true,
                                         .known_end = range->last_offset + 1,
-                                        .deadline_us = acquire->request->deadline_us,
+                                        .deadline_us = acquire->base.request->deadline_us,
                                         .on_done = acquire_on_read};
-  read_submit(acquire->request->front_end->fetcher->reads, &acquire->read);
+  read_submit(acquire->base.request->front_end->services.fetcher->reads, &acquire->read);
 }
 
 /* ------------------------------------------------------------------ acquiring */
@@ -191,11 +192,11 @@ static void acquire_on_released(struct request *request, const struct control_re
 /* Read access may have been revoked during the wait. If the topic is not cached, the consumer gets
  * an empty response and its next request is checked in full. */
 static bool acquire_may_read(const struct share_acquire *acquire) {
-  const struct request *request = acquire->request;
+  const struct request *request = acquire->base.request;
   for (unsigned i = 0; i < acquire->source_count && acquire->has_waited; i++) {
     const struct topic *topic = acquire->sources[i].topic;
     if (i > 0 && topic == acquire->sources[i - 1].topic) continue;
-    topic = topics_find(request->front_end->topics, slice_text(topic->name));
+    topic = topics_find(request->front_end->services.topics, slice_text(topic->name));
     if (topic == NULL || !access_may(request, USE_READ, topic)) return false;
   }
   return true;
@@ -204,13 +205,13 @@ static bool acquire_may_read(const struct share_acquire *acquire) {
 /* Releases the records of a consumer that disconnected or lost access during the query, so that
  * others need not wait for the locks to expire. */
 static void acquire_undo(struct share_acquire *acquire) {
-  struct share_acks acks = {.group = acquire->group, .worker = acquire->worker};
+  struct share_acks acks = {.group = acquire->base.group, .worker = acquire->worker};
   do { /* there is at least one range */
     const struct share_range *range = &acquire->ranges[--acquire->range_count];
     share_acks_add(&acks, range->log_id, range->partition, range->first_offset, range->last_offset,
                    SHARE_ACK_RELEASE);
   } while (acquire->range_count > 0);
-  share_acknowledge(acquire->request, &acks, acquire_on_released);
+  share_acknowledge(acquire->base.request, &acks, acquire_on_released);
 }
 
 static void acquire_on_result(struct request *request, const struct control_result *result) {
@@ -257,7 +258,7 @@ static void acquire_on_result(struct request *request, const struct control_resu
 static void acquire_query(struct request *request) {
   struct share_acquire *acquire = request->state;
   int64_t left_ms = (acquire->until_us - clock_monotonic_us()) / 1000;
-  int64_t room = (int64_t)(memory_budget_free(request->front_end->budget) / 4);
+  int64_t room = (int64_t)(memory_budget_free(request->front_end->services.budget) / 4);
   if (room < MIN_BYTES) room = MIN_BYTES;
   if (room > acquire->max_bytes) room = acquire->max_bytes;
   acquire_watch(acquire);
@@ -266,12 +267,13 @@ static void acquire_query(struct request *request) {
     parked_wait((struct parked *)acquire, left_ms);
     return;
   }
-  request_query(request, &acquire_statement,
-                DB_VALUES(db_text(acquire->group), db_text(acquire->worker), db_text(acquire->logs),
-                          db_text(acquire->partitions), db_number(acquire->max_records),
-                          db_number(room), db_number(SHARE_LOCK_DURATION_MS),
-                          db_number(acquire->from_end), db_number(LOCK_WAIT_MS)),
-                acquire_on_result);
+  request_query(
+      request, &acquire_statement,
+      DB_VALUES(db_text(acquire->base.group), db_text(acquire->worker), db_text(acquire->logs),
+                db_text(acquire->partitions), db_number(acquire->max_records), db_number(room),
+                db_number(SHARE_LOCK_DURATION_MS), db_number(acquire->from_end),
+                db_number(LOCK_WAIT_MS)),
+      acquire_on_result);
 }
 
 void share_acquire(struct request *request, struct share_acquire *acquire) {
@@ -281,9 +283,9 @@ void share_acquire(struct request *request, struct share_acquire *acquire) {
   }
   partition_list_keep(&list, &request->arena, &acquire->logs, &acquire->partitions);
   acquire->until_us = clock_monotonic_us() + acquire->wait_ms * 1000;
-  acquire->request = request;
-  acquire->query = acquire_query;
-  acquire->cancel = acquire_cancel;
+  acquire->base.request = request;
+  acquire->base.query = acquire_query;
+  acquire->base.cancel = acquire_cancel;
   request->state = acquire;
   parked_begin((struct parked *)acquire);
 }

@@ -47,7 +47,7 @@ struct share_range {
 /* Allocated zeroed in the request's arena and filled by the caller; of the base struct it sets only
  * the group. The request's `state` points to it until `on_done`. */
 struct share_acquire {
-  struct parked;       /* first */
+  struct parked base;  /* first */
   struct slice worker; /* member id */
   struct share_source *sources;
   unsigned source_count;

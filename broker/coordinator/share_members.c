@@ -9,10 +9,10 @@
 
 static CONTROL_STATEMENT(
     heartbeat_statement,
-    .sql =
+    .base.sql =
         "SELECT status, epoch, topics FROM "
         "pgcursus_internal.share_member_heartbeat($1, $2, $3, $4, $5, $6, $7, $8)",
-    .types = {DB_TEXT, DB_TEXT, DB_INT8, DB_TEXT_ARRAY, DB_TEXT, DB_TEXT, DB_TEXT, DB_INT4},
+    .base.types = {DB_TEXT, DB_TEXT, DB_INT8, DB_TEXT_ARRAY, DB_TEXT, DB_TEXT, DB_TEXT, DB_INT4},
     .isolation = CONTROL_READ_COMMITTED, .is_repeatable = true, .is_exclusive = true,
     .skips_standby = true);
 enum heartbeat_column { HEARTBEAT_STATUS, HEARTBEAT_EPOCH, HEARTBEAT_TOPICS };
@@ -65,10 +65,10 @@ int32_t share_assign_partitions(struct request *request, const struct topic *top
 /* One row per member, or one row without a member ID for an empty group. */
 static CONTROL_STATEMENT(
     describe_share_groups,
-    .sql =
+    .base.sql =
         "SELECT name, member_id, rack_id, client_id, client_host, topics, epoch "
         "FROM pgcursus_internal.describe_share_groups($1)",
-    .types = {DB_TEXT_ARRAY}, .isolation = CONTROL_SNAPSHOT, .is_read_only = true);
+    .base.types = {DB_TEXT_ARRAY}, .isolation = CONTROL_SNAPSHOT, .is_read_only = true);
 enum member_column {
   MEMBER_GROUP,
   MEMBER_ID,

@@ -75,8 +75,8 @@ struct single_txn_status single_txn_read_status(const struct control_result *res
 /* ------------------------------------------------------------------ lookup and listing */
 
 static CONTROL_STATEMENT(transactional_id_of,
-                         .sql = "SELECT pgcursus_internal.transactional_id_of($1)",
-                         .types = {DB_INT8}, .is_read_only = true);
+                         .base.sql = "SELECT pgcursus_internal.transactional_id_of($1)",
+                         .base.types = {DB_INT8}, .is_read_only = true);
 
 void single_txn_find_id(struct request *request, int64_t transaction, request_callback on_done) {
   request_query(request, &transactional_id_of, DB_VALUES(db_number(transaction)), on_done);
@@ -88,10 +88,10 @@ struct slice single_txn_found_id(const struct control_result *result) {
 
 static CONTROL_STATEMENT(
     list_transactions,
-    .sql =
+    .base.sql =
         "SELECT transactional_id, producer_id, producer_epoch, state, age_ms, messages, offsets,"
         " holds_back, touched FROM pgcursus_internal.list_transactions($1)",
-    .types = {DB_INT8}, .is_read_only = true);
+    .base.types = {DB_INT8}, .is_read_only = true);
 enum transaction_list_column {
   TRANSACTION_LIST_ID,
   TRANSACTION_LIST_PRODUCER_ID,

@@ -38,16 +38,17 @@ void txn_producer_add_offsets(struct request *request, const struct txn_producer
                               bool may_begin, const struct group_offsets *commit,
                               txn_producer_done *on_done) {
   bool is_member = commit->member.length > 0;
-  request_query(request, &session_stage_positions,
-                DB_VALUES(db_text(identity->transactional_id), db_number(identity->producer),
-                          db_number(identity->epoch), db_number(may_begin), db_text(commit->group),
-                          is_member ? db_text(commit->member) : DB_NULL,
-                          db_number_if(commit->generation >= 0, commit->generation),
-                          db_number(!is_member && commit->generation < 0), db_text(commit->log_ids),
-                          db_text(commit->partitions), db_text(commit->offsets),
-                          db_text(commit->epochs), db_text(commit->metadata),
-                          db_number(TRANSACTION_MAX_OFFSETS), db_number(TRANSACTION_MARKER_BATCH)),
-                on_done);
+  request_query(
+      request, &session_stage_positions,
+      DB_VALUES(db_text(identity->transactional_id), db_number(identity->producer),
+                db_number(identity->epoch), db_number(may_begin), db_text(commit->base.group),
+                is_member ? db_text(commit->member) : DB_NULL,
+                db_number_if(commit->generation >= 0, commit->generation),
+                db_number(!is_member && commit->generation < 0), db_text(commit->log_ids),
+                db_text(commit->partitions), db_text(commit->offsets), db_text(commit->epochs),
+                db_text(commit->metadata), db_number(TRANSACTION_MAX_OFFSETS),
+                db_number(TRANSACTION_MARKER_BATCH)),
+      on_done);
 }
 
 void txn_producer_end(struct request *request, const struct txn_producer *identity, bool commit,

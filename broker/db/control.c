@@ -15,10 +15,10 @@
 extern const struct control_statement first_statement[] __asm__("__start_control_statements");
 extern const struct control_statement end_of_statements[] __asm__("__stop_control_statements");
 
-CONTROL_STATEMENT(control_barrier, .sql = "SELECT", .isolation = CONTROL_READ_COMMITTED,
+CONTROL_STATEMENT(control_barrier, .base.sql = "SELECT", .isolation = CONTROL_READ_COMMITTED,
                   .is_repeatable = true);
 static CONTROL_STATEMENT(begin_durable_change,
-                         .sql = "SELECT pgcursus_internal.begin_durable_change()");
+                         .base.sql = "SELECT pgcursus_internal.begin_durable_change()");
 
 /* The calls in one transaction, usually just one. Calls that declare their locks can share a batch,
  * because all locks are then acquired up front in the global lock order. */
@@ -178,8 +178,9 @@ static void control_handle_error(struct control_pool *pool, struct control_call 
       db_queue_retry(pool->queue, &call->queued);
       break;
     case DB_FAULT_PERMANENT:
-      report_event(REPORT_ERROR, "control-plane call failed", "statement", call->statement->name,
-                   "sqlstate", failure->sqlstate, "reason", failure->message, NULL);
+      report_event(REPORT_ERROR, "control-plane call failed", "statement",
+                   call->statement->base.name, "sqlstate", failure->sqlstate, "reason",
+                   failure->message, NULL);
       control_finish_call(call, CONTROL_FAILED, failure->message, NULL);
       break;
     case DB_FAULT_EXHAUSTED:
@@ -281,8 +282,8 @@ static struct control_pool *control_choose_pool(struct control *control,
 
 void control_submit(struct control *control, struct control_call *call,
                     const struct db_value *values) {
-  for (unsigned i = 0; values && call->statement->types[i]; i++) {
-    call->parameters[i] = db_encode(&call->scalars[i], call->statement->types[i], values[i]);
+  for (unsigned i = 0; values && call->statement->base.types[i]; i++) {
+    call->parameters[i] = db_encode(&call->scalars[i], call->statement->base.types[i], values[i]);
   }
   call->rows = NULL;
   db_queue_submit(control_choose_pool(control, call->statement)->queue, &call->queued,

@@ -38,7 +38,7 @@ enum control_isolation {
 };
 
 struct control_statement {
-  struct db_statement; /* first */
+  struct db_statement base; /* first */
   enum control_isolation isolation;
   /* After a lost connection, a call is retried if it is read-only or repeatable (idempotent: a
    * second run changes nothing and returns the same result). */
@@ -61,13 +61,13 @@ struct control_statement {
 /* Defines a statement next to the code that reads its result. The arguments after the name are
  * field initializers:
  *
- *   static CONTROL_STATEMENT(list_groups, .sql = "...", .is_read_only = true);
+ *   static CONTROL_STATEMENT(list_groups, .base.sql = "...", .is_read_only = true);
  *
  * The linker collects all statements into one array, which every control connection prepares. Names
  * must therefore be unique. */
-#define CONTROL_STATEMENT(symbol, ...)  \
-  const struct control_statement symbol \
-      __attribute__((section("control_statements"), aligned(8))) = {.name = #symbol, __VA_ARGS__}
+#define CONTROL_STATEMENT(symbol, ...)                  \
+  const struct control_statement symbol __attribute__(( \
+      section("control_statements"), aligned(8))) = {.base.name = #symbol, __VA_ARGS__}
 
 /* A no-op that waits for the synchronous standbys. Use it when a read-only statement finds that a
  * request's work is already done. */

@@ -28,10 +28,10 @@ struct bucket_watch {
 };
 
 static CONTROL_STATEMENT(changes_of_bucket,
-                         .sql =
+                         .base.sql =
                              "SELECT revision, created_at, operation, key, value"
                              "  FROM pgcursus_internal.changes_of_bucket($1, $2, $3, $4)",
-                         .types = {DB_INT8, DB_INT8, DB_BYTEA, DB_INT4},
+                         .base.types = {DB_INT8, DB_INT8, DB_BYTEA, DB_INT4},
                          .isolation = CONTROL_SNAPSHOT, .is_read_only = true);
 
 /* The bucket's changes in revision order. A final row without an operation means that there are no

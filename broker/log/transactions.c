@@ -4,8 +4,9 @@
 #include "base/report.h"
 #include "log/notify.h"
 
-static CONTROL_STATEMENT(lock_changes, .sql = "SELECT pgcursus_internal.lock_changes($1,$2,$3)",
-                         .types = {DB_TEXT_ARRAY, DB_TEXT_ARRAY, DB_TEXT_ARRAY},
+static CONTROL_STATEMENT(lock_changes,
+                         .base.sql = "SELECT pgcursus_internal.lock_changes($1,$2,$3)",
+                         .base.types = {DB_TEXT_ARRAY, DB_TEXT_ARRAY, DB_TEXT_ARRAY},
                          .isolation = CONTROL_READ_COMMITTED);
 
 /* The numbers of the parameters to lock: transactional id, id whose transaction may end, group. */
@@ -15,46 +16,47 @@ static CONTROL_STATEMENT(lock_changes, .sql = "SELECT pgcursus_internal.lock_cha
   " participants, offsets, log_ids, partitions, end_offsets, aborted_id, abort_reason"  \
   " FROM pgcursus_internal."
 
-CONTROL_STATEMENT(transaction_init_producer, .sql = SELECT_RESULT "init_producer_id($1,$2,$3)",
-                  .types = {DB_TEXT, DB_INT8, DB_INT4}, .isolation = CONTROL_READ_COMMITTED,
+CONTROL_STATEMENT(transaction_init_producer, .base.sql = SELECT_RESULT "init_producer_id($1,$2,$3)",
+                  .base.types = {DB_TEXT, DB_INT8, DB_INT4}, .isolation = CONTROL_READ_COMMITTED,
                   LOCKS(1, 1));
-CONTROL_STATEMENT(transaction_begin, .sql = SELECT_RESULT "begin_transaction($1,$2,$3,$4)",
-                  .types = {DB_TEXT, DB_TEXT, DB_INT8, DB_INT8},
+CONTROL_STATEMENT(transaction_begin, .base.sql = SELECT_RESULT "begin_transaction($1,$2,$3,$4)",
+                  .base.types = {DB_TEXT, DB_TEXT, DB_INT8, DB_INT8},
                   .isolation = CONTROL_READ_COMMITTED, LOCKS(1));
 CONTROL_STATEMENT(transaction_stage_offsets,
-                  .sql = SELECT_RESULT
+                  .base.sql = SELECT_RESULT
                   "add_crs2_transaction_offsets($1,$2,$3,$4,$5,$6,$7,$8,$9,$10,$11)",
-                  .types = {DB_TEXT, DB_TEXT, DB_INT8, DB_TEXT, DB_TEXT, DB_TEXT, DB_INT8,
-                            DB_INT4_ARRAY, DB_INT8_ARRAY, DB_INT8, DB_INT4},
+                  .base.types = {DB_TEXT, DB_TEXT, DB_INT8, DB_TEXT, DB_TEXT, DB_TEXT, DB_INT8,
+                                 DB_INT4_ARRAY, DB_INT8_ARRAY, DB_INT8, DB_INT4},
                   .isolation = CONTROL_READ_COMMITTED, .is_repeatable = true, LOCKS(1, 0, 4));
-CONTROL_STATEMENT(transaction_end, .sql = SELECT_RESULT "end_transaction($1,$2,$3,$4,$5,$6)",
-                  .types = {DB_TEXT, DB_TEXT, DB_INT8, DB_BOOL, DB_TEXT, DB_INT4},
+CONTROL_STATEMENT(transaction_end, .base.sql = SELECT_RESULT "end_transaction($1,$2,$3,$4,$5,$6)",
+                  .base.types = {DB_TEXT, DB_TEXT, DB_INT8, DB_BOOL, DB_TEXT, DB_INT4},
                   .isolation = CONTROL_READ_COMMITTED, .is_repeatable = true, LOCKS(1, 1));
-CONTROL_STATEMENT(transaction_status, .sql = SELECT_RESULT "transaction_status($1,$2)",
-                  .types = {DB_TEXT, DB_INT4}, .isolation = CONTROL_READ_COMMITTED,
+CONTROL_STATEMENT(transaction_status, .base.sql = SELECT_RESULT "transaction_status($1,$2)",
+                  .base.types = {DB_TEXT, DB_INT4}, .isolation = CONTROL_READ_COMMITTED,
                   .is_read_only = true, /* except for aborting an overdue transaction */
                   LOCKS(1));
 
-CONTROL_STATEMENT(session_begin, .sql = SELECT_RESULT "init_producer_epoch($1,$2,$3,$4,$5,$6)",
-                  .types = {DB_TEXT, DB_INT8, DB_INT8, DB_INT4, DB_INT8, DB_INT4},
+CONTROL_STATEMENT(session_begin, .base.sql = SELECT_RESULT "init_producer_epoch($1,$2,$3,$4,$5,$6)",
+                  .base.types = {DB_TEXT, DB_INT8, DB_INT8, DB_INT4, DB_INT8, DB_INT4},
                   .isolation = CONTROL_READ_COMMITTED, LOCKS(1, 1));
 CONTROL_STATEMENT(session_begin_transaction,
-                  .sql = SELECT_RESULT "begin_next_transaction($1,$2,$3,$4)",
-                  .types = {DB_TEXT, DB_INT8, DB_INT8, DB_INT4},
+                  .base.sql = SELECT_RESULT "begin_next_transaction($1,$2,$3,$4)",
+                  .base.types = {DB_TEXT, DB_INT8, DB_INT8, DB_INT4},
                   .isolation = CONTROL_READ_COMMITTED, .is_repeatable = true, LOCKS(1));
 CONTROL_STATEMENT(session_stage_positions,
-                  .sql = SELECT_RESULT
+                  .base.sql = SELECT_RESULT
                   "add_transaction_offsets($1,$2,$3,$4,$5,$6,$7,$8,$9,$10,$11,$12,$13,$14,$15)",
-                  .types = {DB_TEXT, DB_INT8, DB_INT8, DB_BOOL, DB_TEXT, DB_TEXT, DB_INT8, DB_BOOL,
-                            DB_INT8_ARRAY, DB_INT4_ARRAY, DB_INT8_ARRAY, DB_INT4_ARRAY,
-                            DB_TEXT_ARRAY, DB_INT8, DB_INT4},
+                  .base.types = {DB_TEXT, DB_INT8, DB_INT8, DB_BOOL, DB_TEXT, DB_TEXT, DB_INT8,
+                                 DB_BOOL, DB_INT8_ARRAY, DB_INT4_ARRAY, DB_INT8_ARRAY,
+                                 DB_INT4_ARRAY, DB_TEXT_ARRAY, DB_INT8, DB_INT4},
                   .isolation = CONTROL_READ_COMMITTED, .is_repeatable = true, LOCKS(1, 0, 5));
 CONTROL_STATEMENT(session_end_transaction,
-                  .sql = SELECT_RESULT "end_producer_transaction($1,$2,$3,$4,$5,$6)",
-                  .types = {DB_TEXT, DB_INT8, DB_INT8, DB_BOOL, DB_TEXT, DB_INT4},
+                  .base.sql = SELECT_RESULT "end_producer_transaction($1,$2,$3,$4,$5,$6)",
+                  .base.types = {DB_TEXT, DB_INT8, DB_INT8, DB_BOOL, DB_TEXT, DB_INT4},
                   .isolation = CONTROL_READ_COMMITTED, .is_repeatable = true, LOCKS(1, 1));
-CONTROL_STATEMENT(session_end, .sql = SELECT_RESULT "end_transaction_and_bump($1,$2,$3,$4,$5,$6)",
-                  .types = {DB_TEXT, DB_INT8, DB_INT8, DB_BOOL, DB_TEXT, DB_INT4},
+CONTROL_STATEMENT(session_end,
+                  .base.sql = SELECT_RESULT "end_transaction_and_bump($1,$2,$3,$4,$5,$6)",
+                  .base.types = {DB_TEXT, DB_INT8, DB_INT8, DB_BOOL, DB_TEXT, DB_INT4},
                   .isolation = CONTROL_READ_COMMITTED, .is_repeatable = true, LOCKS(1, 1));
 
 static struct metric_series *forced_aborts(const char *reason) {

@@ -21,69 +21,72 @@
 
 /* ------------------------------------------------------------------ statements */
 
-CONTROL_STATEMENT(find_schema, .sql = "SELECT * FROM pgcursus_internal.find_schema($1,$2,$3,$4)",
-                  .types = {DB_TEXT, DB_INT4, DB_BYTEA, DB_BOOL}, .isolation = CONTROL_SNAPSHOT,
+CONTROL_STATEMENT(find_schema,
+                  .base.sql = "SELECT * FROM pgcursus_internal.find_schema($1,$2,$3,$4)",
+                  .base.types = {DB_TEXT, DB_INT4, DB_BYTEA, DB_BOOL},
+                  .isolation = CONTROL_SNAPSHOT, .is_read_only = true);
+CONTROL_STATEMENT(schema_of_id, .base.sql = "SELECT * FROM pgcursus_internal.schema_of_id($1,$2)",
+                  .base.types = {DB_INT4, DB_BOOL}, .isolation = CONTROL_SNAPSHOT,
                   .is_read_only = true);
-CONTROL_STATEMENT(schema_of_id, .sql = "SELECT * FROM pgcursus_internal.schema_of_id($1,$2)",
-                  .types = {DB_INT4, DB_BOOL}, .isolation = CONTROL_SNAPSHOT, .is_read_only = true);
 CONTROL_STATEMENT(
     schema_of_guid,
-    .sql =
+    .base.sql =
         "SELECT * FROM "
         "pgcursus_internal.schema_of_id(pgcursus_internal.schema_id_of_guid($1),true)",
-    .types = {DB_TEXT}, .isolation = CONTROL_SNAPSHOT, .is_read_only = true);
+    .base.types = {DB_TEXT}, .isolation = CONTROL_SNAPSHOT, .is_read_only = true);
 CONTROL_STATEMENT(list_schemas,
-                  .sql = "SELECT * FROM pgcursus_internal.list_schemas($1,$2,$3,$4,$5)",
-                  .types = {DB_TEXT_ARRAY, DB_BOOL, DB_BOOL, DB_INT4, DB_INT4},
+                  .base.sql = "SELECT * FROM pgcursus_internal.list_schemas($1,$2,$3,$4,$5)",
+                  .base.types = {DB_TEXT_ARRAY, DB_BOOL, DB_BOOL, DB_INT4, DB_INT4},
                   .isolation = CONTROL_SNAPSHOT, .is_read_only = true);
-CONTROL_STATEMENT(list_subjects, .sql = "SELECT * FROM pgcursus_internal.list_subjects($1,$2,$3)",
-                  .types = {DB_TEXT, DB_BOOL, DB_BOOL}, .isolation = CONTROL_SNAPSHOT,
+CONTROL_STATEMENT(list_subjects,
+                  .base.sql = "SELECT * FROM pgcursus_internal.list_subjects($1,$2,$3)",
+                  .base.types = {DB_TEXT, DB_BOOL, DB_BOOL}, .isolation = CONTROL_SNAPSHOT,
                   .is_read_only = true);
 CONTROL_STATEMENT(list_subject_versions,
-                  .sql = "SELECT * FROM pgcursus_internal.list_subject_versions($1,$2,$3)",
-                  .types = {DB_TEXT, DB_BOOL, DB_BOOL}, .isolation = CONTROL_SNAPSHOT,
+                  .base.sql = "SELECT * FROM pgcursus_internal.list_subject_versions($1,$2,$3)",
+                  .base.types = {DB_TEXT, DB_BOOL, DB_BOOL}, .isolation = CONTROL_SNAPSHOT,
                   .is_read_only = true);
 CONTROL_STATEMENT(list_schema_referrers,
-                  .sql = "SELECT * FROM pgcursus_internal.list_schema_referrers($1,$2,$3)",
-                  .types = {DB_TEXT, DB_INT4, DB_BOOL}, .isolation = CONTROL_SNAPSHOT,
+                  .base.sql = "SELECT * FROM pgcursus_internal.list_schema_referrers($1,$2,$3)",
+                  .base.types = {DB_TEXT, DB_INT4, DB_BOOL}, .isolation = CONTROL_SNAPSHOT,
                   .is_read_only = true);
 CONTROL_STATEMENT(read_subject_settings,
-                  .sql = "SELECT * FROM pgcursus_internal.read_subject_settings($1)",
-                  .types = {DB_TEXT}, .isolation = CONTROL_SNAPSHOT, .is_read_only = true);
+                  .base.sql = "SELECT * FROM pgcursus_internal.read_subject_settings($1)",
+                  .base.types = {DB_TEXT}, .isolation = CONTROL_SNAPSHOT, .is_read_only = true);
 /* Modifying statements are serialized by a lock. */
-CONTROL_STATEMENT(delete_subject_versions,
-                  .sql = "SELECT * FROM pgcursus_internal.delete_subject_versions($1,$2,$3,$4)",
-                  .types = {DB_TEXT, DB_INT4, DB_BOOL, DB_BOOL},
-                  .isolation = CONTROL_READ_COMMITTED);
+CONTROL_STATEMENT(
+    delete_subject_versions,
+    .base.sql = "SELECT * FROM pgcursus_internal.delete_subject_versions($1,$2,$3,$4)",
+    .base.types = {DB_TEXT, DB_INT4, DB_BOOL, DB_BOOL}, .isolation = CONTROL_READ_COMMITTED);
 CONTROL_STATEMENT(set_subject_settings,
-                  .sql = "SELECT * FROM pgcursus_internal.set_subject_settings($1,$2::jsonb)",
-                  .types = {DB_TEXT, DB_TEXT}, .isolation = CONTROL_READ_COMMITTED);
+                  .base.sql = "SELECT * FROM pgcursus_internal.set_subject_settings($1,$2::jsonb)",
+                  .base.types = {DB_TEXT, DB_TEXT}, .isolation = CONTROL_READ_COMMITTED);
 
 /* Finding a schema acknowledges its registration, so this is not marked as read-only. */
 static CONTROL_STATEMENT(find_registered_schema,
-                         .sql = "SELECT * FROM pgcursus_internal.find_schema($1,$2,$3,$4)",
-                         .types = {DB_TEXT, DB_INT4, DB_BYTEA, DB_BOOL},
+                         .base.sql = "SELECT * FROM pgcursus_internal.find_schema($1,$2,$3,$4)",
+                         .base.types = {DB_TEXT, DB_INT4, DB_BYTEA, DB_BOOL},
                          .isolation = CONTROL_READ_COMMITTED, .is_repeatable = true);
 static CONTROL_STATEMENT(
     register_schema,
-    .sql = "SELECT * FROM pgcursus_internal.register_schema($1,$2,$3,$4,$5,$6,$7,$8)",
-    .types = {DB_TEXT, DB_INT8, DB_TEXT, DB_TEXT, DB_BYTEA, DB_TEXT_ARRAY, DB_TEXT_ARRAY,
-              DB_INT4_ARRAY},
+    .base.sql = "SELECT * FROM pgcursus_internal.register_schema($1,$2,$3,$4,$5,$6,$7,$8)",
+    .base.types = {DB_TEXT, DB_INT8, DB_TEXT, DB_TEXT, DB_BYTEA, DB_TEXT_ARRAY, DB_TEXT_ARRAY,
+                   DB_INT4_ARRAY},
     .isolation = CONTROL_READ_COMMITTED, .is_repeatable = true);
 static CONTROL_STATEMENT(
     import_schema,
-    .sql = "SELECT * FROM pgcursus_internal.import_schema($1,$2,$3,$4,$5,$6,$7,$8,$9)",
-    .types = {DB_TEXT, DB_INT4, DB_INT4, DB_TEXT, DB_TEXT, DB_BYTEA, DB_TEXT_ARRAY, DB_TEXT_ARRAY,
-              DB_INT4_ARRAY},
+    .base.sql = "SELECT * FROM pgcursus_internal.import_schema($1,$2,$3,$4,$5,$6,$7,$8,$9)",
+    .base.types = {DB_TEXT, DB_INT4, DB_INT4, DB_TEXT, DB_TEXT, DB_BYTEA, DB_TEXT_ARRAY,
+                   DB_TEXT_ARRAY, DB_INT4_ARRAY},
     .isolation = CONTROL_READ_COMMITTED, .is_repeatable = true);
 enum registered_column { REGISTERED_ID, REGISTERED_VERSION, REGISTERED_GUID };
 static CONTROL_STATEMENT(referenced_schemas,
-                         .sql = "SELECT * FROM pgcursus_internal.referenced_schemas($1,$2,$3)",
-                         .types = {DB_TEXT_ARRAY, DB_TEXT_ARRAY, DB_INT4_ARRAY},
+                         .base.sql = "SELECT * FROM pgcursus_internal.referenced_schemas($1,$2,$3)",
+                         .base.types = {DB_TEXT_ARRAY, DB_TEXT_ARRAY, DB_INT4_ARRAY},
                          .isolation = CONTROL_SNAPSHOT, .is_read_only = true);
 static CONTROL_STATEMENT(schemas_to_compare,
-                         .sql = "SELECT * FROM pgcursus_internal.schemas_to_compare($1,$2,$3)",
-                         .types = {DB_TEXT, DB_INT4, DB_INT4}, .isolation = CONTROL_SNAPSHOT,
+                         .base.sql = "SELECT * FROM pgcursus_internal.schemas_to_compare($1,$2,$3)",
+                         .base.types = {DB_TEXT, DB_INT4, DB_INT4}, .isolation = CONTROL_SNAPSHOT,
                          .is_read_only = true);
 enum earlier_column {
   EARLIER_COMPATIBILITY,
@@ -354,7 +357,7 @@ static void registry_on_earlier(struct request *request, const struct control_re
     draft->earlier = result->rows;
     request->job.run = registry_run_compare;
     request->job.done = registry_on_compared;
-    worker_pool_submit(request->front_end->schema_workers, &request->job);
+    worker_pool_submit(request->front_end->services.schema_workers, &request->job);
   } else if (draft->is_new) {
     registry_store(request);
   } else {
@@ -459,7 +462,7 @@ static void registry_on_parsed(struct worker_job *job) {
 static void registry_parse(struct request *request) {
   request->job.run = registry_run_parse;
   request->job.done = registry_on_parsed;
-  worker_pool_submit(request->front_end->schema_workers, &request->job);
+  worker_pool_submit(request->front_end->services.schema_workers, &request->job);
 }
 
 static void registry_on_imports(struct request *request, const struct control_result *result) {

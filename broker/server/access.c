@@ -44,13 +44,13 @@ static void access_wait_is_over(struct access_wait *wait, bool is_known) {
 
 static void access_on_users_read(struct users_wait *users_wait) {
   struct access_wait *wait = (struct access_wait *)users_wait;
-  access_wait_is_over(wait, users_are_read(wait->request->front_end->users));
+  access_wait_is_over(wait, users_are_read(wait->request->front_end->services.users));
 }
 
 static void access_on_acls_read(struct table_wait *acls_wait) {
   struct access_wait *wait =
       (struct access_wait *)((char *)acls_wait - offsetof(struct access_wait, acls));
-  access_wait_is_over(wait, acls_are_read(wait->request->front_end->acls));
+  access_wait_is_over(wait, acls_are_read(wait->request->front_end->services.acls));
 }
 
 /* A broker that has just started does not know yet whether the database requires authentication. */
@@ -59,8 +59,8 @@ static bool access_knows_users(const struct users *users) {
 }
 
 bool access_is_known(const struct front_end *front_end) {
-  return access_knows_users(front_end->users) &&
-         (!users_must_log_in(front_end->users) || acls_are_read(front_end->acls));
+  return access_knows_users(front_end->services.users) &&
+         (!users_must_log_in(front_end->services.users) || acls_are_read(front_end->services.acls));
 }
 
 /* Waits until the users are loaded or, if they already are, the ACLs. */
@@ -70,10 +70,10 @@ static void access_wait(const struct access_wait *wait) {
   *copy = *wait;
   copy->wait.on_done = access_on_users_read;
   copy->acls.on_done = access_on_acls_read;
-  if (access_knows_users(front_end->users)) {
-    acls_wait_until_read(front_end->acls, &copy->acls);
+  if (access_knows_users(front_end->services.users)) {
+    acls_wait_until_read(front_end->services.acls, &copy->acls);
   } else {
-    users_wait_until_read(front_end->users, &copy->wait);
+    users_wait_until_read(front_end->services.users, &copy->wait);
   }
 }
 
@@ -110,7 +110,8 @@ static void access_on_login(struct user_login *user_login, enum login_outcome ou
 /* Removes a disconnected client from the login queue. */
 static void access_cancel_login(struct request *request) {
   struct access_login *login = request->state;
-  if (request->client == NULL) users_cancel_login(request->front_end->users, &login->login);
+  if (request->client == NULL)
+    users_cancel_login(request->front_end->services.users, &login->login);
 }
 
 static void access_begin_login(struct request *request, struct slice principal,
@@ -124,7 +125,7 @@ static void access_proceed_login(struct access_wait *wait) {
 static void access_begin_login(struct request *request, struct slice principal,
                                struct slice password, struct user_proof *proof,
                                access_done *on_done) {
-  struct users *users = request->front_end->users;
+  struct users *users = request->front_end->services.users;
   if (!access_knows_users(users)) {
     access_wait(&(struct access_wait){.request = request,
                                       .on_done = on_done,
@@ -181,11 +182,11 @@ static const char *access_principal(const struct request *request) {
 }
 
 const char *access_user(const struct request *request) {
-  return users_acting_for(request->front_end->users, access_principal(request));
+  return users_acting_for(request->front_end->services.users, access_principal(request));
 }
 
 bool access_has(const struct request *request, unsigned permissions) {
-  return access_permits(request->front_end->users, access_principal(request), permissions);
+  return access_permits(request->front_end->services.users, access_principal(request), permissions);
 }
 
 /* Administrators bypass ACLs, which they manage, but not topic policies. */
@@ -276,7 +277,7 @@ static struct access_result access_check_user(const struct request *request,
   const char *principal = access_principal(request);
   unsigned granted;
   if (principal == NULL) return (struct access_result){.outcome = ACCESS_UNAUTHENTICATED};
-  if (!users_find(request->front_end->users, slice_text(principal), &granted)) {
+  if (!users_find(request->front_end->services.users, slice_text(principal), &granted)) {
     return (struct access_result){.outcome = ACCESS_UNKNOWN_USER};
   }
   bool has_one = claim->is_any && (claim->permissions & granted) != 0;
@@ -368,7 +369,7 @@ static void access_on_group_listed(struct request *request, const struct control
     return;
   }
   size_t count = (size_t)PQntuples(result->rows);
-  group_topics_put(request->front_end->group_topics, lookup->claim.group, result->rows);
+  group_topics_put(request->front_end->services.group_topics, lookup->claim.group, result->rows);
   struct slice *names = arena_allocate(&request->arena, (count + 1) * sizeof *names);
   for (size_t i = 0; i < count; i++) {
     names[i] = db_get_bytes(result->rows, (int)i, GROUP_TOPICS_NAME);
@@ -385,11 +386,11 @@ static void access_check_topics(struct access_lookup *lookup) {
   const struct access_claim *claim = &lookup->claim;
   for (; lookup->next < claim->topic_count; lookup->next++) {
     struct slice name = claim->topics[lookup->next];
-    const struct topic *topic = topics_find(request->front_end->topics, name);
+    const struct topic *topic = topics_find(request->front_end->services.topics, name);
     if (topic && access_allows(request, claim->operation, topic)) continue;
     lookup->load =
         (struct topic_load){.on_done = access_on_topic, .deadline_us = request->deadline_us};
-    topics_load(request->front_end->topics, &lookup->load, name);
+    topics_load(request->front_end->services.topics, &lookup->load, name);
     return;
   }
   if (claim->concerns_consumed && !lookup->is_listed) {
@@ -409,15 +410,15 @@ static bool access_is_granted_by_cache(const struct request *request,
   const struct front_end *front_end = request->front_end;
   if (claim->matches) return false;
   for (size_t i = 0; i < claim->topic_count; i++) {
-    const struct topic *topic = topics_find(front_end->topics, claim->topics[i]);
+    const struct topic *topic = topics_find(front_end->services.topics, claim->topics[i]);
     if (topic == NULL || !access_allows(request, claim->operation, topic)) return false;
   }
   if (!claim->concerns_consumed) return true;
   size_t count;
   const struct group_topic *topics =
-      group_topics_find(front_end->group_topics, claim->group, &count);
+      group_topics_find(front_end->services.group_topics, claim->group, &count);
   for (size_t i = 0; i < count; i++) {
-    const struct topic *topic = topics_find(front_end->topics, slice_text(topics[i].name));
+    const struct topic *topic = topics_find(front_end->services.topics, slice_text(topics[i].name));
     if (!topic || topic->log_id != topics[i].log_id ||
         !access_allows(request, claim->operation, topic)) {
       return false;
@@ -433,7 +434,7 @@ static void access_proceed_check(struct access_wait *wait) {
 }
 
 void access_check(struct request *request, const struct access_claim *claim, access_done *on_done) {
-  const struct users *users = request->front_end->users;
+  const struct users *users = request->front_end->services.users;
   if (!claim->is_any) request->permissions = claim->permissions;
   if (claim->permissions && !access_is_known(request->front_end)) {
     access_wait(&(struct access_wait){

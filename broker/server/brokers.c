@@ -33,13 +33,14 @@ const struct broker_list *brokers_list(struct request *request) {
   const struct front_end *front_end = request->front_end;
   struct broker_list *list = arena_allocate_zeroed(&request->arena, sizeof *list);
   if (request->config->enabled_distribution)
-    list->registrations = broker_registry_list(front_end->broker_registry, &request->arena);
+    list->registrations =
+        broker_registry_list(front_end->services.broker_registry, &request->arena);
   struct broker *brokers =
       arena_allocate(&request->arena, (list->registrations.count + 1) * sizeof *brokers);
   list->all = brokers;
   list->count = 1;
-  int32_t own_id = broker_registry_own_number(front_end->broker_registry);
-  brokers[0] = broker_of(own_id, front_end->advertised);
+  int32_t own_id = broker_registry_own_number(front_end->services.broker_registry);
+  brokers[0] = broker_of(own_id, front_end->services.advertised);
   for (size_t i = 0; i < list->registrations.count; i++) {
     const struct broker_registration *entry = &list->registrations.entries[i];
     if (!entry->is_alive || brokers_find(list, entry->number)) continue;
@@ -86,14 +87,14 @@ int32_t brokers_list_replicas(struct request *request, const struct broker_list 
 }
 
 struct slice brokers_cluster_id(const struct request *request) {
-  return slice_text(broker_registry_cluster(request->front_end->broker_registry)->text);
+  return slice_text(broker_registry_cluster(request->front_end->services.broker_registry)->text);
 }
 
 /* The first half of the cluster id with its top bit cleared, then the log id. */
 struct message_uuid brokers_topic_id(const struct request *request, int64_t log_id) {
   struct message_uuid id;
   uint64_t log = htobe64((uint64_t)log_id);
-  memcpy(id.bytes, broker_registry_cluster(request->front_end->broker_registry)->bytes, 8);
+  memcpy(id.bytes, broker_registry_cluster(request->front_end->services.broker_registry)->bytes, 8);
   id.bytes[0] &= 0x7F;
   memcpy(id.bytes + 8, &log, 8);
   return id;

@@ -64,7 +64,7 @@ void client_disconnect(struct client *client, const char *reason) {
 
 /* The receive timeout starts with a request's first byte. */
 static void client_watch_input(struct client *client, bool is_receiving) {
-  const struct config *config = client->front_end->config;
+  const struct config *config = client->front_end->services.config;
   int64_t idle_ms = client->pushes || client->requests ? 0 : config->client_idle_timeout_ms;
   if (is_receiving && client->is_receiving) return;
   client->is_receiving = is_receiving;
@@ -228,7 +228,7 @@ void client_resume(struct client *client) {
 /* Sends an event to the client's pushes and cancels its long polls. PUSH_DENIED affects only those
  * that need a permission that the client has lost. */
 static void client_interrupt(struct client *client, enum push_event event) {
-  const struct users *users = client->front_end->users;
+  const struct users *users = client->front_end->services.users;
   bool all = event != PUSH_DENIED;
   bool was_processing = client->is_processing;
   client->is_processing = true; /* defers freeing until the loops are done */
@@ -273,19 +273,20 @@ int32_t client_charge_quota(struct client *client, enum quota_direction directio
                             struct slice client_id, size_t bytes) {
   struct front_end *front_end = client->front_end;
   const char *peer = client_peer(client), *port = strrchr(peer, ':');
-  struct slice principal = client->principal
-                               ? slice_text(users_acting_for(front_end->users, client->principal))
-                               : slice_of(peer, port ? (size_t)(port - peer) : strlen(peer));
-  int64_t wait_ms = quotas_charge(front_end->quotas, direction, principal, client_id, bytes);
+  struct slice principal =
+      client->principal ? slice_text(users_acting_for(front_end->services.users, client->principal))
+                        : slice_of(peer, port ? (size_t)(port - peer) : strlen(peer));
+  int64_t wait_ms =
+      quotas_charge(front_end->services.quotas, direction, principal, client_id, bytes);
   ev_tstamp wait = (double)wait_ms / 1e3;
-  if (wait_ms == 0 ||
-      (client->is_throttled && ev_timer_remaining(front_end->loop, &client->release) >= wait)) {
+  if (wait_ms == 0 || (client->is_throttled &&
+                       ev_timer_remaining(front_end->services.loop, &client->release) >= wait)) {
     return (int32_t)wait_ms;
   }
-  ev_timer_stop(front_end->loop, &client->release);
+  ev_timer_stop(front_end->services.loop, &client->release);
   ev_timer_init(&client->release, client_on_release, wait, 0.);
   client->release.data = client;
-  ev_timer_start(front_end->loop, &client->release);
+  ev_timer_start(front_end->services.loop, &client->release);
   client->is_throttled = true;
   return (int32_t)wait_ms;
 }
@@ -375,7 +376,7 @@ static void client_on_closed(struct connection *connection, void *owner, const c
   report_event(REPORT_DEBUG, "connection closed", "peer", connection_peer(connection), "reason",
                reason, NULL);
   DL_DELETE(client->front_end->clients, client);
-  ev_timer_stop(client->front_end->loop, &client->release);
+  ev_timer_stop(client->front_end->services.loop, &client->release);
   struct request *requests = client->requests, *request, *next;
   struct client_push *push, *next_push;
   DL_FOREACH_SAFE(client->pushes, push, next_push) push->on_event(push, PUSH_CLOSED);
@@ -397,7 +398,7 @@ static void client_on_closed(struct connection *connection, void *owner, const c
 
 /* Authenticates a client whose TLS certificate names a user (mTLS). */
 static void client_take_certificate(struct client *client) {
-  const struct users *users = client->front_end->users;
+  const struct users *users = client->front_end->services.users;
   char name[256];
   unsigned permissions;
   connection_certificate_name(client->connection, name, sizeof name);
@@ -433,7 +434,7 @@ void client_stop(struct client *client) {
 }
 
 void client_check_permissions(struct client *client) {
-  const struct users *users = client->front_end->users;
+  const struct users *users = client->front_end->services.users;
   unsigned permissions;
   if (client->principal && users_must_log_in(users) &&
       !users_find(users, slice_text(client->principal), &permissions)) {

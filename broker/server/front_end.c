@@ -48,7 +48,7 @@ void front_ends_close(struct front_ends *front_ends) {
 
 void front_ends_set_config(struct front_ends *front_ends, struct config *config) {
   struct front_end *front_end;
-  LL_FOREACH(front_ends->first, front_end) front_end->config = config;
+  LL_FOREACH(front_ends->first, front_end) front_end->services.config = config;
 }
 
 void front_ends_notify(struct front_ends *front_ends, const char *text) {

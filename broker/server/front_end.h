@@ -1,8 +1,8 @@
 /* A front end is one broker's instance of a protocol. `struct protocol` describes the protocol.
  * `struct front_end` holds the state that its clients share, starting with the broker's services.
  *
- * A protocol extends the structs in server/ through anonymous first members (-fms-extensions):
- * `struct front_end`, `struct client` and `struct request`. */
+ * A protocol extends `struct front_end`, `struct client` and `struct request` by embedding each as
+ * the first member of its own struct. */
 #ifndef PGCURSUS_SERVER_FRONT_END_H
 #define PGCURSUS_SERVER_FRONT_END_H
 
@@ -71,7 +71,7 @@ struct services {
 };
 
 struct front_end {
-  struct services; /* first */
+  struct services services; /* first */
   const struct protocol *protocol;
   /* Requests in progress, including those of disconnected clients. A protocol also counts other
    * work here that must finish before shutdown. */

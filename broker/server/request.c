@@ -20,11 +20,12 @@ struct request *request_begin_detached(struct client *client, struct memory_acco
   struct request *request = memory_allocate_zeroed(1, size);
   request->client = client;
   request->front_end = front_end;
-  request->config = config_retain(front_end->config);
+  request->config = config_retain(front_end->services.config);
   request->account = account;
   memory_account_begin_request(account);
   request->started_us = clock_monotonic_us();
-  request->deadline_us = request->started_us + front_end->config->client_request_timeout_ms * 1000;
+  request->deadline_us =
+      request->started_us + front_end->services.config->client_request_timeout_ms * 1000;
   front_end->unfinished++;
   return request;
 }
@@ -35,7 +36,7 @@ struct request *request_begin(struct client *client, size_t size) {
   request->order = client->expected.order;
   DL_APPEND(client->requests, request);
   client->request_count++;
-  if (!users_must_log_in(client->front_end->users)) listener_trust(client->connection);
+  if (!users_must_log_in(client->front_end->services.users)) listener_trust(client->connection);
   return request;
 }
 
@@ -75,8 +76,8 @@ static void request_on_result(struct control_call *call, const struct control_re
   struct control_result result = *given;
   PQclear(query->rows);
   query->rows = result.rows;
-  if (transaction_take_step(call, &result, request->front_end->notifier)) {
-    control_submit(request->front_end->control, call, NULL);
+  if (transaction_take_step(call, &result, request->front_end->services.notifier)) {
+    control_submit(request->front_end->services.control, call, NULL);
   } else {
     query->on_done(request, &result);
   }
@@ -93,7 +94,7 @@ void request_query(struct request *request, const struct control_statement *stat
   query->request = request;
   query->on_done = on_done;
   LL_PREPEND(request->queries, query);
-  control_submit(request->front_end->control, &query->call, values);
+  control_submit(request->front_end->services.control, &query->call, values);
 }
 
 void request_drop_rows(struct request *request, const PGresult *rows) {

@@ -73,7 +73,7 @@ static void topic_set_finish_one(struct topic_set *set) {
                                                    .deadline_us = set->request->deadline_us,
                                                    .on_done = topic_set_on_barrier},
                                           .set = set};
-    control_submit(set->request->front_end->control, &barrier->call, NULL);
+    control_submit(set->request->front_end->services.control, &barrier->call, NULL);
     return;
   }
   set->on_done(set->request);
@@ -111,7 +111,7 @@ static void topic_set_on_loaded(struct topic_load *load, enum control_status sta
 /* Uses the cached definition if it lets the request proceed. */
 static bool topic_set_take_cached(struct topic_set_item *item, int64_t log_id) {
   struct request *request = item->set->request;
-  struct topics *topics = request->front_end->topics;
+  struct topics *topics = request->front_end->services.topics;
   struct topic *topic =
       item->id ? topics_find_log(topics, log_id) : topics_find(topics, item->name);
   if (topic == NULL || topic->partition_count < item->min_partitions ||
@@ -124,7 +124,7 @@ static bool topic_set_take_cached(struct topic_set_item *item, int64_t log_id) {
 
 static void topic_set_lookup(struct topic_set_item *item) {
   struct topic_set *set = item->set;
-  struct topics *topics = set->request->front_end->topics;
+  struct topics *topics = set->request->front_end->services.topics;
   int64_t log_id = item->id ? brokers_log_of_id(set->request, item->id) : 0;
   if (item->error || topic_set_take_cached(item, log_id)) return;
   if (item->id && log_id == 0) {
@@ -191,7 +191,7 @@ static void topic_set_on_created(struct request *request, const struct control_r
     /* It was created concurrently. */
     item->load =
         (struct topic_load){.deadline_us = request->deadline_us, .on_done = topic_set_on_other};
-    topics_load(request->front_end->topics, &item->load, item->name);
+    topics_load(request->front_end->services.topics, &item->load, item->name);
     return;
   } else {
     item->error = result->status == CONTROL_REJECTED ? set->errors->of_creation(request, result)

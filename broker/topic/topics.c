@@ -48,44 +48,46 @@ struct topics {
 /* ------------------------------------------------------------------ statements */
 
 CONTROL_STATEMENT(topic_create,
-                  .sql = "SELECT " TOPIC_COLUMNS
-                         " FROM pgcursus_internal.upsert_topic($1,$2,$3,$4,$5,$6,$7,$8,$9,$10,$11,"
-                         "$12,$13,$14,$15,$16,$17,$18,$19)",
-                  .types = {DB_TEXT, DB_INT4, DB_INT4, DB_BOOL, DB_BOOL, DB_BOOL, DB_INT8, DB_TEXT,
-                            DB_INT8, DB_INT8, DB_TEXT, DB_TEXT, DB_TEXT_ARRAY, DB_TEXT_ARRAY,
-                            DB_INT4, DB_TEXT, DB_INT8, DB_INT8, DB_INT8},
+                  .base.sql =
+                      "SELECT " TOPIC_COLUMNS
+                      " FROM pgcursus_internal.upsert_topic($1,$2,$3,$4,$5,$6,$7,$8,$9,$10,$11,"
+                      "$12,$13,$14,$15,$16,$17,$18,$19)",
+                  .base.types = {DB_TEXT, DB_INT4, DB_INT4, DB_BOOL, DB_BOOL, DB_BOOL, DB_INT8,
+                                 DB_TEXT, DB_INT8, DB_INT8, DB_TEXT, DB_TEXT, DB_TEXT_ARRAY,
+                                 DB_TEXT_ARRAY, DB_INT4, DB_TEXT, DB_INT8, DB_INT8, DB_INT8},
                   .is_repeatable = true);
 CONTROL_STATEMENT(topic_alter,
-                  .sql = "SELECT " TOPIC_COLUMNS " FROM pgcursus_internal.alter_topic($1,$2)",
-                  .types = {DB_TEXT, DB_INT8});
+                  .base.sql = "SELECT " TOPIC_COLUMNS " FROM pgcursus_internal.alter_topic($1,$2)",
+                  .base.types = {DB_TEXT, DB_INT8});
 CONTROL_STATEMENT(topic_truncate,
-                  .sql = "SELECT " TOPIC_COLUMNS
-                         " FROM pgcursus_internal.truncate_topic($1,$2::numeric)",
-                  .types = {DB_TEXT, DB_TEXT}, .isolation = CONTROL_READ_COMMITTED);
-CONTROL_STATEMENT(topic_delete, .sql = "SELECT pgcursus_internal.delete_topic($1,$2)",
-                  .types = {DB_TEXT, DB_BOOL}, .isolation = CONTROL_READ_COMMITTED);
+                  .base.sql = "SELECT " TOPIC_COLUMNS
+                              " FROM pgcursus_internal.truncate_topic($1,$2::numeric)",
+                  .base.types = {DB_TEXT, DB_TEXT}, .isolation = CONTROL_READ_COMMITTED);
+CONTROL_STATEMENT(topic_delete, .base.sql = "SELECT pgcursus_internal.delete_topic($1,$2)",
+                  .base.types = {DB_TEXT, DB_BOOL}, .isolation = CONTROL_READ_COMMITTED);
 CONTROL_STATEMENT(topic_add_partitions,
-                  .sql = "SELECT pgcursus_internal.add_partitions($1,$2,$3,$4,$5)",
-                  .types = {DB_TEXT, DB_INT4, DB_BOOL, DB_INT8, DB_INT8});
+                  .base.sql = "SELECT pgcursus_internal.add_partitions($1,$2,$3,$4,$5)",
+                  .base.types = {DB_TEXT, DB_INT4, DB_BOOL, DB_INT8, DB_INT8});
 CONTROL_STATEMENT(topic_describe,
-                  .sql = "SELECT " TOPIC_DESCRIBE_COLUMNS
-                         " FROM pgcursus_internal.describe_topic($1,$2)",
-                  .types = {DB_TEXT, DB_INT4}, .is_read_only = true);
+                  .base.sql = "SELECT " TOPIC_DESCRIBE_COLUMNS
+                              " FROM pgcursus_internal.describe_topic($1,$2)",
+                  .base.types = {DB_TEXT, DB_INT4}, .is_read_only = true);
 CONTROL_STATEMENT(
     topic_list,
-    .sql =
+    .base.sql =
         "SELECT topic, auth_policy, read_acl, log_id, partition_count, revision,"
         " pgcursus_internal.leader_epochs(log_id) FROM pgcursus_internal.list_topics()",
     .is_read_only = true);
 static CONTROL_STATEMENT(topic_definition,
-                         .sql = "SELECT " TOPIC_COLUMNS
-                                " FROM pgcursus_internal.topic_definition($1)",
-                         .types = {DB_TEXT}, .is_read_only = true);
+                         .base.sql = "SELECT " TOPIC_COLUMNS
+                                     " FROM pgcursus_internal.topic_definition($1)",
+                         .base.types = {DB_TEXT}, .is_read_only = true);
 static CONTROL_STATEMENT(
     topic_definition_of_log,
-    .sql = "SELECT " TOPIC_COLUMNS
-           " FROM pgcursus_internal.topic_definition(pgcursus_internal.topic_of_log($1::bigint))",
-    .types = {DB_TEXT}, .is_read_only = true);
+    .base.sql =
+        "SELECT " TOPIC_COLUMNS
+        " FROM pgcursus_internal.topic_definition(pgcursus_internal.topic_of_log($1::bigint))",
+    .base.types = {DB_TEXT}, .is_read_only = true);
 
 /* Prefixes a log id that is used instead of a name. No topic name starts with it. */
 #define LOG_MARK '#'

@@ -1,5 +1,5 @@
 /* The broker's protocol table, with the toy protocol added. */
-#include "node.h"
+#include "broker.h"
 #include "protocol/crs2/crs2.h"
 
 extern const struct protocol toy_protocol;

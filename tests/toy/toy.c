@@ -17,7 +17,7 @@
 #define TOY_MAX_LINE 1000u
 
 struct toy_request {
-  struct request; /* first */
+  struct request request; /* first */
   struct buffer line;
 };
 
@@ -68,7 +68,8 @@ static void toy_begin(struct client *client) {
   struct toy_request *toy = (struct toy_request *)request_begin(client, sizeof *toy);
   struct request *request = (struct request *)toy;
   request_take_input(request, client->expected.length, &toy->line);
-  char *line = arena_copy_text(&toy->arena, slice_of(toy->line.data, client->expected.length - 1)),
+  char *line = arena_copy_text(&toy->request.arena,
+                               slice_of(toy->line.data, client->expected.length - 1)),
        *rest = line;
   const char *word = strsep(&rest, " "), *principal = strsep(&rest, " ");
   if (client->state == CLIENT_HANDSHAKE) client_handshake_done(client);

@@ -92,7 +92,7 @@ static void append_field(struct buffer *out, const struct db_error *db_error, st
 }
 
 static void reject_db_error(struct api_call *call, const struct control_result *result) {
-  struct db_error db_error = db_error_parse(result->code, result->detail, &call->arena);
+  struct db_error db_error = db_error_parse(result->code, result->detail, &call->request.arena);
   unsigned status = MHD_HTTP_CONFLICT;
   const char *message = result->code;
   for (size_t i = 0; i < sizeof error_messages / sizeof *error_messages; i++) {
@@ -167,7 +167,8 @@ struct policy_check {
 };
 
 bool api_sees_all(const struct api_call *call) {
-  return access_permits(call->front_end->users, api_principal(call), CONFIG_PERMISSION_ADMIN);
+  return access_permits(call->request.front_end->services.users, api_principal(call),
+                        CONFIG_PERMISSION_ADMIN);
 }
 
 static void run_route(struct api_call *call) {
@@ -193,15 +194,15 @@ static void on_topic(struct topic_load *load, enum control_status status, struct
 }
 
 static void check_policy(struct api_call *call) {
-  struct topics *topics = call->front_end->topics;
+  struct topics *topics = call->request.front_end->services.topics;
   struct slice name = api_text(call, "topic");
   const struct topic *topic = topics_find(topics, name);
   if (topic && access_allows(&call->request, TOPIC_READ_ACCESS, topic)) {
     run_route(call);
     return;
   }
-  struct policy_check *check = arena_allocate_zeroed(&call->arena, sizeof *check);
-  check->load = (struct topic_load){.on_done = on_topic, .deadline_us = call->deadline_us};
+  struct policy_check *check = arena_allocate_zeroed(&call->request.arena, sizeof *check);
+  check->load = (struct topic_load){.on_done = on_topic, .deadline_us = call->request.deadline_us};
   check->call = call;
   topics_load(topics, &check->load, name);
 }
@@ -240,7 +241,7 @@ static void check_rights(struct api_call *call) {
   unsigned topical =
       CONFIG_PERMISSION_TOPIC_READ | CONFIG_PERMISSION_TOPIC_WRITE | CONFIG_PERMISSION_GROUP;
   struct access_claim claim = {.permissions = call->route->permissions, .is_any = true};
-  struct slice *topic = arena_allocate(&call->arena, sizeof *topic);
+  struct slice *topic = arena_allocate(&call->request.arena, sizeof *topic);
   *topic = api_text(call, "topic");
   if (claim.permissions & topical) {
     claim.operation =
@@ -315,7 +316,7 @@ static bool read_parameters(struct api_call *call, char *const path_values[]) {
     const char *text = path_values[i];
     if (!text && call->body) text = member_text(call, parameter->name);
     if (!text) text = exchange_query(call->exchange, parameter->name);
-    Oid type = route->statement ? route->statement->types[i] : parameter->type;
+    Oid type = route->statement ? route->statement->base.types[i] : parameter->type;
     const char *problem = read_value(parameter, type, text, &call->values[i]);
     if (problem) {
       api_reject(call, MHD_HTTP_BAD_REQUEST, "invalid_parameter", "%s %s.", parameter->name,
@@ -400,14 +401,14 @@ void api_handle(struct console *console, const struct api *api, struct exchange 
   struct api_call *call =
       (struct api_call *)request_begin_detached(&client, console->account, sizeof *call);
   call->actor = client;
-  call->client = &call->actor;
+  call->request.client = &call->actor;
   call->console = console;
   call->exchange = exchange;
   call->api = api;
   request_set_charge(&call->request, exchange->body.length);
   char *path_values[API_MAX_PARAMETERS];
   bool is_known;
-  call->route = find_route(api, exchange, &call->arena, path_values, &is_known);
+  call->route = find_route(api, exchange, &call->request.arena, path_values, &is_known);
   if (call->route == NULL) {
     api_reject(call, is_known ? MHD_HTTP_METHOD_NOT_ALLOWED : MHD_HTTP_NOT_FOUND, "no_such_request",
                "Unknown endpoint: %s %s.", exchange->method, exchange->path);

@@ -61,11 +61,8 @@ extern const struct api console_api;  /* console/routes.c */
 extern const struct api registry_api; /* registry_api/routes.c */
 
 struct api_call {
-  union { /* first */
-    struct request request;
-    struct request;
-  };
-  struct client actor; /* the request's client */
+  struct request request; /* first */
+  struct client actor;    /* the request's client */
   struct console *console;
   struct exchange *exchange;
   const struct api *api;

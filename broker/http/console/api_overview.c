@@ -20,7 +20,7 @@
 
 static CONTROL_STATEMENT(
     show_server,
-    .sql =
+    .base.sql =
         "SELECT version, address, database, started_at, synchronous_standbys, standbys"
         " FROM pgcursus_internal.show_server()",
     .isolation = CONTROL_SNAPSHOT, .is_read_only = true);
@@ -29,7 +29,7 @@ static CONTROL_STATEMENT(
 
 static void append_brokers(struct api_call *call, struct buffer *out) {
   struct registration_list registrations =
-      broker_registry_list(call->front_end->broker_registry, &call->arena);
+      broker_registry_list(call->request.front_end->services.broker_registry, &call->request.arena);
   buffer_append_text(out, "\"nodes\":[");
   for (size_t i = 0; i < registrations.count; i++) {
     const struct broker_registration *registration = &registrations.entries[i];
@@ -41,7 +41,8 @@ static void append_brokers(struct api_call *call, struct buffer *out) {
         out, ",\"started_at\":%lld,\"last_seen\":%lld,\"is_alive\":%s,\"is_this\":%s}",
         (long long)registration->started_at / 1000, (long long)registration->last_seen / 1000,
         registration->is_alive ? "true" : "false",
-        strcmp(registration->id, call->front_end->broker_id) == 0 ? "true" : "false");
+        strcmp(registration->id, call->request.front_end->services.broker_id) == 0 ? "true"
+                                                                                   : "false");
   }
   buffer_append_text(out, "],");
 }
@@ -160,7 +161,8 @@ static void respond_overview(struct api_call *call) {
   buffer_append_u8(body, '{');
   append_brokers(call, body);
   append_database(call, body);
-  const struct stats_results *stats = stats_latest(call->front_end->stats, INT64_MAX);
+  const struct stats_results *stats =
+      stats_latest(call->request.front_end->services.stats, INT64_MAX);
   append_totals(body, stats);
   if (stats && api_sees_all(call)) {
     append_largest(body, stats);
@@ -199,7 +201,7 @@ void api_show_overview(struct api_call *call) {
   history_watch(console->history);
   if (is_old && !console->is_querying_server && db_health_is_ready(console->options.health)) {
     console->is_querying_server = true;
-    call->deadline_us = call->started_us + SERVER_TIMEOUT_US;
+    call->request.deadline_us = call->request.started_us + SERVER_TIMEOUT_US;
     request_query(&call->request, &show_server, NULL, on_server);
   } else {
     respond_overview(call);

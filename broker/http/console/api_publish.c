@@ -109,13 +109,13 @@ static void on_appended(struct append_item *item, const struct append_result *re
 }
 
 static void free_publish(struct api_call *call) {
-  struct publish *publish = call->state;
+  struct publish *publish = call->request.state;
   if (publish->produce.item.rows) columns_free_list(publish->produce.item.rows);
   buffer_release(&publish->headers);
 }
 
 void api_publish_record(struct api_call *call) {
-  struct publish *publish = arena_allocate_zeroed(&call->arena, sizeof *publish);
+  struct publish *publish = arena_allocate_zeroed(&call->request.arena, sizeof *publish);
   struct json_object *headers = NULL;
   json_object_object_get_ex(call->body, "headers", &headers);
   if (headers && !json_object_is_type(headers, json_type_object)) {
@@ -129,16 +129,16 @@ void api_publish_record(struct api_call *call) {
                                         .timestamp = clock_wall_us() / 1000};
   if (headers) add_headers(publish, headers);
   publish->produce = (struct produce){.item = {.topic = api_text(call, "topic"),
-                                               .deadline_us = call->deadline_us,
+                                               .deadline_us = call->request.deadline_us,
                                                .on_done = on_appended},
-                                      .topics = call->front_end->topics,
-                                      .append = call->front_end->append,
-                                      .workers = call->front_end->workers,
+                                      .topics = call->request.front_end->services.topics,
+                                      .append = call->request.front_end->services.append,
+                                      .workers = call->request.front_end->services.workers,
                                       .check = check_topic,
                                       .build = build_rows,
                                       .on_built = on_built,
                                       .on_no_topic = on_no_topic};
-  call->state = publish;
+  call->request.state = publish;
   call->on_free = free_publish;
   produce_submit(&publish->produce);
 }

@@ -18,15 +18,16 @@
 #include "topic/topics.h"
 
 static CONTROL_STATEMENT(
-    save_topic, .sql = "SELECT pgcursus_internal.save_topic($1,$2,$3::jsonb,$4,$5,$6,$7,$8)",
-    .types = {DB_TEXT, DB_BOOL, DB_TEXT, DB_INT4, DB_TEXT, DB_INT8, DB_INT8, DB_INT8});
+    save_topic, .base.sql = "SELECT pgcursus_internal.save_topic($1,$2,$3::jsonb,$4,$5,$6,$7,$8)",
+    .base.types = {DB_TEXT, DB_BOOL, DB_TEXT, DB_INT4, DB_TEXT, DB_INT8, DB_INT8, DB_INT8});
 static CONTROL_STATEMENT(
-    topic_ages, .sql = "SELECT topic, oldest_at, newest_at FROM pgcursus_internal.topic_ages($1)",
-    .types = {DB_TEXT}, .isolation = CONTROL_SNAPSHOT, .is_read_only = true);
+    topic_ages,
+    .base.sql = "SELECT topic, oldest_at, newest_at FROM pgcursus_internal.topic_ages($1)",
+    .base.types = {DB_TEXT}, .isolation = CONTROL_SNAPSHOT, .is_read_only = true);
 
 static CONTROL_STATEMENT(show_groups,
-                         .sql = "SELECT * FROM pgcursus_internal.show_groups($1,$2,$3)",
-                         .types = {DB_TEXT, DB_TEXT, DB_INT4}, .isolation = CONTROL_SNAPSHOT,
+                         .base.sql = "SELECT * FROM pgcursus_internal.show_groups($1,$2,$3)",
+                         .base.types = {DB_TEXT, DB_TEXT, DB_INT4}, .isolation = CONTROL_SNAPSHOT,
                          .is_read_only = true);
 
 /* ------------------------------------------------------------------ topic list */
@@ -60,7 +61,8 @@ static bool may_see(const struct api_call *call, const struct stats_topic *topic
 /* Keeps the order of the stats, which are sorted by name. */
 static void choose_topics(struct topic_list *list, const struct stats_results *results) {
   struct api_call *call = list->call;
-  list->rows = arena_allocate(&call->arena, (results->topic_count + 1) * sizeof *list->rows);
+  list->rows =
+      arena_allocate(&call->request.arena, (results->topic_count + 1) * sizeof *list->rows);
   for (size_t i = 0; i < results->topic_count; i++) {
     const struct stats_topic *topic = &results->topics[i];
     if (!may_see(call, topic) || !contains(topic->topic, api_text(call, "search"))) continue;
@@ -154,7 +156,7 @@ static void append_topic(struct buffer *out, const struct listed *row, const PGr
 /* If the query failed, the record ages are null. */
 static void respond_list(struct request *request, const struct control_result *result) {
   struct api_call *call = (struct api_call *)request;
-  const struct topic_list *list = call->state;
+  const struct topic_list *list = call->request.state;
   struct buffer *body = &call->reply.body;
   buffer_append_text(body, "{\"topics\":[");
   for (size_t i = list->from; i < list->to; i++) {
@@ -169,7 +171,7 @@ static void respond_list(struct request *request, const struct control_result *r
 
 /* Copies the page's strings, because the stats may be replaced during the query. */
 static void keep_texts(struct topic_list *list) {
-  struct arena *arena = &list->call->arena;
+  struct arena *arena = &list->call->request.arena;
   for (size_t i = list->from; i < list->to; i++) {
     struct stats_topic *copy = arena_allocate(arena, sizeof *copy);
     *copy = *list->rows[i].topic;
@@ -204,18 +206,18 @@ static void on_stats(struct stats_wait *wait, const struct stats_results *result
     if (i > list->from) buffer_append_u8(&names, ',');
     buffer_append_text(&names, list->rows[i].topic->topic);
   }
-  const char *copy = arena_copy_text(&call->arena, buffer_slice(&names));
+  const char *copy = arena_copy_text(&call->request.arena, buffer_slice(&names));
   buffer_release(&names);
   request_query(&call->request, &topic_ages, DB_VALUES(db_text(slice_text(copy))), respond_list);
 }
 
 void api_list_topics(struct api_call *call) {
-  struct topic_list *list = arena_allocate_zeroed(&call->arena, sizeof *list);
+  struct topic_list *list = arena_allocate_zeroed(&call->request.arena, sizeof *list);
   list->call = call;
   list->wait.on_done = on_stats;
-  call->state = list;
+  call->request.state = list;
   history_watch(call->console->history);
-  stats_wait(call->front_end->stats, &list->wait, call->console->changed_us);
+  stats_wait(call->request.front_end->services.stats, &list->wait, call->console->changed_us);
 }
 
 /* ------------------------------------------------------------------ groups */
@@ -261,7 +263,7 @@ static void on_stats_for_groups(struct stats_wait *wait, const struct stats_resu
     if (hidden.length) buffer_append_u8(&hidden, ',');
     buffer_append_text(&hidden, results->topics[i].topic);
   }
-  const char *copy = arena_copy_text(&call->arena, buffer_slice(&hidden));
+  const char *copy = arena_copy_text(&call->request.arena, buffer_slice(&hidden));
   buffer_release(&hidden);
   query_groups(call, db_text(slice_text(copy)));
 }
@@ -271,17 +273,17 @@ void api_list_groups(struct api_call *call) {
     query_groups(call, DB_NULL);
     return;
   }
-  struct topic_list *list = arena_allocate_zeroed(&call->arena, sizeof *list);
+  struct topic_list *list = arena_allocate_zeroed(&call->request.arena, sizeof *list);
   list->call = call;
   list->wait.on_done = on_stats_for_groups;
-  stats_wait(call->front_end->stats, &list->wait, call->console->changed_us);
+  stats_wait(call->request.front_end->services.stats, &list->wait, call->console->changed_us);
 }
 
 /* ------------------------------------------------------------------ changes */
 
 static void on_topic_changed(struct request *request, const struct control_result *result) {
   struct api_call *call = (struct api_call *)request;
-  topics_forget(call->front_end->topics, api_text(call, "topic"));
+  topics_forget(call->request.front_end->services.topics, api_text(call, "topic"));
   call->console->changed_us = clock_monotonic_us();
   if (result->status == CONTROL_OK) {
     api_respond(call);
@@ -292,7 +294,7 @@ static void on_topic_changed(struct request *request, const struct control_resul
 
 /* Passes the body, without the topic name, to save_topic() as its settings. */
 static void save(struct api_call *call, bool is_new) {
-  const struct config *config = call->config;
+  const struct config *config = call->request.config;
   if (call->body) json_object_object_del(call->body, "topic");
   struct slice settings = slice_text(call->body ? json_object_to_json_string(call->body) : "{}");
   request_query(
@@ -307,7 +309,7 @@ static void save(struct api_call *call, bool is_new) {
 void api_create_topic(struct api_call *call) {
   /* Copy the name, because save() deletes the JSON member that owns it. */
   struct slice *name = &call->values[0].bytes;
-  *name = slice_text(arena_copy_text(&call->arena, *name));
+  *name = slice_text(arena_copy_text(&call->request.arena, *name));
   save(call, true);
 }
 

@@ -58,8 +58,8 @@ static bool came_by_proxy(const struct exchange *exchange) {
 
 /* Returns NULL, or the reason for denying access. */
 static const char *check_origin(const struct console *console, struct exchange *exchange) {
-  const struct config *config = console->front_end.config;
-  const struct users *users = console->front_end.users;
+  const struct config *config = console->front_end.services.config;
+  const struct users *users = console->front_end.services.users;
   if (came_by_url(exchange, config->console_url)) {
     exchange->is_encrypted = strncmp(config->console_url, "https:", 6) == 0;
     if (!exchange->is_encrypted || users_must_log_in(users)) return NULL;
@@ -94,7 +94,7 @@ static bool is_cross_site(const struct console *console, const struct exchange *
   if (exchange->body.length && !is_json(type)) return true;
   if (origin == NULL) return false;
   struct slice authority = authority_of(origin);
-  const char *url = console->front_end.config->console_url;
+  const char *url = console->front_end.services.config->console_url;
   return !is_authority(exchange_header(exchange, MHD_HTTP_HEADER_HOST), authority) &&
          !(*url && slice_equals(authority_of(url), authority));
 }

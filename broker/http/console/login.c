@@ -17,7 +17,7 @@
 #define COOKIE "pgcursus"
 #define SESSION_SECONDS (12LL * 3600)
 
-static CONTROL_STATEMENT(session_key, .sql = "SELECT pgcursus_internal.session_key()",
+static CONTROL_STATEMENT(session_key, .base.sql = "SELECT pgcursus_internal.session_key()",
                          .is_read_only = true);
 
 /* ------------------------------------------------------------------ cookies */
@@ -47,13 +47,13 @@ static char *make_cookie(struct api_call *call, const char *principal, long long
   buffer_append_format(&out, "%llx.", until);
   append_hex(&out, slice_text(principal));
   size_t length = out.length;
-  users_fingerprint(call->front_end->users, slice_text(principal), mark);
+  users_fingerprint(call->request.front_end->services.users, slice_text(principal), mark);
   buffer_append(&out, mark, sizeof mark);
   password_digest(key, buffer_slice(&out), signature);
   buffer_cut(&out, length);
   buffer_append_u8(&out, '.');
   append_hex(&out, slice_of(signature, sizeof signature));
-  char *cookie = arena_copy_text(&call->arena, buffer_slice(&out));
+  char *cookie = arena_copy_text(&call->request.arena, buffer_slice(&out));
   buffer_release(&out);
   return cookie;
 }
@@ -65,7 +65,7 @@ static const char *read_cookie(struct api_call *call, const char *cookie) {
     return NULL;
   }
   long long until = strtoll(cookie, NULL, 16);
-  const char *principal = read_hex(&call->arena, name_digits);
+  const char *principal = read_hex(&call->request.arena, name_digits);
   if (!principal || !*principal || until < clock_wall_us() / 1000000) return NULL;
   struct slice wanted = slice_text(make_cookie(call, principal, until));
   struct slice key = slice_of(call->console->session_key, sizeof call->console->session_key);
@@ -76,10 +76,10 @@ static const char *read_cookie(struct api_call *call, const char *cookie) {
 }
 
 static void set_cookie(struct api_call *call, const char *value, long long seconds) {
-  exchange_add_header(
-      &call->reply, MHD_HTTP_HEADER_SET_COOKIE,
-      arena_format(&call->arena, COOKIE "=%s; Path=/; Max-Age=%lld; HttpOnly; SameSite=Strict%s",
-                   value, seconds, call->exchange->is_encrypted ? "; Secure" : ""));
+  exchange_add_header(&call->reply, MHD_HTTP_HEADER_SET_COOKIE,
+                      arena_format(&call->request.arena,
+                                   COOKIE "=%s; Path=/; Max-Age=%lld; HttpOnly; SameSite=Strict%s",
+                                   value, seconds, call->exchange->is_encrypted ? "; Secure" : ""));
 }
 
 /* The key is cached for the life of the process. */
@@ -132,7 +132,7 @@ static void on_login(struct request *request, const struct access_result *result
 }
 
 static void take_cookie(struct api_call *call) {
-  if (!users_are_read(call->front_end->users)) {
+  if (!users_are_read(call->request.front_end->services.users)) {
     api_reject(call, MHD_HTTP_SERVICE_UNAVAILABLE, "busy", "The broker is starting. Try again.");
     return;
   }
@@ -142,11 +142,12 @@ static void take_cookie(struct api_call *call) {
 }
 
 void login_identify(struct api_call *call, void (*proceed)(struct api_call *call)) {
-  const struct users *users = call->front_end->users;
+  const struct users *users = call->request.front_end->services.users;
   bool is_open = users_are_read(users) && !users_must_log_in(users);
   struct slice principal, password;
   call->proceed = proceed;
-  if (!is_open && exchange_credentials(call->exchange, &call->arena, &principal, &password)) {
+  if (!is_open &&
+      exchange_credentials(call->exchange, &call->request.arena, &principal, &password)) {
     access_login(&call->request, principal, password, on_login);
   } else if (!is_open && exchange_cookie(call->exchange, COOKIE)) {
     with_key(call, take_cookie);
@@ -159,12 +160,12 @@ void login_identify(struct api_call *call, void (*proceed)(struct api_call *call
 
 /* Returns the session state that the pages need before rendering. */
 void login_show(struct api_call *call) {
-  const struct front_end *front_end = call->front_end;
+  const struct front_end *front_end = call->request.front_end;
   const char *principal = api_principal(call);
   unsigned permissions = CONFIG_PERMISSION_ALL;
-  bool must_log_in = users_must_log_in(front_end->users);
+  bool must_log_in = users_must_log_in(front_end->services.users);
   if (must_log_in &&
-      (!principal || !users_find(front_end->users, slice_text(principal), &permissions))) {
+      (!principal || !users_find(front_end->services.users, slice_text(principal), &permissions))) {
     principal = NULL;
     permissions = 0;
   }
@@ -177,7 +178,7 @@ void login_show(struct api_call *call) {
   json_object_object_add(response, "principal",
                          principal ? json_object_new_string(principal) : NULL);
   json_object_object_add(response, "permissions", names);
-  json_object_object_add(response, "node", json_object_new_string(front_end->broker_id));
+  json_object_object_add(response, "node", json_object_new_string(front_end->services.broker_id));
   json_append_value(&call->reply.body, response);
   api_respond(call);
 }

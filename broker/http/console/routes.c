@@ -9,22 +9,26 @@
 #define WRITE CONFIG_PERMISSION_TOPIC_WRITE
 #define GROUP CONFIG_PERMISSION_GROUP
 
-static CONTROL_STATEMENT(show_topic, .sql = "SELECT * FROM pgcursus_internal.show_topic($1)",
-                         .types = {DB_TEXT}, .isolation = CONTROL_SNAPSHOT, .is_read_only = true);
+static CONTROL_STATEMENT(show_topic, .base.sql = "SELECT * FROM pgcursus_internal.show_topic($1)",
+                         .base.types = {DB_TEXT}, .isolation = CONTROL_SNAPSHOT,
+                         .is_read_only = true);
 static CONTROL_STATEMENT(
-    show_records, .sql = "SELECT * FROM pgcursus_internal.show_records($1,$2,$3,$4,$5,$6,$7,$8,$9)",
-    .types = {DB_TEXT, DB_INT4, DB_TEXT, DB_TEXT, DB_BOOL, DB_INT4, DB_TEXT, DB_TEXT, DB_INT4},
+    show_records,
+    .base.sql = "SELECT * FROM pgcursus_internal.show_records($1,$2,$3,$4,$5,$6,$7,$8,$9)",
+    .base.types = {DB_TEXT, DB_INT4, DB_TEXT, DB_TEXT, DB_BOOL, DB_INT4, DB_TEXT, DB_TEXT, DB_INT4},
     .isolation = CONTROL_SNAPSHOT, .is_read_only = true);
-static CONTROL_STATEMENT(show_group, .sql = "SELECT * FROM pgcursus_internal.show_group($1)",
-                         .types = {DB_TEXT}, .isolation = CONTROL_SNAPSHOT, .is_read_only = true);
+static CONTROL_STATEMENT(show_group, .base.sql = "SELECT * FROM pgcursus_internal.show_group($1)",
+                         .base.types = {DB_TEXT}, .isolation = CONTROL_SNAPSHOT,
+                         .is_read_only = true);
 static CONTROL_STATEMENT(
     reset_group_offsets,
-    .sql = "SELECT * FROM pgcursus_internal.reset_group_offsets($1,$2,$3,$4,$5,$6)",
-    .types = {DB_TEXT, DB_TEXT, DB_INT4, DB_TEXT, DB_BOOL, DB_BOOL},
+    .base.sql = "SELECT * FROM pgcursus_internal.reset_group_offsets($1,$2,$3,$4,$5,$6)",
+    .base.types = {DB_TEXT, DB_TEXT, DB_INT4, DB_TEXT, DB_BOOL, DB_BOOL},
     .isolation = CONTROL_READ_COMMITTED);
-static CONTROL_STATEMENT(drop_group, .sql = "SELECT pgcursus_internal.remove_group($1)",
-                         .types = {DB_TEXT});
-static CONTROL_STATEMENT(show_blockers, .sql = "SELECT * FROM pgcursus_internal.show_blockers()",
+static CONTROL_STATEMENT(drop_group, .base.sql = "SELECT pgcursus_internal.remove_group($1)",
+                         .base.types = {DB_TEXT});
+static CONTROL_STATEMENT(show_blockers,
+                         .base.sql = "SELECT * FROM pgcursus_internal.show_blockers()",
                          .isolation = CONTROL_READ_COMMITTED, .is_read_only = true);
 
 /* Required and optional parameters. */

@@ -56,7 +56,7 @@ static struct registry_draft *read_draft(struct api_call *call,
                                                          const struct registry_result *)) {
   static const char *const contracts[] = {
       "metadata", "ruleSet", "ruleset", "schemaTagsToAdd", "schemaTagsToRemove", NULL};
-  struct registry_draft *draft = arena_allocate_zeroed(&call->arena, sizeof *draft);
+  struct registry_draft *draft = arena_allocate_zeroed(&call->request.arena, sizeof *draft);
   struct slice type = api_text(call, "schemaType");
   struct json_object *references = json_object_object_get(call->body, "references");
   const char *given = find_given(call, contracts);
@@ -184,7 +184,7 @@ static void respond_schema_in_format(struct api_call *call, struct slice type, s
     respond_schema(call, type, text, refers_to);
     return;
   }
-  struct reshaped *schema = arena_allocate_zeroed(&call->arena, sizeof *schema);
+  struct reshaped *schema = arena_allocate_zeroed(&call->request.arena, sizeof *schema);
   struct json_object *list =
       refers_to.data ? json_tokener_parse((const char *)refers_to.data) : NULL;
   schema->draft.type = SCHEMA_PROTOBUF;
@@ -282,7 +282,7 @@ static void on_subjects_to_show(struct request *request, const struct control_re
   }
   request_query(
       request, &list_schemas,
-      DB_VALUES(db_text(db_array_keep(&subjects, &call->arena)),
+      DB_VALUES(db_text(db_array_keep(&subjects, &call->request.arena)),
                 db_number(api_number(call, "deleted")), db_number(api_number(call, "latestOnly")),
                 db_number(api_number(call, "offset")), db_number(api_number(call, "limit"))),
       respond_schemas);

@@ -83,8 +83,8 @@ void schemas_show_setting(struct api_call *call) {
 static void change_setting(struct api_call *call, const char *word,
                            void (*on_done)(struct request *, const struct control_result *)) {
   const char *quote = word ? "\"" : "";
-  const char *change = arena_format(&call->arena, "{\"%s\":%s%s%s}", setting_of(call)->name, quote,
-                                    word ? word : "null", quote);
+  const char *change = arena_format(&call->request.arena, "{\"%s\":%s%s%s}", setting_of(call)->name,
+                                    quote, word ? word : "null", quote);
   request_query(&call->request, &set_subject_settings,
                 DB_VALUES(db_text(subject_or_all(call)), db_text(slice_text(change))), on_done);
 }

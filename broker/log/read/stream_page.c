@@ -5,13 +5,13 @@
 
 CONTROL_STATEMENT(
     stream_page_statement,
-    .sql =
+    .base.sql =
         "SELECT head_version, partition, snapshot_version, snapshot_payload, first_version,"
         " last_version, next_bytes, next_offset, event_count, versions, offsets, payloads,"
         " producer_ids, producer_epochs, sequences, event_types, schema_versions, metadata,"
         " event_ids, payload_digests FROM "
         "pgcursus_internal.read_stream_page($1,$2,$3,$4,$5,$6,$7,$8)",
-    .types = {DB_INT8, DB_BYTEA, DB_INT8, DB_INT8, DB_BOOL, DB_INT8, DB_INT8, DB_INT4},
+    .base.types = {DB_INT8, DB_BYTEA, DB_INT8, DB_INT8, DB_BOOL, DB_INT8, DB_INT8, DB_INT4},
     .isolation = CONTROL_SNAPSHOT, .is_read_only = true);
 
 enum stream_page_column {

@@ -15,8 +15,8 @@
 
 static void aggregate_load_topic(struct aggregate *aggregate) {
   struct call *call = aggregate->call;
-  aggregate->load.deadline_us = call->deadline_us;
-  topics_load(call->crs2->topics, &aggregate->load, call->arguments.topic);
+  aggregate->load.deadline_us = call->request.deadline_us;
+  topics_load(call->request.front_end->services.topics, &aggregate->load, call->arguments.topic);
 }
 
 /* ------------------------------------------------------------------ query */
@@ -30,7 +30,7 @@ void aggregate_on_result(struct request *request, const struct control_result *r
       call_fail_control_status(call, CONTROL_UNAVAILABLE, "the topic keeps changing");
       return;
     }
-    topics_forget(call->crs2->topics, call->arguments.topic);
+    topics_forget(call->request.front_end->services.topics, call->arguments.topic);
     aggregate_load_topic(aggregate);
   } else if (result->status != CONTROL_OK) {
     call_fail_control(call, result);
@@ -85,13 +85,14 @@ static void aggregate_on_topic(struct topic_load *load, enum control_status stat
 void aggregate_query(struct call *call, size_t size, void (*submit)(struct aggregate *aggregate),
                      void (*on_success)(struct aggregate *aggregate,
                                         const struct control_result *result)) {
-  struct aggregate *aggregate = arena_allocate_zeroed(&call->arena, size);
-  call->state = aggregate;
+  struct aggregate *aggregate = arena_allocate_zeroed(&call->request.arena, size);
+  call->request.state = aggregate;
   aggregate->call = call;
   aggregate->submit = submit;
   aggregate->on_success = on_success;
   aggregate->load.on_done = aggregate_on_topic;
-  struct topic *topic = topics_find(call->crs2->topics, call->arguments.topic);
+  struct topic *topic =
+      topics_find(call->request.front_end->services.topics, call->arguments.topic);
   if (topic) {
     aggregate_take_topic(aggregate, topic);
   } else {

@@ -38,7 +38,7 @@ static void auth_fail(struct call *call, const struct access_result *result) {
       break;
     case ACCESS_UNKNOWN_USER:
       call_fail(call, "authentication_failed",
-                FIELD_TEXT("principal", session_principal(call->session)));
+                FIELD_TEXT("principal", session_principal(call_session(call))));
       break;
     case ACCESS_NOT_PERMITTED:
       call_fail(call, "NOT_AUTHORIZED_FOR_OPERATION", FIELD_TEXT("command", call->command->name),
@@ -70,14 +70,14 @@ static bool auth_claim_selection(struct call *call, struct access_claim *claim) 
     claim->matches = field_matches_pattern;
     return true;
   }
-  size_t named = 1, limit = (size_t)call->crs2->config->max_topics;
+  size_t named = 1, limit = (size_t)call->request.front_end->services.config->max_topics;
   for (size_t i = 0; i < csv.length && named <= limit; i++) named += csv.data[i] == ',';
   if (named > limit) { /* checked before allocating */
     call_fail(call, "invalid_subscription",
               FIELD_TEXT("reason", "more topics are named than there can be"));
     return false;
   }
-  struct slice *names = arena_allocate(&call->arena, (named + 1) * sizeof *names);
+  struct slice *names = arena_allocate(&call->request.arena, (named + 1) * sizeof *names);
   if (claim->topic_count) names[0] = *claim->topics;
   for (struct slice name; text_take_item(&csv, ',', &name);) {
     if (field_check_topic_name(name) == NULL) names[claim->topic_count++] = name;
@@ -99,7 +99,7 @@ static void auth_claim_transaction(const struct call *call, struct access_claim 
  * command table, so that no handler can forget them. Returns false if it has rejected the call. */
 static bool auth_claim_topics(struct call *call, struct access_claim *claim) {
   const struct command *command = call->command;
-  const struct users *users = call->crs2->users;
+  const struct users *users = call->request.front_end->services.users;
   unsigned topical =
       CONFIG_PERMISSION_TOPIC_READ | CONFIG_PERMISSION_TOPIC_WRITE | CONFIG_PERMISSION_GROUP;
   bool is_open = users_are_read(users) && !users_must_log_in(users);

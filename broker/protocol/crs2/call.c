@@ -75,28 +75,28 @@ static void finish(struct call *call) {
 }
 
 static void encode_small(struct call *call, enum frame_status status, struct slice payload) {
-  if (call->wants_no_response || call->session == NULL) return;
+  if (call->wants_no_response || call_session(call) == NULL) return;
   struct frame_header header = response_header(call, status);
-  call->cut_off = frame_encode(&call->output, &header, payload);
+  call->request.cut_off = frame_encode(&call->request.output, &header, payload);
 }
 
 static void build_frames(struct call *call) {
   struct frame_header header = response_header(call, FRAME_OK);
   header.kind = call->frame_kind;
   for (call->frame_index = 0; call->frame_index < call->frame_count; call->frame_index++) {
-    size_t start = frame_begin(&call->output);
-    call->build(call, &call->output);
-    call->cut_off = frame_finish(&call->output, start, &header);
-    if (call->cut_off) return;
+    size_t start = frame_begin(&call->request.output);
+    call->build(call, &call->request.output);
+    call->request.cut_off = frame_finish(&call->request.output, start, &header);
+    if (call->request.cut_off) return;
   }
 }
 
 static void run_build(struct worker_job *job) {
-  build_frames((struct call *)((char *)job - offsetof(struct call, job)));
+  build_frames((struct call *)((char *)job - offsetof(struct call, request.job)));
 }
 
 static void build_done(struct worker_job *job) {
-  struct call *call = (struct call *)((char *)job - offsetof(struct call, job));
+  struct call *call = (struct call *)((char *)job - offsetof(struct call, request.job));
   if (call->built) call->built(call);
   finish(call);
 }
@@ -106,14 +106,14 @@ static void reply_built(struct call *call, size_t expected_bytes,
                         void (*built)(struct call *call)) {
   call->build = build;
   call->built = built;
-  call->job.run = run_build;
-  call->job.done = build_done;
-  if (call_needs_worker(call, expected_bytes) && call->session != NULL) {
-    worker_pool_submit(call->crs2->workers, &call->job);
+  call->request.job.run = run_build;
+  call->request.job.done = build_done;
+  if (call_needs_worker(call, expected_bytes) && call_session(call) != NULL) {
+    worker_pool_submit(call_crs2(call)->base.services.workers, &call->request.job);
     return;
   }
-  if (call->session != NULL && !call->wants_no_response) build_frames(call);
-  build_done(&call->job);
+  if (call_session(call) != NULL && !call->wants_no_response) build_frames(call);
+  build_done(&call->request.job);
 }
 
 void call_reply_built(struct call *call, size_t expected_bytes,
@@ -165,17 +165,17 @@ void call_fail_with(struct call *call, const char *code, const struct error_fiel
   /* The specification classifies some client errors as internal. Metrics must distinguish them from
    * real faults. */
   bool is_client_error = call->is_rejected && error.error_class == ERROR_INTERNAL;
-  call->outcome = is_client_error ? "rejected" : error_class_name(error.error_class);
+  call->request.outcome = is_client_error ? "rejected" : error_class_name(error.error_class);
   struct error_field *copies = NULL;
   if (field_count) {
-    copies = arena_allocate(&call->arena, field_count * sizeof *copies);
+    copies = arena_allocate(&call->request.arena, field_count * sizeof *copies);
     memcpy(copies, fields, field_count * sizeof *copies);
   }
   error.fields = copies;
   error.field_count = (uint16_t)field_count;
   struct buffer payload = {0};
-  call->cut_off = error_encode(&error, &payload);
-  if (call->cut_off == NULL) encode_small(call, FRAME_ERROR, buffer_slice(&payload));
+  call->request.cut_off = error_encode(&error, &payload);
+  if (call->request.cut_off == NULL) encode_small(call, FRAME_ERROR, buffer_slice(&payload));
   buffer_release(&payload);
   finish(call);
 }

@@ -19,14 +19,7 @@ struct crs2;
 struct session;
 
 struct call {
-  union { /* first */
-    struct request request;
-    struct request;            /* for call->arena, call->deadline_us and so on */
-    struct {                   /* aliases for its first two members */
-      struct session *session; /* NULL after a disconnect */
-      struct crs2 *crs2;
-    };
-  };
+  struct request request; /* first */
   const struct command *command;
   struct frame_header header;
   struct buffer encoded; /* the frame's payload as received */
@@ -57,6 +50,15 @@ struct call {
   unsigned frame_index; /* being built */
 };
 
+/* The call's client connection; NULL if the client has disconnected. */
+static inline struct session *call_session(const struct call *call) {
+  return (struct session *)call->request.client;
+}
+
+static inline struct crs2 *call_crs2(const struct call *call) {
+  return (struct crs2 *)call->request.front_end;
+}
+
 /* Responses. Each function completes the call, which may be freed before it returns. */
 
 /* Responds OK with a printf-style text. */
@@ -85,8 +87,11 @@ void call_fail_with(struct call *call, const char *code, const struct error_fiel
   { slice_text(field_name), slice_text(text) }
 #define FIELD_SLICE(field_name, bytes) \
   { slice_text(field_name), (bytes) }
-#define FIELD_NUMBER(call, field_name, number) \
-  { slice_text(field_name), slice_text(arena_format(&(call)->arena, "%lld", (long long)(number))) }
+#define FIELD_NUMBER(call, field_name, number)                                        \
+  {                                                                                   \
+    slice_text(field_name),                                                           \
+        slice_text(arena_format(&(call)->request.arena, "%lld", (long long)(number))) \
+  }
 
 #define call_fail(call, code, ...)                                                               \
   call_fail_with((call), (code), (const struct error_field[]){__VA_ARGS__},                      \

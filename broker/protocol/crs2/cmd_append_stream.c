@@ -15,7 +15,7 @@
 
 /* The append result has only the number of the transaction that reserved the stream. */
 static void respond_reserved(struct call *call, const struct control_result *result) {
-  const struct publish *publish = call->state;
+  const struct publish *publish = call->request.state;
   call_fail(call, "stream_version_reserved", FIELD_SLICE("topic", publish->produce.item.topic),
             FIELD_SLICE("key", publish->produce.item.stream_key),
             FIELD_SLICE("transactional_id", single_txn_found_id(result)));

@@ -13,7 +13,7 @@ struct browse {
 };
 
 static void browse_build_frame(struct call *call, struct buffer *out) {
-  struct browse *browse = call->state;
+  struct browse *browse = call->request.state;
   const struct reading *reading = &browse->reading;
   if (call->frame_index > 0) {
     buffer_append_slice(out, buffer_slice(&browse->batch));
@@ -33,7 +33,7 @@ static void browse_build_frame(struct call *call, struct buffer *out) {
 }
 
 static void browse_on_built(struct call *call) {
-  struct browse *browse = call->state;
+  struct browse *browse = call->request.state;
   buffer_release(&browse->batch);
 }
 
@@ -45,8 +45,8 @@ static void browse_on_ready(struct fetcher *fetcher) {
 }
 
 static void browse_on_found(struct reading *reading) {
-  fetcher_begin(&reading->fetcher, session_principal(reading->call->session),
-                client_peer(reading->call->client));
+  fetcher_begin(&reading->fetcher, session_principal(call_session(reading->call)),
+                client_peer(reading->call->request.client));
 }
 
 void handle_browse_messages(struct call *call) {

@@ -85,10 +85,11 @@ static size_t count_alive(const struct cluster *cluster) {
 
 /* There is no Raft, so the housekeeping leader and the WAL position are reported instead. */
 static void add_raft(struct json_object *status, const struct call *call) {
-  const struct cluster *cluster = call->state;
+  const struct cluster *cluster = call->request.state;
   const struct broker_registration *leader = placement_find(
       cluster->registrations.entries, cluster->registrations.count, cluster->progress.leader);
-  bool is_self = slice_equals_text(cluster->progress.leader, call->crs2->broker_id);
+  bool is_self =
+      slice_equals_text(cluster->progress.leader, call_crs2(call)->base.services.broker_id);
   json_add_text(status, "raft_leader", leader ? leader->address : "");
   json_add_text(status, "raft_state", is_self ? "Leader" : "Follower");
   json_add_number(status, "raft_applied_index", cluster->progress.wal_position);
@@ -100,7 +101,7 @@ static void add_raft(struct json_object *status, const struct call *call) {
 
 /* Builds everything except the partitions. */
 static struct json_object *summary_json(const struct call *call) {
-  const struct cluster *cluster = call->state;
+  const struct cluster *cluster = call->request.state;
   int64_t partitions = (int64_t)cluster->partitions.count;
   size_t alive = count_alive(cluster);
   struct json_object *status = json_object_new_object();
@@ -159,7 +160,7 @@ static void append_partition(struct buffer *out, const struct cluster *cluster, 
 
 /* Runs on a worker thread for many partitions, so it reads only the call's own data. */
 static void build_status(struct call *call, struct buffer *out) {
-  const struct cluster *cluster = call->state;
+  const struct cluster *cluster = call->request.state;
   size_t alive = count_alive(cluster);
   struct buffer replicas = {0}, status = {0};
   append_replicas(&replicas, &cluster->registrations);
@@ -179,23 +180,24 @@ static void build_status(struct call *call, struct buffer *out) {
 }
 
 static void respond_status(struct call *call, const struct control_result *result) {
-  struct cluster *cluster = call->state;
+  struct cluster *cluster = call->request.state;
   cluster->partitions = cluster_status_partitions(&call->request, result);
   size_t size_of_each =
       STATUS_PARTITION_BYTES + 2 * STATUS_REPLICA_BYTES * cluster->registrations.count;
   size_t expected = cluster->partitions.count * size_of_each;
-  call_set_charge(call, call->charged + 2 * expected);
+  call_set_charge(call, call->request.charged + 2 * expected);
   call_reply_built(call, expected, build_status, NULL);
 }
 
 static void status_brokers_read(struct call *call, const struct control_result *result) {
-  struct cluster *cluster = call->state;
+  struct cluster *cluster = call->request.state;
   cluster->registrations = cluster_status_brokers(&call->request, result);
   cluster_status_read_partitions(&call->request, call_then(call, respond_status));
 }
 
 static void status_progress_read(struct call *call, const struct control_result *result) {
-  struct cluster *cluster = call->state = arena_allocate_zeroed(&call->arena, sizeof *cluster);
+  struct cluster *cluster = call->request.state =
+      arena_allocate_zeroed(&call->request.arena, sizeof *cluster);
   cluster->progress = cluster_status_progress(result);
   cluster_status_read_brokers(&call->request, call_then(call, status_brokers_read));
 }
@@ -220,7 +222,7 @@ static void respond_election(struct call *call, const struct control_result *res
 /* The update compares the leader epoch, so one of two concurrent elections is rejected. */
 static void election_partition_read(struct call *call, const struct control_result *result) {
   const struct arguments *given = &call->arguments;
-  const struct registration_list *registrations = call->state;
+  const struct registration_list *registrations = call->request.state;
   struct partition_states found = topic_definitions_partitions(&call->request, result);
   if (found.count == 0) {
     call_fail(call, "partition_not_found", FIELD_SLICE("topic", given->topic),
@@ -236,8 +238,8 @@ static void election_partition_read(struct call *call, const struct control_resu
 }
 
 static void election_brokers_read(struct call *call, const struct control_result *result) {
-  struct registration_list *registrations = call->state =
-      arena_allocate(&call->arena, sizeof *registrations);
+  struct registration_list *registrations = call->request.state =
+      arena_allocate(&call->request.arena, sizeof *registrations);
   *registrations = cluster_status_brokers(&call->request, result);
   topic_definitions_describe(&call->request, call->arguments.topic, call->arguments.partition,
                              TOPIC_UNSET, call_then(call, election_partition_read));
@@ -252,15 +254,15 @@ void handle_elect_leader(struct call *call) {
 /* Any broker can serve any group or transaction. Choosing one by key spreads the load. */
 void handle_find_coordinator(struct call *call) {
   const struct arguments *given = &call->arguments;
-  const struct crs2 *crs2 = call->crs2;
-  const char *id = "standalone", *address = crs2->advertised;
-  if (call->config->enabled_distribution) {
+  const struct crs2 *crs2 = call_crs2(call);
+  const char *id = "standalone", *address = crs2->base.services.advertised;
+  if (call->request.config->enabled_distribution) {
     struct registration_list registrations =
-        broker_registry_list(crs2->broker_registry, &call->arena);
+        broker_registry_list(crs2->base.services.broker_registry, &call->request.arena);
     const struct broker_registration *registration =
         placement_choose(registrations.entries, registrations.count,
                          given->group.length ? given->group : given->transactional_id);
-    id = registration ? registration->id : crs2->broker_id;
+    id = registration ? registration->id : crs2->base.services.broker_id;
     if (registration) address = registration->address;
   }
   const char *colon = strrchr(address, ':');

@@ -29,6 +29,6 @@ void handle_help(struct call *call) {
 }
 
 void handle_exit(struct call *call) {
-  call->closes_client = true;
+  call->request.closes_client = true;
   call_reply_format(call, "OK");
 }

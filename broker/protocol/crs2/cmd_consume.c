@@ -33,8 +33,8 @@ static struct position_key position_key(const struct reading *reading, unsigned 
 
 /* Skips records that this connection has already delivered beyond the committed offset. */
 static void resume_from_positions(struct reading *reading) {
-  if (reading->call->session == NULL) return;
-  const struct positions *positions = session_positions(reading->call->session);
+  if (call_session(reading->call) == NULL) return;
+  const struct positions *positions = session_positions(call_session(reading->call));
   for (unsigned i = 0; i < reading->fetcher.source_count; i++) {
     struct reading_start *start = &reading->starts[i];
     struct fetcher_source *source = &reading->fetcher.sources[i];
@@ -57,7 +57,7 @@ static void remember_positions(struct reading *reading) {
     const struct fetcher_source *source = &reading->fetcher.sources[i];
     const struct position_key key = position_key(reading, i);
     if (!source->was_read) continue;
-    positions_put(session_positions(reading->call->session), &key, source->next_offset,
+    positions_put(session_positions(call_session(reading->call)), &key, source->next_offset,
                   source->leader_epoch);
   }
 }
@@ -65,11 +65,11 @@ static void remember_positions(struct reading *reading) {
 /* After a failover has lost records, rewinds the position to the first lost offset. The current
  * request still fails. */
 static void rewind_lost_positions(struct reading *reading) {
-  for (unsigned i = 0; i < reading->fetcher.source_count && reading->call->session; i++) {
+  for (unsigned i = 0; i < reading->fetcher.source_count && call_session(reading->call); i++) {
     const struct fetcher_source *source = &reading->fetcher.sources[i];
     if (source->status != FETCHER_TRUNCATED) continue;
     const struct position_key key = position_key(reading, i);
-    positions_put(session_positions(reading->call->session), &key, source->end_offset,
+    positions_put(session_positions(call_session(reading->call)), &key, source->end_offset,
                   source->leader_epoch);
   }
 }
@@ -77,7 +77,7 @@ static void rewind_lost_positions(struct reading *reading) {
 /* ------------------------------------------------------------------ response */
 
 static void consume_build_response(struct call *call, struct buffer *out) {
-  struct consume *consume = call->state;
+  struct consume *consume = call->request.state;
   struct reading *reading = &consume->reading;
   consume->rest = consume_response_build(&reading->fetcher, call->arguments.topic,
                                          (int32_t)call->arguments.partition, INT64_MAX, out);
@@ -85,9 +85,9 @@ static void consume_build_response(struct call *call, struct buffer *out) {
 }
 
 static void consume_on_built(struct call *call) {
-  struct consume *consume = call->state;
+  struct consume *consume = call->request.state;
   fetcher_advance(&consume->reading.fetcher, consume->rest);
-  if (call->session && consume->is_built) remember_positions(&consume->reading);
+  if (call_session(call) && consume->is_built) remember_positions(&consume->reading);
 }
 
 static void consume_on_ready(struct fetcher *fetcher) {
@@ -106,8 +106,8 @@ static void consume_on_cancel(struct request *request) {
 
 static void consume_on_found(struct reading *reading) {
   resume_from_positions(reading);
-  fetcher_begin(&reading->fetcher, session_principal(reading->call->session),
-                client_peer(reading->call->client));
+  fetcher_begin(&reading->fetcher, session_principal(call_session(reading->call)),
+                client_peer(reading->call->request.client));
 }
 
 /* ------------------------------------------------------------------ request */
@@ -127,10 +127,11 @@ void handle_consume(struct call *call) {
   }
   if (given->wait_ms) {
     int64_t until_us = clock_monotonic_us() + given->wait_ms * 1000;
-    reading->fetcher.until_us = until_us < call->deadline_us ? until_us : call->deadline_us;
+    reading->fetcher.until_us =
+        until_us < call->request.deadline_us ? until_us : call->request.deadline_us;
   }
   reading->fetcher.max_bytes = FRAME_SAFE_PAYLOAD;
   reading->fetcher.on_ready = consume_on_ready;
-  call->on_cancel = consume_on_cancel;
+  call->request.on_cancel = consume_on_cancel;
   reading_find(reading);
 }

@@ -21,13 +21,13 @@ static struct assigned_member member_of(const struct call *call) {
 
 static void reject_field(struct call *call, const struct control_result *result) {
   (void)result;
-  command_reject(call, call->state);
+  command_reject(call, call->request.state);
 }
 
 void group_reject_after_topic(struct call *call, const struct field_error *failure) {
-  struct field_error *late = arena_allocate(&call->arena, sizeof *late);
+  struct field_error *late = arena_allocate(&call->request.arena, sizeof *late);
   *late = *failure;
-  call->state = late;
+  call->request.state = late;
   assigned_group_check_topic(&call->request, call->arguments.group, call->arguments.topic,
                              call_then(call, reject_field));
 }
@@ -92,7 +92,8 @@ static void respond_join(struct call *call, const struct control_result *result)
   struct member_assignment assignment = assigned_group_assignment(&call->request, result);
   bool is_resume = call->arguments.generation >= 0;
   struct buffer out = {0};
-  if (!is_resume) heartbeats_forget_group(call->crs2->heartbeats, call->arguments.group);
+  if (!is_resume)
+    heartbeats_forget_group(call_crs2(call)->base.services.heartbeats, call->arguments.group);
   buffer_append_format(&out, "OK generation=%lld member=", (long long)assignment.generation);
   buffer_append_slice(&out, assignment.member);
   buffer_append_u8(&out, ' ');
@@ -133,7 +134,7 @@ void handle_sync_group(struct call *call) {
 static void respond_leave(struct call *call, const struct control_result *result) {
   const struct arguments *given = &call->arguments;
   (void)result;
-  heartbeats_forget_group(call->crs2->heartbeats, given->group);
+  heartbeats_forget_group(call_crs2(call)->base.services.heartbeats, given->group);
   call_reply_format(call, "OK group=%.*s member=%.*s left=true", SLICE_PRINT(given->group),
                     SLICE_PRINT(given->member));
 }
@@ -149,23 +150,23 @@ static void reply_heartbeat(struct call *call, int64_t generation) {
 
 static void respond_heartbeat(struct call *call, const struct control_result *result) {
   const struct arguments *given = &call->arguments;
-  const uint64_t *changes = call->state;
+  const uint64_t *changes = call->request.state;
   struct member_assignment assignment = assigned_group_assignment(&call->request, result);
-  heartbeats_learn(call->crs2->heartbeats, *changes, given->group, given->member, given->topic,
-                   assignment.group_id, assignment.generation);
+  heartbeats_learn(call_crs2(call)->base.services.heartbeats, *changes, given->group, given->member,
+                   given->topic, assignment.group_id, assignment.generation);
   reply_heartbeat(call, assignment.generation);
 }
 
 void handle_heartbeat(struct call *call) {
   const struct arguments *given = &call->arguments;
-  struct heartbeats *heartbeats = call->crs2->heartbeats;
+  struct heartbeats *heartbeats = call_crs2(call)->base.services.heartbeats;
   int64_t current;
   const int64_t *claimed = given->generation >= 0 ? &given->generation : NULL;
   if (heartbeats_accept(heartbeats, given->group, given->member, given->topic, claimed, &current)) {
     reply_heartbeat(call, current);
     return;
   }
-  uint64_t *changes = call->state = arena_allocate(&call->arena, sizeof *changes);
+  uint64_t *changes = call->request.state = arena_allocate(&call->request.arena, sizeof *changes);
   *changes = heartbeats_changes(heartbeats);
   assigned_group_sync(&call->request, member_of(call), call_then(call, respond_heartbeat));
 }

@@ -47,9 +47,9 @@ struct commit {
 
 /* Advances the group's streams on this broker to the committed offsets. */
 static void advance_pushes(const struct commit *commit) {
-  struct crs2 *crs2 = commit->call->crs2;
+  struct crs2 *crs2 = call_crs2(commit->call);
   if (crs2->pushes == NULL) return;
-  const struct topic *topic = topics_find(crs2->topics, commit->item.topic);
+  const struct topic *topic = topics_find(crs2->base.services.topics, commit->item.topic);
   for (unsigned i = 0; topic && i < commit->entry_count; i++) {
     push_note_commit(crs2, commit->item.group, topic->log_id, commit->partitions[i],
                      commit->offsets[i]);
@@ -75,20 +75,20 @@ static void commit_on_done(struct offset_commit *item, const struct control_resu
 static void submit_commit(struct call *call, const int32_t *partitions, const int64_t *offsets,
                           unsigned count) {
   const struct arguments *given = &call->arguments;
-  struct commit *commit = arena_allocate_zeroed(&call->arena, sizeof *commit);
+  struct commit *commit = arena_allocate_zeroed(&call->request.arena, sizeof *commit);
   *commit = (struct commit){.item = {.group = given->group,
                                      .topic = given->topic,
                                      .member = given->member,
                                      .generation = given->generation,
                                      .registration_epoch = given->registration_epoch,
-                                     .deadline_us = call->deadline_us,
+                                     .deadline_us = call->request.deadline_us,
                                      .on_done = commit_on_done},
                             .call = call,
                             .entry_count = count,
                             .partitions = partitions,
                             .offsets = offsets};
   for (unsigned i = 0; i < count; i++) offset_commit_add(&commit->item, partitions[i], offsets[i]);
-  offset_commits_submit(call->crs2->offset_commits, &commit->item);
+  offset_commits_submit(call_crs2(call)->base.services.offset_commits, &commit->item);
 }
 
 static void respond_validated(struct call *call, const struct control_result *result) {
@@ -105,7 +105,7 @@ void handle_commit_offset(struct call *call) {
                                    call_then(call, respond_validated));
     return;
   }
-  int32_t *partition = arena_allocate(&call->arena, sizeof *partition);
+  int32_t *partition = arena_allocate(&call->request.arena, sizeof *partition);
   /* Clamping is safe: no member owns such a partition either way. */
   *partition = given->partition > INT32_MAX ? INT32_MAX : (int32_t)given->partition;
   submit_commit(call, partition, &given->offset, 1);

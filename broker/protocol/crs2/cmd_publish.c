@@ -43,7 +43,7 @@ void publish_add_record(struct columns *row, struct log_record record) {
 }
 
 static void publish_free_rows(struct call *call) {
-  struct publish *publish = call->state;
+  struct publish *publish = call->request.state;
   columns_free_list(publish->produce.item.rows);
 }
 
@@ -59,7 +59,7 @@ static void publish_acknowledge(struct publish *publish, int64_t last_offset) {
                        ",\"producer_epoch\":%lld,\"seq_start\":%lld,\"seq_end\":%lld,\"leader\":",
                        (long long)publish->producer_epoch, (long long)publish->first_sequence,
                        (long long)publish->last_sequence);
-  text_append_json_string(&out, slice_text(call->crs2->advertised));
+  text_append_json_string(&out, slice_text(call_crs2(call)->base.services.advertised));
   buffer_append_u8(&out, '}');
   call_reply_bytes(call, buffer_slice(&out));
   buffer_release(&out);
@@ -120,7 +120,8 @@ static enum produce_verdict publish_check_topic(struct produce *produce,
                                                 const struct topic *topic) {
   struct publish *publish = (struct publish *)produce;
   publish->is_idempotent = publish->wants_idempotence ||
-                           publish->call->crs2->config->enable_idempotence || topic->idempotent;
+                           publish->call->request.front_end->services.config->enable_idempotence ||
+                           topic->idempotent;
   return publish->check(publish, topic);
 }
 
@@ -139,9 +140,9 @@ static bool publish_on_built(struct produce *produce) {
     call_fail(call, publish->error_code, FIELD_TEXT("reason", publish->error_reason));
     return false;
   }
-  call_set_charge(call, payload_memory(call) + call->arena.allocated + call->batch_arena.allocated +
-                            produce->item.bytes);
-  call->is_enqueued = true; /* appends to a partition keep submission order */
+  call_set_charge(call, payload_memory(call) + call->request.arena.allocated +
+                            call->batch_arena.allocated + produce->item.bytes);
+  call->request.is_enqueued = true; /* appends to a partition keep submission order */
   return true;
 }
 
@@ -156,21 +157,21 @@ static void publish_on_no_topic(struct produce *produce, enum control_status sta
 }
 
 struct publish *publish_create(struct call *call, struct slice topic, struct slice producer_id) {
-  struct publish *publish = arena_allocate_zeroed(&call->arena, sizeof *publish);
+  struct publish *publish = arena_allocate_zeroed(&call->request.arena, sizeof *publish);
   publish->call = call;
   publish->producer_id = publish_keep(call, producer_id);
   publish->produce = (struct produce){.item = {.topic = publish_keep(call, topic),
-                                               .deadline_us = call->deadline_us,
+                                               .deadline_us = call->request.deadline_us,
                                                .on_done = publish_on_appended},
-                                      .topics = call->crs2->topics,
-                                      .append = call->crs2->append,
-                                      .workers = call->crs2->workers,
+                                      .topics = call->request.front_end->services.topics,
+                                      .append = call_crs2(call)->base.services.append,
+                                      .workers = call_crs2(call)->base.services.workers,
                                       .is_large = payload_memory(call) > LARGE_PAYLOAD_BYTES,
                                       .check = publish_check_topic,
                                       .build = publish_build_rows,
                                       .on_built = publish_on_built,
                                       .on_no_topic = publish_on_no_topic};
-  call->state = publish;
+  call->request.state = publish;
   call->on_free = publish_free_rows;
   return publish;
 }
@@ -224,7 +225,7 @@ static int32_t choose_partition(const struct publish *publish, const struct topi
   }
   /* On a recheck after a topic change, keep the round-robin choice. */
   if (item->rows && item->partition < topic->partition_count) return item->partition;
-  return topics_next_partition(publish->call->crs2->topics, topic);
+  return topics_next_partition(publish->call->request.front_end->services.topics, topic);
 }
 
 /* Checks 13 to 18 of section 4.1. */

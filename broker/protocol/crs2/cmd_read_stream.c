@@ -112,7 +112,7 @@ static void build_batch(const struct read_stream *read, struct buffer *out) {
 }
 
 static void build_frame(struct call *call, struct buffer *out) {
-  const struct read_stream *read = call->state;
+  const struct read_stream *read = call->request.state;
   if (call->frame_index == 0) {
     build_envelope(read, out);
   } else {
@@ -134,7 +134,7 @@ static void fail_stream_index(struct read_stream *read) {
   const struct stream_page *page = &read->page;
   call_fail(call, "stream_index_failed",
             FIELD_TEXT("reason",
-                       arena_format(&call->arena,
+                       arena_format(&call->request.arena,
                                     "versions %lld to %lld are wanted, and %u of them are retained",
                                     (long long)page->first_version, (long long)page->last_version,
                                     page->event_count)));
@@ -168,7 +168,7 @@ static bool check_history(struct read_stream *read) {
     command_fail_in_envelope(call, "invalid_to_version");
   } else if (page->next_bytes) {
     command_fail_in_envelope(
-        call, arena_format(&call->arena, "record_too_large version=%lld offset=%lld",
+        call, arena_format(&call->request.arena, "record_too_large version=%lld offset=%lld",
                            (long long)page->first_version, (long long)page->next_offset));
   } else {
     return true;
@@ -186,7 +186,7 @@ static void read_stream_respond(struct aggregate *aggregate, const struct contro
   read->partition = read->page.partition < 0 ? aggregate->stream.partition : read->page.partition;
   if (!(is_history(call) ? check_history(read) : check_page(read))) return;
   size_t size = wire_size(read) + read->page.snapshot_payload.length;
-  call_set_charge(call, call->charged + 2 * size);
+  call_set_charge(call, call->request.charged + 2 * size);
   call_reply_stream_frames(call, 2, size, build_frame, NULL);
 }
 

@@ -55,8 +55,8 @@ static void fail_unproven(struct aggregate *aggregate, const struct replay_proof
   struct buffer json = {0};
   append_proof(aggregate, proof, &json);
   const char *code =
-      arena_format(&call->arena, "aggregate_%s_%.*s", command, SLICE_PRINT(proof->status));
-  const char *text = arena_copy_text(&call->arena, buffer_slice(&json));
+      arena_format(&call->request.arena, "aggregate_%s_%.*s", command, SLICE_PRINT(proof->status));
+  const char *text = arena_copy_text(&call->request.arena, buffer_slice(&json));
   buffer_release(&json);
   call_fail(call, code, FIELD_TEXT("proof", text));
 }

@@ -28,7 +28,7 @@ struct description {
 };
 
 static void release_description(struct call *call) {
-  topic_release(((struct description *)call->state)->topic);
+  topic_release(((struct description *)call->request.state)->topic);
 }
 
 /* Decodes the result into the call's state. For an unknown topic, fails the call and returns NULL.
@@ -40,22 +40,23 @@ static struct description *take_description(struct call *call,
     call_fail(call, "topic_not_found", FIELD_SLICE("topic", call->arguments.topic));
     return NULL;
   }
-  struct description *description = arena_allocate(&call->arena, sizeof *description);
+  struct description *description = arena_allocate(&call->request.arena, sizeof *description);
   *description = (struct description){
       .topic = topic, .partitions = topic_definitions_partitions(&call->request, result)};
-  if (call->config->enabled_distribution) {
-    description->registrations = broker_registry_list(call->crs2->broker_registry, &call->arena);
+  if (call->request.config->enabled_distribution) {
+    description->registrations =
+        broker_registry_list(call_crs2(call)->base.services.broker_registry, &call->request.arena);
   }
-  call->state = description;
+  call->request.state = description;
   call->on_free = release_description;
   return description;
 }
 
 static void reply_partitions(struct call *call,
                              void (*build)(struct call *call, struct buffer *out)) {
-  const struct description *description = call->state;
+  const struct description *description = call->request.state;
   size_t expected = description->partitions.count * PARTITION_BYTES;
-  call_set_charge(call, call->charged + 2 * expected);
+  call_set_charge(call, call->request.charged + 2 * expected);
   call_reply_built(call, expected, build, NULL);
 }
 
@@ -120,15 +121,15 @@ static struct json_object *definition_json(const struct topic *topic) {
 
 /* This broker is the leader if it knows of no others. */
 static const char *leader_address(const struct call *call, const struct partition_state *state) {
-  const struct description *description = call->state;
+  const struct description *description = call->request.state;
   const struct broker_registration *leader = placement_leader(
       description->registrations.entries, description->registrations.count,
       slice_text(description->topic->name), state->partition, state->preferred_broker);
-  return leader ? leader->address : call->crs2->advertised;
+  return leader ? leader->address : call_crs2(call)->base.services.advertised;
 }
 
 static void build_describe(struct call *call, struct buffer *out) {
-  const struct description *description = call->state;
+  const struct description *description = call->request.state;
   const struct topic *topic = description->topic;
   struct json_object *response = json_object_new_object();
   json_add_text(response, "status", "OK");
@@ -136,7 +137,8 @@ static void build_describe(struct call *call, struct buffer *out) {
   json_object_object_add(response, "definition", definition_json(topic));
   struct buffer replicas = {0};
   const struct registration_list alone = {
-      1, &(struct broker_registration){.id = call->crs2->broker_id, .is_alive = true}};
+      1, &(struct broker_registration){.id = call_crs2(call)->base.services.broker_id,
+                                       .is_alive = true}};
   const struct registration_list *registrations = &description->registrations;
   append_replicas(&replicas, registrations->count ? registrations : &alone);
   json_append_open(out, response);
@@ -169,9 +171,9 @@ static const char *flag_text(bool flag) {
 }
 
 static void build_metadata(struct call *call, struct buffer *out) {
-  const struct description *description = call->state;
+  const struct description *description = call->request.state;
   const struct topic *topic = description->topic;
-  bool has_epochs = call->config->enabled_distribution;
+  bool has_epochs = call->request.config->enabled_distribution;
   buffer_append_format(out, "OK topic=%s partitions=%d leaders=", topic->name,
                        topic->partition_count);
   for (size_t i = 0; i < description->partitions.count; i++) {
@@ -207,7 +209,7 @@ void handle_metadata(struct call *call) {
 /* ------------------------------------------------------------------ LIST_OFFSETS */
 
 static void build_offsets(struct call *call, struct buffer *out) {
-  const struct description *description = call->state;
+  const struct description *description = call->request.state;
   buffer_append_format(out,
                        "OK topic=%.*s partitions=%zu offsets=", SLICE_PRINT(call->arguments.topic),
                        description->partitions.count);

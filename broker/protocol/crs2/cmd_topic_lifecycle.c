@@ -12,7 +12,7 @@ _Static_assert(ABSENT == TOPIC_UNSET, "omitted fields are passed on unchanged");
  * concurrent change may already have superseded it. */
 static void topic_on_changed(struct request *request, const struct control_result *result) {
   struct call *call = (struct call *)request;
-  topics_forget(request->front_end->topics, call->arguments.topic);
+  topics_forget(request->front_end->services.topics, call->arguments.topic);
   call_on_result(request, result);
 }
 
@@ -28,9 +28,10 @@ static request_callback after_change(struct call *call,
 
 static void respond_create(struct call *call, const struct control_result *result) {
   struct topic *topic = topic_definitions_topic(result);
-  int64_t effective = topic_effective_min_in_sync(topic, call->crs2->config->min_insync_replicas);
+  int64_t effective = topic_effective_min_in_sync(
+      topic, call->request.front_end->services.config->min_insync_replicas);
   const char *own = topic->min_in_sync_replicas
-                        ? arena_format(&call->arena, "%d", topic->min_in_sync_replicas)
+                        ? arena_format(&call->request.arena, "%d", topic->min_in_sync_replicas)
                         : "default";
   call_reply_format(
       call,
@@ -70,7 +71,8 @@ void handle_create(struct call *call) {
 
 static void respond_alter(struct call *call, const struct control_result *result) {
   struct topic *topic = topic_definitions_topic(result);
-  int64_t effective = topic_effective_min_in_sync(topic, call->crs2->config->min_insync_replicas);
+  int64_t effective = topic_effective_min_in_sync(
+      topic, call->request.front_end->services.config->min_insync_replicas);
   if (topic->min_in_sync_replicas) {
     call_reply_format(call,
                       "OK topic=%s min_in_sync_replicas=%d effective_min_in_sync_replicas=%lld",

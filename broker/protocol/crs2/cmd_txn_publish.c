@@ -13,7 +13,7 @@
 
 static void respond_overdue(struct call *call, const struct control_result *result) {
   (void)result;
-  publish_fail(call->state,
+  publish_fail(call->request.state,
                &(struct append_result){.status = APPEND_NOT_OPEN, .current = TRANSACTION_ABORTED});
 }
 
@@ -26,7 +26,7 @@ static void end_overdue(struct publish *publish) {
 static void respond_appended(struct publish *publish, const struct append_result *result) {
   struct call *call = publish->call;
   const char *version = publish->record.aggregate_version
-                            ? arena_format(&call->arena, " version=%lld",
+                            ? arena_format(&call->request.arena, " version=%lld",
                                            (long long)publish->record.aggregate_version)
                             : "";
   call_reply_format(call,

@@ -657,13 +657,13 @@ static struct slice failure_detail(struct call *call, const struct field_error *
   if (strcmp(name, "value") == 0 || strcmp(name, "requested") == 0) return failure->sent;
   if (strcmp(name, "maximum") == 0) {
     unsigned long long maximum = field_maximum(field, &call->arguments);
-    return slice_text(arena_format(&call->arena, "%llu", maximum));
+    return slice_text(arena_format(&call->request.arena, "%llu", maximum));
   }
   if (strcmp(name, "expected") == 0) {
     struct buffer usage = {0};
     buffer_append_format(&usage, "%s ", call->command->name);
     command_describe_fields(call->command, &usage);
-    const char *text = arena_copy_text(&call->arena, buffer_slice(&usage));
+    const char *text = arena_copy_text(&call->request.arena, buffer_slice(&usage));
     buffer_release(&usage);
     return slice_text(text);
   }
@@ -683,7 +683,7 @@ void command_fail_in_envelope(struct call *call, const char *error) {
 void command_reject(struct call *call, const struct field_error *failure) {
   struct error_field fields[MAX_ERROR_FIELDS];
   size_t count = 0;
-  char *rest = arena_copy_text(&call->arena, slice_text(failure->error));
+  char *rest = arena_copy_text(&call->request.arena, slice_text(failure->error));
   const char *code = strtok_r(rest, " {,}", &rest);
   for (char *name; (name = strtok_r(NULL, " {,}", &rest)) != NULL;) {
     if (strcmp(name, "json") == 0) {
@@ -697,8 +697,8 @@ void command_reject(struct call *call, const struct field_error *failure) {
 
 bool command_check_deferred(struct call *call, unsigned phases) {
   struct field_error failure;
-  if (arguments_read(call->command->fields, phases, &call->fields, &call->arena, &call->arguments,
-                     &failure)) {
+  if (arguments_read(call->command->fields, phases, &call->fields, &call->request.arena,
+                     &call->arguments, &failure)) {
     return true;
   }
   command_reject(call, &failure);
@@ -717,7 +717,7 @@ static void note_no_response(struct call *call) {
 /* Validates the fields and calls the handler. */
 static void run_handler(struct call *call) {
   const struct command *command = call->command;
-  const struct config *config = call->crs2->config;
+  const struct config *config = call->request.front_end->services.config;
   struct field_error failure;
   call->arguments.browse_max_records = config->browse_max_records;
   call->arguments.browse_max_bytes = (int64_t)config->browse_max_bytes;
@@ -725,8 +725,8 @@ static void run_handler(struct call *call) {
   if (command->standalone && !config->enabled_distribution) {
     failure = (struct field_error){.error = command->standalone};
     command_reject(call, &failure);
-  } else if (call->is_batch || arguments_read(command->fields, AT_ONCE, &call->fields, &call->arena,
-                                              &call->arguments, &failure)) {
+  } else if (call->is_batch || arguments_read(command->fields, AT_ONCE, &call->fields,
+                                              &call->request.arena, &call->arguments, &failure)) {
     command->handle(call);
   } else if (failure.field->phase & (AFTER_GROUP | alone)) {
     group_reject_after_topic(call, &failure);

@@ -35,7 +35,8 @@ static struct slice fill_in(struct call *call, struct slice text, const struct v
       buffer_append_u8(&out, text.data[i]);
     }
   }
-  struct slice filled = slice_of(arena_copy_text(&call->arena, buffer_slice(&out)), out.length);
+  struct slice filled =
+      slice_of(arena_copy_text(&call->request.arena, buffer_slice(&out)), out.length);
   buffer_release(&out);
   return filled;
 }
@@ -125,12 +126,13 @@ static struct slice translate_cause(struct call *call, struct slice reason) {
   size_t length = strspn((const char *)reason.data, "abcdefghijklmnopqrstuvwxyz_");
   enum db_error_code cause = db_error_code_of(slice_of(reason.data, length));
   if (cause == DB_ERROR_UNKNOWN) return reason;
-  return slice_text(arena_format(&call->arena, "%.*s%s", (int)strcspn(rejections[cause], "|"),
-                                 rejections[cause], reason.data + length));
+  return slice_text(arena_format(&call->request.arena, "%.*s%s",
+                                 (int)strcspn(rejections[cause], "|"), rejections[cause],
+                                 reason.data + length));
 }
 
 static void fail_rejected(struct call *call, const char *word, const char *detail) {
-  struct db_error rejection = db_error_parse(word, detail, &call->arena);
+  struct db_error rejection = db_error_parse(word, detail, &call->request.arena);
   struct values values = {.list = {FIELD_TEXT("command", call->command->name)}, .count = 1};
   for (unsigned i = 0; i < rejection.field_count; i++) {
     struct slice name = rejection.fields[i].name, value = rejection.fields[i].value;
@@ -308,7 +310,7 @@ void publish_fail(struct publish *publish, const struct append_result *result) {
     if (appends[i].status == result->status && fits) error = appends[i].error;
   }
   if (*error == '|') {
-    error = arena_format(&call->arena, "%s%s", call->command->append_failure, error);
+    error = arena_format(&call->request.arena, "%s%s", call->command->append_failure, error);
   }
   call->is_rejected = result->status < APPEND_UNAVAILABLE;
   fail_as(call, error, &values, result->status == APPEND_UNAVAILABLE ? result->reason : NULL);

@@ -79,7 +79,7 @@ struct push {
 
 static void push_free_when_idle(struct push *push) {
   if (push->client || push->step == STEP_FETCHING || push->step == STEP_BUILDING) return;
-  push->crs2->unfinished--;
+  push->crs2->base.unfinished--;
   fetcher_end(&push->fetcher);
   buffer_release(&push->frame);
   free(push->group);
@@ -90,7 +90,7 @@ static void push_free_when_idle(struct push *push) {
 static void push_detach(struct push *push) {
   push->client = NULL;
   fetcher_stop_waiting(&push->fetcher);
-  ev_timer_stop(push->crs2->loop, &push->timer);
+  ev_timer_stop(push->crs2->base.services.loop, &push->timer);
   DL_DELETE(push->crs2->pushes, push);
   push->crs2->open_push_count--;
 }
@@ -147,7 +147,8 @@ static void push_send_frame(struct push *push, struct buffer *frame) {
 }
 
 static void push_limit_frame(struct push *push) {
-  bool is_tight = push->crs2->budget->used > push->crs2->budget->limit / 2;
+  bool is_tight =
+      push->crs2->base.services.budget->used > push->crs2->base.services.budget->limit / 2;
   push->fetcher.max_bytes = is_tight ? FRAME_BYTES_WHEN_TIGHT : FRAME_BYTES;
 }
 
@@ -192,7 +193,7 @@ static void push_start_building(struct push *push) {
   push->job.run = push_build_frame;
   push->job.done = push_on_built;
   if (push->fetcher.bytes > LARGE_FRAME_BYTES) {
-    worker_pool_submit(push->crs2->workers, &push->job);
+    worker_pool_submit(push->crs2->base.services.workers, &push->job);
     return;
   }
   push_build_frame(&push->job);
@@ -267,14 +268,14 @@ static bool push_send_keepalive(struct push *push) {
 
 static void push_arm_timer(struct push *push, bool is_writing) {
   int64_t now = clock_monotonic_us();
-  int64_t timeout_us = push->crs2->config->stream_timeout * 1000;
+  int64_t timeout_us = push->crs2->base.services.config->stream_timeout * 1000;
   int64_t due = now + (timeout_us < KEEPALIVE_US ? timeout_us : KEEPALIVE_US);
   if (!is_writing && push->sent_at_us + KEEPALIVE_US < due) due = push->sent_at_us + KEEPALIVE_US;
   if (push->step == STEP_NOTIFYING) due = push->begun_at_us + NOTIFY_TIMEOUT_US;
   double seconds = due > now ? (double)(due - now) / 1e6 : 0.;
-  ev_timer_stop(push->crs2->loop, &push->timer);
+  ev_timer_stop(push->crs2->base.services.loop, &push->timer);
   ev_timer_set(&push->timer, seconds, 0.);
-  ev_timer_start(push->crs2->loop, &push->timer);
+  ev_timer_start(push->crs2->base.services.loop, &push->timer);
 }
 
 static void push_on_timer(struct ev_loop *loop, ev_timer *timer, int events) {
@@ -285,7 +286,7 @@ static void push_on_timer(struct ev_loop *loop, ev_timer *timer, int events) {
   size_t pending = client_pending(push->client);
   if (pending == 0 || pending != push->pending_seen) push->progress_at_us = now;
   push->pending_seen = pending;
-  if (now - push->progress_at_us >= push->crs2->config->stream_timeout * 1000) {
+  if (now - push->progress_at_us >= push->crs2->base.services.config->stream_timeout * 1000) {
     push_close(push, "timeout");
     return;
   }
@@ -310,10 +311,11 @@ static void push_notify(struct push *push) {
   push->serial = ++last_serial;
   struct buffer text = {0};
   buffer_append_format(&text, PUSH_NOTIFICATION_PREFIX "%s %llu %d %s %s",
-                       notifier_sender(push->crs2->notifier), (unsigned long long)push->serial,
-                       push->source.partition, push->source.topic->name, push->group);
+                       notifier_sender(push->crs2->base.services.notifier),
+                       (unsigned long long)push->serial, push->source.partition,
+                       push->source.topic->name, push->group);
   buffer_append_u8(&text, 0);
-  bool is_sent = notify_control(push->crs2->notifier, (const char *)text.data);
+  bool is_sent = notify_control(push->crs2->base.services.notifier, (const char *)text.data);
   buffer_release(&text);
   if (!is_sent) push_start_fetching(push);
 }
@@ -325,7 +327,7 @@ void push_on_notification(void *front_end, const char *text) {
   for (unsigned i = 0; i < WORDS; i++) {
     if (!text_take_item(&rest, ' ', &words[i])) return;
   }
-  bool is_own = slice_equals_text(words[SENDER], notifier_sender(crs2->notifier));
+  bool is_own = slice_equals_text(words[SENDER], notifier_sender(crs2->base.services.notifier));
   uint64_t serial = strtoull((const char *)words[SERIAL].data, NULL, 10);
   long partition = strtol((const char *)words[PARTITION].data, NULL, 10);
   struct push *push, *next;
@@ -342,7 +344,7 @@ void push_on_notification(void *front_end, const char *text) {
 /* Turns the request into a push. The call completes without a response. */
 static void push_begin(struct reading *reading) {
   struct call *call = reading->call;
-  struct crs2 *crs2 = call->crs2;
+  struct crs2 *crs2 = call_crs2(call);
   const struct fetcher_source *found = &reading->fetcher.sources[0];
   struct push *push, *next;
   DL_FOREACH_SAFE(crs2->pushes, push, next) {
@@ -352,17 +354,17 @@ static void push_begin(struct reading *reading) {
   }
   push = memory_allocate_zeroed(1, sizeof *push);
   push->client_push =
-      (struct client_push){.permissions = call->permissions, .on_event = push_on_event};
+      (struct client_push){.permissions = call->request.permissions, .on_event = push_on_event};
   push->crs2 = crs2;
-  push->client = call->client;
+  push->client = call->request.client;
   push->header = (struct frame_header){.kind = FRAME_STREAM,
                                        .compression = call->header.compression,
                                        .command = call->header.command,
                                        .request_id = call->header.request_id};
-  push->group = memory_copy_text(arena_copy_text(&call->arena, reading->group));
+  push->group = memory_copy_text(arena_copy_text(&call->request.arena, reading->group));
   push->source = *found;
   topic_retain(found->topic);
-  push->fetcher = (struct fetcher){.services = crs2->fetcher,
+  push->fetcher = (struct fetcher){.services = crs2->base.services.fetcher,
                                    .sources = &push->source,
                                    .source_count = 1,
                                    .below_stable = reading->fetcher.below_stable,
@@ -375,12 +377,12 @@ static void push_begin(struct reading *reading) {
   push->timer.data = push;
   DL_APPEND(crs2->pushes, push);
   crs2->open_push_count++;
-  crs2->unfinished++;
+  crs2->base.unfinished++;
   push_notify(push);
   push_arm_timer(push, false);
   call_count(call);
   client_take_over(&call->request, &push->client_push,
-                   crs2->config->stream_timeout + WRITE_GRACE_MS);
+                   crs2->base.services.config->stream_timeout + WRITE_GRACE_MS);
 }
 
 /* The connection limit is checked last, so that other errors take precedence. */
@@ -388,9 +390,10 @@ static void push_on_found(struct reading *reading) {
   struct call *call = reading->call;
   const struct arguments *given = &call->arguments;
   struct fetcher_source *source = &reading->fetcher.sources[0];
-  if (call->crs2->open_push_count >= call->crs2->config->max_stream_connections) {
+  if (call_crs2(call)->open_push_count >=
+      call->request.front_end->services.config->max_stream_connections) {
     call_fail(call, "command_failed", FIELD_TEXT("reason", "max_stream_connections is reached"));
-  } else if (call->session == NULL) {
+  } else if (call_session(call) == NULL) {
     call_fail_plain(call, "request_cancelled"); /* the client has disconnected */
   } else {
     bool has_start = reading->starts[0].committed >= 0 || call_field(call, "offset").length;

@@ -19,21 +19,21 @@
 /* ------------------------------------------------------------------ lifecycle */
 
 static void reading_release(struct call *call) {
-  struct reading *reading = call->state;
+  struct reading *reading = call->request.state;
   fetcher_end(&reading->fetcher);
 }
 
 void *reading_create(struct call *call, size_t size, void (*on_found)(struct reading *reading)) {
-  struct reading *reading = arena_allocate_zeroed(&call->arena, size);
+  struct reading *reading = arena_allocate_zeroed(&call->request.arena, size);
   reading->call = call;
   reading->on_found = on_found;
-  reading->request_bytes = call->charged;
-  reading->fetcher.services = call->crs2->fetcher;
-  reading->fetcher.deadline_us = call->deadline_us;
+  reading->request_bytes = call->request.charged;
+  reading->fetcher.services = call_crs2(call)->base.services.fetcher;
+  reading->fetcher.deadline_us = call->request.deadline_us;
   reading->fetcher.below_stable = reading->fetcher.only_committed =
       !slice_equals_text(call->arguments.isolation, "read_uncommitted");
   reading->fetcher.max_records = call->arguments.max_records;
-  call->state = reading;
+  call->request.state = reading;
   call->on_free = reading_release;
   return reading;
 }
@@ -77,7 +77,7 @@ bool reading_is_done(struct reading *reading) {
   struct fetcher *fetcher = &reading->fetcher;
   struct call *call = reading->call;
   unsigned i = 0;
-  call->waited_us += fetcher->waited_us;
+  call->request.waited_us += fetcher->waited_us;
   while (i < fetcher->source_count && fetcher->sources[i].status == FETCHER_OK) i++;
   if (i == fetcher->source_count) return true;
   const struct fetcher_source *source = &fetcher->sources[i];
@@ -88,7 +88,7 @@ bool reading_is_done(struct reading *reading) {
   } else if (source->status == FETCHER_OUT_OF_RANGE || source->status == FETCHER_TRUNCATED) {
     unsigned long long requested = reading->starts[i].requested;
     call_fail(call, "OFFSET_OUT_OF_RANGE",
-              FIELD_TEXT("requested", arena_format(&call->arena, "%llu", requested)),
+              FIELD_TEXT("requested", arena_format(&call->request.arena, "%llu", requested)),
               FIELD_NUMBER(call, "earliest", source->earliest_offset),
               FIELD_NUMBER(call, "latest", source->end_offset));
   } else {
@@ -108,7 +108,7 @@ static void reading_on_committed(struct offset_lookup *request, enum control_sta
   struct call *call = reading->call;
   if (status != CONTROL_OK && reading->start_status == CONTROL_OK) {
     reading->start_status = status;
-    reading->start_reason = arena_copy_text(&call->arena, slice_text(reason));
+    reading->start_reason = arena_copy_text(&call->request.arena, slice_text(reason));
   }
   start->committed = next_offset < INT64_MAX ? next_offset : INT64_MAX - 1;
   if (next_offset >= 0) {
@@ -127,7 +127,7 @@ static void reading_on_committed(struct offset_lookup *request, enum control_sta
 static void reading_find_starts(struct reading *reading) {
   struct call *call = reading->call;
   unsigned count = reading->fetcher.source_count;
-  reading->starts = arena_allocate_zeroed(&call->arena, count * sizeof *reading->starts);
+  reading->starts = arena_allocate_zeroed(&call->request.arena, count * sizeof *reading->starts);
   for (unsigned i = 0; i < count; i++) {
     reading->starts[i].requested = (uint64_t)call->arguments.offset;
   }
@@ -142,9 +142,9 @@ static void reading_find_starts(struct reading *reading) {
     start->request = (struct offset_lookup){.group = reading->group,
                                             .log_id = reading->fetcher.sources[i].topic->log_id,
                                             .partition = (int32_t)call->arguments.partition,
-                                            .deadline_us = call->deadline_us,
+                                            .deadline_us = call->request.deadline_us,
                                             .on_done = reading_on_committed};
-    offset_lookups_submit(call->crs2->offset_lookups, &start->request);
+    offset_lookups_submit(call_crs2(call)->base.services.offset_lookups, &start->request);
   }
 }
 
@@ -167,7 +167,7 @@ static void reading_take_topics(struct reading *reading, struct topic **topics, 
   /* Offsets fit in a bigint, so a clamped offset is still out of range. */
   uint64_t offset = (uint64_t)call->arguments.offset;
   if (offset >= INT64_MAX) offset = INT64_MAX - 1;
-  fetcher->sources = arena_allocate_zeroed(&call->arena, count * sizeof *fetcher->sources);
+  fetcher->sources = arena_allocate_zeroed(&call->request.arena, count * sizeof *fetcher->sources);
   for (unsigned i = 0; i < count; i++) {
     fetcher->sources[i] = (struct fetcher_source){.topic = topic_retain(topics[i]),
                                                   .partition = (int32_t)partition,
@@ -198,7 +198,7 @@ static void reading_on_topic(struct topic_load *load, enum control_status status
 }
 
 static void reading_on_list(struct call *call, const struct control_result *result) {
-  struct reading *reading = call->state;
+  struct reading *reading = call->request.state;
   struct listed_topics topics = topic_definitions_listed(
       &call->request, result, field_matches_pattern, call->arguments.topic);
   if (topics.count == 0) {
@@ -210,8 +210,8 @@ static void reading_on_list(struct call *call, const struct control_result *resu
 }
 
 void reading_find(struct reading *reading) {
-  struct crs2 *crs2 = reading->call->crs2;
-  int64_t deadline_us = reading->call->deadline_us;
+  struct crs2 *crs2 = call_crs2(reading->call);
+  int64_t deadline_us = reading->call->request.deadline_us;
   struct slice name = reading->call->arguments.topic;
   if (reading->is_pattern) {
     topic_admin_list(&reading->call->request, call_then(reading->call, reading_on_list));
@@ -222,11 +222,11 @@ void reading_find(struct reading *reading) {
     return;
   }
   /* Never reject based on the cache: another broker may just have changed the topic. */
-  struct topic *topic = reading->is_fresh ? NULL : topics_find(crs2->topics, name);
+  struct topic *topic = reading->is_fresh ? NULL : topics_find(crs2->base.services.topics, name);
   if (topic && has_partition(reading, topic) && allows(reading, topic)) {
     reading_take_topics(reading, &topic, 1);
     return;
   }
   reading->load = (struct topic_load){.deadline_us = deadline_us, .on_done = reading_on_topic};
-  topics_load(crs2->topics, &reading->load, name);
+  topics_load(crs2->base.services.topics, &reading->load, name);
 }

@@ -14,7 +14,7 @@
 #define HANDSHAKE_MAX_PAYLOAD 10u
 
 struct session {
-  struct client; /* first */
+  struct client base; /* first */
   enum compression compression;
   enum command_numbering numbering;
   struct frame_header header;    /* consumed; its payload is awaited */
@@ -23,7 +23,7 @@ struct session {
 };
 
 const char *session_principal(const struct session *session) {
-  return session ? session->principal : NULL;
+  return session ? session->base.principal : NULL;
 }
 
 struct positions *session_positions(struct session *session) {
@@ -37,7 +37,7 @@ static void session_free(struct client *client) {
 /* ------------------------------------------------------------------ handshake */
 
 static void session_peek_handshake(struct session *session, struct next_request *next) {
-  struct slice input = connection_input(session->connection);
+  struct slice input = connection_input(session->base.connection);
   next->length = FRAME_HEADER_SIZE;
   if (input.length < FRAME_HEADER_SIZE) return;
   struct frame_header *header = &session->header;
@@ -78,14 +78,14 @@ static const char *session_negotiate(struct session *session, struct slice encod
 
 static void session_take_handshake(struct session *session) {
   size_t length = session->header.encoded_length;
-  const uint8_t *encoded = connection_input(session->connection).data + FRAME_HEADER_SIZE;
+  const uint8_t *encoded = connection_input(session->base.connection).data + FRAME_HEADER_SIZE;
   struct buffer response = {0};
   const char *reason = session_negotiate(session, slice_of(encoded, length), &response);
   if (reason) {
     client_disconnect((struct client *)session, reason);
   } else {
-    connection_consume(session->connection, FRAME_HEADER_SIZE + length);
-    connection_write(session->connection, &response);
+    connection_consume(session->base.connection, FRAME_HEADER_SIZE + length);
+    connection_write(session->base.connection, &response);
     client_handshake_done((struct client *)session);
   }
   buffer_release(&response);
@@ -98,12 +98,12 @@ static void session_take_handshake(struct session *session) {
 static void session_peek(struct client *client, struct next_request *next) {
   struct session *session = (struct session *)client;
   struct frame_header *header = &session->header;
-  if (session->state == CLIENT_HANDSHAKE) {
+  if (session->base.state == CLIENT_HANDSHAKE) {
     session_peek_handshake(session, next);
     return;
   }
   if (session->command == NULL) {
-    struct slice input = connection_input(session->connection);
+    struct slice input = connection_input(session->base.connection);
     next->length = FRAME_HEADER_SIZE;
     if (input.length < FRAME_HEADER_SIZE) return;
     next->error = frame_decode_header(input.data, session->compression, session->numbering, header);
@@ -114,7 +114,7 @@ static void session_peek(struct client *client, struct next_request *next) {
       next->error = "not a command";
       return;
     }
-    connection_consume(session->connection, FRAME_HEADER_SIZE);
+    connection_consume(session->base.connection, FRAME_HEADER_SIZE);
   }
   next->length = header->encoded_length;
   /* The raw payload, plus its decompressed or stored form. */
@@ -140,14 +140,14 @@ static void session_read_payload(struct call *call) {
     call->is_malformed_batch = call->decode_error != NULL;
     return;
   }
-  call->decode_error = request_decode(call->payload, &call->arena, &call->fields);
+  call->decode_error = request_decode(call->payload, &call->request.arena, &call->fields);
 }
 
 static void session_dispatch(struct call *call) {
-  call_set_charge(call, call->encoded.capacity + call->decoded.capacity + call->arena.allocated +
-                            call->batch_arena.allocated);
+  call_set_charge(call, call->encoded.capacity + call->decoded.capacity +
+                            call->request.arena.allocated + call->batch_arena.allocated);
   if (call->decode_error && !call->is_malformed_batch) {
-    call->cut_off = call->decode_error; /* earlier requests still get responses */
+    call->request.cut_off = call->decode_error; /* earlier requests still get responses */
     request_finish(&call->request);
     return;
   }
@@ -155,7 +155,7 @@ static void session_dispatch(struct call *call) {
 }
 
 static struct call *session_call_of_job(struct worker_job *job) {
-  return (struct call *)((char *)job - offsetof(struct call, job));
+  return (struct call *)((char *)job - offsetof(struct call, request.job));
 }
 
 static void session_run_read(struct worker_job *job) {
@@ -168,7 +168,7 @@ static void session_on_read(struct worker_job *job) {
 
 static void session_begin(struct client *client) {
   struct session *session = (struct session *)client;
-  if (session->state == CLIENT_HANDSHAKE) {
+  if (session->base.state == CLIENT_HANDSHAKE) {
     session_take_handshake(session);
     return;
   }
@@ -180,9 +180,9 @@ static void session_begin(struct client *client) {
   if (call_needs_worker(call, call->header.decoded_length)) {
     /* Charge the memory before the worker thread allocates it. */
     call_set_charge(call, client->expected.memory);
-    call->job.run = session_run_read;
-    call->job.done = session_on_read;
-    worker_pool_submit(call->crs2->workers, &call->job);
+    call->request.job.run = session_run_read;
+    call->request.job.done = session_on_read;
+    worker_pool_submit(call_crs2(call)->base.services.workers, &call->request.job);
   } else {
     session_read_payload(call);
     session_dispatch(call);

@@ -27,7 +27,7 @@ static bool filter_read(struct acl_filter *filter, struct acl_message *wanted) {
 
 static enum kafka_error acls_check(const struct kafka_call *call, const char **reason) {
   *reason = "ACLs are unavailable because authentication is disabled";
-  if (!users_must_log_in(call->front_end->users)) return KAFKA_SECURITY_DISABLED;
+  if (!users_must_log_in(call->request.front_end->services.users)) return KAFKA_SECURITY_DISABLED;
   *reason = "permission denied: managing ACLs requires the admin permission";
   return kafka_permits(call, CONFIG_PERMISSION_ADMIN) ? KAFKA_NONE
                                                       : KAFKA_CLUSTER_AUTHORIZATION_FAILED;
@@ -41,7 +41,8 @@ static enum kafka_error acls_failure(const struct control_result *result) {
 /* Returns the reason for a rejected change, or a null slice for any other failure. */
 static struct slice acls_reason(struct kafka_call *call, const struct control_result *result) {
   if (result->status != CONTROL_REJECTED) return slice_of(NULL, 0);
-  const struct db_error db_error = db_error_parse(result->code, result->detail, &call->arena);
+  const struct db_error db_error =
+      db_error_parse(result->code, result->detail, &call->request.arena);
   return db_error_field(&db_error, "reason");
 }
 
@@ -66,7 +67,7 @@ static bool is_same_resource(const struct acl_entry *a, const struct acl_entry *
 static void describe_acls_on_rows(struct request *base, const struct control_result *result) {
   struct kafka_call *call = (struct kafka_call *)base;
   struct describe_acls_response *response = call->response;
-  const struct acl_filter *filter = call->state;
+  const struct acl_filter *filter = call->request.state;
   if (result->status != CONTROL_OK) {
     describe_acls_reject(call, acls_failure(result), "could not read ACLs from the database");
     return;
@@ -103,7 +104,7 @@ static void describe_acls_on_rows(struct request *base, const struct control_res
 
 void kafka_handle_describe_acls(struct kafka_call *call) {
   const struct describe_acls_request *request = call->body;
-  struct acl_filter *filter = arena_allocate(&call->arena, sizeof *filter);
+  struct acl_filter *filter = arena_allocate(&call->request.arena, sizeof *filter);
   struct acl_message wanted = {.resource = request->resource_type_filter,
                                .name = request->resource_name_filter,
                                .pattern = request->pattern_type_filter,
@@ -120,7 +121,7 @@ void kafka_handle_describe_acls(struct kafka_call *call) {
         call, KAFKA_INVALID_REQUEST,
         "ACL filter has an unknown resource type, pattern type, operation or permission type");
   } else {
-    call->state = filter;
+    call->request.state = filter;
     acl_entries_list(&call->request, describe_acls_on_rows);
   }
 }

@@ -28,21 +28,21 @@ static enum kafka_error commits_check_group(const struct kafka_call *call, struc
 /* ------------------------------------------------------------------ OffsetCommit */
 
 struct commit_call {
-  struct group_offsets; /* first */
+  struct group_offsets base; /* first */
   /* For TxnOffsetCommit, else NULL. The offsets take effect when the transaction commits. */
   const struct txn_offset_commit_request *txn_request;
   struct topic_set set;
 };
 
 static void commit_free(struct kafka_call *call) {
-  topic_set_release(&((struct commit_call *)call->state)->set);
+  topic_set_release(&((struct commit_call *)call->request.state)->set);
 }
 
 /* Converts the OffsetCommit response to a TxnOffsetCommit response. */
 static void *commit_txn_response(struct kafka_call *call) {
   const struct offset_commit_response *given = call->response;
   struct txn_offset_commit_response *response =
-      message_allocate(&call->arena, &txn_offset_commit_response_layout, 1);
+      message_allocate(&call->request.arena, &txn_offset_commit_response_layout, 1);
   KAFKA_ARRAY(call, response->topics, txn_offset_commit_response_topics, given->topics.count);
   for (int32_t t = 0; t < given->topics.count; t++) {
     const struct offset_commit_response_topics *topic = &given->topics.items[t];
@@ -69,7 +69,8 @@ static void commit_respond(struct kafka_call *call, enum kafka_error error) {
       if (row->error_code == KAFKA_NONE) row->error_code = (int16_t)error;
     }
   }
-  if (((struct commit_call *)call->state)->txn_request) call->response = commit_txn_response(call);
+  if (((struct commit_call *)call->request.state)->txn_request)
+    call->response = commit_txn_response(call);
   kafka_respond(call);
 }
 
@@ -84,13 +85,13 @@ static void commit_on_done(struct request *request, enum classic_status status) 
 
 static void commit_on_txn_result(struct request *request, const struct control_result *result) {
   struct kafka_call *call = (struct kafka_call *)request;
-  parked_end(call->state);
+  parked_end(call->request.state);
   commit_respond(call, kafka_transaction_error(call, result));
 }
 
 static void commit_in_transaction(struct request *base) {
   struct kafka_call *call = (struct kafka_call *)base;
-  const struct commit_call *commit = call->state;
+  const struct commit_call *commit = call->request.state;
   const struct txn_offset_commit_request *request = commit->txn_request;
   const struct txn_producer session = {request->transactional_id, request->producer_id,
                                        request->producer_epoch};
@@ -115,7 +116,7 @@ static void commit_on_topics(struct request *base) {
   struct kafka_call *call = (struct kafka_call *)base;
   const struct offset_commit_request *request = call->body;
   struct offset_commit_response *response = call->response;
-  struct commit_call *commit = call->state;
+  struct commit_call *commit = call->request.state;
   for (int32_t t = 0; t < request->topics.count; t++) {
     const struct offset_commit_request_topics *topic = &request->topics.items[t];
     for (int32_t p = 0; p < topic->partitions.count; p++) {
@@ -131,15 +132,15 @@ static void commit_begin(struct kafka_call *call, bool by_id,
                          const struct txn_offset_commit_request *txn_request) {
   const struct offset_commit_request *request = call->body;
   struct offset_commit_response *response = call->response;
-  struct commit_call *commit = arena_allocate_zeroed(&call->arena, sizeof *commit);
-  call->state = commit;
+  struct commit_call *commit = arena_allocate_zeroed(&call->request.arena, sizeof *commit);
+  call->request.state = commit;
   call->on_free = commit_free;
-  commit->group = request->group_id;
-  commit->member = request->member_id;
-  commit->generation = request->generation_id_or_member_epoch;
-  commit->on_done = commit_on_done;
+  commit->base.base.group = request->group_id;
+  commit->base.member = request->member_id;
+  commit->base.generation = request->generation_id_or_member_epoch;
+  commit->base.on_done = commit_on_done;
   commit->txn_request = txn_request;
-  if (txn_request) commit->query = commit_in_transaction;
+  if (txn_request) commit->base.base.query = commit_in_transaction;
   kafka_topics_begin(&commit->set, call, USE_READ, request->topics.count);
   commit->set.on_done = commit_on_topics;
   commit->set.error_if_unavailable = KAFKA_COORDINATOR_NOT_AVAILABLE;
@@ -182,7 +183,7 @@ void kafka_handle_offset_commit(struct kafka_call *call) {
 void kafka_handle_txn_offset_commit(struct kafka_call *call) {
   const struct txn_offset_commit_request *request = call->body;
   struct offset_commit_request *commit =
-      message_allocate(&call->arena, &offset_commit_request_layout, 1);
+      message_allocate(&call->request.arena, &offset_commit_request_layout, 1);
   commit->group_id = request->group_id;
   commit->generation_id_or_member_epoch = request->generation_id_or_member_epoch;
   commit->member_id = request->member_id;
@@ -205,7 +206,7 @@ void kafka_handle_txn_offset_commit(struct kafka_call *call) {
     }
   }
   call->body = commit;
-  call->response = message_allocate(&call->arena, &offset_commit_response_layout, 1);
+  call->response = message_allocate(&call->request.arena, &offset_commit_response_layout, 1);
   commit_begin(call, call->version >= TXN_NAMES_BY_ID, request);
 }
 
@@ -225,7 +226,7 @@ struct fetch_offsets {
 static void fetch_offsets_next(struct kafka_call *call);
 
 static void fetch_offsets_free(struct kafka_call *call) {
-  topic_set_release(call->state);
+  topic_set_release(call->request.state);
 }
 
 static void fetch_offsets_fill(struct kafka_call *call, const struct committed_offset *offset,
@@ -248,7 +249,7 @@ static void fetch_offsets_clear(struct offset_fetch_response_groups_topics_parti
 }
 
 static void fetch_offsets_end_group(struct kafka_call *call) {
-  struct fetch_offsets *fetch = call->state;
+  struct fetch_offsets *fetch = call->request.state;
   topic_set_release(&fetch->set);
   fetch->group++;
   fetch_offsets_next(call);
@@ -257,7 +258,7 @@ static void fetch_offsets_end_group(struct kafka_call *call) {
 /* Returns all committed offsets of the group, except for topics that the client may not read. */
 static void fetch_offsets_take_all(struct request *base) {
   struct kafka_call *call = (struct kafka_call *)base;
-  struct fetch_offsets *fetch = call->state;
+  struct fetch_offsets *fetch = call->request.state;
   struct offset_fetch_response_groups *out = &fetch->results[fetch->group];
   KAFKA_ARRAY(call, out->topics, offset_fetch_response_groups_topics, fetch->set.count);
   out->topics.count = 0;
@@ -281,7 +282,7 @@ static void fetch_offsets_take_all(struct request *base) {
 }
 
 static void fetch_offsets_authorize_all(struct kafka_call *call) {
-  struct fetch_offsets *fetch = call->state;
+  struct fetch_offsets *fetch = call->request.state;
   kafka_topics_begin(&fetch->set, call, USE_READ, fetch->offsets.topic_count);
   fetch->set.on_done = fetch_offsets_take_all;
   fetch->set.error_if_unavailable = KAFKA_COORDINATOR_NOT_AVAILABLE;
@@ -293,7 +294,7 @@ static void fetch_offsets_authorize_all(struct kafka_call *call) {
 
 /* Fills in the committed offsets of the partitions listed by fetch_offsets_list(). */
 static void fetch_offsets_take(struct kafka_call *call) {
-  const struct fetch_offsets *fetch = call->state;
+  const struct fetch_offsets *fetch = call->request.state;
   struct offset_fetch_response_groups *out = &fetch->results[fetch->group];
   for (int32_t t = 0; t < out->topics.count; t++) {
     const struct topic_set_item *item = &fetch->set.items[t];
@@ -311,7 +312,7 @@ static void fetch_offsets_take(struct kafka_call *call) {
 
 static void fetch_offsets_on_result(struct request *base, const struct control_result *result) {
   struct kafka_call *call = (struct kafka_call *)base;
-  struct fetch_offsets *fetch = call->state;
+  struct fetch_offsets *fetch = call->request.state;
   if (result->status != CONTROL_OK) {
     fetch->results[fetch->group].error_code = (int16_t)kafka_group_failure(result);
     fetch_offsets_end_group(call);
@@ -353,7 +354,7 @@ static void fetch_offsets_list(struct kafka_call *call,
 
 static void fetch_offsets_on_topics(struct request *base) {
   struct kafka_call *call = (struct kafka_call *)base;
-  struct fetch_offsets *fetch = call->state;
+  struct fetch_offsets *fetch = call->request.state;
   const struct offset_fetch_request_groups *wanted = &fetch->wanted[fetch->group];
   struct offset_fetch_response_groups *out = &fetch->results[fetch->group];
   struct partition_list list = {0};
@@ -400,7 +401,7 @@ static void fetch_offsets_respond_old(struct kafka_call *call,
 
 static void fetch_offsets_next(struct kafka_call *call) {
   struct offset_fetch_response *response = call->response;
-  struct fetch_offsets *fetch = call->state;
+  struct fetch_offsets *fetch = call->request.state;
   for (; fetch->group < fetch->count; fetch->group++) {
     const struct offset_fetch_request_groups *wanted = &fetch->wanted[fetch->group];
     struct offset_fetch_response_groups *out = &fetch->results[fetch->group];
@@ -433,7 +434,7 @@ static void fetch_offsets_next(struct kafka_call *call) {
 static void fetch_offsets_take_old(struct kafka_call *call, struct fetch_offsets *fetch) {
   const struct offset_fetch_request *request = call->body;
   struct offset_fetch_request_groups *group =
-      message_allocate(&call->arena, &offset_fetch_request_groups_layout, 1);
+      message_allocate(&call->request.arena, &offset_fetch_request_groups_layout, 1);
   group->group_id = request->group_id;
   if (request->topics.count > 0) {
     KAFKA_ARRAY(call, group->topics, offset_fetch_request_groups_topics, request->topics.count);
@@ -451,8 +452,8 @@ static void fetch_offsets_take_old(struct kafka_call *call, struct fetch_offsets
 
 void kafka_handle_offset_fetch(struct kafka_call *call) {
   const struct offset_fetch_request *request = call->body;
-  struct fetch_offsets *fetch = arena_allocate_zeroed(&call->arena, sizeof *fetch);
-  call->state = fetch;
+  struct fetch_offsets *fetch = arena_allocate_zeroed(&call->request.arena, sizeof *fetch);
+  call->request.state = fetch;
   call->on_free = fetch_offsets_free;
   if (call->version >= 8) {
     fetch->wanted = request->groups.items;
@@ -461,6 +462,6 @@ void kafka_handle_offset_fetch(struct kafka_call *call) {
     fetch_offsets_take_old(call, fetch);
   }
   fetch->results =
-      message_allocate(&call->arena, &offset_fetch_response_groups_layout, fetch->count);
+      message_allocate(&call->request.arena, &offset_fetch_response_groups_layout, fetch->count);
   fetch_offsets_next(call);
 }

@@ -66,7 +66,7 @@ static void describe_unknown(struct kafka_call *call, const struct topic_overrid
   for (size_t i = 0; i < set->count; i++) {
     struct slice name = set->items[i].name;
     if (name.length == 0 || topic_config_find(name)) continue;
-    const char *text = arena_copy_text(&call->arena, name);
+    const char *text = arena_copy_text(&call->request.arena, name);
     if (!is_wanted(resource, text)) continue;
     add_config(call, result, text, set->items[i].value, TOPIC_CONFIG_STRING, KAFKA_SOURCE_TOPIC);
   }
@@ -106,12 +106,12 @@ static void describe_broker(struct kafka_call *call,
                             struct describe_configs_response_results *result) {
   char own[16];
   snprintf(own, sizeof own, "%d",
-           (int)broker_registry_own_number(call->front_end->broker_registry));
+           (int)broker_registry_own_number(call->request.front_end->services.broker_registry));
   if (resource->resource_name.length && !slice_equals_text(resource->resource_name, own)) {
     result->error_code = KAFKA_INVALID_REQUEST;
-    result->error_message = slice_text(
-        arena_format(&call->arena, "cannot describe configs of broker \"%.*s\" on broker %s",
-                     SLICE_PRINT(resource->resource_name), own));
+    result->error_message = slice_text(arena_format(
+        &call->request.arena, "cannot describe configs of broker \"%.*s\" on broker %s",
+        SLICE_PRINT(resource->resource_name), own));
     return;
   }
   struct broker_setting *settings;
@@ -169,7 +169,7 @@ struct describe_call {
 static void describe_resource(struct kafka_call *call,
                               const struct describe_configs_request_resources *resource,
                               struct describe_configs_response_results *result) {
-  const struct describe_call *set = call->state;
+  const struct describe_call *set = call->request.state;
   const char *reason;
   switch (resource->resource_type) {
     case RESOURCE_TOPIC:
@@ -205,7 +205,7 @@ static void describe_on_groups(struct request *base, const struct control_result
   struct kafka_call *call = (struct kafka_call *)base;
   const struct describe_configs_request *request = call->body;
   struct describe_configs_response *response = call->response;
-  ((struct describe_call *)call->state)->groups = *settings;
+  ((struct describe_call *)call->request.state)->groups = *settings;
   KAFKA_ARRAY(call, response->results, describe_configs_response_results, request->resources.count);
   for (int32_t i = 0; i < request->resources.count; i++) {
     const struct describe_configs_request_resources *resource = &request->resources.items[i];
@@ -219,7 +219,7 @@ static void describe_on_groups(struct request *base, const struct control_result
 
 static struct name_list describe_names(struct kafka_call *call, enum resource_type type) {
   const struct describe_configs_request *request = call->body;
-  struct name_list names = name_list_create(&call->arena, request->resources.count);
+  struct name_list names = name_list_create(&call->request.arena, request->resources.count);
   for (int32_t i = 0; i < request->resources.count; i++) {
     const struct describe_configs_request_resources *resource = &request->resources.items[i];
     if (resource->resource_type == (int8_t)type)
@@ -230,7 +230,7 @@ static struct name_list describe_names(struct kafka_call *call, enum resource_ty
 
 static void describe_on_topics(struct request *base, const struct control_result *settings) {
   struct kafka_call *call = (struct kafka_call *)base;
-  struct describe_call *describe = call->state;
+  struct describe_call *describe = call->request.state;
   describe->topics = *settings;
   if (settings->status == CONTROL_OK) describe->overrides = config_overrides_listed(base, settings);
   const struct name_list groups = describe_names(call, RESOURCE_GROUP);
@@ -242,7 +242,7 @@ static void describe_on_topics(struct request *base, const struct control_result
 }
 
 void kafka_handle_describe_configs(struct kafka_call *call) {
-  call->state = arena_allocate_zeroed(&call->arena, sizeof(struct describe_call));
+  call->request.state = arena_allocate_zeroed(&call->request.arena, sizeof(struct describe_call));
   config_overrides_list(&call->request, describe_names(call, RESOURCE_TOPIC), describe_on_topics);
 }
 
@@ -252,7 +252,7 @@ enum alter_operation { ALTER_SET, ALTER_RESET, ALTER_APPEND, ALTER_SUBTRACT };
 
 /* AlterConfigs is converted to IncrementalAlterConfigs with `replaces` set. */
 struct alter_call {
-  struct changes; /* first */
+  struct changes base; /* first */
   const struct incremental_alter_configs_request *request;
   struct incremental_alter_configs_response *response;
   bool replaces;                    /* omitted configs revert to their defaults */
@@ -260,7 +260,7 @@ struct alter_call {
 };
 
 static void alter_respond(struct kafka_call *call) {
-  const struct alter_call *alter = call->state;
+  const struct alter_call *alter = call->request.state;
   if (alter->replaces) {
     struct alter_configs_response *response = call->response;
     KAFKA_ARRAY(call, response->responses, alter_configs_response_responses,
@@ -282,11 +282,11 @@ static void alter_respond(struct kafka_call *call) {
 static struct slice alter_edit(struct kafka_call *call, struct slice topic,
                                const struct topic_config *config, struct slice items,
                                bool removes) {
-  const struct alter_call *alter = call->state;
+  const struct alter_call *alter = call->request.state;
   struct slice list =
       topic_overrides_get(config_overrides_find(alter->settings, topic), config->name);
   if (list.data == NULL) list = initial_value(call, config);
-  return topic_config_edit_list(list, items, removes, &call->arena);
+  return topic_config_edit_list(list, items, removes, &call->request.arena);
 }
 
 static enum kafka_error alter_add(
@@ -296,25 +296,27 @@ static enum kafka_error alter_add(
   const struct topic_config *config = topic_config_find(change->name);
   bool resets = change->config_operation == ALTER_RESET;
   struct slice value = resets ? slice_of(NULL, 0) : change->value;
-  *reason =
-      arena_format(&call->arena, "unrecognized topic config \"%.*s\"", SLICE_PRINT(change->name));
+  *reason = arena_format(&call->request.arena, "unrecognized topic config \"%.*s\"",
+                         SLICE_PRINT(change->name));
   if (config == NULL) {
     /* An unknown config set through another protocol can still be deleted. */
-    const struct topic_config unknown = {.name = arena_copy_text(&call->arena, change->name)};
+    const struct topic_config unknown = {.name =
+                                             arena_copy_text(&call->request.arena, change->name)};
     if (!resets || !kafka_text_is_valid(change->name)) return KAFKA_INVALID_CONFIG;
     topic_config_append(&unknown, value, columns, others);
     return KAFKA_NONE;
   }
   if (!resets && value.data == NULL) {
-    *reason = arena_format(&call->arena, "missing value for topic config \"%s\"", config->name);
+    *reason =
+        arena_format(&call->request.arena, "missing value for topic config \"%s\"", config->name);
     return KAFKA_INVALID_REQUEST;
   }
   if (change->config_operation > ALTER_RESET) {
-    *reason = arena_format(&call->arena, "topic config \"%s\" is not a list", config->name);
+    *reason = arena_format(&call->request.arena, "topic config \"%s\" is not a list", config->name);
     if (config->type != TOPIC_CONFIG_LIST) return KAFKA_INVALID_CONFIG;
     value = alter_edit(call, topic, config, value, change->config_operation == ALTER_SUBTRACT);
   }
-  *reason = value.data ? topic_config_check(config, value, &call->arena) : NULL;
+  *reason = value.data ? topic_config_check(config, value, &call->request.arena) : NULL;
   if (*reason) return KAFKA_INVALID_CONFIG;
   topic_config_append(config, value, columns, others);
   return KAFKA_NONE;
@@ -334,12 +336,12 @@ static enum kafka_error alter_check(
     *reason = kafka_invalid_topic_name(call, resource->resource_name);
     return KAFKA_INVALID_TOPIC;
   }
-  bool *is_named = arena_allocate_zeroed(&call->arena, topic_config_count);
+  bool *is_named = arena_allocate_zeroed(&call->request.arena, topic_config_count);
   for (int32_t i = 0; i < resource->configs.count; i++) {
     const struct topic_config *config = topic_config_find(resource->configs.items[i].name);
     if (config == NULL) continue;
     if (is_named[config - topic_configs]) {
-      *reason = arena_format(&call->arena, "duplicate topic config \"%s\"", config->name);
+      *reason = arena_format(&call->request.arena, "duplicate topic config \"%s\"", config->name);
       return KAFKA_INVALID_REQUEST;
     }
     is_named[config - topic_configs] = true;
@@ -349,10 +351,10 @@ static enum kafka_error alter_check(
 
 static void alter_on_done(struct request *request, const struct control_result *result) {
   struct kafka_call *call = (struct kafka_call *)request;
-  struct alter_call *alter = call->state;
+  struct alter_call *alter = call->request.state;
   struct incremental_alter_configs_response_responses *row =
-      &alter->response->responses.items[alter->next++];
-  topics_forget(call->front_end->topics, row->resource_name);
+      &alter->response->responses.items[alter->base.next++];
+  topics_forget(call->request.front_end->services.topics, row->resource_name);
   if (result->status != CONTROL_OK) {
     const char *reason;
     row->error_code = (int16_t)kafka_topic_failure(call, result, &reason);
@@ -363,9 +365,9 @@ static void alter_on_done(struct request *request, const struct control_result *
 
 static void alter_on_group_done(struct request *request, const struct control_result *result) {
   struct kafka_call *call = (struct kafka_call *)request;
-  struct alter_call *alter = call->state;
+  struct alter_call *alter = call->request.state;
   struct incremental_alter_configs_response_responses *row =
-      &alter->response->responses.items[alter->next++];
+      &alter->response->responses.items[alter->base.next++];
   const char *reason;
   if (result->status != CONTROL_OK) {
     row->error_code = (int16_t)kafka_topic_failure(call, result, &reason);
@@ -377,7 +379,7 @@ static void alter_on_group_done(struct request *request, const struct control_re
 static bool alter_begin_group(struct kafka_call *call,
                               const struct incremental_alter_configs_request_resources *resource,
                               struct incremental_alter_configs_response_responses *row) {
-  const struct alter_call *alter = call->state;
+  const struct alter_call *alter = call->request.state;
   enum group_start start = GROUP_START_DEFAULT;
   enum kafka_error error = check_group(call, resource->resource_name);
   row->error_message =
@@ -394,7 +396,7 @@ static bool alter_begin_group(struct kafka_call *call,
          !slice_equals_text(change->value, EARLIEST))) {
       error = KAFKA_INVALID_CONFIG;
       row->error_message = slice_text(arena_format(
-          &call->arena,
+          &call->request.arena,
           "cannot set group config \"%.*s\" to \"%.*s\": only %s=%s or %s is supported",
           SLICE_PRINT(change->name), SLICE_PRINT(change->value), START_OF_GROUP, LATEST, EARLIEST));
     }
@@ -414,7 +416,7 @@ static bool alter_begin_group(struct kafka_call *call,
 
 /* Applies the changes to one resource atomically. */
 static bool alter_begin(struct kafka_call *call, int32_t index) {
-  const struct alter_call *alter = call->state;
+  const struct alter_call *alter = call->request.state;
   const struct incremental_alter_configs_request_resources *resource =
       &alter->request->resources.items[index];
   struct incremental_alter_configs_response_responses *row =
@@ -429,8 +431,8 @@ static bool alter_begin(struct kafka_call *call, int32_t index) {
     error = alter_add(call, resource->resource_name, &resource->configs.items[i], &columns, &others,
                       &reason);
   }
-  struct slice column_object = topic_config_end(&columns, &call->arena);
-  struct slice other_object = topic_config_end(&others, &call->arena);
+  struct slice column_object = topic_config_end(&columns, &call->request.arena);
+  struct slice other_object = topic_config_end(&others, &call->request.arena);
   if (error) {
     row->error_code = (int16_t)error;
     row->error_message = slice_text(reason);
@@ -443,7 +445,7 @@ static bool alter_begin(struct kafka_call *call, int32_t index) {
 
 static void alter_on_settings(struct request *request, const struct control_result *result) {
   struct kafka_call *call = (struct kafka_call *)request;
-  struct alter_call *alter = call->state;
+  struct alter_call *alter = call->request.state;
   const char *reason;
   if (result->status == CONTROL_OK) {
     alter->settings = config_overrides_listed(request, result);
@@ -451,7 +453,7 @@ static void alter_on_settings(struct request *request, const struct control_resu
     return;
   }
   enum kafka_error error = kafka_topic_failure(call, result, &reason);
-  for (int32_t i = 0; i < alter->count; i++) {
+  for (int32_t i = 0; i < alter->base.count; i++) {
     alter->response->responses.items[i].error_code = (int16_t)error;
     alter->response->responses.items[i].error_message = slice_text(reason);
   }
@@ -463,7 +465,7 @@ static struct alter_call *alter_create(struct kafka_call *call,
                                        struct incremental_alter_configs_response *response) {
   struct alter_call *alter =
       changes_create(call, sizeof *alter, request->resources.count, alter_begin);
-  alter->on_done = alter_respond;
+  alter->base.on_done = alter_respond;
   alter->request = request;
   alter->response = response;
   KAFKA_ARRAY(call, response->responses, incremental_alter_configs_response_responses,
@@ -474,7 +476,7 @@ static struct alter_call *alter_create(struct kafka_call *call,
 void kafka_handle_incremental_alter_configs(struct kafka_call *call) {
   const struct incremental_alter_configs_request *request = call->body;
   alter_create(call, request, call->response);
-  struct name_list edited = name_list_create(&call->arena, request->resources.count);
+  struct name_list edited = name_list_create(&call->request.arena, request->resources.count);
   for (int32_t r = 0; r < request->resources.count; r++) {
     const struct incremental_alter_configs_request_resources *resource =
         &request->resources.items[r];
@@ -496,7 +498,7 @@ void kafka_handle_incremental_alter_configs(struct kafka_call *call) {
 void kafka_handle_alter_configs(struct kafka_call *call) {
   const struct alter_configs_request *request = call->body;
   struct incremental_alter_configs_request *later =
-      message_allocate(&call->arena, &incremental_alter_configs_request_layout, 1);
+      message_allocate(&call->request.arena, &incremental_alter_configs_request_layout, 1);
   later->validate_only = request->validate_only;
   KAFKA_ARRAY(call, later->resources, incremental_alter_configs_request_resources,
               request->resources.count);
@@ -513,7 +515,8 @@ void kafka_handle_alter_configs(struct kafka_call *call) {
     }
   }
   struct alter_call *alter = alter_create(
-      call, later, message_allocate(&call->arena, &incremental_alter_configs_response_layout, 1));
+      call, later,
+      message_allocate(&call->request.arena, &incremental_alter_configs_response_layout, 1));
   alter->replaces = true;
   changes_continue(&call->request);
 }

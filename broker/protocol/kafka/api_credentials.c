@@ -36,7 +36,8 @@ static void credentials_on_rows(struct request *base, const struct control_resul
   struct describe_user_scram_credentials_response *response = call->response;
   if (result->status != CONTROL_OK) {
     response->error_code = KAFKA_REQUEST_TIMED_OUT;
-    response->error_message = slice_text(arena_copy_text(&call->arena, slice_text(result->code)));
+    response->error_message =
+        slice_text(arena_copy_text(&call->request.arena, slice_text(result->code)));
     kafka_respond(call);
     return;
   }
@@ -52,8 +53,9 @@ static void credentials_on_rows(struct request *base, const struct control_resul
       credentials_list(call, user, row);
     } else {
       row->error_code = KAFKA_RESOURCE_NOT_FOUND;
-      row->error_message = slice_text(arena_format(
-          &call->arena, "user \"%.*s\" does not exist in the database", SLICE_PRINT(row->user)));
+      row->error_message = slice_text(arena_format(&call->request.arena,
+                                                   "user \"%.*s\" does not exist in the database",
+                                                   SLICE_PRINT(row->user)));
     }
   }
   kafka_respond(call);
@@ -67,7 +69,7 @@ void kafka_handle_describe_user_scram_credentials(struct kafka_call *call) {
     kafka_respond(call);
     return;
   }
-  struct name_list names = name_list_create(&call->arena, request->users.count);
+  struct name_list names = name_list_create(&call->request.arena, request->users.count);
   for (int32_t i = 0; i < request->users.count; i++)
     names.items[names.count++] = request->users.items[i].name;
   scram_credentials_list(&call->request, names.count ? &names : NULL, credentials_on_rows);
@@ -87,16 +89,17 @@ static void credential_respond(struct kafka_call *call, int32_t index, enum kafk
 static void credential_on_set(struct request *request, const struct control_result *result) {
   struct kafka_call *call = (struct kafka_call *)request;
   struct alter_user_scram_credentials_response *response = call->response;
-  int32_t index = ((struct changes *)call->state)->next++;
+  int32_t index = ((struct changes *)call->request.state)->next++;
   if (result->status != CONTROL_OK) {
     bool has_failed = result->status == CONTROL_FAILED;
     credential_respond(call, index,
                        has_failed ? KAFKA_UNACCEPTABLE_CREDENTIAL : KAFKA_REQUEST_TIMED_OUT,
-                       arena_copy_text(&call->arena, slice_text(result->code)));
+                       arena_copy_text(&call->request.arena, slice_text(result->code)));
   } else if (!scram_credentials_were_set(result)) {
     credential_respond(
         call, index, KAFKA_RESOURCE_NOT_FOUND,
-        arena_format(&call->arena, "user \"%.*s\" does not exist; create it with \"pgcursus user\"",
+        arena_format(&call->request.arena,
+                     "user \"%.*s\" does not exist; create it with \"pgcursus user\"",
                      SLICE_PRINT(response->results.items[index].user)));
   }
   changes_continue(request);
@@ -120,7 +123,7 @@ static bool credential_begin(struct kafka_call *call, int32_t index) {
   if (wanted->mechanism != SCRAM_SHA256 && !is_sha512) {
     credential_respond(
         call, index, KAFKA_UNSUPPORTED_SASL_MECHANISM,
-        arena_format(&call->arena, "unsupported SCRAM mechanism %d", wanted->mechanism));
+        arena_format(&call->request.arena, "unsupported SCRAM mechanism %d", wanted->mechanism));
   } else if (!kafka_text_is_valid(wanted->name)) {
     credential_respond(call, index, KAFKA_UNACCEPTABLE_CREDENTIAL,
                        "invalid user name: expected at most 1000 bytes of UTF-8");
@@ -129,7 +132,7 @@ static bool credential_begin(struct kafka_call *call, int32_t index) {
              wanted->salt.length > 64) {
     credential_respond(
         call, index, KAFKA_UNACCEPTABLE_CREDENTIAL,
-        arena_format(&call->arena,
+        arena_format(&call->request.arena,
                      "invalid credential with %d iterations, a %zu-byte salt and a %zu-byte hash: "
                      "expected 4096 to 2000000 iterations, 16 to 64 bytes and %zu bytes",
                      wanted->iterations, wanted->salt.length, wanted->salted_password.length,

@@ -28,7 +28,7 @@
 #define KNOWS_STORAGE_ERROR 6
 
 struct kafka_fetcher {
-  struct fetcher; /* first */
+  struct fetcher base; /* first */
   struct kafka_call *call;
   struct fetcher_source *partitions;
   unsigned partition_count;
@@ -65,7 +65,7 @@ void kafka_end_fetcher(struct kafka_client *client) {
 }
 
 static void fetch_free(struct kafka_call *call) {
-  struct fetch_call *fetch = call->state;
+  struct fetch_call *fetch = call->request.state;
   for (unsigned i = 0; i < fetch->batch_count; i++) {
     log_batch_release(fetch->batches[i].batch);
     buffer_release(&fetch->batches[i].bytes);
@@ -169,9 +169,9 @@ static void fetch_fill(struct kafka_call *call, const struct fetcher_source *sou
 /* Caches the fetcher in the connection, unless it failed or was cancelled. A fetcher that did not
  * wait is not cached either, because it is not subscribed to notifications. */
 static void fetch_keep(struct kafka_call *call, struct kafka_fetcher *fetcher) {
-  struct kafka_client *client = (struct kafka_client *)call->client;
-  bool is_reusable =
-      client != NULL && fetcher->until_us != 0 && !((struct fetch_call *)call->state)->is_hurried;
+  struct kafka_client *client = (struct kafka_client *)call->request.client;
+  bool is_reusable = client != NULL && fetcher->base.until_us != 0 &&
+                     !((struct fetch_call *)call->request.state)->is_hurried;
   for (unsigned i = 0; i < fetcher->partition_count; i++) {
     if (fetcher->partitions[i].status != FETCHER_OK) is_reusable = false;
   }
@@ -185,7 +185,7 @@ static void fetch_keep(struct kafka_call *call, struct kafka_fetcher *fetcher) {
 }
 
 static void fetch_rows(struct kafka_call *call) {
-  struct fetch_call *fetch = call->state;
+  struct fetch_call *fetch = call->request.state;
   struct fetch_response *response = call->response;
   struct kafka_fetcher *fetcher = fetch->fetcher;
   const struct slice *pieces = fetch->pieces;
@@ -196,7 +196,7 @@ static void fetch_rows(struct kafka_call *call) {
     pieces += fetcher->partitions[i].visible.part_count;
   }
   response->throttle_time_ms = request_charge_quota(&call->request, QUOTA_FETCHED, bytes);
-  buffer_reserve(&call->output, bytes + RESPONSE_OVERHEAD);
+  buffer_reserve(&call->request.output, bytes + RESPONSE_OVERHEAD);
   fetch_keep(call, fetcher);
   kafka_respond(call);
 }
@@ -205,15 +205,15 @@ static void fetch_rows(struct kafka_call *call) {
 
 /* Retains the batches of the fetch result. Returns the number of bytes that still need encoding. */
 static size_t fetch_collect_batches(struct kafka_call *call) {
-  struct fetch_call *fetch = call->state;
+  struct fetch_call *fetch = call->request.state;
   const struct kafka_fetcher *fetcher = fetch->fetcher;
   unsigned count = 0;
   size_t bytes = 0;
   for (unsigned i = 0; i < fetcher->partition_count; i++) {
     count += fetcher->partitions[i].visible.part_count;
   }
-  fetch->batches = arena_allocate_zeroed(&call->arena, count * sizeof *fetch->batches);
-  fetch->pieces = arena_allocate_zeroed(&call->arena, count * sizeof *fetch->pieces);
+  fetch->batches = arena_allocate_zeroed(&call->request.arena, count * sizeof *fetch->batches);
+  fetch->pieces = arena_allocate_zeroed(&call->request.arena, count * sizeof *fetch->pieces);
   for (unsigned i = 0; i < fetcher->partition_count; i++) {
     const struct visible *visible = &fetcher->partitions[i].visible;
     for (unsigned k = 0; k < visible->part_count; k++) {
@@ -240,33 +240,34 @@ static void fetch_encode(struct worker_job *job) {
 /* All consumers get the same bytes for a batch, so the encoding is kept in the tail cache. */
 static void fetch_on_encoded(struct worker_job *job) {
   struct kafka_call *call = (struct kafka_call *)request_of_job(job);
-  const struct fetch_call *fetch = call->state;
+  const struct fetch_call *fetch = call->request.state;
   for (unsigned i = 0; i < fetch->batch_count; i++) {
     struct fetch_batch *item = &fetch->batches[i];
     if (item->bytes.length == 0) continue;
-    tail_cache_keep_rendering(call->front_end->cache, item->batch, &kafka_protocol, &item->bytes);
+    tail_cache_keep_rendering(call->request.front_end->services.cache, item->batch, &kafka_protocol,
+                              &item->bytes);
   }
   fetch_rows(call);
 }
 
 static void fetch_on_ready(struct fetcher *fetcher) {
   struct kafka_call *call = ((struct kafka_fetcher *)fetcher)->call;
-  call->on_cancel = NULL;
-  call->waited_us = fetcher->waited_us;
-  call->job.run = fetch_encode;
-  call->job.done = fetch_on_encoded;
+  call->request.on_cancel = NULL;
+  call->request.waited_us = fetcher->waited_us;
+  call->request.job.run = fetch_encode;
+  call->request.job.done = fetch_on_encoded;
   if (fetch_collect_batches(call) > LARGE_BYTES) {
     /* Charge both the fetch result and the response to the memory budget. */
-    request_set_charge(&call->request, call->charged + 2 * fetcher->bytes);
-    worker_pool_submit(call->front_end->workers, &call->job);
+    request_set_charge(&call->request, call->request.charged + 2 * fetcher->bytes);
+    worker_pool_submit(call->request.front_end->services.workers, &call->request.job);
   } else {
-    fetch_encode(&call->job);
-    fetch_on_encoded(&call->job);
+    fetch_encode(&call->request.job);
+    fetch_on_encoded(&call->request.job);
   }
 }
 
 static void fetch_on_cancel(struct request *request) {
-  struct fetch_call *fetch = ((struct kafka_call *)request)->state;
+  struct fetch_call *fetch = ((struct kafka_call *)request)->request.state;
   fetch->is_hurried = true;
   fetcher_stop_waiting((struct fetcher *)fetch->fetcher);
 }
@@ -278,7 +279,7 @@ static bool cached_fetcher_matches(const struct kafka_fetcher *fetcher,
                                    const struct fetcher_source *wanted, unsigned count,
                                    bool below_stable) {
   if (fetcher == NULL || fetcher->partition_count != count ||
-      fetcher->below_stable != below_stable) {
+      fetcher->base.below_stable != below_stable) {
     return false;
   }
   for (unsigned i = 0; i < count; i++) {
@@ -303,12 +304,12 @@ static struct kafka_fetcher *cached_fetcher_create(struct kafka_call *call,
     fetcher->partitions[i] = wanted[i];
     topic_retain(wanted[i].topic);
   }
-  fetcher->services = call->front_end->fetcher;
-  fetcher->sources = fetcher->partitions;
-  fetcher->source_count = count;
-  fetcher->below_stable = below_stable;
-  fetcher->max_records = INT64_MAX;
-  fetcher->on_ready = fetch_on_ready;
+  fetcher->base.services = call->request.front_end->services.fetcher;
+  fetcher->base.sources = fetcher->partitions;
+  fetcher->base.source_count = count;
+  fetcher->base.below_stable = below_stable;
+  fetcher->base.max_records = INT64_MAX;
+  fetcher->base.on_ready = fetch_on_ready;
   return fetcher;
 }
 
@@ -316,13 +317,13 @@ static struct kafka_fetcher *cached_fetcher_create(struct kafka_call *call,
 static void fetch_read(struct kafka_call *call, const struct fetcher_source *wanted, unsigned count,
                        bool may_wait) {
   const struct fetch_request *request = call->body;
-  struct kafka_client *client = (struct kafka_client *)call->client;
-  struct fetch_call *fetch = call->state;
+  struct kafka_client *client = (struct kafka_client *)call->request.client;
+  struct fetch_call *fetch = call->request.state;
   bool below_stable = request->isolation_level != 0;
   int64_t until_us = 0;
   if (may_wait && request->min_bytes > 0 && request->max_wait_ms > 0) {
     until_us = clock_monotonic_us() + (int64_t)request->max_wait_ms * 1000;
-    if (until_us > call->deadline_us) until_us = call->deadline_us;
+    if (until_us > call->request.deadline_us) until_us = call->request.deadline_us;
   }
   /* A request that does not wait needs the current state, which a cached fetcher may lag behind. */
   bool resumes =
@@ -333,17 +334,18 @@ static void fetch_read(struct kafka_call *call, const struct fetcher_source *wan
   client->fetcher = NULL;
   fetch->fetcher = fetcher;
   fetcher->call = call;
-  fetcher->max_bytes = request->max_bytes < MAX_BYTES && request->max_bytes > 0
-                           ? (size_t)request->max_bytes
-                           : MAX_BYTES;
-  fetcher->min_bytes = request->min_bytes > 0 ? (size_t)request->min_bytes : 0;
-  fetcher->deadline_us = call->deadline_us;
-  fetcher->until_us = until_us;
-  call->on_cancel = fetch_on_cancel;
+  fetcher->base.max_bytes = request->max_bytes < MAX_BYTES && request->max_bytes > 0
+                                ? (size_t)request->max_bytes
+                                : MAX_BYTES;
+  fetcher->base.min_bytes = request->min_bytes > 0 ? (size_t)request->min_bytes : 0;
+  fetcher->base.deadline_us = call->request.deadline_us;
+  fetcher->base.until_us = until_us;
+  call->request.on_cancel = fetch_on_cancel;
   if (resumes) {
     fetcher_next((struct fetcher *)fetcher);
   } else {
-    fetcher_begin((struct fetcher *)fetcher, client->principal, client_peer(call->client));
+    fetcher_begin((struct fetcher *)fetcher, client->base.principal,
+                  client_peer(call->request.client));
   }
 }
 
@@ -390,7 +392,7 @@ static const int32_t *fetch_find_last(struct kafka_call *call, const struct topi
                                       const struct fetch_request_topics *wanted) {
   if (topic->error) return NULL;
   int32_t count = topic->topic->partition_count;
-  int32_t *last = arena_allocate(&call->arena, (size_t)count * sizeof *last);
+  int32_t *last = arena_allocate(&call->request.arena, (size_t)count * sizeof *last);
   for (int32_t p = 0; p < wanted->partitions.count; p++) {
     int32_t partition = wanted->partitions.items[p].partition;
     if (partition >= 0 && partition < count) last[partition] = p;
@@ -402,8 +404,8 @@ static void fetch_on_topics(struct request *base) {
   struct kafka_call *call = (struct kafka_call *)base;
   const struct fetch_request *request = call->body;
   struct fetch_response *response = call->response;
-  struct fetch_call *fetch = call->state;
-  if (call->client == NULL) { /* the client has disconnected */
+  struct fetch_call *fetch = call->request.state;
+  if (call->request.client == NULL) { /* the client has disconnected */
     kafka_finish_silently(call);
     return;
   }
@@ -411,8 +413,9 @@ static void fetch_on_topics(struct request *base) {
   for (int32_t t = 0; t < request->topics.count; t++) {
     capacity += (unsigned)request->topics.items[t].partitions.count;
   }
-  struct fetcher_source *wanted = arena_allocate_zeroed(&call->arena, capacity * sizeof *wanted);
-  fetch->rows = arena_allocate(&call->arena, capacity * sizeof *fetch->rows);
+  struct fetcher_source *wanted =
+      arena_allocate_zeroed(&call->request.arena, capacity * sizeof *wanted);
+  fetch->rows = arena_allocate(&call->request.arena, capacity * sizeof *fetch->rows);
   bool may_wait = true;
   for (int32_t t = 0; t < request->topics.count; t++) {
     const struct fetch_request_topics *topic = &request->topics.items[t];
@@ -457,8 +460,8 @@ void kafka_handle_fetch(struct kafka_call *call) {
     kafka_respond(call);
     return;
   }
-  struct fetch_call *fetch = arena_allocate_zeroed(&call->arena, sizeof *fetch);
-  call->state = fetch;
+  struct fetch_call *fetch = arena_allocate_zeroed(&call->request.arena, sizeof *fetch);
+  call->request.state = fetch;
   call->on_free = fetch_free;
   kafka_topics_begin(&fetch->set, call, USE_READ, request->topics.count);
   fetch->set.on_done = fetch_on_topics;

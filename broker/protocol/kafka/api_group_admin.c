@@ -32,7 +32,7 @@ enum kafka_error kafka_group_admin_error(const struct control_result *result) {
 static void remove_on_done(struct request *request, const struct control_result *result) {
   struct kafka_call *call = (struct kafka_call *)request;
   struct delete_groups_response *response = call->response;
-  struct changes *changes = call->state;
+  struct changes *changes = call->request.state;
   response->results.items[changes->next++].error_code = (int16_t)kafka_group_admin_error(result);
   changes_continue(&call->request);
 }
@@ -41,7 +41,7 @@ static void remove_on_done(struct request *request, const struct control_result 
 static void remove_on_checked(struct request *request, const struct access_result *result) {
   struct kafka_call *call = (struct kafka_call *)request;
   struct delete_groups_response *response = call->response;
-  struct changes *changes = call->state;
+  struct changes *changes = call->request.state;
   struct delete_groups_response_results *row = &response->results.items[changes->next];
   if (result->outcome == ACCESS_GRANTED) {
     group_views_delete(request, row->group_id, remove_on_done);
@@ -78,7 +78,7 @@ void kafka_handle_delete_groups(struct kafka_call *call) {
 /* ------------------------------------------------------------------ OffsetDelete */
 
 static void offset_delete_free(struct kafka_call *call) {
-  topic_set_release(call->state);
+  topic_set_release(call->request.state);
 }
 
 static void offset_delete_reject(struct kafka_call *call, enum kafka_error error) {
@@ -101,11 +101,11 @@ static void offset_delete_on_done(struct request *request, const struct control_
 
 /* Marks the topics that a member subscribes to. Their offsets cannot be deleted. */
 static void offset_delete_mark_subscribed(struct kafka_call *call, struct slice subscription) {
-  struct topic_set *set = call->state;
+  struct topic_set *set = call->request.state;
   struct consumer_protocol_subscription consumer = {0};
   struct cursor cursor = cursor_over(subscription);
   (void)cursor_u16(&cursor); /* version; later ones only append fields */
-  if (!message_decode(&consumer_protocol_subscription_layout, 0, &cursor, &call->arena,
+  if (!message_decode(&consumer_protocol_subscription_layout, 0, &cursor, &call->request.arena,
                       &consumer)) {
     return;
   }
@@ -137,7 +137,7 @@ static void offset_delete_on_members(struct request *base, const struct control_
   struct kafka_call *call = (struct kafka_call *)base;
   const struct offset_delete_request *request = call->body;
   struct offset_delete_response *response = call->response;
-  const struct topic_set *set = call->state;
+  const struct topic_set *set = call->request.state;
   enum kafka_error error = result->status == CONTROL_OK
                                ? offset_delete_check_members(call, group_views_decode(base, result))
                                : kafka_group_failure(result);
@@ -175,8 +175,8 @@ static void offset_delete_on_topics(struct request *base) {
 void kafka_handle_offset_delete(struct kafka_call *call) {
   const struct offset_delete_request *request = call->body;
   struct offset_delete_response *response = call->response;
-  struct topic_set *set = arena_allocate_zeroed(&call->arena, sizeof *set);
-  call->state = set;
+  struct topic_set *set = arena_allocate_zeroed(&call->request.arena, sizeof *set);
+  call->request.state = set;
   call->on_free = offset_delete_free;
   enum kafka_error error = admin_check_group(call, request->group_id);
   if (error) {

@@ -86,7 +86,7 @@ static struct slice describe_assignment(struct kafka_call *call,
   struct buffer out = {0};
   buffer_append_u16(&out, 0); /* version */
   message_encode(&consumer_protocol_assignment_layout, 0, &assignment, &out);
-  uint8_t *copy = arena_allocate(&call->arena, out.length);
+  uint8_t *copy = arena_allocate(&call->request.arena, out.length);
   memcpy(copy, out.data, out.length);
   struct slice bytes = slice_of(copy, out.length);
   buffer_release(&out);
@@ -99,8 +99,8 @@ static void describe_group(struct kafka_call *call, const struct group_view *vie
     group->group_state = slice_text("Dead");
     if (call->version >= 6) {
       group->error_code = KAFKA_GROUP_ID_NOT_FOUND;
-      group->error_message = slice_text(arena_format(&call->arena, "group \"%.*s\" does not exist",
-                                                     SLICE_PRINT(group->group_id)));
+      group->error_message = slice_text(arena_format(
+          &call->request.arena, "group \"%.*s\" does not exist", SLICE_PRINT(group->group_id)));
     }
     return;
   }
@@ -150,7 +150,7 @@ static void describe_on_rows(struct request *base, const struct control_result *
 void kafka_handle_describe_groups(struct kafka_call *call) {
   const struct describe_groups_request *request = call->body;
   struct describe_groups_response *response = call->response;
-  struct name_list names = name_list_create(&call->arena, request->groups.count);
+  struct name_list names = name_list_create(&call->request.arena, request->groups.count);
   KAFKA_ARRAY(call, response->groups, describe_groups_response_groups, request->groups.count);
   for (int32_t i = 0; i < request->groups.count; i++) {
     struct describe_groups_response_groups *group = &response->groups.items[i];

@@ -92,7 +92,8 @@ static void join_note_topics(struct kafka_call *call, struct classic_join *join,
   struct cursor cursor = cursor_over(metadata);
   int version = (int16_t)cursor_u16(&cursor);
   if (version > layout->versions.last) version = layout->versions.last;
-  if (version < 0 || !message_decode(layout, version, &cursor, &call->arena, &subscription)) return;
+  if (version < 0 || !message_decode(layout, version, &cursor, &call->request.arena, &subscription))
+    return;
   struct name_list topics = {subscription.topics.items, (size_t)subscription.topics.count};
   classic_join_set_topics(&call->request, join, topics, kafka_text_is_valid);
 }
@@ -112,7 +113,7 @@ static enum kafka_error join_check(const struct kafka_call *call) {
       return KAFKA_INCONSISTENT_GROUP_PROTOCOL;
     }
   }
-  return kafka_text_is_valid(call->client_id) ? KAFKA_NONE : KAFKA_INVALID_REQUEST;
+  return kafka_text_is_valid(call->request.client_id) ? KAFKA_NONE : KAFKA_INVALID_REQUEST;
 }
 
 void kafka_handle_join_group(struct kafka_call *call) {
@@ -123,13 +124,13 @@ void kafka_handle_join_group(struct kafka_call *call) {
     return;
   }
   bool has_instance = request->group_instance_id.data != NULL;
-  struct classic_join *join = arena_allocate_zeroed(&call->arena, sizeof *join);
-  join->group = request->group_id;
+  struct classic_join *join = arena_allocate_zeroed(&call->request.arena, sizeof *join);
+  join->base.group = request->group_id;
   join->member = request->member_id;
-  join->new_id = classic_new_member_id(&call->request,
-                                       has_instance ? request->group_instance_id : call->client_id);
+  join->new_id = classic_new_member_id(
+      &call->request, has_instance ? request->group_instance_id : call->request.client_id);
   join->instance = request->group_instance_id;
-  join->client_id = call->client_id;
+  join->client_id = call->request.client_id;
   join->session_ms = request->session_timeout_ms;
   join->rebalance_ms =
       call->version >= 1 ? request->rebalance_timeout_ms : request->session_timeout_ms;
@@ -137,7 +138,7 @@ void kafka_handle_join_group(struct kafka_call *call) {
   join->type = request->protocol_type;
   join->needs_id = call->version >= 4;
   join->may_skip = call->version >= 9;
-  join->initial_delay_ms = call->config->group_initial_rebalance_delay_ms;
+  join->initial_delay_ms = call->request.config->group_initial_rebalance_delay_ms;
   join->on_done = join_on_done;
   for (int32_t i = 0; i < request->protocols.count; i++) {
     classic_join_add_protocol(join, request->protocols.items[i].name,
@@ -183,8 +184,8 @@ void kafka_handle_sync_group(struct kafka_call *call) {
     sync_reject(call, error);
     return;
   }
-  struct classic_sync *sync = arena_allocate_zeroed(&call->arena, sizeof *sync);
-  sync->group = request->group_id;
+  struct classic_sync *sync = arena_allocate_zeroed(&call->request.arena, sizeof *sync);
+  sync->base.group = request->group_id;
   sync->member = request->member_id;
   sync->instance = request->group_instance_id;
   sync->generation = request->generation_id;
@@ -252,7 +253,7 @@ void kafka_handle_leave_group(struct kafka_call *call) {
       group_check(call, request->group_id, request->member_id, slice_of(NULL, 0));
   uint32_t count = call->version < 3 ? 1 : (uint32_t)request->members.count;
   struct classic_member *members =
-      arena_allocate_zeroed(&call->arena, (count + 1) * sizeof *members);
+      arena_allocate_zeroed(&call->request.arena, (count + 1) * sizeof *members);
   members[0].id = request->member_id;
   for (int32_t i = 0; i < request->members.count && error == KAFKA_NONE; i++) {
     members[i].id = request->members.items[i].member_id;

@@ -17,12 +17,12 @@ struct trim_call {
 };
 
 static void trim_free(struct kafka_call *call) {
-  topic_set_release(call->state);
+  topic_set_release(call->request.state);
 }
 
 static void trim_on_done(struct request *request, const struct control_result *result) {
   struct kafka_call *call = (struct kafka_call *)request;
-  struct trim_call *trim = call->state;
+  struct trim_call *trim = call->request.state;
   for (unsigned i = 0; i < trim->count; i++) {
     struct delete_records_response_topics_partitions *row = trim->rows[i];
     if (result->status != CONTROL_OK) {
@@ -56,7 +56,7 @@ static void trim_on_topics(struct request *base) {
   struct kafka_call *call = (struct kafka_call *)base;
   const struct delete_records_request *request = call->body;
   struct delete_records_response *response = call->response;
-  struct trim_call *trim = call->state;
+  struct trim_call *trim = call->request.state;
   for (int32_t t = 0; t < request->topics.count; t++) {
     const struct topic_set_item *topic = &trim->set.items[t];
     for (int32_t p = 0; p < request->topics.items[t].partitions.count; p++) {
@@ -83,8 +83,8 @@ static void trim_on_topics(struct request *base) {
 void kafka_handle_delete_records(struct kafka_call *call) {
   const struct delete_records_request *request = call->body;
   struct delete_records_response *response = call->response;
-  struct trim_call *trim = arena_allocate_zeroed(&call->arena, sizeof *trim);
-  call->state = trim;
+  struct trim_call *trim = arena_allocate_zeroed(&call->request.arena, sizeof *trim);
+  call->request.state = trim;
   call->on_free = trim_free;
   kafka_topics_begin(&trim->set, call, USE_CHANGE, request->topics.count);
   trim->set.on_done = trim_on_topics;
@@ -98,8 +98,8 @@ void kafka_handle_delete_records(struct kafka_call *call) {
                 delete_records_response_topics_partitions, topic->partitions.count);
     capacity += (unsigned)topic->partitions.count;
   }
-  trim->queries = arena_allocate(&call->arena, capacity * sizeof *trim->queries);
-  trim->rows = arena_allocate(&call->arena, capacity * sizeof *trim->rows);
+  trim->queries = arena_allocate(&call->request.arena, capacity * sizeof *trim->queries);
+  trim->rows = arena_allocate(&call->request.arena, capacity * sizeof *trim->rows);
   topic_set_find(&trim->set);
 }
 
@@ -176,7 +176,7 @@ void kafka_handle_describe_log_dirs(struct kafka_call *call) {
     kafka_respond(call);
     return;
   }
-  struct name_list names = name_list_create(&call->arena, request->topics.count);
+  struct name_list names = name_list_create(&call->request.arena, request->topics.count);
   for (int32_t i = 0; i < request->topics.count; i++)
     names.items[names.count++] = request->topics.items[i].topic;
   partition_logs_measure(&call->request, request->topics.count < 0 ? NULL : &names, sizes_on_rows);

@@ -45,7 +45,7 @@ static void metadata_respond(struct request *base) {
   struct kafka_call *call = (struct kafka_call *)base;
   const struct metadata_request *request = call->body;
   struct metadata_response *response = call->response;
-  struct metadata *metadata = call->state;
+  struct metadata *metadata = call->request.state;
   const struct broker_list *cluster = metadata->cluster;
   KAFKA_ARRAY(call, response->brokers, metadata_response_brokers, cluster->count);
   for (unsigned i = 0; i < cluster->count; i++) {
@@ -78,7 +78,7 @@ static void metadata_respond(struct request *base) {
 
 static void metadata_on_list(struct request *request, const struct control_result *result) {
   struct kafka_call *call = (struct kafka_call *)request;
-  struct metadata *metadata = call->state;
+  struct metadata *metadata = call->request.state;
   if (result->status != CONTROL_OK) {
     /* An empty topic list would make consumers drop their assignments. */
     kafka_disconnect(call, "could not list topics");
@@ -90,7 +90,8 @@ static void metadata_on_list(struct request *request, const struct control_resul
     struct topic_set_item *item = &metadata->set.items[i];
     item->topic = topics.items[i];
     /* Prefer the cached definition, which also has the elected leaders. */
-    struct topic *known = topics_find_log(call->front_end->topics, item->topic->log_id);
+    struct topic *known =
+        topics_find_log(call->request.front_end->services.topics, item->topic->log_id);
     if (known && known->revision == item->topic->revision &&
         slice_equals(buffer_slice(&known->leader_epochs),
                      buffer_slice(&item->topic->leader_epochs))) {
@@ -107,9 +108,9 @@ static void metadata_on_list(struct request *request, const struct control_resul
 static void metadata_on_found(struct request *base) {
   struct kafka_call *call = (struct kafka_call *)base;
   const struct metadata_request *request = call->body;
-  struct metadata *metadata = call->state;
+  struct metadata *metadata = call->request.state;
   bool creates = call->version < HAS_AUTO_CREATE_FLAG || request->allow_auto_topic_creation;
-  if (creates && call->config->auto_create_topics) {
+  if (creates && call->request.config->auto_create_topics) {
     topic_set_create_missing(&metadata->set, metadata_respond);
   } else {
     metadata_respond(&call->request);
@@ -117,14 +118,14 @@ static void metadata_on_found(struct request *base) {
 }
 
 static void metadata_free(struct kafka_call *call) {
-  topic_set_release(call->state);
+  topic_set_release(call->request.state);
 }
 
 void kafka_handle_metadata(struct kafka_call *call) {
   const struct metadata_request *request = call->body;
   int32_t count = request->topics.count;
-  struct metadata *metadata = arena_allocate_zeroed(&call->arena, sizeof *metadata);
-  call->state = metadata;
+  struct metadata *metadata = arena_allocate_zeroed(&call->request.arena, sizeof *metadata);
+  call->request.state = metadata;
   call->on_free = metadata_free;
   metadata->cluster = brokers_list(&call->request);
   metadata->set.on_done = metadata_on_found;
@@ -154,9 +155,9 @@ void kafka_handle_describe_cluster(struct kafka_call *call) {
   response->endpoint_type = request->endpoint_type;
   if (request->endpoint_type != 1) {
     response->error_code = KAFKA_MISMATCHED_ENDPOINT_TYPE;
-    response->error_message = slice_text(
-        arena_format(&call->arena, "unsupported endpoint type %d: this is a broker endpoint",
-                     request->endpoint_type));
+    response->error_message = slice_text(arena_format(
+        &call->request.arena, "unsupported endpoint type %d: this is a broker endpoint",
+        request->endpoint_type));
     kafka_respond(call);
     return;
   }
@@ -185,8 +186,8 @@ static void find_one(struct kafka_call *call, const struct broker_list *cluster,
   if (request->key_type > COORDINATOR_OF_SHARE || request->key_type < 0 ||
       (request->key_type == COORDINATOR_OF_SHARE && call->version < 6)) {
     row->error_code = KAFKA_INVALID_REQUEST;
-    row->error_message = slice_text(
-        arena_format(&call->arena, "unsupported coordinator key type %d", request->key_type));
+    row->error_message = slice_text(arena_format(
+        &call->request.arena, "unsupported coordinator key type %d", request->key_type));
     row->node_id = row->port = -1;
     return;
   }

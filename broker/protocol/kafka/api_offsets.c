@@ -34,18 +34,18 @@ struct offsets_call {
 };
 
 static enum kafka_error offsets_unavailable_error(const struct kafka_call *call) {
-  const struct offsets_call *offsets = call->state;
+  const struct offsets_call *offsets = call->request.state;
   return call->version < offsets->since ? KAFKA_NOT_LEADER_OR_FOLLOWER : KAFKA_STORAGE_ERROR;
 }
 
 static void offsets_free(struct kafka_call *call) {
-  topic_set_release(call->state);
+  topic_set_release(call->request.state);
 }
 
 static struct offsets_call *offsets_begin(struct kafka_call *call, int32_t topics, int since,
                                           void (*on_topics)(struct request *)) {
-  struct offsets_call *offsets = arena_allocate_zeroed(&call->arena, sizeof *offsets);
-  call->state = offsets;
+  struct offsets_call *offsets = arena_allocate_zeroed(&call->request.arena, sizeof *offsets);
+  call->request.state = offsets;
   call->on_free = offsets_free;
   kafka_topics_begin(&offsets->set, call, USE_READ, topics);
   offsets->set.on_done = on_topics;
@@ -56,9 +56,9 @@ static struct offsets_call *offsets_begin(struct kafka_call *call, int32_t topic
 
 /* `capacity` is the number of partitions in the request. */
 static void offsets_find_topics(struct kafka_call *call, unsigned capacity) {
-  struct offsets_call *offsets = call->state;
-  offsets->queries = arena_allocate(&call->arena, capacity * sizeof *offsets->queries);
-  offsets->rows = arena_allocate(&call->arena, capacity * sizeof *offsets->rows);
+  struct offsets_call *offsets = call->request.state;
+  offsets->queries = arena_allocate(&call->request.arena, capacity * sizeof *offsets->queries);
+  offsets->rows = arena_allocate(&call->request.arena, capacity * sizeof *offsets->rows);
   topic_set_find(&offsets->set);
 }
 
@@ -110,7 +110,7 @@ static void list_offsets_fill(const struct kafka_call *call, struct log_offsets 
 
 static void list_offsets_on_found(struct request *request, const struct control_result *result) {
   struct kafka_call *call = (struct kafka_call *)request;
-  struct offsets_call *offsets = call->state;
+  struct offsets_call *offsets = call->request.state;
   for (unsigned i = 0; i < offsets->count; i++) {
     struct list_offsets_response_topics_partitions *row = offsets->rows[i];
     int64_t wanted = row->timestamp; /* both stashed by list_offsets_on_topics() */
@@ -129,7 +129,7 @@ static void list_offsets_on_topics(struct request *base) {
   struct kafka_call *call = (struct kafka_call *)base;
   const struct list_offsets_request *request = call->body;
   struct list_offsets_response *response = call->response;
-  struct offsets_call *offsets = call->state;
+  struct offsets_call *offsets = call->request.state;
   for (int32_t t = 0; t < request->topics.count; t++) {
     const struct topic_set_item *topic = &offsets->set.items[t];
     for (int32_t p = 0; p < request->topics.items[t].partitions.count; p++) {
@@ -183,7 +183,7 @@ void kafka_handle_list_offsets(struct kafka_call *call) {
  * in a failover, and seeks back to that offset. */
 static void epochs_on_found(struct request *request, const struct control_result *result) {
   struct kafka_call *call = (struct kafka_call *)request;
-  struct offsets_call *offsets = call->state;
+  struct offsets_call *offsets = call->request.state;
   for (unsigned i = 0; i < offsets->count; i++) {
     struct offset_for_leader_epoch_response_topics_partitions *row = offsets->rows[i];
     int32_t requested_epoch = row->leader_epoch; /* stashed by epochs_on_topics() */
@@ -207,7 +207,7 @@ static void epochs_on_topics(struct request *base) {
   struct kafka_call *call = (struct kafka_call *)base;
   const struct offset_for_leader_epoch_request *request = call->body;
   struct offset_for_leader_epoch_response *response = call->response;
-  struct offsets_call *offsets = call->state;
+  struct offsets_call *offsets = call->request.state;
   for (int32_t t = 0; t < request->topics.count; t++) {
     const struct topic_set_item *topic = &offsets->set.items[t];
     for (int32_t p = 0; p < request->topics.items[t].partitions.count; p++) {

@@ -36,7 +36,7 @@ struct produce_call;
 
 /* One partition of a request. */
 struct produced {
-  struct produce; /* first */
+  struct produce base; /* first */
   struct produce_call *of;
   struct produce_response_responses_partition_responses *row;
   struct slice bytes;
@@ -72,7 +72,7 @@ static void produce_part_done(struct produce_call *produce) {
   if (request->acks != 0) {
     struct produce_response *response = produce->call->response;
     response->throttle_time_ms =
-        request_charge_quota(&produce->call->request, QUOTA_SENT, produce->call->received);
+        request_charge_quota(&produce->call->request, QUOTA_SENT, produce->call->request.received);
     kafka_respond(produce->call);
   } else if (produce->has_failed) {
     /* acks=0 has no response. Disconnecting makes the client refresh its metadata. */
@@ -87,7 +87,7 @@ static void produce_part_done(struct produce_call *produce) {
  * unacknowledged batches under new sequences, which duplicates those that were stored. So such a
  * gap is retriable too, for as long as those batches can be in progress. */
 static enum kafka_error produce_soften_gap(const struct kafka_call *call, enum kafka_error error) {
-  struct kafka_client *client = (struct kafka_client *)call->client;
+  struct kafka_client *client = (struct kafka_client *)call->request.client;
   if (client == NULL) return error;
   int64_t now_us = clock_monotonic_us();
   if (error == KAFKA_OUT_OF_ORDER_SEQUENCE_NUMBER && now_us < client->expects_gaps_until_us) {
@@ -95,7 +95,8 @@ static enum kafka_error produce_soften_gap(const struct kafka_call *call, enum k
   }
   if (error == KAFKA_REQUEST_TIMED_OUT || error == KAFKA_NOT_ENOUGH_REPLICAS ||
       error == KAFKA_STORAGE_ERROR || error == KAFKA_NOT_LEADER_OR_FOLLOWER) {
-    client->expects_gaps_until_us = now_us + 2 * call->config->client_request_timeout_ms * 1000;
+    client->expects_gaps_until_us =
+        now_us + 2 * call->request.config->client_request_timeout_ms * 1000;
   }
   return error;
 }
@@ -104,14 +105,14 @@ static void produce_fail(struct produced *part, enum kafka_error error, const ch
   error = produce_soften_gap(part->of->call, error);
   part->row->error_code = (int16_t)error;
   part->row->error_message =
-      slice_text(arena_copy_text(&part->of->call->arena, slice_text(reason)));
+      slice_text(arena_copy_text(&part->of->call->request.arena, slice_text(reason)));
   part->row->base_offset = -1;
   part->of->has_failed = true;
 }
 
 /* Once all parts are enqueued their order is fixed, and the connection's next request may start. */
 static void produce_part_enqueued(struct produce_call *produce) {
-  if (--produce->unenqueued == 0) produce->call->is_enqueued = true;
+  if (--produce->unenqueued == 0) produce->call->request.is_enqueued = true;
 }
 
 /* Fails a part that has not been enqueued. */
@@ -160,7 +161,7 @@ static void produce_on_appended(struct append_item *item, const struct append_re
   struct produced *part = (struct produced *)item;
   enum kafka_error error = produce_error(part->of->call, result->status);
   if (error) {
-    produce_fail(part, error, produce_describe(item, result, &part->of->call->arena));
+    produce_fail(part, error, produce_describe(item, result, &part->of->call->request.arena));
   } else {
     part->row->base_offset = result->last_offset - part->batch.record_count + 1;
     if (part->is_stamped && result->appended_at) {
@@ -179,15 +180,16 @@ static enum produce_verdict produce_check(struct produce *produce, const struct 
   const char *reason = NULL;
   if (!kafka_may(call, USE_WRITE, topic)) {
     error = KAFKA_TOPIC_AUTHORIZATION_FAILED;
-    reason = arena_format(&call->arena, "permission denied to write to topic \"%s\"", topic->name);
+    reason = arena_format(&call->request.arena, "permission denied to write to topic \"%s\"",
+                          topic->name);
   } else if (part->row->index < 0 || part->row->index >= topic->partition_count) {
     error = KAFKA_UNKNOWN_TOPIC_OR_PARTITION;
-    reason = arena_format(&call->arena, "partition %d of topic \"%s\" does not exist",
+    reason = arena_format(&call->request.arena, "partition %d of topic \"%s\" does not exist",
                           part->row->index, topic->name);
   } else if (topic->aggregate_replay) {
     error = KAFKA_POLICY_VIOLATION;
-    reason =
-        arena_format(&call->arena, "topic \"%s\" accepts only event stream appends", topic->name);
+    reason = arena_format(&call->request.arena, "topic \"%s\" accepts only event stream appends",
+                          topic->name);
   }
   int64_t now_ms = clock_wall_us() / 1000;
   part->needs_keys = strstr(topic->cleanup_policy, "compact") != NULL;
@@ -198,8 +200,8 @@ static enum produce_verdict produce_check(struct produce *produce, const struct 
   part->latest_time =
       topic->max_ahead_ms < INT64_MAX - now_ms ? now_ms + topic->max_ahead_ms : INT64_MAX;
   if (error == KAFKA_NONE) return PRODUCE_PASSED;
-  if (!part->is_fresh) return PRODUCE_RELOAD_TOPIC;
-  if (part->item.rows) { /* already enqueued; the topic has changed since */
+  if (!part->base.is_fresh) return PRODUCE_RELOAD_TOPIC;
+  if (part->base.item.rows) { /* already enqueued; the topic has changed since */
     produce_fail(part, error, reason);
     produce_part_done(part->of);
   } else {
@@ -214,7 +216,7 @@ static void produce_on_no_topic(struct produce *produce, enum control_status sta
   enum kafka_error error = status == CONTROL_OK ? KAFKA_UNKNOWN_TOPIC_OR_PARTITION
                                                 : produce_error(part->of->call, APPEND_UNAVAILABLE);
   if (status == CONTROL_OK) reason = "topic does not exist";
-  if (part->item.rows) {
+  if (part->base.item.rows) {
     produce_fail(part, error, reason);
     produce_part_done(part->of);
   } else {
@@ -243,9 +245,9 @@ static void produce_validate_record(struct produced *part, int32_t index,
   }
   if (error == KAFKA_NONE) return;
   if (part->build_error == KAFKA_NONE) {
-    KAFKA_ARRAY(part, part->row->record_errors,
-                produce_response_responses_partition_responses_record_errors,
-                part->batch.record_count);
+    part->row->record_errors.items = message_allocate(
+        &part->arena, &produce_response_responses_partition_responses_record_errors_layout,
+        (int32_t)part->batch.record_count);
     part->row->record_errors.count = 0;
     part->build_error = error;
     part->reason = text;
@@ -266,13 +268,14 @@ static struct columns *produce_begin_row(const struct produced *part) {
 
 static void produce_read_records(struct produced *part) {
   const struct record_batch *batch = &part->batch;
-  bool is_transactional = part->item.session.length > 0; /* stored under its bare producer ID */
+  bool is_transactional =
+      part->base.item.session.length > 0; /* stored under its bare producer ID */
   char producer[40];
   snprintf(producer, sizeof producer, is_transactional ? "%lld" : "producer %lld",
            (long long)batch->producer_id);
   struct record_batch_reader reader;
   struct log_record record;
-  struct columns **last = &part->item.rows;
+  struct columns **last = &part->base.item.rows;
   record_batch_read(&reader, batch, &part->arena);
   while (record_batch_next(&reader, &record)) {
     if (batch->producer_id >= 0) {
@@ -315,8 +318,8 @@ static bool produce_on_built(struct produce *produce) {
     return false;
   }
   struct request *request = &part->of->call->request;
-  request_set_charge(request, request->charged + part->item.bytes);
-  part->item.may_repeat = part->batch.producer_id >= 0;
+  request_set_charge(request, request->charged + part->base.item.bytes);
+  part->base.item.may_repeat = part->batch.producer_id >= 0;
   produce_part_enqueued(part->of);
   return true;
 }
@@ -327,7 +330,8 @@ static enum kafka_error produce_validate_batch(struct produced *part, const stru
   struct kafka_call *call = part->of->call;
   const struct produce_request *request = call->body;
   if (request->acks < -1 || request->acks > 1) {
-    *reason = arena_format(&call->arena, "invalid acks %d: expected -1, 0 or 1", request->acks);
+    *reason =
+        arena_format(&call->request.arena, "invalid acks %d: expected -1, 0 or 1", request->acks);
     return KAFKA_INVALID_REQUIRED_ACKS;
   }
   size_t max_bytes = topic && topic->max_batch_bytes >= 0 ? (size_t)topic->max_batch_bytes
@@ -339,7 +343,7 @@ static enum kafka_error produce_validate_batch(struct produced *part, const stru
   if (request->transactional_id.length == 0 || !kafka_text_is_valid(request->transactional_id)) {
     *reason = "transactional batch requires a valid transactional ID";
   } else if (!kafka_may_use_transaction(call, request->transactional_id, ACL_WRITE)) {
-    *reason = arena_format(&call->arena, "permission denied for transactional ID \"%.*s\"",
+    *reason = arena_format(&call->request.arena, "permission denied for transactional ID \"%.*s\"",
                            SLICE_PRINT(request->transactional_id));
   } else {
     return KAFKA_NONE;
@@ -380,7 +384,7 @@ static const char *produce_lookup_reason(struct kafka_call *call,
           call, slice_of(topic->name.data, topic->name.length < MAX_ECHOED_NAME ? topic->name.length
                                                                                 : MAX_ECHOED_NAME));
     case KAFKA_TOPIC_AUTHORIZATION_FAILED:
-      return arena_format(&call->arena, "permission denied to write to topic \"%.*s\"",
+      return arena_format(&call->request.arena, "permission denied to write to topic \"%.*s\"",
                           SLICE_PRINT(topic->name));
     default:
       return "could not look up the topic in the database";
@@ -400,13 +404,13 @@ static void produce_begin_part(struct produced *part, const struct topic_set_ite
   *(struct produce *)part = (struct produce){
       .item = {.topic = topic->name,
                .partition = part->row->index,
-               .deadline_us = call->deadline_us,
+               .deadline_us = call->request.deadline_us,
                .wait_for_replicas = request->acks == -1,
                .is_whole = part->batch.producer_id >= 0,
                .on_done = produce_on_appended},
-      .topics = call->front_end->topics,
-      .append = call->front_end->append,
-      .workers = call->front_end->workers,
+      .topics = call->request.front_end->services.topics,
+      .append = call->request.front_end->services.append,
+      .workers = call->request.front_end->services.workers,
       .is_large = produce_is_large(part),
       .check = produce_check,
       .build = produce_build,
@@ -414,8 +418,8 @@ static void produce_begin_part(struct produced *part, const struct topic_set_ite
       .on_no_topic = produce_on_no_topic,
   };
   if (part->batch.attributes & RECORD_BATCH_TRANSACTIONAL) {
-    part->item.session = request->transactional_id;
-    part->item.may_begin = call->version >= BEGINS_TRANSACTIONS;
+    part->base.item.session = request->transactional_id;
+    part->base.item.may_begin = call->version >= BEGINS_TRANSACTIONS;
   }
   produce_submit((struct produce *)part);
 }
@@ -426,7 +430,7 @@ static void produce_on_topics(struct request *base) {
   struct kafka_call *call = (struct kafka_call *)base;
   const struct produce_request *request = call->body;
   struct produce_response *response = call->response;
-  struct produce_call *produce = call->state;
+  struct produce_call *produce = call->request.state;
   struct produced *part = produce->parts;
   produce->pending = produce->unenqueued = produce->part_count + 1;
   for (int32_t t = 0; t < request->topic_data.count; t++) {
@@ -444,9 +448,9 @@ static void produce_on_topics(struct request *base) {
 }
 
 static void produce_free(struct kafka_call *call) {
-  struct produce_call *produce = call->state;
+  struct produce_call *produce = call->request.state;
   for (unsigned i = 0; i < produce->part_count; i++) {
-    columns_free_list(produce->parts[i].item.rows);
+    columns_free_list(produce->parts[i].base.item.rows);
     arena_release(&produce->parts[i].arena);
     buffer_release(&produce->parts[i].plain);
   }
@@ -456,12 +460,13 @@ static void produce_free(struct kafka_call *call) {
 void kafka_handle_produce(struct kafka_call *call) {
   const struct produce_request *request = call->body;
   struct produce_response *response = call->response;
-  struct produce_call *produce = arena_allocate_zeroed(&call->arena, sizeof *produce);
-  call->state = produce;
+  struct produce_call *produce = arena_allocate_zeroed(&call->request.arena, sizeof *produce);
+  call->request.state = produce;
   call->on_free = produce_free;
   produce->call = call;
-  int64_t limit_us = call->started_us + (int64_t)request->timeout_ms * 1000;
-  if (request->timeout_ms > 0 && limit_us < call->deadline_us) call->deadline_us = limit_us;
+  int64_t limit_us = call->request.started_us + (int64_t)request->timeout_ms * 1000;
+  if (request->timeout_ms > 0 && limit_us < call->request.deadline_us)
+    call->request.deadline_us = limit_us;
   int32_t count = request->topic_data.count;
   kafka_topics_begin(&produce->set, call, USE_WRITE, count);
   produce->set.on_done = produce_on_topics;
@@ -479,6 +484,6 @@ void kafka_handle_produce(struct kafka_call *call) {
     produce->part_count += (unsigned)topic->partition_data.count;
   }
   produce->parts =
-      arena_allocate_zeroed(&call->arena, produce->part_count * sizeof *produce->parts);
+      arena_allocate_zeroed(&call->request.arena, produce->part_count * sizeof *produce->parts);
   topic_set_find(&produce->set);
 }

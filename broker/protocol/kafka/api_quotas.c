@@ -126,16 +126,16 @@ static const char *quota_read_names(struct kafka_call *call,
     const struct alter_client_quotas_request_entries_entity *entity = &entry->entity.items[i];
     int part = part_of(entity->entity_type, 0);
     if (part >= QUOTA_NAMES)
-      return arena_format(&call->arena,
+      return arena_format(&call->request.arena,
                           "unsupported quota entity type \"%.*s\": expected user or client-id",
                           SLICE_PRINT(entity->entity_type));
     if (names[part].length > 0)
-      return arena_format(&call->arena, "duplicate quota entity type \"%.*s\"",
+      return arena_format(&call->request.arena, "duplicate quota entity type \"%.*s\"",
                           SLICE_PRINT(entity->entity_type));
     names[part] = entity->entity_name.data ? entity->entity_name : slice_text(DEFAULT_NAME);
     if (names[part].length == 0 || !kafka_text_is_valid(names[part]) ||
         (entity->entity_name.data && slice_equals_text(names[part], DEFAULT_NAME))) {
-      return arena_format(&call->arena, "invalid quota entity name \"%.*s\"",
+      return arena_format(&call->request.arena, "invalid quota entity name \"%.*s\"",
                           SLICE_PRINT(names[part]));
     }
   }
@@ -151,7 +151,7 @@ static const char *quota_read_rates(struct kafka_call *call,
     int part = part_of(change->key, PART_SENT);
     if (part == PARTS)
       return arena_format(
-          &call->arena,
+          &call->request.arena,
           "unsupported quota \"%.*s\": expected producer_byte_rate or consumer_byte_rate",
           SLICE_PRINT(change->key));
     int64_t *rate = part == PART_SENT ? &rates->producer : &rates->consumer;
@@ -160,7 +160,7 @@ static const char *quota_read_rates(struct kafka_call *call,
     } else if (change->value > 0 && change->value < 9e18) {
       *rate = (int64_t)ceil(change->value);
     } else {
-      return arena_format(&call->arena,
+      return arena_format(&call->request.arena,
                           "invalid value %g for quota \"%.*s\": expected a positive rate",
                           change->value, SLICE_PRINT(change->key));
     }
@@ -177,7 +177,7 @@ static void quota_reject(struct alter_client_quotas_response_entries *row, enum 
 static void quota_on_set(struct request *request, const struct control_result *result) {
   struct kafka_call *call = (struct kafka_call *)request;
   struct alter_client_quotas_response *response = call->response;
-  struct changes *changes = call->state;
+  struct changes *changes = call->request.state;
   struct alter_client_quotas_response_entries *row = &response->entries.items[changes->next++];
   if (result->status != CONTROL_OK) {
     quota_reject(row, KAFKA_REQUEST_TIMED_OUT, "could not store the quota in the database");

@@ -58,12 +58,14 @@ void kafka_handle_sasl_handshake(struct kafka_call *call) {
   static const char *const names[] = {"PLAIN", "SCRAM-SHA-256", "SCRAM-SHA-512"};
   const struct sasl_handshake_request *request = call->body;
   struct sasl_handshake_response *response = call->response;
-  struct kafka_client *client = (struct kafka_client *)call->client;
+  struct kafka_client *client = (struct kafka_client *)call->request.client;
   response->error_code = KAFKA_UNSUPPORTED_SASL_MECHANISM;
   if (client->login && client->login->step == LOGIN_IS_DONE) {
     response->error_code = KAFKA_ILLEGAL_SASL_STATE;
-  } else if (users_must_log_in(call->front_end->users)) { /* else no mechanisms are offered */
-    struct slice *mechanisms = arena_allocate(&call->arena, LOGIN_MECHANISMS * sizeof *mechanisms);
+  } else if (users_must_log_in(
+                 call->request.front_end->services.users)) { /* else no mechanisms are offered */
+    struct slice *mechanisms =
+        arena_allocate(&call->request.arena, LOGIN_MECHANISMS * sizeof *mechanisms);
     kafka_login_end(client);
     for (unsigned i = 0; i < LOGIN_MECHANISMS; i++) {
       mechanisms[i] = slice_text(names[i]);
@@ -90,7 +92,7 @@ static void sasl_respond(struct kafka_call *call, struct slice message) {
     kafka_respond(call);
     return;
   }
-  buffer_append_string(&call->output, message);
+  buffer_append_string(&call->request.output, message);
   kafka_finish_silently(call);
 }
 
@@ -104,7 +106,7 @@ static void sasl_reject(struct kafka_call *call) {
   response->error_code = KAFKA_SASL_AUTHENTICATION_FAILED;
   response->error_message = slice_text("authentication failed: invalid user name or password");
   response->auth_bytes = slice_text("");
-  call->closes_client = true;
+  call->request.closes_client = true;
   kafka_respond(call);
 }
 
@@ -150,8 +152,8 @@ static void sasl_challenge(struct kafka_call *call, struct slice message) {
     return;
   }
   struct user_salt salt;
-  users_find_salt(call->front_end->users, buffer_slice(&login->scram.user), login->proof.algorithm,
-                  &salt);
+  users_find_salt(call->request.front_end->services.users, buffer_slice(&login->scram.user),
+                  login->proof.algorithm, &salt);
   uint8_t random[24];
   char text[2 * sizeof random + 1];
   random_bytes(random, sizeof random);
@@ -178,7 +180,7 @@ static void sasl_free(struct kafka_call *call) {
 void kafka_handle_sasl_authenticate(struct kafka_call *call) {
   const struct sasl_authenticate_request *request = call->body;
   struct sasl_authenticate_response *response = call->response;
-  struct kafka_login *login = ((struct kafka_client *)call->client)->login;
+  struct kafka_login *login = ((struct kafka_client *)call->request.client)->login;
   if (login) {
     login->references++;
     call->login = login;

@@ -35,10 +35,10 @@ _Static_assert(
 
 /* One partition of a request. */
 struct share_part {
-  struct share_session_partition; /* first */
-  bool is_read;                   /* records are to be acquired */
-  const share_partition *acks;    /* its acknowledgements, or NULL */
-  const struct topic *topic;      /* valid if there is no error */
+  struct share_session_partition base; /* first */
+  bool is_read;                        /* records are to be acquired */
+  const share_partition *acks;         /* its acknowledgements, or NULL */
+  const struct topic *topic;           /* valid if there is no error */
   enum kafka_error error, ack_error;
   const struct share_range *ranges; /* acquired ranges */
   unsigned range_count;
@@ -46,7 +46,7 @@ struct share_part {
 };
 
 struct share_call {
-  struct share_acquire; /* first */
+  struct share_acquire base; /* first */
   int32_t epoch;
   bool may_renew;
   struct share_part *parts; /* sorted, without duplicates */
@@ -56,7 +56,7 @@ struct share_call {
 };
 
 static void share_free(struct kafka_call *call) {
-  struct share_call *share = call->state;
+  struct share_call *share = call->request.state;
   for (unsigned i = 0; i < share->part_count; i++) buffer_release(&share->parts[i].records);
   share_acquire_release((struct share_acquire *)share);
   topic_set_release(&share->set);
@@ -101,7 +101,8 @@ static void acks_add_batch(struct share_acks *all_acks, const struct share_part 
   for (int32_t i = 0; i < count; i++) {
     if (i + 1 < count && types[i + 1] == types[i]) continue;
     int64_t last = i + 1 < count ? batch->first_offset + i : batch->last_offset;
-    share_acks_add(all_acks, part->topic->log_id, part->partition, first, last, outcomes[types[i]]);
+    share_acks_add(all_acks, part->topic->log_id, part->base.partition, first, last,
+                   outcomes[types[i]]);
     first = last + 1;
   }
 }
@@ -109,29 +110,30 @@ static void acks_add_batch(struct share_acks *all_acks, const struct share_part 
 static void share_on_released(struct request *request, const struct control_result *result) {
   (void)result; /* on failure the acquisition locks just expire */
   struct kafka_call *call = (struct kafka_call *)request;
-  ((struct share_call *)call->state)->then(call);
+  ((struct share_call *)call->request.state)->then(call);
 }
 
 /* Closing a share session releases its acquired records. */
 static void share_release(struct kafka_call *call) {
-  const struct share_call *share = call->state;
+  const struct share_call *share = call->request.state;
   struct partition_list list = {0};
   for (unsigned i = 0; i < share->part_count; i++) {
     const struct share_part *part = &share->parts[i];
-    if (!part->error) partition_list_add(&list, part->topic->log_id, part->partition);
+    if (!part->error) partition_list_add(&list, part->topic->log_id, part->base.partition);
   }
-  share_release_all(&call->request, share->group, share->worker, &list, share_on_released);
+  share_release_all(&call->request, share->base.base.group, share->base.worker, &list,
+                    share_on_released);
 }
 
 static void share_on_acknowledged(struct request *request, const struct control_result *result) {
   struct kafka_call *call = (struct kafka_call *)request;
-  struct share_call *share = call->state;
+  struct share_call *share = call->request.state;
   for (unsigned i = 0; i < share->part_count && result; i++) {
     struct share_part *part = &share->parts[i];
     if (part->acks == NULL || part->ack_error) continue;
     if (result->status != CONTROL_OK) {
       part->ack_error = kafka_group_failure(result);
-    } else if (!share_was_acknowledged(result, part->topic->log_id, part->partition)) {
+    } else if (!share_was_acknowledged(result, part->topic->log_id, part->base.partition)) {
       part->ack_error = KAFKA_INVALID_RECORD_STATE;
     }
   }
@@ -144,15 +146,16 @@ static void share_on_acknowledged(struct request *request, const struct control_
 
 static void share_on_topics(struct request *request) {
   struct kafka_call *call = (struct kafka_call *)request;
-  struct share_call *share = call->state;
-  struct share_acks all_acks = {.group = share->group, .worker = share->worker};
+  struct share_call *share = call->request.state;
+  struct share_acks all_acks = {.group = share->base.base.group, .worker = share->base.worker};
   const struct topic_set_item *topic = share->set.items; /* one per topic ID, in part order */
   for (unsigned i = 0; i < share->part_count; i++) {
     struct share_part *part = &share->parts[i];
-    if (memcmp(topic->id, &part->topic_id, sizeof part->topic_id) != 0) topic++;
+    if (memcmp(topic->id, &part->base.topic_id, sizeof part->base.topic_id) != 0) topic++;
     part->topic = topic->topic;
     part->error = (enum kafka_error)topic->error;
-    if (!part->error && (part->partition < 0 || part->partition >= part->topic->partition_count)) {
+    if (!part->error &&
+        (part->base.partition < 0 || part->base.partition >= part->topic->partition_count)) {
       part->error = KAFKA_UNKNOWN_TOPIC_OR_PARTITION;
     }
     if (part->acks == NULL) continue;
@@ -181,16 +184,16 @@ static void share_merge_parts(struct share_call *share, struct arena *arena,
   struct share_part *parts = arena_allocate_zeroed(arena, (capacity + 1) * sizeof *parts);
   unsigned count = 0;
   for (unsigned i = 0; i < partition_count; i++) {
-    parts[count].topic_id = session_partitions[i].topic_id;
-    parts[count].partition = session_partitions[i].partition;
+    parts[count].base.topic_id = session_partitions[i].topic_id;
+    parts[count].base.partition = session_partitions[i].partition;
     parts[count++].is_read = true;
   }
   for (int32_t i = 0; i < topic_count; i++) {
     for (int32_t k = 0; k < topics[i].partitions.count; k++) {
       const share_partition *acks = &topics[i].partitions.items[k];
       if (acks->acknowledgement_batches.count <= 0) continue;
-      parts[count].topic_id = topics[i].topic_id;
-      parts[count].partition = acks->partition_index;
+      parts[count].base.topic_id = topics[i].topic_id;
+      parts[count].base.partition = acks->partition_index;
       if (!acks_are_valid(share, acks)) parts[count].ack_error = KAFKA_INVALID_REQUEST;
       parts[count++].acks = acks;
     }
@@ -211,11 +214,12 @@ static void share_merge_parts(struct share_call *share, struct arena *arena,
 }
 
 static void share_find_topics(struct kafka_call *call) {
-  struct share_call *share = call->state;
+  struct share_call *share = call->request.state;
   int32_t count = 0;
-  struct message_uuid **ids = arena_allocate(&call->arena, (share->part_count + 1) * sizeof *ids);
+  struct message_uuid **ids =
+      arena_allocate(&call->request.arena, (share->part_count + 1) * sizeof *ids);
   for (unsigned i = 0; i < share->part_count; i++) {
-    struct message_uuid *id = &share->parts[i].topic_id;
+    struct message_uuid *id = &share->parts[i].base.topic_id;
     if (count == 0 || memcmp(ids[count - 1], id, sizeof *id) != 0) ids[count++] = id;
   }
   kafka_topics_begin(&share->set, call, USE_READ, count);
@@ -229,12 +233,12 @@ static void share_find_topics(struct kafka_call *call) {
  * partitions or none. */
 static void share_begin(struct kafka_call *call, const struct share_call *requested,
                         unsigned partition_count, const share_topic *topics, int32_t topic_count) {
-  struct kafka_client *client = (struct kafka_client *)call->client;
-  struct share_call *share = arena_allocate_zeroed(&call->arena, sizeof *share);
+  struct kafka_client *client = (struct kafka_client *)call->request.client;
+  struct share_call *share = arena_allocate_zeroed(&call->request.arena, sizeof *share);
   *share = *requested;
-  call->state = share;
+  call->request.state = share;
   call->on_free = share_free;
-  share_merge_parts(share, &call->arena, client->share->partitions, partition_count, topics,
+  share_merge_parts(share, &call->request.arena, client->share->partitions, partition_count, topics,
                     topic_count);
   if (share->epoch == SHARE_SESSION_ENDS) kafka_end_share_session(client);
   share_find_topics(call);
@@ -263,7 +267,7 @@ static void share_keep_reported(struct share_call *share) {
 static unsigned share_count_partitions(const struct share_call *share, unsigned first) {
   unsigned end = first + 1;
   while (end < share->part_count &&
-         memcmp(&share->parts[end].topic_id, &share->parts[first].topic_id,
+         memcmp(&share->parts[end].base.topic_id, &share->parts[first].base.topic_id,
                 sizeof(struct message_uuid)) == 0) {
     end++;
   }
@@ -274,7 +278,7 @@ static unsigned share_count_partitions(const struct share_call *share, unsigned 
 
 static void acknowledge_respond(struct kafka_call *call) {
   struct share_acknowledge_response *response = call->response;
-  struct share_call *share = call->state;
+  struct share_call *share = call->request.state;
   for (unsigned i = 0; i < share->part_count; i++) share->parts[i].is_read = false;
   share_keep_reported(share);
   response->acquisition_lock_timeout_ms = SHARE_LOCK_DURATION_MS;
@@ -284,10 +288,10 @@ static void acknowledge_respond(struct kafka_call *call) {
     struct share_acknowledge_response_responses *topic =
         &response->responses.items[response->responses.count++];
     count = share_count_partitions(share, first);
-    topic->topic_id = share->parts[first].topic_id;
+    topic->topic_id = share->parts[first].base.topic_id;
     KAFKA_ARRAY(call, topic->partitions, share_acknowledge_response_responses_partitions, count);
     for (unsigned i = 0; i < count; i++) {
-      topic->partitions.items[i].partition_index = share->parts[first + i].partition;
+      topic->partitions.items[i].partition_index = share->parts[first + i].base.partition;
       topic->partitions.items[i].error_code = (int16_t)share->parts[first + i].ack_error;
     }
   }
@@ -297,7 +301,7 @@ static void acknowledge_respond(struct kafka_call *call) {
 void kafka_handle_share_acknowledge(struct kafka_call *call) {
   const struct share_acknowledge_request *request = call->body;
   struct share_acknowledge_response *response = call->response;
-  struct kafka_client *client = (struct kafka_client *)call->client;
+  struct kafka_client *client = (struct kafka_client *)call->request.client;
   enum kafka_error error = kafka_check_share_member(call, request->group_id, request->member_id);
   if (!error) {
     error = request->share_session_epoch == SHARE_SESSION_BEGINS
@@ -312,8 +316,8 @@ void kafka_handle_share_acknowledge(struct kafka_call *call) {
   }
   share_begin(
       call,
-      &(struct share_call){.group = request->group_id,
-                           .worker = request->member_id,
+      &(struct share_call){.base.base.group = request->group_id,
+                           .base.worker = request->member_id,
                            .epoch = request->share_session_epoch,
                            .may_renew = request->is_renew_ack,
                            .then = acknowledge_respond},
@@ -325,9 +329,9 @@ void kafka_handle_share_acknowledge(struct kafka_call *call) {
 
 static void fetch_fill(struct kafka_call *call, const struct share_part *part,
                        struct share_fetch_response_responses_partitions *row) {
-  struct slice *records = arena_allocate(&call->arena, sizeof *records);
+  struct slice *records = arena_allocate(&call->request.arena, sizeof *records);
   *records = buffer_slice(&part->records);
-  row->partition_index = part->partition;
+  row->partition_index = part->base.partition;
   row->error_code = part->is_read ? (int16_t)part->error : 0;
   row->acknowledge_error_code = (int16_t)part->ack_error;
   row->records = (struct message_pieces){records, 1};
@@ -342,7 +346,7 @@ static void fetch_fill(struct kafka_call *call, const struct share_part *part,
 
 static void fetch_rows(struct kafka_call *call) {
   struct share_fetch_response *response = call->response;
-  struct share_call *share = call->state;
+  struct share_call *share = call->request.state;
   size_t bytes = 0;
   share_keep_reported(share);
   response->acquisition_lock_timeout_ms = SHARE_LOCK_DURATION_MS;
@@ -352,7 +356,7 @@ static void fetch_rows(struct kafka_call *call) {
     struct share_fetch_response_responses *topic =
         &response->responses.items[response->responses.count++];
     count = share_count_partitions(share, first);
-    topic->topic_id = share->parts[first].topic_id;
+    topic->topic_id = share->parts[first].base.topic_id;
     KAFKA_ARRAY(call, topic->partitions, share_fetch_response_responses_partitions, count);
     for (unsigned i = 0; i < count; i++) {
       fetch_fill(call, &share->parts[first + i], &topic->partitions.items[i]);
@@ -396,15 +400,15 @@ static void fetch_fail(struct share_call *share, const struct control_result *re
 
 static void fetch_on_acquired(struct request *request, const struct control_result *result) {
   struct kafka_call *call = (struct kafka_call *)request;
-  struct share_call *share = call->state;
+  struct share_call *share = call->request.state;
   size_t bytes = 0;
   if (result->status != CONTROL_OK) {
     fetch_fail(share, result);
     fetch_rows(call);
     return;
   }
-  for (unsigned i = 0; i < share->range_count; i++) {
-    const struct share_range *range = &share->ranges[i];
+  for (unsigned i = 0; i < share->base.range_count; i++) {
+    const struct share_range *range = &share->base.ranges[i];
     const struct share_session_partition key = {
         .topic_id = brokers_topic_id(request, range->log_id), .partition = range->partition};
     struct share_part *part = bsearch(&key, share->parts, share->part_count, sizeof *share->parts,
@@ -413,48 +417,50 @@ static void fetch_on_acquired(struct request *request, const struct control_resu
     fetcher_count_delivered(&range->records, range->last_offset + 1);
     bytes += range->records.bytes;
   }
-  call->job.run = fetch_encode;
-  call->job.done = fetch_on_encoded;
+  call->request.job.run = fetch_encode;
+  call->request.job.done = fetch_on_encoded;
   if (bytes > LARGE_BYTES) {
-    request_set_charge(request, call->charged + 2 * bytes);
-    worker_pool_submit(call->front_end->workers, &call->job);
+    request_set_charge(request, call->request.charged + 2 * bytes);
+    worker_pool_submit(call->request.front_end->services.workers, &call->request.job);
   } else {
-    fetch_encode(&call->job);
-    fetch_on_encoded(&call->job);
+    fetch_encode(&call->request.job);
+    fetch_on_encoded(&call->request.job);
   }
 }
 
 /* Acquires records, after the acknowledgements have been applied. */
 static void fetch_acquire(struct kafka_call *call) {
   const struct share_fetch_request *request = call->body;
-  struct share_call *share = call->state;
-  if (request->max_records <= 0 || share->epoch == SHARE_SESSION_ENDS || call->client == NULL) {
+  struct share_call *share = call->request.state;
+  if (request->max_records <= 0 || share->epoch == SHARE_SESSION_ENDS ||
+      call->request.client == NULL) {
     fetch_rows(call);
     return;
   }
-  share->sources = arena_allocate_zeroed(&call->arena, share->part_count * sizeof *share->sources);
+  share->base.sources =
+      arena_allocate_zeroed(&call->request.arena, share->part_count * sizeof *share->base.sources);
   for (unsigned i = 0; i < share->part_count; i++) {
     const struct share_part *part = &share->parts[i];
     if (!part->is_read || part->error) continue;
-    share->sources[share->source_count++] =
-        (struct share_source){.topic = part->topic, .partition = part->partition};
+    share->base.sources[share->base.source_count++] =
+        (struct share_source){.topic = part->topic, .partition = part->base.partition};
   }
-  share->max_records = request->max_records < MAX_RECORDS ? request->max_records : MAX_RECORDS;
-  share->max_bytes =
+  share->base.max_records = request->max_records < MAX_RECORDS ? request->max_records : MAX_RECORDS;
+  share->base.max_bytes =
       request->max_bytes > 0 && request->max_bytes < MAX_BYTES ? request->max_bytes : MAX_BYTES;
-  share->wait_ms = request->max_wait_ms < call->config->client_request_timeout_ms
-                       ? request->max_wait_ms
-                       : call->config->client_request_timeout_ms;
-  share->from_end = true;
-  share->may_join_late = true; /* the next heartbeat tells it to rejoin */
-  share->on_done = fetch_on_acquired;
+  share->base.wait_ms = request->max_wait_ms < call->request.config->client_request_timeout_ms
+                            ? request->max_wait_ms
+                            : call->request.config->client_request_timeout_ms;
+  share->base.from_end = true;
+  share->base.may_join_late = true; /* the next heartbeat tells it to rejoin */
+  share->base.on_done = fetch_on_acquired;
   share_acquire(&call->request, (struct share_acquire *)share);
 }
 
 /* Adds the request's partitions to the share session and removes the forgotten ones. */
 static enum kafka_error fetch_change_session(struct kafka_call *call) {
   const struct share_fetch_request *request = call->body;
-  struct kafka_client *client = (struct kafka_client *)call->client;
+  struct kafka_client *client = (struct kafka_client *)call->request.client;
   size_t capacity = 0;
   for (int32_t i = 0; i < request->topics.count; i++) {
     capacity += (size_t)request->topics.items[i].partitions.count;
@@ -463,7 +469,7 @@ static enum kafka_error fetch_change_session(struct kafka_call *call) {
     capacity += (size_t)request->forgotten_topics_data.items[i].partitions.count;
   }
   struct share_session_partition *added =
-      arena_allocate(&call->arena, (capacity + 1) * sizeof *added);
+      arena_allocate(&call->request.arena, (capacity + 1) * sizeof *added);
   unsigned added_count = 0, removed_count = 0;
   for (int32_t i = 0; i < request->topics.count; i++) {
     const struct share_fetch_request_topics *topic = &request->topics.items[i];
@@ -491,7 +497,7 @@ static enum kafka_error fetch_change_session(struct kafka_call *call) {
 void kafka_handle_share_fetch(struct kafka_call *call) {
   const struct share_fetch_request *request = call->body;
   struct share_fetch_response *response = call->response;
-  struct kafka_client *client = (struct kafka_client *)call->client;
+  struct kafka_client *client = (struct kafka_client *)call->request.client;
   enum kafka_error error = kafka_check_share_member(call, request->group_id, request->member_id);
   if (!error) {
     error = share_session_advance(&client->share, request->group_id, request->member_id,
@@ -506,8 +512,8 @@ void kafka_handle_share_fetch(struct kafka_call *call) {
     return;
   }
   share_begin(call,
-              &(struct share_call){.group = request->group_id,
-                                   .worker = request->member_id,
+              &(struct share_call){.base.base.group = request->group_id,
+                                   .base.worker = request->member_id,
                                    .epoch = request->share_session_epoch,
                                    .may_renew = request->is_renew_ack,
                                    .then = fetch_acquire},

@@ -13,12 +13,12 @@ struct share_group_call {
 };
 
 static void share_group_free(struct kafka_call *call) {
-  topic_set_release(&((struct share_group_call *)call->state)->set);
+  topic_set_release(&((struct share_group_call *)call->request.state)->set);
 }
 
 static struct share_group_call *share_group_begin(struct kafka_call *call) {
-  struct share_group_call *own = arena_allocate_zeroed(&call->arena, sizeof *own);
-  call->state = own;
+  struct share_group_call *own = arena_allocate_zeroed(&call->request.arena, sizeof *own);
+  call->request.state = own;
   call->on_free = share_group_free;
   return own;
 }
@@ -49,7 +49,7 @@ static enum kafka_error heartbeat_error(enum classic_status status) {
 
 /* Responds with an error and returns false if the client may not read one of the topics. */
 static bool heartbeat_may_read(struct kafka_call *call) {
-  const struct topic_set *set = &((struct share_group_call *)call->state)->set;
+  const struct topic_set *set = &((struct share_group_call *)call->request.state)->set;
   for (unsigned i = 0; i < set->count; i++) {
     if (set->items[i].error != KAFKA_TOPIC_AUTHORIZATION_FAILED) continue;
     heartbeat_respond(call, KAFKA_TOPIC_AUTHORIZATION_FAILED,
@@ -63,10 +63,10 @@ static bool heartbeat_may_read(struct kafka_call *call) {
 static void heartbeat_on_topics(struct request *request) {
   struct kafka_call *call = (struct kafka_call *)request;
   struct share_group_heartbeat_response *response = call->response;
-  const struct topic_set *set = &((struct share_group_call *)call->state)->set;
+  const struct topic_set *set = &((struct share_group_call *)call->request.state)->set;
   if (!heartbeat_may_read(call)) return;
   response->assignment =
-      message_allocate(&call->arena, &share_group_heartbeat_response_assignment_layout, 1);
+      message_allocate(&call->request.arena, &share_group_heartbeat_response_assignment_layout, 1);
   KAFKA_ARRAY(call, response->assignment->topic_partitions,
               share_group_heartbeat_response_assignment_topic_partitions, set->count);
   response->assignment->topic_partitions.count = 0;
@@ -85,7 +85,7 @@ static void heartbeat_on_topics(struct request *request) {
 
 static void heartbeat_find_topics(struct kafka_call *call, const struct slice *names, int32_t count,
                                   void (*on_done)(struct request *request)) {
-  struct topic_set *set = &((struct share_group_call *)call->state)->set;
+  struct topic_set *set = &((struct share_group_call *)call->request.state)->set;
   topic_set_release(set);
   kafka_topics_begin(set, call, USE_READ, count);
   set->on_done = on_done;
@@ -106,7 +106,7 @@ static void heartbeat_on_result(struct request *base, const struct control_resul
   if (is_leaving) response->member_epoch = SHARE_LEAVE_EPOCH;
   if (is_leaving || member.status != CLASSIC_OK) {
     heartbeat_respond(call, heartbeat_error(member.status),
-                      arena_copy_text(&call->arena, member.reason));
+                      arena_copy_text(&call->request.arena, member.reason));
     return;
   }
   response->member_epoch = (int32_t)member.epoch;
@@ -127,7 +127,7 @@ static void heartbeat_query(struct request *base) {
       .topics = request->subscribed_topic_names.items,
       .topic_count = is_leaving ? -1 : request->subscribed_topic_names.count,
       .rack_id = request->rack_id,
-      .client_id = call->client_id.data ? call->client_id : slice_text("")};
+      .client_id = call->request.client_id.data ? call->request.client_id : slice_text("")};
   share_heartbeat(base, &heartbeat, heartbeat_on_result);
 }
 
@@ -136,9 +136,9 @@ static enum kafka_error heartbeat_check(const struct kafka_call *call) {
   int32_t count = request->subscribed_topic_names.count;
   enum kafka_error error = kafka_check_share_member(call, request->group_id, request->member_id);
   if (error) return error;
-  if (!kafka_text_is_valid(request->rack_id) || !kafka_text_is_valid(call->client_id) ||
+  if (!kafka_text_is_valid(request->rack_id) || !kafka_text_is_valid(call->request.client_id) ||
       request->member_epoch < SHARE_LEAVE_EPOCH || (request->member_epoch == 0 && count < 0) ||
-      count > call->config->max_topics) {
+      count > call->request.config->max_topics) {
     return KAFKA_INVALID_REQUEST;
   }
   for (int32_t i = 0; i < count; i++) {
@@ -171,14 +171,14 @@ void kafka_handle_share_group_heartbeat(struct kafka_call *call) {
 
 static void describe_member(struct kafka_call *call, const struct share_member_view *view,
                             struct share_group_describe_response_groups_members *member) {
-  const struct topic_set *set = &((struct share_group_call *)call->state)->set;
+  const struct topic_set *set = &((struct share_group_call *)call->request.state)->set;
   size_t count = (size_t)view->topic_count;
   member->member_id = view->id;
   member->rack_id = view->rack_id;
   member->client_id = view->client_id;
   member->client_host = view->client_host;
-  member->subscribed_topic_names.items =
-      arena_allocate_zeroed(&call->arena, count * sizeof *member->subscribed_topic_names.items);
+  member->subscribed_topic_names.items = arena_allocate_zeroed(
+      &call->request.arena, count * sizeof *member->subscribed_topic_names.items);
   KAFKA_ARRAY(call, member->assignment.topic_partitions,
               share_group_describe_response_groups_members_assignment_topic_partitions, count);
   member->assignment.topic_partitions.count = 0;
@@ -199,15 +199,16 @@ static void describe_member(struct kafka_call *call, const struct share_member_v
 static void describe_on_topics(struct request *request) {
   struct kafka_call *call = (struct kafka_call *)request;
   struct share_group_describe_response *response = call->response;
-  struct share_group_views *groups = ((struct share_group_call *)call->state)->groups;
+  struct share_group_views *groups = ((struct share_group_call *)call->request.state)->groups;
   for (int32_t i = 0; i < response->groups.count; i++) {
     struct share_group_describe_response_groups *group = &response->groups.items[i];
     if (group->error_code) continue;
     struct share_group_view view;
     if (!share_groups_take(groups, group->group_id, &view)) {
       group->error_code = KAFKA_GROUP_ID_NOT_FOUND;
-      group->error_message = slice_text(arena_format(
-          &call->arena, "share group \"%.*s\" does not exist", SLICE_PRINT(group->group_id)));
+      group->error_message =
+          slice_text(arena_format(&call->request.arena, "share group \"%.*s\" does not exist",
+                                  SLICE_PRINT(group->group_id)));
       group->group_state = slice_text("Dead");
       continue;
     }
@@ -246,7 +247,7 @@ static void describe_on_rows(struct request *request, const struct control_resul
 void kafka_handle_share_group_describe(struct kafka_call *call) {
   const struct share_group_describe_request *request = call->body;
   struct share_group_describe_response *response = call->response;
-  struct name_list names = name_list_create(&call->arena, request->group_ids.count);
+  struct name_list names = name_list_create(&call->request.arena, request->group_ids.count);
   KAFKA_ARRAY(call, response->groups, share_group_describe_response_groups,
               request->group_ids.count);
   for (int32_t i = 0; i < request->group_ids.count; i++) {

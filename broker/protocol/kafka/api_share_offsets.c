@@ -75,7 +75,7 @@ static void describe_on_rows(struct request *base, const struct control_result *
   struct kafka_call *call = (struct kafka_call *)base;
   const struct describe_share_group_offsets_request *request = call->body;
   struct describe_share_group_offsets_response *response = call->response;
-  struct changes *groups = call->state;
+  struct changes *groups = call->request.state;
   const struct describe_share_group_offsets_request_groups *requested =
       &request->groups.items[groups->next];
   offsets_group *group = &response->groups.items[groups->next++];
@@ -88,7 +88,7 @@ static void describe_on_rows(struct request *base, const struct control_result *
 static void describe_on_checked(struct request *base, const struct access_result *result) {
   struct kafka_call *call = (struct kafka_call *)base;
   struct describe_share_group_offsets_response *response = call->response;
-  struct changes *groups = call->state;
+  struct changes *groups = call->request.state;
   offsets_group *group = &response->groups.items[groups->next];
   if (result->outcome == ACCESS_GRANTED) {
     share_offsets_describe(base, group->group_id, describe_on_rows);
@@ -121,7 +121,7 @@ static int compare_groups(const void *a, const void *b) {
 static void describe_reject_repeated(struct kafka_call *call) {
   struct describe_share_group_offsets_response *response = call->response;
   size_t count = (size_t)response->groups.count;
-  offsets_group **groups = arena_allocate(&call->arena, (count + 1) * sizeof *groups);
+  offsets_group **groups = arena_allocate(&call->request.arena, (count + 1) * sizeof *groups);
   for (size_t i = 0; i < count; i++) groups[i] = &response->groups.items[i];
   qsort(groups, count, sizeof *groups, compare_groups);
   for (size_t i = 1; i < count; i++) {
@@ -147,13 +147,13 @@ void kafka_handle_describe_share_group_offsets(struct kafka_call *call) {
 /* ------------------------------------------------------------------ AlterShareGroupOffsets */
 
 static void offsets_free(struct kafka_call *call) {
-  topic_set_release(call->state);
+  topic_set_release(call->request.state);
 }
 
 static struct topic_set *offsets_begin_topics(struct kafka_call *call, int32_t count,
                                               void (*on_done)(struct request *request)) {
-  struct topic_set *set = arena_allocate_zeroed(&call->arena, sizeof *set);
-  call->state = set;
+  struct topic_set *set = arena_allocate_zeroed(&call->request.arena, sizeof *set);
+  call->request.state = set;
   call->on_free = offsets_free;
   kafka_topics_begin(set, call, USE_READ, count);
   set->on_done = on_done;
@@ -185,7 +185,7 @@ static void alter_on_topics(struct request *base) {
   struct kafka_call *call = (struct kafka_call *)base;
   const struct alter_share_group_offsets_request *request = call->body;
   struct alter_share_group_offsets_response *response = call->response;
-  const struct topic_set *set = call->state;
+  const struct topic_set *set = call->request.state;
   struct share_offset_changes changes = {0};
   for (int32_t t = 0; t < request->topics.count; t++) {
     const struct alter_share_group_offsets_request_topics *requested = &request->topics.items[t];
@@ -229,7 +229,7 @@ void kafka_handle_alter_share_group_offsets(struct kafka_call *call) {
 static void delete_on_done(struct request *base, const struct control_result *result) {
   struct kafka_call *call = (struct kafka_call *)base;
   struct delete_share_group_offsets_response *response = call->response;
-  const struct topic_set *set = call->state;
+  const struct topic_set *set = call->request.state;
   response->error_code = (int16_t)kafka_group_admin_error(result);
   if (response->error_code) {
     response->responses.count = 0;
@@ -248,7 +248,7 @@ static void delete_on_topics(struct request *base) {
   struct kafka_call *call = (struct kafka_call *)base;
   const struct delete_share_group_offsets_request *request = call->body;
   struct delete_share_group_offsets_response *response = call->response;
-  const struct topic_set *set = call->state;
+  const struct topic_set *set = call->request.state;
   struct share_offset_changes changes = {0};
   for (int32_t t = 0; t < request->topics.count; t++) {
     struct delete_share_group_offsets_response_responses *topic = &response->responses.items[t];

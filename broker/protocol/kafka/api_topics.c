@@ -20,7 +20,7 @@ struct wanted_topic {
 };
 
 struct topic_changes {
-  struct changes;              /* first */
+  struct changes base;         /* first */
   struct topic_set set;        /* DeleteTopics only */
   struct wanted_topic *wanted; /* CreateTopics only: one per result */
 };
@@ -29,7 +29,7 @@ struct topic_changes {
 static void changes_finish_one(struct kafka_call *call, struct slice topic,
                                const struct control_result *result, int16_t *error_code,
                                struct slice *error_message) {
-  topics_forget(call->front_end->topics, topic);
+  topics_forget(call->request.front_end->services.topics, topic);
   if (result->status != CONTROL_OK) {
     const char *reason;
     *error_code = (int16_t)kafka_topic_failure(call, result, &reason);
@@ -51,8 +51,8 @@ static bool create_reject(struct create_topics_response_topics *row, enum kafka_
 static void create_on_done(struct request *request, const struct control_result *result) {
   struct kafka_call *call = (struct kafka_call *)request;
   struct create_topics_response *response = call->response;
-  struct topic_changes *changes = call->state;
-  struct create_topics_response_topics *row = &response->topics.items[changes->next++];
+  struct topic_changes *changes = call->request.state;
+  struct create_topics_response_topics *row = &response->topics.items[changes->base.next++];
   struct topic *topic = topic_admin_created(result);
   if (topic) {
     row->topic_id = brokers_topic_id(&call->request, topic->log_id);
@@ -63,7 +63,8 @@ static void create_on_done(struct request *request, const struct control_result 
     const char *reason;
     enum kafka_error error = kafka_topic_failure(call, result, &reason);
     if (error == KAFKA_TOPIC_ALREADY_EXISTS) {
-      reason = arena_format(&call->arena, "topic \"%.*s\" already exists", SLICE_PRINT(row->name));
+      reason = arena_format(&call->request.arena, "topic \"%.*s\" already exists",
+                            SLICE_PRINT(row->name));
     }
     create_reject(row, error, reason);
   }
@@ -75,7 +76,7 @@ static bool create_takes_assignments(struct kafka_call *call,
                                      const struct create_topics_request_topics *topic) {
   int32_t count = topic->assignments.count;
   if (count <= 0) return true;
-  bool *is_named = arena_allocate_zeroed(&call->arena, (size_t)count);
+  bool *is_named = arena_allocate_zeroed(&call->request.arena, (size_t)count);
   for (int32_t i = 0; i < count; i++) {
     int32_t partition = topic->assignments.items[i].partition_index;
     if (partition < 0 || partition >= count || is_named[partition]) return false;
@@ -100,19 +101,20 @@ static void create_list_wanted(struct kafka_call *call, struct topic_changes *ch
   const struct create_topics_request *request = call->body;
   int32_t count = request->topics.count > 0 ? request->topics.count : 0;
   struct wanted_topic *wanted =
-      arena_allocate_zeroed(&call->arena, (size_t)count * sizeof *changes->wanted);
+      arena_allocate_zeroed(&call->request.arena, (size_t)count * sizeof *changes->wanted);
   for (int32_t i = 0; i < count; i++) {
     wanted[i] = (struct wanted_topic){.name = request->topics.items[i].name, .index = i};
   }
   if (count > 0) qsort(wanted, (size_t)count, sizeof *wanted, compare_wanted);
   for (int32_t i = 0; i < count; i++) {
-    if (changes->count > 0 && slice_equals(wanted[changes->count - 1].name, wanted[i].name)) {
-      wanted[changes->count - 1].is_named_twice = true;
+    if (changes->base.count > 0 &&
+        slice_equals(wanted[changes->base.count - 1].name, wanted[i].name)) {
+      wanted[changes->base.count - 1].is_named_twice = true;
     } else {
-      wanted[changes->count++] = wanted[i];
+      wanted[changes->base.count++] = wanted[i];
     }
   }
-  if (count > 0) qsort(wanted, (size_t)changes->count, sizeof *wanted, compare_indexes);
+  if (count > 0) qsort(wanted, (size_t)changes->base.count, sizeof *wanted, compare_indexes);
   changes->wanted = wanted;
 }
 
@@ -124,8 +126,8 @@ static enum kafka_error create_check(struct kafka_call *call, const struct wante
   *reason = "permission denied: creating topics requires the admin permission";
   if (!kafka_permits(call, CONFIG_PERMISSION_ADMIN)) return KAFKA_TOPIC_AUTHORIZATION_FAILED;
   if (wanted->is_named_twice) {
-    *reason =
-        arena_format(&call->arena, "duplicate topic \"%.*s\" in request", SLICE_PRINT(topic->name));
+    *reason = arena_format(&call->request.arena, "duplicate topic \"%.*s\" in request",
+                           SLICE_PRINT(topic->name));
     return KAFKA_INVALID_REQUEST;
   }
   if (!topic_name_is_valid(topic->name) || memchr(topic->name.data, '=', topic->name.length)) {
@@ -139,13 +141,13 @@ static enum kafka_error create_check(struct kafka_call *call, const struct wante
   *reason = "assignments must number the partitions consecutively from 0";
   if (!create_takes_assignments(call, topic)) return KAFKA_INVALID_REPLICA_ASSIGNMENT;
   if (topic->num_partitions == 0 || topic->num_partitions < -1) {
-    *reason = arena_format(&call->arena,
+    *reason = arena_format(&call->request.arena,
                            "invalid number of partitions %d: expected a positive number or -1",
                            topic->num_partitions);
     return KAFKA_INVALID_PARTITIONS;
   }
   if (topic->replication_factor == 0 || topic->replication_factor < -1) {
-    *reason = arena_format(&call->arena,
+    *reason = arena_format(&call->request.arena,
                            "invalid replication factor %d: expected a positive number or -1",
                            topic->replication_factor);
     return KAFKA_INVALID_REPLICATION_FACTOR;
@@ -154,9 +156,10 @@ static enum kafka_error create_check(struct kafka_call *call, const struct wante
     struct slice name = topic->configs.items[i].name, value = topic->configs.items[i].value;
     const struct topic_config *config = topic_config_find(name);
     if (config == NULL) {
-      *reason = arena_format(&call->arena, "unrecognized topic config \"%.*s\"", SLICE_PRINT(name));
+      *reason = arena_format(&call->request.arena, "unrecognized topic config \"%.*s\"",
+                             SLICE_PRINT(name));
     } else {
-      *reason = value.data ? topic_config_check(config, value, &call->arena) : NULL;
+      *reason = value.data ? topic_config_check(config, value, &call->request.arena) : NULL;
     }
     if (*reason) return KAFKA_INVALID_CONFIG;
   }
@@ -167,7 +170,7 @@ static enum kafka_error create_check(struct kafka_call *call, const struct wante
 static bool create_begin(struct kafka_call *call, int32_t index) {
   const struct create_topics_request *request = call->body;
   struct create_topics_response *response = call->response;
-  const struct wanted_topic *wanted = &((struct topic_changes *)call->state)->wanted[index];
+  const struct wanted_topic *wanted = &((struct topic_changes *)call->request.state)->wanted[index];
   const struct create_topics_request_topics *topic = &request->topics.items[wanted->index];
   struct create_topics_response_topics *row = &response->topics.items[index];
   const char *reason;
@@ -186,8 +189,9 @@ static bool create_begin(struct kafka_call *call, int32_t index) {
   int32_t partitions =
       topic->assignments.count > 0 ? topic->assignments.count : topic->num_partitions;
   create_topic(&call->request, topic->name, partitions, topic->replication_factor,
-               topic_config_end(&columns, &call->arena), topic_config_end(&others, &call->arena),
-               request->validate_only, create_on_done);
+               topic_config_end(&columns, &call->request.arena),
+               topic_config_end(&others, &call->request.arena), request->validate_only,
+               create_on_done);
   return true;
 }
 
@@ -195,7 +199,7 @@ void kafka_handle_create_topics(struct kafka_call *call) {
   struct create_topics_response *response = call->response;
   struct topic_changes *changes = changes_create(call, sizeof *changes, 0, create_begin);
   create_list_wanted(call, changes);
-  KAFKA_ARRAY(call, response->topics, create_topics_response_topics, changes->count);
+  KAFKA_ARRAY(call, response->topics, create_topics_response_topics, changes->base.count);
   changes_continue(&call->request);
 }
 
@@ -204,15 +208,16 @@ void kafka_handle_create_topics(struct kafka_call *call) {
 static void delete_on_done(struct request *request, const struct control_result *result) {
   struct kafka_call *call = (struct kafka_call *)request;
   struct delete_topics_response *response = call->response;
-  struct topic_changes *changes = call->state;
-  struct delete_topics_response_responses *row = &response->responses.items[changes->next++];
+  struct topic_changes *changes = call->request.state;
+  struct delete_topics_response_responses *row = &response->responses.items[changes->base.next++];
   changes_finish_one(call, row->name, result, &row->error_code, &row->error_message);
 }
 
 static bool delete_begin(struct kafka_call *call, int32_t index) {
   struct delete_topics_response *response = call->response;
   struct delete_topics_response_responses *row = &response->responses.items[index];
-  const struct topic_set_item *item = &((struct topic_changes *)call->state)->set.items[index];
+  const struct topic_set_item *item =
+      &((struct topic_changes *)call->request.state)->set.items[index];
   row->name = item->topic || !item->id ? item->name : slice_of(NULL, 0);
   if (item->id) row->topic_id = *item->id;
   row->error_code = (int16_t)item->error;
@@ -223,7 +228,7 @@ static bool delete_begin(struct kafka_call *call, int32_t index) {
 }
 
 static void changes_free(struct kafka_call *call) {
-  topic_set_release(&((struct topic_changes *)call->state)->set);
+  topic_set_release(&((struct topic_changes *)call->request.state)->set);
 }
 
 /* Topic IDs are accepted since v6 (KIP-516). */
@@ -256,8 +261,8 @@ void kafka_handle_delete_topics(struct kafka_call *call) {
 static void partitions_on_done(struct request *request, const struct control_result *result) {
   struct kafka_call *call = (struct kafka_call *)request;
   struct create_partitions_response *response = call->response;
-  struct topic_changes *changes = call->state;
-  struct create_partitions_response_results *row = &response->results.items[changes->next++];
+  struct topic_changes *changes = call->request.state;
+  struct create_partitions_response_results *row = &response->results.items[changes->base.next++];
   changes_finish_one(call, row->name, result, &row->error_code, &row->error_message);
 }
 

@@ -44,9 +44,9 @@ static struct name_list list_states(struct kafka_call *call) {
   const struct list_transactions_request *request = call->body;
   struct list_transactions_response *response = call->response;
   int32_t count = request->state_filters.count;
-  struct name_list states = name_list_create(&call->arena, count);
+  struct name_list states = name_list_create(&call->request.arena, count);
   response->unknown_state_filters.items =
-      arena_allocate(&call->arena, (size_t)count * sizeof(struct slice));
+      arena_allocate(&call->request.arena, (size_t)count * sizeof(struct slice));
   for (int32_t i = 0; i < count; i++) {
     struct slice filter = request->state_filters.items[i];
     const char *state = txn_state_from_name(filter);
@@ -90,7 +90,7 @@ static void describe_partitions(struct kafka_call *call, const struct txn_descri
                                 struct describe_transactions_response_transaction_states *out) {
   uint32_t count = txn->partition_count;
   KAFKA_ARRAY(call, out->topics, describe_transactions_response_transaction_states_topics, count);
-  int32_t *numbers = arena_allocate(&call->arena, count * sizeof *numbers);
+  int32_t *numbers = arena_allocate(&call->request.arena, count * sizeof *numbers);
   struct describe_transactions_response_transaction_states_topics *topic = NULL;
   out->topics.count = 0;
   for (uint32_t i = 0; i < count; i++) {
@@ -142,7 +142,7 @@ void kafka_handle_describe_transactions(struct kafka_call *call) {
   const struct describe_transactions_request *request = call->body;
   struct describe_transactions_response *response = call->response;
   int32_t count = request->transactional_ids.count;
-  struct name_list ids = name_list_create(&call->arena, count);
+  struct name_list ids = name_list_create(&call->request.arena, count);
   KAFKA_ARRAY(call, response->transaction_states, describe_transactions_response_transaction_states,
               count);
   for (int32_t i = 0; i < count; i++) {
@@ -168,7 +168,7 @@ struct producers_call {
 };
 
 static void producers_free(struct kafka_call *call) {
-  topic_set_release(call->state);
+  topic_set_release(call->request.state);
 }
 
 static void producers_fill(struct kafka_call *call, struct active_producers all, size_t first,
@@ -188,7 +188,7 @@ static void producers_fill(struct kafka_call *call, struct active_producers all,
 
 static void producers_on_rows(struct request *base, const struct control_result *result) {
   struct kafka_call *call = (struct kafka_call *)base;
-  const struct producers_call *producers = call->state;
+  const struct producers_call *producers = call->request.state;
   struct active_producers all = {0};
   if (result->status == CONTROL_OK) all = transaction_views_producers(base, result);
   for (size_t i = 0, end = 0; i < producers->row_count; i++) {
@@ -202,7 +202,7 @@ static void producers_on_rows(struct request *base, const struct control_result 
 
 static void producers_on_topics(struct request *base) {
   struct kafka_call *call = (struct kafka_call *)base;
-  struct producers_call *producers = call->state;
+  struct producers_call *producers = call->request.state;
   struct describe_producers_response *response = call->response;
   for (int32_t t = 0; t < response->topics.count; t++) {
     const struct topic_set_item *topic = &producers->set.items[t];
@@ -226,9 +226,9 @@ static void producers_on_topics(struct request *base) {
 void kafka_handle_describe_producers(struct kafka_call *call) {
   const struct describe_producers_request *request = call->body;
   struct describe_producers_response *response = call->response;
-  struct producers_call *producers = arena_allocate_zeroed(&call->arena, sizeof *producers);
+  struct producers_call *producers = arena_allocate_zeroed(&call->request.arena, sizeof *producers);
   size_t capacity = 0;
-  call->state = producers;
+  call->request.state = producers;
   call->on_free = producers_free;
   kafka_topics_begin(&producers->set, call, USE_READ, request->topics.count);
   producers->set.on_done = producers_on_topics;
@@ -244,7 +244,7 @@ void kafka_handle_describe_producers(struct kafka_call *call) {
     }
     capacity += (size_t)topic->partition_indexes.count;
   }
-  producers->queries = arena_allocate(&call->arena, capacity * sizeof *producers->queries);
-  producers->rows = arena_allocate(&call->arena, capacity * sizeof *producers->rows);
+  producers->queries = arena_allocate(&call->request.arena, capacity * sizeof *producers->queries);
+  producers->rows = arena_allocate(&call->request.arena, capacity * sizeof *producers->rows);
   topic_set_find(&producers->set);
 }

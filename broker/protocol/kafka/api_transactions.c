@@ -108,7 +108,7 @@ void kafka_handle_init_producer_id(struct kafka_call *call) {
   }
   if (error == KAFKA_NONE &&
       (request->transaction_timeout_ms < 1 ||
-       request->transaction_timeout_ms > call->config->transaction_max_timeout_ms)) {
+       request->transaction_timeout_ms > call->request.config->transaction_max_timeout_ms)) {
     error = KAFKA_INVALID_TRANSACTION_TIMEOUT;
   }
   if (error) {
@@ -153,7 +153,7 @@ static void add_partitions_on_topics(struct request *base) {
   struct kafka_call *call = (struct kafka_call *)base;
   const struct add_partitions_to_txn_request *request = call->body;
   struct add_partitions_to_txn_response *response = call->response;
-  const struct topic_set *set = call->state;
+  const struct topic_set *set = call->request.state;
   bool is_whole = true;
   for (int32_t t = 0; t < response->results_by_topic_v3_and_below.count; t++) {
     struct add_partitions_to_txn_response_results_by_topic_v3_and_below *topic =
@@ -176,15 +176,15 @@ static void add_partitions_on_topics(struct request *base) {
 }
 
 static void add_partitions_free(struct kafka_call *call) {
-  topic_set_release(call->state);
+  topic_set_release(call->request.state);
 }
 
 void kafka_handle_add_partitions_to_txn(struct kafka_call *call) {
   const struct add_partitions_to_txn_request *request = call->body;
   struct add_partitions_to_txn_response *response = call->response;
-  struct topic_set *set = arena_allocate_zeroed(&call->arena, sizeof *set);
+  struct topic_set *set = arena_allocate_zeroed(&call->request.arena, sizeof *set);
   int32_t count = request->v3_and_below_topics.count;
-  call->state = set;
+  call->request.state = set;
   call->on_free = add_partitions_free;
   kafka_topics_begin(set, call, USE_WRITE, count);
   set->on_done = add_partitions_on_topics;

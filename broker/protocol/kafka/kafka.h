@@ -36,7 +36,7 @@ static inline bool kafka_api_has_version(const struct kafka_api *api, int versio
 }
 
 struct kafka_client {
-  struct client;               /* first */
+  struct client base;          /* first */
   const struct kafka_api *api; /* of the next request, once its prefix is consumed */
   int16_t api_key, api_version;
   uint32_t length;               /* remaining bytes of that request */
@@ -48,10 +48,7 @@ struct kafka_client {
 
 /* A request in progress. */
 struct kafka_call {
-  union { /* first */
-    struct request request;
-    struct request;
-  };
+  struct request request; /* first */
   const struct kafka_api *api;
   int version;
   int32_t correlation_id;
@@ -76,7 +73,7 @@ void kafka_disconnect(struct kafka_call *call, const char *reason);
 /* Allocates the elements of a message array in the call's arena, initialized with defaults. */
 #define KAFKA_ARRAY(call, array, element, number) \
   ((array).count = (int32_t)(number),             \
-   (array).items = message_allocate(&(call)->arena, &element##_layout, (int32_t)(number)))
+   (array).items = message_allocate(&(call)->request.arena, &element##_layout, (int32_t)(number)))
 
 /* ConfigSource values of DescribeConfigs. */
 enum kafka_config_source {

@@ -40,12 +40,12 @@ static const char *kafka_check_length(struct slice input) {
 /* An unauthenticated client may send only ApiVersions and SASL requests. A connection authenticates
  * once, so a client whose user was removed has to reconnect. */
 static bool kafka_is_unauthenticated(const struct kafka_client *client) {
-  return (client->principal == NULL || client->has_lost_user) &&
-         users_must_log_in(client->front_end->users);
+  return (client->base.principal == NULL || client->base.has_lost_user) &&
+         users_must_log_in(client->base.front_end->services.users);
 }
 
 static const char *kafka_peek_header(struct kafka_client *client) {
-  struct cursor first = cursor_over(connection_input(client->connection));
+  struct cursor first = cursor_over(connection_input(client->base.connection));
   uint32_t length = cursor_u32(&first);
   client->api_key = (int16_t)cursor_u16(&first);
   client->api_version = (int16_t)cursor_u16(&first);
@@ -67,7 +67,7 @@ static const char *kafka_peek_header(struct kafka_client *client) {
 
 /* Reads the length of a SASL message without a Kafka header. */
 static const char *kafka_peek_sasl_message(struct kafka_client *client) {
-  struct cursor first = cursor_over(connection_input(client->connection));
+  struct cursor first = cursor_over(connection_input(client->base.connection));
   client->length = cursor_u32(&first);
   client->api = kafka_find_api(SASL_AUTHENTICATE);
   client->api_version = 0;
@@ -79,7 +79,7 @@ static const char *kafka_peek_sasl_message(struct kafka_client *client) {
 static void kafka_peek(struct client *base, struct next_request *next) {
   struct kafka_client *client = (struct kafka_client *)base;
   if (client->api == NULL) {
-    struct slice input = connection_input(client->connection);
+    struct slice input = connection_input(client->base.connection);
     bool is_bare = kafka_login_is_bare(client);
     next->length = is_bare ? 4 : FIRST_BYTES;
     next->error = is_bare ? NULL : kafka_check_length(input);
@@ -92,7 +92,7 @@ static void kafka_peek(struct client *base, struct next_request *next) {
                    next->error, "api", client->api ? client->api->name : NULL, NULL);
       return;
     }
-    connection_consume(client->connection, next->length);
+    connection_consume(client->base.connection, next->length);
   }
   next->length = client->length;
   next->memory = 2 * (size_t)client->length; /* raw plus decoded or stored form */
@@ -107,14 +107,14 @@ static const char *kafka_read(struct kafka_call *call) {
   struct cursor cursor = cursor_over(buffer_slice(&call->bytes));
   call->correlation_id = (int32_t)cursor_u32(&cursor);
   int16_t length = (int16_t)cursor_u16(&cursor);
-  if (length >= 0) call->client_id = cursor_take(&cursor, (size_t)length);
+  if (length >= 0) call->request.client_id = cursor_take(&cursor, (size_t)length);
   bool is_known = kafka_api_has_version(call->api, call->version);
-  void *body = message_allocate(&call->arena, call->api->request, 1);
+  void *body = message_allocate(&call->request.arena, call->api->request, 1);
   call->body = body;
   if (cursor.failed) return "truncated request header";
   if (!is_known) return NULL;
   if (message_is_flexible(call->api->request, call->version)) message_skip_tags(&cursor);
-  if (!message_decode(call->api->request, call->version, &cursor, &call->arena, body)) {
+  if (!message_decode(call->api->request, call->version, &cursor, &call->request.arena, body)) {
     return "malformed request body";
   }
   return NULL;
@@ -122,7 +122,7 @@ static const char *kafka_read(struct kafka_call *call) {
 
 static void kafka_read_message(struct kafka_call *call) {
   struct sasl_authenticate_request *body =
-      message_allocate(&call->arena, &sasl_authenticate_request_layout, 1);
+      message_allocate(&call->request.arena, &sasl_authenticate_request_layout, 1);
   body->auth_bytes = buffer_slice(&call->bytes);
   call->body = body;
 }
@@ -131,12 +131,12 @@ static void kafka_read_message(struct kafka_call *call) {
 static const char *kafka_check_call(const struct kafka_call *call) {
   int16_t key = call->api->key;
   if (key == API_VERSIONS) return NULL;
-  if (broker_registry_own_number(call->front_end->broker_registry) == 0 ||
-      !access_is_known(call->front_end)) {
+  if (broker_registry_own_number(call->request.front_end->services.broker_registry) == 0 ||
+      !access_is_known(call->request.front_end)) {
     return "broker has not loaded the cluster state yet";
   }
   bool is_login = key == SASL_HANDSHAKE || key == SASL_AUTHENTICATE;
-  return !is_login && kafka_is_unauthenticated((const struct kafka_client *)call->client)
+  return !is_login && kafka_is_unauthenticated((const struct kafka_client *)call->request.client)
              ? "request before authentication"
              : NULL;
 }
@@ -147,7 +147,7 @@ static void kafka_begin(struct client *base) {
   call->api = client->api;
   call->version = client->api_version;
   client->api = NULL;
-  if (client->state == CLIENT_HANDSHAKE) client_handshake_done(base);
+  if (client->base.state == CLIENT_HANDSHAKE) client_handshake_done(base);
   request_take_input(&call->request, client->length, &call->bytes);
   call->is_bare = kafka_login_is_bare(client);
   const char *reason = NULL;
@@ -161,9 +161,9 @@ static void kafka_begin(struct client *base) {
     kafka_disconnect(call, reason);
     return;
   }
-  request_set_charge(&call->request, call->bytes.capacity + call->arena.allocated);
-  call->permissions = call->api->permissions;
-  call->response = message_allocate(&call->arena, call->api->response, 1);
+  request_set_charge(&call->request, call->bytes.capacity + call->request.arena.allocated);
+  call->request.permissions = call->api->permissions;
+  call->response = message_allocate(&call->request.arena, call->api->response, 1);
   call->api->handle(call);
 }
 
@@ -205,7 +205,7 @@ static const char *kafka_outcome(enum kafka_error error) {
 
 void kafka_respond(struct kafka_call *call) {
   const struct message_layout *layout = call->api->response;
-  struct buffer *out = &call->output;
+  struct buffer *out = &call->request.output;
   int version = kafka_api_has_version(call->api, call->version) ? call->version : 0;
   buffer_append_u32(out, 0); /* the length, set below */
   buffer_append_u32(out, (uint32_t)call->correlation_id);
@@ -214,7 +214,7 @@ void kafka_respond(struct kafka_call *call) {
   if (message_is_flexible(layout, version) && call->api->key != API_VERSIONS) {
     buffer_append_u8(out, 0);
   }
-  call->outcome = kafka_outcome(message_encode(layout, version, call->response, out));
+  call->request.outcome = kafka_outcome(message_encode(layout, version, call->response, out));
   buffer_patch_u32(out, 0, (uint32_t)(out->length - 4));
   kafka_count(call);
   request_finish(&call->request);
@@ -226,8 +226,8 @@ void kafka_finish_silently(struct kafka_call *call) {
 }
 
 void kafka_disconnect(struct kafka_call *call, const char *reason) {
-  call->cut_off = reason;
-  call->outcome = "cut_off";
+  call->request.cut_off = reason;
+  call->request.outcome = "cut_off";
   kafka_count(call);
   request_finish(&call->request);
 }

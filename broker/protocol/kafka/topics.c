@@ -5,11 +5,11 @@
 
 enum kafka_error kafka_topic_failure(struct kafka_call *call, const struct control_result *result,
                                      const char **reason) {
-  *reason = arena_copy_text(&call->arena, slice_text(result->code));
+  *reason = arena_copy_text(&call->request.arena, slice_text(result->code));
   if (result->status != CONTROL_REJECTED) {
     return result->status == CONTROL_FAILED ? KAFKA_UNKNOWN_SERVER_ERROR : KAFKA_REQUEST_TIMED_OUT;
   }
-  struct db_error db_error = db_error_parse(result->code, result->detail, &call->arena);
+  struct db_error db_error = db_error_parse(result->code, result->detail, &call->request.arena);
   struct slice said = db_error_field(&db_error, "reason");
   if (said.data) *reason = (const char *)said.data;
   switch (db_error.code) {
@@ -32,7 +32,7 @@ enum kafka_error kafka_topic_failure(struct kafka_call *call, const struct contr
 }
 
 const char *kafka_invalid_topic_name(struct kafka_call *call, struct slice name) {
-  return arena_format(&call->arena,
+  return arena_format(&call->request.arena,
                       "invalid topic name \"%.*s\": expected 1 to 249 ASCII letters, digits, "
                       "'.', '_' or '-'",
                       SLICE_PRINT(name));

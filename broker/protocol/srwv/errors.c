@@ -54,23 +54,25 @@ static const char *srwv_describe(struct srwv_call *call, const char *word,
                                  const struct db_error *db_error) {
   struct slice reason = db_error_field(db_error, "reason");
   if (reason.data) return (const char *)reason.data;
-  char *text = arena_copy_text(&call->arena, slice_text(word));
+  char *text = arena_copy_text(&call->request.arena, slice_text(word));
   for (char *at = strchr(text, '_'); at; at = strchr(at, '_')) *at = ' ';
   if (db_error->field_count == 0) return text;
-  return arena_format(&call->arena, "%s: %.*s", text, SLICE_PRINT(db_error->fields[0].value));
+  return arena_format(&call->request.arena, "%s: %.*s", text,
+                      SLICE_PRINT(db_error->fields[0].value));
 }
 
 enum srwv_error srwv_error_of(struct srwv_call *call, const struct control_result *result,
                               const char **text) {
   if (result->status == CONTROL_REJECTED) {
-    const struct db_error db_error = db_error_parse(result->code, result->detail, &call->arena);
+    const struct db_error db_error =
+        db_error_parse(result->code, result->detail, &call->request.arena);
     enum srwv_error error = srwv_errors[db_error.code];
     *text = srwv_describe(call, result->code, &db_error);
     return error ? error : SRWV_INVALID_REQUEST;
   }
-  *text = arena_copy_text(&call->arena, slice_text(result->code));
+  *text = arena_copy_text(&call->request.arena, slice_text(result->code));
   if (result->status == CONTROL_FAILED) return SRWV_UNKNOWN_ERROR;
-  call->outcome = "availability";
+  call->request.outcome = "availability";
   if (result->status == CONTROL_TIMED_OUT) return SRWV_TIMEOUT;
   return srwv_unavailable_error(call);
 }

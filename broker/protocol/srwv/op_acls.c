@@ -19,7 +19,7 @@ static const char *const auth_disabled = "ACLs are unavailable because authentic
 static void acls_list(struct srwv_call *call, const struct control_result *result,
                       struct acl_change *removal) {
   struct srwv_describe_acls_response *response = call->response;
-  const struct acl_filter *filter = call->state;
+  const struct acl_filter *filter = call->request.state;
   const struct acl_entries entries = acl_entries_listed(&call->request, result);
   SRWV_ARRAY(call, response->acls, describe_acls_response_acls, entries.count);
   response->acls.count = 0;
@@ -50,16 +50,16 @@ static void acls_find(struct srwv_call *call,
                                      .host = request->host,
                                      .operation = request->operation,
                                      .permission = request->permission};
-  struct acl_filter *filter = arena_allocate_zeroed(&call->arena, sizeof *filter);
+  struct acl_filter *filter = arena_allocate_zeroed(&call->request.arena, sizeof *filter);
   filter->ignores_case = true;
-  if (!users_must_log_in(call->front_end->users)) {
+  if (!users_must_log_in(call->request.front_end->services.users)) {
     srwv_fail(call, SRWV_SECURITY_DISABLED, "%s", auth_disabled);
   } else if (!acl_filter_read(filter, &acl_numbers, &wanted)) {
     srwv_fail(
         call, SRWV_INVALID_ACL_FILTER,
         "ACL filter has an unknown resource type, pattern type, operation or permission type");
   } else {
-    call->state = filter;
+    call->request.state = filter;
     acl_entries_list(&call->request, on_rows);
   }
 }
@@ -127,7 +127,7 @@ void srwv_handle_create_acls(struct srwv_call *call) {
   const struct srwv_create_acls_request *request = call->body;
   struct srwv_create_acls_response *response = call->response;
   struct acl_change *change = acl_change_begin(&call->request);
-  bool is_valid = users_must_log_in(call->front_end->users);
+  bool is_valid = users_must_log_in(call->request.front_end->services.users);
   SRWV_ARRAY(call, response->results, create_acls_response_results, request->entries.count);
   for (int32_t i = 0; i < response->results.count; i++) {
     const struct srwv_create_acls_request_entries *wanted = &request->entries.items[i];

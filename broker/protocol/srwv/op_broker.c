@@ -51,7 +51,8 @@ void srwv_handle_describe_broker_config(struct srwv_call *call) {
   const struct srwv_describe_broker_config_request *request = call->body;
   struct srwv_describe_broker_config_response *response = call->response;
   if (request->broker_id != -1 &&
-      request->broker_id != broker_registry_own_number(call->front_end->broker_registry)) {
+      request->broker_id !=
+          broker_registry_own_number(call->request.front_end->services.broker_registry)) {
     srwv_fail(call, SRWV_INVALID_REQUEST, "configs of broker %d must be requested from that broker",
               request->broker_id);
     return;

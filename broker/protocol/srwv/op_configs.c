@@ -16,11 +16,11 @@ void srwv_configs_add(struct srwv_call *call, struct srwv_configs *configs, stru
   bool is_text = classic_name_is_valid(name) && text_is_utf8(value) &&
                  (value.length == 0 || memchr(value.data, 0, value.length) == NULL);
   if (!is_text) {
-    configs->error =
-        arena_format(&call->arena, "invalid topic config \"%.*s\": expected UTF-8 text without NUL",
-                     SLICE_PRINT(name));
+    configs->error = arena_format(&call->request.arena,
+                                  "invalid topic config \"%.*s\": expected UTF-8 text without NUL",
+                                  SLICE_PRINT(name));
   } else if (known) {
-    configs->error = topic_config_check(known, value, &call->arena);
+    configs->error = topic_config_check(known, value, &call->request.arena);
   }
   if (configs->error) return;
   if (slice_equals_text(name, "storage.mode") && !slice_equals_text(value, "replicated")) {
@@ -38,8 +38,8 @@ void srwv_configs_add(struct srwv_call *call, struct srwv_configs *configs, stru
 }
 
 bool srwv_configs_end(struct srwv_call *call, struct srwv_configs *configs) {
-  configs->columns = topic_config_end(&configs->column_members, &call->arena);
-  configs->others = topic_config_end(&configs->other_members, &call->arena);
+  configs->columns = topic_config_end(&configs->column_members, &call->request.arena);
+  configs->others = topic_config_end(&configs->other_members, &call->request.arena);
   if (configs->error) {
     srwv_fail(call, SRWV_INVALID_CONFIG, "%s", configs->error);
   } else if (configs->is_unreplicated) {
@@ -52,7 +52,7 @@ bool srwv_configs_end(struct srwv_call *call, struct srwv_configs *configs) {
 
 static void alter_on_done(struct request *request, const struct control_result *result) {
   struct srwv_call *call = (struct srwv_call *)request;
-  topics_forget(call->front_end->topics, call->topics.items->name);
+  topics_forget(call->request.front_end->services.topics, call->topics.items->name);
   if (result->status == CONTROL_OK) {
     srwv_respond(call);
   } else {

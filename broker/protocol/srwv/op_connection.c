@@ -27,7 +27,7 @@ static void authenticate_on_done(struct request *request, const struct access_re
       srwv_fail(call, SRWV_TIMEOUT, "authentication timed out: too many concurrent logins");
       break;
     default:
-      call->outcome = "availability";
+      call->request.outcome = "availability";
       srwv_fail(call, SRWV_UNKNOWN_ERROR, "users have not been loaded yet");
   }
 }

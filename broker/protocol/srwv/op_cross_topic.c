@@ -79,7 +79,7 @@ static void write_on_topic(struct srwv_call *call, struct topic *topic) {
   }
   cross_topic_write(&call->request, request->transaction_id, topic->log_id, request->partition,
                     request->key, request->value, SRWV_MAX_PAYLOAD, write_on_done);
-  call->is_enqueued = true;
+  call->request.is_enqueued = true;
 }
 
 void srwv_handle_cross_topic_txn_add_write(struct srwv_call *call) {
@@ -152,7 +152,7 @@ static void commit_on_topics(struct request *base) {
       return;
     }
     if (topic->error == SRWV_AUTHORIZATION_FAILED) {
-      denial = arena_format(&call->arena, "permission denied to write to topic \"%.*s\"",
+      denial = arena_format(&call->request.arena, "permission denied to write to topic \"%.*s\"",
                             SLICE_PRINT(topic->name));
     }
   }

@@ -20,7 +20,7 @@
 #define MAX_CACHED_FETCHERS 64u
 
 struct srwv_fetcher {
-  struct fetcher; /* first */
+  struct fetcher base; /* first */
   struct fetcher_source source;
   struct srwv_call *call;
   int64_t from_offset;          /* no visible records from here to source.next_offset */
@@ -45,8 +45,8 @@ static void cached_fetcher_put(struct srwv_fetcher *cached) {
   struct srwv_client *client = srwv_client_of(cached->call);
   unsigned count;
   struct srwv_fetcher *kept;
-  if (client == NULL || cached->source.status != FETCHER_OK || cached->until_us == 0 ||
-      cached->stops_waiting) {
+  if (client == NULL || cached->source.status != FETCHER_OK || cached->base.until_us == 0 ||
+      cached->base.stops_waiting) {
     cached_fetcher_free(cached);
     return;
   }
@@ -90,11 +90,12 @@ static void fetch_fail(struct srwv_call *call, const struct srwv_fetcher *cached
       srwv_fail(call, SRWV_TIMEOUT, "timed out reading topic \"%s\"", name);
       break;
     case FETCHER_UNAVAILABLE:
-      call->outcome = "availability";
+      call->request.outcome = "availability";
       srwv_fail(call, SRWV_UNKNOWN_ERROR, "topic \"%s\" is temporarily unavailable", name);
       break;
     default:
-      srwv_fail(call, SRWV_UNKNOWN_ERROR, "could not read topic \"%s\": %s", name, cached->reason);
+      srwv_fail(call, SRWV_UNKNOWN_ERROR, "could not read topic \"%s\": %s", name,
+                cached->base.reason);
   }
 }
 
@@ -102,21 +103,21 @@ static void fetch_fail(struct srwv_call *call, const struct srwv_fetcher *cached
  * assume that records were deleted, and skip those that have just arrived. */
 static void fetch_build(struct srwv_call *call, struct buffer *out) {
   const struct srwv_fetch_request *request = call->body;
-  struct srwv_fetcher *cached = call->state;
+  struct srwv_fetcher *cached = call->request.state;
   const struct fetcher_source *source = &cached->source;
   int64_t end = cached->end;
   if (source->visible.records == 0 && end > request->offset) end = request->offset;
   buffer_reserve(out, source->visible.bytes); /* an estimate, to avoid reallocation */
   buffer_append_u64(out, (uint64_t)end);
   const struct srwv_fetched fetched =
-      srwv_append_fetched(source, cached->max_bytes, srwv_record_append, out);
+      srwv_append_fetched(source, cached->base.max_bytes, srwv_record_append, out);
   if (fetched.count > 0) cached->from_offset = fetched.last_offset + 1;
   cached->rest = fetched.rest_offset < 0 ? (struct fetcher_position){.source = 1}
                                          : (struct fetcher_position){.offset = fetched.rest_offset};
 }
 
 static void fetch_free(struct srwv_call *call) {
-  struct srwv_fetcher *cached = call->state;
+  struct srwv_fetcher *cached = call->request.state;
   fetcher_advance((struct fetcher *)cached, cached->rest);
   cached_fetcher_put(cached);
 }
@@ -124,10 +125,10 @@ static void fetch_free(struct srwv_call *call) {
 static void fetch_on_ready(struct fetcher *fetcher) {
   struct srwv_fetcher *cached = (struct srwv_fetcher *)fetcher;
   struct srwv_call *call = cached->call;
-  call->on_cancel = NULL;
+  call->request.on_cancel = NULL;
   cached->end = srwv_high_watermark(&cached->source);
   if (cached->source.status == FETCHER_OK) {
-    srwv_respond_built(call, cached->bytes, fetch_build);
+    srwv_respond_built(call, cached->base.bytes, fetch_build);
   } else {
     fetch_fail(call, cached);
   }
@@ -136,7 +137,7 @@ static void fetch_on_ready(struct fetcher *fetcher) {
 /* ------------------------------------------------------------------ request */
 
 static void fetch_on_cancel(struct request *request) {
-  fetcher_stop_waiting(((struct srwv_call *)request)->state);
+  fetcher_stop_waiting(((struct srwv_call *)request)->request.state);
 }
 
 static struct srwv_fetcher *cached_fetcher_create(struct srwv_call *call, struct topic *topic) {
@@ -144,14 +145,14 @@ static struct srwv_fetcher *cached_fetcher_create(struct srwv_call *call, struct
   struct srwv_fetcher *cached = memory_allocate_zeroed(1, sizeof *cached);
   cached->source = (struct fetcher_source){
       .topic = topic_retain(topic), .partition = request->partition, .offset = request->offset};
-  cached->services = call->front_end->fetcher;
-  cached->sources = &cached->source;
-  cached->source_count = 1;
-  cached->below_stable = cached->only_committed = true;
-  cached->from_earliest = cached->waits_beyond = true;
-  cached->max_records = INT64_MAX;
+  cached->base.services = call->request.front_end->services.fetcher;
+  cached->base.sources = &cached->source;
+  cached->base.source_count = 1;
+  cached->base.below_stable = cached->base.only_committed = true;
+  cached->base.from_earliest = cached->base.waits_beyond = true;
+  cached->base.max_records = INT64_MAX;
   cached->from_offset = request->offset;
-  cached->on_ready = fetch_on_ready;
+  cached->base.on_ready = fetch_on_ready;
   return cached;
 }
 
@@ -172,21 +173,22 @@ static void fetch_on_topic(struct srwv_call *call, struct topic *topic) {
   bool resumes = cached != NULL;
   if (!resumes) cached = cached_fetcher_create(call, topic);
   cached->call = call;
-  cached->max_bytes = request->max_bytes <= 0          ? DEFAULT_BYTES
-                      : request->max_bytes > MAX_BYTES ? MAX_BYTES
-                                                       : (size_t)request->max_bytes;
+  cached->base.max_bytes = request->max_bytes <= 0          ? DEFAULT_BYTES
+                           : request->max_bytes > MAX_BYTES ? MAX_BYTES
+                                                            : (size_t)request->max_bytes;
   /* The request timeout starts after the client's max_wait_ms. */
   int64_t wait_us = request->max_wait_ms > 0 ? (int64_t)request->max_wait_ms * 1000 : 0;
-  cached->until_us = wait_us ? clock_monotonic_us() + wait_us : 0;
-  call->deadline_us += wait_us;
-  cached->deadline_us = call->deadline_us;
+  cached->base.until_us = wait_us ? clock_monotonic_us() + wait_us : 0;
+  call->request.deadline_us += wait_us;
+  cached->base.deadline_us = call->request.deadline_us;
   cached->rest = (struct fetcher_position){.offset = request->offset};
-  call->state = cached;
+  call->request.state = cached;
   call->on_free = fetch_free;
   if (resumes) {
     fetcher_next((struct fetcher *)cached);
   } else {
-    fetcher_begin((struct fetcher *)cached, client->principal, client_peer(call->client));
+    fetcher_begin((struct fetcher *)cached, client->base.principal,
+                  client_peer(call->request.client));
   }
   request_wait(&call->request, fetch_on_cancel);
 }

@@ -89,7 +89,8 @@ static void join_note_topics(struct srwv_call *call, struct classic_join *join,
   struct srwv_consumer_subscription subscription = {0};
   struct cursor cursor = cursor_over(metadata);
   struct name_list topics = {0};
-  if (message_decode(&srwv_consumer_subscription_layout, 0, &cursor, &call->arena, &subscription)) {
+  if (message_decode(&srwv_consumer_subscription_layout, 0, &cursor, &call->request.arena,
+                     &subscription)) {
     topics = (struct name_list){subscription.topics.items, (size_t)subscription.topics.count};
   }
   classic_join_set_topics(&call->request, join, topics, topic_name_is_valid);
@@ -114,8 +115,8 @@ void srwv_handle_join_group(struct srwv_call *call) {
   const struct srwv_join_group_request *request = call->body;
   if (!join_check(call)) return;
   bool is_new = request->member_id.length == 0;
-  struct classic_join *join = arena_allocate_zeroed(&call->arena, sizeof *join);
-  join->group = request->group_id;
+  struct classic_join *join = arena_allocate_zeroed(&call->request.arena, sizeof *join);
+  join->base.group = request->group_id;
   join->new_id =
       is_new ? classic_new_member_id(&call->request, request->client_id) : request->member_id;
   if (request->group_instance_id.length) join->instance = request->group_instance_id;
@@ -149,8 +150,8 @@ static void sync_on_done(struct request *request, const struct classic_result *r
 void srwv_handle_sync_group(struct srwv_call *call) {
   const struct srwv_sync_group_request *request = call->body;
   if (!srwv_check_group(call, request->group_id, request->member_id)) return;
-  struct classic_sync *sync = arena_allocate_zeroed(&call->arena, sizeof *sync);
-  sync->group = request->group_id;
+  struct classic_sync *sync = arena_allocate_zeroed(&call->request.arena, sizeof *sync);
+  sync->base.group = request->group_id;
   sync->member = request->member_id.data ? request->member_id : slice_text("");
   sync->generation = request->generation_id;
   sync->is_lenient = true;
@@ -177,7 +178,7 @@ static void leave_on_done(struct request *request, enum classic_status status,
 void srwv_handle_leave_group(struct srwv_call *call) {
   const struct srwv_leave_group_request *request = call->body;
   if (!srwv_check_group(call, request->group_id, request->member_id)) return;
-  struct classic_member *member = arena_allocate_zeroed(&call->arena, sizeof *member);
+  struct classic_member *member = arena_allocate_zeroed(&call->request.arena, sizeof *member);
   member->id = request->member_id;
   classic_group_leave(&call->request, request->group_id, member, 1, leave_on_done);
 }

@@ -21,7 +21,7 @@
 
 bool srwv_may_use(struct srwv_call *call, const char *prefix, struct slice name,
                   enum acl_operation operation) {
-  const char *resource = arena_format(&call->arena, "%s%.*s", prefix, SLICE_PRINT(name));
+  const char *resource = arena_format(&call->request.arena, "%s%.*s", prefix, SLICE_PRINT(name));
   return access_allows_use(&call->request, ACL_TOPIC, slice_text(resource), operation);
 }
 
@@ -131,7 +131,7 @@ static void kv_get_on_long_entry(struct request *base, const struct control_resu
     return;
   }
   const struct bucket_entry entry = buckets_large_entry(result);
-  request_set_charge(&call->request, call->charged + entry.length);
+  request_set_charge(&call->request, call->request.charged + entry.length);
   kv_get_respond(call, &entry);
 }
 
@@ -150,13 +150,13 @@ static void kv_get_on_done(struct bucket_lookup *lookup, const struct control_re
 void srwv_handle_kv_get(struct srwv_call *call) {
   const struct srwv_kv_get_request *request = call->body;
   if (!srwv_kv_check(call, request->bucket, request->key, ACL_READ)) return;
-  struct kv_get *get = arena_allocate_zeroed(&call->arena, sizeof *get);
+  struct kv_get *get = arena_allocate_zeroed(&call->request.arena, sizeof *get);
   get->call = call;
   get->lookup = (struct bucket_lookup){.bucket = request->bucket,
                                        .key = request->key,
-                                       .deadline_us = call->deadline_us,
+                                       .deadline_us = call->request.deadline_us,
                                        .on_done = kv_get_on_done};
-  bucket_lookups_submit(call->front_end->bucket_lookups, &get->lookup);
+  bucket_lookups_submit(call->request.front_end->services.bucket_lookups, &get->lookup);
 }
 
 /* ------------------------------------------------------------------ KvPut, KvDelete, KvPurge */
@@ -201,7 +201,7 @@ static void kv_put_on_done(struct request *request, const struct control_result 
   }
   const struct bucket_put outcome = buckets_finish_put(request, result, change);
   if (outcome.status == CHANGE_BUSY) {
-    ev_timer_start(call->front_end->loop, &put->timer);
+    ev_timer_start(call->request.front_end->services.loop, &put->timer);
   } else if (outcome.status == CHANGE_NO_BUCKET) {
     srwv_fail(call, SRWV_KV_BUCKET_NOT_FOUND, "bucket \"%.*s\" does not exist",
               SLICE_PRINT(change->bucket));
@@ -224,22 +224,22 @@ static void kv_put_long(struct ev_loop *loop, ev_timer *timer, int events) {
 static void kv_change_begin(struct srwv_call *call, struct slice bucket, struct slice key,
                             struct slice value, enum bucket_operation operation) {
   if (!srwv_kv_check(call, bucket, key, ACL_WRITE)) return;
-  struct kv_change *change = arena_allocate_zeroed(&call->arena, sizeof *change);
+  struct kv_change *change = arena_allocate_zeroed(&call->request.arena, sizeof *change);
   change->call = call;
   change->change = (struct bucket_change){.bucket = bucket,
                                           .key = key,
                                           .value = value,
                                           .operation = operation,
-                                          .deadline_us = call->deadline_us,
+                                          .deadline_us = call->request.deadline_us,
                                           .on_done = kv_change_on_done};
   if (value.length > LONG_VALUE) {
-    call->state = change;
+    call->request.state = change;
     ev_timer_init(&change->timer, kv_put_long, BUSY_PAUSE_SECONDS, 0.);
     change->timer.data = change;
-    kv_put_long(call->front_end->loop, &change->timer, 0);
+    kv_put_long(call->request.front_end->services.loop, &change->timer, 0);
   } else {
-    bucket_changes_submit(call->front_end->bucket_changes, &change->change);
-    call->is_enqueued = true;
+    bucket_changes_submit(call->request.front_end->services.bucket_changes, &change->change);
+    call->request.is_enqueued = true;
   }
 }
 
@@ -263,7 +263,7 @@ void srwv_handle_kv_purge(struct srwv_call *call) {
 /* Charges the request for a list whose items encode to `bytes`, and responds. */
 static void kv_respond_list(struct srwv_call *call, size_t bytes) {
   bytes += 4; /* the count */
-  request_set_charge(&call->request, call->charged + bytes);
+  request_set_charge(&call->request, call->request.charged + bytes);
   srwv_respond_large(call, bytes);
 }
 

@@ -32,7 +32,7 @@ enum watch_step {
 };
 
 struct srwv_watch {
-  struct client_push; /* first */
+  struct client_push base; /* first */
   struct front_end *front_end;
   struct srwv_client *client; /* NULL once ended; a pending query or job frees it */
   struct srwv_watch *client_prev, *client_next; /* the client's list */
@@ -68,8 +68,8 @@ static void watch_end(struct srwv_watch *watch, bool is_closed) {
   struct srwv_client *client = watch->client;
   DL_DELETE2(client->watches, watch, client_prev, client_next);
   watch->client = NULL;
-  ev_timer_stop(watch->front_end->loop, &watch->timer);
-  wake_remove(watch->front_end->wake, &watch->waiter);
+  ev_timer_stop(watch->front_end->services.loop, &watch->timer);
+  wake_remove(watch->front_end->services.wake, &watch->waiter);
   if (!is_closed) client_remove_push((struct client *)client, (struct client_push *)watch);
   watch_free_when_idle(watch);
 }
@@ -98,13 +98,13 @@ bool srwv_end_watch(struct srwv_client *client, struct slice id) {
 
 static void watch_sleep(struct srwv_watch *watch, double seconds) {
   watch->step = WATCH_SLEEPING;
-  ev_timer_stop(watch->front_end->loop, &watch->timer);
+  ev_timer_stop(watch->front_end->services.loop, &watch->timer);
   ev_timer_set(&watch->timer, seconds, 0.);
-  ev_timer_start(watch->front_end->loop, &watch->timer);
+  ev_timer_start(watch->front_end->services.loop, &watch->timer);
 }
 
 static void watch_listen(struct srwv_watch *watch) {
-  struct wake *wake = watch->front_end->wake;
+  struct wake *wake = watch->front_end->services.wake;
   wake_remove(wake, &watch->waiter);
   watch->waiter.offset = watch->query.after + 1;
   wake_add(wake, &watch->waiter, watch->query.bucket_id, 0);
@@ -114,13 +114,13 @@ static void watch_read(struct srwv_watch *watch) {
   if (!access_allows_client((struct client *)watch->client, ACL_TOPIC, slice_text(watch->resource),
                             ACL_READ)) {
     watch_end(watch, false);
-  } else if (memory_budget_is_over(watch->front_end->budget)) {
+  } else if (memory_budget_is_over(watch->front_end->services.budget)) {
     watch_sleep(watch, PAUSE_SECONDS);
   } else {
     watch->step = WATCH_READING;
     watch->is_notified = false;
     watch_listen(watch);
-    bucket_watch_query(watch->front_end->bucket_watch, &watch->query);
+    bucket_watch_query(watch->front_end->services.bucket_watch, &watch->query);
   }
 }
 
@@ -187,13 +187,13 @@ static void watch_on_changes(struct bucket_query *query, enum control_status sta
     }
     return;
   }
-  wake_remove(watch->front_end->wake, &watch->waiter);
+  wake_remove(watch->front_end->services.wake, &watch->waiter);
   watch->step = WATCH_BUILDING;
   watch->compresses = srwv_compresses((struct client *)watch->client);
   watch->job.run = watch_build;
   watch->job.done = watch_on_built;
   if (rows->bytes > SRWV_LARGE_BYTES) {
-    worker_pool_submit(watch->front_end->workers, &watch->job);
+    worker_pool_submit(watch->front_end->services.workers, &watch->job);
   } else {
     watch_build(&watch->job);
     watch_on_built(&watch->job);
@@ -228,9 +228,9 @@ static void watch_begin(struct srwv_call *call, int64_t bucket_id, int64_t revis
   const struct srwv_kv_watch_request *request = call->body;
   struct srwv_kv_watch_response *response = call->response;
   struct srwv_watch *watch = memory_allocate_zeroed(1, sizeof *watch);
-  watch->permissions = call->opcode->permissions;
-  watch->on_event = watch_on_event;
-  watch->front_end = call->front_end;
+  watch->base.permissions = call->opcode->permissions;
+  watch->base.on_event = watch_on_event;
+  watch->front_end = call->request.front_end;
   watch->client = srwv_client_of(call);
   watch->id = response->watch_id;
   watch->bucket = memory_copy_slice(request->bucket);
@@ -245,7 +245,7 @@ static void watch_begin(struct srwv_call *call, int64_t bucket_id, int64_t revis
   watch->timer.data = watch;
   watch->front_end->unfinished++;
   DL_APPEND2(watch->client->watches, watch, client_prev, client_next);
-  client_add_push(call->client, (struct client_push *)watch);
+  client_add_push(call->request.client, (struct client_push *)watch);
   watch_sleep(watch, FIRST_PUSH_SECONDS);
 }
 
@@ -259,12 +259,12 @@ static void watch_on_start(struct request *request, const struct control_result 
     srwv_fail_with(call, result);
     return;
   }
-  if (call->client == NULL) {
+  if (call->request.client == NULL) {
     srwv_fail(call, SRWV_UNKNOWN_ERROR, "client disconnected");
     return;
   }
   DL_FOREACH2(srwv_client_of(call)->watches, each, client_next) count++;
-  if (count >= call->config->srwv_max_subscriptions) {
+  if (count >= call->request.config->srwv_max_subscriptions) {
     srwv_fail(call, SRWV_MAX_SUBSCRIPTIONS_EXCEEDED,
               "too many watches: this connection already has %lld", (long long)count);
   } else if (getrandom(&response->watch_id, sizeof response->watch_id, 0) !=

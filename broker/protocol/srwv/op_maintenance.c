@@ -9,8 +9,9 @@
 
 /* Whether another step might miss the deadline, or the client has disconnected. */
 static bool maintenance_is_late(const struct srwv_call *call) {
-  int64_t time_us = call->deadline_us - call->started_us;
-  return call->client == NULL || clock_monotonic_us() > call->deadline_us - time_us / 10;
+  int64_t time_us = call->request.deadline_us - call->request.started_us;
+  return call->request.client == NULL ||
+         clock_monotonic_us() > call->request.deadline_us - time_us / 10;
 }
 
 /* ------------------------------------------------------------------ TriggerLogCompaction */
@@ -68,7 +69,7 @@ static void status_on_rows(struct request *request, const struct control_result 
 
 static void status_on_topics(struct request *request) {
   struct srwv_call *call = (struct srwv_call *)request;
-  struct name_list names = name_list_create(&call->arena, (int32_t)call->topics.count);
+  struct name_list names = name_list_create(&call->request.arena, (int32_t)call->topics.count);
   for (unsigned i = 0; i < call->topics.count; i++) {
     const struct topic_set_item *item = &call->topics.items[i];
     if (item->error == SRWV_NONE) names.items[names.count++] = item->name;
@@ -86,13 +87,13 @@ void srwv_handle_get_compaction_status(struct srwv_call *call) {
 #define MAX_DETAILS 10000
 
 static void verify_free(struct srwv_call *call) {
-  struct log_verification *state = call->state;
+  struct log_verification *state = call->request.state;
   buffer_release(&state->topics);
   buffer_release(&state->corrupt);
 }
 
 static void verify_respond(struct srwv_call *call) {
-  const struct log_verification *state = call->state;
+  const struct log_verification *state = call->request.state;
   struct srwv_verify_log_integrity_response *response = call->response;
   const struct corrupt_batch *corrupt = (const struct corrupt_batch *)state->corrupt.data;
   response->topics_verified.items = (struct slice *)state->topics.data;
@@ -106,7 +107,7 @@ static void verify_respond(struct srwv_call *call) {
         .base_offset = corrupt[i].offset,
         .batch_length = (int32_t)corrupt[i].bytes};
   }
-  response->duration_ms = (clock_monotonic_us() - call->started_us) / 1000;
+  response->duration_ms = (clock_monotonic_us() - call->request.started_us) / 1000;
   srwv_respond(call);
 }
 
@@ -115,7 +116,7 @@ static void verify_on_step(struct request *base, const struct control_result *re
   struct srwv_call *call = (struct srwv_call *)base;
   const struct srwv_verify_log_integrity_request *request = call->body;
   struct srwv_verify_log_integrity_response *response = call->response;
-  struct log_verification *state = call->state;
+  struct log_verification *state = call->request.state;
   if (result->status != CONTROL_OK) {
     srwv_fail_with(call, result);
     return;
@@ -142,12 +143,12 @@ static void verify_on_step(struct request *base, const struct control_result *re
 
 static void verify_begin(struct srwv_call *call, struct topic *topic) {
   const struct srwv_verify_log_integrity_request *request = call->body;
-  struct log_verification *state = arena_allocate(&call->arena, sizeof *state);
+  struct log_verification *state = arena_allocate(&call->request.arena, sizeof *state);
   (void)topic;
   *state = (struct log_verification){.topic = request->topic,
                                      .partition = request->partition,
                                      .max_listed = request->include_details ? MAX_DETAILS : 0};
-  call->state = state;
+  call->request.state = state;
   call->on_free = verify_free;
   log_maintenance_verify(&call->request, state, verify_on_step);
 }

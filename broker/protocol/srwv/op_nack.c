@@ -12,14 +12,15 @@
 /* Builds the header block (log/headers.h) of a dead letter. Clients expect a little-endian
  * count. */
 static struct slice nack_header(struct srwv_call *call) {
-  uint32_t count = htole32((uint32_t)call->config->nack_max_retries);
+  uint32_t count = htole32((uint32_t)call->request.config->nack_max_retries);
   struct buffer block = {0};
   buffer_append_u32(&block, 1);
   buffer_append_u32(&block, sizeof COUNT_HEADER - 1);
   buffer_append_slice(&block, slice_text(COUNT_HEADER));
   buffer_append_u32(&block, sizeof count);
   buffer_append_slice(&block, slice_of(&count, sizeof count));
-  struct slice kept = slice_of(arena_copy_text(&call->arena, buffer_slice(&block)), block.length);
+  struct slice kept =
+      slice_of(arena_copy_text(&call->request.arena, buffer_slice(&block)), block.length);
   buffer_release(&block);
   return kept;
 }
@@ -35,7 +36,7 @@ static void nack_on_done(struct request *base, const struct control_result *resu
   struct nack_outcome outcome = nack_decode(result);
   response->routed_to_dlq = outcome.is_dead_lettered;
   response->retry_count = outcome.retry_count;
-  if (!response->routed_to_dlq && call->client) {
+  if (!response->routed_to_dlq && call->request.client) {
     srwv_redeliver(srwv_client_of(call), call->topics.items->topic->log_id, request->partition,
                    request->offset, (double)response->retry_count);
   }
@@ -47,7 +48,7 @@ static void nack_on_topic(struct srwv_call *call, struct topic *topic) {
   const struct nack nack = {.log_id = topic->log_id,
                             .partition = request->partition,
                             .offset = request->offset,
-                            .max_retries = call->config->nack_max_retries,
+                            .max_retries = call->request.config->nack_max_retries,
                             .suffix = slice_text(SUFFIX),
                             .headers = nack_header(call)};
   nack_submit(&call->request, &nack, nack_on_done);

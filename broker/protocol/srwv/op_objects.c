@@ -97,7 +97,7 @@ static void object_put_on_finished(struct request *base, const struct control_re
 
 static void object_put_on_piece(struct request *request, const struct control_result *result) {
   struct srwv_call *call = (struct srwv_call *)request;
-  struct object_put *put = call->state;
+  struct object_put *put = call->request.state;
   if (result->status != CONTROL_OK) {
     srwv_fail_with(call, result);
     return;
@@ -108,7 +108,7 @@ static void object_put_on_piece(struct request *request, const struct control_re
 
 static void object_put_continue(struct srwv_call *call) {
   const struct srwv_obj_put_object_request *request = call->body;
-  const struct object_put *put = call->state;
+  const struct object_put *put = call->request.state;
   size_t left = request->data.length - put->position;
   if (left == 0) {
     objects_finish_upload(&call->request, request->name, put->object_id, put->position,
@@ -126,9 +126,9 @@ static void object_put_on_begun(struct request *request, const struct control_re
     srwv_fail_with(call, result);
     return;
   }
-  struct object_put *put = arena_allocate_zeroed(&call->arena, sizeof *put);
+  struct object_put *put = arena_allocate_zeroed(&call->request.arena, sizeof *put);
   put->object_id = objects_upload_id(result);
-  call->state = put;
+  call->request.state = put;
   object_put_continue(call);
 }
 
@@ -195,16 +195,16 @@ static void object_get_begin(struct srwv_call *call);
 
 /* Releases the memory reservation. */
 static void object_get_free(struct srwv_call *call) {
-  const struct object_get *get = call->state;
-  call->front_end->budget->promised -= get->promised;
+  const struct object_get *get = call->request.state;
+  call->request.front_end->services.budget->promised -= get->promised;
 }
 
 static void object_get_add(struct srwv_call *call, struct slice piece) {
-  struct object_get *get = call->state;
+  struct object_get *get = call->request.state;
   if (get->piece_count == get->room) {
     struct slice *old = get->pieces;
     get->room = get->room ? 2 * get->room : 64;
-    get->pieces = arena_allocate(&call->arena, (size_t)get->room * sizeof *get->pieces);
+    get->pieces = arena_allocate(&call->request.arena, (size_t)get->room * sizeof *get->pieces);
     if (old) memcpy(get->pieces, old, (size_t)get->piece_count * sizeof *old);
   }
   get->pieces[get->piece_count++] = piece;
@@ -229,7 +229,7 @@ static void object_get_on_piece(struct request *request, const struct control_re
 }
 
 static void object_get_read(struct srwv_call *call) {
-  const struct object_get *get = call->state;
+  const struct object_get *get = call->request.state;
   struct srwv_obj_get_object_response *response = call->response;
   if (get->position >= response->size) {
     response->data = (struct message_pieces){get->pieces, get->piece_count};
@@ -242,8 +242,8 @@ static void object_get_read(struct srwv_call *call) {
 /* Reserves twice the object's size, for the rows and the response. Waits for memory only while
  * other reservations exist, so that a single read always proceeds. */
 static void object_get_take_memory(struct srwv_call *call) {
-  struct memory_budget *budget = call->front_end->budget;
-  struct object_get *get = call->state;
+  struct memory_budget *budget = call->request.front_end->services.budget;
+  struct object_get *get = call->request.state;
   const struct srwv_obj_get_object_response *response = call->response;
   size_t needed = 2 * (size_t)response->size;
   budget->promised -= get->promised;
@@ -252,11 +252,11 @@ static void object_get_take_memory(struct srwv_call *call) {
     budget->promised += needed;
     get->promised = needed;
     object_get_read(call);
-  } else if (clock_monotonic_us() > call->deadline_us) {
+  } else if (clock_monotonic_us() > call->request.deadline_us) {
     srwv_fail(call, SRWV_TIMEOUT, "timed out waiting for memory to read the object");
   } else {
     ev_timer_set(&get->timer, MEMORY_PAUSE_SECONDS, 0.);
-    ev_timer_start(call->front_end->loop, &get->timer);
+    ev_timer_start(call->request.front_end->services.loop, &get->timer);
   }
 }
 
@@ -270,7 +270,7 @@ static void object_get_on_found(struct request *base, const struct control_resul
   struct srwv_call *call = (struct srwv_call *)base;
   const struct srwv_obj_get_object_request *request = call->body;
   struct srwv_obj_get_object_response *response = call->response;
-  struct object_get *get = call->state;
+  struct object_get *get = call->request.state;
   if (result->status != CONTROL_OK) {
     srwv_fail_with(call, result);
     return;
@@ -295,7 +295,7 @@ static void object_get_on_found(struct request *base, const struct control_resul
 
 static void object_get_begin(struct srwv_call *call) {
   const struct srwv_obj_get_object_request *request = call->body;
-  struct object_get *get = call->state;
+  struct object_get *get = call->request.state;
   if (get->attempts++ == MAX_READ_ATTEMPTS) {
     srwv_fail(call, SRWV_UNKNOWN_ERROR, "object \"%.*s\" was replaced repeatedly during the read",
               SLICE_PRINT(request->name));
@@ -307,10 +307,10 @@ static void object_get_begin(struct srwv_call *call) {
 void srwv_handle_obj_get_object(struct srwv_call *call) {
   const struct srwv_obj_get_object_request *request = call->body;
   if (!object_check(call, request->store, request->name, ACL_READ)) return;
-  struct object_get *get = arena_allocate_zeroed(&call->arena, sizeof *get);
+  struct object_get *get = arena_allocate_zeroed(&call->request.arena, sizeof *get);
   ev_timer_init(&get->timer, object_get_on_timer, 0., 0.);
   get->timer.data = call;
-  call->state = get;
+  call->request.state = get;
   call->on_free = object_get_free;
   object_get_begin(call);
 }

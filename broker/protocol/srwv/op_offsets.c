@@ -19,8 +19,8 @@ static void commit_on_done(struct request *request, enum classic_status status) 
 static void commit_on_topic(struct srwv_call *call, struct topic *topic) {
   const struct srwv_commit_offset_request *request = call->body;
   bool is_member = request->generation_id > 0;
-  struct group_offsets *commit = arena_allocate_zeroed(&call->arena, sizeof *commit);
-  commit->group = request->group_id;
+  struct group_offsets *commit = arena_allocate_zeroed(&call->request.arena, sizeof *commit);
+  commit->base.group = request->group_id;
   commit->member = is_member ? request->member_id : slice_of(NULL, 0);
   commit->generation = is_member ? request->generation_id : -1;
   commit->is_forced = !is_member;
@@ -66,14 +66,14 @@ static void fetch_offset_on_found(struct offset_lookup *lookup, enum control_sta
 
 static void fetch_offset_on_topic(struct srwv_call *call, struct topic *topic) {
   const struct srwv_fetch_offset_request *request = call->body;
-  struct fetch_offset *fetch = arena_allocate_zeroed(&call->arena, sizeof *fetch);
+  struct fetch_offset *fetch = arena_allocate_zeroed(&call->request.arena, sizeof *fetch);
   fetch->call = call;
   fetch->lookup.group = request->group_id;
   fetch->lookup.log_id = topic->log_id;
   fetch->lookup.partition = request->partition;
-  fetch->lookup.deadline_us = call->deadline_us;
+  fetch->lookup.deadline_us = call->request.deadline_us;
   fetch->lookup.on_done = fetch_offset_on_found;
-  offset_lookups_submit(call->front_end->offset_lookups, &fetch->lookup);
+  offset_lookups_submit(call->request.front_end->services.offset_lookups, &fetch->lookup);
 }
 
 /* An unknown topic is not an error; it just has no committed offset. */

@@ -10,7 +10,7 @@
 #include "protocol/srwv/wire/records.h"
 
 struct produced {
-  struct produce; /* first */
+  struct produce base; /* first */
   struct srwv_call *call;
   bool is_malformed;
 };
@@ -73,13 +73,13 @@ static void produce_on_appended(struct append_item *item, const struct append_re
   int64_t base_offset = result->last_offset - request->record_count + 1;
   if (result->status == APPEND_UNAVAILABLE || result->status == APPEND_UNKNOWN ||
       result->status == APPEND_TOO_FEW_REPLICAS) {
-    call->outcome = "availability";
+    call->request.outcome = "availability";
   }
-  if (error == SRWV_NONE && call->client && call->session.transactional_id.length) {
+  if (error == SRWV_NONE && call->request.client && call->session.transactional_id.length) {
     srwv_client_of(call)->binding.is_open = true;
   }
   if (error) {
-    produce_fail(call, error, produce_describe(item, result, &call->arena));
+    produce_fail(call, error, produce_describe(item, result, &call->request.arena));
   } else if (produce_is_batch(call)) {
     produce_respond_batch(call, SRWV_NONE, base_offset);
   } else {
@@ -125,7 +125,7 @@ static void produce_on_no_topic(struct produce *produce, enum control_status sta
   if (status == CONTROL_OK) {
     produce_fail(call, SRWV_TOPIC_NOT_FOUND, "topic was deleted");
   } else {
-    call->outcome = "availability";
+    call->request.outcome = "availability";
     produce_fail(call, status == CONTROL_TIMED_OUT ? SRWV_TIMEOUT : SRWV_UNKNOWN_ERROR, reason);
   }
 }
@@ -135,7 +135,7 @@ static void produce_build(struct produce *produce) {
   struct produced *produced = (struct produced *)produce;
   const struct srwv_produce_request *request = produced->call->body;
   struct cursor cursor = cursor_over(request->records);
-  struct columns **last = &produced->item.rows;
+  struct columns **last = &produced->base.item.rows;
   struct log_record record;
   char producer[24];
   snprintf(producer, sizeof producer, "%lld", (long long)produced->call->session.producer);
@@ -144,7 +144,7 @@ static void produce_build(struct produce *produce) {
       produced->is_malformed = true;
       return;
     }
-    if (produced->item.session.length) {
+    if (produced->base.item.session.length) {
       record.producer_id = slice_text(producer);
       record.producer_epoch = produced->call->session.epoch;
     }
@@ -161,38 +161,38 @@ static bool produce_on_built(struct produce *produce) {
     produce_fail(call, SRWV_INVALID_REQUEST, "the payload is too short for its records");
     return false;
   }
-  request_set_charge(&call->request, call->charged + produced->item.bytes);
-  call->is_enqueued = true;
+  request_set_charge(&call->request, call->request.charged + produced->base.item.bytes);
+  call->request.is_enqueued = true;
   return true;
 }
 
 /* ------------------------------------------------------------------ request */
 
 static void produce_free(struct srwv_call *call) {
-  struct produced *produced = call->state;
-  columns_free_list(produced->item.rows);
+  struct produced *produced = call->request.state;
+  columns_free_list(produced->base.item.rows);
 }
 
 static void produce_on_topic(struct srwv_call *call, struct topic *topic) {
   const struct srwv_produce_request *request = call->body;
-  struct produced *produced = arena_allocate_zeroed(&call->arena, sizeof *produced);
+  struct produced *produced = arena_allocate_zeroed(&call->request.arena, sizeof *produced);
   produced->call = call;
-  produced->item = (struct append_item){.topic = slice_text(topic->name),
-                                        .partition = request->partition,
-                                        .deadline_us = call->deadline_us,
-                                        .wait_for_replicas = true,
-                                        .session = call->session.transactional_id,
-                                        .may_begin = call->may_begin,
-                                        .on_done = produce_on_appended};
-  produced->topics = call->front_end->topics;
-  produced->append = call->front_end->append;
-  produced->workers = call->front_end->workers;
-  produced->is_large = request->records.length > SRWV_LARGE_BYTES;
-  produced->check = produce_check;
-  produced->build = produce_build;
-  produced->on_built = produce_on_built;
-  produced->on_no_topic = produce_on_no_topic;
-  call->state = produced;
+  produced->base.item = (struct append_item){.topic = slice_text(topic->name),
+                                             .partition = request->partition,
+                                             .deadline_us = call->request.deadline_us,
+                                             .wait_for_replicas = true,
+                                             .session = call->session.transactional_id,
+                                             .may_begin = call->may_begin,
+                                             .on_done = produce_on_appended};
+  produced->base.topics = call->request.front_end->services.topics;
+  produced->base.append = call->request.front_end->services.append;
+  produced->base.workers = call->request.front_end->services.workers;
+  produced->base.is_large = request->records.length > SRWV_LARGE_BYTES;
+  produced->base.check = produce_check;
+  produced->base.build = produce_build;
+  produced->base.on_built = produce_on_built;
+  produced->base.on_no_topic = produce_on_no_topic;
+  call->request.state = produced;
   call->on_free = produce_free;
   produce_submit((struct produce *)produced);
 }
@@ -205,7 +205,7 @@ void srwv_handle_produce(struct srwv_call *call) {
   } else if (id.length && !srwv_may_use_transaction(call, id)) {
     produce_fail(call, SRWV_AUTHORIZATION_FAILED, "permission denied for the transactional ID");
   } else {
-    if (call->client) srwv_client_of(call)->binding.has_sent = true;
+    if (call->request.client) srwv_client_of(call)->binding.has_sent = true;
     srwv_find_topic(call, request->topic, USE_WRITE, true, produce_on_topic);
   }
 }

@@ -12,7 +12,8 @@
 
 /* Calls `on_done` once this broker has reloaded the quotas. */
 static void quotas_wait(struct srwv_call *call, void (*on_done)(struct srwv_call *call)) {
-  quotas_wait_until_read(call->front_end->quotas, srwv_resume_later(call, on_done));
+  quotas_wait_until_read(call->request.front_end->services.quotas,
+                         srwv_resume_later(call, on_done));
 }
 
 /* ------------------------------------------------------------------ GetQuotaConfig */
@@ -54,8 +55,8 @@ void srwv_handle_set_quota_config(struct srwv_call *call) {
   struct srwv_long_quota_config given;
   struct slice payload = srwv_payload(call);
   struct cursor cursor = cursor_over(payload);
-  bool is_long = payload.length == 41 &&
-                 message_decode(&srwv_long_quota_config_layout, 0, &cursor, &call->arena, &given);
+  bool is_long = payload.length == 41 && message_decode(&srwv_long_quota_config_layout, 0, &cursor,
+                                                        &call->request.arena, &given);
   int64_t sent = is_long ? given.producer_bytes_per_second : request->produce_rate_limit;
   int64_t fetched = is_long ? given.consumer_bytes_per_second : request->fetch_rate_limit;
   int enabled = is_long ? given.enabled : request->enabled;
@@ -77,7 +78,7 @@ void srwv_handle_set_quota_config(struct srwv_call *call) {
  * ID follow if the quota depends on it. */
 static struct slice client_name(struct srwv_call *call, const struct quota_use *use) {
   if (use->client_id.length == 0) return use->principal;
-  return slice_text(arena_format(&call->arena, "%.*s/%.*s", SLICE_PRINT(use->principal),
+  return slice_text(arena_format(&call->request.arena, "%.*s/%.*s", SLICE_PRINT(use->principal),
                                  SLICE_PRINT(use->client_id)));
 }
 
@@ -98,16 +99,16 @@ static bool client_waits(const struct quota_use *use) {
 /* Some clients send a single name without a count, which never decodes as a list. */
 static bool clients_read(struct srwv_call *call, struct srwv_quota_clients *clients) {
   const struct srwv_describe_client_quotas_request *request = call->body;
-  struct srwv_quota_client *one = arena_allocate(&call->arena, sizeof *one);
+  struct srwv_quota_client *one = arena_allocate(&call->request.arena, sizeof *one);
   struct cursor cursor = cursor_over(request->clients);
-  if (message_decode(&srwv_quota_clients_layout, 0, &cursor, &call->arena, clients) &&
+  if (message_decode(&srwv_quota_clients_layout, 0, &cursor, &call->request.arena, clients) &&
       cursor.position == cursor.end) {
     return true;
   }
   cursor = cursor_over(request->clients);
   clients->client_ids.items = &one->client_id;
   clients->client_ids.count = 1;
-  return message_decode(&srwv_quota_client_layout, 0, &cursor, &call->arena, one);
+  return message_decode(&srwv_quota_client_layout, 0, &cursor, &call->request.arena, one);
 }
 
 void srwv_handle_describe_client_quotas(struct srwv_call *call) {
@@ -124,7 +125,7 @@ void srwv_handle_describe_client_quotas(struct srwv_call *call) {
     struct slice name = clients.client_ids.items[i];
     struct quota_use use = {.client_id = name};
     if (!text_take_item(&use.client_id, '/', &use.principal)) use.principal = name;
-    quotas_lookup(call->front_end->quotas, &use);
+    quotas_lookup(call->request.front_end->services.quotas, &use);
     int64_t idle_us = monotonic_us - use.counted_at_us;
     response->clients.items[i] = (struct srwv_describe_client_quotas_response_clients){
         .client_id = name,
@@ -143,7 +144,8 @@ void srwv_handle_describe_client_quotas(struct srwv_call *call) {
 static void list_respond(struct srwv_call *call) {
   struct srwv_list_client_quotas_response *response = call->response;
   struct quota_use *uses;
-  unsigned count = quotas_list(call->front_end->quotas, &call->arena, &uses);
+  unsigned count =
+      quotas_list(call->request.front_end->services.quotas, &call->request.arena, &uses);
   SRWV_ARRAY(call, response->clients, list_client_quotas_response_clients, count);
   for (unsigned i = 0; i < count; i++) {
     response->clients.items[i] = (struct srwv_list_client_quotas_response_clients){

@@ -49,7 +49,7 @@ static void schema_fail(struct srwv_call *call, const struct registry_result *re
 /* Responds and returns NULL for an unsupported schema type. Unknown type names mean Avro. */
 static struct registry_draft *schema_draft(struct srwv_call *call, struct slice subject,
                                            struct slice type, struct slice text) {
-  struct registry_draft *draft = arena_allocate_zeroed(&call->arena, sizeof *draft);
+  struct registry_draft *draft = arena_allocate_zeroed(&call->request.arena, sizeof *draft);
   if (type.length == strlen("FLATBUFFERS") &&
       strncasecmp((const char *)type.data, "FLATBUFFERS", type.length) == 0) {
     srwv_fail(call, SRWV_INVALID_SCHEMA, "schema type FLATBUFFERS is not supported");
@@ -237,8 +237,8 @@ static void check_on_done(struct request *request, const struct registry_result 
   response->is_compatible = registry_result->outcome == REGISTRY_DONE;
   if (registry_result->outcome == REGISTRY_INCOMPATIBLE) {
     struct slice rest = registry_result->reason, line;
-    response->messages.items =
-        arena_allocate(&call->arena, (registry_result->reason.length + 1) * sizeof(struct slice));
+    response->messages.items = arena_allocate(
+        &call->request.arena, (registry_result->reason.length + 1) * sizeof(struct slice));
     while (text_take_item(&rest, '\n', &line)) {
       response->messages.items[response->messages.count++] = line;
     }
@@ -262,7 +262,7 @@ void srwv_handle_check_compatibility(struct srwv_call *call) {
 
 /* Removes the underscore from the stored name, giving for example BACKWARDTRANSITIVE. */
 static struct slice compatibility_for_client(struct srwv_call *call, struct slice word) {
-  char *text = arena_copy_text(&call->arena, word), *end = text;
+  char *text = arena_copy_text(&call->request.arena, word), *end = text;
   for (const char *at = text; *at; at++) {
     if (*at != '_') *end++ = *at;
   }
@@ -310,7 +310,7 @@ void srwv_handle_set_compatibility_config(struct srwv_call *call) {
 
 void srwv_handle_get_schema_types(struct srwv_call *call) {
   struct srwv_get_schema_types_response *response = call->response;
-  response->types.items = arena_allocate(&call->arena, SCHEMA_TYPES * sizeof(struct slice));
+  response->types.items = arena_allocate(&call->request.arena, SCHEMA_TYPES * sizeof(struct slice));
   for (; response->types.count < SCHEMA_TYPES; response->types.count++) {
     response->types.items[response->types.count] =
         slice_text(schema_type_names[response->types.count]);

@@ -36,7 +36,7 @@ struct share_part {
 };
 
 struct share_call {
-  struct share_acquire; /* first */
+  struct share_acquire base; /* first */
   struct share_part *parts;
   unsigned part_count;
 };
@@ -92,7 +92,7 @@ static void share_apply_acks(struct srwv_call *call, struct share_call *share, s
       share_add_batch(&all_acks, part, &part->batches[k]);
     }
   }
-  call->state = share;
+  call->request.state = share;
   if (all_acks.logs.count == 0) {
     then(&call->request, NULL);
   } else {
@@ -102,7 +102,7 @@ static void share_apply_acks(struct srwv_call *call, struct share_call *share, s
 
 /* Sets per-partition errors. If the query itself failed, responds and returns false. */
 static bool share_read_ack_result(struct srwv_call *call, const struct control_result *result) {
-  const struct share_call *share = call->state;
+  const struct share_call *share = call->request.state;
   if (result && result->status != CONTROL_OK) {
     srwv_fail_with(call, result);
     return false;
@@ -137,7 +137,7 @@ static void acknowledge_on_done(struct request *base, const struct control_resul
   const struct srwv_share_acknowledge_request *request = call->body;
   struct srwv_share_acknowledge_response *response = call->response;
   if (!share_read_ack_result(call, result)) return;
-  const struct share_part *part = ((const struct share_call *)call->state)->parts;
+  const struct share_part *part = ((const struct share_call *)call->request.state)->parts;
   SRWV_ARRAY(call, response->topics, share_acknowledge_response_topics, request->topics.count);
   for (int32_t i = 0; i < request->topics.count; i++) {
     struct srwv_share_acknowledge_response_topics *topic = &response->topics.items[i];
@@ -155,13 +155,13 @@ static void acknowledge_on_done(struct request *base, const struct control_resul
 static void acknowledge_on_topics(struct request *base) {
   struct srwv_call *call = (struct srwv_call *)base;
   const struct srwv_share_acknowledge_request *request = call->body;
-  struct share_call *share = arena_allocate_zeroed(&call->arena, sizeof *share);
+  struct share_call *share = arena_allocate_zeroed(&call->request.arena, sizeof *share);
   size_t count = 0;
   for (int32_t i = 0; i < request->topics.count; i++) {
     int32_t partitions = request->topics.items[i].partitions.count;
     count += partitions > 0 ? (size_t)partitions : 0;
   }
-  share->parts = arena_allocate_zeroed(&call->arena, count * sizeof *share->parts);
+  share->parts = arena_allocate_zeroed(&call->request.arena, count * sizeof *share->parts);
   for (int32_t i = 0; i < request->topics.count; i++) {
     for (int32_t j = 0; j < request->topics.items[i].partitions.count; j++) {
       const struct srwv_share_acknowledge_request_topics_partitions *requested =
@@ -193,8 +193,8 @@ static bool fetch_is_of(const struct share_range *range, int64_t log_id, int32_t
 
 /* Assigns the acquired ranges to the parts. For a duplicate partition, the first part gets them. */
 static void fetch_assign_ranges(const struct share_call *share) {
-  for (unsigned i = 0; i < share->range_count; i++) {
-    const struct share_range *range = &share->ranges[i];
+  for (unsigned i = 0; i < share->base.range_count; i++) {
+    const struct share_range *range = &share->base.ranges[i];
     if (i > 0 && fetch_is_of(range, range[-1].log_id, range[-1].partition)) continue;
     struct share_part *part = share->parts;
     while (part->error || !fetch_is_of(range, part->topic->log_id, part->partition)) part++;
@@ -227,9 +227,10 @@ static void fetch_append(struct srwv_call *call, const struct share_range *first
 static void fetch_build(struct srwv_call *call, struct buffer *out) {
   const struct srwv_share_fetch_request *request = call->body;
   struct srwv_share_fetch_response *response = call->response;
-  const struct share_call *share = call->state;
+  const struct share_call *share = call->request.state;
   const struct share_part *part = share->parts;
-  struct buffer *records = arena_allocate_zeroed(&call->arena, share->part_count * sizeof *records);
+  struct buffer *records =
+      arena_allocate_zeroed(&call->request.arena, share->part_count * sizeof *records);
   SRWV_ARRAY(call, response->topics, share_fetch_response_topics, request->topics.count);
   for (int32_t i = 0; i < request->topics.count; i++) {
     struct srwv_share_fetch_response_topics *topic = &response->topics.items[i];
@@ -242,7 +243,7 @@ static void fetch_build(struct srwv_call *call, struct buffer *out) {
       row->error_code = (int16_t)part->error;
       row->high_watermark = NOT_KNOWN;
       if (part->ranges == NULL) continue;
-      fetch_append(call, part->ranges, share->ranges + share->range_count, row,
+      fetch_append(call, part->ranges, share->base.ranges + share->base.range_count, row,
                    &records[part - share->parts]);
     }
   }
@@ -251,19 +252,19 @@ static void fetch_build(struct srwv_call *call, struct buffer *out) {
 }
 
 static void fetch_free(struct srwv_call *call) {
-  share_acquire_release(call->state);
+  share_acquire_release(call->request.state);
 }
 
 static void fetch_on_acquired(struct request *base, const struct control_result *result) {
   struct srwv_call *call = (struct srwv_call *)base;
-  const struct share_call *share = call->state;
+  const struct share_call *share = call->request.state;
   if (result->status != CONTROL_OK) {
     srwv_fail_with(call, result);
     return;
   }
   size_t bytes = 0;
-  for (unsigned i = 0; i < share->range_count; i++) {
-    const struct share_range *range = &share->ranges[i];
+  for (unsigned i = 0; i < share->base.range_count; i++) {
+    const struct share_range *range = &share->base.ranges[i];
     fetcher_count_delivered(&range->records, range->last_offset + 1);
     bytes += range->records.bytes;
   }
@@ -274,25 +275,26 @@ static void fetch_on_acquired(struct request *base, const struct control_result 
 static void fetch_on_acknowledged(struct request *base, const struct control_result *result) {
   struct srwv_call *call = (struct srwv_call *)base;
   const struct srwv_share_fetch_request *request = call->body;
-  struct share_call *share = call->state;
+  struct share_call *share = call->request.state;
   if (!share_read_ack_result(call, result)) return;
-  share->sources = arena_allocate_zeroed(&call->arena, share->part_count * sizeof *share->sources);
+  share->base.sources =
+      arena_allocate_zeroed(&call->request.arena, share->part_count * sizeof *share->base.sources);
   for (unsigned i = 0; i < share->part_count; i++) {
     const struct share_part *part = &share->parts[i];
     if (part->error) continue;
-    share->sources[share->source_count++] =
+    share->base.sources[share->base.source_count++] =
         (struct share_source){.topic = part->topic, .partition = part->partition};
   }
-  bool has_errors = share->source_count < share->part_count;
-  share->group = request->group_id;
-  share->worker = request->member_id;
-  share->max_records = MAX_RECORDS;
-  share->max_bytes = request->max_bytes <= 0          ? DEFAULT_BYTES
-                     : request->max_bytes > MAX_BYTES ? MAX_BYTES
-                                                      : request->max_bytes;
+  bool has_errors = share->base.source_count < share->part_count;
+  share->base.base.group = request->group_id;
+  share->base.worker = request->member_id;
+  share->base.max_records = MAX_RECORDS;
+  share->base.max_bytes = request->max_bytes <= 0          ? DEFAULT_BYTES
+                          : request->max_bytes > MAX_BYTES ? MAX_BYTES
+                                                           : request->max_bytes;
   /* Errors are reported without waiting. */
-  share->wait_ms = request->max_wait_ms > 0 && !has_errors ? request->max_wait_ms : 0;
-  share->on_done = fetch_on_acquired;
+  share->base.wait_ms = request->max_wait_ms > 0 && !has_errors ? request->max_wait_ms : 0;
+  share->base.on_done = fetch_on_acquired;
   call->on_free = fetch_free;
   share_acquire(&call->request, (struct share_acquire *)share);
 }
@@ -300,13 +302,13 @@ static void fetch_on_acknowledged(struct request *base, const struct control_res
 static void fetch_on_topics(struct request *base) {
   struct srwv_call *call = (struct srwv_call *)base;
   const struct srwv_share_fetch_request *request = call->body;
-  struct share_call *share = arena_allocate_zeroed(&call->arena, sizeof *share);
+  struct share_call *share = arena_allocate_zeroed(&call->request.arena, sizeof *share);
   size_t count = 0;
   for (int32_t i = 0; i < request->topics.count; i++) {
     int32_t partitions = request->topics.items[i].partitions.count;
     count += partitions > 0 ? (size_t)partitions : 0;
   }
-  share->parts = arena_allocate_zeroed(&call->arena, count * sizeof *share->parts);
+  share->parts = arena_allocate_zeroed(&call->request.arena, count * sizeof *share->parts);
   for (int32_t i = 0; i < request->topics.count; i++) {
     for (int32_t j = 0; j < request->topics.items[i].partitions.count; j++) {
       const struct srwv_share_fetch_request_topics_partitions *requested =

@@ -95,8 +95,8 @@ static void heartbeat_query(struct request *base) {
 void srwv_handle_share_group_heartbeat(struct srwv_call *call) {
   const struct srwv_share_group_heartbeat_request *request = call->body;
   if (!srwv_check_group(call, request->group_id, request->member_id)) return;
-  bool is_valid =
-      classic_name_is_valid(request->rack_id) && request->topics.count <= call->config->max_topics;
+  bool is_valid = classic_name_is_valid(request->rack_id) &&
+                  request->topics.count <= call->request.config->max_topics;
   for (int32_t i = 0; i < request->topics.count && is_valid; i++) {
     is_valid = srwv_topic_name_is_valid(request->topics.items[i]);
   }
@@ -147,8 +147,8 @@ static void describe_member(struct srwv_call *call, const struct share_member_vi
   member->rack_id = view->rack_id;
   member->client_id = view->client_id;
   member->client_host = view->client_host;
-  member->topics.items =
-      arena_allocate(&call->arena, (size_t)view->topic_count * sizeof *member->topics.items);
+  member->topics.items = arena_allocate(&call->request.arena,
+                                        (size_t)view->topic_count * sizeof *member->topics.items);
   for (int32_t i = 0; i < view->topic_count; i++) {
     const struct topic_set_item *item = &call->topics.items[view->first_topic + i];
     if (item->error == SRWV_AUTHORIZATION_FAILED) continue;
@@ -162,7 +162,7 @@ static void describe_on_topics(struct request *base) {
   struct srwv_call *call = (struct srwv_call *)base;
   const struct srwv_share_group_describe_request *request = call->body;
   struct srwv_share_group_describe_response *response = call->response;
-  struct share_group_views *groups = call->state;
+  struct share_group_views *groups = call->request.state;
   SRWV_ARRAY(call, response->groups, share_group_describe_response_groups,
              request->group_ids.count);
   for (int32_t i = 0; i < response->groups.count; i++) {
@@ -190,13 +190,13 @@ static void describe_on_rows(struct request *request, const struct control_resul
     return;
   }
   struct share_group_views *groups = share_groups_decode(request, result);
-  call->state = groups;
+  call->request.state = groups;
   share_find_topics(call, USE_SEE, groups->topics, groups->topic_count, describe_on_topics);
 }
 
 void srwv_handle_share_group_describe(struct srwv_call *call) {
   const struct srwv_share_group_describe_request *request = call->body;
-  struct name_list names = name_list_create(&call->arena, request->group_ids.count);
+  struct name_list names = name_list_create(&call->request.arena, request->group_ids.count);
   for (int32_t i = 0; i < request->group_ids.count; i++) {
     struct slice name = request->group_ids.items[i];
     if (describe_may_see(call, name)) names.items[names.count++] = name;

@@ -34,7 +34,7 @@ enum subscription_step {
 };
 
 struct srwv_subscription {
-  struct client_push; /* first */
+  struct client_push base; /* first */
   struct front_end *front_end;
   struct srwv_client *client; /* NULL once ended; a pending fetch or job frees it */
   struct srwv_subscription *client_prev, *client_next; /* the client's list */
@@ -94,7 +94,7 @@ static void subscription_free_when_idle(struct srwv_subscription *subscription) 
 
 static void redelivery_end(struct srwv_redelivery *redelivery) {
   DL_DELETE(redelivery->subscription->redelivery, redelivery);
-  ev_timer_stop(redelivery->front_end->loop, &redelivery->timer);
+  ev_timer_stop(redelivery->front_end->services.loop, &redelivery->timer);
   redelivery->subscription = NULL;
   if (redelivery->is_reading) return;
   redelivery->front_end->unfinished--;
@@ -107,7 +107,7 @@ static void subscription_end(struct srwv_subscription *subscription, bool is_clo
   while (subscription->redelivery) redelivery_end(subscription->redelivery);
   DL_DELETE2(client->subscriptions, subscription, client_prev, client_next);
   subscription->client = NULL;
-  ev_timer_stop(subscription->front_end->loop, &subscription->timer);
+  ev_timer_stop(subscription->front_end->services.loop, &subscription->timer);
   fetcher_stop_waiting(&subscription->fetcher);
   if (!is_closed) client_remove_push((struct client *)client, (struct client_push *)subscription);
   subscription_free_when_idle(subscription);
@@ -201,7 +201,7 @@ static void subscription_on_ready(struct fetcher *fetcher) {
   subscription->job.run = subscription_build;
   subscription->job.done = subscription_on_built;
   if (fetcher->bytes > SRWV_LARGE_BYTES) {
-    worker_pool_submit(subscription->front_end->workers, &subscription->job);
+    worker_pool_submit(subscription->front_end->services.workers, &subscription->job);
     return;
   }
   subscription_build(&subscription->job);
@@ -279,7 +279,7 @@ static void redelivery_on_timer(struct ev_loop *loop, ev_timer *timer, int event
                             .known_end = redelivery->offset + 1,
                             .deadline_us = clock_monotonic_us() + REDELIVERY_TIMEOUT_US,
                             .on_done = redelivery_on_read};
-  read_submit(redelivery->front_end->fetcher->reads, &redelivery->read);
+  read_submit(redelivery->front_end->services.fetcher->reads, &redelivery->read);
 }
 
 /* Returns the index of the source that delivered the record, or source_count if none did. */
@@ -314,7 +314,7 @@ void srwv_redeliver(struct srwv_client *client, int64_t log_id, int32_t partitio
     DL_APPEND(subscription->redelivery, redelivery);
     ev_timer_init(&redelivery->timer, redelivery_on_timer, seconds, 0.);
     redelivery->timer.data = redelivery;
-    ev_timer_start(redelivery->front_end->loop, &redelivery->timer);
+    ev_timer_start(redelivery->front_end->services.loop, &redelivery->timer);
     return;
   }
 }
@@ -326,7 +326,7 @@ static void subscription_on_timer(struct ev_loop *loop, ev_timer *timer, int eve
   (void)loop;
   (void)events;
   subscription->step = SUBSCRIPTION_FETCHING;
-  fetcher_begin(&subscription->fetcher, subscription->client->principal,
+  fetcher_begin(&subscription->fetcher, subscription->client->base.principal,
                 client_peer((struct client *)subscription->client));
 }
 
@@ -334,9 +334,9 @@ static void subscription_begin(struct srwv_call *call, const struct fetcher_sour
                                unsigned count) {
   const struct srwv_subscribe_request *request = call->body;
   struct srwv_subscription *subscription = memory_allocate_zeroed(1, sizeof *subscription);
-  subscription->permissions = CONFIG_PERMISSION_TOPIC_READ;
-  subscription->on_event = subscription_on_event;
-  subscription->front_end = call->front_end;
+  subscription->base.permissions = CONFIG_PERMISSION_TOPIC_READ;
+  subscription->base.on_event = subscription_on_event;
+  subscription->front_end = call->request.front_end;
   subscription->client = srwv_client_of(call);
   subscription->id = memory_copy_slice(request->subscription_id);
   subscription->sources = memory_allocate_zeroed(count, sizeof *sources);
@@ -349,7 +349,7 @@ static void subscription_begin(struct srwv_call *call, const struct fetcher_sour
   }
   int32_t max_bytes = request->max_bytes_per_push;
   subscription->fetcher =
-      (struct fetcher){.services = call->front_end->fetcher,
+      (struct fetcher){.services = call->request.front_end->services.fetcher,
                        .sources = subscription->sources,
                        .source_count = count,
                        .below_stable = true,
@@ -365,10 +365,10 @@ static void subscription_begin(struct srwv_call *call, const struct fetcher_sour
   subscription->credit = (int64_t)subscription->fetcher.max_bytes;
   ev_timer_init(&subscription->timer, subscription_on_timer, FIRST_PUSH_SECONDS, 0.);
   subscription->timer.data = subscription;
-  ev_timer_start(call->front_end->loop, &subscription->timer);
-  call->front_end->unfinished++;
+  ev_timer_start(call->request.front_end->services.loop, &subscription->timer);
+  call->request.front_end->unfinished++;
   DL_APPEND2(subscription->client->subscriptions, subscription, client_prev, client_next);
-  client_add_push(call->client, (struct client_push *)subscription);
+  client_add_push(call->request.client, (struct client_push *)subscription);
 }
 
 /* Responds with an error and returns true if the subscription cannot be created. */
@@ -387,7 +387,7 @@ static bool subscribe_is_rejected(struct srwv_call *call) {
   } else if (subscription_find(client, request->subscription_id)) {
     srwv_fail(call, SRWV_SUBSCRIPTION_ALREADY_EXISTS, "subscription \"%.*s\" already exists",
               SLICE_PRINT(request->subscription_id));
-  } else if (count >= call->config->srwv_max_subscriptions) {
+  } else if (count >= call->request.config->srwv_max_subscriptions) {
     srwv_fail(call, SRWV_MAX_SUBSCRIPTIONS_EXCEEDED,
               "too many subscriptions: this connection already has %lld", (long long)count);
   } else {
@@ -407,7 +407,7 @@ static void subscribe_on_bounds(struct request *base, const struct control_resul
   struct srwv_call *call = (struct srwv_call *)base;
   struct srwv_subscribe_response *response = call->response;
   const struct srwv_subscribe_request *request = call->body;
-  struct fetcher_source *sources = call->state;
+  struct fetcher_source *sources = call->request.state;
   if (result->status != CONTROL_OK) {
     srwv_fail_with(call, result);
     return;
@@ -417,7 +417,7 @@ static void subscribe_on_bounds(struct request *base, const struct control_resul
   response->subscription_id = request->subscription_id;
   response->partitions.count = count;
   response->partitions.items =
-      arena_allocate(&call->arena, (size_t)count * sizeof *response->partitions.items);
+      arena_allocate(&call->request.arena, (size_t)count * sizeof *response->partitions.items);
   for (int32_t i = 0; i < count; i++) {
     struct fetcher_source *source = &sources[i];
     struct log_offsets log = partition_logs_offsets(result, (size_t)i);
@@ -441,8 +441,9 @@ static void subscribe_on_topic(struct srwv_call *call, struct topic *topic) {
   bool is_all = request->partitions.count <= 0;
   int32_t count = subscribe_count_partitions(request, topic);
   struct fetcher_source *sources =
-      arena_allocate_zeroed(&call->arena, (size_t)count * sizeof *sources);
-  struct partition_query *queries = arena_allocate(&call->arena, (size_t)count * sizeof *queries);
+      arena_allocate_zeroed(&call->request.arena, (size_t)count * sizeof *sources);
+  struct partition_query *queries =
+      arena_allocate(&call->request.arena, (size_t)count * sizeof *queries);
   bool is_valid = count <= topic->partition_count;
   for (int32_t i = 0; i < count; i++) {
     int32_t partition = is_all ? i : request->partitions.items[i].partition;
@@ -461,7 +462,7 @@ static void subscribe_on_topic(struct srwv_call *call, struct topic *topic) {
               topic->partition_count);
     return;
   }
-  call->state = sources;
+  call->request.state = sources;
   partition_logs_find_offsets(&call->request, queries, (size_t)count, subscribe_on_bounds);
 }
 
@@ -478,12 +479,13 @@ void srwv_handle_unsubscribe(struct srwv_call *call) {
   const struct srwv_unsubscribe_request *request = call->body;
   struct srwv_unsubscribe_response *response = call->response;
   struct srwv_subscription *subscription =
-      call->client ? subscription_find(srwv_client_of(call), request->subscription_id) : NULL;
+      call->request.client ? subscription_find(srwv_client_of(call), request->subscription_id)
+                           : NULL;
   response->subscription_id = request->subscription_id;
   response->removed = subscription != NULL;
   if (subscription) {
     subscription_end(subscription, false);
-  } else if (call->client) {
+  } else if (call->request.client) {
     response->removed = srwv_end_watch(srwv_client_of(call), request->subscription_id);
   }
   srwv_respond(call);
@@ -492,7 +494,8 @@ void srwv_handle_unsubscribe(struct srwv_call *call) {
 void srwv_handle_stream_ack(struct srwv_call *call) {
   const struct srwv_stream_ack_request *request = call->body;
   struct srwv_subscription *subscription =
-      call->client ? subscription_find(srwv_client_of(call), request->subscription_id) : NULL;
+      call->request.client ? subscription_find(srwv_client_of(call), request->subscription_id)
+                           : NULL;
   if (subscription == NULL) {
     srwv_fail(call, SRWV_SUBSCRIPTION_NOT_FOUND, "subscription \"%.*s\" does not exist",
               SLICE_PRINT(request->subscription_id));

@@ -48,7 +48,7 @@ static void subscriptions_on_topic(struct topic_load *load, enum control_status 
   if (topic) {
     /* An empty name requests all metrics. Recreating the topic changes the subscription ID. */
     response->subscription_id = (int32_t)(topic->log_id & INT32_MAX);
-    response->requested_metrics.items = arena_allocate(&call->arena, sizeof(struct slice));
+    response->requested_metrics.items = arena_allocate(&call->request.arena, sizeof(struct slice));
     response->requested_metrics.items[0] = slice_text("");
     response->requested_metrics.count = 1;
   }
@@ -65,11 +65,11 @@ void srwv_handle_get_telemetry_subscriptions(struct srwv_call *call) {
     subscriptions_fail(call, SRWV_UNKNOWN_ERROR);
     return;
   }
-  struct telemetry_lookup *lookup = arena_allocate_zeroed(&call->arena, sizeof *lookup);
+  struct telemetry_lookup *lookup = arena_allocate_zeroed(&call->request.arena, sizeof *lookup);
   lookup->call = call;
   lookup->load.on_done = subscriptions_on_topic;
-  lookup->load.deadline_us = call->deadline_us;
-  topics_load(call->front_end->topics, &lookup->load, TELEMETRY_TOPIC);
+  lookup->load.deadline_us = call->request.deadline_us;
+  topics_load(call->request.front_end->services.topics, &lookup->load, TELEMETRY_TOPIC);
 }
 
 /* ------------------------------------------------------------------ PushTelemetry */
@@ -82,7 +82,8 @@ struct push {
 
 static void push_respond(struct srwv_call *call, enum srwv_error error) {
   struct srwv_push_telemetry_response *response = call->response;
-  response->throttle_time_ms = request_charge_quota(&call->request, QUOTA_SENT, call->received);
+  response->throttle_time_ms =
+      request_charge_quota(&call->request, QUOTA_SENT, call->request.received);
   response->error_code = (int16_t)error;
   call->error = error;
   srwv_respond(call);
@@ -144,7 +145,7 @@ static void push_on_appended(struct append_item *item, const struct append_resul
 }
 
 static void push_free(struct srwv_call *call) {
-  struct push *push = call->state;
+  struct push *push = call->request.state;
   columns_free_list(push->produce.item.rows);
   buffer_release(&push->headers);
 }
@@ -159,19 +160,19 @@ void srwv_handle_push_telemetry(struct srwv_call *call) {
     push_respond(call, SRWV_INVALID_REQUEST);
     return;
   }
-  struct push *push = arena_allocate_zeroed(&call->arena, sizeof *push);
+  struct push *push = arena_allocate_zeroed(&call->request.arena, sizeof *push);
   push->call = call;
   push->produce = (struct produce){.item = {.topic = TELEMETRY_TOPIC,
-                                            .deadline_us = call->deadline_us,
+                                            .deadline_us = call->request.deadline_us,
                                             .on_done = push_on_appended},
-                                   .topics = call->front_end->topics,
-                                   .append = call->front_end->append,
-                                   .workers = call->front_end->workers,
+                                   .topics = call->request.front_end->services.topics,
+                                   .append = call->request.front_end->services.append,
+                                   .workers = call->request.front_end->services.workers,
                                    .check = push_check,
                                    .build = push_build,
                                    .on_built = push_on_built,
                                    .on_no_topic = push_on_no_topic};
-  call->state = push;
+  call->request.state = push;
   call->on_free = push_free;
   produce_submit(&push->produce);
 }

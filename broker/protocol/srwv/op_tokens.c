@@ -15,18 +15,18 @@
 
 /* Copies the user name, since users may be reloaded during a query. Empty after a disconnect. */
 static struct slice tokens_user(struct srwv_call *call) {
-  return slice_text(arena_copy_text(&call->arena, slice_text(access_user(&call->request))));
+  return slice_text(arena_copy_text(&call->request.arena, slice_text(access_user(&call->request))));
 }
 
 /* A client that authenticated with a token must not obtain another, which could outlive it. */
 static bool tokens_are_open(struct srwv_call *call) {
   struct slice user = tokens_user(call);
-  if (!users_must_log_in(call->front_end->users)) {
+  if (!users_must_log_in(call->request.front_end->services.users)) {
     srwv_fail(call, SRWV_SECURITY_DISABLED,
               "delegation tokens are unavailable because authentication is disabled");
     return false;
   }
-  if (user.length == 0 || !slice_equals_text(user, call->client->principal)) {
+  if (user.length == 0 || !slice_equals_text(user, call->request.client->principal)) {
     srwv_fail(call, SRWV_AUTHORIZATION_FAILED,
               "managing delegation tokens requires password authentication");
     return false;
@@ -42,7 +42,8 @@ static struct slice tokens_scope(struct srwv_call *call) {
 
 /* Responds once this broker has loaded the changed token. */
 static void token_respond(struct srwv_call *call) {
-  users_wait_until_known(call->front_end->users, srwv_resume_later(call, srwv_respond));
+  users_wait_until_known(call->request.front_end->services.users,
+                         srwv_resume_later(call, srwv_respond));
 }
 
 /* ------------------------------------------------------------------ CreateDelegationToken */
@@ -69,7 +70,7 @@ static void create_on_row(struct request *request, const struct control_result *
 /* Returns false if a renewer is invalid or there are too many. */
 static bool create_read_renewers(struct srwv_call *call, struct name_list *renewers) {
   const struct srwv_create_delegation_token_request *request = call->body;
-  *renewers = name_list_create(&call->arena, request->renewers.count);
+  *renewers = name_list_create(&call->request.arena, request->renewers.count);
   for (int32_t i = 0; i < request->renewers.count; i++) {
     struct slice name = request->renewers.items[i].name;
     if (!slice_equals_text(request->renewers.items[i].type, KIND_OF_USER) || name.length == 0 ||
@@ -96,13 +97,13 @@ void srwv_handle_create_delegation_token(struct srwv_call *call) {
   }
   bool is_user =
       request->owner_type.length == 0 || slice_equals_text(request->owner_type, KIND_OF_USER);
-  if (!is_user || !users_find(call->front_end->users, owner, &permissions) ||
+  if (!is_user || !users_find(call->request.front_end->services.users, owner, &permissions) ||
       !create_read_renewers(call, &renewers)) {
     srwv_fail(call, SRWV_INVALID_REQUEST,
               "owner and renewers must be users, with at most 10 renewers");
     return;
   }
-  uint8_t *hmac = arena_allocate(&call->arena, HMAC_SIZE);
+  uint8_t *hmac = arena_allocate(&call->request.arena, HMAC_SIZE);
   random_bytes(hmac, HMAC_SIZE);
   response->owner_type = response->requester_type = slice_text(KIND_OF_USER);
   response->owner_name = owner;
@@ -183,7 +184,7 @@ static void describe_on_rows(struct request *base, const struct control_result *
 void srwv_handle_describe_delegation_tokens(struct srwv_call *call) {
   const struct srwv_describe_delegation_tokens_request *request = call->body;
   if (!tokens_are_open(call)) return;
-  struct name_list owners = name_list_create(&call->arena, request->owners.count);
+  struct name_list owners = name_list_create(&call->request.arena, request->owners.count);
   for (int32_t i = 0; i < request->owners.count; i++)
     owners.items[owners.count++] = request->owners.items[i].name;
   delegation_tokens_list(&call->request, tokens_scope(call),

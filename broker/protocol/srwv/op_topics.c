@@ -48,7 +48,7 @@ void srwv_handle_create_topic(struct srwv_call *call) {
 
 static void delete_on_done(struct request *request, const struct control_result *result) {
   struct srwv_call *call = (struct srwv_call *)request;
-  topics_forget(call->front_end->topics, call->topics.items->name);
+  topics_forget(call->request.front_end->services.topics, call->topics.items->name);
   topic_on_changed(request, result);
 }
 
@@ -118,7 +118,7 @@ static void describe_on_bounds(struct request *request, const struct control_res
 
 static void describe_on_topic(struct srwv_call *call, struct topic *topic) {
   size_t count = (size_t)topic->partition_count;
-  struct partition_query *queries = arena_allocate(&call->arena, count * sizeof *queries);
+  struct partition_query *queries = arena_allocate(&call->request.arena, count * sizeof *queries);
   for (size_t i = 0; i < count; i++) {
     queries[i] = (struct partition_query){topic->log_id, (int32_t)i, NO_NUMBER};
   }

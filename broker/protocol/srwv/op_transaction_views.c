@@ -58,7 +58,7 @@ static void describe_on_rows(struct request *base, const struct control_result *
   }
   int32_t count = request->transactional_ids.count;
   const struct txn_descriptions found = transaction_views_described(base, result);
-  bool *is_shown = arena_allocate_zeroed(&call->arena, found.count);
+  bool *is_shown = arena_allocate_zeroed(&call->request.arena, found.count);
   SRWV_ARRAY(call, response->transactions, describe_transactions_response_transactions, count);
   for (int32_t i = 0; i < count; i++) {
     struct srwv_describe_transactions_response_transactions *out = &response->transactions.items[i];

@@ -60,7 +60,7 @@ static bool binding_has_session(const struct srwv_binding *binding,
 }
 
 static bool binding_is_open_for_another(const struct srwv_call *call, struct slice id) {
-  if (call->client == NULL) return false;
+  if (call->request.client == NULL) return false;
   const struct srwv_binding *binding = &srwv_client_of(call)->binding;
   return binding->is_open && !binding_is_to(binding, id);
 }
@@ -83,7 +83,7 @@ static enum srwv_error binding_take_begun(struct srwv_call *call,
                                           const struct txn_producer *session,
                                           const struct control_result *result) {
   enum srwv_error error = txn_error(call, result);
-  if (error || call->client == NULL) return error;
+  if (error || call->request.client == NULL) return error;
   if (binding_is_open_for_another(call, session->transactional_id)) return SRWV_INVALID_TXN_STATE;
   struct srwv_client *client = srwv_client_of(call);
   if (!binding_has_session(&client->binding, session)) srwv_bind(client, session);
@@ -110,7 +110,7 @@ static bool binding_end(struct srwv_client *client, const struct txn_producer *s
 
 static void init_respond(struct srwv_call *call, const struct txn_producer *session) {
   struct srwv_init_producer_id_response *response = call->response;
-  if (call->client) srwv_bind(srwv_client_of(call), session);
+  if (call->request.client) srwv_bind(srwv_client_of(call), session);
   response->producer_id = session->producer;
   response->producer_epoch = (int16_t)session->epoch;
   srwv_respond(call);
@@ -146,8 +146,9 @@ static void init_begin(struct srwv_call *call) {
   const struct srwv_init_producer_id_request *request = call->body;
   const struct txn_producer last = {request->transactional_id, request->producer_id,
                                     request->producer_epoch};
-  int64_t timeout_ms = request->timeout_ms, max_ms = call->config->transaction_max_timeout_ms;
-  if (timeout_ms <= 0) timeout_ms = call->config->transaction_timeout_ms;
+  int64_t timeout_ms = request->timeout_ms,
+          max_ms = call->request.config->transaction_max_timeout_ms;
+  if (timeout_ms <= 0) timeout_ms = call->request.config->transaction_timeout_ms;
   txn_producer_init(&call->request, &last, timeout_ms < max_ms ? timeout_ms : max_ms,
                     init_on_begun);
 }
@@ -321,7 +322,7 @@ static struct srwv_binding *txn_commit_binding(const struct srwv_call *call) {
   const struct srwv_txn_offset_commit_request *request = call->body;
   const struct txn_producer session = {request->transactional_id, request->producer_id,
                                        request->producer_epoch};
-  if (call->client == NULL) return NULL;
+  if (call->request.client == NULL) return NULL;
   struct srwv_binding *binding = &srwv_client_of(call)->binding;
   return binding_has_session(binding, &session) ? binding : NULL;
 }
@@ -358,10 +359,10 @@ static void txn_commit_on_topics(struct request *base) {
   struct srwv_call *call = (struct srwv_call *)base;
   const struct srwv_txn_offset_commit_request *request = call->body;
   txn_partitions *response = call->response;
-  struct group_offsets *commit = arena_allocate_zeroed(&call->arena, sizeof *commit);
-  commit->group = request->group_id;
+  struct group_offsets *commit = arena_allocate_zeroed(&call->request.arena, sizeof *commit);
+  commit->base.group = request->group_id;
   commit->generation = -1;
-  commit->query = txn_commit_query;
+  commit->base.query = txn_commit_query;
   commit->on_done = txn_commit_on_cancelled;
   txn_check_partitions(call);
   for (int32_t t = 0; t < request->topics.count; t++) {
@@ -408,7 +409,7 @@ void srwv_handle_end_txn(struct srwv_call *call) {
   const struct txn_producer session = {request->transactional_id, request->producer_id,
                                        request->producer_epoch};
   enum srwv_error error = txn_check_id(call, session.transactional_id);
-  if (error == SRWV_NONE && call->client && !binding_end(srwv_client_of(call), &session)) {
+  if (error == SRWV_NONE && call->request.client && !binding_end(srwv_client_of(call), &session)) {
     error = SRWV_INVALID_TXN_STATE;
   }
   if (error) {

@@ -30,7 +30,7 @@ static void srwv_take_prelude(struct client *client) {
   if (version == SRWV_VERSION) {
     const struct srwv_handshake handshake = {
         .version = SRWV_VERSION,
-        .compression = client->front_end->config->srwv_compression != CONFIG_SRWV_PLAIN,
+        .compression = client->front_end->services.config->srwv_compression != CONFIG_SRWV_PLAIN,
         .streaming = 1};
     srwv_write(client, &(struct srwv_response_header){.opcode = SRWV_OPCODE_HANDSHAKE},
                &srwv_handshake_layout, &handshake);
@@ -81,14 +81,14 @@ static void srwv_peek(struct client *client, struct next_request *next) {
 static void srwv_handle(struct srwv_call *call) {
   const struct srwv_opcode *opcode = call->opcode;
   struct cursor cursor = cursor_over(srwv_payload(call));
-  void *body = message_allocate(&call->arena, opcode->request, 1);
+  void *body = message_allocate(&call->request.arena, opcode->request, 1);
   call->body = body;
-  if (!message_decode(opcode->request, 0, &cursor, &call->arena, body)) {
+  if (!message_decode(opcode->request, 0, &cursor, &call->request.arena, body)) {
     srwv_fail(call, SRWV_INVALID_REQUEST, "the payload is too short for %s", opcode->name);
     return;
   }
   request_set_charge(&call->request,
-                     call->bytes.capacity + call->plain.capacity + call->arena.allocated);
+                     call->bytes.capacity + call->plain.capacity + call->request.arena.allocated);
   opcode->handle(call);
 }
 
@@ -105,7 +105,7 @@ static void srwv_on_known(struct table_wait *table_wait) {
 
 struct table_wait *srwv_resume_later(struct srwv_call *call,
                                      void (*on_done)(struct srwv_call *call)) {
-  struct srwv_wait *wait = arena_allocate_zeroed(&call->arena, sizeof *wait);
+  struct srwv_wait *wait = arena_allocate_zeroed(&call->request.arena, sizeof *wait);
   *wait = (struct srwv_wait){.wait.on_done = srwv_on_known, .call = call, .on_done = on_done};
   return &wait->wait;
 }
@@ -138,8 +138,8 @@ static void srwv_dispatch(struct srwv_call *call) {
     srwv_fail(call, SRWV_INVALID_REQUEST, "unsupported opcode %04X", call->header.opcode);
     return;
   }
-  call->is_enqueued = !call->opcode->keeps_order;
-  call->response = message_allocate(&call->arena, call->opcode->response, 1);
+  call->request.is_enqueued = !call->opcode->keeps_order;
+  call->response = message_allocate(&call->request.arena, call->opcode->response, 1);
   if (call->opcode->access == SRWV_FOR_ALL) {
     srwv_handle(call);
     return;
@@ -152,7 +152,7 @@ static void srwv_dispatch(struct srwv_call *call) {
 /* ------------------------------------------------------------------ compressed requests */
 
 static struct srwv_call *srwv_call_of_job(struct worker_job *job) {
-  return (struct srwv_call *)((char *)job - offsetof(struct srwv_call, job));
+  return (struct srwv_call *)((char *)job - offsetof(struct srwv_call, request.job));
 }
 
 /* Leaves call->plain empty if the payload is too large or corrupt. */
@@ -180,7 +180,7 @@ static void srwv_take_session(struct srwv_call *call) {
   if (id.length == 0) return;
   call->session = binding->session;
   call->may_begin = !binding->is_open;
-  call->session.transactional_id = slice_text(arena_copy_text(&call->arena, id));
+  call->session.transactional_id = slice_text(arena_copy_text(&call->request.arena, id));
 }
 
 static void srwv_begin(struct client *client) {
@@ -202,15 +202,15 @@ static void srwv_begin(struct client *client) {
     return;
   }
   ((struct srwv_client *)client)->takes_compressed = true;
-  call->job.run = srwv_run_decompress;
-  call->job.done = srwv_on_decompressed;
+  call->request.job.run = srwv_run_decompress;
+  call->request.job.done = srwv_on_decompressed;
   if (memory > SRWV_LARGE_BYTES) {
     /* Charge the memory before the worker thread allocates it. */
     request_set_charge(&call->request, memory);
-    worker_pool_submit(call->front_end->workers, &call->job);
+    worker_pool_submit(call->request.front_end->services.workers, &call->request.job);
   } else {
-    srwv_run_decompress(&call->job);
-    srwv_on_decompressed(&call->job);
+    srwv_run_decompress(&call->request.job);
+    srwv_on_decompressed(&call->request.job);
   }
 }
 
@@ -218,7 +218,7 @@ static void srwv_begin(struct client *client) {
 
 bool srwv_compresses(const struct client *client) {
   const struct srwv_client *own = (const struct srwv_client *)client;
-  unsigned mode = client->front_end->config->srwv_compression;
+  unsigned mode = client->front_end->services.config->srwv_compression;
   return mode == CONFIG_SRWV_ALWAYS || (mode == CONFIG_SRWV_ON_DEMAND && own->takes_compressed);
 }
 
@@ -245,16 +245,16 @@ static void srwv_build_error(struct srwv_call *call, struct buffer *out) {
 
 static void srwv_run_build(struct worker_job *job) {
   struct srwv_call *call = srwv_call_of_job(job);
-  size_t start = srwv_frame_begin(&call->output), payload = call->output.length;
-  call->build(call, &call->output);
-  if (call->output.length - payload > SRWV_MAX_PAYLOAD) {
-    buffer_cut(&call->output, payload);
+  size_t start = srwv_frame_begin(&call->request.output), payload = call->request.output.length;
+  call->build(call, &call->request.output);
+  if (call->request.output.length - payload > SRWV_MAX_PAYLOAD) {
+    buffer_cut(&call->request.output, payload);
     call->error = SRWV_MESSAGE_TOO_LARGE;
     call->error_text = "response exceeds the maximum frame size";
     call->response_opcode = SRWV_OPCODE_ERROR;
-    srwv_build_error(call, &call->output);
+    srwv_build_error(call, &call->request.output);
   }
-  srwv_frame_finish(&call->output, start,
+  srwv_frame_finish(&call->request.output, start,
                     &(struct srwv_response_header){.request_id = call->header.request_id,
                                                    .opcode = call->response_opcode,
                                                    .error = call->error},
@@ -266,7 +266,7 @@ static void srwv_on_built(struct worker_job *job) {
   struct srwv_call *call = srwv_call_of_job(job);
   struct request_kind *kind = call->opcode ? &kinds[call->opcode - srwv_opcodes] : &unknown;
   if (call->opcode) kind->name = call->opcode->counted_as;
-  if (call->outcome == NULL) call->outcome = srwv_outcome(call->error);
+  if (call->request.outcome == NULL) call->request.outcome = srwv_outcome(call->error);
   request_count(&call->request, kind);
   request_finish(&call->request);
 }
@@ -275,16 +275,16 @@ static void srwv_send(struct srwv_call *call, uint16_t opcode, size_t bytes,
                       void (*build)(struct srwv_call *call, struct buffer *out)) {
   call->response_opcode = opcode;
   call->build = build;
-  call->job.run = srwv_run_build;
-  call->job.done = srwv_on_built;
-  bool is_wanted = call->client && !(call->header.flags & SRWV_NO_RESPONSE);
-  if (is_wanted) call->compresses = srwv_compresses(call->client);
+  call->request.job.run = srwv_run_build;
+  call->request.job.done = srwv_on_built;
+  bool is_wanted = call->request.client && !(call->header.flags & SRWV_NO_RESPONSE);
+  if (is_wanted) call->compresses = srwv_compresses(call->request.client);
   if (is_wanted && bytes > SRWV_LARGE_BYTES) {
-    worker_pool_submit(call->front_end->workers, &call->job);
+    worker_pool_submit(call->request.front_end->services.workers, &call->request.job);
     return;
   }
-  if (is_wanted) srwv_run_build(&call->job);
-  srwv_on_built(&call->job);
+  if (is_wanted) srwv_run_build(&call->request.job);
+  srwv_on_built(&call->request.job);
 }
 
 void srwv_respond_built(struct srwv_call *call, size_t bytes,
@@ -326,7 +326,7 @@ void srwv_fail(struct srwv_call *call, enum srwv_error error, const char *format
   int length = vsnprintf(text, sizeof text, format, arguments);
   va_end(arguments);
   size_t kept = (size_t)length < sizeof text ? (size_t)length : sizeof text - 1;
-  call->error_text = arena_copy_text(&call->arena, slice_of(text, kept));
+  call->error_text = arena_copy_text(&call->request.arena, slice_of(text, kept));
   call->error = error;
   srwv_send(call, SRWV_OPCODE_ERROR, 0, srwv_build_error);
 }

@@ -58,7 +58,7 @@ struct srwv_binding {
 };
 
 struct srwv_client {
-  struct client;         /* first */
+  struct client base;    /* first */
   bool takes_compressed; /* the client has sent a compressed frame */
   struct srwv_binding binding;
   struct srwv_fetcher *fetchers;           /* cached; see op_fetch.c */
@@ -68,10 +68,7 @@ struct srwv_client {
 
 /* A request in progress. */
 struct srwv_call {
-  union { /* first */
-    struct request request;
-    struct request;
-  };
+  struct request request;           /* first */
   const struct srwv_opcode *opcode; /* NULL if unsupported */
   struct srwv_request_header header;
   struct buffer bytes, plain; /* raw and decompressed payload; `body` points here */
@@ -95,7 +92,7 @@ struct srwv_call {
 };
 
 static inline struct srwv_client *srwv_client_of(const struct srwv_call *call) {
-  return (struct srwv_client *)call->client;
+  return (struct srwv_client *)call->request.client;
 }
 
 /* Returns the decompressed payload. */
@@ -140,7 +137,8 @@ struct table_wait *srwv_resume_later(struct srwv_call *call,
  * counts as 0. */
 #define SRWV_ARRAY(call, array, element, number)         \
   ((array).count = (number) > 0 ? (int32_t)(number) : 0, \
-   (array).items = message_allocate(&(call)->arena, &srwv_##element##_layout, (array).count))
+   (array).items =                                       \
+       message_allocate(&(call)->request.arena, &srwv_##element##_layout, (array).count))
 
 /* op_produce.c */
 

@@ -46,7 +46,7 @@ static void srwv_take_topic(struct request *request) {
 /* A client without the admin permission gets an authorization error for a missing topic. */
 void srwv_create_missing(struct srwv_call *call, void (*on_done)(struct request *request)) {
   bool may_create = access_has(&call->request, CONFIG_PERMISSION_ADMIN);
-  if (!call->config->auto_create_topics) {
+  if (!call->request.config->auto_create_topics) {
     on_done(&call->request);
     return;
   }
@@ -54,7 +54,7 @@ void srwv_create_missing(struct srwv_call *call, void (*on_done)(struct request 
     int *error = &call->topics.items[i].error;
     if (*error == SRWV_TOPIC_NOT_FOUND) *error = SRWV_AUTHORIZATION_FAILED;
   }
-  call->state = &call->topics;
+  call->request.state = &call->topics;
   topic_set_create_missing(&call->topics, on_done);
 }
 

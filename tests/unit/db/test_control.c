@@ -11,26 +11,26 @@
 
 enum { CALLS = 16, LONG_AGO = 1 };
 
-static CONTROL_STATEMENT(durable, .types = {DB_TEXT});
+static CONTROL_STATEMENT(durable, .base.types = {DB_TEXT});
 /* The others skip the standby wait, so that a transaction contains only the calls under test. */
-static CONTROL_STATEMENT(changes, .types = {DB_TEXT}, .skips_standby = true);
-static CONTROL_STATEMENT(repeatable, .types = {DB_TEXT}, .is_repeatable = true,
+static CONTROL_STATEMENT(changes, .base.types = {DB_TEXT}, .skips_standby = true);
+static CONTROL_STATEMENT(repeatable, .base.types = {DB_TEXT}, .is_repeatable = true,
                          .skips_standby = true);
-static CONTROL_STATEMENT(reading, .types = {DB_TEXT}, .is_read_only = true);
-static CONTROL_STATEMENT(exclusive, .types = {DB_TEXT}, .is_exclusive = true,
+static CONTROL_STATEMENT(reading, .base.types = {DB_TEXT}, .is_read_only = true);
+static CONTROL_STATEMENT(exclusive, .base.types = {DB_TEXT}, .is_exclusive = true,
                          .skips_standby = true);
-static CONTROL_STATEMENT(waits_for_locks, .types = {DB_TEXT}, .isolation = CONTROL_READ_COMMITTED,
+static CONTROL_STATEMENT(waits_for_locks, .base.types = {DB_TEXT},
+                         .isolation = CONTROL_READ_COMMITTED, .skips_standby = true);
+static CONTROL_STATEMENT(large, .base.types = {DB_TEXT}, .isolation = CONTROL_SNAPSHOT,
                          .skips_standby = true);
-static CONTROL_STATEMENT(large, .types = {DB_TEXT}, .isolation = CONTROL_SNAPSHOT,
+static CONTROL_STATEMENT(locks, .base.types = {DB_TEXT_ARRAY, DB_TEXT_ARRAY, DB_TEXT_ARRAY});
+static CONTROL_STATEMENT(shares, .base.types = {DB_TEXT}, .lock = &locks, .locks = {1},
                          .skips_standby = true);
-static CONTROL_STATEMENT(locks, .types = {DB_TEXT_ARRAY, DB_TEXT_ARRAY, DB_TEXT_ARRAY});
-static CONTROL_STATEMENT(shares, .types = {DB_TEXT}, .lock = &locks, .locks = {1},
+static CONTROL_STATEMENT(shares_in_order, .base.types = {DB_TEXT}, .is_exclusive = true,
+                         .lock = &locks, .locks = {1}, .skips_standby = true);
+static CONTROL_STATEMENT(shares_and_ends, .base.types = {DB_TEXT}, .lock = &locks, .locks = {1, 1},
                          .skips_standby = true);
-static CONTROL_STATEMENT(shares_in_order, .types = {DB_TEXT}, .is_exclusive = true, .lock = &locks,
-                         .locks = {1}, .skips_standby = true);
-static CONTROL_STATEMENT(shares_and_ends, .types = {DB_TEXT}, .lock = &locks, .locks = {1, 1},
-                         .skips_standby = true);
-static CONTROL_STATEMENT(shares_two, .types = {DB_TEXT, DB_TEXT}, .lock = &locks,
+static CONTROL_STATEMENT(shares_two, .base.types = {DB_TEXT, DB_TEXT}, .lock = &locks,
                          .locks = {1, 0, 2}, .skips_standby = true);
 
 /* Connections identify a statement by its index in this section. */
@@ -108,7 +108,8 @@ static struct caller *submit(const struct control_statement *statement) {
 
 static void assert_statement(const struct db_connection *connection, unsigned call,
                              const struct control_statement *want) {
-  assert_string_equal(all_statements[connection->sent[0].calls[call].statement].name, want->name);
+  assert_string_equal(all_statements[connection->sent[0].calls[call].statement].base.name,
+                      want->base.name);
 }
 
 static void assert_completed(const struct caller *caller, enum control_status status) {
@@ -239,7 +240,7 @@ static void transient_errors_are_distinguished_from_permanent_ones(void **state)
 static void assert_begins_durably(unsigned calls) {
   assert_int_equal(first_connection->in_flight, 1);
   assert_int_equal(first_connection->sent[0].count, calls);
-  assert_string_equal(all_statements[first_connection->sent[0].calls[0].statement].name,
+  assert_string_equal(all_statements[first_connection->sent[0].calls[0].statement].base.name,
                       "begin_durable_change");
 }
 
@@ -317,7 +318,8 @@ static void exclusive_calls_on_one_key_run_serially(void **state) {
 
 static void values_are_encoded_with_the_declared_types(void **state) {
   (void)state;
-  static CONTROL_STATEMENT(typed, .types = {DB_INT8, DB_INT4, DB_BOOL, DB_TEXT, DB_TEXT, DB_INT8},
+  static CONTROL_STATEMENT(typed,
+                           .base.types = {DB_INT8, DB_INT4, DB_BOOL, DB_TEXT, DB_TEXT, DB_INT8},
                            .skips_standby = true);
   struct caller *caller = &callers[used++];
   caller->call =

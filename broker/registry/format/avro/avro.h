@@ -71,7 +71,7 @@ struct avro_field {
 };
 
 struct avro_schema {
-  struct schema;
+  struct schema base;
   const struct avro_type *top;
 };
 

@@ -58,7 +58,7 @@ struct json_schema {
 };
 
 struct json_schema_text {
-  struct schema;
+  struct schema base;
   struct json_object *value;
   const struct json_schema *top;
 };

@@ -60,8 +60,9 @@ struct slice proto_entry_name(struct arena *arena, struct slice field) {
 static bool parse_text(struct proto_schema *schema, const struct schema_source *source,
                        struct slice text) {
   schema->files = schema->extensions = (struct proto_list){0};
-  schema->file = proto_add(&schema->files, &schema->arena, sizeof *schema->file);
-  if (!proto_parse_file(&schema->arena, source, text, schema->file) || !proto_link(schema, source))
+  schema->file = proto_add(&schema->files, &schema->base.arena, sizeof *schema->file);
+  if (!proto_parse_file(&schema->base.arena, source, text, schema->file) ||
+      !proto_link(schema, source))
     return false;
   proto_read_options(schema);
   return true;

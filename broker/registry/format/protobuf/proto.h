@@ -94,7 +94,7 @@ struct proto_oneof {
 };
 
 struct proto_message {
-  struct proto_type;
+  struct proto_type base;
   struct proto_list fields, messages, enums, oneofs, extensions;
   struct proto_list extension_ranges, reserved_ranges, reserved_names;
   struct proto_options options;
@@ -112,7 +112,7 @@ struct proto_value {
 };
 
 struct proto_enum {
-  struct proto_type;
+  struct proto_type base;
   struct proto_list values, reserved_ranges, reserved_names;
   struct proto_options options;
 };
@@ -141,7 +141,7 @@ struct proto_file {
 };
 
 struct proto_schema {
-  struct schema;
+  struct schema base;
   struct proto_file *file;
   struct proto_list files;      /* the file and its transitive imports */
   struct name_index types;      /* struct proto_type of all files, by full name */

@@ -68,7 +68,7 @@ static const struct layout value_layout = LAYOUT(proto_value, value_members);
 #define ENUM(number, type, member, layout) \
   { number, type, offsetof(struct proto_enum, member), layout }
 static const struct member enum_members[] = {
-    ENUM(1, MEMBER_TEXT, name, NULL), ENUM(2, MEMBER_STRUCTS, values, &value_layout),
+    ENUM(1, MEMBER_TEXT, base.name, NULL), ENUM(2, MEMBER_STRUCTS, values, &value_layout),
     ENUM(3, MEMBER_TEXT, options.bytes, NULL),
     ENUM(4, MEMBER_STRUCTS, reserved_ranges, &range_layout),
     ENUM(5, MEMBER_TEXTS, reserved_names, NULL)};
@@ -78,7 +78,7 @@ static const struct layout message_layout;
 #define MESSAGE(number, type, member, layout) \
   { number, type, offsetof(struct proto_message, member), layout }
 static const struct member message_members[] = {
-    MESSAGE(1, MEMBER_TEXT, name, NULL),
+    MESSAGE(1, MEMBER_TEXT, base.name, NULL),
     MESSAGE(2, MEMBER_STRUCTS, fields, &field_layout),
     MESSAGE(3, MEMBER_STRUCTS, messages, &message_layout),
     MESSAGE(4, MEMBER_STRUCTS, enums, &enum_layout),

@@ -77,13 +77,13 @@ static bool define_type(struct linker *linker, const struct proto_file *file, st
 static bool define_types(struct linker *linker, const struct proto_file *file, struct slice scope,
                          const struct proto_list *messages, const struct proto_list *enums) {
   for (uint32_t i = 0; i < enums->count; i++) {
-    ((struct proto_enum *)enums->items[i])->is_enum = true;
+    ((struct proto_enum *)enums->items[i])->base.is_enum = true;
     if (!define_type(linker, file, scope, enums->items[i])) return false;
   }
   for (uint32_t i = 0; i < messages->count; i++) {
     struct proto_message *message = messages->items[i];
     if (!define_type(linker, file, scope, messages->items[i]) ||
-        !define_types(linker, file, message->full_name, &message->messages, &message->enums))
+        !define_types(linker, file, message->base.full_name, &message->messages, &message->enums))
       return false;
   }
   return true;
@@ -151,8 +151,9 @@ static bool own_types(struct linker *linker, struct slice scope, const struct pr
   for (uint32_t i = 0; i < fields->count; i++) {
     struct proto_field *field = fields->items[i];
     struct proto_message *type = (struct proto_message *)field->type;
-    bool is_own = type && !type->is_enum && (type->is_map_entry || field->kind == PROTO_GROUP) &&
-                  slice_equals(schema_namespace(type->full_name), scope) &&
+    bool is_own = type && !type->base.is_enum &&
+                  (type->is_map_entry || field->kind == PROTO_GROUP) &&
+                  slice_equals(schema_namespace(type->base.full_name), scope) &&
                   has_name_of(linker, field, field->type);
     if (field->kind == PROTO_GROUP && (!is_own || type->is_owned))
       return schema_error(linker->source, "the group \"%.*s\" has no definition of its own",
@@ -187,13 +188,13 @@ static bool index_fields(struct linker *linker, struct proto_message *message) {
     if (field->number == other->number)
       return schema_error(linker->source,
                           "message \"%.*s\": \"%.*s\" and \"%.*s\" both have the number %d",
-                          SLICE_PRINT(message->full_name), SLICE_PRINT(other->name),
+                          SLICE_PRINT(message->base.full_name), SLICE_PRINT(other->name),
                           SLICE_PRINT(field->name), field->number);
   }
   const struct slice *duplicate =
       name_index_build_list(&message->field_index, linker->arena, fields->items, fields->count);
   return !duplicate || schema_error(linker->source, "message \"%.*s\" has two fields \"%.*s\"",
-                                    SLICE_PRINT(message->full_name), SLICE_PRINT(*duplicate));
+                                    SLICE_PRINT(message->base.full_name), SLICE_PRINT(*duplicate));
 }
 
 static bool link_oneofs(struct linker *linker, const struct proto_message *message) {
@@ -239,7 +240,7 @@ static bool check_map_entry(struct linker *linker, struct proto_message *message
       message->by_number[1]->number == 2 && !(other & 1u << message->by_number[0]->kind))
     return true;
   return schema_error(linker->source, "map \"%.*s\": the key must be an integer, bool or string",
-                      SLICE_PRINT(message->full_name));
+                      SLICE_PRINT(message->base.full_name));
 }
 
 static bool link_enums(const struct linker *linker, const struct proto_list *enums) {
@@ -247,7 +248,7 @@ static bool link_enums(const struct linker *linker, const struct proto_list *enu
     const struct proto_enum *type = enums->items[i];
     if (type->values.count == 0 || type->values.count > MAX_ENUM_VALUES)
       return schema_error(linker->source, "enum \"%.*s\" has no values, or more than %d",
-                          SLICE_PRINT(type->full_name), MAX_ENUM_VALUES);
+                          SLICE_PRINT(type->base.full_name), MAX_ENUM_VALUES);
   }
   return true;
 }
@@ -257,12 +258,12 @@ static bool link_messages(struct linker *linker, const struct proto_list *messag
     struct proto_message *message = messages->items[i];
     message->index = i;
     for (uint32_t j = 0; j < message->fields.count; j++)
-      if (!link_field(linker, message->full_name, message->fields.items[j])) return false;
+      if (!link_field(linker, message->base.full_name, message->fields.items[j])) return false;
     if (!index_fields(linker, message) || !link_oneofs(linker, message) ||
         !check_map_entry(linker, message) || !link_enums(linker, &message->enums) ||
         !link_messages(linker, &message->messages) ||
-        !own_types(linker, message->full_name, &message->fields) ||
-        !link_extensions(linker, message->full_name, &message->extensions))
+        !own_types(linker, message->base.full_name, &message->fields) ||
+        !link_extensions(linker, message->base.full_name, &message->extensions))
       return false;
   }
   return true;
@@ -282,7 +283,7 @@ static bool link_services(struct linker *linker, const struct proto_file *file) 
 }
 
 bool proto_link(struct proto_schema *schema, const struct schema_source *source) {
-  struct linker linker = {.schema = schema, .source = source, .arena = &schema->arena};
+  struct linker linker = {.schema = schema, .source = source, .arena = &schema->base.arena};
   /* descriptor.proto defines the options. */
   if (!slice_equals_text(schema->file->package, "google.protobuf") &&
       !load_file(&linker, slice_text("google/protobuf/descriptor.proto")))

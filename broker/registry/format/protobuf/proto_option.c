@@ -60,7 +60,7 @@ const struct proto_field *proto_find_number(const struct proto_schema *schema,
     found =
         bsearch(&key, message->by_number, message->fields.count, sizeof key, proto_compare_numbers);
   if (found || schema->extensions.count == 0) return found ? *found : NULL;
-  int length = snprintf(extendee, sizeof extendee, ".%.*s", SLICE_PRINT(message->full_name));
+  int length = snprintf(extendee, sizeof extendee, ".%.*s", SLICE_PRINT(message->base.full_name));
   wanted.extendee = slice_of(extendee, (size_t)length);
   found = bsearch(&key, schema->extensions.items, schema->extensions.count, sizeof key,
                   proto_compare_numbers);
@@ -72,9 +72,9 @@ static const struct proto_field *find_extension(const struct reader *reader,
                                                 struct slice name) {
   const struct proto_field *field =
       proto_find(&reader->schema->extension_index, reader->schema->file->package, name);
-  bool extends =
-      field && field->extendee.length == message->full_name.length + 1 &&
-      memcmp(field->extendee.data + 1, message->full_name.data, message->full_name.length) == 0;
+  bool extends = field && field->extendee.length == message->base.full_name.length + 1 &&
+                 memcmp(field->extendee.data + 1, message->base.full_name.data,
+                        message->base.full_name.length) == 0;
   return extends ? field : NULL;
 }
 
@@ -408,7 +408,7 @@ static void read_services(struct reader *reader, const struct proto_list *servic
 }
 
 void proto_read_options(struct proto_schema *schema) {
-  struct reader reader = {.schema = schema, .arena = &schema->arena};
+  struct reader reader = {.schema = schema, .arena = &schema->base.arena};
   struct proto_file *file = schema->file;
   read_options(&reader, &file->options, PROTO_FILE_OPTIONS);
   read_messages(&reader, &file->messages);

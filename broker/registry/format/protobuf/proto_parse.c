@@ -122,7 +122,7 @@ static bool parse_map(struct parser *parser, struct proto_message *message) {
     return false;
   static const uint8_t map_entry[] = {7 << 3, true}; /* google.protobuf.MessageOptions */
   entry->options.bytes = slice_of(map_entry, sizeof map_entry);
-  entry->name = field->type_name = proto_entry_name(parser->arena, field->name);
+  entry->base.name = field->type_name = proto_entry_name(parser->arena, field->name);
   field->label = PROTO_REPEATED;
   return proto_expect(&parser->scan, ";");
 }
@@ -132,7 +132,7 @@ static bool parse_group(struct parser *parser, struct proto_field *field,
                         struct proto_list *messages) {
   struct proto_message *message = proto_add(messages, parser->arena, sizeof *message);
   if (!parse_field_end(parser, field)) return false;
-  message->name = field->type_name = field->name;
+  message->base.name = field->type_name = field->name;
   char *name = arena_copy_text(parser->arena, field->name);
   for (char *at = name; *at; at++) *at = (char)tolower((unsigned char)*at);
   field->name = slice_text(name);
@@ -273,7 +273,7 @@ static bool parse_message_body(struct parser *parser, struct proto_message *mess
 
 static bool parse_message(struct parser *parser, struct proto_list *messages) {
   struct proto_message *message = proto_add(messages, parser->arena, sizeof *message);
-  return take_name(parser, &message->name) && proto_expect(&parser->scan, "{") &&
+  return take_name(parser, &message->base.name) && proto_expect(&parser->scan, "{") &&
          parse_message_body(parser, message);
 }
 
@@ -287,7 +287,7 @@ static bool parse_enum_value(struct parser *parser, struct proto_enum *type) {
 static bool parse_enum(struct parser *parser, struct proto_list *enums) {
   struct proto_scanner *scan = &parser->scan;
   struct proto_enum *type = proto_add(enums, parser->arena, sizeof *type);
-  if (!take_name(parser, &type->name) || !proto_expect(scan, "{")) return false;
+  if (!take_name(parser, &type->base.name) || !proto_expect(scan, "{")) return false;
   while (!proto_accept(scan, "}")) {
     if (proto_accept(scan, ";")) continue;
     bool is_parsed =

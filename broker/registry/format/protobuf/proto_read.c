@@ -174,9 +174,10 @@ static bool definitions_fit(struct comparison *comparison, struct slice scope,
   bool fits = true;
   for (uint32_t i = 0; i < written->count; i++) {
     const struct proto_message *writer = written->items[i];
-    const struct proto_type *reader = proto_find_in(&schema->types, scope, writer->name);
+    const struct proto_type *reader = proto_find_in(&schema->types, scope, writer->base.name);
     if (writer->is_map_entry) continue;
-    size_t mark = comparison_enter(comparison, comparison->path.length ? "." : "", writer->name);
+    size_t mark =
+        comparison_enter(comparison, comparison->path.length ? "." : "", writer->base.name);
     if (reader && !reader->is_enum)
       fits &= comparison_once(comparison, reader, writer, messages_fit);
     else
@@ -192,7 +193,7 @@ static bool messages_fit(struct comparison *comparison, const void *reader_messa
   if (!comparison_step(comparison)) return false;
   bool fits = oneofs_fit(comparison, reader, writer);
   fits &= fields_fit(comparison, reader, writer);
-  return definitions_fit(comparison, reader->full_name, &writer->messages) && fits;
+  return definitions_fit(comparison, reader->base.full_name, &writer->messages) && fits;
 }
 
 bool proto_reads(struct comparison *comparison) {

@@ -220,7 +220,7 @@ static void write_field(struct writer *writer, const struct proto_field *field) 
       write_type(out, field);
   }
   buffer_append_format(out, " %.*s = %" PRId32,
-                       SLICE_PRINT(own && !own->is_map_entry ? own->name : field->name),
+                       SLICE_PRINT(own && !own->is_map_entry ? own->base.name : field->name),
                        field->number);
   write_field_options(writer, field);
   if (own && !own->is_map_entry)
@@ -237,7 +237,7 @@ static void write_messages_before(struct writer *writer, const struct proto_list
     const struct proto_message *message = messages->items[*next];
     if (message->is_owned) continue;
     begin_line(writer);
-    buffer_append_format(writer->out, "message %.*s", SLICE_PRINT(message->name));
+    buffer_append_format(writer->out, "message %.*s", SLICE_PRINT(message->base.name));
     write_message_body(writer, message);
   }
 }
@@ -310,7 +310,7 @@ static void write_enums(struct writer *writer, const struct proto_list *enums) {
   for (uint32_t i = 0; i < enums->count; i++) {
     const struct proto_enum *type = enums->items[i];
     begin_line(writer);
-    buffer_append_format(writer->out, "enum %.*s", SLICE_PRINT(type->name));
+    buffer_append_format(writer->out, "enum %.*s", SLICE_PRINT(type->base.name));
     begin_block(writer);
     write_options(writer, &type->options, PROTO_ENUM_OPTIONS, true, false);
     write_reserved(writer, &type->reserved_ranges, &type->reserved_names, true);

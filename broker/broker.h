@@ -1,6 +1,6 @@
 /* A running broker: all components, opened in dependency order. */
-#ifndef PGCURSUS_NODE_H
-#define PGCURSUS_NODE_H
+#ifndef PGCURSUS_BROKER_H
+#define PGCURSUS_BROKER_H
 
 #include "config/config.h"
 

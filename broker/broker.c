@@ -1,5 +1,5 @@
 /* Wires the components together. They know each other only through the pointers passed here. */
-#include "node.h"
+#include "broker.h"
 
 #include <ev.h>
 #include <stdio.h>
@@ -64,11 +64,8 @@
 #define OTHER_DESCRIPTORS 64u
 
 struct broker_process {
-  union { /* first */
-    struct services parts;
-    struct services; /* allows broker->topics */
-  };
-  char *conninfo; /* a copy that survives reloads */
+  struct services parts; /* first */
+  char *conninfo;        /* a copy that survives reloads */
   struct database database;
   struct worker_pool *login_workers;
   struct memory_budget memory;
@@ -95,14 +92,14 @@ struct broker_process {
 
 static void on_topic(void *owner, const char *name) {
   struct broker_process *broker = owner;
-  int64_t log_id = topics_forget(broker->topics, slice_text(name));
+  int64_t log_id = topics_forget(broker->parts.topics, slice_text(name));
   configured_groups_note_topic(broker->configured_groups, slice_text(name));
-  if (log_id) wake_signal_log(broker->wake, log_id);
+  if (log_id) wake_signal_log(broker->parts.wake, log_id);
 }
 
 /* LOG: the log no longer belongs to a topic. */
 static void on_log(void *owner, const char *log_id) {
-  wake_signal_log(((struct broker_process *)owner)->wake, strtoll(log_id, NULL, 10));
+  wake_signal_log(((struct broker_process *)owner)->parts.wake, strtoll(log_id, NULL, 10));
 }
 
 /* LOG PARTITION OFFSET: records below the offset were removed. */
@@ -110,31 +107,31 @@ static void on_trimmed(void *owner, const char *text) {
   long long log_id, offset;
   int partition;
   if (sscanf(text, "%lld %d %lld", &log_id, &partition, &offset) != 3) return;
-  tail_cache_trim(((struct broker_process *)owner)->cache, log_id, partition, offset);
+  tail_cache_trim(((struct broker_process *)owner)->parts.cache, log_id, partition, offset);
 }
 
 static void on_group(void *owner, const char *name) {
-  heartbeats_forget_group(((struct broker_process *)owner)->heartbeats, slice_text(name));
+  heartbeats_forget_group(((struct broker_process *)owner)->parts.heartbeats, slice_text(name));
 }
 
 static void on_brokers(void *owner, const char *rest) {
   (void)rest;
-  broker_registry_refresh(((struct broker_process *)owner)->broker_registry);
+  broker_registry_refresh(((struct broker_process *)owner)->parts.broker_registry);
 }
 
 static void on_users(void *owner, const char *rest) {
   (void)rest;
-  users_read_table(((struct broker_process *)owner)->users);
+  users_read_table(((struct broker_process *)owner)->parts.users);
 }
 
 static void on_acls(void *owner, const char *rest) {
   (void)rest;
-  acls_read(((struct broker_process *)owner)->acls);
+  acls_read(((struct broker_process *)owner)->parts.acls);
 }
 
 static void on_quotas(void *owner, const char *rest) {
   (void)rest;
-  quotas_read(((struct broker_process *)owner)->quotas);
+  quotas_read(((struct broker_process *)owner)->parts.quotas);
 }
 
 static void on_outbox(void *owner, const char *rest) {
@@ -153,10 +150,10 @@ static void on_unreplicated(void *owner, const char *text) {
 /* EPOCH: a new log epoch has begun, which changes the leader epoch of every partition. */
 static void on_epoch(void *owner, const char *epoch) {
   struct broker_process *broker = owner;
-  append_set_log_epoch(broker->append, (int32_t)strtol(epoch, NULL, 10));
-  topics_forget_all(broker->topics);
-  tail_cache_clear(broker->cache);
-  wake_signal_log(broker->wake, 0);
+  append_set_log_epoch(broker->parts.append, (int32_t)strtol(epoch, NULL, 10));
+  topics_forget_all(broker->parts.topics);
+  tail_cache_clear(broker->parts.cache);
+  wake_signal_log(broker->parts.wake, 0);
 }
 
 static const struct notification_handler notification_handlers[] = {
@@ -176,7 +173,7 @@ static const struct notification_handler notification_handlers[] = {
 
 static void on_notify(void *owner, const char *kind, const char *payload) {
   struct broker_process *broker = owner;
-  if (strcmp(kind, NOTIFY_APPEND) == 0) notifier_receive(broker->notifier, payload);
+  if (strcmp(kind, NOTIFY_APPEND) == 0) notifier_receive(broker->parts.notifier, payload);
   if (strcmp(kind, NOTIFY_CONTROL) != 0) return;
   notification_dispatch(notification_handlers, broker, payload);
   front_ends_notify(&broker->front_ends, payload);
@@ -186,27 +183,28 @@ static void on_notify(void *owner, const char *kind, const char *payload) {
  * and their offsets reused. The cache is cleared on every loss, so no data from the old primary
  * survives the last old connection. */
 static void on_connection_loss(void *owner) {
-  tail_cache_clear(((struct broker_process *)owner)->cache);
+  tail_cache_clear(((struct broker_process *)owner)->parts.cache);
 }
 
 static void on_listen_change(void *owner, bool listening) {
   struct broker_process *broker = owner;
-  tail_cache_set_listening(broker->cache, listening);
-  topics_set_listening(broker->topics, listening);
-  heartbeats_set_listening(broker->heartbeats, listening);
-  users_set_listening(broker->users, listening);
-  acls_set_listening(broker->acls, listening);
-  quotas_set_listening(broker->quotas, listening);
+  tail_cache_set_listening(broker->parts.cache, listening);
+  topics_set_listening(broker->parts.topics, listening);
+  heartbeats_set_listening(broker->parts.heartbeats, listening);
+  users_set_listening(broker->parts.users, listening);
+  acls_set_listening(broker->parts.acls, listening);
+  quotas_set_listening(broker->parts.quotas, listening);
   if (!listening) return;
   /* Notifications may have been missed while not listening. */
   configured_groups_note_topic(broker->configured_groups, slice_of(NULL, 0));
-  wake_signal_log(broker->wake, 0);
+  wake_signal_log(broker->parts.wake, 0);
 }
 
 /* If authentication is required, clients must complete it within the handshake timeout. */
 static void limit_logins(struct broker_process *broker) {
   if (broker->listener == NULL) return;
-  int64_t timeout_ms = users_must_log_in(broker->users) ? broker->config->handshake_timeout_ms : 0;
+  int64_t timeout_ms =
+      users_must_log_in(broker->parts.users) ? broker->parts.config->handshake_timeout_ms : 0;
   listener_set_login_timeout(broker->listener, timeout_ms);
 }
 
@@ -236,7 +234,7 @@ static unsigned count_connections(const struct config *config) {
 
 /* Reserves descriptors for HTTP and PostgreSQL, and returns the limit for clients. */
 static unsigned share_descriptors(struct broker_process *broker) {
-  const struct config *config = broker->config;
+  const struct config *config = broker->parts.config;
   unsigned reserved = count_connections(config) + 2 * HTTP_CONNECTIONS_MAX + OTHER_DESCRIPTORS;
   unsigned max = config->max_client_connections;
   descriptors_raise_limit();
@@ -246,7 +244,7 @@ static unsigned share_descriptors(struct broker_process *broker) {
 }
 
 static bool open_ports(struct broker_process *broker) {
-  const struct config *config = broker->config;
+  const struct config *config = broker->parts.config;
   char *reason = NULL;
   const struct listener_options listener_options = {
       .host = config->listen.host ? config->listen.host : "",
@@ -255,12 +253,12 @@ static bool open_ports(struct broker_process *broker) {
       .max_connections_per_address = config->max_connections_per_address,
       .descriptor_limit = share_descriptors(broker),
       .write_timeout_ms = config->write_timeout_ms,
-      .budget = broker->budget,
+      .budget = broker->parts.budget,
       .tls = broker->tls,
       .on_accept = sniff_accept,
       .context = &broker->front_ends.sniff,
   };
-  broker->listener = listener_open(broker->loop, &listener_options, &reason);
+  broker->listener = listener_open(broker->parts.loop, &listener_options, &reason);
   bool opened = broker->listener && status_open_ports(broker->status, &reason);
   if (reason) report_event(REPORT_ERROR, "cannot start", "reason", reason, NULL);
   free(reason);
@@ -268,35 +266,35 @@ static bool open_ports(struct broker_process *broker) {
 }
 
 static void open_control(struct broker_process *broker) {
-  const struct config *config = broker->config;
-  broker->control = control_open(&(struct control_options){
+  const struct config *config = broker->parts.config;
+  broker->parts.control = control_open(&(struct control_options){
       .database = &broker->database,
       .connections = {[CONTROL_SERIALIZABLE] = config->control_connections,
                       [CONTROL_READ_COMMITTED] = config->transaction_connections,
                       [CONTROL_SNAPSHOT] = config->stream_connections},
       .lock_timeout_ms = config->append_lock_timeout_ms,
   });
-  broker->stats = stats_open(broker->control, config->metrics_max_series);
-  broker->topics =
-      topics_create(&(struct topics_options){.loop = broker->loop, .control = broker->control});
-  const struct users_options users_options = {.loop = broker->loop,
-                                              .control = broker->control,
+  broker->parts.stats = stats_open(broker->parts.control, config->metrics_max_series);
+  broker->parts.topics = topics_create(
+      &(struct topics_options){.loop = broker->parts.loop, .control = broker->parts.control});
+  const struct users_options users_options = {.loop = broker->parts.loop,
+                                              .control = broker->parts.control,
                                               .workers = broker->login_workers,
                                               .is_enabled = config->enable_sasl,
                                               .on_change = on_users_change,
                                               .owner = broker};
-  broker->users = users_open(&users_options);
+  broker->parts.users = users_open(&users_options);
   limit_logins(broker);
-  users_set_configured(broker->users, &config->sasl_users);
-  users_read_table(broker->users);
-  const struct acls_options acls_options = {.loop = broker->loop,
-                                            .control = broker->control,
+  users_set_configured(broker->parts.users, &config->sasl_users);
+  users_read_table(broker->parts.users);
+  const struct acls_options acls_options = {.loop = broker->parts.loop,
+                                            .control = broker->parts.control,
                                             .on_change = on_acls_change,
                                             .owner = broker};
-  broker->acls = acls_open(&acls_options);
-  acls_read(broker->acls);
-  broker->quotas = quotas_open(broker->loop, broker->control);
-  quotas_read(broker->quotas);
+  broker->parts.acls = acls_open(&acls_options);
+  acls_read(broker->parts.acls);
+  broker->parts.quotas = quotas_open(broker->parts.loop, broker->parts.control);
+  quotas_read(broker->parts.quotas);
   const struct listen_options listen_options = {
       .database = &broker->database,
       .on_notify = on_notify,
@@ -309,38 +307,38 @@ static void open_control(struct broker_process *broker) {
 static void open_broker_registry(struct broker_process *broker) {
   const struct broker_registry_options options = {
       .database = &broker->database,
-      .broker_id = broker->broker_id,
-      .address = broker->advertised,
-      .sessions = count_connections(broker->config),
+      .broker_id = broker->parts.broker_id,
+      .address = broker->parts.advertised,
+      .sessions = count_connections(broker->parts.config),
   };
-  broker->broker_registry = broker_registry_open(&options);
+  broker->parts.broker_registry = broker_registry_open(&options);
 }
 
 static bool has_listeners(void *owner) {
-  return broker_registry_has_others(((struct broker_process *)owner)->broker_registry);
+  return broker_registry_has_others(((struct broker_process *)owner)->parts.broker_registry);
 }
 
 static void open_log(struct broker_process *broker) {
-  const struct config *config = broker->config;
-  broker->cache = tail_cache_create(config->tail_cache_bytes);
-  tail_cache_set_listening(broker->cache, false);
+  const struct config *config = broker->parts.config;
+  broker->parts.cache = tail_cache_create(config->tail_cache_bytes);
+  tail_cache_set_listening(broker->parts.cache, false);
   broker->health.on_loss = on_connection_loss;
   broker->health.owner = broker;
-  broker->wake = wake_create();
+  broker->parts.wake = wake_create();
   const struct notifier_options notifier_options = {
       .database = &broker->database,
-      .wake = broker->wake,
+      .wake = broker->parts.wake,
       .has_listeners = has_listeners,
       .owner = broker,
   };
-  broker->notifier = notifier_open(&notifier_options);
-  broker->watermarks = watermarks_open(&broker->database, broker->notifier);
+  broker->parts.notifier = notifier_open(&notifier_options);
+  broker->watermarks = watermarks_open(&broker->database, broker->parts.notifier);
   const struct append_options append_options = {
       .database = &broker->database,
-      .cache = broker->cache,
-      .notifier = broker->notifier,
+      .cache = broker->parts.cache,
+      .notifier = broker->parts.notifier,
       .watermarks = broker->watermarks,
-      .topics = broker->topics,
+      .topics = broker->parts.topics,
       .connections = config->append_connections,
       .lock_wait_connections = config->append_lock_wait_connections,
       .batch_max_bytes = config->append_batch_max_bytes,
@@ -348,41 +346,41 @@ static void open_log(struct broker_process *broker) {
       .min_insync_replicas = (int)config->min_insync_replicas,
       .lock_timeout_ms = config->append_lock_timeout_ms,
   };
-  broker->append = append_open(&append_options);
+  broker->parts.append = append_open(&append_options);
   const struct outbox_options outbox_options = {
       .database = &broker->database,
-      .notifier = broker->notifier,
+      .notifier = broker->parts.notifier,
       .interval_ms = config->outbox_poll_interval_ms,
   };
   broker->outbox = outbox_open(&outbox_options);
   const struct read_options read_options = {
       .database = &broker->database,
-      .cache = broker->cache,
-      .wake = broker->wake,
+      .cache = broker->parts.cache,
+      .wake = broker->parts.wake,
       .connections = config->read_connections,
       .poll_interval_ms = config->wait_poll_interval_ms,
   };
   broker->reads = read_pool_open(&read_options);
-  broker->following = (struct fetcher_services){.loop = broker->loop,
+  broker->following = (struct fetcher_services){.loop = broker->parts.loop,
                                                 .reads = broker->reads,
-                                                .topics = broker->topics,
-                                                .wake = broker->wake,
-                                                .budget = broker->budget,
+                                                .topics = broker->parts.topics,
+                                                .wake = broker->parts.wake,
+                                                .budget = broker->parts.budget,
                                                 .may_read = may_read,
                                                 .owner = broker};
-  broker->fetcher = &broker->following;
+  broker->parts.fetcher = &broker->following;
 }
 
 static void open_buckets(struct broker_process *broker) {
-  broker->bucket_changes = bucket_changes_open(&broker->database, broker->notifier);
-  broker->bucket_lookups = bucket_lookups_open(&broker->database);
-  broker->bucket_watch = bucket_watch_open(broker->loop, broker->control);
+  broker->parts.bucket_changes = bucket_changes_open(&broker->database, broker->parts.notifier);
+  broker->parts.bucket_lookups = bucket_lookups_open(&broker->database);
+  broker->parts.bucket_watch = bucket_watch_open(broker->parts.loop, broker->parts.control);
 }
 
 static void open_housekeeping(struct broker_process *broker) {
   const struct housekeeping_options options = {
       .database = &broker->database,
-      .config = broker->config,
+      .config = broker->parts.config,
       .tasks = housekeeping_tasks,
       .task_count = housekeeping_task_count,
   };
@@ -390,35 +388,35 @@ static void open_housekeeping(struct broker_process *broker) {
 }
 
 static void open_groups(struct broker_process *broker) {
-  const struct config *config = broker->config;
-  broker->offset_commits = offset_commits_open(&broker->database);
-  broker->offset_lookups = offset_lookups_open(&broker->database);
+  const struct config *config = broker->parts.config;
+  broker->parts.offset_commits = offset_commits_open(&broker->database);
+  broker->parts.offset_lookups = offset_lookups_open(&broker->database);
   const struct heartbeats_options heartbeats_options = {
       .database = &broker->database,
       .session_timeout_ms = config->consumer_session_timeout_ms,
   };
-  broker->heartbeats = heartbeats_open(&heartbeats_options);
-  broker->group_topics = group_topics_create();
-  broker->configured_groups = configured_groups_open(broker->database.loop, broker->control,
+  broker->parts.heartbeats = heartbeats_open(&heartbeats_options);
+  broker->parts.group_topics = group_topics_create();
+  broker->configured_groups = configured_groups_open(broker->database.loop, broker->parts.control,
                                                      &config->static_consumer_groups);
 }
 
 static bool open_workers(struct broker_process *broker) {
   /* After a failover all connections reconnect at once, and each may block on an unresponsive
    * host. */
-  const struct config *config = broker->config;
+  const struct config *config = broker->parts.config;
   struct database *database = &broker->database;
   unsigned busy = 2 * config->append_connections + config->append_lock_wait_connections +
                   config->read_connections + config->control_connections;
   unsigned sessions = count_connections(config);
   database->connect_workers = worker_pool_start(
-      broker->loop, sessions < CONNECT_THREADS_MAX ? sessions : CONNECT_THREADS_MAX);
-  database->bulk_workers = worker_pool_start(broker->loop, busy);
-  broker->workers = worker_pool_start(broker->loop, config->worker_threads);
-  broker->login_workers = worker_pool_start(broker->loop, LOGIN_THREADS);
-  broker->schema_workers = worker_pool_start(broker->loop, SCHEMA_THREADS);
-  if (database->connect_workers && database->bulk_workers && broker->workers &&
-      broker->login_workers && broker->schema_workers) {
+      broker->parts.loop, sessions < CONNECT_THREADS_MAX ? sessions : CONNECT_THREADS_MAX);
+  database->bulk_workers = worker_pool_start(broker->parts.loop, busy);
+  broker->parts.workers = worker_pool_start(broker->parts.loop, config->worker_threads);
+  broker->login_workers = worker_pool_start(broker->parts.loop, LOGIN_THREADS);
+  broker->parts.schema_workers = worker_pool_start(broker->parts.loop, SCHEMA_THREADS);
+  if (database->connect_workers && database->bulk_workers && broker->parts.workers &&
+      broker->login_workers && broker->parts.schema_workers) {
     return true;
   }
   report_event(REPORT_ERROR, "cannot start", "reason", "a thread cannot be started", NULL);
@@ -430,8 +428,8 @@ static void on_period(struct ev_loop *loop, ev_timer *timer, int events) {
   (void)loop;
   (void)events;
   report_write_repeats(false);
-  heap_end_period(broker->budget->peak);
-  broker->budget->peak = broker->budget->used;
+  heap_end_period(broker->parts.budget->peak);
+  broker->parts.budget->peak = broker->parts.budget->used;
 }
 
 /* Reports readiness once PostgreSQL is connected and the initial state is loaded. */
@@ -439,15 +437,16 @@ static void on_startup_tick(struct ev_loop *loop, ev_timer *timer, int events) {
   struct broker_process *broker = timer->data;
   (void)events;
   if (broker->draining) return;
-  bool is_ready = db_health_is_ready(&broker->health) && users_are_read(broker->users) &&
-                  acls_are_read(broker->acls) &&
-                  broker_registry_is_settled(broker->broker_registry) &&
+  bool is_ready = db_health_is_ready(&broker->health) && users_are_read(broker->parts.users) &&
+                  acls_are_read(broker->parts.acls) &&
+                  broker_registry_is_settled(broker->parts.broker_registry) &&
                   configured_groups_are_settled(broker->configured_groups);
   if (!is_ready) {
     status_report_wait(broker->status);
     return;
   }
-  if (users_must_log_in(broker->users)) security_warn_unencrypted(broker->config, broker->listener);
+  if (users_must_log_in(broker->parts.users))
+    security_warn_unencrypted(broker->parts.config, broker->listener);
   status_report_ready(broker->status);
   ev_timer_stop(loop, timer);
   ev_timer_init(timer, on_period, PERIOD_SECONDS, PERIOD_SECONDS);
@@ -457,8 +456,8 @@ static void on_startup_tick(struct ev_loop *loop, ev_timer *timer, int events) {
 struct broker_process *broker_open(struct ev_loop *loop, struct config *config) {
   heap_set_up();
   struct broker_process *broker = memory_allocate_zeroed(1, sizeof *broker);
-  broker->loop = loop;
-  broker->config = config;
+  broker->parts.loop = loop;
+  broker->parts.config = config;
   broker->conninfo = memory_copy_text(config->database);
   broker->database = (struct database){.loop = loop,
                                        .conninfo = broker->conninfo,
@@ -468,7 +467,7 @@ struct broker_process *broker_open(struct ev_loop *loop, struct config *config) 
                                        .retry_max_ms = config->database_retry_max_ms,
                                        .statement_timeout_ms = config->client_request_timeout_ms};
   random_bytes((uint8_t *)&broker->database.incarnation, sizeof broker->database.incarnation);
-  broker->budget = &broker->memory;
+  broker->parts.budget = &broker->memory;
   broker->memory.limit = config->request_memory_bytes;
   broker->database.primary = primary_create(&broker->database);
   const struct status_options status_options = {.parts = &broker->parts,
@@ -483,7 +482,7 @@ struct broker_process *broker_open(struct ev_loop *loop, struct config *config) 
   }
   status_choose_names(broker->status, &broker->parts);
   snprintf(broker->application_name, sizeof broker->application_name, "pgcursus %s",
-           broker->broker_id);
+           broker->parts.broker_id);
   open_control(broker);
   open_broker_registry(broker);
   open_log(broker);
@@ -501,7 +500,7 @@ struct broker_process *broker_open(struct ev_loop *loop, struct config *config) 
 
 void broker_reload(struct broker_process *broker) {
   char *error = NULL;
-  struct config *config = config_reload(broker->config, &error);
+  struct config *config = config_reload(broker->parts.config, &error);
   if (config == NULL) {
     report_event(REPORT_ERROR, "invalid configuration; keeping the current one", "reason", error,
                  NULL);
@@ -509,13 +508,13 @@ void broker_reload(struct broker_process *broker) {
     return;
   }
   status_report_config(config);
-  config_replace(broker->config, config);
-  broker->config = config;
+  config_replace(broker->parts.config, config);
+  broker->parts.config = config;
   front_ends_set_config(&broker->front_ends, config);
   housekeeping_set_config(broker->housekeeping, config);
   security_reload_tls(config, broker->tls);
-  users_set_configured(broker->users, &config->sasl_users);
-  users_read_table(broker->users);
+  users_set_configured(broker->parts.users, &config->sasl_users);
+  users_read_table(broker->parts.users);
   report_event(REPORT_INFO, "configuration reloaded", NULL);
 }
 
@@ -523,7 +522,7 @@ static void on_drain_tick(struct ev_loop *loop, ev_timer *timer, int events) {
   struct broker_process *broker = timer->data;
   (void)events;
   bool overdue = clock_monotonic_us() > broker->drain_deadline_us;
-  bool is_done = broker_registry_has_left(broker->broker_registry) &&
+  bool is_done = broker_registry_has_left(broker->parts.broker_registry) &&
                  front_ends_are_idle(&broker->front_ends) && status_is_idle(broker->status);
   if (!is_done && !overdue) return;
   if (overdue)
@@ -537,60 +536,60 @@ void broker_drain(struct broker_process *broker) {
   report_event(REPORT_INFO, "stopping", NULL);
   broker->draining = true;
   status_set_stopping(broker->status);
-  broker->drain_deadline_us = clock_monotonic_us() + broker->config->drain_timeout_ms * 1000;
-  broker_registry_leave(broker->broker_registry);
+  broker->drain_deadline_us = clock_monotonic_us() + broker->parts.config->drain_timeout_ms * 1000;
+  broker_registry_leave(broker->parts.broker_registry);
   listener_stop(broker->listener);
   front_ends_drain(&broker->front_ends);
   ev_timer_init(&broker->drain_timer, on_drain_tick, 0., DRAIN_POLL_SECONDS);
   broker->drain_timer.data = broker;
-  ev_timer_start(broker->loop, &broker->drain_timer);
+  ev_timer_start(broker->parts.loop, &broker->drain_timer);
 }
 
 /* Closes from the clients inwards, so that no component has callers left when it closes. */
 void broker_close(struct broker_process *broker) {
   broker->health.stopping = true;
-  ev_timer_stop(broker->loop, &broker->timer);
-  ev_timer_stop(broker->loop, &broker->drain_timer);
+  ev_timer_stop(broker->parts.loop, &broker->timer);
+  ev_timer_stop(broker->parts.loop, &broker->drain_timer);
   if (broker->listener) listener_close(broker->listener);
   tls_server_close(broker->tls);
-  if (broker->users) users_stop(broker->users);
-  if (broker->acls) acls_stop(broker->acls);
-  if (broker->quotas) quotas_stop(broker->quotas);
+  if (broker->parts.users) users_stop(broker->parts.users);
+  if (broker->parts.acls) acls_stop(broker->parts.acls);
+  if (broker->parts.quotas) quotas_stop(broker->parts.quotas);
   if (broker->configured_groups) configured_groups_stop(broker->configured_groups);
   if (broker->login_workers) worker_pool_stop(broker->login_workers);
-  if (broker->schema_workers) worker_pool_stop(broker->schema_workers);
-  if (broker->workers) worker_pool_stop(broker->workers);
+  if (broker->parts.schema_workers) worker_pool_stop(broker->parts.schema_workers);
+  if (broker->parts.workers) worker_pool_stop(broker->parts.workers);
   if (broker->database.bulk_workers) worker_pool_stop(broker->database.bulk_workers);
   /* Connecting threads read data owned by the components below. */
   if (broker->database.connect_workers) worker_pool_stop(broker->database.connect_workers);
-  if (broker->append) append_close(broker->append);
-  if (broker->bucket_changes) bucket_changes_close(broker->bucket_changes);
-  if (broker->bucket_lookups) bucket_lookups_close(broker->bucket_lookups);
-  if (broker->offset_commits) offset_commits_close(broker->offset_commits);
-  if (broker->offset_lookups) offset_lookups_close(broker->offset_lookups);
+  if (broker->parts.append) append_close(broker->parts.append);
+  if (broker->parts.bucket_changes) bucket_changes_close(broker->parts.bucket_changes);
+  if (broker->parts.bucket_lookups) bucket_lookups_close(broker->parts.bucket_lookups);
+  if (broker->parts.offset_commits) offset_commits_close(broker->parts.offset_commits);
+  if (broker->parts.offset_lookups) offset_lookups_close(broker->parts.offset_lookups);
   if (broker->outbox) outbox_close(broker->outbox);
   if (broker->watermarks) watermarks_close(broker->watermarks);
-  if (broker->notifier) notifier_close(broker->notifier);
-  if (broker->broker_registry) broker_registry_close(broker->broker_registry);
+  if (broker->parts.notifier) notifier_close(broker->parts.notifier);
+  if (broker->parts.broker_registry) broker_registry_close(broker->parts.broker_registry);
   if (broker->reads) read_pool_close(broker->reads);
   if (broker->housekeeping) housekeeping_close(broker->housekeeping);
   if (broker->listen) listen_close(broker->listen);
-  if (broker->heartbeats) heartbeats_close(broker->heartbeats);
-  if (broker->control) control_close(broker->control);
-  bucket_watch_close(broker->bucket_watch);
-  stats_close(broker->stats);
+  if (broker->parts.heartbeats) heartbeats_close(broker->parts.heartbeats);
+  if (broker->parts.control) control_close(broker->parts.control);
+  bucket_watch_close(broker->parts.bucket_watch);
+  stats_close(broker->parts.stats);
   status_close(broker->status);
   primary_free(broker->database.primary);
-  users_close(broker->users);
-  acls_close(broker->acls);
-  quotas_close(broker->quotas);
+  users_close(broker->parts.users);
+  acls_close(broker->parts.acls);
+  quotas_close(broker->parts.quotas);
   configured_groups_free(broker->configured_groups);
-  group_topics_free(broker->group_topics);
-  topics_free(broker->topics);
-  wake_free(broker->wake);
-  tail_cache_free(broker->cache);
+  group_topics_free(broker->parts.group_topics);
+  topics_free(broker->parts.topics);
+  wake_free(broker->parts.wake);
+  tail_cache_free(broker->parts.cache);
   front_ends_close(&broker->front_ends);
-  config_free(broker->config);
+  config_free(broker->parts.config);
   free(broker->conninfo);
   free(broker);
 }
