@@ -11,7 +11,8 @@ struct quota_rates {
   int64_t producer, consumer;
 };
 
-/* A name is "*" for the default entity, and empty if the quota does not depend on it. */
+/* `user` and `client_id` are "*" for the default entity, and empty if they are not part of the
+ * entity. */
 struct client_quota {
   struct slice user, client_id;
   struct quota_rates rates;

@@ -1,4 +1,4 @@
-/* snappy. Writes a raw block; reads a raw block or xerial framing.
+/* Snappy compression. Writes a raw block; reads a raw block or xerial framing.
  *
  * The library needs an output buffer of the size that the block header claims. A claim is accepted
  * only if it is within the limit and the input is long enough to produce it. */
@@ -21,7 +21,7 @@ static const char snappy_invalid[] = "the data is not valid snappy";
 
 /* Tag of a literal whose length minus one follows as four little-endian bytes. */
 #define SNAPPY_LONG_LITERAL 0xFCu
-#define SNAPPY_PLAIN_OVERHEAD 10u /* of a block that is one such literal */
+#define SNAPPY_PLAIN_OVERHEAD 10u /* bytes added by snappy_store() */
 
 /* Stores the input as a single literal. The library starts a new literal every 64 KiB, and that
  * overhead would push a payload close to the frame limit over it. */

@@ -5,7 +5,7 @@
 --            _first_sequence  1 to 2147483648. Client sequences wrap around to 1; stored ones do not.
 -- Returns:   status  appended: next in sequence after a wraparound; duplicate, ending at last_offset; sequence_gap,
 --              also for a partial duplicate; wrong_first_sequence;
---            got_value, expected_value  for the last two, as client sequences.
+--            got_value, expected_value  set for the last two statuses, as client sequence numbers.
 -- Errors:    none.
 -- Tables:    record_batches, producer_states (read).
 --

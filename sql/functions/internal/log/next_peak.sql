@@ -1,6 +1,6 @@
 -- next_peak: the peak_timestamp that the row after a given row of record_batches starts from.
 --
--- Arguments: _base_offset, _last_offset, _peak_timestamp  of the given row.
+-- Arguments: _base_offset, _last_offset, _peak_timestamp  the columns of the given row.
 -- Returns:   NULL when the next row is the first of its 65536 offsets. A row without a peak may contain any timestamp.
 -- Errors:    none.
 -- Tables:    none.

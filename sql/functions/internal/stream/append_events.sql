@@ -8,7 +8,8 @@
 --              aggregate_replay, where a call takes one event; else NULL.
 -- Returns:   status  appended: see event_statuses; original_unknown: the producer has used the sequence for another
 --              event; else as append();
---            base_offset, last_offset, appended_count, appended_at  of the appended events, which are consecutive;
+--            base_offset, last_offset, appended_count, appended_at  describe the appended events, which are
+--            consecutive;
 --            current_value, expected_value  as append();
 --            event_statuses  NULL if all were appended; else per event:
 --              appended;

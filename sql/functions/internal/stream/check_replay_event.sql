@@ -7,8 +7,8 @@
 -- Errors:    none.
 -- Tables:    stream_versions (read, written), record_batches, partition_states (read).
 --
--- An event id can be reused once retention has removed its event. It is then cleared from the old row of the unique
--- index.
+-- An event id can be reused once retention has removed its event. This function then clears event_key in the old
+-- stream_versions row, which frees the id in the unique index.
 CREATE OR REPLACE FUNCTION pgcursus_internal.check_replay_event(
   _log_id bigint, _partition int, _key bytea, _version bigint, _event_id text,
   _payload_digest text, OUT status pgcursus_internal.append_status, OUT value bigint)

@@ -3,10 +3,10 @@
 -- Arguments: _current  the existing definition, or NULL; _wanted  the new one;
 --            _given_minimum  the request's min_in_sync_replicas, or NULL.
 -- Returns:   nothing.
--- Errors:    PC001, in this order: invalid_min_in_sync_replicas, topic_refused (leftovers,
---            fewer partitions, an immutable field, a replay topic's partitions), invalid_topic_policy
---            (negative retention, compaction of an event-sourced topic), topic_refused
---            (replay without its flags).
+-- Errors:    PC001, in this order: invalid_min_in_sync_replicas, topic_refused (from check_no_leftovers(), fewer
+--            partitions, a changed immutable field, more partitions with aggregate_replay), invalid_topic_policy
+--            (negative retention, compaction of an event-sourced topic), topic_refused (aggregate_replay without
+--            event_sourcing and idempotent).
 -- Tables:    as check_no_leftovers().
 CREATE OR REPLACE FUNCTION pgcursus_internal.check_topic_definition(
   _current pgcursus_internal.topic_definitions, _wanted pgcursus_internal.topic_definitions, _given_minimum bigint)

@@ -6,8 +6,8 @@
 -- Errors:    none.
 -- Tables:    transaction_states, transaction_cleanup (read, written), and as decide_transaction().
 --
--- An open transaction past its deadline is aborted. A prepared one is completed after a grace period, in which its
--- broker normally does so. If a lock is unavailable the transaction is left for the next pass, so that it does not
+-- An open transaction past its deadline is aborted. A prepared one is completed if its broker has not done so within 10
+-- seconds. If a lock is unavailable the transaction is left for the next pass, so that it does not
 -- block the others.
 --
 -- A transaction that began in the future shows that the clock was set back. Its timeout restarts, so that it does not

@@ -3,7 +3,8 @@
 --
 -- Arguments: _transactional_ids.
 -- Returns:   one row per known id, unordered. producer, epoch, state  as list_transactional_ids(); timeout_ms  NULL:
---            the broker's default; begun_at  of the current transaction, or NULL; topics, partitions  its unresolved
+--            the broker's default; begun_at  the start of the current transaction, or NULL; topics, partitions  its
+--            unresolved
 --            partitions.
 -- Errors:    none.
 -- Tables:    producers, transaction_states, transaction_partitions, topic_definitions (read).

@@ -1,6 +1,6 @@
 -- lock_changes: takes the locks of several transaction operations that will share one database transaction.
 --
--- Arguments: _transactional_ids  of all the operations; _ending  those that may end a transaction;
+-- Arguments: _transactional_ids  the IDs of all the operations; _ending  those that may end a transaction;
 --            _groups  the groups that the operations refer to.
 -- Returns:   nothing.
 -- Errors:    lock_not_available after lock_timeout; program_limit_exceeded for more than 256 partitions: the caller

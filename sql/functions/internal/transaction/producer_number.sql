@@ -1,7 +1,7 @@
 -- producer_number: the numeric producer id that Kafka and SRWV clients see.
 --
 -- Arguments: _producer_id;
---            _session_epoch  of a transactional producer.
+--            _session_epoch  the session epoch of a transactional producer.
 -- Returns:   its number, not negative; NULL: it has none, as a client has chosen the id.
 -- Errors:    none.
 -- Tables:    none.
