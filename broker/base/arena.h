@@ -16,8 +16,8 @@ struct arena {
   size_t allocated; /* bytes held in all chunks, for accounting */
 };
 
-/* Uninitialised memory aligned for any type; valid until arena_release(). (In libpgcursus all of
- * these may return NULL, see base/memory.h.) */
+/* Returns uninitialized memory, aligned for any type and valid until arena_release(). In
+ * libpgcursus, every function here may return NULL; see base/memory.h. */
 void *arena_allocate(struct arena *arena, size_t size) __attribute__((warn_unused_result));
 
 /* As above, zeroed. */

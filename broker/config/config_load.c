@@ -104,7 +104,7 @@ static bool take_environment(struct config *config, char **error) {
 
 /* ------------------------------------------------------------------ the command line */
 
-/* The flag at argv[*position], with its value there or in the next argument. */
+/* Reads the flag at argv[*position]. Its value follows "=" or is the next argument. */
 static bool take_flag(struct config *config, char **argv, int *position, char **error) {
   const char *argument = argv[*position], *next = argv[*position + 1];
   size_t length = strcspn(argument, "=");
@@ -187,8 +187,8 @@ static bool read_value(struct config *config, unsigned row, char **error) {
   return false;
 }
 
-/* In the table, an address precedes the settings for its host and port. Those override it if their
- * source has at least the same precedence. */
+/* In the table, an address setting precedes the separate settings for its host and port. They
+ * override the address if their source has at least the same precedence. */
 static bool read_values(struct config *config, char **error) {
   enum config_source whole = CONFIG_FROM_DEFAULT;
   for (unsigned row = 0; row < config_setting_count; row++) {

@@ -1,5 +1,5 @@
--- record_epoch_end: records where a log epoch ended in a partition that an SQL client appends to after a crash,
--- failover or restore, before any broker has connected and begun the next epoch.
+-- record_epoch_end: records where a log epoch ended in a partition. This is needed when an SQL client appends after a
+-- crash, failover or restore, before any broker has connected and begun the next epoch.
 --
 -- Arguments: _log_id, _partition  a partition that the caller has locked; _end_offset  its end before the append.
 -- Returns:   nothing.

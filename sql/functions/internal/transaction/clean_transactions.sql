@@ -11,9 +11,9 @@
 -- (raise_finished_floor()).
 --
 -- The second deletes transactions with no retained records; until then readers need the outcome. A transaction is also
--- kept while its producer may retry EndTxn: the latest of its id, and the one whose end bumped the epoch
--- (end_transaction_and_bump()). Candidates are in removable_transactions, added when a marker is deleted, or by the
--- first phase if they have no marker.
+-- kept while its producer may retry EndTxn: that is, if it is the latest for its transactional id, or ending it bumped
+-- the epoch (end_transaction_and_bump()). A transaction becomes a candidate in removable_transactions when one of its
+-- markers is deleted, or in the first phase if it has no marker.
 --
 -- A transaction stays in the view `transactions` for a minute after it began. Only operators depend on that.
 CREATE OR REPLACE FUNCTION pgcursus_internal.clean_transactions(OUT done bigint, OUT more boolean)
