@@ -38,7 +38,7 @@ static void invalid_formats_are_rejected(void **state) {
   assert_non_null(format_check("\\x4g"));
 }
 
-static void json_escapes_what_it_must(void **state) {
+static void json_escapes_special_characters(void **state) {
   (void)state;
   struct pgcursus_record record = {.offset = 1, .payload = pgcursus_text("a\"b\\c\nd\x01\xc3\xa9")};
   struct buffer out = {0};
@@ -80,7 +80,7 @@ int main(void) {
   const struct CMUnitTest tests[] = {
       cmocka_unit_test(every_directive_is_replaced),
       cmocka_unit_test(invalid_formats_are_rejected),
-      cmocka_unit_test(json_escapes_what_it_must),
+      cmocka_unit_test(json_escapes_special_characters),
       cmocka_unit_test(non_utf8_bytes_are_written_as_base64),
       cmocka_unit_test(a_listing_has_one_line_per_record),
   };

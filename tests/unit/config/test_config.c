@@ -508,7 +508,7 @@ static void static_groups_are_read(void **state) {
 static void check_config_output_loads_as_the_same_configuration(void **state) {
   (void)state;
   struct config *config =
-      load("", "--listen", "[::1]:0", "--node-id", "a \"b\" # c", "--http", "off",
+      load("", "--listen", "[::1]:0", "--broker-id", "a \"b\" # c", "--http", "off",
            "--log-cleanup-policy", "compact,delete", "--advertised-client-host", "lb", NULL);
   char *first = printed(config);
   const char *path = file("copy.yaml", first);

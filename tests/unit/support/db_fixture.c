@@ -13,7 +13,7 @@ struct db_health health;
 struct database database;
 struct db_connection *first_connection;
 
-/* ---- what broker code calls ---- */
+/* ---- mocked interface ---- */
 
 struct db_connection *db_connection_open(const struct db_connection_options *options) {
   struct db_connection *connection = memory_allocate_zeroed(1, sizeof *connection);
@@ -84,7 +84,7 @@ void db_connection_close(struct db_connection *connection) {
   free(connection);
 }
 
-/* ---- what tests call ---- */
+/* ---- test interface ---- */
 
 void db_fixture_begin(void) {
   loop = ev_loop_new(0);

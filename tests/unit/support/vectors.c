@@ -1,4 +1,4 @@
-/* The vectors file as slices and numbers; what is missing or malformed fails the running test. */
+/* See vectors.h. A missing or malformed member fails the running test. */
 #include "vectors.h"
 
 #include <stdio.h>

@@ -1,4 +1,4 @@
-/* The checks of fields by rows: their order, what is stored, and what each rule refuses. */
+/* Table-driven validation of request fields: order of checks, stored values and errors. */
 #include "protocol/crs2/arguments.h"
 
 #include <stddef.h>
@@ -9,18 +9,19 @@
 
 static struct arena arena;
 static struct arguments arguments;
-static struct field_error refusal;
+static struct field_error failure;
 
-/* Reads one field, "name=value" or "" for a request without any, by the rows. */
-static const char *read_one(const struct field *rows, unsigned turns, const char *line) {
+/* Validates a request with one field, given as "name=value". Returns the error code or NULL. */
+static const char *read_one(const struct field *rows, unsigned phases, const char *line) {
   struct request_field field = {slice_of(line, strcspn(line, "=")),
                                 slice_text(strchr(line, '=') + 1)};
   struct request_fields request = {.fields = &field, .field_count = 1};
   memset(&arguments, 0, sizeof arguments);
-  return arguments_read(rows, turns, &request, &arena, &arguments, &refusal) ? NULL : refusal.error;
+  return arguments_read(rows, phases, &request, &arena, &arguments, &failure) ? NULL
+                                                                              : failure.error;
 }
 
-static void the_first_row_that_fails_is_the_answer(void **state) {
+static void the_first_failing_row_determines_the_error(void **state) {
   (void)state;
   static const struct field rows[] = {
       {.names = "group", .rule = IS_THERE, .missing = "group first"},
@@ -29,10 +30,10 @@ static void the_first_row_that_fails_is_the_answer(void **state) {
       {.names = NULL}};
   assert_string_equal(read_one(rows, 0, "topic=.."), "group first");
   assert_string_equal(read_one(rows, 0, "group= "), "missing");
-  assert_ptr_equal(refusal.field, &rows[1]);
+  assert_ptr_equal(failure.field, &rows[1]);
 }
 
-static void a_row_waits_for_its_turn(void **state) {
+static void a_row_is_checked_only_in_its_phase(void **state) {
   (void)state;
   static const struct field rows[] = {
       {FIELD(version), IS_UNSIGNED, "invalid", "missing", .phase = AFTER_TOPIC}, {.names = NULL}};
@@ -41,7 +42,7 @@ static void a_row_waits_for_its_turn(void **state) {
   assert_string_equal(read_one(rows, AFTER_TOPIC | AFTER_REPLAY_TOPIC, "version=x"), "invalid");
 }
 
-static void numbers_keep_to_their_limits(void **state) {
+static void numbers_are_checked_against_their_limits(void **state) {
   (void)state;
   static const struct field rows[] = {
       {FIELD(partition), IS_INTEGER, "invalid", .above = "above", .minimum = -1, .maximum = 7,
@@ -55,7 +56,7 @@ static void numbers_keep_to_their_limits(void **state) {
   assert_int_equal(arguments.partition, -1);
   assert_int_equal(arguments.offset, ABSENT);
   assert_string_equal(read_one(rows, 0, "partition=8"), "above");
-  assert_string_equal(refusal.reason, "must be at most 7");
+  assert_string_equal(failure.reason, "must be at most 7");
   assert_string_equal(read_one(rows, 0, "partition=-2"), "invalid");
   assert_string_equal(read_one(rows, 0, "partition="), "invalid");
   assert_null(read_one(rows, 0, "offset=18446744073709551615"));
@@ -63,13 +64,13 @@ static void numbers_keep_to_their_limits(void **state) {
   assert_true((uint64_t)arguments.offset == UINT64_MAX);
   assert_null(read_one(rows, 0, "version="));
   assert_string_equal(read_one(rows, 0, "version=9223372036854775808"), "invalid");
-  assert_null(read_one(rows, 0, "list=0")); /* what has no error is a number that nothing has */
+  assert_null(read_one(rows, 0, "list=0")); /* no error code, so invalid becomes -1 */
   assert_int_equal(arguments.list, -1);
   assert_null(read_one(rows, 0, "epoch=Default"));
   assert_int_equal(arguments.epoch, -5);
 }
 
-static void a_setting_may_be_the_limit_and_limits_what_is_left_out(void **state) {
+static void a_setting_caps_both_the_value_and_the_default(void **state) {
   (void)state;
   static const struct field rows[] = {
       {FIELD(max_records), IS_INTEGER, "invalid", .minimum = 1, .otherwise = 100,
@@ -78,17 +79,17 @@ static void a_setting_may_be_the_limit_and_limits_what_is_left_out(void **state)
   struct request_field field = {slice_text("max_records"), slice_text("51")};
   struct request_fields request = {.fields = &field, .field_count = 1};
   arguments = (struct arguments){.browse_max_records = 50};
-  assert_false(arguments_read(rows, 0, &request, &arena, &arguments, &refusal));
-  assert_string_equal(refusal.reason, "must be at most 50");
+  assert_false(arguments_read(rows, 0, &request, &arena, &arguments, &failure));
+  assert_string_equal(failure.reason, "must be at most 50");
   request.field_count = 0;
-  assert_true(arguments_read(rows, 0, &request, &arena, &arguments, &refusal));
+  assert_true(arguments_read(rows, 0, &request, &arena, &arguments, &failure));
   assert_int_equal(arguments.max_records, 50);
   arguments.browse_max_records = 1000;
-  assert_true(arguments_read(rows, 0, &request, &arena, &arguments, &refusal));
+  assert_true(arguments_read(rows, 0, &request, &arena, &arguments, &failure));
   assert_int_equal(arguments.max_records, 100);
 }
 
-static void words_are_stored_as_the_row_spells_them(void **state) {
+static void keywords_are_normalized(void **state) {
   (void)state;
   static const struct field rows[] = {
       {FIELD(acks), IS_WORD, "invalid", .words = "0 all", .is_trimmed = true},
@@ -102,11 +103,11 @@ static void words_are_stored_as_the_row_spells_them(void **state) {
   assert_slice_text(arguments.cleanup_policy, "delete,compact");
   assert_string_equal(read_one(rows, 0, "cleanup_policy=delete,other"), "invalid");
   assert_string_equal(read_one(rows, 0, "cleanup_policy=,"), "invalid");
-  assert_null(read_one(rows, 0, "offset_reset=earliest")); /* what has no error is left out */
+  assert_null(read_one(rows, 0, "offset_reset=earliest")); /* no error code, so ignored */
   assert_int_equal(arguments.offset_reset.length, 0);
 }
 
-static void of_several_names_the_first_with_a_value_counts(void **state) {
+static void the_first_alias_with_a_value_wins(void **state) {
   (void)state;
   static const struct field rows[] = {
       {.names = "topics pattern", .rule = IS_ONLY_ONE, .missing = "missing", .invalid = "several"},
@@ -118,11 +119,11 @@ static void of_several_names_the_first_with_a_value_counts(void **state) {
   struct request_field fields[] = {{slice_text("topics"), slice_text("t")},
                                    {slice_text("pattern"), slice_text("")}};
   struct request_fields request = {.fields = fields, .field_count = 2};
-  assert_true(arguments_read(rows, 0, &request, &arena, &arguments, &refusal));
+  assert_true(arguments_read(rows, 0, &request, &arena, &arguments, &failure));
   assert_slice_text(arguments.pattern, "t");
   fields[1].value = slice_text("p");
-  assert_false(arguments_read(rows, 0, &request, &arena, &arguments, &refusal));
-  assert_string_equal(refusal.error, "several");
+  assert_false(arguments_read(rows, 0, &request, &arena, &arguments, &failure));
+  assert_string_equal(failure.error, "several");
 }
 
 static int release(void **state) {
@@ -133,12 +134,12 @@ static int release(void **state) {
 
 int main(void) {
   const struct CMUnitTest tests[] = {
-      cmocka_unit_test(the_first_row_that_fails_is_the_answer),
-      cmocka_unit_test(a_row_waits_for_its_turn),
-      cmocka_unit_test(numbers_keep_to_their_limits),
-      cmocka_unit_test(a_setting_may_be_the_limit_and_limits_what_is_left_out),
-      cmocka_unit_test(words_are_stored_as_the_row_spells_them),
-      cmocka_unit_test(of_several_names_the_first_with_a_value_counts),
+      cmocka_unit_test(the_first_failing_row_determines_the_error),
+      cmocka_unit_test(a_row_is_checked_only_in_its_phase),
+      cmocka_unit_test(numbers_are_checked_against_their_limits),
+      cmocka_unit_test(a_setting_caps_both_the_value_and_the_default),
+      cmocka_unit_test(keywords_are_normalized),
+      cmocka_unit_test(the_first_alias_with_a_value_wins),
   };
   return cmocka_run_group_tests(tests, NULL, release);
 }

@@ -1,4 +1,4 @@
-/* The command table against the protocol: every command has its row, and HELP its order. */
+/* The command table: completeness, HELP order and required permissions. */
 #include "protocol/crs2/commands.h"
 
 #include "base/buffer.h"
@@ -22,7 +22,7 @@ static void every_command_but_the_negotiation_has_one_row(void **state) {
   assert_null(command_find(UINT16_MAX));
 }
 
-static void no_row_and_no_name_is_there_twice(void **state) {
+static void ids_and_names_are_unique(void **state) {
   (void)state;
   size_t count;
   const struct command *rows = command_table(&count);
@@ -46,15 +46,15 @@ static void a_row_is_complete(void **state) {
     for (const struct field *field = rows[i].fields; field->names; field++) {
       bool has_words = field->rule == IS_WORD || field->rule == IS_WORDS;
       CHECK(rows[i].name, !has_words || field->words != NULL);
-      /* Other texts have nothing to be when they are not what they should. */
+      /* The other text rules have no fallback value, so they need an error code. */
       CHECK(rows[i].name, field->invalid || field->rule == IS_THERE || field->rule == IS_BYTES ||
                               field->rule == IS_WORD || field->rule >= IS_BOOLEAN);
     }
   }
 }
 
-/* Commands that were added later may stand between these. */
-static void help_names_the_seed_commands_in_their_order(void **state) {
+/* Commands added later may appear between these. */
+static void help_lists_the_original_commands_in_order(void **state) {
   (void)state;
   static const char want[] =
       "CREATE,DELETE,TRUNCATE,LIST,PUBLISH,CONSUME,STREAM,JOIN_GROUP,SYNC_GROUP,LEAVE_GROUP,"
@@ -68,7 +68,7 @@ static void help_names_the_seed_commands_in_their_order(void **state) {
   struct buffer names = {0};
   for (size_t i = 0; i < count; i++) {
     if (rows[i].handle == NULL || rows[i].is_unlisted) continue;
-    if (rows[i].id == COMMAND_TXN_APPEND_STREAM) { /* added later, at a fixed place */
+    if (rows[i].id == COMMAND_TXN_APPEND_STREAM) { /* added later, at a fixed position */
       assert_int_equal(rows[i - 1].id, COMMAND_TXN_PUBLISH);
       continue;
     }
@@ -88,10 +88,10 @@ static void help_names_the_seed_commands_in_their_order(void **state) {
 #define GROUP CONFIG_PERMISSION_GROUP
 #define TRANSACTION CONFIG_PERMISSION_TRANSACTION
 
-/* What brokers of the reference say to each other is never for clients and needs no row. */
+/* Cursus's inter-broker commands are not available to clients and are not listed. */
 static const struct {
   unsigned permissions;
-  const char *commands; /* each with a blank behind it */
+  const char *commands; /* each followed by a space */
 } matrix[] = {
     {0, "AUTH HELP EXIT "},
     {ADMIN, "CREATE ALTER_TOPIC_CONFIG DELETE TRUNCATE LIST_CLUSTER CLUSTER_STATUS ELECT_LEADER "},
@@ -117,12 +117,12 @@ static bool is_named(const char *commands, const char *name) {
   return false;
 }
 
-static void every_command_needs_what_the_matrix_says(void **state) {
+static void every_command_requires_the_permissions_in_the_matrix(void **state) {
   (void)state;
   size_t count;
   const struct command *rows = command_table(&count);
   for (size_t i = 0; i < count; i++) {
-    if (rows[i].handle == NULL) continue; /* never for clients */
+    if (rows[i].handle == NULL) continue; /* inter-broker only */
     unsigned found = 0;
     for (size_t j = 0; j < sizeof matrix / sizeof *matrix; j++) {
       if (!is_named(matrix[j].commands, rows[i].name)) continue;
@@ -133,7 +133,7 @@ static void every_command_needs_what_the_matrix_says(void **state) {
   }
 }
 
-/* `is_required`: the command is refused without it. */
+/* Returns whether the command has the field, and sets `is_required`. */
 static bool takes_field(const struct command *command, const char *name, bool *is_required) {
   bool takes = false;
   *is_required = false;
@@ -145,9 +145,9 @@ static bool takes_field(const struct command *command, const char *name, bool *i
   return takes;
 }
 
-/* A command that says nothing keeps to the policy of its `topic`. What else leads to topics must be
- * said: a group without a topic, and selectors. */
-static void every_topic_that_a_command_leads_to_is_looked_at(void **state) {
+/* By default a command is checked against the policy of its `topic`. A command that reaches topics
+ * through a group or a selector must declare that. */
+static void every_topic_a_command_reaches_is_authorized(void **state) {
   (void)state;
   size_t count;
   const struct command *rows = command_table(&count);
@@ -157,9 +157,9 @@ static void every_topic_that_a_command_leads_to_is_looked_at(void **state) {
     bool names_topic = takes_field(row, "topic", &needs_topic);
     bool names_group = takes_field(row, "group", &needs_other);
     bool selects = takes_field(row, "pattern", &needs_other);
-    if (row->permissions & ADMIN) continue; /* no policy limits administration */
+    if (row->permissions & ADMIN) continue; /* topic policies do not apply to admin commands */
     CHECK(row->name, !names_topic || (row->permissions & (READ | WRITE | GROUP)));
-    /* FIND_COORDINATOR tells an address, whether there is such a group or not. */
+    /* FIND_COORDINATOR returns an address whether or not the group exists. */
     bool through_group = names_group && !needs_topic && row->id != COMMAND_FIND_COORDINATOR;
     CHECK(row->name, row->concerns == (selects         ? COMMAND_CONCERNS_SELECTION
                                        : through_group ? COMMAND_CONCERNS_GROUP
@@ -170,11 +170,11 @@ static void every_topic_that_a_command_leads_to_is_looked_at(void **state) {
 int main(void) {
   const struct CMUnitTest tests[] = {
       cmocka_unit_test(every_command_but_the_negotiation_has_one_row),
-      cmocka_unit_test(no_row_and_no_name_is_there_twice),
+      cmocka_unit_test(ids_and_names_are_unique),
       cmocka_unit_test(a_row_is_complete),
-      cmocka_unit_test(help_names_the_seed_commands_in_their_order),
-      cmocka_unit_test(every_command_needs_what_the_matrix_says),
-      cmocka_unit_test(every_topic_that_a_command_leads_to_is_looked_at),
+      cmocka_unit_test(help_lists_the_original_commands_in_order),
+      cmocka_unit_test(every_command_requires_the_permissions_in_the_matrix),
+      cmocka_unit_test(every_topic_a_command_reaches_is_authorized),
   };
   return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,4 +1,4 @@
-/* The batch that answers a CONSUME: which records are in it, and that it always fits a frame. */
+/* The CONSUME response: which records it contains, and that it always fits a frame. */
 #include "protocol/crs2/consume_response.h"
 
 #include "base/memory.h"
@@ -10,7 +10,7 @@
 enum { MIB = 1 << 20, MANY = 50 };
 
 static struct fetcher_source sources[2];
-static struct fetcher answer; /* only what is read of it: the sources and the limits */
+static struct fetcher fetcher; /* only the sources and limits are used */
 static struct fetcher_position rest;
 static struct arena arena;
 static struct buffer out;
@@ -25,10 +25,10 @@ static int reset(void **state) {
 }
 
 static void begin(int64_t max_records) {
-  answer = (struct fetcher){.sources = sources,
-                            .source_count = 2,
-                            .max_records = max_records,
-                            .max_bytes = FRAME_SAFE_PAYLOAD};
+  fetcher = (struct fetcher){.sources = sources,
+                             .source_count = 2,
+                             .max_records = max_records,
+                             .max_bytes = FRAME_SAFE_PAYLOAD};
 }
 
 static void add(struct log_batch *batch, int64_t from_offset) {
@@ -36,9 +36,9 @@ static void add(struct log_batch *batch, int64_t from_offset) {
   log_batch_release(batch);
 }
 
-/* Builds the answer and decodes it again. */
+/* Builds the response and decodes it into `wire`. */
 static void build(void) {
-  rest = consume_response_build(&answer, slice_text("t"), 3, INT64_MAX, &out);
+  rest = consume_response_build(&fetcher, slice_text("t"), 3, INT64_MAX, &out);
   assert_true(out.length <= FRAME_MAX_PAYLOAD);
   assert_null(batch_decode(buffer_slice(&out), &arena, &wire));
   assert_slice_text(wire.topic, "t");
@@ -52,7 +52,7 @@ static void assert_offsets(int64_t first, unsigned count) {
   for (unsigned i = 0; i < count; i++) assert_int_equal(wire.records[i].offset, first + i);
 }
 
-static void nothing_is_a_batch_without_records(void **state) {
+static void an_empty_result_is_a_batch_without_records(void **state) {
   (void)state;
   begin(10);
   build();
@@ -61,7 +61,7 @@ static void nothing_is_a_batch_without_records(void **state) {
   assert_int_equal(wire.batch_end, 0);
 }
 
-static void records_come_with_all_they_have(void **state) {
+static void records_keep_all_their_fields(void **state) {
   (void)state;
   uint64_t noise = 17;
   struct log_record records[MANY];
@@ -97,17 +97,17 @@ static void records_come_with_all_they_have(void **state) {
   assert_int_equal(wire.batch_end, records[MANY - 1].sequence);
 }
 
-static void a_read_from_the_middle_of_a_batch_leaves_out_what_is_before(void **state) {
+static void a_read_from_mid_batch_omits_earlier_records(void **state) {
   (void)state;
   begin(100);
   add(batch_of_size(10, 5, 1), 13);
   add(batch_of_size(15, 5, 1), 15);
   build();
   assert_offsets(13, 7);
-  assert_int_equal(rest.source, 2); /* all of it */
+  assert_int_equal(rest.source, 2); /* everything was delivered */
 }
 
-static void the_number_of_records_is_a_limit(void **state) {
+static void max_records_is_honoured(void **state) {
   (void)state;
   for (unsigned limit = 1; limit <= 12; limit++) {
     begin(limit);
@@ -121,7 +121,7 @@ static void the_number_of_records_is_a_limit(void **state) {
   }
 }
 
-static void what_one_source_leaves_free_is_for_the_next(void **state) {
+static void the_next_source_fills_the_remaining_limit(void **state) {
   (void)state;
   begin(7);
   add(batch_of_size(10, 5, 1), 10);
@@ -150,7 +150,7 @@ static struct log_batch *transactional(enum batch_kind kind, enum transaction_de
   return batch;
 }
 
-static void records_of_a_transaction_name_it_and_say_open(void **state) {
+static void transactional_records_carry_their_id_and_state_open(void **state) {
   (void)state;
   begin(100);
   add(transactional(BATCH_DATA, TRANSACTION_DECIDED_COMMIT), 0);
@@ -193,12 +193,12 @@ static void markers_have_their_exact_control_fields(void **state) {
   }
 }
 
-static void large_records_are_delivered_as_far_as_a_frame_goes(void **state) {
+static void large_records_are_delivered_up_to_the_frame_limit(void **state) {
   (void)state;
   begin(100);
   for (int64_t i = 0; i < 8; i++) add(batch_of_size(i, 1, 10 * MIB), i);
   build();
-  assert_offsets(0, 6); /* six times 10 MiB; room is left for what does not compress */
+  assert_offsets(0, 6); /* 60 MiB, leaving room for compression overhead */
 }
 
 static void one_record_is_always_delivered(void **state) {
@@ -213,16 +213,16 @@ static void one_record_is_always_delivered(void **state) {
   add(batch_of_size(0, 1, 1), 0);
   add(batch_of_size(1, 1, FRAME_MAX_PAYLOAD - 1024), 1);
   build();
-  assert_offsets(0, 1); /* the large one goes first in the next answer */
+  assert_offsets(0, 1); /* the large one starts the next response */
 }
 
-/* ---- what other protocols store ---- */
+/* ---- records from other protocols ---- */
 
-static void headers_are_the_metadata_of_a_record_without_its_own(void **state) {
+static void headers_become_metadata_if_the_record_has_none(void **state) {
   (void)state;
   static const uint8_t block[] =
       "\0\0\0\5"
-      "\0\0\0\1a\0\0\0\0011"     /* of equal keys */
+      "\0\0\0\1a\0\0\0\0011"     /* duplicate key */
       "\0\0\0\1a\0\0\0\3\"/\xC3" /* not UTF-8, and replaced by the last */
       "\0\0\0\1n\xFF\xFF\xFF\xFF"
       "\0\0\0\1b\0\0\0\2\0\xFF"
@@ -244,7 +244,7 @@ static void headers_are_the_metadata_of_a_record_without_its_own(void **state) {
   assert_int_equal(wire.records[2].presence & (RECORD_HAS_KEY | RECORD_HAS_METADATA), 0);
 }
 
-static void headers_that_would_fit_no_frame_are_left_out(void **state) {
+static void headers_that_would_overflow_the_frame_are_omitted(void **state) {
   (void)state;
   enum { VALUE = MIB - 100 };
   struct buffer headers = {0};
@@ -269,17 +269,17 @@ static void headers_that_would_fit_no_frame_are_left_out(void **state) {
 
 int main(void) {
   const struct CMUnitTest tests[] = {
-      cmocka_unit_test_teardown(nothing_is_a_batch_without_records, reset),
-      cmocka_unit_test_teardown(records_come_with_all_they_have, reset),
-      cmocka_unit_test_teardown(a_read_from_the_middle_of_a_batch_leaves_out_what_is_before, reset),
-      cmocka_unit_test_teardown(the_number_of_records_is_a_limit, reset),
-      cmocka_unit_test_teardown(what_one_source_leaves_free_is_for_the_next, reset),
-      cmocka_unit_test_teardown(records_of_a_transaction_name_it_and_say_open, reset),
+      cmocka_unit_test_teardown(an_empty_result_is_a_batch_without_records, reset),
+      cmocka_unit_test_teardown(records_keep_all_their_fields, reset),
+      cmocka_unit_test_teardown(a_read_from_mid_batch_omits_earlier_records, reset),
+      cmocka_unit_test_teardown(max_records_is_honoured, reset),
+      cmocka_unit_test_teardown(the_next_source_fills_the_remaining_limit, reset),
+      cmocka_unit_test_teardown(transactional_records_carry_their_id_and_state_open, reset),
       cmocka_unit_test_teardown(markers_have_their_exact_control_fields, reset),
-      cmocka_unit_test_teardown(large_records_are_delivered_as_far_as_a_frame_goes, reset),
+      cmocka_unit_test_teardown(large_records_are_delivered_up_to_the_frame_limit, reset),
       cmocka_unit_test_teardown(one_record_is_always_delivered, reset),
-      cmocka_unit_test_teardown(headers_are_the_metadata_of_a_record_without_its_own, reset),
-      cmocka_unit_test_teardown(headers_that_would_fit_no_frame_are_left_out, reset),
+      cmocka_unit_test_teardown(headers_become_metadata_if_the_record_has_none, reset),
+      cmocka_unit_test_teardown(headers_that_would_overflow_the_frame_are_omitted, reset),
   };
   return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,4 +1,4 @@
-/* Typed errors: the classes of codes, payloads and the readable form. */
+/* CRS2 errors: error classes, the wire format and the text form. */
 #include "protocol/crs2/wire/error.h"
 
 #include "unit.h"
@@ -8,7 +8,7 @@ static void assert_class(const char *code, enum error_class want) {
   if (got != want) fail_msg("%s: %s", code, error_class_name(got));
 }
 
-static void a_code_may_have_another_class_than_its_name_says(void **state) {
+static void listed_codes_override_the_name_rules(void **state) {
   (void)state;
   assert_class("GEN_MISMATCH", ERROR_FENCING);
   assert_class("gen_mismatch", ERROR_INTERNAL);
@@ -23,7 +23,7 @@ static void other_codes_are_classed_by_name(void **state) {
   (void)state;
   assert_class("NOT_AUTHORIZED_FOR_MOON", ERROR_AUTHORIZATION);
   assert_class("Authorization_Expired", ERROR_AUTHORIZATION);
-  assert_class("INVALID_THING_NOT_FOUND", ERROR_NOT_FOUND); /* the first rule that fits */
+  assert_class("INVALID_THING_NOT_FOUND", ERROR_NOT_FOUND); /* the first matching rule wins */
   assert_class("thing_missing", ERROR_NOT_FOUND);
   assert_class("missing_thing", ERROR_VALIDATION);
   assert_class("Invalid_thing", ERROR_VALIDATION);
@@ -48,7 +48,7 @@ static void assert_rendered(const struct wire_error *error, const char *want) {
   buffer_release(&out);
 }
 
-static void fields_leave_in_name_order(void **state) {
+static void fields_are_encoded_in_name_order(void **state) {
   (void)state;
   struct error_field fields[] = {field("b", "2"), field("ab", "1"), field("a", "0"),
                                  field("B", "3")};
@@ -64,7 +64,7 @@ static void fields_leave_in_name_order(void **state) {
   assert_null(error_decode(buffer_slice(&out), &arena, &got));
   static const char *const order[] = {"B", "a", "ab", "b"};
   for (unsigned i = 0; i < 4; i++) assert_slice_text(got.fields[i].name, order[i]);
-  assert_slice_text(error.fields[0].name, "b"); /* the caller's own order is left alone */
+  assert_slice_text(error.fields[0].name, "b"); /* the caller's array is not reordered */
   assert_rendered(&error, "ERROR: c class=conflict retryable=false B=3 a=0 ab=1 b=2 and so on");
   buffer_release(&out);
   arena_release(&arena);
@@ -86,7 +86,7 @@ static void values_with_white_space_are_quoted(void **state) {
                   "d=\"caf\xC3\xA9 \\ufffd\\u0001\\n\" e=");
 }
 
-static void what_may_not_be_sent_is_not_encoded(void **state) {
+static void an_invalid_error_is_not_encoded(void **state) {
   (void)state;
   struct error_field twice[] = {field("a", "1"), field("b", "2"), field("a", "3")};
   struct error_field nameless = field("", "1");
@@ -116,8 +116,8 @@ static void what_may_not_be_sent_is_not_encoded(void **state) {
   buffer_release(&out);
 }
 
-/* A decoder takes what the count can represent, in any order. */
-static void decoders_take_more_fields_than_encoders_send(void **state) {
+/* The decoder accepts up to 65,535 fields, in any order. */
+static void the_decoder_accepts_more_fields_than_the_encoder(void **state) {
   (void)state;
   struct buffer out = {0};
   struct arena arena = {0};
@@ -130,10 +130,10 @@ static void decoders_take_more_fields_than_encoders_send(void **state) {
   }
   assert_null(error_decode(buffer_slice(&out), &arena, &error));
   assert_int_equal(error.field_count, 65535);
-  memcpy(out.data + out.length - 6, out.data + 17, 2); /* the last name becomes the first */
+  memcpy(out.data + out.length - 6, out.data + 17, 2); /* duplicate the first name */
   assert_non_null(error_decode(buffer_slice(&out), &arena, &error));
   arena_release(&arena);
-  out.length = 200; /* the count alone */
+  out.length = 200; /* truncated: the count must not allocate */
   assert_non_null(error_decode(buffer_slice(&out), &arena, &error));
   assert_int_equal(arena.allocated, 0);
   buffer_release(&out);
@@ -149,12 +149,12 @@ static void classes_have_names(void **state) {
 
 int main(void) {
   const struct CMUnitTest tests[] = {
-      cmocka_unit_test(a_code_may_have_another_class_than_its_name_says),
+      cmocka_unit_test(listed_codes_override_the_name_rules),
       cmocka_unit_test(other_codes_are_classed_by_name),
-      cmocka_unit_test(fields_leave_in_name_order),
+      cmocka_unit_test(fields_are_encoded_in_name_order),
       cmocka_unit_test(values_with_white_space_are_quoted),
-      cmocka_unit_test(what_may_not_be_sent_is_not_encoded),
-      cmocka_unit_test(decoders_take_more_fields_than_encoders_send),
+      cmocka_unit_test(an_invalid_error_is_not_encoded),
+      cmocka_unit_test(the_decoder_accepts_more_fields_than_the_encoder),
       cmocka_unit_test(classes_have_names),
   };
   return cmocka_run_group_tests(tests, NULL, NULL);

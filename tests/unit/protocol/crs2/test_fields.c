@@ -1,4 +1,4 @@
-/* The types of request fields at their borders. */
+/* Boundary values of the request field types. */
 #include "protocol/crs2/fields.h"
 
 #include "unit.h"

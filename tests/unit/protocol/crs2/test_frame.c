@@ -1,5 +1,5 @@
-/* Frames and command numbers: which headers are refused, in which order, and what frame_finish()
- * does with the buffer it is given. */
+/* Frames and command numbers: header validation and its order, and buffer handling in
+ * frame_finish(). */
 #include "protocol/crs2/wire/frame.h"
 
 #include "base/crc32c.h"
@@ -8,7 +8,7 @@
 static const struct frame_header request = {
     .kind = FRAME_REQUEST, .command = COMMAND_LIST, .status = FRAME_NONE, .request_id = 7};
 
-/* Header bytes of a good request, to be spoilt. */
+/* Writes a valid request header for a test to corrupt. */
 static void good_header(uint8_t bytes[FRAME_HEADER_SIZE]) {
   struct buffer out = {0};
   assert_null(frame_encode(&out, &request, slice_text("payload")));
@@ -20,7 +20,7 @@ static const char *decode(const uint8_t *bytes, struct frame_header *header) {
   return frame_decode_header(bytes, COMPRESSION_NONE, NUMBERING_STANDARD, header);
 }
 
-static void a_header_says_what_was_sent(void **state) {
+static void a_header_round_trips(void **state) {
   (void)state;
   uint8_t bytes[FRAME_HEADER_SIZE];
   struct frame_header header;
@@ -35,14 +35,13 @@ static void a_header_says_what_was_sent(void **state) {
   assert_int_equal(header.crc32c, crc32c(slice_text("payload")));
 }
 
-/* Each later fault is added to the earlier ones; the first in the order of section 5 is reported.
- */
+/* Faults accumulate, and the one that comes first in section 5 of the specification is reported. */
 static void headers_are_checked_in_order(void **state) {
   (void)state;
   static const struct {
     size_t offset;
     uint8_t value;
-    const char *refusal;
+    const char *error;
   } faults[] = {
       {9, 0, "unknown command"},
       {19, 0, "the request id is zero"},
@@ -61,7 +60,7 @@ static void headers_are_checked_in_order(void **state) {
   good_header(bytes);
   for (size_t i = 0; i < sizeof faults / sizeof *faults; i++) {
     bytes[faults[i].offset] = faults[i].value;
-    assert_string_equal(decode(bytes, &header), faults[i].refusal);
+    assert_string_equal(decode(bytes, &header), faults[i].error);
   }
 }
 
@@ -70,8 +69,8 @@ static void set_u16(uint8_t *at, unsigned value) {
   at[1] = (uint8_t)value;
 }
 
-/* Every kind, status, id and flag byte against the rules of sections 3 and 5, written down once
- * more. */
+/* Checks every combination of kind, status, ID and flags against sections 3 and 5 of the
+ * specification. */
 static void kinds_statuses_ids_and_flags(void **state) {
   (void)state;
   static const unsigned statuses_of[] = {0, 0x1, 0x6, 0x1, 0x6, 0xE};
@@ -94,7 +93,7 @@ static void kinds_statuses_ids_and_flags(void **state) {
         }
 }
 
-static void only_the_negotiated_compression_is_taken(void **state) {
+static void only_the_negotiated_compression_is_accepted(void **state) {
   (void)state;
   for (unsigned used = 0; used < 8; used++)
     for (unsigned negotiated = 0; negotiated < COMPRESSION_COUNT; negotiated++) {
@@ -102,13 +101,13 @@ static void only_the_negotiated_compression_is_taken(void **state) {
       struct frame_header header;
       good_header(bytes);
       bytes[7] = (uint8_t)(1 | used << 1);
-      const char *refusal =
+      const char *error =
           frame_decode_header(bytes, (enum compression)negotiated, NUMBERING_STANDARD, &header);
-      assert_int_equal(refusal == NULL, used == negotiated);
+      assert_int_equal(error == NULL, used == negotiated);
     }
 }
 
-static void lengths_up_to_the_limit_are_taken(void **state) {
+static void lengths_up_to_the_limit_are_accepted(void **state) {
   (void)state;
   uint8_t bytes[FRAME_HEADER_SIZE];
   struct frame_header header;
@@ -118,7 +117,7 @@ static void lengths_up_to_the_limit_are_taken(void **state) {
   assert_int_equal(header.encoded_length, FRAME_MAX_PAYLOAD);
   memcpy(bytes + 20, "\x04\0\0\x01\x04\0\0\x01", 8);
   assert_non_null(decode(bytes, &header));
-  memcpy(bytes + 20, "\0\0\0\x07\0\0\0\x08", 8); /* not compressed, yet two lengths */
+  memcpy(bytes + 20, "\0\0\0\x07\0\0\0\x08", 8); /* uncompressed, but the lengths differ */
   assert_non_null(decode(bytes, &header));
 }
 
@@ -147,9 +146,9 @@ static void negotiation_carries_46_or_47_in_both_numberings(void **state) {
       bytes[6] = FRAME_NEGOTIATION_REQUEST;
       bytes[7] = 0;
       set_u16(bytes + 8, command);
-      const char *refusal =
+      const char *error =
           frame_decode_header(bytes, COMPRESSION_LZ4, (enum command_numbering)numbering, &header);
-      assert_int_equal(refusal == NULL, command == 46 || command == 47);
+      assert_int_equal(error == NULL, command == 46 || command == 47);
     }
 }
 
@@ -207,22 +206,23 @@ static void frames_follow_each_other_in_one_buffer(void **state) {
   }
 }
 
-static void an_uncompressed_payload_stays_where_it_is(void **state) {
+static void an_uncompressed_payload_is_not_copied(void **state) {
   (void)state;
   struct buffer out = {0};
   size_t start = frame_begin(&out);
   memset(buffer_extend(&out, 100000), 'x', 100000);
-  const uint8_t *place = out.data;
+  const uint8_t *data_before = out.data;
   size_t capacity = out.capacity;
   assert_null(frame_finish(&out, start, &request));
-  assert_ptr_equal(out.data, place);
+  assert_ptr_equal(out.data, data_before);
   assert_int_equal(out.capacity, capacity);
   assert_int_equal(out.length, FRAME_HEADER_SIZE + 100000);
   buffer_release(&out);
 }
 
-/* A slow consumer makes frames wait; what waits must not hold the worst case of its compressor. */
-static void a_compressed_frame_holds_little_more_than_itself(void **state) {
+/* Frames queue up behind a slow consumer, so they must not keep the compressor's worst-case
+ * buffer. */
+static void a_compressed_frame_is_shrunk_to_fit(void **state) {
   (void)state;
   for (unsigned id = COMPRESSION_GZIP; id < COMPRESSION_COUNT; id++) {
     struct frame_header header = request;
@@ -236,7 +236,7 @@ static void a_compressed_frame_holds_little_more_than_itself(void **state) {
   }
 }
 
-static void a_payload_above_the_limit_is_cut_off(void **state) {
+static void an_oversized_payload_is_rejected_and_rolled_back(void **state) {
   (void)state;
   for (unsigned id = 0; id < COMPRESSION_COUNT; id++) {
     struct frame_header header = request;
@@ -256,8 +256,8 @@ static void a_payload_above_the_limit_is_cut_off(void **state) {
   }
 }
 
-/* Noise does not compress: the plain payload fits and its compressed form does not. */
-static void a_compressed_form_above_the_limit_is_refused(void **state) {
+/* Random data is incompressible, so the payload fits but its compressed form does not. */
+static void a_compressed_form_above_the_limit_is_rejected(void **state) {
   (void)state;
   struct frame_header header = request;
   header.compression = COMPRESSION_LZ4;
@@ -332,7 +332,7 @@ static void the_shifted_numbering_is_section_6_1(void **state) {
     assert_int_equal(command_from_wire(NUMBERING_SHIFTED, rows[i].wire), rows[i].command);
 }
 
-static void names_are_found_in_any_case(void **state) {
+static void command_names_are_case_insensitive(void **state) {
   (void)state;
   assert_int_equal(command_by_name(slice_text("publish")), COMMAND_PUBLISH);
   assert_int_equal(command_by_name(slice_text("Txn_Append_Stream")), COMMAND_TXN_APPEND_STREAM);
@@ -346,23 +346,23 @@ static void names_are_found_in_any_case(void **state) {
 
 int main(void) {
   const struct CMUnitTest tests[] = {
-      cmocka_unit_test(a_header_says_what_was_sent),
+      cmocka_unit_test(a_header_round_trips),
       cmocka_unit_test(headers_are_checked_in_order),
       cmocka_unit_test(kinds_statuses_ids_and_flags),
-      cmocka_unit_test(only_the_negotiated_compression_is_taken),
-      cmocka_unit_test(lengths_up_to_the_limit_are_taken),
+      cmocka_unit_test(only_the_negotiated_compression_is_accepted),
+      cmocka_unit_test(lengths_up_to_the_limit_are_accepted),
       cmocka_unit_test(a_handshake_is_short),
       cmocka_unit_test(negotiation_carries_46_or_47_in_both_numberings),
       cmocka_unit_test(payloads_are_checked),
       cmocka_unit_test(frames_follow_each_other_in_one_buffer),
-      cmocka_unit_test(an_uncompressed_payload_stays_where_it_is),
-      cmocka_unit_test(a_compressed_frame_holds_little_more_than_itself),
-      cmocka_unit_test(a_payload_above_the_limit_is_cut_off),
-      cmocka_unit_test(a_compressed_form_above_the_limit_is_refused),
+      cmocka_unit_test(an_uncompressed_payload_is_not_copied),
+      cmocka_unit_test(a_compressed_frame_is_shrunk_to_fit),
+      cmocka_unit_test(an_oversized_payload_is_rejected_and_rolled_back),
+      cmocka_unit_test(a_compressed_form_above_the_limit_is_rejected),
       cmocka_unit_test(negotiation_frames_have_no_compression),
       cmocka_unit_test(numberings_map_both_ways),
       cmocka_unit_test(the_shifted_numbering_is_section_6_1),
-      cmocka_unit_test(names_are_found_in_any_case),
+      cmocka_unit_test(command_names_are_case_insensitive),
   };
   return cmocka_run_group_tests(tests, NULL, NULL);
 }

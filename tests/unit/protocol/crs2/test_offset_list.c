@@ -1,4 +1,4 @@
-/* The `offsets` field: what is a list, and what is not. */
+/* Parsing of the `offsets` field. */
 #include <stdio.h>
 
 #include "base/buffer.h"
@@ -22,7 +22,7 @@ static void lists_keep_their_order(void **state) {
   assert_int_equal(list.offsets[2], 5);
 }
 
-static void what_is_no_list_is_refused(void **state) {
+static void malformed_lists_are_rejected(void **state) {
   (void)state;
   static const char *const wrong[] = {"",
                                       ",",
@@ -53,7 +53,7 @@ static void what_is_no_list_is_refused(void **state) {
                                       "P0:18446744073709551616"};
   struct offset_list list;
   for (size_t i = 0; i < sizeof wrong / sizeof *wrong; i++) {
-    if (parse(wrong[i], &list) == NULL) fail_msg("taken for a list: %s", wrong[i]);
+    if (parse(wrong[i], &list) == NULL) fail_msg("accepted: %s", wrong[i]);
   }
 }
 
@@ -72,7 +72,7 @@ static void a_list_has_at_most_1024_entries(void **state) {
 int main(void) {
   const struct CMUnitTest tests[] = {
       cmocka_unit_test(lists_keep_their_order),
-      cmocka_unit_test(what_is_no_list_is_refused),
+      cmocka_unit_test(malformed_lists_are_rejected),
       cmocka_unit_test(a_list_has_at_most_1024_entries),
   };
   return cmocka_run_group_tests(tests, NULL, NULL);

@@ -1,4 +1,4 @@
-/* What a connection remembers of its consumers. */
+/* The consumer positions that a connection caches. */
 #include <stdio.h>
 
 #include "protocol/crs2/positions.h"
@@ -35,7 +35,7 @@ static void every_part_of_the_key_counts(void **state) {
   positions_release(&positions);
 }
 
-static void the_longest_unchanged_makes_room(void **state) {
+static void the_least_recently_updated_position_is_evicted(void **state) {
   (void)state;
   struct positions positions = {0};
   int32_t epoch = -1;
@@ -59,7 +59,7 @@ static void the_longest_unchanged_makes_room(void **state) {
 int main(void) {
   const struct CMUnitTest tests[] = {
       cmocka_unit_test(every_part_of_the_key_counts),
-      cmocka_unit_test(the_longest_unchanged_makes_room),
+      cmocka_unit_test(the_least_recently_updated_position_is_evicted),
   };
   return cmocka_run_group_tests(tests, NULL, NULL);
 }

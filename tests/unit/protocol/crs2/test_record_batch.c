@@ -1,5 +1,5 @@
-/* Records and batches: random ones with every field go out and come back, and what a broker writes
- * record by record equals what the encoder writes at once. */
+/* CBV2 records and batches: round trips of random records, and agreement between the incremental
+ * writer and batch_encode(). */
 #include "protocol/crs2/wire/batch.h"
 
 #include "base/cursor.h"
@@ -7,9 +7,9 @@
 
 static uint64_t noise;
 
-/* Now and then empty; bytes live in the arena. */
-static struct slice random_bytes(struct arena *arena, size_t most) {
-  size_t length = noise_below(&noise, most + 1);
+/* Up to `max` random bytes in the arena, possibly none. */
+static struct slice random_bytes(struct arena *arena, size_t max) {
+  size_t length = noise_below(&noise, max + 1);
   uint8_t *bytes = arena_allocate(arena, length);
   noise_fill(&noise, bytes, length);
   return slice_of(bytes, length);
@@ -76,7 +76,7 @@ static void assert_records_equal(const struct record *a, const struct record *b)
   assert_slices(a->payload_digest, b->payload_digest);
 }
 
-static void random_records_survive(void **state) {
+static void random_records_round_trip(void **state) {
   (void)state;
   noise = 20260102;
   for (unsigned repeat = 0; repeat < 3000; repeat++) {
@@ -127,7 +127,7 @@ static void every_presence_bit_is_one_section(void **state) {
   assert_int_equal(record_canonical_presence(&(struct record){.epoch = -1}), RECORD_HAS_PRODUCER);
 }
 
-static void unknown_words_are_not_encoded(void **state) {
+static void unknown_keywords_are_not_encoded(void **state) {
   (void)state;
   const struct record wrong[] = {{.transaction_state = slice_text("OPEN")},
                                  {.transaction_state = slice_text("opened")},
@@ -146,7 +146,7 @@ static void unknown_words_are_not_encoded(void **state) {
   buffer_release(&out);
 }
 
-static void random_batches_survive_and_both_writers_agree(void **state) {
+static void random_batches_round_trip_and_both_writers_agree(void **state) {
   (void)state;
   noise = 77;
   for (unsigned repeat = 0; repeat < 200; repeat++) {
@@ -183,7 +183,7 @@ static void random_batches_survive_and_both_writers_agree(void **state) {
   }
 }
 
-static void a_refused_record_leaves_the_writer_usable(void **state) {
+static void a_rejected_record_leaves_the_writer_usable(void **state) {
   (void)state;
   struct buffer out = {0};
   struct arena arena = {0};
@@ -236,7 +236,7 @@ static void a_count_reserves_no_memory(void **state) {
   buffer_release(&out);
 }
 
-static void six_bytes_make_a_batch(void **state) {
+static void a_batch_is_recognized_by_six_bytes(void **state) {
   (void)state;
   assert_true(batch_is_batch(slice_of("CBV2\0\2", 6)));
   assert_true(batch_is_batch(slice_of("CBV2\0\2\xFF", 7)));
@@ -246,8 +246,8 @@ static void six_bytes_make_a_batch(void **state) {
   assert_false(batch_is_batch(slice_of(NULL, 0)));
 }
 
-/* Any one bit changed may give another batch or none, but never a read outside the bytes. */
-static void flipped_bits_are_survived(void **state) {
+/* A flipped bit may or may not decode, but must never cause an out-of-bounds read. */
+static void flipped_bits_are_handled_safely(void **state) {
   (void)state;
   noise = 99;
   struct arena arena = {0};
@@ -278,15 +278,15 @@ static void flipped_bits_are_survived(void **state) {
 
 int main(void) {
   const struct CMUnitTest tests[] = {
-      cmocka_unit_test(random_records_survive),
+      cmocka_unit_test(random_records_round_trip),
       cmocka_unit_test(every_presence_bit_is_one_section),
-      cmocka_unit_test(unknown_words_are_not_encoded),
-      cmocka_unit_test(random_batches_survive_and_both_writers_agree),
-      cmocka_unit_test(a_refused_record_leaves_the_writer_usable),
+      cmocka_unit_test(unknown_keywords_are_not_encoded),
+      cmocka_unit_test(random_batches_round_trip_and_both_writers_agree),
+      cmocka_unit_test(a_rejected_record_leaves_the_writer_usable),
       cmocka_unit_test(the_record_limit_holds),
       cmocka_unit_test(a_count_reserves_no_memory),
-      cmocka_unit_test(six_bytes_make_a_batch),
-      cmocka_unit_test(flipped_bits_are_survived),
+      cmocka_unit_test(a_batch_is_recognized_by_six_bytes),
+      cmocka_unit_test(flipped_bits_are_handled_safely),
   };
   return cmocka_run_group_tests(tests, NULL, NULL);
 }

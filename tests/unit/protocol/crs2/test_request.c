@@ -1,4 +1,4 @@
-/* CRQ2 requests, and their readable form as the command line reads it. */
+/* CRQ2 requests, and the text form that the CLI parses. */
 #include "cli/request_line.c"
 
 #include <time.h>
@@ -27,9 +27,9 @@ static void raw_one_field(struct buffer *out, struct slice name, struct slice va
 static bool decodes(const struct buffer *payload) {
   struct arena arena = {0};
   struct request_fields request;
-  const char *refusal = request_decode(buffer_slice(payload), &arena, &request);
+  const char *error = request_decode(buffer_slice(payload), &arena, &request);
   arena_release(&arena);
-  return refusal == NULL;
+  return error == NULL;
 }
 
 static void field_names_follow_the_grammar(void **state) {
@@ -89,8 +89,8 @@ static void an_empty_value_is_present(void **state) {
   buffer_release(&out);
 }
 
-/* `count` distinct names of `length` bytes that differ in their last ones only; `repeat` makes the
- * last name equal to the first. */
+/* Appends `count` names of `length` bytes that differ only in their suffix. `repeat` makes the last
+ * a duplicate of the first. */
 static void append_many(struct buffer *out, unsigned count, size_t length, bool repeat) {
   buffer_append(out, "CRQ2\0\2\0\0", 8);
   buffer_append_u16(out, (uint16_t)count);
@@ -104,7 +104,7 @@ static void append_many(struct buffer *out, unsigned count, size_t length, bool 
   }
 }
 
-static void repeated_names_are_found_among_any_number(void **state) {
+static void duplicate_names_are_found_at_any_field_count(void **state) {
   (void)state;
   static const unsigned counts[] = {2, 15, 16, 17, 100, 1024};
   for (size_t i = 0; i < sizeof counts / sizeof *counts; i++)
@@ -120,7 +120,7 @@ static void repeated_names_are_found_among_any_number(void **state) {
   buffer_release(&out);
 }
 
-/* 1024 names of 32 KiB with one common start: nearly a whole frame, made to be compared slowly. */
+/* 1024 names of 32 KiB with a common prefix: the worst case for duplicate detection. */
 static void hostile_names_cost_little(void **state) {
   (void)state;
   struct buffer out = {0};
@@ -143,7 +143,7 @@ static void a_count_reserves_no_memory(void **state) {
   arena_release(&arena);
 }
 
-static void noise_survives_a_round_trip(void **state) {
+static void random_requests_round_trip(void **state) {
   (void)state;
   uint64_t noise = 42;
   for (unsigned repeat = 0; repeat < 500; repeat++) {
@@ -173,9 +173,9 @@ static void noise_survives_a_round_trip(void **state) {
   }
 }
 
-/* ---- the readable form ---- */
+/* ---- the text form ---- */
 
-/* Renders what a line was parsed into: command|positional,|name:value;... */
+/* Parses a line and compares it in the form command|positional,|name:value;... */
 static void assert_line(const char *line, const char *want) {
   struct arena arena = {0};
   struct buffer got = {0};
@@ -200,7 +200,7 @@ static void assert_line(const char *line, const char *want) {
   arena_release(&arena);
 }
 
-static void lines_are_read_as_section_9_1_says(void **state) {
+static void lines_are_parsed_per_section_9_1(void **state) {
   (void)state;
   assert_line("LIST", "LIST||");
   assert_line("  \t list \n", "list||");
@@ -209,7 +209,7 @@ static void lines_are_read_as_section_9_1_says(void **state) {
   assert_line("PUBLISH topic=t message=  a  b=c  ", "PUBLISH||topic:t;message:a  b=c;");
   assert_line("PUBLISH message=x message=y", "PUBLISH||message:x message=y;");
   assert_line("PUBLISH a=b message=", "PUBLISH||a:b;message:;");
-  /* Only after white space or at the start is it the marker. */
+  /* "message=" starts the free text only at the beginning of a word. */
   assert_line("PUBLISH xmessage=1 y=message=2", "PUBLISH||xmessage:1;y:message=2;");
   assert_line("PUBLISH xmessage=1 message=2", "PUBLISH||xmessage:1;message:2;");
 }
@@ -223,10 +223,10 @@ static void free_text_fields_come_last(void **state) {
   assert_line("A metadata=a b payload=c d", "A|b,|metadata:a;payload:c d;");
   assert_line("A payload=a message=b c", "A||payload:a;message:b c;");
   assert_line("A message=b payload=c", "A||message:b payload=c;");
-  assert_line("A\tb c", "A\tb|c,|"); /* the command ends at a space, nothing else */
+  assert_line("A\tb c", "A\tb|c,|"); /* only a space ends the command */
 }
 
-static void an_empty_line_and_too_many_words_are_refused(void **state) {
+static void an_empty_line_and_too_many_words_are_rejected(void **state) {
   (void)state;
   struct arena arena = {0};
   struct slice command;
@@ -254,13 +254,13 @@ int main(void) {
       cmocka_unit_test(field_names_follow_the_grammar),
       cmocka_unit_test(positionals_have_no_white_space),
       cmocka_unit_test(an_empty_value_is_present),
-      cmocka_unit_test(repeated_names_are_found_among_any_number),
+      cmocka_unit_test(duplicate_names_are_found_at_any_field_count),
       cmocka_unit_test(hostile_names_cost_little),
       cmocka_unit_test(a_count_reserves_no_memory),
-      cmocka_unit_test(noise_survives_a_round_trip),
-      cmocka_unit_test(lines_are_read_as_section_9_1_says),
+      cmocka_unit_test(random_requests_round_trip),
+      cmocka_unit_test(lines_are_parsed_per_section_9_1),
       cmocka_unit_test(free_text_fields_come_last),
-      cmocka_unit_test(an_empty_line_and_too_many_words_are_refused),
+      cmocka_unit_test(an_empty_line_and_too_many_words_are_rejected),
   };
   return cmocka_run_group_tests(tests, NULL, NULL);
 }

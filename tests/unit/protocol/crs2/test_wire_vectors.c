@@ -1,6 +1,5 @@
-/* Every golden vector of the CRS2 wire protocol: what is valid decodes to what the file says and
- * encodes back, what is invalid is refused, and nothing valid survives the loss of its last bytes.
- */
+/* The CRS2 golden vectors. Valid ones must decode to the listed values and re-encode. Invalid and
+ * truncated ones must be rejected. */
 #include "cli/request_line.c"
 
 #include <stdio.h>
@@ -42,54 +41,53 @@ static void for_each(const char *list, struct fixture *fixture,
   }
 }
 
-/* ---- one decoder for each layer, in one shape ---- */
+/* ---- one decoder per layer, with a common signature ---- */
 
 static const char *decode_frame(struct slice bytes, enum compression compression,
                                 struct arena *arena, struct frame_header *header,
                                 struct slice *payload) {
   struct buffer storage = {0};
   if (bytes.length < FRAME_HEADER_SIZE) return "short";
-  const char *refusal = frame_decode_header(bytes.data, compression, NUMBERING_STANDARD, header);
-  if (!refusal)
-    refusal = frame_decode_payload(
+  const char *error = frame_decode_header(bytes.data, compression, NUMBERING_STANDARD, header);
+  if (!error)
+    error = frame_decode_payload(
         header, slice_of(bytes.data + FRAME_HEADER_SIZE, bytes.length - FRAME_HEADER_SIZE),
         &storage, payload);
-  if (!refusal) *payload = slice_of(arena_copy_text(arena, *payload), payload->length);
+  if (!error) *payload = slice_of(arena_copy_text(arena, *payload), payload->length);
   buffer_release(&storage);
-  return refusal;
+  return error;
 }
 
-static const char *refuse_frame(struct slice bytes, enum compression compression,
-                                struct arena *arena) {
+static const char *try_frame(struct slice bytes, enum compression compression,
+                             struct arena *arena) {
   struct frame_header header;
   struct slice payload;
   return decode_frame(bytes, compression, arena, &header, &payload);
 }
 
-static const char *refuse_negotiation_request(struct slice bytes, enum compression unused,
-                                              struct arena *arena) {
+static const char *try_negotiation_request(struct slice bytes, enum compression unused,
+                                           struct arena *arena) {
   (void)unused, (void)arena;
   struct negotiation_request request;
   enum compression selected;
-  const char *refusal = negotiation_decode_request(bytes, &request);
-  return refusal ? refusal : negotiation_select(&request, &selected);
+  const char *error = negotiation_decode_request(bytes, &request);
+  return error ? error : negotiation_select(&request, &selected);
 }
 
-static const char *refuse_negotiation_response(struct slice bytes, enum compression unused,
-                                               struct arena *arena) {
+static const char *try_negotiation_response(struct slice bytes, enum compression unused,
+                                            struct arena *arena) {
   (void)unused, (void)arena;
   enum compression selected;
   return negotiation_decode_response(bytes, &selected);
 }
 
-static const char *refuse_command(struct slice bytes, enum compression unused,
-                                  struct arena *arena) {
+static const char *try_command(struct slice bytes, enum compression unused, struct arena *arena) {
   (void)unused;
   struct request_fields request;
   return request_decode(bytes, arena, &request);
 }
 
-static const char *refuse_record(struct slice bytes, enum compression unused, struct arena *arena) {
+static const char *try_record(struct slice bytes, enum compression unused, struct arena *arena) {
   (void)unused, (void)arena;
   struct record record;
   struct slice topic;
@@ -97,32 +95,32 @@ static const char *refuse_record(struct slice bytes, enum compression unused, st
   return record_decode(bytes, &record, &topic, &partition);
 }
 
-static const char *refuse_batch(struct slice bytes, enum compression unused, struct arena *arena) {
+static const char *try_batch(struct slice bytes, enum compression unused, struct arena *arena) {
   (void)unused;
   struct batch batch;
   return batch_decode(bytes, arena, &batch);
 }
 
-static const char *refuse_error(struct slice bytes, enum compression unused, struct arena *arena) {
+static const char *try_error(struct slice bytes, enum compression unused, struct arena *arena) {
   (void)unused;
   struct wire_error error;
   return error_decode(bytes, arena, &error);
 }
 
-typedef const char *(*refuse_function)(struct slice bytes, enum compression compression,
+typedef const char *(*decode_function)(struct slice bytes, enum compression compression,
                                        struct arena *arena);
 
 static const struct layer {
   const char *name;
-  refuse_function refuse;
+  decode_function decode;
 } layers[] = {
-    {"frame", refuse_frame},
-    {"negotiation_request", refuse_negotiation_request},
-    {"negotiation_response", refuse_negotiation_response},
-    {"command", refuse_command},
-    {"record", refuse_record},
-    {"batch", refuse_batch},
-    {"error", refuse_error},
+    {"frame", try_frame},
+    {"negotiation_request", try_negotiation_request},
+    {"negotiation_response", try_negotiation_response},
+    {"command", try_command},
+    {"record", try_record},
+    {"batch", try_batch},
+    {"error", try_error},
 };
 #define LAYER_COUNT (sizeof layers / sizeof *layers)
 
@@ -136,19 +134,19 @@ static size_t layer_of(struct json_object *item) {
 /* No valid encoding is a prefix of another one. A copy of the exact size lets the sanitizer see a
  * read past the end. */
 static void check_truncations(const char *name, struct slice valid, enum compression compression,
-                              refuse_function refuse) {
+                              decode_function decode) {
   for (size_t length = 0; length < valid.length; length++) {
     struct arena arena = {0};
     uint8_t *copy = malloc(length ? length : 1);
     memcpy(copy, valid.data, length);
-    if (!refuse(slice_of(copy, length), compression, &arena))
+    if (!decode(slice_of(copy, length), compression, &arena))
       fail_msg("%s: accepted when cut to %zu bytes", name, length);
     free(copy);
     arena_release(&arena);
   }
 }
 
-/* ---- the lists of the file ---- */
+/* ---- the vector lists ---- */
 
 static void check_crc32c(struct fixture *fixture, struct json_object *item) {
   uint32_t want =
@@ -178,7 +176,7 @@ static void check_negotiation(struct fixture *fixture, struct json_object *item)
   CHECK(name, selected == vectors_number(item, "selected"));
   negotiation_encode_request(&request, &fixture->out);
   CHECK(name, slice_equals(buffer_slice(&fixture->out), bytes));
-  check_truncations(name, bytes, COMPRESSION_NONE, refuse_negotiation_request);
+  check_truncations(name, bytes, COMPRESSION_NONE, try_negotiation_request);
 }
 
 static void negotiation_vectors(void **state) {
@@ -198,8 +196,8 @@ static void check_header(const char *name, struct json_object *want,
   CHECK(name, header->crc32c == crc);
 }
 
-/* Both ways of making a frame give the same; where the compressor may differ, it must decode back.
- */
+/* frame_encode() and frame_finish() must agree. Compressed bytes may differ from the vector, but
+ * must round-trip. */
 static void check_frame_encoding(struct fixture *fixture, const char *name, struct slice bytes,
                                  const struct frame_header *header, struct slice payload,
                                  enum compression compression, bool exact) {
@@ -230,7 +228,7 @@ static void check_frame(struct fixture *fixture, struct json_object *item) {
   CHECK(name, slice_equals(payload, vectors_hex(want, "payload_hex", &fixture->arena)));
   check_frame_encoding(fixture, name, bytes, &header, payload, compression,
                        json_object_get_boolean(vectors_member(item, "exact")));
-  check_truncations(name, bytes, compression, refuse_frame);
+  check_truncations(name, bytes, compression, try_frame);
 }
 
 static void frame_vectors(void **state) {
@@ -305,7 +303,7 @@ static void check_command(struct fixture *fixture, struct json_object *item) {
     check_line(fixture, name, vectors_text(item, "text"), vectors_text(item, "command"), &request);
     check_arguments(name, item, &request);
   }
-  check_truncations(name, bytes, COMPRESSION_NONE, refuse_command);
+  check_truncations(name, bytes, COMPRESSION_NONE, try_command);
 }
 
 static void command_vectors(void **state) {
@@ -323,14 +321,14 @@ static void check_batch(struct fixture *fixture, struct json_object *item) {
   CHECK(name, batch_encode(&batch, &fixture->out) == NULL);
   bool canonical = json_object_get_boolean(vectors_member(item, "canonical"));
   CHECK(name, slice_equals(buffer_slice(&fixture->out), bytes) == canonical);
-  /* From the values alone, too: presence is derived, never copied. */
+  /* Also encode from the values alone: presence bits are derived, never copied. */
   struct batch built;
   vectors_build_batch(want, &fixture->arena, &built);
   for (uint32_t i = 0; i < built.record_count; i++) built.records[i].presence = 0;
   fixture->out.length = 0;
   CHECK(name, batch_encode(&built, &fixture->out) == NULL);
   CHECK(name, slice_equals(buffer_slice(&fixture->out), bytes) == canonical);
-  check_truncations(name, bytes, COMPRESSION_NONE, refuse_batch);
+  check_truncations(name, bytes, COMPRESSION_NONE, try_batch);
 }
 
 static void batch_vectors(void **state) {
@@ -364,15 +362,15 @@ static void check_error(struct fixture *fixture, struct json_object *item) {
   fixture->out.length = 0;
   error_render(&error, &fixture->out);
   CHECK(name, slice_equals(buffer_slice(&fixture->out), vectors_text(item, "text")));
-  check_truncations(name, bytes, COMPRESSION_NONE, refuse_error);
+  check_truncations(name, bytes, COMPRESSION_NONE, try_error);
 }
 
 static void error_vectors(void **state) {
   for_each("errors", *state, check_error);
 }
 
-/* Cutting the last byte off an input that is wrong because of that byte makes it right. */
-static bool is_right_without_its_last_byte(struct slice reason, struct slice name) {
+/* Returns true for vectors that become valid when their last byte is removed. */
+static bool is_valid_without_last_byte(struct slice reason, struct slice name) {
   return slice_equals_text(reason, "trailing_bytes") ||
          slice_equals_text(name, "negotiation_response_long");
 }
@@ -390,16 +388,16 @@ static void invalid_vectors(void **state) {
     if (json_object_object_get_ex(item, "compression", NULL))
       compression = (enum compression)vectors_number(item, "compression");
     seen[layer]++;
-    CHECK(name, layers[layer].refuse(bytes, compression, &fixture->arena) != NULL);
+    CHECK(name, layers[layer].decode(bytes, compression, &fixture->arena) != NULL);
     struct slice shorter = slice_of(bytes.data, bytes.length ? bytes.length - 1 : 0);
-    if (!is_right_without_its_last_byte(vectors_text(item, "reason"), slice_text(name)))
-      CHECK(name, layers[layer].refuse(shorter, compression, &fixture->arena) != NULL);
+    if (!is_valid_without_last_byte(vectors_text(item, "reason"), slice_text(name)))
+      CHECK(name, layers[layer].decode(shorter, compression, &fixture->arena) != NULL);
     arena_release(&fixture->arena);
   }
   for (size_t i = 0; i < LAYER_COUNT; i++) CHECK(layers[i].name, seen[i] > 0);
 }
 
-/* ---- the reference's own fixture ---- */
+/* ---- Cursus's public fixture ---- */
 
 static void check_fixture_frame(struct fixture *fixture, struct json_object *item,
                                 struct json_object *want) {
@@ -412,7 +410,7 @@ static void check_fixture_frame(struct fixture *fixture, struct json_object *ite
   CHECK(name, header.kind == FRAME_REQUEST && header.command == COMMAND_PUBLISH);
   CHECK(name, header.request_id == vectors_number(want, "request_id"));
   CHECK(name, slice_equals(payload, wanted));
-  /* `exact` says what one encoder gave; another compressor may choose other bytes. */
+  /* Another compressor may produce other bytes, so only uncompressed frames must match exactly. */
   bool exact = compression == COMPRESSION_NONE;
   check_frame_encoding(fixture, name, bytes, &header, payload, compression, exact);
 }
@@ -426,8 +424,8 @@ static void check_fixture_command(struct fixture *fixture, struct json_object *i
   CHECK(name, slice_equals(buffer_slice(&fixture->out), vectors_hex(item, "hex", &fixture->arena)));
 }
 
-/* The fixture's record is version 3 without anything that needs it; we send version 2 (ruling D1),
- * which must give the bytes of the version 2 fixture. */
+/* The fixture's record uses version 3 without needing it. We encode version 2 (ruling D1), which
+ * must match the version 2 fixture. */
 static void check_fixture_batch(struct fixture *fixture, struct json_object *item,
                                 struct json_object *want) {
   const char *name = vectors_name(item);
