@@ -49,7 +49,7 @@ static void share_port(int fd, struct addrinfo *rest) {
   socklen_t length = sizeof bound;
   if (getsockname(fd, (struct sockaddr *)&bound, &length) != 0) return;
   for (; rest; rest = rest->ai_next) {
-    /* The analyser does not see that the kernel has filled it in. */
+    /* The static analyzer does not see that getsockname() has filled in `bound`. */
     *port_of(rest->ai_addr) = *port_of((struct sockaddr *)&bound);  // NOLINT
   }
 }

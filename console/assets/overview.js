@@ -7,7 +7,7 @@ import { card, empty, facts, head, table, tiles } from './parts.js';
 import { plot } from './plot.js';
 
 const keptMs = 20 * 60 * 1000;
-const past = { times: [] }; // the broker sends only new points
+const past = { times: [] }; // accumulated here, because the broker sends only new points
 
 function remember(points) {
   for (const name of Object.keys(points)) past[name] = [...(past[name] || []), ...points[name]];

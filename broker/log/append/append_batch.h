@@ -71,7 +71,7 @@ struct append_batch {
   struct db_call *calls;
   unsigned call_count;
   unsigned first_row_call;
-  bool standby_is_missing; /* so an acks=all commit did not wait for it */
+  bool standby_is_missing; /* if so, an acks=all commit did not wait for the standby */
   struct db_parameter lock_parameters[3];
   union db_scalar lock_scalars[3];
 };
@@ -90,7 +90,7 @@ void append_batch_read_result(struct append_batch *batch, unsigned call, const P
 
 void append_batch_add(struct append_batch *batch, struct append_item *item);
 
-/* True if the item's records stay undecided until a transaction ends. */
+/* True if the item's records belong to a transaction, whose outcome is not yet known. */
 static inline bool append_item_is_undecided(const struct append_item *item) {
   return item->transaction || item->session.length > 0;
 }

@@ -8,8 +8,8 @@
 --            _needs_id       a new member must repeat the request with its ID (KIP-394);
 --            _skips          a static leader supports skipping the assignment (KIP-814);
 --            _first_wait_ms  the initial rebalance delay, restarted by each new member.
--- Returns:   status is done, id_needed, unknown_member, fenced_instance, inconsistent, or wait: call again with the
---            returned member_id after a group notification or wait_ms.
+-- Returns:   status is done, id_needed, unknown_member, fenced_instance, inconsistent or wait. After wait, call again
+--            with the returned member_id when a group notification arrives or wait_ms has passed.
 -- Tables:    group_definitions, group_members (written).
 --
 -- Runs at READ COMMITTED, so statements after the lock see the previous holder's changes.

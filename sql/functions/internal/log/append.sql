@@ -29,7 +29,7 @@
 --            invalid_parameter_value if _payloads does not have _record_count elements, or the log or partition is
 --            NULL; as fail_below_log_start() and fail_disk_full().
 -- Tables:    topic_definitions, partition_states, producer_states (read), newest_batches (read, written),
---            record_batches (read), retention_schedule (written after a pause), and as
+--            record_batches (read), retention_schedule (written if the partition was idle), and as
 --            record_epoch_end() and set_watermark().
 --
 -- At READ COMMITTED each statement of a VOLATILE function takes a new snapshot, so statements after the partition lock

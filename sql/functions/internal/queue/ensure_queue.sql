@@ -1,6 +1,7 @@
 -- ensure_queue: creates a queue or adds existing topics to one, and locks its row.
 --
--- Returns:   the group's row; NULL for another group type, even an empty one, which has no per-record state.
+-- Returns:   the group's row; NULL if the name belongs to another group type, even an empty group, because those
+--            have no per-record state.
 -- Tables:    group_definitions (written), topic_definitions (locked).
 --
 -- Runs at READ COMMITTED. Lock order: topics, the group's row and, for a new queue only, its advisory lock. Workers

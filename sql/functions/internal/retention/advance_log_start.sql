@@ -1,12 +1,13 @@
 -- advance_log_start: advances a partition's log start offset.
 --
--- Arguments: _cleaner  from lock_cleaner_state(), with the segments below already removed;
+-- Arguments: _cleaner  from lock_cleaner_state(), with the segments below _earliest already removed;
 --            _earliest  the new log start offset, which must not be inside a row.
 -- Returns:   the new state, for store_cleaner_state().
 -- Errors:    none.
 -- Tables:    partition_states (written).
 --
--- The rows below are no longer read and are deleted later. end_offset is raised too, so that it survives their
+-- The rows below _earliest are no longer read and are deleted later. end_offset is raised too, so that it survives
+-- their
 -- deletion.
 CREATE OR REPLACE FUNCTION pgcursus_internal.advance_log_start(_cleaner pgcursus_internal.cleaner_states, _earliest bigint)
 RETURNS pgcursus_internal.cleaner_states
