@@ -15,7 +15,7 @@
 
 struct event_stream {
   int64_t log_id;
-  int32_t partition; /* of the key, by the topic's current partition count */
+  int32_t partition; /* the key's partition under the current partition count */
   struct slice key;
 };
 

@@ -98,7 +98,7 @@ BEGIN
          CASE WHEN _is_back THEN array_to_string(_starts, ',') ELSE p.beyond END, p.searched, p.is_end,
          (SELECT coalesce(json_agg(json_build_object(
                    'partition', r.partition, 'offset', r."offset",
-                   -- In UTC: browsers cannot parse the historical offsets of other time zones, which have seconds.
+                   -- Use UTC: historical offsets of other time zones can include seconds, which browsers cannot parse.
                    'timestamp', to_char(r."timestamp" AT TIME ZONE 'UTC', 'YYYY-MM-DD"T"HH24:MI:SS.US"+00:00"'),
                    'appended_at', r.appended_at, 'key', bytes_to_json(r.key, _shown),
                    'payload', bytes_to_json(r.payload, _shown), 'payload_bytes', octet_length(r.payload),
