@@ -5,11 +5,11 @@
 #include "server/topic_set.h"
 
 static CONTROL_STATEMENT(partition_bounds,
-                         .sql =
+                         .base.sql =
                              "SELECT earliest_offset, end_offset, stable_offset, found_offset, "
                              "found_time, leader_epoch, offset_epoch, is_catching_up FROM "
                              "pgcursus_internal.find_offsets($1, $2, $3)",
-                         .types = {DB_INT8_ARRAY, DB_INT4_ARRAY, DB_INT8_ARRAY},
+                         .base.types = {DB_INT8_ARRAY, DB_INT4_ARRAY, DB_INT8_ARRAY},
                          .isolation = CONTROL_SNAPSHOT, .is_read_only = true);
 enum partition_bounds_column {
   BOUNDS_EARLIEST,
@@ -22,17 +22,17 @@ enum partition_bounds_column {
   BOUNDS_IS_CATCHING_UP,
 };
 static CONTROL_STATEMENT(partition_epoch_ends,
-                         .sql =
+                         .base.sql =
                              "SELECT current_epoch, leader_epoch, end_offset"
                              " FROM pgcursus_internal.offsets_for_leader_epochs($1, $2, $3)",
-                         .types = {DB_INT8_ARRAY, DB_INT4_ARRAY, DB_INT8_ARRAY},
+                         .base.types = {DB_INT8_ARRAY, DB_INT4_ARRAY, DB_INT8_ARRAY},
                          .isolation = CONTROL_SNAPSHOT, .is_read_only = true);
 enum partition_epoch_column { EPOCH_END_CURRENT, EPOCH_END_LEADER_EPOCH, EPOCH_END_OFFSET };
 static CONTROL_STATEMENT(partition_trim,
-                         .sql =
+                         .base.sql =
                              "SELECT earliest_offset, is_beyond FROM "
                              "pgcursus_internal.trim_partitions($1, $2, $3) ORDER BY place",
-                         .types = {DB_INT8_ARRAY, DB_INT4_ARRAY, DB_INT8_ARRAY},
+                         .base.types = {DB_INT8_ARRAY, DB_INT4_ARRAY, DB_INT8_ARRAY},
                          .isolation = CONTROL_READ_COMMITTED);
 enum partition_trim_column { TRIM_EARLIEST, TRIM_IS_BEYOND };
 static CONTROL_STATEMENT(
