@@ -90,7 +90,8 @@ static void join_note_topics(struct srwv_call *call, struct classic_join *join,
   struct cursor cursor = cursor_over(metadata);
   struct name_list topics = {0};
   if (message_decode(&srwv_consumer_subscription_layout, 0, &cursor, &call->request.arena,
-                     &subscription)) {
+                     &subscription) &&
+      subscription.topics.count > 0) {
     topics = (struct name_list){subscription.topics.items, (size_t)subscription.topics.count};
   }
   classic_join_set_topics(&call->request, join, topics, topic_name_is_valid);

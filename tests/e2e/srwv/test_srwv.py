@@ -204,6 +204,20 @@ def test_members_on_two_brokers_rebalance(first, second, new_name):
     wait_until(lambda: one.heartbeat() == 11, what="the rebalance after the leave")
 
 
+def test_a_subscription_with_a_null_topic_array_is_empty(first, new_name):
+    response = first.call(
+        "join_group",
+        group_id=new_name(),
+        member_id="",
+        client_id="c",
+        protocol_type="consumer",
+        session_timeout_ms=30000,
+        rebalance_timeout_ms=30000,
+        protocols=[{"name": "range", "metadata": bytes.fromhex("0000ffff00000000")}],
+    )
+    assert response["generation_id"] == 1
+
+
 def test_a_member_that_disconnects_while_joining_is_removed(first, second_broker, new_name):
     one = Member(first, new_name())
     one.join()
