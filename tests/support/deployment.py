@@ -98,7 +98,7 @@ class HAProxy(Process):
     def _adapt(text, brokers, descriptor):
         text = re.sub(r"^global\n(?:[ #].*\n)*", "global\n  log stdout format raw local0\n", text, flags=re.MULTILINE)
         text = re.sub(r"bind :9000", f"bind fd@{descriptor}", text)
-        text = text.split("\nfrontend page")[0]
+        text = text.split("\nfrontend page")[0] + "\n"
         text, count = re.subn(r"^  server .*\n", "", text, flags=re.MULTILINE)
         assert count == 3 and f"fd@{descriptor}" in text, "deploy/haproxy/haproxy.cfg has an unexpected layout"
         for number, (port, http) in enumerate(brokers):
