@@ -116,14 +116,15 @@ CREATE TABLE pgcursus_internal.partition_states (
   log_id          bigint NOT NULL,
   -- Partition number.
   partition       int    NOT NULL CHECK (partition BETWEEN 0 AND 65535),
-  -- Counts leader elections. Clients see it added to the current log epoch (log_epochs).
+  -- Counts leader elections and truncations. Clients see the sum of this and the current log epoch
+  -- (log_epochs).
   leader_epoch    bigint NOT NULL DEFAULT 0 CHECK (leader_epoch >= 0),
   -- The broker elected as leader, if any.
   preferred_broker text   COLLATE "C",
   -- Log start offset.
   earliest_offset bigint NOT NULL DEFAULT 0 CHECK (earliest_offset >= 0),
-  -- Log end offset when housekeeping last removed the final batch. Use partition_tail() for the
-  -- current value.
+  -- A lower bound of the log end offset, raised whenever batches are removed. Use partition_tail()
+  -- for the current value.
   end_offset      bigint NOT NULL DEFAULT 0 CHECK (end_offset >= 0),
   -- Leader epoch at which truncate_topic() started this log, or 0. All earlier epochs end at offset
   -- 0.

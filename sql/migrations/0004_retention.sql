@@ -4,9 +4,9 @@
 -- not maintain them. Housekeeping scans each batch once and closes a segment where Kafka would roll
 -- a file. The batches after the last closed segment form the active segment.
 --
--- A transaction that changes the rows of a partition here holds the lock on its row in
--- partition_states, and never waits for that lock. Removing a log deletes that row first, so no
--- rows are left behind.
+-- A transaction that changes a partition's rows in these tables holds the lock on its row in
+-- partition_states. Retention and compaction never wait for that lock. Removing a log deletes that
+-- row first, so no rows are left behind.
 
 -- Closed virtual segments.
 CREATE TABLE pgcursus_internal.log_segments (
@@ -38,14 +38,16 @@ CREATE TABLE pgcursus_internal.cleaner_states (
   last_appended_at   timestamptz,                 -- Append time of the last measured batch.
   closed_bytes       bigint  NOT NULL DEFAULT 0,  -- Sum of log_segments.byte_count.
   removed_offset     bigint  NOT NULL,            -- No batch is stored below this offset.
-  -- latest_keys and latest_producers cover the batches below. NULL: compaction has not started.
+  -- latest_keys and latest_producers cover the batches below this offset. NULL: compaction has not
+  -- started.
   indexed_offset     bigint,
   keyed_bytes        bigint  NOT NULL DEFAULT 0,  -- Sum of log_segments.keyed_bytes.
   latest_bytes       bigint  NOT NULL DEFAULT 0,  -- Sum of latest_keys.byte_count.
   -- Progress of the compaction pass. NULL: none is running.
   pass_offset        bigint,
   pass_end           bigint,                      -- Offset at which the pass ends.
-  -- A record that compaction never removes has a key.
+  -- Whether the partition has a keyed record that compaction never removes. If so, tombstones are
+  -- kept too.
   keeps_keys         boolean NOT NULL DEFAULT false,
   -- Oldest latest_keys.deleted_at of a tombstone that can still be removed.
   deleted_since      timestamptz,

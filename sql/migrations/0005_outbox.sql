@@ -23,7 +23,7 @@ CREATE TABLE pgcursus_internal.outbox_records (
   headers           bytea,                    -- Encoded as in record_batches.
   idempotency_key   text        COLLATE "C",  -- See published_keys.
   staged_at         timestamptz NOT NULL DEFAULT statement_timestamp(),  -- When it was published.
-  -- For messages, as the log may no longer belong to a topic.
+  -- Topic name for log messages, because the log may no longer belong to a topic.
   topic             text        COLLATE "C",
   key_state_id      bytea,                    -- See outbox_key_states.
   schema_version    bigint,                   -- Dead letters only: copied from the original record.
@@ -87,7 +87,7 @@ CREATE UNLOGGED TABLE pgcursus_internal.outbox_key_states (
   versions     jsonb   NOT NULL DEFAULT '{}',   -- Row versions seen for the key.
   last_id      bigint  NOT NULL DEFAULT 0,      -- The key's last record in outbox_records.
   is_tombstone boolean NOT NULL DEFAULT false,  -- Whether that record is a tombstone.
-  -- A copy of the live row's record that follows it, if one was needed.
+  -- A copy of the live row's record, published again if last_id belongs to a removed row version.
   repeat_id    bigint
 ) WITH (vacuum_truncate = off, autovacuum_vacuum_scale_factor = 0,
         autovacuum_vacuum_threshold = 10000, autovacuum_vacuum_cost_delay = 0,

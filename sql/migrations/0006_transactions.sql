@@ -7,7 +7,8 @@
 
 -- Transactional producers, one row per transactional ID; see current_producer(). A row is kept
 -- while its ID may be used again, because the epoch must keep increasing. The epoch is in the key
--- only to make it a rising key; the advisory lock on the ID prevents a second row.
+-- only to make it a rising key: the newest version of the row sorts last, so a backward index scan
+-- avoids the dead ones. The advisory lock on the ID prevents a second row.
 CREATE TABLE pgcursus_internal.producers (
   -- Transactional ID.
   transactional_id text        COLLATE "C" NOT NULL,
@@ -51,11 +52,11 @@ CREATE TABLE pgcursus_internal.transaction_states (
   state             text        NOT NULL,
   -- When it times out.
   deadline          timestamptz NOT NULL,
-  -- Records. Set when the transaction ends.
+  -- Number of records. Set when the transaction ends.
   message_count     bigint      NOT NULL DEFAULT 0,
-  -- Partitions. Set when it ends.
+  -- Number of partitions. Set when the transaction ends.
   participant_count bigint      NOT NULL DEFAULT 0,
-  -- Offset commits. Set when it ends.
+  -- Number of offsets. Set when the transaction ends.
   offset_count      bigint      NOT NULL DEFAULT 0,
   -- Group of its offset commits. NULL before the first.
   group_id          bigint,
@@ -87,9 +88,10 @@ CREATE TABLE pgcursus_internal.transaction_partitions (
   first_offset     bigint  NOT NULL,     -- Offset of the transaction's first record.
   marker_offset    bigint,               -- Offset of its marker. -1: the log was removed.
   resolved         boolean NOT NULL DEFAULT false,  -- Set atomically with the final state.
-  -- Copied here when the transaction ends, so that readers need not join transaction_states.
+  -- Copied from the transaction on its first append, so that readers need not join
+  -- transaction_states.
   transactional_id text    COLLATE "C",
-  outcome          text    COLLATE "C",  -- The final state, copied likewise.
+  outcome          text    COLLATE "C",  -- The final state, copied when the transaction ends.
   PRIMARY KEY (transaction_id, log_id, partition)
 );
 

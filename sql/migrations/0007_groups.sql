@@ -77,12 +77,12 @@ CREATE TABLE pgcursus_internal.group_members (
   protocols            text[],
   -- Classic groups: metadata for each assignor.
   protocol_metadata    bytea[],
-  -- Classic groups: the generation that it has joined or is waiting for. NULL: it has only been
-  -- given a member ID (KIP-394).
+  -- Classic groups: the generation that the member has joined or is waiting for. NULL: it has only
+  -- been given a member ID (KIP-394).
   joined_generation    bigint,
   -- Classic groups: the assignment from the leader.
   assignment           bytea,
-  -- Classic groups: it has sent SyncGroup.
+  -- Classic groups: whether the member has sent SyncGroup.
   has_synced           boolean     NOT NULL DEFAULT false,
   -- When it joined.
   joined_at            timestamptz NOT NULL DEFAULT now(),
@@ -158,7 +158,8 @@ CREATE TYPE pgcursus_internal.member_assignment AS (
   partition       int
 );
 
--- The response to a member of a classic group; classic_group_join_member() describes the fields.
+-- The response to a member of a classic group; see classic_group_join_member() and
+-- classic_group_sync_member().
 CREATE TYPE pgcursus_internal.classic_group_response AS (
   status           text,
   wait_ms          int,

@@ -137,7 +137,7 @@ CREATE INDEX kv_entries_key ON pgcursus_internal.kv_entries (bucket_id, key, rev
 CREATE TABLE pgcursus_internal.kv_cleaner_states (
   -- See kv_buckets.
   bucket_id          bigint NOT NULL PRIMARY KEY,
-  -- Entries superseded up to this revision are deleted.
+  -- Superseded entries have been deleted up to this revision.
   trimmed_revision   bigint NOT NULL DEFAULT 0,
   -- Entries up to this revision have expired.
   expired_revision   bigint NOT NULL DEFAULT 0,

@@ -112,7 +112,7 @@ CREATE TABLE pgcursus_internal.acl_entries (
   resource_name text COLLATE "C" NOT NULL CHECK (octet_length(resource_name) BETWEEN 1 AND 1000),
   -- How the name is matched (KIP-290).
   pattern_type  text NOT NULL CHECK (pattern_type IN ('literal', 'prefixed')),
-  -- Principal. *: any.
+  -- Principal, as User:NAME. User:* matches any user.
   principal     text COLLATE "C" NOT NULL CHECK (octet_length(principal) BETWEEN 1 AND 500),
   -- Client address. *: any.
   host          text COLLATE "C" NOT NULL CHECK (octet_length(host) BETWEEN 1 AND 100),
@@ -135,7 +135,7 @@ CREATE TABLE pgcursus_internal.client_quotas (
   client_id          text   COLLATE "C" NOT NULL CHECK (octet_length(client_id) <= 1000),
   -- Bytes per second. NULL: inherited from a less specific row.
   producer_byte_rate bigint CHECK (producer_byte_rate > 0),
-  -- Likewise for fetches.
+  -- Bytes per second for fetches. NULL: inherited from a less specific row.
   consumer_byte_rate bigint CHECK (consumer_byte_rate > 0),
   PRIMARY KEY (principal, client_id),
   CHECK (principal <> '' OR client_id <> ''),

@@ -25,8 +25,8 @@ BEGIN
     _found := publishable_topic(_topic, _partition, sql_role());
     _chosen := choose_partition(_found.partitioner, _found.partition_count, _partition, _key);
     IF NOT _is_read_committed THEN
-      -- The snapshot may predate a change of the topic's log, which this lock detects, or the partition's last batch,
-      -- which the primary key detects.
+      -- The snapshot may be stale. This lock detects that the topic's log was replaced, and the primary key detects
+      -- that another batch was appended.
       PERFORM FROM topic_definitions t WHERE t.topic_id = _found.topic_id FOR KEY SHARE;
       PERFORM check_snapshot(_found.log_id, _chosen);
       BEGIN

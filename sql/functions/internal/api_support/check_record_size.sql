@@ -1,6 +1,6 @@
 -- check_record_size: rejects a record that is too large to be fetched.
 --
--- Arguments: _bytes  the total size of payload, key, event type and metadata.
+-- Arguments: _bytes  the total size of payload, key, event type, metadata and headers.
 -- Errors:    invalid_parameter_value.
 --
 -- A record must fit in one 64 MiB frame together with its other fields.

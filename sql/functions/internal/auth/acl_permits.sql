@@ -5,7 +5,7 @@
 -- Tables:    acl_entries, pg_namespace (read), and as acl_names_role().
 --
 -- The rules are those of broker/auth/acls.c. Role NAME is the principal `User:role:NAME`. Host-specific entries do not
--- apply to SQL clients. Members of the schema's owner role are exempt from entries.
+-- apply to SQL clients. Members of the schema's owner role are exempt from ACL entries: the result is NULL for them.
 CREATE OR REPLACE FUNCTION pgcursus_internal.acl_permits(_topic text, _operation text, _role name)
 RETURNS boolean
 LANGUAGE sql STABLE PARALLEL RESTRICTED

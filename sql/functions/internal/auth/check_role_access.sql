@@ -1,8 +1,8 @@
 -- check_role_access: raises an error if the ACLs deny the calling role access to a bucket or an object store.
 --
--- Arguments: _resource   the topic name that represents it in ACLs;
+-- Arguments: _resource   the topic name that represents the bucket or store in ACLs;
 --            _operation  read or write;
---            _shown      its description for the message: 'bucket "settings"'.
+--            _shown      how the error message names the resource, such as 'bucket "settings"'.
 -- Errors:    insufficient_privilege.
 -- Tables:    as acl_permits().
 CREATE OR REPLACE FUNCTION pgcursus_internal.check_role_access(_resource text, _operation text, _shown text)

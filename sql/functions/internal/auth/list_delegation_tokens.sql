@@ -1,7 +1,7 @@
 -- list_delegation_tokens: lists the unexpired delegation tokens that a user owns or may renew.
 --
--- Arguments: _requester  NULL: an administrator;
---            _owners     a filter; NULL: all owners.
+-- Arguments: _requester  the user who makes the request; NULL: an administrator, who sees all tokens;
+--            _owners     list only the tokens of these owners; NULL: all owners.
 -- Tables:    delegation_tokens (read).
 CREATE OR REPLACE FUNCTION pgcursus_internal.list_delegation_tokens(_requester text, _owners text[])
 RETURNS TABLE (

@@ -2,7 +2,8 @@
 --
 -- Tables:    as acl_permits().
 --
--- The result is the broker's for the principal `role:NAME`. Administrators are not exempt from the policy.
+-- The result is the same as a broker's decision for the principal `role:NAME`. Administrators are not exempt from the
+-- policy.
 CREATE OR REPLACE FUNCTION pgcursus_internal.role_may_write(_topic text, _auth_policy text, _write_acl text[], _role name)
 RETURNS boolean
 LANGUAGE sql STABLE PARALLEL RESTRICTED

@@ -2,8 +2,9 @@
 --
 -- Tables:    as acl_permits().
 --
--- The result is the broker's for the principal `role:NAME`, but members of the schema's owner role may read everything.
--- Every function and view that exposes records calls it. GRANT separately controls access to those objects.
+-- The result is the same as a broker's decision for the principal `role:NAME`, but members of the schema's owner role
+-- may read everything. Every function and view that exposes records calls it. GRANT separately controls access to those
+-- objects.
 CREATE OR REPLACE FUNCTION pgcursus_internal.sql_may_read(_topic text, _auth_policy text, _read_acl text[])
 RETURNS boolean
 LANGUAGE plpgsql STABLE SECURITY DEFINER PARALLEL RESTRICTED

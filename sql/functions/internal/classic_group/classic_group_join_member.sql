@@ -3,10 +3,11 @@
 -- Arguments: _member         the member ID; '' for a new member, which is given _new_member;
 --            _instance       the static member's instance ID (KIP-345), or NULL;
 --            _format         the encoding of the metadata, which must be the same for all members;
---            _type, _protocols, _metadata  the supported protocols in order of preference, with their metadata;
+--            _type, _protocols, _metadata  the protocol type, and the supported protocols in order of preference with
+--              their metadata;
 --            _topics         the subscription; NULL if unknown;
---            _needs_id       a new member must repeat the request with its ID (KIP-394);
---            _skips          a static leader supports skipping the assignment (KIP-814);
+--            _needs_id       whether a new member must repeat the request with its ID (KIP-394);
+--            _skips          whether a static leader supports skipping the assignment (KIP-814);
 --            _first_wait_ms  the initial rebalance delay, restarted by each new member.
 -- Returns:   status is done, id_needed, unknown_member, fenced_instance, inconsistent or wait. After wait, call again
 --            with the returned member_id when a group notification arrives or wait_ms has passed.

@@ -1,7 +1,7 @@
 -- classic_group_join_result: builds the JoinGroup result for a member; _m is NULL if it has been removed.
 --
 -- Returns:   status is done, wait or unknown_member. Only the leader receives the member list, with itself first and
---            then by join time, because some assignors depend on that order.
+--            the others by join time, because some assignors depend on that order.
 -- Tables:    group_members (read).
 CREATE OR REPLACE FUNCTION pgcursus_internal.classic_group_join_result(_g pgcursus_internal.group_definitions, _m pgcursus_internal.group_members)
 RETURNS pgcursus_internal.classic_group_response

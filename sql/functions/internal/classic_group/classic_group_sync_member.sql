@@ -1,7 +1,7 @@
 -- classic_group_sync_member: handles SyncGroup: stores the leader's assignments and returns the member's own.
 --
--- Arguments: _type, _protocol  checked unless NULL;
---            _members, _assignments  parallel arrays, from the leader.
+-- Arguments: _type, _protocol  the protocol type and name, which must match the group's unless NULL;
+--            _members, _assignments  the leader's assignment for each member, as parallel arrays.
 -- Returns:   status is done, wait (as in classic_group_join_member()), inconsistent, rebalancing, or as classic_group_member_error().
 -- Tables:    group_definitions, group_members (written).
 CREATE OR REPLACE FUNCTION pgcursus_internal.classic_group_sync_member(

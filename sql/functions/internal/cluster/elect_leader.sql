@@ -1,6 +1,6 @@
 -- elect_leader: makes a broker the preferred leader of a partition.
 --
--- Arguments: _leader        the default leader, as computed by the caller;
+-- Arguments: _leader        the leader if no live broker has been elected, as computed by the caller;
 --            _leader_epoch  the leader epoch that the caller has read.
 -- Returns:   one row. The epoch is incremented only if the leader changes.
 -- Errors:    PC001 partition_not_found {topic, partition}; leader_election_rejected {topic, partition, broker, reason}

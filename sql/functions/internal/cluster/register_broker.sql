@@ -31,7 +31,8 @@ BEGIN
   UPDATE broker_registrations n
      SET address = _address, started_at = clock_timestamp(), lost_at = NULL
    WHERE n.broker_id = _broker_id;
-  -- NOTIFY takes a global lock, which another commit keeps while it waits for a standby. Other brokers also poll the list.
+  -- NOTIFY takes a global lock, which another commit may hold while it waits for a standby. Skip the notification in
+  -- that case: the other brokers also poll the list.
   IF current_setting('synchronous_standby_names') = ''
      OR NOT EXISTS (SELECT FROM pg_locks l WHERE l.locktype = 'object' AND l.classid = 'pg_database'::regclass AND l.objid = 0) THEN
     PERFORM notify_brokers('control', 'brokers');

@@ -1,4 +1,4 @@
--- reset_group_offsets: calls reset_offset() for a broker and converts its errors to broker errors.
+-- reset_group_offsets: calls reset_offset() on behalf of a broker and converts its errors to broker errors.
 --
 -- Errors:    PC001 offsets_refused {reason}.
 -- Tables:    as reset_offset().

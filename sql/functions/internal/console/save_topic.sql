@@ -3,7 +3,7 @@
 -- Arguments: _is_new    true: the topic must not exist; false: it must exist;
 --            _settings  keys from _configs and _others below; null restores the broker default, and omitted keys are
 --              unchanged;
---            the others  as in upsert_topic().
+--            the remaining arguments are as in upsert_topic().
 -- Errors:    PC001 topic_exists {topic}, topic_not_found {topic}, topic_refused {topic, reason},
 --            invalid_topic_policy {reason}, and as upsert_topic() and set_topic_configs().
 -- Tables:    as upsert_topic() and set_topic_configs().

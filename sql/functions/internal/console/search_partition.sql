@@ -1,7 +1,7 @@
 -- search_partition: searches one partition, forward or backward, for committed records that match a filter.
 --
 -- Arguments: _from, _to  the offset range, excluding _to;
---            _is_back    search backward from _to;
+--            _is_back    whether to search backward from _to;
 --            _key, _text  the key, and a substring of the payload; NULL: no filter;
 --            _deadline   the time after which the search stops.
 -- Returns:   base_offsets, offsets, times  the matches, in search order;

@@ -3,7 +3,7 @@
 -- Arguments: _partition  NULL: all partitions;
 --            _at         a target as in reset_offset(); NULL: latest;
 --            _cursor     `older` or `newer` from a previous result, instead of _at;
---            _is_back    return the preceding records, newest first;
+--            _is_back    whether to return the preceding records, newest first;
 --            _key, _text  the key, and a substring of the payload; NULL: no filter;
 --            _max_characters  the length at which keys and payloads are truncated.
 -- Returns:   records       a JSON array, in search order;

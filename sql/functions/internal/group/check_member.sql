@@ -1,4 +1,4 @@
--- check_member: verifies that a group and member exist and, unless _generation is NULL, that it is current.
+-- check_member: verifies that a group and member exist and, unless _generation is NULL, that the generation is current.
 --
 -- Errors:    PC001 group_not_found {group}, member_not_found {member, group}, wrong_generation
 --            {current, requested, group, member}.

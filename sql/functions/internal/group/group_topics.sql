@@ -7,7 +7,7 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.group_topics(_group text)
 RETURNS TABLE (topic text, log_id bigint)
 LANGUAGE sql STABLE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
-SET enable_seqscan = off  -- a scan would conflict with every other group's changes
+SET enable_seqscan = off  -- avoids serialization conflicts with other groups
 AS $$
   SELECT t.name, t.log_id
     FROM group_definitions g

@@ -1,8 +1,8 @@
 -- join_group: adds a member to a group with broker-side assignment, registering the group if necessary.
 --
 -- Arguments: _member  the client's chosen name, without the numeric suffix;
---            _topic   may be NULL;
---            _session_timeout_ms  the timeout by which expired members are removed first.
+--            _topic   the topic to consume; may be NULL if the group is registered with a topic list or pattern;
+--            _session_timeout_ms  the default session timeout. Expired members are removed before the new one joins.
 -- Returns:   the new member's assignment, as assignment_of().
 -- Errors:    PC001 topic_needed, topic_not_assigned_to_group, topic_not_found {topic},
 --            no_member_id {reason}, also as adopt_group(); serialization_failure.
@@ -12,7 +12,7 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.join_group(
 RETURNS SETOF pgcursus_internal.member_assignment
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
-SET enable_seqscan = off  -- a scan would conflict with every other group's changes
+SET enable_seqscan = off  -- avoids serialization conflicts with other groups
 AS $$
 DECLARE
   _current   group_definitions;

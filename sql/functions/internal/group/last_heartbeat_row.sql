@@ -3,9 +3,9 @@
 -- Arguments: _if_recent  consider only the last 15 seconds.
 -- Tables:    member_heartbeats (read).
 --
--- The backward scan avoids dead heap tuples, but PostgreSQL still reads all matching entries of an index page, which
--- are hundreds under an old snapshot. Callers therefore try _if_recent first. There is no SET clause, so that it can be
--- inlined.
+-- The backward scan avoids dead heap tuples, but PostgreSQL still reads all matching entries of an index page, and an
+-- old snapshot can keep hundreds of them. Callers therefore try _if_recent first. There is no SET clause, so that it
+-- can be inlined.
 CREATE OR REPLACE FUNCTION pgcursus_internal.last_heartbeat_row(_group_id bigint, _member text, _if_recent boolean DEFAULT false)
 RETURNS TABLE (heartbeat_at timestamptz, place tid)
 LANGUAGE sql STABLE ROWS 1

@@ -9,7 +9,7 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.register_group(_group text, _select
 RETURNS text
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
-SET enable_seqscan = off  -- a scan would conflict with every other group's changes
+SET enable_seqscan = off  -- avoids serialization conflicts with other groups
 AS $$
 DECLARE
   _current group_definitions;

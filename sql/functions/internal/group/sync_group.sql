@@ -7,7 +7,7 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.sync_group(
 RETURNS SETOF pgcursus_internal.member_assignment
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
-SET enable_seqscan = off  -- a scan would conflict with every other group's changes
+SET enable_seqscan = off  -- avoids serialization conflicts with other groups
 AS $$
 DECLARE
   _current group_definitions;

@@ -3,8 +3,9 @@
 -- Arguments: _keys, _values, _operations  parallel arrays; an operation is 0 (put), 1 (delete) or 2 (purge), and the
 --              last two have an empty value;
 --            _timeout_ms  as in lock_bucket().
--- Returns:   status  applied, except values larger than max_value_bytes, which get no revision; no_bucket; busy: the
---            lock wait timed out.
+-- Returns:   status  applied (a value larger than max_value_bytes is skipped and gets no revision); no_bucket; or busy
+--              if the lock wait timed out;
+--            first_revision, created_at  the revision of the first change, and the time of all of them.
 -- Errors:    as lock_bucket().
 -- Tables:    kv_buckets (read), kv_entries (read, written).
 --

@@ -34,8 +34,8 @@ BEGIN
   IF current_setting('transaction_isolation') = 'read committed' THEN
     _change := change_bucket(_bucket, ARRAY[_bytes], ARRAY[_value], ARRAY[_operation], NULL);
   ELSE
-    -- The snapshot may predate the bucket's last revision, which the primary key detects, or the removal of revisions,
-    -- which this lock detects.
+    -- The snapshot may be stale. The primary key detects a newer revision, and this lock detects that revisions were
+    -- removed.
     PERFORM FROM kv_cleaner_states u WHERE u.bucket_id = _found.bucket_id FOR SHARE;
     BEGIN
       _change := change_bucket(_bucket, ARRAY[_bytes], ARRAY[_value], ARRAY[_operation], NULL);

@@ -1,7 +1,7 @@
 -- changes_of_bucket: returns a bucket's changes after a revision, for watchers.
 --
--- Arguments: _key        a filter, in UTF-8; NULL: all keys;
---            _max_bytes  the result ends with the entry that exceeds it.
+-- Arguments: _key        return only the changes of this UTF-8 key; NULL: all keys;
+--            _max_bytes  the size limit. The result ends with the entry that exceeds it.
 -- Returns:   entries in revision order. A complete result ends with a row without an operation that holds the bucket's
 --            last revision, which is below _after if a failover lost changes.
 -- Errors:    bucket_not_found.

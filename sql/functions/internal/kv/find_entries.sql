@@ -1,6 +1,6 @@
 -- find_entries: looks up a batch of keys, in any buckets, in one snapshot.
 --
--- Arguments: _max_bytes  for a larger value only the size is returned.
+-- Arguments: _max_bytes  the size limit per value. For a larger value only its size is returned.
 -- Returns:   one row per key, in order; the entry's columns are NULL if the key does not exist.
 -- Tables:    kv_buckets, kv_entries (read).
 CREATE OR REPLACE FUNCTION pgcursus_internal.find_entries(_buckets text[], _keys bytea[], _max_bytes int)

@@ -1,4 +1,4 @@
--- kv_entry: returns the current entry of a short_key(); no row if it is missing, deleted or expired.
+-- kv_entry: returns the current entry of a key, given as short_key(); no row if the key is missing, deleted or expired.
 --
 -- Tables:    kv_entries (read).
 CREATE OR REPLACE FUNCTION pgcursus_internal.kv_entry(_bucket_id bigint, _ttl interval, _key bytea)

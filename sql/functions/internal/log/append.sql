@@ -3,13 +3,14 @@
 -- Arguments: _log_id         the topic's log, as the caller has cached it;
 --            _revision       the expected topic revision; NULL: any;
 --            _partition, _record_count, _byte_count (payloads and keys);
---            _idempotent     deduplicate. All records have one producer and epoch, and sequences of at least 1;
+--            _idempotent     whether to deduplicate. All records must then have the same producer and epoch, and
+--              sequences of at least 1;
 --            _require_isr    reject the batch unless enough replicas are in sync (acks=all);
 --            _min_insync     the broker's min_insync_replicas, used if the topic has none;
 --            _strict         raise instead of returning an error status, for a client batch that spans several rows;
 --            _whole          use Kafka's sequence rules, see check_batch_sequence();
 --            _max_timestamp  the maximum of _timestamps if none is NULL; NULL: compute it;
---            the rest        the columns of record_batches of the same names.
+--            the rest        the values for the columns of record_batches with the same names.
 -- Returns:   status, the first of these that applies:
 --              partition_locked      this session does not wait for the lock (lock_partition());
 --              stale_topic           the log or the revision is not current;
@@ -75,7 +76,8 @@ BEGIN
     RAISE EXCEPTION USING ERRCODE = 'invalid_parameter_value',
       MESSAGE = format('payload count %s does not match record count %s', cardinality(_payloads), _record_count);
   END IF;
-  -- The common case of lock_partition(), inlined: each transaction initializes every expression that it reaches.
+  -- The common case of lock_partition(), inlined: PL/pgSQL initializes every expression that it reaches once per
+  -- transaction, and this one is cheaper.
   IF current_setting('pgcursus.busy_partition', true) = 'none'
      AND pg_try_advisory_xact_lock(partition_lock_key(_log_id, _partition)) THEN
     NULL;
@@ -162,7 +164,8 @@ BEGIN
         END IF;
       END IF;
       IF _status = 'duplicate' AND _require_isr AND current_setting('synchronous_standby_names') <> '' THEN
-        -- The original may be above the high watermark, and this commit waits for the standbys.
+        -- The original may still be above the high watermark. This commit waits for the standbys, so it can lift that
+        -- limit.
         PERFORM set_watermark(_log_id, _partition, _base_offset);
       ELSIF _status = 'appended' THEN
         -- The appended sequences are consecutive, so the first and last describe them.
@@ -213,7 +216,8 @@ BEGIN
   IF is_partition_idle(_last_at, _appended_at) THEN
     PERFORM schedule_retention(_log_id, _partition);
   END IF;
-  -- LogAppendTime. A broker, which passes a revision, has dropped the timestamps itself: it caches what it sent.
+  -- LogAppendTime. A broker, which passes a revision, has already dropped the timestamps, because it caches the records
+  -- as it sent them.
   IF _is_stamped AND _revision IS NULL THEN
     _timestamps := NULL;
     _max_timestamp := NULL;

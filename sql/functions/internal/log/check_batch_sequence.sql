@@ -9,9 +9,9 @@
 -- Errors:    none.
 -- Tables:    record_batches, producer_states (read).
 --
--- A sequence counts as earlier or as wrapped, whichever is nearer. An earlier batch is a duplicate only if it is found
--- in the log or in producer_states: an unknown producer may start at any sequence, so earlier ones may never have been
--- stored.
+-- Sequences are compared modulo 2^31: a batch counts as earlier or later than expected, whichever is nearer. An earlier
+-- batch is a duplicate only if it is found in the log or in producer_states: an unknown producer may start at any
+-- sequence, so earlier ones may never have been stored.
 CREATE OR REPLACE FUNCTION pgcursus_internal.check_batch_sequence(
   _log_id bigint, _partition int, _producer_id text, _producer_epoch bigint, _known_sequence bigint,
   _first_sequence bigint, _record_count int,

@@ -1,6 +1,6 @@
 -- claim_partition: locks a partition for one worker of a consumer group until the transaction ends.
 --
--- Arguments: _group_id  an incarnation of a group; _log_id, _partition.
+-- Arguments: _group_id  the group's ID, which changes when the name is registered again; _log_id, _partition.
 -- Returns:   from_offset  the group's next offset; end_offset  the last stable offset. Both are NULL, and no lock is
 --            held, if another worker has the partition or there is nothing to read.
 -- Errors:    none.

@@ -1,7 +1,8 @@
 -- consumer_lock_key: the advisory lock of the worker that consumes a partition for a group.
 --
--- Arguments: _group_id  an incarnation of a group; _log_id, _partition.
--- Returns:   a negative key, as group_lock_key(). The lock is never waited for, so it is not part of the lock order.
+-- Arguments: _group_id, _log_id, _partition.
+-- Returns:   a negative key, like that of group_lock_key(). The lock is only tried, or waited for with a short timeout
+--            (await_queue_lock()), so it is not part of the lock order.
 -- Errors:    none.
 -- Tables:    none.
 CREATE OR REPLACE FUNCTION pgcursus_internal.consumer_lock_key(_group_id bigint, _log_id bigint, _partition int)

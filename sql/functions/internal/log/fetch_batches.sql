@@ -12,12 +12,12 @@
 --              partition;
 --            end_offset         the high watermark, which no returned batch reaches; log_end_offset may be greater;
 --            stable_offset      the last stable offset, at most end_offset;
---            log_epoch          the current epoch; batch_epoch  that of the batch's last record. Neither is below
+--            log_epoch          the current epoch; batch_epoch  the epoch of the batch's last record. Neither is below
 --              partition_states.first_epoch;
 --            known_epoch_end    the offset at which _known_epoch ended, or NULL (end_of_epoch());
 --            transaction_state  open, committed, aborted or NULL. An outcome that the synchronous standbys may lack is
 --              reported as open, because brokers cache it;
---            producer_epoch     the transaction's, if the batch has one.
+--            producer_epoch     the epoch of the batch's transaction if it has one, otherwise the batch's own.
 -- Errors:    as check_storage_snapshot().
 -- Tables:    topic_definitions, partition_states, newest_batches, record_batches, transaction_states,
 --            transaction_partitions (read).

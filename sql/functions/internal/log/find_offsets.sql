@@ -5,7 +5,8 @@
 --              9223372036854775807: find the record with the maximum timestamp.
 -- Returns:   one row per lookup, in order; `place` is its index from 1, and the only value for an unknown partition.
 --            found_offset, found_time  NULL if no record matches; end_offset  the high watermark;
---            leader_epoch  the partition's; offset_epoch  that of found_offset, else of earliest_offset;
+--            leader_epoch  the current leader epoch; offset_epoch  the epoch of found_offset, or else of
+--              earliest_offset;
 --            is_catching_up  the high watermark is below the end of an earlier epoch, so it may once have been higher.
 -- Errors:    none.
 -- Tables:    partition_states, record_batches, transaction_partitions (read).

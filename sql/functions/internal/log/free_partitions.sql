@@ -1,7 +1,7 @@
 -- free_partitions: reports which of the given partitions are not locked.
 --
--- Arguments: _log_ids, _partitions  arrays of one length.
--- Returns:   their array indexes, from 1.
+-- Arguments: _log_ids, _partitions  the partitions to test, as parallel arrays.
+-- Returns:   the 1-based array indexes of the free partitions, which stay locked until the transaction ends.
 -- Errors:    none.
 -- Tables:    none.
 CREATE OR REPLACE FUNCTION pgcursus_internal.free_partitions(_log_ids bigint[], _partitions int[])

@@ -1,6 +1,6 @@
 -- lagging_partitions: the partitions in which a group has consumer lag, in the order in which to try them.
 --
--- Arguments: _group_id  an incarnation of a group; _log_id; _current  the partition that the caller holds, or NULL.
+-- Arguments: _group_id, _log_id; _current  the partition that the caller has locked, or NULL.
 -- Returns:   _current first, then by oldest commit. A partition may turn out to be locked or to have only uncommitted
 --            records.
 -- Errors:    none.

@@ -1,6 +1,6 @@
 -- offset_appended_at: the first offset appended at or after a time, found by binary search. Used by LIST_OFFSETS.
 --
--- Arguments: _log_id, _partition, _earliest, _end  the partition and its bounds; _time.
+-- Arguments: _log_id, _partition; _earliest, _end  the range of offsets to search; _time  the append time to find.
 -- Returns:   the offset; _end when nothing was appended since.
 -- Errors:    none.
 -- Tables:    record_batches (read).

@@ -1,6 +1,6 @@
 -- other_headers: the headers of a record as an object, without those that only repeat one of its columns.
 --
--- Arguments: _block  the result of header_block(); the rest: the record's columns of the same names.
+-- Arguments: _block  the result of header_block(); the other arguments are the record's columns with the same names.
 -- Returns:   as headers_of(); NULL when no header remains. headers_to_json() in the broker does the same.
 -- Errors:    none.
 -- Tables:    none.

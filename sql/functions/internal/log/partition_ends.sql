@@ -1,12 +1,12 @@
 -- partition_ends: the high watermarks of several partitions, in one snapshot.
 --
--- Arguments: _log_ids, _partitions   two arrays of one length.
+-- Arguments: _log_ids, _partitions  the partitions, as parallel arrays.
 -- Returns:   one row per pair; end_offset is NULL if no topic has the log. For a key-value bucket it is the last
 --            revision plus one.
 -- Errors:    none.
 -- Tables:    topic_definitions, partition_states, record_batches, kv_buckets, kv_entries (read).
 --
--- The broker polls with it for all its delayed fetches at once.
+-- A broker calls it to poll for all its delayed fetches at once.
 CREATE OR REPLACE FUNCTION pgcursus_internal.partition_ends(_log_ids bigint[], _partitions int[])
 RETURNS TABLE (log_id bigint, partition int, end_offset bigint)
 LANGUAGE sql STABLE SECURITY DEFINER ROWS 100

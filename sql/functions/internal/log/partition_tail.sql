@@ -7,7 +7,8 @@
 --            end_offset       the offset of the next record. It never decreases;
 --            peak_timestamp   the greatest timestamp so far among the 65536 offsets that contain end_offset
 --                             (record_batches.peak_timestamp); NULL when the next row is the first of them;
---            appended_at      of the last row, for is_partition_idle(); NULL unless it is in newest_batches;
+--            appended_at      the last row's append time, for is_partition_idle(); NULL unless the row is in
+--              newest_batches;
 --            record_bytes     the average size of the records in the last row; NULL without a row;
 --            high_watermark   where consumers stop: end_offset, unless a synchronous standby may lack the last records;
 --            committed_limit  the same for read_committed consumers, which also stop at the first open transaction;

@@ -1,6 +1,7 @@
 -- check_group_offsets: performs the checks of commit_group_offsets(), whose arguments and results it shares.
 --
--- Returns:   also the group's phase, and group_id, which is NULL if none of the partitions exists.
+-- Returns:   the results of commit_group_offsets(), the group's phase, and group_id, which is NULL if none of the
+--            partitions exists.
 -- Tables:    topic_definitions, group_definitions, group_members (read), and as add_group_topics().
 --
 -- It takes the group's advisory lock in shared mode, so the result stays valid until the transaction ends.

@@ -86,7 +86,7 @@ BEGIN
       END IF;
     END IF;
     IF _is_held THEN
-      -- Without their idempotency keys, which are now recorded as used.
+      -- Put the records back, without their idempotency keys, which are now recorded as used.
       INSERT INTO outbox_records (xid, log_id, partition, is_held, topic, staged_at, id, byte_count, created_at, key,
                                   payload, event_type, metadata, headers, schema_version, aggregate_version, event_id,
                                   payload_digest) OVERRIDING SYSTEM VALUE

@@ -1,7 +1,7 @@
 -- check_outbox: validates the arguments of outbox().
 --
--- Arguments: _source, _topic;
---            _columns  names of columns; NULL and '' are ignored.
+-- Arguments: _source, _topic  the table and the topic to which it is published;
+--            _columns  the names of the columns that must exist; NULL and '' are ignored.
 -- Returns:   nothing. The topic cannot be deleted until the transaction ends; from then on delete_topic() sees the
 --            outbox.
 -- Errors:    as outbox_topic(); undefined_column.

@@ -1,6 +1,6 @@
 -- collect_rows: the first trigger function of outbox(): converts the changed row, or all rows before TRUNCATE, to text.
 --
--- Arguments: of the trigger: see outbox().
+-- Arguments: the trigger arguments that outbox() sets.
 -- Returns:   NULL. It leaves a two-dimensional text array for publish_rows() in a setting. Each change has six
 --            elements: old version, old key, new version, new key, payload, headers. A version identifies a tuple as
 --            table/filenode/ctid/xmin. Keys and payloads have the form that column_bytes() takes; headers are JSON.
@@ -9,7 +9,8 @@
 -- Tables:    the source (read, for TRUNCATE).
 --
 -- Conversion to JSON calls the casts of the columns' types, which can be any user's code. This part therefore runs with
--- the rights of the role that writes the rows. That role may have no rights in the schema, so nothing there is called.
+-- the rights of the role that writes the rows. That role may have no rights in the schema, so this function calls
+-- nothing in it.
 CREATE OR REPLACE FUNCTION pgcursus_internal.collect_rows()
 RETURNS trigger
 LANGUAGE plpgsql VOLATILE
@@ -140,7 +141,8 @@ BEGIN
       _changes := _changes || _part;
     END LOOP;
   END IF;
-  -- With the depth in the name, a statement that another trigger runs between the two cannot overwrite it.
+  -- The setting's name includes the trigger depth, so a statement that another trigger runs before publish_rows()
+  -- cannot overwrite it.
   PERFORM set_config(format('pgcursus.rows_%s_%s', pg_trigger_depth(), md5(TG_ARGV[0])), coalesce(_changes::text, '{}'), true);
   RETURN NULL;
 END

@@ -6,8 +6,9 @@
 -- Errors:    none.
 -- Tables:    none.
 --
--- The type json accepts values that jsonb and the JSON operators reject: \u0000, lone surrogates, huge numbers. So the
--- value is parsed only if it is a string made from text, or where its own text can serve instead.
+-- The type json accepts values that jsonb and the JSON operators reject: \u0000, lone surrogates, huge numbers. Values
+-- of type json and jsonb are therefore not parsed, and a row, composite or array that jsonb rejects is returned as its
+-- JSON text.
 CREATE OR REPLACE FUNCTION pgcursus_internal.column_bytes(_value text)
 RETURNS bytea
 LANGUAGE plpgsql STABLE STRICT

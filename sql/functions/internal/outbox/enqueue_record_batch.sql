@@ -1,6 +1,6 @@
 -- enqueue_record_batch: the implementation of publish_batch() for bytea keys and payloads.
 --
--- Arguments: as publish_batch(), none with a default.
+-- Arguments: as publish_batch(), but without defaults.
 -- Returns:   as publish_batch().
 -- Errors:    as publish_batch().
 -- Tables:    as enqueue_records().

@@ -1,6 +1,6 @@
 -- enqueue_records: inserts several records into the outbox.
 --
--- Arguments: _found  the topic's definition; _partition  for all records; NULL: use choose_partition();
+-- Arguments: _found  the topic's definition; _partition  the partition of all records; NULL: use choose_partition();
 --            the rest  one element per record, or NULL if no record has a value.
 -- Returns:   the ids in outbox_records, in array order; NULL without records.
 -- Errors:    invalid_parameter_value for arrays that differ in length, and as publish().

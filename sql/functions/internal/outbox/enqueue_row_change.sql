@@ -2,7 +2,7 @@
 --
 -- Arguments: _topic; _table  the table or partition; _events  the outbox's events; _key  not NULL;
 --            _old  the row version with this key that was removed, or NULL;
---            _new  the row version with this key that was added, or NULL; both as collect_rows() names them;
+--            _new  the row version with this key that was added, or NULL; both in the format of collect_rows();
 --            _payload  the new version's payload; _headers.
 -- Returns:   nothing.
 -- Errors:    as enqueue_trigger_record().
@@ -49,7 +49,7 @@ BEGIN
     RETURN;
   END IF;
 
-  IF _repeat_id IS NOT NULL THEN  -- drop the repeated record: this change determines the last one
+  IF _repeat_id IS NOT NULL THEN  -- this change supersedes the repeated record
     DELETE FROM outbox_records s WHERE s.id = _repeat_id;
     _repeat_id := NULL;
   END IF;

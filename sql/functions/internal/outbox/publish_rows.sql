@@ -1,6 +1,6 @@
 -- publish_rows: the second trigger function of outbox(): publishes the changes that collect_rows() has left.
 --
--- Arguments: of the trigger: see outbox().
+-- Arguments: the trigger arguments that outbox() sets.
 -- Returns:   NULL.
 -- Errors:    insufficient_privilege when the table's owner may not publish; object_not_in_prerequisite_state without
 --            the first trigger; and as publish().

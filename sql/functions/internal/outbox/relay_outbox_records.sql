@@ -6,9 +6,10 @@
 -- Errors:    as prepare_relay().
 -- Tables:    outbox_progress (written), outbox_records, and as append_outbox_records().
 --
--- Exactly once: the delete and the append share a transaction, and one session relays at a time. In order: committed
--- records move in id order, and a transaction that has seen a record publishes with a greater id. The step hardly waits
--- for locks and is bounded by records, bytes and partitions, so it delays appends only briefly.
+-- Each record is appended exactly once: the delete and the append share a transaction, and one session relays at a
+-- time. Order is preserved: committed records move in id order, and a transaction that has seen a record publishes with
+-- a greater id. The step waits only about 5 ms for partition locks and is bounded by records, bytes and partitions, so
+-- it delays appends only briefly.
 CREATE OR REPLACE FUNCTION pgcursus_internal.relay_outbox_records()
 RETURNS SETOF pgcursus_internal.relay_result
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
@@ -21,8 +22,9 @@ DECLARE
   _everything     CONSTANT bigint := 9223372036854775807;
   _max_records    CONSTANT int := 2000;
   _max_bytes      CONSTANT int := 1048576;
-  _max_partitions CONSTANT int := 256;  -- each is a lock
-  -- A transaction that has written may publish again, behind the position that it would save.
+  _max_partitions CONSTANT int := 256;  -- each takes an advisory lock
+  -- A transaction that has already written must not save the position: the relay would miss any records that it
+  -- publishes afterwards.
   _may_save       CONSTANT boolean := pg_current_xact_id_if_assigned() IS NULL;
   _from           outbox_progress;
   _poll           record;

@@ -3,7 +3,7 @@
 -- Arguments: _holder    the worker;
 --            _max_count, _max_bytes  as in visible_offsets();
 --            _until     the end of the lease;
---            _from_end  start a new partition at the log end instead of the log start.
+--            _from_end  on the queue's first use of the partition, start at the log end instead of the log start.
 -- Returns:   one row per set of offsets, with its delivery count, including this delivery, and approximate size.
 -- Errors:    as dead_letter_records().
 -- Tables:    queue_positions, queue_deliveries (written), partition_states, record_batches, transaction_states (read).

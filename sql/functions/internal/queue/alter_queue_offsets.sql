@@ -46,7 +46,7 @@ BEGIN
          SET topics = array_remove(g.topics, _request.topic),
              partition_counts = g.partition_counts[:array_position(g.topics, _request.topic) - 1]
                                 || g.partition_counts[array_position(g.topics, _request.topic) + 1:]
-       WHERE g.name = _group AND _request.topic = ANY (g.topics);  -- otherwise a duplicate
+       WHERE g.name = _group AND _request.topic = ANY (g.topics);  -- the request may repeat a topic
     END IF;
   END LOOP;
 END

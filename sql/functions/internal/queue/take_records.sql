@@ -2,7 +2,7 @@
 --
 -- Arguments: _log_ids, _partitions  parallel arrays;
 --            _timeout_ms  how long to wait for a locked partition if no other has records;
---            the others   as in acquire_records().
+--            _lease_ms    the duration of the lease; the remaining arguments are as in acquire_records().
 -- Returns:   the rows of acquire_records() with their partition. Without records, one row with only wait_ms: the time until a
 --            lease expires or a lock may be free; NULL if only an append can make records available.
 -- Errors:    as acquire_records().

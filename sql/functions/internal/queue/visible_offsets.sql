@@ -1,6 +1,7 @@
 -- visible_offsets: returns the next offsets in [_from, _end) that are visible at read_committed.
 --
--- Arguments: _max_count, _max_bytes  the limits, the second approximate; the first record is always included.
+-- Arguments: _max_count, _max_bytes  limits on the result. _max_bytes is approximate, and the first record is always
+--              included.
 -- Returns:   offsets      excludes control, aborted and removed records, and stops at an open transaction;
 --            next_offset  where the next scan starts;
 --            byte_count   estimated from each batch's average record size.

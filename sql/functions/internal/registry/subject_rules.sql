@@ -1,6 +1,6 @@
 -- subject_rules: returns a subject's effective compatibility and mode; '' means the global settings.
 --
--- Returns:   also a revision; a compatibility check remains valid while it is unchanged.
+-- Returns:   compatibility, mode, and a revision. A compatibility check remains valid while the revision is unchanged.
 -- Tables:    subject_settings (read).
 CREATE OR REPLACE FUNCTION pgcursus_internal.subject_rules(
   _subject text, OUT compatibility text, OUT mode text, OUT revision bigint)

@@ -1,14 +1,14 @@
 -- await_replication: the first of two steps that advance high watermarks. It reads the ends of partitions, and makes
 -- its transaction wait for the synchronous standbys, which then have every record below those ends.
 --
--- Arguments: _log_ids, _partitions  arrays of one length.
+-- Arguments: _log_ids, _partitions  the partitions, as parallel arrays.
 -- Returns:   the arguments for advance_high_watermarks(): the partitions whose high watermark is behind, with the
 --            version of the watermark and the end offset. log_ids is NULL when there are none, or a standby is known to
 --            be missing.
 -- Errors:    none.
 -- Tables:    high_watermarks (read), and as partition_tail().
 --
--- Two steps, because a commit whose wait is cancelled becomes visible all the same.
+-- Two steps are needed because a commit becomes visible even if its wait for the standbys is cancelled.
 CREATE OR REPLACE FUNCTION pgcursus_internal.await_replication(
   _log_ids bigint[], _partitions int[],
   OUT log_ids bigint[], OUT partitions int[], OUT versions bigint[], OUT end_offsets bigint[])

@@ -5,8 +5,8 @@
 -- Errors:    none.
 -- Tables:    log_epochs, log_epoch_ends, log_epoch_marker (written), and as partition_tail().
 --
--- A restore takes the table of epochs back too, so adding one could repeat an epoch that clients have seen. The epoch
--- is therefore at least the number of seconds since 2026, which fits Kafka's int32 until 2089.
+-- A restore also rolls back log_epochs, so simply incrementing the epoch could repeat an epoch that clients have seen.
+-- The epoch is therefore at least the number of seconds since 2026, which fits Kafka's int32 until 2089.
 CREATE OR REPLACE FUNCTION pgcursus_internal.begin_log_epoch()
 RETURNS int
 LANGUAGE plpgsql VOLATILE
@@ -28,8 +28,8 @@ BEGIN
                       WHERE n.log_id = p.log_id AND n.partition = p.partition AND n.epoch = _old);
   INSERT INTO log_epochs (epoch) VALUES (_new);
   DELETE FROM log_epoch_marker;
-  -- No session survives the recovery that truncates the table, so no notification is needed then. It could block all
-  -- brokers: NOTIFY takes a global lock, which another commit holds while it waits for a standby.
+  -- If recovery has emptied the table, no session has survived and no notification is needed. Sending one could block
+  -- all brokers: NOTIFY takes a global lock, which another commit holds while it waits for a standby.
   IF FOUND THEN
     PERFORM notify_brokers('control', 'epoch ' || _new);
   END IF;

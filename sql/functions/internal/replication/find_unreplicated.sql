@@ -1,5 +1,6 @@
 -- find_unreplicated: a housekeeping step that notifies the brokers of lagging high watermarks. A broker advances those
--- of its own appends at once. This covers appends of SQL clients and of crashed brokers, and a standby's return.
+-- of its own appends at once. This step covers the appends of SQL clients and of crashed brokers, and those made while
+-- a standby was unavailable.
 --
 -- Arguments: none.
 -- Returns:   done  the partitions that were reported; more  whether there are others to check.

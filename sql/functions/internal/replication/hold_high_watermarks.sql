@@ -1,7 +1,7 @@
 -- hold_high_watermarks: keeps consumers from reading the appends of a backend whose wait for the synchronous standbys
 -- is about to be cancelled. Cancelling makes its commit visible although no standby may have it.
 --
--- Arguments: _pid  the backend. Call this in a transaction of its own, before pg_cancel_backend().
+-- Arguments: _pid  the backend. Call this in a transaction of its own, before cancelling or terminating the backend.
 -- Returns:   nothing.
 -- Errors:    none.
 -- Tables:    pg_locks (read), high_watermarks (read, written), and as partition_tail() and first_unstable_offset().

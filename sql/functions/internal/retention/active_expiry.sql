@@ -1,6 +1,6 @@
 -- active_expiry: when retention closes the active segment of a partition in order to remove it.
 --
--- Arguments: _cleaner  the state of the partition; the others are the columns of retention_rules().
+-- Arguments: _cleaner  the partition's cleaner state; the other arguments are the columns of retention_rules().
 -- Returns:   the time at which all its records have expired; -infinity under retention.bytes=0; NULL when it is empty,
 --            or the limits do not apply to it.
 -- Errors:    none.

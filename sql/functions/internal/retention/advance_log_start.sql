@@ -6,9 +6,8 @@
 -- Errors:    none.
 -- Tables:    partition_states (written).
 --
--- The rows below _earliest are no longer read and are deleted later. end_offset is raised too, so that it survives
--- their
--- deletion.
+-- The rows below _earliest are no longer read and are deleted later. end_offset is raised too, so that the log end
+-- offset survives their deletion.
 CREATE OR REPLACE FUNCTION pgcursus_internal.advance_log_start(_cleaner pgcursus_internal.cleaner_states, _earliest bigint)
 RETURNS pgcursus_internal.cleaner_states
 LANGUAGE plpgsql VOLATILE

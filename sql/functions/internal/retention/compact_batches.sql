@@ -2,15 +2,14 @@
 --
 -- Arguments: _cleaner  from lock_cleaner_state(), with a pass in progress;
 --            _before  tombstones with an earlier deleted_at may be removed.
--- Returns:   cleaner  the new state, without a pass if it has finished;
---            done  rows rewritten or deleted; records, bytes  the amounts removed.
+-- Returns:   cleaner  the new state, in which pass_offset and pass_end are NULL if the pass has finished;
+--            done  the number of rows rewritten or deleted; records, bytes  the amounts removed.
 -- Errors:    none.
 -- Tables:    record_batches, log_segments, partition_states, latest_keys (written), latest_producers,
 --            transaction_states (read), and as save_producer_states().
 --
 -- Once index_latest() has indexed its key, a record is removed if a closed segment has a later record with that key, or
--- if
--- its transaction was aborted. Each producer's latest record is kept.
+-- if its transaction was aborted. Each producer's latest record is kept.
 --
 -- A tombstone is removed when delete.retention.ms has passed since the last older record of its key was removed: a
 -- consumer that has read such a record has that long to reach the tombstone.

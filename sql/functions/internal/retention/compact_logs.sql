@@ -2,7 +2,8 @@
 --
 -- Arguments: _dirty_ratio  the fraction of removable bytes in a partition's closed segments that triggers a pass;
 --            _segment_bytes, _roll_ms  when a segment rolls. Topic configs override all three.
--- Returns:   done  rows rewritten or deleted; more  whether the pass continues; records, bytes  removed.
+-- Returns:   done  the number of rows rewritten or deleted; more  whether the pass continues;
+--            records, bytes  the amounts removed.
 -- Errors:    none.
 -- Tables:    housekeeping_progress (written), topic_definitions (read), and as compact_partition().
 --

@@ -2,9 +2,9 @@
 --
 -- Arguments: _log_id, _partition  where the previous step stopped; initially 0, 0;
 --            _age_ms  the age of the request; _segment_bytes, _roll_ms  as compact_logs().
--- Returns:   next_log_id, next_partition  for the next step;
---            more  whether there is one; NULL, with nothing done, while a synchronous standby is unavailable;
---            records, bytes  removed; segments  the number of segments in the finished partitions.
+-- Returns:   next_log_id, next_partition  where the next step starts;
+--            more  whether another step is needed; NULL, with nothing done, while a synchronous standby is unavailable;
+--            records, bytes  the amounts removed; segments  the number of segments in the finished partitions.
 -- Errors:    none.
 -- Tables:    topic_definitions, log_segments (read), and as compact_partition().
 --

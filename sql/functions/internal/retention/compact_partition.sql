@@ -1,8 +1,8 @@
 -- compact_partition: one step of a partition's compaction.
 --
 -- Arguments: _topic, _partition; _dirty_ratio, _segment_bytes, _roll_ms  as compact_logs().
--- Returns:   is_finished  no work is left for now, or another session has the partition;
---            done  rows rewritten or deleted; records, bytes  removed.
+-- Returns:   is_finished  true if no work is left for now, or another session has locked the partition;
+--            done  the number of rows rewritten or deleted; records, bytes  the amounts removed.
 -- Errors:    none.
 -- Tables:    partition_states, record_batches, cleaner_states (read, written), transaction_partitions (read), and as
 --            the functions it calls.
@@ -30,7 +30,7 @@ BEGIN
   done := 0;
   records := 0;
   bytes := 0;
-  -- Without a lock: most partitions have nothing to do.
+  -- Check without a lock first, because most partitions have nothing to do.
   PERFORM
      FROM (SELECT b.last_offset
              FROM record_batches b

@@ -1,6 +1,6 @@
 -- compaction_status: the segment count and size of compacted topics.
 --
--- Arguments: _topics  names.
+-- Arguments: _topics  the topic names.
 -- Returns:   one row per compacted topic; segment_count includes active segments; byte_count as partition_sizes().
 -- Errors:    none.
 -- Tables:    topic_definitions, log_segments (read), and as partition_sizes().

@@ -1,7 +1,7 @@
 -- exceeds_size_limit: whether a partition's size limit requires deleting its oldest segment.
 --
--- Arguments: _partition_bytes  including the segment; _segment_bytes;
---            _size_limit, _size_is_floor  from retention_rules().
+-- Arguments: _partition_bytes  the size of the partition, including that segment; _segment_bytes  the segment's size;
+--            _size_limit, _size_is_floor  the limit, as retention_rules() returns it.
 -- Returns:   true or false.
 -- Errors:    none.
 -- Tables:    none.

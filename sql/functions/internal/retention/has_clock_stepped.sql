@@ -1,7 +1,8 @@
 -- has_clock_stepped: whether record_clock_step() has to update a segment.
 --
 -- Arguments: _segment; _now.
--- Returns:   true when its last append is in the future and ahead_since does not say since when, or the reverse.
+-- Returns:   true if the segment's last append is in the future and ahead_since is unset or also in the future, or if
+--            the last append is no longer in the future and ahead_since is still set.
 -- Errors:    none.
 -- Tables:    none.
 CREATE OR REPLACE FUNCTION pgcursus_internal.has_clock_stepped(_segment pgcursus_internal.log_segments, _now timestamptz)

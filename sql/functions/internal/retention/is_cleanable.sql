@@ -1,6 +1,6 @@
 -- is_cleanable: whether min.compaction.lag.ms allows compaction at an offset (KIP-58).
 --
--- Arguments: _topic, _partition; _offset  in a closed segment. The caller holds lock_cleaner_state().
+-- Arguments: _topic, _partition; _offset  an offset in a closed segment. The caller holds lock_cleaner_state().
 -- Returns:   true when all records of that segment are at least as old as the lag.
 -- Errors:    none.
 -- Tables:    log_segments (read), and as record_clock_step().

@@ -1,14 +1,15 @@
 -- is_worth_compacting: whether a compaction pass over the indexed rows of a partition is due.
 --
--- Arguments: _topic; _cleaner  the state of the partition;
---            _dirty_ratio  the broker's, used without min.cleanable.dirty.ratio.
+-- Arguments: _topic; _cleaner  the partition's cleaner state;
+--            _dirty_ratio  the broker's default, used if the topic does not set min.cleanable.dirty.ratio.
 -- Returns:   true when tombstones are overdue; or when there is something to remove, and either the dirty ratio or
 --            max.compaction.lag.ms is reached.
 -- Errors:    none.
 -- Tables:    log_segments, record_batches, latest_keys, latest_producers (read).
 --
--- As a topic config the ratio is the share of bytes that no pass has seen yet. For the other topics it is the share
--- of removable bytes: the newest record of each key stays, and so does the newest of each producer.
+-- If the topic uses Kafka's configs or sets the ratio, the ratio is the share of bytes that no pass has seen yet. For
+-- other topics it is the share of removable bytes: the newest record of each key stays, and so does the newest of each
+-- producer.
 CREATE OR REPLACE FUNCTION pgcursus_internal.is_worth_compacting(
   _topic pgcursus_internal.topic_definitions, _cleaner pgcursus_internal.cleaner_states, _dirty_ratio double precision)
 RETURNS boolean

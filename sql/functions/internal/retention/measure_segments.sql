@@ -10,8 +10,8 @@
 --
 -- Rows become visible in offset order, so any snapshot shows a prefix of the log and appends need not be blocked.
 --
--- A record timestamp counts up to message.timestamp.after.max.ms ahead of its append. Only Kafka producers are held to
--- that limit, and one wrong timestamp from another client must not block retention.
+-- For retention, a record timestamp is capped at message.timestamp.after.max.ms after its append time. Only Kafka
+-- producers are held to that limit, and one wrong timestamp from another client must not block retention.
 CREATE OR REPLACE FUNCTION pgcursus_internal.measure_segments(
   _topic pgcursus_internal.topic_definitions, _cleaner pgcursus_internal.cleaner_states, _segment_bytes bigint, _roll_ms bigint,
   OUT cleaner pgcursus_internal.cleaner_states, OUT is_complete boolean)

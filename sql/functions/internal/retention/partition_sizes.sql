@@ -1,6 +1,6 @@
 -- partition_sizes: the sizes of partitions, computed as in the view topics.
 --
--- Arguments: _topics  names; NULL: every topic.
+-- Arguments: _topics  the topic names; NULL: every topic.
 -- Returns:   one row per partition; byte_count  uncompressed payloads and keys.
 -- Errors:    none.
 -- Tables:    topic_definitions, partition_states, cleaner_states, record_batches (read).

@@ -1,7 +1,8 @@
 -- remove_retired_batches: deletes the next chunk of rows below a partition's log start offset.
 --
 -- Arguments: _cleaner  from lock_cleaner_state(); _earliest  the log start offset.
--- Returns:   cleaner  the new state; done, records, bytes  rows deleted and their contents; more  whether rows remain.
+-- Returns:   cleaner  the new state; done  the number of rows deleted; records, bytes  the amounts that they held;
+--            more  whether rows may remain.
 -- Errors:    none.
 -- Tables:    record_batches, removable_transactions (written), storage_tables (read), and as save_producer_states() and
 --            unindex_latest().

@@ -2,7 +2,8 @@
 --
 -- Arguments: _hours, _bytes  the retention time and partition size (negative: unlimited);
 --            _segment_bytes, _roll_ms  when a segment rolls. Topic configs override all four.
--- Returns:   done, records, bytes  rows deleted and their contents; more  whether the pass continues.
+-- Returns:   done  the number of rows deleted; more  whether the pass continues;
+--            records, bytes  the amounts that the deleted rows held.
 -- Errors:    none.
 -- Tables:    housekeeping_progress (written), topic_definitions (read), and as retention_due(), retain_partition() and
 --            reschedule_retention().

@@ -1,8 +1,8 @@
 -- retain_partition: one step of a partition's time and size retention.
 --
 -- Arguments: _topic, _partition; the rest as retain_logs().
--- Returns:   is_finished  no work is left for now, or another session has the partition;
---            done, records, bytes  rows deleted and their contents.
+-- Returns:   is_finished  true if no work is left for now, or another session has locked the partition;
+--            done  the number of rows deleted; records, bytes  the amounts that they held.
 -- Errors:    none.
 -- Tables:    partition_states, record_batches, cleaner_states, log_segments (read, written), and as the
 --            functions it calls.

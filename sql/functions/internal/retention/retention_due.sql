@@ -1,9 +1,10 @@
 -- retention_due: when retention next has work in a partition, assuming no further appends.
 --
 -- Arguments: _log_id, _partition; _hours, _bytes, _roll_ms  as retain_logs(); _now.
--- Returns:   one row: work_at  -infinity: now; NULL: never;
---            appended_at  the last row's append time, or NULL without a row or topic; planned  the partition's times in
---            retention_schedule.
+-- Returns:   one row:
+--            work_at      when retention next has work; -infinity: now; NULL: never;
+--            appended_at  the last row's append time; NULL if there is no row or no topic;
+--            planned      the partition's times in retention_schedule.
 -- Errors:    none.
 -- Tables:    partition_states, topic_definitions, record_batches, cleaner_states, log_segments, retention_schedule
 --            (read).

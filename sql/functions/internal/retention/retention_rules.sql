@@ -12,8 +12,9 @@
 -- Errors:    none.
 -- Tables:    none.
 --
--- A limit has the meaning of the interface that set it; an inherited one, of the interface that created the topic.
--- PostgreSQL inlines this function into the calling query, which a SET clause would prevent.
+-- A limit set on the topic follows the semantics of the protocol that set it. A limit inherited from the broker follows
+-- those of the protocol that created the topic. PostgreSQL inlines this function into the calling query, which a SET
+-- clause would prevent.
 CREATE OR REPLACE FUNCTION pgcursus_internal.retention_rules(_topic pgcursus_internal.topic_definitions, _hours bigint, _bytes bigint)
 RETURNS TABLE (period interval, by_record_time boolean, size_limit bigint, size_is_floor boolean)
 LANGUAGE sql IMMUTABLE ROWS 1

@@ -1,6 +1,7 @@
 -- roll_time: when the active segment of a partition is closed because of its age.
 --
--- Arguments: _topic; _cleaner  the partition's cleaner state; _roll_ms  the broker's, used without segment.ms.
+-- Arguments: _topic; _cleaner  the partition's cleaner state;
+--            _roll_ms  the broker's default, used if the topic does not set segment.ms.
 -- Returns:   the time; NULL when the active segment is empty.
 -- Errors:    none.
 -- Tables:    none.

@@ -1,6 +1,6 @@
 -- trim_partitions: calls trim_partition() for several partitions, in lock order.
 --
--- Arguments: _log_ids, _partitions, _offsets  arrays of one length; see trim_partition().
+-- Arguments: _log_ids, _partitions, _offsets  parallel arrays of the arguments of trim_partition().
 -- Returns:   one row per element; `place` is its index from 1, the rest as trim_partition().
 -- Errors:    none.
 -- Tables:    as trim_partition().

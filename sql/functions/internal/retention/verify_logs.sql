@@ -1,6 +1,6 @@
 -- verify_logs: one step of checking the stored records for corruption.
 --
--- Arguments: _topic, _only  a topic and a partition; NULL: all;
+-- Arguments: _topic, _only  the topic and the partition to check; NULL: all;
 --            _log_id, _partition, _offset  where the previous step stopped; initially 0.
 -- Returns:   one row per chunk checked; none when finished:
 --            next_offset  where to continue; NULL: the partition is finished, and so is the topic if is_last;

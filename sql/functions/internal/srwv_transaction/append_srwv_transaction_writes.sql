@@ -1,6 +1,7 @@
 -- append_srwv_transaction_writes: moves the buffered writes of an SRWV cross-topic transaction to the log.
 --
--- Arguments: _transaction_id  its partitions exist and are locked; _min_insync  as append().
+-- Arguments: _transaction_id  a transaction whose partitions exist and are locked by the caller;
+--            _min_insync  as in append().
 -- Returns:   one row per appended batch, in partition and offset order.
 -- Errors:    lock_not_available if not enough replicas are in sync: retry.
 -- Tables:    srwv_transaction_writes, and as append() (written).

@@ -11,7 +11,7 @@ RETURNS text
 LANGUAGE plpgsql VOLATILE
 AS $$
 DECLARE
-  _max_partitions CONSTANT int := 256;  -- each is a lock
+  _max_partitions CONSTANT int := 256;  -- each takes an advisory lock
   _log_ids        bigint[];
   _partitions     int[];
 BEGIN

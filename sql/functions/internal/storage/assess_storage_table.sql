@@ -1,15 +1,15 @@
 -- assess_storage_table: estimates the retained bytes of a closed storage table and decides its next state.
 --
--- Arguments: _storage  its row of storage_tables; _retention_delay  the time that retention needs to notice expired
---            records.
+-- Arguments: _storage  the table's row in storage_tables;
+--            _retention_delay  the time that retention needs to notice expired records.
 -- Returns:   nothing.
 -- Errors:    none.
 -- Tables:    storage_tables (written), and as storage_table_partitions().
 --
 -- Retained records are moved out in three cases: they are negligible; they fill at most half of the table and have not
 -- shrunk for a quarter of its age, so retention is not about to remove them; or no table is empty and the newest
--- exceeds its share by at least their size. This avoids moving records that would soon expire, and moves less than is
--- appended.
+-- exceeds its share of the total size by at least their size. This avoids moving records that would soon expire, and
+-- keeps the volume moved below the volume appended.
 CREATE OR REPLACE FUNCTION pgcursus_internal.assess_storage_table(_storage pgcursus_internal.storage_tables, _retention_delay interval)
 RETURNS void
 LANGUAGE plpgsql VOLATILE

@@ -1,4 +1,4 @@
--- disk_reserve_capacity: how many bytes of records the space of disk_reserve can take.
+-- disk_reserve_capacity: how many bytes of records fit in the space of disk_reserve.
 --
 -- Arguments: none.
 -- Returns:   half of its size, or of its target size while it is released. The other half is for indexes and metadata.

@@ -2,8 +2,8 @@
 --
 -- Arguments: _slice_bytes  the minimum size of the newest table before rotation;
 --            _retention_ms  the interval between retention passes; the rest as retain_logs().
--- Returns:   done  rows expired with their table or moved out of it; more  whether to continue at once;
---            records, bytes  the contents of the expired rows.
+-- Returns:   done  the number of rows that expired with their table or were moved out of it;
+--            more  whether to continue at once; records, bytes  the amounts that the expired rows held.
 -- Errors:    disk_full, when releasing the disk reserve has not made enough room.
 -- Tables:    housekeeping_progress, storage_tables (read, written), and as the functions it calls.
 --

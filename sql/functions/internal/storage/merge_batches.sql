@@ -1,6 +1,7 @@
 -- merge_batches: merges small adjacent rows that are being moved out of a storage table.
 --
--- Arguments: _batches  rows of one partition, in offset order. The caller has locked its row in partition_states.
+-- Arguments: _batches  rows of one partition, in offset order. The caller has locked the partition's row in
+--              partition_states.
 -- Returns:   the replacement rows: small neighbours merged up to 64 KiB, the others unchanged.
 -- Errors:    none.
 -- Tables:    topic_definitions, cleaner_states, log_segments (read).
@@ -42,7 +43,7 @@ BEGIN
      AND NOT t.event_sourcing AND t.cleanup_policy = 'delete' AND u.indexed_offset IS NULL;
 
   FOREACH _next IN ARRAY _batches LOOP
-    -- An array slice is uncompressed.
+    -- Slicing an array decompresses it, so pg_column_size() gives its full size.
     _bytes := greatest(pg_column_size(_next),
                        _next.byte_count + coalesce(pg_column_size(_next.headers[:]), 0)
                        + coalesce(pg_column_size(_next.metadata[:]), 0) + coalesce(pg_column_size(_next.event_types[:]), 0));

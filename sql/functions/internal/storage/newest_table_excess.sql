@@ -1,7 +1,8 @@
--- newest_table_excess: how far the newest storage table exceeds its share because no table is empty.
+-- newest_table_excess: how far the newest storage table exceeds the average table size while no empty table is
+-- available for rotation.
 --
 -- Arguments: none.
--- Returns:   bytes on disk; 0 while a table is empty.
+-- Returns:   the excess in bytes on disk; 0 if a table is empty.
 -- Errors:    none.
 -- Tables:    storage_tables (read).
 CREATE OR REPLACE FUNCTION pgcursus_internal.newest_table_excess()

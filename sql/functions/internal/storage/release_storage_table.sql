@@ -2,7 +2,7 @@
 -- releasing it.
 --
 -- Arguments: _storage  its row of storage_tables, in state spent.
--- Returns:   done, records, bytes  the rows scanned and their contents.
+-- Returns:   done  the number of rows scanned; records, bytes  the amounts that they hold.
 -- Errors:    none.
 -- Tables:    storage_tables, producer_states, removable_transactions (written), partition_states (locked), the storage
 --            table.

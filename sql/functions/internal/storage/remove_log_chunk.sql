@@ -1,7 +1,8 @@
 -- remove_log_chunk: deletes the next chunk of rows of a removed log.
 --
 -- Arguments: _log  the log and the progress of its removal.
--- Returns:   removed  rows deleted; next  _log with the new progress; its stage is NULL when finished.
+-- Returns:   removed  the number of rows deleted;
+--            next  _log with the new progress; its stage is NULL when the removal is finished.
 -- Errors:    none.
 -- Tables:    partition_states (written), and as the functions it calls.
 --

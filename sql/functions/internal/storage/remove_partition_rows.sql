@@ -4,7 +4,8 @@
 -- Returns:   rows deleted, up to about 500 per table; 0 when finished.
 -- Errors:    none.
 -- Tables:    producer_states, latest_keys, latest_producers, log_segments, cleaner_states, queue_positions,
---            queue_deliveries, nack_retries, stable_offset_floors, retention_schedule (written).
+--            queue_deliveries, nack_retries, stable_offset_floors, retention_schedule, log_epoch_ends, high_watermarks
+--              (written).
 CREATE OR REPLACE FUNCTION pgcursus_internal.remove_partition_rows(_log_id bigint, _partition int)
 RETURNS bigint
 LANGUAGE sql VOLATILE

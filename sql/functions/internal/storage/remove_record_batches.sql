@@ -1,6 +1,6 @@
 -- remove_record_batches: deletes the next chunk of batches of a removed log's partition.
 --
--- Arguments: _log_id, _partition; _from_offset  no batch exists below it.
+-- Arguments: _log_id, _partition; _from_offset  where the previous chunk ended.
 -- Returns:   removed  batches deleted, limited to 500 and 2 MiB but at least one if any is left;
 --            next_offset  where to continue.
 -- Errors:    none.

@@ -1,6 +1,6 @@
 -- remove_stream_snapshots: deletes the next chunk of stream snapshots of a removed log.
 --
--- Arguments: _log_id; _from_key  no snapshot exists below it.
+-- Arguments: _log_id; _from_key  where the previous chunk ended.
 -- Returns:   removed  snapshots deleted, limited to 500 and 2 MiB but at least one if any is left;
 --            next_key  where to continue.
 -- Errors:    none.

@@ -1,6 +1,6 @@
 -- remove_stream_versions: deletes the next chunk of a removed log's event stream index.
 --
--- Arguments: _log_id; _from_key, _from_version  no row exists below this position.
+-- Arguments: _log_id; _from_key, _from_version  where the previous chunk ended.
 -- Returns:   removed  rows deleted, at most 500; next_key, next_version  where to continue.
 -- Errors:    none.
 -- Tables:    stream_versions (written).

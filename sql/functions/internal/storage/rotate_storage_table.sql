@@ -30,7 +30,8 @@ BEGIN
   IF _next IS NULL THEN
     RETURN false;
   END IF;
-  -- Only if necessary: pg_dump holds the guard, but does not prevent replacing the view.
+  -- Take the guard only if one of its holders also holds the view. pg_dump holds the guard, but does not prevent
+  -- replacing the view.
   IF lock_holders('newest_batches') && lock_holders('batch_slice_guard') AND NOT lock_storage_guard() THEN
     RETURN false;
   END IF;

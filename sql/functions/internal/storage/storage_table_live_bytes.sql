@@ -1,7 +1,7 @@
 -- storage_table_live_bytes: the space needed to move the retained records out of a storage table.
 --
--- Arguments: _storage  its number;
---            _limit  stop counting above this.
+-- Arguments: _storage  the number of the storage table;
+--            _limit  the size in bytes above which counting stops.
 -- Returns:   bytes, approximately; NULL when they exceed _limit.
 -- Errors:    none.
 -- Tables:    the storage table (read), and as storage_table_partitions().

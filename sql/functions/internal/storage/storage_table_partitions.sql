@@ -1,6 +1,6 @@
 -- storage_table_partitions: the next partitions that have rows in a storage table, with their retained size.
 --
--- Arguments: _storage; _log_id, _partition  start after this partition.
+-- Arguments: _storage  the number of the storage table; _log_id, _partition  start after this partition.
 -- Returns:   up to 500 partitions, in order. earliest  the log start offset; NULL if no topic has the log;
 --            needed_bytes  estimated from the segments; 1 TiB if they are not measured yet; 0 if nothing is retained.
 -- Errors:    none.

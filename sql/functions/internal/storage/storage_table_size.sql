@@ -1,6 +1,6 @@
 -- storage_table_size: the disk space of a storage table, with its indexes and TOAST table.
 --
--- Arguments: _storage  its number.
+-- Arguments: _storage  the number of the storage table.
 -- Returns:   bytes.
 -- Errors:    none.
 -- Tables:    none.

@@ -1,7 +1,8 @@
 -- aggregate_range: aggregate_proof() and a range of the key's events, in one snapshot.
 --
--- Arguments: _log_id, _partition, _key; _from_sequence (at least 1), _to_sequence;
---            _max_records  truncates the range; _max_bytes  a larger range is not returned.
+-- Arguments: _log_id, _partition, _key; _from_sequence, _to_sequence  the range, which starts at 1 or later;
+--            _max_records  the range is cut off after this many events;
+--            _max_bytes  no events are returned if the range is larger than this.
 -- Returns:   the columns of aggregate_proof(), range_count, and arrays with one element per event. There are no events
 --            if the proof is incomplete or the range too large.
 -- Errors:    PC001 stale_log.

@@ -8,8 +8,8 @@
 --              aggregate_replay, where a call takes one event; else NULL.
 -- Returns:   status  appended: see event_statuses; original_unknown: the producer has used the sequence for another
 --              event; else as append();
---            base_offset, last_offset, appended_count, appended_at  describe the appended events, which are
---            consecutive;
+--            base_offset, last_offset, appended_count, appended_at  describe the appended events, whose offsets are
+--              consecutive;
 --            current_value, expected_value  as append();
 --            event_statuses  NULL if all were appended; else per event:
 --              appended;
@@ -19,7 +19,7 @@
 --              version_taken     another event has this version;
 --              event_id_taken    another event has this event id;
 --              original_removed  the event with this version is no longer retained;
---              stream_reserved   by transaction event_values.
+--              stream_reserved   the open transaction event_values has appended to the stream.
 -- Errors:    serialization_failure if the key was concurrently appended to another partition, after a change of the
 --            partition count: retry; invalid_parameter_value if the array lengths differ, or log or partition is NULL.
 -- Tables:    stream_reservations (read), stream_versions (read, written); as append().

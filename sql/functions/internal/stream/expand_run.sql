@@ -1,6 +1,6 @@
 -- expand_run: expands a run of consecutive numbers that is represented by its first.
 --
--- Arguments: _numbers  all the numbers, or only the first; _count  their number.
+-- Arguments: _numbers  all the numbers, or only the first; _count  the length of the run.
 -- Returns:   all of them.
 -- Errors:    none.
 -- Tables:    none.

@@ -6,7 +6,7 @@
 -- Tables:    stream_versions, record_batches (read).
 --
 -- A row has at most one event of a stream (append_events()). So if the range has as many events as offsets, each is a
--- row of its own and the version index, half of the work, is not needed.
+-- row of its own and the version index need not be read, which halves the work.
 CREATE OR REPLACE FUNCTION pgcursus_internal.find_stream_events(
   _log_id bigint, _partition int, _stream_key bytea, _first_version bigint, _last_version bigint,
   _earliest_offset bigint)

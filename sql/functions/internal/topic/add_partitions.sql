@@ -1,6 +1,6 @@
 -- add_partitions: increases a topic's partition count.
 --
--- Arguments: _topic; _partitions  the new count; _validate_only  validate only;
+-- Arguments: _topic; _partitions  the new count; _validate_only  check the request but change nothing;
 --            _max_partitions_per_topic, _max_partitions  the broker's limits.
 -- Returns:   nothing.
 -- Errors:    PC001 topic_not_found {topic}, topic_refused {topic, reason}, and as upsert_topic().

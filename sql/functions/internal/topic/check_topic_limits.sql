@@ -1,7 +1,8 @@
 -- check_topic_limits: rejects a new topic or new partitions that would exceed the broker's limits.
 --
--- Arguments: _topic; _new_topic  it does not exist yet; _partitions  its new count, of which _added are new;
---            _max_topics, _max_partitions_per_topic, _max_partitions  the limits.
+-- Arguments: _topic; _new_topic  whether the topic is being created;
+--            _partitions  its new partition count; _added  how many of those partitions are new;
+--            _max_topics, _max_partitions_per_topic, _max_partitions  the broker's limits.
 -- Returns:   nothing.
 -- Errors:    PC001 topic_refused {topic, reason}.
 -- Tables:    topic_definitions (read).

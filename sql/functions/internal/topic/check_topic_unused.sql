@@ -1,6 +1,7 @@
 -- check_topic_unused: rejects truncating or deleting a topic that has active members or an unfinished transaction.
 --
--- Arguments: _topic  locked by lock_topic(); _log_id  its log, locked by lock_log(); NULL: check only groups.
+-- Arguments: _topic  the topic, locked by lock_topic();
+--            _log_id  its log; NULL: check only groups. The transaction check is conclusive only under lock_log().
 -- Returns:   nothing.
 -- Errors:    PC001 topic_in_use {topic, reason}.
 -- Tables:    as group_in_use() and unfinished_transaction().

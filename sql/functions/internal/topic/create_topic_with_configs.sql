@@ -1,7 +1,8 @@
 -- create_topic_with_configs: creates a topic from Kafka-style configs, and fails if it exists.
 --
--- Arguments: _topic, _partitions, _replication_factor (NULL: the broker's default);
---            _columns, _configs  as set_topic_configs(); _validate_only  validate only; the rest as upsert_topic().
+-- Arguments: _topic, _partitions; _replication_factor  NULL: the broker's default;
+--            _columns, _configs  as in set_topic_configs(); _validate_only  check the request but change nothing;
+--            the remaining arguments are as in upsert_topic().
 -- Returns:   as topic_definition().
 -- Errors:    PC001 topic_exists {topic}, and as upsert_topic() and set_topic_configs().
 -- Tables:    as upsert_topic().

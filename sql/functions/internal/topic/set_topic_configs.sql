@@ -12,9 +12,9 @@
 --              min_in_sync_replicas, segment_ms, segment_bytes, min_cleanable_dirty_ratio  null: broker default;
 --              segment_jitter_ms, min_compaction_lag_ms  null: 0;
 --            _configs  an object of other configs, as strings; null removes one;
---            _default_cleanup_policy  the broker's;
+--            _default_cleanup_policy  the broker's default cleanup policy;
 --            _replace  reset or remove every config that is not given;
---            _validate_only  validate only.
+--            _validate_only  check the request but change nothing.
 -- Returns:   nothing.
 -- Errors:    PC001 topic_not_found {topic}, invalid_min_in_sync_replicas {value, replication_factor},
 --            invalid_topic_policy {field, reason}.

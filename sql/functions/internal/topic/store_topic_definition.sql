@@ -1,6 +1,7 @@
 -- store_topic_definition: inserts or updates a validated topic definition.
 --
--- Arguments: _wanted  the definition; a new topic's ids and counters are assigned here; _is_new  insert it.
+-- Arguments: _wanted  the definition. The IDs and counters of a new topic are assigned here;
+--            _is_new  true: insert it; false: update the existing row.
 -- Returns:   the definition as stored: a new topic has its log, an existing one the next revision.
 -- Errors:    serialization_failure if another session created the topic after the caller's snapshot; as
 --            check_outboxes_work().

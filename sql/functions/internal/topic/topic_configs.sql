@@ -1,9 +1,9 @@
 -- topic_configs: the configs of topics.
 --
--- Arguments: _topics  names.
--- Returns:   one row per existing topic, in argument order: the stored columns of set_topic_configs(), and other
---            configs as an object. retention_hours applies if retention_ms is NULL. 0 means the broker default there,
---            and in retention_bytes unless retention_bytes_is_floor.
+-- Arguments: _topics  the topic names.
+-- Returns:   one row per existing topic, in argument order: the columns that set_topic_configs() stores, and the other
+--            configs as an object. retention_hours applies if retention_ms is NULL. A retention_hours of 0 means the
+--            broker default, and so does a retention_bytes of 0 unless retention_bytes_is_floor is set.
 -- Errors:    none.
 -- Tables:    topic_definitions, topic_configs (read).
 CREATE OR REPLACE FUNCTION pgcursus_internal.topic_configs(_topics text[])

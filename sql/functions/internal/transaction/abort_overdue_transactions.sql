@@ -7,8 +7,7 @@
 -- Tables:    transaction_states, transaction_cleanup (read, written), and as decide_transaction().
 --
 -- An open transaction past its deadline is aborted. A prepared one is completed if its broker has not done so within 10
--- seconds. If a lock is unavailable the transaction is left for the next pass, so that it does not
--- block the others.
+-- seconds. If a lock is unavailable, the transaction is left for the next pass, so that it does not block the others.
 --
 -- A transaction that began in the future shows that the clock was set back. Its timeout restarts, so that it does not
 -- block read_committed consumers until the clock has caught up.

@@ -4,8 +4,8 @@
 --            _group, _topic, _member, _generation  as for an ordinary commit;
 --            _partitions, _offsets  arrays of one length, each partition once;
 --            _max_offsets  the limit per transaction; _batch  as decide_transaction().
--- Returns:   offsets  their number; more, while a timed-out transaction is being aborted; or the error offsets_refused
---            {reason}.
+-- Returns:   offsets  the number of offsets added; more  true while a timed-out transaction is being aborted;
+--            or the error offsets_refused {reason}.
 -- Errors:    PC001: those of check_commit_fence(), offset_commit_error() and transaction_of_epoch().
 -- Tables:    transaction_states, transaction_offsets (read, written), and as check_commit_fence(),
 --            offset_commit_error() and end_overdue().

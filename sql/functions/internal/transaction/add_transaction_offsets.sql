@@ -1,8 +1,9 @@
 -- add_transaction_offsets: adds a group's offsets to a Kafka or SRWV transaction (TxnOffsetCommit).
 --
--- Arguments: _transactional_id, _producer, _epoch  as check_producer_epoch(); _may_begin  begin a transaction if none
---              is open;
---            _group ... _metadata  as commit_group_offsets(); _max_offsets, _batch  as add_crs2_transaction_offsets().
+-- Arguments: _transactional_id, _producer, _epoch  as in check_producer_epoch();
+--            _may_begin  whether to begin a transaction if none is open;
+--            _group ... _metadata  as in commit_group_offsets();
+--            _max_offsets, _batch  as in add_crs2_transaction_offsets().
 -- Returns:   offsets  the number added; more, while a timed-out transaction is being aborted; or an error: those of
 --            commit_group_offsets() except group_rebalancing, transaction_timed_out {transactional_id}, offsets_refused
 --            {reason}.

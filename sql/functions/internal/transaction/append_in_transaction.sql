@@ -8,7 +8,7 @@
 --              no_transaction         unknown transactional id, or wrong producer id;
 --              fenced                 current_value is the current epoch;
 --              not_open               current_value as append_transactional();
---              transaction_timed_out  and the producer has not acknowledged the abort;
+--              transaction_timed_out  the transaction timed out and the producer has not acknowledged the abort;
 --              transaction_locked     this session does not wait for the lock (lock_transaction()). Never raised.
 -- Errors:    as append().
 -- Tables:    producers (read), transaction_states, transaction_partitions (read, written), and as append().

@@ -1,7 +1,8 @@
 -- append_markers: appends a transaction's commit or abort markers to some of its partitions.
 --
--- Arguments: _transaction; _log_ids, _partitions  arrays of one length, in lock order;
---            _commit  false: abort; _resolved  these markers complete the transaction.
+-- Arguments: _transaction; _log_ids, _partitions  the partitions, as parallel arrays in lock order;
+--            _commit  true: commit markers; false: abort markers;
+--            _resolved  whether these markers complete the transaction.
 -- Returns:   the new end offset of each partition; 0 if its log has been removed.
 -- Errors:    as fail_below_log_start().
 -- Tables:    topic_definitions, partition_states (read), record_batches (read, written),
@@ -25,7 +26,8 @@ DECLARE
 BEGIN
   FOR _i IN 1 .. cardinality(_log_ids) LOOP
     PERFORM pg_advisory_xact_lock(partition_lock_key(_log_ids[_i], _partitions[_i]));
-    -- One transaction in 16 is enough. Hashed, because clients may write to partitions round-robin.
+    -- Raising the floor for one transaction in 16 is enough. The ID is hashed because clients may write to partitions
+    -- round-robin.
     IF hashint8(_transaction.transaction_id) & 15 = 0 THEN
       PERFORM raise_stable_floor(_log_ids[_i], _partitions[_i]);
     END IF;

@@ -2,7 +2,7 @@
 --
 -- Arguments: _log_id, _revision, _partition, _min_insync  as append();
 --            _transactional_id, _producer_id, _producer_epoch  the transaction;
---            _requested_partition  from the request; -1: chosen by the broker;
+--            _requested_partition  the partition in the request; -1: chosen by the broker;
 --            _client_sequence      the request's sequence number;
 --            _payloads ... _metadata  the record, as arrays of one element or NULL. With _aggregate_versions it is an
 --              event with that version.
@@ -15,7 +15,7 @@
 --              transaction_timed_out  the transaction must be aborted first;
 --              content_differs        the sequence was used with other content;
 --              over_capacity          too many records or bytes in the transaction: expected_value is the limit;
---              stream_reserved        by this or another transaction;
+--              stream_reserved        this or another open transaction has appended to the event's stream;
 --              other_partition        the event's stream is in partition current_value;
 --              version_conflict       current_value is the stream's version;
 --              transaction_locked     this session does not wait for the lock (lock_partition()).

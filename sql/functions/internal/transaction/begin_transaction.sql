@@ -1,7 +1,7 @@
 -- begin_transaction: begins a CRS2 transaction. Each producer epoch has at most one.
 --
 -- Arguments: _transactional_id, _producer_id, _producer_epoch; _timeout_ms  the transaction timeout.
--- Returns:   state.
+-- Returns:   state, which is always 'open'.
 -- Errors:    PC001: epoch_not_found {reason} for a future epoch; those of transaction_of_epoch();
 --            producer_reinitialization_required {transactional_id, epoch} if the epoch already has a transaction.
 -- Tables:    producers (read), transaction_states (read, written).

@@ -1,6 +1,6 @@
 -- check_pending_offsets: whether a CRS2 transaction's pending offsets may be committed now.
 --
--- Arguments: _transaction  must have a group.
+-- Arguments: _transaction  a transaction whose group_id is set.
 -- Returns:   NULL, or the reason, which starts with an error code.
 -- Errors:    none.
 -- Tables:    transaction_offsets, topic_definitions (read), and as check_commit_fence().

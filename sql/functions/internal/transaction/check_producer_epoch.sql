@@ -1,7 +1,8 @@
 -- check_producer_epoch: validates the numeric producer id and epoch of a Kafka or SRWV transactional producer.
 --
--- Arguments: _transactional_id  locked by the caller; _producer  as producer_number(); _epoch  session_epoch modulo
---            32768.
+-- Arguments: _transactional_id  the transactional ID, which the caller has locked;
+--            _producer  the client's producer ID, as producer_number() computes it;
+--            _epoch  the client's producer epoch, which is session_epoch modulo 32768.
 -- Returns:   the row of producers.
 -- Errors:    PC001: producer_not_found {reason}, producer_fenced {transactional_id, current_epoch, requested_epoch}.
 -- Tables:    producers (read).

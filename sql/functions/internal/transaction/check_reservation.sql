@@ -1,6 +1,6 @@
 -- check_reservation: whether an event may be appended to its stream in a transaction.
 --
--- Arguments: _log_id, _partition, _key; _version  the event's.
+-- Arguments: _log_id, _partition, _key; _version  the version of the new event.
 -- Returns:   status  appended if allowed; else stream_reserved, other_partition or version_conflict;
 --            value   as current_value of append_transactional().
 -- Errors:    none.

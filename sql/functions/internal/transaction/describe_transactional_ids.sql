@@ -2,10 +2,11 @@
 -- DescribeTransactions).
 --
 -- Arguments: _transactional_ids.
--- Returns:   one row per known id, unordered. producer, epoch, state  as list_transactional_ids(); timeout_ms  NULL:
---            the broker's default; begun_at  the start of the current transaction, or NULL; topics, partitions  its
---            unresolved
---            partitions.
+-- Returns:   one row per known ID, unordered:
+--            producer, epoch, state  as in list_transactional_ids();
+--            timeout_ms  the transaction timeout; NULL: the broker's default;
+--            begun_at  the start of the current transaction, or NULL;
+--            topics, partitions  the unresolved partitions of that transaction.
 -- Errors:    none.
 -- Tables:    producers, transaction_states, transaction_partitions, topic_definitions (read).
 CREATE OR REPLACE FUNCTION pgcursus_internal.describe_transactional_ids(_transactional_ids text[])

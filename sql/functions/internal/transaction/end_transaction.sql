@@ -1,7 +1,8 @@
 -- end_transaction: commits or aborts the transaction of a producer epoch.
 --
--- Arguments: _transactional_id, _producer_id, _producer_epoch; _commit  false: abort;
---            _principal  the client's, or NULL; it must still be authorized; _batch  as decide_transaction().
+-- Arguments: _transactional_id, _producer_id, _producer_epoch; _commit  true: commit; false: abort;
+--            _principal  the client's principal, or NULL. A commit checks its authorization again;
+--            _batch  as in decide_transaction().
 -- Returns:   as decide_transaction(); a retry gets the same state and counts. These errors are returned rather than
 --            raised, so that the abort of a timed-out transaction commits: transaction_aborted,
 --            transaction_already_committed {transactional_id}, transaction_not_abortable {transactional_id, state}.

@@ -1,13 +1,13 @@
 -- end_transaction_and_bump: ends a transaction and bumps the producer epoch (EndTxn v5, KIP-890).
 --
 -- Arguments: as end_producer_transaction().
--- Returns:   the same, with the new producer_id and producer_epoch as init_producer_epoch(). An error leaves the epoch
---            unchanged.
+-- Returns:   as end_producer_transaction(), plus the new producer_id and producer_epoch as in init_producer_epoch(). An
+--            error leaves the epoch unchanged.
 -- Errors:    as end_producer_transaction().
 -- Tables:    producers, transaction_states (read, written), and as end_producer_transaction().
 --
--- With one epoch per transaction, a delayed request cannot join the next one. A retry with the old epoch gets the same
--- result. If ending takes several commits, the first fences that epoch for everything but such a retry.
+-- With one epoch per transaction, a delayed request cannot join the next transaction. A retry with the old epoch gets
+-- the same result. If ending takes several commits, the first fences that epoch for everything but such a retry.
 CREATE OR REPLACE FUNCTION pgcursus_internal.end_transaction_and_bump(
   _transactional_id text, _producer bigint, _epoch bigint, _commit boolean, _principal text, _batch int)
 RETURNS pgcursus_internal.transaction_result

@@ -1,6 +1,6 @@
 -- expire_transactional_ids: a housekeeping step that expires idle transactional ids.
 --
--- Arguments: _expiration_ms  since the last change of the id or its transaction.
+-- Arguments: _expiration_ms  how long an ID is kept after the last change to it or to its transaction.
 -- Returns:   done  ids expired; more  whether there may be others.
 -- Errors:    lock_not_available if one of them is in use.
 -- Tables:    producers (read, written), transaction_states (read).

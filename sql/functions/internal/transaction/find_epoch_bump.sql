@@ -6,7 +6,7 @@
 -- Errors:    none.
 -- Tables:    producers (read).
 --
--- Without settings, so that PostgreSQL inlines the query.
+-- No SET clause, so that PostgreSQL inlines the query.
 CREATE OR REPLACE FUNCTION pgcursus_internal.find_epoch_bump(_transactional_id text, _producer bigint, _epoch bigint)
 RETURNS SETOF pgcursus_internal.producers
 LANGUAGE sql STABLE ROWS 1

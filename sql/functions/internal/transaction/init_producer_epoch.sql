@@ -1,7 +1,7 @@
 -- init_producer_epoch: starts a new producer epoch for a Kafka or SRWV transactional producer (InitProducerId).
 --
 -- Arguments: _transactional_id;
---            _producer, _epoch  the client's current ones, as check_producer_epoch(); NULL if it has none;
+--            _producer, _epoch  the client's current producer ID and epoch, as in check_producer_epoch(), or NULL;
 --            _timeout_ms  the transaction timeout; _max_ids, _batch  as init_producer_id().
 -- Returns:   as init_producer_id(), with the producer id and epoch that check_producer_epoch() takes.
 -- Errors:    as init_producer_id(); PC001 producer_fenced, producer_not_found as check_producer_epoch().

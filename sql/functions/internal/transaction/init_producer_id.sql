@@ -2,8 +2,8 @@
 --
 -- Arguments: _transactional_id; _max_ids  the limit on unexpired transactional ids; _batch  as decide_transaction();
 --            _max_epoch  the greatest producer_epoch that the client's protocol can carry; NULL: any.
--- Returns:   producer_id, producer_epoch; or more, while the previous transaction is being aborted; the affected
---            partitions.
+-- Returns:   the new producer_id and producer_epoch, or `more` while the previous transaction is being aborted. If it
+--            aborts a transaction, also the partitions that received markers.
 -- Errors:    PC001: producer_refused {reason}; transaction_committing {transactional_id}: the commit must be retried.
 -- Tables:    producers (read, written), and as force_abort().
 --

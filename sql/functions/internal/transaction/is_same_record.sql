@@ -1,6 +1,7 @@
 -- is_same_record: whether a stored record has the given content.
 --
--- Arguments: _log_id, _partition, _record_offset; _payload ... _metadata: the content, NULL for none.
+-- Arguments: _log_id, _partition, _record_offset  the stored record;
+--            _payload ... _metadata  the content to compare; NULL for an absent field.
 -- Returns:   false when it differs; true also when the record is no longer stored.
 -- Errors:    none.
 -- Tables:    record_batches (read).

@@ -1,8 +1,9 @@
 -- list_transactional_ids: lists transactional producers (Kafka's ListTransactions).
 --
--- Arguments: filters, each NULL for all: _states; _producers  as producer_number();
+-- Arguments: the filters, each of which may be NULL:
+--            _states  the transaction states; _producers  the producer IDs, as producer_number() computes them;
 --            _least_age_ms  the minimum age of an unfinished transaction;
---            _pattern  a regular expression that the whole transactional id must match.
+--            _pattern  a regular expression that the whole transactional ID must match.
 -- Returns:   producer, epoch  as check_producer_epoch(); state  as in transaction_states, or empty if none has begun.
 -- Errors:    PC001: invalid_pattern {reason}.
 -- Tables:    producers, transaction_states (read).

@@ -1,6 +1,6 @@
 -- open_transaction: inserts a new transaction for a transactional producer.
 --
--- Arguments: _transactional_id  must have no unfinished transaction. The caller holds its lock exclusively.
+-- Arguments: _transactional_id  an ID without an unfinished transaction. The caller holds its lock exclusively.
 -- Returns:   the transaction's id.
 -- Errors:    none.
 -- Tables:    producers, transaction_states (written).

@@ -2,13 +2,13 @@
 --
 -- Arguments: _producer_id;
 --            _session_epoch  the session epoch of a transactional producer.
--- Returns:   its number, not negative; NULL: it has none, as a client has chosen the id.
+-- Returns:   the numeric ID, which is not negative; NULL if a client chose the producer ID.
 -- Errors:    none.
 -- Tables:    none.
 --
--- A transactional producer's number is 63 bits of the digits in its id, changed each time the 16-bit epoch is exhausted
--- (next_session_epoch()), so that no pair of number and epoch is given out twice. Other producers have the number that
--- a broker has given out.
+-- A transactional producer's number is the low 63 bits of the hexadecimal digits in its ID. It changes each time the
+-- 16-bit epoch is exhausted (next_session_epoch()), so that no pair of number and epoch is given out twice. Other
+-- producers have the number that a broker has given out.
 CREATE OR REPLACE FUNCTION pgcursus_internal.producer_number(_producer_id text, _session_epoch bigint DEFAULT 0)
 RETURNS bigint
 LANGUAGE sql IMMUTABLE PARALLEL SAFE

@@ -1,6 +1,7 @@
 -- raise_stable_floor: records a partition's last stable offset as the starting point for first_unstable_offset().
 --
--- Arguments: _log_id, _partition  locked by the caller, which therefore sees every transaction that has appended to it.
+-- Arguments: _log_id, _partition  a partition that the caller has locked, so that every transaction that has appended
+--              to it is visible.
 -- Returns:   nothing.
 -- Errors:    none.
 -- Tables:    stable_offset_floors (written), topic_definitions, transaction_partitions (read).

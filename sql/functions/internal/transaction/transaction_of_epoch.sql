@@ -1,6 +1,6 @@
 -- transaction_of_epoch: validates a producer id and epoch, and returns the transaction of that epoch.
 --
--- Arguments: _transactional_id, _producer_id, _producer_epoch  from the request.
+-- Arguments: _transactional_id, _producer_id, _producer_epoch  the values in the client's request.
 -- Returns:   its row; all NULL if none has begun.
 -- Errors:    PC001: producer_not_found {reason} for an unknown or expired id; producer_fenced {transactional_id,
 --            current_epoch, requested_epoch} for another producer id or epoch.

@@ -1,6 +1,6 @@
 -- transaction_status: the state of a transactional id's current transaction.
 --
--- Arguments: _transactional_id; _batch: as decide_transaction().
+-- Arguments: _transactional_id; _batch  as in decide_transaction().
 -- Returns:   state ('aborted' if none has begun) and counts; more and the affected partitions while a timed-out
 --            transaction is being aborted.
 -- Errors:    PC001: producer_not_found {reason}.
