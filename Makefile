@@ -220,7 +220,7 @@ TEST_SUITES  := unit sql e2e fault-combined
 FULL_SUITES  := e2e-slow model fault-groups fault-queues fault-transactions console
 
 define run-tests
-	@$(MAKE) --no-print-directory installable unit
+	+@$(MAKE) --no-print-directory installable unit
 	@PGCURSUS_BUILD=$(BUILD) tests/run $(or $(TESTS),$(1))
 endef
 
