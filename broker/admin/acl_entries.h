@@ -11,7 +11,7 @@
 #include "db/array.h"
 #include "server/request.h"
 
-/* The columns of acl_entries. */
+/* The fields of an ACL entry, in the column order of the table acl_entries. */
 enum acl_part {
   ACL_PART_RESOURCE,
   ACL_PART_NAME,
@@ -23,7 +23,7 @@ enum acl_part {
   ACL_PARTS
 };
 
-/* A stored entry. Enumerated parts are words, such as "literal". */
+/* A stored entry. The enumerated parts hold their SQL names, such as "literal". */
 struct acl_entry {
   struct slice parts[ACL_PARTS];
 };
@@ -32,8 +32,8 @@ struct acl_entries {
   size_t count;
 };
 
-/* A protocol's numeric codes for the enumerated parts: the code for "any" in a filter, and the code
- * of each enumeration's first value. */
+/* Maps the enumerated parts to a protocol's numeric codes. `any` is the wildcard in a filter.
+ * `first` is the code of each part's first value; its other values follow consecutively. */
 struct acl_numbers {
   int8_t any;
   int8_t first[ACL_PARTS]; /* enumerated parts only; the others are strings */

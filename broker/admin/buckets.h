@@ -1,5 +1,5 @@
-/* Key-value operations that run as a statement of their own. kv/ has the batched ones. Names must
- * be valid PostgreSQL text. Rejections carry a code from db/error_code.h. */
+/* Key-value operations that run as a statement of their own. The batched operations are in kv/.
+ * Names must be valid PostgreSQL text. Rejections carry a code from db/error_code.h. */
 #ifndef PGCURSUS_ADMIN_BUCKETS_H
 #define PGCURSUS_ADMIN_BUCKETS_H
 
@@ -13,8 +13,8 @@ void buckets_create(struct request *request, struct slice bucket, int32_t max_hi
                     int32_t max_value_bytes, int64_t ttl_ms, request_callback on_done);
 void buckets_delete(struct request *request, struct slice bucket, request_callback on_done);
 
-/* List all buckets, or the keys of one (see list_keys.sql for `max_bytes`). buckets_listed()
- * decodes both. */
+/* These list all buckets, or the keys of one bucket up to about `max_bytes`. buckets_listed()
+ * decodes both results. */
 void buckets_list(struct request *request, request_callback on_done);
 void buckets_list_keys(struct request *request, struct slice bucket, int64_t max_bytes,
                        request_callback on_done);
@@ -27,7 +27,7 @@ struct bucket_entry buckets_large_entry(const struct control_result *result);
 
 struct bucket_put {
   enum bucket_change_status status;
-  bool is_too_large; /* with CHANGE_DONE: the value was not stored */
+  bool is_too_large; /* the value was not stored, even with CHANGE_DONE */
   int32_t max_value_bytes;
 };
 
@@ -48,7 +48,8 @@ struct key_history {
   size_t count;
 };
 
-/* Reads the retained revisions of a key (see entries_of_key.sql for `max_bytes`). */
+/* Reads the retained revisions of a key, oldest first. The oldest are omitted if the values exceed
+ * `max_bytes`. */
 void buckets_read_history(struct request *request, struct slice bucket, struct slice key,
                           int64_t max_bytes, request_callback on_done);
 struct key_history buckets_history(struct request *request, const struct control_result *result);

@@ -4,7 +4,7 @@
 
 #include "server/request.h"
 
-/* In bytes per second. */
+/* Special values of a rate. Other values are in bytes per second. */
 #define QUOTA_UNLIMITED (-1)
 #define QUOTA_UNCHANGED 0 /* only when setting */
 struct quota_rates {
@@ -32,7 +32,7 @@ void client_quotas_set(struct request *request, const struct client_quota *quota
                        request_callback on_done);
 
 struct quota_defaults {
-  bool is_enforced;         /* applies to all quotas */
+  bool is_enforced;         /* false disables all quotas */
   struct quota_rates rates; /* of the default user */
 };
 
@@ -40,7 +40,8 @@ struct quota_defaults {
 void client_quotas_get_defaults(struct request *request, request_callback on_done);
 struct quota_defaults client_quotas_defaults(const struct control_result *result);
 
-/* `enforces` is 0 for no, positive for yes and negative for unchanged. */
+/* Changes the cluster-wide quota settings. `enforces` enables enforcement if positive, disables it
+ * if 0, and leaves it unchanged if negative. */
 void client_quotas_set_defaults(struct request *request, int enforces, struct quota_rates rates,
                                 request_callback on_done);
 

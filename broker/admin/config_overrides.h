@@ -40,7 +40,8 @@ void config_overrides_set(struct request *request, struct slice topic, struct sl
 /* A share group's share.auto.offset.reset (KIP-932). */
 enum group_start { GROUP_START_DEFAULT, GROUP_START_LATEST, GROUP_START_EARLIEST };
 
-/* Reads the start of each group. config_overrides_group_start() decodes it for one of them. */
+/* Reads share.auto.offset.reset for each group. config_overrides_group_start() returns the value
+ * for one of them. */
 void config_overrides_list_groups(struct request *request, struct name_list groups,
                                   request_callback on_done);
 enum group_start config_overrides_group_start(const struct control_result *result,

@@ -16,8 +16,8 @@ struct delegation_tokens {
   size_t count;
 };
 
-/* Stores a token, ignoring its times. delegation_tokens_created() sets them, or returns false if
- * the owner has too many tokens. */
+/* Stores a new token. Its time fields are ignored: delegation_tokens_created() fills them in, or
+ * returns false if the owner has too many tokens. */
 void delegation_tokens_create(struct request *request, const struct delegation_token *token,
                               int64_t max_lifetime_ms, request_callback on_done);
 bool delegation_tokens_created(const struct control_result *result, struct delegation_token *token);

@@ -15,7 +15,7 @@
 struct group_member_view {
   struct slice id, instance_id, client_id, client_host;
   struct slice metadata, assignment; /* encoded in the group's member_format */
-  /* The assignment if the broker computes it: parallel arrays, sorted by topic and partition. */
+  /* The assignment, if the broker computed it: parallel arrays, sorted by topic and partition. */
   struct slice *topics;
   int32_t *partitions;
   uint32_t partition_count;
@@ -25,7 +25,7 @@ struct group_view {
   struct slice name;  /* first */
   struct slice state; /* Kafka's name for it, such as "PreparingRebalance" */
   struct slice protocol_type, protocol;
-  struct slice member_format; /* without data: the broker assigns the partitions */
+  struct slice member_format; /* null: the broker assigns the partitions */
   int64_t generation;
   struct group_member_view *members;
   int32_t member_count;

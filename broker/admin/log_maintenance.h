@@ -1,5 +1,5 @@
-/* On-demand compaction and verification of logs. Both run in steps, to keep locks short. The result
- * of a step is freed when it is decoded. */
+/* On-demand compaction and verification of logs. Both run in steps, so that locks are held briefly.
+ * Decoding a step frees its rows. */
 #ifndef PGCURSUS_ADMIN_LOG_MAINTENANCE_H
 #define PGCURSUS_ADMIN_LOG_MAINTENANCE_H
 
@@ -15,7 +15,8 @@ struct compaction_step {
   int64_t segments;
 };
 
-/* Runs one step of compaction, from the given partition. The first step starts at 0, 0. */
+/* Runs one step of compaction, starting at the given partition. For the first step, pass 0 for both
+ * `log_id` and `partition`. */
 void log_maintenance_compact(struct request *request, int64_t log_id, int32_t partition,
                              request_callback on_done);
 struct compaction_step log_maintenance_compacted(struct request *request,
@@ -43,15 +44,16 @@ struct corrupt_batch {
   int64_t offset, bytes;
 };
 
-/* The caller zeroes it, sets the first three members, and finally releases the buffers. */
+/* The progress and findings of a verification. The caller zeroes it, sets the first three members,
+ * and releases the two buffers at the end. */
 struct log_verification {
   struct slice topic; /* empty: all */
   int32_t partition;  /* negative: all */
   int32_t max_listed; /* further corrupt batches are only counted */
   int32_t partitions, batches, corrupt_batches;
   int64_t bytes, corrupt_bytes;
-  struct buffer topics;             /* struct slice: completely verified */
-  struct buffer corrupt;            /* struct corrupt_batch */
+  struct buffer topics;             /* struct slice[]: fully verified topics */
+  struct buffer corrupt;            /* struct corrupt_batch[] */
   int64_t next_log_id, next_offset; /* where the next step starts */
   int32_t next_partition;
 };

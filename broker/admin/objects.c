@@ -5,9 +5,9 @@
 static CONTROL_STATEMENT(create_object_store, .base.sql = "SELECT pgcursus.create_object_store($1)",
                          .base.types = {DB_TEXT}, .isolation = CONTROL_READ_COMMITTED,
                          .is_repeatable = true);
-/* Statements that change an object are exclusive on its name, which is therefore parameter 1. An
- * application may lock an object for a long time, and its waiters then occupy only one
- * connection. */
+/* Statements that change an object take its name as parameter 1, so that `is_exclusive` serializes
+ * them per object. An application may lock an object for a long time, and the calls that wait for
+ * it then occupy only one connection. */
 static CONTROL_STATEMENT(delete_object,
                          .base.sql = "SELECT pgcursus_internal.delete_object($2, $1)",
                          .base.types = {DB_TEXT, DB_TEXT}, .isolation = CONTROL_READ_COMMITTED,

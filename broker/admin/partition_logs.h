@@ -7,7 +7,8 @@
 #include "server/name_list.h"
 #include "server/request.h"
 
-/* A partition with a timestamp, an offset, an epoch or NO_NUMBER. */
+/* A partition and an argument, `number`. Depending on the function, that is a timestamp, an offset,
+ * a leader epoch, or NO_NUMBER for none. */
 #define NO_NUMBER INT64_MIN
 struct partition_query {
   int64_t log_id;
@@ -29,11 +30,12 @@ struct log_offsets {
   bool is_catching_up; /* after a failover (KIP-207) */
   bool has_match;      /* the timestamp lookup found a record */
   int64_t match_offset, match_timestamp;
-  int32_t offset_epoch; /* leader epoch of the match, or of the log start without a timestamp */
+  int32_t offset_epoch; /* leader epoch at the match; without a timestamp, at the log start */
 };
 
-/* Looks up offsets (ListOffsets). `number` is a timestamp in Unix milliseconds, INT64_MAX for the
- * maximum timestamp, or NO_NUMBER. */
+/* Looks up the offsets of partitions (ListOffsets). `number` is a timestamp to search for, in Unix
+ * milliseconds; INT64_MAX to find the record with the maximum timestamp; or NO_NUMBER for no
+ * search. */
 void partition_logs_find_offsets(struct request *request, const struct partition_query *queries,
                                  size_t count, request_callback on_done);
 struct log_offsets partition_logs_offsets(const struct control_result *result, size_t index);
@@ -70,7 +72,8 @@ struct topic_sizes {
   size_t count;
 };
 
-/* Measures the named topics that exist, or all if `topics` is NULL, sorted by name. */
+/* Queries the partition sizes of the named topics, or of all topics if `topics` is NULL. The result
+ * is sorted by name and omits unknown topics. */
 void partition_logs_measure(struct request *request, const struct name_list *topics,
                             request_callback on_done);
 struct topic_sizes partition_logs_measured(struct request *request,

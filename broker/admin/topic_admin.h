@@ -1,5 +1,5 @@
-/* Listing, deleting and growing topics. For creation, see server/create_topic.h. Rejections carry a
- * code from db/error_code.h. */
+/* Lists and deletes topics, and adds partitions. For creation, see server/create_topic.h.
+ * Rejections carry a code from db/error_code.h. */
 #ifndef PGCURSUS_ADMIN_TOPIC_ADMIN_H
 #define PGCURSUS_ADMIN_TOPIC_ADMIN_H
 

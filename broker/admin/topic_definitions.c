@@ -70,7 +70,7 @@ bool topic_definitions_deleted(const struct control_result *result) {
 
 /* ------------------------------------------------------------------ describing and listing */
 
-/* Also returns the first offset appended at or after the time `since`. */
+/* Like topic_describe, but also returns the first offset appended at or after the time $3. */
 static CONTROL_STATEMENT(topic_describe_since,
                          .base.sql = "SELECT " TOPIC_DESCRIBE_COLUMNS
                                      ", pgcursus_internal.offset_appended_at(log_id, partition,"

@@ -12,7 +12,8 @@
 /* The value of an omitted optional number. */
 #define TOPIC_UNSET INT64_MIN
 
-/* An omitted member, TOPIC_UNSET or a null slice, takes its default or keeps its current value. */
+/* A member is omitted by setting it to TOPIC_UNSET or a null slice. It then takes its default in a
+ * new topic, and keeps its value in an existing one. */
 struct topic_settings {
   int64_t partitions, replication_factor, min_in_sync_replicas, retention_hours, retention_bytes;
   int64_t idempotent, event_sourcing, aggregate_replay; /* booleans */
@@ -28,12 +29,12 @@ void topic_definitions_create(struct request *request, struct slice name,
 void topic_definitions_set_min_in_sync(struct request *request, struct slice name, int64_t replicas,
                                        request_callback on_done);
 
-/* Removes all records, unless the topic has another revision. */
+/* Removes all records. Rejected if the topic's revision is not `expected_revision`. */
 void topic_definitions_truncate(struct request *request, struct slice name,
                                 uint64_t expected_revision, request_callback on_done);
 
-/* Reads the topic and its partitions in one snapshot. `partition` optionally selects one partition,
- * and `since_ms` (milliseconds since 1970) optionally requests `since_offset`. */
+/* Reads the topic and its partitions in one snapshot. `partition` selects a single partition, and
+ * `since_ms` (Unix milliseconds) requests `since_offset`. Either may be TOPIC_UNSET. */
 void topic_definitions_describe(struct request *request, struct slice name, int64_t partition,
                                 int64_t since_ms, request_callback on_done);
 

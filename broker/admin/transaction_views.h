@@ -71,7 +71,8 @@ struct active_producers {
   size_t count;
 };
 
-/* Lists the producers of partitions, in the order of `queries`, whose numbers are ignored. */
+/* Lists the active producers of partitions, in the order of `queries`. The `number` of a query is
+ * ignored. */
 void transaction_views_list_producers(struct request *request,
                                       const struct partition_query *queries, size_t count,
                                       request_callback on_done);

@@ -1,4 +1,4 @@
-/* Consumer groups whose partitions the broker assigns, as CRS2 uses them. The state is kept in SQL.
+/* Consumer groups whose partitions the broker assigns, as in CRS2. The state is kept in SQL.
  *
  * Rejections carry a code from db/error_code.h. The decoders take a successful result. Their slices
  * and arrays are valid as long as the request. */
@@ -12,8 +12,8 @@
 /* The identity that a member presents. */
 struct assigned_member {
   struct slice group, id;
-  struct slice topic; /* empty: not stated */
-  int64_t generation; /* negative: not stated */
+  struct slice topic; /* empty: not specified */
+  int64_t generation; /* negative: not specified */
 };
 
 struct assigned_partition {
@@ -23,13 +23,13 @@ struct assigned_partition {
 
 /* ---- membership ---- */
 
-/* `selector` says what `text` holds: "topic", "topics" (comma-separated) or "pattern". The result
- * is the group's topics, comma-separated. */
+/* Registers a group. `selector` is the kind of subscription in `text`: "topic", "topics"
+ * (comma-separated) or "pattern". The result is the group's topics, comma-separated. */
 void assigned_group_register(struct request *request, struct slice group, const char *selector,
                              struct slice text, request_callback on_done);
 struct slice assigned_group_registered_topics(const struct control_result *result);
 
-/* Rejects an unknown group, or a topic that is not the group's. `topic` may be empty. */
+/* Rejects an unknown group, or a topic that the group does not consume. `topic` may be empty. */
 void assigned_group_check_topic(struct request *request, struct slice group, struct slice topic,
                                 request_callback on_done);
 
@@ -94,8 +94,9 @@ void assigned_group_fetch_offset(struct request *request, struct slice group, st
                                  int64_t partition, request_callback on_done);
 struct assigned_offset assigned_group_fetched_offset(const struct control_result *result);
 
-/* Runs the checks of a commit without storing it. The member must state its topic and generation. A
- * `registration_epoch` of 0 is not checked. If `offset` is NULL, only ownership is checked. */
+/* Runs the checks of an offset commit without storing it. `member` must specify its topic and
+ * generation. A `registration_epoch` of 0 is not checked. If `offset` is NULL, only the ownership
+ * of the partition is checked. */
 void assigned_group_validate_commit(struct request *request, struct assigned_member member,
                                     int64_t registration_epoch, int64_t partition,
                                     const int64_t *offset, request_callback on_done);

@@ -1,5 +1,5 @@
 /* Group coordinator for the classic rebalance protocol. All members join (JoinGroup), the leader
- * computes the assignment, and each member fetches its share (SyncGroup). Either step may wait
+ * computes the assignments, and each member fetches its own (SyncGroup). Either step may wait
  * minutes for other members. Member metadata and assignments are opaque here. The state machine is
  * in SQL, so the members of a group may be connected to different brokers. */
 #ifndef PGCURSUS_COORDINATOR_CLASSIC_GROUP_H
@@ -49,9 +49,9 @@ struct classic_result {
 
 typedef void classic_done(struct request *request, const struct classic_result *outcome);
 
-/* Allocated zeroed in the request's arena and filled by the caller; of the base struct it sets only
- * the group. The request's `state` points to it until `on_done`. Strings must be valid PostgreSQL
- * text. */
+/* A JoinGroup request. The caller allocates it zeroed in the request's arena and fills in
+ * `base.group` and the public members. The request's `state` points to it until `on_done`. Strings
+ * must be valid PostgreSQL text. */
 struct classic_join {
   struct parked base;  /* first */
   struct slice member; /* member id; empty for a new member */
@@ -64,7 +64,7 @@ struct classic_join {
   struct db_array protocol_metadata; /* one per protocol */
   bool needs_id;                     /* a new member must rejoin with its id (KIP-394) */
   bool may_skip;                     /* supports SkipAssignment (KIP-814) */
-  bool leaves_if_disconnected;       /* remove it if its new id cannot be delivered */
+  bool leaves_if_disconnected;       /* remove the member if the wait is cancelled */
   int64_t initial_delay_ms;          /* initial rebalance delay (KIP-134) */
   classic_done *on_done;
   /* private to classic_group.c */
@@ -87,8 +87,8 @@ struct classic_sync {
   int64_t generation;
   struct slice type, protocol;                         /* without data: not specified */
   struct db_array assignment_members, assignment_data; /* the leader's assignments */
-  /* Return a generation's assignments even during the next rebalance, and an empty assignment if
-   * the wait fails. */
+  /* Return the generation's assignment even if the next rebalance has begun. If the request has to
+   * wait and then gets an error status, return an empty assignment instead. */
   bool is_lenient;
   classic_done *on_done;
   /* private to classic_group.c */
@@ -106,7 +106,7 @@ void classic_group_heartbeat(struct request *request, struct slice group, struct
                              void (*on_done)(struct request *request, enum classic_status status));
 
 /* Removes members by member id or, where that is empty, by instance id. `of_members` has one status
- * per member, unless the query failed. */
+ * per member, and is NULL if the query failed. */
 void classic_group_leave(struct request *request, struct slice group,
                          const struct classic_member *members, uint32_t count,
                          void (*on_done)(struct request *request, enum classic_status status,
@@ -118,7 +118,8 @@ bool classic_name_is_valid(struct slice name);
 /* Generates a random UUID. False if the system has no random bytes. */
 bool classic_new_uuid(struct message_uuid *uuid) __attribute__((warn_unused_result));
 
-/* Generates a unique member id: `name` followed by a random suffix. */
+/* Generates a unique member id: `name`, a hyphen and a random UUID. Returns a null slice if the
+ * system has no random bytes. */
 struct slice classic_new_member_id(struct request *request, struct slice name);
 
 /* Maps a failed or rejected query to a status. */

@@ -1,4 +1,4 @@
-/* Validation of commits is done in SQL. */
+/* This file only batches and retries commits. They are validated in SQL. */
 #include "coordinator/commit_batch.h"
 
 #include <assert.h>
@@ -33,7 +33,8 @@ struct offset_commits {
 
 enum { STATEMENT_BEGIN, STATEMENT_COMMIT };
 
-/* A repeated commit writes nothing, and must still wait for the synchronous standbys. */
+/* A repeated commit writes nothing, but must still wait for the synchronous standbys.
+ * begin_durable_change() forces that wait. */
 static const struct db_statement statements[] = {
     [STATEMENT_BEGIN] = {"begin_durable_change",
                          "SELECT pgcursus_internal.begin_durable_change()",
@@ -80,7 +81,7 @@ static void offset_commits_on_end(void *owner, struct db_queue_item *queued, enu
 
 /* ------------------------------------------------------------------ sending */
 
-/* Sorting by group and topic makes all brokers lock rows in the same order. */
+/* Items are sorted by group and topic, so that all brokers lock rows in the same order. */
 static int compare_slices(struct slice a, struct slice b) {
   size_t shorter = a.length < b.length ? a.length : b.length;
   int order = shorter ? memcmp(a.data, b.data, shorter) : 0;
@@ -171,8 +172,9 @@ static void batch_committed(struct offset_commits *commits) {
   }
 }
 
-/* The transaction was rolled back. Conflicts are retried. A server-wide error fails all items, and
- * any other error only the item that caused it. */
+/* The transaction was rolled back. After a conflict, all items are retried. A server-wide error
+ * fails all items. Any other error fails only the item that caused it; if that is unknown, each
+ * item is retried alone. */
 static void batch_rolled_back(struct offset_commits *commits, const struct db_failure *failure) {
   bool conflict = db_fault_is_conflict(failure->fault);
   bool is_known = failure->call > 0 && failure->call <= commits->item_count;

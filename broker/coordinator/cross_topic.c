@@ -9,7 +9,8 @@ static CONTROL_STATEMENT(cross_begin,
                          .base.sql = "SELECT pgcursus_internal.begin_srwv_transaction($1, $2)",
                          .base.types = {DB_TEXT, DB_INT8}, .isolation = CONTROL_READ_COMMITTED);
 
-/* Pipelined writes are batched into one database transaction, in order. */
+/* Pipelined writes share one database transaction, in order. This statement takes their locks up
+ * front. */
 static CONTROL_STATEMENT(cross_lock,
                          .base.sql = "SELECT pgcursus_internal.lock_changes($1, $2, $3)",
                          .base.types = {DB_TEXT_ARRAY, DB_TEXT_ARRAY, DB_TEXT_ARRAY},

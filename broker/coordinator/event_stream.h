@@ -62,10 +62,10 @@ bool event_stream_snapshot(const struct control_result *result, struct event_sna
 /* Describes the retained events (aggregate_proof.sql). Without events, the sequences are 0. */
 struct replay_proof {
   int64_t earliest_sequence, latest_sequence, first_offset, last_offset, event_count;
-  int64_t hwm; /* the partition's high watermark */
+  int64_t hwm; /* last stable offset, up to which the log was checked */
   struct slice first_event_id, last_event_id;
   bool is_complete;
-  struct slice status, diagnostic; /* "complete", or the reason why replay is not possible */
+  struct slice status, diagnostic; /* see aggregate_proof.sql */
 };
 
 /* `expected_sequence` is optional. */
@@ -83,8 +83,9 @@ struct event_range {
   int32_t count;
 };
 
-/* Reads the first `max_events` of the sequences `from` to `to`, inclusive. The range is empty if it
- * exceeds `max_bytes` as stored. The result also holds a proof, for event_stream_proof(). */
+/* Reads the events with the sequences `from` to `to`, inclusive, but at most `max_events`. The
+ * range is empty if the proof is incomplete or the events exceed `max_bytes` as stored.
+ * event_stream_proof() decodes the proof from the same result. */
 void event_stream_read_range(struct request *request, const struct event_stream *stream,
                              int64_t from, int64_t to, int64_t max_events, int64_t max_bytes,
                              request_callback on_done);

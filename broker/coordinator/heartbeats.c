@@ -63,7 +63,7 @@ static size_t make_key(char *key, struct slice group, struct slice member) {
 
 static struct member *find_member(struct heartbeats *heartbeats, struct slice group,
                                   struct slice member) {
-  char key[2048]; /* names have at most 1,000 bytes */
+  char key[2048]; /* a name has at most 1,000 bytes */
   if (group.length + member.length + 1 > sizeof key) return NULL;
   size_t length = make_key(key, group, member);
   struct member *found;

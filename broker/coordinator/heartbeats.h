@@ -1,9 +1,9 @@
-/* Answers group members' heartbeats from memory and writes them to PostgreSQL in one batch per
+/* Responds to group members' heartbeats from memory, and writes them to PostgreSQL in one batch per
  * second.
  *
- * A member that PostgreSQL has confirmed stays cached until its group changes. A change
- * notification drops the cached generation, and the batch write also compares it. The cache is not
- * used while the broker is not listening. */
+ * A member that PostgreSQL has confirmed stays cached until its group changes. The broker detects a
+ * change by notification, or by the generation that the batch write returns. The cache is not used
+ * while the broker is not listening for notifications. */
 #ifndef PGCURSUS_COORDINATOR_HEARTBEATS_H
 #define PGCURSUS_COORDINATOR_HEARTBEATS_H
 
@@ -17,7 +17,7 @@ struct heartbeats;
 
 struct heartbeats_options {
   const struct database *database;
-  int64_t session_timeout_ms; /* members silent for longer are evicted */
+  int64_t session_timeout_ms; /* idle members leave the cache after this time */
 };
 
 struct heartbeats *heartbeats_open(const struct heartbeats_options *options)
@@ -25,7 +25,7 @@ struct heartbeats *heartbeats_open(const struct heartbeats_options *options)
 void heartbeats_close(struct heartbeats *heartbeats);
 
 /* Tries to accept a heartbeat from the cache. `topic` (may be empty) and `claimed` (may be NULL)
- * are the topic and generation that the member states. On success, records the heartbeat and sets
+ * are the topic and generation that the member sent. On success, records the heartbeat and sets
  * `*generation`. If it returns false, the caller must query PostgreSQL. */
 bool heartbeats_accept(struct heartbeats *heartbeats, struct slice group, struct slice member,
                        struct slice topic, const int64_t *claimed, int64_t *generation)

@@ -9,12 +9,14 @@
 #include "coordinator/classic_group.h"
 #include "db/array.h"
 
-/* Allocated zeroed in the request's arena and filled by the caller. The request's `state` points to
- * it until `on_done`. In the base struct the caller sets the group and, for a transactional commit,
- * `query`, which must then call parked_end() and respond itself. */
+/* An OffsetCommit request. The caller allocates it zeroed in the request's arena and fills in
+ * `base.group` and the public members. The request's `state` points to it until `on_done`.
+ *
+ * For a transactional commit the caller also sets `base.query` to its own function, which must call
+ * parked_end() and send the response. */
 struct group_offsets {
   struct parked base;  /* first */
-  struct slice member; /* empty: not a member, which requires an empty group */
+  struct slice member; /* empty: a non-member; the group must then be empty */
   int64_t generation;  /* negative: not checked */
   bool is_forced;      /* skip the membership check */
   void (*on_done)(struct request *request, enum classic_status status);
@@ -25,8 +27,8 @@ struct group_offsets {
   int64_t until_us; /* deadline for waiting on group changes */
 };
 
-/* Adds a partition (at most once) and its next offset. A negative leader epoch and metadata without
- * data mean none. */
+/* Adds a partition and the next offset to consume from it. Each partition may be added only once. A
+ * negative `leader_epoch` and a null `metadata` mean that there is none. */
 void group_offsets_add(struct group_offsets *commit, int64_t log_id, int32_t partition,
                        int64_t next_offset, int32_t leader_epoch, struct slice metadata);
 

@@ -21,8 +21,8 @@ struct offset_lookup {
   int64_t log_id;
   int32_t partition;
   int64_t deadline_us; /* monotonic */
-  /* `status` is CONTROL_OK, UNAVAILABLE, TIMED_OUT or FAILED. `next_offset` is -1 if the group is
-   * not registered or has no committed offset. `reason` is human-readable. */
+  /* `status` is CONTROL_OK, CONTROL_UNAVAILABLE, CONTROL_TIMED_OUT or CONTROL_FAILED. `next_offset`
+   * is -1 if the group is not registered or has no committed offset. `reason` is human-readable. */
   void (*on_done)(struct offset_lookup *request, enum control_status status, int64_t next_offset,
                   const char *reason);
 };

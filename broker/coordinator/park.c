@@ -49,8 +49,8 @@ void parked_wait(struct parked *parked, int64_t wait_ms) {
     parked->cancel(parked->request);
     return;
   }
-  /* Even after a notification, the query goes through the timer: the response must not be sent
-   * before this returns. */
+  /* If a notification has already arrived, the query is still started from the timer, because the
+   * response must not be sent before this function returns. */
   ev_timer_set(&parked->timer, parked->is_notified ? 0. : (double)wait_ms / 1e3, 0.);
   ev_timer_start(parked->request->front_end->services.loop, &parked->timer);
 }

@@ -1,6 +1,7 @@
-/* Delayed requests that wait on a group: for members to join, for the leader's assignment, or for
- * records to acquire. The wait can take minutes and can be ended through any broker, so the request
- * repeats its query on each group notification and on a timer. */
+/* Delayed ("parked") requests that wait on a group: for members to join, for the leader's
+ * assignment, or for records to acquire. The wait can take minutes, and the awaited event can
+ * happen on any broker. The request therefore repeats its query on each group notification and on a
+ * timer. */
 #ifndef PGCURSUS_COORDINATOR_PARK_H
 #define PGCURSUS_COORDINATOR_PARK_H
 
@@ -27,8 +28,8 @@ struct parked {
   struct parked *prev, *next;
 };
 
-/* Runs the first query. The private members must be zero. Sets the request's `state` to this
- * struct. */
+/* Runs the first query. The private members must be zero, and the request's `state` must already
+ * point to this struct. */
 void parked_begin(struct parked *parked);
 
 /* Waits for a notification, or at most `wait_ms`, before the next query. */
@@ -37,7 +38,7 @@ void parked_wait(struct parked *parked, int64_t wait_ms);
 /* Repeats the query now. */
 void parked_wake(struct parked *parked);
 
-/* Must be called before responding. */
+/* Ends the wait. Must be called before responding. */
 void parked_end(struct parked *parked);
 
 /* The notification_handler for group changes. */

@@ -1,5 +1,6 @@
 /* A consumer that acquires nothing is parked until records are appended or released, or until the
- * next acquisition lock expires, a time that the query returns. Assignment is decided in SQL. */
+ * next acquisition lock expires. The query returns the time until that expiry. SQL decides which
+ * records each consumer gets. */
 #include "coordinator/share_group.h"
 
 #include <stddef.h>
@@ -60,8 +61,8 @@ static CONTROL_STATEMENT(
 
 static void acquire_query(struct request *request);
 
-/* Finds another request for the same group and partitions that is querying or waiting, as specified
- * by `is_querying`. NULL if there is none. */
+/* Finds another request for the same group and partitions whose `is_querying` has the given value.
+ * NULL if there is none. */
 static struct share_acquire *acquire_find_similar(const struct share_acquire *acquire,
                                                   bool is_querying) {
   struct parked *parked;
@@ -189,8 +190,9 @@ static void acquire_on_released(struct request *request, const struct control_re
                  &(struct control_result){.status = CONTROL_OK, .code = "", .detail = ""});
 }
 
-/* Read access may have been revoked during the wait. If the topic is not cached, the consumer gets
- * an empty response and its next request is checked in full. */
+/* Rechecks read access, which may have been revoked during the wait. A topic that is no longer
+ * cached counts as denied: the consumer gets an empty response, and its next request is checked in
+ * full. */
 static bool acquire_may_read(const struct share_acquire *acquire) {
   const struct request *request = acquire->base.request;
   for (unsigned i = 0; i < acquire->source_count && acquire->has_waited; i++) {
@@ -253,8 +255,8 @@ static void acquire_on_result(struct request *request, const struct control_resu
   }
 }
 
-/* An append wakes all waiters, but only one of them queries at a time. The next takes over when
- * that one has received records. */
+/* An append wakes all requests that wait for the same group and partitions, but only one of them
+ * queries at a time. The next takes over when that one completes. */
 static void acquire_query(struct request *request) {
   struct share_acquire *acquire = request->state;
   int64_t left_ms = (acquire->until_us - clock_monotonic_us()) / 1000;

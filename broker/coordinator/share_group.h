@@ -44,8 +44,8 @@ struct share_range {
   struct visible records; /* may extend beyond last_offset */
 };
 
-/* Allocated zeroed in the request's arena and filled by the caller; of the base struct it sets only
- * the group. The request's `state` points to it until `on_done`. */
+/* A request to acquire records. The caller allocates it zeroed in the request's arena and fills in
+ * `base.group` and the public members. The request's `state` points to it until `on_done`. */
 struct share_acquire {
   struct parked base;  /* first */
   struct slice worker; /* member id */
@@ -106,8 +106,8 @@ void share_release_all(struct request *request, struct slice group, struct slice
                        void (*on_done)(struct request *request,
                                        const struct control_result *result));
 
-/* False if the member no longer held one of the partition's records. None of that partition's
- * acknowledgements were applied then. */
+/* False if the member no longer held one of the records that it acknowledged in this partition. In
+ * that case none of the partition's acknowledgements were applied. */
 bool share_was_acknowledged(const struct control_result *result, int64_t log_id, int32_t partition);
 
 #endif

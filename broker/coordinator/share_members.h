@@ -42,8 +42,8 @@ void share_heartbeat(struct request *request, const struct share_heartbeat *hear
 struct share_membership share_heartbeat_decode(struct request *request,
                                                const struct control_result *result);
 
-/* Sets `*partitions` to those that a subscriber of the topic is assigned, and returns their count.
- */
+/* Returns the number of partitions assigned to a subscriber of the topic, and stores them in
+ * `*partitions`. */
 int32_t share_assign_partitions(struct request *request, const struct topic *topic,
                                 int32_t **partitions);
 

@@ -23,7 +23,7 @@ void single_txn_init_producer(struct request *request, struct slice transactiona
 void single_txn_begin(struct request *request, struct single_txn_producer producer,
                       request_callback on_done);
 
-/* Adds `count` offsets that commit with the transaction. The member must state its topic and
+/* Adds `count` offsets that commit with the transaction. `member` must specify its topic and
  * generation. The arrays are copied. */
 void single_txn_add_offsets(struct request *request, struct single_txn_producer producer,
                             struct assigned_member member, const int32_t *partitions,

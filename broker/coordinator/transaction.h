@@ -33,8 +33,8 @@ void txn_producer_read_epoch(const struct control_result *result, int64_t *produ
 void txn_producer_begin(struct request *request, const struct txn_producer *identity,
                         txn_producer_done *on_done);
 
-/* TxnOffsetCommit: adds offsets that commit with the transaction. `may_begin` allows it to start
- * one. */
+/* TxnOffsetCommit: adds offsets that commit with the transaction. With `may_begin`, it begins a
+ * transaction if none is open. */
 void txn_producer_add_offsets(struct request *request, const struct txn_producer *identity,
                               bool may_begin, const struct group_offsets *commit,
                               txn_producer_done *on_done);
@@ -44,7 +44,7 @@ void txn_producer_add_offsets(struct request *request, const struct txn_producer
 void txn_producer_end(struct request *request, const struct txn_producer *identity, bool commit,
                       bool bumps_epoch, txn_producer_done *on_done);
 
-/* Allocates a unique id for an idempotent producer; -1 on failure. */
+/* Generates a random id for an idempotent producer; -1 on failure. */
 int64_t producer_new_id(void);
 
 /* Convert to and from Kafka's state names, such as "Ongoing". An unknown name yields NULL. */

@@ -216,7 +216,8 @@ static struct slice split_column(struct split *split, int column, uint32_t count
   return buffer_slice(&array->bytes);
 }
 
-/* Offsets whose records were removed belong to the batch that follows, or else to the last one. */
+/* Sets the offset range of the next part. A gap left by removed records belongs to the part that
+ * follows it, or to the last part if none follows. */
 static void split_offsets(struct split *split, struct log_batch *part) {
   const struct log_batch *row = split->records.batch;
   part->base_offset = split->base_offset;

@@ -1,5 +1,5 @@
-/* A stored batch of records. It is reference counted, shared by the tail cache and readers, and
- * immutable except for its transaction's decision.
+/* A stored batch of records. It is reference counted and shared by the tail cache and readers. Only
+ * its transaction's decision and its cached encoding can change.
  *
  * The columns stay in PostgreSQL's binary array format, whether they were read or just appended,
  * which avoids conversions. A batch_iterator walks them. */
@@ -17,7 +17,7 @@
 
 enum batch_kind { BATCH_DATA = 0, BATCH_COMMIT_MARKER = 1, BATCH_ABORT_MARKER = 2 };
 
-/* As known to this broker. A decision is final. */
+/* The outcome of a batch's transaction, as far as this broker knows it. A decision is final. */
 enum transaction_decision {
   TRANSACTION_UNDECIDED,
   TRANSACTION_DECIDED_COMMIT,
@@ -79,7 +79,8 @@ static inline bool log_batch_is_undecided(const struct log_batch *batch) {
   return batch->transaction_id != 0 && batch->decision == TRANSACTION_UNDECIDED;
 }
 
-/* Unix milliseconds. A record without a timestamp uses the append time. */
+/* The first, minimum and maximum record timestamp of a batch, in Unix milliseconds. A record
+ * without a timestamp uses the append time. */
 struct log_batch_timestamps {
   int64_t first, min, max;
 };

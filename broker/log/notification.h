@@ -27,8 +27,8 @@ int partition_end_compare(const void *left, const void *right);
 size_t notification_encode(const char *sender, const struct partition_end *ends, size_t count,
                            char text[NOTIFICATION_SIZE]) __attribute__((warn_unused_result));
 
-/* Calls `visit` for each end offset. False if the text is malformed; the entries before the error
- * have been visited. */
+/* Calls `visit` for each end offset, unless the notification is from `own_sender`. Returns false if
+ * the text is malformed; the entries before the error have then been visited. */
 bool notification_decode(const char *text, const char *own_sender,
                          void (*visit)(void *context, const struct partition_end *end),
                          void *context) __attribute__((warn_unused_result));

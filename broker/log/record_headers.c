@@ -61,7 +61,8 @@ static void add_number(struct record_own_headers *own, const char *key, int64_t 
   add_own(own, key, slice_text(text));
 }
 
-/* Adds the four fields that a header can set, except those that the stored headers do set. */
+/* Adds a header for each of the four fields that a header can set, unless the header block already
+ * has the same value. */
 static void add_settable_fields(const struct log_record *record, struct record_own_headers *own) {
   struct log_record sent = {0};
   struct cursor block = cursor_over(record->headers);

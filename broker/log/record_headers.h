@@ -1,6 +1,7 @@
-/* The mapping between headers (log/headers.h) and the fields that CRS2 and SQL have beside them.
- * A header block is stored as it was sent. Valid cursus-* headers in it also set their fields, and
- * fields that the block does not contain are returned as additional headers. Pure functions. */
+/* The mapping between record headers (log/headers.h) and the record fields of CRS2 and SQL, such as
+ * the event type. A header block is stored as it was sent, and valid cursus-* headers in it also
+ * set the corresponding fields. On reading, fields that the block does not contain are returned as
+ * additional headers. Pure functions. */
 #ifndef PGCURSUS_LOG_RECORD_HEADERS_H
 #define PGCURSUS_LOG_RECORD_HEADERS_H
 
@@ -14,14 +15,15 @@
 bool record_header_next(struct cursor *block, struct slice *key, struct slice *value);
 
 /* Sets the field of `record` that a cursus-* header names, if the value is valid for that field.
- * The field views `value`. Called for each header in order, so the last valid one wins. */
+ * The field points into `value`. Call it for each header in order, so that the last valid one
+ * wins. */
 void record_header_to_field(struct slice key, struct slice value, struct log_record *record);
 
 /* True when the header only repeats a field of `record`. */
 bool record_header_is_field(struct slice key, struct slice value, const struct log_record *record);
 
-/* Headers for the fields that are set and that the record's own headers do not already yield. The
- * text of the numbers is kept here. */
+/* The additional headers of a record: one for each field that is set and is not already in its
+ * header block. `numbers` holds the text of the numeric values. */
 struct record_own_headers {
   unsigned count;
   struct {

@@ -9,7 +9,8 @@ static CONTROL_STATEMENT(lock_changes,
                          .base.types = {DB_TEXT_ARRAY, DB_TEXT_ARRAY, DB_TEXT_ARRAY},
                          .isolation = CONTROL_READ_COMMITTED);
 
-/* The numbers of the parameters to lock: transactional id, id whose transaction may end, group. */
+/* The arguments are 1-based parameter numbers, or 0 for none: the transactional id, the same id if
+ * its transaction may end, and the group (lock_changes.sql). */
 #define LOCKS(...) .lock = &lock_changes, .locks = {__VA_ARGS__}
 #define SELECT_RESULT                                                                   \
   "SELECT refusal, refusal_fields, more, producer_id, producer_epoch, state, messages," \
@@ -89,8 +90,8 @@ bool transaction_take_step(struct control_call *call, struct control_result *res
   const PGresult *rows = result->rows;
   if (result->status != CONTROL_OK || call->statement->lock != &lock_changes) return false;
   transaction_report_abort(rows);
-  /* After several steps, readers may have seen the end offsets before the last step made the
-   * records visible, so wake them unconditionally. */
+  /* If the call takes several steps, readers may see the end offsets before the last step makes the
+   * records visible. They are therefore woken regardless of their offsets. */
   notify_end_offsets(notifier, db_get_bytes(rows, 0, TRANSACTION_LOG_IDS),
                      db_get_bytes(rows, 0, TRANSACTION_PARTITIONS),
                      db_get_bytes(rows, 0, TRANSACTION_END_OFFSETS),

@@ -48,7 +48,7 @@ bool transaction_take_step(struct control_call *call, struct control_result *res
  * abort_reason of its first row, if there is one (force_abort.sql). */
 void transaction_report_abort(const PGresult *rows);
 
-/* Registers that counter, so that it is shown before the first abort. */
+/* Registers the counter of forced aborts, so that it is exported before the first abort. */
 void transaction_register_metrics(void);
 
 #endif

@@ -13,11 +13,11 @@
 #include "db/values.h"
 #include "log/notify.h"
 
-/* Between two rounds. Each round costs PostgreSQL a WAL flush. */
+/* The pause between two rounds. Each round costs PostgreSQL a WAL flush. */
 #define PAUSE_SECONDS 0.002
 
-/* The connection waits for a standby indefinitely, since it blocks nothing else. Cancelling the
- * second transaction would expose a high watermark that a failover can take back. */
+/* The connection waits for a standby practically indefinitely, since it blocks nothing else.
+ * Cancelling the second transaction would expose a high watermark that a failover could lose. */
 #define RESPONSE_TIMEOUT_MS ((int64_t)24 * 3600 * 1000)
 
 enum { STATEMENT_AWAIT, STATEMENT_ADVANCE, STATEMENT_COUNT };

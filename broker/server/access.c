@@ -1,4 +1,5 @@
-/* Passwords are verified in auth/users.c. */
+/* Coordinates logins and access checks. Passwords are verified in auth/users.c, and ACLs are
+ * evaluated in auth/acls.c. */
 #include "server/access.h"
 
 #include <stddef.h>
@@ -53,7 +54,7 @@ static void access_on_acls_read(struct table_wait *acls_wait) {
   access_wait_is_over(wait, acls_are_read(wait->request->front_end->services.acls));
 }
 
-/* A broker that has just started does not know yet whether the database requires authentication. */
+/* False just after startup, until the broker knows whether authentication is required. */
 static bool access_knows_users(const struct users *users) {
   return users_are_read(users) || users_must_log_in(users);
 }

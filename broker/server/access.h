@@ -28,8 +28,8 @@ struct users;
 struct access_claim {
   unsigned permissions; /* set of enum config_permission; 0 skips all checks */
   bool is_any;          /* any one of them suffices */
-  /* Managing a group's members or offsets controls what its consumers receive, so it needs read
-   * access. */
+  /* The access needed to the topics. Managing a group's members or offsets counts as reading,
+   * because it controls which records the group's consumers receive. */
   enum topic_operation operation;
   const struct slice *topics; /* valid names; the topics need not exist */
   size_t topic_count;
@@ -48,9 +48,9 @@ enum access_outcome {
   ACCESS_UNAUTHENTICATED,  /* the client must authenticate first */
   ACCESS_UNKNOWN_USER,     /* the user was deleted */
   ACCESS_NOT_PERMITTED,    /* `permission` is missing */
-  ACCESS_TOPIC_DENIED,     /* by the policy of `topic` */
-  ACCESS_GROUP_DENIED,     /* by the policy of an undisclosed topic of the group */
-  ACCESS_SELECTION_DENIED, /* by the policy of an undisclosed matching topic */
+  ACCESS_TOPIC_DENIED,     /* by the ACLs or the policy of `topic` */
+  ACCESS_GROUP_DENIED,     /* by the group's ACLs, or for one of its topics */
+  ACCESS_SELECTION_DENIED, /* for a topic that matches; it is not named */
   ACCESS_UNDECIDED,        /* the query failed: see `status` and `reason` */
 };
 
@@ -95,7 +95,8 @@ enum topic_use {
   USE_CHANGE, /* alter or delete */
 };
 
-/* These authorize a request's client: by permissions only, or also by the topic's policy. */
+/* These authorize a request's client. access_has() checks only its permissions. access_may() also
+ * checks the topic's ACLs and policy. */
 bool access_has(const struct request *request, unsigned permissions);
 bool access_may(const struct request *request, enum topic_use use, const struct topic *topic);
 

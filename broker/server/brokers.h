@@ -21,7 +21,7 @@ struct broker {
 /* A snapshot in a request's arena. */
 struct broker_list {
   struct registration_list registrations;
-  const struct broker *all; /* live brokers by id; always includes this one */
+  const struct broker *all; /* live brokers, sorted by id; always includes this one */
   unsigned count;
   const struct broker *own;
 };
@@ -44,9 +44,9 @@ int32_t brokers_list_replicas(struct request *request, const struct broker_list 
 /* The cluster id as text. */
 struct slice brokers_cluster_id(const struct request *request);
 
-/* Convert between log ids and topic ids (KIP-516). A topic id combines the cluster id and the log
- * id, so it changes when the topic is truncated or recreated. An id from another cluster yields log
- * 0. */
+/* These convert between log ids and topic ids (KIP-516). A topic id combines the cluster id and the
+ * log id, so it changes when the topic is truncated or recreated. A topic id from another cluster
+ * yields the log id 0. */
 struct message_uuid brokers_topic_id(const struct request *request, int64_t log_id);
 int64_t brokers_log_of_id(const struct request *request, const struct message_uuid *id);
 

@@ -13,7 +13,7 @@
 #include "server/request.h"
 
 /* Limits on pipelining: the number of concurrent requests, and the memory of a request that starts
- * beside others (64 KiB of input plus its decoded form). */
+ * while others are running (64 KiB of input plus its decoded form). */
 #define MAX_OVERLAPPING 64u
 #define MAX_OVERLAPPING_BYTES (128u << 10)
 /* Additional requests that may be long polling. */
@@ -132,7 +132,7 @@ enum client_step {
   STEP_BEGUN,
   STEP_WAITS_FOR_INPUT,
   STEP_WAITS_FOR_MEMORY,   /* resumed when memory is available */
-  STEP_WAITS_FOR_RESPONSE, /* or for the client to read its responses */
+  STEP_WAITS_FOR_RESPONSE, /* also until the client has read its responses */
   STEP_OVER,               /* no more requests */
 };
 
@@ -151,8 +151,9 @@ static bool client_may_overlap(const struct client *client, unsigned working) {
          client->request_count < MAX_OVERLAPPING + MAX_WAITING;
 }
 
-/* Starts the next request if possible. Beside running requests, only a complete, small, pipelinable
- * one may start. Anything else, including a protocol error, waits until they have finished. */
+/* Starts the next request if possible. While other requests are running, only a complete, small,
+ * pipelinable one may start. Anything else, including a protocol error, waits until they have
+ * finished. */
 static enum client_step client_step(struct client *client) {
   struct connection *connection = client->connection;
   const struct protocol *protocol = client->front_end->protocol;

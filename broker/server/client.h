@@ -1,8 +1,8 @@
 /* The request pipeline of a client connection: when requests start, when responses are sent, and
  * when the connection closes. Framing is left to the protocol.
  *
- * A request can be held up by, in this order: unsent output, shutdown, earlier requests that it may
- * not overlap, incomplete input, and the memory budget. */
+ * The next request can be delayed by, in this order: unsent output, shutdown, throttling, earlier
+ * requests that it may not overlap, incomplete input, and the memory budget. */
 #ifndef PGCURSUS_SERVER_CLIENT_H
 #define PGCURSUS_SERVER_CLIENT_H
 
@@ -37,7 +37,7 @@ struct client {
   /* private to client.c */
   struct request *requests; /* in order; running, or finished behind a running one */
   unsigned request_count;
-  struct client_push *pushes; /* one that has taken over, or any number beside requests */
+  struct client_push *pushes; /* one after a takeover, otherwise any number */
   bool is_processing;         /* guards the processing loop against reentry */
   bool has_ended;             /* the client has sent EOF */
   bool is_receiving;          /* the current deadline is the receive timeout */
@@ -54,10 +54,11 @@ enum push_event {
   PUSH_CLOSED,  /* the connection closed; the client is no longer valid */
 };
 
-/* A source of unsolicited output, embedded in its owner. It runs beside the client's requests, or
- * takes over the connection, in which case input is discarded. */
+/* A push is a source of unsolicited output, embedded in its owner's struct. It either runs
+ * concurrently with the client's requests, or takes over the connection, in which case input is
+ * discarded. */
 struct client_push {
-  unsigned permissions; /* required */
+  unsigned permissions; /* that the client must keep */
   void (*on_event)(struct client_push *push, enum push_event event);
   struct client_push *prev, *next; /* private to client.c */
 };

@@ -73,8 +73,8 @@ struct services {
 struct front_end {
   struct services services; /* first */
   const struct protocol *protocol;
-  /* Requests in progress, including those of disconnected clients. A protocol also counts other
-   * work here that must finish before shutdown. */
+  /* The number of requests in progress, including those of disconnected clients. A protocol also
+   * counts here any other work that must finish before shutdown. */
   unsigned unfinished;
   /* private to server/ */
   struct client *clients;
@@ -123,7 +123,7 @@ struct protocol {
   /* Consumes the request that peek() described, and starts it (server/request.h) or responds
    * directly (server/client.h). */
   void (*begin)(struct client *client);
-  /* Free the protocol's own members. May be NULL. */
+  /* These free the members that the protocol has added. Only free_client may be NULL. */
   void (*free_client)(struct client *client);
   void (*free_request)(struct request *request);
 };

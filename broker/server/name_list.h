@@ -10,7 +10,8 @@ struct name_list {
   size_t count;
 };
 
-/* Returns an empty list. `capacity` is the count of a message array, so -1 (null) means 0. */
+/* Returns an empty list with room for `capacity` names. A negative capacity, as of a null array in
+ * a message, counts as 0. */
 static inline struct name_list name_list_create(struct arena *arena, int32_t capacity) {
   size_t bytes = (capacity > 0 ? (size_t)capacity : 0) * sizeof(struct slice);
   return (struct name_list){.items = arena_allocate(arena, bytes)};

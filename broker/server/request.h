@@ -42,14 +42,15 @@ struct request {
   int64_t waited_us;   /* time spent in long polling */
   int64_t deadline_us; /* monotonic */
   enum request_order order;
-  /* Set once no later request of the connection can overtake it. No later request starts until
-   * then. */
+  /* The handler sets this once the request's effects are ordered, so that a later request of the
+   * connection cannot overtake it. The next pipelined request does not start until then. */
   bool is_enqueued;
   unsigned permissions;  /* required; rechecked when users change */
   void *state;           /* the handler's own, in the arena */
   struct query *queries; /* private: its PostgreSQL queries */
   struct worker_job job;
-  /* Set by request_wait() for a long poll. Must respond immediately. */
+  /* Set while the request waits, usually by request_wait(). Called on shutdown, on disconnect and
+   * when a permission is revoked. It must end the wait, so that the request finishes promptly. */
   void (*on_cancel)(struct request *request);
 
   /* The response, set before request_finish(). */

@@ -9,7 +9,7 @@
 /* The column of a statement that returns only one. */
 enum { ONLY_COLUMN };
 
-/* Gives a struct with `items` and `count` one uninitialized item per row. */
+/* Allocates `list.items` with one uninitialized item per row, and sets `list.count`. */
 #define ROWS_ALLOCATE(request, list, rows) \
   ((list).count = (size_t)PQntuples(rows), \
    (list).items = arena_allocate(&(request)->arena, (list).count * sizeof *(list).items))
@@ -27,8 +27,8 @@ static inline int64_t rows_unix_us(const PGresult *rows, int row, int column) {
 /* Decodes a result with a single text or bytea column. */
 struct name_list rows_to_names(struct request *request, const struct control_result *result);
 
-/* Encodes a text[] parameter, or SQL NULL if `names` is NULL. Names that fail `is_valid`, if given,
- * cannot exist and are omitted. */
+/* Encodes a text[] parameter, or SQL NULL if `names` is NULL. If `is_valid` is given, names that
+ * fail it are omitted, since no object can have them. */
 struct db_value rows_text_array(struct request *request, const struct name_list *names,
                                 bool (*is_valid)(struct slice name));
 

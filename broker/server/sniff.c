@@ -14,7 +14,7 @@
 /* Writes a rejection in the client's protocol. NULL: just close. */
 typedef void sniff_responder(struct buffer *out);
 
-/* Shorter than any CRS2 frame, so that it cannot be mistaken for one. */
+/* The response is shorter than any CRS2 frame, so that it cannot be mistaken for one. */
 static void respond_http(struct buffer *out) {
   buffer_append_text(out, "HTTP/1.1 400 Wrong port\r\n\r\n");
 }

@@ -1,8 +1,9 @@
-/* Protocol detection. Peeks at the first four bytes of a connection (after TLS), or five if they
- * are a length, and hands the connection to the matching protocol. No input is consumed.
+/* Protocol detection. Peeks at the first four bytes of a connection (after TLS), or five if the
+ * four are a length, and hands the connection to the matching protocol. No input is consumed.
  *
- * Other connections are rejected immediately. If their protocol is recognized, it is logged and the
- * error is sent in that protocol. */
+ * A connection that matches no protocol is rejected immediately. If it uses a known foreign
+ * protocol, such as HTTP, the log names that protocol and the client gets an error that it can
+ * parse. */
 #ifndef PGCURSUS_SERVER_SNIFF_H
 #define PGCURSUS_SERVER_SNIFF_H
 

@@ -62,8 +62,8 @@ static void topic_set_on_barrier(struct control_call *call, const struct control
   set->on_done(set->request);
 }
 
-/* A client that retries a deletion treats "unknown topic" as success. For USE_CHANGE, that error
- * therefore waits until the synchronous standbys have the deletion. */
+/* A client that retries a deletion treats "unknown topic" as success. For USE_CHANGE, that error is
+ * therefore delayed until the synchronous standbys have replicated the deletion. */
 static void topic_set_finish_one(struct topic_set *set) {
   if (--set->pending > 0) return;
   for (unsigned i = 0; i < set->count && set->use == USE_CHANGE; i++) {

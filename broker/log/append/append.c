@@ -16,7 +16,8 @@
 #define BATCH_MAX_PARTITIONS 256u /* keeps the shared lock table far from full */
 #define SWEEP_INTERVAL 0.1        /* seconds between deadline checks */
 
-/* Up to these limits, the commit dominates the cost of a transaction. */
+/* Limits of a shared transaction (see share_transaction()). Up to this size, the commit dominates
+ * its cost. */
 #define SHARED_PARTITIONS 8u
 #define SHARED_BYTES (32u << 10)
 /* Below this many pending items no connection waits for another: under light load, latency matters
@@ -37,9 +38,10 @@ void append_requeue(struct append *append, struct append_item *item) {
   order_put(&append->order, &append_home(append, &key)->queues, &key, item);
 }
 
-/* Whether the status is conclusive after an attempt with an unknown outcome. Only statuses that
- * come from looking up the records are. Any other rejection describes only the retry: the first
- * attempt may have committed before the cause of the rejection arose. */
+/* Whether a retry's status is conclusive although an earlier attempt had an unknown outcome. That
+ * holds only for statuses that result from looking up the records. Any other rejection describes
+ * just the retry: the earlier attempt may have committed before the cause of the rejection
+ * arose. */
 static bool append_is_certain(enum append_status status) {
   switch (status) {
     case APPEND_OK:
@@ -369,8 +371,8 @@ static void register_metrics(struct append *append) {
 
 static void prepare_setup(struct append *append) {
   const struct append_options *options = &append->options;
-  /* A lock wait lasts a third of the request timeout, so that every busy partition gets a chance
-   * even if there are more of them than connections. */
+  /* The lock-wait connections time out after a third of the request timeout, so that every locked
+   * partition is tried even if there are more of them than connections. */
   const int64_t timeouts[2] = {options->lock_timeout_ms,
                                options->database->statement_timeout_ms / 3};
   for (unsigned i = 0; i < 2; i++) {
@@ -381,8 +383,8 @@ static void prepare_setup(struct append *append) {
     const char **setup = append->setup[kind];
     *setup++ = append->lock_timeout[kind == APPEND_CONNECTION_LOCK_WAIT];
     *setup++ = "SET pgcursus.busy_partition = 'none'"; /* see lock_partition.sql */
-    /* The other kinds keep the session's default. adopt_partition_lock() lowers it for one batch.
-     */
+    /* The other kinds keep the default synchronous_commit. On a lock-wait connection,
+     * adopt_partition_lock() lowers it for a batch that does not wait for the standbys. */
     *setup++ = kind == APPEND_CONNECTION_LOCAL ? "SET synchronous_commit = local" : NULL;
   }
 }

@@ -79,7 +79,7 @@ struct append_result {
   enum append_status status;
   int64_t last_offset;
   int64_t appended_at; /* Unix microseconds; 0: not appended by this attempt */
-  int32_t partition;   /* may differ for a duplicate that the broker partitioned */
+  int32_t partition;   /* may differ from the item's for a transactional duplicate */
   int64_t current;
   int64_t expected;
   const char *reason; /* human-readable; never NULL; valid during the callback */
@@ -102,8 +102,8 @@ struct append_item {
   int32_t partition;
   bool may_repeat;        /* safe to retry: idempotent rows or identified events */
   bool wait_for_replicas; /* acks=all */
-  /* Kafka's idempotence rules (KIP-98): the rows are deduplicated as a whole, and sequences wrap to
-   * 1 after 2147483648. */
+  /* Apply Kafka's idempotence rules (KIP-98): the rows are deduplicated as a whole, and the stored
+   * sequence number wraps from 2147483648 to 1. */
   bool is_whole;
   int64_t deadline_us;  /* monotonic */
   struct columns *rows; /* linked by `next`; appended atomically */
@@ -115,8 +115,8 @@ struct append_item {
    * (append_in_transaction.sql). */
   struct slice session;
   bool may_begin; /* may start the epoch's first transaction */
-  /* If not empty, the item is an event: one record with this key, its intended version and, if the
-   * log tracks identities, an event id (append_events.sql). */
+  /* If not empty, the item is an event of the stream with this key: a single record with its
+   * intended version and, if the topic identifies events, an event id (append_events.sql). */
   struct slice stream_key;
   void (*on_done)(struct append_item *item, const struct append_result *result);
   /* Called when the topic changed after validation. Revalidates the item, sets log_id, revision and
@@ -159,7 +159,8 @@ unsigned append_pending(const struct append *append);
 bool append_waits_for_standby(const struct append *append);
 
 /* Reports a log epoch that began after the connections were opened, for example through
- * after_restore(). A connection knows only the epoch in which it connected. */
+ * after_restore(). This is needed because a connection knows only the epoch in which it
+ * connected. */
 void append_set_log_epoch(struct append *append, int32_t log_epoch);
 
 /* Fails queued items, closes the connections and frees everything. Items in flight are

@@ -77,8 +77,9 @@ struct append_batch {
 };
 
 /* Sorts and merges the items and encodes the calls. With `wait_for_replicas` the commit waits for
- * the synchronous standbys, so the batch also checks that they are connected. `lock` is the
- * session-level lock to release at commit; if it is NULL, the batch must not be empty. */
+ * the synchronous standbys, so the batch also checks that they are connected. `lock` is a partition
+ * lock that the connection already holds at session level; the transaction adopts it and so
+ * releases it at commit. Without a lock, the batch must not be empty. */
 void append_batch_encode(struct append_batch *batch, const struct append_lock *lock,
                          bool wait_for_replicas, int min_insync_replicas);
 

@@ -87,8 +87,9 @@ static void send_wait(struct waiter *waiter, enum append_statement statement) {
   db_connection_send(waiter->conn.connection, &waiter->wait, &waiter->wait_call, 1);
 }
 
-/* Hands back the waiter's queues. A partition that was contended will probably be again, so it
- * returns to the wait list, unless it has a retry delay, which the normal connections handle. */
+/* Hands back the waiter's queues. A partition that was contended is likely to be contended again,
+ * so its queue returns to the wait list. Queues that are empty, uncontended or in a retry delay
+ * return to their normal connections. */
 static void release_queues(struct waiter *waiter) {
   struct append_busy *busy = waiter->busy;
   struct order_queue *queue;
@@ -166,7 +167,7 @@ static void send_batch(struct waiter *waiter) {
                      conn->batch.call_count);
 }
 
-/* Logs once per wait rather than once per append. */
+/* Logs a failed lock wait, once for all the appends that it blocks. */
 static void log_failed_wait(const struct waiter *waiter, const struct db_failure *failure) {
   const struct order_queue *queue = waiter->conn.queues.head;
   const struct append_item *item = queue ? queue->head : NULL;
@@ -209,8 +210,7 @@ static void append_busy_on_batch_done(struct db_batch *transaction, enum db_outc
   append_on_batch_done(transaction, outcome, failure);
 }
 
-/* ------------------------------------------------------------------ polling the other
- * partitions */
+/* ------------------------------------------------------------------ polling the wait list */
 
 static void set_timer(struct poller *poller) {
   struct append_busy *busy = poller->busy;

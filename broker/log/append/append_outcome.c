@@ -40,7 +40,7 @@ static void note_missing_standby(struct append *append) {
 }
 
 /* True for a status that depends on stored records or transactions, such as a duplicate or a
- * version conflict. It is valid only once the synchronous standbys have them. */
+ * version conflict. It must not be reported until the synchronous standbys have that data. */
 static bool needs_standby(enum append_status status) {
   return status != APPEND_TOO_FEW_REPLICAS && status != APPEND_NO_PARTITION &&
          status != APPEND_STALE && status != APPEND_BUSY && status != APPEND_ENDING;
@@ -101,14 +101,15 @@ static void publish_row(struct append_connection *conn, const struct append_row 
   if (row->status != APPEND_OK || row->appended_count == 0) return;
   metric_add(append->records_total, row->appended_count);
   metric_add(append->bytes_total, (double)row->columns->byte_count);
-  /* After an append, `expected` says that the records are above the high watermark, and `current`
-   * is the log epoch (append.sql). The cache holds only records that consumers may read. */
+  /* For APPEND_OK, `expected` is nonzero if the records are above the high watermark, and `current`
+   * is the log epoch (append.sql). Such records are not cached, because consumers may not read them
+   * yet. */
   if (row->expected != 0) {
     watermarks_advance(append->options.watermarks, item->log_id, item->partition);
     return;
   }
-  /* Oversized items are not cached, because copying them would stall the loop. Undecided records
-   * are not cached either, since their readers query PostgreSQL anyway. */
+  /* Oversized items are not cached, because copying them would stall the event loop. Records of
+   * open transactions are not cached either, since their readers query PostgreSQL anyway. */
   bool is_usual = !append_item_is_undecided(item) && item->bytes <= append->options.batch_max_bytes;
   if (is_usual && (uint32_t)row->appended_count == row->columns->record_count &&
       tail_cache_takes(append->options.cache, columns_memory(row->columns))) {
@@ -141,9 +142,9 @@ static struct append_result result_of_rows(const struct append_row *rows, unsign
                                 .reason = ""};
 }
 
-/* Completes the items of a row, or the item of several rows. Items to retry are moved to the front
- * of the batch's array, behind the `retries` that are already there; returns the new count. The
- * appended records of a merged row have consecutive offsets. */
+/* Completes the items that share one row, or the one item that spans several rows. Items to retry
+ * are collected at the front of the batch's array. `retries` is their number so far, and the new
+ * number is returned. The appended records of a merged row have consecutive offsets. */
 static unsigned complete_items(struct append_connection *conn, const struct append_row *rows,
                                unsigned row_count, unsigned retries) {
   struct append_item **items = conn->batch.items;
@@ -256,7 +257,8 @@ static void batch_rolled_back(struct append_connection *conn, const struct db_fa
     return;
   }
   if (failure->call < batch->first_row_call && !is_server_wide(failure->fault)) {
-    /* It failed before the first row, so no item caused it and it may persist. */
+    /* The transaction failed before the first row, so no item is at fault. The cause may persist,
+     * so the connection pauses before it retries. */
     report_event(REPORT_WARN, "PostgreSQL rejected an append batch", "sqlstate", failure->sqlstate,
                  "reason", failure->message, NULL);
     metric_add(append->retries_total, count);

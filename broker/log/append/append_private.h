@@ -26,7 +26,7 @@ struct append_connection {
   struct append *append;
   struct db_connection *connection;
   bool in_flight;
-  bool is_shared;          /* the transaction is small, so the next may wait for more items */
+  bool is_shared;          /* the transaction is small; see share_transaction() */
   bool waits_for_replicas; /* acks=all; the others are durable on the primary only */
   int64_t not_before_us;   /* retry time for the whole connection; 0: none */
   struct order_list queues;

@@ -42,8 +42,9 @@ static void renew_queue(struct append *append, struct order_queue *queue,
     struct append_item *next = item->next;
     if (item->retry_cause == APPEND_STALE) item->renewals++;
     item->retry_cause = APPEND_OK;
-    /* An item that may already be appended is not revalidated, because a rejection would say
-     * nothing about the earlier attempt. The retry finds out, if the log still exists. */
+    /* An item that may already have been appended is not revalidated, because a rejection would say
+     * nothing about the earlier attempt. If the log still exists, the retry detects whether the
+     * records were stored. */
     if (item->maybe_appended && topic && item->log_id == topic->log_id) {
       item->revision = topic->revision;
     }

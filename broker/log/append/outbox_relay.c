@@ -22,14 +22,14 @@
 #define IDLE_AFTER_US 1000000    /* time without records before going idle */
 #define IDLE_INTERVAL_US 1000000 /* poll interval while idle, for lost notifications */
 #define BUSY_US 50000            /* notifications closer than this switch to polling */
-#define HELD_PAUSE_US 20000      /* equals the statement's lock wait */
+#define HELD_PAUSE_US 20000      /* retry delay of RELAY_HELD; equals its lock wait */
 #define CHECK_INTERVAL_US 1000000
-#define CHECK_COST_FACTOR 100 /* a slow check is repeated after this many times its duration */
+#define CHECK_COST_FACTOR 100 /* minimum check interval, as a multiple of its duration */
 #define ERROR_PAUSE_US 1000000
 #define RESPONSE_TIMEOUT_MS 15000
 #define MAX_PARTITIONS 256 /* per result; limited by the SQL function */
 
-/* The idle timeout takes the lock away from a frozen broker. */
+/* idle_session_timeout releases the advisory lock if this broker hangs. */
 static const char *const setup[] = {"SET statement_timeout = '10s'",
                                     "SET idle_session_timeout = '5s'", NULL};
 
@@ -91,8 +91,8 @@ struct outbox {
   bool has_held;                  /* records are waiting for a locked partition */
   int64_t pause_us;               /* nothing is sent before this time */
   int64_t sent_us;                /* when the latest statement was sent */
-  int64_t poll_us, held_us;       /* due times */
-  int64_t notified_us, record_us; /* time of the last one */
+  int64_t poll_us, held_us;       /* when RELAY and RELAY_HELD are due */
+  int64_t notified_us, record_us; /* time of the last notification and record */
   int64_t check_us;               /* due time of the oldest-record check */
   int64_t oldest_us;              /* when that record was published; the check time if none */
   int64_t held_log_id;            /* the partition last waited for */
@@ -231,7 +231,7 @@ static void outbox_take_over(struct outbox *outbox, int64_t now) {
   outbox->has_lock = true;
   outbox->is_idle = false;
   outbox->must_wake_up = true;
-  outbox->has_held = true; /* possibly */
+  outbox->has_held = true; /* unknown, so assume that there are some */
   outbox->held_us = outbox->poll_us = outbox->record_us = outbox->check_us = outbox->oldest_us =
       now;
   metric_set(outbox->active, 1);
@@ -244,7 +244,8 @@ static void outbox_show_delay(struct outbox *outbox, int64_t now) {
 static void outbox_note_check(struct outbox *outbox, int64_t now) {
   outbox->oldest_us = now - outbox->delay_us;
   outbox_show_delay(outbox, now);
-  /* Held records may also come from a manual relay run or from a restore. */
+  /* An old record may be held without this relay knowing it, after a manual relay run or a
+   * restore. */
   if (outbox->delay_us > CHECK_INTERVAL_US) outbox->has_held = true;
   if (!outbox->found_true) return;
   report_event(REPORT_WARN,
@@ -267,7 +268,8 @@ static void outbox_report_drops(struct outbox *outbox) {
     const struct rejection *rejection = &outbox->rejections[i];
     snprintf(partition, sizeof partition, "%" PRId32, rejection->partition);
     if (rejection->dropped_count > 0) {
-      /* The topic is part of the reason, because repeated events with one reason are folded. */
+      /* The topic name is part of the reason, because the log collapses repeated events that have
+       * the same reason. */
       char reason[sizeof rejection->topic + 64];
       snprintf(reason, sizeof reason, "topic %s was truncated or deleted", rejection->topic);
       snprintf(number, sizeof number, "%" PRId32, rejection->dropped_count);

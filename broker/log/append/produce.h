@@ -1,6 +1,6 @@
-/* Produces to a topic by name: looks up the topic, has the protocol validate the request and build
- * the rows, and appends them. Validation is repeated if the topic changes meanwhile. The protocol
- * defines the checks and the error responses. */
+/* Produces to a topic by name: looks up the topic, calls the protocol to validate the request and
+ * build the rows, and appends them. Validation is repeated if the topic changes meanwhile. The
+ * protocol defines the checks and the error responses. */
 #ifndef PGCURSUS_LOG_APPEND_PRODUCE_H
 #define PGCURSUS_LOG_APPEND_PRODUCE_H
 

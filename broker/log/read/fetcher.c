@@ -171,7 +171,7 @@ static bool fetcher_take_bounds(struct fetcher *fetcher, struct fetcher_source *
 static bool fetcher_check_epoch(struct fetcher_source *source, const struct read_result *result) {
   int32_t epoch = result->bounds_known ? result->log_epoch : 0;
   int64_t reached =
-      source->next_offset; /* in the source's epoch; the cache may hold lost batches */
+      source->next_offset; /* end of the source's epoch in this read; lost batches may be cached */
   for (unsigned i = 0; i < result->batch_count; i++) {
     const struct log_batch *batch = result->batches[i];
     if (batch->log_epoch > epoch) epoch = batch->log_epoch;
@@ -215,7 +215,7 @@ static void fetcher_take_batches(struct fetcher *fetcher, struct fetcher_source 
   if (result->bounds_known) {
     bool is_held = fetcher->below_stable && result->stable_offset < result->end_offset;
     end = is_held ? result->stable_offset : result->end_offset;
-    /* The offsets from here to the end were removed. */
+    /* An empty result means that the records from here to the end were removed. */
     if (result->batch_count == 0 && source->next_offset < end) source->next_offset = end;
   }
   source->is_behind = source->next_offset < end || (end == 0 && !result->bounds_known);
@@ -314,7 +314,8 @@ static void fetcher_authorize(struct fetcher *fetcher) {
   struct fetcher_source *source = &fetcher->sources[fetcher->current];
   struct topics *topics = fetcher->services->topics;
   struct slice name = slice_text(source->topic->name);
-  /* The caller has just checked, but a streaming fetcher may have been delayed since. */
+  /* The caller authorized the first read. A streaming fetcher checks again, because it may start
+   * much later. */
   bool was_checked = !source->was_read && fetcher->until_us != FETCHER_FOREVER;
   fetcher_watch(source); /* before the read, so that no append is missed */
   if (was_checked || fetcher_may_read(fetcher, topics_find(topics, name))) {

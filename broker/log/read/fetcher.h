@@ -45,12 +45,12 @@ enum fetcher_status {
 
 #define FETCHER_FROM_LATEST (-1)
 
-/* What a source does when a crash, failover or restore has begun a new leader epoch (KIP-320). */
+/* How a source reacts when a crash, failover or restore has begun a new leader epoch (KIP-320). */
 enum fetcher_epoch_rule {
   EPOCH_IGNORE,   /* continues: the client specified no epoch */
   EPOCH_FENCE,    /* fails with FETCHER_FENCED: the client validates its offset itself */
   EPOCH_VALIDATE, /* fails with FETCHER_TRUNCATED if the old epoch ended below its offset */
-  EPOCH_REWIND,   /* in that case continues where the old epoch ended */
+  EPOCH_REWIND,   /* like EPOCH_VALIDATE, but continues where the old epoch ended */
 };
 
 /* One partition of a fetch. */
@@ -63,7 +63,7 @@ struct fetcher_source {
   int64_t offset;
   size_t max_bytes; /* stored bytes per fetch, exceeded by a first batch; 0: unlimited */
   enum fetcher_epoch_rule epoch_rule;
-  int32_t leader_epoch; /* in which `offset` is valid; raised by the fetcher */
+  int32_t leader_epoch; /* the epoch in which `offset` is valid; the fetcher raises it */
 
   /* Valid in on_ready(): */
   enum fetcher_status status;
@@ -104,7 +104,7 @@ struct fetcher {
   size_t min_bytes;    /* wait for this many bytes, and at least one record */
   int64_t until_us;    /* end of the wait, monotonic; 0: no wait; or FETCHER_FOREVER */
   int64_t deadline_us; /* for reads; with FETCHER_FOREVER they are retried instead */
-  /* Never called from within fetcher_begin() or fetcher_next(). A failed source ends the fetch
+  /* Never called from within fetcher_begin() or fetcher_next(). If a source fails, the fetch ends
    * without waiting; the other sources may still have records. */
   void (*on_ready)(struct fetcher *fetcher);
 

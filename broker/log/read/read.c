@@ -22,14 +22,15 @@
 #define QUERIES_PER_CONNECTION 4u /* in flight; further ones queue and can be shared */
 #define QUERY_MAX_BYTES (8 << 20) /* larger reads take several queries */
 
-/* Read-ahead size for sequential readers. It starts when less than this is cached ahead of them. */
+/* The size of a read-ahead query. One is sent when a sequential reader has less than this cached
+ * ahead of its offset. */
 #define READ_AHEAD_BYTES (1 << 20)
 
 struct query_key {
   int64_t log_id;
   int64_t partition;
   int64_t offset;
-  int32_t committed; /* as wide as the next, so that the key has no padding */
+  int32_t committed; /* a boolean; 32 bits wide so that the key has no padding */
   int32_t known_epoch;
 };
 
@@ -91,7 +92,8 @@ static bool take_batch(struct read_request *request, struct log_batch *batch) {
         memory_resize(request->batches, request->batch_capacity * sizeof *request->batches);
   }
   request->batches[request->batch_count++] = log_batch_retain(batch);
-  /* After compaction, fewer records than offsets are skipped. At worst one extra batch is read. */
+  /* In a compacted batch this overestimates the skipped records. At worst one extra batch is
+   * read. */
   int64_t skipped = request->next_offset - batch->base_offset;
   int64_t records = (int64_t)batch->record_count - (skipped > 0 ? skipped : 0);
   request->records += records > 0 ? records : 0;

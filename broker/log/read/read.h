@@ -47,7 +47,7 @@ struct read_request {
   int32_t partition;
   int64_t offset;
   int64_t max_records;
-  int64_t max_bytes; /* payload and key bytes; the first batch is always returned */
+  int64_t max_bytes; /* approximate; the first batch is always returned */
   bool committed;    /* read_committed: only batches below the last stable offset */
   /* A lower bound of the end offset, from an earlier result or a wake-up; 0: unknown. If the cache
    * covers everything up to it, no query is sent. */

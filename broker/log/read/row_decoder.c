@@ -44,7 +44,7 @@ enum fetch_column {
   FETCH_TRANSACTIONAL_ID,
   FETCH_OFFSET_DELTAS,
   FETCH_APPEND_DELAYS,
-  FETCH_FIRST_ARRAY, /* then every enum column, in its order */
+  FETCH_FIRST_ARRAY, /* the columns of enum column follow, in that order */
   FETCH_BATCH_EPOCH = FETCH_FIRST_ARRAY + COLUMN_COUNT,
   FETCH_LOG_END_OFFSET,
   FETCH_LOG_EPOCH,

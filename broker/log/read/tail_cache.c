@@ -56,7 +56,7 @@ static struct partition_tail *find_partition(struct tail_cache *cache, int64_t l
   return tail;
 }
 
-/* The position of the last entry whose base offset is at or below `offset`, plus one. */
+/* The position of the first entry whose base offset is above `offset`, or tail->count. */
 static size_t upper_bound(const struct partition_tail *tail, int64_t offset) {
   size_t low = 0, high = tail->count;
   while (low < high) {
@@ -123,7 +123,8 @@ static void remove_entry(struct tail_cache *cache, struct entry *entry) {
   }
 }
 
-/* Eviction keeps a partition's small metadata. Only this function removes it. */
+/* Eviction keeps a partition's entry, with its `stable_offset` and `floor`. Only this function
+ * removes it. */
 static void remove_partition(struct tail_cache *cache, struct partition_tail *tail) {
   while (tail->count) remove_entry(cache, tail->entries[tail->first]);
   HASH_DEL(cache->partitions, tail);
@@ -152,7 +153,7 @@ static struct partition_tail *get_partition(struct tail_cache *cache, int64_t lo
   return tail;
 }
 
-/* One batch must not evict everything else. */
+/* The size limit keeps one batch from evicting everything else. */
 bool tail_cache_takes(const struct tail_cache *cache, size_t memory) {
   return memory <= cache->limit / 4 && !cache->is_disabled;
 }

@@ -28,8 +28,7 @@ void tail_cache_insert(struct tail_cache *cache, struct log_batch *batch, int64_
 void tail_cache_keep_rendering(struct tail_cache *cache, struct log_batch *batch,
                                const void *renderer, struct buffer *bytes);
 
-/* True if a batch of this size would be cached. Lets callers skip building one that would not be.
- * */
+/* True if a batch of this size would be cached, so that callers can avoid building it otherwise. */
 bool tail_cache_takes(const struct tail_cache *cache, size_t memory);
 
 /* The batch that contains `offset`, or that follows a known gap there; NULL on a miss. Borrowed:

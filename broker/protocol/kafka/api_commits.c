@@ -13,7 +13,8 @@
 
 #define MAX_METADATA 4096u
 
-/* First versions of OffsetCommit and OffsetFetch, and of TxnOffsetCommit, that use topic IDs. */
+/* The first versions that use topic IDs: of OffsetCommit and OffsetFetch, and of
+ * TxnOffsetCommit. */
 #define NAMES_BY_ID 10
 #define TXN_NAMES_BY_ID 6
 /* Since TxnOffsetCommit v5 (KIP-890), clients skip AddOffsetsToTxn and the first offsets start the

@@ -59,7 +59,7 @@ static struct slice initial_value(struct kafka_call *call, const struct topic_co
   return slice_text(broker_settings_topic_default(&call->request, config));
 }
 
-/* Appends configs that Kafka does not define. Other protocols can set any name. */
+/* Appends the overrides that Kafka does not define. Other protocols can set configs of any name. */
 static void describe_unknown(struct kafka_call *call, const struct topic_overrides *set,
                              const struct describe_configs_request_resources *resource,
                              struct describe_configs_response_results *result) {
@@ -131,7 +131,7 @@ static void describe_broker(struct kafka_call *call,
 
 /* ------------------------------------------------------------------ groups */
 
-/* The start offset of a share group in a partition that it has not consumed yet (KIP-932). */
+/* Selects where a share group starts in a partition that it has not consumed yet (KIP-932). */
 #define START_OF_GROUP "share.auto.offset.reset"
 #define LATEST "latest"
 #define EARLIEST "earliest"

@@ -140,7 +140,7 @@ static void fetch_fill(struct kafka_call *call, const struct fetcher_source *sou
                        const struct slice *pieces,
                        struct fetch_response_responses_partitions *row) {
   const struct fetch_request *request = call->body;
-  if (source->status == FETCHER_TRUNCATED) { /* KIP-595 */
+  if (source->status == FETCHER_TRUNCATED) { /* report the diverging epoch (KIP-595) */
     fetch_fail(row, KAFKA_NONE);
     row->diverging_epoch.epoch = source->leader_epoch;
     row->diverging_epoch.end_offset = source->end_offset;

@@ -119,7 +119,7 @@ static void describe_group(struct kafka_call *call, const struct group_view *vie
     if (!is_stable) continue;
     if (view->member_format.data == NULL) {
       out->member_assignment = describe_assignment(call, member);
-    } else if (slice_equals_text(view->member_format, "classic")) { /* others are not Kafka's */
+    } else if (slice_equals_text(view->member_format, "classic")) { /* skip non-Kafka formats */
       out->member_metadata = member->metadata;
       out->member_assignment = member->assignment;
     }

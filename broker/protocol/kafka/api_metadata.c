@@ -7,8 +7,8 @@
 #include "protocol/kafka/topics.h"
 #include "server/brokers.h"
 
-/* First versions in which only a null array means all topics, that have allow_auto_topic_creation,
- * and that accept topic IDs. */
+/* The first Metadata versions with each of these features: only a null array means all topics;
+ * allow_auto_topic_creation; lookup by topic ID. */
 #define ALL_TOPICS_ARE_NULL 1
 #define HAS_AUTO_CREATE_FLAG 4
 #define NAMES_BY_ID 12
@@ -16,7 +16,7 @@
 struct metadata {
   struct topic_set set; /* first */
   const struct broker_list *cluster;
-  bool names_all; /* if so, unauthorized topics are omitted */
+  bool names_all; /* all topics were requested; unauthorized ones are omitted */
 };
 
 static void metadata_describe(struct kafka_call *call, const struct broker_list *cluster,

@@ -92,7 +92,7 @@ static void list_offsets_fill(const struct kafka_call *call, struct log_offsets 
       (int16_t)(log.exists ? kafka_check_leader_epoch(requested_epoch, log.leader_epoch)
                            : KAFKA_UNKNOWN_TOPIC_OR_PARTITION);
   if (out->error_code) return;
-  if (wanted == WANTED_LATEST && log.is_catching_up) { /* KIP-207 */
+  if (wanted == WANTED_LATEST && log.is_catching_up) { /* after a failover (KIP-207) */
     out->error_code = call->version >= KNOWS_OFFSET_NOT_AVAILABLE ? KAFKA_OFFSET_NOT_AVAILABLE
                                                                   : KAFKA_LEADER_NOT_AVAILABLE;
   } else if (wanted == WANTED_LATEST) {
@@ -144,8 +144,9 @@ static void list_offsets_on_topics(struct request *base) {
       row->partition_index = wanted->partition_index;
       row->error_code = (int16_t)error;
       if (error || wanted->timestamp <= WANTED_LATEST_TIERED) continue; /* no tiered storage */
-      /* INT64_MAX looks up the maximum timestamp. A literal INT64_MAX from the client still works,
-       * because list_offsets_fill() compares the result with the request. */
+      /* INT64_MAX asks the query for the record with the maximum timestamp. If the client itself
+       * sends INT64_MAX, the result is still correct, because list_offsets_fill() compares the
+       * record's timestamp with the requested one. */
       int64_t time = wanted->timestamp == WANTED_GREATEST_TIME ? INT64_MAX : wanted->timestamp;
       row->timestamp = wanted->timestamp;
       row->leader_epoch = wanted->current_leader_epoch;

@@ -45,8 +45,8 @@ struct produced {
   struct buffer plain;          /* decompressed records; likewise */
   bool needs_keys;              /* the topic is compacted */
   size_t max_record_bytes;      /* max.decompressed.message.bytes */
-  int64_t earliest_time;        /* minimum record timestamp, in ms */
-  int64_t latest_time;          /* maximum record timestamp, in ms */
+  int64_t earliest_time;        /* minimum allowed timestamp, in Unix ms */
+  int64_t latest_time;          /* maximum allowed timestamp, in Unix ms */
   bool is_stamped;              /* message.timestamp.type is LogAppendTime */
   enum kafka_error build_error; /* set by produce_build() */
   const char *reason;
@@ -58,7 +58,7 @@ struct produce_call {
   struct produced *parts;
   unsigned part_count;
   unsigned pending;           /* incomplete parts, plus one during submission */
-  unsigned unenqueued;        /* parts not yet enqueued, plus one likewise */
+  unsigned unenqueued;        /* parts not yet enqueued, plus one during submission */
   size_t decompressed_bytes;  /* bytes decompressed by produce_is_large() */
   atomic_size_t decompressed; /* total of all parts; updated by workers */
   bool has_failed;
@@ -82,10 +82,11 @@ static void produce_part_done(struct produce_call *produce) {
   }
 }
 
-/* When a batch fails with a retriable error, the batches that the producer has sent after it have a
- * sequence gap. OUT_OF_ORDER_SEQUENCE_NUMBER would make librdkafka bump its epoch and resend all
- * unacknowledged batches under new sequences, which duplicates those that were stored. So such a
- * gap is retriable too, for as long as those batches can be in progress. */
+/* When a batch fails with a retriable error, the batches that the producer has already sent after
+ * it have a sequence gap. OUT_OF_ORDER_SEQUENCE_NUMBER would make librdkafka bump its epoch and
+ * resend all unacknowledged batches under new sequences, which duplicates those that were stored.
+ * For as long as those batches can be in progress, a gap is therefore reported as the retriable
+ * NOT_ENOUGH_REPLICAS. */
 static enum kafka_error produce_soften_gap(const struct kafka_call *call, enum kafka_error error) {
   struct kafka_client *client = (struct kafka_client *)call->request.client;
   if (client == NULL) return error;
@@ -258,8 +259,8 @@ static void produce_validate_record(struct produced *part, int32_t index,
   row->batch_index_error_message = slice_text(text);
 }
 
-/* Starts another row for the batch. Stored sequence numbers start at 1, whereas Kafka's start at 0
- * and wrap around after INT32_MAX. */
+/* Starts another row for the batch. produce_read_records() fills it and converts the sequence
+ * numbers: stored ones start at 1, whereas Kafka's start at 0 and wrap around after INT32_MAX. */
 static struct columns *produce_begin_row(const struct produced *part) {
   struct columns *row = columns_create();
   row->idempotent = part->batch.producer_id >= 0;
@@ -369,7 +370,8 @@ static bool produce_is_large(struct produced *part) {
   return error == KAFKA_MESSAGE_TOO_LARGE;
 }
 
-/* The message is repeated for each partition, so a long name must not multiply the response. */
+/* Limits the topic name in an error message. The message is repeated for each partition, so a long
+ * name would inflate the response. */
 #define MAX_ECHOED_NAME 255
 
 /* Returns the message for a topic whose lookup ended with an error. */

@@ -229,8 +229,8 @@ static void share_find_topics(struct kafka_call *call) {
   topic_set_find(&share->set);
 }
 
-/* Applies the acknowledgements and then calls `then`. The call covers either all of the session's
- * partitions or none. */
+/* Applies the acknowledgements and then calls `then`. `partition_count` is the number of the
+ * session's partitions to include in the call: either all of them or 0. */
 static void share_begin(struct kafka_call *call, const struct share_call *requested,
                         unsigned partition_count, const share_topic *topics, int32_t topic_count) {
   struct kafka_client *client = (struct kafka_client *)call->request.client;
@@ -452,7 +452,7 @@ static void fetch_acquire(struct kafka_call *call) {
                             ? request->max_wait_ms
                             : call->request.config->client_request_timeout_ms;
   share->base.from_end = true;
-  share->base.may_join_late = true; /* the next heartbeat tells it to rejoin */
+  share->base.may_join_late = true; /* its next heartbeat tells it to rejoin */
   share->base.on_done = fetch_on_acquired;
   share_acquire(&call->request, (struct share_acquire *)share);
 }

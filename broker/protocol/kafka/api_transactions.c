@@ -122,7 +122,8 @@ void kafka_handle_init_producer_id(struct kafka_call *call) {
 
 /* ------------------------------------------------------------------ AddPartitionsToTxn */
 
-/* The log tracks the partitions of a transaction, so this request only begins the transaction. */
+/* Responds, setting `error` on every partition that has no error yet. The partitions themselves are
+ * not stored: each append records its partition, so this request only begins the transaction. */
 static void add_partitions_respond(struct kafka_call *call, enum kafka_error error) {
   struct add_partitions_to_txn_response *response = call->response;
   for (int32_t t = 0; t < response->results_by_topic_v3_and_below.count; t++) {

@@ -89,7 +89,7 @@ const struct kafka_api *kafka_find_api(int16_t key) {
 
 /* ------------------------------------------------------------------ ApiVersions */
 
-/* [a-zA-Z0-9]([a-zA-Z0-9.-]*[a-zA-Z0-9])? */
+/* Whether a client software name or version matches [a-zA-Z0-9]([a-zA-Z0-9.-]*[a-zA-Z0-9])? */
 static bool is_software_name(struct slice text) {
   for (size_t i = 0; i < text.length; i++) {
     uint8_t byte = text.data[i];
@@ -116,7 +116,7 @@ static enum kafka_error check_api_versions(const struct kafka_call *call) {
   int32_t own_number =
       broker_registry_own_number(call->request.front_end->services.broker_registry);
   if (own_number == 0) return KAFKA_NONE; /* no broker ID yet, just after startup */
-  /* The client expected another cluster or another broker (KIP-1242). */
+  /* A client that expected another cluster or another broker must bootstrap again (KIP-1242). */
   return slice_equals(request->cluster_id, brokers_cluster_id(&call->request)) &&
                  request->node_id == own_number
              ? KAFKA_NONE
@@ -127,8 +127,8 @@ static void list_api(struct api_versions_response_api_keys *row, const struct ka
   row->api_key = api->key;
   row->min_version = api->request->versions.first;
   row->max_version = api->request->versions.last;
-  /* Some clients disable compression unless the broker advertises Produce v0. Actually sending one
-   * of the removed versions (KIP-896) closes the connection. */
+  /* Some clients disable compression unless the broker advertises Produce v0. A client that
+   * actually sends one of the removed versions (KIP-896) is disconnected. */
   if (api->key == 0) row->min_version = 0;
 }
 

@@ -4,7 +4,7 @@
 
 struct kafka_client;
 
-/* Free the state when the client disconnects or the state no longer applies. */
+/* These free the state when the client disconnects or the state no longer applies. */
 void kafka_end_fetcher(struct kafka_client *client);
 void kafka_end_share_session(struct kafka_client *client);
 

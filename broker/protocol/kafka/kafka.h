@@ -54,7 +54,7 @@ struct kafka_call {
   int32_t correlation_id;
   struct buffer bytes; /* the raw request; slices in `body` point here */
   const void *body;    /* decoded according to api->request */
-  void *response;      /* per api->response, initialized with defaults */
+  void *response;      /* has the layout api->response; initialized with defaults */
   void (*on_free)(struct kafka_call *call);
   struct kafka_login *login; /* SaslAuthenticate only */
   bool is_bare;              /* see login.h */

@@ -164,7 +164,8 @@ bool record_batch_next(struct record_batch_reader *reader, struct log_record *re
   record->key = read_bytes(&body);
   record->payload = read_bytes(&body);
   read_headers(reader, &body, read_varint32(&body), record);
-  /* Every value is kept, also -1 (no timestamp). The sum wraps around, as it does in Java. */
+  /* Every timestamp is kept, including -1 (no timestamp). The sum wraps around, as it does in
+   * Java. */
   record->has_timestamp = true;
   record->timestamp = (int64_t)((uint64_t)batch->base_timestamp + (uint64_t)timestamp_delta);
   if (!cursor_is_finished(&body)) cursor->failed = true;
@@ -262,7 +263,7 @@ static int64_t append_records(const struct log_batch *batch, int64_t first_offse
   return greatest;
 }
 
-/* The first record's timestamp, or 0 when another one is too far from it for a 64-bit delta. */
+/* Returns the first record's timestamp, or 0 if the delta to another record's would overflow. */
 static int64_t choose_base_timestamp(const struct log_batch *batch) {
   struct log_batch_timestamps timestamps = log_batch_find_timestamps(batch);
   int64_t delta;
@@ -297,7 +298,8 @@ void record_batch_encode_some(const struct log_batch *batch, int64_t first_offse
   buffer_append_u32(out, (uint32_t)(last_offset - first_offset));
   buffer_append_u64(out, (uint64_t)base_timestamp);
   buffer_append_u64(out, (uint64_t)base_timestamp); /* max timestamp; set below */
-  /* Consumers identify transactions only by producer ID, so the transaction ID is sent as that. */
+  /* Consumers tell transactions apart only by producer ID, so the broker's transaction number is
+   * sent in that field. */
   buffer_append_u64(out, batch->transaction_id ? (uint64_t)batch->transaction_id : UINT64_MAX);
   buffer_append_u16(out, batch->transaction_id ? 0 : UINT16_MAX);
   buffer_append_u32(out, UINT32_MAX); /* sequence */
