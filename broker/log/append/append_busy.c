@@ -335,7 +335,7 @@ void append_busy_close(struct append_busy *busy) {
   }
   for (unsigned i = 0; i < busy->waiter_count; i++) {
     struct append_connection *conn = &busy->waiters[i].conn;
-    if (conn->queues.head) send_home(append, conn->queues.head);
+    while (conn->queues.head) send_home(append, conn->queues.head);
     append_batch_release(&conn->batch);
   }
   while (busy->wait_list.head) send_home(append, busy->wait_list.head);
