@@ -30,6 +30,17 @@ def pytest_configure(config):
         signal.signal(signal.SIGTERM, interrupt)
 
 
+@pytest.hookimpl(hookwrapper=True)
+def pytest_runtest_makereport(item):
+    """Adds the shared brokers' recent warnings to a failure, because their logs are deleted at the end."""
+    report = (yield).get_result()
+    shared = (item.funcargs or {}).get("shared")
+    if report.failed and shared:
+        for broker in shared.fleet.brokers:
+            warnings = [str(event) for event in broker.events() if event["level"] != "info"]
+            report.sections.append((f"warnings of broker {broker.listen}", "\n".join(warnings[-10:])))
+
+
 @pytest.fixture(scope="session")
 def scratch():
     directory = tempfile.mkdtemp(prefix="e2e-pgcursus-")

@@ -74,7 +74,8 @@ static bool acks_are_valid(const struct share_call *share, const share_partition
     const share_ack_batch *batch = &acks->acknowledgement_batches.items[i];
     int32_t types = batch->acknowledge_types.count;
     if (batch->first_offset < next || batch->last_offset < batch->first_offset ||
-        batch->last_offset == INT64_MAX || types < 1 || (types > 1 && types - 1 != batch->last_offset - batch->first_offset)) {
+        batch->last_offset == INT64_MAX || types < 1 ||
+        (types > 1 && types - 1 != batch->last_offset - batch->first_offset)) {
       return false;
     }
     for (int32_t t = 0; t < types; t++) {
