@@ -183,7 +183,7 @@ static void report_repeats_end(struct report_repeats *repeats, int64_t now) {
     char count[24], seconds[24];
     snprintf(count, sizeof count, "%lu", repeats->again);
     snprintf(seconds, sizeof seconds, "%lld", (long long)((now - repeats->since_us) / 1000000));
-    write_event(repeats->level, repeats->message, "more_of_these", count, "within_seconds", seconds,
+    write_event(repeats->level, repeats->message, "suppressed", count, "within_seconds", seconds,
                 "reason", *repeats->reason ? repeats->reason : NULL, NULL);
   }
   if (!continues) {

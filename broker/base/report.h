@@ -19,7 +19,7 @@ bool report_is_enabled(enum report_level level);
  *
  * Repeats are suppressed: of warnings, errors and events with a `reason`, only the first with a
  * given message and reason is written. The rest are counted and summarized in later lines with
- * `more_of_these`. Nothing is suppressed at level REPORT_DEBUG.
+ * `suppressed`. Nothing is suppressed at level REPORT_DEBUG.
  *
  * report_event(REPORT_WARN, "handshake failed", "peer", peer, "reason", reason, NULL); */
 void report_event(enum report_level level, const char *message, ...) __attribute__((sentinel));

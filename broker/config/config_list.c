@@ -64,9 +64,14 @@ static const char *find_problem(const struct config_user *user) {
   if (!*user->principal) return "has a blank principal";
   /* In topic ACLs this prefix denotes a database role. */
   if (strncmp(user->principal, "role:", 5) == 0) return "has a principal that begins with role:";
-  if (!*user->password) return "has a blank token";
-  if (strlen(user->password) > CONFIG_PASSWORD_MAX_LENGTH) return "has a token that is too long";
+  if (!*user->password) return "has a blank password";
+  if (strlen(user->password) > CONFIG_PASSWORD_MAX_LENGTH) return "has a password that is too long";
   return user->permissions || user->problem ? NULL : "has no permissions";
+}
+
+/* "token" is Cursus's name for the password. */
+static bool is_password_key(const char *name) {
+  return strcmp(name, "password") == 0 || strcmp(name, "token") == 0;
 }
 
 static char *read_user(struct json_object *item, struct config_user *user) {
@@ -78,9 +83,11 @@ static char *read_user(struct json_object *item, struct config_user *user) {
       error = read_text(value, name, &user->principal);
     } else if (strcmp(name, "permissions") == 0) {
       error = read_permissions(value, user);
-    } else if (strcmp(name, "token") != 0) {
-      error =
-          memory_format("unknown user key \"%s\"; expected principal, token or permissions", name);
+    } else if (!is_password_key(name)) {
+      error = memory_format("unknown user key \"%s\"; expected principal, password or permissions",
+                            name);
+    } else if (*user->password) {
+      error = memory_copy_text("a user has both password and token; specify only one");
     } else if (!(error = read_text(value, name, &user->password)) && *user->password) {
       free(user->password); /* restore white space: passwords are compared exactly */
       user->password = memory_copy_text(json_object_get_string(value));
@@ -98,8 +105,9 @@ char *config_mask_users(const char *text) {
   struct json_object *list = json_tokener_parse(text);
   for (size_t i = 0; i < json_object_array_length(list); i++) {
     struct json_object *user = json_object_array_get_idx(list, i);
-    if (json_object_object_get_ex(user, "token", NULL)) {
-      json_object_object_add(user, "token", json_object_new_string("***"));
+    json_object_object_foreach(user, name, value) {
+      (void)value;
+      if (is_password_key(name)) json_object_object_add(user, name, json_object_new_string("***"));
     }
   }
   char *masked =

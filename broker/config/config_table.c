@@ -96,8 +96,8 @@ const struct config_setting config_settings[] = {
             "Require clients to authenticate. Once enabled, it applies to every broker on this "
             "database."),
     ROW(NULL, sasl_users, CONFIG_USERS, CONFIG_RELOADABLE, "[]",
-        "Static users: a list of {principal, token, permissions}, where token is the password. As "
-        "a flag or variable, the path of a YAML file."),
+        "Static users: a list of {principal, password, permissions}; token is an alias of "
+        "password. As a flag or variable, the path of a YAML file."),
 
     NUMBER("Clients", max_client_connections, "1000", 1, 1000000,
            "Maximum number of client connections. At the limit, a new connection evicts an unused "

@@ -6,7 +6,7 @@
 static const char *const code_names[DB_ERROR_COUNT] = {
     [DB_ERROR_TOPIC_NOT_FOUND] = "topic_not_found",
     [DB_ERROR_TOPIC_EXISTS] = "topic_exists",
-    [DB_ERROR_TOPIC_REFUSED] = "topic_refused",
+    [DB_ERROR_TOPIC_REJECTED] = "topic_rejected",
     [DB_ERROR_TOPIC_REVISION_CONFLICT] = "topic_revision_conflict",
     [DB_ERROR_TOPIC_IN_USE] = "topic_in_use",
     [DB_ERROR_TOPIC_ACCESS_DENIED] = "topic_access_denied",
@@ -30,7 +30,7 @@ static const char *const code_names[DB_ERROR_COUNT] = {
     [DB_ERROR_OFFSET_REGRESSION] = "offset_regression",
     [DB_ERROR_OFFSET_OUT_OF_RANGE] = "offset_out_of_range",
     [DB_ERROR_PRODUCER_NOT_FOUND] = "producer_not_found",
-    [DB_ERROR_PRODUCER_REFUSED] = "producer_refused",
+    [DB_ERROR_PRODUCER_REJECTED] = "producer_rejected",
     [DB_ERROR_PRODUCER_FENCED] = "producer_fenced",
     [DB_ERROR_PRODUCER_REINITIALIZATION_REQUIRED] = "producer_reinitialization_required",
     [DB_ERROR_EPOCH_NOT_FOUND] = "epoch_not_found",
@@ -40,8 +40,8 @@ static const char *const code_names[DB_ERROR_COUNT] = {
     [DB_ERROR_TRANSACTION_NOT_BEGUN] = "transaction_not_begun",
     [DB_ERROR_TRANSACTION_TIMED_OUT] = "transaction_timed_out",
     [DB_ERROR_TRANSACTION_ALREADY_COMMITTED] = "transaction_already_committed",
-    [DB_ERROR_COMMIT_REFUSED] = "commit_refused",
-    [DB_ERROR_OFFSETS_REFUSED] = "offsets_refused",
+    [DB_ERROR_COMMIT_REJECTED] = "commit_rejected",
+    [DB_ERROR_OFFSETS_REJECTED] = "offsets_rejected",
     [DB_ERROR_INVALID_PATTERN] = "invalid_pattern",
     [DB_ERROR_SNAPSHOT_VERSION_EXCEEDS_STREAM] = "snapshot_version_exceeds_stream",
     [DB_ERROR_SNAPSHOT_OUTDATED] = "snapshot_outdated",
@@ -57,11 +57,11 @@ static const char *const code_names[DB_ERROR_COUNT] = {
     [DB_ERROR_NOT_DELETED_YET] = "not_deleted_yet",
     [DB_ERROR_BUCKET_NOT_FOUND] = "bucket_not_found",
     [DB_ERROR_BUCKET_EXISTS] = "bucket_exists",
-    [DB_ERROR_BUCKET_REFUSED] = "bucket_refused",
+    [DB_ERROR_BUCKET_REJECTED] = "bucket_rejected",
     [DB_ERROR_VALUE_TOO_LONG] = "value_too_long",
     [DB_ERROR_STORE_NOT_FOUND] = "store_not_found",
     [DB_ERROR_OBJECT_NOT_FOUND] = "object_not_found",
-    [DB_ERROR_OBJECT_REFUSED] = "object_refused",
+    [DB_ERROR_OBJECT_REJECTED] = "object_rejected",
 };
 
 enum db_error_code db_error_code_of(struct slice code_name) {

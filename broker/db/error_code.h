@@ -15,7 +15,7 @@ enum db_error_code {
   /* topics */
   DB_ERROR_TOPIC_NOT_FOUND,
   DB_ERROR_TOPIC_EXISTS,
-  DB_ERROR_TOPIC_REFUSED, /* invalid name, size or change */
+  DB_ERROR_TOPIC_REJECTED, /* invalid name, size or change */
   DB_ERROR_TOPIC_REVISION_CONFLICT,
   DB_ERROR_TOPIC_IN_USE,
   DB_ERROR_TOPIC_ACCESS_DENIED,
@@ -41,7 +41,7 @@ enum db_error_code {
   DB_ERROR_OFFSET_OUT_OF_RANGE,
   /* producers and transactions */
   DB_ERROR_PRODUCER_NOT_FOUND,
-  DB_ERROR_PRODUCER_REFUSED, /* epochs or producer slots are exhausted */
+  DB_ERROR_PRODUCER_REJECTED, /* epochs or producer slots are exhausted */
   DB_ERROR_PRODUCER_FENCED,
   DB_ERROR_PRODUCER_REINITIALIZATION_REQUIRED,
   DB_ERROR_EPOCH_NOT_FOUND,
@@ -51,8 +51,8 @@ enum db_error_code {
   DB_ERROR_TRANSACTION_NOT_BEGUN, /* there is nothing to commit */
   DB_ERROR_TRANSACTION_TIMED_OUT, /* aborted by timeout; the producer does not know yet */
   DB_ERROR_TRANSACTION_ALREADY_COMMITTED,
-  DB_ERROR_COMMIT_REFUSED, /* the reason starts with another error code */
-  DB_ERROR_OFFSETS_REFUSED,
+  DB_ERROR_COMMIT_REJECTED, /* the reason starts with another error code */
+  DB_ERROR_OFFSETS_REJECTED,
   DB_ERROR_INVALID_PATTERN,
   /* stream snapshots */
   DB_ERROR_SNAPSHOT_VERSION_EXCEEDS_STREAM,
@@ -71,12 +71,12 @@ enum db_error_code {
   /* key-value buckets */
   DB_ERROR_BUCKET_NOT_FOUND,
   DB_ERROR_BUCKET_EXISTS,
-  DB_ERROR_BUCKET_REFUSED, /* invalid name or limits */
+  DB_ERROR_BUCKET_REJECTED, /* invalid name or limits */
   DB_ERROR_VALUE_TOO_LONG,
   /* objects */
   DB_ERROR_STORE_NOT_FOUND,
   DB_ERROR_OBJECT_NOT_FOUND,
-  DB_ERROR_OBJECT_REFUSED, /* invalid object or store name */
+  DB_ERROR_OBJECT_REJECTED, /* invalid object or store name */
   DB_ERROR_COUNT
 };
 

@@ -107,8 +107,9 @@ static int handle_failure(struct runner *runner, int outcome, int64_t now) {
   if (cli_is_stopping()) return EXIT_DONE;
   if (++runner->failures >= runner->attempts) {
     (void)cli_error("the command failed for %s (%s), %" PRId64
-                    " times. The record was not committed and will be redelivered",
-                    runner->record_name, reason, runner->failures);
+                    " time%s. The record was not committed and will be redelivered",
+                    runner->record_name, reason, runner->failures,
+                    runner->failures == 1 ? "" : "s");
     return EXIT_REJECTED;
   }
   int64_t pause_us = FIRST_PAUSE_US;

@@ -9,8 +9,8 @@ const since = (time) => duration(secondsSince(time));
 const describe = (row) => [row.user, row.application && `(${row.application})`, row.address && `from ${row.address}`].filter(Boolean).join(' ') || 'a session';
 const doing = (state) => state === 'active' ? 'Running' : state?.startsWith('idle in transaction') ? 'Idle in transaction. Last query' : 'Last query';
 
-function session(row, sentence, advice) {
-  return h('li', { key: `${row.pid} ${row.topic || ''} ${row.partition ?? ''}` }, h('p', null, sentence),
+function session(row, message, advice) {
+  return h('li', { key: `${row.pid} ${row.topic || ''} ${row.partition ?? ''}` }, h('p', null, message),
     row.query && [h('p', { class: 'muted' }, `${doing(row.state)}:`), h('pre', null, row.query)],
     h('div', { class: 'do' }, h('span', null, advice), h('code', null, endSession(row.pid)), copyButton(endSession(row.pid))));
 }
@@ -41,7 +41,7 @@ const checks = [
     title: (rows) => `${plural(rows.length, 'open producer transaction')}`,
     why: 'read_committed consumers stop at the first record of an open transaction. The broker aborts the transaction when it times out.',
     item: (row) => h('li', { key: row.transactional_id }, h('p', null, h('strong', null, row.transactional_id), ` has been ${row.state.replace('_', ' ')} for ${since(row.begun_at)}`,
-      row.holds_back ? `, and is holding back ${plural(row.holds_back, 'record')} in ${row.touched.join(', ')}.` : '.'),
+      row.blocked_records ? `, and is holding back ${plural(row.blocked_records, 'record')} in ${row.partitions.join(', ')}.` : '.'),
     h('div', { class: 'do' }, secondsSince(row.deadline) > 0 ? 'It has timed out and will be aborted shortly.' : `Unless the producer ends it, the broker aborts it in ${duration(-secondsSince(row.deadline))}.`)),
   },
   {
@@ -65,12 +65,12 @@ const checks = [
     okText: 'No inactive replication slots',
     title: (rows) => `${plural(rows.length, 'inactive replication slot')}`,
     why: 'An inactive slot retains WAL and can fill the disk.',
-    item: (row) => h('li', { key: row.slot }, h('p', null, h('strong', null, row.slot), ' retains ', bytes(row.kept_bytes), '.'),
+    item: (row) => h('li', { key: row.slot }, h('p', null, h('strong', null, row.slot), ' retains ', bytes(row.retained_bytes), '.'),
       h('div', { class: 'do' }, 'Restart its consumer, or drop the slot:', h('code', null, `SELECT pg_drop_replication_slot('${row.slot}');`), copyButton(`SELECT pg_drop_replication_slot('${row.slot}');`))),
   },
   {
-    found: (all) => all.keeper ? [] : [{}],
-    okText: (all) => [`Housekeeping leader: ${all.keeper}`, all.removed_logs > 0 && h('span', { class: 'muted' }, ` · purging ${plural(all.removed_logs, 'deleted topic')}`)],
+    found: (all) => all.leader ? [] : [{}],
+    okText: (all) => [`Housekeeping leader: ${all.leader}`, all.removed_logs > 0 && h('span', { class: 'muted' }, ` · purging ${plural(all.removed_logs, 'deleted topic')}`)],
     title: () => 'No housekeeping leader',
     why: 'Retention, member and transaction timeouts, and the purging of deleted topics have stopped. Check that a broker is ready. This check needs pg_read_all_stats for the schema owner.',
     item: () => null,

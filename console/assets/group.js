@@ -55,7 +55,7 @@ function resetOffsets(group, onDone) {
           if (mine === run) change({ error: failure.message });
         }
       };
-      const count = group.parts.filter((row) => row.topic === (state.topic || group.topics[0])).length;
+      const count = group.partition_details.filter((row) => row.topic === (state.topic || group.topics[0])).length;
       return [
         h('div', { class: 'row' },
           field('Topic', select({ name: 'topic', onchange(event) {
@@ -86,16 +86,16 @@ function resetOffsets(group, onDone) {
 
 function tilesOf(group) {
   const members = group.member_list.length;
-  const sum = (name) => number(group.parts.reduce((total, row) => total + row[name], 0));
-  const where = `in ${plural(group.parts.length, 'partition')}`;
+  const sum = (name) => number(group.partition_details.reduce((total, row) => total + row[name], 0));
+  const where = `in ${plural(group.partition_details.length, 'partition')}`;
   if (group.selector === 'queue') {
-    return [['Waiting', sum('waiting'), where], ['In flight', sum('taken'), 'acquired, not yet acknowledged'],
+    return [['Waiting', sum('waiting'), where], ['In flight', sum('in_flight'), 'acquired, not yet acknowledged'],
       ['Members', number(members), 'SQL workers are not listed']];
   }
-  const free = group.parts.filter((row) => !row.member).length;
+  const free = group.partition_details.filter((row) => !row.member).length;
   return [['Consumer lag', sum('lag'), where],
     ['Members', number(members), !members ? 'no consumer is connected' : free ? `${plural(free, 'partition')} unassigned` : 'all partitions assigned'],
-    ['Last commit', ago(group.parts.map((row) => row.committed_at).filter(Boolean).sort().pop())]];
+    ['Last commit', ago(group.partition_details.map((row) => row.committed_at).filter(Boolean).sort().pop())]];
 }
 
 export function open(view) {
@@ -112,7 +112,7 @@ export function open(view) {
         { times: history.times, lines: lagLines(history, isOneTopic) }, true))),
       h('p', { class: 'gap', key: 'gap' }),
       h('div', { class: 'grid', key: 'grid' },
-        card('Partitions', null, table('Partitions', [['Partition', 'name'], [isQueue ? 'Start offset' : 'Committed offset', 'number'], ['End offset', 'number optional'], ['Lag', 'number'], ['Last commit', 'number optional']], group.parts.map((row) => ({
+        card('Partitions', null, table('Partitions', [['Partition', 'name'], [isQueue ? 'Start offset' : 'Committed offset', 'number'], ['End offset', 'number optional'], ['Lag', 'number'], ['Last commit', 'number optional']], group.partition_details.map((row) => ({
           key: `${row.topic}/${row.partition}`,
           cells: [h('a', { href: `/console/records?topic=${part(row.topic)}&partition=${row.partition}${row.committed === null ? '' : `&at=${row.committed}`}`, title: 'Browse records from this offset' },
             isOneTopic ? row.partition : `${row.topic} / ${row.partition}`),

@@ -4,9 +4,9 @@ import { ago, duration, number, plural, secondsSince } from './format.js';
 import { h } from './dom.js';
 import { empty, head, table } from './parts.js';
 
-export function stateOf({ lag, members, taken, waits_since: since }) {
+export function stateOf({ lag, members, in_flight: inFlight, oldest_unread_at: since }) {
   if (!lag) return h('span', { class: 'pill good' }, 'up to date');
-  if (taken) return h('span', { class: 'pill' }, 'processing');
+  if (inFlight) return h('span', { class: 'pill' }, 'processing');
   if (!members && secondsSince(since) > 30) return h('span', { class: 'pill bad' }, 'no consumers');
   return h('span', { class: `pill${secondsSince(since) > 60 ? ' warn' : ''}` }, secondsSince(since) > 60 ? 'lagging' : 'consuming');
 }
@@ -30,7 +30,7 @@ export function open(view) {
         ['Lag', 'number'], ['Time lag', 'number optional'], ['Last commit', 'number optional']], groups.map((group) => ({
         key: group.group,
         cells: [h('a', { href: `/console/groups/${encodeURIComponent(group.group)}` }, group.group), stateOf(group), group.topics.join(', '),
-          number(group.members), number(group.lag), group.waits_since ? duration(secondsSince(group.waits_since)) : h('span', { class: 'muted' }, '–'), ago(group.committed_at)],
+          number(group.members), number(group.lag), group.oldest_unread_at ? duration(secondsSince(group.oldest_unread_at)) : h('span', { class: 'muted' }, '–'), ago(group.committed_at)],
       }))), total > groups.length && h('p', { class: 'more' }, `Showing the ${groups.length} groups with the highest lag. Search to find others.`))
         : empty(search ? `No group matches “${search}”` : 'No consumer groups yet', search ? 'The search is case-insensitive.'
           : 'A consumer group tracks the offsets of its consumers. It is created when the first consumer joins:', !search && h('pre', null, 'pgcursus consume orders -g billing')));

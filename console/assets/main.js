@@ -151,7 +151,7 @@ document.getElementById('theme').onclick = () => {
 };
 
 function showUser() {
-  show(document.getElementById('current-user'), session.principal || session.node, session.principal && [' · ', h('button', {
+  show(document.getElementById('current-user'), session.principal || session.broker, session.principal && [' · ', h('button', {
     type: 'button', class: 'link', async onclick() {
       await request('DELETE', '/session');
       location.assign('/console/');
@@ -184,7 +184,7 @@ export async function start() {
     setTimeout(start, 2000);
     return;
   }
-  if (session.must_log_in && !session.principal) {
+  if (session.login_required && !session.principal) {
     leave();
     login(main, start);
     return;

@@ -20,26 +20,26 @@ function warnings(found) {
   if (blockers.holders) {
     found = [{
       is_urgent: true,
-      sentence: `${plural(blockers.holders, 'partition')} locked by a SQL session${blockers.waits ? `, ${plural(blockers.waits, 'session')} waiting` : ''}.`,
+      message: `${plural(blockers.holders, 'partition')} locked by a SQL session${blockers.waits ? `, ${plural(blockers.waits, 'session')} waiting` : ''}.`,
       advice: h('a', { href: '/console/diagnostics' }, 'Open diagnostics'),
     }, ...found];
   }
   if (!found.length) return h('p', { class: 'calm', key: 'warnings' }, 'No warnings.');
   return h('div', { class: 'notices', key: 'warnings' }, found.map((row) => h('div', { class: `notice${row.is_urgent ? ' urgent' : ''}` },
-    h('div', null, h('p', null, h('strong', null, row.sentence)), h('p', null, row.advice)))));
+    h('div', null, h('p', null, h('strong', null, row.message)), h('p', null, row.advice)))));
 }
 
-function brokers(nodes) {
-  return card('Brokers', null, table('Brokers', [['Name'], ['Address', 'optional'], ['State'], ['Since', 'number']], nodes.map((node) => ({
-    key: node.id,
-    cells: [h('span', null, node.id, node.is_this && h('span', { class: 'muted' }, ' · this broker')), h('span', { class: 'mono' }, node.address),
-      h('span', { class: `pill ${node.is_alive ? 'good' : 'bad'}` }, node.is_alive ? 'up' : 'down'),
-      ago(node.is_alive ? node.started_at : node.last_seen)],
+function brokerList(brokers) {
+  return card('Brokers', null, table('Brokers', [['Name'], ['Address', 'optional'], ['State'], ['Since', 'number']], brokers.map((broker) => ({
+    key: broker.id,
+    cells: [h('span', null, broker.id, broker.is_self && h('span', { class: 'muted' }, ' · this broker')), h('span', { class: 'mono' }, broker.address),
+      h('span', { class: `pill ${broker.is_alive ? 'good' : 'bad'}` }, broker.is_alive ? 'up' : 'down'),
+      ago(broker.is_alive ? broker.started_at : broker.last_seen)],
   }))), 'half');
 }
 
 function server({ is_ready, state, server: at }, totals) {
-  const share = totals && totals.connections / totals.connections_maximum;
+  const share = totals && totals.connections / totals.max_connections;
   const meter = totals && h('i');
   if (meter) meter.style.width = `${Math.min(share, 1) * 100}%`;
   return card('PostgreSQL', h('span', { class: `pill ${is_ready ? 'good' : 'bad'}`, title: state }, is_ready ? 'up' : 'unreachable'), facts([
@@ -49,17 +49,17 @@ function server({ is_ready, state, server: at }, totals) {
         h('span', { class: `pill ${standby.state === 'streaming' ? 'good' : 'warn'}` }, standby.state),
         h('span', { class: 'muted' }, ` ${standby.is_synchronous ? 'synchronous, ' : ''}${duration(standby.delay_seconds)} behind`))))],
     ['Disk', totals ? h('span', null, bytes(totals.database_bytes), h('span', { class: 'muted' }, ' excluding WAL')) : unknown()],
-    ['Connections', totals ? h('span', null, `${totals.connections} of ${totals.connections_maximum}`, h('div', { class: 'meter' }, meter)) : unknown()],
+    ['Connections', totals ? h('span', null, `${totals.connections} of ${totals.max_connections}`, h('div', { class: 'meter' }, meter)) : unknown()],
   ]), 'half');
 }
 
-function behind(groups) {
+function laggingGroups(groups) {
   if (!groups.length) return card('Lagging groups', null, h('p', { class: 'inside muted' }, 'All groups are up to date.'), 'half');
   return card('Lagging groups', h('a', { href: '/console/groups' }, 'All groups'), table('Groups with the highest lag',
     [['Group', 'name'], ['Topic', 'optional'], ['Lag', 'number'], ['Time lag', 'number']], groups.map((row) => ({
       key: `${row.group} ${row.topic}`,
       cells: [h('a', { href: `/console/groups/${encodeURIComponent(row.group)}` }, row.group), row.topic, number(row.lag),
-        row.waits_seconds < 1 ? '< 1 second' : duration(row.waits_seconds)],
+        row.lag_seconds < 1 ? '< 1 second' : duration(row.lag_seconds)],
     }))), 'half');
 }
 
@@ -77,7 +77,7 @@ const latest = (name) => past[name]?.[past[name].length - 1];
 function render(view, found) {
   const { totals, postgresql } = found;
   const lines = (...rows) => rows.map(([name, figure]) => ({ name, values: past[figure] || [] }));
-  const alive = found.nodes.filter((node) => node.is_alive).length;
+  const alive = found.brokers.filter((broker) => broker.is_alive).length;
   const isNew = totals && totals.topics === 0;
   view.show('Overview',
     head('Overview', `${plural(alive, 'broker')}${postgresql.server ? ` on PostgreSQL ${postgresql.server.version.split(' ')[0]}, database ${postgresql.server.database}` : ''}`),
@@ -98,9 +98,9 @@ function render(view, found) {
           times: past.times, format: size, lines: lines(['in', 'bytes_in'], ['out', 'bytes_out']) })), 'third'),
         card('Consumer lag', null, h('div', { class: 'inside' }, plot('Total consumer lag', {
           times: past.times, lines: lines(['records', 'lag']) })), 'third')),
-      found.largest && h('div', { class: 'grid', key: 'most' }, behind(found.behind), busiest(found.largest)),
+      found.largest && h('div', { class: 'grid', key: 'most' }, laggingGroups(found.lagging_groups), busiest(found.largest)),
     ],
-    h('div', { class: 'grid', key: 'machines' }, brokers(found.nodes), server(postgresql, totals)));
+    h('div', { class: 'grid', key: 'machines' }, brokerList(found.brokers), server(postgresql, totals)));
 }
 
 export function open(view) {
@@ -110,7 +110,7 @@ export function open(view) {
     remember(found.history);
     render(view, found);
     // With no page open, the broker collects stats only once a minute. This request has triggered a refresh.
-    if (isFirst && !(found.totals?.seconds_old < 5)) setTimeout(refresh, 1000);
+    if (isFirst && !(found.totals?.age_seconds < 5)) setTimeout(refresh, 1000);
     isFirst = false;
   });
 }

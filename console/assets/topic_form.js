@@ -88,7 +88,7 @@ export function changeTopic(topic, onDone) {
 }
 
 export function deleteTopic(topic, records) {
-  const readers = topic.readers.map((reader) => reader.group);
+  const groups = topic.groups.map((group) => group.group);
   dialog({
     title: `Delete ${topic.topic}?`,
     button: 'Delete the topic',
@@ -96,7 +96,7 @@ export function deleteTopic(topic, records) {
     render: (state, change) => [
       h('p', null, 'This removes ', h('strong', null, records ? `up to ${plural(records, 'record')}` : 'the empty topic'),
         ` in ${plural(topic.partitions, 'partition')}. This cannot be undone.`),
-      readers.length > 0 && h('p', null, `The committed offsets of ${readers.join(', ')} for this topic are also deleted.`),
+      groups.length > 0 && h('p', null, `The committed offsets of ${groups.join(', ')} for this topic are also deleted.`),
       field(`Type the topic’s name to confirm`, h('input', { name: 'name', autocomplete: 'off', autofocus: true,
         oninput: (event) => change({ isReady: event.target.value === topic.topic }) })),
     ],

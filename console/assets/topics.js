@@ -28,7 +28,7 @@ export function open(view) {
     h('td', { class: 'number' }, number(topic.records)),
     h('td', { class: 'number' }, bytes(topic.bytes)),
     h('td', { class: 'number optional' }, rate(topic.records_per_second)),
-    h('td', { class: 'number optional' }, topic.readers ? number(topic.lag) : h('span', { class: 'muted' }, 'no consumers')),
+    h('td', { class: 'number optional' }, topic.groups ? number(topic.lag) : h('span', { class: 'muted' }, 'no consumers')),
     h('td', { class: 'number optional' }, topic.records ? ago(topic.oldest_at) : h('span', { class: 'muted' }, 'empty')),
     h('td', { class: 'number optional' }, topic.cleanup_policy === 'compact' ? 'compacted' : retention(topic.retention_ms, topic.retention_bytes)));
 
@@ -55,7 +55,7 @@ export function open(view) {
 
   const render = () => view.show('Topics',
     head('Topics', found ? [number(found.total), found.total === 1 ? ' topic' : ' topics', state.search && ' found',
-      (found.seconds_old > 30 || !found.is_current) && ` · as of ${clock(Date.now() - found.seconds_old * 1000)}`] : null,
+      (found.age_seconds > 30 || !found.is_current) && ` · as of ${clock(Date.now() - found.age_seconds * 1000)}`] : null,
       may('admin') && h('button', { class: 'main', onclick: createTopic }, 'Create a topic')),
     (found?.total > 10 || state.search) && h('div', { class: 'tools', key: 'tools' }, h('input', {
       type: 'search', placeholder: 'Find a topic', 'aria-label': 'Find a topic', value: state.search, class: 'field wide',

@@ -58,7 +58,7 @@ static const struct {
 } error_messages[] = {
     {DB_ERROR_TOPIC_NOT_FOUND, 404, "Topic \"{topic}\" does not exist."},
     {DB_ERROR_TOPIC_EXISTS, 409, "Topic \"{topic}\" already exists."},
-    {DB_ERROR_TOPIC_REFUSED, 400, "{topic}: {reason}."},
+    {DB_ERROR_TOPIC_REJECTED, 400, "{topic}: {reason}."},
     {DB_ERROR_TOPIC_IN_USE, 409, "Topic \"{topic}\" is in use: {reason}."},
     {DB_ERROR_TOPIC_ACCESS_DENIED, 403,
      "The access policy of topic \"{topic}\" denies {operation} access."},
@@ -68,7 +68,7 @@ static const struct {
     {DB_ERROR_PARTITION_NOT_FOUND, 404, "Partition {partition} does not exist."},
     {DB_ERROR_GROUP_NOT_FOUND, 404, "Group \"{group}\" does not exist."},
     {DB_ERROR_GROUP_IN_USE, 409, "Group \"{group}\" has active members."},
-    {DB_ERROR_OFFSETS_REFUSED, 400, "{reason}."},
+    {DB_ERROR_OFFSETS_REJECTED, 400, "{reason}."},
     {DB_ERROR_SUBJECT_NOT_FOUND, 404, "Subject \"{subject}\" not found."},
     {DB_ERROR_VERSION_NOT_FOUND, 404, "Version {version} of subject \"{subject}\" not found."},
     {DB_ERROR_SCHEMA_NOT_FOUND, 404, "Schema not found."},

@@ -30,7 +30,7 @@ static CONTROL_STATEMENT(
 static void append_brokers(struct api_call *call, struct buffer *out) {
   struct registration_list registrations =
       broker_registry_list(call->request.front_end->services.broker_registry, &call->request.arena);
-  buffer_append_text(out, "\"nodes\":[");
+  buffer_append_text(out, "\"brokers\":[");
   for (size_t i = 0; i < registrations.count; i++) {
     const struct broker_registration *registration = &registrations.entries[i];
     buffer_append_format(out, "%s{\"id\":", i ? "," : "");
@@ -38,7 +38,7 @@ static void append_brokers(struct api_call *call, struct buffer *out) {
     buffer_append_text(out, ",\"address\":");
     text_append_json_string(out, slice_text(registration->address));
     buffer_append_format(
-        out, ",\"started_at\":%lld,\"last_seen\":%lld,\"is_alive\":%s,\"is_this\":%s}",
+        out, ",\"started_at\":%lld,\"last_seen\":%lld,\"is_alive\":%s,\"is_self\":%s}",
         (long long)registration->started_at / 1000, (long long)registration->last_seen / 1000,
         registration->is_alive ? "true" : "false",
         strcmp(registration->id, call->request.front_end->services.broker_id) == 0 ? "true"
@@ -84,8 +84,8 @@ static void append_totals(struct buffer *out, const struct stats_results *stats)
   buffer_append_format(
       out,
       "\"totals\":{\"topics\":%zu,\"partitions\":%lld,\"records\":%lld,\"bytes\":%lld,"
-      "\"groups\":%zu,\"database_bytes\":%lld,\"connections\":%d,\"connections_maximum\":%d,"
-      "\"seconds_old\":%.1f},",
+      "\"groups\":%zu,\"database_bytes\":%lld,\"connections\":%d,\"max_connections\":%d,"
+      "\"age_seconds\":%.1f},",
       stats->topic_count, (long long)partitions, (long long)records, (long long)bytes,
       count_groups(stats), (long long)stats->server.database_bytes, stats->server.connections,
       stats->server.connections_maximum, (double)(clock_monotonic_us() - stats->taken_us) / 1e6);
@@ -142,14 +142,14 @@ static void append_behind(struct buffer *out, const struct stats_results *stats)
     }
     if (lag > 0) top_add(&top, (struct top_row){lag, NULL, first, waits});
   }
-  buffer_append_text(out, "\"behind\":[");
+  buffer_append_text(out, "\"lagging_groups\":[");
   for (unsigned i = 0; i < top.count; i++) {
     const struct stats_group *group = top.rows[i].group;
     buffer_append_format(out, "%s{\"group\":", i ? "," : "");
     text_append_json_string(out, slice_text(group->group));
     buffer_append_text(out, ",\"topic\":");
     text_append_json_string(out, slice_text(group->topic));
-    buffer_append_format(out, ",\"lag\":%.0f,\"waits_seconds\":%.0f}", top.rows[i].size,
+    buffer_append_format(out, ",\"lag\":%.0f,\"lag_seconds\":%.0f}", top.rows[i].size,
                          top.rows[i].waits_seconds);
   }
   buffer_append_text(out, "],");

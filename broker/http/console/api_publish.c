@@ -50,7 +50,7 @@ static enum produce_verdict check_topic(struct produce *produce, const struct to
     return PRODUCE_REJECTED;
   }
   if (topic->aggregate_replay) {
-    api_reject(call, MHD_HTTP_BAD_REQUEST, "topic_refused",
+    api_reject(call, MHD_HTTP_BAD_REQUEST, "topic_rejected",
                "Topic \"%s\" accepts only stream events.", topic->name);
     return PRODUCE_REJECTED;
   }

@@ -141,7 +141,7 @@ static void append_topic(struct buffer *out, const struct listed *row, const PGr
                        topic->partitions, (long long)topic->records, (long long)topic->bytes);
   buffer_append_text(out, "\"records_per_second\":");
   json_append_number(out, topic->records_per_second);
-  buffer_append_format(out, ",\"readers\":%u,\"lag\":%lld,\"cleanup_policy\":", row->readers,
+  buffer_append_format(out, ",\"groups\":%u,\"lag\":%lld,\"cleanup_policy\":", row->readers,
                        (long long)row->lag);
   text_append_json_string(out, slice_text(topic->cleanup_policy));
   buffer_append_text(out, ",\"retention_ms\":");
@@ -163,7 +163,7 @@ static void respond_list(struct request *request, const struct control_result *r
     if (i > list->from) buffer_append_u8(body, ',');
     append_topic(body, &list->rows[i], result->rows);
   }
-  buffer_append_format(body, "],\"total\":%zu,\"seconds_old\":%.0f,\"is_current\":%s}", list->count,
+  buffer_append_format(body, "],\"total\":%zu,\"age_seconds\":%.0f,\"is_current\":%s}", list->count,
                        (double)(clock_monotonic_us() - list->taken_us) / 1e6,
                        result->status == CONTROL_OK ? "true" : "false");
   api_respond(call);

@@ -127,7 +127,7 @@ static void on_login(struct request *request, const struct access_result *result
                  "Too many concurrent logins. Try again.");
       break;
     default:
-      api_reject(call, MHD_HTTP_UNAUTHORIZED, "login_refused", "Invalid user name or password.");
+      api_reject(call, MHD_HTTP_UNAUTHORIZED, "login_failed", "Invalid user name or password.");
   }
 }
 
@@ -174,11 +174,11 @@ void login_show(struct api_call *call) {
     if (permissions & row->permission)
       json_object_array_add(names, json_object_new_string(row->name));
   }
-  json_object_object_add(response, "must_log_in", json_object_new_boolean(must_log_in));
+  json_object_object_add(response, "login_required", json_object_new_boolean(must_log_in));
   json_object_object_add(response, "principal",
                          principal ? json_object_new_string(principal) : NULL);
   json_object_object_add(response, "permissions", names);
-  json_object_object_add(response, "node", json_object_new_string(front_end->services.broker_id));
+  json_object_object_add(response, "broker", json_object_new_string(front_end->services.broker_id));
   json_append_value(&call->reply.body, response);
   api_respond(call);
 }

@@ -47,7 +47,8 @@ static CONTROL_STATEMENT(show_blockers,
 
 static const struct api_route api_routes[] = {
     {"GET", "/session", 0, "Returns the current user and its permissions.", .handle = login_show,
-     .response = "`must_log_in`, `principal`, `permissions`, and `node`, the ID of this broker."},
+     .response =
+         "`login_required`, `principal`, `permissions`, and `broker`, the ID of this broker."},
     {"POST",
      "/session",
      0,
@@ -64,10 +65,10 @@ static const struct api_route api_routes[] = {
      {OPTIONAL("after", "Return only history points after this time, in Unix milliseconds",
                .type = DB_INT8, .has_default = true)},
      .handle = api_show_overview,
-     .response =
-         "`nodes` (the brokers), `postgresql`, `totals`, and `history`, which has an array "
-         "`times` and one array per series (`null` where unknown). Administrators also get "
-         "`warnings`, the `largest` topics, and `behind`, the groups with the highest lag."},
+     .response = "`brokers`, `postgresql`, `totals`, and `history`, which has an array "
+                 "`times` and one array per series (`null` where unknown). Administrators also get "
+                 "`warnings`, the `largest` topics, and `lagging_groups`, the groups with the "
+                 "highest lag."},
 
     {"GET",
      "/topics",
@@ -80,7 +81,7 @@ static const struct api_route api_routes[] = {
       OPTIONAL("skip", "Number of results to skip", .type = DB_INT8, .has_default = true)},
      .handle = api_list_topics,
      .response =
-         "`topics`; `total`, their number before paging; `seconds_old`, the age of sizes and "
+         "`topics`; `total`, their number before paging; `age_seconds`, the age of sizes and "
          "rates; and `is_current`, which is false while PostgreSQL is unavailable."},
     {"POST",
      "/topics",
@@ -150,8 +151,9 @@ static const struct api_route api_routes[] = {
                .otherwise = 200, .has_default = true)},
      .handle = api_list_groups,
      .response =
-         "`groups`, each with `topics`, `members`, `lag` and `waits_since`, the time of its oldest "
-         "unread record. Work queues also have `taken`, the number of records in flight."},
+         "`groups`, each with `topics`, `members`, `lag` and `oldest_unread_at`, the time of its "
+         "oldest "
+         "unread record. Work queues also have `in_flight`, the number of records in flight."},
     {"GET",
      "/groups/{group}",
      GROUP,

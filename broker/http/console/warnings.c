@@ -180,7 +180,7 @@ void warnings_append(const struct console *console, struct buffer *out) {
     buffer_append(&text, rows[i].message,
                   gap ? (size_t)(gap - rows[i].message) : strlen(rows[i].message));
     if (gap) buffer_append_format(&text, "%s%s", at.detail, gap + 2);
-    buffer_append_format(out, "%s{\"is_urgent\":%s,\"sentence\":", separator,
+    buffer_append_format(out, "%s{\"is_urgent\":%s,\"message\":", separator,
                          rows[i].is_urgent ? "true" : "false");
     text_append_json_string(out, buffer_slice(&text));
     buffer_append_text(out, ",\"advice\":");

@@ -96,14 +96,14 @@ static struct json_object *listing_json(const struct single_txn_listing *item) {
   json_add_number(object, "age_ms", item->age_ms);
   json_add_number(object, "messages", item->messages);
   json_add_number(object, "offsets", item->offsets);
-  json_add_number(object, "holds_back", item->holds_back);
+  json_add_number(object, "blocked_records", item->holds_back);
   struct json_object *touched = json_object_new_array();
   for (size_t i = 0; i < item->touched_count; i++) {
     struct slice name = item->touched[i];
     json_object_array_add(touched,
                           json_object_new_string_len((const char *)name.data, (int)name.length));
   }
-  json_object_object_add(object, "touched", touched);
+  json_object_object_add(object, "partitions", touched);
   return object;
 }
 

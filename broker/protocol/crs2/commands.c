@@ -403,7 +403,7 @@ static const struct command commands[] = {
     {COMMAND(DESCRIBE, READ, handle_describe),
      "Describes a topic and its partitions as JSON",
      "{'status':'OK', 'topic':'orders', 'definition':{...}, 'partitions':[{'id':0, "
-     "'leader':'10.0.0.1:9000', 'replicas':['node-1'], 'isr':['node-1'], 'leo':8, 'hwm':8}]}",
+     "'leader':'10.0.0.1:9000', 'replicas':['broker-1'], 'isr':['broker-1'], 'leo':8, 'hwm':8}]}",
      {
          {FIELD(topic), IS_TOPIC, "topic_not_found {topic}", "missing_topic {expected}"},
      }},
@@ -471,14 +471,14 @@ static const struct command commands[] = {
      {{TOPIC}}},
     {COMMAND(FIND_COORDINATOR, GROUP, handle_find_coordinator),
      "Returns the coordinator broker",
-     "OK coordinator_id=node-1 host=10.0.0.1 port=9000",
+     "OK coordinator_id=broker-1 host=10.0.0.1 port=9000",
      {
          {FIELD(group), IS_BYTES},
          {NAMED("transactional_id txn transaction group", transactional_id), IS_BYTES,
           .missing = "missing_coordinator_key {command}", .permissions = TRANSACTION},
      }},
     {COMMAND(LIST_CLUSTER, ADMIN, handle_list_cluster), "Lists the brokers",
-     "OK brokers=[{'id':'node-1', 'addr':'10.0.0.1:9000', 'status':'active', ...}]",
+     "OK brokers=[{'id':'broker-1', 'addr':'10.0.0.1:9000', 'status':'active', ...}]",
      .standalone = "distribution_not_enabled"},
     {COMMAND(CLUSTER_STATUS, ADMIN, handle_cluster_status),
      "Describes the brokers and partitions as JSON",
@@ -486,7 +486,8 @@ static const struct command commands[] = {
      .standalone = "distribution_required {command}"},
     {COMMAND(ELECT_LEADER, ADMIN, handle_elect_leader),
      "Changes a partition's preferred leader",
-     "OK topic=orders partition=0 previous_leader=node-1 leader=node-2 leader_epoch=1 changed=true",
+     "OK topic=orders partition=0 previous_leader=broker-1 leader=broker-2 leader_epoch=1 "
+     "changed=true",
      {
          {FIELD(topic), IS_BYTES, .missing = "missing_topic {command}", .is_trimmed = true},
          {FIELD(partition), IS_INTEGER, "invalid_partition {command}",

@@ -66,7 +66,7 @@ static void fail_as(struct call *call, const char *error, const struct values *v
 static const char *const rejections[DB_ERROR_COUNT] = {
     [DB_ERROR_UNKNOWN] = "command_failed|reason",
     [DB_ERROR_TOPIC_NOT_FOUND] = "topic_not_found|topic",
-    [DB_ERROR_TOPIC_REFUSED] = "create_topic_failed|topic|reason",
+    [DB_ERROR_TOPIC_REJECTED] = "create_topic_failed|topic|reason",
     [DB_ERROR_TOPIC_REVISION_CONFLICT] = "topic_revision_conflict|topic|expected|reason",
     [DB_ERROR_TOPIC_IN_USE] = "topic_delete_blocked|topic|reason",
     [DB_ERROR_TOPIC_ACCESS_DENIED] = "NOT_AUTHORIZED_FOR_TOPIC|operation|topic",
@@ -91,7 +91,7 @@ static const char *const rejections[DB_ERROR_COUNT] = {
     [DB_ERROR_OFFSET_REGRESSION] = "offset_regression|reason",
     [DB_ERROR_OFFSET_OUT_OF_RANGE] = "OFFSET_OUT_OF_RANGE|partition|requested|earliest|latest",
     [DB_ERROR_PRODUCER_NOT_FOUND] = "transaction_not_found|reason",
-    [DB_ERROR_PRODUCER_REFUSED] = "init_producer_failed|reason",
+    [DB_ERROR_PRODUCER_REJECTED] = "init_producer_failed|reason",
     [DB_ERROR_PRODUCER_FENCED] = "producer_fenced|transactional_id|current_epoch|requested_epoch",
     [DB_ERROR_PRODUCER_REINITIALIZATION_REQUIRED] =
         "producer_reinitialization_required|transactional_id|epoch",
@@ -103,8 +103,8 @@ static const char *const rejections[DB_ERROR_COUNT] = {
     [DB_ERROR_TRANSACTION_NOT_BEGUN] = "transaction_aborted|transactional_id",
     [DB_ERROR_TRANSACTION_TIMED_OUT] = "transaction_aborted|transactional_id",
     [DB_ERROR_TRANSACTION_ALREADY_COMMITTED] = "transaction_already_committed|transactional_id",
-    [DB_ERROR_COMMIT_REFUSED] = "transaction_commit_failed|state|reason",
-    [DB_ERROR_OFFSETS_REFUSED] = "transaction_offsets_failed|reason",
+    [DB_ERROR_COMMIT_REJECTED] = "transaction_commit_failed|state|reason",
+    [DB_ERROR_OFFSETS_REJECTED] = "transaction_offsets_failed|reason",
     [DB_ERROR_INVALID_PATTERN] = "command_failed|reason",
     [DB_ERROR_SNAPSHOT_VERSION_EXCEEDS_STREAM] = "snapshot_version_exceeds_stream|version|current",
     [DB_ERROR_SNAPSHOT_OUTDATED] = "snapshot_save_failed|reason",
@@ -137,7 +137,7 @@ static void fail_rejected(struct call *call, const char *word, const char *detai
   for (unsigned i = 0; i < rejection.field_count; i++) {
     struct slice name = rejection.fields[i].name, value = rejection.fields[i].value;
     bool names_cause =
-        rejection.code == DB_ERROR_COMMIT_REFUSED && slice_equals_text(name, "reason");
+        rejection.code == DB_ERROR_COMMIT_REJECTED && slice_equals_text(name, "reason");
     if (names_cause) value = translate_cause(call, value);
     values.list[values.count++] = (struct error_field){.name = name, .value = value};
   }

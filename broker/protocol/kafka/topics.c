@@ -19,7 +19,7 @@ enum kafka_error kafka_topic_failure(struct kafka_call *call, const struct contr
     case DB_ERROR_TOPIC_NOT_FOUND:
       *reason = "topic does not exist";
       return KAFKA_UNKNOWN_TOPIC_OR_PARTITION;
-    case DB_ERROR_TOPIC_REFUSED:
+    case DB_ERROR_TOPIC_REJECTED:
       return KAFKA_INVALID_PARTITIONS;
     case DB_ERROR_TOPIC_IN_USE:
       return KAFKA_POLICY_VIOLATION;

@@ -41,7 +41,7 @@ static void print_table(const struct bench *bench) {
   printf("%-16s %" PRIu64 "\n", "errors", bench->errors);
   if (bench->repeated) printf("%-16s %" PRIu64 " requests\n", "retried", bench->repeated);
   if (bench->unanswered) {
-    printf("%-16s %" PRIu64 " records with unknown outcome\n", "unanswered", bench->unanswered);
+    printf("%-16s %" PRIu64 " records\n", "outcome unknown", bench->unanswered);
   }
   if (bench->gaps) printf("%-16s %" PRIu64 "\n", "offset gaps", bench->gaps);
   if (bench->verified > 0) {
@@ -69,7 +69,7 @@ static void print_json(const struct bench *bench) {
   printf(",\"records\":%" PRIu64
          ",\"seconds\":%.6f,\"records_per_second\":%.1f"
          ",\"megabytes_per_second\":%.3f,\"requests\":%" PRIu64 ",\"errors\":%" PRIu64
-         ",\"repeated\":%" PRIu64 ",\"unanswered\":%" PRIu64 ",\"offset_gaps\":%" PRIu64,
+         ",\"retried\":%" PRIu64 ",\"outcome_unknown\":%" PRIu64 ",\"offset_gaps\":%" PRIu64,
          bench->records, seconds, (double)bench->records / seconds,
          (double)bench->bytes / seconds / 1e6, bench->requests, bench->errors, bench->repeated,
          bench->unanswered, bench->gaps);

@@ -36,7 +36,7 @@ int cmd_txn_status(struct cli *cli, int argc, char **argv) {
 /* ---- txn list -------------------------------------------------------------------------------- */
 
 static void add_transaction(struct table *table, struct json_object *row) {
-  struct json_object *touched = group_array(row, "touched");
+  struct json_object *touched = group_array(row, "partitions");
   struct buffer partitions = {0};
   for (size_t i = 0; i < group_length(touched); i++) {
     buffer_append_format(&partitions, "%s%s", i ? "," : "",
@@ -48,7 +48,7 @@ static void add_transaction(struct table *table, struct json_object *row) {
   table_add_format(table, "%.1f", strtod(group_text(row, "age_ms"), NULL) / 1000);
   table_add(table, group_text(row, "messages"));
   table_add(table, group_text(row, "offsets"));
-  table_add(table, group_text(row, "holds_back"));
+  table_add(table, group_text(row, "blocked_records"));
   table_add_bytes(table, (struct pgcursus_bytes){partitions.data, partitions.length});
   buffer_release(&partitions);
 }

@@ -43,7 +43,7 @@ def test_a_rolling_restart_loses_and_duplicates_no_records(balanced, haproxy, st
     for each in (publishing, latency):
         assert each.end()[0] == 0, each.errors.read_text()
         reports.append(json.loads(each.out.read_text()))
-    assert [report["errors"] for report in reports] == [0, 0] and reports[0]["repeated"] > 0
+    assert [report["errors"] for report in reports] == [0, 0] and reports[0]["retried"] > 0
     checked = subprocess.run(
         [CLI, "-b", address, "bench", "consume", "-t", "bench", "--verify", "-j"], capture_output=True
     )

@@ -498,8 +498,8 @@ def test_unfinished_transactions_are_listed(client, topic, txn):
         state="open",
         messages=1,
         offsets=0,
-        holds_back=1,
-        touched=[f"{topic}/0"],
+        blocked_records=1,
+        partitions=[f"{topic}/0"],
     )
     txn.end("abort")
     assert txn.name not in [r["transactional_id"] for r in client.call("TXN_STATUS", list="true").json]

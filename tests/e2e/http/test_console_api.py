@@ -149,9 +149,9 @@ def test_an_offset_reset_matches_its_preview(api, client, make_topic, new_name):
     back = {"topic": topic, "target": "latest", "preview": True}
     status, response = api.post(path + "/offsets", back)
     assert (status, response["partitions"][0]["next_offset"]) == (200, 5)
-    assert api.get(path)["parts"][0]["lag"] == 5
+    assert api.get(path)["partition_details"][0]["lag"] == 5
     assert api.post(path + "/offsets", back | {"preview": False})[0] == 200
-    assert api.get(path)["parts"][0]["lag"] == 0
+    assert api.get(path)["partition_details"][0]["lag"] == 0
     status, response = api.post(path + "/offsets", back | {"target": "77"})
     assert status == 400 and "77" in response["message"]
     wait_until(

@@ -30,7 +30,7 @@ $$;
 SELECT create_bucket('b', 2, 5) \g /dev/null
 SELECT is(pg_temp.error_of($$SELECT create_bucket('b')$$), '{"code": "bucket_exists", "bucket": "b"}', 'a_name_is_used_once');
 SELECT lives_ok($$SELECT create_bucket('b', if_not_exists => true)$$, 'unless_if_not_exists_is_set');
-SELECT is(pg_temp.error_of('SELECT create_bucket($$c$$, 0)') ->> 'code', 'bucket_refused', 'a_key_keeps_one_entry_at_least');
+SELECT is(pg_temp.error_of('SELECT create_bucket($$c$$, 0)') ->> 'code', 'bucket_rejected', 'a_key_keeps_one_entry_at_least');
 SELECT is(pg_temp.change('c', '{k}', '{v}'), 'no_bucket', 'the_bucket_must_exist');
 SELECT is(pg_temp.change('b', '{k,l,k,m}', '{1,2,3,toolong}'), 'applied 1', 'changes_get_revisions_in_order');
 SELECT is(pg_temp.history('b', 'k'), '1:put 1, 3:put 3', 'a_key_may_change_twice_in_a_call');

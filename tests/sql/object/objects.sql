@@ -25,7 +25,7 @@ $$;
 
 SELECT create_object_store('s'), create_object_store('s') \g /dev/null
 SELECT throws_ok($$SELECT object_put('none', 'a', '')$$, '42704', 'object store "none" does not exist', 'the_store_must_exist');
-SELECT is(pg_temp.error_of($$SELECT object_put('s', '', '')$$) ->> 'code', 'object_refused', 'an_object_has_a_name');
+SELECT is(pg_temp.error_of($$SELECT object_put('s', '', '')$$) ->> 'code', 'object_rejected', 'an_object_has_a_name');
 SELECT is(object_put('s', 'a', 'one', 'text/plain'), 3::bigint, 'object_size_is_limited');
 SELECT is(pg_temp.found('a'), '3 text/plain one', 'it_comes_back');
 SELECT is(object_put('s', 'empty', ''), 0::bigint, 'it_may_be_empty');
@@ -78,7 +78,7 @@ SELECT remove_objects() \g /dev/null
 SELECT is((SELECT count(*) FROM read_object(:being_read, 14, 4)), 0::bigint, 'until_its_removal_has_begun');
 SELECT begin_object('s', 'gap', NULL) AS gap \gset
 SELECT append_to_object(:gap, 3, 'two') \g /dev/null
-SELECT is(pg_temp.error_of(format('SELECT finish_object(%s, 6)', :gap)) ->> 'code', 'object_refused',
+SELECT is(pg_temp.error_of(format('SELECT finish_object(%s, 6)', :gap)) ->> 'code', 'object_rejected',
           'an_upload_that_lost_a_chunk_cannot_be_finished');
 
 CREATE ROLE object_user IN ROLE pgcursus_reader, pgcursus_writer;

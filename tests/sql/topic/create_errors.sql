@@ -23,8 +23,8 @@ SELECT is(pg_temp.create_error($$'z', _min_in_sync_replicas => 9$$) ->> 'replica
           'a_minimum_above_the_default_replication_factor_is_rejected');
 
 SELECT is(pg_temp.create_error($$'old', _partitions => 1$$) - 'reason',
-          '{"code": "topic_refused", "topic": "old"}', 'fewer_partitions_are_rejected');
-SELECT is(pg_temp.code($$'old', _replication_factor => 2$$), 'topic_refused',
+          '{"code": "topic_rejected", "topic": "old"}', 'fewer_partitions_are_rejected');
+SELECT is(pg_temp.code($$'old', _replication_factor => 2$$), 'topic_rejected',
           'another_replication_factor_is_rejected');
 SELECT alike(pg_temp.reason($$'old', _replication_factor => 2$$), '%replication_factor%',
              'the_reason_names_replication_factor');
@@ -34,7 +34,7 @@ SELECT alike(pg_temp.reason($$'old', _event_sourcing => true$$), '%event_sourcin
              'the_reason_names_event_sourcing');
 SELECT alike(pg_temp.reason($$'old', _aggregate_replay => true$$), '%aggregate_replay%',
              'the_reason_names_aggregate_replay');
-SELECT is(pg_temp.code($$'matches', _partitions => 3$$), 'topic_refused',
+SELECT is(pg_temp.code($$'matches', _partitions => 3$$), 'topic_rejected',
           'partitions_of_a_replay_topic_are_fixed');
 
 SELECT is(pg_temp.code($$'z', _retention_hours => -1$$), 'invalid_topic_policy',
@@ -48,9 +48,9 @@ SELECT is(pg_temp.create_error($$'z', _event_sourcing => true, _cleanup_policy =
           'an_event_sourced_topic_cannot_be_compacted');
 SELECT is(pg_temp.code($$'matches', _cleanup_policy => 'delete,compact'$$), 'invalid_topic_policy',
           'the_existing_flag_counts_for_compaction');
-SELECT is(pg_temp.code($$'z', _aggregate_replay => true$$), 'topic_refused',
+SELECT is(pg_temp.code($$'z', _aggregate_replay => true$$), 'topic_rejected',
           'replay_without_its_flags_is_rejected');
-SELECT is(pg_temp.code($$'__consumer_offsets'$$), 'topic_refused', 'the_internal_name_is_reserved');
+SELECT is(pg_temp.code($$'__consumer_offsets'$$), 'topic_rejected', 'the_internal_name_is_reserved');
 
 SELECT alike(pg_temp.reason($$'z', _partitions => 5, _max_partitions_per_topic => 4$$),
              '%max_partitions_per_topic%', 'the_limit_of_partitions_per_topic_holds');
@@ -60,13 +60,13 @@ SELECT alike(pg_temp.reason($$'z', _max_topics => 2$$), '%max_topics%', 'the_lim
 SELECT is(pg_temp.code($$'old', _retention_hours => 1, _max_topics => 1, _max_partitions => 1$$), NULL,
           'a_patch_that_adds_nothing_ignores_the_limits');
 SELECT is(pg_temp.code($$'z', _partitions => 70000, _max_partitions_per_topic => 100000$$),
-          'topic_refused', 'the_partition_count_is_limited_by_the_lock_key_space');
+          'topic_rejected', 'the_partition_count_is_limited_by_the_lock_key_space');
 
 SELECT is(pg_temp.code($$'old', _partitions => 1, _min_in_sync_replicas => 9$$),
           'invalid_min_in_sync_replicas', 'the_minimum_is_checked_before_partitions');
 SELECT alike(pg_temp.reason($$'old', _partitions => 1, _idempotent => true$$), '%partitions%',
              'partitions_are_checked_before_immutable_fields');
-SELECT is(pg_temp.code($$'old', _idempotent => true, _retention_hours => -1$$), 'topic_refused',
+SELECT is(pg_temp.code($$'old', _idempotent => true, _retention_hours => -1$$), 'topic_rejected',
           'immutable_fields_are_checked_before_retention');
 
 SELECT is((SELECT count(*) FROM topic_definition('z')), 0::bigint, 'a_rejected_topic_is_not_created');

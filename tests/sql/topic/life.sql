@@ -118,13 +118,13 @@ SELECT is(pg_temp.revision('busy'), '1/1', 'a_retired_group_does_not_block_recre
 
 SELECT pg_temp.register('g', '{missing}');
 SELECT is(pg_temp.error_of($$SELECT * FROM pg_temp.create_topic('missing', 1)$$),
-          '{"code": "topic_refused", "topic": "missing",
+          '{"code": "topic_rejected", "topic": "missing",
             "reason": "lifecycle cleanup is pending: group g belongs to a deleted topic of this name"}',
           'leftovers_of_a_deleted_topic_block_recreating_it');
 SELECT is(pg_temp.error_of($$SELECT * FROM pg_temp.create_topic('missing', 1, _min_in_sync_replicas => 9)$$) ->> 'code',
           'invalid_min_in_sync_replicas', 'after_the_replica_minimum');
 SELECT is(pg_temp.error_of($$SELECT * FROM pg_temp.create_topic('missing', 1, _retention_hours => -1)$$) ->> 'code',
-          'topic_refused', 'before_the_policy');
+          'topic_rejected', 'before_the_policy');
 SELECT ok(NOT delete_topic('missing', true), 'without_members_a_missing_topic_causes_no_error');
 SELECT pg_temp.join_as('g', 'missing', 'm-1');
 SELECT is(pg_temp.error_of($$SELECT delete_topic('missing', true)$$) ->> 'code', 'topic_in_use',

@@ -161,7 +161,7 @@ SELECT pg_temp.rollover(path) FROM unnest('{successor,init,commit,abort,timeout}
 
 UPDATE producers SET producer_epoch = 2147483647 WHERE transactional_id = 'a';
 SELECT is((pg_temp.start('a')).epoch, 2::bigint, 'the_32_bit_epoch_of_crs2_does_not_limit_other_protocols');
-SELECT is(pg_temp.error_of($$SELECT pg_temp.init('a')$$) ->> 'code', 'producer_refused', 'but_still_limits_crs2');
+SELECT is(pg_temp.error_of($$SELECT pg_temp.init('a')$$) ->> 'code', 'producer_rejected', 'but_still_limits_crs2');
 SELECT is(ARRAY[producer_number('producer 4611686018427387903'), producer_number('producer 9999999999999999999')],
           '{4611686018427387903,NULL}', 'an_idempotent_producer_id_may_have_19_digits');
 SELECT * FROM finish();

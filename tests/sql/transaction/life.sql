@@ -9,7 +9,7 @@ SELECT count(*) FROM pg_temp.create_topic('u', 1) \g /dev/null
 -- Producer initialization.
 SELECT is(pg_temp.init('tx-1'), 'txn-045ef594d81d2f21 0', 'the_first_initialization_gives_epoch_0_and_a_hashed_id');
 SELECT is(pg_temp.init('tx-1'), 'txn-045ef594d81d2f21 1', 'the_next_gives_the_same_id_and_a_higher_epoch');
-SELECT is(pg_temp.error_of($$SELECT init_producer_id('another', 1, 200)$$) ->> 'code', 'producer_refused',
+SELECT is(pg_temp.error_of($$SELECT init_producer_id('another', 1, 200)$$) ->> 'code', 'producer_rejected',
           'ids_are_limited');
 SELECT is(pg_temp.init('tx-2'), 'txn-' || left(encode(sha256('tx-2'), 'hex'), 16) || ' 0',
           'epochs_are_per_transactional_id');
@@ -134,7 +134,7 @@ SELECT is(pg_temp.error_of(pg_temp.begin_of('tx-3', 0)), NULL, 'begins_again');
 SELECT is(pg_temp.add('tx-3', 0, 'u', 0, 1, 'x'), 'appended 4-4', 'with_one_record');
 SELECT count(*) FROM pg_temp.create_topic('u', _auth_policy => 'acl', _write_acl => '{alice}') \g /dev/null
 SELECT is(pg_temp.error_of($$SELECT pg_temp.finish('tx-3', 0, true)$$),
-          '{"code": "commit_refused", "state": "open", "reason": "topic_access_denied operation=write topic=u"}',
+          '{"code": "commit_rejected", "state": "open", "reason": "topic_access_denied operation=write topic=u"}',
           'commit_needs_write_access');
 SELECT is(pg_temp.status('tx-3'), 'open 1 1 0', 'and_stays_open_without');
 SELECT is(pg_temp.finish('tx-3', 0, true, 'alice'), 'committed 1 0', 'with_it_it_commits');

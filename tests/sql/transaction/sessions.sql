@@ -81,7 +81,7 @@ SELECT is(pg_temp.add_offsets('g', ARRAY[:t, :u, 999], '{5,6,7}'), 'open 2', 'of
 SELECT is(pg_temp.add_offsets('h', ARRAY[:t], '{3}'), 'open 1', 'of_several_groups');
 SELECT is(pg_temp.add_offsets('g', ARRAY[:t], '{4}'), 'open 1', 'the_last_one_counts');
 SELECT is(pg_temp.add_offsets('g', ARRAY[:t], '{4}', 'x'), 'member_not_found', 'a_non_member_cannot_add_offsets');
-SELECT is(pg_temp.error_of(format('SELECT pg_temp.add_offsets(%L, %L, %L, NULL, 3)', 'i', ARRAY[:t], '{4}')) ->> 'code', 'offsets_refused',
+SELECT is(pg_temp.error_of(format('SELECT pg_temp.add_offsets(%L, %L, %L, NULL, 3)', 'i', ARRAY[:t], '{4}')) ->> 'code', 'offsets_rejected',
           'there_is_a_limit');
 SELECT is(pg_temp.positions('g'), 't:9? u:?', 'until_the_end_they_are_unstable');
 SELECT is(pg_temp.ends(0, true), 'committed 3', 'they_come_with_the_commit');
@@ -90,7 +90,7 @@ SELECT pg_temp.next(0) \g /dev/null
 SELECT pg_temp.add_offsets('g', ARRAY[:t], '{8}') \g /dev/null
 SELECT pg_temp.ends(0, false) \g /dev/null
 SELECT is(pg_temp.positions('g'), 't:4m u:6m', 'an_abort_leaves_them');
-SELECT is(pg_temp.add_offsets('g', ARRAY[:t], '{8}'), 'offsets_refused', 'offsets_cannot_be_added_without_a_transaction');
+SELECT is(pg_temp.add_offsets('g', ARRAY[:t], '{8}'), 'offsets_rejected', 'offsets_cannot_be_added_without_a_transaction');
 SELECT is(pg_temp.error_of('SELECT begin_next_transaction(''tx'', 1, 0, 200)') ->> 'code', 'producer_not_found',
           'another_producer_id_is_not_found');
 

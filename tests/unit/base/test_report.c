@@ -156,7 +156,7 @@ static void repeated_messages_are_suppressed_and_counted(void **state) {
   report_event(REPORT_WARN, "another", NULL);
   const char *line = after_timestamp(capture_end());
   assert_int_equal(count_lines(line), 2);
-  assert_memory_equal(line, "WARN flood more_of_these=999 within_seconds=", 44);
+  assert_memory_equal(line, "WARN flood suppressed=999 within_seconds=", 41);
   assert_non_null(strstr(line, " reason=\"no room for block 0\"\n"));
 }
 

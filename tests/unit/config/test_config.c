@@ -396,8 +396,8 @@ static void invalid_users_are_an_error_when_sasl_is_on(void **state) {
       {"[{principal: ' ', token: t, permissions: [admin]}]", "has a blank principal"},
       {"[{token: t, permissions: [admin]}]", "has a blank principal"},
       {"[{principal: 'role:a', token: t, permissions: [admin]}]", "begins with role:"},
-      {"[{principal: a, token: ' ', permissions: [admin]}]", "has a blank token"},
-      {"[{principal: a, permissions: [admin]}]", "has a blank token"},
+      {"[{principal: a, token: ' ', permissions: [admin]}]", "has a blank password"},
+      {"[{principal: a, permissions: [admin]}]", "has a blank password"},
       {"[{principal: a, token: t, permissions: []}]", "has no permissions"},
       {"[{principal: a, token: t}]", "has no permissions"},
       {"[{principal: a, token: t, permissions: [read]}]", "unknown permission \"read\""},
@@ -420,7 +420,8 @@ static void a_malformed_user_list_is_always_an_error(void **state) {
   static const char *const cases[][2] = {
       {"a: b", "a list is expected"},
       {"- x", "a mapping is expected"},
-      {"- {principal: a, password: p}", "unknown user key \"password\""},
+      {"- {principal: a, secret: p}", "unknown user key \"secret\""},
+      {"- {principal: a, password: p, token: t}", "both password and token"},
       {"- {principal: [a]}", "text expected for principal"},
       {"- {principal: a, permissions: admin}", "a list is expected for permissions"},
       {"- {permissions: [a], permissions: [b]}", "duplicate key"},
@@ -448,7 +449,9 @@ static void tls_needs_files_that_can_be_read(void **state) {
 
 static void secrets_are_never_shown(void **state) {
   (void)state;
-  const char *users = file("users.yaml", "[{principal: a, token: hush1, permissions: [admin]}]");
+  const char *users = file("users.yaml",
+                           "[{principal: a, token: hush1, permissions: [admin]}, "
+                           "{principal: b, password: hush4, permissions: [admin]}]");
   struct config *config =
       load("", "--sasl-users", users, "--database",
            "postgresql://u:hush2@h1,h2/db?sslpassword=hush3&target_session_attrs=read-write", NULL);
@@ -456,6 +459,8 @@ static void secrets_are_never_shown(void **state) {
   assert_null(strstr(text, "hush"));
   assert_non_null(strstr(text, "target_session_attrs=read-write"));
   assert_non_null(strstr(text, "host=h1,h2"));
+  assert_string_equal(config->sasl_users.items[1].password, "hush4");
+  assert_non_null(strstr(text, "\"password\":\"***\""));
   assert_non_null(strstr(text, "\"token\":\"***\""));
   free(text);
   config_free(config);

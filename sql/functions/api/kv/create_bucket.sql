@@ -7,7 +7,7 @@
 --            if_not_exists    do nothing if the bucket exists.
 -- Returns:   nothing.
 -- Example:   SELECT pgcursus.create_bucket('sessions', ttl => interval '1 hour');
--- Errors:    bucket_exists; bucket_refused, with a reason.
+-- Errors:    bucket_exists; bucket_rejected, with a reason.
 -- Tables:    kv_buckets, kv_cleaner_states (written).
 --
 -- For administrators, who may grant it to other roles.
@@ -24,9 +24,9 @@ DECLARE
 BEGIN
   PERFORM force_synchronous_commit();
   IF octet_length(create_bucket.bucket) NOT BETWEEN 1 AND 1000 OR create_bucket.bucket IS NULL THEN
-    PERFORM raise_error('bucket_refused', jsonb_build_object('reason', 'bucket name must have 1 to 1000 bytes'));
+    PERFORM raise_error('bucket_rejected', jsonb_build_object('reason', 'bucket name must have 1 to 1000 bytes'));
   ELSIF create_bucket.max_history < 1 OR create_bucket.max_value_bytes < 0 OR create_bucket.ttl <= interval '0' THEN
-    PERFORM raise_error('bucket_refused', jsonb_build_object(
+    PERFORM raise_error('bucket_rejected', jsonb_build_object(
       'reason', 'max_history and ttl must be positive, and max_value_bytes must not be negative'));
   END IF;
   INSERT INTO kv_buckets (name, bucket_id, max_history, max_value_bytes, ttl)

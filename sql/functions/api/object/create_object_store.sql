@@ -3,7 +3,7 @@
 -- Arguments: store  the name, 1 to 1,000 bytes.
 -- Returns:   nothing.
 -- Example:   SELECT pgcursus.create_object_store('backups');
--- Errors:    object_refused, with a reason.
+-- Errors:    object_rejected, with a reason.
 -- Tables:    object_stores (written).
 --
 -- For administrators, who may grant it to other roles.
@@ -15,7 +15,7 @@ AS $$
 BEGIN
   PERFORM force_synchronous_commit();
   IF coalesce(octet_length(create_object_store.store), 0) NOT BETWEEN 1 AND 1000 THEN
-    PERFORM raise_error('object_refused', jsonb_build_object('reason', 'object store name must have 1 to 1000 bytes'));
+    PERFORM raise_error('object_rejected', jsonb_build_object('reason', 'object store name must have 1 to 1000 bytes'));
   END IF;
   INSERT INTO object_stores (name) VALUES (create_object_store.store) ON CONFLICT DO NOTHING;
 END

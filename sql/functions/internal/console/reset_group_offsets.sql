@@ -1,6 +1,6 @@
 -- reset_group_offsets: calls reset_offset() on behalf of a broker and converts its errors to broker errors.
 --
--- Errors:    PC001 offsets_refused {reason}.
+-- Errors:    PC001 offsets_rejected {reason}.
 -- Tables:    as reset_offset().
 CREATE OR REPLACE FUNCTION pgcursus_internal.reset_group_offsets(
   _group text, _topic text, _partition int, _target text, _force boolean, _preview boolean)
@@ -15,6 +15,6 @@ BEGIN
 EXCEPTION
   WHEN undefined_object OR object_in_use OR invalid_parameter_value OR data_exception THEN
     GET STACKED DIAGNOSTICS _hint = PG_EXCEPTION_HINT;
-    PERFORM raise_error('offsets_refused', jsonb_build_object('reason', concat_ws('. ', SQLERRM, nullif(_hint, ''))));
+    PERFORM raise_error('offsets_rejected', jsonb_build_object('reason', concat_ws('. ', SQLERRM, nullif(_hint, ''))));
 END
 $$;

@@ -2,7 +2,7 @@
 --
 -- Arguments: _earliest, _latest  the bounds of each partition, in order;
 --            _at  a target as in reset_offset().
--- Errors:    PC001 offsets_refused {reason} for an invalid target.
+-- Errors:    PC001 offsets_rejected {reason} for an invalid target.
 -- Tables:    as offset_appended_at().
 CREATE OR REPLACE FUNCTION pgcursus_internal.resolve_seek_target(_log_id bigint, _earliest bigint[], _latest bigint[], _at text)
 RETURNS bigint[]
@@ -24,7 +24,7 @@ BEGIN
                   WHEN _at ~* ' ago$' THEN now() + _at::interval
                   ELSE _at::timestamptz END;
   EXCEPTION WHEN data_exception THEN
-    PERFORM raise_error('offsets_refused', jsonb_build_object('reason', format(
+    PERFORM raise_error('offsets_rejected', jsonb_build_object('reason', format(
       'invalid offset or time "%s"', _at)));
   END;
   RETURN (SELECT array_agg(offset_appended_at(_log_id, (p.n - 1)::int, p.earliest, p.latest, _time) ORDER BY p.n)

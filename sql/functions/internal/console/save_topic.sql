@@ -4,7 +4,7 @@
 --            _settings  keys from _configs and _others below; null restores the broker default, and omitted keys are
 --              unchanged;
 --            the remaining arguments are as in upsert_topic().
--- Errors:    PC001 topic_exists {topic}, topic_not_found {topic}, topic_refused {topic, reason},
+-- Errors:    PC001 topic_exists {topic}, topic_not_found {topic}, topic_rejected {topic, reason},
 --            invalid_topic_policy {reason}, and as upsert_topic() and set_topic_configs().
 -- Tables:    as upsert_topic() and set_topic_configs().
 CREATE OR REPLACE FUNCTION pgcursus_internal.save_topic(
@@ -27,13 +27,13 @@ BEGIN
   IF FOUND THEN
     PERFORM raise_error('invalid_topic_policy', jsonb_build_object('reason', format('unrecognized topic setting "%s"', _unknown)));
   ELSIF _topic !~ '^[A-Za-z0-9._=-]{1,249}$' OR _topic IN ('.', '..') THEN
-    PERFORM raise_error('topic_refused', jsonb_build_object(
+    PERFORM raise_error('topic_rejected', jsonb_build_object(
       'topic', _topic, 'reason', 'a topic name must have 1 to 249 characters from A-Z a-z 0-9 . _ - ='));
   ELSIF _settings ->> 'auth_policy' NOT IN ('open', 'deny_write', 'deny_read', 'acl') THEN
     PERFORM raise_error('invalid_topic_policy', jsonb_build_object(
       'reason', 'auth_policy must be open, deny_write, deny_read or acl'));
   ELSIF (_settings ->> 'partitions')::numeric NOT BETWEEN 1 AND 2147483647 THEN
-    PERFORM raise_error('topic_refused', jsonb_build_object('topic', _topic, 'reason', 'the number of partitions must be at least 1'));
+    PERFORM raise_error('topic_rejected', jsonb_build_object('topic', _topic, 'reason', 'the number of partitions must be at least 1'));
   END IF;
 
   PERFORM pg_advisory_xact_lock(partition_lock_key(0, 0));  -- as in upsert_topic()

@@ -6,14 +6,14 @@
 --            waits         lock waiters and their blockers;
 --            tables        tables with many dead rows;
 --            slots         inactive replication slots that retain WAL;
---            keeper        the housekeeping leader, as in cluster_state();
+--            leader        the housekeeping leader, as in cluster_state();
 --            removed_logs  the number of deleted or truncated logs that await cleanup.
 -- Tables:    removed_logs, and as the views partition_holders and transactions (read).
 --
 -- It exposes other sessions' queries, so it is for administrators only.
 CREATE OR REPLACE FUNCTION pgcursus_internal.show_blockers(
   OUT holders json, OUT transactions json, OUT sessions json, OUT waits json, OUT tables json, OUT slots json,
-  OUT keeper text, OUT removed_logs bigint)
+  OUT leader text, OUT removed_logs bigint)
 LANGUAGE sql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 SET jit = off
@@ -27,8 +27,8 @@ AS $$
                    ORDER BY p.since LIMIT 100) h),
          (SELECT coalesce(json_agg(json_build_object(
                    'transactional_id', t.transactional_id, 'producer_id', t.producer_id, 'state', t.state,
-                   'begun_at', t.begun_at, 'deadline', t.deadline, 'touched', t.partitions,
-                   'holds_back', t.blocked_records)
+                   'begun_at', t.begun_at, 'deadline', t.deadline, 'partitions', t.partitions,
+                   'blocked_records', t.blocked_records)
                    ORDER BY t.begun_at), '[]')
             FROM (SELECT * FROM pgcursus.transactions x
                    WHERE x.state IN ('open', 'prepare_commit', 'prepare_abort')
@@ -59,7 +59,7 @@ AS $$
             FROM pg_stat_user_tables s
            WHERE s.schemaname = 'pgcursus_internal' AND s.n_dead_tup > 50000 AND s.n_dead_tup > s.n_live_tup / 2),
          (SELECT coalesce(json_agg(json_build_object(
-                   'slot', r.slot_name, 'kept_bytes', pg_wal_lsn_diff(pg_current_wal_lsn(), r.restart_lsn))
+                   'slot', r.slot_name, 'retained_bytes', pg_wal_lsn_diff(pg_current_wal_lsn(), r.restart_lsn))
                    ORDER BY r.slot_name), '[]')
             FROM pg_replication_slots r
            WHERE NOT r.active AND pg_wal_lsn_diff(pg_current_wal_lsn(), r.restart_lsn) > 67108864),

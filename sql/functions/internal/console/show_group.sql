@@ -1,12 +1,12 @@
 -- show_group: describes a consumer group for the console; no row if it does not exist.
 --
--- Returns:   parts        a JSON array of partitions with member, committed offset, lag and queue counts;
+-- Returns:   partition_details  a JSON array of partitions with member, committed offset, lag and queue counts;
 --            member_list  a JSON array of members.
 -- Tables:    group_members, and as the views groups, group_lag and queues (read).
 CREATE OR REPLACE FUNCTION pgcursus_internal.show_group(_group text)
 RETURNS TABLE (
   "group" text, generation bigint, selector text, selector_text text, topics json, last_rebalance timestamptz,
-  registered_at timestamptz, parts json, member_list json)
+  registered_at timestamptz, partition_details json, member_list json)
 LANGUAGE sql STABLE SECURITY DEFINER ROWS 1
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 SET jit = off
@@ -15,7 +15,7 @@ AS $$
          (SELECT coalesce(json_agg(json_build_object(
                    'topic', l.topic, 'partition', l.partition, 'member', l.member, 'committed', l.committed,
                    'earliest_offset', l.earliest_offset, 'end_offset', l.end_offset, 'lag', l.lag,
-                   'committed_at', l.committed_at, 'waiting', q.waiting, 'taken', q.taken) ORDER BY l.topic, l.partition), '[]')
+                   'committed_at', l.committed_at, 'waiting', q.waiting, 'in_flight', q.taken) ORDER BY l.topic, l.partition), '[]')
             FROM group_lag l
             LEFT JOIN queues q USING ("group", topic, partition)
            WHERE l."group" = g."group"),

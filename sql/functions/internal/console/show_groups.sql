@@ -2,19 +2,19 @@
 --
 -- Arguments: _hidden  comma-separated topics whose groups are omitted, or NULL;
 --            _search  a substring of the name, or NULL.
--- Returns:   waits_since  the append time of the oldest unread record, or NULL;
---            total        the number of groups without the limit;
---            taken        the number of leased records; NULL unless the group is a queue.
+-- Returns:   oldest_unread_at  the append time of the oldest unread record, or NULL;
+--            total             the number of groups without the limit;
+--            in_flight         the number of leased records; NULL unless the group is a queue.
 -- Tables:    topic_definitions, record_batches, and as the views groups, group_lag and queues (read).
 CREATE OR REPLACE FUNCTION pgcursus_internal.show_groups(_hidden text, _search text, _max_count int)
 RETURNS TABLE (
-  "group" text, members bigint, topics json, partitions bigint, lag bigint, waits_since timestamptz,
-  committed_at timestamptz, total bigint, taken bigint)
+  "group" text, members bigint, topics json, partitions bigint, lag bigint, oldest_unread_at timestamptz,
+  committed_at timestamptz, total bigint, in_flight bigint)
 LANGUAGE sql STABLE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 SET jit = off
 AS $$
-  SELECT g."group", g.members, to_json(g.topics), g.partitions, l.lag, l.waits_since, l.committed_at,
+  SELECT g."group", g.members, to_json(g.topics), g.partitions, l.lag, l.oldest_unread_at, l.committed_at,
          count(*) OVER (),
          (SELECT sum(q.taken)::bigint FROM queues q WHERE q."group" = g."group")
     FROM groups g
@@ -22,7 +22,7 @@ AS $$
       SELECT coalesce(sum(p.lag), 0)::bigint AS lag, max(p.committed_at) AS committed_at,
              min(CASE WHEN p.lag > 0
                       THEN (SELECT b.appended_at
-                              FROM append_time_at(t.log_id, p.partition, greatest(p.committed, p.earliest_offset)) b) END) AS waits_since
+                              FROM append_time_at(t.log_id, p.partition, greatest(p.committed, p.earliest_offset)) b) END) AS oldest_unread_at
         FROM group_lag p
         JOIN topic_definitions t ON t.name = p.topic
        WHERE p."group" = g."group") l

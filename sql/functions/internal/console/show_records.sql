@@ -10,7 +10,7 @@
 --            older, newer  cursors for the adjacent pages;
 --            searched      the number of records examined;
 --            is_end        whether the search reached the end of the log in this direction.
--- Errors:    PC001 topic_not_found {topic}, partition_not_found {partition}, offsets_refused {reason} for an invalid
+-- Errors:    PC001 topic_not_found {topic}, partition_not_found {partition}, offsets_rejected {reason} for an invalid
 --            target or cursor.
 -- Tables:    topic_definitions, partition_states, record_batches, transaction_partitions (read).
 --
@@ -50,7 +50,7 @@ BEGIN
    WHERE p.log_id = _found.log_id;
   IF _cursor IS NOT NULL THEN
     IF _cursor !~ '^[0-9]{1,18}(,[0-9]{1,18})*$' THEN
-      PERFORM raise_error('offsets_refused', jsonb_build_object('reason', 'invalid cursor'));
+      PERFORM raise_error('offsets_rejected', jsonb_build_object('reason', 'invalid cursor'));
     END IF;
     _starts := string_to_array(_cursor, ',')::bigint[];
   ELSE

@@ -15,7 +15,7 @@ AS $$
                              'name', r.application_name, 'address', host(r.client_addr), 'state', r.state,
                              'is_synchronous', r.sync_state IN ('sync', 'quorum'),
                              'delay_seconds', coalesce(extract(epoch FROM r.replay_lag), 0),
-                             'behind_bytes', pg_wal_lsn_diff(pg_current_wal_lsn(), r.replay_lsn))
+                             'lag_bytes', pg_wal_lsn_diff(pg_current_wal_lsn(), r.replay_lsn))
                              ORDER BY r.application_name), '[]')
                       FROM pg_stat_replication r) END
 $$;

@@ -1,14 +1,14 @@
 -- show_topic: describes a topic for the console; no row if it does not exist.
 --
--- Returns:   parts    a JSON array of partitions;
---            readers  a JSON array of consumer groups, highest lag first.
+-- Returns:   partition_details  a JSON array of partitions;
+--            groups             a JSON array of consumer groups, highest lag first.
 -- Tables:    topic_definitions, and as the views partitions and group_lag (read).
 CREATE OR REPLACE FUNCTION pgcursus_internal.show_topic(_topic text)
 RETURNS TABLE (
   topic text, partitions int, replication_factor int, idempotent boolean, event_sourcing boolean,
   aggregate_replay boolean, min_in_sync_replicas int, cleanup_policy text, retention_ms bigint, retention_bytes bigint,
   partitioner text, auth_policy text, read_acl json, write_acl json, revision bigint, created_at timestamptz,
-  parts json, readers json)
+  partition_details json, groups json)
 LANGUAGE sql STABLE SECURITY DEFINER ROWS 1
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 SET jit = off

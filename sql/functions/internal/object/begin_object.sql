@@ -1,6 +1,6 @@
 -- begin_object: starts an upload, which is invisible until finish_object(), and returns its object ID.
 --
--- Errors:    store_not_found; object_refused, with a reason.
+-- Errors:    store_not_found; object_rejected, with a reason.
 -- Tables:    object_stores (read), object_versions (written).
 CREATE OR REPLACE FUNCTION pgcursus_internal.begin_object(_store text, _name text, _content_type text)
 RETURNS bigint
@@ -12,7 +12,7 @@ DECLARE
   _object_id bigint;
 BEGIN
   IF coalesce(octet_length(_name), 0) NOT BETWEEN 1 AND 1000 THEN
-    PERFORM raise_error('object_refused', jsonb_build_object('reason', 'object name must have 1 to 1000 bytes'));
+    PERFORM raise_error('object_rejected', jsonb_build_object('reason', 'object name must have 1 to 1000 bytes'));
   END IF;
   INSERT INTO object_versions (store_id, name, content_type) VALUES (_store_id, _name, _content_type)
   RETURNING object_id INTO _object_id;

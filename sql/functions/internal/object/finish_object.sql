@@ -1,7 +1,7 @@
 -- finish_object: completes an upload of _byte_count bytes, replacing any object of the same name.
 --
 -- Returns:   the creation time.
--- Errors:    object_not_found if the upload has expired; object_refused if a chunk is missing; serialization_failure
+-- Errors:    object_not_found if the upload has expired; object_rejected if a chunk is missing; serialization_failure
 --            above READ COMMITTED.
 -- Tables:    object_versions (written), object_chunks (read).
 --
@@ -23,7 +23,7 @@ BEGIN
   END IF;
   SELECT coalesce(sum(octet_length(c.data)), 0) INTO _stored FROM object_chunks c WHERE c.object_id = _object_id;
   IF _stored <> _byte_count THEN
-    PERFORM raise_error('object_refused', jsonb_build_object('reason',
+    PERFORM raise_error('object_rejected', jsonb_build_object('reason',
       format('upload of object "%s" is incomplete: %s of %s bytes are stored', _version.name, _stored, _byte_count)));
   END IF;
   FOR _attempt IN 1 .. 10 LOOP

@@ -15,15 +15,16 @@ DECLARE
 BEGIN
   FOR _batch IN
     SELECT p.part[1]::bigint AS group_id, p.part[2]::bigint AS log_id, p.part[3]::int AS partition, p.part[5] AS holder,
-           array_agg(p.part[4]::bigint) AS offsets, count(*)::int AS records
+           array_agg(p.part[4]::bigint) AS offsets, count(*)::int AS records, min(p.receipt) AS receipt
       FROM (SELECT CASE WHEN r.receipt ~ '^[0-9]{1,18}-[0-9]{1,18}-[0-9]{1,9}-[0-9]{1,18}-[0-9a-f]+$'
-                        THEN string_to_array(r.receipt, '-') END AS part
+                        THEN string_to_array(r.receipt, '-') END AS part, r.receipt
               FROM unnest(_receipts) AS r (receipt)) p
      GROUP BY 1, 2, 3, 4
      ORDER BY 2, 3, 1, 4
   LOOP
     IF _batch.holder IS NULL THEN
-      RAISE EXCEPTION USING ERRCODE = 'invalid_parameter_value', MESSAGE = 'invalid receipt',
+      RAISE EXCEPTION USING ERRCODE = 'invalid_parameter_value',
+        MESSAGE = 'invalid receipt: ' || coalesce('"' || left(_batch.receipt, 100) || '"', 'NULL'),
         HINT = 'Pass the receipt column returned by take().';
     END IF;
     SELECT g.name INTO _group FROM group_definitions g WHERE g.group_id = _batch.group_id;

@@ -3,7 +3,7 @@
 -- Arguments: _topic; _partitions  the new count; _validate_only  check the request but change nothing;
 --            _max_partitions_per_topic, _max_partitions  the broker's limits.
 -- Returns:   nothing.
--- Errors:    PC001 topic_not_found {topic}, topic_refused {topic, reason}, and as upsert_topic().
+-- Errors:    PC001 topic_not_found {topic}, topic_rejected {topic, reason}, and as upsert_topic().
 -- Tables:    as upsert_topic().
 CREATE OR REPLACE FUNCTION pgcursus_internal.add_partitions(
   _topic text, _partitions int, _validate_only boolean, _max_partitions_per_topic bigint, _max_partitions bigint)
@@ -18,7 +18,7 @@ BEGIN
   IF NOT FOUND THEN
     PERFORM raise_error('topic_not_found', jsonb_build_object('topic', _topic));
   ELSIF _partitions <= _count THEN
-    PERFORM raise_error('topic_refused', jsonb_build_object(
+    PERFORM raise_error('topic_rejected', jsonb_build_object(
       'topic', _topic, 'reason', format('topic already has %s partitions', _count)));
   END IF;
   BEGIN

@@ -2,7 +2,7 @@
 --
 -- Arguments: _topic  the name of a topic that does not exist.
 -- Returns:   nothing.
--- Errors:    PC001 topic_refused {topic, reason}.
+-- Errors:    PC001 topic_rejected {topic, reason}.
 -- Tables:    group_definitions (read).
 --
 -- Deletion leaves no such reference, but a restored or repaired database may have one, which the new topic must not
@@ -21,7 +21,7 @@ BEGIN
    ORDER BY g.name
    LIMIT 1;
   IF FOUND THEN
-    PERFORM raise_error('topic_refused', jsonb_build_object(
+    PERFORM raise_error('topic_rejected', jsonb_build_object(
       'topic', _topic, 'reason', format(
         'lifecycle cleanup is pending: group %s belongs to a deleted topic of this name', _group)));
   END IF;

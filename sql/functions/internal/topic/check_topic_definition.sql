@@ -3,9 +3,9 @@
 -- Arguments: _current  the existing definition, or NULL; _wanted  the new one;
 --            _given_minimum  the request's min_in_sync_replicas, or NULL.
 -- Returns:   nothing.
--- Errors:    PC001, in this order: invalid_min_in_sync_replicas, topic_refused (from check_no_leftovers(), fewer
+-- Errors:    PC001, in this order: invalid_min_in_sync_replicas, topic_rejected (from check_no_leftovers(), fewer
 --            partitions, a changed immutable field, more partitions with aggregate_replay), invalid_topic_policy
---            (negative retention, compaction of an event-sourced topic), topic_refused (aggregate_replay without
+--            (negative retention, compaction of an event-sourced topic), topic_rejected (aggregate_replay without
 --            event_sourcing and idempotent).
 -- Tables:    as check_no_leftovers().
 CREATE OR REPLACE FUNCTION pgcursus_internal.check_topic_definition(
@@ -44,7 +44,7 @@ BEGIN
       'partitions of an aggregate_replay topic cannot be changed'
   END;
   IF _reason IS NOT NULL THEN
-    PERFORM raise_error('topic_refused',
+    PERFORM raise_error('topic_rejected',
                    jsonb_build_object('topic', _wanted.name, 'reason', _reason));
   END IF;
 
@@ -60,7 +60,7 @@ BEGIN
       'field', 'cleanup_policy', 'reason', 'an event_sourcing topic cannot be compacted'));
   END IF;
   IF _wanted.aggregate_replay AND NOT (_wanted.event_sourcing AND _wanted.idempotent) THEN
-    PERFORM raise_error('topic_refused', jsonb_build_object(
+    PERFORM raise_error('topic_rejected', jsonb_build_object(
       'topic', _wanted.name,
       'reason', 'aggregate_replay requires event_sourcing and idempotent'));
   END IF;

@@ -4,7 +4,7 @@
 --            _partitions  its new partition count; _added  how many of those partitions are new;
 --            _max_topics, _max_partitions_per_topic, _max_partitions  the broker's limits.
 -- Returns:   nothing.
--- Errors:    PC001 topic_refused {topic, reason}.
+-- Errors:    PC001 topic_rejected {topic, reason}.
 -- Tables:    topic_definitions (read).
 CREATE OR REPLACE FUNCTION pgcursus_internal.check_topic_limits(
   _topic text, _new_topic boolean, _partitions int, _added int,
@@ -33,7 +33,7 @@ BEGIN
     _reason := format('one more topic exceeds max_topics %s', _max_topics);
   END IF;
   IF _reason IS NOT NULL THEN
-    PERFORM raise_error('topic_refused', jsonb_build_object('topic', _topic, 'reason', _reason));
+    PERFORM raise_error('topic_rejected', jsonb_build_object('topic', _topic, 'reason', _reason));
   END IF;
 END
 $$;

@@ -34,7 +34,7 @@ DECLARE
   _added   int;
 BEGIN
   IF _topic = '__consumer_offsets' THEN
-    PERFORM raise_error('topic_refused', jsonb_build_object(
+    PERFORM raise_error('topic_rejected', jsonb_build_object(
       'topic', _topic, 'reason', 'the name is reserved for the broker'));
   END IF;
 

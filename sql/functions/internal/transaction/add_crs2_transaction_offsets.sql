@@ -5,7 +5,7 @@
 --            _partitions, _offsets  arrays of one length, each partition once;
 --            _max_offsets  the limit per transaction; _batch  as decide_transaction().
 -- Returns:   offsets  the number of offsets added; more  true while a timed-out transaction is being aborted;
---            or the error offsets_refused {reason}.
+--            or the error offsets_rejected {reason}.
 -- Errors:    PC001: those of check_commit_fence(), offset_commit_error() and transaction_of_epoch().
 -- Tables:    transaction_states, transaction_offsets (read, written), and as check_commit_fence(),
 --            offset_commit_error() and end_overdue().
@@ -46,7 +46,7 @@ BEGIN
                            _member, _generation, _fence.log_id, _partitions, _offsets, _max_offsets);
   IF _reason IS NOT NULL THEN
     _result.more := false;
-    _result.refusal := 'offsets_refused';
+    _result.refusal := 'offsets_rejected';
     _result.refusal_fields := jsonb_build_object(
       'reason', replace(_reason, '<id>', _transactional_id))::text;
     RETURN _result;

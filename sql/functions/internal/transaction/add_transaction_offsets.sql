@@ -5,7 +5,7 @@
 --            _group ... _metadata  as in commit_group_offsets();
 --            _max_offsets, _batch  as in add_crs2_transaction_offsets().
 -- Returns:   offsets  the number added; more, while a timed-out transaction is being aborted; or an error: those of
---            commit_group_offsets() except group_rebalancing, transaction_timed_out {transactional_id}, offsets_refused
+--            commit_group_offsets() except group_rebalancing, transaction_timed_out {transactional_id}, offsets_rejected
 --            {reason}.
 -- Errors:    PC001 as check_producer_epoch(); lock_not_available while the group is being changed: retry.
 -- Tables:    transaction_states, transaction_offsets (read, written), and as check_group_offsets() and end_overdue().
@@ -42,7 +42,7 @@ BEGIN
   ELSIF _may_begin AND coalesce(_transaction.state, 'committed') IN ('committed', 'aborted') THEN
     _transaction.transaction_id := open_transaction(_transactional_id);
   ELSIF _transaction.state IS DISTINCT FROM 'open' THEN
-    _result.refusal := 'offsets_refused';
+    _result.refusal := 'offsets_rejected';
     _result.refusal_fields := jsonb_build_object('reason', format(
       'transaction %s is %s', _transactional_id, coalesce(_transaction.state, 'not begun')))::text;
     RETURN _result;
@@ -68,7 +68,7 @@ BEGIN
   GET DIAGNOSTICS _result.offsets = ROW_COUNT;
   IF (SELECT count(*) FROM transaction_offsets o WHERE o.transaction_id = _transaction.transaction_id)
      > _max_offsets THEN
-    PERFORM raise_error('offsets_refused', jsonb_build_object('reason', format(
+    PERFORM raise_error('offsets_rejected', jsonb_build_object('reason', format(
       'transaction capacity exceeded: %s offsets', _max_offsets)));
   END IF;
   _result.state := 'open';

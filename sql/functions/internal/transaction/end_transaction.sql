@@ -6,7 +6,7 @@
 -- Returns:   as decide_transaction(); a retry gets the same state and counts. These errors are returned rather than
 --            raised, so that the abort of a timed-out transaction commits: transaction_aborted,
 --            transaction_already_committed {transactional_id}, transaction_not_abortable {transactional_id, state}.
--- Errors:    PC001: producer_not_found {reason}, producer_fenced {...}, commit_refused
+-- Errors:    PC001: producer_not_found {reason}, producer_fenced {...}, commit_rejected
 --            {state, reason}.
 -- Tables:    as decide_transaction() and check_commit().
 CREATE OR REPLACE FUNCTION pgcursus_internal.end_transaction(
@@ -31,7 +31,7 @@ BEGIN
     IF _transaction.state = 'open' AND _commit THEN
       _failure := check_commit(_transaction, _principal);
       IF _failure IS NOT NULL THEN
-        PERFORM raise_error('commit_refused',
+        PERFORM raise_error('commit_rejected',
                        jsonb_build_object('state', 'open', 'reason', _failure));
       END IF;
     END IF;

@@ -4,7 +4,7 @@
 --            _max_epoch  the greatest producer_epoch that the client's protocol can carry; NULL: any.
 -- Returns:   the new producer_id and producer_epoch, or `more` while the previous transaction is being aborted. If it
 --            aborts a transaction, also the partitions that received markers.
--- Errors:    PC001: producer_refused {reason}; transaction_committing {transactional_id}: the commit must be retried.
+-- Errors:    PC001: producer_rejected {reason}; transaction_committing {transactional_id}: the commit must be retried.
 -- Tables:    producers (read, written), and as force_abort().
 --
 -- If the abort takes several commits, the first fences the previous producer, even if this call is never repeated, and
@@ -35,7 +35,7 @@ BEGIN
     IF _transaction.state = 'prepare_commit' THEN
       PERFORM raise_error('transaction_committing', jsonb_build_object('transactional_id', _transactional_id));
     ELSIF _producer_row.producer_epoch >= _max_epoch THEN
-      PERFORM raise_error('producer_refused', jsonb_build_object('reason',
+      PERFORM raise_error('producer_rejected', jsonb_build_object('reason',
         'the producer epochs of this transactional id are exhausted'));
     ELSIF _transaction.state = 'open' THEN
       _result := force_abort(_transaction, 'init_producer_id', _batch);
@@ -54,7 +54,7 @@ BEGIN
 
   IF _producer_row.expired IS DISTINCT FROM false THEN
     IF (SELECT count(*) FROM producers p WHERE NOT p.expired) >= _max_ids THEN
-      PERFORM raise_error('producer_refused', jsonb_build_object('reason',
+      PERFORM raise_error('producer_rejected', jsonb_build_object('reason',
         format('too many transactional ids: the maximum is %s', _max_ids)));
     END IF;
   END IF;
