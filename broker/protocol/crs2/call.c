@@ -32,10 +32,6 @@ struct slice call_field(const struct call *call, const char *name) {
   return value ? *value : slice_of(NULL, 0);
 }
 
-bool call_has_field(const struct call *call, const char *name) {
-  return request_find(&call->fields, name) != NULL;
-}
-
 void call_on_result(struct request *request, const struct control_result *result) {
   struct call *call = (struct call *)request;
   if (result->status == CONTROL_OK) {

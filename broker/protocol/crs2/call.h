@@ -114,9 +114,6 @@ void call_on_result(struct request *request, const struct control_result *result
 /* Returns the value of a request field, or a null slice if it is absent. */
 struct slice call_field(const struct call *call, const char *name);
 
-/* True when the field was sent, even empty. */
-bool call_has_field(const struct call *call, const char *name);
-
 /* Frees a large payload early, which invalidates all slices into it. */
 void call_release_payload(struct call *call);
 

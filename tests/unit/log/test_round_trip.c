@@ -154,7 +154,6 @@ static void assert_srwv_gets(const struct log_batch *stored, const struct sent_r
     buffer_append_u64(&want, (uint64_t)records[i].timestamp);
     append_srwv_record(&want, &records[i], null_header_length);
     assert_slices(buffer_slice(&got), buffer_slice(&want));
-    assert_int_equal(srwv_record_size(&record), got.length);
     buffer_release(&got);
     buffer_release(&want);
   }

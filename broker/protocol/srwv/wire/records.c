@@ -73,13 +73,6 @@ static size_t headers_size(const struct log_record *record, const struct record_
   return size;
 }
 
-size_t srwv_record_size(const struct log_record *record) {
-  struct record_own_headers own;
-  record_headers_of_fields(record, &own);
-  return RECORD_FIXED_SIZE + record->key.length + record->payload.length +
-         headers_size(record, &own);
-}
-
 void srwv_record_append(const struct log_record *record, int64_t appended_ms, struct buffer *out) {
   struct record_own_headers own;
   record_headers_of_fields(record, &own);

@@ -21,7 +21,4 @@ void srwv_record_append(const struct log_record *record, int64_t appended_ms, st
 void srwv_record_append_pushed(const struct log_record *record, int64_t appended_ms,
                                struct buffer *out);
 
-/* Returns the size of a record in Fetch format. */
-size_t srwv_record_size(const struct log_record *record);
-
 #endif
