@@ -60,13 +60,13 @@ struct partition_states {
 struct partition_states topic_definitions_partitions(struct request *request,
                                                      const struct control_result *result);
 
-/* The decoder returns false if `if_exists` was set and there was no such topic. */
+/* A missing topic is rejected, unless `if_exists` is set; then the decoder returns false. */
 void topic_definitions_delete(struct request *request, struct slice name, bool if_exists,
                               request_callback on_done);
 bool topic_definitions_deleted(const struct control_result *result);
 
-/* Partial definitions, see topic_from_list_row(). They are independent of the request and must be
- * passed to listed_topics_release(). */
+/* Partial definitions, see topic_from_list_row(). They are independent of the request. Call
+ * listed_topics_release(), or take over the references and free `items`. */
 struct listed_topics {
   struct topic **items;
   unsigned count;

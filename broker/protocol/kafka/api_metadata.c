@@ -1,6 +1,9 @@
 /* Metadata (topic IDs: KIP-516), DescribeCluster (KIP-700) and FindCoordinator (batched lookups:
  * KIP-699). */
+#include <stdlib.h>
+
 #include "admin/topic_admin.h"
+#include "admin/topic_definitions.h"
 #include "protocol/kafka/apis.h"
 #include "protocol/kafka/kafka.h"
 #include "protocol/kafka/rights.h"
@@ -84,7 +87,7 @@ static void metadata_on_list(struct request *request, const struct control_resul
     kafka_disconnect(call, "could not list topics");
     return;
   }
-  const struct topic_refs topics = topic_admin_listed(request, result);
+  struct listed_topics topics = topic_definitions_listed(request, result, NULL, slice_of(NULL, 0));
   kafka_topics_begin(&metadata->set, call, USE_SEE, (int32_t)topics.count);
   for (size_t i = 0; i < topics.count; i++) {
     struct topic_set_item *item = &metadata->set.items[i];
@@ -102,6 +105,7 @@ static void metadata_on_list(struct request *request, const struct control_resul
     item->error =
         kafka_may(call, USE_SEE, item->topic) ? KAFKA_NONE : KAFKA_TOPIC_AUTHORIZATION_FAILED;
   }
+  free(topics.items);
   metadata_respond(&call->request);
 }
 

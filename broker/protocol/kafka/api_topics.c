@@ -3,6 +3,7 @@
 #include <stdlib.h>
 
 #include "admin/topic_admin.h"
+#include "admin/topic_definitions.h"
 #include "protocol/kafka/apis.h"
 #include "protocol/kafka/changes.h"
 #include "protocol/kafka/kafka.h"
@@ -223,7 +224,7 @@ static bool delete_begin(struct kafka_call *call, int32_t index) {
   row->error_code = (int16_t)item->error;
   if (item->error) return false;
   if (!item->id) row->topic_id = brokers_topic_id(&call->request, item->topic->log_id);
-  topic_admin_delete(&call->request, item->name, delete_on_done);
+  topic_definitions_delete(&call->request, item->name, false, delete_on_done);
   return true;
 }
 

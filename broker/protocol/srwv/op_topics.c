@@ -2,6 +2,7 @@
  * specification, section 9). */
 #include "admin/partition_logs.h"
 #include "admin/topic_admin.h"
+#include "admin/topic_definitions.h"
 #include "db/control.h"
 #include "protocol/srwv/configs.h"
 #include "protocol/srwv/handlers.h"
@@ -53,7 +54,7 @@ static void delete_on_done(struct request *request, const struct control_result 
 }
 
 static void delete_on_topic(struct srwv_call *call, struct topic *topic) {
-  topic_admin_delete(&call->request, slice_text(topic->name), delete_on_done);
+  topic_definitions_delete(&call->request, slice_text(topic->name), false, delete_on_done);
 }
 
 void srwv_handle_delete_topic(struct srwv_call *call) {

@@ -1,5 +1,8 @@
 /* Topic lookup and auto-creation for SRWV requests. */
+#include <stdlib.h>
+
 #include "admin/topic_admin.h"
+#include "admin/topic_definitions.h"
 #include "protocol/srwv/srwv.h"
 
 static int srwv_creation_error(struct request *request, const struct control_result *result) {
@@ -101,7 +104,7 @@ static void srwv_take_list(struct request *request, const struct control_result 
     srwv_fail_with(call, result);
     return;
   }
-  const struct topic_refs topics = topic_admin_listed(request, result);
+  struct listed_topics topics = topic_definitions_listed(request, result, NULL, slice_of(NULL, 0));
   void (*on_done)(struct request * request) = call->topics.on_done;
   srwv_begin_topics(call, USE_SEE, (int32_t)topics.count);
   for (size_t i = 0; i < topics.count; i++) {
@@ -110,6 +113,7 @@ static void srwv_take_list(struct request *request, const struct control_result 
     item->name = slice_text(item->topic->name);
     item->error = access_may(request, USE_SEE, item->topic) ? SRWV_NONE : SRWV_AUTHORIZATION_FAILED;
   }
+  free(topics.items);
   on_done(request);
 }
 
