@@ -63,22 +63,6 @@ static int fill(struct bench *bench, struct bench_connection *connection) {
   return connection->in_flight == 0 ? send_one(bench, connection) : EXIT_DONE;
 }
 
-static int take(struct bench *bench, struct bench_connection *connection,
-                const struct pgcursus_reply *reply, enum pgcursus_result result,
-                struct bench_request request) {
-  (void)reply;
-  if (result == PGCURSUS_REJECTED) {
-    bench_note_error(bench, connection);
-    return EXIT_DONE;
-  }
-  bench->requests++;
-  bench->records++;
-  bench->bytes += (uint64_t)bench->options.size;
-  bench->finished_at = bench->last_response_at;
-  histogram_add(&bench->latency, bench->last_response_at - request.sent_at);
-  return EXIT_DONE;
-}
-
 static int bench_append_stream(struct cli *cli, const struct bench_options *options) {
   struct append_run run = {
       .run = (uint64_t)clock_wall_us(),
@@ -89,7 +73,7 @@ static int bench_append_stream(struct cli *cli, const struct bench_options *opti
                         .options = *options,
                         .kind = "append-stream",
                         .fill = fill,
-                        .take = take,
+                        .take = bench_take_batch,
                         .undo_request = undo_request,
                         .own = &run};
   int status = bench_prepare_topic(&bench, true);
@@ -112,15 +96,13 @@ int cmd_bench_append_stream(struct cli *cli, int argc, char **argv) {
   const struct option_spec options[] = {
       {'t', "topic", "TOPIC", OPTION_TEXT, &values.topic, 0, 0,
        "Created with event_sourcing when it does not exist. Default: bench-streams."},
-      {'p', "partitions", "N", OPTION_INTEGER, &values.partitions, 1, 100000,
-       "Partitions of a new topic. Default: 4."},
+      BENCH_PARTITIONS_OPTION(values),
       {'c', "connections", "N", OPTION_INTEGER, &values.connections, 1, 1000,
        "Each connection appends to its own aggregates, one event at a time. Default: 64."},
       {0, "size", "BYTES", OPTION_INTEGER, &values.size, 1, 67108864,
        "Payload size. Default: 100."},
       {'n', "records", "N", OPTION_INTEGER, &values.records, 1, INT64_MAX, "Stop after N events."},
-      {'s', "seconds", "N", OPTION_INTEGER, &values.seconds, 1, 86400,
-       "Stop after N seconds. Default: 5, unless --records is given."},
+      BENCH_SECONDS_OPTION(values),
   };
   struct option_usage usage = {
       .command = "bench append-stream",

@@ -96,6 +96,11 @@ int bench_run(struct bench *bench);
 /* Counts a broker error, and reports the first one. */
 void bench_note_error(struct bench *bench, const struct bench_connection *connection);
 
+/* A `take` that counts each successful response as `batch` records of `size` bytes. */
+int bench_take_batch(struct bench *bench, struct bench_connection *connection,
+                     const struct pgcursus_reply *reply, enum pgcursus_result result,
+                     struct bench_request request);
+
 /* Prints the result and returns the final exit status. */
 int bench_report(struct bench *bench, int status);
 
@@ -104,7 +109,19 @@ void bench_close(struct bench *bench);
 /* Runs the publish, consume or latency benchmark over Surgewave's protocol (SRWV). */
 int bench_srwv(struct cli *cli, const char *kind, const struct bench_options *options);
 
-/* The --protocol option of those three benchmarks. */
+/* Options that several benchmarks share. */
+#define BENCH_PARTITIONS_OPTION(values)                                      \
+  {                                                                          \
+    'p', "partitions", "N", OPTION_INTEGER, &(values).partitions, 1, 100000, \
+        "Partitions of a new topic. Default: 4."                             \
+  }
+#define BENCH_SECONDS_OPTION(values)                                   \
+  {                                                                    \
+    's', "seconds", "N", OPTION_INTEGER, &(values).seconds, 1, 86400,  \
+        "Stop after N seconds. Default: 5, unless --records is given." \
+  }
+
+/* The --protocol option of the publish, consume and latency benchmarks. */
 #define BENCH_PROTOCOL_OPTION(values)                                    \
   {                                                                      \
     0, "protocol", "NAME", OPTION_TEXT, &(values).protocol, 0, 0,        \

@@ -321,3 +321,19 @@ int bench_run(struct bench *bench) {
   cli_clear_progress();
   return status;
 }
+
+int bench_take_batch(struct bench *bench, struct bench_connection *connection,
+                     const struct pgcursus_reply *reply, enum pgcursus_result result,
+                     struct bench_request request) {
+  (void)reply;
+  if (result == PGCURSUS_REJECTED) {
+    bench_note_error(bench, connection);
+    return EXIT_DONE;
+  }
+  bench->requests++;
+  bench->finished_at = bench->last_response_at;
+  bench->records += (uint64_t)bench->options.batch;
+  bench->bytes += (uint64_t)(bench->options.batch * bench->options.size);
+  histogram_add(&bench->latency, bench->last_response_at - request.sent_at);
+  return EXIT_DONE;
+}

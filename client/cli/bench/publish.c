@@ -74,22 +74,6 @@ static int fill(struct bench *bench, struct bench_connection *connection) {
   return status;
 }
 
-static int take(struct bench *bench, struct bench_connection *connection,
-                const struct pgcursus_reply *reply, enum pgcursus_result result,
-                struct bench_request request) {
-  (void)reply;
-  if (result == PGCURSUS_REJECTED) {
-    bench_note_error(bench, connection);
-    return EXIT_DONE;
-  }
-  bench->requests++;
-  bench->finished_at = bench->last_response_at;
-  bench->records += (uint64_t)bench->options.batch;
-  bench->bytes += (uint64_t)(bench->options.batch * bench->options.size);
-  histogram_add(&bench->latency, bench->last_response_at - request.sent_at);
-  return EXIT_DONE;
-}
-
 /* With acks 0, records are counted when sent. A final round trip confirms that the broker has read
  * them. */
 static int confirm_delivery(struct bench *bench) {
@@ -119,7 +103,7 @@ static int bench_publish(struct cli *cli, const struct bench_options *options) {
                         .options = *options,
                         .kind = "publish",
                         .fill = fill,
-                        .take = take,
+                        .take = bench_take_batch,
                         .undo_request = undo_request,
                         .own = &run};
   int status = bench_prepare_topic(&bench, true);
@@ -142,16 +126,14 @@ int cmd_bench_publish(struct cli *cli, int argc, char **argv) {
   const struct option_spec options[] = {
       {'t', "topic", "TOPIC", OPTION_TEXT, &values.topic, 0, 0,
        "Created when it does not exist. Default: bench."},
-      {'p', "partitions", "N", OPTION_INTEGER, &values.partitions, 1, 100000,
-       "Partitions of a new topic. Default: 4."},
+      BENCH_PARTITIONS_OPTION(values),
       {'c', "connections", "N", OPTION_INTEGER, &values.connections, 1, 1000, "Default: 1."},
       {0, "batch", "N", OPTION_INTEGER, &values.batch, 1, 100000,
        "Records per request; 1 sends single PUBLISH requests instead of batches. Default: 1000."},
       {0, "size", "BYTES", OPTION_INTEGER, &values.size, 1, 67108864,
        "Payload size. Default: 100."},
       {'n', "records", "N", OPTION_INTEGER, &values.records, 1, INT64_MAX, "Stop after N records."},
-      {'s', "seconds", "N", OPTION_INTEGER, &values.seconds, 1, 86400,
-       "Stop after N seconds. Default: 5, unless --records is given."},
+      BENCH_SECONDS_OPTION(values),
       {0, "acks", "A", OPTION_TEXT, &values.acks, 0, 0,
        "0, 1 or all. Default: 1, or all with --idempotent."},
       {0, "pipeline", "N", OPTION_INTEGER, &values.pipeline, 1, 10000,

@@ -164,8 +164,7 @@ int cmd_bench_read_stream(struct cli *cli, int argc, char **argv) {
   const struct option_spec options[] = {
       {'t', "topic", "TOPIC", OPTION_TEXT, &values.topic, 0, 0,
        "Created with event_sourcing when it does not exist. Default: bench-streams."},
-      {'p', "partitions", "N", OPTION_INTEGER, &values.partitions, 1, 100000,
-       "Partitions of a new topic. Default: 4."},
+      BENCH_PARTITIONS_OPTION(values),
       {'c', "connections", "N", OPTION_INTEGER, &values.connections, 1, 1000,
        "Each reads the same stream, one request at a time. Default: 1."},
       {0, "events", "N", OPTION_INTEGER, &values.batch, 1, 100000,
@@ -173,8 +172,7 @@ int cmd_bench_read_stream(struct cli *cli, int argc, char **argv) {
       {0, "size", "BYTES", OPTION_INTEGER, &values.size, 1, 1048576, "Payload size. Default: 100."},
       {'n', "records", "N", OPTION_INTEGER, &values.records, 1, INT64_MAX,
        "Stop after N events have been read."},
-      {'s', "seconds", "N", OPTION_INTEGER, &values.seconds, 1, 86400,
-       "Stop after N seconds. Default: 5, unless --records is given."},
+      BENCH_SECONDS_OPTION(values),
   };
   struct option_usage usage = {
       .command = "bench read-stream",

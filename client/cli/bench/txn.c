@@ -240,8 +240,7 @@ int cmd_bench_transactions(struct cli *cli, int argc, char **argv) {
   const struct option_spec options[] = {
       {'t', "topic", "TOPIC", OPTION_TEXT, &values.topic, 0, 0,
        "Created when it does not exist. Default: bench."},
-      {'p', "partitions", "N", OPTION_INTEGER, &values.partitions, 1, 100000,
-       "Partitions of a new topic. Default: 4."},
+      BENCH_PARTITIONS_OPTION(values),
       {'c', "connections", "N", OPTION_INTEGER, &values.connections, 1, 1000, "Default: 16."},
       {0, "batch", "N", OPTION_INTEGER, &values.batch, 1, 10000,
        "Records per transaction. Default: 10."},
@@ -249,8 +248,7 @@ int cmd_bench_transactions(struct cli *cli, int argc, char **argv) {
       {0, "pipeline", "N", OPTION_INTEGER, &values.pipeline, 1, 10000,
        "Maximum records in flight per transaction. Default: all."},
       {'n', "records", "N", OPTION_INTEGER, &values.records, 1, INT64_MAX, "Stop after N records."},
-      {'s', "seconds", "N", OPTION_INTEGER, &values.seconds, 1, 86400,
-       "Stop after N seconds. Default: 5, unless --records is given."},
+      BENCH_SECONDS_OPTION(values),
   };
   struct option_usage usage = {
       .command = "bench transactions",
