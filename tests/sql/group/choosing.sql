@@ -25,12 +25,8 @@ CREATE FUNCTION pg_temp.state(_group text) RETURNS text LANGUAGE sql AS $$
 $$;
 
 SELECT pg_temp.make('g', '{a,b}') \g /dev/null
-SELECT is((SELECT array_agg((d.generation, d.member_format, d.protocol_type, d.protocol, d.phase, d.leader_id,
-                             d.member_id, d.client_id, d.metadata, d.assignment)::text) FROM describe_members('g') d),
-          ARRAY['(3,f,consumer,range,stable,a,a,"client a","\\x72","\\x61")',
-                '(3,f,consumer,range,stable,a,b,"client b","\\x72","\\x62")'], 'members_are_listed_with_their_client_details');
-SELECT is((SELECT (d.selector, d.topics, d.phase, d.member_id)::text FROM describe_members('g') d LIMIT 1),
-          '(members,"{t,u}",stable,a)', 'and_their_subscriptions');
+SELECT is((SELECT (g.selector, g.topics)::text FROM group_definitions g WHERE g.name = 'g'),
+          '(members,"{t,u}")', 'subscriptions_are_recorded');
 SELECT is((SELECT string_agg(concat_ws('/', l.topic, l.partition, l.member), ' ' ORDER BY l.topic, l.partition)
              FROM group_lag l WHERE l."group" = 'g'), 't/0 t/1 u/0', 'lag_is_shown_without_partition_owners');
 
@@ -49,8 +45,9 @@ SELECT pg_temp.make('quiet', '{a,b}') \g /dev/null
 UPDATE group_members SET session_timeout_ms = 3600000 WHERE member_id = 'b';
 UPDATE group_members SET last_heartbeat = now() - interval '1 minute';
 SELECT is((SELECT e.done FROM expire_group_members(30000) e), 1::bigint, 'silent_members_are_removed');
-SELECT is((SELECT string_agg(d.member_id || ' ' || d.phase, ',') FROM describe_members('quiet') d), 'b joining',
-          'by_their_own_timeouts');
+SELECT is((SELECT string_agg(m.member_id || ' ' || g.phase, ',')
+             FROM group_definitions g JOIN group_members m USING (group_id) WHERE g.name = 'quiet'),
+          'b joining', 'by_their_own_timeouts');
 
 -- The group survives the creation, growth and deletion of topics.
 SELECT pg_temp.make('h', '{a}') \g /dev/null

@@ -16,7 +16,7 @@ DECLARE
   _result    append_events_result;
 BEGIN
   PERFORM FROM batch_slice_guard;
-  _topic := writable_topic(_topic_name, NULL);
+  _topic := topic_for_role(_topic_name, NULL, sql_role());
   IF NOT _topic.event_sourcing THEN
     RAISE EXCEPTION USING ERRCODE = 'object_not_in_prerequisite_state',
       MESSAGE = format('topic "%s" does not have event_sourcing enabled', _topic.name);

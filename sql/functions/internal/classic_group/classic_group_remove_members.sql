@@ -30,7 +30,10 @@ BEGIN
     _results := array_append(_results, _result);
   END LOOP;
   IF _has_left THEN
-    PERFORM classic_group_rebalance(_g);
+    IF _g.phase IN ('syncing', 'stable') AND EXISTS (SELECT FROM group_members m WHERE m.group_id = _g.group_id) THEN
+      _g := classic_group_begin_join(_g, NULL);
+    END IF;
+    PERFORM classic_group_advance(_g);
   END IF;
   RETURN _results;
 END

@@ -14,7 +14,9 @@ DECLARE
   _missing text;
 BEGIN
   IF _selector = 'pattern' THEN
-    _named := topics_of_pattern(_selector_text);
+    SELECT array_agg(t.name ORDER BY t.name) INTO _named
+      FROM topic_definitions t
+     WHERE matches_pattern(t.name, _selector_text);
     IF _named IS NULL THEN
       PERFORM raise_error('invalid_subscription', jsonb_build_object(
         'reason', format('the pattern %s matches no topic', _selector_text)));

@@ -15,8 +15,9 @@ AS $$
 BEGIN
   RETURN (
     SELECT CASE WHEN o.current > o.next_offset THEN
-             jsonb_build_object('code', 'offset_regression', 'fields', offset_regression_fields(
-               _group, _topic, o.partition, o.current, o.next_offset))
+             jsonb_build_object('code', 'offset_regression', 'fields', jsonb_build_object('reason', format(
+               'a committed offset cannot move backward: group=%s topic=%s partition=%s current=%s got=%s',
+               _group, _topic, o.partition, o.current, o.next_offset)))
            ELSE
              jsonb_build_object('code', 'offset_out_of_range', 'fields', jsonb_build_object(
                'partition', o.partition, 'requested', o.next_offset,
