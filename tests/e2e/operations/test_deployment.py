@@ -179,7 +179,8 @@ def test_a_large_publish_waiting_for_the_standby_does_not_block_shutdown(replica
 
 def test_a_wait_for_the_standby_is_cancelled_after_the_request_times_out(replicated, start_broker):
     broker = start_broker(replicated.create_database(), client_request_timeout_ms=4000)
-    waiting = "SELECT 1 FROM pg_stat_activity WHERE wait_event = 'SyncRep'"
+    # After the cancellation, the broker waits in await_replication() to advance the high watermark.
+    waiting = "SELECT 1 FROM pg_stat_activity WHERE wait_event = 'SyncRep' AND query NOT LIKE '%await_replication%'"
     with broker.client() as client:
         client.call("CREATE", topic="t", partitions=1)
         with replicated.standby.stopped_receiver():
