@@ -57,6 +57,17 @@ with Session() as observer:
     observer.run(f"SELECT pg_cancel_backend({busy.pid})")
     ok("canceling statement" in busy.response(), "and_so_is_one_that_does_not_wait_for_its_client")
 
+with Session() as observer, Session() as alive, Session() as resumed:
+    resumed.run(tagged(resumed, "d4"))
+    for _ in range(5):
+        call(observer, (alive, "d4"))
+    # pg_stat_activity is a snapshot and pg_locks is not, so a call can see the old statement with the new lock.
+    observer.run("BEGIN")
+    observer.run("SELECT count(*) FROM pg_stat_activity")
+    resumed.run("BEGIN")
+    resumed.run(tagged(resumed, "d4", "SELECT pg_advisory_xact_lock(6)"))
+    equal(call(observer), [], "a_long_idle_session_that_has_just_taken_a_lock_is_not_terminated")
+
 with Session() as observer:
     frozen = broker("c3", "SELECT pg_advisory_xact_lock(5)")
     observer.run("CREATE ROLE stalled_observer IN ROLE pgcursus_broker, pg_read_all_stats; SET ROLE stalled_observer")

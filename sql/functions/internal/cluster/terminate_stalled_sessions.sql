@@ -22,7 +22,8 @@ LANGUAGE plpgsql VOLATILE
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
 DECLARE
-  -- Per activity: the number of calls for which it has been unchanged, and for which it has waited for the client.
+  -- Per activity: the number of calls for which it has been unchanged, and for which it has held an advisory lock
+  -- while waiting for the client.
   _before CONSTANT jsonb := nullif(current_setting('pgcursus.stalled_sessions', true), '')::jsonb;
   _now    jsonb;
   _frozen text[];
@@ -30,7 +31,9 @@ DECLARE
 BEGIN
   WITH observed AS (
     SELECT s.incarnation, s.activity, coalesce((_before -> s.activity ->> 'unchanged')::int + 1, 0) AS unchanged,
-           CASE WHEN s.wait_event_type = 'Client' THEN coalesce((_before -> s.activity ->> 'waiting')::int, 0) + 1
+           CASE WHEN s.wait_event_type = 'Client'
+                     AND s.pid IN (SELECT l.pid FROM pg_locks l WHERE l.locktype = 'advisory')
+                THEN coalesce((_before -> s.activity ->> 'waiting')::int, 0) + 1
                 ELSE 0 END AS waiting
       FROM broker_sessions() s)
   SELECT (SELECT jsonb_object_agg(o.activity, jsonb_build_object('unchanged', o.unchanged, 'waiting', o.waiting))
