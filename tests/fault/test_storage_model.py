@@ -40,7 +40,7 @@ HUGE = 1 << 40
 # name: cleanup policy, and whether the broker's retention limits apply
 TOPICS = {"kept": ("delete", False), "expiring": ("delete", True), "compacted": ("compact", False)}
 PARTITIONS = [("kept", 0), ("expiring", 0), ("expiring", 1), ("compacted", 0)]
-APPENDED, DUPLICATE, STALE_EPOCH, GAP = 0, 1, 5, 6
+APPENDED, DUPLICATE, STALE_EPOCH, GAP = "appended", "duplicate", "stale_epoch", "sequence_gap"
 
 # The arguments that append() and append_in_transaction() share.
 APPEND_ARGUMENTS = """
