@@ -10,6 +10,7 @@
 #include "protocol/crs2/call.h"
 #include "topic/topics.h"
 
+/* NOLINTNEXTLINE(misc-redundant-expression) */
 _Static_assert(ABSENT == EVENT_STREAM_UNSET, "omitted fields are passed on unchanged");
 
 /* The first member of the handler's state. */

@@ -6,6 +6,7 @@
 #include "protocol/crs2/handlers.h"
 #include "topic/topics.h"
 
+/* NOLINTNEXTLINE(misc-redundant-expression) */
 _Static_assert(ABSENT == TOPIC_UNSET, "omitted fields are passed on unchanged");
 
 /* Invalidates the cached topic whatever the outcome. The result is not cached either, since a
