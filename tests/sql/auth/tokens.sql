@@ -9,7 +9,7 @@ CREATE FUNCTION pg_temp.make(_number int, _lifetime_ms bigint) RETURNS text LANG
 $$;
 SELECT is(pg_temp.make(1, 0), '86400000 604800000', 'a_token_lasts_one_day_and_at_most_seven');
 SELECT is(pg_temp.make(2, 5000), '5000 5000', 'or_less');
-SELECT ok((SELECT bool_or(l.owner || l.token = 'ann' || encode(sha256('1'), 'hex')) FROM login_tokens() l),
+SELECT ok((SELECT bool_or(l.owner || l.password = 'ann' || encode(sha256('1'), 'hex')) FROM login_tokens() l),
           'brokers_can_list_the_tokens_for_login');
 SELECT is((SELECT array_agg((SELECT count(*) FROM list_delegation_tokens(a, o)))
              FROM (VALUES ('ann', NULL::text[]), ('bob', '{ann}'), ('eve', NULL), (NULL, '{eve}'), (NULL, NULL)) v (a, o)),
