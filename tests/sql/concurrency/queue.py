@@ -8,12 +8,9 @@ import time
 from sessions import TIMEOUT, URI, Session, create_topic, equal, finish, ok, psql, wait_until_blocked
 
 WORKERS, PARTITIONS, RECORDS = 10, 2, 500  # records in each partition
+ROUND = 50  # records appended to each partition after each kill
 
 psql(create_topic("t", f"_partitions => {PARTITIONS}"))
-psql(
-    "SELECT pgcursus_internal.append_record((SELECT log_id FROM pgcursus_internal.topic_definition('t')), p, NULL, concat(p, '-', n)::bytea, NULL,"
-    f" NULL, NULL) FROM generate_series(0, {PARTITIONS - 1}) p, generate_series(1, {RECORDS}) n"
-)
 psql("CREATE TABLE results (job text)")
 
 # Acquires a few records and commits their results with the acknowledgement. After the lease expires, that fails and
@@ -28,6 +25,14 @@ COMMIT;
 # no broker runs.
 ENDED = """SELECT r.payload FROM results JOIN records r ON job LIKE concat('%-', r.partition, '-', r."offset")
            UNION ALL SELECT payload FROM outbox_records"""
+
+
+def append_round(session, number):
+    session.run(
+        "SELECT pgcursus_internal.append_record((SELECT log_id FROM pgcursus_internal.topic_definition('t')), p, NULL,"
+        f" concat(p, '-', {number}, '-', n)::bytea, NULL, NULL, NULL)"
+        f" FROM generate_series(0, {PARTITIONS - 1}) p, generate_series(1, {ROUND}) n"
+    )
 
 
 def worker():
@@ -48,13 +53,15 @@ workers = [worker() for _ in range(WORKERS)]
 killed = 0
 deadline = time.monotonic() + TIMEOUT
 with Session() as observer:
-    done = last = 0
+    done = 0
+    append_round(observer, 0)
     while done < PARTITIONS * RECORDS and time.monotonic() < deadline:
         time.sleep(0.005)
         done = int(observer.run("SELECT count(*) + (SELECT count(*) FROM outbox_records) FROM results"))
-        if done > last + 100:  # allow some progress between kills
-            last = done
+        # Records are appended in rounds, so that the workers cannot finish before they have been killed.
+        if killed + 1 < RECORDS // ROUND and done > (killed + 0.3) * PARTITIONS * ROUND:
             killed += 1
+            append_round(observer, killed)
             observer.run(
                 "SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE application_name = 'worker'"
                 " AND state <> 'idle' ORDER BY random() LIMIT 1"
