@@ -16,7 +16,7 @@ export function h(tag, properties, ...children) {
     else node.setAttribute(name, value === true ? '' : value);
   }
   node.append(...children.flat(Infinity).filter((child) => child !== null && child !== undefined && child !== false));
-  for (const [name, value] of Object.entries(node.initial || {})) node[name] = value; // a select has its options now
+  for (const [name, value] of Object.entries(node.initial || {})) node[name] = value; // a <select> needs its options first
   return node;
 }
 

@@ -1,4 +1,4 @@
-# One member of a PostgreSQL cluster that Patroni keeps available, with what pgcursus asks of it. Adapt names, addresses
+# One member of a Patroni cluster, with the PostgreSQL settings that pgcursus needs. Adapt names, addresses
 # and passwords; the other members differ in `name` and the two `connect_address`es. `patroni --validate-config
 # patroni.yml` checks it. Brokers connect to all members:
 #
@@ -29,7 +29,7 @@ bootstrap:
       use_pg_rewind: true
       use_slots: true
       parameters:
-        # 25 per broker with the default settings, plus some for administrators and standbys.
+        # 33 per broker with the default settings, plus some for administrators and standbys.
         max_connections: 200
         shared_buffers: 4GB
         max_wal_size: 8GB

@@ -30,7 +30,7 @@ groups:
         for: 30s
         labels: {severity: critical}
         annotations:
-          summary: "Publishes with acks=all wait: a synchronous standby is missing"
+          summary: "Writes with acks=all are waiting for a missing synchronous standby"
 
       - alert: PgcursusOutboxWaits
         expr: pgcursus_outbox_delay_seconds > 60
@@ -45,7 +45,7 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "More than 1 % of the requests to {{ $labels.instance }} fail for reasons that are not the client's"
+          summary: "More than 1 % of the requests to {{ $labels.instance }} fail with server-side errors"
 
       - alert: PgcursusLoopFull
         expr: rate(pgcursus_event_loop_iteration_seconds_sum[5m]) > 0.8

@@ -47,7 +47,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: critical, instance: a}
             exp_annotations:
-              summary: "Publishes with acks=all wait: a synchronous standby is missing"
+              summary: "Writes with acks=all are waiting for a missing synchronous standby"
       - {eval_time: 4m, alertname: PgcursusGroupLags, exp_alerts: []}
       - eval_time: 8m
         alertname: PgcursusGroupLags
@@ -107,7 +107,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, instance: a}
             exp_annotations:
-              summary: "More than 1 % of the requests to a fail for reasons that are not the client's"
+              summary: "More than 1 % of the requests to a fail with server-side errors"
       - eval_time: 16m
         alertname: PgcursusLoopFull
         exp_alerts:

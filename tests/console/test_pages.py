@@ -139,8 +139,9 @@ def test_group_offsets_can_be_reset(browser, broker, shop):
     wait_until(lambda: sql(broker.dsn, committed) == [["0"]], what="the first offset")
 
 
-def test_a_queue_page_shows_waiting_and_in_flight_records(browser, broker, client, make_topic):
-    topic = make_topic()
+def test_a_queue_page_shows_waiting_and_in_flight_records(browser, broker, client):
+    topic = "videos"  # a short name, because the topic appears in the screenshots
+    client.call("CREATE", topic=topic, partitions=1)
     for n in range(3):
         client.publish(topic, str(n))
     sql(broker.dsn, f"SELECT FROM pgcursus.take('encoders', '{topic}', 2)")

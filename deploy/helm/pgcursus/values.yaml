@@ -11,7 +11,7 @@ database:
   # A secret with a libpq connection string. Several hosts, for failover:
   #   kubectl create secret generic pgcursus-database --from-literal=dsn='host=db1,db2 dbname=events user=pgcursus
   #     password=... target_session_attrs=read-write'
-  # A pooler in between must pool sessions, not transactions.
+  # A connection pooler must use session mode.
   existingSecret: pgcursus-database
   key: dsn
 
@@ -41,7 +41,7 @@ resources:
 
 # Must exceed secondsBeforeStop plus drain_timeout_ms.
 terminationGracePeriodSeconds: 30
-# Time for the cluster's load balancers to take the broker out before it stops listening.
+# Time for the cluster's load balancers to remove the broker before it stops listening.
 secondsBeforeStop: 5
 
 podDisruptionBudget:

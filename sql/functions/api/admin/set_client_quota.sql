@@ -1,6 +1,7 @@
 -- set_client_quota: changes the byte rates of a client quota.
 --
--- Arguments: _rates  an object with producer_byte_rate, consumer_byte_rate or both; null removes a rate, so that a less
+-- Arguments: _principal, _client_id  the quota entity; '' omits that part, and '*' is the default for all;
+--            _rates  an object with producer_byte_rate, consumer_byte_rate or both; null removes a rate, so that a less
 --              specific quota applies.
 -- Example:   SELECT pgcursus.set_client_quota('billing', '', '{"producer_byte_rate": 1000000}');
 -- Errors:    check_violation for an invalid name or rate.

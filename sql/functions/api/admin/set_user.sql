@@ -1,7 +1,7 @@
 -- set_user: creates a user, or replaces its password and permissions.
 --
 -- Arguments: _principal    at most 249 bytes, without spaces or commas; not '*', and not starting with 'role:', which
---              denotes a database role (sql_may_read());
+--              denotes a database role;
 --            _permissions  any of admin, topic.read, topic.write, group, transaction and *;
 --            _salt, _iterations, _hash  the password's PBKDF2-HMAC-SHA256 (32 bytes), optionally followed by its
 --              PBKDF2-HMAC-SHA512 (64 bytes); all NULL keeps an existing user's password;

@@ -1,7 +1,7 @@
 -- kv_put: sets the value of a key.
 --
 -- Arguments: bucket, key;
---            value  of any type, converted as in publish(); text, json, jsonb and bytea are stored byte for byte;
+--            value  of any type, converted like the payload of publish();
 --            expected_revision  write only if this is the key's current revision; 0: only if the key does not exist.
 -- Returns:   the revision of the change; NULL if expected_revision did not match and nothing was written.
 -- Example:   SELECT pgcursus.kv_put('settings', 'colour', 'red');
@@ -9,8 +9,7 @@
 --            insufficient_privilege if an ACL denies writing.
 -- Tables:    kv_buckets (read), kv_entries (written).
 --
--- Other writers of the bucket wait until the caller's transaction ends, so keep it short. Readers do not wait. The
--- overload for text and string literals is in kv_put_text.sql.
+-- Other writers of the bucket wait until the caller's transaction ends, so keep it short. Readers do not wait.
 CREATE OR REPLACE FUNCTION pgcursus.kv_put(bucket text, key text, value anyelement, expected_revision bigint DEFAULT NULL)
 RETURNS bigint
 LANGUAGE plpgsql VOLATILE

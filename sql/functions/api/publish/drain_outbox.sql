@@ -3,7 +3,7 @@
 -- Arguments: none.
 -- Returns:   nothing. It commits after each step to keep locks short, and warns about dropped or rejected records.
 -- Example:   CALL pgcursus.drain_outbox();
--- Errors:    as relay_outbox_records(), and invalid_transaction_termination within a transaction.
+-- Errors:    invalid_transaction_termination if called inside a transaction block; as relay_outbox_records().
 -- Tables:    as relay_outbox_records() and relay_held_records().
 CREATE OR REPLACE PROCEDURE pgcursus.drain_outbox()
 LANGUAGE plpgsql

@@ -1,11 +1,12 @@
 -- publish: publishes one record in the caller's transaction. It reaches the log shortly after the commit.
 --
 -- Arguments: topic;
---            key          of any type, stored as its JSON text, without quotes around a string; NULL: no key;
---            payload      likewise; text, json, jsonb and bytea are stored byte for byte; NULL: a tombstone;
+--            key          any type, converted like payload; NULL: no key;
+--            payload      any type; text, json and bytea are stored byte for byte, and other types as JSON text
+--              without the quotes around a string; NULL: a tombstone;
 --            partition    NULL: chosen by the topic's partitioner, or arbitrarily without a key or with round_robin;
 --            event_type, metadata, created_at  optional record attributes;
---            headers      optional, in a format accepted by header_block();
+--            headers      an optional JSON object; a value is text, null, or {"base64": "..."} for bytes;
 --            idempotency_key  optional; later records with the same idempotency key are dropped for the duration of the
 --              broker setting idempotency_key_ttl_ms.
 -- Returns:   a sequence number that increases with each call. It is not an offset.
@@ -18,7 +19,6 @@
 --
 -- It neither blocks nor waits for other publishers, however long the transaction runs. Within a partition, records keep
 -- their order within a transaction, and between transactions if the first committed before the second began to publish.
--- The overload for text and string literals is in publish_text.sql.
 CREATE OR REPLACE FUNCTION pgcursus.publish(
   topic text, key anycompatible, payload anyelement, partition int DEFAULT NULL, event_type text DEFAULT NULL,
   metadata text DEFAULT NULL, created_at timestamptz DEFAULT NULL, headers jsonb DEFAULT NULL,

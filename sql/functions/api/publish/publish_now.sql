@@ -8,7 +8,7 @@
 --
 -- Use it in short transactions that need the offset, and publish() otherwise: all other writers of the partition wait
 -- until the transaction ends. To avoid deadlocks, write to several partitions in topic and partition order, as
--- publish_batch_now() does. The overload for text and string literals is in publish_now_text.sql.
+-- publish_batch_now() does.
 CREATE OR REPLACE FUNCTION pgcursus.publish_now(
   topic text, key anycompatible, payload anyelement, partition int DEFAULT NULL, event_type text DEFAULT NULL,
   metadata text DEFAULT NULL, created_at timestamptz DEFAULT NULL, headers jsonb DEFAULT NULL)

@@ -16,7 +16,7 @@
 -- Tables:    partition_states (locked, above READ COMMITTED), and as append_events().
 --
 -- Locking and durability are as in publish_now(). Above READ COMMITTED a concurrent append can also cause
--- unique_violation. The overload for text and string literals is in append_stream_text.sql.
+-- unique_violation.
 CREATE OR REPLACE FUNCTION pgcursus.append_stream(
   topic text, key anycompatible, expected_version bigint, event_type text, payload anyelement,
   metadata text DEFAULT NULL, schema_version bigint DEFAULT 1, event_id text DEFAULT NULL,
