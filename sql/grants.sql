@@ -45,7 +45,7 @@ WITH wanted (role, privilege, kind, names) AS (VALUES
 '),
 
 ('pgcursus_broker', 'EXECUTE', 'FUNCTION', '
-  pgcursus_internal.alter_topic, pgcursus_internal.delete_topic, pgcursus_internal.truncate_topic
+  pgcursus_internal.update_topic, pgcursus_internal.delete_topic, pgcursus_internal.truncate_topic
 '),
 
 ('pgcursus_broker', 'EXECUTE', 'FUNCTION', '

@@ -31,7 +31,7 @@ enum partition_epoch_column { EPOCH_END_CURRENT, EPOCH_END_LEADER_EPOCH, EPOCH_E
 static CONTROL_STATEMENT(partition_trim,
                          .base.sql =
                              "SELECT earliest_offset, is_beyond FROM "
-                             "pgcursus_internal.trim_partitions($1, $2, $3) ORDER BY place",
+                             "pgcursus_internal.trim_partitions($1, $2, $3) ORDER BY ordinal",
                          .base.types = {DB_INT8_ARRAY, DB_INT4_ARRAY, DB_INT8_ARRAY},
                          .isolation = CONTROL_READ_COMMITTED);
 enum partition_trim_column { TRIM_EARLIEST, TRIM_IS_BEYOND };

@@ -38,15 +38,16 @@ enum producer_session_details_column {
   SESSION_PARTITIONS,
 };
 
-static CONTROL_STATEMENT(partition_producers,
-                         .base.sql =
-                             "SELECT w.place, p.producer, p.epoch, p.last_sequence, p.appended_at, "
-                             "p.first_offset FROM unnest($1, $2) WITH ORDINALITY "
-                             "AS w (log_id, partition, place) CROSS JOIN LATERAL "
-                             "pgcursus_internal.partition_producers(w.log_id, w.partition) p "
-                             "ORDER BY w.place",
-                         .base.types = {DB_INT8_ARRAY, DB_INT4_ARRAY},
-                         .isolation = CONTROL_SNAPSHOT, .is_read_only = true);
+static CONTROL_STATEMENT(
+    partition_producers,
+    .base.sql =
+        "SELECT w.ordinal, p.producer, p.epoch, p.last_sequence, p.appended_at, "
+        "p.first_offset FROM unnest($1, $2) WITH ORDINALITY "
+        "AS w (log_id, partition, ordinal) CROSS JOIN LATERAL "
+        "pgcursus_internal.partition_producers(w.log_id, w.partition) p "
+        "ORDER BY w.ordinal",
+    .base.types = {DB_INT8_ARRAY, DB_INT4_ARRAY}, .isolation = CONTROL_SNAPSHOT,
+    .is_read_only = true);
 enum producers_column {
   PRODUCERS_INDEX,
   PRODUCERS_NUMBER,

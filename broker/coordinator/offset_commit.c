@@ -12,7 +12,7 @@
 static CONTROL_STATEMENT(
     commit_statement,
     .base.sql =
-        "SELECT status, refusal FROM "
+        "SELECT status, error_code FROM "
         "pgcursus_internal.commit_group_offsets($1, $2, $3, $4, $5, $6, $7, $8, $9)",
     .base.types = {DB_TEXT, DB_TEXT, DB_INT8, DB_BOOL, DB_INT8_ARRAY, DB_INT4_ARRAY, DB_INT8_ARRAY,
                    DB_INT4_ARRAY, DB_TEXT_ARRAY},

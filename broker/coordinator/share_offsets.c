@@ -79,7 +79,8 @@ struct share_topic_offsets share_offsets_select(struct request *request,
 /* One row per failed change, sorted by its 1-based index. */
 static CONTROL_STATEMENT(
     alter_share_offsets,
-    .base.sql = "SELECT place, refusal FROM pgcursus_internal.alter_queue_offsets($1, $2, $3, $4)",
+    .base.sql =
+        "SELECT ordinal, error_code FROM pgcursus_internal.alter_queue_offsets($1, $2, $3, $4)",
     .base.types = {DB_TEXT, DB_TEXT_ARRAY, DB_INT4_ARRAY, DB_INT8_ARRAY},
     .isolation = CONTROL_READ_COMMITTED, .is_repeatable = true, .is_exclusive = true);
 enum alter_column { ALTER_INDEX, ALTER_ERROR };

@@ -12,7 +12,7 @@
 void txn_producer_init(struct request *request, const struct txn_producer *last, int64_t timeout_ms,
                        txn_producer_done *on_done) {
   request_query(
-      request, &session_begin,
+      request, &transaction_init_epoch,
       DB_VALUES(db_text(last->transactional_id), db_number_if(last->producer != -1, last->producer),
                 db_number_if(last->producer != -1, last->epoch), db_number(timeout_ms),
                 db_number(TRANSACTION_MAX_IDS), db_number(TRANSACTION_MARKER_BATCH)),
@@ -27,7 +27,7 @@ void txn_producer_read_epoch(const struct control_result *result, int64_t *produ
 
 void txn_producer_begin(struct request *request, const struct txn_producer *identity,
                         txn_producer_done *on_done) {
-  request_query(request, &session_begin_transaction,
+  request_query(request, &transaction_begin_next,
                 DB_VALUES(db_text(identity->transactional_id), db_number(identity->producer),
                           db_number(identity->epoch), db_number(TRANSACTION_MARKER_BATCH)),
                 on_done);
@@ -39,7 +39,7 @@ void txn_producer_add_offsets(struct request *request, const struct txn_producer
                               txn_producer_done *on_done) {
   bool is_member = commit->member.length > 0;
   request_query(
-      request, &session_stage_positions,
+      request, &transaction_add_offsets,
       DB_VALUES(db_text(identity->transactional_id), db_number(identity->producer),
                 db_number(identity->epoch), db_number(may_begin), db_text(commit->base.group),
                 is_member ? db_text(commit->member) : DB_NULL,
@@ -57,7 +57,7 @@ void txn_producer_end(struct request *request, const struct txn_producer *identi
   if (principal.data) { /* the client may disconnect or reauthenticate */
     principal = slice_of(arena_copy_text(&request->arena, principal), principal.length);
   }
-  request_query(request, bumps_epoch ? &session_end : &session_end_transaction,
+  request_query(request, bumps_epoch ? &transaction_end_and_bump : &transaction_end_producer,
                 DB_VALUES(db_text(identity->transactional_id), db_number(identity->producer),
                           db_number(identity->epoch), db_number(commit), db_text(principal),
                           db_number(TRANSACTION_MARKER_BATCH)),

@@ -12,9 +12,9 @@ static CONTROL_STATEMENT(lock_changes,
 /* The arguments are 1-based parameter numbers, or 0 for none: the transactional id, the same id if
  * its transaction may end, and the group (lock_changes.sql). */
 #define LOCKS(...) .lock = &lock_changes, .locks = {__VA_ARGS__}
-#define SELECT_RESULT                                                                   \
-  "SELECT refusal, refusal_fields, more, producer_id, producer_epoch, state, messages," \
-  " participants, offsets, log_ids, partitions, end_offsets, aborted_id, abort_reason"  \
+#define SELECT_RESULT                                                                    \
+  "SELECT error_code, error_fields, more, producer_id, producer_epoch, state, messages," \
+  " participants, offsets, log_ids, partitions, end_offsets, aborted_id, abort_reason"   \
   " FROM pgcursus_internal."
 
 CONTROL_STATEMENT(transaction_init_producer, .base.sql = SELECT_RESULT "init_producer_id($1,$2,$3)",
@@ -37,25 +37,26 @@ CONTROL_STATEMENT(transaction_status, .base.sql = SELECT_RESULT "transaction_sta
                   .is_read_only = true, /* except for aborting an overdue transaction */
                   LOCKS(1));
 
-CONTROL_STATEMENT(session_begin, .base.sql = SELECT_RESULT "init_producer_epoch($1,$2,$3,$4,$5,$6)",
+CONTROL_STATEMENT(transaction_init_epoch,
+                  .base.sql = SELECT_RESULT "init_producer_epoch($1,$2,$3,$4,$5,$6)",
                   .base.types = {DB_TEXT, DB_INT8, DB_INT8, DB_INT4, DB_INT8, DB_INT4},
                   .isolation = CONTROL_READ_COMMITTED, LOCKS(1, 1));
-CONTROL_STATEMENT(session_begin_transaction,
+CONTROL_STATEMENT(transaction_begin_next,
                   .base.sql = SELECT_RESULT "begin_next_transaction($1,$2,$3,$4)",
                   .base.types = {DB_TEXT, DB_INT8, DB_INT8, DB_INT4},
                   .isolation = CONTROL_READ_COMMITTED, .is_repeatable = true, LOCKS(1));
-CONTROL_STATEMENT(session_stage_positions,
+CONTROL_STATEMENT(transaction_add_offsets,
                   .base.sql = SELECT_RESULT
                   "add_transaction_offsets($1,$2,$3,$4,$5,$6,$7,$8,$9,$10,$11,$12,$13,$14,$15)",
                   .base.types = {DB_TEXT, DB_INT8, DB_INT8, DB_BOOL, DB_TEXT, DB_TEXT, DB_INT8,
                                  DB_BOOL, DB_INT8_ARRAY, DB_INT4_ARRAY, DB_INT8_ARRAY,
                                  DB_INT4_ARRAY, DB_TEXT_ARRAY, DB_INT8, DB_INT4},
                   .isolation = CONTROL_READ_COMMITTED, .is_repeatable = true, LOCKS(1, 0, 5));
-CONTROL_STATEMENT(session_end_transaction,
+CONTROL_STATEMENT(transaction_end_producer,
                   .base.sql = SELECT_RESULT "end_producer_transaction($1,$2,$3,$4,$5,$6)",
                   .base.types = {DB_TEXT, DB_INT8, DB_INT8, DB_BOOL, DB_TEXT, DB_INT4},
                   .isolation = CONTROL_READ_COMMITTED, .is_repeatable = true, LOCKS(1, 1));
-CONTROL_STATEMENT(session_end,
+CONTROL_STATEMENT(transaction_end_and_bump,
                   .base.sql = SELECT_RESULT "end_transaction_and_bump($1,$2,$3,$4,$5,$6)",
                   .base.types = {DB_TEXT, DB_INT8, DB_INT8, DB_BOOL, DB_TEXT, DB_INT4},
                   .isolation = CONTROL_READ_COMMITTED, .is_repeatable = true, LOCKS(1, 1));
@@ -105,7 +106,7 @@ bool transaction_take_step(struct control_call *call, struct control_result *res
   /* A rejected EndTxn reports the transaction's final state. A rejected offset commit describes
    * only the retry, so the outcome of the first attempt stays unknown. */
   bool is_unknown = call->maybe_done && (call->statement == &transaction_stage_offsets ||
-                                         call->statement == &session_stage_positions);
+                                         call->statement == &transaction_add_offsets);
   result->status = is_unknown ? CONTROL_UNKNOWN : CONTROL_REJECTED;
   result->code = PQgetvalue(rows, 0, TRANSACTION_ERROR);
   result->detail = PQgetvalue(rows, 0, TRANSACTION_ERROR_FIELDS);

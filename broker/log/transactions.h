@@ -20,8 +20,8 @@ extern const struct control_statement transaction_init_producer, transaction_beg
     transaction_stage_offsets, transaction_end, transaction_status;
 
 /* For producers that may run several transactions per epoch (coordinator/transaction.h). */
-extern const struct control_statement session_begin, session_begin_transaction,
-    session_stage_positions, session_end_transaction, session_end;
+extern const struct control_statement transaction_init_epoch, transaction_begin_next,
+    transaction_add_offsets, transaction_end_producer, transaction_end_and_bump;
 
 enum transaction_column {
   TRANSACTION_ERROR,

@@ -57,7 +57,7 @@ CONTROL_STATEMENT(topic_create,
                                  DB_TEXT_ARRAY, DB_INT4, DB_TEXT, DB_INT8, DB_INT8, DB_INT8},
                   .is_repeatable = true);
 CONTROL_STATEMENT(topic_alter,
-                  .base.sql = "SELECT " TOPIC_COLUMNS " FROM pgcursus_internal.alter_topic($1,$2)",
+                  .base.sql = "SELECT " TOPIC_COLUMNS " FROM pgcursus_internal.update_topic($1,$2)",
                   .base.types = {DB_TEXT, DB_INT8});
 CONTROL_STATEMENT(topic_truncate,
                   .base.sql = "SELECT " TOPIC_COLUMNS

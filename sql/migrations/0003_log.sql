@@ -72,11 +72,11 @@ CREATE INDEX record_batches_producer
 -- batches stay in their table until all of it can be truncated. Batches that are retained much
 -- longer than the rest move to record_batches itself. maintain_storage_tables() drives the rotation.
 CREATE TABLE pgcursus_internal.storage_tables (
-  slice        int         PRIMARY KEY,          -- N in record_batches_N.
-  -- In order: empty; newest (receives appends); closed; leaving (live batches are being moved out);
-  -- spent (producer and transaction state is being saved); released (waiting for TRUNCATE).
+  table_number int         PRIMARY KEY,          -- N in record_batches_N.
+  -- In order: empty; newest (receives appends); closed; moving (live batches are being moved out);
+  -- expired (producer and transaction state is being saved); released (waiting for TRUNCATE).
   state        text        NOT NULL DEFAULT 'empty'
-                           CHECK (state IN ('empty', 'newest', 'closed', 'leaving', 'spent',
+                           CHECK (state IN ('empty', 'newest', 'closed', 'moving', 'expired',
                                             'released')),
   opened_at    timestamptz,                      -- When it became the newest.
   closed_at    timestamptz,                      -- When it was closed.
@@ -108,13 +108,13 @@ BEGIN
       CREATE INDEX record_batches_%1$s_producer ON pgcursus_internal.record_batches_%1$s
         (log_id, partition, producer_id, producer_epoch, last_sequence) WHERE idempotent;
       COMMENT ON TABLE pgcursus_internal.record_batches_%1$s IS 'A storage table; see storage_tables.';
-      INSERT INTO pgcursus_internal.storage_tables (slice) VALUES (%1$s)
+      INSERT INTO pgcursus_internal.storage_tables (table_number) VALUES (%1$s)
     $ddl$, _number);
   END LOOP;
 END
 $$;
 UPDATE pgcursus_internal.storage_tables SET (state, opened_at) = ('newest', now() - interval '1 day')
- WHERE slice = 1;
+ WHERE table_number = 1;
 
 -- The newest storage table under a fixed name. All appends insert here, and lookups of a log end
 -- offset or a producer's last sequence start here. An appending transaction holds a lock on the

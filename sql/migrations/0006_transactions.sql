@@ -167,8 +167,8 @@ VALUES (0, 0, '-infinity');
 -- rather than raised when the function's changes must commit, for example after it aborted a
 -- timed-out transaction.
 CREATE TYPE pgcursus_internal.transaction_result AS (
-  refusal        text,     -- Error code, or NULL.
-  refusal_fields text,     -- Error details as JSON.
+  error_code     text,     -- Error code, or NULL.
+  error_fields   text,     -- Error details as JSON.
   more           boolean,  -- Not finished: call again with the same arguments.
   producer_id    text,
   producer_epoch bigint,
@@ -193,7 +193,7 @@ CREATE TABLE pgcursus_internal.srwv_transactions (
   deadline       timestamptz NOT NULL,  -- When it times out.
   -- Every state but open is final.
   state          text        NOT NULL DEFAULT 'open'
-                             CHECK (state IN ('open', 'committed', 'refused', 'aborted',
+                             CHECK (state IN ('open', 'committed', 'rejected', 'aborted',
                                               'timed_out')),
   topic_count    int,                   -- Commit result, kept for retries: number of topics.
   record_count   int,                   -- Commit result: number of records.

@@ -244,11 +244,11 @@ CREATE INDEX subject_versions_schema ON pgcursus_internal.subject_versions (sche
 CREATE TABLE pgcursus_internal.schema_references (
   -- The referring schema.
   schema_id int  NOT NULL REFERENCES pgcursus_internal.schema_texts ON DELETE CASCADE,
-  place     int  NOT NULL,              -- Index in its list of references.
+  ordinal   int  NOT NULL,              -- Index in its list of references.
   name      text NOT NULL,              -- The name that its text uses.
   subject   text COLLATE "C" NOT NULL,  -- Referenced subject.
   version   int  NOT NULL,              -- Referenced version.
-  PRIMARY KEY (schema_id, place),
+  PRIMARY KEY (schema_id, ordinal),
   FOREIGN KEY (subject, version) REFERENCES pgcursus_internal.subject_versions DEFERRABLE INITIALLY DEFERRED
 );
 CREATE INDEX schema_references_version ON pgcursus_internal.schema_references (subject, version);

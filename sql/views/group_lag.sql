@@ -27,8 +27,8 @@ SELECT g.name AS "group",
        done.committed_at
   FROM pgcursus_internal.group_definitions g
   CROSS JOIN LATERAL (
-    SELECT t.topic, n.partition, row_number() OVER (ORDER BY t.place, n.partition) - 1 AS position
-      FROM unnest(g.topics, g.partition_counts) WITH ORDINALITY AS t (topic, partitions, place)
+    SELECT t.topic, n.partition, row_number() OVER (ORDER BY t.ordinal, n.partition) - 1 AS position
+      FROM unnest(g.topics, g.partition_counts) WITH ORDINALITY AS t (topic, partitions, ordinal)
      CROSS JOIN LATERAL generate_series(0, t.partitions - 1) AS n (partition)) x
   JOIN pgcursus_internal.topic_definitions t ON t.name = x.topic
   -- LIMIT forces one index lookup per partition. The planner expects thousands of partitions per group and would
@@ -69,4 +69,4 @@ SELECT g.name AS "group",
       WHERE q.log_id = p.log_id AND q.partition = p.partition AND q.group_id = g.group_id
       ORDER BY q.version DESC
       LIMIT 1)) done ON true
- WHERE g.registered AND EXISTS (SELECT FROM pgcursus_internal.batch_slice_guard);
+ WHERE g.registered AND EXISTS (SELECT FROM pgcursus_internal.batch_storage_guard);

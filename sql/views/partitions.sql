@@ -44,4 +44,4 @@ SELECT t.name AS topic,
      ORDER BY x.first_offset
      LIMIT 1) undecided ON true
  CROSS JOIN LATERAL pgcursus_internal.partition_end(p.log_id, p.partition) AS bounds (end_offset)
- WHERE EXISTS (SELECT FROM pgcursus_internal.batch_slice_guard);
+ WHERE EXISTS (SELECT FROM pgcursus_internal.batch_storage_guard);

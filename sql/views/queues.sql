@@ -29,4 +29,4 @@ SELECT g.name AS "group",
       FROM pgcursus_internal.queue_deliveries x
      CROSS JOIN LATERAL unnest(x.offsets) AS o
      WHERE x.log_id = p.log_id AND x.partition = p.partition AND x.group_id = g.group_id) d
- WHERE g.registered AND g.selector = 'queue' AND EXISTS (SELECT FROM pgcursus_internal.batch_slice_guard);
+ WHERE g.registered AND g.selector = 'queue' AND EXISTS (SELECT FROM pgcursus_internal.batch_storage_guard);

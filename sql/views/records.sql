@@ -41,7 +41,7 @@ WITH retained AS NOT MATERIALIZED (
     JOIN pgcursus_internal.topic_definitions t USING (log_id)
     JOIN pgcursus_internal.partition_states p
       ON p.log_id = r.log_id AND p.partition = r.partition AND r."offset" >= p.earliest_offset
-   WHERE pgcursus_internal.sql_may_read(t.name, t.auth_policy, t.read_acl) AND EXISTS (SELECT FROM pgcursus_internal.batch_slice_guard)
+   WHERE pgcursus_internal.sql_may_read(t.name, t.auth_policy, t.read_acl) AND EXISTS (SELECT FROM pgcursus_internal.batch_storage_guard)
 )
 SELECT r.topic,
        r.partition,

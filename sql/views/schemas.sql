@@ -27,7 +27,7 @@ SELECT v.subject::text AS subject,
   FROM pgcursus_internal.subject_versions v
   JOIN pgcursus_internal.schema_texts t USING (schema_id)
  CROSS JOIN LATERAL (
-   SELECT json_agg(json_build_object('name', r.name, 'subject', r.subject, 'version', r.version) ORDER BY r.place) AS refers_to
+   SELECT json_agg(json_build_object('name', r.name, 'subject', r.subject, 'version', r.version) ORDER BY r.ordinal) AS refers_to
      FROM pgcursus_internal.schema_references r
     WHERE r.schema_id = v.schema_id) r
  WHERE NOT v.is_deleted

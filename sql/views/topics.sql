@@ -60,4 +60,4 @@ SELECT t.name AS topic,
        t.retention_ms,
        t.max_batch_bytes
   FROM pgcursus_internal.topic_definitions t
- WHERE EXISTS (SELECT FROM pgcursus_internal.batch_slice_guard);
+ WHERE EXISTS (SELECT FROM pgcursus_internal.batch_storage_guard);

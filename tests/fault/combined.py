@@ -336,7 +336,7 @@ class Run:
                         before_offset=self.audits[-1].logs[topic, number].end,
                     ),
                 )
-        sizes = """SELECT slice, state, pg_total_relation_size('pgcursus_internal.record_batches_' || slice) FROM pgcursus_internal.storage_tables"""
+        sizes = """SELECT table_number, state, pg_total_relation_size('pgcursus_internal.record_batches_' || table_number) FROM pgcursus_internal.storage_tables"""
         wait_for(
             "disk space is freed",
             lambda: [

@@ -542,7 +542,7 @@ class SqlObserver(Sql):
         for group, topic, number, offset in self.execute(COMMITTED_OFFSETS):
             if group in self.round.committing_groups:
                 self.record(self.begin("GET", register=(group, topic, number), value=offset, began=began))
-        slices = dict(self.execute("SELECT slice, state FROM pgcursus_internal.storage_tables"))
+        slices = dict(self.execute("SELECT table_number, state FROM pgcursus_internal.storage_tables"))
         for number, before in self.slices.items():
             if before == "newest" != slices.get(number):
                 self.round.coverage["slices rotated"] += 1

@@ -330,27 +330,29 @@ class Storage(stateful.RuleBasedStateMachine):
     )
     def recycle(self, choice, steps, moves, segment_bytes):
         """Steps of one slice. With `moves` its records move out even if they are many."""
-        slices = self.rows("SELECT slice, state FROM storage_tables WHERE due_at < 'infinity' ORDER BY opened_at DESC")
+        slices = self.rows(
+            "SELECT table_number, state FROM storage_tables WHERE due_at < 'infinity' ORDER BY opened_at DESC"
+        )
         if not slices:
             return
         number, state = slices[choice % len(slices)]
         if moves and state == "closed":
             self.run_to_end("retain_logs(168, -1, %s, %s)", segment_bytes, HUGE)  # only measured rows are merged
             self.rows(
-                "UPDATE storage_tables SET (state, needed_bytes, scanned_bytes, log_id, partition) = ('leaving', 1, 0, 0, -1)"
-                " WHERE slice = %s",
+                "UPDATE storage_tables SET (state, needed_bytes, scanned_bytes, log_id, partition) = ('moving', 1, 0, 0, -1)"
+                " WHERE table_number = %s",
                 number,
             )
         for _ in range(steps):
             self.rows(
-                "UPDATE storage_tables SET due_at = CASE slice WHEN %s THEN '-infinity' ELSE now() + '1 day' END"
+                "UPDATE storage_tables SET due_at = CASE table_number WHEN %s THEN '-infinity' ELSE now() + '1 day' END"
                 " WHERE due_at < 'infinity'",
                 number,
             )
             self.rows(
                 "SELECT FROM maintain_storage_tables(%s, %s, 168, -1, %s, %s)", HUGE, HUGE >> 10, segment_bytes, HUGE
             )
-            if self.row("SELECT state FROM storage_tables WHERE slice = %s", number).state == "empty":
+            if self.row("SELECT state FROM storage_tables WHERE table_number = %s", number).state == "empty":
                 self.counts["truncations"] += 1
                 break
         self.counts["merges"] += self.row(

@@ -41,7 +41,7 @@ $$;
 CREATE FUNCTION pg_temp.finish(_id text, _epoch bigint, _commit boolean,
                                _principal text DEFAULT NULL, _batch int DEFAULT 200)
 RETURNS text LANGUAGE sql AS $$
-  SELECT CASE WHEN a.refusal IS NOT NULL THEN format('%s %s', a.refusal, a.refusal_fields)
+  SELECT CASE WHEN a.error_code IS NOT NULL THEN format('%s %s', a.error_code, a.error_fields)
               WHEN a.more THEN format('more %s', a.state)
               ELSE format('%s %s %s', a.state, a.messages, a.offsets)
          END

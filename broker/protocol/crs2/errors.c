@@ -269,7 +269,7 @@ static const struct {
     {APPEND_ORIGINAL_GONE, 0, "aggregate_proof_unavailable|sequence={version}"},
     /* in a transaction */
     {APPEND_NO_TRANSACTION, 0,
-     "transaction_not_found|reason=transactional id {transactional_id} is not initialised"},
+     "transaction_not_found|reason=transactional id {transactional_id} is not initialized"},
     {APPEND_FENCED, 0,
      "producer_fenced|transactional_id|current_epoch={current}|requested_epoch={epoch}"},
     {APPEND_NOT_OPEN, 0, "|reason=transaction {transactional_id} is {state}"},

@@ -224,7 +224,7 @@ def test_a_hanging_transaction_is_found_and_aborted(cli, client, topic, new_name
     assert name not in cli("txn", "list")[1].decode()
     assert b"aborted" in cli("txn", "status", name)[1]
     status, _, errors = cli("txn", "abort", "never")
-    assert status == 1 and "never is not initialised" in errors
+    assert status == 1 and "never is not initialized" in errors
 
 
 def test_consume_with_stream_prints_pushed_records(cli, client, make_topic):

@@ -59,7 +59,7 @@ def source(primary):
         SELECT FROM take('takers', 'kept', 1);
         SELECT append_stream('kept', 'k', n, 'e', 'x') FROM generate_series(1, 3) n;
         SELECT rotate_storage_table(0);
-        UPDATE storage_tables SET (state, needed_bytes) = ('leaving', 1) WHERE slice = 1""",
+        UPDATE storage_tables SET (state, needed_bytes) = ('moving', 1) WHERE table_number = 1""",
     )
     return dsn
 
@@ -68,7 +68,7 @@ def advance_rotation(dsn):
     """Advances the rotation of storage table 1 as far as possible and returns the table's state."""
     step = """UPDATE pgcursus_internal.storage_tables SET due_at = '-infinity' WHERE due_at < 'infinity';
               SELECT FROM pgcursus_internal.maintain_storage_tables(1e9::bigint, 0, 168, -1, 1e9::bigint, 1e9::bigint);"""
-    return sql(dsn, step * 10 + "SELECT state FROM pgcursus_internal.storage_tables WHERE slice = 1")[-1][0]
+    return sql(dsn, step * 10 + "SELECT state FROM pgcursus_internal.storage_tables WHERE table_number = 1")[-1][0]
 
 
 def replica_of(dsn, standby):

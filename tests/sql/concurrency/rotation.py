@@ -86,7 +86,7 @@ BEGIN
     PERFORM pgcursus_internal.maintain_storage_tables(40000, 0, 168, 20000, 2000, 604800000);
     COMMIT;
     UPDATE pgcursus_internal.storage_tables SET due_at = '-infinity' WHERE due_at < 'infinity';
-    IF _n = 0 OR _n % 4 = 0 AND (SELECT min(slice) % 2 = 0 FROM pgcursus_internal.storage_tables WHERE state = 'newest') THEN
+    IF _n = 0 OR _n % 4 = 0 AND (SELECT min(table_number) % 2 = 0 FROM pgcursus_internal.storage_tables WHERE state = 'newest') THEN
       PERFORM pgcursus.publish_now('kept', NULL, convert_to(_n::text, 'UTF8'), 0);
     END IF;
     COMMIT;
@@ -102,7 +102,7 @@ psql(create_topic("t", "_partitions => 1"))
 psql(create_topic("kept", "_partitions => 1; _retention_bytes => 1000000000"))
 
 # A storage table is not rotated during an append, and not truncated while a reader or an older snapshot needs it.
-NEWEST = "SELECT slice FROM storage_tables WHERE state = 'newest'"
+NEWEST = "SELECT table_number FROM storage_tables WHERE state = 'newest'"
 STEPS = (
     "SELECT FROM maintain_storage_tables(40000, 0, 168, 0, 10, 0)"
     + "; SELECT FROM maintain_storage_tables(40000, 0, 168, 0, 10, 0)" * 9
@@ -116,11 +116,12 @@ with Session() as writer, Session() as reader, Session() as cleaner:
     reader.run("BEGIN ISOLATION LEVEL REPEATABLE READ; SELECT 1 FROM topic_definitions")
     cleaner.run(STEPS)
     equal(cleaner.run(NEWEST), "2", "the_next_one_is_opened_afterwards")
-    first = "SELECT state FROM storage_tables WHERE slice = 1"
+    first = "SELECT state FROM storage_tables WHERE table_number = 1"
     equal(cleaner.run(first), "released", "the_first_table_is_no_longer_needed")
     equal(reader.run("SELECT count(*) FROM read('one', 0)"), "1", "but_an_old_snapshot_has_everything")
     kept_for = (
-        "UPDATE storage_tables SET (due_at, kept_since) = (now(), now() - interval '{} s') WHERE slice = 1; " + STEPS
+        "UPDATE storage_tables SET (due_at, kept_since) = (now(), now() - interval '{} s') WHERE table_number = 1; "
+        + STEPS
     )
     ok(
         f"transactions end: pid {reader.pid} (" in cleaner.run(kept_for.format(299)),

@@ -18,10 +18,12 @@ WORK = {
 }
 ROTATE = "SET lock_timeout = '100ms'; SELECT rotate_storage_table(0, true)"
 TRUNCATE = (
-    "SELECT FROM storage_tables s, truncate_storage_table(s) WHERE s.slice = 8;"
-    " SELECT state = 'empty' FROM storage_tables WHERE slice = 8"
+    "SELECT FROM storage_tables s, truncate_storage_table(s) WHERE s.table_number = 8;"
+    " SELECT state = 'empty' FROM storage_tables WHERE table_number = 8"
 )
-RELEASE = "UPDATE storage_tables SET (state, released_xid, released_at) = ('released', 0, '-infinity') WHERE slice = 8"
+RELEASE = (
+    "UPDATE storage_tables SET (state, released_xid, released_at) = ('released', 0, '-infinity') WHERE table_number = 8"
+)
 
 psql(create_topic("jobs", "_partitions => 2"))
 psql(create_topic("events", "_partitions => 1; _event_sourcing => true"))
@@ -54,11 +56,11 @@ with Session() as first, Session() as second, Session() as cleaner, Session() as
         succeeds_beside_workers(ROTATE, WORK[kind], f"the_newest_storage_table_is_closed_during_{kind}")
     cleaner.run(
         RELEASE + "; UPDATE storage_tables SET (byte_count, due_at) = (0, 'infinity');"
-        " UPDATE storage_tables SET (state, released_xid, released_at) = ('released', 0, 'infinity') WHERE slice = 7"
+        " UPDATE storage_tables SET (state, released_xid, released_at) = ('released', 0, 'infinity') WHERE table_number = 7"
     )
     succeeds_beside_workers(
         "SELECT FROM maintain_storage_tables(0, 0, 168, -1, 1000, 1000000);"
-        " SELECT array_agg(state ORDER BY slice) = '{released,empty}' FROM storage_tables WHERE slice IN (7, 8)",
+        " SELECT array_agg(state ORDER BY table_number) = '{released,empty}' FROM storage_tables WHERE table_number IN (7, 8)",
         WORK["read"],
         "rotation_also_truncates_only_an_overdue_table",
     )
@@ -75,7 +77,7 @@ with Session() as first, Session() as second, Session() as cleaner, Session() as
 
     first.run("BEGIN ISOLATION LEVEL REPEATABLE READ; SELECT 1")
     # As after a restore from a server that had run more transactions, and whose clock was ahead.
-    cleaner.run("UPDATE storage_tables SET (released_xid, released_at) = (1e12, 'infinity') WHERE slice = 8")
+    cleaner.run("UPDATE storage_tables SET (released_xid, released_at) = (1e12, 'infinity') WHERE table_number = 8")
     second.run("BEGIN; SELECT pg_current_xact_id()")  # this becomes the xmin of later snapshots
     equal(cleaner.run(TRUNCATE), "f", "an_old_snapshot_keeps_the_storage_table")
     # If the transaction of another test ends in between, the new snapshot looks imported; hence the repetition.

@@ -16,7 +16,7 @@ def begin(name, epoch):
 
 
 def end(name, epoch, commit=True):
-    return f"SELECT coalesce(refusal, state) FROM end_transaction('{name}', '{producer(name)}', {epoch}, {commit}, NULL, 200)"
+    return f"SELECT coalesce(error_code, state) FROM end_transaction('{name}', '{producer(name)}', {epoch}, {commit}, NULL, 200)"
 
 
 def add(name, epoch, number, partition=0, requested=None):
@@ -149,7 +149,7 @@ with Session() as first, Session() as second, Session() as third, Session() as o
     psql("SELECT FROM pgcursus_internal.join_group('g', 'm', 't', 30000)")
     member = psql("SELECT member_id FROM pgcursus_internal.group_members")
     second.run(
-        f"SELECT refusal FROM add_crs2_transaction_offsets('c', '{producer('c')}', {epoch}, 'g', 't', '{member}', 1, '{{0}}', '{{5}}',"
+        f"SELECT error_code FROM add_crs2_transaction_offsets('c', '{producer('c')}', {epoch}, 'g', 't', '{member}', 1, '{{0}}', '{{5}}',"
         " 10000, 200)"
     )
     first.run("BEGIN")

@@ -19,7 +19,7 @@ SELECT is((SELECT pg_temp.assigned(array_agg(s))
           'a_heartbeat_needs_no_generation');
 
 SELECT is(pg_temp.error_of(format('SELECT * FROM sync_group(%L, %L, %L, %L)', r.name, r.member, r.topic,
-                                 r.generation)), r.refusal::jsonb, r.code)
+                                 r.generation)), r.error::jsonb, r.code)
   FROM (VALUES
     ('g', 'missing', 't', 2, '{"code": "member_not_found", "member": "missing", "group": "g"}',
      'an_unknown_member_is_rejected'),
@@ -29,7 +29,7 @@ SELECT is(pg_temp.error_of(format('SELECT * FROM sync_group(%L, %L, %L, %L)', r.
     ('g', 'm', NULL, 2, '{"code": "topic_needed"}',
      'a_single_topic_group_needs_its_topic'),
     ('g', 'm', 'a', 2, '{"code": "topic_not_assigned_to_group", "expected": "t", "actual": "a"}',
-     'another_topic_is_rejected')) AS r (name, member, topic, generation, refusal, code);
+     'another_topic_is_rejected')) AS r (name, member, topic, generation, error, code);
 SELECT is(pg_temp.error_of(format('SELECT * FROM sync_group(%L, %L, %L, 1)', 'g', pg_temp.member('g', 'c'), 't')),
           jsonb_build_object('code', 'wrong_generation', 'current', 2, 'requested', 1, 'group', 'g', 'member',
                              pg_temp.member('g', 'c')), 'an_old_generation_gets_the_current_one_in_the_error');

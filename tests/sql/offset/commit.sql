@@ -29,7 +29,7 @@ SELECT is(pg_temp.committed('g', 't'), 7::bigint, 'then_nothing_is_stored');
 SELECT is(pg_temp.commit_offsets('g', 't', :'a', 2, '{0}', '{20}'), 'committed', 'the_end_may_be_committed');
 
 SELECT is(pg_temp.commit_offsets(r.name, r.topic, r.member, r.generation, r.partitions, '{9,9,9}', r.epoch)::jsonb,
-          r.refusal::jsonb, r.code)
+          r.error::jsonb, r.code)
   FROM (VALUES
     ('nope', 't', :'a', 2, '{2,3,0}'::int[], NULL::bigint, '{"code": "group_not_found", "group": "nope"}',
      'an_unknown_group_is_rejected'),
@@ -45,7 +45,7 @@ SELECT is(pg_temp.commit_offsets(r.name, r.topic, r.member, r.generation, r.part
       "member": "' || :'b' || '"}', 'the_first_partition_of_another_is_named'),
     ('g', 't', :'b', 2, '{4}', NULL, '{"code": "not_owner", "partition": 4, "group": "g", "generation": 2,
       "member": "' || :'b' || '"}', 'an_unknown_partition_has_no_owner'))
-  AS r (name, topic, member, generation, partitions, epoch, refusal, code);
+  AS r (name, topic, member, generation, partitions, epoch, error, code);
 
 SELECT is(pg_temp.commit_offsets('g', 't', :'b', 2, '{3,2}', '{4,8}'), 'committed', 'several_at_once');
 SELECT matches(pg_temp.commit_offsets('g', 't', :'b', 2, '{3,2}', '{9,7}'), 'partition=2 current=8 got=7',

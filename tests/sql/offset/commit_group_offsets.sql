@@ -11,7 +11,7 @@ CREATE FUNCTION pg_temp.commit(_group text, _logs bigint[], _partitions int[], _
   _epochs int[] DEFAULT NULL, _member text DEFAULT NULL, _generation bigint DEFAULT NULL, _force boolean DEFAULT false)
 RETURNS text LANGUAGE sql AS $$
   SELECT CASE c.status WHEN 'committed' THEN concat_ws(' but ', 'committed', c.unknown::text) WHEN 'busy' THEN 'busy'
-                       ELSE c.refusal || ' ' || c.fields END
+                       ELSE c.error_code || ' ' || c.fields END
     FROM commit_group_offsets(_group, _member, _generation, _force, _logs, _partitions, _offsets, _epochs, _metadata) c
 $$;
 -- A group's committed offsets as 't/0:5 ...', with leader epoch and metadata if present.

@@ -141,7 +141,7 @@ SELECT throws_ok(r.statement, r.state::char(5), NULL, r.name)
                ($$SELECT acknowledge('1-1-0-9223372036854775807-a')$$, '22023', 'nor_has_one_such_numbers')) AS r (statement, state, name);
 SELECT is((classic_group_join_member('g', '', 'm', NULL, 'c', 'h', 1000, 1000, 'kafka', 'consumer', '{range}', '{""}', NULL, false, false, 0)).status,
           'inconsistent', 'classic_members_cannot_join_a_share_group');
-SELECT is((commit_group_offsets('g', NULL, NULL, true, ARRAY[:log], '{0}', '{1}', NULL, NULL)).refusal, 'group_not_found',
+SELECT is((commit_group_offsets('g', NULL, NULL, true, ARRAY[:log], '{0}', '{1}', NULL, NULL)).error_code, 'group_not_found',
           'nor_commit_for_it');
 
 -- Offset reset and topic deletion

@@ -13,9 +13,9 @@ RETURNS text LANGUAGE sql AS $$
          add_srwv_transaction_write(_id, d.log_id, _partition, CASE WHEN _text = 'k' THEN '\x6b'::bytea END, convert_to(_text, 'UTF8'),
                          _most, _bytes) a
 $$;
-CREATE FUNCTION pg_temp.end(_id text, _refusal text DEFAULT NULL, _min_insync int DEFAULT 1) RETURNS text LANGUAGE sql AS $$
+CREATE FUNCTION pg_temp.end(_id text, _rejection text DEFAULT NULL, _min_insync int DEFAULT 1) RETURNS text LANGUAGE sql AS $$
   SELECT concat_ws(' ', c.state, c.topics, c.records, c.reason, c.partitions, c.end_offsets)
-    FROM commit_srwv_transaction(_id, _refusal, _min_insync) c
+    FROM commit_srwv_transaction(_id, _rejection, _min_insync) c
 $$;
 CREATE FUNCTION pg_temp.contents() RETURNS text LANGUAGE sql AS $$
   SELECT string_agg(format('%s/%s:%s=%s', r.topic, r.partition, convert_from(r.key, 'UTF8'), left(convert_from(r.payload, 'UTF8'), 3)), ' '
@@ -61,11 +61,11 @@ SELECT pg_temp.add(:'id', 't', 0, 'a'), pg_temp.add(:'id', 'u', 0, 'a') \g /dev/
 SELECT throws_ok(format('SELECT pg_temp.end(%L, NULL, 3)', :'id'), '55P03', 'too few replicas are in sync',
                  'it_waits_for_replicas_and_stays_open');
 SELECT count(*) FROM truncate_topic('u', NULL) \g /dev/null
-SELECT is(pg_temp.end(:'id'), 'refused a topic was truncated or deleted after it was written to', 'topics_must_be_unchanged');
-SELECT is(pg_temp.end(:'id'), 'refused a topic was truncated or deleted after it was written to', 'the_rejection_is_final');
+SELECT is(pg_temp.end(:'id'), 'rejected a topic was truncated or deleted after it was written to', 'topics_must_be_unchanged');
+SELECT is(pg_temp.end(:'id'), 'rejected a topic was truncated or deleted after it was written to', 'the_rejection_is_final');
 SELECT is((SELECT count(*) FROM srwv_transaction_writes), 0::bigint, 'and_leaves_nothing');
 SELECT pg_temp.start() AS id \gset
-SELECT is(pg_temp.end(:'id', 'not allowed'), 'refused not allowed', 'the_broker_may_reject_the_commit');
+SELECT is(pg_temp.end(:'id', 'not allowed'), 'rejected not allowed', 'the_broker_may_reject_the_commit');
 
 -- Timeouts.
 SELECT pg_temp.start(-1) AS id \gset

@@ -6,14 +6,14 @@ BEGIN;
 SELECT no_plan();
 
 -- Runs all steps and returns 'rows records bytes'. Any non-empty table is large enough to rotate.
-CREATE FUNCTION pg_temp.rotated(_slice_bytes bigint DEFAULT 40000, _retention_ms bigint DEFAULT 1000000000)
+CREATE FUNCTION pg_temp.rotated(_table_bytes bigint DEFAULT 40000, _retention_ms bigint DEFAULT 1000000000)
 RETURNS text LANGUAGE plpgsql AS $$
 DECLARE
   _step record;
   _sum  bigint[] := '{0,0,0}';
 BEGIN
   FOR _n IN 1 .. 100 LOOP
-    SELECT * INTO _step FROM maintain_storage_tables(_slice_bytes, _retention_ms, 168, -1, 10, 604800000);
+    SELECT * INTO _step FROM maintain_storage_tables(_table_bytes, _retention_ms, 168, -1, 10, 604800000);
     _sum := ARRAY[_sum[1] + _step.done, _sum[2] + _step.records, _sum[3] + _step.bytes];
     EXIT WHEN NOT _step.more;
   END LOOP;
@@ -27,7 +27,7 @@ CREATE FUNCTION pg_temp.later() RETURNS void LANGUAGE sql AS $$
    WHERE s.due_at < 'infinity'
 $$;
 CREATE FUNCTION pg_temp.table_states() RETURNS text LANGUAGE sql AS $$
-  SELECT string_agg(s.slice || ' ' || s.state, ', ' ORDER BY s.slice) FROM storage_tables s WHERE s.state <> 'empty'
+  SELECT string_agg(s.table_number || ' ' || s.state, ', ' ORDER BY s.table_number) FROM storage_tables s WHERE s.state <> 'empty'
 $$;
 -- The storage tables that hold a topic's batches, in offset order.
 CREATE FUNCTION pg_temp.places(_topic text) RETURNS text LANGUAGE sql AS $$
@@ -82,7 +82,7 @@ SELECT is(pg_temp.outcome(pg_temp.append('short', '{x}', 0, 'p', 1, 3)), 'duplic
 SELECT is(pg_temp.outcome(pg_temp.append('short', '{x}', 0, 'p', 1, 5)), 'gap, expected 4 got 5', 'all_of_them');
 SELECT is(pg_temp.outcome(pg_temp.append('short', '{x}', 0, 'p', 1, 4)), 'appended 3-3', 'which_continue');
 
-UPDATE storage_tables SET (state, due_at) = ('released', CASE slice WHEN 7 THEN now() ELSE now() + '1 hour' END) WHERE slice >= 7;
+UPDATE storage_tables SET (state, due_at) = ('released', CASE table_number WHEN 7 THEN now() ELSE now() + '1 hour' END) WHERE table_number >= 7;
 SELECT maintain_storage_tables(1000000, 0, 168, -1, 10, 604800000) \g /dev/null
 SELECT is(pg_temp.table_states(), '1 newest', 'one_step_truncates_every_released_storage_table');
 

@@ -14,7 +14,7 @@ BEGIN
   EXECUTE 'SELECT * FROM ' || _call INTO _response;
   RETURN _response;
 EXCEPTION WHEN SQLSTATE 'PC001' THEN
-  _response.refusal := SQLERRM;
+  _response.error_code := SQLERRM;
   RETURN _response;
 END
 $$;
@@ -28,7 +28,7 @@ RETURNS transaction_result LANGUAGE sql AS $$
                             _c.id, _c.producer, _c.epoch, _commit))
 $$;
 CREATE FUNCTION pg_temp.said(_a transaction_result) RETURNS text LANGUAGE sql AS $$
-  SELECT coalesce(_a.refusal, CASE WHEN _a.more THEN 'more' END, _a.state)
+  SELECT coalesce(_a.error_code, CASE WHEN _a.more THEN 'more' END, _a.state)
 $$;
 CREATE FUNCTION pg_temp.next(_id text, _a transaction_result) RETURNS pg_temp.client LANGUAGE sql AS $$
   SELECT _id, _a.producer_id::bigint, _a.producer_epoch

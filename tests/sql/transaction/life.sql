@@ -15,7 +15,7 @@ SELECT is(pg_temp.init('tx-2'), 'txn-' || left(encode(sha256('tx-2'), 'hex'), 16
           'epochs_are_per_transactional_id');
 SELECT is(pg_temp.status('tx-1'), 'aborted 0 0 0', 'an_epoch_without_a_transaction_shows_aborted');
 SELECT is(pg_temp.error_of($$SELECT transaction_status('never', 200)$$),
-          '{"code": "producer_not_found", "reason": "transactional id never is not initialised"}',
+          '{"code": "producer_not_found", "reason": "transactional id never is not initialized"}',
           'an_unknown_id_is_not_found');
 
 -- Begin.

@@ -6,7 +6,7 @@ SELECT no_plan();
 SELECT pg_temp.create_topic(t, n) FROM (VALUES ('t', 1), ('u', 1)) AS v (t, n) \g /dev/null
 
 CREATE FUNCTION pg_temp.said(_response transaction_result) RETURNS text LANGUAGE sql AS $$
-  SELECT coalesce((_response).refusal, concat_ws(' ', CASE WHEN (_response).more THEN 'more' END, (_response).state,
+  SELECT coalesce((_response).error_code, concat_ws(' ', CASE WHEN (_response).more THEN 'more' END, (_response).state,
                                                (_response).producer_epoch, (_response).offsets))
 $$;
 CREATE FUNCTION pg_temp.number(_id text DEFAULT 'tx') RETURNS bigint LANGUAGE sql AS $$

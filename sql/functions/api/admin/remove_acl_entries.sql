@@ -18,10 +18,10 @@ BEGIN
   RETURN QUERY
   DELETE FROM acl_entries a
    USING unnest(_resource_types, _resource_names, _pattern_types, _principals, _hosts, _operations, _permissions)
-         WITH ORDINALITY AS r (resource_type, resource_name, pattern_type, principal, host, operation, permission, place)
+         WITH ORDINALITY AS r (resource_type, resource_name, pattern_type, principal, host, operation, permission, ordinal)
    WHERE (a.resource_type, a.resource_name, a.pattern_type, a.principal, a.host, a.operation, a.permission)
          = (r.resource_type, r.resource_name, r.pattern_type, r.principal, r.host, r.operation, r.permission)
-  RETURNING r.place::int;
+  RETURNING r.ordinal::int;
   IF FOUND THEN
     PERFORM check_outboxes_work(_outboxes);
     PERFORM notify_brokers('control', 'acls');

@@ -52,7 +52,7 @@ BEGIN
   ELSE
     _group := lock_group(reset_offset."group");
   END IF;
-  PERFORM FROM batch_slice_guard;
+  PERFORM FROM batch_storage_guard;
   _topic := topic_with_partition(reset_offset.topic, reset_offset.partition);
   IF _group.registered IS NOT TRUE THEN
     RAISE EXCEPTION USING ERRCODE = 'undefined_object',

@@ -20,7 +20,7 @@ DECLARE
   _parts   int[];
   _offsets bigint[];
 BEGIN
-  PERFORM FROM batch_slice_guard;
+  PERFORM FROM batch_storage_guard;
   IF current_setting('transaction_isolation') <> 'read committed' THEN
     PERFORM FROM topic_definitions t WHERE t.topic_id = _found.topic_id FOR KEY SHARE;  -- see append_now()
   END IF;

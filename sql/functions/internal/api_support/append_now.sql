@@ -20,7 +20,7 @@ BEGIN
   PERFORM check_record_size(
     coalesce(octet_length(_payload), 0) + coalesce(octet_length(_key), 0) + coalesce(octet_length(_event_type), 0)
     + coalesce(octet_length(_metadata), 0) + coalesce(octet_length(_block), 0));
-  PERFORM FROM batch_slice_guard;
+  PERFORM FROM batch_storage_guard;
   LOOP
     _found := publishable_topic(_topic, _partition, sql_role());
     _chosen := choose_partition(_found.partitioner, _found.partition_count, _partition, _key);

@@ -15,7 +15,7 @@ DECLARE
   _bytes     int;
   _result    append_events_result;
 BEGIN
-  PERFORM FROM batch_slice_guard;
+  PERFORM FROM batch_storage_guard;
   _topic := topic_for_role(_topic_name, NULL, sql_role());
   IF NOT _topic.event_sourcing THEN
     RAISE EXCEPTION USING ERRCODE = 'object_not_in_prerequisite_state',

@@ -1,7 +1,7 @@
 -- readable_topic: returns the definition of a topic that the calling role may read.
 --
 -- Errors:    as topic_with_partition() and check_storage_snapshot(); insufficient_privilege unless sql_may_read().
--- Tables:    topic_definitions, batch_slice_guard (read).
+-- Tables:    topic_definitions, batch_storage_guard (read).
 CREATE OR REPLACE FUNCTION pgcursus_internal.readable_topic(_topic text, _partition int)
 RETURNS pgcursus_internal.topic_definitions
 LANGUAGE plpgsql STABLE
@@ -21,7 +21,7 @@ BEGIN
                WHEN _found.auth_policy = 'acl' THEN format('Add "role:%s" to the topic''s read_acl.', sql_role())
                ELSE 'The policy applies to all roles. An administrator can change it.' END;
   END IF;
-  PERFORM FROM batch_slice_guard;
+  PERFORM FROM batch_storage_guard;
   RETURN _found;
 END
 $$;

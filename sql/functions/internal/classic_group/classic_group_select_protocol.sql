@@ -23,9 +23,9 @@ AS $$
     FROM voters v
    CROSS JOIN LATERAL (
          SELECT p.name
-           FROM unnest(v.protocols) WITH ORDINALITY AS p (name, place)
+           FROM unnest(v.protocols) WITH ORDINALITY AS p (name, ordinal)
            JOIN shared s USING (name)
-          ORDER BY p.place
+          ORDER BY p.ordinal
           LIMIT 1) b
    GROUP BY b.name
    ORDER BY count(*) DESC, bool_or(v.member_id = _leader_id) DESC, b.name

@@ -73,24 +73,24 @@ BEGIN
   ), candidates AS (
     SELECT f.partition, c.base_offset, c."offset", c.at,
            row_number() OVER (ORDER BY CASE WHEN _is_back THEN -extract(epoch FROM c.at) ELSE extract(epoch FROM c.at) END,
-                                       f.partition, CASE WHEN _is_back THEN -c."offset" ELSE c."offset" END) AS place
+                                       f.partition, CASE WHEN _is_back THEN -c."offset" ELSE c."offset" END) AS ordinal
       FROM found f
      CROSS JOIN LATERAL unnest(f.base_offsets, f.offsets, f.times) AS c (base_offset, "offset", at)
   ), shown AS MATERIALIZED (
-    SELECT * FROM candidates c WHERE c.place <= _max_count
+    SELECT * FROM candidates c WHERE c.ordinal <= _max_count
   ), reached AS (
     -- The next page starts at the first record of each partition that did not fit.
     SELECT f.partition, f.searched, f.start,
            CASE WHEN s.count = cardinality(f.offsets) THEN f.reached
                 WHEN s.count = 0 THEN f.start
-                WHEN _is_back THEN s.lowest ELSE s.highest + 1 END AS place
+                WHEN _is_back THEN s.lowest ELSE s.highest + 1 END AS next_start
       FROM found f
      CROSS JOIN LATERAL (SELECT count(*) AS count, min(s."offset") AS lowest, max(s."offset") AS highest
                            FROM shown s WHERE s.partition = f.partition) s
-  ), places AS (
-    SELECT string_agg(coalesce(r.place, p.start)::text, ',' ORDER BY p.n) AS beyond,
+  ), cursors AS (
+    SELECT string_agg(coalesce(r.next_start, p.start)::text, ',' ORDER BY p.n) AS beyond,
            sum(r.searched)::bigint AS searched,
-           bool_and(r.place IS NULL OR r.place = CASE WHEN _is_back THEN p.earliest ELSE p.stable END) AS is_end
+           bool_and(r.next_start IS NULL OR r.next_start = CASE WHEN _is_back THEN p.earliest ELSE p.stable END) AS is_end
       FROM unnest(_starts, _bounds.earliest, _bounds.stable) WITH ORDINALITY AS p (start, earliest, stable, n)
       LEFT JOIN reached r ON r.partition = p.n - 1
   )
@@ -107,12 +107,12 @@ BEGIN
                    'aggregate_version', r.aggregate_version, 'metadata', left(r.metadata, _capacity),
                    'producer_id', r.producer_id,
                    'producer_epoch', r.producer_epoch, 'sequence', r.sequence,
-                   'in_transaction', r.transaction_state IS NOT NULL) ORDER BY s.place), '[]')
+                   'in_transaction', r.transaction_state IS NOT NULL) ORDER BY s.ordinal), '[]')
             FROM shown s
            CROSS JOIN LATERAL (SELECT * FROM record_rows r
                                 WHERE r.log_id = _found.log_id AND r.partition = s.partition
                                   AND r.base_offset = s.base_offset AND r."offset" = s."offset") r)
     INTO older, newer, searched, is_end, records
-    FROM places p;
+    FROM cursors p;
 END
 $$;

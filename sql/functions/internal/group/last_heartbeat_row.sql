@@ -7,7 +7,7 @@
 -- old snapshot can keep hundreds of them. Callers therefore try _if_recent first. There is no SET clause, so that it
 -- can be inlined.
 CREATE OR REPLACE FUNCTION pgcursus_internal.last_heartbeat_row(_group_id bigint, _member text, _if_recent boolean DEFAULT false)
-RETURNS TABLE (heartbeat_at timestamptz, place tid)
+RETURNS TABLE (heartbeat_at timestamptz, row_id tid)
 LANGUAGE sql STABLE ROWS 1
 AS $$
   SELECT b.heartbeat_at, b.ctid

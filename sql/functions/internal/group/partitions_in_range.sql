@@ -5,11 +5,11 @@ RETURNS TABLE (topic text, partition int)
 LANGUAGE sql IMMUTABLE
 AS $$
   SELECT t.topic, p.n
-    FROM (SELECT u.topic, u.partitions, u.place,
-                 sum(u.partitions) OVER (ORDER BY u.place) - u.partitions AS start
+    FROM (SELECT u.topic, u.partitions, u.ordinal,
+                 sum(u.partitions) OVER (ORDER BY u.ordinal) - u.partitions AS start
             FROM unnest(_topics, _partition_counts) WITH ORDINALITY
-                   AS u (topic, partitions, place)) t
+                   AS u (topic, partitions, ordinal)) t
    CROSS JOIN LATERAL generate_series(greatest(_first - t.start, 0)::int,
                                       least(_first + _count - t.start, t.partitions)::int - 1) AS p (n)
-   ORDER BY t.place, p.n
+   ORDER BY t.ordinal, p.n
 $$;

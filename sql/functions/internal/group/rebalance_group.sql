@@ -31,12 +31,12 @@ BEGIN
     UPDATE group_members m
        SET first_position = s.first_position, position_count = s.position_count
       FROM (SELECT r.member_id,
-                   (r.place * (_partitions / r.members) + least(r.place, _partitions % r.members))::int
+                   (r.ordinal * (_partitions / r.members) + least(r.ordinal, _partitions % r.members))::int
                      AS first_position,
-                   (_partitions / r.members + (r.place < _partitions % r.members)::int)::int
+                   (_partitions / r.members + (r.ordinal < _partitions % r.members)::int)::int
                      AS position_count
               FROM (SELECT o.member_id, count(*) OVER () AS members,
-                           row_number() OVER (ORDER BY o.member_id) - 1 AS place
+                           row_number() OVER (ORDER BY o.member_id) - 1 AS ordinal
                       FROM group_members o
                      WHERE o.group_id = _group_id) r) s
      WHERE m.group_id = _group_id AND m.member_id = s.member_id

@@ -17,10 +17,10 @@ BEGIN
                          array_to_string(_topics, ','));
   SELECT format('topic %s has %s partitions, not %s', t.name, t.partition_count, e.wanted)
     INTO _reason
-    FROM unnest(_topics, _partitions) WITH ORDINALITY AS e (name, wanted, place)
+    FROM unnest(_topics, _partitions) WITH ORDINALITY AS e (name, wanted, ordinal)
     JOIN topic_definitions t ON t.name = e.name
    WHERE e.wanted NOT IN (0, t.partition_count)
-   ORDER BY e.place
+   ORDER BY e.ordinal
    LIMIT 1;
   IF FOUND THEN
     PERFORM raise_error('group_differs', jsonb_build_object('reason', _reason));

@@ -28,9 +28,9 @@ BEGIN
   -- The row lock prevents dropping a topic or adding partitions to it.
   PERFORM t.name FROM topic_definitions t WHERE t.name = ANY (_named) ORDER BY t.name FOR SHARE;
   SELECT n.name INTO _missing
-    FROM unnest(_named) WITH ORDINALITY AS n (name, place)
+    FROM unnest(_named) WITH ORDINALITY AS n (name, ordinal)
    WHERE NOT EXISTS (SELECT FROM topic_definitions t WHERE t.name = n.name)
-   ORDER BY n.place
+   ORDER BY n.ordinal
    LIMIT 1;
   IF FOUND THEN
     PERFORM raise_error('topic_not_found', jsonb_build_object('topic', _missing));

@@ -7,10 +7,10 @@ LANGUAGE plpgsql VOLATILE
 AS $$
 BEGIN
   UPDATE member_heartbeats b SET heartbeat_at = clock_timestamp()
-   WHERE b.ctid = (SELECT l.place FROM last_heartbeat_row(_group_id, _member, _if_recent => true) l);
+   WHERE b.ctid = (SELECT l.row_id FROM last_heartbeat_row(_group_id, _member, _if_recent => true) l);
   IF NOT FOUND THEN
     UPDATE member_heartbeats b SET heartbeat_at = clock_timestamp()
-     WHERE b.ctid = (SELECT l.place FROM last_heartbeat_row(_group_id, _member) l);
+     WHERE b.ctid = (SELECT l.row_id FROM last_heartbeat_row(_group_id, _member) l);
   END IF;
   IF NOT FOUND THEN
     INSERT INTO member_heartbeats (group_id, member_id, heartbeat_at) VALUES (_group_id, _member, clock_timestamp());

@@ -40,9 +40,9 @@ BEGIN
     RETURN ROW('no_bucket', NULL, NULL, NULL, NULL)::kv_change;
   END IF;
   INSERT INTO kv_entries (bucket_id, revision, created_at, operation, key, whole_key, value)
-  SELECT _bucket_id, _last + row_number() OVER (ORDER BY c.place), _created_at, c.operation, short_key(c.key),
+  SELECT _bucket_id, _last + row_number() OVER (ORDER BY c.ordinal), _created_at, c.operation, short_key(c.key),
          CASE WHEN octet_length(c.key) >= 1000 THEN c.key END, CASE WHEN c.operation = 0 THEN c.value END
-    FROM unnest(_keys, _values, _operations) WITH ORDINALITY AS c (key, value, operation, place)
+    FROM unnest(_keys, _values, _operations) WITH ORDINALITY AS c (key, value, operation, ordinal)
    WHERE octet_length(c.value) <= _max_bytes;
   RETURN ROW('applied', _bucket_id, _last + 1, _created_at, _max_bytes)::kv_change;
 END

@@ -14,9 +14,9 @@ BEGIN
   RETURN QUERY
   SELECT b.name IS NOT NULL, e.revision, e.created_at, octet_length(e.value),
          CASE WHEN octet_length(e.value) <= _max_bytes THEN e.value END
-    FROM unnest(_buckets, _keys) WITH ORDINALITY AS q (bucket, key, place)
+    FROM unnest(_buckets, _keys) WITH ORDINALITY AS q (bucket, key, ordinal)
     LEFT JOIN kv_buckets b ON b.name = q.bucket
     LEFT JOIN LATERAL kv_entry(b.bucket_id, b.ttl, short_key(q.key)) e ON true
-   ORDER BY q.place;
+   ORDER BY q.ordinal;
 END
 $$;

@@ -60,7 +60,7 @@ DECLARE
   _committed_limit bigint;
 BEGIN
   IF pg_is_in_recovery() OR current_setting('transaction_isolation') <> 'read committed' THEN
-    PERFORM FROM batch_slice_guard;
+    PERFORM FROM batch_storage_guard;
   END IF;
   SELECT true, p.earliest_offset, p.end_offset,
          greatest((SELECT max(e.epoch) FROM log_epochs e), p.first_epoch), p.first_epoch,

@@ -9,7 +9,7 @@ RETURNS SETOF int
 LANGUAGE sql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
-  SELECT p.place::int
-    FROM unnest(_log_ids, _partitions) WITH ORDINALITY AS p (log_id, partition, place)
+  SELECT p.ordinal::int
+    FROM unnest(_log_ids, _partitions) WITH ORDINALITY AS p (log_id, partition, ordinal)
    WHERE pg_try_advisory_xact_lock(partition_lock_key(p.log_id, p.partition))
 $$;

@@ -19,7 +19,7 @@ SET enable_bitmapscan = off
 AS $$
 BEGIN
   IF pg_is_in_recovery() THEN
-    PERFORM FROM batch_slice_guard;
+    PERFORM FROM batch_storage_guard;
   END IF;
   SELECT b.last_offset + 1, next_peak(b.base_offset, b.last_offset, b.peak_timestamp),
          b.byte_count::float8 / (b.last_offset - b.base_offset + 1)

@@ -7,7 +7,7 @@
 -- It takes the group's advisory lock in shared mode, so the result stays valid until the transaction ends.
 CREATE OR REPLACE FUNCTION pgcursus_internal.check_group_offsets(
   _group text, _member text, _generation bigint, _force boolean, _log_ids bigint[], _partitions int[],
-  OUT status pgcursus_internal.commit_status, OUT refusal text, OUT fields text,
+  OUT status pgcursus_internal.commit_status, OUT error_code text, OUT fields text,
   OUT unknown int[], OUT group_id bigint, OUT phase text)
 LANGUAGE plpgsql VOLATILE
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
@@ -27,13 +27,13 @@ BEGIN
     INTO _has_members, _is_member
     FROM group_members m
    WHERE m.group_id = _current.group_id;
-  refusal := CASE
+  error_code := CASE
     WHEN _current.selector = 'queue' THEN 'group_not_found'  -- a queue has no committed offsets
     WHEN _force THEN NULL
     WHEN _current.group_id IS NULL AND (_member IS NOT NULL OR _generation IS NOT NULL) THEN 'group_not_found'
     WHEN CASE WHEN _member IS NULL THEN _has_members ELSE NOT _is_member END THEN 'member_not_found'
     WHEN _generation <> _current.generation THEN 'wrong_generation' END;
-  IF refusal IS NOT NULL THEN
+  IF error_code IS NOT NULL THEN
     status := 'rejected';
     fields := jsonb_strip_nulls(jsonb_build_object(
       'group', _group, 'member', _member, 'requested', _generation, 'current', _current.generation))::text;
@@ -41,9 +41,9 @@ BEGIN
   END IF;
 
   SELECT array_agg(DISTINCT t.name) FILTER (WHERE t.name IS NOT NULL),
-         array_agg(p.place::int ORDER BY p.place) FILTER (WHERE t.name IS NULL)
+         array_agg(p.ordinal::int ORDER BY p.ordinal) FILTER (WHERE t.name IS NULL)
     INTO _topics, unknown
-    FROM unnest(_log_ids, _partitions) WITH ORDINALITY AS p (log_id, partition, place)
+    FROM unnest(_log_ids, _partitions) WITH ORDINALITY AS p (log_id, partition, ordinal)
     LEFT JOIN topic_definitions t ON t.log_id = p.log_id AND p.partition BETWEEN 0 AND t.partition_count - 1;
   -- A group with broker-side assignment keeps its topics while it has members.
   IF NOT _topics <@ coalesce(_current.topics, '{}') AND (_current.selector = 'members' OR NOT _has_members) THEN

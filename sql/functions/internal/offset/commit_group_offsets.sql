@@ -15,7 +15,7 @@
 CREATE OR REPLACE FUNCTION pgcursus_internal.commit_group_offsets(
   _group text, _member text, _generation bigint, _force boolean, _log_ids bigint[], _partitions int[],
   _offsets bigint[], _leader_epochs int[], _metadata text[],
-  OUT status pgcursus_internal.commit_status, OUT refusal text, OUT fields text, OUT unknown int[])
+  OUT status pgcursus_internal.commit_status, OUT error_code text, OUT fields text, OUT unknown int[])
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
@@ -23,12 +23,12 @@ DECLARE
   _checked record := check_group_offsets(_group, _member, _generation, _force, _log_ids, _partitions);
 BEGIN
   status := _checked.status;
-  refusal := _checked.refusal;
+  error_code := _checked.error_code;
   fields := _checked.fields;
   unknown := _checked.unknown;
   IF status = 'committed' AND _member IS NOT NULL AND _checked.phase = 'syncing' THEN
     status := 'rejected';
-    refusal := 'group_rebalancing';
+    error_code := 'group_rebalancing';
     fields := jsonb_build_object('group', _group)::text;
   ELSIF _checked.group_id IS NOT NULL THEN
     PERFORM store_group_offsets(_checked.group_id, _log_ids, _partitions, _offsets, _leader_epochs, _metadata);

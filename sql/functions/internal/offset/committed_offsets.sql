@@ -21,8 +21,8 @@ BEGIN
                   LIMIT 1)
          END
     FROM unnest(_groups, _log_ids, _partitions) WITH ORDINALITY
-           AS w (group_name, log_id, partition, place)
+           AS w (group_name, log_id, partition, ordinal)
     LEFT JOIN group_definitions g ON g.name = w.group_name AND g.registered
-   ORDER BY w.place;
+   ORDER BY w.ordinal;
 END
 $$;

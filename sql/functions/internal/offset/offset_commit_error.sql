@@ -23,13 +23,13 @@ BEGIN
                'partition', o.partition, 'requested', o.next_offset,
                'earliest', o.earliest_offset, 'latest', o.end_offset))
            END
-      FROM (SELECT c.partition, c.next_offset, c.place, p.earliest_offset,
+      FROM (SELECT c.partition, c.next_offset, c.ordinal, p.earliest_offset,
                    committed_offset((_fence).group_id, p.log_id, p.partition) AS current,
                    partition_end(p.log_id, p.partition) AS end_offset
-              FROM unnest(_partitions, _offsets) WITH ORDINALITY AS c (partition, next_offset, place)
+              FROM unnest(_partitions, _offsets) WITH ORDINALITY AS c (partition, next_offset, ordinal)
               JOIN partition_states p ON p.log_id = (_fence).log_id AND p.partition = c.partition) o
      WHERE o.current > o.next_offset OR o.next_offset > o.end_offset
-     ORDER BY o.place
+     ORDER BY o.ordinal
      LIMIT 1);
 END
 $$;

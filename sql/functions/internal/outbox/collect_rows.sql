@@ -68,7 +68,7 @@ BEGIN
               FROM pg_attribute a
               JOIN pg_type y ON y.oid = a.atttypid
              WHERE a.attrelid = TG_RELID AND a.attnum = c.attnum) AS kind
-      FROM (SELECT r.role, t.tgattr[0] AS attnum, 0 AS place, false AS is_stale
+      FROM (SELECT r.role, t.tgattr[0] AS attnum, 0 AS priority, false AS is_stale
               FROM unnest(_roles) AS r (role)
               JOIN pg_trigger t ON t.tgrelid = TG_RELID
                AND t.tgargs = decode(TG_ARGV[0] || E'\\000' || r.role || E'\\000', 'escape')
@@ -78,7 +78,7 @@ BEGIN
              WHERE 'key' <> ALL (_roles) AND i.indrelid = TG_RELID AND i.indisprimary
                -- A primary key that only this partition has does not identify a row of the whole table.
                AND (NOT _outbox.is_partition OR EXISTS (SELECT FROM pg_inherits h WHERE h.inhrelid = i.indexrelid))) c
-     ORDER BY c.place
+     ORDER BY c.priority
   LOOP
     IF _column.is_stale THEN
       RAISE EXCEPTION USING ERRCODE = 'serialization_failure', HINT = 'Run the transaction again.',

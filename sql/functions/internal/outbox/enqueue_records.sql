@@ -36,8 +36,8 @@ BEGIN
            r.idempotency_key, _found.name
       FROM (SELECT u.*, header_block(u.headers) AS block
               FROM unnest(_keys, _payloads, _event_types, _metadata, _created_at, _headers, _idempotency_keys)
-                   WITH ORDINALITY AS u (key, payload, event_type, metadata, created_at, headers, idempotency_key, place)
-             ORDER BY u.place) r
+                   WITH ORDINALITY AS u (key, payload, event_type, metadata, created_at, headers, idempotency_key, ordinal)
+             ORDER BY u.ordinal) r
     RETURNING id, byte_count, octet_length(idempotency_key) AS key_length
   )
   SELECT array_agg(s.id ORDER BY s.id), max(s.byte_count), max(s.key_length) INTO _ids, _max_size, _longest_key FROM staged s;

@@ -63,7 +63,7 @@ BEGIN
              row_number() OVER (PARTITION BY f.log_id, f.partition ORDER BY f.id) = 1 AS is_first
         FROM found f
     ), measured AS (
-      SELECT n.id, row_number() OVER w AS place, sum(n.byte_count) OVER w - n.byte_count AS bytes_before,
+      SELECT n.id, row_number() OVER w AS ordinal, sum(n.byte_count) OVER w - n.byte_count AS bytes_before,
              count(*) FILTER (WHERE n.is_first) OVER w AS partitions
         FROM numbered n
       WINDOW w AS (ORDER BY n.id)
@@ -72,7 +72,7 @@ BEGIN
            count(*) AS found_count, array_agg(m.id) FILTER (WHERE m.is_taken) AS ids,
            max(m.id) FILTER (WHERE m.is_taken) AS last_id
       INTO _chunk
-      FROM (SELECT m.id, m.place <= _max_records AND m.bytes_before < _max_bytes
+      FROM (SELECT m.id, m.ordinal <= _max_records AND m.bytes_before < _max_bytes
                          AND m.partitions <= _max_partitions AS is_taken
               FROM measured m) m;
     EXIT WHEN NOT _chunk.has_backlog;

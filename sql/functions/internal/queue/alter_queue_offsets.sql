@@ -7,7 +7,7 @@
 --            again.
 -- Tables:    group_definitions, queue_positions, queue_deliveries (written), group_members, partition_states (read).
 CREATE OR REPLACE FUNCTION pgcursus_internal.alter_queue_offsets(_group text, _topics text[], _partitions int[], _offsets bigint[])
-RETURNS TABLE (place int, refusal text)
+RETURNS TABLE (ordinal int, error_code text)
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
@@ -23,19 +23,19 @@ BEGIN
     PERFORM raise_error('group_in_use', jsonb_build_object('group', _group));
   END IF;
   FOR _request IN
-    SELECT a.place, a.topic, a.partition, a.next_offset, t.log_id, t.partition_count, p.earliest_offset,
+    SELECT a.ordinal, a.topic, a.partition, a.next_offset, t.log_id, t.partition_count, p.earliest_offset,
            partition_end(t.log_id, a.partition) AS end_offset
-      FROM unnest(_topics, _partitions, _offsets) WITH ORDINALITY AS a (topic, partition, next_offset, place)
+      FROM unnest(_topics, _partitions, _offsets) WITH ORDINALITY AS a (topic, partition, next_offset, ordinal)
       LEFT JOIN topic_definitions t ON t.name = a.topic AND (a.partition IS NOT NULL OR t.name = ANY (_g.topics))
       LEFT JOIN partition_states p ON p.log_id = t.log_id AND p.partition = a.partition
-     ORDER BY a.place
+     ORDER BY a.ordinal
   LOOP
-    place := _request.place::int;
-    refusal := CASE WHEN _request.log_id IS NULL THEN 'topic_not_found'
+    ordinal := _request.ordinal::int;
+    error_code := CASE WHEN _request.log_id IS NULL THEN 'topic_not_found'
                     WHEN _request.partition IS NULL THEN NULL
                     WHEN _request.earliest_offset IS NULL THEN 'partition_not_found'
                     WHEN _request.next_offset NOT BETWEEN 0 AND _request.end_offset THEN 'offset_out_of_range' END;
-    IF refusal IS NOT NULL THEN
+    IF error_code IS NOT NULL THEN
       RETURN NEXT;
     ELSIF _request.partition IS NOT NULL THEN
       PERFORM reset_queue_partition(_g.group_id, _request.log_id, _request.partition, _request.next_offset);

@@ -32,13 +32,13 @@ DECLARE
 BEGIN
   _max_bytes := least(greatest(_max_bytes, 1), 1099511627776);  -- prevents overflow
   FOR _partition_state IN
-    SELECT w.place::int AS place, w.log_id, w.partition, p.next_expiry,
+    SELECT w.ordinal::int AS ordinal, w.log_id, w.partition, p.next_expiry,
            p.version IS NULL OR p.next_expiry <= _now
              OR p.next_offset < (SELECT e.high_watermark FROM partition_tail(w.log_id, w.partition) e)
              OR EXISTS (SELECT FROM queue_deliveries d
                          WHERE d.log_id = w.log_id AND d.partition = w.partition AND d.group_id = _group_id
                            AND d.leased_until IS NULL) AS has_records
-      FROM unnest(_log_ids, _partitions) WITH ORDINALITY AS w (log_id, partition, place)
+      FROM unnest(_log_ids, _partitions) WITH ORDINALITY AS w (log_id, partition, ordinal)
       JOIN topic_definitions t ON t.log_id = w.log_id AND w.partition BETWEEN 0 AND t.partition_count - 1
       LEFT JOIN LATERAL queue_position(_group_id, w.log_id, w.partition) p ON true
      ORDER BY random()
@@ -47,7 +47,7 @@ BEGIN
     _next := least(_next, _partition_state.next_expiry);
     CONTINUE WHEN NOT _partition_state.has_records;
     IF NOT pg_try_advisory_xact_lock(consumer_lock_key(_group_id, _partition_state.log_id, _partition_state.partition)) THEN
-      _busy := _partition_state.place;
+      _busy := _partition_state.ordinal;
       CONTINUE;
     END IF;
     log_id := _partition_state.log_id;

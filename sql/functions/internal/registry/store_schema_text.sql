@@ -12,11 +12,11 @@ AS $$
   INSERT INTO schema_texts (schema_id, schema_type, fingerprint, schema_text, guid)
   SELECT _schema_id, _schema_type, _fingerprint, _schema_text,
          md5(convert_to(_schema_text, 'UTF8') || coalesce(
-           string_agg(convert_to(r.name || r.subject, 'UTF8') || int4send(r.version), '' ORDER BY r.place), ''))::uuid::text
-    FROM unnest(_names, _subjects, _versions) WITH ORDINALITY AS r (name, subject, version, place)
+           string_agg(convert_to(r.name || r.subject, 'UTF8') || int4send(r.version), '' ORDER BY r.ordinal), ''))::uuid::text
+    FROM unnest(_names, _subjects, _versions) WITH ORDINALITY AS r (name, subject, version, ordinal)
       ON CONFLICT (schema_id) DO NOTHING;
-  INSERT INTO schema_references (schema_id, place, name, subject, version)
-  SELECT _schema_id, r.place, r.name, r.subject, r.version
-    FROM unnest(_names, _subjects, _versions) WITH ORDINALITY AS r (name, subject, version, place)
-      ON CONFLICT (schema_id, place) DO NOTHING
+  INSERT INTO schema_references (schema_id, ordinal, name, subject, version)
+  SELECT _schema_id, r.ordinal, r.name, r.subject, r.version
+    FROM unnest(_names, _subjects, _versions) WITH ORDINALITY AS r (name, subject, version, ordinal)
+      ON CONFLICT (schema_id, ordinal) DO NOTHING
 $$;

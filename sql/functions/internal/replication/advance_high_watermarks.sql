@@ -16,7 +16,7 @@ AS $$
 BEGIN
   -- A row that is locked is being replaced by another transaction.
   WITH replaced AS (
-    SELECT o.ctid AS place, q.*
+    SELECT o.ctid AS row_id, q.*
       FROM unnest(_log_ids, _partitions, _versions, _end_offsets) AS q (log_id, partition, version, end_offset)
      CROSS JOIN LATERAL latest_watermark(q.log_id, q.partition) w
       JOIN high_watermarks o
@@ -24,7 +24,7 @@ BEGIN
      WHERE w.version = q.version AND w.high_watermark < q.end_offset
        FOR UPDATE OF o SKIP LOCKED
   ), deleted AS (
-    DELETE FROM high_watermarks w WHERE w.ctid = ANY (ARRAY(SELECT r.place FROM replaced r))
+    DELETE FROM high_watermarks w WHERE w.ctid = ANY (ARRAY(SELECT r.row_id FROM replaced r))
   )
   INSERT INTO high_watermarks (log_id, partition, version, high_watermark)
   SELECT r.log_id, r.partition, r.version, r.end_offset FROM replaced r

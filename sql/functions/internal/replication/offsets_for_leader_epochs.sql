@@ -16,9 +16,9 @@ AS $$
   SELECT c.epoch::int,
          CASE WHEN q.epoch > c.epoch THEN -1 ELSE least(q.epoch, e.epoch + p.leader_epoch) END::int,
          CASE WHEN q.epoch > c.epoch THEN -1 ELSE coalesce(e.end_offset, partition_end(q.log_id, q.partition)) END
-    FROM unnest(_log_ids, _partitions, _leader_epochs) WITH ORDINALITY AS q (log_id, partition, epoch, place)
+    FROM unnest(_log_ids, _partitions, _leader_epochs) WITH ORDINALITY AS q (log_id, partition, epoch, ordinal)
     LEFT JOIN partition_states p USING (log_id, partition)
    CROSS JOIN LATERAL (SELECT (SELECT log_epoch()) + p.leader_epoch AS epoch) c
    CROSS JOIN LATERAL end_of_epoch(q.log_id, q.partition, q.epoch::int) e
-   ORDER BY q.place
+   ORDER BY q.ordinal
 $$;

@@ -1,13 +1,13 @@
 -- trim_partitions: calls trim_partition() for several partitions, in lock order.
 --
 -- Arguments: _log_ids, _partitions, _offsets  parallel arrays of the arguments of trim_partition().
--- Returns:   one row per element; `place` is its index from 1, the rest as trim_partition().
+-- Returns:   one row per element; `ordinal` is its index from 1, the rest as trim_partition().
 -- Errors:    none.
 -- Tables:    as trim_partition().
 --
 -- Requires READ COMMITTED: it may wait for housekeeping, and must then see its changes.
 CREATE OR REPLACE FUNCTION pgcursus_internal.trim_partitions(_log_ids bigint[], _partitions int[], _offsets bigint[])
-RETURNS TABLE (place int, earliest_offset bigint, is_beyond boolean)
+RETURNS TABLE (ordinal int, earliest_offset bigint, is_beyond boolean)
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
@@ -16,10 +16,10 @@ DECLARE
 BEGIN
   FOR _wanted IN
     SELECT w.*
-      FROM unnest(_log_ids, _partitions, _offsets) WITH ORDINALITY AS w (log_id, partition, next_offset, place)
-     ORDER BY w.log_id, w.partition, w.place
+      FROM unnest(_log_ids, _partitions, _offsets) WITH ORDINALITY AS w (log_id, partition, next_offset, ordinal)
+     ORDER BY w.log_id, w.partition, w.ordinal
   LOOP
-    place := _wanted.place::int;
+    ordinal := _wanted.ordinal::int;
     SELECT t.* INTO earliest_offset, is_beyond
       FROM trim_partition(_wanted.log_id, _wanted.partition, _wanted.next_offset) t;
     RETURN NEXT;

@@ -1,7 +1,7 @@
 -- commit_srwv_transaction: atomically appends the buffered writes of an SRWV cross-topic transaction.
 --
 -- Arguments: _transaction_id; _error  the broker's authorization error, or NULL; _min_insync  as append().
--- Returns:   state  committed, with topics, records and duration_ms; refused, with reason; else as
+-- Returns:   state  committed, with topics, records and duration_ms; rejected, with reason; else as
 --              srwv_transaction_state();
 --            log_ids, partitions, end_offsets  the partitions that this call appended to.
 --            A retry gets the same result without the arrays, until housekeeping deletes the transaction.
@@ -35,7 +35,7 @@ BEGIN
       INTO topics, records, log_ids, partitions, end_offsets
       FROM append_srwv_transaction_writes(_transaction_id, _min_insync) m;
   ELSE
-    state := 'refused';
+    state := 'rejected';
     DELETE FROM srwv_transaction_writes w WHERE w.transaction_id = _transaction_id;
   END IF;
   duration_ms := (extract(epoch FROM clock_timestamp() - _begun_at) * 1000)::bigint;

@@ -24,7 +24,7 @@ BEGIN
     SELECT count(*) AS partitions, max(p.log_id) AS log_id, sum(p.needed_bytes)::bigint AS needed_bytes,
            (array_agg(p.partition ORDER BY p.log_id DESC, p.partition DESC))[1] AS partition
       INTO _step
-      FROM storage_table_partitions(_storage.slice, _storage.log_id, _storage.partition) p;
+      FROM storage_table_partitions(_storage.table_number, _storage.log_id, _storage.partition) p;
     _storage.scanned_bytes := _storage.scanned_bytes + coalesce(_step.needed_bytes, 0);
     EXIT WHEN _step.partitions = 0 OR _storage.scanned_bytes > _storage.byte_count;
     _storage.log_id := _step.log_id;
@@ -41,11 +41,11 @@ BEGIN
   _storage.needed_bytes := _storage.scanned_bytes;
   _storage.due_at := _now;
   IF _storage.needed_bytes = 0 THEN
-    _storage.state := 'spent';
+    _storage.state := 'expired';
   ELSIF _storage.needed_bytes <= greatest(_storage.byte_count / 64, newest_table_excess())
         OR _storage.needed_bytes <= _storage.byte_count / 2
            AND _storage.needed_since <= _now - greatest((_now - _storage.opened_at) / 4, _retention_delay) THEN
-    _storage.state := 'leaving';
+    _storage.state := 'moving';
   ELSE
     _storage.due_at := _now + least(greatest((_now - _storage.closed_at) / 16, interval '1 second'), interval '1 hour');
   END IF;

@@ -5,7 +5,7 @@
 -- Errors:    serialization_failure.
 -- Tables:    storage_tables, pg_class (read).
 --
--- Call it through the view batch_slice_guard, whose lock prevents further truncation, also on a standby.
+-- Call it through the view batch_storage_guard, whose lock prevents further truncation, also on a standby.
 --
 -- TRUNCATE is not MVCC-safe (PostgreSQL manual, "Caveats" in "Concurrency Control"). truncate_storage_table() waits for
 -- the snapshots that the primary knows. This check covers the others: those on a standby without feedback, and those
@@ -23,7 +23,7 @@ BEGIN
   END IF;
   SELECT c.relname INTO _table
     FROM pg_class c
-   WHERE c.oid = ANY (ARRAY(SELECT format('record_batches_%s', s.slice)::regclass::oid
+   WHERE c.oid = ANY (ARRAY(SELECT format('record_batches_%s', s.table_number)::regclass::oid
                               FROM storage_tables s
                              WHERE s.state <> 'released'))
      AND c.relfilenode <> pg_relation_filenode(c.oid);

@@ -8,6 +8,6 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.disk_reserve_target()
 RETURNS bigint
 LANGUAGE sql VOLATILE
 AS $$
-  SELECT 1::bigint << least(26, floor(log(2, greatest(2097152, max(pgcursus_internal.storage_table_size(s.slice)) / 16)))::int)
+  SELECT 1::bigint << least(26, floor(log(2, greatest(2097152, max(pgcursus_internal.storage_table_size(s.table_number)) / 16)))::int)
     FROM pgcursus_internal.storage_tables s
 $$;

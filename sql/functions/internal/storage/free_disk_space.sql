@@ -23,7 +23,7 @@ DECLARE
   _storage    record;
   _eighths    int;
 BEGIN
-  IF _reserve >= _target AND NOT EXISTS (SELECT FROM storage_tables s WHERE storage_table_size(s.slice) >= _min_gain) THEN
+  IF _reserve >= _target AND NOT EXISTS (SELECT FROM storage_tables s WHERE storage_table_size(s.table_number) >= _min_gain) THEN
     RETURN false;
   END IF;
   IF _reserve IS NOT NULL AND NOT is_disk_full() THEN
@@ -48,10 +48,10 @@ BEGIN
   END IF;
 
   FOR _storage IN
-    SELECT s.slice, s.state, l.bytes
+    SELECT s.table_number, s.state, l.bytes
       FROM storage_tables s
-     CROSS JOIN LATERAL storage_table_size(s.slice) AS z (bytes)
-     CROSS JOIN LATERAL storage_table_live_bytes(s.slice, least(disk_reserve_capacity(), z.bytes / 4)) AS l (bytes)
+     CROSS JOIN LATERAL storage_table_size(s.table_number) AS z (bytes)
+     CROSS JOIN LATERAL storage_table_live_bytes(s.table_number, least(disk_reserve_capacity(), z.bytes / 4)) AS l (bytes)
      WHERE (s.state = 'closed' OR s.state = 'newest' AND EXISTS (SELECT FROM storage_tables e WHERE e.state = 'empty'))
        AND z.bytes >= _min_gain AND l.bytes IS NOT NULL
      ORDER BY l.bytes
@@ -60,8 +60,8 @@ BEGIN
       RETURN true;
     ELSIF _storage.state = 'closed' THEN
       UPDATE storage_tables s
-         SET (state, due_at, needed_bytes, scanned_bytes, log_id, partition) = ('leaving', _now, _storage.bytes, 0, 0, -1)
-       WHERE s.slice = _storage.slice;
+         SET (state, due_at, needed_bytes, scanned_bytes, log_id, partition) = ('moving', _now, _storage.bytes, 0, 0, -1)
+       WHERE s.table_number = _storage.table_number;
       RETURN true;
     ELSIF rotate_storage_table(0, _force => true) THEN
       RETURN true;

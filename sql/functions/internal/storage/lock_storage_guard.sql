@@ -1,9 +1,9 @@
 -- lock_storage_guard: locks SQL sessions out of the storage tables until the transaction ends.
 --
 -- Arguments: none.
--- Returns:   whether the lock on batch_slice_guard was acquired. If not, call it again in a later transaction.
+-- Returns:   whether the lock on batch_storage_guard was acquired. If not, call it again in a later transaction.
 -- Errors:    none.
--- Tables:    batch_slice_guard (locked), housekeeping_progress (written).
+-- Tables:    batch_storage_guard (locked), housekeeping_progress (written).
 --
 -- SQL sessions keep their locks on the storage tables until they commit, so overlapping transactions never leave a
 -- moment for TRUNCATE or for replacing newest_batches. Waiting for those locks directly would queue the brokers'
@@ -25,7 +25,7 @@ DECLARE
   _waits boolean;
 BEGIN
   SELECT p.* INTO STRICT _pass FROM housekeeping_progress p WHERE p.task = 'storage_tables';
-  IF _pass.guard_holders && lock_holders('batch_slice_guard') THEN
+  IF _pass.guard_holders && lock_holders('batch_storage_guard') THEN
     RETURN false;
   END IF;
   _waits := _pass.guard_holders IS NOT NULL
@@ -33,12 +33,12 @@ BEGIN
   IF _waits THEN
     SET LOCAL lock_timeout = '8s';
   END IF;
-  LOCK TABLE batch_slice_guard IN ACCESS EXCLUSIVE MODE;
+  LOCK TABLE batch_storage_guard IN ACCESS EXCLUSIVE MODE;
   UPDATE housekeeping_progress p SET guard_holders = NULL WHERE p.task = 'storage_tables' AND p.guard_holders IS NOT NULL;
   RETURN true;
 EXCEPTION WHEN lock_not_available OR deadlock_detected THEN
   UPDATE housekeeping_progress p
-     SET guard_holders = lock_holders('batch_slice_guard'),
+     SET guard_holders = lock_holders('batch_storage_guard'),
          guard_timed_out_at = CASE WHEN _waits THEN clock_timestamp() ELSE p.guard_timed_out_at END
    WHERE p.task = 'storage_tables';
   RETURN false;

@@ -1,6 +1,6 @@
 -- maintain_storage_tables: a housekeeping step that rotates the storage tables and truncates expired ones.
 --
--- Arguments: _slice_bytes  the minimum size of the newest table before rotation;
+-- Arguments: _table_bytes  the minimum size of the newest table before rotation;
 --            _retention_ms  the interval between retention passes; the rest as retain_logs().
 -- Returns:   done  the number of rows that expired with their table or were moved out of it;
 --            more  whether to continue at once; records, bytes  the amounts that the expired rows held.
@@ -8,7 +8,7 @@
 -- Tables:    housekeeping_progress, storage_tables (read, written), and as the functions it calls.
 --
 -- A storage table goes through the states empty, newest and closed. If few of its records are still retained and that
--- is not changing, they are moved to record_batches (leaving). With none left (spent), its producer and transaction
+-- is not changing, they are moved to record_batches (moving). With none left (expired), its producer and transaction
 -- state is saved. It is then released, and truncated once no older snapshot exists, because TRUNCATE is not MVCC-safe.
 --
 -- Each rotation also triggers a retention pass, so disk usage stays near the retention limits at any write rate.
@@ -16,7 +16,7 @@
 -- A step that fails on a full disk releases the disk reserve and is repeated; see free_disk_space(). A move that is too
 -- large for the reserve is postponed instead.
 CREATE OR REPLACE FUNCTION pgcursus_internal.maintain_storage_tables(
-  _slice_bytes bigint, _retention_ms bigint, _hours bigint, _bytes bigint, _segment_bytes bigint, _roll_ms bigint,
+  _table_bytes bigint, _retention_ms bigint, _hours bigint, _bytes bigint, _segment_bytes bigint, _roll_ms bigint,
   OUT done bigint, OUT more boolean, OUT records bigint, OUT bytes bigint)
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
@@ -36,7 +36,7 @@ BEGIN
   END IF;
   PERFORM set_config('synchronous_commit', 'off', true);
   BEGIN
-    IF rotate_storage_table(_slice_bytes) THEN
+    IF rotate_storage_table(_table_bytes) THEN
       -- Appends wait for this transaction, so it truncates only tables that are overdue.
       PERFORM truncate_released_tables(interval '10 seconds');
       more := true;
@@ -49,7 +49,7 @@ BEGIN
      WHERE s.due_at <= clock_timestamp()
         -- No check is planned more than an hour ahead, so beyond a day the clock has stepped back.
         OR (s.due_at > clock_timestamp() + interval '1 day' AND isfinite(s.due_at))
-     ORDER BY CASE WHEN s.state = 'leaving' THEN s.needed_bytes END NULLS FIRST, s.due_at
+     ORDER BY CASE WHEN s.state = 'moving' THEN s.needed_bytes END NULLS FIRST, s.due_at
      LIMIT 1;
     IF NOT FOUND THEN
       more := free_disk_space();
@@ -61,16 +61,16 @@ BEGIN
         RETURN;
       END IF;
     END IF;
-    _is_large_move := _storage.state = 'leaving' AND _storage.needed_bytes > disk_reserve_capacity();
+    _is_large_move := _storage.state = 'moving' AND _storage.needed_bytes > disk_reserve_capacity();
     CASE _storage.state
     WHEN 'closed' THEN
       PERFORM assess_storage_table(_storage, 2 * _retention_ms * interval '1 millisecond');
-    WHEN 'leaving' THEN
+    WHEN 'moving' THEN
       IF _is_large_move AND to_regclass('disk_reserve') IS NULL THEN
         RAISE disk_full USING MESSAGE = 'the disk reserve is too small';
       END IF;
       done := move_batches(_storage);
-    WHEN 'spent' THEN
+    WHEN 'expired' THEN
       SELECT k.done, k.records, k.bytes INTO done, records, bytes FROM release_storage_table(_storage) k;
     WHEN 'released' THEN
       PERFORM truncate_storage_table(_storage);
@@ -84,13 +84,13 @@ BEGIN
     more := CASE WHEN _is_large_move THEN false ELSE release_disk_reserve() END;
     IF more THEN
       RETURN;
-    ELSIF _storage.state IS DISTINCT FROM 'leaving' THEN
+    ELSIF _storage.state IS DISTINCT FROM 'moving' THEN
       RAISE;
     END IF;
-    RAISE WARNING 'could not move the retained records out of table "record_batches_%": %', _storage.slice, SQLERRM;
+    RAISE WARNING 'could not move the retained records out of table "record_batches_%": %', _storage.table_number, SQLERRM;
     UPDATE storage_tables s
        SET (state, due_at, log_id, partition) = ('closed', clock_timestamp() + interval '1 minute', 0, -1)
-     WHERE s.slice = _storage.slice;
+     WHERE s.table_number = _storage.table_number;
   END;
 END
 $$;

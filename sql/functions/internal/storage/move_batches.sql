@@ -1,6 +1,6 @@
 -- move_batches: one step of moving the retained rows of a storage table to record_batches.
 --
--- Arguments: _storage  its row of storage_tables, in state leaving.
+-- Arguments: _storage  its row of storage_tables, in state moving.
 -- Returns:   the number of rows moved.
 -- Errors:    none.
 -- Tables:    storage_tables, topic_definitions, partition_states (locked), the storage table, record_batches (written),
@@ -25,8 +25,8 @@ DECLARE
   _all_moved bigint := 0::bigint;
 BEGIN
   _storage.state := 'closed';
-  FOR _target IN SELECT p.* FROM storage_table_partitions(_storage.slice, _storage.log_id, _storage.partition) p LOOP
-    _storage.state := 'leaving';
+  FOR _target IN SELECT p.* FROM storage_table_partitions(_storage.table_number, _storage.log_id, _storage.partition) p LOOP
+    _storage.state := 'moving';
     IF _target.needed_bytes > 0 THEN
       SELECT p.earliest_offset INTO _earliest
         FROM partition_states p
@@ -54,7 +54,7 @@ BEGIN
                               LIMIT 500) c
                       WHERE c.bytes - c.byte_count < 2097152)
             RETURNING d.base_offset, d::record_batches AS batch)
-          SELECT array_agg(m.batch ORDER BY m.base_offset) FROM moved m$sql$, format('record_batches_%s', _storage.slice))
+          SELECT array_agg(m.batch ORDER BY m.base_offset) FROM moved m$sql$, format('record_batches_%s', _storage.table_number))
           INTO _batches
           USING _target.log_id, _target.partition, _earliest;
         INSERT INTO record_batches SELECT m.* FROM merge_batches(_batches) m;

@@ -9,9 +9,9 @@ RETURNS int
 LANGUAGE sql STABLE
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
-  SELECT s.slice
+  SELECT s.table_number
     FROM storage_tables s
-   WHERE format('record_batches_%s', s.slice)::regclass IN (
+   WHERE format('record_batches_%s', s.table_number)::regclass IN (
            SELECT d.refobjid
              FROM pg_rewrite r
              JOIN pg_depend d ON d.classid = 'pg_rewrite'::regclass AND d.objid = r.oid

@@ -14,7 +14,7 @@ AS $$
               ELSE greatest(0, max(n.byte_count) - (sum(s.byte_count) + max(n.byte_count)) / count(*))::bigint
          END
     FROM storage_tables s
-   CROSS JOIN (SELECT storage_table_size(w.slice) AS byte_count
+   CROSS JOIN (SELECT storage_table_size(w.table_number) AS byte_count
                  FROM storage_tables w
                 WHERE w.state = 'newest') n
 $$;

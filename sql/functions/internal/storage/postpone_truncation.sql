@@ -14,7 +14,7 @@ DECLARE
   _now   CONSTANT timestamptz := clock_timestamp();
   _since CONSTANT timestamptz := coalesce(_storage.kept_since, _now);
   _next  CONSTANT timestamptz := _now + least(greatest(_pause, (_now - _since) / 16), interval '1 minute');
-  _table CONSTANT regclass := format('record_batches_%s', _storage.slice)::regclass;
+  _table CONSTANT regclass := format('record_batches_%s', _storage.table_number)::regclass;
 BEGIN
   IF date_bin('5 minutes', _next, _since) > greatest(_storage.due_at, _since) THEN
     RAISE WARNING '% (%) cannot be truncated until these transactions end: %', _table, pg_size_pretty(_storage.byte_count), (
@@ -25,10 +25,10 @@ BEGIN
                               'a prepared transaction')
                 FROM pg_locks l
                 LEFT JOIN pg_stat_activity a USING (pid)
-               WHERE l.virtualtransaction = ANY (lock_holders(_table) || lock_holders('batch_slice_guard'))) AS h (holder));
+               WHERE l.virtualtransaction = ANY (lock_holders(_table) || lock_holders('batch_storage_guard'))) AS h (holder));
   END IF;
   UPDATE storage_tables s
      SET (due_at, kept_since, released_xid, released_at) = (_next, _since, _storage.released_xid, _storage.released_at)
-   WHERE s.slice = _storage.slice;
+   WHERE s.table_number = _storage.table_number;
 END
 $$;

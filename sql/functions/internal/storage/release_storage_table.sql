@@ -1,7 +1,7 @@
 -- release_storage_table: one step of saving the producer and transaction state of an expired storage table, then
 -- releasing it.
 --
--- Arguments: _storage  its row of storage_tables, in state spent.
+-- Arguments: _storage  its row of storage_tables, in state expired.
 -- Returns:   done  the number of rows scanned; records, bytes  the amounts that they hold.
 -- Errors:    none.
 -- Tables:    storage_tables, producer_states, removable_transactions (written), partition_states (locked), the storage
@@ -15,7 +15,7 @@ LANGUAGE plpgsql VOLATILE
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
 DECLARE
-  _table    text := format('record_batches_%s', _storage.slice);
+  _table    text := format('record_batches_%s', _storage.table_number);
   _pages    bigint := pg_relation_size(_table::regclass) / current_setting('block_size')::bigint;
   _end      bigint := least(_pages, _storage.page + 256);
 BEGIN

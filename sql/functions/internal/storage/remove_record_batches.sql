@@ -37,7 +37,7 @@ BEGIN
     RETURNING b.kind, b.transaction_id
   ), gone AS (
     SELECT * FROM old UNION ALL SELECT * FROM new
-  ), spent AS (
+  ), removable AS (
     INSERT INTO removable_transactions (transaction_id)
     SELECT DISTINCT g.transaction_id FROM gone g WHERE g.kind <> 0
         ON CONFLICT DO NOTHING

@@ -14,9 +14,9 @@ LANGUAGE plpgsql VOLATILE
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
 DECLARE
-  _newest int := (SELECT s.slice FROM storage_tables s WHERE s.state = 'newest');
+  _newest int := (SELECT s.table_number FROM storage_tables s WHERE s.state = 'newest');
 BEGIN
-  IF EXISTS (SELECT FROM storage_tables s WHERE s.slice = newest_batches_table() AND s.state NOT IN ('newest', 'empty')) THEN
+  IF EXISTS (SELECT FROM storage_tables s WHERE s.table_number = newest_batches_table() AND s.state NOT IN ('newest', 'empty')) THEN
     EXECUTE format('CREATE OR REPLACE VIEW newest_batches AS SELECT * FROM record_batches_%s', _newest);
   END IF;
 END

@@ -15,12 +15,12 @@ AS $$
 BEGIN
   IF EXISTS (SELECT
                FROM pg_locks l
-              WHERE l.pid = pg_backend_pid() AND l.relation = 'batch_slice_guard'::regclass
+              WHERE l.pid = pg_backend_pid() AND l.relation = 'batch_storage_guard'::regclass
                 AND l.mode = 'AccessExclusiveLock') THEN
     PERFORM truncate_storage_table(s)
        FROM storage_tables s
       WHERE s.state = 'released' AND least(s.released_at, now()) <= now() - _min_age
-      ORDER BY s.slice;
+      ORDER BY s.table_number;
   END IF;
 END
 $$;

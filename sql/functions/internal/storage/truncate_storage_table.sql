@@ -24,9 +24,9 @@ BEGIN
   ELSIF NOT lock_storage_guard() THEN
     PERFORM postpone_truncation(_storage, interval '1 second');
   ELSE
-    EXECUTE format('TRUNCATE ONLY record_batches_%s', _storage.slice);
-    DELETE FROM storage_tables s WHERE s.slice = _storage.slice;
-    INSERT INTO storage_tables (slice) VALUES (_storage.slice);
+    EXECUTE format('TRUNCATE ONLY record_batches_%s', _storage.table_number);
+    DELETE FROM storage_tables s WHERE s.table_number = _storage.table_number;
+    INSERT INTO storage_tables (table_number) VALUES (_storage.table_number);
   END IF;
 EXCEPTION WHEN lock_not_available THEN
   PERFORM postpone_truncation(_storage, interval '5 seconds');

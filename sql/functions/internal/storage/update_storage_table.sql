@@ -15,5 +15,5 @@ AS $$
          (_storage.state, _storage.opened_at, _storage.closed_at, _storage.byte_count, _storage.due_at,
           _storage.needed_bytes, _storage.needed_since, _storage.scanned_bytes, _storage.log_id, _storage.partition,
           _storage.page)
-   WHERE s.slice = _storage.slice
+   WHERE s.table_number = _storage.table_number
 $$;

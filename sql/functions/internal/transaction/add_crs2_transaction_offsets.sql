@@ -46,8 +46,8 @@ BEGIN
                            _member, _generation, _fence.log_id, _partitions, _offsets, _max_offsets);
   IF _reason IS NOT NULL THEN
     _result.more := false;
-    _result.refusal := 'offsets_rejected';
-    _result.refusal_fields := jsonb_build_object(
+    _result.error_code := 'offsets_rejected';
+    _result.error_fields := jsonb_build_object(
       'reason', replace(_reason, '<id>', _transactional_id))::text;
     RETURN _result;
   END IF;

@@ -36,14 +36,14 @@ BEGIN
   END IF;
   _result.more := false;
   IF _result.state IS NOT NULL OR _transaction.timed_out THEN
-    _result.refusal := 'transaction_timed_out';
-    _result.refusal_fields := jsonb_build_object('transactional_id', _transactional_id)::text;
+    _result.error_code := 'transaction_timed_out';
+    _result.error_fields := jsonb_build_object('transactional_id', _transactional_id)::text;
     RETURN _result;
   ELSIF _may_begin AND coalesce(_transaction.state, 'committed') IN ('committed', 'aborted') THEN
     _transaction.transaction_id := open_transaction(_transactional_id);
   ELSIF _transaction.state IS DISTINCT FROM 'open' THEN
-    _result.refusal := 'offsets_rejected';
-    _result.refusal_fields := jsonb_build_object('reason', format(
+    _result.error_code := 'offsets_rejected';
+    _result.error_fields := jsonb_build_object('reason', format(
       'transaction %s is %s', _transactional_id, coalesce(_transaction.state, 'not begun')))::text;
     RETURN _result;
   END IF;
@@ -52,16 +52,16 @@ BEGIN
   IF _checked.status = 'busy' THEN
     RAISE EXCEPTION USING ERRCODE = 'lock_not_available', MESSAGE = format('group %s is being changed', _group);
   ELSIF _checked.status = 'rejected' THEN
-    _result.refusal := _checked.refusal;
-    _result.refusal_fields := _checked.fields;
+    _result.error_code := _checked.error_code;
+    _result.error_fields := _checked.fields;
     RETURN _result;
   END IF;
   INSERT INTO transaction_offsets AS o (
     transaction_id, log_id, partition, group_id, next_offset, leader_epoch, metadata)
   SELECT _transaction.transaction_id, p.log_id, p.partition, _checked.group_id, p.next_offset, p.leader_epoch, p.metadata
     FROM unnest(_log_ids, _partitions, _offsets, _leader_epochs, _metadata) WITH ORDINALITY
-           AS p (log_id, partition, next_offset, leader_epoch, metadata, place)
-   WHERE (p.place <> ALL (_checked.unknown)) IS NOT FALSE
+           AS p (log_id, partition, next_offset, leader_epoch, metadata, ordinal)
+   WHERE (p.ordinal <> ALL (_checked.unknown)) IS NOT FALSE
       ON CONFLICT (transaction_id, log_id, partition, group_id)
       DO UPDATE SET next_offset = excluded.next_offset, leader_epoch = excluded.leader_epoch,
                     metadata = excluded.metadata;

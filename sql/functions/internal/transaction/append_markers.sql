@@ -34,14 +34,14 @@ BEGIN
   END LOOP;
   -- One statement after all locks, so that it sees the commits of their previous holders.
   WITH ends AS MATERIALIZED (
-    SELECT u.place, u.log_id, u.partition,
+    SELECT u.ordinal, u.log_id, u.partition,
            CASE WHEN (SELECT t.log_id FROM topic_definitions t WHERE t.log_id = u.log_id) IS NULL THEN -1
                 WHEN l.end_offset < l.earliest_offset
                 THEN fail_below_log_start(u.log_id, u.partition, l.end_offset, l.earliest_offset)
                 ELSE l.end_offset
            END AS marker_offset,
            l.peak_timestamp, clock_timestamp() AS appended_at, l.appended_at AS last_at
-      FROM unnest(_log_ids, _partitions) WITH ORDINALITY AS u (log_id, partition, place)
+      FROM unnest(_log_ids, _partitions) WITH ORDINALITY AS u (log_id, partition, ordinal)
       LEFT JOIN LATERAL partition_tail(u.log_id, u.partition) l ON true),
   markers AS (
     INSERT INTO newest_batches (
@@ -62,8 +62,8 @@ BEGIN
       FROM ends e
      WHERE p.transaction_id = _transaction.transaction_id AND p.log_id = e.log_id
        AND p.partition = e.partition)
-  SELECT array_agg(e.marker_offset + 1 ORDER BY e.place),
-         array_agg(e.place::int) FILTER (WHERE e.marker_offset >= 0 AND is_partition_idle(e.last_at, e.appended_at))
+  SELECT array_agg(e.marker_offset + 1 ORDER BY e.ordinal),
+         array_agg(e.ordinal::int) FILTER (WHERE e.marker_offset >= 0 AND is_partition_idle(e.last_at, e.appended_at))
     INTO _end_offsets, _paused
     FROM ends e;
   IF current_setting('synchronous_standby_names') <> '' THEN

@@ -29,8 +29,8 @@ BEGIN
   END IF;
   _result.more := false;
   IF _result.state IS NOT NULL OR _transaction.timed_out THEN
-    _result.refusal := 'transaction_timed_out';
-    _result.refusal_fields := jsonb_build_object('transactional_id', _transactional_id)::text;
+    _result.error_code := 'transaction_timed_out';
+    _result.error_fields := jsonb_build_object('transactional_id', _transactional_id)::text;
     RETURN _result;
   ELSIF _transaction.state = 'prepare_commit' THEN
     PERFORM raise_error('transaction_committing', jsonb_build_object('transactional_id', _transactional_id));

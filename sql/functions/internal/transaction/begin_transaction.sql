@@ -28,7 +28,7 @@ BEGIN
                 WHERE NOT p.expired
                   AND p.producer_id = _producer_id AND p.producer_epoch < _producer_epoch) THEN
       PERFORM raise_error('epoch_not_found', jsonb_build_object('reason',
-        format('epoch %s of transactional id %s has not been initialised', _producer_epoch,
+        format('epoch %s of transactional id %s has not been initialized', _producer_epoch,
                _transactional_id)));
     END IF;
     PERFORM transaction_of_epoch(_transactional_id, _producer_id, _producer_epoch);

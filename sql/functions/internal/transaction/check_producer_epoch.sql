@@ -18,7 +18,7 @@ BEGIN
   _producer_row.session_epoch := coalesce(_producer_row.session_epoch, _producer_row.producer_epoch);
   IF producer_number(_producer_row.producer_id, _producer_row.session_epoch) IS DISTINCT FROM _producer THEN
     PERFORM raise_error('producer_not_found', jsonb_build_object('reason', CASE
-      WHEN _producer_row.producer_id IS NULL THEN format('transactional id %s is not initialised', _transactional_id)
+      WHEN _producer_row.producer_id IS NULL THEN format('transactional id %s is not initialized', _transactional_id)
       ELSE format('transactional id %s has a different producer id', _transactional_id) END));
   END IF;
   IF _producer_row.fenced OR _producer_row.session_epoch % 32768 <> _epoch THEN

@@ -28,10 +28,10 @@ BEGIN
     UPDATE transaction_states t
        SET timed_out = false
      WHERE t.transactional_id = _transactional_id AND t.producer_epoch = _producer_row.producer_epoch AND t.timed_out;
-  ELSIF _result.refusal = 'transaction_aborted' THEN
+  ELSIF _result.error_code = 'transaction_aborted' THEN
     SELECT CASE WHEN t.timed_out THEN 'transaction_timed_out' WHEN t.state IS NULL THEN 'transaction_not_begun'
                 ELSE 'transaction_aborted' END
-      INTO _result.refusal
+      INTO _result.error_code
       FROM current_producer(_transactional_id) p
       LEFT JOIN transaction_states t USING (transactional_id, producer_epoch);
   END IF;

@@ -46,16 +46,16 @@ BEGIN
   END IF;
 
   IF _result.state = 'prepare_commit' THEN
-    _result.refusal := 'transaction_not_abortable';
-    _result.refusal_fields := jsonb_build_object('transactional_id', _transactional_id,
+    _result.error_code := 'transaction_not_abortable';
+    _result.error_fields := jsonb_build_object('transactional_id', _transactional_id,
                                                  'state', _result.state)::text;
   ELSIF _commit AND _result.state = 'aborted' THEN
-    _result.refusal := 'transaction_aborted';
+    _result.error_code := 'transaction_aborted';
   ELSIF NOT _commit AND _result.state = 'committed' THEN
-    _result.refusal := 'transaction_already_committed';
+    _result.error_code := 'transaction_already_committed';
   END IF;
-  IF _result.refusal IS NOT NULL AND _result.refusal_fields IS NULL THEN
-    _result.refusal_fields := jsonb_build_object('transactional_id', _transactional_id)::text;
+  IF _result.error_code IS NOT NULL AND _result.error_fields IS NULL THEN
+    _result.error_fields := jsonb_build_object('transactional_id', _transactional_id)::text;
   END IF;
   RETURN _result;
 END

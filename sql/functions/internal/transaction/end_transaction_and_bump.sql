@@ -28,8 +28,8 @@ BEGIN
     _result.more := false;
     _result.state := coalesce(_result.state, 'aborted');
     IF _commit <> (_result.state = 'committed') THEN
-      _result.refusal := CASE WHEN _commit THEN 'transaction_aborted' ELSE 'transaction_already_committed' END;
-      _result.refusal_fields := jsonb_build_object('transactional_id', _transactional_id)::text;
+      _result.error_code := CASE WHEN _commit THEN 'transaction_aborted' ELSE 'transaction_already_committed' END;
+      _result.error_fields := jsonb_build_object('transactional_id', _transactional_id)::text;
       RETURN _result;
     END IF;
   ELSE
@@ -45,7 +45,7 @@ BEGIN
        WHERE p.transactional_id = _transactional_id AND NOT p.fenced
          AND p.producer_epoch = (SELECT c.producer_epoch FROM current_producer(_transactional_id) c);
     END IF;
-    IF _result.more OR _result.refusal IS NOT NULL THEN
+    IF _result.more OR _result.error_code IS NOT NULL THEN
       RETURN _result;
     END IF;
     UPDATE producers p

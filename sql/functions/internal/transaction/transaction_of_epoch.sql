@@ -27,7 +27,7 @@ BEGIN
      WHERE NOT p.expired;
     IF NOT FOUND THEN
       PERFORM raise_error('producer_not_found', jsonb_build_object('reason',
-        format('transactional id %s is not initialised', _transactional_id)));
+        format('transactional id %s is not initialized', _transactional_id)));
     END IF;
     PERFORM raise_error('producer_fenced', jsonb_build_object(
       'transactional_id', _transactional_id,

@@ -1,9 +1,9 @@
--- batch_slice_guard: the relation that SQL clients read, and thereby lock, before they access the storage tables.
+-- batch_storage_guard: the relation that SQL clients read, and thereby lock, before they access the storage tables.
 --
 -- It has one row and no columns. Every public view and function that uses the storage tables selects from it:
 --   * It raises an error if the snapshot needs a storage table that has been truncated (check_storage_snapshot()).
 --   * Housekeeping locks it to wait for overlapping SQL transactions (lock_storage_guard()). Appends and fetches by
 --     brokers do not use it, so they continue meanwhile.
 -- A view must name it in its own query, so that PostgreSQL locks it before the planner locks the storage tables.
-CREATE OR REPLACE VIEW pgcursus_internal.batch_slice_guard AS
+CREATE OR REPLACE VIEW pgcursus_internal.batch_storage_guard AS
 SELECT WHERE pgcursus_internal.check_storage_snapshot();

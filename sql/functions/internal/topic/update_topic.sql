@@ -1,4 +1,4 @@
--- alter_topic: changes a topic's min_in_sync_replicas.
+-- update_topic: changes a topic's min_in_sync_replicas.
 --
 -- Arguments: _topic;
 --            _min_in_sync_replicas  at least 1; NULL: the broker's default.
@@ -8,7 +8,7 @@
 -- Tables:    topic_definitions (read, written).
 --
 -- The revision is incremented, and the brokers are notified, only if the value changes.
-CREATE OR REPLACE FUNCTION pgcursus_internal.alter_topic(_topic text, _min_in_sync_replicas bigint)
+CREATE OR REPLACE FUNCTION pgcursus_internal.update_topic(_topic text, _min_in_sync_replicas bigint)
 RETURNS TABLE (
   topic text, log_id bigint, partition_count int, replication_factor int, idempotent boolean,
   event_sourcing boolean, aggregate_replay boolean, min_in_sync_replicas int, cleanup_policy text,
