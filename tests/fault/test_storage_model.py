@@ -484,7 +484,8 @@ class Storage(stateful.RuleBasedStateMachine):
         timestamp = chooser.choice([EPOCH + chooser.randint(0, 51) * MILLISECOND] + [r.timestamp for r in data[-3:]])
         appended_at = chooser.choice([EPOCH] + [r.appended_at for r in log.records])
         found = self.row(
-            "SELECT offset_at_time(%(log)s, %(n)s, %(timestamp)s), offset_at(%(topic)s, %(n)s, %(appended_at)s),"
+            "SELECT offset_at_timestamp(%(log)s, %(n)s, extract(epoch FROM %(timestamp)s) * 1000),"
+            " offset_at(%(topic)s, %(n)s, %(appended_at)s),"
             " offset_of_max_timestamp(%(log)s, %(n)s)",
             log=log.log_id,
             n=log.partition,
@@ -492,7 +493,7 @@ class Storage(stateful.RuleBasedStateMachine):
             timestamp=timestamp,
             appended_at=appended_at,
         )
-        assert found.offset_at_time == next((r.offset for r in data if r.timestamp >= timestamp), None), (
+        assert found.offset_at_timestamp == next((r.offset for r in data if r.timestamp >= timestamp), None), (
             log,
             timestamp,
         )

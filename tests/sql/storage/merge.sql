@@ -39,7 +39,8 @@ CREATE VIEW pg_temp.seen AS
 SELECT r.topic, r."offset", to_jsonb(r) - 'batch_offset' AS record, time_of_record(p.log_id, 0, r."offset"),
        (SELECT a.appended_at FROM append_time_at(p.log_id, 0, r."offset") a), p.last_appended_at,
        offset_at(r.topic, 0, r.appended_at) AS at, offset_at(r.topic, 0, r.appended_at + '1 us') AS behind,
-       offset_at_time(p.log_id, 0, r."timestamp"), offset_of_max_timestamp(p.log_id, 0)
+       offset_at_timestamp(p.log_id, 0, extract(epoch FROM r."timestamp") * 1000),
+       offset_of_max_timestamp(p.log_id, 0)
   FROM records r
   JOIN partitions p USING (topic, partition);
 SET jit = off;

@@ -8,7 +8,8 @@
 --            unindex_latest().
 --
 -- While storage tables rotate, their rows are left for truncation, except in compacted partitions, whose index must be
--- updated for each removed record.
+-- updated for each removed record. A database that fills less than one table a day deletes row by row, and VACUUM
+-- reclaims the space.
 --
 -- The partition's last row is kept, without records, until another follows. Otherwise every lookup of the log end
 -- offset would scan the dead index entries that an old snapshot keeps.
@@ -29,7 +30,9 @@ BEGIN
   done := 0;
   records := 0;
   bytes := 0;
-  IF _cleaner.indexed_offset IS NULL AND removes_by_truncation() THEN
+  IF _cleaner.indexed_offset IS NULL
+     AND EXISTS (SELECT FROM storage_tables s
+                  WHERE s.closed_at IS NOT NULL OR s.opened_at > clock_timestamp() - interval '1 day') THEN
     _end := (SELECT b.last_offset + 1
                FROM ONLY record_batches b
               WHERE b.log_id = _cleaner.log_id AND b.partition = _cleaner.partition AND b.base_offset < _earliest

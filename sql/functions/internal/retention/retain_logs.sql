@@ -5,8 +5,8 @@
 -- Returns:   done  the number of rows deleted; more  whether the pass continues;
 --            records, bytes  the amounts that the deleted rows held.
 -- Errors:    none.
--- Tables:    housekeeping_progress (written), topic_definitions (read), and as retention_due(), retain_partition() and
---            reschedule_retention().
+-- Tables:    housekeeping_progress (written), retention_schedule (written), topic_definitions (read), and as
+--            retention_due() and retain_partition().
 --
 -- A pass visits the partitions that are due in retention_schedule. It visits all partitions when the broker's limits
 -- have changed, and once a day in case the clock was set back.
@@ -95,7 +95,15 @@ BEGIN
                          OR partition_lock_key(_pass.log_id, _pass.partition) = ANY (_held)
                     THEN '-infinity' ELSE _target.work_at END;
     IF _target.planned <> array_remove(ARRAY[_due_at], NULL) THEN
-      PERFORM reschedule_retention(_pass.log_id, _pass.partition, _target.planned, _due_at);
+      -- Replace only the entries that this pass has seen. Entries added since are kept.
+      DELETE FROM retention_schedule a
+       WHERE a.log_id = _pass.log_id AND a.partition = _pass.partition
+         AND a.due_at = ANY (array_remove(_target.planned, _due_at));
+      IF _due_at IS NOT NULL THEN
+        INSERT INTO retention_schedule (log_id, partition, due_at)
+        VALUES (_pass.log_id, _pass.partition, _due_at)
+            ON CONFLICT DO NOTHING;
+      END IF;
     END IF;
   END LOOP;
   CLOSE _targets;

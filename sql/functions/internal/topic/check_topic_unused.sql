@@ -4,7 +4,7 @@
 --            _log_id  its log; NULL: check only groups. The transaction check is conclusive only under lock_log().
 -- Returns:   nothing.
 -- Errors:    PC001 topic_in_use {topic, reason}.
--- Tables:    as group_in_use() and unfinished_transaction().
+-- Tables:    transaction_states, transaction_partitions, transaction_offsets (read), and as group_in_use().
 CREATE OR REPLACE FUNCTION pgcursus_internal.check_topic_unused(_topic text, _log_id bigint)
 RETURNS void
 LANGUAGE plpgsql VOLATILE
@@ -18,7 +18,15 @@ BEGIN
     PERFORM raise_error('topic_in_use', jsonb_build_object(
       'topic', _topic, 'reason', format('consumer group %s has active members', _group)));
   END IF;
-  _transaction_id := unfinished_transaction(_log_id);
+  SELECT s.transactional_id INTO _transaction_id
+    FROM transaction_states s
+   WHERE s.state IN ('open', 'prepare_commit', 'prepare_abort')
+     AND (EXISTS (SELECT FROM transaction_partitions p
+                   WHERE p.transaction_id = s.transaction_id AND p.log_id = _log_id)
+          OR EXISTS (SELECT FROM transaction_offsets o
+                      WHERE o.transaction_id = s.transaction_id AND o.log_id = _log_id))
+   ORDER BY s.transaction_id
+   LIMIT 1;
   IF _transaction_id IS NOT NULL THEN
     PERFORM raise_error('topic_in_use', jsonb_build_object(
       'topic', _topic, 'reason', format('transaction %s is not finished', _transaction_id)));

@@ -1,4 +1,4 @@
--- offset_at_time(): the record found for a timestamp, and the batches skipped.
+-- offset_at_timestamp(): the record found for a timestamp, and the batches skipped.
 BEGIN;
 \ir ../helpers.sql
 \ir ../transaction_helpers.sql
@@ -8,8 +8,7 @@ SELECT log_id AS log FROM topic_definition('t') \gset
 
 -- Returns the offset for a timestamp in milliseconds.
 CREATE FUNCTION pg_temp.at(_ms numeric, _partition int DEFAULT 0) RETURNS bigint LANGUAGE sql AS $$
-  SELECT offset_at_time((SELECT log_id FROM topic_definition('t')), _partition,
-                        timestamptz 'epoch' + _ms * interval '1 millisecond')
+  SELECT offset_at_timestamp((SELECT log_id FROM topic_definition('t')), _partition, _ms)
 $$;
 
 -- Offsets 0-2, 3-4 and 5-7 with unordered timestamps, as in a mirrored topic.
@@ -21,13 +20,13 @@ SELECT is(ARRAY[pg_temp.at(0), pg_temp.at(1000), pg_temp.at(1001), pg_temp.at(50
 SELECT is(ARRAY[pg_temp.at(5001), pg_temp.at(6000.5), pg_temp.at(7000)], '{5,6,6}'::bigint[],
           'a_batch_without_such_a_record_is_skipped');
 SELECT is(pg_temp.at(7001), 7::bigint, 'a_record_without_a_timestamp_has_the_append_time');
-SELECT is((SELECT offset_at_time(:log, 0, b.appended_at) FROM record_batches b WHERE b.base_offset = 5), 7::bigint,
+SELECT is((SELECT pg_temp.at(extract(epoch FROM b.appended_at) * 1000) FROM record_batches b WHERE b.base_offset = 5), 7::bigint,
           'the_time_of_appending_counts_to_the_microsecond');
-SELECT is((SELECT offset_at_time(:log, 0, b.appended_at + interval '1 microsecond') FROM record_batches b
+SELECT is((SELECT pg_temp.at(extract(epoch FROM b.appended_at) * 1000 + 0.001) FROM record_batches b
             WHERE b.base_offset = 5), NULL, 'after_the_last_record_there_is_none');
-SELECT is(offset_at_time(:log, 0, '-infinity'), 0::bigint, 'every_record_is_after_minus_infinity');
-SELECT is(offset_at_time(:log, 0, 'infinity'), NULL, 'none_is_after_infinity');
-SELECT is(ARRAY[pg_temp.at(0, 1), pg_temp.at(0, 99), offset_at_time(-1, 0, now())], '{NULL,NULL,NULL}'::bigint[],
+SELECT is(offset_at_timestamp(:log, 0, '-infinity'), 0::bigint, 'every_record_is_after_minus_infinity');
+SELECT is(offset_at_timestamp(:log, 0, 'infinity'), NULL, 'none_is_after_infinity');
+SELECT is(ARRAY[pg_temp.at(0, 1), pg_temp.at(0, 99), offset_at_timestamp(-1, 0, 0)], '{NULL,NULL,NULL}'::bigint[],
           'an_empty_or_unknown_partition_has_none');
 
 -- Every timestamp counts as it is, as in Kafka: nanoseconds by mistake, and -1 for none.
@@ -62,14 +61,14 @@ SELECT is((SELECT a.last_offset FROM append(:log, NULL, 0, 1, 1, false, false, 1
                                             NULL, '{6500}', NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL,
                                             _max_timestamp => 6500) a), 65537::bigint, 'the_broker_may_supply_the_max_timestamp');
 SELECT is(pg_temp.times(), '8000/8000 7000/8000 6000/6000 6500/6500', 'the_supplied_maximum_is_trusted');
-SELECT is(ARRAY[offset_at_time(:log, 0, 'epoch'::timestamptz + interval '6.4 s'),
-                offset_at_time(:log, 0, 'epoch'::timestamptz + interval '8.1 s')], '{1,NULL}'::bigint[],
+SELECT is(ARRAY[offset_at_timestamp(:log, 0, 6400),
+                offset_at_timestamp(:log, 0, 8100)], '{1,NULL}'::bigint[],
           'timestamps_are_found_across_a_range_boundary');
 -- A batch from an earlier release has no maximum, so any timestamp may occur up to the end of its range.
 UPDATE record_batches SET max_timestamp = NULL, peak_timestamp = NULL, timestamps = '{9000}'
  WHERE log_id = :log AND base_offset = 65537;
 SELECT pg_temp.append('u', '{f}', _timestamps => '{6000}') \g /dev/null
-SELECT is(offset_at_time(:log, 0, 'epoch'::timestamptz + interval '8.1 s'), 65537::bigint,
+SELECT is(offset_at_timestamp(:log, 0, 8100), 65537::bigint,
           'batches_without_a_max_timestamp_are_scanned');
 
 SELECT pg_temp.init('tx') \g /dev/null
@@ -88,7 +87,7 @@ SELECT -7, 0, n * 2000, n * 2000, now(), 1, 1, 0, false, '{x}', NULL, ARRAY[1000
   FROM generate_series(0, 9999) n;
 INSERT INTO partition_states (log_id, partition) VALUES (-7, 0);
 ANALYZE record_batches;
-SELECT cmp_ok(pg_temp.buffers($$SELECT offset_at_time(-7, 0, 'epoch'::timestamptz + interval '2 s')$$), '<', 7000,
+SELECT cmp_ok(pg_temp.buffers($$SELECT offset_at_timestamp(-7, 0, 2000)$$), '<', 7000,
               'batches_that_cannot_contain_the_timestamp_are_skipped');
 SELECT * FROM finish();
 ROLLBACK;
