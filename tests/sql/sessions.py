@@ -103,6 +103,28 @@ class Session:
         self.close()
 
 
+def start_worker(script):
+    """Starts a psql process that runs the script, with the application name "worker". Its output is discarded."""
+    process = subprocess.Popen(
+        ["psql", "-X", "-q", URI.partition("?")[0] + "?application_name=worker"],
+        stdin=subprocess.PIPE,
+        stdout=subprocess.DEVNULL,
+        stderr=subprocess.DEVNULL,
+        text=True,
+    )
+    process.stdin.write(script)
+    process.stdin.flush()
+    return process
+
+
+def stop_workers(observer, workers):
+    """Kills the processes and waits for their backends to exit."""
+    for process in workers:
+        process.kill()
+        process.wait(TIMEOUT)
+    observer.run("SELECT pg_terminate_backend(pid, 10000) FROM pg_stat_activity WHERE application_name = 'worker'")
+
+
 def wait_until_blocked(observer, session):
     """Returns once `session` waits for a lock; False when it never does."""
     deadline = time.monotonic() + TIMEOUT

@@ -14,7 +14,7 @@ SELECT ok(NOT create_topic('orders', 9, if_not_exists => true), 'unless_if_not_e
 SELECT is((SELECT t.partition_count FROM topic_definitions t WHERE t.name = 'orders'), 4, 'then_it_stays_as_it_is');
 SELECT throws_ok(format('SELECT create_topic(%L, %s, %L)', name, partitions, settings), '22023', NULL, 'rejected: ' || reason)
   FROM (VALUES ('a b', 1, '{}', 'a name that clients cannot use'), ('x', 0, '{}', 'no partitions'),
-               ('x', 1, '{"colour": "red"}', 'an unknown setting'), ('x', 1, '{"retention_ms": "long"}', 'a number that is none')
+               ('x', 1, '{"colour": "red"}', 'an unknown setting'), ('x', 1, '{"retention_ms": "long"}', 'a setting that is not a number')
        ) AS v (name, partitions, settings, reason);
 
 GRANT EXECUTE ON FUNCTION create_topic(text, int, jsonb, boolean) TO pgcursus_writer;

@@ -7,8 +7,8 @@ SELECT FROM pg_temp.create_topic('t', 1) t, pg_temp.create_topic('s', 1, _event_
 CREATE ROLE mallory IN ROLE pgcursus_writer;
 SET ROLE mallory;
 CREATE TYPE pg_temp.trap AS ENUM ('x');
-CREATE FUNCTION pg_temp.who(pg_temp.trap) RETURNS json LANGUAGE sql AS 'SELECT to_json(current_user)';
-CREATE CAST (pg_temp.trap AS json) WITH FUNCTION pg_temp.who;
+CREATE FUNCTION pg_temp.current_role_as_json(pg_temp.trap) RETURNS json LANGUAGE sql AS 'SELECT to_json(current_user)';
+CREATE CAST (pg_temp.trap AS json) WITH FUNCTION pg_temp.current_role_as_json;
 CREATE TABLE pg_temp.traps (x pg_temp.trap PRIMARY KEY);
 SET search_path = pg_catalog;
 SELECT pgcursus.outbox('pg_temp.traps', 't', payload => 'x') \g /dev/null

@@ -7,6 +7,6 @@ SELECT is(ARRAY[broker_number('a:1'), broker_number('b:1'), broker_number('a:1')
 INSERT INTO broker_numbers VALUES ('c:1', 7);
 SELECT is(broker_number('d:1'), 8, 'a_broker_id_is_never_reused');
 SELECT is(cluster_id(), cluster_id(), 'the_cluster_keeps_its_id');
-SELECT isnt(cluster_id(), NULL, 'it_has_one_from_the_beginning');
+SELECT isnt(cluster_id(), NULL, 'a_new_cluster_has_an_id');
 SELECT * FROM finish();
 ROLLBACK;

@@ -27,7 +27,7 @@ CALLS = {
     "a_transaction": "end_transaction('tx', s.producer_id, s.producer_epoch, true, NULL, 200) FROM begin_one('tx', 600000) s",
     "a_commit": f"commit_offsets('g', 't', '{MEMBER}', 1, NULL, '{{0}}', ARRAY[partition_end(t.log_id, 0)]) FROM topic_definitions t",
 }
-LOOKS = {
+CHECKS = {
     "the_check_for_expired_members": "expire_group_members(600000)",
     "the_check_for_timed_out_transactions": "abort_overdue_transactions(200)",
     "the_check_for_idle_ids": "expire_transactional_ids(604800000)",
@@ -48,12 +48,12 @@ def pages_after(session, rounds):
     work = "".join(f"PERFORM {call}; " for call in CALLS.values())
     equal(session.run(f"DO $$ BEGIN FOR i IN 1 .. {rounds} LOOP {work} COMMIT; END LOOP; END $$"), "", "all_is_done")
     clean_up(session)
-    return {name: pages(session, f"SELECT {call}") for name, call in (LOOKS | CALLS).items()}
+    return {name: pages(session, f"SELECT {call}") for name, call in (CHECKS | CALLS).items()}
 
 
 with Session() as holder, Session() as broker, Session() as other:
     broker.run(
-        "SET enable_seqscan = off; SET enable_bitmapscan = off; SET jit = off; SET plan_cache_mode = force_generic_plan;"
+        "SET enable_seqscan = off; SET enable_bitmapscan = off; SET plan_cache_mode = force_generic_plan;"
         " SELECT share_member_heartbeat('q', 'w', 0, '{t}', NULL, NULL, NULL, 600000)"
     )
     holder.run("BEGIN ISOLATION LEVEL REPEATABLE READ; SELECT FROM topic_definitions")
@@ -81,7 +81,11 @@ with Session() as holder, Session() as broker, Session() as other:
         stable,
         "an_open_transaction_holds_readers_back_while_others_end",
     )
-    equal(broker.run(f"SELECT count(*) FROM read('t', 0, {stable} + 1)"), "0", "also_for_readers_that_start_after_it")
+    equal(
+        broker.run(f"SELECT count(*) FROM read('t', 0, {stable} + 1)"),
+        "0",
+        "an_open_transaction_blocks_readers_that_start_after_it",
+    )
     broker.run("SELECT init_producer_id('open', 100, 200); SELECT init_producer_id('slow', 100, 200)")
     other.run(
         "BEGIN; SELECT begin_transaction('slow', p.producer_id, p.producer_epoch, 1) FROM current_producer('slow') p"

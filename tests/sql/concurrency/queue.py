@@ -2,10 +2,20 @@
 """Share consumers are killed at random: each record is acknowledged exactly once, together with its result."""
 
 import random
-import subprocess
 import time
 
-from sessions import TIMEOUT, URI, Session, create_topic, equal, finish, ok, psql, wait_until_blocked
+from sessions import (
+    TIMEOUT,
+    Session,
+    create_topic,
+    equal,
+    finish,
+    ok,
+    psql,
+    start_worker,
+    stop_workers,
+    wait_until_blocked,
+)
 
 WORKERS, PARTITIONS, RECORDS = 10, 2, 500  # records in each partition
 ROUND = 50  # records appended to each partition after each kill
@@ -21,6 +31,7 @@ INSERT INTO results SELECT (regexp_match(j, '^\d+-(\d+-\d+-\d+)'))[1] FROM unnes
 SELECT pgcursus.acknowledge(VARIADIC :'jobs');
 COMMIT;
 """
+SCRIPT = STEPS * 100  # the capacity of a pipe
 # On a slow machine a record's lease may expire five times. It is then dead-lettered, and stays in the outbox because
 # no broker runs.
 ENDED = """SELECT r.payload FROM results JOIN records r ON job LIKE concat('%-', r.partition, '-', r."offset")
@@ -35,21 +46,8 @@ def append_round(session, number):
     )
 
 
-def worker():
-    process = subprocess.Popen(
-        ["psql", "-X", "-q", URI.partition("?")[0] + "?application_name=worker"],
-        stdin=subprocess.PIPE,
-        stdout=subprocess.DEVNULL,
-        stderr=subprocess.DEVNULL,
-        text=True,
-    )
-    process.stdin.write(STEPS * 100)  # the capacity of a pipe
-    process.stdin.flush()
-    return process
-
-
-chance = random.Random(7)
-workers = [worker() for _ in range(WORKERS)]
+rng = random.Random(7)
+workers = [start_worker(SCRIPT) for _ in range(WORKERS)]
 killed = 0
 deadline = time.monotonic() + TIMEOUT
 with Session() as observer:
@@ -66,20 +64,17 @@ with Session() as observer:
                 "SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE application_name = 'worker'"
                 " AND state <> 'idle' ORDER BY random() LIMIT 1"
             )
-            chance.choice(workers).kill()
-        workers = [process if process.poll() is None else worker() for process in workers]
-    for process in workers:
-        process.kill()
-        process.wait(TIMEOUT)
-    observer.run("SELECT pg_terminate_backend(pid, 10000) FROM pg_stat_activity WHERE application_name = 'worker'")
+            rng.choice(workers).kill()
+        workers = [process if process.poll() is None else start_worker(SCRIPT) for process in workers]
+    stop_workers(observer, workers)
     ok(killed > 3, "workers_were_killed", killed)
     equal(
         observer.run(f"SELECT count(*), count(DISTINCT payload) FROM ({ENDED}) e"),
         f"{PARTITIONS * RECORDS}|{PARTITIONS * RECORDS}",
         "each_job_was_processed_once_or_dead_lettered",
     )
-    given_up = int(observer.run("SELECT count(*) FROM outbox_records"))
-    ok(given_up < PARTITIONS * RECORDS / 5, "few_were_dead_lettered", given_up)
+    dead_lettered = int(observer.run("SELECT count(*) FROM outbox_records"))
+    ok(dead_lettered < PARTITIONS * RECORDS / 5, "few_were_dead_lettered", dead_lettered)
     equal(observer.run("SELECT sum(lag) FROM group_lag"), "0", "nothing_is_left")
 
 # Lock waits, step by step.

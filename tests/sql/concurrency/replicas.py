@@ -28,31 +28,31 @@ def append(topic, minimum=1):
     return psql(APPEND.format(topic=topic, minimum=minimum), uri)
 
 
-def settled(ask, expected):
+def poll(query, expected):
     """Polls for up to 30 seconds until the result is the expected one, and returns the last result."""
     deadline = time.monotonic() + 30
-    while (response := ask()) != expected and time.monotonic() < deadline:
+    while (response := query()) != expected and time.monotonic() < deadline:
         time.sleep(0.1)
     return response
 
 
-def ask_for(names):
+def set_standby_names(names):
     """Sets synchronous_standby_names. New connections see it immediately; the standby's state changes later."""
     psql(f"ALTER SYSTEM SET synchronous_standby_names = '{names}'", uri)
     psql("SELECT pg_reload_conf()", uri)
-    assert settled(lambda: psql("SHOW synchronous_standby_names", uri), names) == names
+    assert poll(lambda: psql("SHOW synchronous_standby_names", uri), names) == names
 
 
 def held_back(names, expected):
     """Returns the status of an acks=all append after the append batch has checked the standbys."""
-    ask_for(names)
+    set_standby_names(names)
     group = "SET synchronous_commit = local; BEGIN; SELECT pgcursus_internal.check_standbys(); " + APPEND + "; ROLLBACK"
-    return settled(lambda: psql(group.format(topic="t", minimum=1), uri).strip(), expected)
+    return poll(lambda: psql(group.format(topic="t", minimum=1), uri).strip(), expected)
 
 
 def compacted(names):
     """The records that a pass of compaction removes."""
-    ask_for(names)
+    set_standby_names(names)
     removed, more = 0, "t"
     while more == "t":
         step = psql(
@@ -64,8 +64,8 @@ def compacted(names):
     return removed
 
 
-def becomes(expected, what):
-    return equal(settled(lambda: append("t", 2), expected), expected, what)
+def becomes(expected, name):
+    return equal(poll(lambda: append("t", 2), expected), expected, name)
 
 
 if not DAEMON:
@@ -74,7 +74,7 @@ if not DAEMON:
 folder = pathlib.Path(tempfile.mkdtemp(prefix="pgcursus-replicas-"))
 primary, standby = folder / "primary", folder / "standby"
 try:
-    uri = tool("start", str(primary), "--conf", "fsync=off")
+    uri = tool("start", str(primary), "--conf", "fsync=off", "--conf", "jit=off")
     subprocess.run([DAEMON, "migrate", "--database", uri], check=True, stderr=subprocess.DEVNULL)
     psql(create_topic("t"), uri)
     psql(create_topic("single", "_replication_factor => 1"), uri)
@@ -85,13 +85,13 @@ try:
 
     tool("standby", str(standby), str(primary), "--name", "standby")
     streaming = "SELECT count(*) FROM pg_stat_replication WHERE state = 'streaming'"
-    equal(settled(lambda: psql(streaming, uri), "1"), "1", "a_standby_streams")
+    equal(poll(lambda: psql(streaming, uri), "1"), "1", "a_standby_streams")
     equal(append("t", 2), "too_few_replicas|1|2", "an_asynchronous_standby_does_not_count")
 
-    ask_for("FIRST 1 (standby)")
+    set_standby_names("FIRST 1 (standby)")
     becomes("appended||", "a_synchronous_standby_counts")
-    ask_for("ANY 1 (standby)")
-    becomes("appended||", "so_does_one_of_a_quorum")
+    set_standby_names("ANY 1 (standby)")
+    becomes("appended||", "a_quorum_standby_counts")
     equal(append("t", 3), "too_few_replicas|2|3", "it_is_two_replicas_then")
     equal(append("single", 2), "too_few_replicas|1|2", "never_more_than_the_replication_factor")
 
@@ -107,7 +107,7 @@ try:
         ["standby_missing||"] * 3,
         "acks_all_is_held_back_while_too_few_standbys_stream",
     )
-    ask_for("standby")
+    set_standby_names("standby")
 
     tool("stop", str(standby))
     becomes("too_few_replicas|1|2", "a_standby_that_is_gone_does_not_count")
@@ -118,7 +118,7 @@ try:
     )
     equal(compacted("standby"), 0, "nothing_is_compacted_while_a_standby_is_missing")
     equal(held_back("", "appended||"), "appended||", "nothing_is_held_back_without_synchronous_standbys")
-    equal(compacted(""), 1, "and_it_is_compacted_without_synchronous_standbys")
+    equal(compacted(""), 1, "compaction_runs_without_synchronous_standbys")
 finally:
     for directory in (standby, primary):
         subprocess.run([TOOL, "stop", str(directory), "--mode", "immediate"], check=False)

@@ -2,10 +2,20 @@
 """Workers consume a topic into a table while they are killed at random: it gets each record once, and in order."""
 
 import random
-import subprocess
 import time
 
-from sessions import TIMEOUT, URI, Session, create_topic, equal, finish, ok, psql, wait_until_blocked
+from sessions import (
+    TIMEOUT,
+    Session,
+    create_topic,
+    equal,
+    finish,
+    ok,
+    psql,
+    start_worker,
+    stop_workers,
+    wait_until_blocked,
+)
 
 WORKERS, PARTITIONS, RECORDS = 10, 4, 400  # records in each partition
 
@@ -23,21 +33,8 @@ STEPS = (
 )
 
 
-def worker():
-    process = subprocess.Popen(
-        ["psql", "-X", "-q", URI.partition("?")[0] + "?application_name=worker"],
-        stdin=subprocess.PIPE,
-        stdout=subprocess.DEVNULL,
-        stderr=subprocess.DEVNULL,
-        text=True,
-    )
-    process.stdin.write(STEPS)
-    process.stdin.flush()
-    return process
-
-
-chance = random.Random(7)
-workers = [worker() for _ in range(WORKERS)]
+rng = random.Random(7)
+workers = [start_worker(STEPS) for _ in range(WORKERS)]
 killed = 0
 deadline = time.monotonic() + TIMEOUT
 with Session() as observer:
@@ -50,17 +47,14 @@ with Session() as observer:
         last = done
         killed += 1
         if killed % 2:
-            chance.choice(workers).kill()
+            rng.choice(workers).kill()
         else:
             observer.run(
                 "SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE application_name = 'worker'"
                 " AND state = 'active' ORDER BY random() LIMIT 1"
             )
-        workers = [process if process.poll() is None else worker() for process in workers]
-    for process in workers:
-        process.kill()
-        process.wait(TIMEOUT)
-    observer.run("SELECT pg_terminate_backend(pid, 10000) FROM pg_stat_activity WHERE application_name = 'worker'")
+        workers = [process if process.poll() is None else start_worker(STEPS) for process in workers]
+    stop_workers(observer, workers)
     ok(killed > 3, "workers_were_killed", killed)
     equal(
         observer.run("SELECT count(*), count(DISTINCT (partition, record)) FROM results"),

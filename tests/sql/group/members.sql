@@ -109,18 +109,18 @@ SELECT is(pg_temp.join_group('g', 'late', 't'), '5 late: t:P0 t:P1 t:P2 t:P3 t:P
           'the_next_member_to_join_gets_all_partitions');
 
 -- A departed member's id is not reused immediately: each base name cycles through 10000 ids.
-CREATE FUNCTION pg_temp.come_and_go(_times int) RETURNS SETOF text LANGUAGE plpgsql AS $$
+CREATE FUNCTION pg_temp.join_and_leave(_times int) RETURNS SETOF text LANGUAGE plpgsql AS $$
 DECLARE
   _member text;
 BEGIN
-  FOR _turn IN 1.._times LOOP
+  FOR _round IN 1.._times LOOP
     SELECT j.member_id INTO STRICT _member FROM join_group('v', 'm', 'two', NULL) j LIMIT 1;
     RETURN NEXT _member;
     PERFORM leave_group('v', _member, 'two', NULL);
   END LOOP;
 END
 $$;
-SELECT is((SELECT count(DISTINCT m) FROM pg_temp.come_and_go(500) m), 500::bigint, 'ids_are_not_reused_soon');
+SELECT is((SELECT count(DISTINCT m) FROM pg_temp.join_and_leave(500) m), 500::bigint, 'ids_are_not_reused_soon');
 SELECT pg_temp.join_group('v', 'x', 'two') \g /dev/null
 INSERT INTO group_members (group_id, member_id)
 SELECT g.group_id, new_member_id(g.group_id, g.generation, 'm') FROM group_definitions g WHERE g.name = 'v';

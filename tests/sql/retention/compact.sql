@@ -342,7 +342,7 @@ BEGIN
   RETURN '';
 END
 $$;
-SELECT is(pg_temp.churn(300), '', 'it_stays_so_with_both_policies');
-SELECT cmp_ok((SELECT min(p.earliest_offset) FROM partitions p WHERE p.topic = 'any'), '>', 0::bigint, 'much_went');
+SELECT is(pg_temp.churn(300), '', 'interleaved_retention_and_compaction_keep_the_log_consistent');
+SELECT cmp_ok((SELECT min(p.earliest_offset) FROM partitions p WHERE p.topic = 'any'), '>', 0::bigint, 'retention_advanced_every_log_start_offset');
 SELECT * FROM finish();
 ROLLBACK;

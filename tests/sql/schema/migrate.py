@@ -29,6 +29,12 @@ def fresh(name, owner="postgres"):
     return database(name)
 
 
+def migrated(name):
+    """Returns a new database with the current schema. Copying one is much faster than installing the schema."""
+    psql(f"CREATE DATABASE {name} TEMPLATE twice")
+    return database(name)
+
+
 def as_user(uri, user):
     scheme, _, rest = uri.partition("//")
     return f"{scheme}//{user}@{rest.partition('@')[2]}"
@@ -51,24 +57,21 @@ outputs = [(process.communicate(timeout=90)[0], process.returncode) for process 
 ok(all(status == 0 for _, status in outputs), "several_brokers_may_migrate_at_once", *outputs)
 equal(sum(output.count("migrations_applied") for output, _ in outputs), 1, "one_of_them_applies")
 
-uri = fresh("changed")
-migrate(uri)
+uri = migrated("changed")
 psql("UPDATE pgcursus_internal.schema_migrations SET checksum = repeat('0', 64) WHERE version = 2", uri)
 status, output = migrate(uri)
 ok(status != 0 and "migrations/0002_topics.sql" in output, "a_changed_migration_is_rejected_by_name", output)
 
-uri = fresh("newer")
-migrate(uri)
+uri = migrated("newer")
 psql("INSERT INTO pgcursus_internal.schema_migrations VALUES (9999, 'migrations/9999_future.sql', 'x')", uri)
 psql("UPDATE pgcursus_internal.schema_files SET checksum = 'future'", uri)
 before = psql(SNAPSHOT, uri)
 status, output = migrate(uri)
 ok(status != 0 and "9999" in output and "newer" in output, "a_newer_schema_is_rejected", output)
-equal(psql(SNAPSHOT, uri), before, "and_left_alone")
+equal(psql(SNAPSHOT, uri), before, "a_newer_schema_is_left_unchanged")
 
 # Upgrading an older database while a broker is running.
-uri = fresh("older")
-migrate(uri)
+uri = migrated("older")
 psql(create_topic("t"), uri)
 psql(
     "CREATE OR REPLACE FUNCTION pgcursus_internal.list_topics() RETURNS TABLE (topic text, auth_policy text, read_acl text,"
@@ -92,7 +95,8 @@ equal(
 )
 
 # A lock that is never released is reported after a configurable timeout.
-uri = fresh("locked")
+uri = migrated("locked")
+psql("UPDATE pgcursus_internal.schema_files SET checksum = 'old' WHERE name LIKE '%/list_topics.sql'", uri)
 with Session(uri) as holder:
     holder.run("SELECT pg_advisory_lock(1885823843, 1)")
     status, output = migrate(uri, "--migration-wait-ms", "1")
@@ -101,7 +105,7 @@ with Session(uri) as holder:
     ok("waiting for another session" in waiting.stdout.readline(), "a_migrator_waits_for_another")
     holder.run("SELECT pg_advisory_unlock(1885823843, 1)")
     output, _ = waiting.communicate(timeout=60)
-    ok(waiting.returncode == 0, "and_continues_when_it_finishes", output)
+    ok(waiting.returncode == 0, "a_waiting_migrator_continues_when_the_other_finishes", output)
 
 
 # Ordinary roles that own their databases: two that may create roles, with an installation each, and one that may not.
@@ -155,7 +159,7 @@ equal(
 )
 psql("UPDATE pgcursus_internal.schema_files SET checksum = 'old' WHERE name = 'grants.sql'", database("first"))
 status, output = migrate(as_user(database("first"), "broker"))
-ok(status != 0, "and_cannot_change_one_that_is_not", output)
+ok(status != 0, "a_role_that_may_only_execute_cannot_upgrade_the_schema", output)
 status, output = migrate(database("first"))
 equal(
     (status, owner_of_all(database("first"))),
@@ -177,7 +181,11 @@ equal(
     "pgcursus_rented_reader",
     "other_roles_get_privileges_once_an_administrator_creates_them",
 )
-equal(psql(create_topic("t") + "; SELECT pgcursus.publish_now('t', 'k', 'v')", uri), "1\n0", "and_it_works")
+equal(
+    psql(create_topic("t") + "; SELECT pgcursus.publish_now('t', 'k', 'v')", uri),
+    "1\n0",
+    "an_installation_without_createrole_works",
+)
 status, output = migrate(as_user(uri, "outsider"))
 ok(status != 0 and "permission denied" in output, "an_unrelated_role_finds_nothing", output)
 psql("CREATE DATABASE outsiders")
@@ -200,7 +208,7 @@ subprocess.run(["pg_restore", "--no-owner", "--no-privileges", "-d", uri], input
 ok("outsider" in user_admin_roles(uri), "without_privileges_any_role_may_manage_users")
 status, output = migrate(uri)
 ok(status == 0, "a_database_restored_without_owners_is_taken_over", output)
-equal(user_admin_roles(uri), "", "and_closed_to_all_other_roles")
+equal(user_admin_roles(uri), "", "a_restored_database_is_closed_to_other_roles")
 equal(
     psql(
         "SELECT DISTINCT pg_get_userbyid(relowner) FROM pg_class WHERE relnamespace IN ('pgcursus'::regnamespace, 'pgcursus_internal'::regnamespace)"
@@ -208,7 +216,7 @@ equal(
         uri,
     ),
     "pgcursus_owner",
-    "and_belongs_to_pgcursus_owner_again",
+    "a_restored_database_belongs_to_pgcursus_owner_again",
 )
 equal(
     psql(
@@ -217,9 +225,9 @@ equal(
         uri,
     ),
     "t",
-    "with_its_grants",
+    "a_restored_database_has_its_grants_again",
 )
-equal(psql("SELECT pgcursus.publish_now('t', NULL, 'w', 0) >= 0", uri), "t", "and_works")
+equal(psql("SELECT pgcursus.publish_now('t', NULL, 'w', 0) >= 0", uri), "t", "a_restored_database_works")
 
 # A restore by the owner leaves correct owners but wrong privileges.
 psql(
@@ -259,9 +267,9 @@ def dump_of(uri):
 # The script from `migrate --print`, applied to an empty database and to an earlier version.
 script = subprocess.run([DAEMON, "migrate", "--print"], capture_output=True, text=True, check=True, timeout=60).stdout
 by_hand = fresh("by_hand")
-for what in "installs", "and_changes_nothing_the_second_time":
+for outcome in "installs", "can_be_applied_twice":
     done = apply_script(by_hand)
-    ok(done.returncode == 0 and not done.stdout, f"a_printed_schema_{what}", done.stdout, done.stderr)
+    ok(done.returncode == 0 and not done.stdout, f"a_printed_schema_{outcome}", done.stdout, done.stderr)
 before = psql(SNAPSHOT, by_hand)
 status, output = migrate(by_hand)
 equal((status, psql(SNAPSHOT, by_hand)), (0, before), "the_migrator_finds_nothing_to_do")
@@ -279,19 +287,25 @@ before = dump_of(uri)
 status, output = migrate(uri)
 ok(status != 0 and "before the schema baseline" in output, "a_database_from_before_the_baseline_is_rejected", output)
 done = apply_script(uri)
-ok(done.returncode != 0 and "before the schema baseline" in done.stderr, "also_by_the_script", done.stderr)
-equal(dump_of(uri), before, "and_is_left_unchanged")
+ok(
+    done.returncode != 0 and "before the schema baseline" in done.stderr,
+    "the_script_rejects_a_database_from_before_the_baseline",
+    done.stderr,
+)
+equal(dump_of(uri), before, "a_database_from_before_the_baseline_is_left_unchanged")
 
-uri = fresh("plans")
-migrate(uri)
+uri = migrated("plans")
 psql(create_topic("t0") + "; CREATE TABLE orders (id int PRIMARY KEY); SELECT pgcursus.outbox('orders', 't0')", uri)
-with Session(uri) as curious:
-    told = curious.run(
+with Session(uri) as session:
+    output = session.run(
         """SET client_min_messages = log; SET debug_print_plan = on; SET debug_pretty_print = off;
                           \\set VERBOSITY default
                           INSERT INTO orders VALUES (123456)"""
     )
-    ok("PLANNEDSTMT" in told and "49 50 51 52 53 54" not in " ".join(told.split()), "an_outbox_shows_no_rows_in_plans")
+    ok(
+        "PLANNEDSTMT" in output and "49 50 51 52 53 54" not in " ".join(output.split()),
+        "an_outbox_shows_no_rows_in_plans",
+    )
 
 # An installation that shared its roles gets its own.
 psql("CREATE ROLE pgcursus_apart_owner; ALTER SCHEMA pgcursus OWNER TO pgcursus_apart_owner", by_hand)
@@ -304,7 +318,7 @@ equal(
         by_hand,
     ),
     "pgcursus_apart_broker pgcursus_apart_owner pgcursus_apart_reader pgcursus_apart_writer",
-    "and_leaves_the_old_roles_nothing",
+    "the_old_roles_lose_their_privileges",
 )
 
 # Rows that came by logical replication, without their sequences.
@@ -321,5 +335,5 @@ equal(
     "a_new_topic_gets_a_log_of_its_own",
 )
 status, output = migrate(uri)
-ok(status == 0 and "sequences" not in output, "and_then_left_alone", output)
+ok(status == 0 and "sequences" not in output, "correct_sequences_are_left_unchanged", output)
 finish()

@@ -1,4 +1,4 @@
--- create_topic(): the defaults of a new topic, and patches of an existing one.
+-- upsert_topic(): the defaults of a new topic, and patches of an existing one.
 BEGIN;
 \ir ../helpers.sql
 SELECT no_plan();

@@ -1,4 +1,4 @@
--- create_topic(): errors, their fields and their precedence.
+-- upsert_topic(): errors, their fields and their precedence.
 BEGIN;
 \ir ../helpers.sql
 SELECT no_plan();
@@ -26,23 +26,15 @@ SELECT is(pg_temp.create_error($$'old', _partitions => 1$$) - 'reason',
           '{"code": "topic_rejected", "topic": "old"}', 'fewer_partitions_are_rejected');
 SELECT is(pg_temp.code($$'old', _replication_factor => 2$$), 'topic_rejected',
           'another_replication_factor_is_rejected');
-SELECT alike(pg_temp.reason($$'old', _replication_factor => 2$$), '%replication_factor%',
-             'the_reason_names_replication_factor');
-SELECT alike(pg_temp.reason($$'old', _idempotent => true$$), '%idempotent%',
-             'the_reason_names_idempotent');
-SELECT alike(pg_temp.reason($$'old', _event_sourcing => true$$), '%event_sourcing%',
-             'the_reason_names_event_sourcing');
-SELECT alike(pg_temp.reason($$'old', _aggregate_replay => true$$), '%aggregate_replay%',
-             'the_reason_names_aggregate_replay');
+SELECT alike(pg_temp.reason(format($$%L, _%s => %s$$, topic, field, value)), '%' || field || '%', 'the_reason_names_' || field)
+  FROM (VALUES ('old', 'replication_factor', '2'), ('old', 'idempotent', 'true'), ('old', 'event_sourcing', 'true'),
+               ('old', 'aggregate_replay', 'true'), ('z', 'retention_hours', '-1'), ('z', 'retention_bytes', '-1')
+       ) AS v (topic, field, value);
 SELECT is(pg_temp.code($$'matches', _partitions => 3$$), 'topic_rejected',
           'partitions_of_a_replay_topic_are_fixed');
 
 SELECT is(pg_temp.code($$'z', _retention_hours => -1$$), 'invalid_topic_policy',
           'negative_retention_hours_are_rejected');
-SELECT alike(pg_temp.reason($$'z', _retention_hours => -1$$), '%retention_hours%',
-             'the_reason_names_retention_hours');
-SELECT alike(pg_temp.reason($$'z', _retention_bytes => -1$$), '%retention_bytes%',
-             'the_reason_names_retention_bytes');
 SELECT is(pg_temp.create_error($$'z', _event_sourcing => true, _cleanup_policy => 'compact'$$) - 'reason',
           '{"code": "invalid_topic_policy", "field": "cleanup_policy"}',
           'an_event_sourced_topic_cannot_be_compacted');

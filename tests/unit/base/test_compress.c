@@ -99,7 +99,7 @@ static void incompressible_data_grows_only_by_the_format_overhead(void **state) 
   free(noise);
 }
 
-static void none_keeps_both_lengths_equal(void **state) {
+static void uncompressed_data_must_have_its_declared_length(void **state) {
   (void)state;
   assert_rejected(COMPRESSION_NONE, slice_text("abc"), 2, 4096);
   assert_rejected(COMPRESSION_NONE, slice_text("abc"), 4, 4096);
@@ -433,7 +433,7 @@ int main(void) {
   const struct CMUnitTest tests[] = {
       cmocka_unit_test(every_codec_round_trips),
       cmocka_unit_test(an_empty_payload_is_still_encoded),
-      cmocka_unit_test(none_keeps_both_lengths_equal),
+      cmocka_unit_test(uncompressed_data_must_have_its_declared_length),
       cmocka_unit_test(a_decompression_bomb_is_bounded_by_its_declared_length),
       cmocka_unit_test(a_declared_length_reserves_no_memory),
       cmocka_unit_test(truncated_data_is_rejected),

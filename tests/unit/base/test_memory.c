@@ -73,7 +73,7 @@ static void text_and_formats_have_no_nul(void **state) {
   buffer_release(&out);
 }
 
-static void patching_and_dropping(void **state) {
+static void a_buffer_can_be_patched_and_its_start_dropped(void **state) {
   (void)state;
   struct buffer out = {0};
   buffer_append_text(&out, "0123456789");
@@ -86,7 +86,7 @@ static void patching_and_dropping(void **state) {
   buffer_release(&out);
 }
 
-static void a_cursor_stays_failed(void **state) {
+static void a_cursor_stays_failed_after_an_overrun(void **state) {
   (void)state;
   struct cursor cursor = cursor_over(slice_of("\0\0\0\5abc", 7));
   assert_int_equal(cursor_bytes(&cursor).length, 0);
@@ -136,7 +136,7 @@ static void an_arena_wastes_little(void **state) {
   arena_release(&arena);
 }
 
-static void arena_text(void **state) {
+static void an_arena_copies_text(void **state) {
   (void)state;
   struct arena arena = {0};
   assert_string_equal(arena_copy_text(&arena, slice_text("copied")), "copied");
@@ -166,11 +166,11 @@ int main(void) {
       cmocka_unit_test(reserving_changes_no_length),
       cmocka_unit_test(appending_zero_bytes_is_allowed),
       cmocka_unit_test(text_and_formats_have_no_nul),
-      cmocka_unit_test(patching_and_dropping),
-      cmocka_unit_test(a_cursor_stays_failed),
+      cmocka_unit_test(a_buffer_can_be_patched_and_its_start_dropped),
+      cmocka_unit_test(a_cursor_stays_failed_after_an_overrun),
       cmocka_unit_test(arena_blocks_are_aligned_and_apart),
       cmocka_unit_test(an_arena_wastes_little),
-      cmocka_unit_test(arena_text),
+      cmocka_unit_test(an_arena_copies_text),
       cmocka_unit_test(zero_size_allocations_succeed),
   };
   return cmocka_run_group_tests(tests, NULL, NULL);

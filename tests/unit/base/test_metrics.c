@@ -22,7 +22,7 @@ static void assert_shows(const char *lines) {
   if (!strstr(render(), lines)) fail_msg("not found:\n%s\nin:\n%s", lines, page);
 }
 
-static void counters_and_gauges(void **state) {
+static void counters_and_gauges_are_exported(void **state) {
   (void)state;
   struct metric *counter = metric_counter("test_requests_total", "Requests.", "command", "outcome");
   metric_add(metric_with(counter, "LIST", "ok"), 1);
@@ -59,7 +59,7 @@ static void histograms_are_cumulative(void **state) {
       "test_seconds_count{command=\"PUBLISH\"} 4\n");
 }
 
-static void a_histogram_without_labels(void **state) {
+static void a_histogram_needs_no_labels(void **state) {
   (void)state;
   static const double bounds[] = {1};
   struct metric *histogram = metric_histogram("test_bytes", "Size.", NULL, NULL, bounds, 1);
@@ -112,9 +112,9 @@ static void numbers_read_back_exactly(void **state) {
 
 int main(void) {
   const struct CMUnitTest tests[] = {
-      cmocka_unit_test(counters_and_gauges),
+      cmocka_unit_test(counters_and_gauges_are_exported),
       cmocka_unit_test(histograms_are_cumulative),
-      cmocka_unit_test(a_histogram_without_labels),
+      cmocka_unit_test(a_histogram_needs_no_labels),
       cmocka_unit_test(text_is_escaped),
       cmocka_unit_test(the_same_labels_return_the_same_series),
       cmocka_unit_test(numbers_read_back_exactly),

@@ -26,7 +26,7 @@ static const char *after_timestamp(const char *line) {
   return line + strlen(shape);
 }
 
-static void a_text_line(void **state) {
+static void a_text_line_has_the_documented_format(void **state) {
   (void)state;
   capture_begin();
   report_event(REPORT_WARN, "handshake failed", "peer", "10.0.0.1:5", "reason", "bad magic",
@@ -105,7 +105,7 @@ static void errno_is_preserved(void **state) {
 }
 
 static void *write_lines(void *argument) {
-  for (unsigned i = 0; i < 100; i++) report_event(REPORT_DEBUG, "line", "who", argument, NULL);
+  for (unsigned i = 0; i < 100; i++) report_event(REPORT_DEBUG, "line", "tag", argument, NULL);
   return NULL;
 }
 
@@ -120,7 +120,7 @@ static void lines_of_threads_do_not_mix(void **state) {
   unsigned count = 0;
   for (char *line = strtok(capture_end(), "\n"); line; line = strtok(NULL, "\n"), count++) {
     const char *rest = after_timestamp(line);
-    assert_memory_equal(rest, "DEBUG line who=", 15);
+    assert_memory_equal(rest, "DEBUG line tag=", 15);
     assert_int_equal(strlen(rest), 16);
   }
   assert_int_equal(count, 400);
@@ -184,7 +184,7 @@ static void varying_the_reason_does_not_bypass_suppression(void **state) {
 
 int main(void) {
   const struct CMUnitTest tests[] = {
-      cmocka_unit_test_setup(a_text_line, reset),
+      cmocka_unit_test_setup(a_text_line_has_the_documented_format, reset),
       cmocka_unit_test_setup(a_message_cannot_break_the_line, reset),
       cmocka_unit_test_setup(a_json_line_is_one_object, reset),
       cmocka_unit_test_setup(levels_below_the_threshold_are_silent, reset),

@@ -57,7 +57,7 @@ static void murmur2_gives_the_published_values(void **state) {
   }
 }
 
-static void the_clocks_run(void **state) {
+static void the_clocks_advance(void **state) {
   (void)state;
   int64_t before = clock_monotonic_us();
   assert_true(clock_monotonic_us() >= before);
@@ -119,7 +119,7 @@ static void json_strings_are_always_valid(void **state) {
   assert_json(slice_text("\xC3(\xED\xA0\x80"), "\"\\ufffd(\\ufffd\\ufffd\\ufffd\"");
 }
 
-static void trimming(void **state) {
+static void white_space_is_trimmed(void **state) {
   (void)state;
   assert_slice_text(text_trim(slice_text(" \t\r\n\v\f a b \n")), "a b");
   assert_slice_text(text_trim(slice_text("   ")), "");
@@ -157,10 +157,10 @@ int main(void) {
       cmocka_unit_test(crc32c_follows_its_definition),
       cmocka_unit_test(fnv1a_gives_the_published_values),
       cmocka_unit_test(murmur2_gives_the_published_values),
-      cmocka_unit_test(the_clocks_run),
+      cmocka_unit_test(the_clocks_advance),
       cmocka_unit_test(only_valid_utf8_is_utf8),
       cmocka_unit_test(json_strings_are_always_valid),
-      cmocka_unit_test(trimming),
+      cmocka_unit_test(white_space_is_trimmed),
       cmocka_unit_test(a_list_gives_its_items_one_by_one),
   };
   return cmocka_run_group_tests(tests, NULL, NULL);

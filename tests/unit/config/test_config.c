@@ -62,6 +62,12 @@ static void assert_rejected(const char *message, ...) {
   free(error);
 }
 
+static void assert_file_rejected(const char *text, const char *message) {
+  const char *path = file("bad.yaml", text);
+  assert_rejected(message, "--config", path, NULL);
+  unlink(path);
+}
+
 static char *printed(const struct config *config) {
   char *text;
   size_t size;
@@ -146,17 +152,11 @@ static void the_file_may_be_named_by_the_environment_and_be_json(void **state) {
 static void a_named_file_must_exist_and_be_yaml(void **state) {
   (void)state;
   assert_rejected("No such file", "--config", "/nonexistent/x.yaml", NULL);
-  const char *path = file("bad.yaml", "a: [1\nb: 2\n");
-  assert_rejected("bad.yaml:", "--config", path, NULL);
-  path = file("bad.yaml", "- a\n");
-  assert_rejected("settings are expected", "--config", path, NULL);
-  path = file("bad.yaml", "max_topics: 1\nmax-topics: 2\n");
-  assert_rejected("set twice", "--config", path, NULL);
-  path = file("bad.yaml", "max_topics: [1]\n");
-  assert_rejected("bad.yaml:1: max_topics: one value is expected", "--config", path, NULL);
-  path = file("bad.yaml", "config: other.yaml\n");
-  assert_rejected("cannot be set in a file", "--config", path, NULL);
-  unlink(path);
+  assert_file_rejected("a: [1\nb: 2\n", "bad.yaml:");
+  assert_file_rejected("- a\n", "settings are expected");
+  assert_file_rejected("max_topics: 1\nmax-topics: 2\n", "set twice");
+  assert_file_rejected("max_topics: [1]\n", "bad.yaml:1: max_topics: one value is expected");
+  assert_file_rejected("config: other.yaml\n", "cannot be set in a file");
 }
 
 static void a_name_without_a_value_in_the_file_changes_nothing(void **state) {
@@ -497,15 +497,11 @@ static void static_groups_are_read(void **state) {
   assert_int_equal(group->topics[1].partitions, 4);
   assert_string_equal(group->topics[2].topic, "c");
   config_free(config);
-  path = file("a.yaml", "static_consumer_groups: [{topics: [a]}]");
-  assert_rejected("a group needs a name", "--config", path, NULL);
-  path = file("a.yaml", "static_consumer_groups: [{name: g h, topics: [a]}]");
-  assert_rejected("without white space", "--config", path, NULL);
-  path = file("a.yaml", "static_consumer_groups: [{name: g}]");
-  assert_rejected("no topics for group g", "--config", path, NULL);
-  path = file("a.yaml", "static_consumer_groups: [{name: g, consumer_count: 0}]");
-  assert_rejected("must be a positive integer", "--config", path, NULL);
   unlink(path);
+  assert_file_rejected("static_consumer_groups: [{topics: [a]}]", "a group needs a name");
+  assert_file_rejected("static_consumer_groups: [{name: g h, topics: [a]}]", "without white space");
+  assert_file_rejected("static_consumer_groups: [{name: g}]", "no topics for group g");
+  assert_file_rejected("static_consumer_groups: [{name: g, consumer_count: 0}]", "must be a positive integer");
 }
 
 /* Output and reload */

@@ -52,7 +52,7 @@ static void note(const char *topic) {
   configured_groups_note_topic(configured, slice_text(topic));
 }
 
-static void groups_are_settled_once_each_has_a_result(void **state) {
+static void registration_is_complete_once_each_group_has_a_result(void **state) {
   (void)state;
   assert_int_equal(sent_count, 2);
   complete(CONTROL_REJECTED, "topic_not_found");
@@ -105,7 +105,7 @@ static void registration_is_retried_while_postgresql_is_unavailable(void **state
 int main(void) {
   report_set_level(REPORT_ERROR + 1);
   const struct CMUnitTest tests[] = {
-      TEST(groups_are_settled_once_each_has_a_result),
+      TEST(registration_is_complete_once_each_group_has_a_result),
       TEST(a_rejected_group_is_retried_when_one_of_its_topics_changes),
       TEST(a_change_during_the_call_is_not_missed),
       TEST(registration_is_retried_while_postgresql_is_unavailable),

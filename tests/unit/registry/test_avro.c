@@ -6,7 +6,7 @@
 #define FIELD(type) RECORD("{'name':'f','type':" type "}")
 #define ENUM(symbols) "{'type':'enum','name':'E','symbols':[" symbols "]}"
 
-static void reading(void **state) {
+static void compatibility_follows_the_resolution_rules(void **state) {
   (void)state;
   static const struct reading_case cases[] = {
       {"an int is a long", "'long'", "'int'", NULL},
@@ -70,7 +70,7 @@ static void reading(void **state) {
   check_reading(SCHEMA_AVRO, cases, COUNT(cases));
 }
 
-static void parsing(void **state) {
+static void invalid_schemas_are_rejected_with_a_reason(void **state) {
   (void)state;
   static const struct parsing_case cases[] = {
       {"a primitive", "'string'", NULL},
@@ -119,7 +119,7 @@ static void parsing(void **state) {
   check_parsing(SCHEMA_AVRO, cases, COUNT(cases));
 }
 
-static void equality(void **state) {
+static void equivalent_schemas_have_one_normal_form(void **state) {
   (void)state;
   static const struct equality_case cases[] = {
       {"spaces, and the order of members", "{ 'name' : 'F', 'size' : 4, 'type' : 'fixed' }",
@@ -143,13 +143,13 @@ static void equality(void **state) {
   check_equality(SCHEMA_AVRO, cases, COUNT(cases));
 }
 
-static void verdicts_of_another_registry(void **state) {
+static void compatibility_matches_another_registry(void **state) {
   (void)state;
   check_vectors(SCHEMA_AVRO, "avro");
 }
 
 /* References may have any order and name, and are parsed only when needed. */
-static void imports(void **state) {
+static void references_are_resolved(void **state) {
   (void)state;
   const struct schema_import imports[] = {
       {slice_text("broken"), slice_text("{")},
@@ -204,9 +204,9 @@ static void work_is_bounded(void **state) {
 
 int main(void) {
   const struct CMUnitTest tests[] = {
-      cmocka_unit_test(reading), cmocka_unit_test(verdicts_of_another_registry),
-      cmocka_unit_test(parsing), cmocka_unit_test(equality),
-      cmocka_unit_test(imports), cmocka_unit_test(work_is_bounded),
+      cmocka_unit_test(compatibility_follows_the_resolution_rules), cmocka_unit_test(compatibility_matches_another_registry),
+      cmocka_unit_test(invalid_schemas_are_rejected_with_a_reason), cmocka_unit_test(equivalent_schemas_have_one_normal_form),
+      cmocka_unit_test(references_are_resolved), cmocka_unit_test(work_is_bounded),
   };
   return cmocka_run_group_tests(tests, NULL, NULL);
 }

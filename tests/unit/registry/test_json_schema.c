@@ -12,7 +12,7 @@
   "}}},"                                                                               \
   "'q':{'properties':{'p':{'$ref':'#/definitions/p'}}}}}"
 
-static void reading(void **state) {
+static void compatibility_follows_the_resolution_rules(void **state) {
   (void)state;
   static const struct reading_case cases[] = {
       {"any value may become any value", "{}", "true", NULL},
@@ -115,7 +115,7 @@ static void reading(void **state) {
   check_reading(SCHEMA_JSON, cases, COUNT(cases));
 }
 
-static void parsing(void **state) {
+static void invalid_schemas_are_rejected_with_a_reason(void **state) {
   (void)state;
   static const struct parsing_case cases[] = {
       {"true", "true", NULL},
@@ -147,7 +147,7 @@ static void parsing(void **state) {
   check_parsing(SCHEMA_JSON, cases, COUNT(cases));
 }
 
-static void equality(void **state) {
+static void equivalent_schemas_have_one_normal_form(void **state) {
   (void)state;
   static const struct equality_case cases[] = {
       {"spaces, and the order of members", "{ 'type' : 'string' , 'maxLength' : 4 }",
@@ -158,13 +158,13 @@ static void equality(void **state) {
   check_equality(SCHEMA_JSON, cases, COUNT(cases));
 }
 
-static void verdicts_of_another_registry(void **state) {
+static void compatibility_matches_another_registry(void **state) {
   (void)state;
   check_vectors(SCHEMA_JSON, "json");
 }
 
 /* References resolve transitively, by name or by URI. */
-static void imports(void **state) {
+static void references_are_resolved(void **state) {
   (void)state;
   const struct schema_import imports[] = {
       {slice_text("address.json"),
@@ -189,9 +189,9 @@ static void imports(void **state) {
 
 int main(void) {
   const struct CMUnitTest tests[] = {
-      cmocka_unit_test(reading),  cmocka_unit_test(parsing),
-      cmocka_unit_test(equality), cmocka_unit_test(verdicts_of_another_registry),
-      cmocka_unit_test(imports),
+      cmocka_unit_test(compatibility_follows_the_resolution_rules),  cmocka_unit_test(invalid_schemas_are_rejected_with_a_reason),
+      cmocka_unit_test(equivalent_schemas_have_one_normal_form), cmocka_unit_test(compatibility_matches_another_registry),
+      cmocka_unit_test(references_are_resolved),
   };
   return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -7,7 +7,7 @@
 #define OLD_MESSAGE(fields) "message M {" fields "}"
 #define GOOGLE_TYPE(name) "import 'google/type/" name ".proto';"
 
-static void reading(void **state) {
+static void compatibility_follows_the_resolution_rules(void **state) {
   (void)state;
   static const struct reading_case cases[] = {
       {"a field may be added or removed", MESSAGE("string b=2;"), MESSAGE("int32 a=1;"), NULL},
@@ -65,7 +65,7 @@ static void reading(void **state) {
   check_reading(SCHEMA_PROTOBUF, cases, COUNT(cases));
 }
 
-static void parsing(void **state) {
+static void invalid_schemas_are_rejected_with_a_reason(void **state) {
   (void)state;
   static const struct parsing_case cases[] = {
       {"all of proto2",
@@ -127,7 +127,7 @@ static void parsing(void **state) {
   check_parsing(SCHEMA_PROTOBUF, cases, COUNT(cases));
 }
 
-static void equality(void **state) {
+static void equivalent_schemas_have_one_normal_form(void **state) {
   (void)state;
   static const struct equality_case cases[] = {
       {"spaces and comments", MESSAGE("/* a */ int32 a = 0x1; // b\n ;"), MESSAGE("int32 a=1;"),
@@ -159,7 +159,7 @@ static void equality(void **state) {
 }
 
 /* The vectors include schemas both as text and as protoc descriptors. */
-static void verdicts_of_another_registry(void **state) {
+static void compatibility_matches_another_registry(void **state) {
   (void)state;
   check_vectors(SCHEMA_PROTOBUF, "protobuf");
 }
@@ -186,7 +186,7 @@ static void serialized_schemas_are_the_same(void **state) {
 }
 
 /* Imported types are compared structurally, regardless of their package. */
-static void imports(void **state) {
+static void references_are_resolved(void **state) {
   (void)state;
   const char *old_text =
       "syntax=\"proto3\"; package x; import \"deep.proto\"; message N { y.D d=1; }";
@@ -219,12 +219,12 @@ static void imports(void **state) {
 
 int main(void) {
   const struct CMUnitTest tests[] = {
-      cmocka_unit_test(reading),
-      cmocka_unit_test(parsing),
-      cmocka_unit_test(equality),
-      cmocka_unit_test(verdicts_of_another_registry),
+      cmocka_unit_test(compatibility_follows_the_resolution_rules),
+      cmocka_unit_test(invalid_schemas_are_rejected_with_a_reason),
+      cmocka_unit_test(equivalent_schemas_have_one_normal_form),
+      cmocka_unit_test(compatibility_matches_another_registry),
       cmocka_unit_test(serialized_schemas_are_the_same),
-      cmocka_unit_test(imports),
+      cmocka_unit_test(references_are_resolved),
   };
   return cmocka_run_group_tests(tests, NULL, NULL);
 }

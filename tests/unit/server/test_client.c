@@ -267,7 +267,7 @@ static void waiting_requests_do_not_count_towards_the_limit(void **state) {
   end(fd);
 }
 
-static void a_begins_last_request_waits_for_active_requests_only(void **state) {
+static void a_request_that_begins_last_ignores_waiting_requests(void **state) {
   (void)state;
   int fd = greet_and_send("rrl");
   assert_int_equal(begun_count, 4 + 2);
@@ -295,7 +295,7 @@ int main(void) {
       CLIENT_TEST(a_push_writes_alongside_requests_and_receives_events),
       CLIENT_TEST(a_push_that_takes_over_stops_request_processing),
       CLIENT_TEST(waiting_requests_do_not_count_towards_the_limit),
-      CLIENT_TEST(a_begins_last_request_waits_for_active_requests_only),
+      CLIENT_TEST(a_request_that_begins_last_ignores_waiting_requests),
   };
   return cmocka_run_group_tests(tests, NULL, NULL);
 }

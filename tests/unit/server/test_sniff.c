@@ -35,36 +35,28 @@ static int stop(void **state) {
   return 0;
 }
 
-static void a_protocol_gets_its_connection_with_every_byte(void **state) {
+static void a_protocol_is_detected_and_gets_every_byte(void **state) {
   (void)state;
-  int fd = net_fixture_dial(fixture);
-  net_fixture_send(fixture, fd, "TW", 2);
-  net_fixture_run(fixture, 20);
-  assert_int_equal(fixture->accepted, 0);
-  net_fixture_send(fixture, fd, "O2 and more", 11);
-  net_fixture_run_until(fixture, &fixture->accepted, 1);
-  struct front *front = &fixture->fronts[0];
-  net_fixture_run_until_size(fixture, &front->received.length, 13);
-  assert_memory_equal(front->received.data, "TWO2 and more", 13);
-  close(fd);
-  net_fixture_run_until(fixture, &front->ends, 1);
-  connection_close(front->connection, "test");
-}
-
-static void a_protocol_may_begin_with_a_length(void **state) {
-  (void)state;
-  int fd = net_fixture_dial(fixture);
-  net_fixture_send(fixture, fd, "\0\0\0\x04", 4);
-  net_fixture_run(fixture, 20);
-  assert_int_equal(fixture->accepted, 0);
-  net_fixture_send(fixture, fd, "\0\x12\0\x03", 4);
-  net_fixture_run_until(fixture, &fixture->accepted, 1);
-  struct front *front = &fixture->fronts[0];
-  net_fixture_run_until_size(fixture, &front->received.length, 8);
-  assert_memory_equal(front->received.data, "\0\0\0\x04\0\x12\0\x03", 8);
-  close(fd);
-  net_fixture_run_until(fixture, &front->ends, 1);
-  connection_close(front->connection, "test");
+  static const struct {
+    const char *bytes;
+    size_t length, ambiguous; /* the first `ambiguous` bytes do not identify the protocol */
+  } cases[] = {{"TWO2 and more", 13, 2},          /* a magic number */
+               {"\0\0\0\x04\0\x12\0\x03", 8, 4}}; /* a frame length */
+  for (unsigned i = 0; i < sizeof cases / sizeof cases[0]; i++) {
+    size_t length = cases[i].length, ambiguous = cases[i].ambiguous;
+    int fd = net_fixture_dial(fixture);
+    net_fixture_send(fixture, fd, cases[i].bytes, ambiguous);
+    net_fixture_run(fixture, 20);
+    assert_int_equal(fixture->accepted, i);
+    net_fixture_send(fixture, fd, cases[i].bytes + ambiguous, length - ambiguous);
+    net_fixture_run_until(fixture, &fixture->accepted, i + 1);
+    struct front *front = &fixture->fronts[i];
+    net_fixture_run_until_size(fixture, &front->received.length, length);
+    assert_memory_equal(front->received.data, cases[i].bytes, length);
+    close(fd);
+    net_fixture_run_until(fixture, &front->ends, 1);
+    connection_close(front->connection, "test");
+  }
 }
 
 /* Sends `bytes` and reads the response until the broker closes the connection. */
@@ -115,8 +107,7 @@ static void an_incomplete_magic_hits_the_handshake_timeout(void **state) {
 int main(void) {
 #define CASE(name) cmocka_unit_test_setup_teardown(name, start, stop)
   const struct CMUnitTest tests[] = {
-      CASE(a_protocol_gets_its_connection_with_every_byte),
-      CASE(a_protocol_may_begin_with_a_length),
+      CASE(a_protocol_is_detected_and_gets_every_byte),
       CASE(http_gets_an_http_error),
       CASE(the_legacy_protocol_gets_a_legacy_error),
       CASE(unknown_protocols_are_closed_after_four_bytes),

@@ -98,7 +98,7 @@ static void a_notification_invalidates_the_definition(void **state) {
   put("t", 1, 5);
   put("u", 2, 6);
   for (unsigned i = 0; i < 2; i++) assert_int_equal(topics_forget(topics, slice_text("t")), 1);
-  assert_int_equal(topics_forget(topics, slice_text("nobody")), 0);
+  assert_int_equal(topics_forget(topics, slice_text("unknown")), 0);
   assert_int_equal(topics_forget(topics, slice_text("")), 0);
   assert_int_equal(cached_revision("t"), -1);
   assert_int_equal(cached_revision("u"), 6);
