@@ -6,7 +6,7 @@ SELECT pg_temp.create_topic(t, n) FROM (VALUES ('t', 2), ('u', 1)) AS v (t, n) \
 SELECT pg_temp.append('t', array_fill('x'::text, '{10}'), p) FROM generate_series(0, 1) p \g /dev/null
 
 SELECT lives_ok($$SELECT commit_offset('g', 't', 0, 5)$$, 'a_new_group_is_registered');
-SELECT is(pg_temp.committed('g', 't'), 5::bigint, 'and_has_the_offset');
+SELECT is(pg_temp.committed('g', 't'), 5::bigint, 'the_new_group_has_the_committed_offset');
 SELECT lives_ok($$SELECT commit_offset('g', 't', 0, 5)$$, 'again_is_accepted');
 SELECT throws_like($$SELECT commit_offset('g', 't', 0, 4)$$, '%current=5 got=4%', 'a_committed_offset_never_decreases');
 SELECT throws_like($$SELECT commit_offset('g', 't', 0, 11)$$, 'offset 11 is beyond the end of partition 0 of topic "t" (log end offset 10)',

@@ -21,16 +21,16 @@ LANGUAGE sql AS $$
     FROM pgcursus.consume(_group, 't', _max, _bytes) c
 $$;
 SELECT is(pg_temp.got(0), NULL, 'a_limit_of_zero_returns_nothing');
-SELECT is((SELECT g.topics FROM groups g WHERE g."group" = 'g'), '{t}', 'but_the_group_is_registered');
+SELECT is((SELECT g.topics FROM groups g WHERE g."group" = 'g'), '{t}', 'a_limit_of_zero_still_registers_the_group');
 SELECT is(pg_temp.got(1), '0:a', 'the_earliest_comes_first');
 SELECT is(pg_temp.committed('g', 't'), 3::bigint, 'aborted_records_and_markers_are_skipped');
 SELECT is(pg_temp.got(), '3:d 4:e', 'later_records_are_returned_up_to_an_open_transaction');
-SELECT is(pg_temp.got(), NULL, 'and_no_further');
+SELECT is(pg_temp.got(), NULL, 'nothing_after_an_open_transaction_is_returned');
 SELECT is(pg_temp.committed('g', 't'), 5::bigint, 'the_group_waits_at_the_open_transaction');
 UPDATE transaction_partitions SET resolved = true;
 UPDATE transaction_states SET state = 'aborted';
-SELECT is(pg_temp.got(_bytes => 1), '6:g', 'max_bytes_limits');
-SELECT is(pg_temp.got(_bytes => 0), '7:h', 'but_the_first_record_is_always_returned');
+SELECT is(pg_temp.got(_bytes => 1), '6:g', 'max_bytes_limits_the_result');
+SELECT is(pg_temp.got(_bytes => 0), '7:h', 'the_first_record_is_returned_despite_max_bytes');
 SELECT is(pg_temp.committed('g', 't'), 8::bigint, 'the_group_has_everything');
 SELECT is(pg_temp.got(_group => 'h'), '0:a 3:d 4:e 6:g 7:h', 'each_group_gets_all_records');
 
@@ -70,7 +70,7 @@ SELECT is(format('%s %s %s', :first, :second, :third), '3 1 0', 'a_handler_gets_
 SELECT is((SELECT array_agg(t::text) FROM public.totals t), '{"(test_worker,4)"}', 'it_runs_as_the_caller');
 SELECT pg_temp.append('t', '{good,bad}') \g /dev/null
 SELECT throws_ok($$SELECT project('p', 't', 'public.count_record')$$, 'P0001', 'bad record', 'a_handler_error_propagates_to_the_caller');
-SELECT is(pg_temp.committed('p', 't'), 8::bigint, 'and_leaves_the_committed_offset_unchanged');
+SELECT is(pg_temp.committed('p', 't'), 8::bigint, 'a_handler_error_leaves_the_committed_offset_unchanged');
 SELECT throws_like($$SET LOCAL ROLE test_mover; SELECT pgcursus.consume('p', 't')$$, 'role "test_mover" is not allowed to read records',
                    'consume_requires_read_permission');
 SELECT * FROM finish();

@@ -10,8 +10,8 @@ SELECT lives_ok($$SELECT publish('orders', key => 'a', payload => 'b')$$, 'the_s
 SELECT ok(create_topic('plain'), 'a_name_is_enough');
 
 SELECT throws_ok($$SELECT create_topic('orders')$$, '42710', 'topic "orders" already exists', 'creating_an_existing_topic_is_an_error');
-SELECT ok(NOT create_topic('orders', 9, if_not_exists => true), 'unless_if_not_exists_is_set');
-SELECT is((SELECT t.partition_count FROM topic_definitions t WHERE t.name = 'orders'), 4, 'then_it_stays_as_it_is');
+SELECT ok(NOT create_topic('orders', 9, if_not_exists => true), 'if_not_exists_accepts_an_existing_topic');
+SELECT is((SELECT t.partition_count FROM topic_definitions t WHERE t.name = 'orders'), 4, 'if_not_exists_leaves_the_topic_unchanged');
 SELECT throws_ok(format('SELECT create_topic(%L, %s, %L)', name, partitions, settings), '22023', NULL, 'rejected: ' || reason)
   FROM (VALUES ('a b', 1, '{}', 'a name that clients cannot use'), ('x', 0, '{}', 'no partitions'),
                ('x', 1, '{"colour": "red"}', 'an unknown setting'), ('x', 1, '{"retention_ms": "long"}', 'a setting that is not a number')

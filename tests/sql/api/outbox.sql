@@ -48,7 +48,7 @@ SELECT remove_outbox('"My Shop"."Order''s"', 'u') \g /dev/null
 UPDATE "My Shop"."Order's" SET id = id WHERE id = 1;
 SELECT is(pg_temp.relay(), 1::bigint, 'one_outbox_may_be_removed');
 SELECT remove_outbox('"My Shop"."Order''s"') \g /dev/null
-SELECT is((SELECT count(*) FROM pg_trigger t WHERE t.tgrelid = '"My Shop"."Order''s"'::regclass), 0::bigint, 'or_all');
+SELECT is((SELECT count(*) FROM pg_trigger t WHERE t.tgrelid = '"My Shop"."Order''s"'::regclass), 0::bigint, 'all_outboxes_may_be_removed');
 
 CREATE TABLE pg_temp.visits (at date NOT NULL, page text) PARTITION BY RANGE (at);
 CREATE TABLE pg_temp.visits_1 PARTITION OF pg_temp.visits FOR VALUES FROM ('2026-01-01') TO ('2026-02-01');
@@ -117,7 +117,7 @@ DROP TRIGGER a ON pg_temp.odd;
 
 -- ALTER TABLE on the source table.
 SELECT throws_ok('ALTER TABLE pg_temp.odd DROP "k %s"', '2BP01', NULL, 'a_named_column_cannot_be_dropped');
-SELECT throws_ok('ALTER TABLE pg_temp.odd ALTER doc TYPE jsonb', '0A000', NULL, 'nor_get_another_type');
+SELECT throws_ok('ALTER TABLE pg_temp.odd ALTER doc TYPE jsonb', '0A000', NULL, 'a_named_column_cannot_change_its_type');
 SET client_min_messages = error;
 ALTER TABLE pg_temp.odd DROP doc CASCADE;
 INSERT INTO pg_temp.odd VALUES ('b');
@@ -150,12 +150,12 @@ ALTER TABLE pg_temp.part OWNER TO clerk;
 INSERT INTO pg_temp.parts VALUES (2);
 TRUNCATE pg_temp.part;
 SELECT is(pg_temp.published(), '2={"id": 2}; 2=NULL', 'a_partition_publishes_as_the_owner_of_the_table_with_the_outbox');
-SELECT throws_ok($$SELECT outbox('pg_temp.part', 'u')$$, '42501', NULL, 'but_needs_its_own_rights_for_another_topic');
+SELECT throws_ok($$SELECT outbox('pg_temp.part', 'u')$$, '42501', NULL, 'a_partition_needs_its_own_privileges_for_another_topic');
 ALTER TABLE pg_temp.part OWNER TO shop;
 SELECT pg_temp.published('u'), outbox('pg_temp.part', 'u'), remove_outbox('pg_temp.parts') \g /dev/null
 INSERT INTO pg_temp.parts VALUES (3);
 SELECT is(pg_temp.published('u'), '3={"id": 3}', 'removing_the_outbox_of_a_table_keeps_that_of_its_partition');
-SELECT is((SELECT count(*) FROM pg_trigger t WHERE t.tgrelid = 'pg_temp.part'::regclass), 2::bigint, 'and_no_other_trigger');
+SELECT is((SELECT count(*) FROM pg_trigger t WHERE t.tgrelid = 'pg_temp.part'::regclass), 2::bigint, 'the_partition_keeps_only_its_own_triggers');
 DROP TABLE pg_temp.parts;
 
 -- Changes of the topic that would make the application's writes fail.
@@ -176,11 +176,11 @@ CREATE FUNCTION pg_temp.acl(_change text, _principal text) RETURNS text LANGUAGE
 $$;
 SELECT alike(pg_temp.reason($$delete_topic('u', false)$$), '%table "My Shop".things%', 'deleting_the_topic_is_rejected');
 SELECT alike(pg_temp.reason($$pg_temp.create_topic('u', _auth_policy => 'deny_write')$$), '%"My Shop".things%role:shop%',
-             'so_is_a_policy_that_denies_the_owner');
-SELECT alike(pg_temp.reason(pg_temp.acl('add', 'alice')), '%"My Shop".things%', 'and_an_acl_that_leaves_the_owner_out');
+             'a_policy_that_denies_the_owner_is_rejected');
+SELECT alike(pg_temp.reason(pg_temp.acl('add', 'alice')), '%"My Shop".things%', 'an_acl_without_the_owner_is_rejected');
 SELECT is(pg_temp.reason(pg_temp.acl('add', 'role:shop')), NULL, 'the_owner_can_be_allowed');
-SELECT is(pg_temp.reason(pg_temp.acl('add', 'alice')), NULL, 'and_then_others');
-SELECT alike(pg_temp.reason(pg_temp.acl('remove', 'role:shop')), '%"My Shop".things%', 'but_not_removed_again');
+SELECT is(pg_temp.reason(pg_temp.acl('add', 'alice')), NULL, 'other_roles_can_be_allowed_once_the_owner_is');
+SELECT alike(pg_temp.reason(pg_temp.acl('remove', 'role:shop')), '%"My Shop".things%', 'the_owner_cannot_be_removed_from_the_acl_again');
 DROP TABLE "My Shop".things;
 SELECT is(pg_temp.reason($$delete_topic('u', false)$$), NULL, 'a_dropped_table_leaves_nothing_behind');
 
@@ -207,6 +207,6 @@ SELECT is(pg_temp.error_as(r.role, r.call), r.code, r.name)
     ('shop', $$pgcursus.outbox('"My Shop"."Order''s"', 't')$$, NULL, 'the_owner_may')) AS r (role, call, code, name);
 RESET ROLE;
 REVOKE pgcursus_writer FROM shop;
-SELECT throws_ok($$INSERT INTO "My Shop"."Order's" VALUES (9)$$, '42501', NULL, 'until_the_right_to_publish_is_revoked');
+SELECT throws_ok($$INSERT INTO "My Shop"."Order's" VALUES (9)$$, '42501', NULL, 'revoking_the_privilege_to_publish_stops_the_outbox');
 SELECT * FROM finish();
 ROLLBACK;

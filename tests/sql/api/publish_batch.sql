@@ -46,7 +46,7 @@ SELECT is((SELECT array_agg((b.record_partition, b.record_offset)::text ORDER BY
              FROM unnest(ARRAY['order-123', 'a', 'order-123', 'user-1'], ARRAY[0, 0, 1, 1]) WITH ORDINALITY AS e (k, o, n)),
           'publish_batch_now_returns_each_partition_and_offset');
 SELECT is((SELECT string_agg(convert_from(r.payload, 'UTF8'), ' ' ORDER BY r.payload) FROM records r
-            WHERE r.topic = 'four'), '1 2 3 4', 'and_they_are_in_the_log');
-SELECT is((SELECT count(*) FROM outbox_records), 0::bigint, 'and_removed_from_the_outbox');
+            WHERE r.topic = 'four'), '1 2 3 4', 'the_published_records_are_in_the_log');
+SELECT is((SELECT count(*) FROM outbox_records), 0::bigint, 'the_published_records_leave_the_outbox');
 SELECT * FROM finish();
 ROLLBACK;

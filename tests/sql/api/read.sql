@@ -48,11 +48,11 @@ INSERT INTO transaction_partitions VALUES (:xid, :log, 2, 1, NULL, false);
 UPDATE record_batches SET transaction_id = :xid
  WHERE log_id = :log AND partition = 2 AND base_offset = 1;
 SELECT is(pg_temp.got(_partition => 2), '0:p', 'read_committed_stops_at_an_open_transaction');
-SELECT is(pg_temp.got(_from => 2, _partition => 2), NULL, 'also_when_it_starts_after_it');
+SELECT is(pg_temp.got(_from => 2, _partition => 2), NULL, 'read_committed_returns_nothing_after_an_open_transaction');
 SELECT is(pg_temp.got(_isolation => 'read_uncommitted', _partition => 2), '0:p 1:x 2:q 3:m',
           'read_uncommitted_shows_everything');
 SELECT is((SELECT r.transaction_state FROM read('t', 2, 1, 1, 'read_uncommitted') r), 'open',
-          'with_the_transaction_s_state');
+          'read_uncommitted_shows_the_transaction_state');
 UPDATE record_batches SET transaction_id = :xid, kind = 1
  WHERE log_id = :log AND partition = 2 AND base_offset = 3;
 UPDATE transaction_partitions SET resolved = true;

@@ -30,11 +30,11 @@ SELECT is((SELECT array_agg(r."offset") FROM read_text('t', 0, max_records => 2,
           'reading_from_a_time');
 SELECT is((SELECT array_agg(r."offset") FROM records r WHERE r.topic = 't' AND r.partition = 0
                                                          AND r.batch_offset >= offset_at('t', 0, now() - interval '1 hour')), '{6,7}',
-          'and_with_the_view');
+          'the_view_can_be_read_from_a_time');
 SELECT bag_eq($$SELECT to_jsonb(r) FROM records('t') r$$, $$SELECT to_jsonb(r) - 'batch_offset' FROM records r$$,
               'the_function_has_the_rows_of_the_view');
 SELECT is((SELECT array_agg(r."offset") FROM records('t', since => now() - interval '1 hour') r), '{6,7}', 'from_a_time_on');
-SELECT is((SELECT array_agg(r."offset") FROM records('t', 0, 3, max_records => 2) r), '{3,4}', 'or_an_offset');
+SELECT is((SELECT array_agg(r."offset") FROM records('t', 0, 3, max_records => 2) r), '{3,4}', 'reading_from_an_offset');
 SELECT is((SELECT count(*) FROM records('t', from_offset => 99)), 0::bigint, 'nothing_is_returned_past_the_end');
 SELECT throws_ok(r.statement, r.state::char(5), NULL, r.name)
   FROM (VALUES ($$SELECT offset_at('nope', 0, now())$$, '42704', 'an_unknown_topic_is_rejected'),
@@ -48,13 +48,13 @@ SELECT retain_logs(1, -1, 1000, 3600000) \g /dev/null
 SELECT pg_temp.append('t', '{abc}') \g /dev/null
 SELECT is((SELECT t.bytes FROM topics t WHERE t.topic = 't'),
           (SELECT sum(b.byte_count) FROM record_batches b JOIN partition_states p USING (log_id, partition)
-            WHERE b.base_offset >= p.earliest_offset), 'also_when_retention_has_counted');
+            WHERE b.base_offset >= p.earliest_offset), 'topics_shows_bytes_that_retention_has_measured');
 
 -- A notification is sent when the topic has a listener and its end offset has advanced.
 SELECT is((SELECT w::text FROM wake_listeners() w), '(0,f)', 'there_are_no_listeners');
 SELECT matches(listen('t'), '^pgcursus_[0-9a-f]{32}$', 'listening_to_a_topic');
 SELECT is((SELECT done FROM wake_listeners()), 1::bigint, 'a_new_listener_is_notified_once');
-SELECT is((SELECT done FROM wake_listeners()), 0::bigint, 'and_not_again');
+SELECT is((SELECT done FROM wake_listeners()), 0::bigint, 'a_listener_is_not_notified_again');
 SELECT pg_temp.append('t', '{abc}'), pg_temp.append('t', '{abc}') \g /dev/null
 SELECT is((SELECT done FROM wake_listeners()), 1::bigint, 'several_appends_make_one_notification');
 SELECT throws_ok($$SELECT listen('nope')$$, '42704', NULL, 'the_topic_must_exist');

@@ -10,7 +10,7 @@ SELECT count(*) FROM pg_temp.create_topic('r', 1, _event_sourcing => true, _aggr
 
 SELECT is(append_stream('t', 'order-123', 1, 'Created', 'one', metadata => 'm', schema_version => 2), 0::bigint,
           'an_event_is_appended');
-SELECT is(append_stream('t', 'order-123', 2, NULL, 'two'), 1::bigint, 'and_the_next');
+SELECT is(append_stream('t', 'order-123', 2, NULL, 'two'), 1::bigint, 'the_next_event_is_appended');
 SELECT is((SELECT e::text FROM read_stream('t', 'order-123') e WHERE e.version = 1),
           (SELECT (1::bigint, 'Created', 2, 'one'::bytea, 'm', r.appended_at, 2, 0::bigint, NULL)::text
              FROM records r WHERE r.topic = 't' AND r."offset" = 0),
@@ -28,7 +28,7 @@ SELECT throws_ok($$SELECT append_stream('plain', 'k', 1, NULL, 'x')$$, '55000', 
 SELECT throws_ok($$SELECT append_stream('closed', 'k', 1, NULL, 'x')$$, '42501', NULL, 'a_denied_write_is_denied');
 SELECT throws_ok($$SELECT append_stream('nowhere', 'k', 1, NULL, 'x')$$, '42704', NULL, 'the_topic_must_exist');
 SELECT throws_ok($$SELECT append_stream('t', '', 1, NULL, 'x')$$, '22023', NULL, 'a_key_must_not_be_empty');
-SELECT throws_ok($$SELECT append_stream('t', NULL, 1, NULL, 'x')$$, '22023', NULL, 'nor_be_null');
+SELECT throws_ok($$SELECT append_stream('t', NULL, 1, NULL, 'x')$$, '22023', NULL, 'a_key_must_not_be_null');
 SELECT throws_ok($$SELECT append_stream('t', 'k', 1, NULL, '')$$, '22023', NULL, 'a_payload_must_not_be_empty');
 SELECT throws_ok($$SELECT append_stream('t', 'k', NULL, NULL, 'x')$$, '22023', NULL, 'a_version_must_be_given');
 SELECT throws_ok($$SELECT append_stream('t', 'k', 1, NULL, 'x', schema_version => -1)$$, '22023', NULL,
@@ -67,7 +67,7 @@ SELECT is((SELECT (s.topic, s.aggregate, s.version, s.partition, s.last_event_at
 SELECT append_stream('t', convert_to(repeat('k', 5000), 'UTF8'), 1, NULL, 'x') \g /dev/null
 SELECT is((SELECT octet_length(s.aggregate) FROM streams s WHERE s.topic = 't' AND s.aggregate <> 'order-123'),
           5000, 'streams_shows_a_long_key_whole');
-SELECT is((SELECT array_agg(s.topic ORDER BY s.topic COLLATE "C") FROM streams s), '{r,t,t}', 'of_every_topic');
+SELECT is((SELECT array_agg(s.topic ORDER BY s.topic COLLATE "C") FROM streams s), '{r,t,t}', 'the_view_lists_the_streams_of_every_topic');
 
 SELECT pg_temp.append_events('t', ARRAY['n' || n], '{1}') FROM generate_series(1, 500) n \g /dev/null
 ANALYZE stream_versions, record_batches, topic_definitions;

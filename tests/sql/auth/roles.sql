@@ -12,7 +12,7 @@ LANGUAGE sql AS $$
   SELECT add_acl_entries('{topic}', ARRAY[_name], ARRAY[_pattern], ARRAY[_principal], '{*}', ARRAY[_operation], ARRAY[_permission])
 $$;
 SELECT is(pg_temp.may('read', 'analyst'), NULL, 'without_entries_the_policy_decides');
-SELECT is(pg_temp.may('write', 'analyst'), true, 'which_is_open');
+SELECT is(pg_temp.may('write', 'analyst'), true, 'the_default_policy_is_open');
 SELECT pg_temp.entry('t', 'literal', 'User:role:analyst', 'read', 'allow') \g /dev/null
 SELECT is(array[pg_temp.may('read', 'analyst'), pg_temp.may('read', 'intern'), pg_temp.may('write', 'analyst'),
                 pg_temp.may('read', 'pg_monitor'), pg_temp.may('write', 'pg_monitor', 'u')], '{t,t,f,f,t}',

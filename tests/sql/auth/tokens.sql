@@ -8,7 +8,7 @@ CREATE FUNCTION pg_temp.make(_number int, _lifetime_ms bigint) RETURNS text LANG
                                  '{bob}', _lifetime_ms) c
 $$;
 SELECT is(pg_temp.make(1, 0), '86400000 604800000', 'a_token_lasts_one_day_and_at_most_seven');
-SELECT is(pg_temp.make(2, 5000), '5000 5000', 'or_less');
+SELECT is(pg_temp.make(2, 5000), '5000 5000', 'a_token_may_have_a_shorter_lifetime');
 SELECT ok((SELECT bool_or(l.owner || l.password = 'ann' || encode(sha256('1'), 'hex')) FROM login_tokens() l),
           'brokers_can_list_the_tokens_for_login');
 SELECT is((SELECT array_agg((SELECT count(*) FROM list_delegation_tokens(a, o)))
@@ -17,8 +17,8 @@ SELECT is((SELECT array_agg((SELECT count(*) FROM list_delegation_tokens(a, o)))
 SELECT is(change_delegation_token(sha256('2'), 'bob', 9000000) - unix_ms(now()), 5000::bigint, 'renewal_is_capped_at_the_max_lifetime');
 SELECT is(change_delegation_token(sha256('1'), 'eve', 0), NULL, 'other_users_cannot_change_a_token');
 SELECT is(change_delegation_token(sha256('1'), NULL, -1), unix_ms(now()), 'an_authorized_user_can_expire_a_token');
-SELECT is(change_delegation_token(sha256('1'), NULL, 1000), NULL, 'for_good');
-SELECT is((SELECT f.done FROM expire_delegation_tokens() f), 1::bigint, 'and_it_is_forgotten');
+SELECT is(change_delegation_token(sha256('1'), NULL, 1000), NULL, 'an_expired_token_cannot_be_renewed');
+SELECT is((SELECT f.done FROM expire_delegation_tokens() f), 1::bigint, 'an_expired_token_is_removed');
 
 -- An attacker with the user's password may have created these tokens.
 CREATE FUNCTION pg_temp.after(_change text) RETURNS bigint LANGUAGE plpgsql AS $$

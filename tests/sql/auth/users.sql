@@ -27,7 +27,7 @@ SELECT set_user('a', '{*}', decode(repeat('01', 16), 'hex'), 20000, decode(repea
 SELECT is((SELECT (encode(u.hash, 'hex'), encode(u.hash_sha512, 'hex'))::text FROM users u WHERE u.principal = 'a'),
           format('(%s,%s)', repeat('02', 32), repeat('03', 64)), 'a_second_hash_is_kept_beside_the_first');
 SELECT pg_temp.set_user('a', '{*}', true, 2) \g /dev/null
-SELECT is((SELECT u.hash_sha512 FROM users u WHERE u.principal = 'a'), NULL, 'and_goes_with_the_password');
+SELECT is((SELECT u.hash_sha512 FROM users u WHERE u.principal = 'a'), NULL, 'the_second_hash_is_removed_with_the_password');
 SELECT throws_ok($$SELECT set_user('b', '{*}', NULL, NULL, NULL, true)$$, 'P0002', NULL,
                  'an_unknown_user_has_no_password_to_keep');
 
@@ -49,12 +49,12 @@ SELECT is((SELECT array_agg(left(l.principal, 4)) FROM list_users() l),
           ARRAY['**', 'A', 'a', 'user', 'xxxx', 'ä'], 'users_are_listed_in_bytewise_order');
 SELECT ok(remove_user('a'), 'a_user_is_removed');
 SELECT is(remove_user('a'), false, 'once');
-SELECT is((SELECT count(*) FROM login_users() l WHERE l.principal = 'a'), 0::bigint, 'and_is_gone');
+SELECT is((SELECT count(*) FROM login_users() l WHERE l.principal = 'a'), 0::bigint, 'a_removed_user_is_gone');
 
 SELECT is(require_authentication(false), false, 'authentication_is_not_required_without_the_setting');
 SELECT ok(require_authentication(true), 'a_broker_with_the_setting_requires_authentication');
-SELECT ok(require_authentication(false), 'on_the_other_brokers_too');
+SELECT ok(require_authentication(false), 'the_other_brokers_require_authentication_too');
 SELECT waive_authentication() \g /dev/null
-SELECT is(require_authentication(false), false, 'until_an_administrator_waives_it');
+SELECT is(require_authentication(false), false, 'an_administrator_can_waive_the_requirement');
 SELECT * FROM finish();
 ROLLBACK;

@@ -36,24 +36,24 @@ SELECT is((SELECT count(*) FROM group_definitions), 0::bigint, 'a_rejected_join_
 -- Three members, one of which does not rejoin.
 SELECT is(pg_temp.join_classic('g', 'a', _is_new => true), 'done 1 led by a: a', 'a_single_member_does_not_wait');
 SELECT is(pg_temp.join_classic('g', 'b', _is_new => true), 'wait', 'the_next_one_waits_for_the_first');
-SELECT is(pg_temp.join_classic('g', 'a'), 'done 2 led by a: a b', 'which_joins_again');
+SELECT is(pg_temp.join_classic('g', 'a'), 'done 2 led by a: a b', 'the_first_member_rejoins');
 SELECT is(pg_temp.sync('g', 'b', 2), 'wait', 'no_assignment_exists_yet');
 SELECT is(pg_temp.sync('g', 'a', 2, '{a,b}'), 'done for a', 'the_leader_assigns_partitions');
-SELECT is(pg_temp.sync('g', 'b', 2), 'done for b', 'and_the_others_get_their_assignments');
+SELECT is(pg_temp.sync('g', 'b', 2), 'done for b', 'the_other_members_get_their_assignments');
 SELECT is(pg_temp.join_classic('g', 'c', _is_new => true), 'wait', 'a_third_member_joins');
 SELECT is(pg_temp.join_classic('g', 'a'), 'wait', 'b_is_missing');
 SELECT pg_temp.pass_deadline('g');
 SELECT is(pg_temp.join_classic('g', 'c'), 'done 3 led by a:', 'at_the_deadline_it_is_removed');
-SELECT is(pg_temp.join_classic('g', 'b'), 'unknown_member', 'and_that_is_reported');
+SELECT is(pg_temp.join_classic('g', 'b'), 'unknown_member', 'the_removed_member_is_unknown');
 SELECT is(pg_temp.sync('g', 'c', 3), 'wait', 'now_the_leader_does_not_rejoin');
 SELECT pg_temp.pass_deadline('g');
-SELECT is(pg_temp.sync('g', 'c', 3), 'rebalancing', 'until_the_others_begin_without_it');
-SELECT is(pg_temp.join_classic('g', 'c'), 'done 4 led by c: c', 'under_another_leader');
+SELECT is(pg_temp.sync('g', 'c', 3), 'rebalancing', 'the_other_members_continue_without_the_leader');
+SELECT is(pg_temp.join_classic('g', 'c'), 'done 4 led by c: c', 'the_next_generation_has_another_leader');
 
 -- The rebalance waits for a static member until its session timeout.
 SELECT pg_temp.join_classic('s', m, 'i' || m, _is_new => true) FROM unnest('{x,y}'::text[]) m \g /dev/null
 SELECT pg_temp.join_classic('s', 'x', 'ix') \g /dev/null
-SELECT is(pg_temp.phase('s'), 'syncing 2 x y', 'two_static_members');
+SELECT is(pg_temp.phase('s'), 'syncing 2 x y', 'two_static_members_have_joined');
 SELECT pg_temp.sync('s', m, 2, '{x,y}') FROM unnest('{x,y}'::text[]) m \g /dev/null
 SELECT classic_group_advance(classic_group_begin_join(lock_group('s'), NULL)) \g /dev/null
 SELECT pg_temp.pass_deadline('s');
@@ -69,12 +69,12 @@ SELECT leave_group('moved', pg_temp.member('moved', 'm'), 't', NULL) \g /dev/nul
 SELECT commit_group_offsets('moved', NULL, NULL, false, ARRAY[log_id], '{0}', '{7}', NULL, NULL) FROM topic_definition('t') \g /dev/null
 SELECT matches(pg_temp.join_classic('moved', 'a', _is_new => true), '^done \d+ led by a: a$', 'an_empty_one_is_taken_over');
 SELECT is(pg_temp.join_classic('moved', 'z', _is_new => true, _format => 'other'), 'inconsistent', 'by_one_kind_of_members');
-SELECT is((SELECT p.next_offset FROM fetch_group_offsets('moved', NULL, NULL) p), 7::bigint, 'with_its_offsets');
+SELECT is((SELECT p.next_offset FROM fetch_group_offsets('moved', NULL, NULL) p), 7::bigint, 'the_group_keeps_its_offsets');
 SELECT is((pg_temp.error_of($$SELECT * FROM join_group('moved', 'm', 't', 30000)$$) ->> 'code') IS NOT NULL, true,
           'it_is_not_taken_back_while_it_has_members');
-SELECT is(classic_group_remove_members('moved', '{a}', '{NULL}'), '{NULL}', 'until_they_have_left');
-SELECT matches(pg_temp.join_group('moved', 'm', 't'), 'm: t:P0 t:P1$', 'and_then_it_is');
-SELECT is(pg_temp.committed('moved', 't'), 7::bigint, 'with_its_offsets_again');
+SELECT is(classic_group_remove_members('moved', '{a}', '{NULL}'), '{NULL}', 'the_members_leave');
+SELECT matches(pg_temp.join_group('moved', 'm', 't'), 'm: t:P0 t:P1$', 'the_group_is_taken_back_once_it_is_empty');
+SELECT is(pg_temp.committed('moved', 't'), 7::bigint, 'the_group_still_keeps_its_offsets');
 
 SELECT * FROM finish();
 ROLLBACK;

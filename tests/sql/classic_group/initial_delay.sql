@@ -13,11 +13,11 @@ CREATE FUNCTION pg_temp.wait_left() RETURNS interval LANGUAGE sql AS $$
 $$;
 
 SELECT is(pg_temp.join('', 'first'), 'id_needed', 'a_new_member_gets_an_id');
-SELECT is(pg_temp.join('first'), 'wait', 'and_waits_for_others');
+SELECT is(pg_temp.join('first'), 'wait', 'the_first_member_waits_for_others');
 UPDATE group_definitions SET phase_deadline = clock_timestamp() + interval '1 s' WHERE name = 'g';
 SELECT is(pg_temp.join('', 'second'), 'id_needed', 'another_member_joins');
-SELECT cmp_ok(pg_temp.wait_left(), '>', '50 s'::interval, 'and_the_delay_restarts');
-SELECT is(pg_temp.join('second'), 'wait', 'it_waits_too');
+SELECT cmp_ok(pg_temp.wait_left(), '>', '50 s'::interval, 'another_member_restarts_the_delay');
+SELECT is(pg_temp.join('second'), 'wait', 'the_second_member_waits_too');
 UPDATE group_definitions SET phase_deadline = clock_timestamp() WHERE name = 'g';
 SELECT is(pg_temp.join('first'), 'done 1 2', 'one_generation_has_them_all');
 SELECT * FROM finish();

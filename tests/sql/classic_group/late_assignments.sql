@@ -14,13 +14,13 @@ CREATE FUNCTION pg_temp.part(_member text, _generation bigint, _members text[] D
                         ARRAY(SELECT convert_to('for ' || m, 'UTF8') FROM unnest(_members) m)) a
 $$;
 
-SELECT is(pg_temp.join('a'), 'done 1', 'the_first_member');
+SELECT is(pg_temp.join('a'), 'done 1', 'the_first_member_joins');
 SELECT is(pg_temp.join('b'), 'wait', 'a_second_one_begins_the_next_generation');
-SELECT is(pg_temp.join('a'), 'done 2', 'which_both_join');
+SELECT is(pg_temp.join('a'), 'done 2', 'both_members_join_the_next_generation');
 SELECT is(pg_temp.join('c'), 'wait', 'a_third_member_joins_before_the_assignment');
 SELECT is(pg_temp.part('b', 2), 'wait', 'a_non_leader_still_waits');
 SELECT is(pg_temp.part('a', 2, '{a,b}'), 'done for a', 'the_leader_is_not_rejected');
-SELECT is(pg_temp.part('b', 2), 'done for b', 'and_the_other_member_gets_its_assignment');
+SELECT is(pg_temp.part('b', 2), 'done for b', 'the_other_member_gets_its_assignment');
 SELECT is(pg_temp.part('b', 1), 'wrong_generation', 'of_this_generation_only');
 SELECT is((SELECT status FROM classic_group_record_heartbeat('g', 'b', NULL, 2)), 'rebalancing', 'the_next_heartbeat_requests_a_rejoin');
 

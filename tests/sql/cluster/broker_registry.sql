@@ -27,7 +27,7 @@ SELECT ok((SELECT last_seen < clock_timestamp() - interval '29 s' FROM pgcursus_
             WHERE broker_id = 'a'), 'a_dead_broker_was_last_seen_when_it_was_noted');
 SELECT results_eq('SELECT done FROM pgcursus_internal.expire_dead_brokers(60000)', 'VALUES (0::bigint)', 'it_is_kept_for_a_while');
 UPDATE pgcursus_internal.broker_registrations SET lost_at = clock_timestamp() - interval '61 s';
-SELECT results_eq('SELECT done FROM pgcursus_internal.expire_dead_brokers(60000)', 'VALUES (1::bigint)', 'and_then_forgotten');
+SELECT results_eq('SELECT done FROM pgcursus_internal.expire_dead_brokers(60000)', 'VALUES (1::bigint)', 'a_dead_broker_is_eventually_removed');
 SELECT results_eq('SELECT broker_id FROM pgcursus_internal.registered_brokers()', $$VALUES ('b')$$, 'a_living_broker_never_is');
 
 -- Leader election.
@@ -59,7 +59,7 @@ SELECT is((SELECT leader FROM pgcursus_internal.cluster_state()), NULL, 'there_i
 
 -- Unregistering.
 SELECT lives_ok($$SELECT pgcursus_internal.unregister_broker('b')$$, 'a_broker_leaves');
-SELECT is((SELECT count(*)::int FROM pgcursus_internal.registered_brokers() WHERE is_alive), 0, 'and_is_gone');
+SELECT is((SELECT count(*)::int FROM pgcursus_internal.registered_brokers() WHERE is_alive), 0, 'a_broker_that_has_left_is_gone');
 
 -- A deleted log has no end offset.
 SELECT results_eq($$SELECT w.end_offset FROM pgcursus_internal.partition_ends('{999999}', '{0}') w$$, 'VALUES (NULL::bigint)',

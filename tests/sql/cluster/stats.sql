@@ -26,7 +26,7 @@ SELECT results_eq('SELECT topic, partitions, records, bytes, record_bytes FROM p
 SELECT count(*) FROM pgcursus_internal.retain_logs(168, -1, 1 << 30, 604800000) \g /dev/null
 SELECT count(*) FROM pg_temp.append('a', ARRAY['01234']) \g /dev/null
 SELECT results_eq('SELECT records, bytes FROM pgcursus_internal.topic_size_stats() LIMIT 1', $$VALUES (7::bigint, 65::bigint)$$,
-                  'and_added_to_the_measured_bytes');
+                  'estimated_bytes_are_added_to_the_measured_bytes');
 
 SELECT ok(connections >= 1 AND connections_maximum > connections AND database_bytes > 1000000
           AND standby_delay_seconds = 0 AND slot_bytes = 0, 'the_server_reports_its_resource_usage')

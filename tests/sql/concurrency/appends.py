@@ -54,7 +54,7 @@ with Session() as first, Session() as second, Session() as observer:
     log = first.run("SELECT log_id FROM topic_definition('t')")
     first.run(f"BEGIN; SELECT pg_advisory_xact_lock(n) FROM unnest(ARRAY[{log}::bigint << 16, 1]) n")
     equal(second.run("SELECT publish_now('t', NULL, 'e', 0)"), "6", "application_advisory_locks_do_not_block_publish")
-    equal(second.run(create_topic("u")), "1", "nor_the_creation_of_a_topic")
+    equal(second.run(create_topic("u")), "1", "application_advisory_locks_do_not_block_topic_creation")
     first.run("COMMIT")
 
     # publish() in a transaction whose snapshot is older than another's append.

@@ -45,7 +45,7 @@ with Session() as first, Session() as second, Session() as observer:
     equal(
         observer.run("SELECT partition_count, retention_hours, revision FROM topic_definition('serial')"),
         "3|9|2",
-        "and_the_winner_s_topic_stands",
+        "the_patch_applies_to_the_topic_that_was_created_first",
     )
 
     second.run("SELECT listen_for_notifications()")

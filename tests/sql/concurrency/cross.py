@@ -39,7 +39,7 @@ with Session() as first, Session() as second, Session() as observer:
     second.send(commit_of(one))
     ok(wait_until_blocked(observer, second), "the_same_again_waits")
     first.run("COMMIT")
-    equal(second.response(), "committed|1", "and_gets_the_same_result")
+    equal(second.response(), "committed|1", "the_repeated_request_gets_the_same_result")
     equal(observer.run("SELECT count(*) FROM records"), "5", "nothing_is_written_twice")
 
     one = first.run("SELECT begin_srwv_transaction(NULL, 60000)")
@@ -48,7 +48,7 @@ with Session() as first, Session() as second, Session() as observer:
     second.send(f"SELECT state FROM add_srwv_transaction_write('{one}', 1, 0, NULL, 'x', 100, 100)")
     ok(wait_until_blocked(observer, second), "a_late_write_waits")
     first.run("COMMIT")
-    equal(second.response(), "committed", "and_is_rejected_rather_than_lost")
+    equal(second.response(), "committed", "a_late_write_is_rejected_rather_than_lost")
 
     one = first.run("SELECT begin_srwv_transaction(NULL, 60000)")
     write(first, one, 0)

@@ -21,14 +21,14 @@ with Session() as first, Session() as second, Session() as observer:
     second.send(append("a", 1))
     ok(wait_until_blocked(observer, second), "the_second_waits_for_its_end")
     first.run("COMMIT")
-    equal(second.response(), "appended|{version_conflict}|{1}|", "and_conflicts")
+    equal(second.response(), "appended|{version_conflict}|{1}|", "the_second_append_conflicts")
 
     first.run("BEGIN")
     first.run(append("a", 2))
     second.send(append("a", 2))
     ok(wait_until_blocked(observer, second), "again_the_second_waits")
     first.run("ROLLBACK")
-    equal(second.response(), "appended|||1", "and_appends_when_the_first_did_not")
+    equal(second.response(), "appended|||1", "the_second_appends_when_the_first_did_not")
 
     # Two brokers choose different partitions, as can happen just after partitions are added.
     first.run("BEGIN")
@@ -36,7 +36,10 @@ with Session() as first, Session() as second, Session() as observer:
     second.send(append("b", 1, 1))
     ok(wait_until_blocked(observer, second), "the_other_partition_waits_at_the_unique_key")
     first.run("COMMIT")
-    ok("the same event was appended to another partition" in second.response(), "and_must_retry")
+    ok(
+        "the same event was appended to another partition" in second.response(),
+        "the_append_to_the_other_partition_must_retry",
+    )
     equal(second.run(append("b", 1, 1)), "appended|{other_partition}|{0}|", "the_retry_returns_the_streams_partition")
     equal(observer.run("SELECT count(*) FROM records WHERE topic = 't' AND key = 'b'"), "1", "there_is_one_event")
 finish()

@@ -54,7 +54,7 @@ with Session() as first, Session() as second, Session() as third, Session() as o
     second.run(join("c"))
     equal(first.run(commit(a, 2, 0, 10)), "busy|", "a_commit_does_not_wait_for_a_rebalance")
     second.run("ROLLBACK")
-    equal(first.run(commit(a, 2, 0, 10)), "committed|", "and_succeeds_when_the_rebalance_did_not_happen")
+    equal(first.run(commit(a, 2, 0, 10)), "committed|", "the_commit_succeeds_when_the_rebalance_rolls_back")
 
     # Two joins: the second detects that the group has changed, and the broker retries it.
     second.run("BEGIN")
@@ -63,7 +63,7 @@ with Session() as first, Session() as second, Session() as third, Session() as o
     ok(wait_until_blocked(observer, third), "joins_of_a_group_wait_for_one_another")
     second.run("COMMIT")
     ok("could not serialize" in third.response(), "an_overtaken_join_reports_the_conflict")
-    equal(third.run(join("e")), "4", "and_succeeds_when_repeated")
+    equal(third.run(join("e")), "4", "an_overtaken_join_succeeds_when_repeated")
 
     # A heartbeat never waits for a lock.
     second.run("BEGIN")
@@ -82,7 +82,7 @@ with Session() as first, Session() as second, Session() as third, Session() as o
             f"SELECT current_generation, is_written FROM pgcursus_internal.record_heartbeats(ARRAY[{group_id}], ARRAY['{a}'])"
         ),
         "4|t",
-        "and_is_written_on_retry",
+        "the_heartbeat_is_written_on_retry",
     )
 
     # A heartbeat that races with expiry keeps the member.
@@ -96,7 +96,7 @@ with Session() as first, Session() as second, Session() as third, Session() as o
     )
     ok(wait_until_blocked(observer, second), "a_sweep_waits_for_a_heartbeat_that_is_being_written")
     first.run("COMMIT")
-    equal(second.response(), "0", "and_its_member_stays")
+    equal(second.response(), "0", "the_member_with_the_heartbeat_stays")
     psql(
         "DELETE FROM pgcursus_internal.group_members WHERE member_id LIKE 'z-%'; DELETE FROM pgcursus_internal.group_definitions WHERE name = 'late'"
     )
@@ -116,7 +116,7 @@ with Session() as first, Session() as second, Session() as third, Session() as o
     equal(
         second.run("SELECT done FROM pgcursus_internal.expire_group_members(1000)"),
         "1",
-        "and_finds_the_group_the_next_time",
+        "the_next_sweep_finds_the_group",
     )
 
     # Registration races with a partition increase: in either order the group gets every partition.
@@ -162,7 +162,7 @@ with Session() as first, Session() as second, Session() as third, Session() as o
             first.run("ROLLBACK")
         second.run("ROLLBACK")
         if isolation == "SERIALIZABLE":
-            equal(first.response(), "", "and_continues")
+            equal(first.response(), "", "the_commit_continues")
             first.run("COMMIT")
 
     # An ending transaction releases the row lock first. A waiter must not be rejected before the advisory lock is
@@ -173,7 +173,7 @@ with Session() as first, Session() as second, Session() as third, Session() as o
     first.send("SELECT pgcursus.commit_offset('sql', 't', 0, 3)")
     ok(wait_until_blocked(observer, first), "above_read_committed_a_commit_waits_for_the_lock_behind_the_row")
     second.run("ROLLBACK")
-    equal(first.response(), "", "and_succeeds")
+    equal(first.response(), "", "the_waiting_commit_succeeds")
     first.run("COMMIT")
 
     # While a group is re-registered, a member also waits for the row lock, without holding the advisory lock.
@@ -193,7 +193,7 @@ with Session() as first, Session() as second, Session() as third, Session() as o
         "without_the_lock",
     )
     second.run("ROLLBACK")
-    ok("group_not_found" in first.response(), "and_is_rejected_then")
+    ok("group_not_found" in first.response(), "the_waiting_request_finds_no_group_after_the_rollback")
     first.run("ROLLBACK")
 
     # Two commits for one partition: the greater offset wins.
@@ -212,7 +212,7 @@ with Session() as first, Session() as second, Session() as third, Session() as o
     second.send("SELECT committed, next_offset FROM pgcursus.reset_offset('sql', 't', 0, '1')")
     ok(wait_until_blocked(observer, second), "a_reset_waits_for_a_commit_in_progress")
     first.run("COMMIT")
-    equal(second.response(), "9|1", "and_counts_it")
+    equal(second.response(), "9|1", "the_reset_sees_the_commit")
     equal(psql("SELECT * FROM pgcursus_internal.trim_offset_commits()"), "0|f", "trimming_skips_locked_rows")
     second.run("COMMIT")
     psql("SELECT * FROM pgcursus_internal.trim_offset_commits()")

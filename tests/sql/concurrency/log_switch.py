@@ -19,7 +19,7 @@ with Session() as appender, Session() as switcher, Session() as observer:
     appender.send(append("t", "a", log=log))
     ok(wait_until_blocked(observer, appender), "an_append_waits_for_the_switch")
     switcher.run("COMMIT")
-    equal(appender.response(), "stale_topic|", "and_is_stale_then")
+    equal(appender.response(), "stale_topic|", "the_append_is_stale_after_the_switch")
     equal(appender.run(append("t", "b", log=new_log)), "appended|0", "the_new_log_starts_at_0")
     equal(observer.run("SELECT count(*) FROM records WHERE topic = 't'"), "1", "nothing_went_to_the_old_log")
 

@@ -235,7 +235,7 @@ with Session() as one, Session() as two, Session() as reader:
         "",
         "a_renamed_column_is_followed_from_any_snapshot",
     )
-    equal(replay(reader, "c").get("key"), 5, "with_its_role")
+    equal(replay(reader, "c").get("key"), 5, "a_renamed_column_keeps_its_role")
 
     psql(create_topic("new"))
     one.run("BEGIN; SELECT outbox('owners', 'new')")
@@ -256,5 +256,5 @@ with Session(database("mirror_restored")) as restored:
         (None, 6),
         "columns_are_followed_through_a_dump",
     )
-    equal(replay(restored, "parted"), rows(restored, "parted"), "and_so_are_partitions")
+    equal(replay(restored, "parted"), rows(restored, "parted"), "partitions_are_followed_through_a_dump")
 finish()

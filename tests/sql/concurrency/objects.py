@@ -18,5 +18,5 @@ with Session() as one, Session() as two, Session() as observer:
     wait_until_blocked(observer, two)
     one.run("COMMIT")
     equal(two.response(), "10", "the_last_step_counts_the_chunks_it_waited_for")
-    equal(one.run("SELECT pgcursus.text_of(pgcursus.object_get('s', 'a'))"), "onesecond.", "and_nothing_is_lost")
+    equal(one.run("SELECT pgcursus.text_of(pgcursus.object_get('s', 'a'))"), "onesecond.", "no_chunk_is_lost")
 finish()

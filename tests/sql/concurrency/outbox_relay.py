@@ -26,7 +26,7 @@ with Session() as one, Session() as two, Session() as relay:
     equal(relay.run(RELAY), "", "nothing_is_moved_before_the_commit")
     two.run(publish("b2") + "; COMMIT")
     equal(relay.run(RELAY), "0|2|f\n0|1|f", "committed_records_are_relayed_immediately")
-    equal(relay.run(RELAY), "", "and_only_once")
+    equal(relay.run(RELAY), "", "records_are_relayed_only_once")
     one.run(publish("a2") + "; COMMIT")
     one.run("BEGIN; " + publish("never") + "; ROLLBACK")
     equal(relay.run(RELAY), "0|2|f\n0|1|f", "the_longer_transaction_follows_when_it_commits")
@@ -49,7 +49,11 @@ with Session() as one, Session() as two, Session() as relay:
     one.run("COMMIT")
     equal(relay.run("SELECT record_count, more FROM relay_outbox_records()"), "2000|t", "the_next_continues")
     two.run(publish("last", "u"))
-    equal(relay.run("SELECT record_count, more FROM relay_outbox_records()"), "1002|f", "until_nothing_is_left")
+    equal(
+        relay.run("SELECT record_count, more FROM relay_outbox_records()"),
+        "1002|f",
+        "the_relay_continues_until_the_outbox_is_empty",
+    )
     equal(
         relay.run(LOG.format("u")).split()[2:],
         [str(n) for n in range(1, 2001)] + ["late"] + [str(n) for n in range(2001, 5001)] + ["last"],
@@ -67,7 +71,7 @@ with Session() as one, Session() as two, Session() as relay:
     one.run("COMMIT")
     equal(relay.run(RELAY), "0|0|t", "later_records_do_not_overtake_those_that_are_held")
     equal(relay.run(held), "0|2|f", "a_partition_that_is_free_again_gets_them")
-    equal(relay.run(held), "", "and_none_is_held_any_more")
+    equal(relay.run(held), "", "no_partition_is_held_any_more")
     ok(relay.run(LOG.format("t")).endswith("second held x1 x2"), "in_order")
 
     # A backlog that fills several batches, none of which can be appended.
@@ -95,10 +99,10 @@ with Session() as one, Session() as two, Session() as relay:
     equal(
         one.run("SELECT count(*) FROM publish_batch_now('t', ARRAY['b', 'order-123'], ARRAY['n5', 'n6'])"),
         "2",
-        "and_holds_no_lock_that_the_other_needs",
+        "publish_now_holds_no_lock_that_the_other_session_needs",
     )
     one.run("COMMIT")
-    equal(two.response(), "2", "and_then_continues")
+    equal(two.response(), "2", "publish_now_continues_after_the_wait")
 
     # Only one relay runs at a time, and it needs a fresh snapshot.
     two.run(publish("z"))
@@ -115,7 +119,7 @@ with Session() as one, Session() as two, Session() as relay:
     two.run(publish("o1") + ";" + publish("o2", partition=1) + "; CALL drain_outbox()")
     equal(two.run("SELECT count(*) FROM outbox_records"), "1", "a_manual_relay_moves_all_but_locked_partitions")
     one.run("COMMIT; CALL drain_outbox()")
-    equal(two.run("SELECT count(*) FROM outbox_records"), "0", "and_that_the_next_time")
+    equal(two.run("SELECT count(*) FROM outbox_records"), "0", "the_next_relay_moves_the_locked_partition")
 
     # A snapshot that shows a log which has been removed.
     truncate = "SELECT count(*) FROM truncate_topic('gone', NULL)"
@@ -151,7 +155,7 @@ with Session() as one, Session() as two, Session() as relay:
     one.run("BEGIN; " + publish("r1"))
     equal(relay.run("SELECT set_relay_idle(true)"), "f", "the_relay_does_not_go_idle_during_an_open_transaction")
     one.run("COMMIT")
-    equal(relay.run("SELECT set_relay_idle(true)"), "f", "nor_while_the_outbox_has_records")
+    equal(relay.run("SELECT set_relay_idle(true)"), "f", "the_relay_does_not_go_idle_while_the_outbox_has_records")
     relay.run(RELAY)
     one.run("BEGIN ISOLATION LEVEL REPEATABLE READ; SELECT 1")
     equal(
@@ -160,8 +164,8 @@ with Session() as one, Session() as two, Session() as relay:
         "otherwise_it_goes_idle",
     )
     one.run(publish("r2") + "; " + publish("r3") + "; COMMIT")
-    equal(relay.run("SELECT 1").count('"staged"'), 1, "then_a_transaction_notifies_it_once")
-    equal(relay.run("SELECT set_relay_idle(false)"), "f", "until_the_relay_resumes_polling")
+    equal(relay.run("SELECT 1").count('"staged"'), 1, "a_transaction_notifies_an_idle_relay_once")
+    equal(relay.run("SELECT set_relay_idle(false)"), "f", "the_relay_resumes_polling")
     one.run(publish("r4"))
-    equal(relay.run("SELECT 1"), "1", "and_no_notification_is_sent")
+    equal(relay.run("SELECT 1"), "1", "a_polling_relay_is_not_notified")
 finish()

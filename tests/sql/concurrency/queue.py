@@ -91,12 +91,12 @@ with Session() as first, Session() as second, Session() as observer:
         ok(wait_until_blocked(observer, third), "take_waits_when_all_partitions_are_locked")
         first.run("COMMIT")
         second.run("COMMIT")
-        ok(third.response() != "", "until_a_transaction_ends")
+        ok(third.response() != "", "take_continues_when_a_transaction_ends")
         first.run("BEGIN")
         first.run(TAKE)
         second.run("BEGIN")
         second.run(TAKE)
-        equal(third.run(TAKE), "", "but_not_for_long")
+        equal(third.run(TAKE), "", "the_wait_of_take_is_bounded")
     first.run("ROLLBACK")
     second.run("ROLLBACK")
 
@@ -108,7 +108,7 @@ with Session() as first, Session() as second, Session() as observer:
     first.send("SELECT pgcursus.acknowledge(:'job')")
     ok(wait_until_blocked(observer, first), "the_first_worker_waits_for_that_transaction")
     second.run("COMMIT")
-    ok("the lease on the record is no longer held" in first.response(), "and_gets_an_error")
+    ok("the lease on the record is no longer held" in first.response(), "the_first_worker_gets_an_error_after_the_wait")
 
     # A worker acknowledges its records on several connections at once.
     first.run("SELECT array_agg(receipt) AS jobs FROM pgcursus.take('many', 't', 3) \\gset\n")
@@ -158,6 +158,10 @@ with Session() as first, Session() as second, Session() as observer:
         "take_does_not_block_other_workers_from_joining",
     )
     second.run("UPDATE group_members SET last_heartbeat = now() - interval '1 h'")
-    equal(second.run("SELECT done FROM expire_group_members(1000)"), "1", "and_be_forgotten")
+    equal(
+        second.run("SELECT done FROM expire_group_members(1000)"),
+        "1",
+        "take_does_not_block_the_expiry_of_other_workers",
+    )
     first.run("COMMIT")
 finish()

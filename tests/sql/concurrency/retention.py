@@ -52,15 +52,15 @@ with Session() as first, Session() as second, Session() as cleaner, Session() as
     first.run("BEGIN")
     equal(first.run(append("t", "x" * 10)), "appended|3", "an_append_is_not_committed")
     equal(cleaner.run(retain()), "2", "retention_does_not_wait_for_it")
-    equal(cleaner.run(earliest("t")), "2|3", "and_keeps_the_newest_segment_that_it_sees")
+    equal(cleaner.run(earliest("t")), "2|3", "retention_keeps_the_newest_segment_that_it_sees")
     first.run("COMMIT")
     cleaner.run("BEGIN")
     equal(cleaner.run(retain()), "1", "a_step_is_not_committed")
-    equal(first.run(append("t", "x" * 10)), "appended|4", "nor_does_an_append_wait_for_it")
+    equal(first.run(append("t", "x" * 10)), "appended|4", "an_append_does_not_wait_for_the_step")
     equal(
         first.run("SELECT next_offset FROM (SELECT end_offset AS next_offset FROM describe_topic('t', 0)) d"),
         "5",
-        "nor_does_an_end_offset_query",
+        "an_end_offset_query_does_not_wait_for_the_step",
     )
 
     # Two cleaners, and a crash.
@@ -107,7 +107,7 @@ with Session() as first, Session() as second, Session() as cleaner, Session() as
     cleaner.run("BEGIN")
     equal(cleaner.run(COMPACT), "4", "a_step_of_compaction_is_not_committed")
     equal(second.run(retain() + "; " + earliest("c")), "0\n0|6", "retention_skips_it")
-    equal(second.run(COMPACT), "0", "so_does_another_compaction")
+    equal(second.run(COMPACT), "0", "another_compaction_skips_it")
     equal(second.run(append("c", "x" * 10)), "appended|6", "an_append_does_not_wait")
     cleaner.run("COMMIT")
     equal(first.run("SELECT count(*) FROM read('c', 0)"), "6", "the_reader_still_sees_its_snapshot")
@@ -115,7 +115,7 @@ with Session() as first, Session() as second, Session() as cleaner, Session() as
     equal(
         first.run("SELECT string_agg(\"offset\"::text, ' ') FROM read('c', 0)"),
         "4 5 6",
-        "and_then_the_remaining_records",
+        "a_new_snapshot_sees_the_remaining_records",
     )
     equal(second.run(retain() + "; " + earliest("c")), "2\n6|7", "retention_retries")
 
@@ -167,7 +167,7 @@ with Session() as first, Session() as second, Session() as cleaner, Session() as
             f" (SELECT count(*) FROM log_segments WHERE log_id = {log})"
         ),
         "0|0",
-        "and_removes_all_rows_that_the_step_wrote",
+        "the_removal_includes_all_rows_that_the_step_wrote",
     )
 
     # Notifications to brokers.

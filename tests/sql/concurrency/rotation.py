@@ -118,7 +118,7 @@ with Session() as writer, Session() as reader, Session() as cleaner:
     equal(cleaner.run(NEWEST), "2", "the_next_one_is_opened_afterwards")
     first = "SELECT state FROM storage_tables WHERE table_number = 1"
     equal(cleaner.run(first), "released", "the_first_table_is_no_longer_needed")
-    equal(reader.run("SELECT count(*) FROM read('one', 0)"), "1", "but_an_old_snapshot_has_everything")
+    equal(reader.run("SELECT count(*) FROM read('one', 0)"), "1", "an_old_snapshot_still_sees_every_record")
     kept_for = (
         "UPDATE storage_tables SET (due_at, kept_since) = (now(), now() - interval '{} s') WHERE table_number = 1; "
         + STEPS
@@ -127,7 +127,7 @@ with Session() as writer, Session() as reader, Session() as cleaner:
         f"transactions end: pid {reader.pid} (" in cleaner.run(kept_for.format(299)),
         "the_blocker_is_reported_after_five_minutes",
     )
-    ok("WARNING" not in cleaner.run(kept_for.format(400)), "and_not_at_every_try")
+    ok("WARNING" not in cleaner.run(kept_for.format(400)), "the_blocker_is_not_reported_at_every_attempt")
     reader.run("COMMIT")
     cleaner.run("UPDATE storage_tables SET due_at = '-infinity' WHERE due_at < 'infinity'; " + STEPS)
     equal(cleaner.run(first), "empty", "it_is_truncated_after_the_blocker_ends")

@@ -71,7 +71,7 @@ with Session() as first, Session() as second, Session() as cleaner, Session() as
     equal(
         cleaner.run("SELECT count(guard_timed_out_at) FROM housekeeping_progress"),
         "0",
-        "but_no_worker_is_queued_behind_it",
+        "no_worker_is_queued_behind_a_long_transaction",
     )
     first.run("COMMIT")
 

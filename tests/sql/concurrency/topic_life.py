@@ -38,7 +38,7 @@ with Session() as first, Session() as second, Session() as observer:
     first.send(SERIALIZABLE + ";" + join("g1", "t"))
     ok(wait_until_blocked(observer, first), "a_member_waits_for_the_deletion")
     second.run("COMMIT")
-    ok("could not serialize" in first.response(), "and_must_repeat_the_lookup")
+    ok("could not serialize" in first.response(), "the_member_must_repeat_the_lookup")
     first.run("ROLLBACK")
     ok("topic_not_found" in first.run(join("g1", "t")), "to_see_that_the_topic_is_gone")
 
@@ -65,7 +65,7 @@ with Session() as first, Session() as second, Session() as observer:
     ok(wait_until_blocked(observer, first), "an_append_waits_for_the_truncation")
     with Session() as third:
         third.send("SELECT revision FROM truncate_topic('t', 1)")
-        ok(wait_until_blocked(observer, third), "so_does_another_truncation")
+        ok(wait_until_blocked(observer, third), "a_second_truncation_waits_for_the_first")
         second.run("COMMIT")
         equal(first.response(), "stale_topic|", "the_append_is_stale_then")
         ok("topic_revision_conflict" in third.response(), "the_other_truncation_a_conflict")
@@ -81,7 +81,7 @@ with Session() as first, Session() as second, Session() as observer:
             "WHERE datname = current_database() AND locktype = 'advisory' AND pid <> pg_backend_pid()"
         ),
         "1",
-        "and_holds_nothing_then",
+        "a_deletion_that_timed_out_holds_no_lock",
     )
     first.run("COMMIT")
     equal(second.run("SELECT delete_topic('t', false)"), "t", "the_next_attempt_succeeds")

@@ -48,7 +48,7 @@ with Session() as first, Session() as second, Session() as third, Session() as o
     second.send(end("a", epoch))
     ok(wait_until_blocked(observer, second), "the_end_waits_for_the_append")
     first.run("COMMIT")
-    equal(second.response(), "committed", "and_commits_it")
+    equal(second.response(), "committed", "the_end_commits_the_append_it_waited_for")
     equal(
         psql("SELECT string_agg(kind::text, ' ' ORDER BY base_offset) FROM pgcursus_internal.record_batches"),
         "0 1",
@@ -62,7 +62,7 @@ with Session() as first, Session() as second, Session() as third, Session() as o
     second.send(add("a", epoch, 1))
     ok(wait_until_blocked(observer, second), "an_append_waits_for_it")
     first.run("COMMIT")
-    equal(second.response(), "not_open|", "and_finds_the_transaction_ended")
+    equal(second.response(), "not_open|", "the_waiting_append_finds_the_transaction_ended")
 
     # A new producer epoch races with the old epoch's commit: the first one wins, and there is one outcome.
     epoch = start(first, "a")
@@ -72,7 +72,7 @@ with Session() as first, Session() as second, Session() as third, Session() as o
     second.send(init("a"))
     ok(wait_until_blocked(observer, second), "a_new_epoch_waits_for_it")
     first.run("COMMIT")
-    equal(second.response(), str(int(epoch) + 1), "and_leaves_it_committed")
+    equal(second.response(), str(int(epoch) + 1), "the_new_epoch_leaves_the_transaction_committed")
     epoch = second.run("SELECT producer_epoch FROM producers WHERE transactional_id = 'a'")
     second.run(begin("a", epoch))
     second.run(add("a", epoch, 1))
@@ -81,7 +81,7 @@ with Session() as first, Session() as second, Session() as third, Session() as o
     second.send(end("a", epoch))
     ok(wait_until_blocked(observer, second), "a_commit_waits_for_a_new_epoch")
     first.run("COMMIT")
-    ok("producer_fenced" in second.response(), "and_is_fenced")
+    ok("producer_fenced" in second.response(), "the_old_producer_is_fenced")
     equal(
         psql(
             f"SELECT state FROM pgcursus_internal.transaction_states WHERE transactional_id = 'a' AND producer_epoch = {epoch}"
@@ -96,7 +96,7 @@ with Session() as first, Session() as second, Session() as third, Session() as o
     second.send(init("new"))
     ok(wait_until_blocked(observer, second), "another_one_waits")
     first.run("COMMIT")
-    equal(second.response(), "1", "and_is_the_next")
+    equal(second.response(), "1", "the_waiting_request_is_served_next")
 
     # Lock order: an append batch for partitions 0 and 2 locks the transaction first.
     epoch = start(first, "b")
@@ -106,9 +106,9 @@ with Session() as first, Session() as second, Session() as third, Session() as o
     first.run(append("t", "plain"))
     second.send(end("b", epoch))
     ok(wait_until_blocked(observer, second), "the_end_waits_before_it_locks_any_partition")
-    equal(first.run(add("b", epoch, 2, 2)).split("|")[0], "appended", "so_the_group_continues")
+    equal(first.run(add("b", epoch, 2, 2)).split("|")[0], "appended", "the_append_batch_continues_while_the_end_waits")
     first.run("COMMIT")
-    equal(second.response(), "committed", "and_then_the_end")
+    equal(second.response(), "committed", "the_end_completes_after_the_append_batch")
 
     # A commit batch takes all locks, in the standard order, before its first change.
     epochs = {name: start(first, name) for name in "de"}
@@ -119,9 +119,9 @@ with Session() as first, Session() as second, Session() as third, Session() as o
     second.send("SELECT pg_advisory_xact_lock_shared(transaction_lock_key('e'))")
     ok(wait_until_blocked(observer, second), "an_append_waits_for_an_ending_transaction")
     third.send(append("t", "plain"))
-    ok(wait_until_blocked(observer, third), "nor_to_a_partition_of_it_in_between")
+    ok(wait_until_blocked(observer, third), "a_plain_append_to_its_partition_waits_too")
     equal(first.run(end("d", epochs["d"])), "committed", "one_ends")
-    equal(first.run(end("e", epochs["e"])), "committed", "and_the_other_though_its_partition_comes_earlier")
+    equal(first.run(end("e", epochs["e"])), "committed", "the_other_ends_although_its_partition_comes_earlier")
     first.run("COMMIT")
     second.response()
     third.response()
@@ -142,8 +142,8 @@ with Session() as first, Session() as second, Session() as third, Session() as o
     second.send(add("c", epoch, 1, 1, -1))
     ok(wait_until_blocked(observer, second), "the_same_one_elsewhere_waits")
     first.run("COMMIT")
-    ok("concurrently appended" in second.response(), "and_must_retry")
-    equal(second.run(add("c", epoch, 1, 1, -1)).split("|")[0], "duplicate", "and_then_sees_the_outcome")
+    ok("concurrently appended" in second.response(), "the_waiting_request_must_retry")
+    equal(second.run(add("c", epoch, 1, 1, -1)).split("|")[0], "duplicate", "the_retry_sees_the_outcome")
 
     # An offset commit during a rebalance.
     psql("SELECT FROM pgcursus_internal.join_group('g', 'm', 't', 30000)")
@@ -180,8 +180,8 @@ with Session() as first, Session() as second, Session() as third, Session() as o
     first.run("BEGIN")
     first.run("SELECT publish_now('t', NULL, 'x', 0)")
     equal([second.run(overdue) for _ in range(3)], ["0|t", "1|t", "0|f"], "a_locked_timed_out_transaction_is_skipped")
-    equal(psql(states), "open aborted", "and_does_not_block_another")
+    equal(psql(states), "open aborted", "a_locked_transaction_does_not_block_another")
     first.run("COMMIT")
     equal(second.run(overdue), "1|t", "the_next_pass_ends_it")
-    equal(psql(states), "aborted aborted", "as_soon_as_it_can")
+    equal(psql(states), "aborted aborted", "the_transaction_ends_once_it_is_unlocked")
 finish()

@@ -87,14 +87,14 @@ with Session() as first, Session() as second, Session() as third, Session() as o
     second.run("SAVEPOINT s")
     equal(second.run(TAKE), "2:2 2:3", "further_calls_continue")
     second.run("ROLLBACK TO s")
-    equal(second.run(TAKE), "2:2 2:3", "also_after_a_savepoint")
+    equal(second.run(TAKE), "2:2 2:3", "a_rollback_to_a_savepoint_returns_the_records_again")
 
     # Members and workers of one group exclude each other.
     third.send("SELECT count(*) FROM pgcursus_internal.join_group('h', 'm', 't', 30000)")
     ok(wait_until_blocked(observer, third), "a_member_joins_when_the_workers_are_done")
     equal(first.run(TAKE), "", "workers_do_not_wait_for_it")
     second.run("COMMIT")
-    equal(third.response(), "4", "and_then_it_has_all_partitions")
+    equal(third.response(), "4", "the_member_gets_all_partitions")
     ok("has active members" in first.run(TAKE), "workers_are_rejected_while_there_are_members")
     first.run("BEGIN ISOLATION LEVEL REPEATABLE READ")
     ok("READ COMMITTED" in first.run(TAKE), "an_old_snapshot_is_rejected")

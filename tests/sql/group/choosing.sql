@@ -38,7 +38,7 @@ SELECT begin_rebalance('g') \g /dev/null
 SELECT is(pg_temp.state('g'), 'members 3 joining left 30', 'one_that_is_under_way_keeps_its_deadline');
 SELECT leave_group('g', 'a', 't', NULL) \g /dev/null
 SELECT is(pg_temp.state('g'), 'members 3 empty left ', 'without_members_it_is_over');
-SELECT isnt((SELECT g.emptied_at FROM group_definitions g WHERE g.name = 'g'), NULL, 'and_the_time_is_noted');
+SELECT isnt((SELECT g.emptied_at FROM group_definitions g WHERE g.name = 'g'), NULL, 'the_time_at_which_the_group_became_empty_is_recorded');
 
 -- Each member has its own session timeout.
 SELECT pg_temp.make('quiet', '{a,b}') \g /dev/null
@@ -62,7 +62,7 @@ SELECT pg_temp.create_topic('t', 2) \g /dev/null
 -- Switching protocols.
 SELECT is(pg_temp.error_of($$SELECT pg_temp.join_group('h', 'x', 'u')$$) ->> 'code', 'no_member_id',
           'another_protocol_cannot_join_while_it_has_members');
-SELECT is(pg_temp.error_of($$SELECT register_group('h', 'topic', 'u')$$) ->> 'code', 'no_member_id', 'nor_registers_it');
+SELECT is(pg_temp.error_of($$SELECT register_group('h', 'topic', 'u')$$) ->> 'code', 'no_member_id', 'another_protocol_cannot_register_a_group_that_has_members');
 SELECT leave_group('h', 'a', 'u', NULL) \g /dev/null
 SELECT (SELECT group_id FROM groups WHERE "group" = 'h') AS id \gset
 INSERT INTO offset_commits (group_id, log_id, partition, next_offset)
@@ -77,9 +77,9 @@ SELECT is(register_group('g', 'pattern', 'u*'), 'u', 'registering_takes_over_too
 -- Deleting a group, explicitly or by expiry.
 SELECT is(pg_temp.error_of($$SELECT remove_group('h')$$), '{"code": "group_in_use", "group": "h"}',
           'a_group_with_members_is_not_removed');
-SELECT is(pg_temp.error_of($$SELECT remove_group('nope')$$) ->> 'code', 'group_not_found', 'nor_is_an_unknown_one');
+SELECT is(pg_temp.error_of($$SELECT remove_group('nope')$$) ->> 'code', 'group_not_found', 'an_unknown_group_is_not_removed');
 SELECT remove_group('g') \g /dev/null
-SELECT is(pg_temp.error_of($$SELECT pg_temp.committed('g', 'u')$$) ->> 'code', 'group_not_found', 'any_other_is');
+SELECT is(pg_temp.error_of($$SELECT pg_temp.committed('g', 'u')$$) ->> 'code', 'group_not_found', 'a_group_without_members_is_removed');
 SELECT pg_temp.make(g, '{}') FROM unnest('{old,committing,young}'::text[]) g \g /dev/null
 SELECT pg_temp.make('used', '{a}') \g /dev/null
 UPDATE group_definitions SET emptied_at = now() - interval '8 days' WHERE name IN ('old', 'committing', 'used');

@@ -14,15 +14,15 @@ SELECT is(pg_temp.registered('one'), 'topic a 1', 'one_topic_makes_a_group_of_on
 SELECT lives_ok($$SELECT register_configured_group('two', '{b,a}', '{2,0}')$$, 'the_number_of_partitions_may_be_named');
 SELECT is(pg_temp.registered('two'), 'topics b,a 1', 'several_make_a_subscription');
 SELECT lives_ok($$SELECT register_configured_group('two', '{b,a}', '{2,4}')$$, 'a_restarted_broker_can_register_again');
-SELECT is(pg_temp.registered('two'), 'topics b,a 1', 'and_changes_nothing');
+SELECT is(pg_temp.registered('two'), 'topics b,a 1', 'registering_again_changes_nothing');
 
 SELECT is(pg_temp.error_of($$SELECT register_configured_group('x', '{a,b}', '{4,3}')$$),
           '{"code": "group_differs", "reason": "topic b has 2 partitions, not 3"}', 'another_number_is_rejected');
-SELECT is(pg_temp.registered('x'), NULL, 'then_nothing_is_registered');
+SELECT is(pg_temp.registered('x'), NULL, 'a_rejected_group_is_not_registered');
 SELECT is(pg_temp.error_of($$SELECT register_configured_group('x', '{a,nope}', '{0,0}')$$),
           '{"code": "topic_not_found", "topic": "nope"}', 'a_missing_topic_is_named');
 SELECT is(pg_temp.error_of($$SELECT register_configured_group('one', '{b}', '{0}')$$) ->> 'code',
           'group_differs', 'a_group_that_is_registered_differently_stays');
-SELECT is(pg_temp.registered('one'), 'topic a 1', 'as_it_is');
+SELECT is(pg_temp.registered('one'), 'topic a 1', 'the_existing_registration_is_unchanged');
 SELECT * FROM finish();
 ROLLBACK;

@@ -29,7 +29,7 @@ $$;
 
 SELECT create_bucket('b', 2, 5) \g /dev/null
 SELECT is(pg_temp.error_of($$SELECT create_bucket('b')$$), '{"code": "bucket_exists", "bucket": "b"}', 'a_name_is_used_once');
-SELECT lives_ok($$SELECT create_bucket('b', if_not_exists => true)$$, 'unless_if_not_exists_is_set');
+SELECT lives_ok($$SELECT create_bucket('b', if_not_exists => true)$$, 'if_not_exists_accepts_an_existing_bucket');
 SELECT is(pg_temp.error_of('SELECT create_bucket($$c$$, 0)') ->> 'code', 'bucket_rejected', 'a_key_keeps_one_entry_at_least');
 SELECT is(pg_temp.change('c', '{k}', '{v}'), 'no_bucket', 'the_bucket_must_exist');
 SELECT is(pg_temp.change('b', '{k,l,k,m}', '{1,2,3,toolong}'), 'applied 1', 'changes_get_revisions_in_order');
@@ -70,9 +70,9 @@ SELECT is((SELECT string_agg(concat_ws(' ', f.has_bucket, f.revision, f.byte_cou
 
 SELECT kv_listen('view') \g /dev/null
 SELECT is((SELECT array_agg(w.done) FROM wake_listeners() w), '{1}', 'a_listener_is_notified_once');
-SELECT is((SELECT array_agg(w.done) FROM wake_listeners() w), '{0}', 'and_not_again');
+SELECT is((SELECT array_agg(w.done) FROM wake_listeners() w), '{0}', 'a_listener_is_not_notified_again');
 SELECT kv_put('view', 'c', '') \g /dev/null
-SELECT is((SELECT array_agg(w.done) FROM wake_listeners() w), '{1}', 'until_something_changes');
+SELECT is((SELECT array_agg(w.done) FROM wake_listeners() w), '{1}', 'a_change_notifies_the_listener_again');
 
 -- ACLs treat a bucket as a topic.
 CREATE ROLE kv_user IN ROLE pgcursus_reader, pgcursus_writer;
@@ -80,9 +80,9 @@ SELECT add_acl_entries('{topic}', '{_kv_b}', '{literal}', '{User:role:kv_user}',
 SELECT add_acl_entries('{topic}', '{_kv_view}', '{literal}', '{User:alice}', '{*}', '{all}', '{allow}') \g /dev/null
 SET ROLE kv_user;
 SELECT public.is(pgcursus.kv_get('b', 'l'), '2'::bytea, 'an_authorized_role_may_read');
-SELECT public.throws_ok($$SELECT pgcursus.kv_put('b', 'l', '')$$, '42501', NULL, 'and_only_that');
+SELECT public.throws_ok($$SELECT pgcursus.kv_put('b', 'l', '')$$, '42501', NULL, 'a_reader_may_only_read');
 SELECT public.is((SELECT count(*) FROM pgcursus.kv WHERE bucket = 'view'), 0::bigint, 'others_do_not_see_it');
-SELECT public.throws_ok($$SELECT pgcursus.kv_changes('view')$$, '42501', NULL, 'nor_the_changes');
+SELECT public.throws_ok($$SELECT pgcursus.kv_changes('view')$$, '42501', NULL, 'other_roles_do_not_see_the_changes');
 SELECT public.throws_ok($$SELECT pgcursus.create_bucket('c')$$, '42501', NULL, 'only_administrators_create_buckets');
 RESET ROLE;
 
@@ -98,18 +98,18 @@ SELECT kv_put('trim', 'c', '2') \g /dev/null
 SELECT pg_temp.grow_older('trim', '2 minutes') \g /dev/null
 SELECT is((SELECT (t.done, t.more)::text FROM trim_buckets() t), '(2,t)', 'purged_entries_are_removed');
 SELECT is(pg_temp.stored('trim'), '2 0 a, 3 0 a, 6 0 c, 8 0 c', 'the_rest_stays');
-SELECT is((SELECT (t.done, t.more)::text FROM trim_buckets() t), '(0,f)', 'then_there_is_nothing_to_do');
+SELECT is((SELECT (t.done, t.more)::text FROM trim_buckets() t), '(0,f)', 'a_cleaned_bucket_leaves_nothing_to_do');
 SELECT delete_bucket('trim') \g /dev/null
 SELECT is((SELECT (t.done, t.more)::text FROM trim_buckets() t), '(4,t)', 'a_deleted_bucket_is_removed_in_steps');
 SELECT count(*) FROM trim_buckets() \g /dev/null
-SELECT is((SELECT count(*) FROM kv_cleaner_states), 2::bigint, 'and_leaves_nothing');
+SELECT is((SELECT count(*) FROM kv_cleaner_states), 2::bigint, 'a_deleted_bucket_leaves_nothing');
 
 SELECT create_bucket('short', 3, ttl => '1 hour') \g /dev/null
 SELECT pg_temp.change('short', '{a,b}', '{1,1}') \g /dev/null
 SELECT pg_temp.grow_older('short', '61 minutes') \g /dev/null
 SELECT kv_put('short', 'b', '2') \g /dev/null
 SELECT is((SELECT string_agg(text_of(k), ' ') FROM list_keys('short', 100) k), 'b', 'an_old_entry_is_missing_at_once');
-SELECT is(kv_get('short', 'a'), NULL, 'also_when_requested');
+SELECT is(kv_get('short', 'a'), NULL, 'an_expired_entry_is_missing_when_requested');
 SELECT is((SELECT e.done FROM expire_buckets() e), 1::bigint, 'only_the_newest_of_a_key_is_deleted');
 SELECT is(pg_temp.history('short', 'a'), '1:put 1, 4:delete', 'a_delete_follows');
 SELECT is((SELECT (e.done, e.more)::text FROM expire_buckets() e), '(0,f)', 'once');
@@ -117,7 +117,7 @@ SELECT kv_put('short', 'c', '1') \g /dev/null
 SELECT pg_temp.grow_older('short', '61 minutes') \g /dev/null
 SELECT kv_put('short', 'c', '2') \g /dev/null
 SELECT is((SELECT e.done FROM expire_buckets() e), 3::bigint, 'a_deleted_key_is_forgotten_after_the_same_time');
-SELECT is(pg_temp.stored('short'), '2 0 b, 3 0 b, 5 0 c, 6 0 c, 7 1 b', 'with_its_history');
+SELECT is(pg_temp.stored('short'), '2 0 b, 3 0 b, 5 0 c, 6 0 c, 7 1 b', 'the_history_of_a_deleted_key_is_removed');
 
 -- Progress recorded by an earlier step does not affect a later one.
 SELECT create_bucket('again', 5, ttl => '1 hour') \g /dev/null
@@ -127,9 +127,9 @@ SELECT kv_put('again', 'last', '') \g /dev/null
 SELECT pg_temp.grow_older('again', '61 minutes') \g /dev/null
 DO 'BEGIN FOR i IN 1 .. 10 LOOP PERFORM expire_buckets(); END LOOP; END';
 SELECT is(pg_temp.stored('again'), '1504 0 last, 1505 1 last', 'keys_that_had_a_value_between_are_forgotten_too');
-SELECT is((SELECT (e.done, e.more)::text FROM expire_buckets() e), '(0,f)', 'then_there_is_nothing_to_do_again');
+SELECT is((SELECT (e.done, e.more)::text FROM expire_buckets() e), '(0,f)', 'a_second_cleanup_leaves_nothing_to_do');
 SELECT is((SELECT count(*) FROM kv_cleaner_states u WHERE u.expires_at <= now()),
-          0::bigint, 'and_no_check_is_scheduled_until_then');
+          0::bigint, 'no_check_is_scheduled_before_the_next_expiry');
 SELECT create_bucket('history', 5), pg_temp.change('history', '{k,k,l}', '{1,"",1}', '{0,1,0}') \g /dev/null
 SELECT pg_temp.grow_older('history', '1 year') \g /dev/null
 SELECT count(*) FROM expire_buckets() \g /dev/null

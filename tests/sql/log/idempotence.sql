@@ -96,7 +96,7 @@ SELECT is(pg_temp.one('p1', 2, 4), 'gap, expected 3 got 4', 'the_kept_state_reje
 SELECT is(pg_temp.one('p1', 1, 3), 'stale epoch, current 2', 'the_kept_state_fences');
 SELECT is(pg_temp.one('p1', 2, 3), 'appended 19-19', 'the_kept_state_is_continued');
 SELECT is(pg_temp.one('p1', 2, 4), 'appended 20-20', 'newer_rows_win_over_the_kept_state');
-SELECT is(pg_temp.one('p1', 2, 2), 'duplicate of 15', 'and_the_kept_offset_is_still_known');
+SELECT is(pg_temp.one('p1', 2, 2), 'duplicate of 15', 'the_kept_offset_is_still_known');
 
 -- Compaction leaves gaps, and the remaining records keep their offsets.
 UPDATE record_batches
@@ -106,14 +106,14 @@ UPDATE record_batches
  WHERE producer_id = 'p3';
 SELECT is(pg_temp.one('compacted', 1, 3), 'duplicate of 5002', 'a_compacted_batch_still_reports_the_original_offset');
 SELECT is(pg_temp.one('compacted', 1, 2), 'duplicate of 5001',
-          'also_of_a_record_that_it_has_removed');
+          'the_original_offset_of_a_compacted_record_is_reported');
 
 -- Not idempotent: stored, not checked.
 SELECT is(pg_temp.outcome(pg_temp.append('t', '{x}', 1, 'free', 1, 7, _idempotent => false)),
           'appended 1-1', 'without_idempotence_nothing_is_checked');
 SELECT is(pg_temp.outcome(pg_temp.append('t', '{x}', 1, 'free', 1, 7, _idempotent => false)),
           'appended 2-2', 'without_idempotence_nothing_is_deduplicated');
-SELECT is(pg_temp.one('free', 1, 1, 1), 'appended 3-3', 'and_no_state_is_left_behind');
+SELECT is(pg_temp.one('free', 1, 1, 1), 'appended 3-3', 'a_non_idempotent_append_leaves_no_producer_state');
 SELECT is(pg_temp.error_of($$SELECT pg_temp.append('t', '{x}', 1, 'free', 1, 9, _strict => true)$$),
           '{"code": "sequence_gap", "current": 9, "expected": 2}', 'strict_raises_a_gap');
 SELECT is(pg_temp.outcome(pg_temp.append('t', '{x}', 1, 'free', 1, 1, _strict => true)),

@@ -11,20 +11,20 @@ LANGUAGE sql AS $$
 $$;
 
 SELECT is(pg_temp.whole('a', 0, 11), 'appended 0-4', 'an_unknown_producer_may_begin_anywhere');
-SELECT is(pg_temp.whole('a', 0, 16), 'appended 5-9', 'and_continues_from_there');
+SELECT is(pg_temp.whole('a', 0, 16), 'appended 5-9', 'the_producer_continues_from_its_first_sequence');
 SELECT is(pg_temp.whole('a', 0, 11), 'duplicate of 4', 'a_resent_batch_is_found_regardless_of_age');
-SELECT is(pg_temp.whole('a', 0, 19, 2), 'duplicate of 9', 'also_as_a_part_of_one');
+SELECT is(pg_temp.whole('a', 0, 19, 2), 'duplicate of 9', 'a_resent_part_of_a_batch_is_found');
 SELECT is(pg_temp.whole('a', 0, 22), 'gap, expected 21 got 22', 'a_gap_is_rejected');
 SELECT is(pg_temp.whole('a', 0, 19), 'gap, expected 21 got 19', 'a_partly_stored_batch_is_rejected');
 SELECT is(pg_temp.whole('a', 0, 6), 'gap, expected 21 got 6', 'a_batch_before_the_first_sequence_is_rejected');
 SELECT is(pg_temp.whole('a', 1, 21), 'wrong first, expected 1 got 21', 'a_new_epoch_begins_at_1');
-SELECT is(pg_temp.whole('a', 1, 1), 'appended 10-14', 'there_it_does');
-SELECT is(pg_temp.whole('a', 0, 21), 'stale epoch, current 1', 'which_fences_the_old_one');
+SELECT is(pg_temp.whole('a', 1, 1), 'appended 10-14', 'a_new_epoch_may_begin_at_the_first_sequence');
+SELECT is(pg_temp.whole('a', 0, 21), 'stale epoch, current 1', 'the_new_epoch_fences_the_old_one');
 
-SELECT is(pg_temp.whole('w', 0, 2147483640), 'appended 15-19', 'near_the_last_number');
-SELECT is(pg_temp.whole('w', 0, 2147483645), 'appended 20-24', 'a_batch_may_pass_it');
-SELECT is(pg_temp.whole('w', 0, 2), 'appended 25-29', 'and_the_next_batch_follows_it');
-SELECT is(pg_temp.whole('w', 0, 7), 'appended 30-34', 'so_does_the_one_after');
+SELECT is(pg_temp.whole('w', 0, 2147483640), 'appended 15-19', 'a_batch_near_the_maximum_sequence_is_appended');
+SELECT is(pg_temp.whole('w', 0, 2147483645), 'appended 20-24', 'a_sequence_may_wrap_around_within_a_batch');
+SELECT is(pg_temp.whole('w', 0, 2), 'appended 25-29', 'the_next_batch_follows_the_wraparound');
+SELECT is(pg_temp.whole('w', 0, 7), 'appended 30-34', 'the_batch_after_that_follows_too');
 SELECT is(pg_temp.whole('w', 0, 2147483645), 'duplicate of 24', 'earlier_batches_are_still_known');
 SELECT is(pg_temp.whole('w', 0, 2), 'duplicate of 29', 'later_batches_are_known_too');
 SELECT is(pg_temp.whole('w', 0, 13), 'gap, expected 12 got 13', 'a_later_gap_is_reported_in_client_sequence_numbers');

@@ -27,7 +27,7 @@ SELECT create_object_store('s'), create_object_store('s') \g /dev/null
 SELECT throws_ok($$SELECT object_put('none', 'a', '')$$, '42704', 'object store "none" does not exist', 'the_store_must_exist');
 SELECT is(pg_temp.error_of($$SELECT object_put('s', '', '')$$) ->> 'code', 'object_rejected', 'an_object_has_a_name');
 SELECT is(object_put('s', 'a', 'one', 'text/plain'), 3::bigint, 'object_size_is_limited');
-SELECT is(pg_temp.found('a'), '3 text/plain one', 'it_comes_back');
+SELECT is(pg_temp.found('a'), '3 text/plain one', 'a_stored_object_can_be_read');
 SELECT is(object_put('s', 'empty', ''), 0::bigint, 'it_may_be_empty');
 SELECT is(object_get('s', 'empty'), ''::bytea, 'an_empty_object_is_not_null');
 SELECT is(object_get('s', 'none'), NULL, 'a_missing_object_is_null');
@@ -35,14 +35,14 @@ SELECT is(object_get('s', 'none'), NULL, 'a_missing_object_is_null');
 -- Chunked uploads.
 SELECT object_begin('s', 'a') AS upload \gset
 SELECT is(object_append(:upload, convert_to(repeat('x', 200000), 'UTF8')), 200000::bigint, 'a_chunk_may_be_long');
-SELECT is(object_append(:upload, 'end'), 200003::bigint, 'and_short');
+SELECT is(object_append(:upload, 'end'), 200003::bigint, 'a_chunk_may_be_short');
 SELECT is(pg_temp.found('a'), '3 text/plain one', 'a_partial_upload_is_invisible');
 SELECT is(append_to_object(:upload, 200000, 'end'), 200003::bigint, 'a_chunk_may_be_resent');
 SELECT is(object_finish(:upload), 200003::bigint, 'the_last_step_returns_the_length');
-SELECT is(right(pg_temp.found('a'), 4), 'xend', 'then_it_replaces_the_old_object');
+SELECT is(right(pg_temp.found('a'), 4), 'xend', 'the_completed_upload_replaces_the_old_object');
 SELECT is((SELECT string_agg(concat(p.position, '+', length(p.data)), ' ') FROM object_parts('s', 'a') p), '0+131072 131072+68928 200000+3',
           'it_is_read_in_chunks_too');
-SELECT throws_ok(format('SELECT object_append(%s, %L)', :upload, 'x'), '42704', NULL, 'and_has_no_more_chunks');
+SELECT throws_ok(format('SELECT object_append(%s, %L)', :upload, 'x'), '42704', NULL, 'a_completed_upload_accepts_no_more_chunks');
 SELECT is(finish_object(:upload, 7), (SELECT o.created_at FROM objects o WHERE o.name = 'a'), 'the_last_step_may_be_repeated');
 
 -- Unreachable chunks are removed in steps.
@@ -53,7 +53,7 @@ SELECT object_begin('s', 'b') AS given_up, object_begin('s', 'b') AS busy \gset
 UPDATE object_versions v SET touched_at = v.touched_at - interval '2 minutes';
 UPDATE object_versions v SET touched_at = v.touched_at - interval '1 hour' WHERE v.object_id = :given_up;
 SELECT is(pg_temp.steps(), '7 0 ', 'replaced_deleted_and_abandoned_objects_are_removed');
-SELECT is((SELECT string_agg(v.state, ' ' ORDER BY v.state) FROM object_versions v), 'current written', 'and_nothing_else');
+SELECT is((SELECT string_agg(v.state, ' ' ORDER BY v.state) FROM object_versions v), 'current written', 'other_objects_are_not_removed');
 
 SELECT object_put('s', 'large', convert_to(repeat('x', 8500000), 'UTF8')), object_delete('s', 'large') \g /dev/null
 UPDATE object_versions v SET touched_at = v.touched_at - interval '2 minutes' WHERE v.state = 'replaced';
@@ -67,7 +67,7 @@ SELECT is(remove_objects()::text, '(64,t)', 'the_removal_of_an_idle_upload_begin
 SELECT throws_ok(format('SELECT object_append(%s, %L)', :resumed, 'x'), '42704', NULL, 'it_cannot_be_resumed_in_sql');
 SELECT is(ARRAY[pg_temp.error_of(format('SELECT append_to_object(%s, 70, %L)', :resumed, 'x')) ->> 'code',
                 pg_temp.error_of(format('SELECT finish_object(%s, 70)', :resumed)) ->> 'code'],
-          '{object_not_found,object_not_found}', 'nor_by_a_broker');
+          '{object_not_found,object_not_found}', 'a_broker_cannot_resume_it');
 SELECT is(pg_temp.steps(), '7 0 ', 'its_removal_continues');
 SELECT object_begin('s', 'read') AS being_read \gset
 SELECT count(object_append(:being_read, 'x')) FROM generate_series(1, 70) \g /dev/null
@@ -75,7 +75,7 @@ SELECT object_finish(:being_read), object_delete('s', 'read') \g /dev/null
 UPDATE object_versions v SET touched_at = v.touched_at - interval '2 minutes' WHERE v.object_id = :being_read;
 SELECT is((SELECT count(*) FROM read_object(:being_read, 10, 4)), 4::bigint, 'a_deleted_object_can_be_read_to_its_end');
 SELECT remove_objects() \g /dev/null
-SELECT is((SELECT count(*) FROM read_object(:being_read, 14, 4)), 0::bigint, 'until_its_removal_has_begun');
+SELECT is((SELECT count(*) FROM read_object(:being_read, 14, 4)), 0::bigint, 'an_object_cannot_be_read_once_its_removal_has_begun');
 SELECT begin_object('s', 'gap', NULL) AS gap \gset
 SELECT append_to_object(:gap, 3, 'two') \g /dev/null
 SELECT is(pg_temp.error_of(format('SELECT finish_object(%s, 6)', :gap)) ->> 'code', 'object_rejected',
@@ -85,8 +85,8 @@ CREATE ROLE object_user IN ROLE pgcursus_reader, pgcursus_writer;
 SELECT add_acl_entries('{topic}', '{_obj_s}', '{literal}', '{User:role:object_user}', '{*}', '{read}', '{allow}') \g /dev/null
 SET ROLE object_user;
 SELECT public.is(pgcursus.object_get('s', 'empty'), ''::bytea, 'an_acl_admits_its_readers');
-SELECT public.throws_ok($$SELECT pgcursus.object_put('s', 'a', '')$$, '42501', NULL, 'and_rejects_unlisted_writers');
-SELECT public.throws_ok(format('SELECT pgcursus.object_append(%s, %L)', :busy, 'x'), '42501', NULL, 'not_even_a_chunk');
+SELECT public.throws_ok($$SELECT pgcursus.object_put('s', 'a', '')$$, '42501', NULL, 'an_acl_rejects_unlisted_writers');
+SELECT public.throws_ok(format('SELECT pgcursus.object_append(%s, %L)', :busy, 'x'), '42501', NULL, 'an_unlisted_writer_cannot_add_a_chunk');
 RESET ROLE;
 SELECT * FROM finish();
 ROLLBACK;

@@ -24,8 +24,8 @@ SELECT is(pg_temp.commit_offsets('g', 't', :'a', 2, p, o)::jsonb,
   FROM (VALUES ('{1}'::int[], '{21}'::bigint[], 'an_offset_beyond_the_end_is_rejected'),
                ('{0,1}', '{20,21}', 'one_offset_beyond_the_end_rejects_all')) AS v (p, o, n);
 SELECT is(pg_temp.error_of(format('SELECT validate_commit(%L, %L, %L, 2, NULL, 1, 21)', 'g', 't', :'a')) ->> 'code',
-          'offset_out_of_range', 'and_is_not_valid');
-SELECT is(pg_temp.committed('g', 't'), 7::bigint, 'then_nothing_is_stored');
+          'offset_out_of_range', 'validate_commit_rejects_an_offset_beyond_the_end');
+SELECT is(pg_temp.committed('g', 't'), 7::bigint, 'a_rejected_commit_stores_nothing');
 SELECT is(pg_temp.commit_offsets('g', 't', :'a', 2, '{0}', '{20}'), 'committed', 'the_end_may_be_committed');
 
 SELECT is(pg_temp.commit_offsets(r.name, r.topic, r.member, r.generation, r.partitions, '{9,9,9}', r.epoch)::jsonb,
@@ -47,7 +47,7 @@ SELECT is(pg_temp.commit_offsets(r.name, r.topic, r.member, r.generation, r.part
       "member": "' || :'b' || '"}', 'an_unknown_partition_has_no_owner'))
   AS r (name, topic, member, generation, partitions, epoch, error, code);
 
-SELECT is(pg_temp.commit_offsets('g', 't', :'b', 2, '{3,2}', '{4,8}'), 'committed', 'several_at_once');
+SELECT is(pg_temp.commit_offsets('g', 't', :'b', 2, '{3,2}', '{4,8}'), 'committed', 'several_partitions_are_committed_at_once');
 SELECT matches(pg_temp.commit_offsets('g', 't', :'b', 2, '{3,2}', '{9,7}'), 'partition=2 current=8 got=7',
                'one_regression_rejects_all');
 SELECT is(ARRAY[pg_temp.committed('g', 't', 2), pg_temp.committed('g', 't', 3)], '{8,4}',
@@ -61,7 +61,7 @@ SELECT pg_temp.join_group('s', m) FROM unnest('{m,n}'::text[]) m \g /dev/null
 SELECT is(pg_temp.commit_offsets('s', 'u', pg_temp.member('s', 'n'), 2, '{0,1}', '{1,1}'), 'committed',
           'the_owner_of_a_later_topic_commits');
 SELECT is(pg_temp.commit_offsets('s', 't', pg_temp.member('s', 'n'), 2, '{3}', '{1}'), 'committed',
-          'and_of_its_part_of_the_first');
+          'the_owner_commits_its_part_of_the_first_topic');
 SELECT is(pg_temp.commit_offsets('s', 'u', pg_temp.member('s', 'm'), 2, '{1}', '{1}')::jsonb ->> 'topic', 'u',
           'a_subscription_error_names_the_topic');
 SELECT is(pg_temp.commit_offsets('s', 't', pg_temp.member('s', 'n'), 2, '{2}', '{1}')::jsonb ->> 'code',
@@ -72,7 +72,7 @@ SELECT is(pg_temp.committed('g', 't', 99), NULL, 'an_unknown_partition_has_no_of
 SELECT is(pg_temp.error_of($$SELECT fetch_offset('nope', 't', 0)$$), '{"code": "group_not_found", "group": "nope"}',
           'fetching_needs_a_group');
 SELECT is(pg_temp.error_of($$SELECT fetch_offset('g', 'u', 0)$$),
-          '{"code": "topic_not_assigned_to_group", "expected": "t", "actual": "u"}', 'and_its_topic');
+          '{"code": "topic_not_assigned_to_group", "expected": "t", "actual": "u"}', 'fetching_needs_the_topic_of_the_group');
 SELECT is((SELECT array_agg(c) FROM committed_offsets(
              '{g,nope,g,s}', ARRAY[l.log_id, l.log_id, 999, l.log_id], '{2,2,2,3}') c), '{8,NULL,NULL,1}',
           'many_offsets_are_returned_in_order')
@@ -80,7 +80,7 @@ SELECT is((SELECT array_agg(c) FROM committed_offsets(
 
 -- Trimming keeps the current ones.
 SELECT is(trim_offset_commits()::text, '(3,f)', 'superseded_offsets_are_removed');
-SELECT is(trim_offset_commits()::text, '(0,f)', 'and_only_they');
+SELECT is(trim_offset_commits()::text, '(0,f)', 'a_second_trim_removes_nothing');
 SELECT is(pg_temp.committed('g', 't', 3), 9::bigint, 'current_offsets_are_kept');
 
 -- A new incarnation begins without offsets, and the old one's rows go.
@@ -91,7 +91,7 @@ SELECT is(pg_temp.commit_offsets('g', 't', :'a', 2, '{0}', '{5}')::jsonb ->> 'co
 SELECT pg_temp.join_group('g', 'a', 't') \g /dev/null
 SELECT is(pg_temp.committed('g', 't', 3), NULL, 'a_group_registered_again_has_no_offsets');
 SELECT ok((SELECT done > 0 FROM trim_offset_commits()), 'offsets_of_deleted_logs_are_removed');
-SELECT is((SELECT count(*) FROM offset_commits), 0::bigint, 'all_of_them');
+SELECT is((SELECT count(*) FROM offset_commits), 0::bigint, 'no_offset_commit_is_left');
 -- More rows than one step processes.
 INSERT INTO offset_commits (group_id, log_id, partition, next_offset)
 SELECT g.group_id, 1, p, o FROM group_definitions g, generate_series(0, 2) p, generate_series(1, 3000) o

@@ -23,21 +23,21 @@ $$;
 
 SELECT is(pg_temp.commit('g', ARRAY[:t, :u, :t], '{1,0,0}', '{5,7,9}', '{m,NULL,NULL}', '{3,NULL,NULL}'), 'committed',
           'offsets_of_several_topics_at_once');
-SELECT is(pg_temp.positions('g'), 't/0:9 t/1:5,3,m u/0:7', 'with_all_that_belongs_to_them');
+SELECT is(pg_temp.positions('g'), 't/0:9 t/1:5,3,m u/0:7', 'all_fields_of_the_offsets_are_stored');
 SELECT is((SELECT (g.selector, g.topics, g.partitions, g.generation)::text FROM groups g WHERE g."group" = 'g'),
           '(members,"{t,u}",3,0)', 'an_unknown_group_is_created');
 SELECT is(pg_temp.commit('g', ARRAY[:t, :t], '{0,1}', '{2,5}', '{NULL,n}'), 'committed', 'an_offset_may_decrease');
-SELECT is(pg_temp.positions('g'), 't/0:2 t/1:5,n u/0:7', 'and_metadata_may_change_alone');
+SELECT is(pg_temp.positions('g'), 't/0:2 t/1:5,n u/0:7', 'metadata_may_change_alone');
 SELECT is((SELECT count(*) FROM offset_commits), 3::bigint, 'the_higher_offset_is_replaced');
 SELECT is(pg_temp.commit('g', ARRAY[:t, :u], '{0,0}', '{-1,8}'), 'committed', 'a_negative_offset_deletes_the_commit');
-SELECT is(pg_temp.positions('g'), 't/1:5,n u/0:8', 'then_nothing_is_committed_there');
+SELECT is(pg_temp.positions('g'), 't/1:5,n u/0:8', 'a_deleted_commit_has_no_offset');
 SELECT is(pg_temp.positions('g', ARRAY[:t, :u], '{0,0}'), 'u/0:8', 'single_partitions_can_be_requested');
 SELECT is(pg_temp.commit('g', ARRAY[:t, :t, 999, :u, :t], '{2,1,0,0,-1}', '{1,6,1,9,1}'), 'committed but {1,3,5}',
           'unknown_partitions_do_not_affect_the_others');
 SELECT is(pg_temp.positions('g'), 't/1:6 u/0:9', 'these_are_committed');
 SELECT is(pg_temp.commit('none', '{999}', '{0}', '{1}'), 'committed but {1}', 'nothing_that_is_there');
-SELECT is((SELECT count(*) FROM groups g WHERE g."group" = 'none'), 0::bigint, 'makes_no_group');
-SELECT is(pg_temp.commit('g', ARRAY[:v], '{0}', '{1}'), 'committed', 'another_topic');
+SELECT is((SELECT count(*) FROM groups g WHERE g."group" = 'none'), 0::bigint, 'no_group_is_created');
+SELECT is(pg_temp.commit('g', ARRAY[:v], '{0}', '{1}'), 'committed', 'another_topic_may_be_committed');
 SELECT is((SELECT g.topics FROM groups g WHERE g."group" = 'g'), '{t,u,v}', 'is_added_to_the_group');
 
 -- Recommitting the same offset updates its timestamp once a day.
@@ -66,7 +66,7 @@ SELECT is(pg_temp.commit(r.name, ARRAY[:u], '{0}', '{3}', _member => r.member, _
        AS r (name, member, generation, force, expected, description);
 UPDATE group_definitions SET phase = 'syncing' WHERE name = 'g';
 SELECT is(pg_temp.commit('g', ARRAY[:u], '{0}', '{4}', _member => 'm', _generation => 4), 'group_rebalancing {"group": "g"}',
-          'not_during_a_rebalance');
+          'a_commit_is_rejected_during_a_rebalance');
 
 -- A group that is registered for specific topics.
 SELECT pg_temp.join_group('own', 'a', 't') \g /dev/null
@@ -76,7 +76,7 @@ SELECT is((SELECT (g.selector, g.topics)::text FROM groups g WHERE g."group" = '
 SELECT leave_group('own', pg_temp.member('own', 'a'), 't', NULL) \g /dev/null
 SELECT pg_temp.commit('own', ARRAY[:u], '{0}', '{4}') \g /dev/null
 SELECT is((SELECT (g.selector, g.topics)::text FROM groups g WHERE g."group" = 'own'), '(members,"{t,u}")',
-          'until_it_has_no_members');
+          'an_empty_group_may_change_its_topics');
 SELECT is(pg_temp.positions('own'), 't/0:3 u/0:4', 'its_offsets_stay');
 SELECT * FROM finish();
 ROLLBACK;

@@ -18,19 +18,19 @@ CREATE FUNCTION pg_temp.both() RETURNS bigint[]
 LANGUAGE sql AS $$ SELECT ARRAY[pg_temp.committed('g', 'orders', 0), pg_temp.committed('g', 'orders', 1)] $$;
 
 SELECT is(pg_temp.reset('earliest', _preview => true), 'P0:42>0 P1:7>0', 'a_dry_run_reports_the_offsets');
-SELECT is(pg_temp.both(), '{42,7}', 'and_does_nothing');
-SELECT is(pg_temp.reset('12', 0), 'P0:42>12', 'to_an_offset');
+SELECT is(pg_temp.both(), '{42,7}', 'a_dry_run_changes_nothing');
+SELECT is(pg_temp.reset('12', 0), 'P0:42>12', 'a_group_is_reset_to_an_offset');
 SELECT is(pg_temp.both(), '{12,7}', 'of_one_partition_only');
 SELECT lives_ok($$SELECT commit_offset('g', 'orders', 0, 13)$$, 'commits_continue_from_there');
 SELECT is((SELECT array_agg(o.next_offset ORDER BY o.next_offset) FROM offset_commits o WHERE o.partition = 0), '{12,13}',
           'higher_committed_offsets_are_discarded');
 SELECT trim_offset_commits() \g /dev/null
 SELECT is(pg_temp.both(), '{13,7}', 'trimming_keeps_the_current_offsets');
-SELECT is(pg_temp.reset('latest'), 'P0:13>50 P1:7>50', 'to_the_end');
-SELECT is(pg_temp.reset('earliest'), 'P0:50>0 P1:50>0', 'to_the_beginning');
+SELECT is(pg_temp.reset('latest'), 'P0:13>50 P1:7>50', 'a_group_is_reset_to_latest');
+SELECT is(pg_temp.reset('earliest'), 'P0:50>0 P1:50>0', 'a_group_is_reset_to_earliest');
 SELECT is(pg_temp.reset((now() - h * interval '1 hour')::text, 0, _preview => true), 'P0:0>' || o, 'to_the_time_' || n)
   FROM (VALUES (9.0, 0, 'before_all'), (2.5, 20, 'between_batches'), (2.0, 20, 'of_a_batch'), (-1.0, 50, 'to_come')) AS v (h, o, n);
-SELECT is(pg_temp.reset('90 minutes ago', 0, _preview => true), 'P0:0>30', 'some_time_ago');
+SELECT is(pg_temp.reset('90 minutes ago', 0, _preview => true), 'P0:0>30', 'a_reset_accepts_a_relative_time');
 SELECT is(pg_temp.reset('00:00', 0, _preview => true), pg_temp.reset(current_date::text, 0, _preview => true),
           'a_time_alone_is_today_s');
 
@@ -50,20 +50,20 @@ SELECT pg_temp.join_group('g', 'm', 'orders') \g /dev/null
 SELECT pg_temp.member('g', 'm') AS m, pg_temp.generation('g') AS n \gset
 SELECT is(pg_temp.commit_offsets('g', 'orders', :'m', :n, '{0}', '{40}'), 'committed', 'a_member_keeps_reading');
 SELECT throws_ok($$SELECT pg_temp.reset('10')$$, '55006', 'group "g" has active members', 'an_active_group_is_not_reset');
-SELECT is(pg_temp.reset('10', 0, _preview => true), 'P0:40>10', 'but_a_dry_run_is_allowed');
-SELECT is(pg_temp.reset('10', 0, _force => true), 'P0:40>10', 'unless_it_is_forced');
+SELECT is(pg_temp.reset('10', 0, _preview => true), 'P0:40>10', 'a_dry_run_is_allowed_on_an_active_group');
+SELECT is(pg_temp.reset('10', 0, _force => true), 'P0:40>10', 'force_resets_an_active_group');
 SELECT is(pg_temp.commit_offsets('g', 'orders', :'m', :n, '{0}', '{41}')::jsonb ->> 'code', 'member_not_found',
           'a_former_member_cannot_overwrite_it');
 SELECT pg_temp.join_group('g', 'm', 'orders') \g /dev/null
 SELECT is(pg_temp.commit_offsets('g', 'orders', pg_temp.member('g', 'm'), :n, '{0}', '{41}')::jsonb ->> 'code',
-          'wrong_generation', 'nor_with_the_old_generation');
+          'wrong_generation', 'the_old_generation_cannot_overwrite_a_reset');
 SELECT is(pg_temp.both(), '{10,0}', 'the_reset_offset_is_kept');
 
 -- A consumer that subscribes by pattern also commits by pattern.
 SELECT is(pg_temp.committed('g', 'ord*'), 10::bigint, 'a_pattern_of_the_group_s_topic_is_fetched');
 SELECT is(pg_temp.commit_offsets('g', 'o?ders', pg_temp.member('g', 'm'), pg_temp.generation('g'), '{0}', '{11}'),
-          'committed', 'and_committed');
-SELECT is(pg_temp.committed('g', 'orders'), 11::bigint, 'for_the_topic');
+          'committed', 'a_pattern_of_the_topic_is_committed');
+SELECT is(pg_temp.committed('g', 'orders'), 11::bigint, 'the_reset_applies_to_the_topic');
 SELECT is(pg_temp.error_of($$SELECT fetch_offset('g', 'oth*', 0)$$) ->> 'code', 'topic_not_assigned_to_group',
           'a_pattern_of_another_topic_is_rejected');
 SELECT * FROM finish();

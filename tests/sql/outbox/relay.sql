@@ -24,9 +24,9 @@ SELECT publish('u', 3, 3, idempotency_key => 'a'), publish('u', 4, 4, idempotenc
 SELECT is(pg_temp.relay(), 2::bigint, 'a_later_repetition_is_dropped_and_another_topic_has_keys_of_its_own');
 SELECT is(pg_temp.contents('u'), '0:1 1:4', 'earlier_records_are_in_the_log');
 SELECT is(expire_published_keys(3600000)::text, '(0,f)', 'an_idempotency_key_is_kept_for_its_retention_time');
-SELECT is(expire_published_keys(0)::text, '(3,f)', 'and_then_forgotten');
+SELECT is(expire_published_keys(0)::text, '(3,f)', 'an_idempotency_key_expires');
 SELECT publish('u', 6, 6, idempotency_key => 'a') \g /dev/null
-SELECT is(pg_temp.relay(), 1::bigint, 'so_that_it_may_be_reused');
+SELECT is(pg_temp.relay(), 1::bigint, 'an_expired_idempotency_key_may_be_reused');
 
 SELECT publish('u', n, n, idempotency_key => 'a') FROM generate_series(1, 2001) n \g /dev/null
 SELECT is((SELECT format('%s %s', d.duplicate_count, d.more) FROM relay_outbox_records() d), '2000 t',
@@ -39,7 +39,7 @@ SELECT publish('u', 9, 9) \g /dev/null
 SELECT is((SELECT string_agg(format('%s +%s -%s', d.topic, d.record_count, d.dropped_count), ', ' ORDER BY d.log_id)
              FROM relay_outbox_records() d WHERE d.log_id IS NOT NULL),
           't +1 -0, u +0 -1, u +1 -0', 'records_published_before_a_truncation_are_dropped_and_counted');
-SELECT is(pg_temp.contents('u'), '0:9', 'and_later_records_are_kept');
+SELECT is(pg_temp.contents('u'), '0:9', 'records_published_after_a_truncation_are_kept');
 SELECT is((SELECT count(*) FROM outbox_records), 0::bigint, 'nothing_stays_behind');
 
 -- After a restore, the stored transaction ids belong to another history, even if the system identifier is the same.
@@ -61,7 +61,7 @@ SELECT pg_temp.insert_foreign(14) \g /dev/null
 UPDATE outbox_records SET staged_at = now() - interval '1 hour';
 SELECT ok(c.was_missed AND c.delay_us >= 3600e6, 'the_check_finds_records_loaded_behind_the_relay_progress')
   FROM check_outbox_delay() c;
-SELECT is(pg_temp.relay(), 2::bigint, 'and_the_relay_then_moves_them');
+SELECT is(pg_temp.relay(), 2::bigint, 'the_relay_moves_the_records_after_discarding_the_snapshot');
 SELECT is(pg_temp.contents('u'), '0:9 1:10 2:11 3:12 4:13 5:14 6:15', 'once_and_in_order');
 SELECT is(check_outbox_delay()::text, '(0,f)', 'an_empty_table_has_no_delay');
 
@@ -71,15 +71,15 @@ UPDATE topic_definitions SET partition_count = 1 WHERE name = 't';
 SELECT is((SELECT format('%s %s', d.append_status, d.is_held) FROM relay_outbox_records() d), 'no_partition t',
           'records_that_append_rejects_are_held');
 SELECT is((SELECT format('%s %s', d.append_status, d.more) FROM relay_held_records(0, 0) d), 'no_partition f',
-          'and_stay_held');
+          'rejected_records_stay_held');
 UPDATE topic_definitions SET partition_count = 2 WHERE name = 't';
-SELECT is((SELECT d.record_count FROM relay_held_records(0, 0) d), 1, 'until_it_accepts_them');
+SELECT is((SELECT d.record_count FROM relay_held_records(0, 0) d), 1, 'held_records_are_relayed_once_append_accepts_them');
 SELECT set_config('pgcursus.busy_partition', partition_lock_key(t.log_id, 0)::text, true)
   FROM topic_definitions t WHERE t.name = 'u' \g /dev/null
 SELECT throws_like($$SELECT publish_now('u', 1, 1)$$, '%topic "u"%status partition_locked',
                    'publish_now_fails_for_an_unexpected_status');
 SELECT throws_like($$SELECT publish_batch_now('u', ARRAY[1], ARRAY[1])$$, '%topic "u"%status partition_locked',
-                   'so_does_publish_batch_now');
+                   'publish_batch_now_fails_for_an_unexpected_status');
 SELECT set_config('pgcursus.busy_partition', partition_lock_key(dead_letter_topic(t.log_id, '.dlq'), 0)::text, true),
        set_config('pgcursus.ends_soon', 'on', true)
   FROM topic_definitions t WHERE t.name = 'u' \g /dev/null

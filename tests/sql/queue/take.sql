@@ -44,7 +44,7 @@ SELECT is(pg_temp.left_over(), '{[2,3),[4,5)}*1', 'unacknowledged_records_remain
 SELECT release(VARIADIC pg_temp.receipts('bob', 2)) \g /dev/null
 SELECT is(pg_temp.got('eve', 3), '2:c:2 5:f:1 6:g:1', 'released_records_are_delivered_first');
 SELECT throws_ok($$SELECT acknowledge(VARIADIC pg_temp.receipts('bob', 2, 4))$$, '55000', NULL, 'the_first_worker_no_longer_holds_it');
-SELECT is(pg_temp.left_over(), '{[2,3)}*2 {[4,5)}*1 {[5,7)}*1', 'and_the_whole_call_fails');
+SELECT is(pg_temp.left_over(), '{[2,3)}*2 {[4,5)}*1 {[5,7)}*1', 'one_invalid_receipt_fails_the_whole_call');
 
 -- Leases
 SELECT pg_temp.expire() \g /dev/null
@@ -52,7 +52,7 @@ SELECT is((SELECT (waiting, taken, next_lease_expiry)::text FROM queues), '(5,0,
 SELECT lives_ok($$SELECT acknowledge(VARIADIC pg_temp.receipts('bob', 4))$$, 'a_late_acknowledgement_succeeds_before_redelivery');
 SELECT extend('1 h', VARIADIC pg_temp.receipts('eve', 6)) \g /dev/null
 SELECT is(pg_temp.got('ann', 1), '2:c:3', 'records_with_an_expired_lease_are_redelivered');
-SELECT is(pg_temp.got('ann', 9), '5:f:2 7:h:1', 'but_not_those_with_an_extended_lease');
+SELECT is(pg_temp.got('ann', 9), '5:f:2 7:h:1', 'records_with_an_extended_lease_are_not_redelivered');
 SELECT extend('1 ms', VARIADIC pg_temp.receipts('eve', 6)), pg_sleep(0.01) \g /dev/null
 SELECT is(pg_temp.got('ann', 9), NULL, 'extend_never_shortens_a_lease');
 SELECT throws_ok($$SELECT extend('1 h', VARIADIC pg_temp.receipts('eve', 5))$$, '55000', NULL, 'too_late_to_extend');
@@ -79,7 +79,7 @@ SELECT is(count(DISTINCT dead_letter_topic(t.log_id, '.dlq')), 2::bigint, 'no_tw
 SELECT pg_temp.expire() \g /dev/null
 SELECT acknowledge(VARIADIC array_agg(t.receipt)) FROM take('g', 't', 9) t \g /dev/null
 SELECT is(pg_temp.left_over(), NULL, 'a_queue_that_is_done_has_no_rows');
-SELECT is((SELECT lag FROM group_lag WHERE topic = 't'), 0::bigint, 'and_no_lag');
+SELECT is((SELECT lag FROM group_lag WHERE topic = 't'), 0::bigint, 'a_queue_that_is_done_has_no_lag');
 
 -- Invisible records: b and the marker c belong to an aborted transaction, f and g to an open one.
 INSERT INTO transaction_states (transactional_id, producer_id, producer_epoch, state, deadline)
@@ -96,13 +96,13 @@ SELECT is(pg_temp.got('ann', 9, 'h', 'u'), '0:a:1 3:d:1 4:e:1', 'aborted_records
 UPDATE record_batches SET record_count = 0, payloads = '{}' WHERE log_id = :other AND base_offset IN (0, 4);
 SELECT pg_temp.expire() \g /dev/null
 SELECT is(pg_temp.got('ann', 9, 'h', 'u'), '3:d:2', 'removed_records_are_dropped_from_the_queue');
-SELECT is(pg_temp.left_over(), '{[3,4)}*2', 'with_its_lease');
+SELECT is(pg_temp.left_over(), '{[3,4)}*2', 'the_lease_of_a_removed_record_is_dropped');
 SELECT take('m', 'u'), reset_offset('m', 'u', NULL, '6') \g /dev/null
 SELECT is(pg_temp.got('ann', 9, 'm', 'u'), NULL, 'also_by_a_queue_that_begins_in_the_middle_of_them');
 UPDATE transaction_partitions SET resolved = true;
 UPDATE transaction_states SET state = 'committed';
 SELECT is(pg_temp.got('ann', 1, 'h', 'u'), '5:f:1', 'committed_records_follow');
-SELECT is(pg_temp.got('ann', 9, 'm', 'u'), '6:g:1', 'for_each_queue');
+SELECT is(pg_temp.got('ann', 9, 'm', 'u'), '6:g:1', 'each_share_group_gets_the_records');
 
 -- Rows of several records, some of which were compacted away.
 SELECT pg_temp.append('other', '{a,b,c,d,e,f}'), pg_temp.append('other', '{g,h}') \g /dev/null
@@ -119,10 +119,10 @@ UPDATE queue_deliveries SET delivery_count = 5 WHERE upper(offsets) > 1000;
 SELECT pg_temp.append('other', '{new}') \g /dev/null
 SELECT is(pg_temp.got('ann', 1, 'many', 'other'), '1508:new:1', 'dead_lettered_records_do_not_block_delivery');
 SELECT is((SELECT count(*) FROM outbox_records JOIN topic_definitions t USING (log_id) WHERE t.name = 'other.dlq'), 1000::bigint,
-          'in_steps');
+          'dead_letters_are_copied_in_steps');
 SELECT pg_temp.got('ann', 1, 'many', 'other') \g /dev/null
 SELECT is((SELECT count(DISTINCT payload) FROM outbox_records JOIN topic_definitions t USING (log_id) WHERE t.name = 'other.dlq'),
-          1506::bigint, 'until_all_are_copied');
+          1506::bigint, 'all_dead_letters_are_copied');
 SELECT remove_group('many') \g /dev/null
 
 -- Group types
@@ -142,17 +142,17 @@ SELECT throws_ok(r.statement, r.state::char(5), NULL, r.name)
 SELECT is((classic_group_join_member('g', '', 'm', NULL, 'c', 'h', 1000, 1000, 'kafka', 'consumer', '{range}', '{""}', NULL, false, false, 0)).status,
           'inconsistent', 'classic_members_cannot_join_a_share_group');
 SELECT is((commit_group_offsets('g', NULL, NULL, true, ARRAY[:log], '{0}', '{1}', NULL, NULL)).error_code, 'group_not_found',
-          'nor_commit_for_it');
+          'classic_members_cannot_commit_for_a_share_group');
 
 -- Offset reset and topic deletion
 SELECT is((SELECT (committed, next_offset)::text FROM reset_offset('g', 't', NULL, '6')), '(8,6)', 'an_administrator_resets_a_queues_offset');
-SELECT is(pg_temp.got('ann', 9), '6:g:1 7:h:1', 'it_continues_there');
+SELECT is(pg_temp.got('ann', 9), '6:g:1 7:h:1', 'the_share_group_continues_there');
 SELECT truncate_topic('u', 1) \g /dev/null
 SELECT is((SELECT topics FROM groups WHERE "group" = 'h'), '{other}', 'a_queue_continues_after_its_topic_is_truncated');
 SELECT throws_ok($$SELECT acknowledge(VARIADIC pg_temp.receipts('ann', 5))$$, '55000', NULL, 'receipts_of_the_old_log_are_invalid');
 SELECT delete_topic('t', false) \g /dev/null
-SELECT throws_ok($$SELECT acknowledge(VARIADIC pg_temp.receipts('ann', 5))$$, '55000', NULL, 'nor_are_those_of_one_that_is_gone');
-SELECT is((SELECT count(*) FROM groups WHERE "group" = 'g'), 0::bigint, 'and_ends_with_its_last_one');
+SELECT throws_ok($$SELECT acknowledge(VARIADIC pg_temp.receipts('ann', 5))$$, '55000', NULL, 'receipts_of_a_deleted_log_are_invalid');
+SELECT is((SELECT count(*) FROM groups WHERE "group" = 'g'), 0::bigint, 'a_share_group_is_removed_with_its_last_topic');
 SELECT remove_group('h') \g /dev/null
 DO $$BEGIN WHILE (SELECT more FROM pgcursus_internal.remove_old_logs()) LOOP END LOOP; END$$;
 SELECT is((SELECT count(*) FROM queue_positions) + (SELECT count(*) FROM queue_deliveries), 0::bigint, 'nothing_is_left_behind');

@@ -47,14 +47,14 @@ SELECT is(array[pg_temp.error_of($$SELECT pg_temp.register('a', 'three')$$) ->> 
 SELECT set_subject_settings('a', '{"mode": null}') \g /dev/null
 
 SELECT is(pg_temp.register('c', 'refers', '{a 1}'), '6/1', 'a_schema_may_refer_to_others');
-SELECT is(pg_temp.register('d', 'refers', '{c 1,b 1}'), '7/1', 'and_these_to_others');
+SELECT is(pg_temp.register('d', 'refers', '{c 1,b 1}'), '7/1', 'references_may_be_nested');
 SELECT is((SELECT string_agg(r.name || r.schema_text, ' ') FROM referenced_schemas('{c 1,b 1}', '{c,b}', '{1,1}') r), 'a 1one b 1two c 1refers',
           'dependencies_are_returned_first');
 SELECT is((SELECT c.import_texts FROM schemas_to_compare('d', -1, NULL) c), '{one,two,refers}', 'the_same_holds_for_the_compared_versions');
 SELECT is(pg_temp.error_of($$SELECT referenced_schemas('{x}', '{a}', '{9}')$$), '{"code": "reference_not_found", "name": "x", "subject": "a", "version": 9}',
           'a_reference_to_nothing_is_rejected');
 SELECT is(array(SELECT list_schema_referrers('a', 1, false)), '{6}', 'referencing_schemas_are_listed');
-SELECT is(pg_temp.error_of($$SELECT pg_temp.deleted('a')$$) ->> 'code', 'schema_in_use', 'which_keeps_it');
+SELECT is(pg_temp.error_of($$SELECT pg_temp.deleted('a')$$) ->> 'code', 'schema_in_use', 'a_referenced_schema_is_kept');
 
 SELECT is(pg_temp.deleted('a', -1), '2', 'a_version_is_deleted');
 SELECT is((SELECT s.schema_text || s.subjects::text FROM schema_of_id(2, false) s), 'two{b}', 'its_id_still_resolves');
@@ -65,14 +65,14 @@ SELECT is(pg_temp.register('a', 'two'), '2/3', 'deleted_versions_do_not_come_bac
 SELECT is(array[pg_temp.deleted('d', NULL, true, true), pg_temp.deleted('c', NULL, true, true), pg_temp.deleted('a', NULL, true, true)],
           '{1,1,"1 2 3"}', 'deleting_a_subject_deletes_all_its_versions');
 SELECT is(array[pg_temp.error_of($$SELECT schema_of_id(1, true)$$) ->> 'code', (SELECT s.subjects::text FROM schema_of_id(2, true) s)],
-          '{schema_not_found,"{b}"}', 'and_with_the_schemas_that_no_other_has');
+          '{schema_not_found,"{b}"}', 'deleting_a_subject_deletes_its_unshared_schemas');
 SELECT is(pg_temp.register('a', 'one'), '8/4', 'numbers_are_never_reused');
 SELECT is((SELECT s.own_compatibility FROM read_subject_settings('a') s), NULL, 'its_settings_are_gone_too');
 
 SELECT is((SELECT string_agg(concat_ws(' ', s.subject, s.versions, s.latest_version, s.compatibility, s.mode), ', ' ORDER BY s.subject) FROM subjects s),
           'a 1 4 FULL_TRANSITIVE READWRITE, b 1 1 FULL_TRANSITIVE READWRITE, large 3 3 FULL_TRANSITIVE READWRITE', 'subjects_are_shown');
 SELECT is((SELECT string_agg(concat_ws(' ', s.subject, s.version, s.schema_id, s.schema_text), ', ' ORDER BY s.subject) FROM schemas s WHERE s.is_latest AND s.subject < 'c'),
-          'a 4 8 one, b 1 2 two', 'and_schemas');
+          'a 4 8 one, b 1 2 two', 'schemas_are_shown');
 SELECT set_subject_settings('old', '{"mode": "IMPORT"}') \g /dev/null
 CREATE FUNCTION pg_temp.import(_id int, _version int, _text text) RETURNS text LANGUAGE sql AS $$
   SELECT i.schema_id || '/' || i.version
@@ -82,10 +82,10 @@ SELECT is(array[pg_temp.import(900, 7, 'old'), pg_temp.import(901, NULL, 'old'),
           '{900/7,901/8,900/7,901/8}', 'imported_schemas_keep_their_ids_and_versions');
 SELECT is(array[pg_temp.error_of($$SELECT pg_temp.import(900, 9, 'new')$$) ->> 'code', pg_temp.error_of($$SELECT pg_temp.import(902, 7, 'new')$$) ->> 'code',
                 pg_temp.error_of($$SELECT pg_temp.register('old', 'new')$$) ->> 'code'],
-          '{number_taken,number_taken,mode_forbids}', 'unless_they_are_taken');
+          '{number_taken,number_taken,mode_forbids}', 'an_import_cannot_use_ids_or_versions_that_are_taken');
 SELECT set_subject_settings('old', '{"mode": null}') \g /dev/null
 SELECT is(array[pg_temp.register('old', 'old'), pg_temp.register('old', 'new'), pg_temp.register('b', 'old')], '{901/8,902/9,900/2}',
-          'and_new_ones_follow_them');
+          'new_ids_follow_the_imported_ones');
 
 SELECT pg_temp.register('long', repeat(n::text, 3000000)) FROM generate_series(1, 4) n \g /dev/null
 SELECT is(array(SELECT s.version FROM list_schemas('{long}', false, false, 0, -1) s), '{1,2,3}', 'a_list_ends_after_about_eight_megabytes');

@@ -43,12 +43,12 @@ SELECT is(pg_temp.compacted(0.01, 900), '0 0 0', 'nothing_is_left_to_do');
 SELECT is((SELECT array_agg(r."offset") FROM read('t', 0, 0, 2) r), '{2,3}',
           'a_read_at_a_removed_offset_returns_the_next');
 SELECT is((SELECT f.base_offset FROM fetch_batches((SELECT log_id FROM topic_definition('t')), 0, 1, 1, 1) f),
-          2::bigint, 'also_for_clients');
+          2::bigint, 'clients_also_get_the_next_record');
 SELECT is((SELECT array_agg(s.byte_count ORDER BY s.base_offset) FROM log_segments s
             WHERE s.log_id = (SELECT log_id FROM topic_definition('t'))), '{9,1000}', 'sizes_match_the_stored_data');
 SELECT pg_temp.close('t') \g /dev/null
 SELECT is(pg_temp.compacted(0.001, 900), '1 1 2', 'once_closed_it_does');
-SELECT is(pg_temp.shown('t'), '2:-=1 3:a=2 4:-=x 5:-=y 6:-=2 7:b= 10:c=late', 'across_segments');
+SELECT is(pg_temp.shown('t'), '2:-=1 3:a=2 4:-=x 5:-=y 6:-=2 7:b= 10:c=late', 'compaction_works_across_segments');
 
 -- Producers: the newest record of each is kept as an anchor.
 SELECT count(*) FROM pg_temp.create_topic('p', 1, _cleanup_policy => 'compact') \g /dev/null
@@ -62,9 +62,9 @@ SELECT pg_temp.close('p') \g /dev/null
 SELECT is(pg_temp.compacted(0.01, 900), '2 3 6', 'records_needed_by_neither_key_nor_producer_are_removed');
 SELECT is(pg_temp.shown('p'), '2:c=3 4:b=5 5:a=6 6:c=7 7:b=8', 'the_newest_of_a_producer_stays');
 SELECT is(pg_temp.batches('p'), '0-2:1 4-5:2 6-6:1 7-7:1 8-8:1', 'a_batch_keeps_its_offsets');
-SELECT is((SELECT r.sequence FROM read('p', 0, 0) r WHERE r."offset" = 2), 3::bigint, 'and_its_sequences');
+SELECT is((SELECT r.sequence FROM read('p', 0, 0) r WHERE r."offset" = 2), 3::bigint, 'a_batch_keeps_its_sequences');
 SELECT is((SELECT (b.first_sequence, b.last_sequence, b.offset_deltas, b.sequences)::text FROM record_batches b
-            WHERE b.producer_id = 'idem'), '(1,3,{2},{3})', 'and_their_range');
+            WHERE b.producer_id = 'idem'), '(1,3,{2},{3})', 'a_batch_keeps_its_sequence_range');
 SELECT is(pg_temp.outcome(pg_temp.append('p', '{x}', 0, 'idem', 1, 1)), 'duplicate of 0',
           'a_duplicate_of_a_removed_record_gets_its_original_offset');
 SELECT is(pg_temp.outcome(pg_temp.append('p', '{x}', 0, 'idem', 1, 5)), 'gap, expected 4 got 5', 'gaps_are_rejected');
@@ -75,8 +75,8 @@ SELECT pg_temp.append('p', '{z}', 0, NULL, _keys => '{c}') \g /dev/null
 SELECT pg_temp.close('p') \g /dev/null
 SELECT is(pg_temp.compacted(0.001, 900), '3 3 6', 'a_newer_record_that_is_not_idempotent_takes_the_anchor');
 SELECT is(pg_temp.outcome(pg_temp.append('p', '{x}', 0, 'idem', 1, 4)), 'duplicate of 9', 'the_state_is_kept_all_the_same');
-SELECT is(pg_temp.outcome(pg_temp.append('p', '{x}', 0, 'idem', 1, 2)), 'duplicate of 9', 'also_for_earlier_records');
-SELECT is(pg_temp.outcome(pg_temp.append('p', '{x}', 0, 'idem', 1, 5)), 'appended 13-13', 'and_continues');
+SELECT is(pg_temp.outcome(pg_temp.append('p', '{x}', 0, 'idem', 1, 2)), 'duplicate of 9', 'a_duplicate_of_an_earlier_record_is_detected');
+SELECT is(pg_temp.outcome(pg_temp.append('p', '{x}', 0, 'idem', 1, 5)), 'appended 13-13', 'the_producer_continues_after_compaction');
 
 -- Transactional records are not removed and supersede nothing.
 SELECT count(*) FROM pg_temp.create_topic('x', 1, _cleanup_policy => 'compact') \g /dev/null
@@ -90,8 +90,8 @@ SELECT pg_temp.close('x') \g /dev/null
 SELECT is(pg_temp.compacted(0.001, 900), '0 0 0', 'transactional_records_and_markers_stay_and_do_not_supersede');
 SELECT pg_temp.append('x', '{5}', _keys => '{k}') \g /dev/null
 SELECT pg_temp.close('x') \g /dev/null
-SELECT is(pg_temp.compacted(0.001, 900), '1 1 2', 'but_ordinary_ones_go_around_them');
-SELECT is((SELECT array_agg(r."offset") FROM read('x', 0) r WHERE r.key = 'k'), '{1,2,6}', 'these_stay');
+SELECT is(pg_temp.compacted(0.001, 900), '1 1 2', 'ordinary_records_around_transactional_ones_are_removed');
+SELECT is((SELECT array_agg(r."offset") FROM read('x', 0) r WHERE r.key = 'k'), '{1,2,6}', 'transactional_records_and_the_newest_ordinary_one_stay');
 
 -- Dirty ratio: the closed segments hold 20 bytes, 10 of them keyed, of which 8 are removable.
 SELECT count(*) FROM pg_temp.create_topic('r', 1, _cleanup_policy => 'compact') \g /dev/null
@@ -106,13 +106,13 @@ SELECT pg_temp.close('ra') \g /dev/null
 SELECT is(pg_temp.compacted(0.5, 900), '0 0 0', 'an_anchor_does_not_count');
 SELECT pg_temp.append('ra', '{3}', 0, 'p', 1, 2) \g /dev/null
 SELECT pg_temp.close('ra') \g /dev/null
-SELECT is(pg_temp.compacted(0.001, 900), '1 1 2', 'until_there_is_a_newer_one');
+SELECT is(pg_temp.compacted(0.001, 900), '1 1 2', 'an_anchor_is_removed_once_there_is_a_newer_one');
 
 -- The last batch is kept intact even if some of its records are superseded.
 SELECT count(*) FROM pg_temp.create_topic('whole', 1, _cleanup_policy => 'compact') \g /dev/null
 SELECT pg_temp.append('whole', '{1,2,3,4}', _keys => '{k,k,k,k}'), pg_temp.age('whole', '10 days') \g /dev/null
 SELECT pg_temp.compacted() \g /dev/null
-SELECT is((SELECT c.more FROM compact_logs(0.5, 100, 604800000) c), false, 'which_keeps_no_pass_from_its_end');
+SELECT is((SELECT c.more FROM compact_logs(0.5, 100, 604800000) c), false, 'an_anchor_does_not_prolong_a_pass');
 
 -- Wide rows with every column.
 SELECT count(*) FROM pg_temp.create_topic('w', 1, _cleanup_policy => 'compact') \g /dev/null
@@ -130,11 +130,11 @@ SELECT is((SELECT array_agg((r."offset", convert_from(r.payload, 'UTF8'), conver
              FROM records r WHERE r.topic = 'w' AND r."offset" < 4),
           ARRAY['(2,3,,30,q,2,7,3,o,3)', '(3,4,a,40,,3,6,4,p,4)'], 'all_of_the_others_stays');
 SELECT is((SELECT (b.event_ids, b.payload_digests, b.byte_count)::text FROM record_batches b
-            WHERE b.metadata IS NOT NULL), '("{g,h}","{d,d}",3)', 'in_every_column');
+            WHERE b.metadata IS NOT NULL), '("{g,h}","{d,d}",3)', 'every_column_of_a_row_is_compacted');
 SELECT pg_temp.append('w', '{6}', _keys => '{a}') \g /dev/null
 SELECT pg_temp.close('w') \g /dev/null
 SELECT is(pg_temp.compacted(0.001, 900), '1 1 2', 'a_row_may_be_compacted_again');
-SELECT is(pg_temp.shown('w'), '2:-=3 4:b=5 6:a=6', 'and_keeps_its_offsets');
+SELECT is(pg_temp.shown('w'), '2:-=3 4:b=5 6:a=6', 'a_row_compacted_twice_keeps_its_offsets');
 
 -- Null payloads.
 SELECT count(*) FROM pg_temp.create_topic('n', 1, _cleanup_policy => 'compact') \g /dev/null
@@ -143,7 +143,7 @@ SELECT pg_temp.append('n', '{NULL}', _keys => '{a}') \g /dev/null
 SELECT pg_temp.close('n') \g /dev/null
 SELECT is(pg_temp.compacted(0.01, 900), '1 3 5', 'a_record_without_payload_is_the_newest_of_its_key');
 SELECT is((SELECT string_agg(r."offset" || ':' || coalesce(length(r.payload)::text, 'none'), ' ' ORDER BY r."offset")
-             FROM records r WHERE r.topic = 'n'), '3:none 4:none 5:1000', 'and_stays');
+             FROM records r WHERE r.topic = 'n'), '3:none 4:none 5:1000', 'a_record_without_payload_stays');
 
 -- A tombstone is removed after consumers have had time to read it.
 SELECT count(*) FROM pg_temp.create_topic('g', 1, _cleanup_policy => 'compact') \g /dev/null
@@ -156,10 +156,10 @@ UPDATE latest_keys SET deleted_at = deleted_at - interval '61 minutes';
 UPDATE cleaner_states SET deleted_since = deleted_since - interval '61 minutes';
 SELECT is(pg_temp.compacted(1, 900), '0 0 0', 'for_that_alone_no_pass_runs_at_once');
 UPDATE cleaner_states SET deleted_since = deleted_since - interval '61 minutes';
-SELECT is(pg_temp.compacted(1, 900), '1 2 2', 'but_after_twice_the_time');
+SELECT is(pg_temp.compacted(1, 900), '1 2 2', 'the_pass_runs_after_twice_the_time');
 SELECT is((SELECT (u.keyed_bytes, u.latest_bytes, u.deleted_since)::text FROM cleaner_states u
             WHERE u.log_id = (SELECT log_id FROM topic_definition('g'))), '(2,2,)', 'the_totals_match_the_remaining_records');
-SELECT is(pg_temp.bounds('g'), '0-6', 'and_the_end_is_where_it_was');
+SELECT is(pg_temp.bounds('g'), '0-6', 'compaction_leaves_the_end_offset_unchanged');
 
 -- An empty key is a key, as in Kafka. (CRS2 stores its empty key as NULL.)
 SELECT count(*) FROM pg_temp.create_topic('e', 1, _cleanup_policy => 'delete,compact') \g /dev/null
@@ -198,14 +198,14 @@ DELETE FROM log_segments s WHERE s.log_id = (SELECT log_id FROM topic_definition
 SELECT count(*) FROM pg_temp.create_topic('b', 1, _cleanup_policy => 'delete,compact') \g /dev/null
 SELECT pg_temp.keyed('b', '{a=1,a=2,b=1}') \g /dev/null
 SELECT pg_temp.close('b') \g /dev/null
-SELECT is(pg_temp.compacted(0.01, 900), '1 1 2', 'with_both_policies_it_is_compacted');
-SELECT is(pg_temp.retained(_bytes => 1000, _segment_bytes => 900), '2 2 4', 'and_trimmed');
+SELECT is(pg_temp.compacted(0.01, 900), '1 1 2', 'a_topic_with_both_policies_is_compacted');
+SELECT is(pg_temp.retained(_bytes => 1000, _segment_bytes => 900), '2 2 4', 'a_topic_with_both_policies_is_trimmed');
 SELECT is((SELECT count(*) FROM latest_keys k WHERE k.log_id = (SELECT log_id FROM topic_definition('b'))),
           0::bigint, 'state_of_removed_records_is_dropped');
 SELECT pg_temp.keyed('b', '{a=3,a=4}') \g /dev/null
 SELECT pg_temp.close('b') \g /dev/null
-SELECT is(pg_temp.compacted(0.0001, 900), '1 1 2', 'and_it_continues');
-SELECT is(pg_temp.shown('b') || ' ' || pg_temp.bounds('b'), '5:a=4 3-7', 'with_the_remaining_records');
+SELECT is(pg_temp.compacted(0.0001, 900), '1 1 2', 'compaction_continues_after_retention');
+SELECT is(pg_temp.shown('b') || ' ' || pg_temp.bounds('b'), '5:a=4 3-7', 'compaction_sees_the_remaining_records');
 SELECT is((SELECT (u.keyed_bytes, u.latest_bytes, u.closed_bytes)::text FROM cleaner_states u
             WHERE u.log_id = (SELECT log_id FROM topic_definition('b'))), '(2,2,1002)', 'the_sums_are_right');
 SELECT pg_temp.age('b', '9 days') \g /dev/null

@@ -23,7 +23,7 @@ SELECT count(*) FROM pg_temp.create_topic('c', 2, _cleanup_policy => 'compact') 
 SELECT count(pg_temp.append(t, ARRAY['1'], p, _keys => '{k}'))
   FROM generate_series(1, 9), (VALUES ('c', 0), ('c', 1), ('kept', 0)) AS v (t, p) \g /dev/null
 SELECT is(pg_temp.compact_now(), '16 32 2 f', 'all_removable_records_go_including_the_active_segment');
-SELECT is(pg_temp.compact_now(), '0 0 2 f', 'which_is_soon_done_again');
+SELECT is(pg_temp.compact_now(), '0 0 2 f', 'a_second_compaction_removes_nothing');
 SELECT is(c::text, '(c,2,compact,4,4)', 'the_status_counts_the_remaining_records') FROM compaction_status('{c,kept}') c;
 SELECT * FROM finish();
 ROLLBACK;

@@ -47,15 +47,15 @@ SELECT is(pg_temp.after('2 minutes', 'raised'), 'a=1 a=2 k=1 k=2', 'a_dirty_rati
 SELECT pg_temp.alter('raised', '{"min_compaction_lag_ms": 3600000}') \g /dev/null
 SELECT is(pg_temp.forced('raised'), 'a=2 k=1 k=2', 'a_raised_lag_protects_records_that_are_already_indexed');
 SELECT pg_temp.alter('raised', '{"min_cleanable_dirty_ratio": 0}') \g /dev/null
-SELECT is(pg_temp.after('1 hour', 'raised'), 'a=2 k=2', 'until_they_are_old_enough');
+SELECT is(pg_temp.after('1 hour', 'raised'), 'a=2 k=2', 'records_older_than_the_lag_are_compacted');
 
 SELECT pg_temp.make_compacted('dated', '{"min_compaction_lag_ms": 600000}') \g /dev/null
 SELECT pg_temp.append('dated', '{1,2}', _keys => '{k,k}', _timestamps => array_fill(unix_ms(now() + '30 minutes'), '{2}')) \g /dev/null
 SELECT is(pg_temp.after('35 minutes', 'dated'), 'k=1 k=2', 'the_lag_counts_from_a_later_record_timestamp');
-SELECT is(pg_temp.after('10 minutes', 'dated'), 'k=2', 'and_then_ends');
+SELECT is(pg_temp.after('10 minutes', 'dated'), 'k=2', 'the_lag_from_a_record_timestamp_ends');
 SELECT pg_temp.put('dated', 'k=3', 'k=4'), pg_temp.after('2 minutes', 'dated') \g /dev/null
 SELECT is(pg_temp.after('-1 year', 'dated'), 'k=2 k=3 k=4', 'a_clock_that_steps_back_does_not_end_the_lag');
-SELECT is(pg_temp.after('45 minutes', 'dated'), 'k=4', 'nor_does_it_stop_compaction');
+SELECT is(pg_temp.after('45 minutes', 'dated'), 'k=4', 'a_clock_that_steps_back_does_not_stop_compaction');
 SELECT pg_temp.let_pass('1 year') \g /dev/null
 
 -- min.cleanable.dirty.ratio is the share of bytes that have not been compacted yet.
@@ -75,7 +75,7 @@ SELECT is(pg_temp.after('50 minutes', 'erase'), 'bob=1 ann=personal ann', 'befor
 SELECT is(pg_temp.after('11 minutes', 'erase'), 'bob=1 ann', 'the_maximum_lag_erases_a_value_in_the_last_batch_of_a_quiet_topic');
 SELECT is(pg_temp.after('5 hours', 'erase') || ' ' || pg_temp.bounds('erase'), 'bob=1 ann 0-3', 'the_last_record_stays');
 SELECT pg_temp.put('erase', 'eve=1') \g /dev/null
-SELECT is(pg_temp.after('61 minutes', 'erase'), 'bob=1 eve=1', 'until_another_follows');
+SELECT is(pg_temp.after('61 minutes', 'erase'), 'bob=1 eve=1', 'the_last_record_is_removed_once_another_follows');
 SELECT is(pg_temp.error_of($$SELECT pg_temp.alter('erase', '{"min_compaction_lag_ms": 3600001}')$$) ->> 'code',
           'invalid_topic_policy', 'the_minimum_lag_may_not_exceed_the_maximum');
 
@@ -85,7 +85,7 @@ SELECT pg_temp.make_compacted('late', '{"delete_retention_ms": 3600000, "min_cle
 SELECT is(pg_temp.after('3 hours', 'late'), 'k z=1', 'a_tombstone_is_not_removed_together_with_its_value');
 SELECT pg_temp.put('late', 'z=2'), pg_temp.let_pass('50 minutes') \g /dev/null
 SELECT is(pg_temp.forced('late'), 'k z=2', 'it_stays_for_delete_retention_ms_after_that');
-SELECT is(pg_temp.after('2 hours', 'late'), 'z=2', 'and_is_then_removed');
+SELECT is(pg_temp.after('2 hours', 'late'), 'z=2', 'a_tombstone_is_removed_after_delete_retention_ms');
 
 -- cleanup.policy, changed on a quiet topic.
 SELECT pg_temp.make('changed', '{"retention_ms": 3600000, "segment_ms": 60000}'), pg_temp.put('changed', 'k=1', 'k=2'),
@@ -97,6 +97,6 @@ SELECT is(pg_temp.shown('changed'), 'k=2 keyless', 'compact_alone_ignores_retent
 SELECT pg_temp.alter('changed', '{"cleanup_policy": "delete,compact"}'), pg_temp.retain() \g /dev/null
 SELECT is(pg_temp.bounds('changed'), '3-3', 'with_delete_even_the_newest_record_of_a_key_expires');
 SELECT pg_temp.put('changed', 'k=3', 'k=4'), pg_temp.retain() \g /dev/null
-SELECT is(pg_temp.after('2 minutes', 'changed'), 'k=4', 'and_compaction_continues');
+SELECT is(pg_temp.after('2 minutes', 'changed'), 'k=4', 'compaction_continues_after_expiry');
 SELECT * FROM finish();
 ROLLBACK;

@@ -14,16 +14,16 @@ SELECT pg_temp.alter(t, '{"retention_ms": 60000}') FROM unnest('{t,e}'::text[]) 
 SELECT pg_temp.let_pass('2 minutes'), pg_temp.retain(), publish_now('t', 'k', 'kept') \g /dev/null
 SELECT is((SELECT count(*) FROM record_batches b WHERE b.payloads = '{expired}'), 4::bigint, 'the_rows_are_still_stored');
 
-SELECT is((SELECT array_agg(r."offset") FROM records r), '{3}', 'the_view_records');
+SELECT is((SELECT array_agg(r."offset") FROM records r), '{3}', 'the_view_records_omits_expired_records');
 SELECT is((SELECT array_agg(r."offset") FROM read('t', 0, 0) r), '{3}', 'read');
 SELECT is((SELECT array_agg(r."offset") FROM read_json('t', 0, since => '2000-01-01') r), '{3}', 'read_json_by_time');
 SELECT is((SELECT array_agg(r."offset") FROM consume('g', 't') r), '{3}', 'consume');
 SELECT is((SELECT f.payloads FROM fetch_batches((SELECT log_id FROM topic_definition('t')), 0, 0, 9, 999) f), NULL, 'fetch');
-SELECT is((SELECT json_array_length(s.records) FROM show_records('t', 0, '0', NULL, false, 9, NULL, NULL, 99) s), 1, 'the_console');
-SELECT is((SELECT array_agg(r."offset") FROM take('released', 't', 9) r), '{3}', 'the_redelivery_of_a_queue');
+SELECT is((SELECT json_array_length(s.records) FROM show_records('t', 0, '0', NULL, false, 9, NULL, NULL, 99) s), 1, 'the_console_omits_expired_records');
+SELECT is((SELECT array_agg(r."offset") FROM take('released', 't', 9) r), '{3}', 'expired_records_are_not_redelivered');
 SELECT reject(:'receipt') \g /dev/null
-SELECT is((SELECT count(*) FROM outbox_records), 0::bigint, 'dead_letters');
-SELECT is((SELECT count(*) FROM read_stream('e', 'k')), 0::bigint, 'read_stream');
-SELECT is((SELECT (s.version, s.last_event_at)::text FROM streams s), '(1,)', 'the_view_streams');
+SELECT is((SELECT count(*) FROM outbox_records), 0::bigint, 'expired_records_are_not_dead_lettered');
+SELECT is((SELECT count(*) FROM read_stream('e', 'k')), 0::bigint, 'read_stream_omits_expired_events');
+SELECT is((SELECT (s.version, s.last_event_at)::text FROM streams s), '(1,)', 'the_view_streams_keeps_the_version_of_expired_events');
 SELECT * FROM finish();
 ROLLBACK;

@@ -40,7 +40,7 @@ UPDATE log_segments SET last_appended_at = last_appended_at - interval '10 days'
 SELECT is(pg_temp.retained(_hours => 250), '0 0 0', 'the_limit_is_in_hours');
 SELECT is(pg_temp.retained(_hours => 239), '6 6 6', 'old_segments_are_removed_oldest_first');
 SELECT is(pg_temp.bounds('slow') || ' ' || pg_temp.contents('slow'), '6-7 6:b', 'the_active_one_stays_however_old');
-SELECT is(pg_temp.batches('slow'), '6-6:1', 'and_no_other_row');
+SELECT is(pg_temp.batches('slow'), '6-6:1', 'only_the_rows_of_the_active_segment_stay');
 SELECT is(pg_temp.segments('t'), '0-4:100 4-8:100 8-10:50 10-11:500 11+1', 'other_topics_keep_their_records');
 
 -- By size.
@@ -52,7 +52,7 @@ SELECT is(pg_temp.retained(), '3 6 150', 'the_topic_limit_takes_precedence');
 SELECT is(pg_temp.retained(_bytes => 0), '0 0 0', 'regardless_of_the_broker_default');
 SELECT count(*) FROM pg_temp.create_topic('t', _retention_bytes => 0) \g /dev/null
 SELECT is(pg_temp.retained(_bytes => 0), '1 1 500', 'otherwise_the_broker_limit_applies');
-SELECT is(pg_temp.bounds('t') || ' ' || pg_temp.bounds('t', 1), '11-12 0-0', 'but_the_active_segment_stays');
+SELECT is(pg_temp.bounds('t') || ' ' || pg_temp.bounds('t', 1), '11-12 0-0', 'the_active_segment_stays_despite_the_broker_limit');
 SELECT count(*) FROM pg_temp.create_topic('t', _retention_hours => 1) \g /dev/null
 SELECT pg_temp.age('t', '2 hours') \g /dev/null
 SELECT pg_temp.append('t', ARRAY[repeat('n', 100)]) \g /dev/null
@@ -73,17 +73,17 @@ BEGIN
 END
 $$;
 SELECT is(pg_temp.retained_after(-1), '0 0 0', 'a_topic_may_keep_records_for_ever');
-SELECT is(pg_temp.retained_after(7260000), '0 0 0', 'or_for_some_milliseconds');
-SELECT is(pg_temp.retained_after(7140000), '1 1 100', 'and_no_longer');
+SELECT is(pg_temp.retained_after(7260000), '0 0 0', 'retention_may_be_given_in_milliseconds');
+SELECT is(pg_temp.retained_after(7140000), '1 1 100', 'records_expire_after_those_milliseconds');
 DELETE FROM topic_definitions WHERE name = 'ms';
 
 -- Policies.
 SELECT count(*) FROM pg_temp.create_topic('c', 1, _cleanup_policy => 'compact') \g /dev/null
 SELECT count(pg_temp.append('c', ARRAY[repeat('x', 60)])) FROM generate_series(1, 3) \g /dev/null
 SELECT is(pg_temp.retained(_bytes => 0), '0 0 0', 'without_the_delete_policy_nothing_is_removed');
-SELECT is(pg_temp.segments('c'), '0-1:60 1-2:60 2+60', 'but_segments_are_closed');
+SELECT is(pg_temp.segments('c'), '0-1:60 1-2:60 2+60', 'without_the_delete_policy_segments_are_still_closed');
 SELECT count(*) FROM pg_temp.create_topic('c', _cleanup_policy => 'delete,compact') \g /dev/null
-SELECT is(pg_temp.retained(_bytes => 0), '2 2 120', 'with_both_it_does');
+SELECT is(pg_temp.retained(_bytes => 0), '2 2 120', 'with_both_policies_segments_are_removed');
 
 -- Deleting all records.
 SELECT count(*) FROM pg_temp.create_topic('all', 1) \g /dev/null
@@ -95,17 +95,17 @@ SELECT pg_temp.age('all', '9 days') \g /dev/null
 SELECT is(pg_temp.retained(), '500 1000 1000', 'all_segments_may_be_removed');
 SELECT is(pg_temp.bounds('all'), '1000-1000', 'the_end_stays');
 SELECT is(pg_temp.contents('all'), NULL, 'no_record_is_shown');
-SELECT is((SELECT count(*) FROM read('all', 0, 0)), 0::bigint, 'nor_read');
+SELECT is((SELECT count(*) FROM read('all', 0, 0)), 0::bigint, 'no_removed_record_is_read');
 SELECT is((SELECT (f.earliest_offset, f.end_offset, f.stable_offset, f.base_offset)::text
              FROM fetch_batches((SELECT log_id FROM topic_definition('all')), 0, 999, 10, 1000) f),
-          '(1000,1000,1000,)', 'nor_fetched');
+          '(1000,1000,1000,)', 'no_removed_record_is_fetched');
 SELECT is((SELECT (l.committed, l.earliest_offset, l.end_offset, l.lag)::text FROM group_lag l
             WHERE l."group" = 'g'), '(10,1000,1000,0)', 'lag_excludes_removed_records');
 SELECT is(pg_temp.batches('all'), '998-999:0', 'the_last_row_stays_empty_to_mark_the_end');
 SELECT is(pg_temp.retained(), '0 0 0', 'nothing_is_left_to_do');
 SELECT is(pg_temp.outcome(pg_temp.append('all', '{c}')), 'appended 1000-1000', 'appending_continues_at_the_end');
 SELECT is(pg_temp.retained(), '1 0 0', 'the_empty_batch_is_removed_after_the_next_append');
-SELECT is(pg_temp.batches('all') || ' ' || pg_temp.bounds('all'), '1000-1000:1 1000-1001', 'which_marks_the_end');
+SELECT is(pg_temp.batches('all') || ' ' || pg_temp.bounds('all'), '1000-1000:1 1000-1001', 'the_new_batch_marks_the_end');
 
 -- Idempotent producers (CASES 7): p has no row any more.
 SELECT is((SELECT (s.producer_epoch, s.last_sequence, s.last_offset)::text FROM producer_states s
@@ -119,8 +119,8 @@ SELECT is(pg_temp.outcome(pg_temp.append('all', '{x}', 0, 'p', 3, 1002)), 'gap, 
 SELECT is(pg_temp.outcome(pg_temp.append('all', '{x}', 0, 'p', 2, 1)), 'stale epoch, current 3',
           'older_epochs_still_fenced');
 SELECT is(pg_temp.outcome(pg_temp.append('all', '{x}', 0, 'p', 3, 1001)), 'appended 1001-1001',
-          'and_the_next_is_appended');
-SELECT is(pg_temp.outcome(pg_temp.append('all', '{x}', 0, 'p', 4, 1)), 'appended 1002-1002', 'also_of_a_new_epoch');
+          'the_next_sequence_is_appended');
+SELECT is(pg_temp.outcome(pg_temp.append('all', '{x}', 0, 'p', 4, 1)), 'appended 1002-1002', 'a_new_epoch_is_appended');
 SELECT pg_temp.append('all', '{x}', 0, 'q', 1, 1) \g /dev/null
 SELECT pg_temp.append('all', '{x}', 0, 'p', 4, 2) \g /dev/null
 SELECT pg_temp.append('all', ARRAY[repeat('x', 100)]) \g /dev/null
@@ -131,7 +131,7 @@ SELECT is((SELECT string_agg(s.producer_id || s.producer_epoch || '/' || s.last_
           'a_producer_with_a_newer_row_keeps_its_state_there');
 SELECT is(pg_temp.outcome(pg_temp.append('all', '{x}', 0, 'p', 4, 1)), 'duplicate of 1006',
           'an_intermediate_duplicate_reports_the_next_known_offset');
-SELECT is(pg_temp.outcome(pg_temp.append('all', '{x}', 0, 'p', 4, 4)), 'appended 1007-1007', 'and_it_continues');
+SELECT is(pg_temp.outcome(pg_temp.append('all', '{x}', 0, 'p', 4, 4)), 'appended 1007-1007', 'the_producer_continues_after_a_duplicate');
 
 -- Transactions.
 SELECT count(*) FROM pg_temp.create_topic('x', 1) \g /dev/null
@@ -142,14 +142,14 @@ SELECT is(pg_temp.add('id', 0, 'x', 0, 1, repeat('t', 90)), 'appended 1-1', 'a_t
 SELECT count(pg_temp.append('x', ARRAY[repeat('a', 90)])) FROM generate_series(1, 2) \g /dev/null
 SELECT is(pg_temp.retained(_bytes => 0), '1 1 90', 'segments_below_the_last_stable_offset_are_removed');
 SELECT is(pg_temp.bounds('x') || ' ' || pg_temp.stable('x', 0), '1-4 1 of 4', 'an_open_transaction_keeps_the_rest');
-SELECT is(pg_temp.add('id', 0, 'x', 0, 2, repeat('u', 90)), 'appended 4-4', 'it_continues');
+SELECT is(pg_temp.add('id', 0, 'x', 0, 2, repeat('u', 90)), 'appended 4-4', 'the_transactional_producer_continues');
 SELECT is(pg_temp.finish('id', 0, true), 'committed 2 0', 'it_is_committed');
 SELECT is(pg_temp.retained(_bytes => 150), '3 3 270', 'its_records_are_removed_like_others');
 SELECT is((SELECT string_agg(r."offset" || r.transaction_state, ' ') FROM read('x', 0) r), '4committed',
           'a_record_that_stays_is_still_committed');
 UPDATE transaction_states SET begun_at = begun_at - interval '2 minutes';
 SELECT clean_transactions() \g /dev/null
-SELECT is(pg_temp.status('id'), 'committed 2 1 0', 'and_so_is_the_decision');
+SELECT is(pg_temp.status('id'), 'committed 2 1 0', 'the_transaction_decision_is_kept');
 
 -- Event streams.
 SELECT count(*) FROM pg_temp.create_topic('e', 1, _event_sourcing => true, _retention_bytes => 70) \g /dev/null
@@ -157,7 +157,7 @@ SELECT count(append_stream('e', 'k', n, 'T', convert_to(repeat('e', 60), 'UTF8')
 SELECT is(pg_temp.retained(), '2 2 122', 'events_are_removed_like_records');
 SELECT is((SELECT array_agg(s.version) FROM read_stream('e', 'k') s), '{3}', 'removed_events_are_not_read');
 SELECT is((SELECT s.version FROM streams s WHERE s.topic = 'e'), 3::bigint, 'the_version_stays');
-SELECT is(append_stream('e', 'k', 4, NULL, 'x'), 3::bigint, 'and_continues');
+SELECT is(append_stream('e', 'k', 4, NULL, 'x'), 3::bigint, 'the_stream_continues_from_its_version');
 
 -- Truncating a topic removes all of its cleaner state, even during a pass.
 SELECT log_id AS log FROM topic_definition('t') \gset

@@ -50,7 +50,7 @@ SELECT is(pg_temp.after('5 minutes', 'sql', 1), '0-1', 'retention_bytes_0_in_sql
 SELECT is(pg_temp.after('2 hours', 'sql', 1), '1-1', 'retention_ms_acts_when_set_in_sql');
 SELECT is(pg_temp.bounds('own') || ' ' || pg_temp.bounds('inherits'), '0-1 0-1', 'crs2_topics_keep_their_active_segment');
 SELECT pg_temp.alter('own', '{"retention_ms": 3600000}') \g /dev/null
-SELECT is(pg_temp.after('0', 'own', 1), '1-1', 'unless_retention_ms_is_set_on_them');
+SELECT is(pg_temp.after('0', 'own', 1), '1-1', 'retention_ms_removes_the_active_segment_of_a_crs2_topic');
 
 -- Record timestamps.
 SELECT pg_temp.make(t, '{"retention_ms": 600000}') FROM unnest('{past,future,wrong}'::text[]) t \g /dev/null
@@ -58,7 +58,7 @@ SELECT pg_temp.dated('past', '-1 year'), pg_temp.dated('future', '40 minutes'), 
        pg_temp.dated('wrong', '100 years') \g /dev/null
 SELECT is(pg_temp.after('5 minutes', 'past'), '0-1', 'an_old_timestamp_does_not_shorten_retention');
 SELECT is(pg_temp.after('40 minutes', 'future'), '0-2', 'a_record_stays_until_its_timestamp_has_expired');
-SELECT is(pg_temp.after('10 minutes', 'future'), '2-2', 'and_no_longer');
+SELECT is(pg_temp.after('10 minutes', 'future'), '2-2', 'a_record_is_removed_once_its_timestamp_has_expired');
 SELECT is(pg_temp.after('20 minutes', 'wrong'), '1-1', 'a_timestamp_counts_only_up_to_the_allowed_lead');
 
 SELECT pg_temp.make('stamped', '{"stamps_on_append": true}') \g /dev/null
@@ -71,7 +71,7 @@ SELECT pg_temp.make('open', '{"retention_ms": 1000}'), pg_temp.init('id') \g /de
 SELECT begin_transaction('id', pg_temp.producer('id'), 0, 600000), pg_temp.add('id', 0, 'open', 0, 1, 'x') \g /dev/null
 SELECT is(pg_temp.after('5 minutes', 'open'), '0-1', 'an_open_transaction_keeps_an_expired_segment');
 SELECT pg_temp.finish('id', 0, true) \g /dev/null
-SELECT is(pg_temp.after('5 minutes', 'open'), '2-2', 'until_it_ends');
+SELECT is(pg_temp.after('5 minutes', 'open'), '2-2', 'the_segment_is_removed_when_the_transaction_ends');
 
 -- retention.bytes and segment.bytes
 SELECT pg_temp.make('sized', '{"retention_bytes": 450, "segment_bytes": 200}'), pg_temp.fill('sized', 9) \g /dev/null
@@ -109,11 +109,11 @@ SELECT pg_temp.make('ahead', '{"retention_ms": 3600000}'), pg_temp.fill('ahead',
 SELECT (SELECT count(*) FROM pg_temp.create_topic('crs2', 1, _retention_hours => 1)), pg_temp.fill('crs2', 1) \g /dev/null
 SELECT is(pg_temp.after('-1 year', 'ahead'), '0-1', 'a_clock_that_steps_back_removes_nothing');
 SELECT is(pg_temp.after('30 minutes', 'ahead'), '0-1', 'records_from_the_future_stay_for_the_whole_period');
-SELECT is(pg_temp.after('1 year -30 minutes', 'ahead'), '0-1', 'also_when_the_clock_is_corrected');
+SELECT is(pg_temp.after('1 year -30 minutes', 'ahead'), '0-1', 'future_records_stay_when_the_clock_is_corrected');
 SELECT pg_temp.after('-1 year', 'ahead'), pg_temp.fill('ahead', 1) \g /dev/null
 SELECT is(pg_temp.after('30 minutes', 'ahead'), '0-2', 'a_second_step_starts_the_period_again');
 SELECT is(pg_temp.after('40 minutes', 'ahead'), '2-2', 'records_from_the_future_expire_and_do_not_block_later_ones');
-SELECT is(pg_temp.bounds('crs2'), '1-1', 'also_in_crs2_topics');
+SELECT is(pg_temp.bounds('crs2'), '1-1', 'future_records_expire_in_crs2_topics');
 
 SELECT pg_temp.after('50 years', 'largest'), pg_temp.compacted(0) \g /dev/null
 SELECT is((SELECT count(*) FROM records r WHERE r.topic IN ('largest', 'hours', 'forever')), 12::bigint,

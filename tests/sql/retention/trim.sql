@@ -21,27 +21,27 @@ SELECT is(pg_temp.trimmed('t', 0, 7), '', 'the_partition_must_exist');
 SELECT is(pg_temp.trimmed('t', 5), '5', 'a_row_is_cut');
 SELECT is(pg_temp.values_of('t') || ' ' || pg_temp.bounds('t'), '5f 6g 5-7', 'later_records_keep_their_offsets');
 SELECT is((SELECT string_agg(convert_from(r.key, 'UTF8') || r.sequence, ' ' ORDER BY r."offset") FROM read('t', 0) r),
-          'm6 n7', 'with_its_keys_and_sequences');
+          'm6 n7', 'a_trimmed_batch_keeps_its_keys_and_sequences');
 SELECT is(pg_temp.trimmed('t', 4), '5', 'the_log_start_offset_never_decreases');
 SELECT is(pg_temp.outcome(pg_temp.append('t', '{d,e,f,g}', 0, 'p', 1, 4)), 'duplicate of 6', 'duplicates_are_still_known');
 SELECT is(pg_temp.retained(), '1 3 3', 'trimmed_records_are_removed');
-SELECT is(pg_temp.batches('t'), '5-6:2', 'and_nothing_else');
-SELECT is(pg_temp.trimmed('t', -1), '7', 'all_of_it');
+SELECT is(pg_temp.batches('t'), '5-6:2', 'untrimmed_records_stay');
+SELECT is(pg_temp.trimmed('t', -1), '7', 'a_whole_partition_can_be_trimmed');
 SELECT is(pg_temp.outcome(pg_temp.append('t', '{h}', 0, 'p', 1, 8)), 'appended 7-7', 'the_producer_continues');
-SELECT is(pg_temp.values_of('t'), '7h', 'and_so_do_readers');
+SELECT is(pg_temp.values_of('t'), '7h', 'readers_continue_after_a_trim');
 
 -- Segments are trimmed too.
 SELECT count(*) FROM pg_temp.create_topic('s', 1, _cleanup_policy => 'delete,compact') \g /dev/null
 SELECT count(pg_temp.append('s', ARRAY[repeat('x', 49), repeat('x', 49)], _keys => ARRAY['a', 'b' || n]))
   FROM generate_series(1, 6) n \g /dev/null
 SELECT pg_temp.compacted(1, 200) \g /dev/null
-SELECT is(pg_temp.segments('s'), '0-2:101 2-4:101 4-6:101 6-8:101 8-10:101 10+101', 'segments_before');
+SELECT is(pg_temp.segments('s'), '0-2:101 2-4:101 4-6:101 6-8:101 8-10:101 10+101', 'the_partition_has_six_segments_before_the_trim');
 SELECT pg_temp.trimmed('s', 5) \g /dev/null
 SELECT is(pg_temp.segments('s'), '5-6:50 6-8:101 8-10:101 10+101', 'a_segment_is_cut');
 SELECT is((SELECT (u.closed_bytes, u.latest_bytes)::text FROM cleaner_states u
             WHERE u.log_id = (SELECT log_id FROM topic_definition('s'))), '(252,305)', 'the_sums_go_with_it');
 SELECT pg_temp.trimmed('s', 11) \g /dev/null
-SELECT is(pg_temp.segments('s'), '-: 11+51', 'also_the_active_one');
+SELECT is(pg_temp.segments('s'), '-: 11+51', 'the_active_segment_can_be_trimmed');
 SELECT pg_temp.append('s', '{y}', _keys => '{z}') \g /dev/null
 SELECT pg_temp.retain(_segment_bytes => 1000) \g /dev/null
 SELECT is(pg_temp.segments('s') || ' ' || pg_temp.batches('s'), '-: 11+53 11-11:1 12-12:1', 'measuring_continues');

@@ -28,7 +28,7 @@ SELECT pg_temp.append(t, '{1,2}', _keys => '{k,k}') FROM (VALUES ('a'), ('a'), (
 SELECT is(pg_temp.verified(), '6 24 3 a,c', 'all_topics_are_read');
 SELECT pg_temp.compacted(0, 1) \g /dev/null
 SELECT is(pg_temp.verified('c'), '2 6 1 c', 'compaction_leaves_gaps');
-SELECT is(pg_temp.verified('a', 1), '0 0 1 a', 'or_one_partition');
+SELECT is(pg_temp.verified('a', 1), '0 0 1 a', 'one_partition_can_be_verified');
 
 SAVEPOINT whole;
 UPDATE record_batches b SET keys = '{k}' FROM pg_temp.batches_of('a') o WHERE b.log_id = o.log_id AND b.base_offset = 2;

@@ -27,16 +27,16 @@ SELECT is(:'id' ~ '^[0-9a-f]{32}$', true, 'an_id_is_32_digits');
 SELECT is(ARRAY(SELECT pg_temp.add(:'id', v.topic, v.partition, v.text)
                   FROM (VALUES ('u', 0, 'a'), ('t', 1, 'k'), ('t', 0, 'c'), ('u', 0, 'd')) v (topic, partition, text)),
           '{open 1,open 2,open 3,open 4}'::text[], 'writes_are_counted');
-SELECT is(pg_temp.contents(), NULL::text, 'and_are_in_no_topic_yet');
+SELECT is(pg_temp.contents(), NULL::text, 'uncommitted_writes_are_in_no_topic');
 SELECT is(ARRAY(SELECT c.topic FROM srwv_transaction_topics(:'id') c ORDER BY 1), '{t,u}'::text[], 'the_target_partitions_are_returned');
 SELECT is(pg_temp.end(:'id'), 'committed 2 4 {0,1,0} {1,1,2}', 'the_commit_writes_them');
-SELECT is(pg_temp.contents(), 't/0:=c t/1:k=k u/0:=a u/0:=d', 'in_their_order');
+SELECT is(pg_temp.contents(), 't/0:=c t/1:k=k u/0:=a u/0:=d', 'writes_are_appended_in_order');
 SELECT is(pg_temp.end(:'id'), 'committed 2 4', 'a_retry_returns_the_same_result');
 SELECT is(pg_temp.end(:'id', 'no'), 'committed 2 4', 'regardless_of_later_changes');
-SELECT is(pg_temp.contents(), 't/0:=c t/1:k=k u/0:=a u/0:=d', 'without_writing_twice');
+SELECT is(pg_temp.contents(), 't/0:=c t/1:k=k u/0:=a u/0:=d', 'a_repeated_commit_writes_nothing_twice');
 SELECT is(pg_temp.add(:'id', 't', 0, 'e'), 'committed 0', 'an_ended_transaction_accepts_no_writes');
 SELECT abort_srwv_transaction(:'id') \g /dev/null
-SELECT is(pg_temp.end(:'id'), 'committed 2 4', 'nor_is_it_aborted');
+SELECT is(pg_temp.end(:'id'), 'committed 2 4', 'an_ended_transaction_cannot_be_aborted');
 
 SELECT pg_temp.start() AS id \gset
 SELECT is(pg_temp.end(:'id'), 'committed 0 0', 'an_empty_one_commits');
@@ -53,7 +53,7 @@ SELECT count(pg_temp.add(:'id', 't', 0, n || repeat('x', 1000))) FROM generate_s
 SELECT is(pg_temp.end(:'id'), 'committed 1 600 {0,0,0} {262,523,601}', 'the_log_gets_rows_of_some_256_KiB');
 SELECT is((SELECT count(*) FROM records r WHERE r.topic = 't' AND r.partition = 0 AND r."offset" > 0
                                             AND convert_from(r.payload, 'UTF8') <> r."offset" || repeat('x', 1000)), 0::bigint,
-          'in_their_order');
+          'later_writes_are_in_order_too');
 
 -- Rejected commits.
 SELECT pg_temp.start() AS id \gset
@@ -63,7 +63,7 @@ SELECT throws_ok(format('SELECT pg_temp.end(%L, NULL, 3)', :'id'), '55P03', 'too
 SELECT count(*) FROM truncate_topic('u', NULL) \g /dev/null
 SELECT is(pg_temp.end(:'id'), 'rejected a topic was truncated or deleted after it was written to', 'topics_must_be_unchanged');
 SELECT is(pg_temp.end(:'id'), 'rejected a topic was truncated or deleted after it was written to', 'the_rejection_is_final');
-SELECT is((SELECT count(*) FROM srwv_transaction_writes), 0::bigint, 'and_leaves_nothing');
+SELECT is((SELECT count(*) FROM srwv_transaction_writes), 0::bigint, 'a_rejected_transaction_leaves_nothing');
 SELECT pg_temp.start() AS id \gset
 SELECT is(pg_temp.end(:'id', 'not allowed'), 'rejected not allowed', 'the_broker_may_reject_the_commit');
 
@@ -71,11 +71,11 @@ SELECT is(pg_temp.end(:'id', 'not allowed'), 'rejected not allowed', 'the_broker
 SELECT pg_temp.start(-1) AS id \gset
 SELECT is(ARRAY[pg_temp.add(:'id', 't', 0, 'a'), pg_temp.end(:'id')], '{timed_out 0,timed_out}', 'a_timed_out_transaction_gets_an_error');
 SELECT expire_srwv_transactions() \g /dev/null
-SELECT is(pg_temp.end(:'id'), 'timed_out', 'for_some_time');
+SELECT is(pg_temp.end(:'id'), 'timed_out', 'the_outcome_is_kept_for_some_time');
 SELECT pg_temp.start() AS id \gset
 SELECT pg_temp.add(:'id', 't', 0, 'a') \g /dev/null
 UPDATE srwv_transactions SET deadline = now() - interval '2 minutes';
-SELECT is(expire_srwv_transactions()::text, format('(%s,f)', 1 + (SELECT count(*) FROM srwv_transactions)), 'then_it_is_forgotten');
-SELECT is(pg_temp.end(:'id'), '', 'with_its_writes');
+SELECT is(expire_srwv_transactions()::text, format('(%s,f)', 1 + (SELECT count(*) FROM srwv_transactions)), 'an_old_transaction_is_removed');
+SELECT is(pg_temp.end(:'id'), '', 'its_writes_are_removed_with_it');
 SELECT * FROM finish();
 ROLLBACK;

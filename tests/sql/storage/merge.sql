@@ -55,8 +55,8 @@ SELECT is(pg_temp.batches('plain'), '0-6:7 7-9:3', 'rows_with_times_of_their_own
 SELECT is(pg_temp.batches('numbered'), '0-5:6 6-7:2 8-11:4', 'an_idempotent_row_has_one_producer_and_epoch');
 SELECT is(pg_temp.batches('mixed'), '0-1:2 2-2:1 3-3:1 4-4:1 5-5:1 6-6:1', 'large_rows_and_transactions_stay');
 SELECT is(pg_temp.batches('segments'), '0-1:2 2-3:2 4-5:2', 'a_row_lies_in_one_segment');
-SELECT is(pg_temp.batches('late'), '0-3:4 4-4:1 5-5:1', 'which_has_been_measured');
-SELECT is(pg_temp.batches('far'), '65534-65535:2 65536-65537:2', 'and_within_one_running_max_timestamp');
+SELECT is(pg_temp.batches('late'), '0-3:4 4-4:1 5-5:1', 'only_measured_segments_are_merged');
+SELECT is(pg_temp.batches('far'), '65534-65535:2 65536-65537:2', 'a_row_has_one_running_max_timestamp');
 SELECT is(pg_temp.batches('many'), '0-15:16 16-19:4', 'a_merged_row_is_bounded');
 SELECT is(pg_temp.batches('headers'), '0-0:1 1-1:1', 'headers_count_however_well_they_are_compressed');
 SELECT is(pg_temp.batches('events') || ' ' || pg_temp.batches('latest'), '0-0:1 1-1:1 0-0:1 1-1:1 2-2:1 3-3:1',
@@ -66,7 +66,7 @@ SELECT is((SELECT count(*) FROM records WHERE topic = 'plain' AND batch_offset >
 SELECT is((SELECT array_agg(c."offset") FROM consume('workers', 'plain', 2) c), '{2,3}', 'a_worker_continues_within_a_row');
 SELECT is(pg_temp.outcome(pg_temp.append('numbered', '{a,b}', 0, 'p', 1, 3, _whole => true)), 'duplicate of 3',
           'a_duplicate_is_detected');
-SELECT is(pg_temp.outcome(pg_temp.append('numbered', '{c}', 0, 'p', 1, 7)), 'appended 12-12', 'and_the_producer_continues');
+SELECT is(pg_temp.outcome(pg_temp.append('numbered', '{c}', 0, 'p', 1, 7)), 'appended 12-12', 'the_producer_continues_after_a_merge');
 
 SELECT trim_partition(t.log_id, 0, 3) FROM topic_definition('plain') t \g /dev/null
 SELECT bag_eq($$SELECT * FROM pg_temp.seen WHERE topic = 'plain' AND "offset" < 7$$,

@@ -81,6 +81,6 @@ SELECT is((SELECT count(*) FROM removed_logs), 0::bigint, 'the_log_is_then_forgo
 
 INSERT INTO removed_logs (log_id, partition_count) VALUES (999999, 2), (999998, 0);
 SELECT is((SELECT r.removed FROM pg_temp.remove_everything() r), 0::bigint, 'a_log_without_rows_causes_no_error');
-SELECT is((SELECT count(*) FROM removed_logs), 0::bigint, 'and_is_forgotten_too');
+SELECT is((SELECT count(*) FROM removed_logs), 0::bigint, 'a_log_without_rows_is_removed_too');
 SELECT * FROM finish();
 ROLLBACK;

@@ -39,48 +39,48 @@ $$;
 SELECT count(*) FROM pg_temp.create_topic('short', 1, _retention_bytes => 25) \g /dev/null
 SELECT count(*) FROM pg_temp.create_topic('long', 2) \g /dev/null
 SELECT is(pg_temp.rotated(1000000), '0 0 0', 'a_storage_table_is_filled_first');
-SELECT is(pg_temp.table_states(), '1 newest', 'and_stays_the_newest');
+SELECT is(pg_temp.table_states(), '1 newest', 'a_table_that_is_not_full_stays_the_newest');
 SELECT pg_temp.append('short', '{0123456789}', 0, 'p', 1, 1) \g /dev/null
 SELECT pg_temp.append('long', ARRAY[repeat('a', 1500)], 1) \g /dev/null
 SELECT is(pg_temp.rotated(), '0 0 0', 'a_full_one_is_closed');
-SELECT is(pg_temp.table_states(), '1 closed, 2 newest', 'and_the_next_is_opened');
+SELECT is(pg_temp.table_states(), '1 closed, 2 newest', 'the_next_table_is_opened');
 
 -- Lookups of the end offset and of sequence numbers also search older storage tables.
 SELECT is(pg_temp.outcome(pg_temp.append('short', '{0123456789}', 0, 'p', 1, 1)), 'duplicate of 0',
           'a_duplicate_is_detected_in_the_closed_table');
 SELECT is(pg_temp.outcome(pg_temp.append('short', '{0123456789}', 0, 'p', 1, 3)), 'gap, expected 2 got 3',
-          'and_so_is_the_last_sequence');
-SELECT is(pg_temp.bounds('short'), '0-1', 'and_the_end');
+          'the_last_sequence_is_found_in_the_closed_table');
+SELECT is(pg_temp.bounds('short'), '0-1', 'the_end_offset_is_found_in_the_closed_table');
 SELECT is(pg_temp.outcome(pg_temp.append('short', '{1123456789}', 0, 'p', 1, 2)), 'appended 1-1', 'offsets_continue');
-SELECT is(pg_temp.outcome(pg_temp.append('short', '{2123456789}', 0, 'p', 1, 3)), 'appended 2-2', 'and_on');
+SELECT is(pg_temp.outcome(pg_temp.append('short', '{2123456789}', 0, 'p', 1, 3)), 'appended 2-2', 'offsets_continue_in_the_new_table');
 SELECT is(pg_temp.places('short'), 't_1 t_2 t_2', 'in_the_newest_storage_table');
 SELECT is(pg_temp.contents('short'), '0:0123456789 1:1123456789 2:2123456789', 'readers_see_one_log');
 SELECT is((SELECT array_agg(f.base_offset) FROM fetch_batches((SELECT log_id FROM topic_definition('short')), 0, 0, 9,
-                                                              999) f), '{0,1,2}', 'and_so_do_brokers');
+                                                              999) f), '{0,1,2}', 'brokers_see_one_log');
 
 -- Expired rows are dropped by the truncation; live rows are copied first.
 SELECT is(pg_temp.retained(_segment_bytes => 10), '0 0 0', 'retention_removes_no_row');
 SELECT is(pg_temp.bounds('short'), '1-3', 'it_advances_the_log_start_offset');
 SELECT pg_temp.later() \g /dev/null
 SELECT is(pg_temp.rotated(1000000), '0 0 0', 'a_storage_table_that_is_needed_stays');
-SELECT is(pg_temp.places('long'), 't_1', 'with_everything_in_it');
+SELECT is(pg_temp.places('long'), 't_1', 'a_needed_table_keeps_all_its_rows');
 SELECT pg_temp.later() \g /dev/null
 SELECT is(pg_temp.rotated(1000000, 0), '2 1 10', 'long_lived_rows_are_copied_and_the_rest_dropped');
 SELECT is(pg_temp.places('long') || ' ' || pg_temp.places('short'), 't t_2 t_2', 'to_the_table_of_rows');
 SELECT is(pg_temp.table_states(), '2 newest', 'the_storage_table_is_empty');
 SELECT is(pg_temp.contents('long', 1), '0:' || repeat('a', 1500), 'readers_see_no_difference');
-SELECT is(pg_temp.outcome(pg_temp.append('long', ARRAY[repeat('b', 1500)], 1)), 'appended 1-1', 'nor_do_writers');
+SELECT is(pg_temp.outcome(pg_temp.append('long', ARRAY[repeat('b', 1500)], 1)), 'appended 1-1', 'writers_see_no_difference');
 
 -- A whole partition.
-SELECT is(pg_temp.rotated(), '0 0 0', 'the_next_one');
+SELECT is(pg_temp.rotated(), '0 0 0', 'the_next_rotation_removes_nothing');
 SELECT is(pg_temp.retained(_hours => 0, _roll_ms => 0) IS NOT NULL, true, 'all_records_have_expired');
 SELECT pg_temp.later() \g /dev/null
-SELECT is(pg_temp.rotated(1000000, 0), '3 3 1520', 'it_goes');
+SELECT is(pg_temp.rotated(1000000, 0), '3 3 1520', 'the_rows_of_an_expired_partition_are_removed');
 SELECT is(pg_temp.table_states(), '1 newest', 'the_second_is_empty');
 SELECT is(pg_temp.bounds('short') || ' ' || pg_temp.bounds('long', 1), '3-3 2-2', 'the_ends_are_known');
-SELECT is(pg_temp.outcome(pg_temp.append('short', '{x}', 0, 'p', 1, 3)), 'duplicate of 2', 'and_the_producers');
-SELECT is(pg_temp.outcome(pg_temp.append('short', '{x}', 0, 'p', 1, 5)), 'gap, expected 4 got 5', 'all_of_them');
-SELECT is(pg_temp.outcome(pg_temp.append('short', '{x}', 0, 'p', 1, 4)), 'appended 3-3', 'which_continue');
+SELECT is(pg_temp.outcome(pg_temp.append('short', '{x}', 0, 'p', 1, 3)), 'duplicate of 2', 'duplicates_are_still_detected');
+SELECT is(pg_temp.outcome(pg_temp.append('short', '{x}', 0, 'p', 1, 5)), 'gap, expected 4 got 5', 'a_sequence_gap_is_still_detected');
+SELECT is(pg_temp.outcome(pg_temp.append('short', '{x}', 0, 'p', 1, 4)), 'appended 3-3', 'the_producers_continue');
 
 UPDATE storage_tables SET (state, due_at) = ('released', CASE table_number WHEN 7 THEN now() ELSE now() + '1 hour' END) WHERE table_number >= 7;
 SELECT maintain_storage_tables(1000000, 0, 168, -1, 10, 604800000) \g /dev/null

@@ -23,7 +23,7 @@ SELECT is(pg_temp.events_outcome(pg_temp.append_events('t', '{b,c,d}', '{1,1,1}'
           'several_streams_share_a_call');
 SELECT is(pg_temp.events_outcome(pg_temp.append_events('t', '{b,c,d,e}', '{2,7,2,1}')),
           'appended, conflict at 1, appended, appended', 'a_conflict_leaves_its_neighbours_alone');
-SELECT is((SELECT pg_temp.stream('t', k) FROM unnest(ARRAY['b']) k), '1:b1@2 2:b2@5', 'the_first_neighbour');
+SELECT is((SELECT pg_temp.stream('t', k) FROM unnest(ARRAY['b']) k), '1:b1@2 2:b2@5', 'a_neighbouring_stream_has_its_own_events');
 SELECT is(pg_temp.stream('t', 'c'), '1:c1@3', 'the_rejected_event_is_not_there');
 SELECT is(pg_temp.stream('t', 'd'), '1:d1@4 2:d2@6', 'offsets_skip_the_rejected_event');
 SELECT is(pg_temp.contents('t'), '0:a1 1:a2 2:b1 3:c1 4:d1 5:b2 6:d2 7:e1',
@@ -73,7 +73,7 @@ SELECT isnt(partition_of_key('k1', 8), 0, 'the_key_now_maps_elsewhere');
 SELECT is(pg_temp.events_outcome(pg_temp.append_events('g', '{k1}', '{2}')), 'in partition 0',
           'a_stream_stays_in_its_partition');
 SELECT is(pg_temp.events_outcome(pg_temp.append_events('g', '{k1}', '{2}', _partition => 0)), 'appended 1-1',
-          'and_continues_there');
+          'a_stream_continues_in_its_partition');
 SELECT is(pg_temp.events_outcome(pg_temp.append_events('g', '{k1}', '{9}')), 'in partition 0',
           'a_wrong_partition_is_reported_before_a_conflict');
 

@@ -24,11 +24,11 @@ SELECT is(pg_temp.put('a', 1, 'e1', 77, _producer => 'other', _epoch => 5), 'rep
 SELECT is(pg_temp.put('a', 1, 'e1', 1, 'changed'), 'version taken', 'another_payload_is_another_event');
 SELECT is(pg_temp.put('a', 1, 'e9', 1, 'e1'), 'version taken', 'another_event_id_is_another_event');
 SELECT is(pg_temp.put('a', 2, 'e1', 2), 'event id taken', 'an_event_id_is_used_once_in_a_stream');
-SELECT is(pg_temp.put('b', 1, 'e1', 2), 'event id taken', 'and_once_in_a_partition');
-SELECT is(pg_temp.put('b', 5, 'e1', 2), 'event id taken', 'which_comes_before_the_version_check');
-SELECT is(pg_temp.put('b', 5, 'e2', 2), 'conflict at 0', 'then_the_version_is_checked');
+SELECT is(pg_temp.put('b', 1, 'e1', 2), 'event id taken', 'an_event_id_is_used_once_in_a_partition');
+SELECT is(pg_temp.put('b', 5, 'e1', 2), 'event id taken', 'the_event_id_is_checked_before_the_version');
+SELECT is(pg_temp.put('b', 5, 'e2', 2), 'conflict at 0', 'the_version_is_checked_next');
 SELECT is(pg_temp.put('b', 0, 'e2', 2), 'conflict at 0', 'version_0_conflicts');
-SELECT is(pg_temp.put('b', 1, 'e2', 4), 'call sequence_gap 4/2', 'then_the_sequence_must_follow');
+SELECT is(pg_temp.put('b', 1, 'e2', 4), 'call sequence_gap 4/2', 'the_sequence_is_checked_last');
 SELECT is(pg_temp.put('b', 1, 'e2', 1), 'call original_unknown /', 'a_used_sequence_is_rejected');
 SELECT is(pg_temp.put('b', 1, 'e2', 2, _producer => 'new'), 'call wrong_first_sequence 2/1', 'a_producer_begins_with_1');
 SELECT is(pg_temp.put('b', 1, 'e2', 2), 'appended 1-1', 'the_sequence_counts_for_the_partition');
@@ -41,10 +41,10 @@ UPDATE partition_states SET earliest_offset = 1
 DELETE FROM record_batches WHERE log_id = (SELECT log_id FROM topic_definition('r')) AND base_offset = 0;
 SELECT is(pg_temp.put('a', 1, 'e1', 1), 'original gone', 'removed_events_cannot_be_compared');
 SELECT is(pg_temp.put('a', 2, 'e1', 2, _epoch => 3), 'appended 3-3', 'its_event_id_is_free_again');
-SELECT is(pg_temp.put('b', 3, 'e1', 3, _epoch => 3), 'event id taken', 'until_it_is_used_again');
+SELECT is(pg_temp.put('b', 3, 'e1', 3, _epoch => 3), 'event id taken', 'a_reused_event_id_is_taken_again');
 SELECT is(pg_temp.put('a', 3, repeat('i', 60000), 3, 'x', _epoch => 3), 'appended 4-4',
           'an_event_id_may_be_longer_than_an_index_admits');
 SELECT is(pg_temp.put('a', 4, repeat('i', 60000), 4, 'x', _epoch => 3), 'event id taken',
-          'and_is_found_again');
+          'a_long_event_id_is_found_again');
 SELECT * FROM finish();
 ROLLBACK;

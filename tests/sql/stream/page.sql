@@ -26,10 +26,10 @@ SELECT pg_temp.append_events('t', ARRAY['a', 'b'], ARRAY[n, n]) FROM generate_se
 SELECT is(pg_temp.page('missing'), 'head 0, 1 to 0: 0', 'an_unknown_key_has_no_events');
 SELECT is(pg_temp.page('a'), 'head 5, 1 to 5: 1:a1@0 2:a2@2 3:a3@4 4:a4@6 5:a5@8',
           'a_stream_is_read_in_order');
-SELECT is(pg_temp.page('a', 4), 'head 5, 4 to 5: 4:a4@6 5:a5@8', 'from_a_version');
+SELECT is(pg_temp.page('a', 4), 'head 5, 4 to 5: 4:a4@6 5:a5@8', 'a_page_may_start_at_a_version');
 SELECT is(pg_temp.page('a', 6), 'head 5, 6 to 5: 0', 'beyond_the_end_is_nothing');
 SELECT is(pg_temp.page('a', 9223372036854775807),
-          'head 5, 9223372036854775807 to 9223372036854775806: 0', 'however_far_beyond');
+          'head 5, 9223372036854775807 to 9223372036854775806: 0', 'a_start_far_beyond_the_head_returns_nothing');
 SELECT is(pg_temp.page('a', 2, 3), 'head 5, 2 to 3: 2:a2@2 3:a3@4', 'up_to_a_version');
 SELECT is(pg_temp.page('a', 2, _events => 2), 'head 5, 2 to 3: 2:a2@2 3:a3@4', 'the_event_limit_applies');
 SELECT is(pg_temp.page('a', _bytes => 3 * 259), 'head 5, 1 to 3: 1:a1@0 2:a2@2 3:a3@4',
@@ -46,11 +46,11 @@ SELECT is(pg_temp.page('a'), 'head 5, snapshot 3 snap, 4 to 5: 4:a4@6 5:a5@8',
           'a_snapshot_comes_first');
 SELECT is(pg_temp.page('a', 3), 'head 5, snapshot 3 snap, 4 to 5: 4:a4@6 5:a5@8',
           'a_snapshot_of_the_requested_version_is_used');
-SELECT is(pg_temp.page('a', 4), 'head 5, 4 to 5: 4:a4@6 5:a5@8', 'an_older_one_is_not');
+SELECT is(pg_temp.page('a', 4), 'head 5, 4 to 5: 4:a4@6 5:a5@8', 'an_older_snapshot_is_not_used');
 SELECT is(pg_temp.page('a', _snapshot => false), 'head 5, 1 to 5: 1:a1@0 2:a2@2 3:a3@4 4:a4@6 5:a5@8',
-          'nor_one_that_is_not_wanted');
+          'an_unwanted_snapshot_is_not_returned');
 SELECT is(pg_temp.page('b'), 'head 5, 1 to 5: 1:b1@1 2:b2@3 3:b3@5 4:b4@7 5:b5@9',
-          'nor_that_of_another_stream');
+          'the_snapshot_of_another_stream_is_not_returned');
 
 INSERT INTO transaction_states (transactional_id, producer_id, producer_epoch, state, deadline)
 VALUES ('x', 'x', 0, 'open', now() + interval '1 hour');
@@ -68,7 +68,7 @@ CREATE FUNCTION pg_temp.arrays(_key text, _from bigint, _to bigint) RETURNS text
 $$;
 SELECT is(pg_temp.page('c'), 'head 4, 1 to 4: 1:c1@10 2:c2@11 3:c3@12 4:c4@13',
           'a_stream_that_is_alone_is_read_without_its_neighbours');
-SELECT is(pg_temp.page('c', 2, 3), 'head 4, 2 to 3: 2:c2@11 3:c3@12', 'and_a_part_of_it');
+SELECT is(pg_temp.page('c', 2, 3), 'head 4, 2 to 3: 2:c2@11 3:c3@12', 'a_part_of_a_stream_is_read_without_its_neighbours');
 SELECT is(pg_temp.arrays('c', 2, 4), 'versions {2}, offsets {11}', 'the_first_of_the_directly_following_events_is_reported');
 SELECT is(pg_temp.page('d'), 'head 1, 1 to 1: 1:d1@14', 'an_event_may_be_the_second_of_its_row');
 SELECT pg_temp.append('t', ARRAY['x']) \g /dev/null

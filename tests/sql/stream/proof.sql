@@ -24,18 +24,18 @@ LANGUAGE sql AS $$
 $$;
 
 SELECT is(pg_temp.proof('a'), 'complete t: 3 events 1-3 at 0-4 e1-e5 hwm 6', 'a_whole_stream_is_complete');
-SELECT is(pg_temp.proof('b', 3), 'complete t: 3 events 1-3 at 1-5 e2-e6 hwm 6', 'with_the_last_sequence_expected');
-SELECT is(pg_temp.proof('b', 4), 'proof_unavailable t: 3 events 1-3 at 1-5 e2-e6 hwm 6', 'with_another_one_expected');
+SELECT is(pg_temp.proof('b', 3), 'complete t: 3 events 1-3 at 1-5 e2-e6 hwm 6', 'a_stream_with_the_expected_last_sequence_is_complete');
+SELECT is(pg_temp.proof('b', 4), 'proof_unavailable t: 3 events 1-3 at 1-5 e2-e6 hwm 6', 'another_expected_last_sequence_is_detected');
 SELECT is(pg_temp.proof('missing'), 'not_found f: 0 events - at - - hwm 6', 'an_unknown_key_is_not_found');
 
 SELECT is(pg_temp.range(1, 3), 'complete 3 1:e1:a1@0 2:e3:a2@2 3:e5:a3@4', 'a_range_comes_with_its_events');
 SELECT is(pg_temp.range(2, 2), 'complete 1 2:e3:a2@2', 'a_part_of_it');
 SELECT is(pg_temp.range(1, 3, 2), 'complete 2 1:e1:a1@0 2:e3:a2@2', 'at_most_so_many');
 SELECT is(pg_temp.range(3, 9), 'complete 1 3:e5:a3@4', 'missing_events_are_not_counted');
-SELECT is(pg_temp.range(4, 9), 'complete 0', 'nor_are_events_beyond_the_end');
+SELECT is(pg_temp.range(4, 9), 'complete 0', 'events_beyond_the_end_are_not_counted');
 SELECT is(pg_temp.range(1, 9223372036854775807, 9223372036854), 'complete 3 1:e1:a1@0 2:e3:a2@2 3:e5:a3@4',
           'large_numbers_cause_no_error');
-SELECT is(pg_temp.range(9223372036854775807, 9223372036854775807), 'complete 0', 'nor_is_the_greatest');
+SELECT is(pg_temp.range(9223372036854775807, 9223372036854775807), 'complete 0', 'the_maximum_bigint_causes_no_error');
 SELECT ok(pg_temp.range(1, 3, 100, 600) LIKE 'complete 0%', 'a_range_that_is_too_large_is_not_returned');
 
 -- The last stable offset.
@@ -44,7 +44,7 @@ VALUES ('x', 'x', 0, 'open', now() + interval '1 hour');
 INSERT INTO transaction_partitions (transaction_id, log_id, partition, first_offset)
 SELECT t.transaction_id, :log_id, 0, 3 FROM transaction_states t;
 SELECT is(pg_temp.proof('a'), 'complete t: 2 events 1-2 at 0-2 e1-e3 hwm 3', 'a_proof_stops_at_the_last_stable_offset');
-SELECT is(pg_temp.range(1, 3), 'complete 2 1:e1:a1@0 2:e3:a2@2', 'so_does_a_range');
+SELECT is(pg_temp.range(1, 3), 'complete 2 1:e1:a1@0 2:e3:a2@2', 'a_range_stops_at_the_last_stable_offset');
 DELETE FROM transaction_partitions;
 
 -- Faults.

@@ -9,9 +9,9 @@ SELECT is(stream_version(:log_id, 'a'), 3::bigint, 'the_version_is_that_of_the_l
 SELECT is(stream_version(:log_id, 'b'), 0::bigint, 'an_unknown_key_has_version_0');
 SELECT is((SELECT count(*) FROM read_snapshot(:log_id, 'a')), 0::bigint, 'there_is_no_snapshot_at_first');
 SELECT is(save_snapshot(:log_id, 'a', 2, 'two'), 0, 'a_snapshot_is_saved');
-SELECT is((SELECT s::text FROM read_snapshot(:log_id, 'a') s), (2, 'two'::bytea)::text, 'and_read');
+SELECT is((SELECT s::text FROM read_snapshot(:log_id, 'a') s), (2, 'two'::bytea)::text, 'a_saved_snapshot_is_read');
 SELECT is(save_snapshot(:log_id, 'a', 2, 'again'), 0, 'the_same_version_replaces_it');
-SELECT is(save_snapshot(:log_id, 'a', 3, 'three'), 0, 'so_does_a_later_one');
+SELECT is(save_snapshot(:log_id, 'a', 3, 'three'), 0, 'a_later_version_replaces_the_snapshot');
 SELECT is(pg_temp.error_of(format('SELECT save_snapshot(%s, ''a'', 2, ''x'')', :log_id)),
           '{"code": "snapshot_outdated", "reason": "snapshot version regression: 3 is stored, got 2"}',
           'an_earlier_one_is_rejected');

@@ -46,12 +46,12 @@ SELECT is(pg_temp.error_of($$SELECT * FROM update_topic('nope', 1)$$),
 -- delete_topic
 SELECT is(pg_temp.error_of($$SELECT delete_topic('nope', false)$$),
           '{"code": "topic_not_found", "topic": "nope"}', 'an_unknown_topic_is_not_deleted');
-SELECT ok(NOT delete_topic('nope', true), 'unless_it_need_not_exist');
+SELECT ok(NOT delete_topic('nope', true), 'if_exists_accepts_an_unknown_topic');
 SELECT pg_temp.append('t', '{a,b}', 1, 'p', 1, 1) \g /dev/null
 SELECT t.log_id AS old FROM topic_definition('t') t \gset
 INSERT INTO stream_snapshots VALUES (:old, 'k', 1, 'x');
 SELECT ok(delete_topic('t', false), 'a_topic_is_deleted');
-SELECT is((SELECT count(*) FROM topic_definition('t')), 0::bigint, 'and_is_gone');
+SELECT is((SELECT count(*) FROM topic_definition('t')), 0::bigint, 'a_deleted_topic_is_gone');
 SELECT is((SELECT (r.log_id, r.partition_count)::text FROM removed_logs r), format('(%s,2)', :old),
           'its_log_is_left_to_housekeeping');
 SELECT is((SELECT count(*) FROM record_batches b WHERE b.log_id = :old), 1::bigint,
@@ -61,7 +61,7 @@ SELECT is(pg_temp.outcome(pg_temp.append('t', '{late}', _log_id => :old)), 'stal
 SELECT is((SELECT (c.revision, c.lifecycle_epoch, c.partition_count)::text
              FROM pg_temp.create_topic('t', 1) c), '(1,1,1)', 'a_recreated_topic_starts_empty');
 SELECT is(pg_temp.outcome(pg_temp.append('t', '{c}', 0, 'p', 1, 1)), 'appended 0-0',
-          'and_inherits_no_producer_state');
+          'a_recreated_topic_inherits_no_producer_state');
 SELECT isnt((SELECT t.log_id FROM topic_definition('t') t), :old::bigint, 'its_log_is_another');
 
 -- truncate_topic
@@ -108,7 +108,7 @@ SELECT is(pg_temp.error_of($$SELECT * FROM truncate_topic('busy', 1)$$) ->> 'cod
 DELETE FROM transaction_partitions;
 INSERT INTO transaction_offsets SELECT :tx, t.log_id, 0, 0, 1 FROM topic_definition('busy') t;
 SELECT is(pg_temp.error_of($$SELECT delete_topic('busy', false)$$) ->> 'code', 'topic_in_use',
-          'so_does_one_with_a_pending_offset');
+          'a_transaction_with_a_pending_offset_blocks_truncation');
 UPDATE transaction_states SET state = 'aborted';
 SELECT ok(delete_topic('busy', false), 'a_finished_transaction_blocks_nothing');
 SELECT is((SELECT (g.registered, g.registration_epoch)::text FROM group_definitions g WHERE g.name = 'g'),
@@ -130,7 +130,7 @@ SELECT pg_temp.join_as('g', 'missing', 'm-1');
 SELECT is(pg_temp.error_of($$SELECT delete_topic('missing', true)$$) ->> 'code', 'topic_in_use',
           'members_block_even_the_deletion_of_a_missing_topic');
 SELECT is(pg_temp.error_of($$SELECT * FROM truncate_topic('missing', 1)$$) ->> 'code',
-          'topic_in_use', 'and_its_truncation');
+          'topic_in_use', 'members_block_the_truncation_of_a_missing_topic');
 SELECT is(pg_temp.error_of($$SELECT delete_topic('missing', false)$$) ->> 'code', 'topic_not_found',
           'where_a_topic_must_exist_that_comes_first');
 SELECT * FROM finish();

@@ -26,7 +26,7 @@ $$;
 SELECT is(pg_temp.run('a', true), 'committed 2 0', 'one_is_committed');
 SELECT is(pg_temp.run('a', false), 'aborted 2 0', 'one_is_aborted');
 SELECT is(pg_temp.run('b', NULL), 'left open', 'one_is_open');
-SELECT is(pg_temp.run('c', true), 'committed 2 0', 'and_one_is_committed_after_it');
+SELECT is(pg_temp.run('c', true), 'committed 2 0', 'a_later_transaction_is_committed');
 INSERT INTO transaction_offsets SELECT transaction_id, 1, 0, 5, 1 FROM transaction_states;
 SELECT is((SELECT (c.done, c.more)::text FROM clean_transactions() c), '(0,f)', 'recent_rows_are_kept');
 SELECT pg_temp.older() \g /dev/null
@@ -35,10 +35,10 @@ SELECT is((SELECT (c.done, c.more)::text FROM clean_transactions() c), '(6,f)',
 SELECT is(pg_temp.left_over(), '4 transactions, 8 partitions, 4 requests, 2 offsets',
           'up_to_the_first_that_is_open');
 SELECT is(pg_temp.status('a'), 'aborted 2 2 0', 'the_counts_stay');
-SELECT is((SELECT count(*) FROM read('t', 0)), 1::bigint, 'and_readers_still_see_the_commit');
+SELECT is((SELECT count(*) FROM read('t', 0)), 1::bigint, 'readers_still_see_the_commit');
 SELECT is(pg_temp.finish('b', 0, false), 'aborted 2 1', 'when_that_one_has_ended');
 SELECT is((SELECT (c.done, c.more)::text FROM clean_transactions() c), '(6,f)', 'the_remaining_rows_are_removed');
-SELECT is(pg_temp.left_over(), '4 transactions, 8 partitions, 0 requests, 0 offsets', 'but_no_decision');
+SELECT is(pg_temp.left_over(), '4 transactions, 8 partitions, 0 requests, 0 offsets', 'no_decision_is_removed');
 
 -- Retention has removed the records of the first two: markers at 1 and 3 of each partition.
 CREATE FUNCTION pg_temp.retain(_partition int, _earliest bigint) RETURNS void LANGUAGE sql AS $$
@@ -50,11 +50,11 @@ SELECT is((SELECT (c.done, c.more)::text FROM clean_transactions() c), '(1,f)',
           'a_transaction_whose_records_are_gone_is_removed');
 SELECT is((SELECT string_agg(transactional_id || producer_epoch, ' ' ORDER BY 1) FROM
              (SELECT transactional_id, producer_epoch FROM transaction_states ORDER BY 1, 2) s), 'a1 b0 c0',
-          'unless_it_is_the_latest_of_its_id');
+          'the_latest_transaction_of_an_id_is_kept');
 SELECT pg_temp.retain(0, 5) \g /dev/null
 UPDATE producers SET expired = true;
 SELECT is((SELECT (c.done, c.more)::text FROM clean_transactions() c), '(1,f)',
-          'or_some_partition_still_has_records');
+          'a_transaction_with_records_in_any_partition_is_kept');
 
 -- Idle transactional ids.
 UPDATE producers SET expired = false;
@@ -64,14 +64,14 @@ SELECT is((SELECT (e.done, e.more)::text FROM expire_transactional_ids(60000) e)
           'an_idle_id_without_a_transaction_expires');
 UPDATE transaction_states SET changed_at = changed_at - interval '1 hour';
 SELECT is((SELECT (e.done, e.more)::text FROM expire_transactional_ids(60000) e), '(1,f)',
-          'so_does_one_with_an_idle_transaction');
+          'an_id_with_an_idle_transaction_expires');
 SELECT is(pg_temp.error_of($$SELECT transaction_status('b', 200)$$) ->> 'code', 'producer_not_found',
           'it_is_not_found');
-SELECT is(pg_temp.add('b', 0, 't', 0, 2, 'x'), 'not found', 'and_cannot_publish');
-SELECT is(pg_temp.error_of($$SELECT pg_temp.finish('b', 0, true)$$) ->> 'code', 'producer_not_found', 'nor_end');
+SELECT is(pg_temp.add('b', 0, 't', 0, 2, 'x'), 'not found', 'an_expired_id_cannot_publish');
+SELECT is(pg_temp.error_of($$SELECT pg_temp.finish('b', 0, true)$$) ->> 'code', 'producer_not_found', 'an_expired_id_cannot_end_a_transaction');
 SELECT is(pg_temp.init('b'), pg_temp.producer('b') || ' 1', 'its_epoch_keeps_increasing');
 SELECT is(pg_temp.status('c'), 'committed 2 2 0', 'others_stay');
-SELECT is(pg_temp.run('d', NULL), 'left open', 'an_open_transaction');
+SELECT is(pg_temp.run('d', NULL), 'left open', 'a_transaction_is_left_open');
 UPDATE producers SET changed_at = changed_at - interval '1 hour';
 UPDATE transaction_states SET changed_at = changed_at - interval '1 hour';
 SELECT ok((SELECT e.done FROM expire_transactional_ids(60000) e) > 0, 'regardless_of_its_age');

@@ -31,7 +31,7 @@ SELECT pg_temp.opened('after', 0) \g /dev/null
 SELECT is(pg_temp.state_after_housekeeping('after'), 'aborted', 'a_transaction_begun_after_a_step_back_times_out');
 
 SELECT pg_temp.opened('before', 0), pg_temp.step_back('1 day') \g /dev/null
-SELECT is(pg_temp.state_after_housekeeping('before'), 'aborted', 'so_does_one_begun_before_it');
+SELECT is(pg_temp.state_after_housekeeping('before'), 'aborted', 'a_transaction_begun_before_a_step_back_times_out');
 SELECT is((SELECT (state, deadline - begun_at < '601 s', begun_at <= clock_timestamp())::text
              FROM transaction_states WHERE transactional_id = 'offsets'), '(open,t,t)', 'one_with_time_left_restarts_its_timeout');
 
@@ -41,8 +41,8 @@ SELECT is(pg_temp.state_after_housekeeping('prepared'), 'committed', 'an_interru
 SELECT pg_temp.step_back('-30 days'), clean_transactions(), clean_transactions() \g /dev/null
 SELECT is((SELECT done FROM expire_groups(60000)), 0::bigint, 'a_group_with_pending_offsets_does_not_expire');
 SELECT is((SELECT is_staged FROM fetch_group_offsets('g', NULL, NULL)), true, 'they_stay_unstable_after_a_step_forward');
-SELECT is(pg_temp.state_after_housekeeping('offsets'), 'aborted', 'until_the_transaction_has_timed_out');
-SELECT is((SELECT done FROM expire_groups(60000)), 1::bigint, 'then_the_group_expires');
+SELECT is(pg_temp.state_after_housekeeping('offsets'), 'aborted', 'the_transaction_with_the_offsets_times_out');
+SELECT is((SELECT done FROM expire_groups(60000)), 1::bigint, 'the_group_expires_after_the_timeout');
 
 -- Cross-topic transactions.
 SELECT begin_srwv_transaction(NULL, 60000) AS large \gset
@@ -69,6 +69,6 @@ SELECT is(ARRAY(SELECT text_of(payload) FROM take('workers', 'jobs', 2)), '{b}',
 UPDATE queue_deliveries SET leased_until = leased_until - interval '2 days';
 UPDATE queue_positions SET next_expiry = next_expiry - interval '2 days';
 SELECT is((SELECT count(*) FROM take('workers', 'jobs', 2)), 2::bigint, 'a_step_forward_ends_leases');
-SELECT throws_ok(format('SELECT acknowledge(%L)', :'first_receipt'), '55000', NULL, 'and_their_receipts_are_rejected');
+SELECT throws_ok(format('SELECT acknowledge(%L)', :'first_receipt'), '55000', NULL, 'receipts_of_ended_leases_are_rejected');
 SELECT * FROM finish();
 ROLLBACK;

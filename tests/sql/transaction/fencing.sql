@@ -109,7 +109,7 @@ SELECT pg_temp.take_over() \g /dev/null
 SELECT is(pg_temp.put(:'c', 3), 'fenced', 'a_late_batch_begins_no_transaction');
 SELECT is(ARRAY(SELECT (SELECT a.state || a.producer_epoch FROM pg_temp.end_step(:'c', true) a WHERE n > 0)
                   FROM generate_series(1, 2) n), '{committed1,committed1}', 'retries_return_the_outcome_and_the_next_epoch');
-SELECT is(pg_temp.committed('c'), 3::bigint, 'and_exactly_its_records_are_committed');
+SELECT is(pg_temp.committed('c'), 3::bigint, 'exactly_the_records_of_the_transaction_are_committed');
 
 SELECT pg_temp.start('d') AS d \gset
 SELECT begin_next_transaction('d', (:'d'::pg_temp.client).producer, 0, 1), pg_temp.end_step(:'d', true) \g /dev/null
@@ -161,7 +161,7 @@ SELECT pg_temp.rollover(path) FROM unnest('{successor,init,commit,abort,timeout}
 
 UPDATE producers SET producer_epoch = 2147483647 WHERE transactional_id = 'a';
 SELECT is((pg_temp.start('a')).epoch, 2::bigint, 'the_32_bit_epoch_of_crs2_does_not_limit_other_protocols');
-SELECT is(pg_temp.error_of($$SELECT pg_temp.init('a')$$) ->> 'code', 'producer_rejected', 'but_still_limits_crs2');
+SELECT is(pg_temp.error_of($$SELECT pg_temp.init('a')$$) ->> 'code', 'producer_rejected', 'the_32_bit_epoch_still_limits_crs2');
 SELECT is(ARRAY[producer_number('producer 4611686018427387903'), producer_number('producer 9999999999999999999')],
           '{4611686018427387903,NULL}', 'an_idempotent_producer_id_may_have_19_digits');
 SELECT * FROM finish();

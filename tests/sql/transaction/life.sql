@@ -28,7 +28,7 @@ SELECT is(pg_temp.error_of(pg_temp.begin_of('tx-1', 2)) ->> 'code', 'epoch_not_f
           'begin_with_a_higher_epoch_fails');
 SELECT is(pg_temp.error_of(pg_temp.begin_of('tx-1', 1, 'txn-0')) ->> 'code', 'producer_fenced',
           'begin_of_another_producer_is_fenced');
-SELECT is(pg_temp.error_of(pg_temp.begin_of('tx-1', 1)), NULL, 'begin_opens');
+SELECT is(pg_temp.error_of(pg_temp.begin_of('tx-1', 1)), NULL, 'begin_opens_a_transaction');
 SELECT is(pg_temp.error_of(pg_temp.begin_of('tx-1', 1)),
           '{"code": "producer_reinitialization_required", "epoch": 1, "transactional_id": "tx-1"}',
           'one_epoch_carries_one_transaction');
@@ -84,7 +84,7 @@ SELECT is(pg_temp.error_of(pg_temp.begin_of('tx-1', 1)) ->> 'code', 'producer_re
 SELECT is(pg_temp.finish('tx-2', 0, true), 'transaction_aborted {"transactional_id": "tx-2"}',
           'commit_without_begin_is_rejected');
 SELECT is(pg_temp.finish('tx-2', 0, false), 'aborted 0 0', 'abort_without_begin_succeeds');
-SELECT is(pg_temp.error_of(pg_temp.begin_of('tx-2', 0)), NULL, 'and_it_may_still_begin');
+SELECT is(pg_temp.error_of(pg_temp.begin_of('tx-2', 0)), NULL, 'a_transaction_may_begin_after_an_empty_abort');
 SELECT is(pg_temp.add('tx-2', 0, 't', 0, 1, 'lost'), 'appended 5-5', 'a_record_to_be_aborted');
 SELECT is(pg_temp.finish('tx-2', 0, false), 'aborted 1 0', 'abort_reports_counts_too');
 SELECT is(pg_temp.finish('tx-2', 0, false), 'aborted 1 0', 'a_repeated_abort_returns_the_same_result');
@@ -100,58 +100,58 @@ SELECT is(pg_temp.error_of($$SELECT pg_temp.finish('never', 0, true)$$) ->> 'cod
           'end_of_an_unknown_id_is_not_found');
 
 -- A new epoch aborts the previous epoch's open transaction.
-SELECT is(pg_temp.init('tx-2'), 'txn-' || left(encode(sha256('tx-2'), 'hex'), 16) || ' 1', 'a_new_epoch');
+SELECT is(pg_temp.init('tx-2'), 'txn-' || left(encode(sha256('tx-2'), 'hex'), 16) || ' 1', 'init_producer_id_raises_the_epoch');
 SELECT is(pg_temp.error_of(pg_temp.begin_of('tx-2', 1)), NULL, 'begins');
-SELECT is(pg_temp.add('tx-2', 1, 'u', 0, 1, 'left'), 'appended 0-0', 'and_leaves_a_record');
-SELECT is(pg_temp.stable('u', 0), '0 of 1', 'which_blocks_readers');
-SELECT is(pg_temp.init('tx-2'), 'txn-' || left(encode(sha256('tx-2'), 'hex'), 16) || ' 2', 'the_next_epoch');
-SELECT is(pg_temp.stable('u', 0), '2 of 2', 'aborts_it_first');
-SELECT is(pg_temp.add('tx-2', 1, 'u', 0, 2, 'late'), 'fenced, current 2', 'and_fences_the_old_one');
+SELECT is(pg_temp.add('tx-2', 1, 'u', 0, 1, 'left'), 'appended 0-0', 'the_new_epoch_appends_a_record');
+SELECT is(pg_temp.stable('u', 0), '0 of 1', 'the_open_transaction_blocks_readers');
+SELECT is(pg_temp.init('tx-2'), 'txn-' || left(encode(sha256('tx-2'), 'hex'), 16) || ' 2', 'a_second_init_raises_the_epoch_again');
+SELECT is(pg_temp.stable('u', 0), '2 of 2', 'a_new_epoch_aborts_the_open_transaction');
+SELECT is(pg_temp.add('tx-2', 1, 'u', 0, 2, 'late'), 'fenced, current 2', 'the_new_epoch_fences_the_old_one');
 
 -- Deadlines.
 SELECT is(pg_temp.error_of(pg_temp.begin_of('tx-2', 2, _timeout => 0)), NULL, 'a_transaction_with_timeout_zero');
 SELECT is(pg_temp.add('tx-2', 2, 'u', 0, 1, 'x'), 'overdue', 'has_timed_out_for_a_publish');
-SELECT is(pg_temp.status('tx-2'), 'aborted 0 0 0', 'and_aborted_by_the_next_request');
+SELECT is(pg_temp.status('tx-2'), 'aborted 0 0 0', 'the_next_request_aborts_a_timed_out_transaction');
 SELECT is(pg_temp.finish('tx-2', 2, true), 'transaction_aborted {"transactional_id": "tx-2"}',
-          'so_that_commit_is_rejected');
-SELECT is(pg_temp.init('tx-2') LIKE '% 3', true, 'another_session');
-SELECT is(pg_temp.error_of(pg_temp.begin_of('tx-2', 3, _timeout => 0)), NULL, 'without_time');
+          'a_timed_out_transaction_cannot_commit');
+SELECT is(pg_temp.init('tx-2') LIKE '% 3', true, 'the_producer_gets_epoch_3');
+SELECT is(pg_temp.error_of(pg_temp.begin_of('tx-2', 3, _timeout => 0)), NULL, 'a_transaction_begins_with_a_timeout_of_zero');
 SELECT is(pg_temp.finish('tx-2', 3, true), 'transaction_aborted {"transactional_id": "tx-2"}',
           'a_timed_out_transaction_is_not_committed');
-SELECT is(pg_temp.init('tx-2') LIKE '% 4', true, 'one_more_epoch');
-SELECT is(pg_temp.error_of(pg_temp.begin_of('tx-2', 4)), NULL, 'with_a_record');
+SELECT is(pg_temp.init('tx-2') LIKE '% 4', true, 'the_producer_gets_epoch_4');
+SELECT is(pg_temp.error_of(pg_temp.begin_of('tx-2', 4)), NULL, 'the_new_epoch_begins_a_transaction');
 SELECT is(pg_temp.add('tx-2', 4, 'u', 0, 1, 'x'), 'appended 2-2', 'that_is_left');
 SELECT is((SELECT (a.done, a.more)::text FROM abort_overdue_transactions(200) a), '(0,f)',
           'housekeeping_leaves_transactions_before_their_deadline');
 UPDATE transaction_states SET deadline = clock_timestamp() WHERE transactional_id = 'tx-2' AND state = 'open';
 SELECT is((SELECT (a.done, a.more)::text FROM abort_overdue_transactions(200) a), '(1,t)',
           'housekeeping_aborts_timed_out_transactions');
-SELECT is(pg_temp.stable('u', 0), '4 of 4', 'and_readers_continue');
+SELECT is(pg_temp.stable('u', 0), '4 of 4', 'readers_continue_after_the_abort');
 
 -- Checks at commit.
-SELECT is(pg_temp.init('tx-3') LIKE '% 0', true, 'a_third_producer');
-SELECT is(pg_temp.error_of(pg_temp.begin_of('tx-3', 0)), NULL, 'begins_again');
-SELECT is(pg_temp.add('tx-3', 0, 'u', 0, 1, 'x'), 'appended 4-4', 'with_one_record');
+SELECT is(pg_temp.init('tx-3') LIKE '% 0', true, 'a_third_producer_is_initialized');
+SELECT is(pg_temp.error_of(pg_temp.begin_of('tx-3', 0)), NULL, 'the_third_producer_begins_a_transaction');
+SELECT is(pg_temp.add('tx-3', 0, 'u', 0, 1, 'x'), 'appended 4-4', 'the_next_transaction_appends_one_record');
 SELECT count(*) FROM pg_temp.create_topic('u', _auth_policy => 'acl', _write_acl => '{alice}') \g /dev/null
 SELECT is(pg_temp.error_of($$SELECT pg_temp.finish('tx-3', 0, true)$$),
           '{"code": "commit_rejected", "state": "open", "reason": "topic_access_denied operation=write topic=u"}',
           'commit_needs_write_access');
-SELECT is(pg_temp.status('tx-3'), 'open 1 1 0', 'and_stays_open_without');
-SELECT is(pg_temp.finish('tx-3', 0, true, 'alice'), 'committed 1 0', 'with_it_it_commits');
+SELECT is(pg_temp.status('tx-3'), 'open 1 1 0', 'a_transaction_stays_open_without_write_access');
+SELECT is(pg_temp.finish('tx-3', 0, true, 'alice'), 'committed 1 0', 'a_transaction_commits_with_write_access');
 SELECT pg_temp.init('tx-acl') \g /dev/null
 SELECT pg_temp.error_of(pg_temp.begin_of('tx-acl', 0)), pg_temp.add('tx-acl', 0, 'u', 0, 1, 'x'),
        add_acl_entries('{topic}', '{u}', '{literal}', '{User:bob}', '{*}', '{write}', '{allow}') \g /dev/null
 SELECT is(pg_temp.finish('tx-acl', 0, true, 'bob'), 'committed 1 0', 'a_principal_with_write_permission_may_commit');
 
 -- Limits.
-SELECT is(pg_temp.init('tx-4') LIKE '% 0', true, 'a_fourth_producer');
-SELECT is(pg_temp.error_of(pg_temp.begin_of('tx-4', 0)), NULL, 'begins_too');
-SELECT is(pg_temp.add('tx-4', 0, 't', 0, 1, 'x'), 'appended 7-7', 'a_first_record');
+SELECT is(pg_temp.init('tx-4') LIKE '% 0', true, 'a_fourth_producer_is_initialized');
+SELECT is(pg_temp.error_of(pg_temp.begin_of('tx-4', 0)), NULL, 'the_fourth_producer_begins_a_transaction');
+SELECT is(pg_temp.add('tx-4', 0, 't', 0, 1, 'x'), 'appended 7-7', 'the_first_record_is_appended');
 UPDATE transaction_requests SET sequence = 9999, byte_total = 100
  WHERE transaction_id = (SELECT transaction_id FROM transaction_states WHERE transactional_id = 'tx-4');
 SELECT is(pg_temp.add('tx-4', 0, 't', 0, 2, 'x'), 'appended 8-8', 'the_10000th_record_is_accepted');
 SELECT is(pg_temp.add('tx-4', 0, 't', 0, 3, 'x'), 'capacity 10000', 'one_more_is_not');
-SELECT is(pg_temp.add('tx-4', 0, 't', 1, 1, 'x'), 'capacity 10000', 'in_no_partition');
+SELECT is(pg_temp.add('tx-4', 0, 't', 1, 1, 'x'), 'capacity 10000', 'the_record_limit_applies_to_every_partition');
 UPDATE transaction_requests SET sequence = sequence - 9000, byte_total = 67108864
  WHERE transaction_id = (SELECT transaction_id FROM transaction_states WHERE transactional_id = 'tx-4');
 SELECT is(pg_temp.add('tx-4', 0, 't', 0, 3, 'x'), 'capacity 67108864', 'bytes_are_limited_too');
@@ -161,6 +161,6 @@ SELECT is((SELECT (x.state, x.is_final, x.messages, x.partitions, x.blocked_reco
              FROM transactions x WHERE x.transactional_id = 'tx-4'),
           '(open,f,2,{t/0},2)', 'the_view_shows_the_records_that_a_transaction_holds_back');
 SELECT is((SELECT string_agg(x.state, ' ' ORDER BY x.producer_epoch) FROM transactions x
-            WHERE x.transactional_id = 'tx-1'), 'committed', 'and_finished_ones');
+            WHERE x.transactional_id = 'tx-1'), 'committed', 'the_view_shows_finished_transactions');
 SELECT * FROM finish();
 ROLLBACK;

@@ -17,10 +17,10 @@ SELECT pg_temp.init('a'), pg_temp.init('b') \g /dev/null
 SELECT pg_temp.error_of(pg_temp.begin_of('a', 0)), pg_temp.error_of(pg_temp.begin_of('b', 0)) \g /dev/null
 SELECT pg_temp.add('a', 0, 't', 0, 1, 'x'), pg_temp.append('t', '{y}'), pg_temp.add('b', 0, 't', 0, 1, 'z') \g /dev/null
 SELECT is(pg_temp.fetched(0, 0, true), 'stable 0:', 'nothing_undecided_is_fetched');
-SELECT is(pg_temp.fetched(0, 0, false), 'stable 0: 0 open a 1 2 open b', 'unless_it_is_wanted');
+SELECT is(pg_temp.fetched(0, 0, false), 'stable 0: 0 open a 1 2 open b', 'undecided_records_are_fetched_on_request');
 SELECT is(pg_temp.finish('b', 0, false), 'aborted 1 0', 'the_second_ends_first');
 SELECT is(pg_temp.fetched(0, 0, true), 'stable 0:', 'the_first_still_blocks_all_readers');
-SELECT is(pg_temp.finish('a', 0, true), 'committed 1 0', 'until_it_ends');
+SELECT is(pg_temp.finish('a', 0, true), 'committed 1 0', 'readers_continue_when_the_first_transaction_ends');
 SELECT is(pg_temp.fetched(0, 0, true), 'stable 5: 0 committed a 1 2 aborted b 3 aborted b 4 committed a',
           'every_decision_comes_with_its_batch');
 SELECT is(pg_temp.fetched(2, 5, true), 'stable 5: 2 aborted b 3 aborted b 4 committed a', 'a_known_end_changes_nothing');
@@ -56,7 +56,7 @@ SELECT pg_temp.finished(10000) \g /dev/null
 SELECT is((SELECT stable_offset FROM partitions WHERE topic = 't' AND partition = 0), 20005::bigint,
           'ten_thousand_transactions_are_finished');
 SELECT cmp_ok(pg_temp.cost(20004, 20005), '<=', :before + 10, 'they_cost_a_reader_at_the_end_nothing_even_before_a_vacuum');
-SELECT cmp_ok(pg_temp.cost(10000, 20005), '<=', :before + 10, 'nor_one_in_the_middle');
+SELECT cmp_ok(pg_temp.cost(10000, 20005), '<=', :before + 10, 'finished_transactions_cost_a_reader_in_the_middle_nothing');
 VACUUM transaction_partitions;
 SELECT cmp_ok(pg_temp.cost(20004, 0), '<=', :before + 10, 'nor_after_one_for_a_broker_with_no_cached_state');
 SELECT * FROM finish();

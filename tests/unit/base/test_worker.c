@@ -156,7 +156,8 @@ int main(void) {
   const struct CMUnitTest tests[] = {
       cmocka_unit_test_setup_teardown(jobs_run_on_threads_and_end_on_the_loop, reset, tear_down),
       cmocka_unit_test_setup_teardown(one_thread_keeps_the_order, reset, tear_down),
-      cmocka_unit_test_setup_teardown(a_completion_callback_may_submit_another_job, reset, tear_down),
+      cmocka_unit_test_setup_teardown(a_completion_callback_may_submit_another_job, reset,
+                                      tear_down),
       cmocka_unit_test_setup_teardown(stopping_finishes_queued_jobs, reset, tear_down),
       cmocka_unit_test_setup_teardown(an_idle_pool_does_not_keep_the_loop_alive, reset, tear_down),
       cmocka_unit_test_setup_teardown(workers_block_signals, reset, tear_down),

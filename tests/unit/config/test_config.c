@@ -501,7 +501,8 @@ static void static_groups_are_read(void **state) {
   assert_file_rejected("static_consumer_groups: [{topics: [a]}]", "a group needs a name");
   assert_file_rejected("static_consumer_groups: [{name: g h, topics: [a]}]", "without white space");
   assert_file_rejected("static_consumer_groups: [{name: g}]", "no topics for group g");
-  assert_file_rejected("static_consumer_groups: [{name: g, consumer_count: 0}]", "must be a positive integer");
+  assert_file_rejected("static_consumer_groups: [{name: g, consumer_count: 0}]",
+                       "must be a positive integer");
 }
 
 /* Output and reload */

@@ -204,9 +204,12 @@ static void work_is_bounded(void **state) {
 
 int main(void) {
   const struct CMUnitTest tests[] = {
-      cmocka_unit_test(compatibility_follows_the_resolution_rules), cmocka_unit_test(compatibility_matches_another_registry),
-      cmocka_unit_test(invalid_schemas_are_rejected_with_a_reason), cmocka_unit_test(equivalent_schemas_have_one_normal_form),
-      cmocka_unit_test(references_are_resolved), cmocka_unit_test(work_is_bounded),
+      cmocka_unit_test(compatibility_follows_the_resolution_rules),
+      cmocka_unit_test(compatibility_matches_another_registry),
+      cmocka_unit_test(invalid_schemas_are_rejected_with_a_reason),
+      cmocka_unit_test(equivalent_schemas_have_one_normal_form),
+      cmocka_unit_test(references_are_resolved),
+      cmocka_unit_test(work_is_bounded),
   };
   return cmocka_run_group_tests(tests, NULL, NULL);
 }
