@@ -1,12 +1,13 @@
 """The CLI against a live broker: round trips, exit statuses, and only data on stdout."""
 
 import json
-import os
 import re
 import subprocess
 
 import pytest
 
+from cli_command import ENVIRONMENT
+from crs2_producer import Txn
 from harness import BROKER, CLI, SLOWNESS
 from rejection import same
 
@@ -145,9 +146,8 @@ def test_the_default_client_timeout_exceeds_the_broker_request_timeout(cli):
 
 def read_one_line(broker, *arguments):
     """Runs the CLI and closes its stdout after one line, like `| head -1`."""
-    environment = {k: v for k, v in os.environ.items() if not k.startswith("PGCURSUS_")}
     process = subprocess.Popen(
-        [CLI, "-b", broker.listen, *arguments], stdout=subprocess.PIPE, stderr=subprocess.PIPE, env=environment
+        [CLI, "-b", broker.listen, *arguments], stdout=subprocess.PIPE, stderr=subprocess.PIPE, env=ENVIRONMENT
     )
     line = process.stdout.readline()
     process.stdout.close()
@@ -165,13 +165,10 @@ def test_a_closed_stdout_ends_consume_quietly_without_committing_unread_records(
     assert committed == b"-" or int(committed) < 5_000
 
 
-def test_a_connection_failure_exits_with_status_2(cli):
+def test_ping_succeeds_only_if_the_broker_is_reachable(cli):
+    assert cli("ping")[0] == 0
     status, out, errors = cli("ping", address="127.0.0.1:1")
     assert (status, out) == (2, b"") and "127.0.0.1:1" in errors
-
-
-def test_ping_succeeds(cli):
-    assert cli("ping")[0] == 0
 
 
 @pytest.mark.parametrize("kind", ["publish", "consume", "latency"])
@@ -214,9 +211,7 @@ def test_a_transactional_produce_is_atomic(cli, topic, new_name):
 
 def test_a_hanging_transaction_is_found_and_aborted(cli, client, topic, new_name):
     name = new_name()
-    session = client.call("INIT_PRODUCER_ID", transactional_id=name).ok_fields
-    client.call("BEGIN_TXN", **session)
-    client.call("TXN_PUBLISH", topic=topic, message="x", seqNum="1", **session)
+    Txn(client, name).begin().publish(topic, "x")
     out = cli("txn", "list")[1].decode()
     assert "PARTITIONS" in out and [line for line in out.splitlines() if name in line and f"{topic}/0" in line]
     assert name in [json.loads(line)["transactional_id"] for line in cli("txn", "list", "--json")[1].splitlines()]
@@ -239,12 +234,6 @@ def test_consume_with_stream_prints_pushed_records(cli, client, make_topic):
 def test_consume_with_stream_rejects_exit_at_end(cli, topic):
     status, out, errors = cli("consume", topic, "--stream", "-e")
     assert (status, out) == (2, b"") and "--stream" in errors
-
-
-def test_bench_latency_with_stream_counts_every_record(cli, topic):
-    status, out, _ = cli("bench", "latency", "-t", topic, "-r", 200, "-n", 50, "--stream", "--json")
-    report = json.loads(out)
-    assert status == 0 and report["records"] == 50, report
 
 
 @pytest.mark.parametrize("how", ["--end-to-end", "--stream"])

@@ -1,51 +1,21 @@
 """The CLI as a consumer group member, and the `group` commands."""
 
 import signal
-import subprocess
 
 import pytest
 
-from cli_command import ENVIRONMENT, run
-from harness import CLI, SLOWNESS, wait_until
-
-
-class Member:
-    """A `consume -g` process in the background."""
-
-    def __init__(self, broker, folder, group, topic, *options):
-        self.path, self.errors_path = folder / f"out-{id(self)}", folder / f"errors-{id(self)}"
-        with open(self.path, "wb") as out, open(self.errors_path, "wb") as errors:
-            self.process = subprocess.Popen(
-                [CLI, "-b", broker.listen, "consume", topic, "-g", group, *map(str, options)],
-                stdout=out,
-                stderr=errors,
-                env=ENVIRONMENT,
-            )
-
-    def lines(self):
-        return self.path.read_text().splitlines()
-
-    def errors(self):
-        return self.errors_path.read_text()
-
-    def stop(self, number=signal.SIGTERM):
-        self.process.send_signal(number)
-        return self.process.wait(20 * SLOWNESS), self.errors()
+from cli_command import run
+from harness import SLOWNESS, wait_until
 
 
 @pytest.fixture
-def member(broker, tmp_path):
-    members = []
+def member(broker, start):
+    """member(group, topic) runs `consume -g` in the background."""
+    return lambda group, topic: start(broker.listen, "consume", topic, "-g", group)
 
-    def start(*arguments):
-        members.append(Member(broker, tmp_path, *arguments))
-        return members[-1]
 
-    yield start
-    for each in members:
-        if each.process.poll() is None:
-            each.process.kill()
-            each.process.wait(120)
+def lines(member):
+    return member.out.read_text().splitlines()
 
 
 def members_of(client, group):
@@ -61,7 +31,7 @@ def test_group_names_that_contain_commas_are_listed_intact(broker, client, topic
     assert status == 0 and [line for line in out.splitlines() if stem in line] == names
 
 
-def test_consuming_as_a_member_commits_what_was_printed(broker, client, topic, new_name):
+def test_consuming_as_a_member_commits_the_printed_records(broker, client, topic, new_name):
     group = new_name()
     run(broker, "produce", topic, data=b"".join(b"%d\n" % n for n in range(10)))
     status, out, errors = run(broker, "consume", topic, "-g", group, "-n", 4)
@@ -82,29 +52,34 @@ def test_members_rebalance_when_one_joins_or_leaves(broker, client, make_topic, 
     wait_until(lambda: len(members_of(client, group)) == 1, within=10 * SLOWNESS, what="the first member")
     for number in range(8):
         client.publish(topic, b"a%d" % number, number % 4)
-    wait_until(lambda: len(first.lines()) == 8, within=15 * SLOWNESS, what="the first records")
+    wait_until(lambda: len(lines(first)) == 8, within=15 * SLOWNESS, what="the first records")
     second = member(group, topic)
     wait_until(lambda: len(members_of(client, group)) == 2, within=10 * SLOWNESS, what="the second member")
     # The first member sees the rebalance at its next heartbeat. Until then it may print records that it cannot commit.
     wait_until(
-        lambda: first.errors().count("rebalanced") == 1, within=10 * SLOWNESS, what="the rebalance after the join"
+        lambda: first.errors.read_text().count("rebalanced") == 1,
+        within=10 * SLOWNESS,
+        what="the rebalance after the join",
     )
     for number in range(8):
         client.publish(topic, b"b%d" % number, number % 4)
-    wait_until(lambda: len(first.lines()) + len(second.lines()) >= 16, within=15 * SLOWNESS, what="all records")
-    assert sorted(first.lines() + second.lines()) == sorted(
+    wait_until(lambda: len(lines(first)) + len(lines(second)) >= 16, within=15 * SLOWNESS, what="all records")
+    assert sorted(lines(first) + lines(second)) == sorted(
         [f"a{n}" for n in range(8)] + [f"b{n}" for n in range(8)]
     ), "each record is printed once"
-    assert len(second.lines()) == 4
-    assert second.stop()[0] == 0
+    assert len(lines(second)) == 4
+    assert second.end()[0] == 0
     wait_until(lambda: len(members_of(client, group)) == 1, within=10 * SLOWNESS, what="the departure")
     wait_until(
-        lambda: first.errors().count("rebalanced") == 2, within=10 * SLOWNESS, what="the rebalance after the leave"
+        lambda: first.errors.read_text().count("rebalanced") == 2,
+        within=10 * SLOWNESS,
+        what="the rebalance after the leave",
     )
     for number in range(4):
         client.publish(topic, b"c%d" % number, number)
-    wait_until(lambda: len(first.lines()) == 8 + 4 + 4, within=15 * SLOWNESS, what="the records of all partitions")
-    status, errors = first.stop(signal.SIGINT)
+    wait_until(lambda: len(lines(first)) == 8 + 4 + 4, within=15 * SLOWNESS, what="the records of all partitions")
+    first.process.send_signal(signal.SIGINT)
+    status, errors = first.end(terminate=False)
     assert status == 0 and "rebalanced" in errors
     offsets = [client.call("FETCH_OFFSET", topic=topic, partition=p, group=group).ok_fields["offset"] for p in range(4)]
     assert offsets == ["5"] * 4
@@ -152,10 +127,10 @@ def test_seek_resets_offsets_and_delete_requires_an_empty_group(broker, client, 
     assert (status, out) == (1, "") and "has active members" in errors
     assert seek("--to", "soon")[0] == 2
     assert seek("--to", "1", "-p", "0", "--force")[0] == 0
-    wait_until(lambda: running.lines() == ["0", "1", "2", "1", "2"], within=20 * SLOWNESS, what="the replayed records")
+    wait_until(lambda: lines(running) == ["0", "1", "2", "1", "2"], within=20 * SLOWNESS, what="the replayed records")
     delete = ("group", "delete", group, "--database", broker.dsn)
     status, _, errors = run(broker, *delete)
     assert status == 1 and f"group {group} has active members" in errors
-    assert running.stop()[0] == 0
+    assert running.end()[0] == 0
     assert run(broker, *delete)[:2] == (0, f"Deleted group {group}.\n")
     assert f"group {group} does not exist" in run(broker, *delete)[2]

@@ -11,7 +11,7 @@ from harness import CLI, wait_until
 pytestmark = pytest.mark.slow
 
 
-def test_a_rolling_restart_loses_and_duplicates_no_records(balanced, haproxy, start):  # noqa: F811
+def test_a_rolling_restart_loses_and_duplicates_no_records(balanced, haproxy, start):
     address = haproxy.address
     producer = start(address, "produce", "t", stdin=subprocess.PIPE)
     consumers = [start(address, "consume", "t", *options) for options in ([], ["--stream"], ["-g", "g"])]

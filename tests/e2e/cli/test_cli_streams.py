@@ -10,7 +10,7 @@ def streams(make_topic):
     return make_topic(4, event_sourcing="true")
 
 
-def test_events_are_appended_and_read(cli, streams):  # noqa: F811
+def test_events_are_appended_and_read(cli, streams):
     assert cli("stream", "append", streams, "order-123", "one", "--version", 1, "--event-type", "T")[:2] == (
         0,
         b"VERSION  OFFSET  PARTITION\n      1       0          2\n",
@@ -31,7 +31,7 @@ def test_events_are_appended_and_read(cli, streams):  # noqa: F811
     assert len(cli("stream", "read", streams, "order-123", "--json", "-n", 1)[1].splitlines()) == 2
 
 
-def test_snapshots_are_saved_and_shown(cli, streams):  # noqa: F811
+def test_snapshots_are_saved_and_shown(cli, streams):
     cli("stream", "append", streams, "order-123", "one")
     assert cli("stream", "snapshot", streams, "order-123")[:2] == (0, b"null\n")
     assert cli("stream", "snapshot", streams, "order-123", "state", "--version", 1)[0] == 0
@@ -45,7 +45,7 @@ def test_snapshots_are_saved_and_shown(cli, streams):  # noqa: F811
     assert (len(lines), json.loads(lines[0])["snapshot"]["payload"]) == (1, "state")
 
 
-def test_prove_checks_that_a_stream_is_complete(cli, make_topic):  # noqa: F811
+def test_prove_checks_that_a_stream_is_complete(cli, make_topic):
     topic = make_topic(4, event_sourcing="true", aggregate_replay="true", idempotent="true")
     for n in (1, 2):
         assert (
@@ -60,12 +60,12 @@ def test_prove_checks_that_a_stream_is_complete(cli, make_topic):  # noqa: F811
     assert (status, out) == (1, b"") and "proof" in errors
 
 
-def test_bench_append_stream_reports_its_records(cli, new_name):  # noqa: F811
+def test_bench_append_stream_reports_its_records(cli, new_name):
     status, out, _ = cli("bench", "append-stream", "-t", new_name(), "-c", 4, "-n", 100, "--json")
     assert status == 0 and json.loads(out)["records"] >= 100
 
 
-def test_bench_read_stream_reports_its_records(cli, new_name):  # noqa: F811
+def test_bench_read_stream_reports_its_records(cli, new_name):
     topic = new_name()
     for _ in range(2):  # the second run finds the stream of the first
         status, out, _ = cli("bench", "read-stream", "-t", topic, "--events", 700, "-n", 1400, "--json")

@@ -22,7 +22,9 @@ def tail(broker, topic, partition, stop, out):
                 return
 
 
-def run_load(brokers, topic, partitions, acks, records):
+@pytest.mark.parametrize("partitions, acks, records", [(4, "all", 6000), (1, "1", 3000)])
+def test_concurrent_producers_store_each_record_once(broker, second_broker, make_topic, partitions, acks, records):
+    brokers, topic = [broker, second_broker], make_topic(partitions)
     stop, seen, threads = threading.Event(), [[] for _ in range(partitions)], []
     for partition in range(partitions):
         thread = threading.Thread(
@@ -31,7 +33,7 @@ def run_load(brokers, topic, partitions, acks, records):
         thread.start()
         threads.append(thread)
     with Load(brokers, topic, partitions, threads=16, acks=acks) as load:
-        load.wait_for_acks(records, 60)
+        load.wait_for_acks(records // 6 if SANITIZED else records, 60)
     stop.set()
     for thread in threads:
         thread.join(120)
@@ -41,15 +43,6 @@ def run_load(brokers, topic, partitions, acks, records):
     for partition, payloads in enumerate(seen):
         mine = {name for name, (acked_partition, _) in load.acked.items() if acked_partition == partition}
         assert len(payloads) == len(set(payloads)) and set(payloads) == mine, "the consumer saw each record once"
-
-
-def test_concurrent_producers_on_two_brokers_store_each_record_once(broker, second_broker, make_topic):
-    topic = make_topic(partitions=4)
-    run_load([broker, second_broker], topic, 4, "all", 1000 if SANITIZED else 6000)
-
-
-def test_concurrent_producers_on_one_partition_store_each_record_once(broker, second_broker, make_topic):
-    run_load([broker, second_broker], make_topic(), 1, "1", 500 if SANITIZED else 3000)
 
 
 def test_a_broker_killed_under_load_loses_nothing(start_broker, database):

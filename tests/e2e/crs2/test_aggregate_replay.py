@@ -7,6 +7,7 @@ import pytest
 
 from crs2client import Batch, BrokerError, Record
 from harness import sql
+from parallel import on_connections
 from rejection import Text, batch_rejected, check, rejected
 
 DIGEST = b"03494afd4248c42f5fa1237bf2eeebe751ab8d9c977d55405fcb17469dbd91f8"
@@ -172,23 +173,18 @@ def test_publish_to_an_aggregate_replay_topic_is_rejected(client, matches):
 
 
 def test_an_event_sent_to_two_brokers_concurrently_is_stored_once(broker, second_broker, client, matches):
-    gate, responses = threading.Barrier(4), []
+    gate = threading.Barrier(4)
 
-    def send(number):
-        with (broker, second_broker)[number % 2].client() as connection:
-            for version in range(1, 21):
-                gate.wait(120)
-                responses.append((version, append(connection, matches, "k", version)))
+    def send(connection, _):
+        responses = []
+        for version in range(1, 21):
+            gate.wait(120)
+            responses.append(append(connection, matches, "k", version))
+        return responses
 
-    threads = [threading.Thread(target=send, args=(n,)) for n in range(4)]
-    for thread in threads:
-        thread.start()
-    for thread in threads:
-        thread.join(120)
-    for version in range(1, 21):
-        assert [a for v, a in responses if v == version] == [
-            f"OK version={version} offset={version - 1} partition={responses[0][1].rpartition('=')[2]}"
-        ] * 4
+    responses = on_connections((broker, second_broker), 4, send)
+    partition = responses[0][0].rpartition("=")[2]
+    assert responses == [[f"OK version={n + 1} offset={n} partition={partition}" for n in range(20)]] * 4
     assert proof(client, matches, "k")["event_count"] == 20
 
 
@@ -251,6 +247,9 @@ def test_the_expected_last_sequence_must_be_positive(client, matches, value):
 
 
 def test_an_incomplete_proof_names_the_reason(client, matches, broker):
+    def range_unproven(status, key="match-42"):
+        unproven(client, status, matches, key, "AGGREGATE_EVENT_RANGE_READ", "range", from_sequence=1, to_sequence=1)
+
     for version in range(1, 4):
         append(client, matches, "match-42", version)
     found = unproven(client, "proof_unavailable", matches, "match-42", expected_last_sequence=4)
@@ -259,7 +258,7 @@ def test_an_incomplete_proof_names_the_reason(client, matches, broker):
         True,
         "expected last sequence 4, got 3",
     )
-    found = unproven(client, "not_found", matches, "nobody")
+    found = unproven(client, "not_found", matches, "unknown_match")
     assert (found["event_count"], "first_offset" in found, found["sequence_complete"]) == (0, False, False)
 
     log = f"log_id = (SELECT log_id FROM pgcursus_internal.topic_definition('{matches}')) AND partition = 3"
@@ -269,16 +268,7 @@ def test_an_incomplete_proof_names_the_reason(client, matches, broker):
     )
     found = unproven(client, "identity_conflict", matches, "match-42")
     assert (found["event_count"], found["last_offset"], found["retention_complete_from_sequence_one"]) == (2, 1, False)
-    unproven(
-        client,
-        "identity_conflict",
-        matches,
-        "match-42",
-        command="AGGREGATE_EVENT_RANGE_READ",
-        kind="range",
-        from_sequence=1,
-        to_sequence=1,
-    )
+    range_unproven("identity_conflict")
     sql(
         broker.dsn,
         f"UPDATE pgcursus_internal.record_batches SET payloads = ARRAY['match-42-3'::bytea]"
@@ -286,30 +276,12 @@ def test_an_incomplete_proof_names_the_reason(client, matches, broker):
     )
     sql(broker.dsn, f"DELETE FROM pgcursus_internal.record_batches WHERE {log} AND base_offset = 1")
     assert unproven(client, "sequence_gap", matches, "match-42")["latest_retained_sequence"] == 1
-    unproven(
-        client,
-        "sequence_gap",
-        matches,
-        "match-42",
-        command="AGGREGATE_EVENT_RANGE_READ",
-        kind="range",
-        from_sequence=1,
-        to_sequence=1,
-    )
+    range_unproven("sequence_gap")
     sql(broker.dsn, f"UPDATE pgcursus_internal.partition_states SET earliest_offset = 2 WHERE {log}")
     found = unproven(client, "retention_gap", matches, "match-42")
     assert (found["earliest_retained_sequence"], found["first_offset"]) == (3, 2)
-    for kind in ("retention_gap", "not_found"):
-        unproven(
-            client,
-            kind,
-            matches,
-            "match-42" if kind == "retention_gap" else "nobody",
-            command="AGGREGATE_EVENT_RANGE_READ",
-            kind="range",
-            from_sequence=1,
-            to_sequence=1,
-        )
+    range_unproven("retention_gap")
+    range_unproven("not_found", "unknown_match")
 
 
 # ---- AGGREGATE_EVENT_RANGE_READ ------------------------------------------------------------------

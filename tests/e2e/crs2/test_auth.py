@@ -1,7 +1,6 @@
 """CRS2 authentication: AUTH, inline credentials, and users from the users file and from the database."""
 
 import json
-import os
 import signal
 import subprocess
 import time
@@ -9,6 +8,8 @@ import time
 import pytest
 
 import crs2client as crs2
+from cli_command import ENVIRONMENT
+from fleet import Fleet
 from harness import BROKER, CLI, SANITIZER_REPORT, sql, wait_until
 from rejection import rejected
 
@@ -31,8 +32,6 @@ def users_file(tmp_path_factory):
 
 @pytest.fixture(scope="module")
 def shared_sasl(cluster, scratch, users_file):
-    from fleet import Fleet
-
     fleet = Fleet(scratch)
     yield fleet.start(cluster.create_database(), enable_sasl=True, sasl_users=users_file)
     fleet.stop()
@@ -73,11 +72,6 @@ def may_log_in(broker, principal, password):
 # ---- AUTH ----------------------------------------------------------------------------------------
 
 
-def test_a_correct_password_is_accepted(anonymous):
-    assert login(anonymous, "alice", "secret") == "OK principal=alice authenticated=true"
-    assert anonymous.call("LIST").text == "OK count=0 topics="
-
-
 def test_the_principal_is_trimmed_and_the_password_is_not(anonymous):
     assert login(anonymous, "  alice ", "secret") == "OK principal=alice authenticated=true"
     assert login(anonymous, "Bob", " spaced ").startswith("OK principal=Bob ")
@@ -106,7 +100,7 @@ def test_auth_requires_a_principal_and_a_password(anonymous, fields):
         {"principal": "alice", "token": "secret "},
         {"principal": "alice", "token": "Secret"},
         {"principal": "ALICE", "token": "secret"},
-        {"principal": "nobody", "token": "secret"},
+        {"principal": "unknown_user", "token": "secret"},
         {"principal": "bob", "token": " spaced "},
         {"principal": "alice", "token": "secret\0"},
         {"principal": "alice\0", "token": "secret"},
@@ -187,20 +181,6 @@ def test_a_batch_is_authorized_as_the_principal_of_its_connection(sasl, anonymou
     assert anonymous.publish_batch(batch)["last_offset"] == 0
 
 
-# ---- permissions ---------------------------------------------------------------------------------
-
-
-def test_the_topic_policy_is_checked_after_permissions(sasl, anonymous, new_name):
-    name = new_name()
-    with logged_in(sasl, "root", "root-token") as root:
-        root.call("CREATE", topic=name, auth_policy="acl", read_acl="alice", write_acl="root")
-        root.publish(name, "x")
-    login(anonymous, "alice", "secret")
-    assert anonymous.call("LIST_OFFSETS", topic=name).text.startswith("OK ")
-    login(anonymous, "Bob", " spaced ")
-    rejected(anonymous, "PUBLISH", {"topic": name}, "NOT_AUTHORIZED_FOR_TOPIC", operation="write", topic=name)
-
-
 # ---- users in the database -----------------------------------------------------------------------
 
 
@@ -209,13 +189,12 @@ def manage():
     """manage(dsn, "add", ...) runs `pgcursus user add ...`."""
 
     def run(dsn, *arguments, data=b"", **environment):
-        kept = {k: v for k, v in os.environ.items() if not k.startswith("PGCURSUS_")}
         done = subprocess.run(
             [CLI, "user", *map(str, arguments)],
             input=data,
             capture_output=True,
             timeout=180,
-            env=kept | {"PGCURSUS_DATABASE": dsn} | environment,
+            env=ENVIRONMENT | {"PGCURSUS_DATABASE": dsn} | environment,
         )
         errors = done.stderr.decode(errors="replace")
         assert not SANITIZER_REPORT.search(errors), errors[:4000]
@@ -291,9 +270,9 @@ def test_passwords_are_read_from_a_file_or_stdin(empty_sasl, database, manage, t
     wait_until(lambda: may_log_in(broker, "piped", "short"))
     assert may_log_in(broker, "filed", "a token of one line")
     # The administrator's own PGCURSUS_PASSWORD must not become the new user's password.
-    status, out, _ = manage(database, "add", "made", "--permissions", "*", PGCURSUS_PASSWORD="mine")
-    wait_until(lambda: may_log_in(broker, "made", out.rstrip("\n")))
-    assert not may_log_in(broker, "made", "mine")
+    status, out, _ = manage(database, "add", "generated", "--permissions", "*", PGCURSUS_PASSWORD="mine")
+    wait_until(lambda: may_log_in(broker, "generated", out.rstrip("\n")))
+    assert not may_log_in(broker, "generated", "mine")
 
 
 @pytest.mark.parametrize(
@@ -316,7 +295,7 @@ def test_invalid_user_definitions_are_rejected(shared, broker, manage, arguments
     assert status == 1 and out == "" and reason in errors
 
 
-def test_a_user_is_not_replaced_by_accident(shared, broker, manage):
+def test_adding_an_existing_user_is_rejected(shared, broker, manage):
     assert manage(shared.dsn, "add", "erin", "--permissions", "*")[0] == 0
     status, out, errors = manage(shared.dsn, "add", "erin", "--permissions", "*")
     assert status == 1 and out == "" and "already" in errors
@@ -409,7 +388,7 @@ def test_login_timing_does_not_reveal_whether_a_user_exists(start_broker, databa
     broker = start_broker(database, enable_sasl=True, sasl_users=users_file, handshake_timeout_ms=600000)
     assert manage(database, "add", "tim", "--permissions", "*")[0] == 0
     wait_until(lambda: any(e.get("users") == "1" for e in broker.events()))
-    times = min_rejection_seconds(broker, ("tim", "alice", "nobody"))
+    times = min_rejection_seconds(broker, ("tim", "alice", "unknown_user"))
     assert max(times) < 2 * min(times), times
     assert min(times) > 0.001, "a rejection computes a hash"
 

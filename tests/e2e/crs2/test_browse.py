@@ -4,6 +4,7 @@ import json
 
 import pytest
 
+from crs2_producer import Txn
 from crs2client import Batch, Record
 from harness import sql
 from rejection import rejected
@@ -42,12 +43,10 @@ def test_pages_are_contiguous_and_obey_their_limits(client, filled):
 
 def test_only_committed_records_are_returned(client, filled, new_name):
     for stable, result in ((10, "abort"), (12, "commit")):
-        session = client.call("INIT_PRODUCER_ID", transactional_id=new_name()).ok_fields
-        session = {name: session[name] for name in ("transactional_id", "producerId", "epoch")}
-        client.call("BEGIN_TXN", **session)
-        client.call("TXN_PUBLISH", topic=filled, message=result, seqNum=1, **session)
+        txn = Txn(client, new_name()).begin()
+        txn.publish(filled, result)
         assert browse(client, filled, from_offset=9) == ([9], page(stable, False, end=stable))
-        client.call("END_TXN", result=result, **session)
+        txn.end(result)
     assert browse(client, filled, from_offset=10, max_records=1) == ([12], page(13, True, end=14))
     assert browse(client, filled, from_offset=13) == ([], page(14, False, end=14))
 

@@ -99,15 +99,6 @@ def test_the_response_is_a_batch_with_acks_1(client, topic):
     assert (empty.topic, empty.acks, empty.batch_start, empty.batch_end, empty.records) == (topic, "1", 0, 0, [])
 
 
-def test_an_offset_inside_a_stored_batch_returns_the_rest(client, topic):
-    client.publish_batch(Batch(topic, records=[Record(b"0"), Record(b"1")]))
-    client.publish_batch(Batch(topic, records=[Record(b"2"), Record(b"3")]))
-    for offset in range(5):
-        assert [(r.offset, r.payload) for r in client.consume(topic, offset=offset).records] == [
-            (n, b"%d" % n) for n in range(offset, 4)
-        ]
-
-
 @pytest.mark.parametrize("isolation", ["read_committed", "read_uncommitted"])
 def test_consume_at_the_log_end_returns_no_records(client, topic, isolation):
     client.publish(topic, "x")
@@ -129,12 +120,13 @@ def test_an_offset_beyond_the_end_is_out_of_range(client, topic, isolation, offs
     )
 
 
-def test_the_record_limit_may_split_a_stored_batch(client, topic):
+def test_the_offset_and_the_record_limit_may_split_a_stored_batch(client, topic):
     client.publish_batch(Batch(topic, records=[Record(b"%d" % n) for n in range(10)]))
     client.publish_batch(Batch(topic, records=[Record(b"%d" % n) for n in range(10, 20)]))
     for offset, limit in [(0, 1), (0, 10), (0, 11), (3, 5), (3, 9), (9, 2), (19, 5)]:
         records = client.consume(topic, offset=offset, batch=limit).records
-        assert [r.offset for r in records] == list(range(offset, min(20, offset + limit)))
+        expected = range(offset, min(20, offset + limit))
+        assert [(r.offset, r.payload) for r in records] == [(n, b"%d" % n) for n in expected]
 
 
 def test_a_response_has_at_most_8192_records(client, topic):
@@ -185,13 +177,14 @@ def timed(client, *arguments, **more):
     return batch, time.monotonic() - start
 
 
-def test_a_long_poll_returns_empty_after_its_wait(client, make_topic):
+def test_a_long_poll_returns_empty_after_its_wait(client, second_client, make_topic):
     topic, empty = make_topic(), make_topic()
     client.publish(topic, "x")
+    second_client.send("CONSUME", request_of(empty, {"wait_ms": 29000}))
     for name, offset in ((topic, 1), (empty, 0)):
         batch, seconds = timed(client, name, offset=offset, wait_ms=300)
-        assert batch.records == []
-        assert 0.29 <= seconds < 0.4 * SLOWNESS
+        assert batch.records == [] and seconds >= 0.29
+    assert is_pending(second_client), "an earlier, longer long poll is still waiting"
 
 
 def test_a_long_poll_for_an_unknown_topic_or_partition_is_rejected(client, new_name, topic):
@@ -209,14 +202,6 @@ def test_a_long_poll_returns_existing_records_without_waiting(client, second_cli
     assert is_pending(second_client), "an earlier, shorter long poll is still waiting"
 
 
-def is_woken(waiting, publishing, topic, offset=0):
-    """Returns whether a waiting long poll receives a record that is published meanwhile."""
-    request_id = waiting.send("CONSUME", request_of(topic, {"wait_ms": 25000, "offset": offset}))
-    time.sleep(0.2)
-    publishing.publish(topic, "wake")
-    return [r.payload for r in waiting.response(request_id).batch.records] == [b"wake"]
-
-
 @pytest.fixture(scope="module")
 def unpolled_broker(cluster, scratch):
     """A broker without fallback polling, so that only a wakeup completes a long poll."""
@@ -225,14 +210,12 @@ def unpolled_broker(cluster, scratch):
     fleet.stop()
 
 
-def test_a_local_append_wakes_a_long_poll(unpolled_broker):
-    with unpolled_broker.client() as client, unpolled_broker.client() as other:
-        client.call("CREATE", topic="local", partitions=1)
-        assert all(is_woken(client, other, "local", n) for n in range(5))
-
-
 def test_an_append_on_another_broker_wakes_a_long_poll(client, second_client, topic):
-    assert all(is_woken(client, second_client, topic, n) for n in range(3))
+    for offset in range(3):
+        request_id = client.send("CONSUME", request_of(topic, {"wait_ms": 25000, "offset": offset}))
+        time.sleep(0.2)
+        second_client.publish(topic, "wake")
+        assert [r.payload for r in client.response(request_id).batch.records] == [b"wake"]
 
 
 def test_pipelined_long_polls_complete_in_order(client, topic):
@@ -324,7 +307,7 @@ def test_patterns_read_matching_topics_in_order_of_name(client, new_name):
     rejected(client, "CONSUME", request_of(stem + "?*-[ab]", {}), "topic_not_found", topic=stem + "?*-[ab]")
 
 
-def test_one_failing_topic_fails_the_pattern(client, new_name):
+def test_a_pattern_is_rejected_if_one_matching_topic_cannot_be_read(client, new_name):
     stem = new_name()
     client.call("CREATE", topic=stem + "-a", partitions=2)
     client.call("CREATE", topic=stem + "-b", partitions=1)

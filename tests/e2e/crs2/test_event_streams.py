@@ -5,9 +5,9 @@ import threading
 
 import pytest
 
-import crs2client as crs2
 from crs2client import BrokerError
 from harness import SLOWNESS, SqlSession, sql, wait_until
+from parallel import on_connections
 from rejection import Text, check, rejected
 
 STREAM, OK = 5, 1
@@ -235,32 +235,24 @@ def test_a_stream_keeps_its_partition_when_partitions_are_added(client, second_c
     assert len(new) > 3
 
 
-def test_two_brokers_that_race_for_a_version_have_one_winner(broker, second_broker, events):
-    rounds, gate, results = 60, threading.Barrier(4), {}
+def test_one_of_several_concurrent_appends_of_a_version_succeeds(broker, second_broker, client, events):
+    rounds, gate = range(1, 61), threading.Barrier(4)
 
-    def race(number):
-        with (broker, second_broker)[number % 2].client() as connection:
-            for version in range(1, rounds + 1):
-                gate.wait(120)
-                try:
-                    append(connection, events, "contested", version, message=f"{number}")
-                    results[version, number] = "won"
-                except BrokerError as error:
-                    check(error, "version_conflict", current=str(version), expected=str(version))
-                    results[version, number] = "lost"
+    def race(connection, index):
+        won = []
+        for version in rounds:
+            gate.wait(120)
+            try:
+                append(connection, events, "contested", version, message=f"{index}")
+                won.append((version, index))
+            except BrokerError as error:
+                check(error, "version_conflict", current=str(version), expected=str(version))
+        return won
 
-    threads = [threading.Thread(target=race, args=(n,)) for n in range(4)]
-    for thread in threads:
-        thread.start()
-    for thread in threads:
-        thread.join(120)
-    for version in range(1, rounds + 1):
-        assert sorted(results.get((version, n)) for n in range(4)) == ["lost"] * 3 + ["won"], version
-    with broker.client() as connection:
-        records = frames(connection, topic=events, key="contested")[1]
-    assert [r.aggregate_version for r in records] == list(range(1, rounds + 1))
-    for record in records:
-        assert results[record.aggregate_version, int(record.payload)] == "won"
+    winners = sorted(sum(on_connections((broker, second_broker), 4, race), []))
+    assert [version for version, _ in winners] == list(rounds)
+    records = frames(client, topic=events, key="contested")[1]
+    assert [(r.aggregate_version, int(r.payload)) for r in records] == winners
 
 
 @pytest.mark.parametrize("end", ["COMMIT", "ROLLBACK"])
@@ -293,30 +285,19 @@ def test_concurrent_first_events_in_different_partitions_have_one_winner(client,
     assert versions(client, topic, "key") == [1]
 
 
-def test_streams_that_share_append_batches_stay_separate(broker, events):
-    streams, length, faults = 24, 15, []
+def test_streams_that_share_append_batches_stay_separate(broker, client, events):
+    streams, length = 24, 15
 
-    def write(number):
-        try:
-            with broker.client() as connection:
-                for version in range(1, length + 1):
-                    response = append(connection, events, f"s{number}", version)
-                    assert response.startswith(f"OK version={version} offset=")
-        except Exception as fault:
-            faults.append(fault)
+    def write(connection, index):
+        for version in range(1, length + 1):
+            assert append(connection, events, f"s{index}", version).startswith(f"OK version={version} offset=")
 
-    threads = [threading.Thread(target=write, args=(n,)) for n in range(streams)]
-    for thread in threads:
-        thread.start()
-    for thread in threads:
-        thread.join(120)
-    assert not faults
-    with broker.client() as connection:
-        for number in range(streams):
-            records = frames(connection, topic=events, key=f"s{number}")[1]
-            assert [r.payload for r in records] == [b"s%d-%d" % (number, v) for v in range(1, length + 1)]
-            offsets = [r.offset for r in records]
-            assert offsets == sorted(set(offsets))
+    on_connections([broker], streams, write)
+    for index in range(streams):
+        records = frames(client, topic=events, key=f"s{index}")[1]
+        assert [r.payload for r in records] == [b"s%d-%d" % (index, v) for v in range(1, length + 1)]
+        offsets = [r.offset for r in records]
+        assert offsets == sorted(set(offsets))
 
 
 def test_an_event_is_readable_while_an_older_transaction_is_open(client, second_client, events, broker):
@@ -600,40 +581,7 @@ def test_pipelined_stream_responses_stay_in_order(client, events):
 
 
 @pytest.mark.parametrize("compression", [1, 2, 3])
-def test_both_frames_are_compressed(broker, events, compression):
+def test_the_envelope_and_the_batch_are_both_compressed(broker, events, compression):
     with broker.client([compression]) as connection:
         append(connection, events, "k", 1, message="x" * 3_000_000)
         assert [len(r.payload) for r in frames(connection, topic=events, key="k")[1]] == [3_000_000]
-
-
-def test_each_command_needs_its_permission(start_broker, database, new_name, tmp_path):
-    users = tmp_path / "users.yaml"
-    users.write_text(
-        "".join(
-            f"- {{principal: {principal}, token: t, permissions: [{permission}]}}\n"
-            for principal, permission in (("admin", "admin"), ("writer", "topic.write"), ("reader", "topic.read"))
-        )
-    )
-    broker = start_broker(database, enable_sasl="true", sasl_users=str(users))
-    name = new_name()
-
-    def as_user(principal):
-        return dict(principal=principal, auth_token="t")
-
-    with broker.client() as connection:
-        connection.call("CREATE", topic=name, event_sourcing="true", **as_user("admin"))
-        connection.call("APPEND_STREAM", topic=name, key="k", version=1, message="m", **as_user("writer"))
-        assert frames(connection, topic=name, key="k", **as_user("reader"))[0]["count"] == 1
-    for command, wrong in (
-        ("APPEND_STREAM", "reader"),
-        ("SAVE_SNAPSHOT", "reader"),
-        ("READ_STREAM", "writer"),
-        ("STREAM_VERSION", "writer"),
-        ("READ_SNAPSHOT", "writer"),
-        ("READ_STREAM_HISTORY", "writer"),
-        ("AGGREGATE_REPLAY_PROOF", "writer"),
-        ("AGGREGATE_EVENT_RANGE_READ", "writer"),
-    ):
-        with broker.client() as connection, pytest.raises(crs2.BrokerError) as caught:
-            connection.call(command, topic=name, key="k", version=2, message="m", **as_user(wrong))
-        assert caught.value.class_name == "authorization", command

@@ -3,7 +3,6 @@
 import json
 import re
 import time
-import urllib.request
 
 import pytest
 
@@ -157,7 +156,7 @@ MEMBER_REJECTIONS = {(command, name): row for command in COMMANDS for name, row 
 
 
 @pytest.fixture(scope="module")
-def stable(request, shared):
+def stable(shared):
     """A group with one member, shared by tests that send only invalid requests."""
     with shared.broker("first").client() as client:
         client.call("CREATE", topic="stable-topic", partitions=2)
@@ -315,14 +314,14 @@ def test_added_partitions_are_assigned_to_the_members(client, second_client, mak
     client.call("CREATE", topic=topic, partitions=3)
     fields = dict(group=group, member=member, topic=topic)
     wait_until(
-        lambda: _code(second_client, "HEARTBEAT", **fields, generation=1) == "GEN_MISMATCH",
+        lambda: result_code(second_client, "HEARTBEAT", **fields, generation=1) == "GEN_MISMATCH",
         what="the rebalance after adding partitions",
     )
     assert second_client.call("SYNC_GROUP", **fields, generation=2).text == "OK assignments=[0,1,2]"
     assert client.call("REGISTER_GROUP", group=group, topic=topic).ok_fields["registered"] == "true"
 
 
-def _code(client, command, **fields):
+def result_code(client, command, **fields):
     try:
         client.call(command, **fields)
         return "OK"
@@ -341,7 +340,7 @@ def test_a_heartbeat_detects_a_rebalance_on_another_broker(client, second_client
     assert client.call("HEARTBEAT", **fields).text == f"OK member={first} generation=1"
     join(second_client, group, "b", topic=wide)
     wait_until(
-        lambda: _code(client, "HEARTBEAT", **fields, generation=1) == "GEN_MISMATCH",
+        lambda: result_code(client, "HEARTBEAT", **fields, generation=1) == "GEN_MISMATCH",
         within=2 * SLOWNESS,
         what="the new generation",
     )
@@ -351,7 +350,7 @@ def test_a_heartbeat_detects_a_rebalance_on_another_broker(client, second_client
     )
     second_client.call("LEAVE_GROUP", **fields)
     wait_until(
-        lambda: _code(client, "HEARTBEAT", **fields) == "member_not_found",
+        lambda: result_code(client, "HEARTBEAT", **fields) == "member_not_found",
         within=2 * SLOWNESS,
         what="the rebalance after the leave",
     )
@@ -376,14 +375,7 @@ def test_heartbeats_are_served_from_memory_and_written_in_batches(start_broker, 
             within=5 * SLOWNESS,
             what="renewal of every member",
         )
-        metrics = _metrics(broker)
-        assert metrics["pgcursus_heartbeats_from_memory_total"] >= 40
-
-
-def _metrics(broker):
-    with urllib.request.urlopen(f"http://{broker.http}/metrics", timeout=60) as response:
-        lines = response.read().decode().splitlines()
-    return {line.split(" ")[0]: float(line.split(" ")[1]) for line in lines if line and line[0] != "#"}
+        assert broker.metric("pgcursus_heartbeats_from_memory_total") >= 40
 
 
 def test_silent_members_expire_in_one_rebalance_and_live_ones_stay(start_broker, database):

@@ -26,7 +26,7 @@ def test_negotiate_as_command_47_selects_the_shifted_numbering(broker, topic):
         assert client.is_closed()
 
 
-def test_shifted_metadata_number_is_an_internal_command_in_the_plain_numbering(client, topic):
+def test_the_default_numbering_treats_the_shifted_metadata_id_as_an_internal_command(client, topic):
     number = crs2.SHIFTED_COMMANDS["METADATA"]
     request_id = client.send(number, {"topic": topic})
     with pytest.raises(crs2.BrokerError) as caught:

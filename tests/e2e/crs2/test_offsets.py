@@ -7,7 +7,7 @@ import pytest
 
 import crs2client as crs2
 from crs2_consumer import Consumer
-from harness import SLOWNESS, sql, wait_until
+from harness import SLOWNESS, SqlSession, sql, wait_until
 from rejection import Text, check, rejected
 
 
@@ -277,7 +277,7 @@ def test_a_group_registered_again_has_no_offsets(client, make_topic, group):
 
 
 def test_a_commit_is_not_blocked_by_an_open_sql_commit_for_another_partition(reader, broker):
-    with sql_session(broker.dsn) as session:
+    with SqlSession(broker.dsn) as session:
         session.run("BEGIN")
         session.run(
             f"SELECT pgcursus.commit_offset('{reader.group}', '{reader.topic}', 1, 4,"
@@ -287,12 +287,6 @@ def test_a_commit_is_not_blocked_by_an_open_sql_commit_for_another_partition(rea
         assert committed(reader.client, reader.group, reader.topic, 1) is None
         session.run("COMMIT")
     assert committed(reader.client, reader.group, reader.topic, 1) == 4
-
-
-def sql_session(dsn):
-    from harness import SqlSession
-
-    return SqlSession(dsn)
 
 
 def test_superseded_offsets_are_removed(start_broker, database):
@@ -355,13 +349,13 @@ def test_without_a_committed_offset_the_requested_offset_applies(consumer):
     assert consumer.consume() == [2, 3], "the connection continues after the last delivered record"
 
 
-def test_a_committed_offset_of_zero_applies(consumer):
+def test_a_committed_offset_of_zero_overrides_the_requested_offset(consumer):
     fill(consumer.client, consumer.topic, 2)
     consumer.commit(0, 0)
     assert consumer.consume(offset=1) == [0, 1]
 
 
-def test_the_default_group_has_offsets_too(client, make_topic, shared):
+def test_consume_without_a_group_uses_the_offsets_of_the_default_group(client, make_topic, shared):
     topic = make_topic(partitions=2)
     fill(client, topic, 3)
     sql(shared.dsn, "SELECT pgcursus_internal.register_group('default-group', 'pattern', '*')")
@@ -491,7 +485,7 @@ def test_committed_offsets_survive_a_broker_kill(start_broker, database):
         own = Consumer(client, "g", "t")
         acknowledged = []
 
-        def commit_on():
+        def keep_committing():
             try:
                 for offset in range(1, 100000):
                     own.commit(0, offset)
@@ -499,7 +493,7 @@ def test_committed_offsets_survive_a_broker_kill(start_broker, database):
             except (OSError, crs2.Closed, EOFError):
                 pass
 
-        thread = threading.Thread(target=commit_on)
+        thread = threading.Thread(target=keep_committing)
         thread.start()
         wait_until(lambda: len(acknowledged) > 50, what="commits")
         brokers[0].kill()

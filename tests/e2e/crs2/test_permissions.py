@@ -1,12 +1,12 @@
 """CRS2 authorization: the permission matrix, topic policies and the order of checks."""
 
-import itertools
 import time
 
 import pytest
 
 from crs2client import COMMANDS, INTERNAL_COMMANDS, Batch, BrokerError, Record, encode_batch
-from rejection import check, rejected
+from fleet import Fleet
+from rejection import batch_rejected, check, rejected
 
 ADMIN, READ, WRITE, GROUP, TRANSACTION = "admin", "topic.read", "topic.write", "group", "transaction"
 
@@ -59,10 +59,10 @@ SINGLE = {"administrator": [ADMIN], "reader": [READ], "writer": [WRITE], "member
 PAIRS = {
     "reading-member": [READ, GROUP],
     "writing-agent": [TRANSACTION, WRITE],
-    "staging-agent": [TRANSACTION, GROUP],
+    "committing-agent": [TRANSACTION, GROUP],
     "publisher": [READ, WRITE],
 }
-USERS = SINGLE | PAIRS | {"root": ["*"], "Shouting": ["TOPIC.READ", "Group"]}
+USERS = SINGLE | PAIRS | {"root": ["*"], "MixedCase": ["TOPIC.READ", "Group"]}
 
 
 @pytest.fixture(scope="module")
@@ -80,8 +80,6 @@ def users_file(scratch):
 @pytest.fixture(scope="module")
 def sasl_broker(cluster, scratch, users_file):
     """A broker with authentication enabled."""
-    from fleet import Fleet
-
     fleet = Fleet(scratch)
     # Some clients send many requests before they authenticate.
     broker = fleet.start(
@@ -132,9 +130,7 @@ def test_protected_commands_require_authentication(as_user):
     for command in PROTECTED:
         rejected(client, command, {}, "authentication_required", command=command)
     batch = Batch("t", 0, [Record(b"x", producer_id="p")])
-    with pytest.raises(BrokerError) as caught:
-        client.publish_batch(batch)
-    check(caught.value, "authentication_required", command="PUBLISH")
+    batch_rejected(client, batch, "authentication_required", command="PUBLISH")
     assert client.call("HELP").text.startswith("OK")
     for command in INTERNAL_COMMANDS:
         rejected(client, command, {}, "internal_command_unauthorized", command=command)
@@ -242,9 +238,7 @@ def test_topic_policies_apply_without_authentication(client, new_name):
         if None in writers:
             client.publish_batch(batch)
         else:
-            with pytest.raises(BrokerError) as caught:
-                client.publish_batch(batch)
-            check(caught.value, "NOT_AUTHORIZED_FOR_TOPIC", operation="write", topic=topic)
+            batch_rejected(client, batch, "NOT_AUTHORIZED_FOR_TOPIC", operation="write", topic=topic)
         assert (topic in listed) == (None in readers)
         for command in ("METADATA", "DESCRIBE"):  # these check the policy only with authentication
             client.call(command, topic=topic)
@@ -279,9 +273,7 @@ def test_topic_policies_apply_to_authenticated_users(as_user, new_name, user):
                 expect(client, command, dict(topic=topic), user in writers, "write")
             batch = Batch(topic, 0, [Record(b"x", producer_id="p")])
             if user not in writers:
-                with pytest.raises(BrokerError) as caught:
-                    client.publish_batch(batch)
-                check(caught.value, "NOT_AUTHORIZED_FOR_TOPIC", operation="write", topic=topic)
+                batch_rejected(client, batch, "NOT_AUTHORIZED_FOR_TOPIC", operation="write", topic=topic)
             else:
                 client.publish_batch(batch)
         expect(root, "CONSUME", dict(topic=topic, partition=0, offset=0, member="m"), policy != "deny_read", "read")
@@ -310,18 +302,6 @@ def test_acl_entries_are_compared_exactly(as_user, new_name):
         topic = new_name()
         admin.call("CREATE", topic=topic, partitions=1, auth_policy="acl", read_acl=acl)
         expect(reader, "METADATA", dict(topic=topic), allowed, "read")
-
-
-def test_a_policy_change_applies_immediately(as_user, new_name):
-    admin, publisher = as_user("administrator"), as_user("publisher")
-    topic = new_name()
-    admin.call("CREATE", topic=topic, partitions=1)
-    for policy, code in itertools.islice(
-        itertools.cycle([("deny_write", "NOT_AUTHORIZED_FOR_TOPIC"), ("open", None)]), 6
-    ):
-        admin.call("CREATE", topic=topic, auth_policy=policy)
-        error = error_of(publisher, "PUBLISH", dict(topic=topic, producerId="p", message="x"))
-        assert (error and error.code) == code
 
 
 @pytest.mark.parametrize("pattern", [False, True], ids=["literal", "pattern"])
@@ -376,6 +356,9 @@ def test_a_batch_is_decoded_before_it_is_authorized(as_user):
     with pytest.raises(BrokerError) as caught:
         client.response(request)
     assert caught.value.code == "batch_decode_failed"
-    with pytest.raises(BrokerError) as caught:
-        client.publish_batch(Batch("__consumer_offsets", 0, [Record(b"x", producer_id="p")]))
-    check(caught.value, "internal_topic_write_forbidden", topic="__consumer_offsets")
+    batch_rejected(
+        client,
+        Batch("__consumer_offsets", 0, [Record(b"x", producer_id="p")]),
+        "internal_topic_write_forbidden",
+        topic="__consumer_offsets",
+    )

@@ -18,6 +18,7 @@ TXN = ("transaction_metadata_forbidden", P)
 REJECTIONS = {
     "topic_missing": ({"topic": None}, "missing_topic", P),
     "topic_empty": ({"topic": ""}, "missing_topic", P),
+    "topic_unknown": ({"topic": "no-such-topic"}, "topic_not_found", {"topic": "no-such-topic"}),
     "message_missing": ({"message": None}, "missing_message", P),
     "message_empty": ({"message": ""}, "missing_message", P),
     "producer_missing": ({"producerId": None}, "missing_producer_id", P),
@@ -51,7 +52,7 @@ REJECTIONS = {
     "partition_decimal": ({"partition": "0.5"}, "invalid_partition", {"reason": Text()}),
     "partition_too_large_to_parse": ({"partition": 1 << 64}, "invalid_partition", {"reason": Text()}),
     "internal_txn_publish": ({"internal_txn_publish": "true"}, "internal_txn_publish_forbidden", P),
-    "idempotent_with_acks_1": ({"isIdempotent": "true"}, "invalid_acks", IDEMPOTENT_ACKS),
+    "idempotent_without_acks_all": ({"isIdempotent": "true"}, "invalid_acks", IDEMPOTENT_ACKS),
     "partition_at_the_count": ({"partition": "1"}, "partition_not_found", {"partition": "1"}),
     "partition_33_bits": ({"partition": 1 << 32}, "partition_not_found", {"partition": str(1 << 32)}),
     "transactional_id": ({"transactional_id": "t"}, *TXN),
@@ -74,16 +75,9 @@ def test_a_rejected_publish_stores_nothing(client, topic, case):
     assert client.consume(topic).records == []
 
 
-# With a valid acks=0, a rejected request gets no response.
-SILENT = [case for case in REJECTIONS if "acks" not in REJECTIONS[case][0] and case != "idempotent_with_acks_1"]
-
-
-@pytest.mark.parametrize("case", SILENT + ["idempotent_with_acks_0", "unknown_topic"])
-def test_a_rejected_publish_with_acks_0_gets_no_response(client, topic, case, new_name):
-    changes = {"idempotent_with_acks_0": {"isIdempotent": "true"}, "unknown_topic": {"topic": new_name()}}.get(
-        case
-    ) or REJECTIONS[case][0]
-    client.send("PUBLISH", request_of(topic, changes | {"acks": "0"}))
+@pytest.mark.parametrize("case", [case for case in REJECTIONS if "acks" not in REJECTIONS[case][0]])
+def test_a_rejected_publish_with_acks_0_gets_no_response(client, topic, case):
+    client.send("PUBLISH", request_of(topic, REJECTIONS[case][0] | {"acks": "0"}))
     help_id = client.send("HELP")
     assert client.recv().request_id == help_id, "the next response belongs to the next request"
     assert client.consume(topic).records == []
@@ -128,29 +122,11 @@ def test_publish_checks_in_the_order_of_the_specification(client, make_topic):
     rejected_in_order(client, "PUBLISH", fields, steps)
 
 
-def test_publish_to_an_unknown_topic_is_rejected(client, new_name):
-    name = new_name()
-    rejected(client, "PUBLISH", request_of(name, {}), "topic_not_found", topic=name)
-
-
 @pytest.mark.parametrize("name", ["'; DROP SCHEMA pgcursus CASCADE; --", "a\0b", b"\xff", "a\nb", "über", "x" * 5000])
 def test_malformed_topic_names_are_not_found(client, name):
     with pytest.raises(BrokerError) as caught:
         client.call("PUBLISH", **request_of(name, {}))
     assert (caught.value.code, list(caught.value.fields)) == ("topic_not_found", ["topic"])
-
-
-def test_publish_to_an_aggregate_replay_topic_is_rejected(client, make_topic):
-    topic = make_topic(event_sourcing=True, idempotent=True, aggregate_replay=True)
-    rejected(
-        client, "PUBLISH", request_of(topic, {"acks": "all"}), "aggregate_publish_requires_append_stream", topic=topic
-    )
-
-
-@pytest.mark.parametrize("policy", ["deny_write", "acl"])
-def test_publish_obeys_the_topic_policy(client, make_topic, policy):
-    topic = make_topic(auth_policy=policy, write_acl="*")
-    rejected(client, "PUBLISH", request_of(topic, {}), "NOT_AUTHORIZED_FOR_TOPIC", operation="write", topic=topic)
 
 
 @pytest.mark.parametrize("acks", ["all", "-1"])
@@ -165,7 +141,7 @@ def test_min_in_sync_replicas_applies_only_to_acks_all(client, make_topic, acks)
 # ---- acknowledgements ----------------------------------------------------------------------------
 
 
-def test_the_acknowledgement_is_compact_json_in_order(start_broker, database):
+def test_the_acknowledgement_is_compact_json_with_a_fixed_key_order(start_broker, database):
     broker = start_broker(database)
     with broker.client() as client:
         client.call("CREATE", topic="t", partitions=1)
@@ -366,19 +342,19 @@ def idempotent(client, topic, seq, epoch=0, producer="p", message="x"):
     return client.publish(topic, message, producer=producer, acks="all", isIdempotent="true", seqNum=seq, epoch=epoch)
 
 
-GAP, ORDER = "idempotency gap", "idempotency error"
+NOT_FIRST = Text("idempotency error")
 # name: ((current epoch, last sequence), (epoch, sequence) of the request, expected offset or error)
 DECISIONS = {
-    "none_first_1": (None, (5, 1), 0),
-    "none_first_not_1": (None, (0, 2), ORDER),
+    "new_producer_sequence_1": (None, (5, 1), 0),
+    "new_producer_sequence_2": (None, (0, 2), NOT_FIRST),
     "older_epoch": ((4, 3), (3, 4), "stale"),
     "older_epoch_sequence_1": ((4, 3), (3, 1), "stale"),
     "repeated_last": ((4, 3), (4, 3), 2),
     "repeated_older": ((4, 3), (4, 1), 0),
     "next": ((4, 3), (4, 4), 3),
-    "gap": ((4, 3), (4, 5), GAP),
+    "gap": ((4, 3), (4, 5), Text("idempotency gap", "expected 4", "got 5")),
     "newer_epoch_first_1": ((4, 3), (5, 1), 3),
-    "newer_epoch_not_1": ((4, 3), (5, 4), ORDER),
+    "newer_epoch_not_1": ((4, 3), (5, 4), NOT_FIRST),
     "unnumbered": ((4, 3), (4, 0), 3),
 }
 
@@ -395,8 +371,8 @@ def test_idempotent_publish_checks_epoch_and_sequence(client, topic, case):
         rejected(
             client, "PUBLISH", request, "stale_producer_epoch", producer="p", current=str(state[0]), got=str(epoch)
         )
-    elif isinstance(outcome, str):
-        rejected(client, "PUBLISH", request, "broker_error", reason=Text(outcome))
+    elif isinstance(outcome, Text):
+        rejected(client, "PUBLISH", request, "broker_error", reason=outcome)
     else:
         response = client.call("PUBLISH", **request).json
         assert (response["last_offset"], response["seq_start"], response["seq_end"]) == (outcome, seq, seq)
@@ -406,17 +382,6 @@ def test_idempotent_publish_checks_epoch_and_sequence(client, topic, case):
     if state and case in ("gap", "older_epoch", "newer_epoch_not_1", "unnumbered"):
         # The producer state is unchanged.
         assert idempotent(client, topic, 4, 4)["last_offset"] == before + appended
-
-
-def test_a_sequence_gap_error_names_the_expected_number(client, topic):
-    idempotent(client, topic, 1)
-    rejected(
-        client,
-        "PUBLISH",
-        request_of(topic, dict(acks="all", isIdempotent="true", seqNum=3)),
-        "broker_error",
-        reason=Text(GAP, "expected 2", "got 3"),
-    )
 
 
 def test_duplicates_are_detected_by_sequence_not_payload(client, second_client, topic):

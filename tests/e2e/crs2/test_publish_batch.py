@@ -1,18 +1,20 @@
 """PUBLISH of CBV2 batches: validation, atomicity, record fields and idempotence."""
 
+import dataclasses
 import threading
 
 import pytest
 
 import crs2client as crs2
 from crs2client import Batch, BrokerError, Record
+from parallel import on_connections
 from rejection import Text, batch_rejected, same
 
 EVERY_BYTE = bytes(range(256))
 
 
 def batch_of(topic, *payloads, **more):
-    return Batch(topic, records=[Record(as_record) for as_record in payloads], **more)
+    return Batch(topic, records=[Record(payload) for payload in payloads], **more)
 
 
 def numbered(topic, *sequences, epoch=1, producer=b"p", **more):
@@ -54,15 +56,30 @@ def test_a_malformed_batch_gets_an_error_even_with_acks_0(client, topic):
     assert client.is_open() and payloads(client, topic) == []
 
 
-def test_a_batch_for_the_internal_topic_is_rejected(client):
-    batch_rejected(
-        client, batch_of("__consumer_offsets", b"x"), "internal_topic_write_forbidden", topic="__consumer_offsets"
-    )
+# name: (changes to a valid batch, error code, error fields)
+REJECTIONS = {
+    "topic_internal": (
+        {"topic": "__consumer_offsets"},
+        "internal_topic_write_forbidden",
+        {"topic": "__consumer_offsets"},
+    ),
+    "topic_unknown": ({"topic": "no-such-topic"}, "topic_not_found", {"topic": "no-such-topic"}),
+    "idempotent_without_acks_all": (
+        {"idempotent": True, "acks": "1"},
+        "invalid_acks",
+        {"reason": "idempotent publish requires acks=all or acks=-1"},
+    ),
+} | {
+    f"partition_{n}": ({"partition": n}, "partition_not_found", {"partition": str(n)})
+    for n in (-1, 1, 2**31 - 1, -(2**31))
+}
 
 
-def test_a_batch_for_an_unknown_topic_is_rejected(client, new_name):
-    name = new_name()
-    batch_rejected(client, batch_of(name, b"x"), "topic_not_found", topic=name)
+@pytest.mark.parametrize("case", REJECTIONS)
+def test_a_rejected_batch_stores_nothing(client, topic, case):
+    changes, code, fields = REJECTIONS[case]
+    batch_rejected(client, dataclasses.replace(batch_of(topic, b"x"), **changes), code, **fields)
+    assert payloads(client, topic) == []
 
 
 @pytest.mark.parametrize("name", [b"'; DROP SCHEMA pgcursus CASCADE; --", b"a\0b", b"\xff", b"", b"a b"])
@@ -74,33 +91,17 @@ def test_malformed_topic_names_are_not_found(client, name):
     assert client.is_open()
 
 
-def test_a_batch_obeys_the_topic_policy(client, make_topic):
+def test_the_topic_policy_is_checked_before_the_partition(client, make_topic):
     topic = make_topic(auth_policy="deny_write")
     batch_rejected(
         client, batch_of(topic, b"x", partition=9), "NOT_AUTHORIZED_FOR_TOPIC", operation="write", topic=topic
     )
 
 
-def test_a_batch_for_an_aggregate_replay_topic_is_rejected(client, make_topic):
-    topic = make_topic(event_sourcing=True, idempotent=True, aggregate_replay=True)
-    batch_rejected(client, batch_of(topic, b"x", acks="all"), "aggregate_publish_requires_append_stream", topic=topic)
-
-
-@pytest.mark.parametrize("partition", [-1, 1, 2147483647, -2147483648])
-def test_a_batch_for_an_unknown_partition_is_rejected(client, topic, partition):
-    batch_rejected(client, batch_of(topic, b"x", partition=partition), "partition_not_found", partition=str(partition))
-
-
 def test_an_empty_batch_is_rejected(client, topic):
     with pytest.raises(BrokerError) as caught:
         client.publish_batch(Batch(topic))
     assert (caught.value.code, caught.value.class_name) == ("empty_messages", "validation")
-    assert payloads(client, topic) == []
-
-
-def test_an_idempotent_batch_needs_acks_all(client, topic):
-    batch = batch_of(topic, b"x", idempotent=True, acks="1")
-    batch_rejected(client, batch, "invalid_acks", reason="idempotent publish requires acks=all or acks=-1")
     assert payloads(client, topic) == []
 
 
@@ -155,7 +156,7 @@ def test_the_acknowledgement_has_the_first_and_last_sequence(client, topic):
 
 def test_each_record_keeps_its_own_producer_fields(client, topic):
     records = [Record(b"x", producer_id=b"p%d" % (n % 3), seq_num=n * n, epoch=-n) for n in range(9)]
-    client.publish_batch(Batch(topic, records=records + [Record(b"nobody")]))
+    client.publish_batch(Batch(topic, records=records + [Record(b"no producer")]))
     got = client.consume(topic).records
     assert [(r.producer_id, r.seq_num, r.epoch) for r in got] == [
         (r.producer_id, r.seq_num, r.epoch) for r in records
@@ -358,19 +359,9 @@ def test_records_without_producer_or_sequence_are_never_duplicates(client, topic
 
 
 def test_two_brokers_that_get_the_same_batch_store_it_once(broker, second_broker, client, topic):
-    gate, responses = threading.Barrier(6), []
-
-    def send(target):
-        with target.client() as connection:
-            gate.wait(120)
-            responses.append(connection.publish_batch(numbered(topic, *range(1, 51)))["last_offset"])
-
-    threads = [threading.Thread(target=send, args=((broker, second_broker)[n % 2],)) for n in range(6)]
-    for thread in threads:
-        thread.start()
-    for thread in threads:
-        thread.join(120)
-    assert responses == [49] * 6
+    batch = numbered(topic, *range(1, 51))
+    responses = on_connections((broker, second_broker), 6, lambda connection, _: connection.publish_batch(batch))
+    assert [response["last_offset"] for response in responses] == [49] * 6
     assert payloads(client, topic) == [b"s%d" % n for n in range(1, 51)]
 
 

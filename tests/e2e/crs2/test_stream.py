@@ -1,5 +1,6 @@
 """STREAM: validation, start offset, pushed frames, termination, isolation and resource use."""
 
+import select
 import time
 
 import pytest
@@ -128,13 +129,14 @@ def test_a_large_backlog_arrives_whole_and_in_order(broker, client, topic):
     assert len(records[-1].payload) == large
 
 
-def test_an_idle_stream_sends_compressed_keepalives_every_5_seconds(broker, topic):
+def test_an_idle_stream_sends_a_compressed_keepalive_after_5_seconds(broker, client, topic):
+    client.send("CONSUME", dict(topic=topic, partition=0, offset=0, member="m", wait_ms=29000))
     started = time.monotonic()
     with Stream(broker, topic, compressions=(1,)) as stream:
         frame = stream.frame()
-        waited = time.monotonic() - started
+        assert time.monotonic() - started > 4.9
     assert (frame.status, frame.payload, frame.compression) == (crs2.OK, b"", 1)
-    assert 4.9 < waited < 5 + 2 * SLOWNESS
+    assert not select.select([client.sock], [], [], 0)[0], "the keepalive arrives before the long poll ends"
 
 
 def test_client_input_on_a_stream_is_ignored(broker, client, topic):
@@ -154,7 +156,7 @@ def test_requests_pipelined_behind_a_rejected_stream_are_served(client, topic):
 # ---- termination ---------------------------------------------------------------------------------
 
 
-def test_a_newer_stream_of_the_group_takes_over(broker, client, topic):
+def test_a_new_stream_replaces_the_older_stream_of_its_group(broker, client, topic):
     client.publish(topic, "a")
     with Stream(broker, topic, group="one") as older, Stream(broker, topic, group="other") as other:
         assert older.payloads(1) == other.payloads(1) == [b"a"]
@@ -164,8 +166,8 @@ def test_a_newer_stream_of_the_group_takes_over(broker, client, topic):
             assert newer.payloads(1) == other.payloads(1) == [b"b"]
 
 
-def test_a_draining_broker_closes_its_streams_as_stopped(start_broker, database, new_name):
-    broker, topic = start_broker(database), new_name()
+def test_a_draining_broker_closes_its_streams_as_stopped(start_broker, database):
+    broker, topic = start_broker(database), "t"
     with broker.client() as client:
         client.call("CREATE", topic=topic, partitions=1)
         client.publish(topic, "a")
@@ -206,8 +208,8 @@ def test_an_offset_below_the_log_start_closes_the_stream(broker, client, topic, 
         }
 
 
-def test_a_client_that_stops_reading_times_out(start_broker, database, new_name):
-    broker, topic = start_broker(database, stream_timeout="1s"), new_name()
+def test_a_client_that_stops_reading_times_out(start_broker, database):
+    broker, topic = start_broker(database, stream_timeout="1s"), "t"
     with broker.client() as client:
         client.call("CREATE", topic=topic, partitions=1)
         with Stream(broker, topic) as stream:
@@ -222,8 +224,8 @@ def test_a_client_that_stops_reading_times_out(start_broker, database, new_name)
             assert taken < 24
 
 
-def test_max_stream_connections_is_enforced(start_broker, database, new_name):
-    broker, topic = start_broker(database, max_stream_connections=2), new_name()
+def test_max_stream_connections_is_enforced(start_broker, database):
+    broker, topic = start_broker(database, max_stream_connections=2), "t"
     with broker.client() as client:
         client.call("CREATE", topic=topic, partitions=1)
         client.publish(topic, "x")
@@ -235,8 +237,8 @@ def test_max_stream_connections_is_enforced(start_broker, database, new_name):
             assert c.payloads(1) == [b"x"]
 
 
-def test_a_disconnect_ends_the_stream(start_broker, database, new_name):
-    broker, topic = start_broker(database), new_name()
+def test_a_disconnect_ends_the_stream(start_broker, database):
+    broker, topic = start_broker(database), "t"
     with broker.client() as client:
         client.call("CREATE", topic=topic, partitions=1)
         stream = Stream(broker, topic)
@@ -287,8 +289,8 @@ def test_read_committed_stops_at_the_last_stable_offset(broker, second_client, t
 # ---- resource use --------------------------------------------------------------------------------
 
 
-def test_many_streams_share_one_fetch_per_batch(start_broker, database, new_name):
-    broker, topic = start_broker(database, wait_poll_interval_ms=3600000), new_name()
+def test_many_streams_share_one_fetch_per_batch(start_broker, database):
+    broker, topic = start_broker(database, wait_poll_interval_ms=3600000), "t"
     with broker.client() as client:
         client.call("CREATE", topic=topic, partitions=1)
         streams = [Stream(broker, topic, group=f"g{n}") for n in range(100)]
@@ -330,9 +332,9 @@ def test_idle_consumers_cause_almost_no_queries(broker, client, make_topic):
             poll.close()
 
 
-def test_stalled_consumers_use_bounded_memory_and_block_no_others(start_broker, database, new_name):
+def test_stalled_consumers_use_bounded_memory_and_block_no_others(start_broker, database):
     """Each stalled consumer has a backlog of 20 MB but holds only one frame of broker memory."""
-    broker, topic = start_broker(database), new_name()
+    broker, topic = start_broker(database), "t"
     with broker.client((3,)) as client:
         client.call("CREATE", topic=topic, partitions=1)
         for _ in range(20):

@@ -6,9 +6,11 @@ import time
 
 import pytest
 
+from crs2_producer import Txn
 from crs2client import BrokerError
 from harness import SLOWNESS, SqlSession, sql, wait_until
-from rejection import Text, rejected
+from parallel import on_connections
+from rejection import Text, check, rejected
 
 INTERNAL = "__consumer_offsets"
 LONG = "x" * 250
@@ -250,12 +252,8 @@ def test_active_members_block_delete_and_truncate_and_empty_groups_are_dropped(c
 
 
 def test_an_open_transaction_blocks_delete_and_truncate(client, second_client, topic):
-    producer = {"transactional_id": f"tx-of-{topic}"}
-    producer |= {
-        k: v for k, v in client.call("INIT_PRODUCER_ID", **producer).ok_fields.items() if k in ("producerId", "epoch")
-    }
-    client.call("BEGIN_TXN", **producer)
-    client.call("TXN_PUBLISH", topic=topic, partition=0, seqNum=1, message="x", **producer)
+    txn = Txn(client, f"tx-of-{topic}").begin()
+    txn.publish(topic, "x")
     rejected(second_client, "DELETE", {"topic": topic}, "topic_delete_blocked", topic=topic, reason=Text("tx-of-"))
     rejected(
         second_client,
@@ -265,13 +263,13 @@ def test_an_open_transaction_blocks_delete_and_truncate(client, second_client, t
         topic=topic,
         reason=Text("tx-of-"),
     )
-    client.call("END_TXN", result="commit", **producer)
+    txn.end()
     assert [r.payload for r in second_client.consume(topic).records] == [b"x"]
     assert client.call("TRUNCATE", topic=topic, expected_revision=1).ok_fields["revision"] == "2"
     assert second_client.consume(topic).records == []
-    assert client.call("TXN_STATUS", **producer).text.startswith("OK"), "the transaction's outcome is not forgotten"
+    assert txn.status()[0] == "committed", "the transaction's outcome is kept"
     assert second_client.call("DELETE", topic=topic).ok_fields["deleted"] == "true"
-    assert client.call("TXN_STATUS", **producer).text.startswith("OK")
+    assert txn.status()[0] == "committed"
 
 
 def test_a_database_error_is_reported_and_changes_nothing(start_broker, database):
@@ -283,11 +281,11 @@ def test_a_database_error_is_reported_and_changes_nothing(start_broker, database
             database,
             """
             CREATE FUNCTION public.fail() RETURNS trigger LANGUAGE plpgsql AS
-              $$BEGIN RAISE EXCEPTION 'the disk is made of cheese'; END$$;
+              $$BEGIN RAISE EXCEPTION 'injected failure'; END$$;
             CREATE TRIGGER fail BEFORE INSERT OR UPDATE OR DELETE ON pgcursus_internal.topic_definitions
               FOR EACH ROW EXECUTE FUNCTION public.fail()""",
         )
-        why = Text("made of cheese")
+        why = Text("injected failure")
         rejected(client, "CREATE", {"topic": "new"}, "create_topic_failed", topic="new", reason=why)
         rejected(client, "CREATE", {"topic": "t", "retention_hours": 1}, "create_topic_failed", topic="t", reason=why)
         rejected(
@@ -316,40 +314,22 @@ def test_a_database_error_is_reported_and_changes_nothing(start_broker, database
 # ---- concurrency ---------------------------------------------------------------------------------
 
 
-def test_delete_ends_long_polls_with_topic_not_found(broker, second_broker, client, topic):
+@pytest.mark.parametrize("command", ["DELETE", "TRUNCATE"])
+def test_delete_and_truncate_end_long_polls_with_an_error(broker, second_broker, client, topic, command):
     client.publish(topic, "x")
     with broker.client() as here, second_broker.client() as there:
         here.consume(topic), there.consume(topic)  # both brokers cache the topic
-        waiting = [
-            (
-                connection,
-                connection.send("CONSUME", dict(topic=topic, partition=0, offset=1, member="m", wait_ms=20000)),
-            )
-            for connection in (here, there)
-        ]
-        time.sleep(0.2)
-        client.call("DELETE", topic=topic)
-        for connection, request in waiting:
-            with pytest.raises(BrokerError) as caught:
-                connection.response(request)
-            assert caught.value.code == "topic_not_found"
-
-
-def test_truncate_ends_long_polls_with_offset_out_of_range(broker, second_broker, client, topic):
-    client.publish(topic, "x")
-    with broker.client() as here, second_broker.client() as there:
-        here.consume(topic), there.consume(topic)
         poll = dict(topic=topic, partition=0, offset=1, member="m", wait_ms=20000)
         waiting = [(connection, connection.send("CONSUME", poll)) for connection in (here, there)]
         time.sleep(0.2)
-        client.call("TRUNCATE", topic=topic, expected_revision=1)
+        client.call(command, topic=topic, expected_revision=1)
         for connection, request in waiting:
             with pytest.raises(BrokerError) as caught:
                 connection.response(request)
-            assert (caught.value.code, caught.value.fields) == (
-                "OFFSET_OUT_OF_RANGE",
-                {"requested": "1", "earliest": "0", "latest": "0"},
-            )
+            if command == "DELETE":
+                assert caught.value.code == "topic_not_found"
+            else:
+                check(caught.value, "OFFSET_OUT_OF_RANGE", requested="1", earliest="0", latest="0")
 
 
 def test_delete_waits_for_a_publishing_sql_transaction(broker, client, make_topic):
@@ -382,56 +362,40 @@ def test_a_blocked_delete_times_out_without_blocking_producers(start_broker, dat
         assert client.call("DELETE", topic="t").ok_fields["deleted"] == "true"
 
 
-def in_parallel(work):
-    """Runs the functions concurrently and returns the result or BrokerError of each."""
-    responses, gate = [None] * len(work), threading.Barrier(len(work))
-
-    def run(number):
-        gate.wait(120)
-        try:
-            responses[number] = work[number]()
-        except BrokerError as error:
-            responses[number] = error
-
-    threads = [threading.Thread(target=run, args=(n,)) for n in range(len(work))]
-    for thread in threads:
-        thread.start()
-    for thread in threads:
-        thread.join(120)
-    return responses
-
-
 @pytest.fixture
-def eight_clients(broker, second_broker):
-    clients = [target.client() for target in (broker, second_broker) for _ in range(4)]
-    yield clients
-    for client in clients:
-        client.close()
+def race(broker, second_broker):
+    """race(topic, requests) sends each (command, fields) concurrently. Returns the response texts and error codes."""
+
+    def run(topic, requests):
+        def call(connection, index):
+            command, fields = requests[index]
+            try:
+                return connection.call(command, topic=topic, **fields).text
+            except BrokerError as error:
+                return error.code
+
+        return on_connections((broker, second_broker), len(requests), call)
+
+    return run
 
 
-def test_one_of_several_concurrent_truncates_succeeds(eight_clients, make_topic):
+def test_one_of_several_concurrent_truncates_succeeds(client, race, make_topic):
     name = make_topic(partitions=2)
-    for round_number in (1, 2, 3):
-        responses = in_parallel(
-            [lambda c=c: c.call("TRUNCATE", topic=name, expected_revision=round_number) for c in eight_clients]
-        )
-        codes = sorted(a.code for a in responses if isinstance(a, BrokerError))
-        assert codes == ["topic_revision_conflict"] * 7
-        assert revision(eight_clients[0], name) == (round_number + 1, round_number + 1)
+    for current in (1, 2, 3):
+        assert race(name, [("TRUNCATE", {"expected_revision": current})] * 8).count("topic_revision_conflict") == 7
+        assert revision(client, name) == (current + 1, current + 1)
 
 
-def test_one_of_several_concurrent_deletes_succeeds(eight_clients, make_topic):
+def test_one_of_several_concurrent_deletes_succeeds(race, make_topic):
     name = make_topic(partitions=2)
-    responses = in_parallel(
-        [lambda c=c, n=n: c.call("DELETE", topic=name, if_exists=n % 2 == 0) for n, c in enumerate(eight_clients)]
-    )
-    texts = [a.text for a in responses if not isinstance(a, BrokerError)]
-    assert texts.count(f"OK topic={name} deleted=true") == 1
-    assert {a.code for a in responses if isinstance(a, BrokerError)} <= {"topic_not_found"}
-    assert len(texts) >= 4, "if_exists never rejects"
+    results = race(name, [("DELETE", {"if_exists": n < 4}) for n in range(8)])
+    deleted = f"OK topic={name} deleted=true"
+    assert results.count(deleted) == 1
+    assert set(results[:4]) <= {deleted, f"OK topic={name} deleted=false"}
+    assert set(results[4:]) <= {deleted, "topic_not_found"}
 
 
-def test_concurrent_changes_to_different_fields_all_apply(eight_clients, make_topic):
+def test_concurrent_changes_to_different_fields_all_apply(second_client, race, make_topic):
     name = make_topic(partitions=1)
     requests = [
         ("CREATE", {"retention_hours": 5}),
@@ -440,11 +404,8 @@ def test_concurrent_changes_to_different_fields_all_apply(eight_clients, make_to
         ("CREATE", {"partitions": 3}),
         ("CREATE", {"retention_bytes": 7}),
     ]
-    responses = in_parallel(
-        [lambda c=c, r=r: c.call(r[0], topic=name, **r[1]) for c, r in zip(eight_clients, requests)]
-    )
-    assert not [a for a in responses if isinstance(a, BrokerError)]
-    fields = eight_clients[7].call("CREATE", topic=name).ok_fields
+    assert all(result.startswith("OK ") for result in race(name, requests))
+    fields = second_client.call("CREATE", topic=name).ok_fields
     assert [
         fields[n]
         for n in ("retention_hours", "min_in_sync_replicas", "write_acl", "partitions", "retention_bytes", "revision")
@@ -457,7 +418,7 @@ class Publisher(threading.Thread):
     def __init__(self, broker, topic, number, stopping):
         super().__init__(daemon=True)
         self.client, self.topic, self.number, self.stopping = broker.client(), topic, number, stopping
-        self.acked, self.began, self.wrong = {}, {}, []
+        self.acked, self.wrong = {}, []
 
     def run(self):
         serial = 0
@@ -465,7 +426,6 @@ class Publisher(threading.Thread):
             while not self.stopping.is_set():
                 serial += 1
                 name, begin = b"%d-%d" % (self.number, serial), time.monotonic()
-                self.began[name] = begin
                 try:
                     offset = self.client.publish(self.topic, name)["last_offset"]
                     self.acked[name] = (begin, time.monotonic(), offset)
@@ -518,12 +478,7 @@ def test_delete_and_truncate_under_load_drop_only_earlier_records(broker, second
     assert {record: found.get(record) for record in later} == later
 
     wait_until(
-        lambda: sql(
-            broker.dsn,
-            """
-        SELECT count(*) FROM pgcursus_internal.removed_logs""",
-        )
-        == [["0"]],
+        lambda: sql(broker.dsn, "SELECT count(*) FROM pgcursus_internal.removed_logs") == [["0"]],
         20 * SLOWNESS,
         every=0.2,
         what="removal of the old logs",

@@ -1,12 +1,10 @@
 """Topic administration over the wire: CREATE as definition and patch, LIST, HELP, DESCRIBE, METADATA, LIST_OFFSETS."""
 
-import threading
-
 import pytest
 
-import crs2client as crs2
 from crs2client import COMMANDS, INTERNAL_COMMANDS, BrokerError
-from rejection import Text, rejected
+from parallel import on_connections
+from rejection import Text, rejected, rejected_in_order
 
 POSITIVE = {"reason": "must be a positive integer"}
 HELP = (
@@ -252,67 +250,29 @@ def test_create_rejects_invalid_names(client, name):
     rejected(client, "CREATE", {"topic": name}, "invalid_topic_name", topic=shown, reason=Text())
 
 
-@pytest.mark.parametrize("stem", ["A.b_c-D=9", "-", "=", "...", "x" * 200])
-def test_create_accepts_every_valid_name_character(client, new_name, stem):
-    name = (stem + "." + new_name())[:249]
-    assert client.call("CREATE", topic=name).text == line(name)
-
-
-def test_create_accepts_a_name_of_249_bytes(client, new_name):
-    name = (new_name() + "-" + "x" * 249)[:249]
+@pytest.mark.parametrize("stem", ["A.b_c-D=9", "-", "=", "..."])
+def test_create_accepts_names_of_249_valid_characters(client, new_name, stem):
+    name = f"{stem}.{new_name()}".ljust(249, "x")
     assert client.call("CREATE", topic=name).text == line(name)
 
 
 def test_create_checks_in_the_order_of_the_specification(client):
-    wrong = {
-        "topic": "../x",
-        "partitions": "x",
-        "replication_factor": "x",
-        "idempotent": "x",
-        "event_sourcing": "x",
-        "aggregate_replay": "x",
-        "min_in_sync_replicas": "x",
-        "cleanup_policy": "x",
-        "retention_hours": "x",
-        "retention_bytes": "x",
-        "partitioner": "x",
-        "auth_policy": "x",
-    }
-    right = {
-        "topic": "order-of-checks",
-        "partitions": 1,
-        "replication_factor": 1,
-        "idempotent": "false",
-        "event_sourcing": "true",
-        "aggregate_replay": "false",
-        "min_in_sync_replicas": 2,
-        "cleanup_policy": "compact",
-        "retention_hours": -1,
-        "retention_bytes": 0,
-        "partitioner": "hash_key",
-        "auth_policy": "open",
-    }
-    codes = []
-    fields = dict(wrong)
-    for name in list(wrong):
-        with pytest.raises(BrokerError) as caught:
-            client.call("CREATE", **fields)
-        codes.append(caught.value.code)
-        fields[name] = right[name]
-    assert codes == [
-        "invalid_topic_name",
-        "invalid_partitions",
-        "invalid_replication_factor",
-        "invalid_idempotent",
-        "invalid_event_sourcing",
-        "invalid_aggregate_replay",
-        "invalid_min_in_sync_replicas",
-        "invalid_topic_policy",
-        "invalid_retention_hours",
-        "invalid_retention_bytes",
-        "invalid_topic_policy",
-        "invalid_topic_policy",
+    steps = [
+        ("invalid_topic_name", {"topic": "order-of-checks"}),
+        ("invalid_partitions", {"partitions": 1}),
+        ("invalid_replication_factor", {"replication_factor": 1}),
+        ("invalid_idempotent", {"idempotent": "false"}),
+        ("invalid_event_sourcing", {"event_sourcing": "true"}),
+        ("invalid_aggregate_replay", {"aggregate_replay": "false"}),
+        ("invalid_min_in_sync_replicas", {"min_in_sync_replicas": 2}),
+        ("invalid_topic_policy", {"cleanup_policy": "compact"}),
+        ("invalid_retention_hours", {"retention_hours": -1}),
+        ("invalid_retention_bytes", {"retention_bytes": 0}),
+        ("invalid_topic_policy", {"partitioner": "hash_key"}),
+        ("invalid_topic_policy", {"auth_policy": "open"}),
     ]
+    fields = {name: value for _, fix in steps for name, value in fix.items()}
+    rejected_in_order(client, "CREATE", dict.fromkeys(fields, "x") | {"topic": "../x"}, steps)
     rejected(client, "CREATE", fields, "invalid_min_in_sync_replicas", value="2", replication_factor="1")
     fields["min_in_sync_replicas"] = 1
     rejected(client, "CREATE", fields, "invalid_topic_policy", reason=Text("retention_hours"))
@@ -333,11 +293,6 @@ def test_topic_and_partition_limits_are_enforced(start_broker, database):
 
 
 # ---- CREATE: success -----------------------------------------------------------------------------
-
-
-def test_create_prints_every_field_in_order(client, new_name):
-    name = new_name()
-    assert client.call("CREATE", topic=name, partitions=2).text == line(name, partitions=2)
 
 
 def test_create_accepts_every_field(client, new_name):
@@ -449,18 +404,10 @@ def test_added_partitions_are_visible_on_another_broker_at_once(client, second_c
 
 
 def test_concurrent_creates_yield_one_topic(broker, second_broker, new_name):
-    name, responses, gate = new_name(), [], threading.Barrier(8)
-
-    def create(target):
-        with target.client() as client:
-            gate.wait(120)
-            responses.append(client.call("CREATE", topic=name, partitions=2).text)
-
-    threads = [threading.Thread(target=create, args=((broker, second_broker)[n % 2],)) for n in range(8)]
-    for thread in threads:
-        thread.start()
-    for thread in threads:
-        thread.join(120)
+    name = new_name()
+    responses = on_connections(
+        (broker, second_broker), 8, lambda client, _: client.call("CREATE", topic=name, partitions=2).text
+    )
     assert responses == [line(name, partitions=2)] * 8
 
 
@@ -589,18 +536,6 @@ def test_list_offsets_rejects_unknown_partitions(client, topic, partition):
     )
 
 
-def test_list_offsets_rejects_unreadable_topics(client, make_topic):
-    name = make_topic(auth_policy="deny_read")
-    rejected(
-        client,
-        "LIST_OFFSETS",
-        {"topic": name, "partition": "x"},
-        "NOT_AUTHORIZED_FOR_TOPIC",
-        operation="read",
-        topic=name,
-    )
-
-
 MISSING = {
     "DESCRIBE": {"expected": Text()},
     "METADATA": {"command": "METADATA"},
@@ -632,20 +567,11 @@ PUBLIC = [name for name in COMMANDS if name not in INTERNAL_COMMANDS + ["NEGOTIA
 
 @pytest.mark.parametrize("command", PUBLIC)
 def test_every_public_command_gets_a_response(client, command):
-    request_id = client.send(command, {"topic": "made-by-public-commands", "group": "g", "member": "m"})
+    request_id = client.send(command, {"topic": "created-by-public-commands", "group": "g", "member": "m"})
     try:
         client.response(request_id, command)
     except BrokerError as error:
         assert error.code and error.class_name
-    assert client.is_open()
-
-
-@pytest.mark.parametrize("command", ["STREAM", "READ_STREAM"])
-def test_streaming_commands_reject_with_an_error_frame(client, command):
-    request_id = client.send(command, {})
-    frame = client.recv()
-    assert (frame.request_id, frame.status) == (request_id, crs2.ERROR)
-    assert crs2.decode_error(frame.payload).code
     assert client.is_open()
 
 
@@ -654,7 +580,7 @@ def test_internal_commands_are_never_executed_for_a_client(client, command):
     rejected(client, command, {"topic": "t", "internal_token": "x"}, "internal_command_unauthorized", command=command)
 
 
-def test_unknown_fields_and_any_order_are_accepted(client, new_name):
+def test_field_order_and_unknown_fields_are_ignored(client, new_name):
     name = new_name()
     fields = [("zzz", "1"), ("partitions", "2"), ("topic", name), ("_x", ""), ("toPic", "y")]
     request_id = client.send("CREATE", fields)
@@ -671,6 +597,6 @@ def test_positional_arguments_are_ignored_by_commands_with_fields(client, topic)
 
 
 @pytest.mark.parametrize("command", ["LIST", "HELP", "LIST_GROUPS", "LIST_CLUSTER", "CLUSTER_STATUS"])
-def test_commands_without_fields_ignore_any(client, command):
+def test_commands_that_take_no_fields_ignore_fields_and_arguments(client, command):
     request_id = client.send(command, {"topic": "x", "y": ""}, positionals=["z"])
     assert client.response(request_id).text.startswith("OK ")

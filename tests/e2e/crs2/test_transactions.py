@@ -1,5 +1,6 @@
 """CRS2 transactions: validation, states, isolation, fencing, timeouts, offsets, events and pipelining."""
 
+import copy
 import re
 import socket
 import struct
@@ -13,7 +14,7 @@ import harness
 from crs2_producer import Txn
 from crs2client import BrokerError
 from proxy import Proxy
-from rejection import Text, check, rejected
+from rejection import Text, check, rejected, rejected_in_order
 
 MARKER = b"__cursus_txn_control_marker__"
 
@@ -27,11 +28,11 @@ def committed(client, topic, partition=0, offset=0, **more):
     return [(r.offset, r.payload) for r in client.consume(topic, partition, offset, **more).records]
 
 
-def everything(client, topic, partition=0):
+def read_uncommitted(client, topic, partition=0):
     return client.consume(topic, partition, isolation="read_uncommitted").records
 
 
-def test_a_long_poll_behind_an_aborted_transaction_reads_it_once(start_broker, database):
+def test_a_long_poll_does_not_read_aborted_records_repeatedly(start_broker, database):
     broker = start_broker(database, wait_poll_interval_ms=10)
     with broker.client() as client:
         client.call("CREATE", topic="t", partitions=1)
@@ -51,18 +52,14 @@ def test_a_long_poll_behind_an_aborted_transaction_reads_it_once(start_broker, d
 # ---- validation ----------------------------------------------------------------------------------
 
 
-def C(command):
-    return {"command": command}
-
-
-SESSION_REJECTIONS = {
+PRODUCER_REJECTIONS = {
     "id_missing": ({"transactional_id": None}, "missing_transactional_id", None),
     "id_with_blank": ({"transactional_id": "a b"}, "invalid_transactional_id", None),
     "producer_missing": ({"producerId": None}, "missing_producer_id", None),
     "producer_with_blank": ({"producerId": "a b"}, "invalid_producer_id", None),
     "epoch_word": ({"epoch": "x"}, "invalid_epoch", {"reason": Text()}),
 }
-PUBLISH_REJECTIONS = SESSION_REJECTIONS | {
+PUBLISH_REJECTIONS = PRODUCER_REJECTIONS | {
     "topic_missing": ({"topic": None}, "missing_topic", None),
     "message_missing": ({"message": ""}, "missing_message", None),
     "partition_word": ({"partition": "x"}, "invalid_partition", {"reason": Text()}),
@@ -101,12 +98,20 @@ def changed(fields, changes):
     return {name: value for name, value in (fields | changes).items() if value is not None}
 
 
+def rejected_case(client, command, valid_fields, case):
+    """A case is (changes to the fields, error code, error fields). Error fields of None mean only `command`."""
+    changes, code, fields = case
+    rejected(
+        client, command, changed(valid_fields, changes), code, **({"command": command} if fields is None else fields)
+    )
+
+
 @pytest.mark.parametrize("case", PUBLISH_REJECTIONS)
 def test_a_rejected_txn_publish_stores_nothing(client, topic, txn, case):
-    changes, code, fields = PUBLISH_REJECTIONS[case]
-    request = changed(txn.session | dict(topic=topic, message="x", seqNum="1"), changes)
-    rejected(client, "TXN_PUBLISH", request, code, **(C("TXN_PUBLISH") if fields is None else fields))
-    assert everything(client, topic) == []
+    rejected_case(
+        client, "TXN_PUBLISH", txn.session | dict(topic=topic, message="x", seqNum="1"), PUBLISH_REJECTIONS[case]
+    )
+    assert read_uncommitted(client, topic) == []
 
 
 def test_txn_publish_checks_in_order(client, make_topic, txn, new_name):
@@ -126,21 +131,15 @@ def test_txn_publish_checks_in_order(client, make_topic, txn, new_name):
         ("partition_not_found", {"partition": "-1"}),
         ("transaction_not_found", {"transactional_id": txn.name}),
         ("producer_fenced", {"epoch": "0"}),
-        ("transaction_publish_failed", None),
+        ("transaction_publish_failed", {}),
     ]
-    for code, change in steps:
-        with pytest.raises(BrokerError) as caught:
-            client.call("TXN_PUBLISH", **fields)
-        assert caught.value.code == code
-        fields |= change or {}
+    rejected_in_order(client, "TXN_PUBLISH", fields, steps)
 
 
 @pytest.mark.parametrize("command", ["BEGIN_TXN", "END_TXN"])
-@pytest.mark.parametrize("case", SESSION_REJECTIONS)
+@pytest.mark.parametrize("case", PRODUCER_REJECTIONS)
 def test_begin_and_end_validate_the_producer_fields(client, txn, command, case):
-    changes, code, fields = SESSION_REJECTIONS[case]
-    request = changed(txn.session | {"result": "abort"}, changes)
-    rejected(client, command, request, code, **(C(command) if fields is None else fields))
+    rejected_case(client, command, txn.session | {"result": "abort"}, PRODUCER_REJECTIONS[case])
 
 
 def test_begin_rejects_a_fenced_or_already_used_epoch(client, txn):
@@ -253,8 +252,8 @@ def test_a_retried_txn_publish_is_appended_once_on_any_broker(client, second_cli
     assert sorted(partitions) == [0, 0, 1, 1, 2, 2, 3, 3], "keyless records are assigned round-robin"
     keyed = txn.publish(topic, "k", number=9, key="user-1")
     assert keyed == 0
-    again = Txn.__new__(Txn)
-    again.__dict__ = txn.__dict__ | {"client": second_client}
+    again = copy.copy(txn)
+    again.client = second_client
     assert [again.publish(topic, f"m{n}", number=n) for n in range(1, 9)] == partitions
     assert again.publish(topic, "other", number=1, partition="2") == 2, "another requested partition"
     rejected(
@@ -277,7 +276,7 @@ def test_txn_sequence_numbers_are_arbitrary_even_on_an_idempotent_topic(client, 
     assert [payload for _, payload in committed(client, topic)] == [b"a", b"b"]
 
 
-def test_stored_records_and_markers_are_exact(client, make_topic, txn):
+def test_transactional_records_and_markers_have_the_specified_fields(client, make_topic, txn):
     topic = make_topic(partitions=2)
     for _ in range(258):
         txn.init()
@@ -286,7 +285,7 @@ def test_stored_records_and_markers_are_exact(client, make_topic, txn):
     txn.publish(topic, "b", number=70, partition="0")
     txn.publish(topic, "c", number=1, partition="1")
     txn.end("abort")
-    first, second, marker = everything(client, topic, 0)
+    first, second, marker = read_uncommitted(client, topic, 0)
     for record, payload, number in ((first, b"a", 1), (second, b"b", 2)):
         assert (record.payload, record.producer_id, record.epoch, record.seq_num) == (
             payload,
@@ -305,10 +304,10 @@ def test_stored_records_and_markers_are_exact(client, make_topic, txn):
     assert marker.control_batch_coordinator_epoch == 258
     assert marker.control_batch_key == struct.pack(">hh", 0, 1)
     assert marker.control_batch_value == bytes.fromhex("0000 0000 0102")
-    assert [r.payload for r in everything(client, topic, 1)] == [b"c", MARKER]
+    assert [r.payload for r in read_uncommitted(client, topic, 1)] == [b"c", MARKER]
     txn.init().begin().publish(topic, "d", number=1, partition="1")
     txn.end()
-    marker = everything(client, topic, 1)[-1]
+    marker = read_uncommitted(client, topic, 1)[-1]
     assert (marker.transaction_state, marker.transaction_marker) == (b"committed", b"commit")
     assert marker.producer_id.endswith(b":259:commit")
     assert marker.control_batch_key == bytes(4)
@@ -327,13 +326,13 @@ def test_an_open_transaction_hides_later_records_from_read_committed(client, sec
     for reader in (client, second_client):
         assert committed(reader, topic) == []
         assert committed(reader, topic, offset=6) == []
-        assert len(everything(reader, topic)) == 8
+        assert len(read_uncommitted(reader, topic)) == 8
     txn.end(result)
     for reader in (client, second_client):
         assert len(committed(reader, topic)) == seen
         assert len(committed(reader, topic)) == seen, "and again, from the cache"
         assert [o for o, _ in committed(reader, topic, offset=2)] == ([2, 3, 4] if seen == 8 else []) + [5, 6, 7]
-        assert [r.transaction_marker for r in everything(reader, topic)][8:] == [result.encode()]
+        assert [r.transaction_marker for r in read_uncommitted(reader, topic)][8:] == [result.encode()]
 
 
 def test_a_long_poll_waits_for_the_end_of_a_transaction(broker, second_broker, client, second_client, topic, txn):
@@ -374,7 +373,7 @@ def test_consumers_skip_markers_and_aborted_records_up_to_the_log_end(client, to
 
 
 def test_many_aborted_records_are_skipped_in_one_response(client, topic, txn):
-    """Also when the read starts within an aborted range, and across batches."""
+    """The aborted ranges span several batches. The second read starts inside one of them."""
     for n in range(3):
         txn.begin()
         for m in range(40):
@@ -435,12 +434,12 @@ def test_fencing_holds_against_publishes_in_flight(broker, client, second_client
 
     thread = threading.Thread(target=publish)
     thread.start()
-    harness.wait_until(lambda: len(everything(second_client, topic)) > 1, what="records of the old epoch")
+    harness.wait_until(lambda: len(read_uncommitted(second_client, topic)) > 1, what="records of the old epoch")
     second_client.call("INIT_PRODUCER_ID", transactional_id=txn.name)
-    count = len(everything(second_client, topic))
+    count = len(read_uncommitted(second_client, topic))
     thread.join(120)
     stop.set()
-    records = everything(second_client, topic)
+    records = read_uncommitted(second_client, topic)
     assert len(records) == count > 1
     assert records[-1].transaction_marker == b"abort"
 
@@ -520,10 +519,8 @@ class Member:
     def membership(self):
         return dict(topic=self.topic, group=self.group, member=self.member, generation=self.generation)
 
-    def stage(self, txn, offsets, client=None):
-        text = (
-            (client or self.client).call("SEND_OFFSETS_TO_TXN", offsets=offsets, **txn.session, **self.membership).text
-        )
+    def send_offsets(self, txn, offsets):
+        text = self.client.call("SEND_OFFSETS_TO_TXN", offsets=offsets, **txn.session, **self.membership).text
         assert text == f"OK transactional_id={txn.name} staged_offsets={offsets.count(':')}"
 
     def commit(self, offset, partition=0):
@@ -549,9 +546,9 @@ def member(client, make_topic, new_name):
 def test_transactional_offsets_take_effect_at_commit(client, second_client, member, topic, txn):
     txn.begin()
     txn.publish(topic, "out")
-    member.stage(txn, "P0:5,P1:7")
-    member.stage(txn, "P0:5")
-    member.stage(txn, "P0:6")
+    member.send_offsets(txn, "P0:5,P1:7")
+    member.send_offsets(txn, "P0:5")
+    member.send_offsets(txn, "P0:6")
     assert txn.status() == ("open", 1, 1, 2)
     assert member.committed() == 0, "the offset changes only at commit"
     assert txn.end() == ("committed", 1, 2)
@@ -577,7 +574,7 @@ def test_a_transactional_offset_beyond_the_log_end_is_rejected(client, member, t
 def test_transactional_offsets_are_discarded_on_abort(member, txn):
     member.commit(3)
     txn.begin()
-    member.stage(txn, "P0:5")
+    member.send_offsets(txn, "P0:5")
     assert txn.end("abort") == ("aborted", 0, 1)
     assert member.committed() == 3
 
@@ -585,7 +582,7 @@ def test_transactional_offsets_are_discarded_on_abort(member, txn):
 def test_a_transaction_cannot_lower_an_offset_committed_meanwhile(client, member, txn):
     """The transaction's offsets are validated again at commit."""
     txn.begin()
-    member.stage(txn, "P0:10")
+    member.send_offsets(txn, "P0:10")
     member.commit(12)
     rejected(
         client,
@@ -604,7 +601,7 @@ def test_a_transaction_cannot_lower_an_offset_committed_meanwhile(client, member
 def test_a_rebalance_after_send_offsets_fails_the_commit(client, member, topic, txn):
     txn.begin()
     txn.publish(topic, "out")
-    member.stage(txn, "P0:5")
+    member.send_offsets(txn, "P0:5")
     client.call("JOIN_GROUP", topic=member.topic, group=member.group, member="other")
     rejected(
         client,
@@ -619,7 +616,7 @@ def test_a_rebalance_after_send_offsets_fails_the_commit(client, member, topic, 
     assert committed(client, topic) == []
 
 
-OFFSET_REJECTIONS = SESSION_REJECTIONS | {
+OFFSET_REJECTIONS = PRODUCER_REJECTIONS | {
     "topic_missing": ({"topic": ""}, "missing_topic", None),
     "group_missing": ({"group": None}, "missing_group", None),
     "group_with_blank": ({"group": "a b"}, "invalid_group", None),
@@ -641,9 +638,9 @@ OFFSET_REJECTIONS = SESSION_REJECTIONS | {
 
 @pytest.mark.parametrize("case", OFFSET_REJECTIONS)
 def test_send_offsets_rejects_invalid_requests(client, member, txn, case):
-    changes, code, fields = OFFSET_REJECTIONS[case]
-    request = changed(txn.session | member.membership | {"offsets": "P0:1"}, changes)
-    rejected(client, "SEND_OFFSETS_TO_TXN", request, code, **(C("SEND_OFFSETS_TO_TXN") if fields is None else fields))
+    rejected_case(
+        client, "SEND_OFFSETS_TO_TXN", txn.session | member.membership | {"offsets": "P0:1"}, OFFSET_REJECTIONS[case]
+    )
 
 
 def test_send_offsets_checks_owner_scope_and_order(client, make_topic, member, txn, new_name):
@@ -691,7 +688,7 @@ def test_send_offsets_checks_owner_scope_and_order(client, make_topic, member, t
         reason=Text("current=3", "got=2"),
     )
     assert txn.status()[3] == 0, "a rejected request adds no offsets"
-    member.stage(txn, "P0:4,P1:4")
+    member.send_offsets(txn, "P0:4,P1:4")
     rejected(
         client,
         "SEND_OFFSETS_TO_TXN",
@@ -790,9 +787,12 @@ EVENT_REJECTIONS = {
 
 @pytest.mark.parametrize("case", EVENT_REJECTIONS)
 def test_txn_append_stream_rejects_invalid_requests(client, events, txn, case):
-    changes, code, fields = EVENT_REJECTIONS[case]
-    request = changed(txn.session | dict(topic=events, key="k", expected_version="1", seqNum="1", message="e"), changes)
-    rejected(client, "TXN_APPEND_STREAM", request, code, **(C("TXN_APPEND_STREAM") if fields is None else fields))
+    rejected_case(
+        client,
+        "TXN_APPEND_STREAM",
+        txn.session | dict(topic=events, key="k", expected_version="1", seqNum="1", message="e"),
+        EVENT_REJECTIONS[case],
+    )
     assert all(client.consume(events, p, isolation="read_uncommitted").records == [] for p in (0, 1))
 
 
@@ -920,9 +920,7 @@ def test_a_disconnect_within_pipelined_records_stores_a_prefix(broker, client, t
         frames = b"".join(request(TXN_PUBLISH, n, record(txn, topic, n)) for n in range(1, 41))
         with broker.client() as leaving:
             leaving.send_raw(frames[:-cut])
-    deadline = time.monotonic() + 20 * harness.SLOWNESS
-    while txn.status()[1] < 25 and time.monotonic() < deadline:
-        time.sleep(0.05)
+    harness.wait_until(lambda: txn.status()[1] >= 25, 20 * harness.SLOWNESS, what="the complete frames")
     assert txn.end()[0] == "committed"
     payloads = [payload for _, payload in committed(client, topic, batch=200)]
     assert len(payloads) >= 25 and payloads == [f"m{n}".encode() for n in range(1, len(payloads) + 1)]

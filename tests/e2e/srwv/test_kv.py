@@ -2,6 +2,7 @@
 
 import threading
 import time
+import uuid
 
 import pytest
 
@@ -92,16 +93,16 @@ def test_large_puts_to_a_locked_bucket_block_no_other_requests(broker, first, ma
 
 def test_a_watch_ends_on_unsubscribe_or_bucket_deletion(first, second, make_bucket):
     bucket = make_bucket()
-    watch = bytes.fromhex(first.call("kv_watch", bucket=bucket)["watch_id"])
-    dotnet = (
-        watch[3::-1] + watch[5:3:-1] + watch[7:5:-1] + watch[8:]
-    ).hex()  # the byte order of .NET's Guid.ToString("N")
-    assert first.call("unsubscribe", subscription_id=dotnet.upper())["removed"] is True
-    other = bytes.fromhex(first.call("kv_watch", bucket=bucket)["watch_id"])
-    dotnet = (other[3::-1] + other[5:3:-1] + other[7:5:-1] + other[8:]).hex()
+
+    def watch():
+        """Starts a watch and returns its id in the byte order of .NET's Guid.ToString("N")."""
+        return uuid.UUID(first.call("kv_watch", bucket=bucket)["watch_id"]).bytes_le.hex()
+
+    assert first.call("unsubscribe", subscription_id=watch().upper())["removed"] is True
+    other = watch()
     second.call("kv_delete_bucket", name=bucket)
     wait_until(
-        lambda: not first.call("unsubscribe", subscription_id=dotnet)["removed"], every=0.2, what="the end of the watch"
+        lambda: not first.call("unsubscribe", subscription_id=other)["removed"], every=0.2, what="the end of the watch"
     )
     assert first.error_code("kv_get", bucket=bucket, key="k") == 120
 

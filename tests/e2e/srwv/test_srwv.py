@@ -74,7 +74,7 @@ def test_long_polls_do_not_block_later_requests_on_the_connection(first, second,
     assert [values(first.finish(number)) for number in waiting] == [[b"now"]] * 100
 
 
-def test_produces_of_a_connection_keep_their_order(first, new_name):
+def test_produce_requests_on_one_connection_keep_their_order(first, new_name):
     """The order holds when the first request creates the topic, and for requests without a response."""
     topic, texts = new_name(), [str(number).encode() for number in range(200)]
     numbers = [first.begin("produce", topic=topic, records=[(None, text)]) for text in texts[:100]]
@@ -135,7 +135,8 @@ def test_a_subscription_is_limited_by_its_credit(first, second, make_topic):
     ), "duplicate partitions are rejected"
     second.call("delete_topic", name=topic)
     wait_until(
-        lambda: first.error_code("stream_ack", subscription_id="s", credit_bytes=1) == 111, what="the end of the watch"
+        lambda: first.error_code("stream_ack", subscription_id="s", credit_bytes=1) == 111,
+        what="the end of the subscription",
     )
     assert first.call("unsubscribe", subscription_id="s")["removed"] is False
 
@@ -185,7 +186,7 @@ class Member:
 
 
 def test_members_on_two_brokers_rebalance(first, second, new_name):
-    one, two = Member(first, new_name()), None
+    one = Member(first, new_name())
     two = Member(second, one.group)
     assert one.join() == [one.id], "a single member joins without waiting"
     two.begin()
@@ -228,7 +229,7 @@ def test_a_member_that_disconnects_while_joining_is_removed(first, second_broker
     wait_until(lambda: one.join() == [one.id], what="a group of one")
 
 
-def test_a_group_changes_its_protocol_and_keeps_its_offsets(broker, first, topic):
+def test_a_group_keeps_its_offsets_when_it_moves_from_srwv_to_kafka(broker, first, topic):
     kafka, group = kafka_wire.Client(broker.listen), topic
     join = dict(
         group_id=group,

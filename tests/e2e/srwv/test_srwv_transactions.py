@@ -28,7 +28,7 @@ def seen(client, topic, partition=0):
     return [record["value"] for record in client.fetch(topic, partition=partition)["records"]]
 
 
-def stage(offset, topic, group):
+def offsets(offset, topic, group):
     return dict(
         group_id=group, topics=[{"topic": topic, "partitions": [{"partition": 0, "offset": offset, "metadata": "m"}]}]
     )
@@ -43,22 +43,22 @@ def errors(response):
 
 def test_a_connection_carries_one_transaction_after_another(first, second, make_topic, new_name):
     """InitProducerId, AddPartitionsToTxn and AddOffsetsToTxn each bind the transaction. Requests are pipelined."""
-    topic, group, session = make_topic(2), new_name(), begin(first, new_name())
+    topic, group, producer = make_topic(2), new_name(), begin(first, new_name())
     for number, commit in enumerate((True, False, True)):
         if number == 1:
-            first.begin("add_partitions_to_txn", **session, topics=[{"topic": topic, "partitions": [0]}])
+            first.begin("add_partitions_to_txn", **producer, topics=[{"topic": topic, "partitions": [0]}])
         elif number == 2:
-            first.begin("add_offsets_to_txn", **session, group_id=group)
+            first.begin("add_offsets_to_txn", **producer, group_id=group)
         sent = [
             first.begin("produce", topic=topic, partition=p, records=[(None, b"%d%d" % (number, p))]) for p in (0, 1, 0)
         ]
-        sent += [first.begin("txn_offset_commit", **session, **stage(number + 1, topic, group))]
+        sent += [first.begin("txn_offset_commit", **producer, **offsets(number + 1, topic, group))]
         assert [first.finish(request) for request in sent][3]["topics"][0]["partitions"] == [
             {"partition": 0, "error_code": 0}
         ]
         assert b"%d0" % number not in seen(second, topic), "the transaction is still open"
         last = first.begin("produce_batch", topic=topic, partition=1, records=[(None, b"%d" % number)])
-        end = first.begin("end_txn", commit=commit, **session)
+        end = first.begin("end_txn", commit=commit, **producer)
         after = first.begin("ping")
         assert errors(first.finish(last)) == [[0]]
         assert first.finish(end) == {"error_code": 0} and first.finish(after)
@@ -73,31 +73,31 @@ def test_a_connection_carries_one_transaction_after_another(first, second, make_
 
 
 @pytest.mark.parametrize("commit", [True, False])
-def test_records_sent_after_end_txn_are_plain(first, second, topic, new_name, commit):
-    session = begin(first, new_name())
+def test_records_sent_after_end_txn_are_not_transactional(first, second, topic, new_name, commit):
+    producer = begin(first, new_name())
     put(first, topic, b"in")
-    ends = [first.begin("end_txn", commit=commit, **session) for _ in range(2)]
+    ends = [first.begin("end_txn", commit=commit, **producer) for _ in range(2)]
     plain = first.begin("produce", topic=topic, records=[(None, b"plain")])
     assert [first.finish(end) for end in ends] == [{"error_code": 0}] * 2, "the second EndTxn is a retry"
     first.finish(plain)
     assert seen(second, topic) == [b"in"] * commit + [b"plain"]
-    assert [first.error_code("end_txn", commit=again, **session) for again in (True, False)] == [
+    assert [first.error_code("end_txn", commit=again, **producer) for again in (True, False)] == [
         NOT_OPEN
     ] * 2, "no transaction is open"
-    session = begin(first, session["transactional_id"])
+    producer = begin(first, producer["transactional_id"])
     put(first, topic, b"next")
-    first.call("end_txn", commit=True, **session)
+    first.call("end_txn", commit=True, **producer)
     assert seen(second, topic) == [b"in"] * commit + [b"plain", b"next"]
 
 
 def test_a_connection_has_one_open_transaction(broker, first, second, topic, new_name):
     other = begin(second, new_name())
-    session = begin(first, new_name())
+    producer = begin(first, new_name())
     put(first, topic, b"one")
     assert first.error_code("init_producer_id", **other) == NOT_OPEN
     assert first.error_code("add_offsets_to_txn", group_id="g", **other) == NOT_OPEN
     put(first, topic, b"two")
-    first.call("end_txn", commit=True, **session)
+    first.call("end_txn", commit=True, **producer)
     assert seen(second, topic) == [b"one", b"two"]
 
     replaced, latest = begin(first, new_name()), begin(first, new_name())
@@ -107,7 +107,7 @@ def test_a_connection_has_one_open_transaction(broker, first, second, topic, new
     assert (
         first.error_code("produce", topic=topic, records=[(None, b"rest")]) == NOT_OPEN
     ), "it was aborted from another connection"
-    assert errors(first.call("txn_offset_commit", **latest, **stage(1, topic, "g"))) == [[NOT_OPEN]]
+    assert errors(first.call("txn_offset_commit", **latest, **offsets(1, topic, "g"))) == [[NOT_OPEN]]
     begin(first, new_name())
 
 
@@ -123,9 +123,9 @@ def test_aborts_that_discard_records_are_logged_and_counted(database, start_brok
     assert counts() == [0, 0]
     with Client(broker.listen) as client:
         client.call("add_offsets_to_txn", group_id="g", **begin(client, "replaced"))
-        session = begin(client, "replaced")  # without records
-        put(client, "t", b"given up")
-        client.call("end_txn", commit=False, **session)
+        producer = begin(client, "replaced")  # without records
+        put(client, "t", b"aborted")
+        client.call("end_txn", commit=False, **producer)
         begin(client, "replaced")
         put(client, "t", b"discarded")
         client.call("end_txn", commit=True, **begin(client, "replaced"))
@@ -162,24 +162,24 @@ def test_init_producer_id_fences_the_previous_epoch(broker, first, second, topic
 
 def test_transaction_errors_have_the_specified_codes(broker, first, topic, new_name):
     name, group = new_name(), new_name()
-    session = begin(first, name)
+    producer = begin(first, name)
     rows = [{"topic": topic, "partitions": [0, 7]}, {"topic": "im/possible", "partitions": [0]}]
-    assert errors(first.call("add_partitions_to_txn", **session, topics=rows)) == [[0, 4], [2]]
+    assert errors(first.call("add_partitions_to_txn", **producer, topics=rows)) == [[0, 4], [2]]
     for change, code in (
         ({"transactional_id": ""}, NOT_OPEN),
         ({"transactional_id": new_name()}, UNKNOWN),
         ({"producer_id": 1}, UNKNOWN),
         ({"producer_epoch": 9}, FENCED),
     ):
-        fields = session | change
+        fields = producer | change
         assert first.error_code("end_txn", commit=True, **fields) == code
         assert first.error_code("add_offsets_to_txn", group_id=group, **fields) == code
         assert errors(first.call("add_partitions_to_txn", **fields, topics=rows[:1])) == [
             [code, code if code == NOT_OPEN else 4]
         ]
-        assert errors(first.call("txn_offset_commit", **fields, **stage(1, topic, group))) == [[code]]
-    assert first.error_code("init_producer_id", **session | {"producer_epoch": 9}) == FENCED
-    assert errors(first.call("txn_offset_commit", **session, **stage(-1, topic, group))) == [[8]]
+        assert errors(first.call("txn_offset_commit", **fields, **offsets(1, topic, group))) == [[code]]
+    assert first.error_code("init_producer_id", **producer | {"producer_epoch": 9}) == FENCED
+    assert errors(first.call("txn_offset_commit", **producer, **offsets(-1, topic, group))) == [[8]]
 
     put(first, topic, b"late")
     sql(
@@ -187,34 +187,34 @@ def test_transaction_errors_have_the_specified_codes(broker, first, topic, new_n
         f"UPDATE pgcursus_internal.transaction_states SET deadline = now() WHERE transactional_id = '{name}'",
     )
     assert first.error_code("produce", topic=topic, records=[(None, b"later")]) == TIMED_OUT
-    assert first.error_code("end_txn", commit=True, **session) == TIMED_OUT
-    assert first.call("end_txn", commit=False, **session) == {
+    assert first.error_code("end_txn", commit=True, **producer) == TIMED_OUT
+    assert first.call("end_txn", commit=False, **producer) == {
         "error_code": 0
     }, "the producer may abort after the timeout"
-    assert first.error_code("end_txn", commit=True, **session) == NOT_OPEN, "it was aborted"
-    first.call("add_offsets_to_txn", group_id=group, **session)
+    assert first.error_code("end_txn", commit=True, **producer) == NOT_OPEN, "it was aborted"
+    first.call("add_offsets_to_txn", group_id=group, **producer)
     put(first, topic, b"next")
-    assert first.call("end_txn", commit=True, **session) == {"error_code": 0}
+    assert first.call("end_txn", commit=True, **producer) == {"error_code": 0}
     assert seen(first, topic) == [b"next"]
     assert first.call("end_txn", commit=True, **begin(first, name)) == {"error_code": 0}, "there was nothing to commit"
 
 
 def test_transactions_are_listed_and_described(first, second, make_topic, new_name):
     topic, name = make_topic(2), new_name()
-    session = begin(first, name)
+    producer = begin(first, name)
 
     def listed():
         return [row for row in second.call("list_transactions")["transactions"] if row["transactional_id"] == name]
 
-    assert listed() == [session | {"state": "Empty"}]
+    assert listed() == [producer | {"state": "Empty"}]
     put(first, topic, b"x", partition=1)
-    assert listed() == [session | {"state": "Ongoing"}]
-    known, unknown, again = second.call("describe_transactions", transactional_ids=[name, "nobody", name])[
+    assert listed() == [producer | {"state": "Ongoing"}]
+    known, unknown, again = second.call("describe_transactions", transactional_ids=[name, "unknown_id", name])[
         "transactions"
     ]
-    assert known == session | {"error_code": 0, "state": "Ongoing", "partitions": [{"topic": topic, "partition": 1}]}
+    assert known == producer | {"error_code": 0, "state": "Ongoing", "partitions": [{"topic": topic, "partition": 1}]}
     assert unknown == {
-        "transactional_id": "nobody",
+        "transactional_id": "unknown_id",
         "error_code": UNKNOWN,
         "state": "Unknown",
         "producer_id": -1,
@@ -222,8 +222,8 @@ def test_transactions_are_listed_and_described(first, second, make_topic, new_na
         "partitions": [],
     }
     assert again == known | {"partitions": []}, "a repeated id lists its partitions once"
-    first.call("end_txn", commit=False, **session)
-    assert listed() == [session | {"state": "CompleteAbort"}]
+    first.call("end_txn", commit=False, **producer)
+    assert listed() == [producer | {"state": "CompleteAbort"}]
 
 
 # ---- cross-topic transactions --------------------------------------------------------------------
@@ -309,13 +309,13 @@ def test_a_commit_with_a_lost_response_can_be_retried_on_another_broker(database
     first, second = start_broker(database, append_lock_timeout_ms=30000), start_broker(database)
     with Client(first.listen) as own, Client(first.listen) as cross, SqlSession(database) as application:
         put(own, "t", b"own")
-        session = begin(own, "tx")
+        producer = begin(own, "tx")
         put(own, "t", b"transaction")
         transaction = cross.call("cross_topic_txn_begin")["transaction_id"]
         for topic in ("t", "u"):
             write(cross, transaction, topic, b"cross")
         application.run("BEGIN; SELECT pgcursus.publish_now('t', NULL::text, 'never', 0)")
-        own.begin("end_txn", commit=True, **session)
+        own.begin("end_txn", commit=True, **producer)
         cross.begin("cross_topic_txn_commit", transaction_id=transaction)
         wait_until(
             lambda: sql(database, "SELECT count(*) FROM pg_locks WHERE NOT granted") == [["2"]],
@@ -331,9 +331,9 @@ def test_a_commit_with_a_lost_response_can_be_retried_on_another_broker(database
         first.kill()
     with Client(second.listen) as client:
         for _ in range(2):
-            assert client.call("end_txn", commit=True, **session) == {"error_code": 0}
+            assert client.call("end_txn", commit=True, **producer) == {"error_code": 0}
             response = client.call("cross_topic_txn_commit", transaction_id=transaction)
             assert (response["topics_written"], response["messages_written"]) == (2, 2)
-        assert client.error_code("end_txn", commit=False, **session) == NOT_OPEN
+        assert client.error_code("end_txn", commit=False, **producer) == NOT_OPEN
         assert sorted(seen(client, "t")) == [b"cross", b"own", b"transaction"]
         assert seen(client, "u") == [b"cross"]

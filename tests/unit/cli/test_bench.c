@@ -5,7 +5,7 @@
 
 #include "unit.h"
 
-static void percentiles_are_close(void **state) {
+static void percentiles_approximate_the_exact_values(void **state) {
   (void)state;
   struct histogram histogram = {0};
   assert_int_equal(histogram_percentile(&histogram, 99), 0);
@@ -103,7 +103,7 @@ static void a_prepared_batch_is_numbered_and_keyed(void **state) {
   load_close(&load);
 }
 
-static void a_prepared_single_is_numbered(void **state) {
+static void a_prepared_single_record_is_numbered(void **state) {
   (void)state;
   struct bench_options options = batches;
   options.batch = 1;
@@ -186,10 +186,10 @@ static void a_truncated_batch_is_rejected(void **state) {
 
 int main(void) {
   const struct CMUnitTest tests[] = {
-      cmocka_unit_test(percentiles_are_close),
+      cmocka_unit_test(percentiles_approximate_the_exact_values),
       cmocka_unit_test(extreme_values_have_a_bucket),
       cmocka_unit_test(a_prepared_batch_is_numbered_and_keyed),
-      cmocka_unit_test(a_prepared_single_is_numbered),
+      cmocka_unit_test(a_prepared_single_record_is_numbered),
       cmocka_unit_test(a_corrupt_payload_is_detected),
       cmocka_unit_test(the_scanner_tracks_offsets_and_gaps),
       cmocka_unit_test(a_truncated_batch_is_rejected),

@@ -199,7 +199,7 @@ static void acks_0_expects_no_response(void **state) {
 }
 
 /* The response to READ_STREAM is two frames, of either kind. */
-static void two_frames_belong_to_one_read_stream(void **state) {
+static void a_read_stream_response_has_two_frames(void **state) {
   struct session *session = *state;
   const enum frame_kind kinds[] = {FRAME_STREAM, FRAME_RESPONSE};
   struct pgcursus_reply reply;
@@ -271,7 +271,7 @@ int main(void) {
       SESSION_TEST(a_response_can_be_received_after_a_timeout),
       SESSION_TEST(invalid_fields_are_not_sent),
       SESSION_TEST(acks_0_expects_no_response),
-      SESSION_TEST(two_frames_belong_to_one_read_stream),
+      SESSION_TEST(a_read_stream_response_has_two_frames),
       SESSION_TEST(a_stream_runs_to_its_end),
       SESSION_TEST(a_prepared_frame_gets_the_next_id),
   };

@@ -70,7 +70,7 @@ static void a_record_is_published_with_its_fields(void **state) {
   buffer_release(&storage);
 }
 
-static void acks_0_expects_no_response(void **state) {
+static void publishing_with_acks_0_expects_no_response(void **state) {
   struct session *session = *state;
   const struct pgcursus_record record = {.payload = pgcursus_text("x"),
                                          .producer_id = pgcursus_text("p")};
@@ -146,7 +146,7 @@ static void too_many_records_are_not_sent(void **state) {
   assert_int_equal(pgcursus_publish_batch(session->client, &batch, &ack), PGCURSUS_INVALID);
 }
 
-static void consume_gives_the_records(void **state) {
+static void consume_returns_the_records(void **state) {
   struct session *session = *state;
   struct record records[] = {{.offset = 5, .payload = slice_text("five")},
                              {.offset = 7,
@@ -204,11 +204,11 @@ static void fields_of_an_ok_line_are_found(void **state) {
 int main(void) {
   const struct CMUnitTest tests[] = {
       SESSION_TEST(a_record_is_published_with_its_fields),
-      SESSION_TEST(acks_0_expects_no_response),
+      SESSION_TEST(publishing_with_acks_0_expects_no_response),
       SESSION_TEST(a_batch_is_published_whole),
       SESSION_TEST(a_malformed_acknowledgement_breaks_the_connection),
       SESSION_TEST(too_many_records_are_not_sent),
-      SESSION_TEST(consume_gives_the_records),
+      SESSION_TEST(consume_returns_the_records),
       cmocka_unit_test(keys_are_partitioned_as_on_the_broker),
       cmocka_unit_test(fields_of_an_ok_line_are_found),
   };

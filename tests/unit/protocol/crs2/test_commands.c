@@ -147,7 +147,7 @@ static bool takes_field(const struct command *command, const char *name, bool *i
 
 /* By default a command is checked against the policy of its `topic`. A command that reaches topics
  * through a group or a selector must declare that. */
-static void every_topic_a_command_reaches_is_authorized(void **state) {
+static void commands_that_access_a_topic_authorize_it(void **state) {
   (void)state;
   size_t count;
   const struct command *rows = command_table(&count);
@@ -174,7 +174,7 @@ int main(void) {
       cmocka_unit_test(a_row_is_complete),
       cmocka_unit_test(help_lists_the_original_commands_in_order),
       cmocka_unit_test(every_command_requires_the_permissions_in_the_matrix),
-      cmocka_unit_test(every_topic_a_command_reaches_is_authorized),
+      cmocka_unit_test(commands_that_access_a_topic_authorize_it),
   };
   return cmocka_run_group_tests(tests, NULL, NULL);
 }

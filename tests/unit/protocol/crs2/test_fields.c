@@ -8,7 +8,7 @@ static struct slice repeated(char *room, size_t length) {
   return slice_of(room, length);
 }
 
-static void integers(void **state) {
+static void signed_integers_are_parsed(void **state) {
   (void)state;
   static const struct {
     const char *text;
@@ -51,7 +51,7 @@ static void integers(void **state) {
   assert_false(field_parse_int(slice_of(NULL, 0), &value));
 }
 
-static void unsigned_integers(void **state) {
+static void unsigned_integers_are_parsed(void **state) {
   (void)state;
   static const struct {
     const char *text;
@@ -77,7 +77,7 @@ static void unsigned_integers(void **state) {
   }
 }
 
-static void booleans(void **state) {
+static void booleans_are_parsed(void **state) {
   (void)state;
   static const struct {
     const char *text;
@@ -96,7 +96,7 @@ static void booleans(void **state) {
   }
 }
 
-static void topic_names(void **state) {
+static void topic_names_are_validated(void **state) {
   (void)state;
   static const char *const good[] = {"a", "A-Za-z0-9._-=", "...", "..a", "a.", "=", "-", "_", "0"};
   static const char *const bad[] = {"",     ".",   "..",  "a b", "a/b", "a*",       "a?",
@@ -113,7 +113,7 @@ static void topic_names(void **state) {
   assert_non_null(field_check_topic_name(slice_of("a\0b", 3)));
 }
 
-static void identifiers(void **state) {
+static void identifiers_are_validated(void **state) {
   (void)state;
   static const char *const good[] = {"a", "a*b/c", "\xC3\xA9\xE2\x82\xAC", "!\"$%", "..", "a=b,c"};
   static const char *const bad[] = {"",     " ",    "a b",  "a\t",       "\n",
@@ -130,7 +130,7 @@ static void identifiers(void **state) {
   assert_false(field_is_identifier(slice_of("a\0b", 3)));
 }
 
-static void texts(void **state) {
+static void text_fields_are_validated(void **state) {
   (void)state;
   assert_true(field_is_text(slice_of(NULL, 0)));
   assert_true(field_is_text(slice_text("any \n\t text \xE2\x82\xAC")));
@@ -141,7 +141,7 @@ static void texts(void **state) {
   assert_false(field_is_text(slice_text("surrogate \xED\xA0\x80")));
 }
 
-static void comma_separated_lists(void **state) {
+static void comma_separated_lists_are_split(void **state) {
   (void)state;
   static const struct {
     const char *text, *want;
@@ -156,7 +156,7 @@ static void comma_separated_lists(void **state) {
   arena_release(&arena);
 }
 
-static void letter_case(void **state) {
+static void comparison_ignores_letter_case(void **state) {
   (void)state;
   assert_true(field_equals_ignoring_case(slice_text("All"), "all"));
   assert_true(field_equals_ignoring_case(slice_of(NULL, 0), ""));
@@ -167,10 +167,14 @@ static void letter_case(void **state) {
 
 int main(void) {
   const struct CMUnitTest tests[] = {
-      cmocka_unit_test(integers),    cmocka_unit_test(unsigned_integers),
-      cmocka_unit_test(booleans),    cmocka_unit_test(topic_names),
-      cmocka_unit_test(identifiers), cmocka_unit_test(texts),
-      cmocka_unit_test(letter_case), cmocka_unit_test(comma_separated_lists),
+      cmocka_unit_test(signed_integers_are_parsed),
+      cmocka_unit_test(unsigned_integers_are_parsed),
+      cmocka_unit_test(booleans_are_parsed),
+      cmocka_unit_test(topic_names_are_validated),
+      cmocka_unit_test(identifiers_are_validated),
+      cmocka_unit_test(text_fields_are_validated),
+      cmocka_unit_test(comparison_ignores_letter_case),
+      cmocka_unit_test(comma_separated_lists_are_split),
   };
   return cmocka_run_group_tests(tests, NULL, NULL);
 }

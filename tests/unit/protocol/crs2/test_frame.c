@@ -71,7 +71,7 @@ static void set_u16(uint8_t *at, unsigned value) {
 
 /* Checks every combination of kind, status, ID and flags against sections 3 and 5 of the
  * specification. */
-static void kinds_statuses_ids_and_flags(void **state) {
+static void kind_status_id_and_flags_are_validated(void **state) {
   (void)state;
   static const unsigned statuses_of[] = {0, 0x1, 0x6, 0x1, 0x6, 0xE};
   for (unsigned kind = 0; kind < 8; kind++)
@@ -122,7 +122,7 @@ static void lengths_up_to_the_limit_are_accepted(void **state) {
 }
 
 /* Before the handshake, a client cannot make the broker read a larger frame. */
-static void a_handshake_is_short(void **state) {
+static void handshake_frames_have_a_lower_length_limit(void **state) {
   (void)state;
   uint8_t bytes[FRAME_HEADER_SIZE];
   struct frame_header header;
@@ -312,7 +312,7 @@ static void numberings_map_both_ways(void **state) {
   }
 }
 
-static void the_shifted_numbering_is_section_6_1(void **state) {
+static void the_shifted_numbering_matches_the_specification(void **state) {
   (void)state;
   static const struct {
     uint16_t wire, command;
@@ -348,10 +348,10 @@ int main(void) {
   const struct CMUnitTest tests[] = {
       cmocka_unit_test(a_header_round_trips),
       cmocka_unit_test(headers_are_checked_in_order),
-      cmocka_unit_test(kinds_statuses_ids_and_flags),
+      cmocka_unit_test(kind_status_id_and_flags_are_validated),
       cmocka_unit_test(only_the_negotiated_compression_is_accepted),
       cmocka_unit_test(lengths_up_to_the_limit_are_accepted),
-      cmocka_unit_test(a_handshake_is_short),
+      cmocka_unit_test(handshake_frames_have_a_lower_length_limit),
       cmocka_unit_test(negotiation_carries_46_or_47_in_both_numberings),
       cmocka_unit_test(payloads_are_checked),
       cmocka_unit_test(frames_follow_each_other_in_one_buffer),
@@ -361,7 +361,7 @@ int main(void) {
       cmocka_unit_test(a_compressed_form_above_the_limit_is_rejected),
       cmocka_unit_test(negotiation_frames_have_no_compression),
       cmocka_unit_test(numberings_map_both_ways),
-      cmocka_unit_test(the_shifted_numbering_is_section_6_1),
+      cmocka_unit_test(the_shifted_numbering_matches_the_specification),
       cmocka_unit_test(command_names_are_case_insensitive),
   };
   return cmocka_run_group_tests(tests, NULL, NULL);

@@ -13,7 +13,7 @@ static struct position_key key_of(const char *group, const char *member, const c
                                .partition = partition};
 }
 
-static void every_part_of_the_key_counts(void **state) {
+static void positions_with_different_keys_are_separate(void **state) {
   (void)state;
   struct positions positions = {0};
   int32_t epoch = -1;
@@ -58,7 +58,7 @@ static void the_least_recently_updated_position_is_evicted(void **state) {
 
 int main(void) {
   const struct CMUnitTest tests[] = {
-      cmocka_unit_test(every_part_of_the_key_counts),
+      cmocka_unit_test(positions_with_different_keys_are_separate),
       cmocka_unit_test(the_least_recently_updated_position_is_evicted),
   };
   return cmocka_run_group_tests(tests, NULL, NULL);

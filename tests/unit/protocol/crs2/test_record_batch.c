@@ -201,7 +201,7 @@ static void a_rejected_record_leaves_the_writer_usable(void **state) {
   arena_release(&arena);
 }
 
-static void the_record_limit_holds(void **state) {
+static void the_record_limit_is_enforced(void **state) {
   (void)state;
   struct buffer out = {0};
   struct arena arena = {0};
@@ -221,7 +221,7 @@ static void the_record_limit_holds(void **state) {
   arena_release(&arena);
 }
 
-static void a_count_reserves_no_memory(void **state) {
+static void a_claimed_count_reserves_no_memory(void **state) {
   (void)state;
   struct buffer out = {0};
   struct arena arena = {0};
@@ -283,8 +283,8 @@ int main(void) {
       cmocka_unit_test(unknown_keywords_are_not_encoded),
       cmocka_unit_test(random_batches_round_trip_and_both_writers_agree),
       cmocka_unit_test(a_rejected_record_leaves_the_writer_usable),
-      cmocka_unit_test(the_record_limit_holds),
-      cmocka_unit_test(a_count_reserves_no_memory),
+      cmocka_unit_test(the_record_limit_is_enforced),
+      cmocka_unit_test(a_claimed_count_reserves_no_memory),
       cmocka_unit_test(a_batch_is_recognized_by_six_bytes),
       cmocka_unit_test(flipped_bits_are_handled_safely),
   };

@@ -121,7 +121,7 @@ static void duplicate_names_are_found_at_any_field_count(void **state) {
 }
 
 /* 1024 names of 32 KiB with a common prefix: the worst case for duplicate detection. */
-static void hostile_names_cost_little(void **state) {
+static void the_duplicate_check_of_long_names_is_not_quadratic(void **state) {
   (void)state;
   struct buffer out = {0};
   append_many(&out, 1024, 32768, true);
@@ -131,7 +131,7 @@ static void hostile_names_cost_little(void **state) {
   buffer_release(&out);
 }
 
-static void a_count_reserves_no_memory(void **state) {
+static void a_claimed_count_reserves_no_memory(void **state) {
   (void)state;
   struct arena arena = {0};
   struct request_fields request;
@@ -255,8 +255,8 @@ int main(void) {
       cmocka_unit_test(positionals_have_no_white_space),
       cmocka_unit_test(an_empty_value_is_present),
       cmocka_unit_test(duplicate_names_are_found_at_any_field_count),
-      cmocka_unit_test(hostile_names_cost_little),
-      cmocka_unit_test(a_count_reserves_no_memory),
+      cmocka_unit_test(the_duplicate_check_of_long_names_is_not_quadratic),
+      cmocka_unit_test(a_claimed_count_reserves_no_memory),
       cmocka_unit_test(random_requests_round_trip),
       cmocka_unit_test(lines_are_parsed_per_section_9_1),
       cmocka_unit_test(free_text_fields_come_last),
