@@ -218,9 +218,9 @@ static void on_acls_change(void *owner) {
   front_ends_check_users(&((struct broker_process *)owner)->front_ends);
 }
 
-static bool may_read(void *owner, const char *principal, const char *peer,
+static bool may_read(void *owner, const char *principal, const char *address,
                      const struct topic *topic) {
-  return access_may_read(&((struct broker_process *)owner)->parts, principal, peer, topic);
+  return access_may_read(&((struct broker_process *)owner)->parts, principal, address, topic);
 }
 
 /* ------------------------------------------------------------------ opening */

@@ -92,8 +92,8 @@ static void access_on_login(struct user_login *user_login, enum login_outcome ou
   request->on_cancel = NULL;
   switch (outcome) {
     case LOGIN_ACCEPTED:
-      client_set_principal(request->client,
-                           arena_copy_text(&request->arena, login->login.principal));
+      request_authenticate(request, arena_copy_text(&request->arena, login->login.principal),
+                           IDENTITY_PASSWORD);
       access_complete(request, login->on_done, ACCESS_GRANTED);
       break;
     case LOGIN_REJECTED:
@@ -140,16 +140,13 @@ static void access_begin_login(struct request *request, struct slice principal,
     access_complete(request, on_done, ACCESS_LOGIN_FAILED);
     return;
   }
-  const char *peer = arena_copy_text(&request->arena, slice_text(client_peer(request->client)));
-  const char *port = strrchr(peer, ':');
   struct access_login *login = arena_allocate_zeroed(&request->arena, sizeof *login);
-  login->login =
-      (struct user_login){.principal = principal,
-                          .password = password,
-                          .proof = proof,
-                          .address = slice_of(peer, port ? (size_t)(port - peer) : strlen(peer)),
-                          .deadline_us = request->deadline_us,
-                          .on_done = access_on_login};
+  login->login = (struct user_login){.principal = principal,
+                                     .password = password,
+                                     .proof = proof,
+                                     .address = slice_text(request->identity->address),
+                                     .deadline_us = request->deadline_us,
+                                     .on_done = access_on_login};
   login->request = request;
   login->on_done = on_done;
   request->state = login;
@@ -178,8 +175,7 @@ bool access_permits(const struct users *users, const char *principal, unsigned p
 
 /* A deleted user becomes the empty name, which matches no user. */
 static const char *access_principal(const struct request *request) {
-  const struct client *client = request->client;
-  return client == NULL ? NULL : client->has_lost_user ? "" : client->principal;
+  return request->identity->is_revoked ? "" : request->identity->principal;
 }
 
 const char *access_user(const struct request *request) {
@@ -192,38 +188,31 @@ bool access_has(const struct request *request, unsigned permissions) {
 
 /* Administrators bypass ACLs, which they manage, but not topic policies. */
 static enum acl_verdict access_evaluate_acls(const struct services *services, const char *principal,
-                                             const char *peer, enum acl_resource resource,
+                                             const char *address, enum acl_resource resource,
                                              struct slice name, enum acl_operation operation) {
   if (!users_must_log_in(services->users) ||
       access_permits(services->users, principal, CONFIG_PERMISSION_ADMIN)) {
     return ACL_NO_ENTRY;
   }
   principal = users_acting_for(services->users, principal);
-  const char *port = peer ? strrchr(peer, ':') : NULL;
-  struct slice address = slice_of(port ? peer : NULL, port ? (size_t)(port - peer) : 0);
-  if (port && *peer == '[') address = slice_of(peer + 1, address.length - 2);
-  return acls_evaluate(services->acls, resource, name, operation, principal, address);
-}
-
-static const char *access_peer(const struct request *request) {
-  return request->client ? client_peer(request->client) : NULL;
+  return acls_evaluate(services->acls, resource, name, operation, principal, slice_text(address));
 }
 
 bool access_allows(const struct request *request, enum topic_operation operation,
                    const struct topic *topic) {
   const char *principal = access_user(request);
   enum acl_verdict verdict = access_evaluate_acls(
-      (const struct services *)request->front_end, principal, access_peer(request), ACL_TOPIC,
+      (const struct services *)request->front_end, principal, request->identity->address, ACL_TOPIC,
       slice_text(topic->name), operation == TOPIC_READ_ACCESS ? ACL_READ : ACL_WRITE);
   return verdict == ACL_NO_ENTRY ? topic_allows(topic, operation, principal)
                                  : verdict == ACL_ALLOWS;
 }
 
-bool access_may_read(const struct services *services, const char *principal, const char *peer,
+bool access_may_read(const struct services *services, const char *principal, const char *address,
                      const struct topic *topic) {
   principal = users_acting_for(services->users, principal);
-  enum acl_verdict verdict =
-      access_evaluate_acls(services, principal, peer, ACL_TOPIC, slice_text(topic->name), ACL_READ);
+  enum acl_verdict verdict = access_evaluate_acls(services, principal, address, ACL_TOPIC,
+                                                  slice_text(topic->name), ACL_READ);
   return verdict == ACL_NO_ENTRY ? topic_allows(topic, TOPIC_READ_ACCESS, principal)
                                  : verdict == ACL_ALLOWS;
 }
@@ -231,14 +220,15 @@ bool access_may_read(const struct services *services, const char *principal, con
 bool access_allows_use(const struct request *request, enum acl_resource resource, struct slice name,
                        enum acl_operation operation) {
   return access_evaluate_acls((const struct services *)request->front_end,
-                              access_principal(request), access_peer(request), resource, name,
+                              access_principal(request), request->identity->address, resource, name,
                               operation) != ACL_DENIES;
 }
 
 bool access_allows_client(const struct client *client, enum acl_resource resource,
                           struct slice name, enum acl_operation operation) {
-  return access_evaluate_acls((const struct services *)client->front_end, client->principal,
-                              client_peer(client), resource, name, operation) != ACL_DENIES;
+  return access_evaluate_acls((const struct services *)client->front_end,
+                              client->identity->principal, client->identity->address, resource,
+                              name, operation) != ACL_DENIES;
 }
 
 /* A DESCRIBE entry is enough to see that a topic exists. */
@@ -246,7 +236,7 @@ static bool access_may_see(const struct request *request, const struct topic *to
   return access_may(request, USE_READ, topic) || access_may(request, USE_WRITE, topic) ||
          (access_has(request, CONFIG_PERMISSION_TOPIC_READ) &&
           access_evaluate_acls((const struct services *)request->front_end,
-                               access_principal(request), access_peer(request), ACL_TOPIC,
+                               access_principal(request), request->identity->address, ACL_TOPIC,
                                slice_text(topic->name), ACL_DESCRIBE) == ACL_ALLOWS);
 }
 

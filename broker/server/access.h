@@ -113,7 +113,7 @@ bool access_allows_client(const struct client *client, enum acl_resource resourc
                           struct slice name, enum acl_operation operation);
 
 /* Like access_allows() for reading, outside a request. */
-bool access_may_read(const struct services *services, const char *principal, const char *peer,
+bool access_may_read(const struct services *services, const char *principal, const char *address,
                      const struct topic *topic);
 
 #endif

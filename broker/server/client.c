@@ -23,11 +23,13 @@
 
 static void client_process(struct client *client);
 
-void client_set_principal(struct client *client, const char *principal) {
-  if (client == NULL) return;
-  free(client->principal);
-  client->principal = memory_copy_text(principal);
-  client->has_lost_user = false;
+void client_authenticate(struct client *client, const char *principal,
+                         enum identity_source source) {
+  struct identity *identity = identity_authenticate(client->identity, principal, source);
+  users_fingerprint(client->front_end->services.users, slice_text(principal),
+                    identity->fingerprint);
+  identity_release(client->identity);
+  client->identity = identity;
   if (client->connection) listener_trust(client->connection);
 }
 
@@ -39,7 +41,7 @@ const char *client_peer(const struct client *client) {
 static void client_free(struct client *client) {
   const struct protocol *protocol = client->front_end->protocol;
   if (protocol->free_client) protocol->free_client(client);
-  free(client->principal);
+  identity_release(client->identity);
   free(client);
 }
 
@@ -235,14 +237,14 @@ static void client_interrupt(struct client *client, enum push_event event) {
   client->is_processing = true; /* defers freeing until the loops are done */
   struct client_push *push, *next_push;
   DL_FOREACH_SAFE(client->pushes, push, next_push) {
-    if (all || !access_permits(users, client->principal, push->permissions)) {
+    if (all || !access_permits(users, client->identity->principal, push->permissions)) {
       push->on_event(push, event);
     }
   }
   struct request *request, *next;
   DL_FOREACH_SAFE(client->requests, request, next) {
     if (request->on_cancel && !request->is_finished &&
-        (all || !access_permits(users, client->principal, request->permissions))) {
+        (all || !access_permits(users, client->identity->principal, request->permissions))) {
       request->on_cancel(request);
     }
   }
@@ -273,10 +275,10 @@ static void client_on_release(struct ev_loop *loop, ev_timer *timer, int events)
 int32_t client_charge_quota(struct client *client, enum quota_direction direction,
                             struct slice client_id, size_t bytes) {
   struct front_end *front_end = client->front_end;
-  const char *peer = client_peer(client), *port = strrchr(peer, ':');
-  struct slice principal =
-      client->principal ? slice_text(users_acting_for(front_end->services.users, client->principal))
-                        : slice_of(peer, port ? (size_t)(port - peer) : strlen(peer));
+  const struct identity *identity = client->identity;
+  struct slice principal = slice_text(
+      identity->principal ? users_acting_for(front_end->services.users, identity->principal)
+                          : identity->address);
   int64_t wait_ms =
       quotas_charge(front_end->services.quotas, direction, principal, client_id, bytes);
   ev_tstamp wait = (double)wait_ms / 1e3;
@@ -404,7 +406,7 @@ static void client_take_certificate(struct client *client) {
   unsigned permissions;
   connection_certificate_name(client->connection, name, sizeof name);
   if (*name && users_must_log_in(users) && users_find(users, slice_text(name), &permissions)) {
-    client_set_principal(client, name);
+    client_authenticate(client, name, IDENTITY_CERTIFICATE);
   }
 }
 
@@ -420,6 +422,7 @@ void client_accept(struct connection *connection, void *context) {
   struct client *client = memory_allocate_zeroed(1, front_end->protocol->client_size);
   client->front_end = front_end;
   client->connection = connection;
+  client->identity = identity_create(connection_peer(connection));
   DL_APPEND(front_end->clients, client);
   connection_attach(connection, &handler, client);
   client_take_certificate(client);
@@ -437,9 +440,10 @@ void client_stop(struct client *client) {
 void client_check_permissions(struct client *client) {
   const struct users *users = client->front_end->services.users;
   unsigned permissions;
-  if (client->principal && users_must_log_in(users) &&
-      !users_find(users, slice_text(client->principal), &permissions)) {
-    client->has_lost_user = true;
+  if (client->identity->principal && !identity_is_external(client->identity) &&
+      users_must_log_in(users) &&
+      !users_find(users, slice_text(client->identity->principal), &permissions)) {
+    client->identity->is_revoked = true;
   }
   client_interrupt(client, PUSH_DENIED);
 }

@@ -12,6 +12,7 @@
 
 #include <ev.h>
 
+#include "auth/identity.h"
 #include "auth/quotas.h"
 #include "base/buffer.h"
 #include "server/front_end.h"
@@ -31,8 +32,7 @@ struct client {
   struct connection *connection; /* NULL: closed, or detached */
   const char *peer;              /* "address:port" of a detached client, such as an HTTP one */
   enum client_state state;
-  char *principal;              /* NULL: anonymous */
-  bool has_lost_user;           /* its user was deleted, even if the name has been reused */
+  struct identity *identity;    /* never NULL; requests use their own reference */
   struct next_request expected; /* from the protocol's last peek() */
   /* private to client.c */
   struct request *requests; /* in order; running, or finished behind a running one */
@@ -70,8 +70,8 @@ void client_handshake_done(struct client *client);
 /* Logs `reason` (static text) and closes the connection after flushing the finished responses. */
 void client_disconnect(struct client *client, const char *reason);
 
-/* Sets the authenticated principal. Ignores a disconnected client (NULL). */
-void client_set_principal(struct client *client, const char *principal);
+/* Replaces the client's identity. Handlers call request_authenticate() instead. */
+void client_authenticate(struct client *client, const char *principal, enum identity_source source);
 
 /* "address:port" of the client; "gone" for NULL. */
 const char *client_peer(const struct client *client);

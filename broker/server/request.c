@@ -19,6 +19,7 @@ struct request *request_begin_detached(struct client *client, struct memory_acco
   struct front_end *front_end = client->front_end;
   struct request *request = memory_allocate_zeroed(1, size);
   request->client = client;
+  request->identity = identity_retain(client->identity);
   request->front_end = front_end;
   request->config = config_retain(front_end->services.config);
   request->account = account;
@@ -38,6 +39,14 @@ struct request *request_begin(struct client *client, size_t size) {
   client->request_count++;
   if (!users_must_log_in(client->front_end->services.users)) listener_trust(client->connection);
   return request;
+}
+
+void request_authenticate(struct request *request, const char *principal,
+                          enum identity_source source) {
+  if (request->client == NULL) return;
+  client_authenticate(request->client, principal, source);
+  identity_release(request->identity);
+  request->identity = identity_retain(request->client->identity);
 }
 
 void request_take_input(struct request *request, size_t length, struct buffer *body) {
@@ -117,6 +126,7 @@ void request_free(struct request *request) {
   buffer_release(&request->output);
   arena_release(&request->arena);
   memory_account_end_request(request->account);
+  identity_release(request->identity);
   config_free(request->config);
   free(request);
   front_end->unfinished--;

@@ -11,6 +11,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
+#include "auth/identity.h"
 #include "auth/quotas.h"
 #include "base/arena.h"
 #include "base/buffer.h"
@@ -30,7 +31,8 @@ struct request_kind {
 };
 
 struct request {
-  struct client *client; /* NULL: disconnected */
+  struct client *client;     /* NULL: disconnected */
+  struct identity *identity; /* never NULL; the only basis for authorization */
   struct front_end *front_end;
   struct config *config; /* a reference, so that it survives a reload */
   struct arena arena;
@@ -73,6 +75,11 @@ struct request *request_begin(struct client *client, size_t size)
 struct request *request_begin_detached(struct client *client, struct memory_account *account,
                                        size_t size)
     __attribute__((returns_nonnull, warn_unused_result));
+
+/* Records a successful login, for the rest of this request and for the client's later requests.
+ * Does nothing if the client has disconnected. */
+void request_authenticate(struct request *request, const char *principal,
+                          enum identity_source source);
 
 /* The request whose `job` a worker pool runs. */
 static inline struct request *request_of_job(struct worker_job *job) {

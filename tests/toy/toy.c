@@ -43,7 +43,7 @@ static void toy_on_login(struct request *request, const struct access_result *re
 }
 
 static void toy_on_list(struct request *request, const struct control_result *result) {
-  const char *principal = request->client ? request->client->principal : NULL;
+  const char *principal = request->identity->principal;
   int rows = result->status == CONTROL_OK ? PQntuples(result->rows) : 0;
   const char *text = result->status == CONTROL_OK ? "OK" : "ERROR";
   for (int row = 0; row < rows; row++) {

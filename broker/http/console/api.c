@@ -380,7 +380,7 @@ static void api_free_call(struct request *request) {
   struct api_call *call = (struct api_call *)request;
   if (call->on_free) call->on_free(call);
   json_object_put(call->body);
-  free(call->actor.principal);
+  identity_release(call->actor.identity);
 }
 
 const struct protocol api_protocol = {.free_request = api_free_call};
@@ -397,7 +397,9 @@ static bool read_body(struct api_call *call) {
 }
 
 void api_handle(struct console *console, const struct api *api, struct exchange *exchange) {
-  struct client client = {.front_end = &console->front_end, .peer = exchange->peer};
+  struct client client = {.front_end = &console->front_end,
+                          .peer = exchange->peer,
+                          .identity = identity_create(exchange->peer)};
   struct api_call *call =
       (struct api_call *)request_begin_detached(&client, console->account, sizeof *call);
   call->actor = client;

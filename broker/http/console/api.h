@@ -98,7 +98,7 @@ void api_reject_result(struct api_call *call, const struct control_result *resul
 
 /* The authenticated user, or NULL. */
 static inline const char *api_principal(const struct api_call *call) {
-  return call->actor.principal;
+  return call->request.identity->principal;
 }
 
 /* Whether the client may list all topics and groups: it is an administrator, or authentication is

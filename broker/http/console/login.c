@@ -137,7 +137,7 @@ static void take_cookie(struct api_call *call) {
     return;
   }
   const char *principal = read_cookie(call, exchange_cookie(call->exchange, COOKIE));
-  if (principal) client_set_principal(&call->actor, principal);
+  if (principal) request_authenticate(&call->request, principal, IDENTITY_PASSWORD);
   call->proceed(call);
 }
 

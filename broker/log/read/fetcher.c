@@ -288,7 +288,7 @@ static void fetcher_read(struct fetcher *fetcher) {
 static bool fetcher_may_read(const struct fetcher *fetcher, const struct topic *topic) {
   const struct topic *fetched = fetcher->sources[fetcher->current].topic;
   return topic && topic->log_id == fetched->log_id &&
-         fetcher->services->may_read(fetcher->services->owner, fetcher->principal, fetcher->peer,
+         fetcher->services->may_read(fetcher->services->owner, fetcher->principal, fetcher->address,
                                      topic);
 }
 
@@ -396,9 +396,9 @@ void fetcher_next(struct fetcher *fetcher) {
   }
 }
 
-void fetcher_begin(struct fetcher *fetcher, const char *principal, const char *peer) {
+void fetcher_begin(struct fetcher *fetcher, const char *principal, const char *address) {
   fetcher->principal = principal ? memory_copy_text(principal) : NULL;
-  fetcher->peer = memory_copy_text(peer);
+  fetcher->address = memory_copy_text(address);
   ev_timer_init(&fetcher->timer, fetcher_on_timer, 0., 0.);
   fetcher->timer.data = fetcher;
   for (unsigned i = 0; i < fetcher->source_count; i++) {
@@ -469,6 +469,6 @@ void fetcher_end(struct fetcher *fetcher) {
   fetcher->records = 0;
   fetcher->bytes = 0;
   free(fetcher->principal);
-  free(fetcher->peer);
-  fetcher->principal = fetcher->peer = NULL;
+  free(fetcher->address);
+  fetcher->principal = fetcher->address = NULL;
 }

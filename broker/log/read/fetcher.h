@@ -26,8 +26,9 @@ struct fetcher_services {
   struct topics *topics;
   struct wake *wake;
   struct memory_budget *budget;
-  /* Whether a principal (NULL: anonymous) at address `peer` may read a topic. */
-  bool (*may_read)(void *owner, const char *principal, const char *peer, const struct topic *topic);
+  /* Whether a principal (NULL: anonymous) at address `address` may read a topic. */
+  bool (*may_read)(void *owner, const char *principal, const char *address,
+                   const struct topic *topic);
   void *owner;
 };
 
@@ -114,7 +115,7 @@ struct fetcher {
   const char *reason; /* in on_ready(): human-readable cause of a failure */
 
   /* private to log/read/fetcher.c */
-  char *principal, *peer;
+  char *principal, *address;
   enum fetcher_state {
     FETCHER_IDLE,
     FETCHER_LOADING_TOPIC,
@@ -136,9 +137,10 @@ static inline int64_t fetcher_known_end(const struct fetcher_source *source) {
   return end > source->next_offset ? end : source->next_offset;
 }
 
-/* Starts the first fetch. The caller has authorized `principal` (NULL: anonymous) at address `peer`
- * for the topics; the fetcher rechecks before each later read. Both strings are copied. */
-void fetcher_begin(struct fetcher *fetcher, const char *principal, const char *peer);
+/* Starts the first fetch. The caller has authorized `principal` (NULL: anonymous) at address
+ * `address` for the topics; the fetcher rechecks before each later read. Both strings are copied.
+ */
+void fetcher_begin(struct fetcher *fetcher, const char *principal, const char *address);
 
 /* A record's position in a fetch result. source == source_count denotes the end. */
 struct fetcher_position {

@@ -45,8 +45,8 @@ static void browse_on_ready(struct fetcher *fetcher) {
 }
 
 static void browse_on_found(struct reading *reading) {
-  fetcher_begin(&reading->fetcher, session_principal(call_session(reading->call)),
-                client_peer(reading->call->request.client));
+  fetcher_begin(&reading->fetcher, reading->call->request.identity->principal,
+                reading->call->request.identity->address);
 }
 
 void handle_browse_messages(struct call *call) {

@@ -106,8 +106,8 @@ static void consume_on_cancel(struct request *request) {
 
 static void consume_on_found(struct reading *reading) {
   resume_from_positions(reading);
-  fetcher_begin(&reading->fetcher, session_principal(call_session(reading->call)),
-                client_peer(reading->call->request.client));
+  fetcher_begin(&reading->fetcher, reading->call->request.identity->principal,
+                reading->call->request.identity->address);
 }
 
 /* ------------------------------------------------------------------ request */

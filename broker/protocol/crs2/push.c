@@ -128,7 +128,7 @@ static void push_close(struct push *push, const char *reason) {
 /* The protocol has no close reason for this. The client gets the real error when it retries. */
 static void push_close_denied(struct push *push) {
   report_event(REPORT_INFO, "closing a stream: permission denied to read the topic", "peer",
-               client_peer(push->client), "principal", push->client->principal, "topic",
+               client_peer(push->client), "principal", push->client->identity->principal, "topic",
                push->source.topic->name, NULL);
   push_close(push, "removed");
 }
@@ -231,7 +231,7 @@ static void push_start_fetching(struct push *push) {
   push_limit_frame(push);
   push->source.epoch_rule = EPOCH_VALIDATE;
   push->source.leader_epoch = topic_leader_epoch(push->source.topic, push->source.partition);
-  fetcher_begin(&push->fetcher, push->client->principal, client_peer(push->client));
+  fetcher_begin(&push->fetcher, push->client->identity->principal, push->client->identity->address);
 }
 
 static void push_on_event(struct client_push *client_push, enum push_event event) {

@@ -23,7 +23,7 @@ struct session {
 };
 
 const char *session_principal(const struct session *session) {
-  return session ? session->base.principal : NULL;
+  return session ? session->base.identity->principal : NULL;
 }
 
 struct positions *session_positions(struct session *session) {

@@ -344,8 +344,8 @@ static void fetch_read(struct kafka_call *call, const struct fetcher_source *wan
   if (resumes) {
     fetcher_next((struct fetcher *)fetcher);
   } else {
-    fetcher_begin((struct fetcher *)fetcher, client->base.principal,
-                  client_peer(call->request.client));
+    fetcher_begin((struct fetcher *)fetcher, call->request.identity->principal,
+                  call->request.identity->address);
   }
 }
 

@@ -40,7 +40,7 @@ static const char *kafka_check_length(struct slice input) {
 /* An unauthenticated client may send only ApiVersions and SASL requests. A connection authenticates
  * once, so a client whose user was removed has to reconnect. */
 static bool kafka_is_unauthenticated(const struct kafka_client *client) {
-  return (client->base.principal == NULL || client->base.has_lost_user) &&
+  return (client->base.identity->principal == NULL || client->base.identity->is_revoked) &&
          users_must_log_in(client->base.front_end->services.users);
 }
 

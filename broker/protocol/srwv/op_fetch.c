@@ -187,8 +187,8 @@ static void fetch_on_topic(struct srwv_call *call, struct topic *topic) {
   if (resumes) {
     fetcher_next((struct fetcher *)cached);
   } else {
-    fetcher_begin((struct fetcher *)cached, client->base.principal,
-                  client_peer(call->request.client));
+    fetcher_begin((struct fetcher *)cached, call->request.identity->principal,
+                  call->request.identity->address);
   }
   request_wait(&call->request, fetch_on_cancel);
 }

@@ -326,8 +326,8 @@ static void subscription_on_timer(struct ev_loop *loop, ev_timer *timer, int eve
   (void)loop;
   (void)events;
   subscription->step = SUBSCRIPTION_FETCHING;
-  fetcher_begin(&subscription->fetcher, subscription->client->base.principal,
-                client_peer((struct client *)subscription->client));
+  fetcher_begin(&subscription->fetcher, subscription->client->base.identity->principal,
+                subscription->client->base.identity->address);
 }
 
 static void subscription_begin(struct srwv_call *call, const struct fetcher_source *sources,

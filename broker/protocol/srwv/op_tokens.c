@@ -26,7 +26,7 @@ static bool tokens_are_open(struct srwv_call *call) {
               "delegation tokens are unavailable because authentication is disabled");
     return false;
   }
-  if (user.length == 0 || !slice_equals_text(user, call->request.client->principal)) {
+  if (user.length == 0 || !slice_equals_text(user, call->request.identity->principal)) {
     srwv_fail(call, SRWV_AUTHORIZATION_FAILED,
               "managing delegation tokens requires password authentication");
     return false;

@@ -1,0 +1,40 @@
+#include "auth/identity.h"
+
+#include <assert.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/memory.h"
+
+struct identity *identity_create(const char *peer) {
+  struct identity *identity = memory_allocate_zeroed(1, sizeof *identity);
+  const char *end = strrchr(peer, *peer == '[' ? ']' : ':');
+  if (*peer == '[') peer++;
+  int length = end ? (int)(end - peer) : (int)strlen(peer);
+  snprintf(identity->address, sizeof identity->address, "%.*s", length, peer);
+  identity->references = 1;
+  return identity;
+}
+
+struct identity *identity_authenticate(const struct identity *previous, const char *principal,
+                                       enum identity_source source) {
+  assert(source != IDENTITY_NONE);
+  struct identity *identity = memory_allocate_zeroed(1, sizeof *identity);
+  identity->principal = memory_copy_text(principal);
+  identity->source = source;
+  memcpy(identity->address, previous->address, sizeof identity->address);
+  identity->references = 1;
+  return identity;
+}
+
+struct identity *identity_retain(struct identity *identity) {
+  identity->references++;
+  return identity;
+}
+
+void identity_release(struct identity *identity) {
+  if (identity == NULL || --identity->references > 0) return;
+  free(identity->principal);
+  free(identity);
+}
