@@ -51,10 +51,11 @@
 #include "topic/topics.h"
 
 #define CONNECT_THREADS_MAX 32u
-/* Connections whose number is fixed: LISTEN, NOTIFY, broker registration, three for groups, two for
- * key-value buckets, housekeeping, the outbox, high watermarks and the probe for a new primary. */
+/* PostgreSQL connections that no setting controls: one each for LISTEN, NOTIFY, broker
+ * registration, housekeeping, the outbox, high watermarks and the probe for a new primary, three
+ * for groups and two for key-value buckets. */
 #define FIXED_CONNECTIONS 12u
-/* Separate pools, so that failed logins delay only logins and large schemas only schemas. */
+/* Logins and schemas have their own thread pools, so that a flood of either delays nothing else. */
 #define LOGIN_THREADS 1u
 #define SCHEMA_THREADS 1u
 #define DRAIN_POLL_SECONDS 0.01
@@ -179,9 +180,9 @@ static void on_notify(void *owner, const char *kind, const char *payload) {
   front_ends_notify(&broker->front_ends, payload);
 }
 
-/* A lost connection may mean a failover, in which cached records written with acks=0 or 1 are lost
- * and their offsets reused. The cache is cleared on every loss, so no data from the old primary
- * survives the last old connection. */
+/* A lost connection may mean a failover, in which records written with acks=0 or 1 can be lost and
+ * their offsets reused. The cache is cleared on every loss, so that it holds no records of the old
+ * primary once the last connection to that server is gone. */
 static void on_connection_loss(void *owner) {
   tail_cache_clear(((struct broker_process *)owner)->parts.cache);
 }
@@ -419,7 +420,7 @@ static bool open_workers(struct broker_process *broker) {
       broker->login_workers && broker->parts.schema_workers) {
     return true;
   }
-  report_event(REPORT_ERROR, "cannot start", "reason", "a thread cannot be started", NULL);
+  report_event(REPORT_ERROR, "cannot start", "reason", "could not start a thread", NULL);
   return false;
 }
 
@@ -545,7 +546,8 @@ void broker_drain(struct broker_process *broker) {
   ev_timer_start(broker->parts.loop, &broker->drain_timer);
 }
 
-/* Closes from the clients inwards, so that no component has callers left when it closes. */
+/* Closes the components in dependency order, starting with the client listener, so that none has
+ * callers left when it closes. */
 void broker_close(struct broker_process *broker) {
   broker->health.stopping = true;
   ev_timer_stop(broker->parts.loop, &broker->timer);

@@ -89,7 +89,8 @@ static void drop_all(struct acls *acls) {
   }
 }
 
-/* The index of a name; `count` if it is unknown, as one from a later release would be. */
+/* Returns the index of a name, or `count` if it is unknown (for example, added by a later
+ * release). */
 static unsigned index_of(struct slice word, const char *const *words, unsigned count) {
   unsigned index = 0;
   while (index < count && !slice_equals_text(word, words[index])) index++;

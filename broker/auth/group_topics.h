@@ -1,8 +1,7 @@
 /* Cache of the topics that each group consumes.
  *
- * A group's topics never change while their logs exist: deleting or truncating one of them deletes
- * the group. An entry is therefore valid while each topic still has the recorded log id, which the
- * caller must check. */
+ * Deleting or truncating one of a group's topics deletes the group. A cache entry is therefore
+ * valid as long as each topic still has the recorded log id. The caller must check that. */
 #ifndef PGCURSUS_AUTH_GROUP_TOPICS_H
 #define PGCURSUS_AUTH_GROUP_TOPICS_H
 

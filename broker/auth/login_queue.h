@@ -1,6 +1,7 @@
 /* Fair queue for logins that need a password hash, which takes several milliseconds on a single
- * thread. The least served address goes first, and within an address the least served principal, so
- * a password-guessing attack delays only its own source. */
+ * thread. The address with the fewest logins served so far goes first. Principals at the same
+ * address are ordered the same way. A password-guessing attack therefore delays only its own
+ * address. */
 #ifndef PGCURSUS_AUTH_LOGIN_QUEUE_H
 #define PGCURSUS_AUTH_LOGIN_QUEUE_H
 
@@ -21,7 +22,8 @@ void login_queue_free(struct login_queue *queue); /* must be empty; accepts NULL
 void login_queue_add(struct login_queue *queue, struct login_ticket *ticket);
 void login_queue_remove(struct login_queue *queue, struct login_ticket *ticket);
 
-/* Dequeues the next ticket and charges its address and principal. NULL if the queue is empty. */
+/* Dequeues the next ticket and counts a login for its address and principal. Returns NULL if the
+ * queue is empty. */
 struct login_ticket *login_queue_take(struct login_queue *queue);
 
 #endif

@@ -11,7 +11,7 @@
 
 #define SUM_SECONDS 60.0
 
-/* Failures from further address and principal pairs are summarized in one line. */
+/* Maximum address and principal pairs logged individually. The rest share one summary line. */
 #define MAX_NAMED 20u
 
 struct failure {
@@ -66,7 +66,8 @@ static void log_repeats(unsigned long count, const char *address, const char *pr
                "address", address, "principal", principal, NULL);
 }
 
-/* Keeps the entries that failed again, so that their next failure is not logged as a first one. */
+/* Entries that failed again in this interval are kept, so that their next failure is summarized
+ * instead of being logged immediately. */
 void login_report_flush(struct login_report *report) {
   struct failure *failure, *next;
   LL_FOREACH_SAFE(report->failures, failure, next) {

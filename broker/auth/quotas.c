@@ -94,8 +94,8 @@ static void on_read(struct table_cache *table, const PGresult *rows) {
 /* ------------------------------------------------------------------ quota resolution */
 
 /* Finds the most specific quota, in the precedence order of KIP-55. "*" is the default entity,
- * which gives each client its own bucket. An empty name means that the quota does not use that
- * dimension; it is then cleared, so that clients share the bucket. */
+ * which gives each client its own bucket. If the quota does not depend on the principal or the
+ * client id, that name is cleared, so that the matching clients share one bucket. */
 static double find_rate(struct quotas *quotas, enum quota_direction direction,
                         struct slice *principal, struct slice *client_id) {
   struct slice none = slice_text(""), others = slice_text("*");

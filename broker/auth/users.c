@@ -85,8 +85,8 @@ struct users {
   uint8_t digest_key[DIGEST_KEY_SIZE];
   uint8_t
       dummy_hash[PASSWORD_SHA512_SIZE]; /* random hash that unknown principals are compared with */
-  /* Derives the salts of users that have none. It is the same on all brokers, or else comparing two
-   * of them would reveal which users exist. */
+  /* Secret from which salts are derived for principals without a stored salt. All brokers share it;
+   * otherwise a client could find out which users exist by comparing two brokers' salts. */
   uint8_t salt_secret[PASSWORD_HASH_SIZE];
 };
 

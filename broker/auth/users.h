@@ -1,12 +1,10 @@
 /* User authentication. Combines the users of the configuration with those in the database; a
  * configured user shadows a database user of the same name.
  *
- * Whether authentication is required is recorded in the database once any broker starts with
- * enable_sasl, so that a broker without the setting cannot serve anonymous clients as
- * administrators.
- *
- * The table is reloaded in full whenever it may have changed, and stays in effect while PostgreSQL
- * is unavailable. */
+ * The first broker that starts with enable_sasl records in the database that authentication is
+ * required. A broker without the setting then cannot serve anonymous clients as administrators. The
+ * users table is reloaded in full whenever it may have changed, and the loaded copy stays in effect
+ * while PostgreSQL is unavailable. */
 #ifndef PGCURSUS_AUTH_USERS_H
 #define PGCURSUS_AUTH_USERS_H
 

@@ -44,7 +44,7 @@ static void *arena_allocate_apart(struct arena *arena, size_t size) {
   return chunk->bytes;
 }
 
-/* Chunks grow with the arena, so that many small blocks cost few calls of malloc. */
+/* Chunk sizes grow with the arena, so that many small blocks need few malloc() calls. */
 static size_t arena_chunk_size(const struct arena *arena) {
   if (arena->allocated < ARENA_SMALLEST_CHUNK) return ARENA_SMALLEST_CHUNK;
   return arena->allocated < ARENA_LARGEST_CHUNK ? arena->allocated : ARENA_LARGEST_CHUNK;

@@ -26,8 +26,8 @@ const char *zstd_decode(struct slice encoded, uint32_t limit, struct buffer *out
     __attribute__((warn_unused_result));
 
 /* Returns how many bytes a streaming decoder should reserve next, or 0 if the output is already too
- * long. The size follows the actual input and output so far. The limit may be a client's claim, so
- * it only caps the size; one extra byte is allowed in order to detect excess output. */
+ * long. The size is based on the input length and the output so far. `limit` may come from the
+ * client, so it is only an upper bound. One byte beyond it is allowed, to detect excess output. */
 size_t compress_next_room(size_t encoded_length, size_t produced, uint32_t limit);
 
 extern const char compress_truncated[];

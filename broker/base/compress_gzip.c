@@ -7,7 +7,7 @@
 #include "base/compress_codec.h"
 #include "base/memory.h"
 
-/* Added to the window size, this selects the gzip wrapper and nothing else. */
+/* Adding this to zlib's windowBits selects the gzip format. */
 #define GZIP_WRAPPER 16
 
 /* Overhead of stored (uncompressed) blocks: per block and per stream. */
@@ -41,8 +41,8 @@ static const char *gzip_encode_at(int level, struct slice plain, struct buffer *
 }
 
 /* Fetch results are compressed per consumer on the event loop, so favour speed over ratio.
- * Incompressible data is written as stored blocks four times as long, so that payloads close to the
- * frame limit still fit. */
+ * Incompressible data is encoded again at level 0, whose larger stored blocks have less overhead,
+ * so that a payload close to the frame limit still fits. */
 const char *gzip_encode(struct slice plain, struct buffer *out) {
   size_t before = out->length;
   const char *error = gzip_encode_at(Z_BEST_SPEED, plain, out);

@@ -54,7 +54,7 @@ static const char *snappy_claim(struct slice block, size_t *claim) {
   if (snappy_uncompressed_length((const char *)block.data, block.length, claim) != SNAPPY_OK)
     return snappy_invalid;
   if (*claim > (block.length / SNAPPY_COPY_SIZE + 1) * SNAPPY_COPY_YIELD)
-    return "the snappy block claims more than its bytes can hold";
+    return "the snappy block's declared length is too large for its size";
   return NULL;
 }
 

@@ -28,7 +28,7 @@ static inline size_t cursor_remaining(const struct cursor *cursor) {
   return cursor->failed ? 0 : (size_t)(cursor->end - cursor->position);
 }
 
-/* True when every byte was read and none was missing. */
+/* True if all input was consumed and no read went past the end. */
 static inline bool cursor_is_finished(const struct cursor *cursor) {
   return !cursor->failed && cursor->position == cursor->end;
 }

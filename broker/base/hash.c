@@ -1,4 +1,3 @@
-/* These hashes assign keyed records to partitions, so they must never change. */
 #include "base/hash.h"
 
 uint64_t hash_fnv1a64(struct slice bytes) {

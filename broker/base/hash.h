@@ -1,4 +1,4 @@
-/* Hash functions that are part of a contract, so they must not change. */
+/* Hash functions for partitioning. Their results must never change. */
 #ifndef PGCURSUS_BASE_HASH_H
 #define PGCURSUS_BASE_HASH_H
 

@@ -8,8 +8,8 @@
 /* Larger blocks use mmap(): growing one remaps pages instead of copying on the event loop, and
  * freeing one returns the memory. glibc's dynamic threshold would rise to 32 MiB. */
 #define SYSTEM_BLOCK_BYTES (4 << 20)
-/* Free memory kept at the top of the heap until the process is idle. Fixing the mmap threshold
- * would otherwise leave this at 128 KiB, and the heap would grow and shrink with each request. */
+/* Free memory kept at the top of the heap until the process is idle. With a fixed mmap threshold
+ * glibc would keep only 128 KiB, and the heap would grow and shrink with each request. */
 #define RESERVE_BYTES (256 << 20)
 /* A period is quiet if request memory stayed below this. */
 #define QUIET_BYTES (1u << 20)

@@ -7,8 +7,8 @@
 /* Call before starting any thread. */
 void heap_set_up(void);
 
-/* Trims the heap in the first quiet period after a busy one. `peak` is the peak request memory of
- * the period that just ended. */
+/* Call periodically, with the peak request memory since the previous call. Trims the heap in the
+ * first quiet period after a busy one. */
 void heap_end_period(size_t peak);
 
 #endif

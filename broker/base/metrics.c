@@ -43,8 +43,7 @@ struct metric {
 
 static struct metric *first_metric;
 
-/* Registering a name again gives the same family, so that a module may be started twice in tests.
- */
+/* Registering a name again returns the existing family, so that tests can start a module twice. */
 static struct metric *metric_register(const struct metric *wanted) {
   struct metric **link = &first_metric;
   for (; *link; link = &(*link)->next) {
@@ -151,7 +150,7 @@ double metric_value(const struct metric_series *series) {
   return series->value;
 }
 
-/* The shortest form that reads back as the same number. */
+/* Uses the shortest form that round-trips. */
 static void append_number(struct buffer *out, double value) {
   if (isnan(value)) {
     buffer_append_text(out, "NaN");

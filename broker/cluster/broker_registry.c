@@ -1,5 +1,6 @@
 /* Owns the connection that holds the registration lock, and also uses it to terminate the backends
- * of frozen brokers. The list may be stale, so correctness must never depend on it. */
+ * of frozen brokers. The cached broker list may be stale, so correctness must never depend on
+ * it. */
 #include "cluster/broker_registry.h"
 
 #include <ev.h>
@@ -50,7 +51,8 @@ static const struct db_statement statements[] = {
     [STATEMENT_LEAVE] = {"unregister_broker",
                          "SELECT pgcursus_internal.unregister_broker($1)",
                          {DB_TEXT}},
-    /* Must run at most once per tick, because it measures time by counting its calls. */
+    /* Must run at most once per timer tick, because the SQL function counts its calls to measure
+     * how long a session has been stalled. */
     [STATEMENT_TERMINATE] = {"terminate_stalled_sessions",
                              "SELECT pid::text, application_name, error FROM "
                              "pgcursus_internal.terminate_stalled_sessions()",
@@ -179,7 +181,7 @@ static void take_list(struct broker_registry *registry, const PGresult *rows) {
   registry->read_at_us = clock_monotonic_us();
   if (registry->list.count)
     warn_of_connection_usage(registry, db_get_int4(rows, 0, CONNECTIONS_COLUMN));
-  /* A registration that appeared dead may have been removed. */
+  /* This broker's registration may have been removed while it appeared to be dead. */
   const struct broker_registration *own = placement_find(
       registry->list.entries, registry->list.count, slice_text(registry->options.broker_id));
   if (own) registry->own_number = own->number;

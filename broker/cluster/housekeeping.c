@@ -1,5 +1,4 @@
-/* Leader election and task scheduling. The tasks themselves are defined in
- * log/housekeeping_tasks.c. */
+/* Leader election and task scheduling. The tasks are defined in log/housekeeping_tasks.c. */
 #include "cluster/housekeeping.h"
 
 #include <ev.h>
@@ -258,7 +257,8 @@ static void finish_step(struct housekeeping *housekeeping, enum db_outcome outco
     if (state->records) metric_add(state->records, (double)housekeeping->records_removed);
     if (state->bytes) metric_add(state->bytes, (double)housekeeping->bytes_removed);
     if (housekeeping->rows) state->task->on_committed(housekeeping->rows);
-    /* With work left, the task is due after the pause, behind any task that is due earlier. */
+    /* If work remains, the task is due again after the pause. Tasks that are due earlier run
+     * first. */
     state->due_us = now + (housekeeping->is_more ? pause_us : interval_us(housekeeping, state));
   }
   PQclear(housekeeping->rows);

@@ -15,7 +15,7 @@ struct broker_registration {
   const char *address; /* advertised "host:port" */
   int64_t started_at;  /* Unix microseconds */
   int64_t last_seen;   /* likewise */
-  int32_t number;      /* permanent id of the address, from 1 */
+  int32_t number;      /* permanent numeric id for this address, starting at 1 */
   bool is_alive;
 };
 

@@ -1,5 +1,5 @@
-/* Runs three queries in sequence and caches the results. They are stale, so correctness must never
- * depend on them. */
+/* Runs three queries in sequence and caches the results. These may be stale, so correctness must
+ * never depend on them. */
 #include "cluster/stats.h"
 
 #include <math.h>

@@ -37,7 +37,7 @@ struct stats_server {
   int32_t connections, connections_maximum;
   int64_t database_bytes;       /* 0: unknown */
   double standby_delay_seconds; /* of the slowest standby */
-  int64_t slot_bytes;           /* most WAL retained by any replication slot */
+  int64_t slot_bytes;           /* maximum WAL retained by a replication slot */
 };
 
 /* Valid until control returns to the event loop. */

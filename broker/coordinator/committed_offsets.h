@@ -16,7 +16,7 @@ struct committed_offset {
   int32_t partition;
   int32_t leader_epoch;  /* -1: none */
   int64_t next_offset;   /* -1: none */
-  struct slice metadata; /* without data: none */
+  struct slice metadata; /* null slice if there is none */
   bool is_pending;       /* an open transaction has an offset for the partition (KIP-447) */
 };
 

@@ -40,7 +40,7 @@ struct share_range {
   int32_t partition;
   int32_t delivery_count; /* 1 on first delivery */
   int64_t first_offset, last_offset;
-  int64_t end_offset;     /* of the partition, as last seen */
+  int64_t end_offset;     /* the partition's, when last read */
   struct visible records; /* may extend beyond last_offset */
 };
 
@@ -55,7 +55,7 @@ struct share_acquire {
   int64_t max_bytes;  /* soft limit; allows at least one record */
   int64_t wait_ms;    /* maximum wait for records; 0: none */
   bool from_end;      /* start at the end of a partition that is new to the group */
-  bool may_join_late; /* an unknown member waits before it is rejected */
+  bool may_join_late; /* wait up to wait_ms before rejecting an unknown member */
   /* A successful result may have no ranges. */
   void (*on_done)(struct request *request, const struct control_result *result);
 

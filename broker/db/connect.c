@@ -84,10 +84,12 @@ static bool prepare_all(const struct db_connect *connect, PGconn *pg,
   return is_prepared;
 }
 
-/* Cancels the previous connection's backend if it still waits for a synchronous standby. Such a
- * backend does not notice the disconnect. It would hold its locks and its connection slot until the
- * standby returns, and each retry would add another. Its outcome was reported as unknown, so
- * cancelling is safe, but it makes the commit visible, so the high watermarks are held first. */
+/* Cancels the previous connection's backend if it is still waiting for a synchronous standby.
+ *
+ * Such a backend does not notice the disconnect. It would hold its locks and its connection slot
+ * until the standby returns, and each retry would add another. Cancelling is safe because the
+ * outcome was reported as unknown. However, it makes the unreplicated commit visible, so the high
+ * watermarks are frozen first. */
 static bool end_abandoned_wait(PGconn *pg, int process, const struct db_wait_limit *wait_limit) {
   static const char *const steps[] = {"pgcursus_internal.hold_high_watermarks",
                                       "pg_cancel_backend"};
@@ -184,12 +186,11 @@ static const char keep_payloads_out_of_log[] =
 
 /* Session settings common to all connections.
  *
- * The broker's functions find every row through an index. Generic plans are made once per session,
- * possibly while a table is still tiny, and must stay good as it grows; custom planning costs more
- * than most calls. A bitmap scan would fetch every old version of a row when only the last index
- * entry is wanted.
- *
- * contact_since keeps a broker that has only just reconnected from expiring members
+ * The broker's functions find every row through an index. They use generic plans, because custom
+ * planning costs more than most calls. A generic plan is built once per session, possibly while a
+ * table is still tiny, and must stay efficient as the table grows. A bitmap scan would fetch every
+ * old version of a row when only the last index entry is needed. contact_since keeps a broker that
+ * has just reconnected from expiring group members
  * (sql/functions/internal/group/member_expiry_cutoff.sql). */
 static bool run_common_setup(PGconn *pg, int64_t statement_timeout_ms,
                              const struct db_wait_limit *wait_limit) {

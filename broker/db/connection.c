@@ -27,14 +27,14 @@
 /* Parameters of a batch above this many bytes are sent by a worker. */
 #define BULK_PARAMETER_BYTES (1u << 20)
 
-/* An incomplete result is handed to a worker once this many bytes have arrived. After libpq has
- * allocated space for a large row, it keeps reading as long as the server sends: at four times this
- * threshold, an 8 MiB row blocked the loop for 5 ms. At a quarter, a typical page of records would
- * go through a worker, which costs more than receiving it. */
+/* A worker takes over an incomplete result once this many bytes have arrived. After libpq has
+ * allocated space for a large row, it keeps reading as long as the server sends. With a threshold
+ * of 512 KiB, an 8 MiB row blocked the loop for 5 ms. With 32 KiB, a typical page of records would
+ * go through a worker, which costs more than receiving it on the loop. */
 #define BULK_RESULT_BYTES (128u << 10)
 
-/* libpq's buffers grow to the largest message and never shrink; above this a connection is replaced
- * when it is next idle. */
+/* libpq's buffers grow to the largest message and never shrink. After a message of this size, the
+ * connection is replaced when it is next idle. */
 #define BLOATED_MESSAGE_BYTES (8u << 20)
 
 #define RETRY_FIRST_MS 50
@@ -257,7 +257,7 @@ static void report_bulk(struct db_connection *connection, struct db_batch *batch
     connection->is_failing = db_batch_ends_connection(batch);
     db_batch_complete(batch);
   } else if (was_rejected) {
-    db_batch_complete(batch); /* a call failed before PostgreSQL closed: nothing was committed */
+    db_batch_complete(batch); /* a call failed before the disconnect, so nothing was committed */
   } else {
     /* A fatal error after the last call may have come after the commit. */
     db_batch_lose(batch, "the connection to PostgreSQL was lost");

@@ -33,7 +33,7 @@ struct control_batch {
   struct db_call calls[CONTROL_BATCH_MAX + 2];
   unsigned call_count;
   bool is_durable; /* its commit waits for the synchronous standbys */
-  /* The only member's error, held while a second transaction waits for the standbys. */
+  /* The error of a single-call batch, held until control_confirm_rejection() completes. */
   char *error_code, *error_detail;
   struct db_array locks[CONTROL_LOCK_KINDS];
   struct db_parameter lock_parameters[CONTROL_LOCK_KINDS];
@@ -217,9 +217,9 @@ static void control_conclude_call(struct control_pool *pool, struct control_call
   }
 }
 
-/* A rejection rolls back, and a rollback does not wait for standbys, so an empty durable
- * transaction follows. It must use the same connection: another might lead to a new primary that
- * lacks the data behind the rejection. */
+/* A rejected call rolls back, and a rollback does not wait for the standbys, so an empty
+ * transaction is committed afterwards to wait for them. It must use the same connection: another
+ * might lead to a new primary that lacks the data that caused the rejection. */
 static void control_confirm_rejection(struct control_batch *batch,
                                       const struct db_failure *failure) {
   batch->error_code = memory_copy_text(failure->message);

@@ -1,15 +1,15 @@
-/* Runs control-plane calls. Each call is one SQL function in its own transaction, retried on
- * serialization failures and deadlocks until its deadline, so clients never see those errors.
+/* Runs control-plane calls. Each call is one SQL function in its own transaction. Serialization
+ * failures and deadlocks are retried until the call's deadline, so clients never see them.
  * Concurrent calls whose statements declare their locks may share a transaction.
  *
- * Outcomes: a call that may have committed is never reported as failed. Once the response to a
- * writing attempt is lost, the result is CONTROL_OK if a retry succeeds and CONTROL_UNKNOWN
- * otherwise. A timeout, an outage or a rejected retry says nothing about the first attempt.
+ * Outcomes: a call that may have committed is never reported as failed. If the response to a write
+ * is lost, the result is CONTROL_OK if a retry succeeds and CONTROL_UNKNOWN otherwise, because a
+ * failed retry does not show whether the first attempt committed.
  *
  * Durability: CONTROL_OK and CONTROL_REJECTED are reported only after the synchronous standbys have
- * everything that the call wrote or read. A retry that finds its work done writes nothing, and a
- * client may treat "already exists" as success, so both wait like a write. A statement opts out
- * with is_read_only or skips_standby. */
+ * everything that the call wrote or read. This includes calls that write nothing, because clients
+ * rely on them too: a retry may find its work already done, and a client may treat "already exists"
+ * as success. A statement opts out with is_read_only or skips_standby. */
 #ifndef PGCURSUS_DB_CONTROL_H
 #define PGCURSUS_DB_CONTROL_H
 

@@ -52,8 +52,7 @@ static const char *blocker_field(const struct lock_wait *wait, int column) {
   return PQgetvalue(wait->blocker, 0, column);
 }
 
-/* PostgreSQL cancels a blocking autovacuum, but only after the waiter has waited for
- * deadlock_timeout. */
+/* PostgreSQL cancels a blocking autovacuum, but only after deadlock_timeout. */
 static bool blocker_is_autovacuum(const struct lock_wait *wait) {
   const char *is_vacuum = blocker_field(wait, COLUMN_IS_VACUUM);
   return is_vacuum && is_vacuum[0] == 't';
@@ -123,7 +122,7 @@ void lock_wait_pause(struct lock_wait *wait, int64_t deadline_us) {
   if (latest > deadline_us) latest = deadline_us;
   while (now < latest && (now < earliest || blocker_is_active(wait))) {
     poll(NULL, 0, STEP_MS);
-    PQclear(PQexec(wait->session, "SELECT")); /* keep it from idling out */
+    PQclear(PQexec(wait->session, "SELECT")); /* avoid the idle session timeout */
     now = clock_monotonic_us();
   }
 }

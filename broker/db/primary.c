@@ -1,4 +1,3 @@
-/* Owns the primary's identity and host, and the connection that probes for a new primary. */
 #include "db/primary.h"
 
 #include <pthread.h>

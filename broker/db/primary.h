@@ -35,8 +35,8 @@ void primary_free(struct primary *primary);
 /* ------------------------------------------------------------------ on any thread */
 
 /* Accepts `server` as the primary and records `host` (db_host_name()) as the host to try first.
- * Returns false instead if a later timeline of the same system is known, or if the server reported
- * no identity although the primary did, which indicates a failed query rather than a new server. */
+ * Returns false if a later timeline of the same system is known. Also returns false if the server
+ * reported no identity but the known primary has one, since that indicates a failed query. */
 bool primary_admit(struct primary *primary, struct db_server_identity server, const char *host)
     __attribute__((warn_unused_result));
 

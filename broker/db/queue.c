@@ -1,4 +1,3 @@
-/* Owns the queue, its timer and the connections. */
 #include "db/queue.h"
 
 #include <ev.h>

@@ -1,4 +1,5 @@
-/* Owns the pending connections, one runner per host. The caller decides which one is acceptable. */
+/* Each host has a runner, which owns its pending connection. The caller decides which established
+ * connection to accept. */
 #include "db/race.h"
 
 #include <errno.h>
@@ -45,7 +46,8 @@ struct db_race *db_race_start(const struct db_hosts *hosts,
   return race;
 }
 
-/* Records a failure. A host's first failure gives up its head start over the others. */
+/* Records a failure. After a host's first failure, the remaining hosts start one interval
+ * earlier. */
 static void fail_runner(struct db_race *race, struct runner *runner, const char *reason) {
   for (unsigned i = 0; runner->error == NULL && i < race->hosts->count; i++) {
     race->runners[i].start_us -= HEAD_START_US;

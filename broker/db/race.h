@@ -1,9 +1,9 @@
 /* Connects to several hosts in parallel ("happy eyeballs", RFC 8305), so that an unresponsive host
  * costs a short delay instead of a full timeout. Runs on a worker thread.
  *
- * libpq tries hosts sequentially. With connect_timeout=2, publishing then resumes 1.8 s after a
- * failover if the old primary is unreachable and 5.5 s if it hangs; this module takes 0.2 s and 1.7
- * s (tests/e2e/operations/test_deployment.py, `-k resumes_soon`).
+ * libpq tries hosts sequentially. With connect_timeout=2, publishing would resume 1.8 s after a
+ * failover if the old primary is unreachable, and 5.5 s if it hangs. With parallel attempts it
+ * takes 0.2 s and 1.7 s (tests/e2e/operations/test_deployment.py, `-k resumes_soon`).
  *
  * The first host gets a head start. While any attempt is pending, hosts that failed or are
  * read-only are retried, because a standby may be promoted meanwhile. */

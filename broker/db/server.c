@@ -1,5 +1,5 @@
-/* Detects transaction pooling by its unique symptom: a backend that served one open connection then
- * serves another. The checks must leave no state in either session. */
+/* Transaction pooling is detected when a backend that served one open connection then serves
+ * another. The checks must leave no state in either session. */
 #include "db/server.h"
 
 #include <stdbool.h>
@@ -20,9 +20,9 @@
 
 /* ------------------------------------------------------------------ version */
 
-/* Before these releases a notification that is read late may need transaction status that VACUUM
- * has removed; then LISTEN fails with "could not access status of transaction" (release notes
- * of 15.16). */
+/* In releases before these, VACUUM can remove the transaction status that a queued notification
+ * needs. LISTEN then fails with "could not access status of transaction" (release notes of
+ * 15.16). */
 static bool may_lose_notifications(int version) {
   static const struct { int major, first_good; } fixes[] = {{15, 16}, {16, 12}, {17, 8}, {18, 2}};
   for (size_t i = 0; i < sizeof fixes / sizeof *fixes; i++) {

@@ -1,4 +1,3 @@
-/* The SQL that pins a session's settings. Data only. */
 #include "db/session_settings.h"
 
 #define SET(name, value) "SET " name " = " value ";"
@@ -41,7 +40,7 @@ const char session_settings_sql[] =
     "      HINT = format('Run as a superuser: ALTER ROLE %I SET session_replication_role = origin',"
     "                    session_user);"
     "  END IF;"
-    /* Sessions of a frozen broker are recognized in pg_stat_activity. */
+    /* Needed to recognize the sessions of a frozen broker in pg_stat_activity. */
     "  IF has_parameter_privilege('track_activities', 'SET') THEN"
     "    PERFORM set_config('track_activities', 'on', false);"
     "  END IF;"

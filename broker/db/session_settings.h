@@ -21,7 +21,7 @@
   X("plpgsql.extra_errors", "'none'")    \
   X("plpgsql.extra_warnings", "'none'")
 
-/* Fails unless the database can store any Unicode text. A statement of PL/pgSQL. */
+/* A PL/pgSQL statement that fails unless the database encoding can store any Unicode text. */
 #define SESSION_ENCODING_CHECK                                                    \
   "  IF current_setting('server_encoding') NOT IN ('UTF8', 'SQL_ASCII') THEN\n"   \
   "    RAISE EXCEPTION USING MESSAGE = 'the database has the encoding '\n"        \
@@ -29,9 +29,9 @@
   "      HINT = 'Use a database created with ENCODING UTF8.';\n"                  \
   "  END IF;\n"
 
-/* Statements for one simple query, outside a transaction. They pin the settings for the session,
- * with all timeouts disabled, and fail with a message for the operator if the database cannot be
- * used. A later RESET would restore the database's default: use SET or SET LOCAL instead. */
+/* Pins the settings for the session and disables all timeouts. Run it as one simple query, outside
+ * a transaction. It fails with a message for the operator if the database cannot be used. Do not
+ * RESET these settings later, since that restores the database's default; use SET or SET LOCAL. */
 extern const char session_settings_sql[];
 
 #endif

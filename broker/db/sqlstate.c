@@ -25,7 +25,8 @@ static const struct {
     {"00000", DB_FAULT_LOST}, /* libpq's own errors have no code */
 };
 
-/* The warning has no code of its own and its text is translated, so its source identifies it. */
+/* The warning has no SQLSTATE of its own and its text is translated, so it is identified by its
+ * source location. */
 bool db_is_cancelled_wait(const PGresult *notice) {
   const char *function = PQresultErrorField(notice, PG_DIAG_SOURCE_FUNCTION);
   return function != NULL && strcmp(function, "SyncRepWaitForLSN") == 0;

@@ -18,8 +18,8 @@ enum db_fault {
   DB_FAULT_LOST,        /* the connection broke before the response */
 };
 
-/* True for the warning with which a commit reports success although its wait for a synchronous
- * standby was cancelled. Only the primary may have that commit, so it must not be acknowledged. */
+/* True for the warning that a commit's wait for a synchronous standby was cancelled. The commit
+ * reports success but may exist only on the primary, so it must not be acknowledged. */
 bool db_is_cancelled_wait(const PGresult *notice);
 
 /* Returns DB_FAULT_PERMANENT for an unlisted SQLSTATE. */

@@ -13,8 +13,8 @@ struct worker_pool;
 
 struct db_wait_limit {
   int64_t deadline_us;             /* monotonic */
-  const struct worker_pool *pool;  /* the wait ends when it stops; may be NULL */
-  const atomic_bool *is_cancelled; /* or when this becomes true; may be NULL */
+  const struct worker_pool *pool;  /* the wait ends when this pool stops; may be NULL */
+  const atomic_bool *is_cancelled; /* the wait ends when this becomes true; may be NULL */
 };
 
 bool db_wait_expired(const struct db_wait_limit *wait_limit);

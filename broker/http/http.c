@@ -177,7 +177,7 @@ static enum MHD_Result send_response(struct MHD_Connection *connection, struct r
   return result;
 }
 
-/* "/" leads to the console for browsers, and is a health check for other clients. */
+/* "/" is the console's entry point for browsers, and a health check for other clients. */
 static bool is_for_console(const struct http_server *server, const struct exchange *exchange,
                            handler_function *found) {
   if (found == respond_not_found) return server->options.serves & (HTTP_CONSOLE | HTTP_SCHEMAS);

@@ -1,17 +1,16 @@
 /* Admission control while the request memory budget is exhausted.
  *
  * Every connection may continue within its share (budget.h), so small requests are served
- * regardless of large ones. A connection that needs more waits in a FIFO queue. The head of the
- * queue gets the grant: it may read one frame and begin one request of any size, and the grant
- * moves on when that request ends. Memory thus grows by one request at a time, and progress is
- * guaranteed. A connection with requests in progress waits for them instead of queueing; otherwise
- * pipelining clients would overtake all others.
+ * regardless of large ones. A connection that needs more waits in a FIFO queue. The connection at
+ * the head gets the grant, which allows it to read one frame and begin one request of any size.
+ * When that request ends, the grant passes to the next connection. Memory thus grows by one request
+ * at a time, and progress is guaranteed. A connection with requests in progress waits for them
+ * instead of queueing; otherwise pipelining clients would overtake all others.
  *
- * A head that sends nothing for a second is disconnected, because it blocks the queue. So is a
- * client whose output is above the output limit and that has read nothing for a second, because
- * it pins memory. When enough memory is released, all connections resume.
- *
- * Time spent in the queue does not count against the front end's deadline. */
+ * Two kinds of clients are disconnected after stalling for a second: the head of the queue if it
+ * sends nothing, because it blocks the queue, and a client above the output limit that reads
+ * nothing, because it pins memory. When enough memory is released, all connections resume. Time
+ * spent in the queue does not count against the front end's deadline. */
 #include <utlist.h>
 
 #include "base/clock.h"
@@ -48,7 +47,8 @@ static void resume_deadline(struct connection *connection) {
   connection_arm_timer(connection);
 }
 
-/* Only a head that has the grant and has not begun its request can stall. */
+/* The stall timer runs only while the head of the queue has the grant and has not begun its
+ * request. */
 static void watch_head(struct net_context *context) {
   ev_timer_stop(context->loop, &context->stall);
   if (!context->queue || admission_is_paused(context->queue)) return;
@@ -131,8 +131,8 @@ void admission_note_progress(struct connection *connection) {
   if (context->queue == connection) context->head_progress_us = clock_monotonic_us();
 }
 
-/* The queue is cleared before any connection resumes, so that no step depends on an intermediate
- * head. */
+/* When the shortage ends, the whole queue is cleared before any connection resumes, so that none of
+ * them is treated as its head. */
 void admission_on_relief(struct memory_budget *budget) {
   struct net_context *context = budget->owner;
   if (budget->is_short) {
@@ -184,7 +184,7 @@ static struct connection *find_stalled_output(const struct net_context *context)
   return NULL;
 }
 
-/* Closes stalled connections one by one until the budget is met. */
+/* Closes stalled connections one by one until memory use is within the budget. */
 void admission_on_full_check(struct ev_loop *loop, ev_timer *timer, int revents) {
   (void)revents;
   struct net_context *context = timer->data;

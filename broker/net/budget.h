@@ -17,7 +17,7 @@ struct memory_budget {
   size_t used;
   size_t peak;
   size_t promised; /* reserved for reads in flight; reduces memory_budget_free() only */
-  bool is_short;   /* from exceeding the limit until an eighth is free (hysteresis) */
+  bool is_short;   /* set above the limit, cleared when an eighth is free */
   unsigned accounts;
   struct memory_account *grant; /* the account that may exceed its share, or NULL */
   /* Called when the shortage ends or the grant is released. */
@@ -38,9 +38,8 @@ static inline bool memory_budget_is_over(const struct memory_budget *budget) {
   return budget->used > budget->limit;
 }
 
-/* Memory held by one connection's requests. Requests may outlive the connection; the account, and
- * its grant, then last until the final request ends, so a client cannot gain memory by
- * reconnecting. */
+/* Memory held by one connection's requests. If requests outlive the connection, the account and its
+ * grant remain until the last one ends, so that a client cannot gain memory by reconnecting. */
 struct memory_account {
   struct memory_budget *budget;
   size_t used;
@@ -53,15 +52,16 @@ struct memory_account *memory_account_open(struct memory_budget *budget)
 /* Call when the connection closes. */
 void memory_account_close(struct memory_account *account);
 
-/* Bracket a request. Its owner charges the memory it holds and must release all of it before the
- * end. */
+/* Mark the start and end of a request. Its owner charges the memory that it holds, and must release
+ * all of it before the end. */
 void memory_account_begin_request(struct memory_account *account);
 void memory_account_end_request(struct memory_account *account);
 void memory_account_charge(struct memory_account *account, size_t bytes);
 void memory_account_release(struct memory_account *account, size_t bytes);
 
-/* Returns how much more the account may hold during a shortage without the grant. All shares
- * together are a quarter of the limit, but each is large enough for a small request. */
+/* Returns how much more memory the account may hold during a shortage without the grant. The shares
+ * of all accounts add up to a quarter of the limit, except that each is at least large enough for a
+ * small request. */
 size_t memory_account_room(const struct memory_account *account);
 
 #endif

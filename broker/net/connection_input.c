@@ -66,7 +66,8 @@ struct slice connection_input(const struct connection *connection) {
   return slice_of(unread ? connection->input.data + connection->input_start : NULL, unread);
 }
 
-/* Closing drops the input, but a front end that has just closed may still consume its frame. */
+/* Closing discards the input, but a front end may still call connection_consume() right after it
+ * has closed the connection. */
 static bool input_is_gone(const struct connection *connection) {
   return connection->state == CONNECTION_CLOSING || connection_is_closed(connection);
 }

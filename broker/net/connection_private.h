@@ -20,7 +20,7 @@ enum {
   READ_PER_ITERATION = 256 << 10,     /* bytes per connection */
   WRITE_PER_ITERATION = 1 << 20,      /* bytes per connection */
   HANDSHAKES_PER_ITERATION_US = 5000, /* total time for TLS handshakes */
-  OUTPUT_HIGH_WATER = 256 << 10,      /* connection_output_is_full() above this */
+  OUTPUT_HIGH_WATER = 256 << 10,      /* threshold of connection_output_is_full() */
   STALL_LIMIT_US = 1000000,           /* maximum stall during a memory shortage */
   HANGUP_CHECK_SECONDS = 1,           /* interval of liveness checks on unwatched sockets */
   FULL_CHECK_MS = 250,                /* interval of checks for stalled output */
@@ -58,9 +58,8 @@ struct connection {
   const struct connection_handler *handler;
   void *owner;
 
-  /* Input. The unread bytes are input.data + input_start .. input.length. While on_input runs they
-   * may lie in the shared scratch buffer (input_is_borrowed); what is left over is then copied to a
-   * block. */
+  /* The unread input is input.data from input_start to input.length. While on_input runs, it may be
+   * in the shared scratch buffer (input_is_borrowed). Any remainder is then copied to a block. */
   struct buffer input;
   size_t input_start;
   size_t wanted;
@@ -119,7 +118,7 @@ struct net_context {
   ev_prepare prepare;    /* runs the pending work */
   ev_idle wake;          /* keeps the loop from blocking while work is pending */
 
-  struct connection *queue; /* admission's FIFO; its head may read */
+  struct connection *queue; /* admission queue (FIFO); see admission.c */
   ev_timer stall;
   int64_t head_progress_us;
 
@@ -134,7 +133,7 @@ struct net_context {
 
 /* One context per budget: it sets budget->on_relief and budget->owner. */
 struct net_context *net_context_create(struct ev_loop *loop, struct memory_budget *budget);
-/* Every connection must be closed. Not from within a connection's callback. */
+/* All connections must be closed first. Do not call it from a connection's callback. */
 void net_context_free(struct net_context *context);
 /* Schedules `work` (PENDING_*) for the end of this loop iteration. */
 void net_context_schedule(struct connection *connection, unsigned work);
@@ -148,7 +147,7 @@ struct connection_options {
   char *peer;            /* likewise */
   int64_t write_timeout_ms;
   void (*on_released)(struct connection *connection,
-                      void *listener); /* the socket is closed; may be NULL */
+                      void *listener); /* called after the socket is closed; may be NULL */
   void *listener;
 };
 

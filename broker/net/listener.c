@@ -169,10 +169,12 @@ static void note_room(struct listener *listener) {
   listener->rejected_while_full = 0;
 }
 
-/* Finds a slot for a new connection, which `origin` already counts. At a limit it evicts an
- * untrusted connection, so that idle sockets cannot lock clients out: the oldest from the same
- * origin, or else the oldest overall. A connection flood thus evicts its own connections. Returns
- * NULL or the reason for rejection. */
+/* Finds a slot for a new connection, which is already counted in `origin`. Returns NULL, or the
+ * reason for rejecting the connection.
+ *
+ * At a limit, an untrusted connection is evicted so that idle sockets cannot lock clients out: the
+ * oldest from the same origin, or else the oldest overall. A connection flood thus evicts its own
+ * connections. */
 static const char *make_room(struct listener *listener, int fd, const struct origin *origin) {
   const struct listener_options *options = &listener->options;
   bool is_full = listener->connection_count >= options->max_connections ||
@@ -262,8 +264,9 @@ static void add_connection(struct listener *listener, int fd, const char *peer,
   if (connection->state == CONNECTION_NEW) connection_close(connection, "no front end attached");
 }
 
-/* Moves a socket whose number is above the descriptor limit to the number that an eviction has just
- * freed. Otherwise the next client would get that number and be admitted without an eviction. */
+/* If a socket's descriptor is above the limit, moves it to the descriptor that an eviction has just
+ * freed. Otherwise the next client would get that descriptor and be admitted without an
+ * eviction. */
 static int renumber_socket(const struct listener *listener, int fd) {
   unsigned limit = listener->options.descriptor_limit;
   if (!limit || (unsigned)fd < limit) return fd;
@@ -330,7 +333,7 @@ void listener_stop(struct listener *listener) {
   acceptor_stop(&listener->acceptor);
 }
 
-/* Closing one takes it off the list, and may close others with it. */
+/* Closing a connection removes it from the list, and may close others. */
 void listener_close(struct listener *listener) {
   listener_stop(listener);
   while (listener->connections)

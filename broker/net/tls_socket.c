@@ -75,7 +75,7 @@ bool tls_socket_attach(SSL *ssl, struct tls_socket *socket) {
 }
 
 bool tls_ended_in_record(const SSL *ssl) {
-  /* Between records OpenSSL waits for the next header and holds no byte of it. */
+  /* At a record boundary, OpenSSL is waiting for a header and has buffered none of it. */
   return SSL_has_pending(ssl) || strcmp(SSL_rstate_string(ssl), "RH") != 0;
 }
 

@@ -17,7 +17,7 @@ struct tls_socket {
  * Returns false if out of memory. */
 bool tls_socket_attach(SSL *ssl, struct tls_socket *socket) __attribute__((warn_unused_result));
 
-/* True when the peer's FIN came inside a TLS record. */
+/* True if the peer closed the connection in the middle of a TLS record. */
 bool tls_ended_in_record(const SSL *ssl);
 
 /* Describes the oldest error in this thread's OpenSSL queue, or copies `otherwise` if there is

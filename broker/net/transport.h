@@ -9,7 +9,7 @@
 
 /* `state` is private to the transport, and NULL for a plain socket. No function blocks. */
 struct transport_ops {
-  /* Bytes read, 0 at the end of input, or -1 with errno (EAGAIN: nothing there yet). */
+  /* Bytes read, 0 at the end of input, or -1 with errno (EAGAIN: no data yet). */
   ssize_t (*read)(int fd, void *state, void *data, size_t length);
 
   /* Bytes written, or -1 with errno (EAGAIN: the socket is full). Never raises SIGPIPE. */

@@ -12,7 +12,7 @@ static ssize_t plain_read(int fd, void *state, void *data, size_t length) {
 
 static ssize_t plain_write(int fd, void *state, const struct iovec *parts, size_t count) {
   (void)state;
-  /* sendmsg() has no const, and does not write to the parts. */
+  /* The cast is safe: sendmsg() does not modify the iovec array. */
   struct msghdr message = {.msg_iov = (struct iovec *)(uintptr_t)parts, .msg_iovlen = count};
   return sendmsg(fd, &message, MSG_NOSIGNAL);
 }

@@ -34,7 +34,7 @@ struct tls_state {
   bool has_ended;        /* the peer has finished sending */
   bool has_finished;     /* this side has finished sending */
   bool renegotiates;     /* the peer requested renegotiation */
-  bool owes_outcome;     /* an error or EOF followed data and is yet to be returned */
+  bool owes_outcome;     /* an error or EOF is pending for the next read */
   bool read_needs_write;
   bool write_needs_read;
 };
@@ -123,7 +123,7 @@ static void note_end(struct tls_state *tls) {
 
 static void note_socket_failure(struct tls_state *tls) {
   if (tls->is_secure) {
-    tls->has_failed = true; /* as on a plain socket: the connection's owner is told */
+    tls->has_failed = true; /* reported to the connection's owner, as on a plain socket */
   } else {
     report_failure(tls, strerror(tls->socket.error));
   }
@@ -166,7 +166,7 @@ static int note_result(struct tls_state *tls, int result) {
   return error;
 }
 
-/* OpenSSL answers renegotiation with a warning alert and continues. Treat it as fatal. */
+/* OpenSSL responds to renegotiation with a warning alert and continues. Treat it as fatal. */
 static void reject_renegotiation(struct tls_state *tls) {
   if (tls->renegotiates && !tls->has_failed) report_failure(tls, "renegotiation is not allowed");
 }

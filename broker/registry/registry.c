@@ -1,8 +1,7 @@
-/* Registration runs in steps: load references, parse, look for an identical version, check
+/* Registration runs in steps: load references, parse, search for an identical version, check
  * compatibility, and store. Each step is a query or a worker job. A concurrent change to the
- * subject restarts the compatibility check.
- *
- * PostgreSQL has the final say: a schema is registered only once it has confirmed that. */
+ * subject restarts the compatibility check. A schema is reported as registered only after
+ * PostgreSQL has confirmed it. */
 #include "registry/registry.h"
 
 #include <ctype.h>
@@ -62,7 +61,8 @@ CONTROL_STATEMENT(set_subject_settings,
                   .base.sql = "SELECT * FROM pgcursus_internal.set_subject_settings($1,$2::jsonb)",
                   .base.types = {DB_TEXT, DB_TEXT}, .isolation = CONTROL_READ_COMMITTED);
 
-/* Finding a schema acknowledges its registration, so this is not marked as read-only. */
+/* A successful lookup acknowledges a registration, so it must wait for the standbys and is not
+ * marked as read-only. */
 static CONTROL_STATEMENT(find_registered_schema,
                          .base.sql = "SELECT * FROM pgcursus_internal.find_schema($1,$2,$3,$4)",
                          .base.types = {DB_TEXT, DB_INT4, DB_BYTEA, DB_BOOL},

@@ -149,7 +149,7 @@ void topic_set_find(struct topic_set *set) {
   topic_set_finish_one(set);
 }
 
-/* By log, then by position in the request. */
+/* Orders by log id, then by position in the request. */
 static int topic_set_compare(const void *left, const void *right) {
   const struct topic_set_item *one = *(struct topic_set_item *const *)left;
   const struct topic_set_item *other = *(struct topic_set_item *const *)right;

@@ -64,7 +64,7 @@ const struct topic_config topic_configs[] = {
     STORAGE_ONLY("preallocate", BOOLEAN, "false"),
     STORAGE_ONLY("message.format.version", STRING, ""),
     STORAGE_ONLY("message.downconversion.enable", BOOLEAN, "true"),
-    /* Replication and failover are PostgreSQL's. */
+    /* PostgreSQL handles replication and failover. */
     STORAGE_ONLY("unclean.leader.election.enable", BOOLEAN, "false"),
     STORAGE_ONLY("leader.replication.throttled.replicas", LIST, ""),
     STORAGE_ONLY("follower.replication.throttled.replicas", LIST, ""),
@@ -102,7 +102,8 @@ static bool are_among(struct slice list, struct slice choices) {
   return are;
 }
 
-/* The functions below return what was expected instead of `text`, or NULL if it is valid. */
+/* The functions below return NULL if `text` is valid, or else a description of the expected
+ * value. */
 
 static const char *check_integer(const struct topic_config *config, const char *text,
                                  struct arena *arena) {

@@ -1,4 +1,4 @@
-/* Kafka's topic configs: their types, defaults and valid values, and what each does here. */
+/* Kafka's topic configs: their types, defaults, valid values and effect in pgcursus. */
 #ifndef PGCURSUS_TOPIC_TOPIC_CONFIGS_H
 #define PGCURSUS_TOPIC_TOPIC_CONFIGS_H
 
@@ -23,7 +23,7 @@ enum topic_config_type {
 enum topic_config_effect {
   TOPIC_CONFIG_ENFORCED = 1, /* stored in a column of the topic, and acted on */
   TOPIC_CONFIG_DEFAULT_ONLY, /* any value but the default is rejected */
-  TOPIC_CONFIG_STORAGE_ONLY, /* concerns only Kafka's files and replicas: stored and described */
+  TOPIC_CONFIG_STORAGE_ONLY, /* applies only to Kafka's storage: stored, but has no effect */
 };
 
 struct topic_config {
@@ -31,8 +31,8 @@ struct topic_config {
   enum topic_config_effect effect;
   enum topic_config_type type;
   const char *initial; /* Kafka's default; see broker_settings_topic_default() */
-  const char *choices; /* of a string or a list, separated by commas; NULL: any */
-  int64_t min, max;    /* of an integer; max 0: that of its type */
+  const char *choices; /* allowed values, comma-separated; NULL: any */
+  int64_t min, max;    /* integer range; max 0: the type's maximum */
   const char *column;  /* ENFORCED: its name for set_topic_configs() */
   const char *hint;    /* DEFAULT_ONLY: why other values are rejected */
 };
@@ -43,8 +43,8 @@ extern const unsigned topic_config_count;
 /* NULL if the name is unknown. */
 const struct topic_config *topic_config_find(struct slice name);
 
-/* Validates a value for a config. Returns NULL if it is accepted, else an error message in `arena`
- * that names both. */
+/* Validates a value for a config. Returns NULL, or an error message in `arena` that names the
+ * config and the value. */
 const char *topic_config_check(const struct topic_config *config, struct slice value,
                                struct arena *arena);
 

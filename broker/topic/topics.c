@@ -222,7 +222,7 @@ static struct loading *find_loading(const struct topics *topics, struct slice na
   return loading;
 }
 
-/* A load by log id may turn out to be any topic, so it is always marked. */
+/* A load by log id could return any topic, so it is always marked as changed. */
 static void mark_changed(struct topics *topics, struct slice name) {
   struct loading *loading, *next;
   HASH_ITER(hh, topics->loading, loading, next) {
@@ -309,7 +309,7 @@ void topics_forget_all(struct topics *topics) {
   }
 }
 
-/* Invalidation keeps an entry. This removes it, so that deleted topics use no memory. */
+/* Unlike invalidation, this removes the entry, so that deleted topics use no memory. */
 static void drop_entry(struct topics *topics, struct slice name) {
   struct cached *cached = find_cached(topics, name);
   if (cached == NULL) return;
@@ -349,8 +349,8 @@ static void complete_all(struct topic_load *loads, enum control_status status, s
   DL_FOREACH_SAFE(loads, load, next) load->on_done(load, status, topic, reason);
 }
 
-/* Returns the expired loads and requeues the others. The query had the earliest of their
- * deadlines. */
+/* Returns the loads whose deadline has passed and requeues the others. The query ran with the
+ * earliest deadline among them. */
 static struct topic_load *take_expired(struct loading *loading, struct topic_load *loads) {
   int64_t now = clock_monotonic_us();
   struct topic_load *load, *next, *expired = NULL;
@@ -381,7 +381,7 @@ static void on_loaded(struct control_call *call, const struct control_result *re
     drop_entry(topics, slice_text(loading->name));
   } else {
     topic = topic_from_row(result->rows, 0);
-    /* A change notified during the query may be newer than its result. */
+    /* If a change was notified during the query, the result may already be stale. */
     if (!loading->is_changed) topics_put(topics, topic);
   }
   bool is_over = loading->waiting == NULL;

@@ -1,8 +1,6 @@
-/* Cache of topic definitions.
- *
- * A stale definition is safe: the append function rejects it, and a reader finds its log gone.
- * Entries are invalidated by notifications. While the broker is not listening, they expire after a
- * second. */
+/* Cache of topic definitions. A stale definition is harmless: the SQL append function rejects it,
+ * and a reader finds that the log no longer exists. Entries are invalidated by notifications. While
+ * the broker is not listening, they expire after a second. */
 #ifndef PGCURSUS_TOPIC_TOPICS_H
 #define PGCURSUS_TOPIC_TOPICS_H
 
@@ -127,7 +125,8 @@ bool topic_policy_allows(const char *auth_policy, const char *acl, enum topic_op
                          const char *principal);
 bool topic_allows(const struct topic *topic, enum topic_operation operation, const char *principal);
 
-/* The in-sync replicas that acks=all needs: the topic's own minimum or the broker's, at least 1. */
+/* The minimum number of in-sync replicas for acks=all: the topic's setting or the broker's, at
+ * least 1. */
 int64_t topic_effective_min_in_sync(const struct topic *topic, int64_t broker_minimum);
 
 struct topics_options {

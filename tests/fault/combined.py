@@ -51,7 +51,7 @@ class Violation(Exception):
 
 
 def wait_for(what, find_blocker):
-    """Liveness: find_blocker() must eventually return nothing. An blocker that keeps changing gets more time."""
+    """Liveness: find_blocker() must eventually return nothing. A blocker that keeps changing gets more time."""
     began, reports, first_seen = time.monotonic(), 0, {}
     while blocker := find_blocker():
         now = time.monotonic()

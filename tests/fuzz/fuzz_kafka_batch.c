@@ -20,7 +20,7 @@ static void check_again(const struct log_batch *stored, const struct log_record 
   struct log_record record;
   const char *reason;
   record_batch_encode(stored, &out);
-  FUZZ_CHECK(!record_batch_open(buffer_slice(&out), 9, out.length, &batch, &reason));
+  FUZZ_CHECK(!record_batch_open(buffer_slice(&out), 9, out.length, &batch, &arena, &reason));
   FUZZ_CHECK(batch.record_count == count);
   record_batch_read(&reader, &batch, &arena);
   for (int32_t i = 0; i < count; i++) {
@@ -59,6 +59,7 @@ static void check_records(const struct record_batch *batch) {
 }
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size) {
+  struct arena arena = {0};
   struct buffer bytes = {0}, plain = {0};
   struct record_batch batch;
   const char *reason;
@@ -67,11 +68,12 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size) {
     buffer_patch_u32(&bytes, 8, (uint32_t)(size - 12));
     buffer_patch_u32(&bytes, 17, crc32c(slice_of(data + 21, size - 21)));
   }
-  if (!record_batch_open(buffer_slice(&bytes), 9, size, &batch, &reason) &&
+  if (!record_batch_open(buffer_slice(&bytes), 9, size, &batch, &arena, &reason) &&
       !record_batch_decompress(&batch, RECORD_BATCH_MAX_PLAIN, &plain, &reason)) {
     check_records(&batch);
   }
   buffer_release(&plain);
   buffer_release(&bytes);
+  arena_release(&arena);
   return 0;
 }

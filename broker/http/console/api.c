@@ -273,8 +273,8 @@ int64_t api_number(const struct api_call *call, const char *name) {
   return find_value(call, name)->number;
 }
 
-/* Returns a body member as text (objects and arrays as JSON). A string with an embedded NUL would
- * be truncated, so invalid UTF-8 is returned instead to fail validation. */
+/* Returns a body member as text (objects and arrays as JSON). For a string with an embedded NUL,
+ * returns invalid UTF-8, so that the value fails validation instead of being truncated. */
 static const char *member_text(const struct api_call *call, const char *name) {
   struct json_object *member;
   if (!json_object_object_get_ex(call->body, name, &member) || member == NULL) return NULL;

@@ -124,8 +124,8 @@ static void send_to_pages(struct exchange *exchange) {
   exchange_respond(exchange, &response);
 }
 
-/* Serializers may connect from any host, like broker clients. Browser requests get the console's
- * origin checks. */
+/* Schema registry clients may connect from any host, like other broker clients. Browser requests
+ * get the console's origin checks. */
 static void serve_registry(struct console *console, struct exchange *exchange) {
   bool is_from_page = exchange_header(exchange, MHD_HTTP_HEADER_ORIGIN);
   if (is_cross_site(console, exchange) || (is_from_page && check_origin(console, exchange))) {

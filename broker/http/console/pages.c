@@ -1,4 +1,3 @@
-/* Static file serving for the console. */
 #include "http/console/pages.h"
 
 #include <stdio.h>

@@ -40,8 +40,8 @@ static bool read_version(struct api_call *call, int32_t *version) {
   return true;
 }
 
-/* Finds an unsupported field. Such requests are rejected, since ignoring the field would look like
- * success. */
+/* Finds an unsupported field. Such a request is rejected, because the client would otherwise assume
+ * that the field took effect. */
 static const char *find_given(const struct api_call *call, const char *const names[]) {
   struct json_object *value;
   for (; *names; names++) {

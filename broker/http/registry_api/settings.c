@@ -97,8 +97,7 @@ static void on_set(struct request *request, const struct control_result *result)
                   slice_text(setting->find_word(api_text(call, setting->name))));
 }
 
-/* Finds a setting that other registries have and this one does not, so that it is rejected instead
- * of ignored. */
+/* Finds a setting that only other registries support, so that the request can be rejected. */
 static const char *find_other(const struct api_call *call, const char *known) {
   if (call->body == NULL) return NULL;
   json_object_object_foreach(call->body, name, value) {

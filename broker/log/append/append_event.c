@@ -13,7 +13,7 @@
 
 /* ------------------------------------------------------------------ merging */
 
-/* An event with an id is checked against the partition's contents, so it is not merged. */
+/* An event with an id needs its own duplicate check, so it is not merged. */
 static bool has_identity(const struct append_item *item) {
   return item->rows->arrays[COLUMN_EVENT_IDS].length != 0;
 }

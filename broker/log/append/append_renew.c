@@ -51,7 +51,8 @@ static void renew_queue(struct append *append, struct order_queue *queue,
     if (item->maybe_appended && !is_current(item, topic)) {
       append_complete_failed(append, item, APPEND_UNKNOWN, "the topic was truncated or deleted");
     } else if (item->renewals == MAX_RENEWALS) {
-      append_complete_failed(append, item, APPEND_UNAVAILABLE, "the topic keeps changing");
+      append_complete_failed(append, item, APPEND_UNAVAILABLE,
+                             "the topic was changed repeatedly during the request");
     } else if (is_current(item, topic) || item->on_renew == NULL || item->on_renew(item, topic)) {
       item->next = passed;
       passed = item;

@@ -27,7 +27,8 @@ void aggregate_on_result(struct request *request, const struct control_result *r
   if (result->status == CONTROL_REJECTED &&
       db_error_code_of(slice_text(result->code)) == DB_ERROR_STALE_LOG) {
     if (++aggregate->attempts == MAX_ATTEMPTS) {
-      call_fail_control_status(call, CONTROL_UNAVAILABLE, "the topic keeps changing");
+      call_fail_control_status(call, CONTROL_UNAVAILABLE,
+                               "the topic was changed repeatedly during the request");
       return;
     }
     topics_forget(call->request.front_end->services.topics, call->arguments.topic);

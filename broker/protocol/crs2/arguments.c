@@ -60,7 +60,8 @@ static const char *read_words(const struct field *field, struct slice text, stru
     unknown -= found;
   }
   *target = slice_of(out, length);
-  return length && unknown == 0 ? NULL : arena_format(arena, "must be some of: %s", field->words);
+  return length && unknown == 0 ? NULL
+                                : arena_format(arena, "must be one or more of: %s", field->words);
 }
 
 static size_t count_characters(struct slice text) {
@@ -133,7 +134,7 @@ static const char *read_value(const struct field *field, struct slice sent, stru
     case IS_NOT_ALLOWED:
       return "must not be sent";
     case IS_NOT_INTERNAL:
-      return slice_equals_text(text, INTERNAL_TOPIC) ? "the topic is the broker's own" : NULL;
+      return slice_equals_text(text, INTERNAL_TOPIC) ? "the topic is internal" : NULL;
     case IS_BYTES:
     case IS_TEXT:
     case IS_PATTERN:

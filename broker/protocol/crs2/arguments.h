@@ -60,9 +60,9 @@ enum field_rule {
 enum field_phase {
   AT_ONCE,                /* before the handler runs */
   AFTER_TOPIC = 1,        /* after the handler has found the topic */
-  AFTER_REPLAY_TOPIC = 2, /* the same, and only if the topic has aggregate_replay */
+  AFTER_REPLAY_TOPIC = 2, /* like AFTER_TOPIC, but only with aggregate_replay */
   AFTER_GROUP = 4,        /* before the handler; group errors take precedence */
-  AFTER_GROUP_ALONE = 8,  /* likewise if no topic is given, else AT_ONCE */
+  AFTER_GROUP_ALONE = 8,  /* AFTER_GROUP without a topic, else AT_ONCE */
 };
 
 /* One check of one field; a field may have several. Rules are checked in order and the first
@@ -74,9 +74,9 @@ struct field {
   const char *names; /* space-separated aliases; the first with a value wins */
   uint16_t offset;   /* offset in struct arguments */
   enum field_rule rule;
-  const char *invalid; /* error for a bad value; if NULL, that becomes -1, false or absent */
+  const char *invalid; /* error for an invalid value; NULL: store -1, false or absent */
   const char *missing; /* error for a missing value; NULL if optional */
-  const char *above;   /* error above the maximum, if not `invalid` */
+  const char *above;   /* error for a value above the maximum; NULL: `invalid` */
   int64_t minimum;
   int64_t maximum;   /* value or length; 0: INT64_MAX, -1: UINT64_MAX */
   uint16_t floor;    /* offset of the argument that is the minimum, or 0 */
@@ -86,7 +86,7 @@ struct field {
   bool is_trimmed;   /* surrounding white space is ignored */
   bool may_be_empty; /* empty is treated as omitted */
   enum field_phase phase;
-  unsigned permissions; /* replace the command's, if this is the first field given */
+  unsigned permissions; /* override the command's if this is the first field sent */
 };
 
 /* Returns the value of the first alias that has one, or a null slice if none was sent. `*given` is

@@ -74,7 +74,7 @@ static bool auth_claim_selection(struct call *call, struct access_claim *claim) 
   for (size_t i = 0; i < csv.length && named <= limit; i++) named += csv.data[i] == ',';
   if (named > limit) { /* checked before allocating */
     call_fail(call, "invalid_subscription",
-              FIELD_TEXT("reason", "more topics are named than there can be"));
+              FIELD_TEXT("reason", "the number of topics exceeds max_topics"));
     return false;
   }
   struct slice *names = arena_allocate(&call->request.arena, (named + 1) * sizeof *names);

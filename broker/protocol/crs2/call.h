@@ -72,8 +72,8 @@ void call_reply_built(struct call *call, size_t expected_bytes,
                       void (*build)(struct call *call, struct buffer *out),
                       void (*built)(struct call *call));
 
-/* The same with several STREAM frames (CRS2 wire specification, section 13.5). `build` is called
- * for each frame in order, with `call->frame_index` set. */
+/* Like call_reply_built(), with several STREAM frames (CRS2 wire specification, section 13.5).
+ * `build` is called for each frame in order, with `call->frame_index` set. */
 void call_reply_stream_frames(struct call *call, unsigned frame_count, size_t expected_bytes,
                               void (*build)(struct call *call, struct buffer *out),
                               void (*built)(struct call *call));
@@ -108,7 +108,7 @@ request_callback call_then(struct call *call,
                            void (*on_success)(struct call *call,
                                               const struct control_result *result));
 
-/* That callback itself, for handlers that wrap it. */
+/* The callback that call_then() returns, for handlers that wrap it. */
 void call_on_result(struct request *request, const struct control_result *result);
 
 /* Returns the value of a request field, or a null slice if it is absent. */

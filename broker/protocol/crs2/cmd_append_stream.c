@@ -13,7 +13,7 @@
 
 /* ------------------------------------------------------------------ responses */
 
-/* The append result has only the number of the transaction that reserved the stream. */
+/* The append result identifies the reserving transaction only by its internal number. */
 static void respond_reserved(struct call *call, const struct control_result *result) {
   const struct publish *publish = call->request.state;
   call_fail(call, "stream_version_reserved", FIELD_SLICE("topic", publish->produce.item.topic),
@@ -41,8 +41,8 @@ static void partition_by_key(struct publish *publish, const struct topic *topic)
   publish->produce.item.partition = (int32_t)(publish->key_hash % (uint64_t)topic->partition_count);
 }
 
-/* The fields may be freed once the row is built. If a reloaded definition then needs different
- * fields, the topic was recreated, and the client has to retry. */
+/* The request's fields may be freed once the row is built. If the reloaded topic definition needs
+ * other fields, the topic was recreated, and the client must retry. */
 static enum produce_verdict check_append(struct publish *publish, const struct topic *topic) {
   struct call *call = publish->call;
   if (!topic->event_sourcing) {

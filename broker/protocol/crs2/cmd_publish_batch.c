@@ -64,7 +64,7 @@ static const char *convert_record(struct publish *publish, const struct record *
       !field_is_text(record->metadata) || !field_is_text(record->event_id) ||
       !field_is_text(record->payload_digest)) {
     return batch_reject(publish, "batch_decode_failed",
-                        "a text of a record is not UTF-8 or contains NUL");
+                        "a text field of a record is not UTF-8 or contains NUL");
   }
   *out = (struct log_record){.payload = record->payload,
                              .key = record->key,

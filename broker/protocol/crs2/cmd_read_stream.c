@@ -134,10 +134,11 @@ static void fail_stream_index(struct read_stream *read) {
   const struct stream_page *page = &read->page;
   call_fail(call, "stream_index_failed",
             FIELD_TEXT("reason",
-                       arena_format(&call->request.arena,
-                                    "versions %lld to %lld are wanted, and %u of them are retained",
-                                    (long long)page->first_version, (long long)page->last_version,
-                                    page->event_count)));
+                       arena_format(
+                           &call->request.arena,
+                           "versions %lld to %lld were requested, but only %u of them are retained",
+                           (long long)page->first_version, (long long)page->last_version,
+                           page->event_count)));
 }
 
 /* Responds with an error and returns false if READ_STREAM cannot return the page. */
@@ -180,7 +181,7 @@ static void read_stream_respond(struct aggregate *aggregate, const struct contro
   struct read_stream *read = (struct read_stream *)aggregate;
   struct call *call = aggregate->call;
   if (!event_stream_page(&call->request, result, &read->page)) {
-    call_fail(call, "stream_index_failed", FIELD_TEXT("reason", "the stored events are damaged"));
+    call_fail(call, "stream_index_failed", FIELD_TEXT("reason", "the stored events are corrupt"));
     return;
   }
   read->partition = read->page.partition < 0 ? aggregate->stream.partition : read->page.partition;

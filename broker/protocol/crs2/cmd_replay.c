@@ -144,7 +144,7 @@ void handle_aggregate_replay_proof(struct call *call) {
 
 static void submit_range(struct aggregate *aggregate) {
   struct arguments *given = &aggregate->call->arguments;
-  /* More would not fit in a frame, and the cap keeps sums within a bigint. */
+  /* More records would not fit in a frame. The cap also prevents bigint overflow in SQL. */
   if (given->max_records > INT_MAX) given->max_records = INT_MAX;
   event_stream_read_range(&aggregate->call->request, &aggregate->stream, given->from, given->to,
                           given->max_records, FRAME_SAFE_PAYLOAD, aggregate_on_result);

@@ -119,7 +119,7 @@ static struct json_object *definition_json(const struct topic *topic) {
   return definition;
 }
 
-/* This broker is the leader if it knows of no others. */
+/* A broker that knows of no other brokers reports itself as the leader. */
 static const char *leader_address(const struct call *call, const struct partition_state *state) {
   const struct description *description = call->request.state;
   const struct broker_registration *leader = placement_leader(

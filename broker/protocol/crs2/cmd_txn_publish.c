@@ -17,7 +17,7 @@ static void respond_overdue(struct call *call, const struct control_result *resu
                &(struct append_result){.status = APPEND_NOT_OPEN, .current = TRANSACTION_ABORTED});
 }
 
-/* Any access to a timed-out transaction aborts it, so a status query is enough. */
+/* Any access to a timed-out transaction aborts it, so querying its status is enough to abort it. */
 static void end_overdue(struct publish *publish) {
   single_txn_describe(&publish->call->request, publish->transaction.transactional_id,
                       call_then(publish->call, respond_overdue));

@@ -25,7 +25,7 @@ bool field_parse_bool(struct slice text, bool *value) __attribute__((warn_unused
 const char *field_check_topic_name(struct slice text) __attribute__((warn_unused_result));
 
 /* Group, member, producer and transactional IDs: 1 to 249 bytes of UTF-8 without white space or
- * control characters (ruling D-3). UTF-8 is required because they are stored as text. */
+ * control characters. UTF-8 is required because they are stored as text. */
 bool field_is_identifier(struct slice text);
 
 /* Whether PostgreSQL can store it as text: UTF-8 without NUL. */

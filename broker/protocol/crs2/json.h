@@ -24,7 +24,8 @@ void json_reply(struct call *call, struct json_object *value);
 /* Serializes the value, and frees it. */
 void json_append(struct buffer *out, struct json_object *value);
 
-/* The same for an object, without the closing brace, so that the caller can append members. */
+/* Like json_append() for an object, but omits the closing brace so that the caller can append
+ * members. */
 void json_append_open(struct buffer *out, struct json_object *object);
 
 #endif

@@ -1,4 +1,3 @@
-/* Parser for lists of partitions and offsets. */
 #include "protocol/crs2/offset_list.h"
 
 #include <stdlib.h>
@@ -36,7 +35,7 @@ static const char *check_repeats(const struct offset_list *list) {
   memcpy(sorted, list->partitions, list->count * sizeof *sorted);
   qsort(sorted, list->count, sizeof *sorted, compare_partitions);
   for (unsigned i = 1; i < list->count; i++) {
-    if (sorted[i] == sorted[i - 1]) return "a partition is named twice";
+    if (sorted[i] == sorted[i - 1]) return "duplicate partition";
   }
   return NULL;
 }

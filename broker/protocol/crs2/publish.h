@@ -19,7 +19,7 @@ struct publish {
   /* Builds the rows. Returns NULL, or a reason after setting the error code below. May run on a
    * worker thread, so it touches only this struct and the call's payload. */
   const char *(*build)(struct publish *publish);
-  const char *error_code; /* the code that goes with build's reason */
+  const char *error_code; /* the error code if `build` fails */
   const char *error_reason;
   /* Optional. Handles the result and returns true, or returns false for the default response. */
   bool (*respond)(struct publish *publish, const struct append_result *result);
@@ -65,7 +65,7 @@ const char *publish_build_row(struct publish *publish);
 
 /* Whether the record can be delivered to a consumer in one frame. */
 bool publish_fits_frame(const struct log_record *record);
-extern const char publish_too_large[]; /* the reason for broker_error otherwise */
+extern const char publish_too_large[]; /* the error reason if it cannot */
 
 /* Rejects the call, or requests a reload first if the topic definition came from the cache. */
 #define PUBLISH_REJECT(publish, ...)                               \

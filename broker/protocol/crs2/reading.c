@@ -67,7 +67,8 @@ static void reading_fail_unavailable(struct call *call, bool is_late, bool is_fi
 static void reading_restart(struct reading *reading) {
   fetcher_end(&reading->fetcher);
   if (++reading->rounds > MAX_ROUNDS) {
-    reading_fail_unavailable(reading->call, false, false, "the topic keeps changing");
+    reading_fail_unavailable(reading->call, false, false,
+                             "the topic was changed repeatedly during the request");
   } else {
     reading_find(reading);
   }
@@ -159,7 +160,7 @@ static bool allows(const struct reading *reading, const struct topic *topic) {
   return access_allows(&reading->call->request, TOPIC_READ_ACCESS, topic);
 }
 
-/* Runs checks 13 and 14 for each topic, in order. */
+/* Checks each topic in order (checks 13 and 14 of the specification). */
 static void reading_take_topics(struct reading *reading, struct topic **topics, unsigned count) {
   struct call *call = reading->call;
   struct fetcher *fetcher = &reading->fetcher;

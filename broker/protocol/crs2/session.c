@@ -10,7 +10,7 @@
 #include "protocol/crs2/wire/frame.h"
 #include "protocol/crs2/wire/negotiate.h"
 
-/* The longest handshake payload that can be valid: two versions, a count, four compressions. */
+/* Maximum size of a valid handshake payload: two versions, a count and four compression codecs. */
 #define HANDSHAKE_MAX_PAYLOAD 10u
 
 struct session {
@@ -133,7 +133,7 @@ static void session_read_payload(struct call *call) {
   if (batch_is_batch(call->payload)) {
     call->is_batch = true;
     if (call->command->id != COMMAND_PUBLISH) {
-      call->decode_error = "a batch with a command other than PUBLISH";
+      call->decode_error = "a batch is allowed only with PUBLISH";
       return;
     }
     call->decode_error = batch_decode(call->payload, &call->batch_arena, &call->batch);

@@ -192,7 +192,7 @@ static void describe_resource(struct kafka_call *call,
       break;
     case RESOURCE_LOGGERS:
     case RESOURCE_CLIENT_METRICS:
-      break; /* there are none */
+      break; /* these have no configs */
     case RESOURCE_GROUP:
       describe_group(call, &set->groups, resource, result);
       break;

@@ -225,10 +225,20 @@ static void produce_on_no_topic(struct produce *produce, enum control_status sta
   }
 }
 
+/* Returns the batch's error message: `text`, with the index and the offending value of the record.
+ * Only the first invalid record gets one, since a batch may have millions. */
+static const char *produce_record_reason(struct produced *part, int32_t index, const char *text,
+                                         const char *field, int64_t value) {
+  return field ? arena_format(&part->arena, "%s (record %d, %s %lld)", text, index, field,
+                              (long long)value)
+               : arena_format(&part->arena, "%s (record %d)", text, index);
+}
+
 /* Validates one record. Each invalid record is reported (KIP-467), and the batch is rejected. */
 static void produce_validate_record(struct produced *part, int32_t index,
                                     const struct log_record *record, size_t encoded_bytes) {
-  const char *text = NULL;
+  const char *text = NULL, *field = NULL;
+  int64_t value = record->timestamp;
   enum kafka_error error = KAFKA_NONE;
   if (part->needs_keys && record->key.data == NULL) {
     error = KAFKA_INVALID_RECORD;
@@ -236,13 +246,17 @@ static void produce_validate_record(struct produced *part, int32_t index,
   } else if (record->has_timestamp && record->timestamp > part->latest_time) {
     error = KAFKA_INVALID_TIMESTAMP;
     text = "record timestamp is later than message.timestamp.after.max.ms allows";
+    field = "timestamp";
   } else if (record->has_timestamp && record->timestamp != NO_TIMESTAMP &&
              record->timestamp < part->earliest_time) {
     error = KAFKA_INVALID_TIMESTAMP;
     text = "record timestamp is earlier than message.timestamp.before.max.ms allows";
+    field = "timestamp";
   } else if (part->plain.length > 0 && encoded_bytes > part->max_record_bytes) {
     error = KAFKA_INVALID_RECORD;
     text = "the decompressed record is larger than max.decompressed.message.bytes";
+    field = "size";
+    value = (int64_t)encoded_bytes;
   }
   if (error == KAFKA_NONE) return;
   if (part->build_error == KAFKA_NONE) {
@@ -251,7 +265,7 @@ static void produce_validate_record(struct produced *part, int32_t index,
         (int32_t)part->batch.record_count);
     part->row->record_errors.count = 0;
     part->build_error = error;
-    part->reason = text;
+    part->reason = produce_record_reason(part, index, text, field, value);
   }
   struct produce_response_responses_partition_responses_record_errors *row =
       &part->row->record_errors.items[part->row->record_errors.count++];
@@ -292,7 +306,9 @@ static void produce_read_records(struct produced *part) {
   }
   if (!record_batch_is_read(&reader)) {
     part->build_error = KAFKA_INVALID_RECORD;
-    part->reason = "records are malformed or do not match the batch's record count";
+    part->reason = arena_format(&part->arena,
+                                "records are malformed or do not match the batch's record count %d",
+                                batch->record_count);
   }
 }
 
@@ -303,6 +319,10 @@ static void produce_build(struct produce *produce) {
   struct produced *part = (struct produced *)produce;
   part->build_error =
       record_batch_decompress(&part->batch, RECORD_BATCH_MAX_PLAIN, &part->plain, &part->reason);
+  if (part->build_error) {
+    part->reason = arena_format(&part->arena, "could not decompress batch with codec %u: %s",
+                                part->batch.attributes & RECORD_BATCH_CODEC, part->reason);
+  }
   size_t before = atomic_fetch_add(&part->of->decompressed, part->plain.length);
   if (part->build_error == KAFKA_NONE && before + part->plain.length > RECORD_BATCH_MAX_PLAIN) {
     part->build_error = KAFKA_MESSAGE_TOO_LARGE;
@@ -337,8 +357,8 @@ static enum kafka_error produce_validate_batch(struct produced *part, const stru
   }
   size_t max_bytes = topic && topic->max_batch_bytes >= 0 ? (size_t)topic->max_batch_bytes
                                                           : DEFAULT_MAX_BATCH_BYTES;
-  enum kafka_error error =
-      record_batch_open(part->bytes, call->version, max_bytes, &part->batch, reason);
+  enum kafka_error error = record_batch_open(part->bytes, call->version, max_bytes, &part->batch,
+                                             &call->request.arena, reason);
   if (error) return error;
   if (!(part->batch.attributes & RECORD_BATCH_TRANSACTIONAL)) return KAFKA_NONE;
   if (request->transactional_id.length == 0 || !kafka_text_is_valid(request->transactional_id)) {

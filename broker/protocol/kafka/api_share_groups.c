@@ -34,6 +34,12 @@ enum kafka_error kafka_check_share_member(const struct kafka_call *call, struct 
 
 /* ------------------------------------------------------------------ ShareGroupHeartbeat */
 
+/* Truncates client input that an error message quotes. */
+static struct slice heartbeat_quote(struct slice text) {
+  return slice_of(text.data ? text.data : (const uint8_t *)"",
+                  text.length < 255 ? text.length : 255);
+}
+
 static void heartbeat_respond(struct kafka_call *call, enum kafka_error error, const char *reason) {
   struct share_group_heartbeat_response *response = call->response;
   response->error_code = (int16_t)error;
@@ -53,7 +59,8 @@ static bool heartbeat_may_read(struct kafka_call *call) {
   for (unsigned i = 0; i < set->count; i++) {
     if (set->items[i].error != KAFKA_TOPIC_AUTHORIZATION_FAILED) continue;
     heartbeat_respond(call, KAFKA_TOPIC_AUTHORIZATION_FAILED,
-                      "permission denied to read a subscribed topic");
+                      arena_format(&call->request.arena, "permission denied to read topic \"%.*s\"",
+                                   SLICE_PRINT(set->items[i].name)));
     return false;
   }
   return true;
@@ -131,18 +138,55 @@ static void heartbeat_query(struct request *base) {
   share_heartbeat(base, &heartbeat, heartbeat_on_result);
 }
 
-static enum kafka_error heartbeat_check(const struct kafka_call *call) {
+/* Returns NULL, or the error message for an ID that is invalid. */
+static const char *heartbeat_check_id(struct kafka_call *call, const char *name, struct slice id,
+                                      bool is_required) {
+  struct arena *arena = &call->request.arena;
+  if (is_required && id.length == 0) return arena_format(arena, "%s must not be empty", name);
+  if (kafka_text_is_valid(id)) return NULL;
+  return arena_format(arena,
+                      "invalid %s \"%.*s\": expected at most 1000 bytes of UTF-8 without NUL", name,
+                      SLICE_PRINT(heartbeat_quote(id)));
+}
+
+/* Returns NULL, or the message for an INVALID_REQUEST error. */
+static const char *heartbeat_check_fields(struct kafka_call *call) {
   const struct share_group_heartbeat_request *request = call->body;
+  struct arena *arena = &call->request.arena;
   int32_t count = request->subscribed_topic_names.count;
-  enum kafka_error error = kafka_check_share_member(call, request->group_id, request->member_id);
-  if (error) return error;
-  if (!kafka_text_is_valid(request->rack_id) || !kafka_text_is_valid(call->request.client_id) ||
-      request->member_epoch < SHARE_LEAVE_EPOCH || (request->member_epoch == 0 && count < 0) ||
-      count > call->request.config->max_topics) {
-    return KAFKA_INVALID_REQUEST;
+  const char *reason = heartbeat_check_id(call, "group ID", request->group_id, true);
+  if (!reason) reason = heartbeat_check_id(call, "member ID", request->member_id, true);
+  if (!reason) reason = heartbeat_check_id(call, "rack ID", request->rack_id, false);
+  if (!reason) reason = heartbeat_check_id(call, "client ID", call->request.client_id, false);
+  if (reason) return reason;
+  if (request->member_epoch < SHARE_LEAVE_EPOCH) {
+    return arena_format(arena, "invalid member epoch %d: expected at least %d",
+                        request->member_epoch, SHARE_LEAVE_EPOCH);
   }
-  for (int32_t i = 0; i < count; i++) {
-    if (!topic_name_is_valid(request->subscribed_topic_names.items[i])) return KAFKA_INVALID_TOPIC;
+  if (request->member_epoch == 0 && count < 0) {
+    return "subscribed topic names are required when joining with member epoch 0";
+  }
+  if (count > call->request.config->max_topics) {
+    return arena_format(arena, "subscription to %d topics exceeds max_topics (%lld)", count,
+                        (long long)call->request.config->max_topics);
+  }
+  return NULL;
+}
+
+static enum kafka_error heartbeat_check(struct kafka_call *call, const char **reason) {
+  const struct share_group_heartbeat_request *request = call->body;
+  if (!kafka_may_use_group(call, request->group_id, ACL_READ)) {
+    *reason = arena_format(&call->request.arena, "permission denied for share group \"%.*s\"",
+                           SLICE_PRINT(heartbeat_quote(request->group_id)));
+    return KAFKA_GROUP_AUTHORIZATION_FAILED;
+  }
+  *reason = heartbeat_check_fields(call);
+  if (*reason) return KAFKA_INVALID_REQUEST;
+  for (int32_t i = 0; i < request->subscribed_topic_names.count; i++) {
+    struct slice name = request->subscribed_topic_names.items[i];
+    if (topic_name_is_valid(name)) continue;
+    *reason = kafka_invalid_topic_name(call, heartbeat_quote(name));
+    return KAFKA_INVALID_TOPIC;
   }
   return KAFKA_NONE;
 }
@@ -151,13 +195,11 @@ void kafka_handle_share_group_heartbeat(struct kafka_call *call) {
   const struct share_group_heartbeat_request *request = call->body;
   struct share_group_heartbeat_response *response = call->response;
   share_group_begin(call);
-  enum kafka_error error = heartbeat_check(call);
+  const char *reason;
+  enum kafka_error error = heartbeat_check(call, &reason);
   response->member_id = request->member_id;
   if (error) {
-    heartbeat_respond(call, error,
-                      error == KAFKA_GROUP_AUTHORIZATION_FAILED
-                          ? "permission denied for the share group"
-                          : "invalid group ID, member ID, member epoch or subscription");
+    heartbeat_respond(call, error, reason);
   } else if (request->member_epoch == SHARE_LEAVE_EPOCH ||
              request->subscribed_topic_names.count < 0) {
     heartbeat_query(&call->request);

@@ -20,8 +20,8 @@ enum kafka_error kafka_topic_failure(struct kafka_call *call, const struct contr
 /* Formats the message for INVALID_TOPIC in the call's arena. */
 const char *kafka_invalid_topic_name(struct kafka_call *call, struct slice name);
 
-/* Compares the current_leader_epoch of a request, which is negative when the client names none,
- * with the partition's leader epoch (KIP-320). */
+/* Compares a request's current_leader_epoch with the partition's leader epoch (KIP-320). A negative
+ * value skips the check. */
 static inline enum kafka_error kafka_check_leader_epoch(int32_t requested, int32_t current) {
   if (requested < 0 || requested == current) return KAFKA_NONE;
   return requested < current ? KAFKA_FENCED_LEADER_EPOCH : KAFKA_UNKNOWN_LEADER_EPOCH;

@@ -1,8 +1,8 @@
 /* Fetch (SRWV specification, section 7.3): a long poll on one partition, with read_committed
  * isolation.
  *
- * An idle consumer repeats the same request, so the fetcher is cached in the connection. Until a
- * notification arrives, it knows that there are no new records and does not query PostgreSQL. */
+ * An idle consumer repeats the same request, so the fetcher is cached in the connection. A cached
+ * fetcher does not query PostgreSQL until it is notified of new records. */
 #include <stdlib.h>
 #include <utlist.h>
 

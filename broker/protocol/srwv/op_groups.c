@@ -1,6 +1,6 @@
 /* JoinGroup, SyncGroup, LeaveGroup and Heartbeat (SRWV specification, section 8), on top of
- * coordinator/classic_group.h. SRWV clients treat errors as fatal that Kafka clients retry, so
- * these handlers are more lenient. */
+ * coordinator/classic_group.h. Some errors that Kafka clients retry are fatal to SRWV clients, so
+ * these handlers are more lenient than Kafka's. */
 #include "coordinator/classic_group.h"
 #include "protocol/srwv/groups.h"
 #include "protocol/srwv/handlers.h"

@@ -41,7 +41,7 @@ struct srwv_watch {
   char *key;               /* NULL: all keys */
   enum watch_step step;
   struct bucket_query query;
-  struct wake_waiter waiter; /* registered from before a read until it has changes */
+  struct wake_waiter waiter; /* registered before each read, until changes arrive */
   bool is_notified;          /* notified during the read */
   struct ev_timer timer;
   struct worker_job job;

@@ -13,8 +13,8 @@
 #include "server/access.h"
 
 #define CHUNK_BYTES 131072
-/* Bytes per write and chunks per read. A producer's commit waits for the WAL flush of a piece;
- * pieces four times as large multiplied that latency. */
+/* Bytes per write and chunks per read. A producer's commit may wait for the WAL flush of a piece,
+ * so larger pieces increase produce latency. */
 #define PIECE_BYTES ((size_t)2 * CHUNK_BYTES)
 #define PIECE_CHUNKS 4
 

@@ -6,7 +6,8 @@
 #include "protocol/srwv/srwv.h"
 #include "server/brokers.h"
 
-/* Assigns all partitions of `number` topics of call->topics from `first`, skipping errors. */
+/* Assigns all partitions of the `number` topics that start at index `first` of call->topics,
+ * skipping topics with errors. */
 #define SHARE_ASSIGN(call, assignment, element, first, number)                              \
   do {                                                                                      \
     SRWV_ARRAY(call, assignment, element, number);                                          \

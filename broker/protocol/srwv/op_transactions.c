@@ -91,8 +91,8 @@ static enum srwv_error binding_take_begun(struct srwv_call *call,
   return SRWV_NONE;
 }
 
-/* Applies an EndTxn to the binding, whatever its outcome will be. False: the client may believe
- * that records belong to this transaction which were sent outside it. */
+/* Applies an EndTxn to the binding, regardless of its outcome. Returns false if the client may have
+ * sent records outside the transaction that it believes to be part of it. */
 static bool binding_end(struct srwv_client *client, const struct txn_producer *session) {
   struct srwv_binding *binding = &client->binding;
   if (binding_has_session(binding, session)) {
@@ -204,7 +204,7 @@ static void txn_begin_topics(struct srwv_call *call, enum topic_use use, int32_t
   SRWV_ARRAY(call, response->topics, add_partitions_to_txn_response_topics, count);
 }
 
-/* Adds a topic to the response, and returns its partitions for the caller to number. */
+/* Adds a topic to the response and returns its partitions, whose indexes the caller sets. */
 static struct srwv_add_partitions_to_txn_response_topics_partitions *txn_add_topic(
     struct srwv_call *call, int32_t index, struct slice name, int32_t partition_count) {
   txn_partitions *response = call->response;

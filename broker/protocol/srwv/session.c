@@ -173,7 +173,8 @@ static void srwv_on_decompressed(struct worker_job *job) {
   }
 }
 
-/* Copies the binding into the call, which stays in the transaction if the client disconnects. */
+/* Copies the binding into the call, so that the call stays in the transaction if the client
+ * disconnects. */
 static void srwv_take_session(struct srwv_call *call) {
   const struct srwv_binding *binding = &srwv_client_of(call)->binding;
   struct slice id = binding->session.transactional_id;

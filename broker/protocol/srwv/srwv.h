@@ -27,7 +27,7 @@ struct srwv_opcode {
   uint16_t number, response_number;
   const char *name, *counted_as;
   const struct message_layout *request, *response;
-  /* Required permissions: all of them, or one if any_permission is set. */
+  /* The client needs all of these permissions, or just one if any_permission is set. */
   unsigned permissions;
   enum srwv_access {
     SRWV_FOR_ALL, /* allowed before authentication */
@@ -76,7 +76,7 @@ struct srwv_call {
   void *response;             /* per opcode->response, initially zero */
   enum srwv_error error;
   struct txn_producer session; /* the binding at arrival, if any */
-  bool may_begin;              /* its transaction had not begun at arrival */
+  bool may_begin;              /* the transaction had not begun when the request arrived */
   struct topic_set topics;     /* looked up for this request */
   bool needs_partition;        /* `partition` must exist */
   int32_t partition;
@@ -103,8 +103,8 @@ static inline struct slice srwv_payload(const struct srwv_call *call) {
 /* Sends the response. Its error code field, if any, is copied to the frame header. */
 void srwv_respond(struct srwv_call *call);
 
-/* The same for a response of about `bytes`, which is encoded on a worker thread if large. Data that
- * it points to must live as long as the call. */
+/* Like srwv_respond() for a response of about `bytes`, which is encoded on a worker thread if
+ * large. Data that it points to must live as long as the call. */
 void srwv_respond_large(struct srwv_call *call, size_t bytes);
 
 /* Responds with an error: in the response's error code field if it has one, otherwise as an Error
@@ -155,7 +155,8 @@ bool srwv_may_use_transaction(const struct srwv_call *call, struct slice transac
 
 /* errors.c */
 
-/* Maps a query that failed or was rejected. `*text` is a message in the call's arena. */
+/* Returns the error code for a query that failed or was rejected. `*text` is a message in the
+ * call's arena. */
 enum srwv_error srwv_error_of(struct srwv_call *call, const struct control_result *result,
                               const char **text);
 void srwv_fail_with(struct srwv_call *call, const struct control_result *result);

@@ -79,7 +79,7 @@ void srwv_begin_topics(struct srwv_call *call, enum topic_use use, int32_t count
 void srwv_find_topic(struct srwv_call *call, struct slice name, enum topic_use use, bool creates,
                      void (*on_found)(struct srwv_call *call, struct topic *topic)) {
   srwv_begin_topics(call, use, 1);
-  /* What is cached may not know a partition that was added a moment ago. */
+  /* The cached definition may predate a newly added partition. */
   if (call->needs_partition && call->partition < INT32_MAX) {
     call->topics.items->min_partitions = call->partition + 1;
   }

@@ -13,9 +13,8 @@
 #define MAX_PATH 500
 #define MAX_REASON 1000
 
-/* A pair that is reached again during its own comparison is assumed to be compatible. If that
- * proves false, the conclusions drawn from it are invalid, and another pass runs with the failure
- * known. */
+/* A pair that is reached again during its own comparison (a recursive type) is assumed to be
+ * compatible. If it turns out to be incompatible, the check is repeated with that result known. */
 struct compared_pair {
   struct {
     const void *reader, *writer;

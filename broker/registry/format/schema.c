@@ -1,4 +1,3 @@
-/* Dispatches to the implementation of each schema type. */
 #include "registry/format/schema.h"
 
 #include <stdarg.h>

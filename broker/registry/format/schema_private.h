@@ -40,7 +40,8 @@ bool schema_error(const struct schema_source *source, const char *format, ...)
 /* Prefixes the recorded error with the import's name. Always returns false. */
 bool schema_import_error(const struct schema_source *source, struct slice name);
 
-/* The parts of a dotted name after and before its last dot. */
+/* These split a dotted name at its last dot: "a.b.C" has the simple name "C" and the scope
+ * "a.b". */
 struct slice schema_simple_name(struct slice name);
 struct slice schema_namespace(struct slice name);
 

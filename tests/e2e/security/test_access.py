@@ -195,7 +195,7 @@ def test_a_pattern_does_not_expose_unreadable_topics(as_user, new_name):
         "REGISTER_GROUP",
         dict(group=new_name(), topics="," * 100_000),
         "invalid_subscription",
-        reason="more topics are named than there can be",
+        reason="the number of topics exceeds max_topics",
     )
     assert spy.call("REGISTER_GROUP", group=new_name(), pattern=f"{stem}.?").ok_fields["topics"] == f"{stem}.a,{stem}.b"
 

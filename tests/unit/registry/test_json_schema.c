@@ -74,7 +74,7 @@ static void compatibility_follows_the_resolution_rules(void **state) {
       {"a property may become optional", OBJECT("'a':{'type':'string'}"),
        "{'properties':{'a':{'type':'string'}},'required':['a']}", NULL},
       {"dependencies must not grow", "{'dependencies':{'a':['b','c']}}",
-       "{'dependencies':{'a':['b']}}", "requires c beside a"},
+       "{'dependencies':{'a':['b']}}", "requires c together with a"},
 
       {"items must fit", "{'type':'array','items':{'type':'string'}}",
        "{'type':'array','items':{'type':'number'}}", "#/items: "},

@@ -40,7 +40,7 @@ static void compatibility_follows_the_resolution_rules(void **state) {
        MESSAGE("int32 a=1;"), NULL},
       {"fields that were apart must not exclude each other",
        MESSAGE("oneof o {int32 a=1; int32 b=2;}"), MESSAGE("int32 a=1; int32 b=2;"),
-       "the reader's oneof o excludes b beside a"},
+       "the reader's oneof o excludes b together with a"},
       {"a oneof may be renamed", MESSAGE("oneof p {int32 a=1; int32 b=2;}"),
        MESSAGE("oneof o {int32 a=1; int32 b=2;}"), NULL},
       {"a field must not leave a oneof that stays", MESSAGE("oneof o {int32 a=1;}"),

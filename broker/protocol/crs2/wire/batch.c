@@ -14,7 +14,7 @@
 /* Size of the header without its topic and acks. */
 #define BATCH_HEAD_SIZE 40u
 
-static const char cut_short[] = "the batch is cut short";
+static const char cut_short[] = "the batch is truncated";
 static const char too_many[] = "more than 100000 records";
 
 /* The values are case-sensitive (section 10). */
@@ -59,7 +59,7 @@ static const char *decode_records(struct cursor *cursor, const struct batch *bat
     const char *reason = record_decode(bytes, &batch->records[i], &topic, &partition);
     if (reason) return reason;
     if (partition != batch->partition || !slice_equals(topic, batch->topic))
-      return "a record names another topic or partition than its batch";
+      return "a record's topic or partition differs from its batch's";
   }
   return cursor_is_finished(cursor) ? NULL : "bytes follow the last record";
 }

@@ -3,8 +3,8 @@
 
 #include <strings.h>
 
-/* The shifted numbering inserts TXN_APPEND_STREAM at this number, which moves the following
- * commands up by one, as far as its standard number (54). */
+/* The shifted numbering gives this number to TXN_APPEND_STREAM. Commands from here up to its
+ * standard number (54) move up by one. */
 #define SHIFTED_INSERTION COMMAND_SEND_OFFSETS_TO_TXN
 
 static const char *const command_names[COMMAND_COUNT] = {

@@ -13,7 +13,7 @@
 /* Minimum size of a field: two lengths and a one-byte name. */
 #define ERROR_FIELD_MIN_SIZE 9u
 
-static const char cut_short[] = "the error is cut short";
+static const char cut_short[] = "the error is truncated";
 
 /* ---- classes ---- */
 

@@ -25,11 +25,11 @@ static bool is_negotiation(enum frame_kind kind) {
 static const char *check_flags(uint8_t flags, enum compression negotiated,
                                struct frame_header *header) {
   header->compression = COMPRESSION_NONE;
-  if (is_negotiation(header->kind)) return flags ? "flags on a negotiation frame" : NULL;
+  if (is_negotiation(header->kind)) return flags ? "a negotiation frame must not have flags" : NULL;
   if (!(flags & FLAG_EXPLICIT)) return "compression is not explicit";
   unsigned compression = (flags & FLAG_COMPRESSION_MASK) >> FLAG_COMPRESSION_SHIFT;
   if (compression >= COMPRESSION_COUNT) return "unknown compression";
-  if (compression != (unsigned)negotiated) return "not the negotiated compression";
+  if (compression != (unsigned)negotiated) return "compression differs from the negotiated one";
   header->compression = negotiated;
   return NULL;
 }
@@ -50,7 +50,7 @@ static const char *check_meaning(enum frame_kind kind, uint16_t status, uint64_t
       allowed = status == FRAME_OK || status == FRAME_ERROR || status == FRAME_STREAM_END;
       break;
   }
-  if (!allowed) return "the status does not fit the kind of frame";
+  if (!allowed) return "invalid status for this frame kind";
   if (request_id == 0 && !is_negotiation(kind)) return "the request id is zero";
   return NULL;
 }
@@ -61,7 +61,7 @@ static const char *check_command(const struct frame_header *header,
     uint16_t standard = command_to_wire(NUMBERING_STANDARD, COMMAND_NEGOTIATE);
     uint16_t shifted = command_to_wire(NUMBERING_SHIFTED, COMMAND_NEGOTIATE);
     bool known = header->command == standard || header->command == shifted;
-    return known ? NULL : "a negotiation frame with another command";
+    return known ? NULL : "invalid command in a negotiation frame";
   }
   return command_from_wire(numbering, header->command) ? NULL : "unknown command";
 }
@@ -69,7 +69,7 @@ static const char *check_command(const struct frame_header *header,
 /* Checks that need only the lengths, so that an invalid payload is never read. */
 static const char *check_lengths_agree(const struct frame_header *header) {
   if (header->compression == COMPRESSION_NONE && header->encoded_length != header->decoded_length)
-    return "uncompressed, but the two lengths differ";
+    return "encoded and decoded lengths of an uncompressed payload differ";
   if (header->kind == FRAME_NEGOTIATION_REQUEST && header->encoded_length > NEGOTIATION_REQUEST_MAX)
     return "the negotiation request is too long";
   return NULL;
@@ -104,11 +104,11 @@ const char *frame_decode_header(const uint8_t bytes[FRAME_HEADER_SIZE], enum com
 
 const char *frame_decode_payload(const struct frame_header *header, struct slice encoded,
                                  struct buffer *storage, struct slice *payload) {
-  if (encoded.length != header->encoded_length) return "the payload is not as long as announced";
-  if (crc32c(encoded) != header->crc32c) return "the payload's checksum is wrong";
+  if (encoded.length != header->encoded_length) return "payload length does not match the header";
+  if (crc32c(encoded) != header->crc32c) return "payload checksum mismatch";
   if (header->compression == COMPRESSION_NONE) {
     if (header->encoded_length != header->decoded_length)
-      return "uncompressed, but the two lengths differ";
+      return "encoded and decoded lengths of an uncompressed payload differ";
     *payload = encoded;
     return NULL;
   }

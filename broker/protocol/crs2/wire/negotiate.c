@@ -10,7 +10,7 @@ static const char *decode_compressions(struct slice ids, struct negotiation_requ
   for (size_t i = 0; i < ids.length; i++) {
     unsigned id = ids.data[i];
     if (id >= COMPRESSION_COUNT) return "unknown compression";
-    if (seen & 1u << id) return "a compression is named twice";
+    if (seen & 1u << id) return "duplicate compression codec";
     seen |= 1u << id;
     request->compressions[i] = (enum compression)id;
   }
@@ -22,9 +22,9 @@ const char *negotiation_decode_request(struct slice payload, struct negotiation_
   request->minimum_version = cursor_u16(&cursor);
   request->maximum_version = cursor_u16(&cursor);
   request->compression_count = cursor_u16(&cursor);
-  if (cursor.failed) return "the negotiation request is cut short";
+  if (cursor.failed) return "the negotiation request is truncated";
   if (request->compression_count < 1 || request->compression_count > COMPRESSION_COUNT)
-    return "the number of compressions is not 1 to 4";
+    return "expected 1 to 4 compression codecs";
   struct slice ids = cursor_take(&cursor, request->compression_count);
   if (!cursor_is_finished(&cursor)) return "the negotiation request has the wrong length";
   if (request->minimum_version == 0 || request->maximum_version < request->minimum_version)
@@ -43,7 +43,7 @@ void negotiation_encode_request(const struct negotiation_request *request, struc
 const char *negotiation_select(const struct negotiation_request *request,
                                enum compression *compression) {
   if (FRAME_VERSION < request->minimum_version || FRAME_VERSION > request->maximum_version)
-    return "the client does not speak version 2";
+    return "the client does not support version 2";
   *compression = request->compressions[0];
   return NULL;
 }

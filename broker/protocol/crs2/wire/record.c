@@ -27,7 +27,7 @@ static const char too_long[] = "the record is larger than 64 MiB";
 #define IS_TEXT(bytes, text) \
   ((bytes).length == sizeof(text) - 1 && memcmp((bytes).data, text, sizeof(text) - 1) == 0)
 
-/* The three enumerated strings; empty always passes. */
+/* Validates the three enumerated string fields. An empty string is always valid. */
 static const char *check_enumerated(const struct record *record) {
   struct slice state = record->transaction_state, marker = record->transaction_marker;
   if (state.length && !IS_TEXT(state, "open") && !IS_TEXT(state, "committed") &&
@@ -41,7 +41,7 @@ static const char *check_enumerated(const struct record *record) {
 
 /* ---- decoding ---- */
 
-/* Bits 0 to 6, which ordinary records use. */
+/* Decodes the fields of presence bits 0 to 6, which ordinary records use. */
 static void decode_common(struct cursor *cursor, struct record *record) {
   uint32_t presence = record->presence;
   if (presence & RECORD_HAS_TIMESTAMP) record->timestamp = (int64_t)cursor_u64(cursor);
@@ -57,7 +57,8 @@ static void decode_common(struct cursor *cursor, struct record *record) {
   if (presence & RECORD_HAS_METADATA) record->metadata = cursor_bytes(cursor);
 }
 
-/* Bits 7 to 16: transactions, control markers and what version 3 added. */
+/* Decodes the fields of presence bits 7 to 16: transactions, control markers and the version 3
+ * fields. */
 static void decode_rare(struct cursor *cursor, struct record *record) {
   uint32_t presence = record->presence;
   if (presence & RECORD_HAS_TRANSACTIONAL_ID) record->transactional_id = cursor_bytes(cursor);
@@ -83,7 +84,7 @@ const char *record_decode(struct slice bytes, struct record *record, struct slic
   struct cursor cursor = cursor_over(bytes);
   uint16_t version = cursor_u16(&cursor);
   if (version != RECORD_VERSION_2 && version != RECORD_VERSION_3)
-    return cursor.failed ? "the record is cut short" : "unsupported record version";
+    return cursor.failed ? "the record is truncated" : "unsupported record version";
   uint64_t presence = cursor_u64(&cursor);
   if (presence & ~(version == RECORD_VERSION_2 ? RECORD_MASK_2 : RECORD_MASK_3))
     return "unknown presence bits";
@@ -125,7 +126,7 @@ uint32_t record_canonical_presence(const struct record *record) {
 
 #define SIZE_IF(bit, size) (presence & (bit) ? (size_t)(size) : 0u)
 
-/* The exact size. Slices of memory are too short to overflow the sum. */
+/* Returns the exact encoded size. The sum cannot overflow, since all parts are in memory. */
 static size_t record_size(const struct record *record, uint32_t presence, struct slice topic) {
   size_t size = RECORD_FIXED_SIZE + topic.length + record->payload.length +
                 SIZE_IF(RECORD_HAS_TIMESTAMP, 8) +

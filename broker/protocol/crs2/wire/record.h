@@ -35,7 +35,7 @@ struct record {
   uint32_t presence; /* as decoded; encoders compute the canonical value themselves */
   uint64_t offset;
   struct slice payload;
-  int64_t timestamp; /* Unix milliseconds (ruling D8) */
+  int64_t timestamp; /* Unix milliseconds */
   struct slice producer_id;
   uint64_t sequence;
   int64_t epoch;
@@ -64,7 +64,7 @@ const char *record_decode(struct slice bytes, struct record *record, struct slic
                           int32_t *partition) __attribute__((warn_unused_result));
 
 /* Appends a length-prefixed record in canonical form: version 2, or 3 if it has an event ID or a
- * payload digest (ruling D1). Returns NULL, or an error with `out` unchanged. */
+ * payload digest. Returns NULL, or an error with `out` unchanged. */
 const char *record_encode(const struct record *record, struct slice topic, int32_t partition,
                           struct buffer *out) __attribute__((warn_unused_result));
 

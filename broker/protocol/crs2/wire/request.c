@@ -18,7 +18,7 @@
 #define FEW_FIELDS 16u
 
 static const char too_many[] = "more than 1024 arguments";
-static const char cut_short[] = "the request is cut short";
+static const char cut_short[] = "the request is truncated";
 
 static bool is_lower(uint8_t byte) {
   return byte >= 'a' && byte <= 'z';
@@ -46,7 +46,7 @@ static bool is_positional(struct slice word) {
   return true;
 }
 
-/* Any total order will do; by length first is the cheapest. */
+/* Any total order works. Comparing lengths first is cheapest. */
 static int compare_names(const void *left, const void *right) {
   struct slice a = **(const struct slice *const *)left;
   struct slice b = **(const struct slice *const *)right;
@@ -61,7 +61,7 @@ static bool few_names_repeat(const struct request_field *fields, unsigned count)
   return false;
 }
 
-/* The names are known to be non-empty and at most REQUEST_MAX_ARGUMENTS. */
+/* The caller has checked that no name is empty and that there are at most REQUEST_MAX_ARGUMENTS. */
 static bool names_repeat(const struct request_field *fields, unsigned count) {
   if (count <= FEW_FIELDS) return few_names_repeat(fields, count);
   const struct slice *names[REQUEST_MAX_ARGUMENTS];
@@ -74,7 +74,7 @@ static bool names_repeat(const struct request_field *fields, unsigned count) {
 
 static const char *check_fields(const struct request_field *fields, unsigned count) {
   for (unsigned i = 0; i < count; i++)
-    if (!is_field_name(fields[i].name)) return "a field name breaks the grammar";
+    if (!is_field_name(fields[i].name)) return "invalid field name";
   return names_repeat(fields, count) ? "a field name is repeated" : NULL;
 }
 
@@ -88,7 +88,8 @@ static const char *decode_positionals(struct cursor *cursor, struct arena *arena
   for (unsigned i = 0; i < count; i++) {
     request->positionals[i] = cursor_bytes(cursor);
     if (cursor->failed) return cut_short;
-    if (!is_positional(request->positionals[i])) return "a positional is empty or has white space";
+    if (!is_positional(request->positionals[i]))
+      return "a positional argument is empty or contains white space";
   }
   return NULL;
 }
@@ -139,7 +140,8 @@ static const char *check_request(const struct request_fields *request) {
       request->field_count > REQUEST_MAX_ARGUMENTS)
     return too_many;
   for (unsigned i = 0; i < request->positional_count; i++)
-    if (!is_positional(request->positionals[i])) return "a positional is empty or has white space";
+    if (!is_positional(request->positionals[i]))
+      return "a positional argument is empty or contains white space";
   return check_fields(request->fields, request->field_count);
 }
 

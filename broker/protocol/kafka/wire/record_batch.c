@@ -52,11 +52,35 @@ static uint8_t *put_varint(uint8_t *at, int64_t value) {
 
 /* ------------------------------------------------------------------ decoding */
 
+/* Returns NULL, or the reason why the header's attributes and counters are invalid. */
+static const char *check_header_fields(const struct record_batch *batch, int32_t last_offset_delta,
+                                       struct arena *arena) {
+  if (batch->record_count < 1) {
+    return arena_format(arena, "invalid record count %d: expected at least 1", batch->record_count);
+  }
+  if (last_offset_delta != batch->record_count - 1) {
+    return arena_format(arena, "last offset delta %d does not match record count %d",
+                        last_offset_delta, batch->record_count);
+  }
+  if (batch->attributes & RECORD_BATCH_CONTROL) return "clients cannot write control batches";
+  if (batch->producer_id >= 0 && batch->base_sequence < 0) {
+    return arena_format(arena, "invalid base sequence %d for producer %lld: must not be negative",
+                        batch->base_sequence, (long long)batch->producer_id);
+  }
+  return NULL;
+}
+
 enum kafka_error record_batch_open(struct slice bytes, int produce_version, size_t max_bytes,
-                                   struct record_batch *batch, const char **reason) {
+                                   struct record_batch *batch, struct arena *arena,
+                                   const char **reason) {
   struct cursor cursor = cursor_over(bytes);
-  *reason = "records must be exactly one batch in message format v2";
-  if (bytes.length < RECORD_BATCH_HEADER_SIZE || bytes.data[BATCH_MAGIC_AT] != BATCH_MAGIC) {
+  if (bytes.length > BATCH_MAGIC_AT && bytes.data[BATCH_MAGIC_AT] != BATCH_MAGIC) {
+    *reason = arena_format(arena, "unsupported message format v%d: expected v2",
+                           bytes.data[BATCH_MAGIC_AT]);
+    return KAFKA_INVALID_RECORD;
+  }
+  if (bytes.length < RECORD_BATCH_HEADER_SIZE) {
+    *reason = arena_format(arena, "batch of %zu bytes is shorter than its header", bytes.length);
     return KAFKA_INVALID_RECORD;
   }
   int64_t base_offset = (int64_t)cursor_u64(&cursor);
@@ -72,27 +96,34 @@ enum kafka_error record_batch_open(struct slice bytes, int produce_version, size
   batch->base_sequence = (int32_t)cursor_u32(&cursor);
   batch->record_count = (int32_t)cursor_u32(&cursor);
   batch->records = slice_of(cursor.position, cursor_remaining(&cursor));
-  if (length != bytes.length - BATCH_LENGTH_AT - 4) return KAFKA_INVALID_RECORD;
-  if ((batch->attributes & RECORD_BATCH_CODEC) == COMPRESSION_ZSTD && produce_version < 7) {
-    *reason = "zstd compression requires Produce version 7 or later";
-    return KAFKA_UNSUPPORTED_COMPRESSION_TYPE;
-  }
-  *reason = "the base offset is not 0";
-  if (base_offset != 0) return KAFKA_INVALID_RECORD;
-  *reason = "the batch is larger than max.message.bytes";
-  if (bytes.length > max_bytes) return KAFKA_MESSAGE_TOO_LARGE;
-  *reason = "batch checksum mismatch";
-  if (crc32c(slice_of(bytes.data + BATCH_SUMMED_AT, bytes.length - BATCH_SUMMED_AT)) != crc) {
-    return KAFKA_CORRUPT_MESSAGE;
-  }
-  *reason = "batch header has an invalid record count, sequence or control flag";
-  if (batch->record_count < 1 || last_offset_delta != batch->record_count - 1 ||
-      (batch->attributes & RECORD_BATCH_CONTROL) ||
-      (batch->producer_id >= 0 && batch->base_sequence < 0)) {
+  if (length != bytes.length - BATCH_LENGTH_AT - 4) {
+    *reason =
+        arena_format(arena, "batch length is %u, but %zu bytes follow: expected exactly one batch",
+                     length, bytes.length - BATCH_LENGTH_AT - 4);
     return KAFKA_INVALID_RECORD;
   }
-  *reason = NULL;
-  return KAFKA_NONE;
+  if ((batch->attributes & RECORD_BATCH_CODEC) == COMPRESSION_ZSTD && produce_version < 7) {
+    *reason = arena_format(arena, "zstd compression requires Produce version 7 or later, not %d",
+                           produce_version);
+    return KAFKA_UNSUPPORTED_COMPRESSION_TYPE;
+  }
+  if (base_offset != 0) {
+    *reason = arena_format(arena, "invalid base offset %lld: expected 0", (long long)base_offset);
+    return KAFKA_INVALID_RECORD;
+  }
+  if (bytes.length > max_bytes) {
+    *reason = arena_format(arena, "batch of %zu bytes is larger than max.message.bytes (%zu)",
+                           bytes.length, max_bytes);
+    return KAFKA_MESSAGE_TOO_LARGE;
+  }
+  uint32_t actual = crc32c(slice_of(bytes.data + BATCH_SUMMED_AT, bytes.length - BATCH_SUMMED_AT));
+  if (actual != crc) {
+    *reason =
+        arena_format(arena, "batch checksum mismatch: stored %08x, computed %08x", crc, actual);
+    return KAFKA_CORRUPT_MESSAGE;
+  }
+  *reason = check_header_fields(batch, last_offset_delta, arena);
+  return *reason ? KAFKA_INVALID_RECORD : KAFKA_NONE;
 }
 
 enum kafka_error record_batch_decompress(struct record_batch *batch, uint32_t max_bytes,

@@ -36,11 +36,11 @@ struct record_batch {
 };
 
 /* Parses and validates the header. `bytes` must be exactly one batch. `produce_version` is the
- * request's version, and `max_bytes` the topic's max.message.bytes. On error, `*reason` is a static
- * string. */
+ * request's version, and `max_bytes` the topic's max.message.bytes. On error, `*reason` is a
+ * message that lives as long as `arena`. */
 enum kafka_error record_batch_open(struct slice bytes, int produce_version, size_t max_bytes,
-                                   struct record_batch *batch, const char **reason)
-    __attribute__((warn_unused_result));
+                                   struct record_batch *batch, struct arena *arena,
+                                   const char **reason) __attribute__((warn_unused_result));
 
 /* Decompresses the records into the empty buffer `plain` and makes the batch refer to it. Does
  * nothing for an uncompressed batch. Fails without changing the batch if the size limit is

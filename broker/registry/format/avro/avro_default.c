@@ -28,7 +28,7 @@ static bool is_record(const struct avro_type *type, struct json_object *object, 
   for (size_t i = 0; i < type->field_count; i++) {
     const struct avro_field *field = &type->fields[i];
     struct json_object *value = NULL;
-    /* The name is a complete JSON string, so it is NUL-terminated. */
+    /* The field name points to a json-c string, so it is NUL-terminated. */
     if (json_object_object_get_ex(object, (const char *)field->name.data, &value)) {
       if (!avro_is_value(field->type, value, steps)) return false;
     } else if (!field->has_default) {

@@ -33,7 +33,7 @@ static bool field_fits(struct comparison *comparison, const struct avro_field *f
     const struct avro_field *other = name_index_find(&writer->field_index, field->aliases[i]);
     if (source && other && source != other)
       return comparison_mismatch(comparison,
-                                 "the writer's fields %.*s and %.*s would both be read as it",
+                                 "the writer's fields %.*s and %.*s both resolve to this field",
                                  SLICE_PRINT(source->name), SLICE_PRINT(other->name));
     if (other) source = other;
   }

@@ -170,7 +170,7 @@ static bool has_name(struct comparison *comparison, struct json_object *names, s
   return false;
 }
 
-/* Compares the lists of properties that another property requires. */
+/* Compares dependent required properties (dependentRequired, or dependencies in older drafts). */
 static bool companions_fit(struct comparison *comparison, const struct json_schema *reader,
                            const struct json_schema *writer, const char *keyword) {
   struct json_object *read = json_member(reader->source, keyword),
@@ -184,9 +184,9 @@ static bool companions_fit(struct comparison *comparison, const struct json_sche
       struct slice other = json_string(json_object_array_get_idx(names, i));
       if (!comparison_step(comparison)) return false;
       if (has_name(comparison, known, other)) continue;
-      fits =
-          comparison_mismatch(comparison, "the reader requires %.*s beside %s, the writer does not",
-                              SLICE_PRINT(other), name);
+      fits = comparison_mismatch(
+          comparison, "the reader requires %.*s together with %s, but the writer does not",
+          SLICE_PRINT(other), name);
     }
   }
   return fits;

@@ -109,7 +109,8 @@ static bool oneofs_fit(struct comparison *comparison, const struct proto_message
       if (!first) first = field;
       if (first == field || (oneof_of(field) && oneof_of(field) == oneof_of(first))) continue;
       fits = comparison_mismatch(
-          comparison, "the reader's oneof %.*s excludes %.*s beside %.*s, the writer does not",
+          comparison,
+          "the reader's oneof %.*s excludes %.*s together with %.*s, but the writer does not",
           SLICE_PRINT(oneof->name), SLICE_PRINT(field->name), SLICE_PRINT(first->name));
       break;
     }

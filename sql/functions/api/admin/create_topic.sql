@@ -13,7 +13,7 @@
 --            serialization_failure above READ COMMITTED if it is created concurrently.
 -- Tables:    topic_definitions (read), and as save_topic().
 --
--- For administrators, who may grant it to other roles, for example for application migrations. Brokers see the topic
+-- Administrators can grant it to other roles, such as one that runs application migrations. Brokers see the topic
 -- when the caller commits. The brokers' limits on topics and partitions do not apply.
 CREATE OR REPLACE FUNCTION pgcursus.create_topic(
   topic text, partitions int DEFAULT 1, settings jsonb DEFAULT '{}', if_not_exists boolean DEFAULT false)

@@ -14,9 +14,9 @@
 --            partition_states, record_batches, transaction_states, transaction_partitions (read).
 --
 -- A worker's writes and its consumer offset commit together, so each record is processed exactly once. After a rollback
--- or crash another worker receives the same records. The partition stays locked until the transaction ends; further
--- calls in that transaction continue in it until it is exhausted. Otherwise the partition that has waited longest is
--- chosen.
+-- or crash another worker receives the same records. The partition stays locked until the transaction ends. Further
+-- calls in the transaction read the same partition while it has records. Any other call chooses the partition that has
+-- waited longest.
 --
 -- Every returned row counts as consumed, even if the statement discards it. Call the function in FROM, without LIMIT.
 --
@@ -68,7 +68,8 @@ BEGIN
     SELECT c.from_offset, c.end_offset INTO _from, _end
       FROM claim_partition(_fence.group_id, _fence.log_id, _partition) c;
     CONTINUE WHEN _from IS NULL;
-    -- Find the first batch and read from it in one statement: between two, it could be merged into an earlier batch.
+    -- Find the first batch and read from it in one statement. Between two statements, it could be merged into an
+    -- earlier batch.
     FOR _record IN
       SELECT _topic.name, r.partition, r."offset", r.key, r.payload, r."timestamp", r.appended_at,
              r.producer_id, r.producer_epoch, r.sequence, r.transaction_state, r.is_control,

@@ -4,7 +4,7 @@
 --            key          any type, converted like payload; NULL: no key;
 --            payload      any type; text, json and bytea are stored byte for byte, and other types as JSON text
 --              without the quotes around a string; NULL: a tombstone;
---            partition    NULL: chosen by the topic's partitioner, or arbitrarily without a key or with round_robin;
+--            partition    NULL: the topic's partitioner chooses; with no key or with round_robin, any partition;
 --            event_type, metadata, created_at  optional record attributes;
 --            headers      an optional JSON object; a value is text, null, or {"base64": "..."} for bytes;
 --            idempotency_key  optional; later records with the same idempotency key are dropped for the duration of the
@@ -17,8 +17,9 @@
 --            topic was truncated or deleted after the transaction's snapshot.
 -- Tables:    as enqueue_record().
 --
--- It neither blocks nor waits for other publishers, however long the transaction runs. Within a partition, records keep
--- their order within a transaction, and between transactions if the first committed before the second began to publish.
+-- It neither blocks nor waits for other publishers, however long the transaction runs. A transaction's records keep
+-- their order within each partition. Two transactions are ordered if the first committed before the second began to
+-- publish.
 CREATE OR REPLACE FUNCTION pgcursus.publish(
   topic text, key anycompatible, payload anyelement, partition int DEFAULT NULL, event_type text DEFAULT NULL,
   metadata text DEFAULT NULL, created_at timestamptz DEFAULT NULL, headers jsonb DEFAULT NULL,

@@ -1,4 +1,4 @@
--- broker_number: returns the stable numeric broker ID, from 1, for an advertised host:port.
+-- broker_number: returns the stable numeric broker ID (starting at 1) for an advertised host:port.
 --
 -- Errors:    serialization_failure above READ COMMITTED if another ID is allocated concurrently.
 -- Tables:    broker_numbers (read, written).

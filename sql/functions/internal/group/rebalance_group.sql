@@ -1,6 +1,6 @@
 -- rebalance_group: starts a new generation of a locked group, assigns its partitions and notifies the brokers.
 --
--- Returns:   the new generation. For a classic group it starts the join phase and returns the current one.
+-- Returns:   the new generation. For a classic group it starts the join phase and returns the current generation.
 -- Tables:    group_definitions, group_members (written).
 --
 -- Range assignment: with n partitions and m members, both sorted, each member gets n/m consecutive partitions and the

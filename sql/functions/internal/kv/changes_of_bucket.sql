@@ -2,8 +2,8 @@
 --
 -- Arguments: _key        return only the changes of this UTF-8 key; NULL: all keys;
 --            _max_bytes  the size limit. The result ends with the entry that exceeds it.
--- Returns:   entries in revision order. A complete result ends with a row without an operation that holds the bucket's
---            last revision, which is below _after if a failover lost changes.
+-- Returns:   entries in revision order. A complete result ends with an extra row that has no operation and holds the
+--            bucket's last revision. That revision is below _after if a failover lost changes.
 -- Errors:    bucket_not_found.
 -- Tables:    kv_buckets, kv_entries (read).
 CREATE OR REPLACE FUNCTION pgcursus_internal.changes_of_bucket(

@@ -1,6 +1,7 @@
 -- entries_of_key: returns the retained history of a key, oldest first.
 --
--- Arguments: _max_bytes  the limit on the size of the values; the oldest are omitted first, the newest never.
+-- Arguments: _max_bytes  the maximum total size of the values. Older entries are omitted to fit; the newest is always
+--            returned.
 -- Returns:   operation is 0 for a put and 1 for a delete.
 -- Errors:    bucket_not_found.
 -- Tables:    kv_buckets, kv_entries (read).

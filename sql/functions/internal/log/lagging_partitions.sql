@@ -1,7 +1,8 @@
 -- lagging_partitions: the partitions in which a group has consumer lag, in the order in which to try them.
 --
 -- Arguments: _group_id, _log_id; _current  the partition that the caller has locked, or NULL.
--- Returns:   _current first, then by oldest commit. A partition may turn out to be locked or to have only uncommitted
+-- Returns:   _current first, then the others, least recently committed first. A partition may turn out to be locked or
+--            to have only uncommitted
 --            records.
 -- Errors:    none.
 -- Tables:    partition_states, offset_commits, newest_batches, record_batches (read).

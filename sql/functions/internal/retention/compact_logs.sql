@@ -1,4 +1,4 @@
--- compact_logs: a housekeeping step that compacts all topics with that cleanup policy.
+-- compact_logs: a housekeeping step that compacts the topics whose cleanup policy includes compact.
 --
 -- Arguments: _dirty_ratio  the fraction of removable bytes in a partition's closed segments that triggers a pass;
 --            _segment_bytes, _roll_ms  when a segment rolls. Topic configs override all three.

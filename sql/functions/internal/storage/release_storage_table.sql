@@ -1,5 +1,5 @@
--- release_storage_table: one step of saving the producer and transaction state of an expired storage table, then
--- releasing it.
+-- release_storage_table: saves the producer and transaction state of an expired storage table, one step per call, and
+-- finally releases the table.
 --
 -- Arguments: _storage  its row of storage_tables, in state expired.
 -- Returns:   done  the number of rows scanned; records, bytes  the amounts that they hold.

@@ -15,11 +15,11 @@
 --              appended;
 --              duplicate         event_values is its offset;
 --              version_conflict  event_values is the current version;
---              other_partition   the stream is in partition event_values;
+--              other_partition   event_values is the stream's partition;
 --              version_taken     another event has this version;
 --              event_id_taken    another event has this event id;
 --              original_removed  the event with this version is no longer retained;
---              stream_reserved   the open transaction event_values has appended to the stream.
+--              stream_reserved   an open transaction (its ID is event_values) has appended to the stream.
 -- Errors:    serialization_failure if the key was concurrently appended to another partition, after a change of the
 --            partition count: retry; invalid_parameter_value if the array lengths differ, or log or partition is NULL.
 -- Tables:    stream_reservations (read), stream_versions (read, written); as append().
@@ -94,7 +94,7 @@ BEGIN
   END IF;
 
   IF _accepted = 0 THEN
-    -- The per-event results are valid only if the log is still the topic's.
+    -- The per-event results are valid only if the topic still uses this log.
     IF NOT EXISTS (SELECT FROM topic_definitions t
                     WHERE t.log_id = _log_id AND t.revision = coalesce(_revision, t.revision)) THEN
       RETURN ROW('stale_topic', NULL, NULL, 0, NULL, NULL, NULL, NULL, NULL)::append_events_result;

@@ -7,8 +7,8 @@
 -- Tables:    none.
 --
 -- A transactional producer's number is the low 63 bits of the hexadecimal digits in its ID. It changes each time the
--- 16-bit epoch is exhausted (next_session_epoch()), so that no pair of number and epoch is given out twice. Other
--- producers have the number that a broker has given out.
+-- 16-bit epoch is exhausted (next_session_epoch()), so that a (number, epoch) pair is never reused. For other
+-- producers, the number is the one that a broker allocated.
 CREATE OR REPLACE FUNCTION pgcursus_internal.producer_number(_producer_id text, _session_epoch bigint DEFAULT 0)
 RETURNS bigint
 LANGUAGE sql IMMUTABLE PARALLEL SAFE

@@ -45,9 +45,9 @@ static void headers_are_checked_in_order(void **state) {
   } faults[] = {
       {9, 0, "unknown command"},
       {19, 0, "the request id is zero"},
-      {11, 1, "the status does not fit the kind of frame"},
+      {11, 1, "invalid status for this frame kind"},
       {20, 0x80, "the payload is larger than 64 MiB"},
-      {7, 0x03, "not the negotiated compression"},
+      {7, 0x03, "compression differs from the negotiated one"},
       {7, 0x09, "unknown compression"},
       {7, 0x00, "compression is not explicit"},
       {7, 0x10, "reserved flags are set"},

@@ -89,7 +89,7 @@ static void producer_batches_are_decoded(void **state) {
     struct record_batch batch;
     const char *name = vectors_name(vector), *reason;
     struct slice bytes = vectors_hex(vector, "hex", &arena);
-    CHECK(name, record_batch_open(bytes, 9, 1 << 20, &batch, &reason) == KAFKA_NONE);
+    CHECK(name, record_batch_open(bytes, 9, 1 << 20, &batch, &arena, &reason) == KAFKA_NONE);
     CHECK(name,
           record_batch_decompress(&batch, RECORD_BATCH_MAX_PLAIN, &plain, &reason) == KAFKA_NONE);
     check_records(name, records, &batch, attributes & RECORD_BATCH_LOG_TIME);
@@ -107,7 +107,7 @@ static enum kafka_error read_whole(struct slice bytes, int version, size_t max_b
   struct record_batch_reader reader;
   struct log_record record;
   const char *reason;
-  enum kafka_error error = record_batch_open(bytes, version, max_bytes, &batch, &reason);
+  enum kafka_error error = record_batch_open(bytes, version, max_bytes, &batch, &arena, &reason);
   if (!error) error = record_batch_decompress(&batch, RECORD_BATCH_MAX_PLAIN, &plain, &reason);
   if (!error) {
     record_batch_read(&reader, &batch, &arena);
@@ -159,14 +159,14 @@ static void stored_records_are_encoded_for_consumers(void **state) {
   for (size_t i = 0; i < 3; i++) columns_add(columns, &records[i]);
   columns_finish(columns);
   struct log_batch *stored = log_batch_from_columns(columns, 1, 0, 0, 6000 * 1000);
+  struct arena arena = {0};
   struct buffer out = {0}, plain = {0};
   struct record_batch batch;
   const char *reason;
   record_batch_encode(stored, &out);
-  assert_int_equal(record_batch_open(buffer_slice(&out), 9, out.length, &batch, &reason),
+  assert_int_equal(record_batch_open(buffer_slice(&out), 9, out.length, &batch, &arena, &reason),
                    KAFKA_NONE);
   assert_int_equal(batch.producer_id, -1);
-  struct arena arena = {0};
   struct record_batch_reader reader;
   struct log_record record;
   record_batch_read(&reader, &batch, &arena);
@@ -189,7 +189,7 @@ static void stored_records_are_encoded_for_consumers(void **state) {
   struct cursor begin = cursor_over(buffer_slice(&out));
   assert_int_equal(cursor_u64(&begin), 1);
   buffer_patch_u32(&out, 4, 0); /* producers must send base offset 0 */
-  assert_int_equal(record_batch_open(buffer_slice(&out), 9, out.length, &batch, &reason),
+  assert_int_equal(record_batch_open(buffer_slice(&out), 9, out.length, &batch, &arena, &reason),
                    KAFKA_NONE);
   record_batch_read(&reader, &batch, &arena);
   assert_true(record_batch_next(&reader, &record));
