@@ -17,7 +17,7 @@ struct memory_budget {
   size_t used;
   size_t peak;
   size_t promised; /* reserved for reads in flight; reduces memory_budget_free() only */
-  bool is_short;   /* set above the limit, cleared when an eighth is free */
+  bool is_short;   /* over the limit; cleared once an eighth is free */
   unsigned accounts;
   struct memory_account *grant; /* the account that may exceed its share, or NULL */
   /* Called when the shortage ends or the grant is released. */

@@ -2,8 +2,7 @@
 --
 -- Arguments: _group_id, _log_id; _current  the partition that the caller has locked, or NULL.
 -- Returns:   _current first, then the others, least recently committed first. A partition may turn out to be locked or
---            to have only uncommitted
---            records.
+--            to have only uncommitted records.
 -- Errors:    none.
 -- Tables:    partition_states, offset_commits, newest_batches, record_batches (read).
 CREATE OR REPLACE FUNCTION pgcursus_internal.lagging_partitions(_group_id bigint, _log_id bigint, _current int)

@@ -7,8 +7,8 @@
 -- Errors:    disk_full, when releasing the disk reserve has not made enough room.
 -- Tables:    housekeeping_progress, storage_tables (read, written), and as the functions it calls.
 --
--- A storage table goes through the states empty, newest and closed. If few of its records are still retained and that
--- is not changing, they are moved to record_batches (moving). With none left (expired), its producer and transaction
+-- A storage table goes through the states empty, newest and closed. If few of its records are still retained and their
+-- number is stable, they are moved to record_batches (moving). With none left (expired), its producer and transaction
 -- state is saved. It is then released, and truncated once no older snapshot exists, because TRUNCATE is not MVCC-safe.
 --
 -- Each rotation also triggers a retention pass, so disk usage stays near the retention limits at any write rate.
@@ -47,7 +47,7 @@ BEGIN
     SELECT s.* INTO _storage
       FROM storage_tables s
      WHERE s.due_at <= clock_timestamp()
-        -- No check is planned more than an hour ahead, so beyond a day the clock has stepped back.
+        -- Checks are scheduled at most an hour ahead. One that is over a day ahead means that the clock was set back.
         OR (s.due_at > clock_timestamp() + interval '1 day' AND isfinite(s.due_at))
      ORDER BY CASE WHEN s.state = 'moving' THEN s.needed_bytes END NULLS FIRST, s.due_at
      LIMIT 1;
