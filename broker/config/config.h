@@ -118,6 +118,7 @@ struct config {
   bool require_client_cert;
   bool enable_sasl;
   struct config_users sasl_users;
+  bool allow_everyone_if_no_acl_found;
 
   /* Connections, requests, streams */
   unsigned max_client_connections;

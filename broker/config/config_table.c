@@ -95,6 +95,9 @@ const struct config_setting config_settings[] = {
     BOOLEAN(NULL, enable_sasl, "false",
             "Require clients to authenticate. Once enabled, it applies to every broker on this "
             "database."),
+    BOOLEAN(NULL, allow_everyone_if_no_acl_found, "true",
+            "If false, users without the admin permission may do only what ACLs allow. Once "
+            "false, it applies to every broker on this database."),
     ROW(NULL, sasl_users, CONFIG_USERS, CONFIG_RELOADABLE, "[]",
         "Static users: a list of {principal, password, permissions}; token is an alias of "
         "password. As a flag or variable, the path of a YAML file."),

@@ -166,15 +166,37 @@ void access_prove(struct request *request, struct slice principal, struct user_p
 
 /* ------------------------------------------------------------------ permissions */
 
-bool access_permits(const struct users *users, const char *principal, unsigned permissions) {
-  unsigned granted;
-  if (permissions == 0 || !users_must_log_in(users)) return true;
-  return principal && users_find(users, slice_text(principal), &granted) &&
-         (permissions & ~granted) == 0;
+/* A restricted principal needs no permissions, and may do only what ACLs allow. */
+static bool access_is_restricted(const struct services *services, const char *principal) {
+  unsigned granted = 0;
+  if (principal == NULL || !users_find(services->users, slice_text(principal), &granted))
+    return true;
+  return granted == 0 || (!(granted & CONFIG_PERMISSION_ADMIN) &&
+                          !services->config->allow_everyone_if_no_acl_found);
 }
 
-/* A deleted user becomes the empty name, which matches no user. */
-static const char *access_principal(const struct request *request) {
+static bool access_find_permissions(const struct services *services,
+                                    const struct identity *identity, unsigned *granted) {
+  if (identity->principal == NULL || identity->is_revoked) return false;
+  if (!users_find(services->users, slice_text(identity->principal), granted) &&
+      !identity_is_external(identity)) {
+    return false;
+  }
+  if (access_is_restricted(services, identity->principal)) {
+    *granted = CONFIG_PERMISSION_ALL & ~(unsigned)CONFIG_PERMISSION_ADMIN;
+  }
+  return true;
+}
+
+bool access_permits(const struct services *services, const struct identity *identity,
+                    unsigned permissions) {
+  unsigned granted;
+  if (permissions == 0 || !users_must_log_in(services->users)) return true;
+  return access_find_permissions(services, identity, &granted) && (permissions & ~granted) == 0;
+}
+
+the empty name,
+    which matches no user.*/ static const char *access_principal(const struct request *request) {
   return request->identity->is_revoked ? "" : request->identity->principal;
 }
 
@@ -183,19 +205,24 @@ const char *access_user(const struct request *request) {
 }
 
 bool access_has(const struct request *request, unsigned permissions) {
-  return access_permits(request->front_end->services.users, access_principal(request), permissions);
+  return access_permits(&request->front_end->services, request->identity, permissions);
 }
 
 /* Administrators bypass ACLs, which they manage, but not topic policies. */
 static enum acl_verdict access_evaluate_acls(const struct services *services, const char *principal,
                                              const char *address, enum acl_resource resource,
                                              struct slice name, enum acl_operation operation) {
+  unsigned granted;
   if (!users_must_log_in(services->users) ||
-      access_permits(services->users, principal, CONFIG_PERMISSION_ADMIN)) {
+      (principal && users_find(services->users, slice_text(principal), &granted) &&
+       (granted & CONFIG_PERMISSION_ADMIN))) {
     return ACL_NO_ENTRY;
   }
   principal = users_acting_for(services->users, principal);
-  return acls_evaluate(services->acls, resource, name, operation, principal, slice_text(address));
+  enum acl_verdict verdict =
+      acls_evaluate(services->acls, resource, name, operation, principal, slice_text(address));
+  return verdict == ACL_NO_ENTRY && access_is_restricted(services, principal) ? ACL_DENIES
+                                                                              : verdict;
 }
 
 bool access_allows(const struct request *request, enum topic_operation operation,
@@ -268,7 +295,7 @@ static struct access_result access_check_user(const struct request *request,
   const char *principal = access_principal(request);
   unsigned granted;
   if (principal == NULL) return (struct access_result){.outcome = ACCESS_UNAUTHENTICATED};
-  if (!users_find(request->front_end->services.users, slice_text(principal), &granted)) {
+  if (!access_find_permissions(&request->front_end->services, request->identity, &granted)) {
     return (struct access_result){.outcome = ACCESS_UNKNOWN_USER};
   }
   bool has_one = claim->is_any && (claim->permissions & granted) != 0;

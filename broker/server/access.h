@@ -18,6 +18,7 @@
 
 struct client;
 struct front_end;
+struct identity;
 struct services;
 struct request;
 struct user_proof;
@@ -81,8 +82,9 @@ bool access_is_known(const struct front_end *front_end);
  * if no query is needed, with the request's `state` restored. */
 void access_check(struct request *request, const struct access_claim *claim, access_done *on_done);
 
-/* Whether a principal (NULL: anonymous) currently has these permissions. */
-bool access_permits(const struct users *users, const char *principal, unsigned permissions);
+/* Whether an identity currently has these permissions. */
+bool access_permits(const struct services *services, const struct identity *identity,
+                    unsigned permissions);
 
 /* The effective user of a request's client; NULL if anonymous. */
 const char *access_user(const struct request *request);

@@ -231,20 +231,20 @@ void client_resume(struct client *client) {
 /* Sends an event to the client's pushes and cancels its long polls. PUSH_DENIED affects only those
  * that need a permission that the client has lost. */
 static void client_interrupt(struct client *client, enum push_event event) {
-  const struct users *users = client->front_end->services.users;
+  const struct services *services = &client->front_end->services;
   bool all = event != PUSH_DENIED;
   bool was_processing = client->is_processing;
   client->is_processing = true; /* defers freeing until the loops are done */
   struct client_push *push, *next_push;
   DL_FOREACH_SAFE(client->pushes, push, next_push) {
-    if (all || !access_permits(users, client->identity->principal, push->permissions)) {
+    if (all || !access_permits(services, client->identity, push->permissions)) {
       push->on_event(push, event);
     }
   }
   struct request *request, *next;
   DL_FOREACH_SAFE(client->requests, request, next) {
     if (request->on_cancel && !request->is_finished &&
-        (all || !access_permits(users, client->identity->principal, request->permissions))) {
+        (all || !access_permits(services, request->identity, request->permissions))) {
       request->on_cancel(request);
     }
   }

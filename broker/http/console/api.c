@@ -167,8 +167,7 @@ struct policy_check {
 };
 
 bool api_sees_all(const struct api_call *call) {
-  return access_permits(call->request.front_end->services.users, api_principal(call),
-                        CONFIG_PERMISSION_ADMIN);
+  return access_has(&call->request, CONFIG_PERMISSION_ADMIN);
 }
 
 static void run_route(struct api_call *call) {
