@@ -195,8 +195,8 @@ bool access_permits(const struct services *services, const struct identity *iden
   return access_find_permissions(services, identity, &granted) && (permissions & ~granted) == 0;
 }
 
-the empty name,
-    which matches no user.*/ static const char *access_principal(const struct request *request) {
+/* A deleted user becomes the empty name, which matches no user. */
+static const char *access_principal(const struct request *request) {
   return request->identity->is_revoked ? "" : request->identity->principal;
 }
 
