@@ -93,8 +93,8 @@ $(BUILD)/obj/library/%.o: CFLAGS += -fPIC -DNDEBUG
 $(BUILD)/obj/library/%.o: %.c
 	$(compile)
 
-# The two programs that print their version.
-$(BUILD)/obj/broker/main.o $(BUILD)/obj/client/cli/main.o: CFLAGS += -DPGCURSUS_VERSION='"$(VERSION)"'
+# The programs that print their version.
+$(call object,broker/main.c client/cli/main.c bench/load/main.c): CFLAGS += -DPGCURSUS_VERSION='"$(VERSION)"'
 
 $(BUILD)/gen/sql_files.c: tools/embed-sql tools/embed-files tools/sql-comments $(SQL_FILES) $(shell find sql -type d)
 	$(call say,SQL,$@)mkdir -p $(@D)
@@ -163,6 +163,10 @@ $(BUILD)/pgcursusd-toy: $(call object,$(wildcard tests/toy/*.c)) $(BUILD)/obj/br
 $(BUILD)/pgcursus: $(CLI_OBJECTS) $(BUILD)/libpgcursus.a $(BUILD)/libbroker.a
 	$(call say,LD,$@)$(CC) $(LDFLAGS) $^ $(CLIENT_LIBS) -lpq -ljson-c -o $@
 
+$(BUILD)/pgcursus-bench: $(call object,$(wildcard bench/load/*.c)) $(filter-out %/main.o,$(CLI_OBJECTS)) \
+                         $(BUILD)/libpgcursus.a $(BUILD)/libbroker.a
+	$(call say,LD,$@)$(CC) $(LDFLAGS) $^ $(CLIENT_LIBS) -lpq -ljson-c -o $@
+
 $(BUILD)/kafka-load: $(call object,bench/kafka_load.c) $(BUILD)/libbroker.a
 	$(call say,LD,$@)$(CC) $(LDFLAGS) $^ $(BROKER_LIBS) -lrdkafka -o $@
 
@@ -212,7 +216,7 @@ run: deps ## a private PostgreSQL under .run/ and one broker on 127.0.0.1:9000, 
 	@tools/run
 
 .PHONY: unit
-unit: $(UNIT_PROGRAMS) ## build the unit tests
+unit: $(UNIT_PROGRAMS) $(BUILD)/pgcursus-bench ## build the unit tests and the programs that only tests run
 
 # tests/README.md describes the suites. TESTS="NAME ..." runs other suites, or single tests.
 CHECK_SUITES := unit sql smoke
@@ -256,7 +260,7 @@ asan: ## `make test` and `make test-full` under AddressSanitizer and UBSan
 
 .PHONY: bench
 bench: deps deps-bench ## the raw-SQL floor and the broker under the same load, as ratios
-	@$(MAKE) --no-print-directory build $(BUILD)/pgcursus-floor $(BUILD)/kafka-load
+	@$(MAKE) --no-print-directory build $(BUILD)/pgcursus-bench $(BUILD)/pgcursus-floor $(BUILD)/kafka-load
 	@bench/run $(BENCH_OPTIONS)
 
 .PHONY: fuzz

@@ -54,6 +54,20 @@ struct cli_command {
 /* Ends with a row whose name is NULL. */
 extern const struct cli_command cli_commands[];
 
+/* A command name from another tool, and the command to suggest instead. */
+struct cli_synonym {
+  const char *word, *command;
+};
+
+/* Each program defines this and `cli_commands` next to its main(). */
+extern const struct cli_program {
+  const char *name, *version, *description;
+  const struct cli_synonym *synonyms; /* NULL-terminated; may be NULL */
+} cli_program;
+
+/* Runs the command line and returns the exit status. */
+int cli_main(int argc, char **argv);
+
 /* Finds the command that `words` start with, or NULL. `*used` is the number of words in its
  * name. */
 const struct cli_command *cli_find_command(int count, char **words, int *used);
@@ -207,11 +221,7 @@ int cmd_raw(struct cli *cli, int argc, char **argv);
 int cmd_ping(struct cli *cli, int argc, char **argv);
 int cmd_bench_publish(struct cli *cli, int argc, char **argv);
 int cmd_bench_consume(struct cli *cli, int argc, char **argv);
-int cmd_bench_transactions(struct cli *cli, int argc, char **argv);
 int cmd_bench_latency(struct cli *cli, int argc, char **argv);
-int cmd_bench_append_stream(struct cli *cli, int argc, char **argv);
-int cmd_bench_read_stream(struct cli *cli, int argc, char **argv);
-int cmd_bench_kv(struct cli *cli, int argc, char **argv);
 int cmd_context_add(struct cli *cli, int argc, char **argv);
 int cmd_context_use(struct cli *cli, int argc, char **argv);
 int cmd_context_list(struct cli *cli, int argc, char **argv);

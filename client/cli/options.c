@@ -8,6 +8,8 @@
 
 #include "base/text.h"
 
+const char *options_program = "pgcursus";
+
 static const struct option_spec *find_in(const struct option_spec *specs, size_t count,
                                          const char *name, size_t length, char letter) {
   for (size_t i = 0; i < count; i++) {
@@ -28,8 +30,8 @@ const struct option_spec *options_find(const struct option_usage *usage, const c
 
 static enum option_outcome wrong(const struct option_usage *usage, const char *option,
                                  size_t length, const char *problem) {
-  fprintf(stderr, "pgcursus: %.*s: %s (see: pgcursus %s%s--help)\n", (int)length, option, problem,
-          usage->command, *usage->command ? " " : "");
+  fprintf(stderr, "%s: %.*s: %s (see: %s %s%s--help)\n", options_program, (int)length, option,
+          problem, options_program, usage->command, *usage->command ? " " : "");
   return OPTIONS_WRONG;
 }
 
@@ -220,7 +222,8 @@ void options_show_common(const struct option_usage *usage) {
 }
 
 void options_show_help(const struct option_usage *usage) {
-  printf("Usage: pgcursus %s%s%s\n\n", usage->command, *usage->command ? " " : "", usage->synopsis);
+  printf("Usage: %s %s%s%s\n\n", options_program, usage->command, *usage->command ? " " : "",
+         usage->synopsis);
   print_wrapped(usage->description, 2, 0);
   print_options("Options:", usage->options, usage->option_count);
   if (usage->examples) printf("\nExamples:\n%s", usage->examples);

@@ -6,6 +6,9 @@
 #include <stddef.h>
 #include <stdint.h>
 
+/* The program name in usage lines and errors. */
+extern const char *options_program;
+
 enum option_kind {
   OPTION_FLAG,    /* bool *: set to true */
   OPTION_SWITCH,  /* const char **: "true", or what follows `=` */

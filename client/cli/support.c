@@ -58,7 +58,8 @@ bool cli_has_colours(int fd) {
 static void print_message(const char *colour, const char *format, va_list arguments) {
   cli_clear_progress();
   bool is_coloured = *colour && cli_has_colours(STDERR_FILENO);
-  fprintf(stderr, is_coloured ? "%spgcursus:\033[0m " : "pgcursus: ", colour);
+  fprintf(stderr, "%s%s:%s ", is_coloured ? colour : "", options_program,
+          is_coloured ? "\033[0m" : "");
   vfprintf(stderr, format, arguments);
   fputc('\n', stderr);
 }
@@ -140,6 +141,6 @@ bool cli_parse(struct cli *cli, struct option_usage usage, int argc, char **argv
   cli_hide_password(cli);
   *status = EXIT_DONE;
   if (*word_count >= minimum && (maximum < 0 || *word_count <= maximum)) return true;
-  *status = cli_error("usage: pgcursus %s %s", usage.command, usage.synopsis);
+  *status = cli_error("usage: %s %s %s", options_program, usage.command, usage.synopsis);
   return false;
 }

@@ -10,9 +10,9 @@ from harness import CLI, SANITIZER_REPORT
 
 @pytest.fixture
 def cli(broker):
-    def run(*arguments, data=b"", address=None):
+    def run(*arguments, data=b"", address=None, program="pgcursus"):
         done = subprocess.run(
-            [CLI, "-b", address or broker.listen, *map(str, arguments)],
+            [os.path.join(os.path.dirname(CLI), program), "-b", address or broker.listen, *map(str, arguments)],
             input=data,
             capture_output=True,
             timeout=180,

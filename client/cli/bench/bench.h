@@ -10,7 +10,6 @@ struct bench_options {
   int64_t partitions, connections, batch, size, records, seconds, pipeline, rate;
   bool keyed, idempotent, verify, end_to_end, event_sourcing, stream;
   const char *consume_from; /* broker for the consumers; NULL: the same */
-  const char *protocol;     /* "crs2" or "srwv" */
 };
 
 /* A request in flight. */
@@ -106,10 +105,18 @@ int bench_report(struct bench *bench, int status);
 
 void bench_close(struct bench *bench);
 
-/* Runs the publish, consume or latency benchmark over Surgewave's protocol (SRWV). */
-int bench_srwv(struct cli *cli, const char *kind, const struct bench_options *options);
-
 /* Options that several benchmarks share. */
+#define BENCH_TOPIC_OPTION(values)                             \
+  {                                                            \
+    't', "topic", "TOPIC", OPTION_TEXT, &(values).topic, 0, 0, \
+        "Topic, created if it does not exist. Default: bench." \
+  }
+#define BENCH_SIZE_OPTION(values, min, max) \
+  { 0, "size", "BYTES", OPTION_INTEGER, &(values).size, min, max, "Payload size. Default: 100." }
+#define BENCH_RECORDS_OPTION(values) \
+  { 'n', "records", "N", OPTION_INTEGER, &(values).records, 1, INT64_MAX, "Stop after N records." }
+#define BENCH_CONNECTIONS_OPTION(values, help) \
+  { 'c', "connections", "N", OPTION_INTEGER, &(values).connections, 1, 1000, help }
 #define BENCH_PARTITIONS_OPTION(values)                                      \
   {                                                                          \
     'p', "partitions", "N", OPTION_INTEGER, &(values).partitions, 1, 100000, \
@@ -121,12 +128,8 @@ int bench_srwv(struct cli *cli, const char *kind, const struct bench_options *op
         "Stop after N seconds. Default: 5, unless --records is given." \
   }
 
-/* The --protocol option of the publish, consume and latency benchmarks. */
-#define BENCH_PROTOCOL_OPTION(values)                                    \
-  {                                                                      \
-    0, "protocol", "NAME", OPTION_TEXT, &(values).protocol, 0, 0,        \
-        "crs2 or srwv, the native protocol of Surgewave. Default: crs2." \
-  }
-bool bench_uses_srwv(const struct bench_options *options);
+/* cli_parse() for a benchmark without positional arguments. Applies the default of --seconds. */
+bool bench_parse(struct cli *cli, struct option_usage usage, int argc, char **argv,
+                 struct bench_options *values, int *status);
 
 #endif

@@ -212,9 +212,10 @@ int cmd_bench_consume(struct cli *cli, int argc, char **argv) {
   struct bench_options values = {.topic = "bench", .batch = 1000};
   const struct option_spec options[] = {
       {'t', "topic", "TOPIC", OPTION_TEXT, &values.topic, 0, 0, "Default: bench."},
-      {'c', "connections", "N", OPTION_INTEGER, &values.connections, 1, 1000,
-       "Partitions are distributed over the connections. With more connections than partitions, "
-       "partitions are read more than once. Default: one per partition."},
+      BENCH_CONNECTIONS_OPTION(
+          values,
+          "Partitions are distributed over the connections. With more connections than partitions, "
+          "partitions are read more than once. Default: one per partition."),
       {0, "batch", "N", OPTION_INTEGER, &values.batch, 1, 8192,
        "Maximum records per fetch. Default: 1000."},
       {'n', "records", "N", OPTION_INTEGER, &values.records, 1, INT64_MAX,
@@ -223,7 +224,6 @@ int cmd_bench_consume(struct cli *cli, int argc, char **argv) {
       {0, "verify", NULL, OPTION_FLAG, &values.verify, 0, 0,
        "Verify the output of bench publish --verify: every record must appear exactly once, in "
        "order and intact."},
-      BENCH_PROTOCOL_OPTION(values),
   };
   struct option_usage usage = {
       .command = "bench consume",
@@ -239,6 +239,5 @@ int cmd_bench_consume(struct cli *cli, int argc, char **argv) {
   };
   int words, status;
   if (!cli_parse(cli, usage, argc, argv, 0, 0, &words, &status)) return status;
-  return bench_uses_srwv(&values) ? bench_srwv(cli, "consume", &values)
-                                  : bench_consume(cli, &values);
+  return bench_consume(cli, &values);
 }

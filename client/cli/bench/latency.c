@@ -278,16 +278,13 @@ int cmd_bench_latency(struct cli *cli, int argc, char **argv) {
   struct bench_options values = {
       .topic = "bench", .connections = 1, .batch = 1, .size = 100, .rate = 1000, .acks = "1"};
   const struct option_spec options[] = {
-      {'t', "topic", "TOPIC", OPTION_TEXT, &values.topic, 0, 0,
-       "Created when it does not exist. Default: bench."},
+      BENCH_TOPIC_OPTION(values),
       BENCH_PARTITIONS_OPTION(values),
-      {'c', "connections", "N", OPTION_INTEGER, &values.connections, 1, 1000,
-       "Publishing connections, used round robin. Default: 1."},
+      BENCH_CONNECTIONS_OPTION(values, "Publishing connections, used round robin. Default: 1."),
       {'r', "rate", "N", OPTION_INTEGER, &values.rate, 1, 10000000,
        "Records per second. Default: 1000."},
-      {0, "size", "BYTES", OPTION_INTEGER, &values.size, LOAD_MIN_VERIFIED_SIZE, 67108864,
-       "Payload size. Default: 100."},
-      {'n', "records", "N", OPTION_INTEGER, &values.records, 1, INT64_MAX, "Stop after N records."},
+      BENCH_SIZE_OPTION(values, LOAD_MIN_VERIFIED_SIZE, 67108864),
+      BENCH_RECORDS_OPTION(values),
       BENCH_SECONDS_OPTION(values),
       {0, "acks", "A", OPTION_TEXT, &values.acks, 0, 0, "1 or all. Default: 1."},
       {'k', "keyed", NULL, OPTION_FLAG, &values.keyed, 0, 0, "Give every record a key."},
@@ -297,7 +294,6 @@ int cmd_bench_latency(struct cli *cli, int argc, char **argv) {
        "Consume by STREAM instead of long polls; implies --end-to-end."},
       {0, "consume-from", "HOST:PORT", OPTION_TEXT, &values.consume_from, 0, 0,
        "Consume from another broker of the same database; implies --end-to-end."},
-      BENCH_PROTOCOL_OPTION(values),
   };
   struct option_usage usage = {
       .command = "bench latency",
@@ -310,12 +306,10 @@ int cmd_bench_latency(struct cli *cli, int argc, char **argv) {
       .options = options,
       .option_count = sizeof options / sizeof *options,
   };
-  int words, status;
-  if (!cli_parse(cli, usage, argc, argv, 0, 0, &words, &status)) return status;
+  int status;
+  if (!bench_parse(cli, usage, argc, argv, &values, &status)) return status;
   if (strcmp(values.acks, "0") == 0)
     return cli_error("bench latency: --acks 0 is not supported, because it has no acknowledgement");
   if (values.stream || values.consume_from) values.end_to_end = true;
-  if (values.records == 0 && values.seconds == 0) values.seconds = 5;
-  return bench_uses_srwv(&values) ? bench_srwv(cli, "latency", &values)
-                                  : bench_latency(cli, &values);
+  return bench_latency(cli, &values);
 }

@@ -337,3 +337,11 @@ int bench_take_batch(struct bench *bench, struct bench_connection *connection,
   histogram_add(&bench->latency, bench->last_response_at - request.sent_at);
   return EXIT_DONE;
 }
+
+bool bench_parse(struct cli *cli, struct option_usage usage, int argc, char **argv,
+                 struct bench_options *values, int *status) {
+  int words;
+  if (!cli_parse(cli, usage, argc, argv, 0, 0, &words, status)) return false;
+  if (values->records == 0 && values->seconds == 0) values->seconds = 5;
+  return true;
+}

@@ -89,7 +89,6 @@ static int confirm_delivery(struct bench *bench) {
 }
 
 static int check_options(struct bench_options *options) {
-  if (options->records == 0 && options->seconds == 0) options->seconds = 5;
   if (!options->acks) options->acks = options->idempotent ? "all" : "1";
   if (options->verify && options->size < LOAD_MIN_VERIFIED_SIZE) {
     return cli_error("bench: --verify needs --size %d or more", LOAD_MIN_VERIFIED_SIZE);
@@ -124,15 +123,13 @@ int cmd_bench_publish(struct cli *cli, int argc, char **argv) {
   struct bench_options values = {
       .topic = "bench", .connections = 1, .batch = 1000, .size = 100, .pipeline = 1};
   const struct option_spec options[] = {
-      {'t', "topic", "TOPIC", OPTION_TEXT, &values.topic, 0, 0,
-       "Created when it does not exist. Default: bench."},
+      BENCH_TOPIC_OPTION(values),
       BENCH_PARTITIONS_OPTION(values),
-      {'c', "connections", "N", OPTION_INTEGER, &values.connections, 1, 1000, "Default: 1."},
+      BENCH_CONNECTIONS_OPTION(values, "Default: 1."),
       {0, "batch", "N", OPTION_INTEGER, &values.batch, 1, 100000,
        "Records per request; 1 sends single PUBLISH requests instead of batches. Default: 1000."},
-      {0, "size", "BYTES", OPTION_INTEGER, &values.size, 1, 67108864,
-       "Payload size. Default: 100."},
-      {'n', "records", "N", OPTION_INTEGER, &values.records, 1, INT64_MAX, "Stop after N records."},
+      BENCH_SIZE_OPTION(values, 1, 67108864),
+      BENCH_RECORDS_OPTION(values),
       BENCH_SECONDS_OPTION(values),
       {0, "acks", "A", OPTION_TEXT, &values.acks, 0, 0,
        "0, 1 or all. Default: 1, or all with --idempotent."},
@@ -144,7 +141,6 @@ int cmd_bench_publish(struct cli *cli, int argc, char **argv) {
        "Use an idempotent producer for each connection."},
       {0, "verify", NULL, OPTION_FLAG, &values.verify, 0, 0,
        "Payloads carry producer, sequence and checksum, for bench consume --verify."},
-      BENCH_PROTOCOL_OPTION(values),
   };
   struct option_usage usage = {
       .command = "bench publish",
@@ -159,10 +155,9 @@ int cmd_bench_publish(struct cli *cli, int argc, char **argv) {
       .options = options,
       .option_count = sizeof options / sizeof *options,
   };
-  int words, status;
-  if (!cli_parse(cli, usage, argc, argv, 0, 0, &words, &status)) return status;
+  int status;
+  if (!bench_parse(cli, usage, argc, argv, &values, &status)) return status;
   status = check_options(&values);
   if (status != EXIT_DONE) return status;
-  return bench_uses_srwv(&values) ? bench_srwv(cli, "publish", &values)
-                                  : bench_publish(cli, &values);
+  return bench_publish(cli, &values);
 }

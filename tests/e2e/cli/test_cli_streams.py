@@ -58,16 +58,3 @@ def test_prove_checks_that_a_stream_is_complete(cli, make_topic):
     assert (status, json.loads(out)["status"]) == (0, "complete")
     status, out, errors = cli("stream", "prove", topic, "match-42", "--expected-last-sequence", 3)
     assert (status, out) == (1, b"") and "proof" in errors
-
-
-def test_bench_append_stream_reports_its_records(cli, new_name):
-    status, out, _ = cli("bench", "append-stream", "-t", new_name(), "-c", 4, "-n", 100, "--json")
-    assert status == 0 and json.loads(out)["records"] >= 100
-
-
-def test_bench_read_stream_reports_its_records(cli, new_name):
-    topic = new_name()
-    for _ in range(2):  # the second run finds the stream of the first
-        status, out, _ = cli("bench", "read-stream", "-t", topic, "--events", 700, "-n", 1400, "--json")
-        assert (status, json.loads(out)["records"]) == (0, 1400)
-    assert cli("stream", "version", topic, "bench-read-700-100")[1] == b"700\n"

@@ -1,4 +1,4 @@
-/* Benchmarks over Surgewave's protocol: `--protocol srwv` and `bench kv`. Single-threaded, with one
+/* Benchmarks over Surgewave's protocol: `pgcursus-bench srwv` and `kv`. Single-threaded, with one
  * request in flight per connection. Topics are created over CRS2 on the same port. */
 #include <errno.h>
 #include <inttypes.h>
@@ -14,8 +14,8 @@
 #include "base/arena.h"
 #include "base/clock.h"
 #include "base/memory.h"
-#include "bench/bench.h"
 #include "bench/filler.h"
+#include "commands.h"
 #include "protocol/srwv/wire/frame.h"
 #include "srwv_messages.h"
 
@@ -351,17 +351,12 @@ static int fill_bucket(const struct bench *bench, struct client *client) {
   return status;
 }
 
-bool bench_uses_srwv(const struct bench_options *options) {
-  return options->protocol && strcmp(options->protocol, "srwv") == 0;
-}
-
-int bench_srwv(struct cli *cli, const char *kind, const struct bench_options *options) {
+static int bench_srwv(struct cli *cli, const char *kind, const struct bench_options *options) {
   struct bench bench = {.cli = cli, .options = *options, .kind = kind};
   bool consumes = strcmp(kind, "consume") == 0, measures = strcmp(kind, "latency") == 0;
   int status = uses_bucket(&bench) ? EXIT_DONE : bench_prepare_topic(&bench, !consumes);
   if (status != EXIT_DONE) return status;
   bench.options.acks = consumes ? NULL : "all";
-  if (bench.options.size == 0) bench.options.size = 100;
   if (bench.options.connections == 0) bench.options.connections = bench.options.partitions;
   if (measures) bench.options.connections = 2;
   size_t count = (size_t)bench.options.connections;
@@ -393,24 +388,64 @@ int bench_srwv(struct cli *cli, const char *kind, const struct bench_options *op
   return status;
 }
 
+int cmd_bench_srwv(struct cli *cli, int argc, char **argv) {
+  struct bench_options values = {.topic = "bench", .batch = 1000, .size = 100, .rate = 1000};
+  const struct option_spec options[] = {
+      BENCH_TOPIC_OPTION(values),
+      BENCH_PARTITIONS_OPTION(values),
+      BENCH_CONNECTIONS_OPTION(values, "Default: 1 for publish, one per partition for consume."),
+      {0, "batch", "N", OPTION_INTEGER, &values.batch, 1, 100000,
+       "Records per request, for publish and consume. Default: 1000."},
+      {'r', "rate", "N", OPTION_INTEGER, &values.rate, 1, 10000000,
+       "Records per second, for latency. Default: 1000."},
+      {'k', "keyed", NULL, OPTION_FLAG, &values.keyed, 0, 0, "Give every record a key."},
+      BENCH_SIZE_OPTION(values, 1, 67108864),
+      BENCH_RECORDS_OPTION(values),
+      BENCH_SECONDS_OPTION(values),
+  };
+  struct option_usage usage = {
+      .command = "srwv",
+      .synopsis = "publish|consume|latency [options]",
+      .description =
+          "Runs the benchmarks of `pgcursus bench` over SRWV. consume stops at the end of the "
+          "topic. latency measures the time from a publish to its push to a subscriber.",
+      .examples = "  pgcursus-bench srwv publish -c 4 -s 10\n",
+      .options = options,
+      .option_count = sizeof options / sizeof *options,
+  };
+  int words, status;
+  if (!cli_parse(cli, usage, argc, argv, 1, 1, &words, &status)) return status;
+  const char *kind = argv[0];
+  if (strcmp(kind, "consume") == 0) return bench_srwv(cli, kind, &values);
+  if (strcmp(kind, "latency") == 0) {
+    values.batch = 1;
+    values.end_to_end = true;
+  } else if (strcmp(kind, "publish") != 0) {
+    return cli_error("srwv: unknown benchmark \"%s\": expected publish, consume or latency", kind);
+  }
+  if (values.connections == 0) values.connections = 1;
+  if (values.records == 0 && values.seconds == 0) values.seconds = 5;
+  return bench_srwv(cli, kind, &values);
+}
+
 int cmd_bench_kv(struct cli *cli, int argc, char **argv) {
   struct bench_options values = {.topic = "bench", .connections = 16, .batch = 1, .size = 100};
   const struct option_spec options[] = {
       {0, "bucket", "BUCKET", OPTION_TEXT, &values.topic, 0, 0,
        "Created when it does not exist. Default: bench."},
-      {'c', "connections", "N", OPTION_INTEGER, &values.connections, 1, 1000, "Default: 16."},
+      BENCH_CONNECTIONS_OPTION(values, "Default: 16."),
       {0, "size", "BYTES", OPTION_INTEGER, &values.size, 1, 65536, "Value size. Default: 100."},
       {'s', "seconds", "N", OPTION_INTEGER, &values.seconds, 1, 86400, "Default: 5."},
   };
   struct option_usage usage = {
-      .command = "bench kv",
+      .command = "kv",
       .synopsis = "put|get [options]",
       .description =
           "Puts or gets 1,000 keys of a key-value bucket in rotation, with one request in flight "
           "per connection.",
       .examples =
-          "  pgcursus bench kv put -c 16\n"
-          "  pgcursus bench kv get -c 16 -s 10 --json\n",
+          "  pgcursus-bench kv put -c 16\n"
+          "  pgcursus-bench kv get -c 16 -s 10 --json\n",
       .options = options,
       .option_count = sizeof options / sizeof *options,
   };
@@ -418,7 +453,7 @@ int cmd_bench_kv(struct cli *cli, int argc, char **argv) {
   if (!cli_parse(cli, usage, argc, argv, 1, 1, &words, &status)) return status;
   const char *kind = argv[0];
   if (strcmp(kind, "put") != 0 && strcmp(kind, "get") != 0) {
-    return cli_error("bench kv: unknown operation \"%s\": expected put or get", kind);
+    return cli_error("kv: unknown operation \"%s\": expected put or get", kind);
   }
   if (values.seconds == 0) values.seconds = 5;
   return bench_srwv(cli, kind, &values);

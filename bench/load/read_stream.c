@@ -1,4 +1,4 @@
-/* `bench read-stream`: repeatedly reads one long stream.
+/* `pgcursus-bench read-stream`: repeatedly reads one long stream.
  *
  * Only events that the client receives are counted, after checking their boundaries and offsets. */
 #include <inttypes.h>
@@ -8,8 +8,8 @@
 
 #include "base/clock.h"
 #include "base/memory.h"
-#include "bench/bench.h"
 #include "bench/scan.h"
+#include "commands.h"
 
 #define KEY_PREFIX "bench-read"
 
@@ -162,30 +162,27 @@ int cmd_bench_read_stream(struct cli *cli, int argc, char **argv) {
                                  .acks = "all",
                                  .event_sourcing = true};
   const struct option_spec options[] = {
-      {'t', "topic", "TOPIC", OPTION_TEXT, &values.topic, 0, 0,
-       "Created with event_sourcing when it does not exist. Default: bench-streams."},
+      BENCH_STREAM_TOPIC_OPTION(values),
       BENCH_PARTITIONS_OPTION(values),
-      {'c', "connections", "N", OPTION_INTEGER, &values.connections, 1, 1000,
-       "Each reads the same stream, one request at a time. Default: 1."},
+      BENCH_CONNECTIONS_OPTION(values,
+                               "Each reads the same stream, one request at a time. Default: 1."),
       {0, "events", "N", OPTION_INTEGER, &values.batch, 1, 100000,
        "Length of the stream; missing events are appended first. Default: 10000."},
-      {0, "size", "BYTES", OPTION_INTEGER, &values.size, 1, 1048576, "Payload size. Default: 100."},
-      {'n', "records", "N", OPTION_INTEGER, &values.records, 1, INT64_MAX,
-       "Stop after N events have been read."},
+      BENCH_SIZE_OPTION(values, 1, 1048576),
+      BENCH_RECORDS_OPTION(values),
       BENCH_SECONDS_OPTION(values),
   };
   struct option_usage usage = {
-      .command = "bench read-stream",
+      .command = "read-stream",
       .synopsis = "[options]",
       .description =
           "Repeatedly reads one whole stream with READ_STREAM, and prints throughput and request "
           "latency.",
-      .examples = "  pgcursus bench read-stream --events 10000 -s 10\n",
+      .examples = "  pgcursus-bench read-stream --events 10000 -s 10\n",
       .options = options,
       .option_count = sizeof options / sizeof *options,
   };
-  int words, status;
-  if (!cli_parse(cli, usage, argc, argv, 0, 0, &words, &status)) return status;
-  if (values.records == 0 && values.seconds == 0) values.seconds = 5;
+  int status;
+  if (!bench_parse(cli, usage, argc, argv, &values, &status)) return status;
   return bench_read_stream(cli, &values);
 }

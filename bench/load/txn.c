@@ -1,6 +1,6 @@
-/* `bench transactions`: a consume-process-produce loop without the processing. Each connection runs
- * consecutive transactions: init, begin, publish, one offset for its own group, and commit. Only
- * the publishes are pipelined. */
+/* `pgcursus-bench transactions`: a consume-process-produce loop without the processing. Each
+ * connection runs consecutive transactions: init, begin, publish, one offset for its own group, and
+ * commit. Only the publishes are pipelined. */
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -9,7 +9,7 @@
 
 #include "base/clock.h"
 #include "base/memory.h"
-#include "bench/bench.h"
+#include "commands.h"
 
 enum step { STEP_INIT, STEP_BEGIN, STEP_PUBLISH, STEP_OFFSETS, STEP_END };
 
@@ -238,20 +238,19 @@ int cmd_bench_transactions(struct cli *cli, int argc, char **argv) {
   struct bench_options values = {
       .topic = "bench", .connections = 16, .batch = 10, .size = 100, .acks = "all"};
   const struct option_spec options[] = {
-      {'t', "topic", "TOPIC", OPTION_TEXT, &values.topic, 0, 0,
-       "Created when it does not exist. Default: bench."},
+      BENCH_TOPIC_OPTION(values),
       BENCH_PARTITIONS_OPTION(values),
-      {'c', "connections", "N", OPTION_INTEGER, &values.connections, 1, 1000, "Default: 16."},
+      BENCH_CONNECTIONS_OPTION(values, "Default: 16."),
       {0, "batch", "N", OPTION_INTEGER, &values.batch, 1, 10000,
        "Records per transaction. Default: 10."},
-      {0, "size", "BYTES", OPTION_INTEGER, &values.size, 1, 1048576, "Payload size. Default: 100."},
+      BENCH_SIZE_OPTION(values, 1, 1048576),
       {0, "pipeline", "N", OPTION_INTEGER, &values.pipeline, 1, 10000,
        "Maximum records in flight per transaction. Default: all."},
-      {'n', "records", "N", OPTION_INTEGER, &values.records, 1, INT64_MAX, "Stop after N records."},
+      BENCH_RECORDS_OPTION(values),
       BENCH_SECONDS_OPTION(values),
   };
   struct option_usage usage = {
-      .command = "bench transactions",
+      .command = "transactions",
       .synopsis = "[options]",
       .description =
           "Runs consecutive transactions on each connection, and prints throughput and transaction "
@@ -259,13 +258,12 @@ int cmd_bench_transactions(struct cli *cli, int argc, char **argv) {
           "SEND_OFFSETS_TO_TXN with one offset, and END_TXN. Records are pipelined, as in produce; "
           "all other requests are synchronous. The topic is also the input of each connection's "
           "group.",
-      .examples = "  pgcursus bench transactions -c 16 -s 10\n",
+      .examples = "  pgcursus-bench transactions -c 16 -s 10\n",
       .options = options,
       .option_count = sizeof options / sizeof *options,
   };
-  int words, status;
-  if (!cli_parse(cli, usage, argc, argv, 0, 0, &words, &status)) return status;
-  if (values.records == 0 && values.seconds == 0) values.seconds = 5;
+  int status;
+  if (!bench_parse(cli, usage, argc, argv, &values, &status)) return status;
   if (values.pipeline == 0) values.pipeline = values.batch;
   return bench_transactions(cli, &values);
 }

@@ -1,11 +1,12 @@
-/* `bench append-stream`: appends events to distinct aggregates, with a version check on each. */
+/* `pgcursus-bench append-stream`: appends events to distinct aggregates, with a version check on
+ * each. */
 #include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "base/clock.h"
 #include "base/memory.h"
-#include "bench/bench.h"
+#include "commands.h"
 
 /* Events per aggregate before a connection moves to the next one. */
 #define EVENTS_PER_AGGREGATE 10
@@ -94,18 +95,17 @@ int cmd_bench_append_stream(struct cli *cli, int argc, char **argv) {
                                  .acks = "all",
                                  .event_sourcing = true};
   const struct option_spec options[] = {
-      {'t', "topic", "TOPIC", OPTION_TEXT, &values.topic, 0, 0,
-       "Created with event_sourcing when it does not exist. Default: bench-streams."},
+      BENCH_STREAM_TOPIC_OPTION(values),
       BENCH_PARTITIONS_OPTION(values),
-      {'c', "connections", "N", OPTION_INTEGER, &values.connections, 1, 1000,
-       "Each connection appends to its own aggregates, one event at a time. Default: 64."},
-      {0, "size", "BYTES", OPTION_INTEGER, &values.size, 1, 67108864,
-       "Payload size. Default: 100."},
-      {'n', "records", "N", OPTION_INTEGER, &values.records, 1, INT64_MAX, "Stop after N events."},
+      BENCH_CONNECTIONS_OPTION(
+          values,
+          "Each connection appends to its own aggregates, one event at a time. Default: 64."),
+      BENCH_SIZE_OPTION(values, 1, 67108864),
+      BENCH_RECORDS_OPTION(values),
       BENCH_SECONDS_OPTION(values),
   };
   struct option_usage usage = {
-      .command = "bench append-stream",
+      .command = "append-stream",
       .synopsis = "[options]",
       .description =
           "Appends events as fast as the broker acknowledges them, and prints throughput and "
@@ -113,8 +113,7 @@ int cmd_bench_append_stream(struct cli *cli, int argc, char **argv) {
       .options = options,
       .option_count = sizeof options / sizeof *options,
   };
-  int words, status;
-  if (!cli_parse(cli, usage, argc, argv, 0, 0, &words, &status)) return status;
-  if (values.records == 0 && values.seconds == 0) values.seconds = 5;
+  int status;
+  if (!bench_parse(cli, usage, argc, argv, &values, &status)) return status;
   return bench_append_stream(cli, &values);
 }

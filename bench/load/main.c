@@ -1,0 +1,24 @@
+/* pgcursus-bench: the load generators that only `make bench` needs. It is not installed. It shares
+ * the global options, the event loop and the report with `pgcursus bench`. */
+#include "commands.h"
+
+const struct cli_command cli_commands[] = {
+    {NULL, "transactions", "measure CRS2 transactions", cmd_bench_transactions},
+    {NULL, "append-stream", "measure appends to event streams", cmd_bench_append_stream},
+    {NULL, "read-stream", "measure reads of a whole event stream", cmd_bench_read_stream},
+    {NULL, "srwv", "measure publish, consume or latency over SRWV", cmd_bench_srwv},
+    {NULL, "kv", "measure puts or gets of a key-value bucket", cmd_bench_kv},
+    {NULL, NULL, NULL, NULL},
+};
+
+const struct cli_program cli_program = {
+    .name = "pgcursus-bench",
+    .version = PGCURSUS_VERSION,
+    .description =
+        "Load generators for developers of pgcursus. Run `pgcursus-bench COMMAND --help` for help "
+        "on a command.",
+};
+
+int main(int argc, char **argv) {
+  return cli_main(argc, argv);
+}
