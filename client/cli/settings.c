@@ -195,6 +195,30 @@ struct json_object *settings_describe(const struct cli *cli) {
   return context;
 }
 
+/* Reports the first unknown key. Ignoring one could silently drop the credentials. */
+static bool check_context(const char *name, struct json_object *context) {
+  if (!json_object_is_type(context, json_type_object)) {
+    (void)cli_error("context %s is not a JSON object", name);
+    return false;
+  }
+  json_object_object_foreach(context, key, value) {
+    (void)value;
+    size_t i = 0;
+    while (i < SETTING_COUNT && strcmp(settings[i].name, key) != 0) i++;
+    if (i < SETTING_COUNT) continue;
+    struct text_nearest nearest = text_nearest_to(key);
+    for (i = 0; i < SETTING_COUNT; i++) text_offer(&nearest, slice_text(settings[i].name));
+    if (strcmp(key, "token") == 0) nearest.found = slice_text("password");
+    if (strcmp(key, "token_file") == 0) nearest.found = slice_text("password_file");
+    char guess[CLI_GUESS], *path = file_path();
+    (void)cli_error("unknown key \"%s\" in context %s of %s%s", key, name, path,
+                    cli_guess(&nearest, guess));
+    free(path);
+    return false;
+  }
+  return true;
+}
+
 /* Applies the selected context. A named context must exist. */
 static int take_context(struct cli *cli) {
   const char *name = cli->context ? cli->context : variable("PGCURSUS_CONTEXT");
@@ -206,6 +230,7 @@ static int take_context(struct cli *cli) {
     name = json_object_get_string(current);
   }
   struct json_object *context = name ? settings_find(file, name) : NULL;
+  if (context && !check_context(name, context)) context = NULL;
   if (context) take_settings(cli, look_up_member, context);
   int status = name && !context ? EXIT_UNUSABLE : EXIT_DONE;
   json_object_put(file);

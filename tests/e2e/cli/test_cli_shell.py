@@ -22,6 +22,15 @@ def shell(broker, tmp_path):
     return run
 
 
+def test_a_context_with_an_unknown_key_is_rejected(shell, broker, tmp_path):
+    file = tmp_path / ".config/pgcursus/contexts.json"
+    file.parent.mkdir(parents=True)
+    file.write_text(json.dumps({"current": "old", "contexts": {"old": {"broker": broker.listen, "token": "secret"}}}))
+    status, _, errors = shell("ping")
+    assert status == 2 and f'unknown key "token" in context old of {file}. Did you mean password?' in errors
+    assert shell("context", "remove", "old")[0] == 0
+
+
 def test_a_context_stores_a_broker_address_and_credentials(shell, broker, second_broker, tmp_path):
     (tmp_path / "token").write_text("secret\n")
     assert shell("context", "add", "here", "-b", broker.listen)[0] == 0
