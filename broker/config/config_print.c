@@ -66,7 +66,7 @@ void config_print_help(FILE *out) {
   for (unsigned row = 0; row < config_setting_count; row++) {
     const struct config_setting *setting = &config_settings[row];
     if (setting->heading) fprintf(out, "\n%s:\n", setting->heading);
-    print_setting_help(setting, out);
+    if (!(setting->flags & CONFIG_PART)) print_setting_help(setting, out);
   }
 }
 

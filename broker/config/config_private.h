@@ -35,7 +35,7 @@ enum {
   CONFIG_RELOADABLE = 1u << 0, /* may change at SIGHUP */
   CONFIG_NOT_IN_FILE = 1u << 1,
   CONFIG_MAY_BE_OFF = 1u << 2, /* an address that "" or "off" switches off */
-  CONFIG_PART = 1u << 3,       /* Cursus's name for the host or port of the preceding address */
+  CONFIG_PART = 1u << 3,       /* Cursus alias for part of the preceding address; not in --help */
 };
 
 struct config_setting {
