@@ -104,7 +104,7 @@ struct partition_states topic_definitions_partitions(struct request *request,
         .end_offset = db_get_int8(rows, row, TOPIC_END_OFFSET),
         .high_watermark = db_get_int8(rows, row, TOPIC_HIGH_WATERMARK),
         .since_offset = has_since ? db_get_int8(rows, row, DESCRIBE_SINCE_OFFSET) : 0,
-        .preferred_broker = db_get_bytes(rows, row, TOPIC_PREFERRED_NODE)};
+        .preferred_broker = db_get_bytes(rows, row, TOPIC_PREFERRED_BROKER)};
   }
   return (struct partition_states){items, (size_t)count};
 }

@@ -125,7 +125,7 @@ struct topic *topic_from_row(const PGresult *rows, int row) {
   topic->stamps_on_append = db_array_next_int8(&rules) != 0;
   topic->max_behind_ms = db_array_next_int8(&rules);
   topic->max_record_bytes = (int32_t)db_array_next_int8(&rules);
-  buffer_append_slice(&topic->preferred, db_get_bytes(rows, row, TOPIC_PREFERRED_NODES));
+  buffer_append_slice(&topic->preferred, db_get_bytes(rows, row, TOPIC_PREFERRED_BROKERS));
   buffer_append_slice(&topic->leader_epochs, db_get_bytes(rows, row, TOPIC_LEADER_EPOCHS));
   topic->partitions_by_murmur2 = strcmp(topic->partitioner, "murmur2") == 0;
   topic->partitions_by_key =
