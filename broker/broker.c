@@ -566,9 +566,9 @@ void broker_close(struct broker_process *broker) {
   if (broker->database.connect_workers) worker_pool_stop(broker->database.connect_workers);
   if (broker->parts.append) append_close(broker->parts.append);
   if (broker->parts.bucket_changes) bucket_changes_close(broker->parts.bucket_changes);
-  if (broker->parts.bucket_lookups) bucket_lookups_close(broker->parts.bucket_lookups);
+  if (broker->parts.bucket_lookups) db_lookups_close(broker->parts.bucket_lookups);
   if (broker->parts.offset_commits) offset_commits_close(broker->parts.offset_commits);
-  if (broker->parts.offset_lookups) offset_lookups_close(broker->parts.offset_lookups);
+  if (broker->parts.offset_lookups) db_lookups_close(broker->parts.offset_lookups);
   if (broker->outbox) outbox_close(broker->outbox);
   if (broker->watermarks) watermarks_close(broker->watermarks);
   if (broker->parts.notifier) notifier_close(broker->parts.notifier);

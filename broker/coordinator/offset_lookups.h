@@ -7,16 +7,12 @@
 #include <stdint.h>
 
 #include "base/slice.h"
-#include "db/control.h"
-#include "db/queue.h"
-
-struct database;
-struct offset_lookups;
+#include "db/lookups.h"
 
 /* Embedded in the caller's struct. It and its data must stay valid until `on_done`, which is called
  * exactly once and never from within offset_lookups_submit(). */
 struct offset_lookup {
-  struct db_queue_item queued; /* first; private to coordinator/offset_lookups.c */
+  struct db_queue_item queued; /* first; private to db/lookups.c */
   struct slice group;
   int64_t log_id;
   int32_t partition;
@@ -27,12 +23,10 @@ struct offset_lookup {
                   const char *reason);
 };
 
-struct offset_lookups *offset_lookups_open(const struct database *database)
+/* Close it with db_lookups_close(). */
+struct db_lookups *offset_lookups_open(const struct database *database)
     __attribute__((returns_nonnull, warn_unused_result));
 
-void offset_lookups_submit(struct offset_lookups *lookups, struct offset_lookup *request);
-
-/* Fails queued lookups, closes the connection and frees the batcher. */
-void offset_lookups_close(struct offset_lookups *lookups);
+void offset_lookups_submit(struct db_lookups *lookups, struct offset_lookup *lookup);
 
 #endif

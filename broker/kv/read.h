@@ -7,11 +7,7 @@
 #include <stdint.h>
 
 #include "base/slice.h"
-#include "db/control.h"
-#include "db/queue.h"
-
-struct bucket_lookups;
-struct database;
+#include "db/lookups.h"
 
 /* Longer values are fetched separately, so that they do not delay the rest of the batch. */
 #define BUCKET_SHARED_VALUE 65536u
@@ -28,7 +24,7 @@ struct bucket_entry {
 /* Embedded in the caller's struct. It and its data must stay valid until `on_done`, which is called
  * exactly once and never from within bucket_lookups_submit(). */
 struct bucket_lookup {
-  struct db_queue_item queued; /* first; private to kv/read.c */
+  struct db_queue_item queued; /* first; private to db/lookups.c */
   struct slice bucket, key;
   int64_t deadline_us; /* monotonic */
   /* The result has no rows. `entry` is valid only with CONTROL_OK. */
@@ -36,12 +32,10 @@ struct bucket_lookup {
                   const struct bucket_entry *entry);
 };
 
-struct bucket_lookups *bucket_lookups_open(const struct database *database)
+/* Close it with db_lookups_close(). */
+struct db_lookups *bucket_lookups_open(const struct database *database)
     __attribute__((returns_nonnull, warn_unused_result));
 
-void bucket_lookups_submit(struct bucket_lookups *lookups, struct bucket_lookup *lookup);
-
-/* Fails queued lookups, closes the connection and frees the batcher. */
-void bucket_lookups_close(struct bucket_lookups *lookups);
+void bucket_lookups_submit(struct db_lookups *lookups, struct bucket_lookup *lookup);
 
 #endif

@@ -13,7 +13,7 @@ struct caller {
   int64_t next_offset;
 };
 
-static struct offset_lookups *lookups;
+static struct db_lookups *lookups;
 static struct caller callers[3];
 
 static int open_all(void **state) {
@@ -27,7 +27,7 @@ static int open_all(void **state) {
 
 static int close_all(void **state) {
   (void)state;
-  offset_lookups_close(lookups);
+  db_lookups_close(lookups);
   db_fixture_end();
   return 0;
 }
