@@ -107,12 +107,6 @@ static int fill(struct bench *bench, struct bench_connection *connection) {
 
 /* ---- responses ------------------------------------------------------------------------------- */
 
-static void keep_field(const struct pgcursus_reply *reply, const char *name, char *text,
-                       size_t size) {
-  struct pgcursus_bytes value = pgcursus_ok_field(reply->payload, name);
-  snprintf(text, size, "%.*s", (int)value.length, value.length ? (const char *)value.data : "");
-}
-
 static void note_transaction(struct bench *bench, struct producer *producer) {
   struct txn_run *run = bench->own;
   run->transactions++;
@@ -158,8 +152,8 @@ static int take(struct bench *bench, struct bench_connection *connection,
   bench->requests++;
   switch (producer->step) {
     case STEP_INIT:
-      keep_field(reply, "producerId", producer->producer, sizeof producer->producer);
-      keep_field(reply, "epoch", producer->epoch, sizeof producer->epoch);
+      cli_copy_field(reply, "producerId", producer->producer, sizeof producer->producer);
+      cli_copy_field(reply, "epoch", producer->epoch, sizeof producer->epoch);
       producer->step = STEP_BEGIN;
       break;
     case STEP_BEGIN:
@@ -191,8 +185,8 @@ static int join_group(struct bench *bench, struct bench_connection *connection) 
   int status = cli_report(connection->link.client,
                           cli_call(connection->link.client, "JOIN_GROUP", fields, 3, &reply));
   if (status != EXIT_DONE) return status;
-  keep_field(&reply, "member", producer->member, sizeof producer->member);
-  keep_field(&reply, "generation", producer->generation, sizeof producer->generation);
+  cli_copy_field(&reply, "member", producer->member, sizeof producer->member);
+  cli_copy_field(&reply, "generation", producer->generation, sizeof producer->generation);
   return EXIT_DONE;
 }
 

@@ -44,7 +44,7 @@ struct cli {
 };
 
 struct cli_command {
-  const char *family; /* "topic"; NULL for a one-word command */
+  const char *family; /* first word, as in "topic create"; NULL for a one-word command */
   const char *name;
   const char *summary;
   /* argv[0] is the command; returns the exit status */
@@ -108,9 +108,9 @@ int cli_try(struct cli *cli, const char *command, const struct cli_field *fields
 /* Opens the shared connection if it is not open. Returns the exit status. */
 int cli_open(struct cli *cli) __attribute__((warn_unused_result));
 
-/* cli_open() for long-running commands: later failures are retried for a minute unless --retry-ms
- * is given. The first attempt is not retried by default, because its failure usually means a wrong
- * address. */
+/* Like cli_open(), for long-running commands. Once connected, failures are retried for --retry-ms,
+ * by default one minute. By default the first connection attempt is not retried, because its
+ * failure usually means a wrong address. */
 #define CLI_RETRY_MS 60000
 int cli_persist(struct cli *cli) __attribute__((warn_unused_result));
 
@@ -134,10 +134,14 @@ int cli_print_response(const struct cli *cli, struct pgcursus *client,
 /* Parses a leading decimal number. Returns 0 if there is none. */
 uint64_t cli_read_number(struct pgcursus_bytes digits);
 
+/* Copies a field of an "OK name=value ..." response into `text`, truncating it to fit. */
+void cli_copy_field(const struct pgcursus_reply *reply, const char *name, char *text, size_t size);
+
 /* The partition count in a METADATA response, or 0. */
 int32_t cli_read_partition_count(const struct pgcursus_reply *metadata);
 
-/* The offsets of one partition. */
+/* The offsets of one partition. `earliest` is the log start offset, `latest` is the end offset
+ * visible to consumers, and `leo` is the log end offset. */
 struct cli_offsets {
   int32_t partition;
   uint64_t earliest, latest, leo;

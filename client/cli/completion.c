@@ -51,8 +51,8 @@ static const char fish_script[] =
 /* ---- candidates ------------------------------------------------------------------------------ */
 
 static void offer(const struct completion *completion, struct slice name) {
-  size_t length = strlen(completion->begun);
-  if (name.length < length || memcmp(name.data, completion->begun, length) != 0) return;
+  size_t length = strlen(completion->prefix);
+  if (name.length < length || memcmp(name.data, completion->prefix, length) != 0) return;
   printf("%.*s\n", SLICE_PRINT(name));
 }
 
@@ -116,9 +116,12 @@ static const struct option_spec *find_option(const struct option_usage *usage, c
   return word[1] && !word[2] ? options_find(usage, NULL, 0, word[1]) : NULL;
 }
 
-/* Scans the finished words, stopping at the first positional argument if `stop_at_word` is set, and
- * returns the number scanned. Counts positional arguments in `*plain` and sets `*open` to an option
- * that still needs its value. Connection options are applied, for name lookups. */
+/* Scans the words before the one being completed and returns how many it scanned. With
+ * `stop_at_word`, it stops at the first positional argument.
+ *
+ * `*plain` receives the number of positional arguments, and `*open` the last option if its value is
+ * missing. Text and flag options take effect, so that name lookups use the broker given on the
+ * command line. */
 static int scan_words(const struct option_usage *usage, int count, char **words, int *plain,
                       const struct option_spec **open) {
   *open = NULL;
@@ -147,7 +150,7 @@ int completion_print(struct cli *cli, const struct option_usage *usage) {
   (void)scan_words(usage, completion->count - 1, completion->words + 1, &words, &open);
   if (open) {
     offer_for(cli, slice_text(open->argument));
-  } else if (*completion->begun == '-') {
+  } else if (*completion->prefix == '-') {
     offer_options(completion, usage->options, usage->option_count);
     offer_options(completion, usage->common, usage->common_count);
   } else {
@@ -171,7 +174,7 @@ static void offer_commands(const struct completion *completion, const char *fami
 
 static int complete_words(struct cli *cli, int count, char **words) {
   char none[] = "";
-  char *begun = count > 0 ? words[count - 1] : none;
+  char *prefix = count > 0 ? words[count - 1] : none;
   if (count > 0) count--;
   const struct option_usage usage = {
       .common = cli->common, .common_count = CLI_COMMON_OPTIONS, .stop_at_word = true};
@@ -180,7 +183,7 @@ static int complete_words(struct cli *cli, int count, char **words) {
   int taken = scan_words(&usage, count, words, &plain, &open);
   words += taken;
   count -= taken;
-  struct completion completion = {.count = count, .words = words, .begun = begun};
+  struct completion completion = {.count = count, .words = words, .prefix = prefix};
   cli->completion = &completion;
   const struct cli_command *command = count > 0 ? cli_find_command(count, words, &used) : NULL;
   if (command) {
@@ -190,7 +193,7 @@ static int complete_words(struct cli *cli, int count, char **words) {
   }
   if (open) {
     offer_for(cli, slice_text(open->argument));
-  } else if (count == 0 && *begun == '-') {
+  } else if (count == 0 && *prefix == '-') {
     offer_options(&completion, cli->common, CLI_COMMON_OPTIONS);
   } else if (count <= 1) {
     offer_commands(&completion, count == 1 ? words[0] : NULL);

@@ -10,7 +10,7 @@
 struct completion {
   int count; /* words from the command name up to the one being completed */
   char **words;
-  const char *begun; /* the prefix being completed */
+  const char *prefix; /* the prefix being completed */
 };
 
 /* Prints one candidate per line. Returns the exit status. */

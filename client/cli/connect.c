@@ -16,8 +16,8 @@
 
 #define HINT_TIMEOUT_MS 2000
 
-/* A broker completes the handshake quickly, so a silent server is diagnosed after this time instead
- * of after the full --timeout-ms. */
+/* Timeout of the first connection attempt. A broker completes the handshake quickly, so a server
+ * that stays silent for this long is probed for TLS and HTTP without waiting for --timeout-ms. */
 #define FIRST_TIMEOUT_MS 3000
 
 /* ---- options --------------------------------------------------------------------------------- */
@@ -79,8 +79,8 @@ static bool speaks_http(const struct pgcursus_options *options) {
   return is_http;
 }
 
-/* The server accepted the connection but the handshake failed. Probes for a TLS mismatch or an HTTP
- * port. No credentials are sent. */
+/* Returns a hint for a handshake that failed after the TCP connection succeeded, or "". Probes for
+ * a TLS mismatch and for an HTTP port, without sending credentials. */
 static const char *find_hint(const struct pgcursus_options *options) {
   static const struct pgcursus_tls any = {.insecure = true};
   struct pgcursus_options other = *options;
@@ -189,7 +189,7 @@ struct pgcursus *cli_connect(struct cli *cli, int *status) {
   }
   char address[300];
   if (snprintf(address, sizeof address, "%s", cli->broker) >= (int)sizeof address) {
-    *status = cli_error("--broker: too long");
+    *status = cli_error("broker address is longer than %zu bytes", sizeof address - 1);
     return NULL;
   }
   struct pgcursus_options options = {

@@ -12,11 +12,7 @@
 #define HEARTBEAT_US 3000000
 #define MEMBER_NAME "pgcursus-cli"
 
-static void copy_field(char *to, size_t size, struct pgcursus_bytes field) {
-  snprintf(to, size, "%.*s", (int)field.length, field.length ? (const char *)field.data : "");
-}
-
-/* `[0,1,2]` */
+/* Parses an assignment of the form "[0,1,2]". */
 static void take_partitions(struct group_member *member, struct pgcursus_bytes list) {
   char *text = memory_copy_slice(slice_of(list.data, list.length));
   size_t room = 1;
@@ -48,9 +44,8 @@ static int join(struct group_member *member) {
   member->has_joined = false;
   int status = cli_request(member->cli, "JOIN_GROUP", fields, 3, &reply);
   if (status != EXIT_DONE) return status;
-  copy_field(member->id, sizeof member->id, pgcursus_ok_field(reply.payload, "member"));
-  copy_field(member->generation, sizeof member->generation,
-             pgcursus_ok_field(reply.payload, "generation"));
+  cli_copy_field(&reply, "member", member->id, sizeof member->id);
+  cli_copy_field(&reply, "generation", member->generation, sizeof member->generation);
   take_partitions(member, pgcursus_ok_field(reply.payload, "assignments"));
   member->has_joined = member->is_new = true;
   member->heartbeat_at = clock_monotonic_us() + HEARTBEAT_US;
@@ -70,30 +65,40 @@ static bool is_code(const struct pgcursus_error *error, const char *code) {
   return slice_equals_text(slice_of(error->code.data, error->code.length), code);
 }
 
-static bool is_expelled(const struct pgcursus_error *error) {
+static bool must_rejoin(const struct pgcursus_error *error) {
   return is_code(error, "member_not_found") || is_code(error, "group_not_found");
+}
+
+/* Takes the current generation from a GEN_MISMATCH error. */
+static void update_generation(struct group_member *member, const struct pgcursus_error *error) {
+  snprintf(member->generation, sizeof member->generation, "%" PRIu64,
+           cli_read_number(pgcursus_error_field(error, "current")));
+}
+
+static int request_as_member(struct group_member *member, const char *command,
+                             struct pgcursus_reply *reply, const struct pgcursus_error **error) {
+  const struct cli_field fields[] = {{"group", member->group},
+                                     {"topic", member->topic},
+                                     {"member", member->id},
+                                     {"generation", member->generation}};
+  return cli_try(member->cli, command, fields, 4, reply, error);
 }
 
 /* Fetches the assignment, retrying while the generation keeps advancing. */
 static int synchronize(struct group_member *member) {
   for (;;) {
-    const struct cli_field fields[] = {{"group", member->group},
-                                       {"topic", member->topic},
-                                       {"member", member->id},
-                                       {"generation", member->generation}};
     struct pgcursus_reply reply;
     const struct pgcursus_error *error;
-    int status = cli_try(member->cli, "SYNC_GROUP", fields, 4, &reply, &error);
+    int status = request_as_member(member, "SYNC_GROUP", &reply, &error);
     if (status != EXIT_DONE) return status;
     if (!error) {
       take_partitions(member, pgcursus_ok_field(reply.payload, "assignments"));
       report_assignment(member, "rebalanced");
       return EXIT_DONE;
     }
-    if (is_expelled(error)) return join(member);
+    if (must_rejoin(error)) return join(member);
     if (!is_code(error, "GEN_MISMATCH")) return cli_report(member->cli->client, PGCURSUS_REJECTED);
-    copy_field(member->generation, sizeof member->generation,
-               pgcursus_error_field(error, "current"));
+    update_generation(member, error);
   }
 }
 
@@ -102,26 +107,22 @@ static int handle_error(struct group_member *member, const struct pgcursus_error
                         bool *changed) {
   *changed = true;
   if (is_code(error, "GEN_MISMATCH")) {
-    copy_field(member->generation, sizeof member->generation,
-               pgcursus_error_field(error, "current"));
+    update_generation(member, error);
     return synchronize(member);
   }
   if (is_code(error, "NOT_OWNER")) return synchronize(member);
-  if (is_code(error, "offset_regression")) return EXIT_DONE; /* already committed further */
-  return is_expelled(error) ? join(member) : cli_report(member->cli->client, PGCURSUS_REJECTED);
+  if (is_code(error, "offset_regression"))
+    return EXIT_DONE; /* a later offset is already committed */
+  return must_rejoin(error) ? join(member) : cli_report(member->cli->client, PGCURSUS_REJECTED);
 }
 
 /* ---- heartbeat, commit, leave ---------------------------------------------------------------- */
 
 int group_member_heartbeat(struct group_member *member, bool *changed) {
   if (clock_monotonic_us() < member->heartbeat_at) return EXIT_DONE;
-  const struct cli_field fields[] = {{"group", member->group},
-                                     {"topic", member->topic},
-                                     {"member", member->id},
-                                     {"generation", member->generation}};
   struct pgcursus_reply reply;
   const struct pgcursus_error *error;
-  int status = cli_try(member->cli, "HEARTBEAT", fields, 4, &reply, &error);
+  int status = request_as_member(member, "HEARTBEAT", &reply, &error);
   member->heartbeat_at = clock_monotonic_us() + HEARTBEAT_US;
   return status == EXIT_DONE && error ? handle_error(member, error, changed) : status;
 }

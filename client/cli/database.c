@@ -8,7 +8,8 @@
 #include "db/sqlstate.h"
 #include "settings.h"
 
-/* `was_cancelled` is a bool, or NULL to ignore all notices. */
+/* libpq notice receiver. Sets the bool at `was_cancelled`, if not NULL, when the notice reports a
+ * cancelled wait for a synchronous standby. */
 static void take_notice(void *was_cancelled, const PGresult *notice) {
   if (was_cancelled && db_is_cancelled_wait(notice)) *(bool *)was_cancelled = true;
 }
@@ -47,7 +48,8 @@ PGconn *database_connect(struct cli *cli, int *status) {
   return NULL;
 }
 
-/* Reports SQLSTATE PC001, whose message is a core error code and whose detail is a JSON object. */
+/* Reports SQLSTATE PC001. Its message is an error code such as "group_not_found", and its detail is
+ * a JSON object. */
 static int report_rejection(const char *word, const char *detail) {
   struct json_object *fields = json_tokener_parse(detail ? detail : "{}"), *group = NULL;
   (void)json_object_object_get_ex(fields, "group", &group);

@@ -16,7 +16,8 @@
 #define TEXT_MAX (1u << 20)
 #define ENTRIES_MAX 10000u
 
-/* Poll interval: there is no event for a pipe being read. */
+/* No poll event signals that the other process has read from the pipe, so this is checked
+ * periodically. */
 #define POLL_INTERVAL_US 20000
 
 /* How long to wait for room to finish a partly written record. */
@@ -155,15 +156,15 @@ void delivery_watch(const struct delivery *delivery, struct pollfd *entries) {
 int64_t delivery_due(const struct delivery *delivery, int64_t now) {
   const struct runner *runner = &delivery->runner;
   if (runner->retry_at) return runner->retry_at;
-  bool looks = delivery->end == DELIVERY_READ && delivery->count > 0;
-  bool waits = runner->pid && runner->pidfd < 0;
-  return looks || waits ? now + POLL_INTERVAL_US : INT64_MAX;
+  bool polls_pipe = delivery->end == DELIVERY_READ && delivery->count > 0;
+  bool polls_child = runner->pid && runner->pidfd < 0;
+  return polls_pipe || polls_child ? now + POLL_INTERVAL_US : INT64_MAX;
 }
 
 /* ---- processed records ----------------------------------------------------------------------- */
 
-/* Bytes that the reader has taken from the pipe. Unread data from other writers counts as ours,
- * which only delays commits. */
+/* The number of bytes that the other process has read from the pipe. If a third process also writes
+ * to the pipe, the result is too low, which only delays commits. */
 static uint64_t bytes_read(const struct delivery *delivery) {
   int waiting = 0;
   if (ioctl(STDOUT_FILENO, FIONREAD, &waiting) != 0) return delivery->written;

@@ -23,7 +23,7 @@ enum delivery_end { DELIVERY_WRITTEN, DELIVERY_READ, DELIVERY_ACKNOWLEDGED, DELI
 struct delivery_entry {
   int32_t partition; /* -1: will not be committed */
   uint64_t next_offset;
-  uint64_t end; /* end of its text in the output stream */
+  uint64_t end; /* byte position in the output after this record */
 };
 
 struct delivery {
@@ -38,7 +38,7 @@ struct delivery {
   struct delivery_entry *entries; /* ring buffer */
   size_t room, first, count;
   uint64_t acknowledged; /* acknowledgements not yet matched to entries */
-  bool is_closed;        /* the other end has closed */
+  bool is_closed;        /* the peer has closed stdout or, with --ack, stdin */
 };
 
 /* `acknowledges` is --ack; a runner with a command is --exec. */
@@ -59,7 +59,8 @@ void delivery_watch(const struct delivery *delivery, struct pollfd *entries);
  * status. */
 int delivery_work(struct delivery *delivery, int64_t now) __attribute__((warn_unused_result));
 
-/* When delivery_work() must run even without a poll event. */
+/* The time at which delivery_work() must run even without a poll event, in monotonic
+ * microseconds. */
 int64_t delivery_due(const struct delivery *delivery, int64_t now);
 
 /* Pops the next processed record, in delivery order. */

@@ -91,8 +91,8 @@ static bool begins_with(struct pgcursus_bytes bytes, const char *start) {
   return bytes.length >= length && memcmp(bytes.data, start, length) == 0;
 }
 
-/* A reason such as "must be a positive integer" has no subject, so take it from the code, as in
- * "invalid_partitions". */
+/* Writes the reason. One such as "must be a positive integer" lacks a subject, which is taken from
+ * the error code: "invalid_partitions" gives "partitions must be ...". */
 static void write_reason(const struct pgcursus_error *error, struct pgcursus_bytes reason,
                          struct buffer *out) {
   static const char invalid[] = "invalid_";

@@ -57,7 +57,7 @@ static bool group_exists(struct pgcursus *client, const char *name, size_t lengt
          PGCURSUS_OK;
 }
 
-/* The position of the comma after the first `commas` commas, or `length`. */
+/* The length of the longest prefix of `text` that contains at most `commas` commas. */
 static size_t end_after_commas(const char *text, size_t length, size_t commas) {
   size_t end = 0;
   for (; end < length; end++) {
@@ -66,11 +66,11 @@ static size_t end_after_commas(const char *text, size_t length, size_t commas) {
   return end;
 }
 
-/* Splits a comma-separated list of names that may themselves contain commas. `surplus`, derived
- * from the response's count, is the number of commas inside names. Ambiguities are resolved by
- * checking which group exists. */
-static size_t cut_names(struct pgcursus *client, const char *text, size_t length, size_t surplus,
-                        char **names) {
+/* Splits the comma-separated list of LIST_GROUPS, whose names may themselves contain commas.
+ * `surplus` is the total number of commas inside names, known from the response's count. While any
+ * remain, GROUP_STATUS is used to find the longest prefix that is an existing group. */
+static size_t split_names(struct pgcursus *client, const char *text, size_t length, size_t surplus,
+                          char **names) {
   size_t count = 0;
   while (length > 0) {
     size_t commas = surplus;
@@ -98,7 +98,7 @@ int groups_list(struct cli *cli, char ***names, size_t *count) {
   for (const char *each = text; *each; each++) pieces += *each == ',';
   *names = memory_allocate(pieces * sizeof **names);
   *count =
-      cut_names(cli->client, text, strlen(text), pieces > wanted ? pieces - wanted : 0, *names);
+      split_names(cli->client, text, strlen(text), pieces > wanted ? pieces - wanted : 0, *names);
   free(text);
   return EXIT_DONE;
 }
@@ -166,7 +166,7 @@ int group_committed(struct cli *cli, const char *group, const char *topic, int32
   struct pgcursus_reply reply;
   int status = cli_request(cli, "FETCH_OFFSET", fields, 4, &reply);
   if (status != EXIT_DONE) return status;
-  bool is_found = pgcursus_ok_field(reply.payload, "found").length == 4; /* true */
+  bool is_found = pgcursus_ok_field(reply.payload, "found").length == 4; /* "true" */
   uint64_t offset = cli_read_number(pgcursus_ok_field(reply.payload, "offset"));
   *committed = is_found ? (int64_t)offset : -1;
   return EXIT_DONE;

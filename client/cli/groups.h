@@ -43,8 +43,8 @@ const char *group_text(struct json_object *object, const char *name);
 struct json_object *group_array(struct json_object *object, const char *name);
 size_t group_length(struct json_object *array);
 
-/* These format values for display. CRS2 reports an empty group as Dead, and a rebalance time in
- * year 1 if the group has never rebalanced. */
+/* The state and last rebalance time, for display. CRS2 calls an empty group "Dead", which is shown
+ * as "Empty". It reports the year 1 for a group that has never rebalanced, which is shown as "". */
 const char *group_state(const struct group *group);
 const char *group_last_rebalance(const struct group *group);
 

@@ -9,7 +9,7 @@
 /* Kept short, because connecting blocks the other links. */
 #define CONNECT_TIMEOUT_MS 5000
 
-/* Connections usually fail together, so the cause is reported once. */
+/* All links usually fail at the same time, so only the first failure is reported. */
 static bool failure_is_reported;
 
 static int pause_link(struct link *link, const char *reason, int status, int64_t now) {
@@ -27,7 +27,7 @@ static int pause_link(struct link *link, const char *reason, int status, int64_t
 }
 
 int link_lose(struct link *link, const char *reason, int64_t now) {
-  /* `reason` may belong to the connection. */
+  /* Close the connection last, because `reason` may point into it. */
   struct pgcursus *client = link->client;
   link->client = NULL;
   int status = pause_link(link, reason, EXIT_UNUSABLE, now);

@@ -118,7 +118,7 @@ static enum option_outcome parse_long(const struct option_usage *usage, const ch
   return OPTIONS_PARSED;
 }
 
-/* -e, -en5, -n5, -n 5 */
+/* Parses short options: -e, -en5, -n5 or -n 5. */
 static enum option_outcome parse_letters(const struct option_usage *usage, const char *word,
                                          struct words *words) {
   for (const char *letter = word + 1; *letter; letter++) {

@@ -130,7 +130,8 @@ static void take_holders(struct overview *overview, const PGresult *rows) {
   }
 }
 
-/* Brokers hold a partition lock for milliseconds, so a lock older than a second is a blocker. */
+/* Loads connection counts and lock holders. A broker holds a partition lock for only milliseconds,
+ * so locks held for more than a second are listed. */
 static int query_database(struct cli *cli, struct overview *overview) {
   static const char connections[] =
       "SELECT substr(application_name, 10), count(*), (SELECT count(*) FROM pg_stat_activity"

@@ -4,20 +4,14 @@
 #include <inttypes.h>
 #include <stdio.h>
 
-static void keep_field(const struct pgcursus_reply *reply, const char *name, char *text,
-                       size_t size) {
-  struct pgcursus_bytes value = pgcursus_ok_field(reply->payload, name);
-  snprintf(text, size, "%.*s", (int)value.length, value.length ? (const char *)value.data : "");
-}
-
 int produce_txn_begin(struct produce_txn *txn, struct pgcursus *client) {
   struct pgcursus_reply reply;
   struct cli_field fields[] = {
       {"transactional_id", txn->id}, {"producerId", txn->producer}, {"epoch", txn->epoch}};
   int status = cli_report(client, cli_call(client, "INIT_PRODUCER_ID", fields, 1, &reply));
   if (status != EXIT_DONE) return status;
-  keep_field(&reply, "producerId", txn->producer, sizeof txn->producer);
-  keep_field(&reply, "epoch", txn->epoch, sizeof txn->epoch);
+  cli_copy_field(&reply, "producerId", txn->producer, sizeof txn->producer);
+  cli_copy_field(&reply, "epoch", txn->epoch, sizeof txn->epoch);
   return cli_report(client, cli_call(client, "BEGIN_TXN", fields, 3, &reply));
 }
 

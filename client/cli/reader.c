@@ -86,8 +86,8 @@ static int end_stream(struct reader *reader, struct pgcursus_bytes message, int6
 
 /* ---- fetching -------------------------------------------------------------------------------- */
 
-/* Only sends, so buffered records stay valid. A broken connection is detected by the next
- * receive. */
+/* Queues a fetch without receiving, so the buffered records stay valid. A broken connection is
+ * detected by the next receive. */
 static int send_fetch(struct reader *reader, int64_t now) {
   const struct read_options *options = reader->options;
   const struct pgcursus_fetch fetch = {

@@ -43,7 +43,7 @@ int reader_work(struct reader *reader, int64_t now) __attribute__((warn_unused_r
 /* Returns the next buffered record, valid until reader_work(), or NULL. */
 const struct pgcursus_record *reader_take(struct reader *reader);
 
-/* When reader_work() must run even without input, in monotonic microseconds. */
+/* The time at which reader_work() must run even without input, in monotonic microseconds. */
 int64_t reader_due(const struct reader *reader);
 
 void reader_end(struct reader *reader);

@@ -26,7 +26,8 @@ static void find_nearest(struct pgcursus *client, const char *command, const cha
   (void)cli_guess(&nearest, guess);
 }
 
-/* Copies everything from the error first, because the name lookup invalidates it. */
+/* Prints the broker's error, with a suggestion for a misspelled topic or group. The error is copied
+ * first, because the request for the list of names invalidates it. */
 static void report_rejection(struct pgcursus *client) {
   const struct pgcursus_error *error = pgcursus_last_error(client);
   struct slice code = slice_of(error->code.data, error->code.length);
@@ -154,6 +155,11 @@ int cli_run_simple(struct cli *cli, const char *command, const struct cli_field 
 
 int32_t cli_read_partition_count(const struct pgcursus_reply *metadata) {
   return (int32_t)cli_read_number(pgcursus_ok_field(metadata->payload, "partitions"));
+}
+
+void cli_copy_field(const struct pgcursus_reply *reply, const char *name, char *text, size_t size) {
+  struct pgcursus_bytes value = pgcursus_ok_field(reply->payload, name);
+  snprintf(text, size, "%.*s", (int)value.length, value.length ? (const char *)value.data : "");
 }
 
 uint64_t cli_read_number(struct pgcursus_bytes digits) {

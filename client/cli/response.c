@@ -24,8 +24,8 @@ static bool has_two_frames(const struct pgcursus_reply *reply) {
          command == pgcursus_command_by_name("READ_STREAM_HISTORY");
 }
 
-/* Converts "OK name=value ..." to a JSON object of strings. A value that is itself JSON always
- * comes last, and is printed alone. */
+/* Converts "OK name=value ..." to a JSON object of strings. If a value is itself JSON, which is
+ * possible only for the last field, just that value is written. */
 static void write_fields(struct slice text, struct buffer *out) {
   struct slice word;
   const char *separator = "{";

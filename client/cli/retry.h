@@ -4,7 +4,7 @@
 
 #include <stdint.h>
 
-/* Zeroed means no failure. Times are monotonic microseconds. */
+/* Zero-initialized until the first failure. Times are monotonic microseconds. */
 struct retry {
   int64_t give_up_at, pause_us;
 };

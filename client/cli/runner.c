@@ -32,7 +32,8 @@ static void setenv_text(const char *name, struct pgcursus_bytes bytes) {
   free(text);
 }
 
-/* Standard input is a memfd, so no pipe has to be fed. */
+/* Starts the command. Its standard input is a memfd instead of a pipe, so writing the record cannot
+ * block. */
 static int start(struct runner *runner) {
   posix_spawn_file_actions_t files;
   posix_spawnattr_t attributes;
@@ -82,7 +83,7 @@ int runner_begin(struct runner *runner, struct slice text, struct pgcursus_bytes
   runner->failures = 0;
   runner->input = memfd_create("record", MFD_CLOEXEC);
   if (runner->input < 0 || !write_all(runner->input, text)) {
-    return cli_error("no memory for a record: %s", strerror(errno));
+    return cli_error("cannot buffer the record for --exec: %s", strerror(errno));
   }
   return start(runner);
 }

@@ -115,8 +115,9 @@ uint64_t send_buffer_in_flight(const struct send_buffer *sender) {
 
 /* ---- failures -------------------------------------------------------------------------------- */
 
-/* Keeps the earliest failure, because later batches of the partition fail only from the sequence
- * gap. A batch that was never sent is retriable even without idempotence. */
+/* Records a failure unless an earlier batch has already failed: the later batches of a partition
+ * then fail only because of the gap in sequence numbers. A batch that was never sent can be retried
+ * even without idempotence. */
 static void send_buffer_note_failure(struct send_buffer *sender, size_t slot, bool is_retriable,
                                      int status, const char *reason) {
   if (sender->failure.is_noted && sender->failure.slot <= slot) return;

@@ -74,7 +74,7 @@ void send_buffer_add(struct send_buffer *sender, struct send_batch *batch);
  * status. */
 int send_buffer_work(struct send_buffer *sender);
 
-/* When send_buffer_work() must run even without input, in monotonic microseconds. */
+/* The time at which send_buffer_work() must run even without input, in monotonic microseconds. */
 int64_t send_buffer_due(const struct send_buffer *sender);
 
 /* True with acks 0, where the outcome of a send is never known. */

@@ -53,21 +53,11 @@ int64_t client_deadline(int timeout_ms) {
 }
 
 enum pgcursus_result client_wait(struct pgcursus *client, short events, int64_t deadline) {
-  for (;;) {
-    int wait_ms = -1;
-    if (deadline >= 0) {
-      int64_t left = deadline - clock_monotonic_us();
-      if (left <= 0)
-        return client_fail(client, PGCURSUS_TIMEOUT, "timed out waiting for a response");
-      wait_ms = (int)((left + 999) / 1000);
-    }
-    struct pollfd entry = {.fd = client->transport->fd, .events = events};
-    int ready = poll(&entry, 1, wait_ms);
-    if (ready > 0) return PGCURSUS_OK;
-    if (ready < 0 && errno != EINTR) {
-      return client_fail(client, PGCURSUS_BROKEN, "poll: %s", strerror(errno));
-    }
-  }
+  int error = client_await_socket(client->transport->fd, events, deadline);
+  if (error == 0) return PGCURSUS_OK;
+  if (error == ETIMEDOUT)
+    return client_fail(client, PGCURSUS_TIMEOUT, "timed out waiting for a response");
+  return client_fail(client, PGCURSUS_BROKEN, "poll: %s", strerror(error));
 }
 
 struct slice client_input(const struct pgcursus *client) {
@@ -298,8 +288,9 @@ static enum pgcursus_result decode_error_reply(struct pgcursus *client, struct s
   return PGCURSUS_REJECTED;
 }
 
-/* Responses arrive in request order. A request may get several frames, so its entry stays until the
- * response to the next request arrives. */
+/* Matches a frame to the oldest pending request, and returns false if it does not belong to it.
+ * STREAM and READ_STREAM may respond with several frames, so they stay pending until the response
+ * to the next request arrives. */
 static bool take_pending(struct pgcursus *client, const struct frame_header *header) {
   struct pending_request *first = client->pending + client->pending_first;
   size_t count = client->pending_end - client->pending_first;
@@ -395,7 +386,8 @@ short pgcursus_poll_events(const struct pgcursus *client) {
   return events;
 }
 
-/* Also reads, because the broker stops reading while its responses are unread. */
+/* Reads while it writes. The broker stops reading requests while the client leaves responses
+ * unread, so writing alone could deadlock. */
 enum pgcursus_result pgcursus_flush(struct pgcursus *client) {
   int64_t deadline = client_deadline(client->timeout_ms);
   forget_reply(client);

@@ -45,12 +45,13 @@ static void add_signed(struct field_list *list, const char *name, int64_t value)
   add_text(list, name, out);
 }
 
-/* Omits default values. `message` goes last, as in the other SDKs. */
+/* Builds the fields of a PUBLISH, omitting default values. `message` goes last, as in the Cursus
+ * SDKs. */
 static void list_publish(struct field_list *list, const char *topic, int32_t partition,
                          const char *acks, bool idempotent, const struct pgcursus_record *record) {
   add_text(list, "topic", topic);
   if (partition >= 0) add_signed(list, "partition", partition);
-  /* "none" is valid only in batches. */
+  /* A single PUBLISH does not accept acks "none", so send "0". */
   add_text(list, "acks", acks == NULL ? "1" : strcmp(acks, "none") == 0 ? "0" : acks);
   add_bytes(list, "producerId", record->producer_id);
   if (record->sequence) add_unsigned(list, "seqNum", record->sequence);

@@ -45,7 +45,7 @@ enum pgcursus_result {
   PGCURSUS_AGAIN,     /* pgcursus_try_*() would block */
   PGCURSUS_TIMEOUT,   /* no complete response in time; the outcome is unknown */
   PGCURSUS_BROKEN,    /* connection lost or protocol violation; close the handle */
-  PGCURSUS_NO_MEMORY, /* the handle is unchanged: queued requests and responses remain */
+  PGCURSUS_NO_MEMORY, /* out of memory; queued requests and responses are kept */
 };
 
 enum pgcursus_compression {
@@ -84,7 +84,7 @@ struct pgcursus_tls {
   const char *cert_file;   /* client certificate, PEM; set with key_file */
   const char *key_file;    /* PEM, without a passphrase */
   const char *server_name; /* name to verify; NULL = `host` */
-  bool insecure;           /* skip verification: stops only passive attackers */
+  bool insecure;           /* skip verification; allows man-in-the-middle attacks */
 };
 
 struct pgcursus_options {
@@ -115,7 +115,7 @@ bool pgcursus_compression_by_name(const char *name,
 /* Sets the timeout for later calls, as in struct pgcursus_options. */
 void pgcursus_set_timeout(struct pgcursus *client, int timeout_ms);
 
-/* Describes the last result other than OK, AGAIN and REJECTED. */
+/* The error message for the last result that was INVALID, TIMEOUT, BROKEN or NO_MEMORY. */
 const char *pgcursus_problem(const struct pgcursus *client);
 
 /* ---- requests and responses ------------------------------------------------------------------ */
@@ -128,7 +128,7 @@ struct pgcursus_field {
 /* An error returned by the broker. */
 struct pgcursus_error {
   struct pgcursus_bytes code;
-  int error_class;        /* 1 validation .. 8 internal */
+  int error_class;        /* CRS2 error class, from 1 (validation) to 8 (internal) */
   const char *class_name; /* "validation", ... */
   bool retryable;
   struct pgcursus_bytes message;
@@ -171,8 +171,8 @@ enum pgcursus_result pgcursus_send(struct pgcursus *client, uint16_t command,
 /* Writes all queued requests, buffering responses meanwhile to avoid a deadlock. */
 enum pgcursus_result pgcursus_flush(struct pgcursus *client) PGCURSUS_MUST_CHECK;
 
-/* Flushes and waits for the next response. Responses arrive in request order; any other order is
- * BROKEN. `reply` is also filled in for REJECTED. */
+/* Flushes and waits for the next response. Returns BROKEN if a response arrives out of request
+ * order. `reply` is also filled in for REJECTED. */
 enum pgcursus_result pgcursus_receive(struct pgcursus *client,
                                       struct pgcursus_reply *reply) PGCURSUS_MUST_CHECK;
 

@@ -130,7 +130,7 @@ static void tls_close(struct pgcursus_transport *transport) {
 
 static bool fail(char *problem, size_t size, const char *what, const char *path) {
   char reason[120];
-  tls_describe_error("it cannot be used", reason, sizeof reason);
+  tls_describe_error("unknown OpenSSL error", reason, sizeof reason);
   snprintf(problem, size, "%s%s%s: %s", what, path ? " " : "", path ? path : "", reason);
   ERR_clear_error();
   return false;
@@ -140,7 +140,7 @@ static bool load_files(SSL_CTX *context, const struct pgcursus_tls *tls, char *p
                        size_t size) {
   if (tls->ca_file ? SSL_CTX_load_verify_file(context, tls->ca_file) != 1
                    : SSL_CTX_set_default_verify_paths(context) != 1) {
-    return fail(problem, size, "CA file", tls->ca_file ? tls->ca_file : "of the system");
+    return fail(problem, size, tls->ca_file ? "CA file" : "system trust store", tls->ca_file);
   }
   if (!tls->cert_file != !tls->key_file) {
     snprintf(problem, size, "a client certificate and its key must be given together");
@@ -211,7 +211,7 @@ static struct tls_transport *make_transport(int fd, const struct pgcursus_tls *o
     SSL_set_connect_state(ssl);
     return tls;
   }
-  if (context) (void)fail(problem, size, "TLS for", name);
+  if (context) (void)fail(problem, size, "TLS setup failed for", name);
   tls_close(&tls->base);
   return NULL;
 }

@@ -21,8 +21,8 @@ struct bench_request {
 struct bench_connection {
   struct link link;
   size_t index;
-  bool is_paused;                 /* paused until all responses are in and the backoff has passed */
-  struct bench_request *requests; /* ring */
+  bool is_paused; /* after an error, until all responses have arrived and the backoff has passed */
+  struct bench_request *requests; /* ring buffer of requests in flight */
   size_t capacity, first, in_flight;
   bool watches_output;
   uint32_t round_robin; /* for the benchmark's use */
@@ -58,7 +58,7 @@ struct bench {
   int64_t finished_at; /* time of the last counted response */
   uint64_t progress_records;
 
-  size_t paused_count; /* connections */
+  size_t paused_count; /* number of paused connections */
 
   uint64_t records, bytes, requests, errors; /* from responses */
   uint64_t repeated;                         /* requests retried */
@@ -95,7 +95,7 @@ int bench_run(struct bench *bench);
 /* Counts a broker error, and reports the first one. */
 void bench_note_error(struct bench *bench, const struct bench_connection *connection);
 
-/* A `take` that counts each successful response as `batch` records of `size` bytes. */
+/* A `take` callback that counts each successful response as `batch` records of `size` bytes. */
 int bench_take_batch(struct bench *bench, struct bench_connection *connection,
                      const struct pgcursus_reply *reply, enum pgcursus_result result,
                      struct bench_request request);

@@ -9,7 +9,8 @@
 #include "bench/load.h"
 #include "bench/scan.h"
 
-/* A producer's next expected sequence. Each reader has an open-addressing hash table of these. */
+/* A producer's next expected sequence number. Each reader keeps these in an open-addressing hash
+ * table. */
 struct expectation {
   uint32_t producer;
   bool used;
@@ -150,7 +151,7 @@ static int take(struct bench *bench, struct bench_connection *connection,
   bench->records += reader->scan.records - records;
   bench->bytes += reader->scan.bytes - bytes;
   bench->gaps += reader->scan.gaps - gaps;
-  /* An empty batch means that only markers and aborted records remain. */
+  /* An empty batch means that only transaction markers and aborted records remain. */
   if (reader->scan.records == records) reader->end = reader->scan.expected;
   if (all_read(bench)) bench->stopping = true;
   return EXIT_DONE;

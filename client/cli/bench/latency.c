@@ -58,8 +58,8 @@ static int poll_partition(struct bench *bench, struct bench_connection *connecti
   return bench_note_request(connection, result, clock_monotonic_us(), 0);
 }
 
-/* Uses a group unique to this run, so that it has no committed offset and replaces no other
- * stream. */
+/* The group name is unique to this run. It therefore has no committed offset, and the broker does
+ * not close another STREAM of the same group. */
 static int open_stream(struct bench *bench, struct bench_connection *connection) {
   struct latency_run *run = bench->own;
   size_t partition = connection->index - run->publishers;
@@ -76,7 +76,8 @@ static int open_stream(struct bench *bench, struct bench_connection *connection)
   return bench_note_request(connection, result, clock_monotonic_us(), 0);
 }
 
-/* Requests more records. On an open stream, only tracks the next pushed frame as a request. */
+/* Sends the next fetch. An open STREAM needs no request, so its next frame is only recorded as
+ * being in flight. */
 static int expect_records(struct bench *bench, struct bench_connection *connection) {
   if (!bench->options.stream) return poll_partition(bench, connection);
   if (connection->round_robin == 0) return open_stream(bench, connection);
@@ -183,7 +184,7 @@ static int fill(struct bench *bench, struct bench_connection *connection) {
   return EXIT_DONE;
 }
 
-/* Every record that was not rejected will arrive, whether or not it is acknowledged yet. */
+/* True while a record that was sent and not rejected has yet to reach a consumer. */
 static bool has_more_to_see(const struct bench *bench) {
   const struct latency_run *run = bench->own;
   return run->seen + bench->errors + run->again_count < run->sent;

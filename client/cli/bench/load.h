@@ -15,7 +15,7 @@
 #define LOAD_MIN_VERIFIED_SIZE 20
 
 struct load_template {
-  struct buffer payload; /* CRQ2 for single records, else CBV2 */
+  struct buffer payload; /* a CRQ2 request (one record) or a CBV2 batch */
   struct buffer frame;
   size_t message, producer, stride; /* offsets in the first record; record size */
   size_t range;                     /* offset of the batch's sequence range */
@@ -43,7 +43,7 @@ void load_rewind(struct load *load, size_t connection, int32_t partition);
 
 void load_close(struct load *load);
 
-/* Parses a payload written by a load. Returns false if it is corrupt or foreign. */
+/* Parses a --verify payload. Returns false if it is corrupt or was written by another program. */
 bool load_read_payload(struct slice payload, uint32_t *producer, uint64_t *sequence);
 
 #endif

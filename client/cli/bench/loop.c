@@ -153,7 +153,7 @@ static void undo_request(struct bench *bench, struct bench_connection *connectio
   if (bench->undo_request) bench->undo_request(bench, connection, request, is_unknown);
 }
 
-/* Pauses the connection. The link decides whether the error is fatal. */
+/* Pauses the connection after an error. link_handle_error() decides whether the error is fatal. */
 static int pause_connection(struct bench *bench, struct bench_connection *connection,
                             enum pgcursus_result result) {
   int status = link_handle_error(&connection->link, result, clock_monotonic_us());
@@ -182,7 +182,7 @@ static bool is_retriable(const struct bench_connection *connection, enum pgcursu
 
 /* ---- traffic --------------------------------------------------------------------------------- */
 
-/* With acks 0 there are no responses, so writability drives the connection. */
+/* With acks 0 there are no responses, so requests are sent whenever the socket is writable. */
 static bool is_unacked(const struct bench *bench) {
   return bench->options.acks && strcmp(bench->options.acks, "0") == 0;
 }

@@ -8,7 +8,8 @@ static double milliseconds(uint64_t microseconds) {
   return (double)microseconds / 1000.0;
 }
 
-/* Measured up to the last counted response, which includes draining but not trailing idle time. */
+/* Seconds from the start to the last counted response. Idle time after that response is
+ * excluded. */
 static double elapsed(const struct bench *bench) {
   int64_t end = bench->finished_at > bench->started_at ? bench->finished_at : clock_monotonic_us();
   double seconds = (double)(end - bench->started_at) / 1e6;

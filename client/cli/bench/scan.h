@@ -8,9 +8,9 @@
 #include "base/slice.h"
 
 struct scan {
-  uint64_t expected;      /* next expected offset; updated */
-  uint64_t records, gaps; /* accumulated; a gap is one missing offset */
-  uint64_t bytes;         /* of payload */
+  uint64_t expected;      /* next expected offset; scan_batch() advances it */
+  uint64_t records, gaps; /* running totals; a gap is one missing offset */
+  uint64_t bytes;         /* running total of payload bytes */
   /* If not NULL, called for each payload. */
   void (*see)(void *own, struct slice payload);
   void *own;

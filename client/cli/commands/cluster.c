@@ -24,8 +24,8 @@ static int count_problems(const struct cli *cli, const struct overview *overview
   if (overview->max_connections > 0 &&
       overview->connections + SPARE_CONNECTIONS > overview->max_connections) {
     problems++;
-    (void)cli_error("PostgreSQL has %" PRId64 " of %" PRId64 " connections", overview->connections,
-                    overview->max_connections);
+    (void)cli_error("PostgreSQL is close to max_connections: %" PRId64 " of %" PRId64 " are in use",
+                    overview->connections, overview->max_connections);
   }
   if (problems == 0) {
     cli_notice(

@@ -31,7 +31,7 @@ struct consumer {
   int64_t since_ms; /* start time, or 0 */
   struct reader *readers;
   size_t count;
-  struct pollfd *entries; /* readers first, then the delivery */
+  struct pollfd *entries; /* for poll(): one per reader, then DELIVERY_POLL_ENTRIES */
   struct delivery delivery;
   int64_t left;                /* records remaining; -1: unlimited */
   struct group_member *member; /* NULL without -g */
@@ -44,8 +44,8 @@ static bool is_number(const char *text) {
   return *text && text[strspn(text, "0123456789")] == '\0';
 }
 
-/* Resolves -o: earliest, latest, N, -N (the last N records), or @TIME, which the broker has
- * resolved. */
+/* Converts the value of -o to an offset: earliest, latest, N, -N (the last N records) or @TIME. For
+ * @TIME, the broker has already looked up `offsets->since`. */
 static uint64_t start_offset(const char *wanted, const struct cli_offsets *offsets) {
   if (*wanted == '@') return offsets->since;
   if (strcmp(wanted, "earliest") == 0) return offsets->earliest;
@@ -64,9 +64,9 @@ static void take_readers(struct consumer *consumer, struct reader *readers, size
       memory_allocate_zeroed(count + DELIVERY_POLL_ENTRIES, sizeof *consumer->entries);
 }
 
-/* An explicit partition and offset need no offset lookup, and a topic pattern does not allow
- * one. */
-static int begin_alone(struct consumer *consumer) {
+/* Creates the readers of a consumer without a group. LIST_OFFSETS is skipped if both partition and
+ * offset are given, and for a topic pattern, which it does not support. */
+static int begin_without_group(struct consumer *consumer) {
   const struct consume_options *options = &consumer->options;
   struct cli_offsets given = {.partition = (int32_t)options->partition};
   struct cli_offsets *offsets = &given;
@@ -101,9 +101,9 @@ static struct reader *find_reader(struct consumer *consumer, int32_t partition) 
   return NULL;
 }
 
-/* A partition that stays assigned keeps its position, to avoid duplicates, unless another member
- * has committed past it. Otherwise reading starts at the committed offset, or at -o if there is
- * none. */
+/* Creates the reader of an assigned partition. If the partition was already assigned, the reader
+ * keeps its position to avoid duplicates, unless another member has committed a later offset.
+ * Otherwise it starts at the committed offset, or at -o if there is none. */
 static int begin_partition(struct consumer *consumer, int32_t partition, struct reader *reader) {
   const struct consume_options *options = &consumer->options;
   int64_t committed;
@@ -162,7 +162,7 @@ static bool is_assigned(const struct group_member *member, int32_t partition) {
 }
 
 /* Advances each reader's processed offset, and formats the uncommitted ones as "P0:5,P3:17". */
-static void collect_done(struct consumer *consumer, struct buffer *offsets) {
+static void collect_processed(struct consumer *consumer, struct buffer *offsets) {
   struct delivery_entry entry;
   while (delivery_take_done(&consumer->delivery, &entry)) {
     struct reader *reader = entry.partition < 0 ? NULL : find_reader(consumer, entry.partition);
@@ -177,11 +177,11 @@ static void collect_done(struct consumer *consumer, struct buffer *offsets) {
   }
 }
 
-static int commit_done(struct consumer *consumer) {
+static int commit_processed(struct consumer *consumer) {
   struct buffer offsets = {0};
   bool is_committed = false;
   int status = EXIT_DONE;
-  collect_done(consumer, &offsets);
+  collect_processed(consumer, &offsets);
   if (offsets.length > 0) {
     buffer_append_u8(&offsets, '\0');
     status = group_member_commit(consumer->member, (const char *)offsets.data, &is_committed,
@@ -195,7 +195,7 @@ static int commit_done(struct consumer *consumer) {
 }
 
 static int keep_membership(struct consumer *consumer) {
-  int status = commit_done(consumer);
+  int status = commit_processed(consumer);
   if (consumer->member == NULL || status != EXIT_DONE) return status;
   if (!consumer->has_changed)
     status = group_member_heartbeat(consumer->member, &consumer->has_changed);
@@ -242,7 +242,7 @@ static bool is_finished(const struct consumer *consumer) {
 
 static int wait_for_more(struct consumer *consumer, int64_t now) {
   int64_t due = delivery_due(&consumer->delivery, now);
-  if (due > now + 1000000) due = now + 1000000; /* heartbeats */
+  if (due > now + 1000000) due = now + 1000000; /* wake up for heartbeats */
   for (size_t i = 0; i < consumer->count; i++) {
     const struct reader *reader = &consumer->readers[i];
     /* Backpressure: leave data in the socket until the current batch is delivered. */
@@ -273,15 +273,15 @@ static int run_consumer(struct consumer *consumer) {
   return status;
 }
 
-/* Commits the processed records on any exit. Retries after a rebalance, but not after rejoining as
- * a new member. */
+/* Commits the processed records before exiting, even after an error. The commit is retried after a
+ * rebalance, unless the consumer had to rejoin as a new member. */
 static int finish(struct consumer *consumer, int status) {
   delivery_stop(&consumer->delivery);
   int committed = EXIT_DONE;
   for (int i = 0; i < 3 && committed == EXIT_DONE && (i == 0 || consumer->has_changed); i++) {
     if (consumer->member && consumer->member->is_new) break;
     consumer->has_changed = false;
-    committed = commit_done(consumer);
+    committed = commit_processed(consumer);
   }
   return status == EXIT_DONE ? committed : status;
 }
@@ -299,15 +299,15 @@ static int consume_as_member(struct consumer *consumer) {
   return status;
 }
 
-static int consume_alone(struct consumer *consumer) {
-  int status = begin_alone(consumer);
+static int consume_without_group(struct consumer *consumer) {
+  int status = begin_without_group(consumer);
   if (status == EXIT_DONE) status = run_consumer(consumer);
   return finish(consumer, status);
 }
 
 static int consume(struct cli *cli, const struct consume_options *options, int64_t since_ms) {
-  /* A unique group name, so that no committed offset overrides ours and no other stream
-   * conflicts. */
+  /* Fetch under a unique group name. With the real name, the broker would start at the committed
+   * offset instead of the requested one, and would allow only one STREAM per partition. */
   char own_group[60];
   snprintf(own_group, sizeof own_group, "pgcursus-cli-%ld-%" PRId64, (long)getpid(),
            clock_monotonic_us());
@@ -326,7 +326,7 @@ static int consume(struct cli *cli, const struct consume_options *options, int64
                  &runner);
   int status = cli_persist(cli);
   if (status == EXIT_DONE) {
-    status = options->group ? consume_as_member(&consumer) : consume_alone(&consumer);
+    status = options->group ? consume_as_member(&consumer) : consume_without_group(&consumer);
   }
   end_readers(&consumer);
   free(consumer.readers);

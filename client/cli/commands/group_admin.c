@@ -19,7 +19,7 @@ struct seek {
   bool is_dry, is_forced;
 };
 
-/* Converts --to into the target argument of reset_offset(). */
+/* Converts the value of --to to the target argument of pgcursus.reset_offset(). */
 static int read_target(const char *target, char *text, size_t size) {
   bool is_offset = strcmp(target, "earliest") == 0 || strcmp(target, "latest") == 0 ||
                    (*target && target[strspn(target, "0123456789")] == '\0');

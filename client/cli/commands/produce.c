@@ -27,7 +27,7 @@ struct produce_options {
   bool idempotent;
 };
 
-/* The batch being filled for a partition. */
+/* A partition's next sequence number and the batch being filled for it. */
 struct partition_state {
   uint64_t next_sequence;
   struct send_batch open;
@@ -44,7 +44,7 @@ struct producer {
   bool knows_partition; /* the client knows the partition, so it can batch */
   bool partitions_by_key, is_compacted;
   char own_id[64];      /* unique to this run */
-  int64_t linger_until; /* when open batches are sent; 0: none are open */
+  int64_t linger_until; /* when to send partial batches; 0: there are none */
   int64_t started_at, progress_at;
 };
 
@@ -210,10 +210,12 @@ static int look_up_topic(struct producer *producer) {
                                    : cli_error("METADATA response has no partition count");
 }
 
-/* By default, records get sequence numbers under a random producer ID. With --producer-id the
- * previous sequence is unknown, so they are numbered from 1 only if --idempotent is given.
- * Compacted topics get no random ID: compaction keeps each producer's last record, so every run
- * would leave one behind permanently. */
+/* Chooses the producer ID and decides whether records get sequence numbers.
+ *
+ * By default, the ID is random and records are numbered. With --producer-id, the ID's last sequence
+ * number is unknown, so records are numbered (from 1) only with --idempotent. A compacted topic
+ * gets a fixed ID and no numbers: compaction keeps each producer's last record, so every run with a
+ * random ID would leave one record behind forever. */
 static int prepare_numbering(struct producer *producer) {
   const struct produce_options *options = &producer->options;
   struct send_buffer *sender = &producer->sender;
@@ -284,7 +286,7 @@ static void report_stop(const struct producer *producer) {
   uint64_t unanswered = send_buffer_in_flight(sender);
   char later[120] = "", unknown[120] = "";
   if (sender->stored > before) {
-    snprintf(later, sizeof later, ", and %" PRIu64 " later ones, in other partitions or batches",
+    snprintf(later, sizeof later, ", and %" PRIu64 " later lines in other partitions or batches",
              sender->stored - before);
   }
   if (unanswered > 0) {

@@ -99,8 +99,8 @@ static int send_words(struct cli *cli, int count, char **words) {
   return status;
 }
 
-/* An argument that contains whitespace must have been quoted, which selects one field per
- * argument. */
+/* If an argument contains whitespace, the user has quoted it, and each argument is taken as one
+ * field. Otherwise the arguments are joined and parsed as one line. */
 static int send_arguments(struct cli *cli, int count, char **words) {
   bool quoted = false;
   for (int i = 1; i < count; i++) quoted = quoted || strpbrk(words[i], " \t\r\n") != NULL;

@@ -112,7 +112,7 @@ int cmd_stream_append(struct cli *cli, int argc, char **argv) {
       {0, "event-id", "ID", OPTION_TEXT, &values.event_id, 0, 0,
        "The event ID (topics with aggregate replay)."},
       {0, "producer-id", "ID", OPTION_TEXT, &values.producer_id, 0, 0,
-       "The producer (topics with aggregate replay)."},
+       "The producer ID (topics with aggregate replay)."},
       {0, "sequence", "N", OPTION_TEXT, &values.sequence, 0, 0,
        "The producer's sequence number (topics with aggregate replay)."},
       {0, "epoch", "N", OPTION_TEXT, &values.epoch, 0, 0,
@@ -244,7 +244,7 @@ int cmd_stream_prove(struct cli *cli, int argc, char **argv) {
   const char *expected = NULL;
   const struct option_spec options[] = {
       {0, "expected-last-sequence", "N", OPTION_TEXT, &expected, 0, 0,
-       "The sequence that the last event must have."},
+       "Expected sequence number of the last event."},
   };
   struct option_usage usage = {
       .command = "stream prove",

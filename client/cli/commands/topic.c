@@ -93,7 +93,7 @@ static const struct table_column definition_columns[] = {
     {"REPLICATION FACTOR", TABLE_NUMBER},
 };
 
-/* The summary omits default values, and the columns after the ACLs. */
+/* True for a default value, which print_definition() omits. */
 static bool is_default(const char *value) {
   static const char *const usual[] = {"delete", "0", "hash_key", "false", "open", ""};
   for (size_t i = 0; value && i < sizeof usual / sizeof *usual; i++) {
@@ -104,7 +104,7 @@ static bool is_default(const char *value) {
 
 #define SUMMARY_COLUMNS 11
 
-/* "Topic orders has 8 partitions (retention hours 72)." */
+/* Prints a summary such as "Topic orders has 8 partitions (retention hours 72)." */
 static int print_definition(const struct cli *cli, struct pgcursus_bytes response) {
   struct table table = TABLE(definition_columns);
   table_add_response(&table, response);
@@ -249,7 +249,8 @@ int cmd_topic_describe(struct cli *cli, int argc, char **argv) {
   return status;
 }
 
-/* Needs two requests per topic, because only administrators can get all topics in one. */
+/* Sends two requests per topic, because CLUSTER_STATUS, which covers all topics, requires the admin
+ * permission. */
 static int print_topics(struct cli *cli, struct slice names) {
   static const struct table_column columns[] = {
       {"TOPIC", TABLE_TEXT},
@@ -349,8 +350,8 @@ int cmd_topic_delete(struct cli *cli, int argc, char **argv) {
     struct pgcursus_reply reply;
     status = cli_request(cli, "DELETE", fields, 2, &reply);
     if (status != EXIT_DONE) break;
-    bool was_there = pgcursus_ok_field(reply.payload, "deleted").length == 4; /* true */
-    status = print_outcome(cli, columns, 2, reply.payload, was_there ? "deleted" : "did not exist");
+    bool existed = pgcursus_ok_field(reply.payload, "deleted").length == 4; /* "true" */
+    status = print_outcome(cli, columns, 2, reply.payload, existed ? "deleted" : "did not exist");
   }
   return status;
 }

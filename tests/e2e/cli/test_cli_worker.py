@@ -84,7 +84,7 @@ def test_a_record_is_not_committed_if_its_command_cannot_start(broker, client, j
         )
         problems += process.communicate(timeout=120)[1].decode()
         assert committed(client, *jobs) == 0
-    assert "no memory for a record" in problems
+    assert "cannot buffer the record for --exec" in problems
 
 
 def test_sigterm_waits_for_the_running_command(broker, client, jobs, tmp_path):
