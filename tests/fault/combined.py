@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Every kind of client at once, on tiny slices and a synchronous standby, under every kind of fault.
+"""Every kind of client at once, on tiny storage tables and a synchronous standby, under every kind of fault.
 
 A run is a series of rounds. A round starts the workloads, injects a few faults, stops the producers, lets the consumers
 catch up, audits the database, and checks its history. The first violation ends the run. README.md has the details.
@@ -22,7 +22,7 @@ import threading
 import time
 import traceback
 
-from combined_cluster import SLICE_BYTES, TIMEOUT, Cluster
+from combined_cluster import STORAGE_TABLE_BYTES, TIMEOUT, Cluster
 
 import combined_rules as rules
 import combined_workloads as workloads
@@ -39,8 +39,8 @@ FAULTS_PER_ROUND = 4
 ROUNDS_KEPT = 3  # older records are deleted, which bounds the size of the database and of an audit
 # A run that lacks one of these has not tested the storage.
 REQUIRED_COVERAGE = [
-    "slices rotated",
-    "slices truncated",
+    "storage tables rotated",
+    "storage tables truncated",
     "audits with compacted records",
     "audits with expired records",
 ]
@@ -57,7 +57,7 @@ def wait_for(what, find_blocker):
         now = time.monotonic()
         waited = now - began
         if now - first_seen.setdefault(str(blocker), now) > TIMEOUT or waited > 5 * TIMEOUT:
-            raise Violation(f"{what}: not after {waited:.0f} s: {blocker}")
+            raise Violation(f"timed out after {waited:.0f} s waiting until {what}: {blocker}")
         if waited // 10 > reports:
             reports += 1
             print(f"          waiting until {what}: {blocker}", flush=True)
@@ -124,7 +124,7 @@ class Round:
             self.recover()
         wait_for("every workload makes progress", lambda: self.find_idle(self.threads, since=0))
         self.stop(self.producers)
-        wait_for("everything drains", self.find_backlog)
+        wait_for("the backlog is empty", self.find_backlog)
         self.stop(self.consumers)
         self.cluster.wait_for_standby()
         audit = self.history.end(take_audit(self.cluster), "OK", groups=self.groups, drained=self.drained)
@@ -152,12 +152,12 @@ class Round:
         return sorted({workload.group or workload.name for workload in candidates} - active)
 
     def find_backlog(self):
-        """What is still to be done, in the order in which records flow."""
+        """Describes the first remaining backlog, in the order in which records flow."""
         self.check([rules.check_no_unexpected_errors])
         self.drained = time.monotonic()
         with self.cluster.connect() as session:
             for what, query in {
-                "staged records": "SELECT count(*) FROM pgcursus_internal.outbox_records HAVING count(*) > 0",
+                "outbox records": "SELECT count(*) FROM pgcursus_internal.outbox_records HAVING count(*) > 0",
                 "jobs": "SELECT partition, waiting, taken FROM pgcursus.queues WHERE waiting + taken > 0",
                 "lag": f"""SELECT "group", partition, lag FROM pgcursus.group_lag
                             WHERE "group" IN ('transformers', '{rules.EXACTLY_ONCE_GROUP}') AND lag > 0""",
@@ -191,7 +191,7 @@ class Round:
 
     def check(self, checks):
         self.cluster.check_brokers()
-        history, violations = History(self.history.operations), []  # a copy, as the workloads go on
+        history, violations = History(self.history.operations), []  # a copy, as the workloads keep running
         for check in checks:
             try:
                 check(history)
@@ -229,7 +229,7 @@ class Run:
         self.random, self.coverage = random.Random(options.seed), collections.Counter()
         self.cluster = Cluster(folder, options.brokers)
         self.rounds, self.round = 0, None
-        self.audits, self.carried = [], []  # what the next round starts from
+        self.audits, self.carried = [], []  # the initial state of the next round
         self.modules = [workloads]  # each has producers() and consumers()
 
     def report(self, text):
@@ -264,7 +264,7 @@ class Run:
         overtime = time.monotonic() - self.began - self.options.seconds
         missing = [name for name in REQUIRED_COVERAGE if not self.coverage[name]]
         if missing and overtime > 5 * TIMEOUT:
-            raise Violation(f"the run is not vacuous: no {', no '.join(missing)}")
+            raise Violation(f"the run lacks required coverage: no {', no '.join(missing)}")
         # A restore is judged by the round that follows it.
         if overtime > 0 and not missing and any(operation.kind == "RESTORE" for operation in self.carried):
             self.play_round([])
@@ -324,7 +324,7 @@ class Run:
         self.report(f"round {self.rounds}: {len(history.operations)} operations, no violation")
 
     def free_disk(self):
-        """Once all records are deleted, only the newest slice may take space, and less than would rotate it."""
+        """Once all records are deleted, only the newest storage table may use space, and it must be near the rotation size or below."""
         with srwv_wire.Client(self.cluster.addresses[0]) as client:
             for topic, number in partitions_of(*(name for name in TOPICS if not TOPICS[name].is_compacted)):
                 wait_for(
@@ -342,7 +342,7 @@ class Run:
             lambda: [
                 row
                 for row in self.cluster.query(sizes)
-                if row[1] != "empty" and (row[1] != "newest" or row[2] > 2 * SLICE_BYTES)
+                if row[1] != "empty" and (row[1] != "newest" or row[2] > 2 * STORAGE_TABLE_BYTES)
             ],
         )
 

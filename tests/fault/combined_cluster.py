@@ -10,22 +10,22 @@ import subprocess
 import tempfile
 import threading
 
-from world import Proxy, harness  # first: it makes the modules of tests/e2e importable
+from world import Proxy, harness  # first: it makes the modules of tests/support importable
 
 import deployment
 import psycopg
 
 DATABASE = "pgcursus"
 TIMEOUT = 15 * harness.SLOWNESS  # seconds for anything that must happen eventually
-SLICE_BYTES = 1 << 20
+STORAGE_TABLE_BYTES = 1 << 20
 REQUEST_TIMEOUT = 2  # seconds; short, so that brokers abandon waits for the standby and clients retry
 
-# Tiny slices and quick housekeeping: a run covers what takes days with the default settings.
+# Tiny storage tables and quick housekeeping: a run covers what takes days with the default settings.
 SETTINGS = dict(
     client_request_timeout_ms=REQUEST_TIMEOUT * 1000,
     auto_create_topics=False,
     append_connections=2,
-    storage_table_bytes=SLICE_BYTES,
+    storage_table_bytes=STORAGE_TABLE_BYTES,
     log_segment_roll_ms=1000,
     log_min_cleanable_dirty_ratio=0.1,
     removal_check_interval_ms=200,

@@ -12,7 +12,7 @@ import traceback
 import typing
 import zlib
 
-from combined_cluster import REQUEST_TIMEOUT, SLICE_BYTES, TIMEOUT
+from combined_cluster import REQUEST_TIMEOUT, STORAGE_TABLE_BYTES, TIMEOUT
 
 import crs2client as crs2
 import kafka_wire
@@ -298,9 +298,9 @@ class IdempotentCrs2Producer(Crs2, Producer):
 
 
 class BulkProducer(IdempotentCrs2Producer):
-    """Fills a slice with one topic at a time, and adds single records for some other partitions.
+    """Fills a storage table with one topic at a time, and adds single records for some other partitions.
 
-    Slices then differ in how long they are needed and are truncated out of order, and partitions fall silent until all
+    The tables then differ in how long they are needed and are truncated out of order, and partitions fall silent until all
     their records are gone.
     """
 
@@ -311,7 +311,7 @@ class BulkProducer(IdempotentCrs2Producer):
             self.produce(partition, 100)
         partition = self.random.choice(partitions_of(self.random.choice(BULK_TOPICS)))
         for _ in range(10):
-            self.produce(partition, SLICE_BYTES // 10)
+            self.produce(partition, STORAGE_TABLE_BYTES // 10)
 
 
 class Trimmer(Srwv):
@@ -528,9 +528,9 @@ BOUNDS = "SELECT topic, partition, earliest_offset, end_offset FROM pgcursus.par
 
 
 class SqlObserver(Sql):
-    """Watches the primary's partitions, committed offsets and slices."""
+    """Watches the primary's partitions, committed offsets and storage tables."""
 
-    pause, slices = 0.25, {}
+    pause, table_states = 0.25, {}
 
     def step(self):
         def bounds():
@@ -542,13 +542,13 @@ class SqlObserver(Sql):
         for group, topic, number, offset in self.execute(COMMITTED_OFFSETS):
             if group in self.round.committing_groups:
                 self.record(self.begin("GET", register=(group, topic, number), value=offset, began=began))
-        slices = dict(self.execute("SELECT table_number, state FROM pgcursus_internal.storage_tables"))
-        for number, before in self.slices.items():
-            if before == "newest" != slices.get(number):
-                self.round.coverage["slices rotated"] += 1
-            if before not in ("empty", "newest") and slices.get(number, "empty") in ("empty", "newest"):
-                self.round.coverage["slices truncated"] += 1
-        self.slices = slices
+        table_states = dict(self.execute("SELECT table_number, state FROM pgcursus_internal.storage_tables"))
+        for number, before in self.table_states.items():
+            if before == "newest" != table_states.get(number):
+                self.round.coverage["storage tables rotated"] += 1
+            if before not in ("empty", "newest") and table_states.get(number, "empty") in ("empty", "newest"):
+                self.round.coverage["storage tables truncated"] += 1
+        self.table_states = table_states
 
 
 class KafkaObserver(Workload):

@@ -6,47 +6,53 @@ TAKE and ACK operations have `jobs`: (partition, offset) -> the record's deliver
 from history import Later, Latest
 
 
-def check_done_once(history):
+def check_acknowledged_once(history):
     """W1: no record is acknowledged twice."""
     done = {}
     for ack in history.of("ACK"):
-        for place in ack.jobs:
-            assert place not in done, f"{place} was done twice: {done[place]} and {ack}"
-            done[place] = ack
+        for record_id in ack.jobs:
+            assert record_id not in done, f"{record_id} was acknowledged twice: {done[record_id]} and {ack}"
+            done[record_id] = ack
 
 
-def pairs_by_place(operations, value):
+def pairs_by_record(operations, value):
     found = {}
     for operation in operations:
-        for place in operation.jobs:
-            found.setdefault(place, []).append(value(operation, place))
+        for record_id in operation.jobs:
+            found.setdefault(record_id, []).append(value(operation, record_id))
     return found
 
 
-def check_done_stays_done(history):
+def check_no_redelivery_after_acknowledgement(history):
     """W2: an acknowledged record is not delivered again."""
     later = {
-        place: Later(pairs)
-        for place, pairs in pairs_by_place(history.of("TAKE"), lambda o, _: (o.began, o.ended)).items()
+        record_id: Later(pairs)
+        for record_id, pairs in pairs_by_record(history.of("TAKE"), lambda o, _: (o.began, o.ended)).items()
     }
     for ack in history.of("ACK"):
-        for place in ack.jobs:
-            assert place not in later or later[place].after(ack.ended) is None, f"{place} was handed out after {ack}"
+        for record_id in ack.jobs:
+            assert (
+                record_id not in later or later[record_id].after(ack.ended) is None
+            ), f"{record_id} was delivered after {ack}"
 
 
-def check_the_late_are_told(history):
+def check_late_acknowledgements_are_rejected(history):
     """W3: an acknowledgement is rejected if the record has since been delivered to another worker."""
     latest = {
-        place: Latest(pairs)
-        for place, pairs in pairs_by_place(history.of("TAKE"), lambda o, place: (o.ended, o.jobs[place])).items()
+        record_id: Latest(pairs)
+        for record_id, pairs in pairs_by_record(
+            history.of("TAKE"), lambda o, record_id: (o.ended, o.jobs[record_id])
+        ).items()
     }
     for ack in history.of("ACK"):
-        for place, delivery in ack.jobs.items():
-            assert latest[place].before(ack.began) <= delivery, f"{place} belonged to another worker: {ack}"
+        for record_id, delivery in ack.jobs.items():
+            assert latest[record_id].before(ack.began) <= delivery, f"{record_id} belonged to another worker: {ack}"
 
 
-def check_nothing_is_lost(history, places, given_up):
-    """W4: each record was acknowledged, perhaps without a response, or is one of the `given_up` dead letters."""
-    known = {place for ack in history.of("ACK", outcome=None) if ack.outcome in ("OK", None) for place in ack.jobs}
-    missing = places - known
-    assert len(missing) <= given_up, f"{len(missing)} records are lost, such as {min(missing)}"
+def check_nothing_is_lost(history, record_ids, dead_letters):
+    """W4: each record was acknowledged, perhaps without a response, or dead-lettered. `dead_letters` is a count."""
+    known = {
+        record_id for ack in history.of("ACK", outcome=None) if ack.outcome in ("OK", None) for record_id in ack.jobs
+    }
+    missing = record_ids - known
+    assert len(missing) <= dead_letters, f"{len(missing)} records are lost, such as {min(missing)}"

@@ -11,31 +11,27 @@ import collections
 import threading
 import time
 
+from world import LOST, Client, harness, run_checker  # first: it makes tests/support importable
+
 import queue_rules as rules
-import world as stage
+import srwv_wire
 from history import Operation
-from srwv_wire import Client, Rejected
+from srwv_wire import Rejected
 from srwv_worker import ACCEPT, RELEASE, Worker
-from world import LOST, harness
 
 TOPIC, GROUP, PARTITIONS, BATCH = "jobs", "workers", 4, 100
 RETRYABLE = 1, 13, 21  # the broker is unavailable, or the outcome is unknown
 GONE = 10, 15, 16  # the member or its lease has expired
 
 # Expires a share of the leases at once, so that the test need not wait for them.
-PASS = """UPDATE pgcursus_internal.queue_deliveries SET leased_until = now() WHERE leased_until > now() AND random() < {share};
+EXPIRE_LEASES = """UPDATE pgcursus_internal.queue_deliveries SET leased_until = now() WHERE leased_until > now() AND random() < {share};
           UPDATE pgcursus_internal.queue_positions SET next_expiry = now() WHERE next_expiry > now();"""
 
 
-class Party(stage.Client):
+class SrwvClient(Client):
     """An SRWV client that connects to any broker."""
 
-    def connect(self):
-        try:
-            self.connection = self.connection or Client(self.world.proxy.address, timeout=10.0 * harness.SLOWNESS)
-        except LOST:
-            time.sleep(0.02)
-        return self.connection is not None
+    connection_class = srwv_wire.Client
 
     def attempt(self, kind, work, **facts):
         """Runs `work` and records the operation with the facts that it returns."""
@@ -57,7 +53,7 @@ class Party(stage.Client):
         return self.world.history.end(operation, outcome, trouble=trouble, **found)
 
 
-class Producer(Party):
+class Producer(SrwvClient):
     def run(self):
         """Produces the records evenly over the duration of the faults."""
         count = self.world.options.records // BATCH
@@ -79,11 +75,11 @@ class Producer(Party):
         self.drop()
 
 
-class QueueWorker(Party):
+class QueueWorker(SrwvClient):
     """A worker that acquires and acknowledges records. It sometimes releases or abandons them."""
 
     worker = None
-    sleeper = threading.Lock()
+    late_worker = threading.Lock()
 
     def join(self):
         self.worker = Worker(self.connection, GROUP, TOPIC)
@@ -97,7 +93,7 @@ class QueueWorker(Party):
 
         return self.attempt("TAKE", work)
 
-    def settle(self, jobs, outcome):
+    def acknowledge(self, jobs, outcome):
         """Acknowledges each partition separately, because some records may belong to another worker by now."""
         by_partition = collections.defaultdict(dict)
         for (partition, offset), delivery in jobs.items():
@@ -116,15 +112,15 @@ class QueueWorker(Party):
 
             self.attempt("ACK" if outcome == ACCEPT else "RELEASE", work, jobs=own)
 
-    def oversleep(self, jobs):
+    def acknowledge_late(self, jobs):
         """Acknowledges redelivered records until that is rejected. A short run rarely gets there by chance."""
         while not has_late_acknowledgement(self.world) and not self.world.stopping.wait(0.2):
-            self.settle(
+            self.acknowledge(
                 {
-                    place: jobs[place]
+                    record_id: jobs[record_id]
                     for take in self.world.history.of("TAKE")
-                    for place in take.jobs.keys() & jobs.keys()
-                    if take.jobs[place] > jobs[place]
+                    for record_id in take.jobs.keys() & jobs.keys()
+                    if take.jobs[record_id] > jobs[record_id]
                 },
                 ACCEPT,
             )
@@ -139,19 +135,21 @@ class QueueWorker(Party):
                 self.worker = None
             if taken.outcome != "OK" or not taken.jobs:
                 continue
-            luck = self.random.random()
-            if self.sleeper.acquire(blocking=False):  # the first worker that gets records
-                self.oversleep(taken.jobs)
-            elif luck < 0.03:  # abandon the records
+            chance = self.random.random()
+            if self.late_worker.acquire(blocking=False):  # the first worker that gets records
+                self.acknowledge_late(taken.jobs)
+            elif chance < 0.03:  # abandon the records
                 self.drop()
                 self.worker = None
-            elif luck < 0.1:
-                given_back = dict(self.random.sample(sorted(taken.jobs.items()), len(taken.jobs) // 4 + 1))
-                self.settle(given_back, RELEASE)
-                self.settle({place: n for place, n in taken.jobs.items() if place not in given_back}, ACCEPT)
+            elif chance < 0.1:
+                released = dict(self.random.sample(sorted(taken.jobs.items()), len(taken.jobs) // 4 + 1))
+                self.acknowledge(released, RELEASE)
+                self.acknowledge(
+                    {record_id: n for record_id, n in taken.jobs.items() if record_id not in released}, ACCEPT
+                )
             else:
-                time.sleep(1 if luck > 0.95 else self.random.random() * 0.01)
-                self.settle(taken.jobs, ACCEPT)
+                time.sleep(1 if chance > 0.95 else self.random.random() * 0.01)
+                self.acknowledge(taken.jobs, ACCEPT)
         self.drop()
 
 
@@ -164,7 +162,7 @@ def work(world):
         client.call("CREATE", topic=TOPIC, partitions=PARTITIONS)
     workers, producer = [QueueWorker(world, f"w{n}") for n in range(world.options.workers)], Producer(world, "p")
     threads, producing = world.start([worker.run for worker in workers]), world.start([producer.run])
-    aging = world.start([lambda: age(world)])
+    expiring = world.start([lambda: expire_leases(world)])
     world.inject_faults(
         lambda: len(world.kills) == 3 and has_late_acknowledgement(world), ["brokers", "sessions", "connections"]
     )
@@ -172,15 +170,15 @@ def work(world):
     left = lambda: harness.sql(world.dsn, f"SELECT sum(lag) FROM pgcursus.group_lag WHERE topic = '{TOPIC}'")
 
     def is_done():
-        harness.sql(world.dsn, PASS.format(share=1))
+        harness.sql(world.dsn, EXPIRE_LEASES.format(share=1))
         return left() == [["0"]]
 
     world.expect(is_done, "the end of all jobs", within=60 * harness.SLOWNESS)
     world.stopping.set()
-    world.join(threads + aging)
+    world.join(threads + expiring)
     ends = harness.sql(world.dsn, f"SELECT partition, end_offset FROM pgcursus.partitions WHERE topic = '{TOPIC}'")
-    places = {(int(partition), offset) for partition, end in ends for offset in range(int(end))}
-    given_up = int(
+    record_ids = {(int(partition), offset) for partition, end in ends for offset in range(int(end))}
+    dead_letters = int(
         harness.sql(
             world.dsn,
             f"SELECT (SELECT coalesce(sum(end_offset), 0) FROM pgcursus.partitions"
@@ -191,31 +189,31 @@ def work(world):
     deliveries = sum(len(take.jobs) for take in log.of("TAKE"))
     done = sum(len(ack.jobs) for ack in log.of("ACK"))
     world.notes.append(
-        f"{len(places)} records, {done} acknowledged for sure, {given_up} dead letters, {deliveries} deliveries that"
-        f" arrived, {sum(n > 1 for take in log.of('TAKE') for n in take.jobs.values())} of them not the first"
+        f"{len(record_ids)} records, {done} known to be acknowledged, {dead_letters} dead letters, {deliveries} deliveries that"
+        f" arrived, {sum(n > 1 for take in log.of('TAKE') for n in take.jobs.values())} of them redeliveries"
     )
     return [
-        ("W1 a record is done once", lambda: rules.check_done_once(log)),
-        ("W2 acknowledged records are not redelivered", lambda: rules.check_done_stays_done(log)),
-        ("W3 late acknowledgements are rejected", lambda: rules.check_the_late_are_told(log)),
-        ("W4 nothing is lost", lambda: rules.check_nothing_is_lost(log, places, given_up)),
-        ("the workload was large enough", lambda: check_volume(world, places)),
+        ("W1 a record is acknowledged once", lambda: rules.check_acknowledged_once(log)),
+        ("W2 acknowledged records are not redelivered", lambda: rules.check_no_redelivery_after_acknowledgement(log)),
+        ("W3 late acknowledgements are rejected", lambda: rules.check_late_acknowledgements_are_rejected(log)),
+        ("W4 nothing is lost", lambda: rules.check_nothing_is_lost(log, record_ids, dead_letters)),
+        ("the workload was large enough", lambda: check_volume(world, record_ids)),
     ]
 
 
-def age(world):
+def expire_leases(world):
     while not world.stopping.wait(0.5):
         try:
-            harness.sql(world.dsn, PASS.format(share=0.2))
+            harness.sql(world.dsn, EXPIRE_LEASES.format(share=0.2))
         except RuntimeError:
             pass  # the session was killed, or lost a deadlock
 
 
-def check_volume(world, places):
-    assert len(places) >= world.options.records, len(places)
-    assert has_late_acknowledgement(world), "no client was late"
+def check_volume(world, record_ids):
+    assert len(record_ids) >= world.options.records, len(record_ids)
+    assert has_late_acknowledgement(world), "no acknowledgement was late"
     assert len(world.kills) == 3, world.kills
 
 
 if __name__ == "__main__":
-    stage.run(__doc__, {}, work, {"--workers": 10, "--records": 20000}, seconds=3)
+    run_checker(__doc__, {}, work, {"--workers": 10, "--records": 20000}, seconds=3)

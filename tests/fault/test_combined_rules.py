@@ -209,7 +209,7 @@ DOCTORED = {
         "an input has no output": both(store(OUT, {5: None}), change("transaction", values=["t2<a"])),
     },
     rules.check_queue: {
-        "a job is done twice": change("late ack", outcome="OK"),
+        "a record is acknowledged twice": change("late ack", outcome="OK"),
         "a job comes back": tell("TAKE", jobs={(0, 0): 3}),
         "a late worker succeeds": both(change("late ack", outcome="OK"), change("ack", outcome="failed")),
         "a job is lost": change("audit", dead_letters=set()),
@@ -218,7 +218,7 @@ DOCTORED = {
 
 
 @pytest.mark.parametrize("check", rules.ALWAYS + rules.AFTER_DRAIN)
-def test_a_faultless_history_is_accepted(check):
+def test_a_valid_history_is_accepted(check):
     assert DOCTORED[check], "every invariant needs a history that it rejects"
     check(faultless_story().history())
 
@@ -231,7 +231,7 @@ def test_a_faultless_history_is_accepted(check):
         for name, doctor in doctors.items()
     ],
 )
-def test_a_doctored_history_is_rejected(check, doctor):
+def test_a_corrupted_history_is_rejected(check, doctor):
     story = faultless_story()
     doctor(story)
     with pytest.raises(AssertionError):

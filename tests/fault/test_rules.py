@@ -116,12 +116,12 @@ GROUP_FORGERIES = [
 
 
 @pytest.mark.parametrize("rule", GROUP_RULES)
-def test_a_faultless_history_of_a_group_is_accepted(rule):
+def test_a_valid_group_history_is_accepted(rule):
     GROUP_RULES[rule](group_story().history())
 
 
 @pytest.mark.parametrize("rule, objection, forge", GROUP_FORGERIES)
-def test_a_doctored_history_of_a_group_is_objected_to(rule, objection, forge):
+def test_a_corrupted_group_history_is_rejected(rule, objection, forge):
     story = group_story()
     forge(story)
     with pytest.raises(AssertionError, match=objection):
@@ -365,24 +365,24 @@ def rules_of(s):
 
 
 @pytest.mark.parametrize("rule", [f"T{n}" for n in range(1, 12)])
-def test_a_faultless_history_of_transactions_is_accepted(rule):
+def test_a_valid_transaction_history_is_accepted(rule):
     rules_of(scene())[rule]()
 
 
 @pytest.mark.parametrize("rule, objection, forge", FORGERIES)
-def test_a_doctored_history_of_transactions_is_objected_to(rule, objection, forge):
+def test_a_corrupted_transaction_history_is_rejected(rule, objection, forge):
     s = scene()
     forge(s)
     with pytest.raises(AssertionError, match=objection):
         rules_of(s)[rule]()
 
 
-def test_the_stable_offset_is_the_first_record_that_is_undecided():
+def test_the_last_stable_offset_is_the_first_record_of_an_open_transaction():
     s = scene()
     assert s.final().stable == {0: [0, 0, 0, 3, 3, 5, 5, 7], 1: [0, 0, 2]}
 
 
-def test_every_rule_has_a_forgery():
+def test_every_rule_is_tested_with_a_corrupted_history():
     assert {rule for rule, _, _ in FORGERIES} == set(rules_of(scene()))
     assert {rule for rule, _, _ in GROUP_FORGERIES} == set(GROUP_RULES)
 
@@ -407,9 +407,9 @@ def queue_story():
 
 
 QUEUE_RULES = {
-    "W1": queues.check_done_once,
-    "W2": queues.check_done_stays_done,
-    "W3": queues.check_the_late_are_told,
+    "W1": queues.check_acknowledged_once,
+    "W2": queues.check_no_redelivery_after_acknowledgement,
+    "W3": queues.check_late_acknowledgements_are_rejected,
     "W4": lambda history: queues.check_nothing_is_lost(history, {A, B, C}, 0),
 }
 
@@ -423,7 +423,7 @@ QUEUE_RULES = {
         ("W4", "c", {"outcome": 16}),
     ],
 )
-def test_a_rule_of_queues_objects(rule, name, change):
+def test_a_corrupted_queue_history_is_rejected(rule, name, change):
     story = queue_story()
     for check in QUEUE_RULES.values():
         check(story.history())

@@ -1,6 +1,6 @@
 """A model-based test of the storage SQL: random operations run against PostgreSQL and against an in-memory log.
 
-The model does not know about rows, segments or slices. Where housekeeping has a choice (how far retention advances,
+The model does not know about rows, segments or storage tables. Where housekeeping has a choice (how far retention advances,
 which superseded records compaction removes), the model checks that the result is permitted and then adopts it.
 
     STORAGE_MODEL_SECONDS=600 python3 -m pytest tests/fault/test_storage_model.py     a longer run; the default is 25
@@ -165,10 +165,10 @@ class Storage(stateful.RuleBasedStateMachine):
         raise AssertionError(f"{call} does not come to an end")
 
     @stateful.initialize(
-        start=st.sampled_from([0, 65530]), deletes_rows=st.booleans(), slices=st.sampled_from([2, 0, 3]), batch=batches
+        start=st.sampled_from([0, 65530]), deletes_rows=st.booleans(), tables=st.sampled_from([2, 0, 3]), batch=batches
     )
-    def create_topics(self, start, deletes_rows, slices, batch):
-        """`start` is near a boundary of peak_timestamp. With `deletes_rows`, retention deletes rows until a slice is closed."""
+    def create_topics(self, start, deletes_rows, tables, batch):
+        """`start` is near a boundary of peak_timestamp. With `deletes_rows`, retention deletes rows until a table is closed."""
         self.logs, self.sessions, self.transactions, self.serial, self.changed = {}, {}, {}, 0, []
         self.rows("TRUNCATE record_batches")
         self.rows(
@@ -189,7 +189,7 @@ class Storage(stateful.RuleBasedStateMachine):
             self.logs.update({(topic, p): Log(topic, p, log_id, start) for p in partitions})
         self.rows("UPDATE topic_definitions SET delete_retention_ms = 0")
         self.rows("UPDATE partition_states SET (earliest_offset, end_offset) = (%s, %s)", start, start)
-        for _ in range(slices):
+        for _ in range(tables):
             self.append_everywhere_and_rotate(batch)
 
     def teardown(self):
@@ -251,7 +251,7 @@ class Storage(stateful.RuleBasedStateMachine):
 
     @stateful.rule(batch=batches)
     def append_everywhere_and_rotate(self, batch):
-        """Spreads every partition over several slices, which single operations would rarely do."""
+        """Spreads every partition over several storage tables, which single operations would rarely do."""
         for log in list(self.logs.values()) * 2:
             self.store(log, self.batch_arguments(log, batch))
         self.rotate()
@@ -313,13 +313,13 @@ class Storage(stateful.RuleBasedStateMachine):
         order=st.lists(choices, min_size=1, max_size=3),
         batch=batches,
     )
-    def turn_over(self, deletions, segment_bytes, order, batch):
-        """A whole cycle of the storage, which needs too many single operations to occur often by chance."""
+    def rotate_completely(self, deletions, segment_bytes, order, batch):
+        """A complete storage table rotation, which random single operations would rarely produce."""
         self.append_everywhere_and_rotate(batch)
         for name, choice in deletions:
             self.delete_records(name, choice)
         for choice in order:
-            self.recycle(choice, 8, True, segment_bytes)
+            self.advance_rotation(choice, 8, True, segment_bytes)
             self.database_agrees_with_the_model()
 
     @stateful.rule(
@@ -328,14 +328,14 @@ class Storage(stateful.RuleBasedStateMachine):
         moves=st.sampled_from([True, True, False]),
         segment_bytes=segment_sizes,
     )
-    def recycle(self, choice, steps, moves, segment_bytes):
-        """Steps of one slice. With `moves` its records move out even if they are many."""
-        slices = self.rows(
+    def advance_rotation(self, choice, steps, moves, segment_bytes):
+        """Advances the rotation of one storage table. With `moves`, its records are moved out even if there are many."""
+        tables = self.rows(
             "SELECT table_number, state FROM storage_tables WHERE due_at < 'infinity' ORDER BY opened_at DESC"
         )
-        if not slices:
+        if not tables:
             return
-        number, state = slices[choice % len(slices)]
+        number, state = tables[choice % len(tables)]
         if moves and state == "closed":
             self.run_to_end("retain_logs(168, -1, %s, %s)", segment_bytes, HUGE)  # only measured rows are merged
             self.rows(

@@ -13,11 +13,10 @@ import collections
 import threading
 import time
 
-import kafka_parties
-import world as stage
+import transactions_kafka
 from history import Operation
 from transaction_rules import COMMITTED, UNCOMMITTED, Entry, Final, rules
-from world import LOST, WAIT_SECONDS, Client, crs2, harness
+from world import LOST, WAIT_SECONDS, Client, crs2, harness, run_checker
 
 INPUTS, OUTPUTS = 3, 2
 GROUP = "pipeline"
@@ -65,7 +64,7 @@ class Unknown(Rejected):
     """The outcome is unknown, or the error is retriable."""
 
 
-class Party(Client):
+class PipelineClient(Client):
     def __init__(self, pipeline, name):
         super().__init__(pipeline.world, name)
         self.pipeline = pipeline
@@ -88,7 +87,7 @@ class Party(Client):
 # ---- producers ------------------------------------------------------------------------------------------
 
 
-class Publisher(Party):
+class Publisher(PipelineClient):
     """Publishes numbered records outside transactions, retrying each idempotently until it is acknowledged."""
 
     def __init__(self, pipeline, topic, partitions, pause, inputs=None):
@@ -99,7 +98,7 @@ class Publisher(Party):
     def run(self):
         number = 0
         while not self.pipeline.calm.is_set():
-            if self.inputs and number > min(self.pipeline.reached[place] for place in self.inputs) + MAX_LAG:
+            if self.inputs and number > min(self.pipeline.reached[index] for index in self.inputs) + MAX_LAG:
                 time.sleep(self.pause)
                 continue
             number += 1
@@ -128,7 +127,7 @@ class Publisher(Party):
         self.drop()
 
 
-class Worker(Party):
+class Worker(PipelineClient):
     """A group member that transforms inputs in transactions. It sometimes aborts, stalls, ends a transaction twice,
     leaves the group, or abandons a transaction to a zombie.
     """
@@ -162,7 +161,7 @@ class Worker(Party):
         self.member = dict(group=GROUP, topic="in", member=done.member, generation=done.generation)
         self.mine, self.position = done.assigned, {}
 
-    def settle(self, problem):
+    def handle_error(self, problem):
         """After an error, refreshes the membership and the committed offsets."""
         self.position = {}
         if problem.code == "member_not_found":
@@ -224,11 +223,11 @@ class Worker(Party):
                 fields["partition"] = number % OUTPUTS
             requests += [fields] * (2 if self.random.random() < 0.1 else 1)  # sometimes sent twice
         if self.random.random() < 0.5:
-            requests = self.publish_ahead(requests)
+            requests = self.publish_pipelined(requests)
         for fields in requests:
-            self.publish_surely(fields)
+            self.publish_with_retries(fields)
 
-    def publish_ahead(self, requests):
+    def publish_pipelined(self, requests):
         """Pipelines the requests. Returns those whose outcome is unknown."""
         done = self.send_pipelined(
             "TXN_PUBLISH",
@@ -236,7 +235,7 @@ class Worker(Party):
                 (
                     dict(fields, **self.session),
                     dict(payload=fields["message"].encode(), id=self.name, epoch=self.epoch),
-                    self.read_place,
+                    self.read_partition,
                 )
                 for fields in requests
             ],
@@ -246,13 +245,13 @@ class Worker(Party):
                 raise Rejected(operation)
         return [fields for fields, operation in zip(requests, done) if operation.outcome is None]
 
-    def read_place(self, response):
+    def read_partition(self, response):
         return dict(partition=int(response.ok_fields["partition"]))
 
-    def publish_surely(self, fields):
+    def publish_with_retries(self, fields):
         for attempt in range(20):
             try:
-                return self.step("TXN_PUBLISH", dict(payload=fields["message"].encode()), self.read_place, **fields)
+                return self.step("TXN_PUBLISH", dict(payload=fields["message"].encode()), self.read_partition, **fields)
             except Unknown:
                 if attempt == 19:
                     raise
@@ -289,9 +288,9 @@ class Worker(Party):
         self.step("BEGIN_TXN", dict(timeout=TIMEOUT))
         self.publish(records)
         is_calm = self.pipeline.calm.is_set()
-        luck = 1 if is_calm else self.random.random()
-        if luck < 0.05:
-            return self.abandon("abort")  # a commit without the offsets would be wrong of the client
+        chance = 1 if is_calm else self.random.random()
+        if chance < 0.05:
+            return self.abandon("abort")  # a commit without the offsets would be a client bug
         after = records[-1].offset + 1
         self.step(
             "SEND_OFFSETS_TO_TXN",
@@ -300,12 +299,12 @@ class Worker(Party):
             offsets=f"P{partition}:{after}",
             **self.member,
         )
-        if luck < 0.1:
+        if chance < 0.1:
             return self.abandon("commit")
         if not is_calm and self.random.random() < 0.1:
             # Meanwhile the group may rebalance, or the transaction time out.
             time.sleep(self.random.choice([0.2, 0.5, 1.0, TIMEOUT]))
-        if luck < 0.2:
+        if chance < 0.2:
             return self.end("abort")
         self.position.pop(partition)
         self.end("commit")
@@ -328,7 +327,7 @@ class Worker(Party):
                     time.sleep(0.05)
                     self.call("HEARTBEAT", self.member)
             except Rejected as problem:
-                self.settle(problem)
+                self.handle_error(problem)
                 time.sleep(0.02)
             if self.random.random() < 0.02:
                 self.drop()
@@ -350,7 +349,7 @@ class Zombie(Worker):
         time.sleep(self.random.uniform(0.0, 1.0))
         body = f"zombie {self.name} {self.epoch}"
         try:
-            self.publish_surely(dict(topic="out", message=body, seqNum=1000))
+            self.publish_with_retries(dict(topic="out", message=body, seqNum=1000))
         except Rejected:
             pass
         try:
@@ -368,7 +367,7 @@ class Zombie(Worker):
 # ---- observers ------------------------------------------------------------------------------------------
 
 
-class Reader(Party):
+class Reader(PipelineClient):
     """Repeatedly reads the output from a random offset to its end, at both isolation levels."""
 
     def bounds(self, partition):
@@ -394,7 +393,7 @@ class Reader(Party):
         return found
 
     def read_all(self, isolation):
-        """Partition -> everything."""
+        """Returns all records of each output partition."""
 
         def everything():
             try:
@@ -423,7 +422,7 @@ class Reader(Party):
         self.drop()
 
 
-class Streamer(Party):
+class Streamer(PipelineClient):
     """Reads an output partition with STREAM, and resumes after a disconnect."""
 
     def __init__(self, pipeline, partition, isolation):
@@ -446,14 +445,14 @@ class Streamer(Party):
                     ),
                 )
                 self.connection.sock.settimeout(0.5)
-                while self.follow():
+                while self.receive_frame():
                     pass
             except LOST:
                 pass
             self.drop()
         self.drop()
 
-    def follow(self):
+    def receive_frame(self):
         """Receives one frame. Returns False when the stream has ended."""
         operation = Operation("STREAM", partition=self.partition, isolation=self.isolation, start=self.position)
         try:
@@ -471,7 +470,7 @@ class Streamer(Party):
         return frame.status == crs2.OK
 
 
-class Observer(Party):
+class Observer(PipelineClient):
     """Polls committed offsets, transaction states and the last stable offset."""
 
     allowed = ("transaction_not_found", "group_not_found")
@@ -519,7 +518,7 @@ def committed_offsets(world):
     rows = harness.sql(
         world.dsn,
         f"SELECT partition + CASE topic WHEN 'in' THEN 0 ELSE {INPUTS} END, coalesce(committed, 0), lag"
-        f" FROM pgcursus.group_lag WHERE \"group\" IN ('{GROUP}', '{kafka_parties.GROUP}')",
+        f" FROM pgcursus.group_lag WHERE \"group\" IN ('{GROUP}', '{transactions_kafka.GROUP}')",
     )
     return {int(row[0]): (int(row[1]), int(row[2])) for row in rows}
 
@@ -547,20 +546,20 @@ def work(world):
     with world.brokers[0].client() as client:
         client.call("CREATE", topic="in", partitions=INPUTS)
         client.call("CREATE", topic="out", partitions=OUTPUTS)
-        client.call("CREATE", topic=kafka_parties.INPUT, partitions=world.options.kafka_workers)
+        client.call("CREATE", topic=transactions_kafka.INPUT, partitions=world.options.kafka_workers)
     kafka_inputs = range(INPUTS, INPUTS + world.options.kafka_workers)
     publishers = [
         Publisher(pipeline, "in", INPUTS, 0.02, range(INPUTS)),
         Publisher(pipeline, "out", OUTPUTS, 0.1),
-        Publisher(pipeline, kafka_parties.INPUT, len(kafka_inputs), 0.02, kafka_inputs),
+        Publisher(pipeline, transactions_kafka.INPUT, len(kafka_inputs), 0.02, kafka_inputs),
     ]
-    parties = [Worker(pipeline, f"w{n}") for n in range(world.options.workers)]
-    parties += [kafka_parties.KafkaWorker(pipeline, n, INPUTS, OUTPUTS, TIMEOUT) for n in range(len(kafka_inputs))]
-    kafka_reader = kafka_parties.KafkaReader(pipeline, OUTPUTS)
-    parties.append(kafka_reader)
-    parties += [Reader(pipeline, f"reader {n}") for n in range(2)] + [Observer(pipeline, "observer")]
+    clients = [Worker(pipeline, f"w{n}") for n in range(world.options.workers)]
+    clients += [transactions_kafka.KafkaWorker(pipeline, n, INPUTS, OUTPUTS, TIMEOUT) for n in range(len(kafka_inputs))]
+    kafka_reader = transactions_kafka.KafkaReader(pipeline, OUTPUTS)
+    clients.append(kafka_reader)
+    clients += [Reader(pipeline, f"reader {n}") for n in range(2)] + [Observer(pipeline, "observer")]
     streams = [Streamer(pipeline, n, isolation) for n in range(OUTPUTS) for isolation in (COMMITTED, UNCOMMITTED)]
-    publishing, working = world.start([p.run for p in publishers]), world.start([p.run for p in parties])
+    publishing, working = world.start([p.run for p in publishers]), world.start([p.run for p in clients])
     streaming = world.start([s.run for s in streams])
     world.inject_faults(
         lambda: committed(world) > 20 and len(world.kills) == 4, ["brokers", "sessions", "connections", "PostgreSQL"]
@@ -610,4 +609,4 @@ def check_volume(world):
 
 
 if __name__ == "__main__":
-    stage.run(__doc__, SETTINGS, work, {"--workers": 3, "--kafka-workers": 2})
+    run_checker(__doc__, SETTINGS, work, {"--workers": 3, "--kafka-workers": 2})

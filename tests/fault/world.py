@@ -107,17 +107,17 @@ class World:
         self.cluster = harness.Cluster(folder / "pg")
         self.dsn = self.cluster.create_database()
         self.brokers, self.started = [None] * options.brokers, 0
-        for place in range(options.brokers):
-            self.start_broker(place)
+        for index in range(options.brokers):
+            self.start_broker(index)
         self.proxy = Proxy(lambda: self.choose([n for n in self.brokers if n is not None]).listen)
 
     def choose(self, things):
         with self.lock:
             return self.random.choice(things)
 
-    def start_broker(self, place):
+    def start_broker(self, index):
         self.started += 1
-        self.brokers[place] = harness.Broker(self.dsn, self.folder / f"broker-{self.started}.log", **self.settings)
+        self.brokers[index] = harness.Broker(self.dsn, self.folder / f"broker-{self.started}.log", **self.settings)
 
     def close(self):
         self.proxy.close()
@@ -147,7 +147,7 @@ class World:
         for thread in threads:
             thread.join(max(deadline - time.monotonic(), 0))
             if thread.is_alive():
-                self.faults.append("a client is still waiting for an response")
+                self.faults.append("a client is still waiting for a response")
 
     def expect(self, condition, what, within=WAIT_SECONDS):
         """Waits for the condition. A timeout fails the run, but does not stop it."""
@@ -159,13 +159,13 @@ class World:
     # ---- faults
 
     def kill_broker(self):
-        place = self.random.randrange(len(self.brokers))
-        broker, self.brokers[place] = self.brokers[place], None
+        index = self.random.randrange(len(self.brokers))
+        broker, self.brokers[index] = self.brokers[index], None
         fault = broker.faults()
         if fault:
             self.faults.append(fault)
         broker.kill()
-        self.start_broker(place)
+        self.start_broker(index)
 
     def kill_sessions(self):
         harness.sql(
@@ -212,6 +212,7 @@ class Client:
     """A connection that is replaced when it is lost. `allowed` lists the errors that the workload expects."""
 
     allowed = ()
+    connection_class = crs2.Client
 
     def __init__(self, world, name):
         self.world, self.name, self.connection = world, name, None
@@ -225,7 +226,9 @@ class Client:
     def connect(self):
         """Returns False if no broker is reachable."""
         try:
-            self.connection = self.connection or crs2.Client(self.world.proxy.address, timeout=10.0 * harness.SLOWNESS)
+            self.connection = self.connection or self.connection_class(
+                self.world.proxy.address, timeout=10.0 * harness.SLOWNESS
+            )
         except LOST:
             time.sleep(0.02)
         return self.connection is not None
@@ -277,8 +280,8 @@ class Client:
 # ---- a run --------------------------------------------------------------------------------------------
 
 
-def settle(tests):
-    """(passed, failed)"""
+def run_checks(tests):
+    """Runs the checks, prints their results, and returns the numbers that passed and failed."""
     failed = 0
     for name, test in tests:
         try:
@@ -290,7 +293,7 @@ def settle(tests):
     return len(tests) - failed, failed
 
 
-def run(description, settings, work, arguments, seconds=8):
+def run_checker(description, settings, work, arguments, seconds=8):
     """The main program of a checker. work(world) runs it and returns the checks. `arguments`: option -> default."""
     parser = argparse.ArgumentParser(description=description, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--seconds", type=float, default=seconds, help="how long to inject faults")
@@ -305,7 +308,7 @@ def run(description, settings, work, arguments, seconds=8):
     world, passed, failed = None, 0, 1
     try:
         world = World(options, folder, settings)
-        passed, failed = settle(work(world) + [("every response is allowed", lambda: check_faults(world))])
+        passed, failed = run_checks(work(world) + [("every response is allowed", lambda: check_faults(world))])
         outcomes = collections.Counter(o.outcome or f"unknown ({o.trouble})" for o in world.history.operations)
         print(
             f"seed {options.seed}: {len(world.history.operations)} operations {dict(outcomes.most_common())},"

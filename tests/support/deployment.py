@@ -204,7 +204,7 @@ class Pair:
         return dsn_of_both(self.primary, self.standby, f"e2e_{self.primary.names}")
 
     def fail_over(self, way):
-        """Takes down the primary, promotes the standby and returns the time at which it accepts writes.
+        """Takes down the primary and promotes the standby.
 
         `way` selects how the old primary behaves:
         - refusing: its port is closed.
@@ -221,7 +221,6 @@ class Pair:
         if way == "unreachable":
             self.hanging = unreachable_socket(port_of_dsn(self.primary.dsn))
         self.standby.promote()
-        return time.monotonic()
 
     def lose_standby(self):
         """The standby stops and the primary continues without it, as with asynchronous replication."""
@@ -261,7 +260,6 @@ class IdempotentProducer(threading.Thread):
         super().__init__(daemon=True)
         self.address, self.topic, self.partition, self.name_in_log = address, topic, partition, name
         self.offsets = []  # acknowledged offsets of sequence 1, 2, ...
-        self.acknowledged_at = []  # monotonic time of each acknowledgement
         self.errors, self.reconnects, self.problem = [], 0, None
         self.stopping = threading.Event()
 
@@ -308,7 +306,6 @@ class IdempotentProducer(threading.Thread):
                 )
             response = client.response(command="PUBLISH").json
             self.offsets.append(response["last_offset"])
-            self.acknowledged_at.append(time.monotonic())
 
 
 class Producers:
@@ -346,10 +343,6 @@ class Producers:
             return all(len(p.offsets) >= goal for p, goal in zip(self.all, goals))
 
         wait_until(reached, within * SLOWNESS, what=f"{each} acknowledgements for each producer")
-
-    def first_ack_after(self, moment):
-        """Returns the time by which every producer had received an acknowledgement after `moment`."""
-        return max(next(t for t in producer.acknowledged_at if t > moment) for producer in self.all)
 
     @property
     def errors(self):

@@ -378,7 +378,6 @@ class Load:
         self.brokers, self.topic, self.partitions, self.acks = brokers, topic, partitions, acks
         self.pause = pause
         self.acked, self.rejections, self.wrong, self.sent = {}, [], [], 0
-        self.times = []  # latency of each acknowledgement, in seconds
         self.lock = threading.Lock()
         self.stopping = threading.Event()
         self.threads = [threading.Thread(target=self._run, args=(n,), daemon=True) for n in range(threads)]
@@ -408,10 +407,8 @@ class Load:
                     client = self.brokers[number % len(self.brokers)].client()
                 with self.lock:
                     self.sent += 1
-                start = time.monotonic()
                 response = client.publish(self.topic, name, partition, f"p{number}", self.acks)
                 with self.lock:
-                    self.times.append(time.monotonic() - start)
                     self.acked[name] = (partition, response["last_offset"])
             except crs2.BrokerError as error:
                 with self.lock:

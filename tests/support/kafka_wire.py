@@ -332,3 +332,9 @@ class Client:
     def call(self, api, version, **fields):
         self.begin(api, version, fields)
         return self.finish()
+
+    def produce_batch(self, topic, batch, version=9, partition=0, acks=-1, timeout_ms=60000, **fields):
+        """Produces one batch, given as the arguments of encode_batch(). Returns the partition's response."""
+        data = [{"name": topic, "partition_data": [{"index": partition, "records": batch}]}]
+        response = self.call("produce", version, acks=acks, timeout_ms=timeout_ms, topic_data=data, **fields)
+        return response["responses"][0]["partition_responses"][0]

@@ -51,7 +51,7 @@ def test_the_api_enforces_permissions_and_topic_policies(start_broker, database)
     assert api.post("/topics", {"topic": "public"})[0] == 204
     assert api.get("/topics")["total"] == 2
     other = start_broker(database, enable_sasl=True, sasl_users=USERS, console_url="https://console.example.com")
-    assert Api(other, **api.headers).get("/topics")["total"] == 2, "every broker takes the cookie"
+    assert Api(other, **api.headers).get("/topics")["total"] == 2, "every broker accepts the cookie"
     proxied = Api(broker, Host="10.0.0.7:9080").request(
         "POST", "/api/v1/session", {"principal": "boss", "password": "secret"}, X_Forwarded_Host="console.example.com"
     )

@@ -31,7 +31,7 @@ def test_live_returns_200(http_request):
 
 
 @pytest.mark.smoke
-def test_ready_names_its_checks(http_request):
+def test_ready_lists_its_checks(http_request):
     status, body, _ = http_request("/ready")
     response = json.loads(body)
     assert (status, response["status"]) == (200, "ready")
@@ -67,7 +67,7 @@ SAMPLE = re.compile(
 )
 
 
-def test_metrics_are_in_the_format_of_prometheus(http_request, client, topic):
+def test_metrics_use_the_prometheus_text_format(http_request, client, topic):
     client.publish(topic, "x")
     status, body, headers = http_request("/metrics")
     assert status == 200 and headers["Content-Type"].startswith("text/plain")
@@ -108,7 +108,7 @@ def test_published_records_are_counted(http_request, client, topic):
     assert total() == before + 10
 
 
-def test_lag_and_size_metrics_are_exported(http_request, start_broker, database, new_name):
+def test_lag_size_and_all_dashboard_and_alert_metrics_are_exported(http_request, start_broker, database, new_name):
     broker, topic = start_broker(database), new_name()
     with broker.client() as client:
         client.call("CREATE", topic=topic, partitions=1)

@@ -119,17 +119,9 @@ def test_a_transactional_id_has_one_producer_in_all_protocols(broker, topic):
             base_sequence=0,
             attributes=16,
         )
-        response = kafka.call(
-            "produce",
-            12,
-            transactional_id=topic,
-            acks=-1,
-            timeout_ms=10000,
-            topic_data=[{"name": topic, "partition_data": [{"records": batch}]}],
-        )
-        partition = response["responses"][0]["partition_responses"][0]
-        messages.append(partition["error_message"])
-        return partition["error_code"]
+        response = kafka.produce_batch(topic, batch, version=12, transactional_id=topic)
+        messages.append(response["error_message"])
+        return response["error_code"]
 
     messages = []
     assert produce() == 0
@@ -170,15 +162,7 @@ def test_transaction_v2_continues_after_epoch_exhaustion(broker, topic):
             producer_id=producer_id,
             producer_epoch=producer_epoch,
         )
-        response = client.call(
-            "produce",
-            12,
-            transactional_id=topic,
-            acks=-1,
-            timeout_ms=10000,
-            topic_data=[{"name": topic, "partition_data": [{"records": batch}]}],
-        )
-        return response["responses"][0]["partition_responses"][0]["error_code"]
+        return client.produce_batch(topic, batch, version=12, transactional_id=topic)["error_code"]
 
     sessions = [(first, 32765)]
     for commit in (True, False, True, False):
@@ -214,14 +198,7 @@ def test_an_open_transaction_is_listed_and_described(broker, topic):
     session = client.call("init_producer_id", 4, transactional_id=topic, transaction_timeout_ms=70000)
     numbers = {name: session[name] for name in ("producer_id", "producer_epoch")}
     batch = dict(records=[[None, "a"], [None, "b"]], base_sequence=0, attributes=16, **numbers)
-    client.call(
-        "produce",
-        12,
-        transactional_id=topic,
-        acks=-1,
-        timeout_ms=10000,
-        topic_data=[{"name": topic, "partition_data": [{"records": batch}]}],
-    )
+    client.produce_batch(topic, batch, version=12, transactional_id=topic)
     listed = client.call(
         "list_transactions", 2, state_filters=["Ongoing", "Odd"], duration_filter=0, transactional_id_pattern=topic
     )
@@ -230,14 +207,16 @@ def test_an_open_transaction_is_listed_and_described(broker, topic):
         {"transactional_id": topic, "producer_id": numbers["producer_id"], "transaction_state": "Ongoing"}
     ]
     assert client.call("list_transactions", 2, transactional_id_pattern="(")["error_code"] == 128
-    known, unknown = client.call("describe_transactions", 0, transactional_ids=[topic, "nobody"])["transaction_states"]
+    known, unknown = client.call("describe_transactions", 0, transactional_ids=[topic, "unknown_id"])[
+        "transaction_states"
+    ]
     assert unknown["error_code"] == 105
     assert (known["transaction_state"], known["transaction_timeout_ms"]) == ("Ongoing", 70000)
     assert known["topics"] == [{"topic": topic, "partitions": [0]}]
     response = client.call("describe_producers", 0, topics=[{"name": topic, "partition_indexes": [0, 99]}])
-    there, nowhere = response["topics"][0]["partitions"]
-    assert nowhere["error_code"] == 3
-    producer = there["active_producers"][0]
+    existing, missing = response["topics"][0]["partitions"]
+    assert missing["error_code"] == 3
+    producer = existing["active_producers"][0]
     assert {
         name: producer[name] for name in ("producer_id", "producer_epoch", "last_sequence", "current_txn_start_offset")
     } == dict(numbers, last_sequence=1, current_txn_start_offset=0)
@@ -424,14 +403,7 @@ def test_log_append_time_and_timestamp_limits_are_applied(broker, second_broker,
     )
 
     def send(**batch):
-        response = client.call(
-            "produce",
-            9,
-            acks=1,
-            timeout_ms=5000,
-            topic_data=[{"name": name, "partition_data": [{"records": {"records": [["k", "v"]], **batch}}]}],
-        )
-        return response["responses"][0]["partition_responses"][0]
+        return client.produce_batch(name, {"records": [["k", "v"]], **batch}, acks=1)
 
     stamped = send(base_timestamp=1000)["log_append_time_ms"]
     assert abs(stamped - time.time() * 1000) < 60_000

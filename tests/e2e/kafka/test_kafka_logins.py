@@ -191,7 +191,7 @@ def test_sasl_accepts_only_the_correct_password(brokers, mechanism):
         assert client.call("metadata", 12, topics=[])["cluster_id"]
         assert client.call("sasl_handshake", 1, mechanism=mechanism)["error_code"] == 34
         client.close()
-    for user, password in (("root", "secret"), ("nobody", "secret"), ("", "")):
+    for user, password in (("root", "secret"), ("unknown_user", "secret"), ("", "")):
         assert user == "" and mechanism != "PLAIN" or log_in(brokers[0], mechanism, user, password) is None
 
 
@@ -246,8 +246,10 @@ def test_scram_credentials_are_described_and_altered(brokers):
         )
         return response["results"][0]["error_code"]
 
-    assert [change("nobody"), change("bob", 4095), change("bob")] == [91, 93, 0]
-    results = admin.call("describe_user_scram_credentials", 0, users=[{"name": "bob"}, {"name": "nobody"}])["results"]
+    assert [change("unknown_user"), change("bob", 4095), change("bob")] == [91, 93, 0]
+    results = admin.call("describe_user_scram_credentials", 0, users=[{"name": "bob"}, {"name": "unknown_user"}])[
+        "results"
+    ]
     assert results[0]["credential_infos"] == [
         {"mechanism": 1, "iterations": 1000},
         {"mechanism": 2, "iterations": 4096},
@@ -660,9 +662,7 @@ def test_produce_reports_why_the_topic_lookup_failed(brokers, new_name):
     topic, missing = make_topic(admin, new_name()), new_name()
 
     def produce(client, name):
-        data = [{"name": name, "partition_data": [{"records": {"records": [["k", "v"]]}}]}]
-        response = client.call("produce", 9, acks=1, timeout_ms=9000, topic_data=data)
-        partition = response["responses"][0]["partition_responses"][0]
+        partition = client.produce_batch(name, {"records": [["k", "v"]]}, acks=1)
         return partition["error_code"], partition["error_message"]
 
     assert produce(ann, topic) == (29, f'permission denied to write to topic "{topic}"')

@@ -26,21 +26,10 @@ def group(admin, new_name):
 
 
 def produce(admin, topic, *values, partition=0, **batch):
-    response = admin.call(
-        "produce",
-        9,
-        acks=-1,
-        timeout_ms=10000,
-        topic_data=[
-            {
-                "name": topic,
-                "partition_data": [
-                    {"index": partition, "records": dict({"records": [[None, value] for value in values]}, **batch)}
-                ],
-            }
-        ],
+    response = admin.produce_batch(
+        topic, dict({"records": [[None, value] for value in values]}, **batch), partition=partition
     )
-    assert response["responses"][0]["partition_responses"][0]["error_code"] == 0
+    assert response["error_code"] == 0
 
 
 def test_a_record_is_acquired_by_one_member_until_it_is_acknowledged(admin, broker, second_broker, make_topic, group):
@@ -77,27 +66,15 @@ def test_share_fetch_delivers_compressed_and_only_committed_records(admin, broke
             v3_and_below_producer_epoch=session["producer_epoch"],
             v3_and_below_topics=[{"name": topic, "partitions": [0]}],
         )
-        response = admin.call(
-            "produce",
-            9,
-            transactional_id=topic,
-            acks=-1,
-            timeout_ms=10000,
-            topic_data=[
-                {
-                    "name": topic,
-                    "partition_data": [
-                        {"records": dict(records=[[None, value]], base_sequence=0, attributes=16, **session)}
-                    ],
-                }
-            ],
+        response = admin.produce_batch(
+            topic, dict(records=[[None, value]], base_sequence=0, attributes=16, **session), transactional_id=topic
         )
-        assert response["responses"][0]["partition_responses"][0]["error_code"] == 0
+        assert response["error_code"] == 0
         assert admin.call("end_txn", 3, transactional_id=topic, committed=is_committed, **session)["error_code"] == 0
     assert Member(broker, group, topic).heartbeat().fetch() == [(0, 0, 1, "packed"), (0, 3, 1, "done")]
 
 
-def test_a_fetch_of_a_removed_member_completes_when_it_rejoins(admin, broker, second_broker, topic, group):
+def test_a_removed_members_share_fetch_completes_when_it_rejoins(admin, broker, second_broker, topic, group):
     ann = Member(broker, group, topic).heartbeat()
     assert ann.fetch() == []
     sql(broker.dsn, f"DELETE FROM pgcursus_internal.group_members WHERE member_id = '{ann.id}'")
@@ -135,7 +112,7 @@ def test_a_share_group_is_described_and_its_offsets_are_reset(admin, second_brok
     listed = admin.call("list_groups", 5, types_filter=["share"])["groups"]
     assert {(found["group_type"], found["protocol_type"]) for found in listed} == {("share", "share")}
     assert group in [found["group_id"] for found in listed]
-    [seen, none] = admin.call("share_group_describe", 1, group_ids=[group, "nobody"])["groups"]
+    [seen, none] = admin.call("share_group_describe", 1, group_ids=[group, "unknown_group"])["groups"]
     assert (seen["group_state"], none["error_code"]) == ("Stable", 69)
     [member] = seen["members"]
     assert (member["member_id"], member["client_id"], member["subscribed_topic_names"]) == (ann.id, "test", [topic])

@@ -58,13 +58,7 @@ class Kafka(kafka_wire.Client):
         return {row["name"]: row["value"] for row in response["configs"] if source in (None, row["config_source"])}
 
     def produce(self, topic, *records, **batch):
-        return self.call(
-            "produce",
-            9,
-            acks=1,
-            timeout_ms=30000,
-            topic_data=[{"name": topic, "partition_data": [{"records": {"records": records, **batch}}]}],
-        )["responses"][0]["partition_responses"][0]["error_code"]
+        return self.produce_batch(topic, {"records": records, **batch}, acks=1)["error_code"]
 
     def fetch(self, topic):
         response = self.call(
@@ -90,14 +84,14 @@ def documented_classes():
     return {name: kind for names, kind in rows for name in re.findall("`(.*?)`", names)}
 
 
-def test_every_config_of_kafka_is_classified_and_documented():
+def test_every_kafka_topic_config_is_classified_and_documented():
     macros = {"ENFORCED": "enforced", "DEFAULT_ONLY": "default only", "STORAGE_ONLY": "no effect"}
     rows = re.findall(rf'({"|".join(macros)})\(\s*"([a-z.0-9]+)"', (ROOT / "broker/topic/topic_configs.c").read_text())
     assert {name: macros[macro] for macro, name in rows} == documented_classes()
     assert documented_classes().keys() == KAFKA_CONFIGS.keys()
 
 
-def test_a_config_is_rejected_or_reads_back(kafka, new_name):
+def test_each_config_is_either_rejected_or_described_as_set(kafka, new_name):
     topic = new_name()
     accepted = {name: value for name, value in KAFKA_CONFIGS.items() if documented_classes()[name] != "default only"}
     assert kafka.create(topic, accepted)[0] == 0
@@ -142,7 +136,7 @@ def test_the_configs_of_common_applications_are_accepted(kafka, new_name, config
     assert kafka.create(new_name(), configs)[0] == 0
 
 
-def test_the_largest_retention_of_crs2_can_be_described(kafka, client, new_name):
+def test_kafka_describes_the_maximum_crs2_retention(kafka, client, new_name):
     topic = new_name()
     client.call("CREATE", topic=topic, retention_hours=LONG_MAX)
     assert int(kafka.describe(topic)["retention.ms"]) > 2**62

@@ -157,9 +157,9 @@ ELECTION_REJECTIONS = {
     "partition_unknown": ({"partition": "9"}, "partition_not_found", {"partition": "9"}),
     "partition_33_bits": ({"partition": str(1 << 32)}, "partition_not_found", {"partition": str(1 << 32)}),
     "broker_unknown": (
-        {"broker": "nobody"},
+        {"broker": "unknown_broker"},
         "leader_election_rejected",
-        {"partition": "0", "broker": "nobody", "reason": Text()},
+        {"partition": "0", "broker": "unknown_broker", "reason": Text()},
     ),
 }
 
@@ -304,52 +304,47 @@ def test_a_newer_stream_on_another_broker_takes_over(broker, second_broker, clie
             assert newer.payloads(1) == [b"b"]
 
 
-LISTENER = """SELECT a.pid FROM pg_stat_activity a WHERE a.datname = current_database()
-               AND a.application_name = 'pgcursus {broker}'
-               AND a.query LIKE '%pg_notification_queue_usage%'"""
+READER_BACKENDS = (
+    "SELECT pid FROM pg_stat_activity WHERE datname = current_database() AND application_name = 'pgcursus reader'"
+)
+# The listener is recognized by its ping, which starts after two seconds.
+LISTENER = READER_BACKENDS + " AND query LIKE '%pg_notification_queue_usage%'"
 
 
-def test_a_terminated_listener_is_replaced_and_delivery_continues(start_broker, database, new_name):
-    topic = new_name()
+@pytest.fixture
+def remote_stream(start_broker, database):
+    """Yields a publisher on one broker, a stream on another, and the pid of the second broker's LISTEN backend."""
     reader, writer = start_broker(database, broker_id="reader"), start_broker(database, broker_id="writer")
     with writer.client() as client:
-        client.call("CREATE", topic=topic, partitions=1)
-        with Stream(reader, topic) as stream:
-            client.publish(topic, "a")
+        client.call("CREATE", topic="t", partitions=1)
+        with Stream(reader, "t") as stream:
+            client.publish("t", "a")
             assert stream.payloads(1) == [b"a"]
-            # The listener is recognized by its ping, which starts after two seconds.
-            ours = LISTENER.format(broker="reader")
-            old = wait_until(lambda: sql(database, ours), what="the listener")
-            sql(database, ours.replace("SELECT a.pid", "SELECT pg_terminate_backend(a.pid)"))
-            sent = time.monotonic()
-            client.publish(topic, "b")
-            assert stream.payloads(1) == [b"b"]
-            assert time.monotonic() - sent < 1 * SLOWNESS
-            wait_until(
-                lambda: [row for row in sql(database, ours) if row not in old], 5 * SLOWNESS, what="another listener"
-            )
+            [[pid]] = wait_until(lambda: sql(database, LISTENER), what="the listener")
+            yield client, stream, int(pid)
 
 
-def test_delivery_continues_while_the_listener_hangs(start_broker, database, new_name):
+def wait_for_new_listener(database, old_pid):
+    wait_until(lambda: sql(database, f"{LISTENER} AND pid <> {old_pid}"), 10 * SLOWNESS, what="a new listener")
+
+
+def test_a_terminated_listener_is_replaced_and_delivery_continues(remote_stream, database):
+    client, stream, pid = remote_stream
+    sql(database, f"SELECT pg_terminate_backend({pid})")
+    client.publish("t", "b")
+    assert stream.payloads(1) == [b"b"]
+    wait_for_new_listener(database, pid)
+
+
+def test_delivery_continues_while_the_listener_hangs(remote_stream, database):
     """Stopping the listener's backend looks like packet loss to the broker."""
-    topic = new_name()
-    reader, writer = start_broker(database, broker_id="reader"), start_broker(database, broker_id="writer")
-    with writer.client() as client:
-        client.call("CREATE", topic=topic, partitions=1)
-        with Stream(reader, topic) as stream:
-            client.publish(topic, "a")
-            assert stream.payloads(1) == [b"a"]
-            ours = LISTENER.format(broker="reader")
-            ((pid,),) = wait_until(lambda: sql(database, ours), what="the listener")
-            os.kill(int(pid), signal.SIGSTOP)
-            try:
-                for n in range(5):
-                    sent = time.monotonic()
-                    client.publish(topic, f"{n}")
-                    assert stream.payloads(1) == [b"%d" % n]
-                    assert time.monotonic() - sent < 1 * SLOWNESS
-                wait_until(
-                    lambda: [row for row in sql(database, ours) if row != [pid]], 10 * SLOWNESS, what="another listener"
-                )
-            finally:
-                os.kill(int(pid), signal.SIGCONT)
+    client, stream, pid = remote_stream
+    backends = sorted(sql(database, READER_BACKENDS))
+    os.kill(pid, signal.SIGSTOP)
+    try:
+        client.publish("t", "b")
+        assert stream.payloads(1) == [b"b"]
+        assert sorted(sql(database, READER_BACKENDS)) == backends, "delivery did not wait for a new listener"
+        wait_for_new_listener(database, pid)
+    finally:
+        os.kill(pid, signal.SIGCONT)

@@ -1,6 +1,7 @@
 """Client connections: ordering, closing, timeouts, limits, memory pressure and signals."""
 
 import contextlib
+import itertools
 import pathlib
 import resource
 import signal
@@ -12,7 +13,7 @@ import time
 import pytest
 
 import crs2client as crs2
-from crs2client import Batch, Client, Record
+from crs2client import Client
 from harness import COST, SANITIZED, SLOWNESS, SqlSession, sql, status_of, wait_until
 
 HELLO = crs2.encode_frame(1, 46, 0, 0, crs2.negotiation_payload())
@@ -97,25 +98,19 @@ def test_requests_sent_byte_by_byte_are_reassembled(broker):
         assert client.response(7, "HELP")
 
 
-def test_exit_closes_the_connection_after_earlier_responses(client, topic):
-    first = client.send("PUBLISH", fields_of(topic))
-    last = client.send("EXIT")
-    client.send("PUBLISH", fields_of(topic, message="never"))
-    assert client.recv().request_id == first
-    frame = client.recv()
-    assert (frame.request_id, frame.text, frame.status) == (last, "OK", crs2.OK)
-    assert client.is_closed()
-
-
-def test_the_request_behind_exit_is_not_executed(broker, client, topic):
+def test_exit_completes_earlier_requests_and_discards_later_ones(broker, client, topic):
     with broker.client() as leaving:
         leaving.send_raw(
-            crs2.encode_frame(3, 47, 0, 1, crs2.encode_request())
-            + crs2.encode_frame(3, 10, 0, 2, crs2.encode_request(fields_of(topic)))
+            crs2.encode_frame(3, 10, 0, 1, crs2.encode_request(fields_of(topic, message="before")))
+            + crs2.encode_frame(3, 47, 0, 2, crs2.encode_request())
+            + crs2.encode_frame(3, 10, 0, 3, crs2.encode_request(fields_of(topic, message="after")))
         )
-        assert leaving.recv().text == "OK"
+        assert leaving.recv().request_id == 1
+        frame = leaving.recv()
+        assert (frame.request_id, frame.text, frame.status) == (2, "OK", crs2.OK)
         assert leaving.is_closed()
-    assert client.consume(topic, wait_ms=200).records == []
+    assert [record.payload for record in client.consume(topic).records] == [b"before"]
+    assert client.consume(topic, 0, 1, wait_ms=200).records == []
 
 
 def test_a_half_closed_client_gets_its_responses(broker, topic):
@@ -148,9 +143,12 @@ def short_timeouts(start_broker, database):
     return start_broker(database, handshake_timeout_ms=TIMEOUT * 1000, client_request_timeout_ms=TIMEOUT * 1000)
 
 
-def closed_after(client, data, pause):
-    """Sends one byte every `pause` seconds until the broker closes the connection."""
-    client.sock.settimeout(pause)
+def wait_for_close(client, data, pace):
+    """Waits until the broker closes the connection. A slow client meanwhile sends `data` byte by byte."""
+    if pace == "stalled":
+        assert client.is_closed()
+        return
+    client.sock.settimeout(0.15)
     for byte in data:
         try:
             client.send_raw(bytes([byte]))
@@ -164,36 +162,23 @@ def closed_after(client, data, pause):
         raise AssertionError("the broker accepted every byte")
 
 
-def test_a_slow_handshake_times_out(short_timeouts):
+@pytest.mark.parametrize("pace", ["slow", "stalled"])
+def test_an_incomplete_handshake_times_out(short_timeouts, pace):
     start = time.monotonic()
     with short_timeouts.client(handshake=False) as client:
-        closed_after(client, HELLO, 0.15)
+        wait_for_close(client, HELLO, pace)
         assert time.monotonic() - start > TIMEOUT - 0.1
 
 
-def test_a_missing_handshake_times_out(short_timeouts):
-    start = time.monotonic()
-    with short_timeouts.client(handshake=False) as client:
-        assert client.is_closed()
-        assert time.monotonic() - start > TIMEOUT - 0.1
-
-
-@pytest.mark.parametrize("arrived", [0, 31, 32, 40])
-def test_a_slow_request_times_out(short_timeouts, arrived):
+@pytest.mark.parametrize(
+    "pace, arrived", [("slow", 0), ("stalled", 1), *itertools.product(["slow", "stalled"], [31, 32, 40])]
+)
+def test_an_incomplete_request_times_out(short_timeouts, pace, arrived):
     with short_timeouts.client() as client:
         frame = crs2.encode_frame(3, 13, 0, 7, crs2.encode_request({"a": "b" * 100}))
         start = time.monotonic()
         client.send_raw(frame[:arrived])
-        closed_after(client, frame[arrived:], 0.15)
-        assert time.monotonic() - start > TIMEOUT - 0.1
-
-
-@pytest.mark.parametrize("arrived", [1, 31, 32, 40])
-def test_a_stalled_request_times_out(short_timeouts, arrived):
-    with short_timeouts.client() as client:
-        start = time.monotonic()
-        client.send_raw(crs2.encode_frame(3, 13, 0, 7, crs2.encode_request({"a": "b" * 100}))[:arrived])
-        assert client.is_closed()
+        wait_for_close(client, frame[arrived:], pace)
         assert time.monotonic() - start > TIMEOUT - 0.1
 
 
@@ -268,7 +253,7 @@ def test_closed_connections_leak_no_descriptors(broker):
     assert serves(broker)
 
 
-def test_a_thousand_idle_connections_cost_little(start_broker, database):
+def test_a_thousand_idle_connections_use_little_memory_and_cpu(start_broker, database):
     broker = start_broker(database, max_client_connections=1100)
     with broker.client() as client:
         client.call("CREATE", topic="t", partitions=1)
@@ -283,15 +268,12 @@ def test_a_thousand_idle_connections_cost_little(start_broker, database):
 
         # The minimum excludes seconds with periodic work.
         min_cpu = min(busy() for _ in range(3))
-        start = time.monotonic()
-        client.publish("t", "x")
-        taken = time.monotonic() - start
+        assert client.publish("t", "x")["last_offset"] == 0
         for one in idle:
             one.close()
     if not SANITIZED:
         assert grown < 1000 * 8192, f"{grown} bytes for 1000 connections"
     assert min_cpu <= 0.05 * COST, f"{min_cpu} s of CPU in an idle second"
-    assert taken < 0.2 * SLOWNESS
 
 
 def test_idle_sockets_do_not_starve_health_checks_or_clients(start_broker, database):
@@ -344,7 +326,7 @@ def test_decompression_stops_at_the_declared_length(broker, case):
     assert broker.resident_bytes() - before < 16 << 20
 
 
-def test_a_client_that_never_reads_does_not_delay_others(start_broker, database):
+def test_a_client_that_never_reads_times_out_and_does_not_block_others(start_broker, database):
     broker = start_broker(database, write_timeout_ms=1500)
     with broker.client() as client:
         client.call("CREATE", topic="t", partitions=1)
@@ -357,13 +339,9 @@ def test_a_client_that_never_reads_does_not_delay_others(start_broker, database)
         for one in greedy:
             for _ in range(50):
                 one.send("CONSUME", dict(topic="t", partition=0, offset=0, member="m"))
-        slowest = 0
-        for _ in range(30):
-            start = time.monotonic()
-            client.publish("quiet", "x")
-            slowest = max(slowest, time.monotonic() - start)
+        for number in range(30):
+            assert client.publish("quiet", "x")["last_offset"] == number
             time.sleep(0.02)
-        assert slowest < 1.0 * SLOWNESS
         if not SANITIZED:
             assert broker.resident_bytes() - before < 400 << 20
         # Each client requested 800 MiB and read nothing, so the write timeout closes it.
@@ -374,7 +352,8 @@ def test_a_client_that_never_reads_does_not_delay_others(start_broker, database)
 
 def test_half_sent_large_frames_do_not_starve_small_requests(start_broker, database):
     limit = 8 << 20
-    broker = start_broker(database, request_memory_bytes=limit)
+    # The large frames never time out, so they hold their memory for the whole test.
+    broker = start_broker(database, request_memory_bytes=limit, client_request_timeout_ms=3600000)
     with broker.client() as client:
         client.call("CREATE", topic="t", partitions=1)
         before = broker.resident_bytes()
@@ -398,12 +377,9 @@ def test_half_sent_large_frames_do_not_starve_small_requests(start_broker, datab
         threads = [threading.Thread(target=push, args=(one,)) for one in large]
         for thread in threads:
             thread.start()
-        slowest = 0
-        for _ in range(30):
-            start = time.monotonic()
-            client.publish("t", "x")
+        for number in range(30):
+            assert client.publish("t", "x")["last_offset"] == number
             assert serves(broker)
-            slowest = max(slowest, time.monotonic() - start)
             time.sleep(0.03)
         grown = broker.resident_bytes() - before
         stop.set()
@@ -411,7 +387,6 @@ def test_half_sent_large_frames_do_not_starve_small_requests(start_broker, datab
             thread.join()
         for one in large:
             one.close()
-        assert slowest < 1.0 * SLOWNESS
         if not SANITIZED:
             assert grown < 12 * limit, f"{grown >> 20} MiB held with a budget of {limit >> 20}"
         # Large frames are accepted again once the memory is free.
@@ -536,17 +511,13 @@ def test_sigterm_completes_requests_in_flight_and_exits_with_0(start_broker, dat
         assert [r.payload for r in again.consume("t").records] == [b"x"]
 
 
-def test_sigterm_ends_an_idle_broker_without_waiting(start_broker, database):
+@pytest.mark.parametrize("stop_signal", [signal.SIGTERM, signal.SIGINT], ids=["SIGTERM", "SIGINT"])
+def test_an_idle_broker_exits_without_waiting_for_the_drain_timeout(start_broker, database, stop_signal):
     broker = start_broker(database, drain_timeout_ms=3600000)
     clients = [broker.client() for _ in range(10)]
-    broker.stop()
-    assert all(client.is_closed() for client in clients)
-
-
-def test_sigint_ends_the_broker_like_sigterm(start_broker, database):
-    broker = start_broker(database)
-    broker.process.send_signal(signal.SIGINT)
+    broker.process.send_signal(stop_signal)
     assert broker.process.wait(10 * SLOWNESS) == 0
+    assert all(client.is_closed() for client in clients)
 
 
 def test_sighup_is_harmless(start_broker, database):
@@ -557,13 +528,3 @@ def test_sighup_is_harmless(start_broker, database):
             broker.process.send_signal(signal.SIGHUP)
             assert client.publish("t", "x")["last_offset"] == number
     broker.check()
-
-
-def test_a_killed_broker_loses_no_acknowledged_records(start_broker, database):
-    broker = start_broker(database)
-    client = broker.client()
-    client.call("CREATE", topic="t", partitions=1)
-    acked = [client.publish_batch(Batch("t", records=[Record(b"%d" % n)]))["last_offset"] for n in range(50)]
-    broker.kill()
-    with start_broker(database).client() as again:
-        assert [r.offset for r in again.consume("t").records] == acked

@@ -85,7 +85,7 @@ def test_sessions_do_not_inherit_the_defaults_of_the_database(database, start_br
     assert seen() == [expected] * 3
 
 
-def test_a_silent_member_expires_whatever_the_date_style(database, start_broker):
+def test_member_expiry_does_not_depend_on_datestyle(database, start_broker):
     set_defaults(database, UNUSUAL)
     broker = start_broker(database, consumer_session_timeout_ms=300, consumer_heartbeat_check_ms=100)
     with broker.client() as client:
@@ -105,7 +105,7 @@ def test_the_printed_schema_does_not_depend_on_the_defaults_of_the_database(data
 
 
 @pytest.mark.parametrize("encoding, works", [("LATIN1", False), ("SQL_ASCII", True)])
-def test_a_database_must_be_able_to_store_any_text(cluster, encoding, works):
+def test_the_database_encoding_must_be_able_to_store_any_text(cluster, encoding, works):
     name = f"encoded_{encoding.lower()}"
     sql(cluster.dsn, f"CREATE DATABASE {name} TEMPLATE template0 ENCODING '{encoding}' LOCALE 'C'")
     done = migrate(dsn_with(cluster.dsn, dbname=name))

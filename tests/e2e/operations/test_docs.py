@@ -133,7 +133,7 @@ def test_the_quickstart_shows_the_same_records_in_every_client(checkout):
     assert "carol  cherries" in afterwards
 
 
-def test_the_examples_of_event_streams_work(checkout):
+def test_the_event_stream_examples_work(checkout):
     run_lines(checkout, ["build/" + line for line in indented("docs/guides/event-streams.md", "Event streams")])
     sql(checkout.dsn, "\n".join(indented("docs/guides/event-streams.md", "In SQL")))
     assert sql(checkout.dsn, "SELECT max(version) FROM pgcursus.read_stream('order-events', 'order-123')") == [["3"]]
@@ -152,7 +152,7 @@ def test_the_import_script_copies_a_registry_and_may_be_repeated(start_broker, c
             assert new.get(path) == old.get(path)
 
 
-def test_the_statements_of_the_security_guide_leave_a_working_broker(start_broker, database):
+def test_the_broker_works_after_the_hardening_in_the_security_guide(start_broker, database):
     start_broker(database).stop()
     page = (DOCS / "operations/security.md").read_text()
     sql(

@@ -21,26 +21,15 @@ FENCED_LEADER_EPOCH, UNKNOWN_LEADER_EPOCH, OFFSET_NOT_AVAILABLE = 74, 75, 78
 
 
 class Partition:
-    """Partition 0 of a topic, through Kafka's protocol."""
+    """Partition 0 of a topic, accessed over the Kafka protocol."""
 
     def __init__(self, broker, topic="t"):
         self.client, self.topic = kafka_wire.Client(broker.listen), topic
         self.client.call("api_versions", 0)  # the broker closes a connection that sends nothing
 
     def produce(self, *values, acks=-1, key=None):
-        response = self.client.call(
-            "produce",
-            9,
-            acks=acks,
-            timeout_ms=10000,
-            topic_data=[
-                {
-                    "name": self.topic,
-                    "partition_data": [{"index": 0, "records": {"records": [[key, value] for value in values]}}],
-                }
-            ],
-        )
-        assert response["responses"][0]["partition_responses"][0]["error_code"] == 0
+        response = self.client.produce_batch(self.topic, {"records": [[key, value] for value in values]}, acks=acks)
+        assert response["error_code"] == 0
 
     def begin_fetch(self, offset=0, wait_ms=0, isolation_level=0, **epochs):
         self.client.begin(
@@ -153,7 +142,7 @@ def test_a_broker_advances_the_high_watermark_of_its_own_appends(replicated, sta
     assert int(sql(dsn, "SELECT count(*) FROM pgcursus_internal.high_watermarks")[0][0]) <= 2
 
 
-def test_the_high_watermark_does_not_fall_in_a_failover(pair, start_broker):
+def test_the_high_watermark_does_not_decrease_in_a_failover(pair, start_broker):
     sql(
         pair.primary.dsn, "ALTER SYSTEM SET wal_writer_delay = '10s'; SELECT pg_reload_conf()"
     )  # delays asynchronous commits
@@ -383,7 +372,7 @@ def test_consumers_of_lost_records_learn_where_the_log_diverges(pair, start_brok
     assert values(partition.fetch(1, last_fetched_epoch=0)) == ["new-1", "new-2", "new-3", "cached"]
 
 
-def test_a_crs2_connection_does_not_continue_at_a_position_that_was_lost(pair, start_broker):
+def test_a_crs2_consumer_gets_offset_out_of_range_after_the_log_diverges(pair, start_broker):
     dsn = pair.create_database()
     broker = start_broker(dsn)
     create(broker, "t").produce("a", "b")
@@ -452,7 +441,7 @@ def test_a_consumer_of_a_truncated_topic_learns_that_its_epoch_ended_at_offset_0
     assert [partition.end_of_epoch(epoch) for epoch in (0, 1)] == [(0, 0), (1, 4)]
 
 
-def test_a_crash_begins_an_epoch_and_a_restart_does_not(make_cluster, start_broker):
+def test_a_postgresql_crash_bumps_the_leader_epoch_and_a_clean_restart_does_not(make_cluster, start_broker):
     cluster = make_cluster()
     broker = start_broker(cluster.create_database())
     partition = create(broker)
@@ -474,7 +463,7 @@ def test_a_crash_begins_an_epoch_and_a_restart_does_not(make_cluster, start_brok
     assert (later.epoch(), later.end_of_epoch(0)) == (epochs[2], (0, 0)), "a topic of the same name may have been lost"
 
 
-def test_a_restored_dump_has_a_later_epoch_than_its_origin_ever_had(cluster, database, start_broker, tmp_path):
+def test_a_restored_dump_gets_a_higher_leader_epoch_than_the_source_database(cluster, database, start_broker, tmp_path):
     broker = start_broker(database)
     partition = create(broker)
     partition.produce("in the dump")
@@ -512,14 +501,7 @@ def test_a_sequence_gap_after_a_retriable_failure_is_retriable(broker, make_topi
 
     def produce(client, name, sequence):
         records = {"records": [[None, "v"]], "producer_id": 7, "producer_epoch": 0, "base_sequence": sequence}
-        response = client.call(
-            "produce",
-            9,
-            acks=-1,
-            timeout_ms=10000,
-            topic_data=[{"name": name, "partition_data": [{"index": 0, "records": records}]}],
-        )
-        return response["responses"][0]["partition_responses"][0]["error_code"]
+        return client.produce_batch(name, records)["error_code"]
 
     client = kafka_wire.Client(broker.listen)
     assert [produce(client, topic, sequence) for sequence in (0, 2)] == [0, OUT_OF_ORDER_SEQUENCE_NUMBER]
@@ -530,7 +512,7 @@ def test_a_sequence_gap_after_a_retriable_failure_is_retriable(broker, make_topi
 # ---- several brokers -----------------------------------------------------------------------------
 
 
-def test_a_fetch_that_does_not_wait_sees_what_another_broker_has_acknowledged(broker, first, second, topic):
+def test_an_immediate_fetch_sees_records_acknowledged_by_another_broker(broker, first, second, topic):
     partition = Partition(broker, topic)
     for offset in range(100):
         assert first.fetch(topic, offset, wait_ms=1)["records"] == values(partition.fetch(offset, wait_ms=1)) == []

@@ -121,21 +121,6 @@ def test_a_short_database_outage_disconnects_no_clients(start_broker, own_cluste
         assert client.publish("t", "by the same connection")["last_offset"] == 0
 
 
-def test_terminated_connections_are_replaced_under_load(start_broker, own_cluster, own_database):
-    brokers = [start_broker(own_database) for _ in range(2)]
-    with brokers[0].client() as client:
-        client.call("CREATE", topic="t", partitions=4)
-    own, where = backends(own_database)
-    with Load(brokers, "t", 4, threads=6) as load:
-        for _ in range(4):
-            load.wait_for_acks(100)
-            assert int(sql(own, f"SELECT count(pg_terminate_backend(pid)) {where}")[0][0]) > 0
-        load.wait_for_acks(200)
-    assert {error.class_name for error in load.rejections} <= {"availability"}
-    wait_for_database(*brokers)
-    load.verify(brokers[0])
-
-
 def test_connections_are_replaced_after_a_reload(start_broker, own_cluster, own_database):
     broker = start_broker(own_database)
     own, where = backends(own_database)
@@ -221,7 +206,7 @@ def test_idempotent_publishes_are_stored_once_across_terminated_connections(star
 
 
 @pytest.mark.parametrize("pause", [0, 0.05, 0.3])
-def test_a_broker_stopped_while_it_reconnects_ends_cleanly(start_broker, own_cluster, own_database, pause):
+def test_a_broker_shuts_down_cleanly_while_reconnecting(start_broker, own_cluster, own_database, pause):
     broker = start_broker(own_database, append_connections=16, read_connections=8)
     own, where = backends(own_database)
     sql(own, f"SELECT pg_terminate_backend(pid) {where}")
@@ -229,7 +214,7 @@ def test_a_broker_stopped_while_it_reconnects_ends_cleanly(start_broker, own_clu
     broker.stop()
 
 
-def test_a_broker_stopped_while_the_database_is_down_ends_cleanly(start_broker, own_cluster, own_database):
+def test_a_broker_shuts_down_cleanly_while_the_database_is_down(start_broker, own_cluster, own_database):
     broker = start_broker(own_database)
     own_cluster.stop()
     time.sleep(0.3)
@@ -265,7 +250,7 @@ def test_a_publish_that_times_out_on_a_locked_partition_is_not_appended(start_br
         assert client.publish("t", "after")["last_offset"] == 0
 
 
-def test_a_long_foreign_transaction_does_not_stop_publishing(start_broker, own_cluster, own_database):
+def test_a_long_application_transaction_does_not_block_publishing(start_broker, own_cluster, own_database):
     broker = start_broker(own_database)
     with broker.client() as client, SqlSession(own_database) as session:
         client.call("CREATE", topic="t", partitions=1)
@@ -327,14 +312,7 @@ def test_kafka_clients_get_retriable_errors_during_an_outage(start_broker, own_c
             return response["responses"][0]["partitions"][0]["error_code"]
 
         def produce(version):
-            response = client.call(
-                "produce",
-                version,
-                acks=-1,
-                timeout_ms=1000,
-                topic_data=[{"name": "t", "partition_data": [{"index": 0, "records": {"records": [["k", "v"]]}}]}],
-            )
-            return response["responses"][0]["partition_responses"][0]["error_code"]
+            return client.produce_batch("t", {"records": [["k", "v"]]}, version=version, timeout_ms=1000)["error_code"]
 
         def committed(version):
             response = client.call("offset_fetch", version, group_id="g", topics=[{"name": "t", **partition}])

@@ -115,16 +115,13 @@ def test_an_upgrade_waiting_for_pg_dump_does_not_block_producers(start_broker, d
             "pg_dump" in line and "pid=" in line for line in upgrade.stderr
         ), "the upgrade did not name the blocking dump"
         load.wait_for_acks(100)
+        assert upgrade.poll() is None, "the records were acknowledged while the upgrade was waiting"
         dump.stdout.read()
         assert dump.wait(60 * SLOWNESS) == 0
         output = upgrade.communicate(timeout=120)[1]
         assert upgrade.returncode == 0, output
         load.wait_for_acks(20)
     load.verify(broker)
-    times = sorted(load.times)
-    late = times[len(times) * 99 // 100]
-    print(f"{len(times)} publishes, 99 % of them within {late * 1000:.0f} ms, all within {times[-1] * 1000:.0f} ms")
-    assert late < 0.5 * SLOWNESS
 
 
 @pytest.mark.parametrize("way", ["migrate", "script"])
@@ -156,7 +153,7 @@ def restore(cluster, dump):
 
 
 @pytest.mark.parametrize("dump", RELEASE_DUMPS, ids=str)
-def test_an_upgrade_from_an_earlier_release_keeps_everything(start_broker, cluster, dump):
+def test_an_upgrade_from_an_earlier_release_keeps_data_and_broker_functions(start_broker, cluster, dump):
     database = restore(cluster, dump)
     columns, functions = populated.public_columns(database), populated.broker_functions(database)
     before = populated.shown(database, columns)

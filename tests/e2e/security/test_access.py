@@ -112,7 +112,7 @@ def test_a_group_requires_read_access_to_all_its_topics(as_user, new_name):
     # A policy change applies at the next heartbeat on every broker.
     other = as_user("ledger", 1)
     other.call("HEARTBEAT", **membership)
-    boss.call("CREATE", topic=f"{stem}.secret", read_acl="nobody")
+    boss.call("CREATE", topic=f"{stem}.secret", read_acl="unknown_user")
     for client in (ledger, other):
         wait_until(
             lambda: error_of(client, "HEARTBEAT", membership) == "NOT_AUTHORIZED_FOR_TOPIC", what="the new policy"

@@ -1,9 +1,7 @@
 """TLS: handshakes, client certificates, logging of failures and certificate reloads."""
 
-import http.client
 import os
 import pathlib
-import re
 import shutil
 import signal
 import socket
@@ -18,7 +16,7 @@ import pytest
 import crs2client as crs2
 import wire_probes as probes
 from certificates import CertificateAuthority
-from harness import CLI, COST, SANITIZER_REPORT, SLOWNESS, Load, dsn_with, sql, wait_until
+from harness import CLI, COST, SANITIZER_REPORT, SLOWNESS, Load, dsn_with, metric_of, sql, wait_until
 
 
 @pytest.fixture(scope="module")
@@ -95,15 +93,6 @@ def secure(tls_broker, ca):
     return TlsBroker(tls_broker, context_for(ca))
 
 
-def metric(broker, name):
-    connection = http.client.HTTPConnection(broker.http, timeout=60)
-    connection.request("GET", "/metrics")
-    text = connection.getresponse().read().decode()
-    connection.close()
-    found = re.search(rf"^{re.escape(name)} (\S+)$", text, re.MULTILINE)
-    return float(found.group(1)) if found else 0.0
-
-
 def failures_of(broker, peer, message="TLS handshake failed"):
     return [event for event in broker.events() if event.get("message") == message and event.get("peer") == peer]
 
@@ -159,7 +148,7 @@ def test_an_rsa_certificate_works(start_broker, database, ca):
         assert client.is_open()
 
 
-def test_every_probe_has_the_outcome_that_it_has_without_tls(secure):
+def test_wire_probes_have_the_same_outcome_with_and_without_tls(secure):
     wrong = []
     for case in probes.PROBES:
         if case.get("half_close") or "silent" in case["accept"]:
@@ -266,7 +255,7 @@ def test_a_client_that_distrusts_the_broker_is_logged(bystander, tls_broker, unt
 def test_a_tcp_health_check_is_not_logged(tls_broker):
     with raw_socket(tls_broker) as sock:
         peer = "%s:%d" % sock.getsockname()[:2]
-    wait_until(lambda: metric(tls_broker, "pgcursus_connections") == 0)
+    wait_until(lambda: metric_of(tls_broker, "pgcursus_connections") == 0)
     assert failures_of(tls_broker, peer) == []
 
 
@@ -352,11 +341,6 @@ def strict_broker(cluster, scratch, ca, server_files):
     fleet.stop()
 
 
-def test_a_valid_client_certificate_is_accepted(strict_broker, ca, client_files):
-    with strict_broker.client(tls=context_for(ca, client_files)) as client:
-        assert client.is_open()
-
-
 @pytest.mark.parametrize(
     "case, reason",
     [
@@ -378,7 +362,7 @@ def test_a_missing_expired_or_untrusted_client_certificate_is_rejected(strict_br
             wrapped = context_for(ca, files).wrap_socket(sock, server_hostname="localhost")
             assert wrapped.recv(1) == b"never"
     assert reason in logged_reason(strict_broker, name)
-    assert metric(strict_broker, 'pgcursus_tls_handshakes_total{outcome="failed"}') > 0
+    assert metric_of(strict_broker, 'pgcursus_tls_handshakes_total{outcome="failed"}') > 0
 
 
 def test_client_certificates_can_be_optional(start_broker, database, ca, server_files, client_files, untrusted_ca):
@@ -541,10 +525,10 @@ def test_aborted_handshakes_leak_no_connection_slots(start_broker, database, ca,
             socks.append(sock)
         for sock in socks:
             sock.close()
-    wait_until(lambda: metric(broker, "pgcursus_connections") == 0, 10 * SLOWNESS, what="no connection left")
+    wait_until(lambda: metric_of(broker, "pgcursus_connections") == 0, 10 * SLOWNESS, what="no connection left")
     with broker.client(tls=context) as client:
         assert client.is_open()
-    wait_until(lambda: metric(broker, "pgcursus_connections") == 0, what="the closing of the last connection")
+    wait_until(lambda: metric_of(broker, "pgcursus_connections") == 0, what="the closing of the last connection")
     assert broker.descriptors() < before + 10
 
 

@@ -116,7 +116,7 @@ def test_the_delay_is_the_age_of_the_oldest_outbox_record(database, start_broker
         )
 
 
-def test_no_interface_deletes_the_topic_of_an_outbox(database, start_broker):
+def test_every_interface_rejects_deleting_an_outbox_topic(database, start_broker):
     broker = start_broker(database)
     sql(
         database,

@@ -111,7 +111,7 @@ def test_a_share_group_is_described_and_its_offsets_are_reset(broker, first, sec
     produce(first, topic, b"a", b"b", b"c")
     ann.fetch()
     ann.acknowledge((0, 0, 0, [ACCEPT]))
-    groups = second.call("share_group_describe", group_ids=[group, "nobody", group])["groups"]
+    groups = second.call("share_group_describe", group_ids=[group, "unknown_group", group])["groups"]
     assert [(g["state"], len(g["members"])) for g in groups] == [
         ("Stable", 1),
         ("", 0),

@@ -107,7 +107,7 @@ def test_topics_and_partitions_are_views(shared, client, make_topic):
     ) == [["0", "0", "0"], ["1", "0", "1"]]
 
 
-def test_headers_and_absent_payloads_of_sql_reach_clients(shared, client, topic):
+def test_headers_and_null_payloads_published_in_sql_reach_clients(shared, client, topic):
     headers = {"trace": "4f1", "raw": {"base64": "AP8="}, "none": None}
     literal = json.dumps(headers)
     sql(

@@ -217,7 +217,7 @@ def test_reads_heartbeats_and_acks_1_continue_while_changes_wait_for_the_standby
         assert all(result.result(60 * SLOWNESS) for result in results)
 
 
-def test_sql_functions_that_find_their_work_done_wait_for_the_standby(standby, start_broker):
+def test_repeated_idempotent_sql_calls_wait_for_the_standby(standby, start_broker):
     dsn = standby.primary.create_database()
     with start_broker(dsn).client() as client:
         client.call("CREATE", topic="e", partitions=1, event_sourcing=True, aggregate_replay=True, idempotent=True)

@@ -1,25 +1,19 @@
 """The housekeeping leader: election, takeover and removal of deleted logs."""
 
-import re
-import urllib.request
 
 import pytest
 
 import harness
-from harness import sql, wait_until
+from harness import metric_of, sql, wait_until
 
 
-def metric(broker, name, task=None):
-    """Returns the value of a metric, or None if it is not exported."""
-    with urllib.request.urlopen(f"http://{broker.http}/metrics", timeout=60) as response:
-        text = response.read().decode()
-    label = re.escape('{task="%s"}' % task) if task else ""
-    found = re.search(rf"^{name}{label} (\S+)$", text, re.MULTILINE)
-    return float(found.group(1)) if found else None
+def removal_metric(broker, name):
+    """Returns a housekeeping metric of the task that removes deleted logs, or 0 if it is not exported."""
+    return metric_of(broker, f'pgcursus_housekeeping_{name}{{task="removed_logs"}}') or 0
 
 
 def is_housekeeping_leader(broker):
-    return metric(broker, "pgcursus_housekeeping_active") == 1
+    return metric_of(broker, "pgcursus_housekeeping_active") == 1
 
 
 @pytest.fixture
@@ -74,25 +68,20 @@ def test_only_the_housekeeping_leader_removes_a_deleted_log(brokers):
     leader, (other,) = leader_of(brokers)
     log = leave_a_removed_log(other)
     wait_until_removed(leader.dsn, log)
-    assert metric(leader, "pgcursus_housekeeping_rows_total", "removed_logs") >= 52
-    assert metric(leader, "pgcursus_housekeeping_steps_total", "removed_logs") >= 2
-    assert metric(leader, "pgcursus_housekeeping_step_seconds_sum", "removed_logs") > 0
+    assert removal_metric(leader, "rows_total") >= 52
+    assert removal_metric(leader, "steps_total") >= 2
+    assert removal_metric(leader, "step_seconds_sum") > 0
     assert not [e for e in leader.events() if e["message"] == "a housekeeping step failed"]
-    assert metric(other, "pgcursus_housekeeping_steps_total", "removed_logs") in (0, None)
+    assert removal_metric(other, "steps_total") == 0
 
 
-def test_another_broker_takes_over_from_a_killed_leader(brokers):
+@pytest.mark.parametrize("way", ["kill", "stop"])
+def test_another_broker_takes_over_when_the_leader_exits(brokers, way):
     leader, (other,) = leader_of(brokers)
-    leader.kill()
+    getattr(leader, way)()
     log = leave_a_removed_log(other)
     wait_until(lambda: is_housekeeping_leader(other), 5 * harness.SLOWNESS, what="the takeover")
     wait_until_removed(other.dsn, log)
-
-
-def test_another_broker_takes_over_from_a_stopped_leader(brokers):
-    leader, (other,) = leader_of(brokers)
-    leader.stop()
-    wait_until(lambda: is_housekeeping_leader(other), 5 * harness.SLOWNESS, what="the takeover")
 
 
 def test_a_lost_housekeeping_connection_is_replaced(brokers):
@@ -120,9 +109,7 @@ def test_a_failed_step_is_counted_logged_and_retried(brokers):
         "INSERT INTO pgcursus_internal.removed_logs (log_id, partition_count)"
         " SELECT log_id, 1 FROM pgcursus_internal.topic_definitions WHERE name = 'alive'",
     )
-    wait_until(
-        lambda: (metric(leader, "pgcursus_housekeeping_errors_total", "removed_logs") or 0) >= 2, 10 * harness.SLOWNESS
-    )
+    wait_until(lambda: removal_metric(leader, "errors_total") >= 2, 10 * harness.SLOWNESS)
     assert any(e["message"] == "a housekeeping step failed" and e["task"] == "removed_logs" for e in leader.events())
     with other.client() as client:
         client.publish("alive", b"still here")

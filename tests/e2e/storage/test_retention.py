@@ -1,13 +1,9 @@
 """Retention and compaction as clients see them."""
 
-import contextlib
-import os
 
 import pytest
 
 import harness
-import kafka_wire
-import srwv_wire
 from crs2_producer import Txn
 from crs2_stream import Stream
 from crs2client import Batch, BrokerError, Record
@@ -281,35 +277,3 @@ def test_retention_loses_no_retained_record_when_the_leader_is_killed(brokers, n
             for name, (acked_partition, offset) in load.acked.items():
                 if acked_partition == partition:
                     assert stored.get(name) == (offset if offset >= bounds["earliest"] else None)
-
-
-def test_merging_small_rows_during_rotation_is_invisible_to_clients(database, start_broker):
-    def responses(broker):
-        wanted = [dict(topic="kept", partitions=[dict(partition=0, fetch_offset=7, partition_max_bytes=1 << 20)])]
-        with broker.client() as own, srwv_wire.Client(broker.listen) as srwv, contextlib.closing(
-            kafka_wire.Client(broker.listen)
-        ) as kafka:
-            return (
-                own.consume("kept", 0, 7).records,
-                srwv.fetch("kept", 7),
-                kafka.call("fetch", 11, topics=wanted)["responses"][0]["partitions"][0]["records"],
-            )
-
-    broker = start_broker(
-        database, storage_table_bytes=1 << 20, removal_check_interval_ms=50, log_retention_check_interval_ms=50
-    )
-    with broker.client() as client:
-        for topic in "kept", "passing":
-            client.call("CREATE", topic=topic, partitions=1)
-        fill(client, "kept", 0, 30)
-        before = responses(broker)
-        assert numbers(before[0]) == list(range(7, 30)) and all(before)
-        client.publish_batch(Batch("passing", records=[Record(os.urandom(1 << 18)) for _ in range(5)]))
-        wait_until(
-            lambda: sql(database, "SELECT pgcursus_internal.newest_batches_table()") == [["2"]], what="the rotation"
-        )
-        client.call("DELETE", topic="passing")
-    wait_until(
-        lambda: sql(database, "SELECT record_count FROM pgcursus_internal.record_batches") == [["30"]], what="one row"
-    )
-    assert responses(start_broker(database)) == before

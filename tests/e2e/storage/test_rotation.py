@@ -36,7 +36,7 @@ def primary(make_cluster):
 
 @pytest.fixture(scope="module")
 def standby(primary, scratch):
-    directory = scratch / "slices-standby"
+    directory = scratch / "rotation-standby"
     try:
         yield primary._call(
             "standby", directory, primary.directory, *primary.settings, "--conf", "wal_receiver_status_interval=1"
@@ -90,7 +90,7 @@ def results(session):
     return [session.run(f"SAVEPOINT s; {query}; ROLLBACK TO s")[0] for query in READERS]
 
 
-def test_a_standby_without_feedback_gets_an_error_from_every_reader(primary, standby, source):
+def test_reads_on_a_standby_without_feedback_fail_with_snapshot_too_old(primary, standby, source):
     configure(standby, hot_standby_feedback="off", primary_slot_name="")
     # The open transaction prevents pruning, whose replay would terminate the standby's session before the query.
     with SqlSession(primary.dsn) as writer:

@@ -233,14 +233,7 @@ class Log:
             max_timestamp=max(r.timestamp for r in records),
             **header,
         )
-        response = self.kafka.call(
-            "produce",
-            12,
-            transactional_id=transactional_id,
-            acks=-1,
-            timeout_ms=60000,
-            topic_data=[{"name": self.topic, "partition_data": [{"records": batch}]}],
-        )["responses"][0]["partition_responses"][0]
+        response = self.kafka.produce_batch(self.topic, batch, version=12, transactional_id=transactional_id)
         assert response["error_code"] == 0, response
         return response["base_offset"]
 
