@@ -17,7 +17,10 @@ static struct tls_files files_of(const struct config *config) {
   return (struct tls_files){.certificate = config->tls_cert_path,
                             .key = config->tls_key_path,
                             .client_ca = config->tls_ca_path,
-                            .requires_client_certificate = config->require_client_cert};
+                            .requires_client_certificate = config->require_client_cert,
+                            .ciphers = config->tls_ciphers,
+                            .tls13_ciphers = config->tls13_ciphers,
+                            .requires_tls13 = config->tls_min_version == CONFIG_TLS_1_3};
 }
 
 static void report_certificate(const struct config *config, const struct tls_server *tls) {

@@ -82,6 +82,8 @@ struct config_groups {
   unsigned count;
 };
 
+enum config_tls_version { CONFIG_TLS_1_2, CONFIG_TLS_1_3 };
+
 /* When SRWV responses are compressed. */
 enum config_srwv_compression { CONFIG_SRWV_PLAIN, CONFIG_SRWV_ON_DEMAND, CONFIG_SRWV_ALWAYS };
 
@@ -116,6 +118,9 @@ struct config {
   char *tls_key_path;
   char *tls_ca_path; /* "" = client certificates are not checked */
   bool require_client_cert;
+  char *tls_ciphers;
+  char *tls13_ciphers;
+  unsigned tls_min_version; /* enum config_tls_version */
   bool enable_sasl;
   struct config_users sasl_users;
   bool allow_everyone_if_no_acl_found;

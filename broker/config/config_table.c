@@ -39,6 +39,8 @@ static const char *const log_level_names[] = {"debug", "info", "warn", "error", 
 static const char *const log_format_names[] = {"text", "json", NULL};
 /* ... and enum config_srwv_compression. */
 static const char *const srwv_compression_names[] = {"off", "on-demand", "always", NULL};
+/* ... and enum config_tls_version. */
+static const char *const tls_version_names[] = {"1.2", "1.3", NULL};
 
 const struct config_setting config_settings[] = {
     ROW("General", config, CONFIG_TEXT, CONFIG_NOT_IN_FILE, "",
@@ -92,6 +94,12 @@ const struct config_setting config_settings[] = {
         "PEM file with the CA certificates used to verify client certificates."),
     BOOLEAN(NULL, require_client_cert, "false",
             "Reject clients that present no certificate (mutual TLS)."),
+    ROW(NULL, tls_ciphers, CONFIG_TEXT, CONFIG_RELOADABLE, "",
+        "OpenSSL cipher list for TLS 1.2. If empty, only ECDHE with AES-GCM or ChaCha20-Poly1305 "
+        "is allowed."),
+    ROW(NULL, tls13_ciphers, CONFIG_TEXT, CONFIG_RELOADABLE, "",
+        "Colon-separated cipher suites for TLS 1.3. If empty, OpenSSL's default applies."),
+    CHOICE(tls_min_version, "1.2", tls_version_names, "Minimum TLS version: 1.2 or 1.3."),
     BOOLEAN(NULL, enable_sasl, "false",
             "Require clients to authenticate. Once enabled, it applies to every broker on this "
             "database."),

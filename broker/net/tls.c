@@ -96,12 +96,26 @@ static bool set_rules(SSL_CTX *context) {
          SSL_CTX_set_num_tickets(context, 0) == 1;
 }
 
+static bool use_ciphers(SSL_CTX *context, const struct tls_files *files, char **reason) {
+  const char *ciphers = files->ciphers && *files->ciphers ? files->ciphers : TLS_DEFAULT_CIPHERS;
+  if (SSL_CTX_set_cipher_list(context, ciphers) != 1) {
+    return fail(reason, "tls_ciphers", ciphers, "no TLS 1.2 cipher matches");
+  }
+  if (files->tls13_ciphers && *files->tls13_ciphers &&
+      SSL_CTX_set_ciphersuites(context, files->tls13_ciphers) != 1) {
+    return fail(reason, "tls13_ciphers", files->tls13_ciphers, "no TLS 1.3 cipher suite matches");
+  }
+  return !files->requires_tls13 || SSL_CTX_set_min_proto_version(context, TLS1_3_VERSION) == 1 ||
+         fail(reason, "tls_min_version", "1.3", NULL);
+}
+
 static SSL_CTX *make_context(const struct tls_files *files, char **reason) {
   ERR_clear_error();
   SSL_CTX *context = SSL_CTX_new(TLS_server_method());
   if (!context || !set_rules(context)) {
     (void)fail(reason, "TLS", NULL, NULL);
-  } else if (use_certificate(context, files->certificate, reason) &&
+  } else if (use_ciphers(context, files, reason) &&
+             use_certificate(context, files->certificate, reason) &&
              use_key(context, files->key, reason) && use_client_ca(context, files, reason)) {
     return context;
   }

@@ -8,6 +8,9 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+/* Forward secrecy and authenticated encryption only (RFC 9325, section 4.2). */
+#define TLS_DEFAULT_CIPHERS "ECDHE+AESGCM:ECDHE+CHACHA20"
+
 struct tls_server;
 
 struct tls_files {
@@ -15,6 +18,9 @@ struct tls_files {
   const char *key;         /* PEM, without a passphrase */
   const char *client_ca;   /* PEM; "" or NULL: do not request client certificates */
   bool requires_client_certificate;
+  const char *ciphers;       /* for TLS 1.2, as in openssl-ciphers(1); "" or NULL: the default */
+  const char *tls13_ciphers; /* colon-separated cipher suites; "" or NULL: OpenSSL's default */
+  bool requires_tls13;
 };
 
 /* Loads the files. On failure returns NULL and sets `*reason`, which the caller frees. */
