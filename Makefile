@@ -25,7 +25,9 @@ FUZZ_PACKAGES := clang libclang-rt-14-dev
 
 # ---------------------------------------------------------------- flavours
 # make SANITIZE=1 ... builds into build-asan/ with AddressSanitizer and UBSan.
+ifeq ($(origin CC),default)
 CC       := gcc
+endif
 SANITIZE ?= 0
 ifeq ($(SANITIZE),1)
 BUILD    := build-asan
@@ -40,8 +42,17 @@ WARNINGS := -Wall -Wextra -Wformat=2 -Wconversion -Wshadow -Wstrict-prototypes -
 DEFINES  := -D_GNU_SOURCE
 PG_CFLAGS := $(shell pkg-config --cflags libpq 2>/dev/null)
 INCLUDES := -Ibroker -Iclient -Iclient/cli -Iclient/lib -Itests/unit/support -I$(BUILD)/gen $(PG_CFLAGS)
-CFLAGS   := -std=c17 $(OPTIMIZE) $(WARNINGS) $(DEFINES) $(INCLUDES) -pthread
-LDFLAGS  := $(OPTIMIZE) -pthread
+
+# _FORTIFY_SOURCE needs optimisation, and hides calls from AddressSanitizer. A packager's own level is kept.
+OPTIMIZED := $(filter-out -O0,$(lastword $(filter -O%,$(OPTIMIZE) $(CFLAGS))))
+FORTIFY   := $(if $(findstring -fsanitize,$(OPTIMIZE) $(CFLAGS))$(findstring _FORTIFY_SOURCE,$(CPPFLAGS) $(CFLAGS)),,\
+               $(if $(OPTIMIZED),-U_FORTIFY_SOURCE -D_FORTIFY_SOURCE=2))
+HARDENING := -fstack-protector-strong -fstack-clash-protection -fPIE $(FORTIFY)
+
+# CPPFLAGS, CFLAGS and LDFLAGS belong to whoever runs make, and come last. OWN_* are set per target.
+ALL_CFLAGS  = -std=c17 $(OPTIMIZE) $(HARDENING) $(WARNINGS) $(DEFINES) $(INCLUDES) -pthread $(OWN_CFLAGS) $(CPPFLAGS) $(CFLAGS)
+ALL_LDFLAGS = $(OPTIMIZE) -pthread -Wl,-z,relro,-z,now,-z,noexecstack $(OWN_LDFLAGS) $(CFLAGS) $(LDFLAGS)
+OWN_LDFLAGS := -pie
 CODEC_LIBS  := -lz -llz4 -lsnappy -lzstd -lisal
 BROKER_LIBS := $(CODEC_LIBS) -lev -lpq -ljson-c -lpcre2-8 -lyaml -lmicrohttpd -lssl -lcrypto -lm
 CLIENT_LIBS := $(CODEC_LIBS) -lssl -lcrypto -lm
@@ -76,25 +87,25 @@ CLI_OBJECTS     := $(call object,$(CLI_SOURCES)) $(BUILD)/obj/gen/command_fields
 UNIT_PROGRAMS   := $(patsubst tests/unit/%.c,$(BUILD)/tests/%,$(UNIT_SOURCES))
 
 # This test makes allocations fail.
-$(BUILD)/tests/library/test_memory: LDFLAGS += -Wl,--wrap=malloc,--wrap=calloc,--wrap=realloc
+$(BUILD)/tests/library/test_memory: private OWN_LDFLAGS += -Wl,--wrap=malloc,--wrap=calloc,--wrap=realloc
 
 .PHONY: build
 build: $(BUILD)/pgcursusd $(BUILD)/pgcursus $(BUILD)/libpgcursus.a ## the broker, the CLI and the client library
 
 define compile
 	$(call say,CC,$<)mkdir -p $(@D)
-	$(Q)$(CC) $(CFLAGS) -MMD -MP -c $< -o $@
+	$(Q)$(CC) $(ALL_CFLAGS) -MMD -MP -c $< -o $@
 endef
 $(BUILD)/obj/%.o: %.c | $(MESSAGES:%=$(BUILD)/gen/%)
 	$(compile)
 
 # The client library may be linked dynamically, and must not abort its host program on a failed assertion.
-$(BUILD)/obj/library/%.o: CFLAGS += -fPIC -DNDEBUG
+$(BUILD)/obj/library/%.o: OWN_CFLAGS += -fPIC -DNDEBUG
 $(BUILD)/obj/library/%.o: %.c
 	$(compile)
 
 # The programs that print their version.
-$(call object,broker/main.c client/cli/main.c bench/load/main.c): CFLAGS += -DPGCURSUS_VERSION='"$(VERSION)"'
+$(call object,broker/main.c client/cli/main.c bench/load/main.c): OWN_CFLAGS += -DPGCURSUS_VERSION='"$(VERSION)"'
 
 $(BUILD)/gen/sql_files.c: tools/embed-sql tools/embed-files tools/sql-comments $(SQL_FILES) $(shell find sql -type d)
 	$(call say,SQL,$@)mkdir -p $(@D)
@@ -143,45 +154,46 @@ $(BUILD)/libpgcursus.a: $(BUILD)/obj/libpgcursus.o
 
 # Raise the number on every incompatible ABI change.
 SHARED_LIBRARY := libpgcursus.so.0
+$(BUILD)/$(SHARED_LIBRARY): OWN_LDFLAGS := -shared
 $(BUILD)/$(SHARED_LIBRARY): $(BUILD)/obj/libpgcursus.o
-	$(call say,LD,$@)$(CC) -shared $(LDFLAGS) -Wl,-soname,$(@F) $< $(CLIENT_LIBS) -o $@
+	$(call say,LD,$@)$(CC) $(ALL_LDFLAGS) -Wl,-soname,$(@F) $< $(CLIENT_LIBS) -o $@
 
 $(BUILD)/pgcursusd: $(BUILD)/obj/broker/main.o $(BUILD)/libbroker.a
-	$(call say,LD,$@)$(CC) $(LDFLAGS) $^ $(BROKER_LIBS) -o $@
+	$(call say,LD,$@)$(CC) $(ALL_LDFLAGS) $^ $(BROKER_LIBS) -o $@
 
 # For the upgrade tests: builds the broker OUTPUT with the SQL files in FOLDER.
 .PHONY: next-release
 next-release: $(BUILD)/obj/broker/main.o $(BUILD)/libbroker.a
 	$(Q)tools/embed-sql $(FOLDER) > $(OUTPUT).c
-	$(Q)$(CC) $(CFLAGS) $(LDFLAGS) $(OUTPUT).c $^ $(BROKER_LIBS) -o $(OUTPUT)
+	$(Q)$(CC) $(ALL_CFLAGS) $(ALL_LDFLAGS) $(OUTPUT).c $^ $(BROKER_LIBS) -o $(OUTPUT)
 
 # The broker with the protocol in tests/toy, whose protocol table replaces broker/protocols.c.
 $(BUILD)/pgcursusd-toy: $(call object,$(wildcard tests/toy/*.c)) $(BUILD)/obj/broker/main.o $(BUILD)/libbroker.a
-	$(call say,LD,$@)$(CC) $(LDFLAGS) $^ $(BROKER_LIBS) -o $@
+	$(call say,LD,$@)$(CC) $(ALL_LDFLAGS) $^ $(BROKER_LIBS) -o $@
 
 # libbroker.a supplies the buffers and codecs that the client library does not export.
 $(BUILD)/pgcursus: $(CLI_OBJECTS) $(BUILD)/libpgcursus.a $(BUILD)/libbroker.a
-	$(call say,LD,$@)$(CC) $(LDFLAGS) $^ $(CLIENT_LIBS) -lpq -ljson-c -o $@
+	$(call say,LD,$@)$(CC) $(ALL_LDFLAGS) $^ $(CLIENT_LIBS) -lpq -ljson-c -o $@
 
 $(BUILD)/pgcursus-bench: $(call object,$(wildcard bench/load/*.c)) $(filter-out %/main.o,$(CLI_OBJECTS)) \
                          $(BUILD)/libpgcursus.a $(BUILD)/libbroker.a
-	$(call say,LD,$@)$(CC) $(LDFLAGS) $^ $(CLIENT_LIBS) -lpq -ljson-c -o $@
+	$(call say,LD,$@)$(CC) $(ALL_LDFLAGS) $^ $(CLIENT_LIBS) -lpq -ljson-c -o $@
 
 $(BUILD)/kafka-load: $(call object,bench/kafka_load.c) $(BUILD)/libbroker.a
-	$(call say,LD,$@)$(CC) $(LDFLAGS) $^ $(BROKER_LIBS) -lrdkafka -o $@
+	$(call say,LD,$@)$(CC) $(ALL_LDFLAGS) $^ $(BROKER_LIBS) -lrdkafka -o $@
 
 $(BUILD)/pgcursus-floor: $(call object,bench/floor.c) $(BUILD)/libbroker.a
-	$(call say,LD,$@)$(CC) $(LDFLAGS) $^ $(BROKER_LIBS) -o $@
+	$(call say,LD,$@)$(CC) $(ALL_LDFLAGS) $^ $(BROKER_LIBS) -o $@
 
 $(BUILD)/list-%: $(BUILD)/obj/tools/list_%.o $(BUILD)/libbroker.a
-	$(call say,LD,$@)$(CC) $(LDFLAGS) $^ $(BROKER_LIBS) -o $@
+	$(call say,LD,$@)$(CC) $(ALL_LDFLAGS) $^ $(BROKER_LIBS) -o $@
 
 # Each unit test is a separate program, so it can replace a module with a fake. append_fixture.c needs the real
 # modules, and is linked only where it is used.
 $(BUILD)/tests/log/test_append $(BUILD)/tests/log/test_append_order: $(call object,tests/unit/support/append_fixture.c)
 $(BUILD)/tests/%: $(BUILD)/obj/tests/unit/%.o $(call object,$(UNIT_SUPPORT)) $(BUILD)/libbroker.a $(BUILD)/libpgcursus.a
 	$(call say,LD,$@)mkdir -p $(@D)
-	$(Q)$(CC) $(LDFLAGS) $(filter %.o,$^) $(filter %.a,$^) $(BROKER_LIBS) -lcmocka -o $@
+	$(Q)$(CC) $(ALL_LDFLAGS) $(filter %.o,$^) $(filter %.a,$^) $(BROKER_LIBS) -lcmocka -o $@
 
 -include $(shell find $(BUILD)/obj -name '*.d' 2>/dev/null)
 
