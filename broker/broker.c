@@ -7,6 +7,7 @@
 #include <string.h>
 
 #include "auth/acls.h"
+#include "auth/audit.h"
 #include "auth/group_topics.h"
 #include "auth/quotas.h"
 #include "auth/users.h"
@@ -275,6 +276,7 @@ static void open_control(struct broker_process *broker) {
                       [CONTROL_SNAPSHOT] = config->stream_connections},
       .lock_timeout_ms = config->append_lock_timeout_ms,
   });
+  audit_open(broker->parts.loop, broker->parts.control);
   broker->parts.stats = stats_open(broker->parts.control, config->metrics_max_series);
   broker->parts.topics = topics_create(
       &(struct topics_options){.loop = broker->parts.loop, .control = broker->parts.control});
@@ -524,7 +526,8 @@ static void on_drain_tick(struct ev_loop *loop, ev_timer *timer, int events) {
   (void)events;
   bool overdue = clock_monotonic_us() > broker->drain_deadline_us;
   bool is_done = broker_registry_has_left(broker->parts.broker_registry) &&
-                 front_ends_are_idle(&broker->front_ends) && status_is_idle(broker->status);
+                 front_ends_are_idle(&broker->front_ends) && status_is_idle(broker->status) &&
+                 audit_drain();
   if (!is_done && !overdue) return;
   if (overdue)
     report_event(REPORT_WARN, "drain timeout expired with requests still in progress", NULL);
@@ -578,6 +581,7 @@ void broker_close(struct broker_process *broker) {
   if (broker->listen) listen_close(broker->listen);
   if (broker->parts.heartbeats) heartbeats_close(broker->parts.heartbeats);
   if (broker->parts.control) control_close(broker->parts.control);
+  audit_close();
   bucket_watch_close(broker->parts.bucket_watch);
   stats_close(broker->parts.stats);
   status_close(broker->status);

@@ -87,6 +87,13 @@ WITH wanted (role, privilege, kind, names) AS (VALUES
 -- These run with the privileges of the broker's role.
 ('pgcursus_broker', 'EXECUTE', 'FUNCTION', 'pgcursus_internal.terminate_stalled_sessions, pgcursus_internal.broker_sessions'),
 
+-- The audit log. No role is granted the view, or a function that could erase recent events.
+('pgcursus_broker', 'EXECUTE', 'FUNCTION', '
+  pgcursus_internal.begin_audited_change, pgcursus_internal.end_audited_change, pgcursus_internal.record_audit_events,
+  pgcursus_internal.expire_audit_events, pgcursus_internal.remove_offsets
+'),
+('pgcursus_writer', 'EXECUTE', 'FUNCTION', 'pgcursus_internal.audit_outbox'),
+
 -- Transactions that must wait for the synchronous standbys.
 ('pgcursus_broker', 'EXECUTE', 'FUNCTION', 'pgcursus_internal.begin_durable_change, pgcursus_internal.begin_durable_appends'),
 

@@ -15,14 +15,14 @@ static CONTROL_STATEMENT(add_acls,
                          .base.sql = "SELECT pgcursus.add_acl_entries($1, $2, $3, $4, $5, $6, $7)",
                          .base.types = {DB_TEXT_ARRAY, DB_TEXT_ARRAY, DB_TEXT_ARRAY, DB_TEXT_ARRAY,
                                         DB_TEXT_ARRAY, DB_TEXT_ARRAY, DB_TEXT_ARRAY},
-                         .is_repeatable = true);
+                         .is_repeatable = true, .audit = {"create_acl", "acl", 0});
 static CONTROL_STATEMENT(remove_acls,
                          .base.sql =
                              "SELECT count(*) FROM pgcursus.remove_acl_entries($1, $2, $3, $4, $5, "
                              "$6, $7)",
                          .base.types = {DB_TEXT_ARRAY, DB_TEXT_ARRAY, DB_TEXT_ARRAY, DB_TEXT_ARRAY,
                                         DB_TEXT_ARRAY, DB_TEXT_ARRAY, DB_TEXT_ARRAY},
-                         .is_repeatable = true);
+                         .is_repeatable = true, .audit = {"delete_acl", "acl", 0});
 
 /* ------------------------------------------------------------------ codes and names */
 

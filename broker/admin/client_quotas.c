@@ -16,10 +16,12 @@ static CONTROL_STATEMENT(quota_config,
 enum config_column { ENFORCED, DEFAULT_PRODUCER_RATE, DEFAULT_CONSUMER_RATE };
 static CONTROL_STATEMENT(set_client_quota,
                          .base.sql = "SELECT pgcursus.set_client_quota($1, $2, $3::jsonb)",
-                         .base.types = {DB_TEXT, DB_TEXT, DB_TEXT}, .is_repeatable = true);
+                         .base.types = {DB_TEXT, DB_TEXT, DB_TEXT}, .is_repeatable = true,
+                         .audit = {"set_quota", "quota", 1});
 static CONTROL_STATEMENT(set_quota_config,
                          .base.sql = "SELECT pgcursus.set_quota_config($1, $2::jsonb)",
-                         .base.types = {DB_BOOL, DB_TEXT}, .is_repeatable = true);
+                         .base.types = {DB_BOOL, DB_TEXT}, .is_repeatable = true,
+                         .audit = {"set_quota_config", "cluster", 0});
 
 static int64_t read_rate(const PGresult *rows, int row, int column) {
   return db_is_null(rows, row, column) ? QUOTA_UNLIMITED : db_get_int8(rows, row, column);

@@ -24,7 +24,8 @@ static CONTROL_STATEMENT(elect_leader,
                          .base.sql =
                              "SELECT previous_leader, leader, leader_epoch, changed"
                              " FROM pgcursus_internal.elect_leader($1,$2,$3,$4,$5)",
-                         .base.types = {DB_TEXT, DB_INT4, DB_TEXT, DB_TEXT, DB_INT8});
+                         .base.types = {DB_TEXT, DB_INT4, DB_TEXT, DB_TEXT, DB_INT8},
+                         .audit = {"elect_leader", "topic", 1});
 enum election_column {
   ELECTION_PREVIOUS_LEADER,
   ELECTION_LEADER,

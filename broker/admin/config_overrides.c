@@ -37,7 +37,8 @@ enum topic_configs_column { SETTING_TOPIC, SETTING_NAME, SETTING_VALUE };
 static CONTROL_STATEMENT(
     topic_configs_set,
     .base.sql = "SELECT pgcursus_internal.set_topic_configs($1, $2::jsonb, $3::jsonb, $4, $5, $6)",
-    .base.types = {DB_TEXT, DB_TEXT, DB_TEXT, DB_TEXT, DB_BOOL, DB_BOOL});
+    .base.types = {DB_TEXT, DB_TEXT, DB_TEXT, DB_TEXT, DB_BOOL, DB_BOOL},
+    .audit = {"alter_topic_configs", "topic", 1});
 
 void config_overrides_list(struct request *request, struct name_list topics,
                            request_callback on_done) {
@@ -95,7 +96,7 @@ enum queue_setting_column { QUEUE_NAME, QUEUE_FROM_END };
 
 static CONTROL_STATEMENT(queue_set, .base.sql = "SELECT pgcursus_internal.set_queue_start($1, $2)",
                          .base.types = {DB_TEXT, DB_BOOL}, .is_repeatable = true,
-                         .is_exclusive = true);
+                         .is_exclusive = true, .audit = {"alter_group_configs", "group", 1});
 
 void config_overrides_list_groups(struct request *request, struct name_list groups,
                                   request_callback on_done) {

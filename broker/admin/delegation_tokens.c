@@ -9,11 +9,13 @@ static CONTROL_STATEMENT(create_delegation_token,
                              "SELECT issued_ms, expires_ms, ends_ms FROM "
                              "pgcursus_internal.create_delegation_token($1, $2, $3, $4, $5, $6)",
                          .base.types = {DB_TEXT, DB_BYTEA, DB_TEXT, DB_TEXT, DB_TEXT_ARRAY,
-                                        DB_INT8});
+                                        DB_INT8},
+                         .audit = {"create_delegation_token", "delegation_token", 1});
 enum created_column { CREATED_ISSUED_MS, CREATED_EXPIRES_MS, CREATED_MAX_MS };
 static CONTROL_STATEMENT(change_delegation_token,
                          .base.sql = "SELECT pgcursus_internal.change_delegation_token($1, $2, $3)",
-                         .base.types = {DB_BYTEA, DB_TEXT, DB_INT8});
+                         .base.types = {DB_BYTEA, DB_TEXT, DB_INT8},
+                         .audit = {"renew_delegation_token", "delegation_token", 0});
 static CONTROL_STATEMENT(
     list_delegation_tokens,
     .base.sql =

@@ -9,7 +9,8 @@ static CONTROL_STATEMENT(compact_now,
                              "SELECT next_log_id, next_partition, more, records, bytes, segments "
                              "FROM pgcursus_internal.compact_now($1, $2, $3, $4, $5)",
                          .base.types = {DB_INT8, DB_INT4, DB_INT8, DB_INT8, DB_INT8},
-                         .isolation = CONTROL_READ_COMMITTED, .skips_standby = true);
+                         .isolation = CONTROL_READ_COMMITTED, .skips_standby = true,
+                         .audit = {"compact_logs", "cluster", 0});
 enum step_column { STEP_LOG, STEP_PARTITION, STEP_MORE, STEP_RECORDS, STEP_BYTES, STEP_SEGMENTS };
 
 static CONTROL_STATEMENT(compaction_status,

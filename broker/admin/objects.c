@@ -4,7 +4,8 @@
 
 static CONTROL_STATEMENT(create_object_store, .base.sql = "SELECT pgcursus.create_object_store($1)",
                          .base.types = {DB_TEXT}, .isolation = CONTROL_READ_COMMITTED,
-                         .is_repeatable = true);
+                         .is_repeatable = true,
+                         .audit = {"create_object_store", "object_store", 1});
 /* Statements that change an object take its name as parameter 1, so that `is_exclusive` serializes
  * them per object. An application may lock an object for a long time, and the calls that wait for
  * it then occupy only one connection. */

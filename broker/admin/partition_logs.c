@@ -33,7 +33,8 @@ static CONTROL_STATEMENT(partition_trim,
                              "SELECT earliest_offset, is_beyond FROM "
                              "pgcursus_internal.trim_partitions($1, $2, $3) ORDER BY ordinal",
                          .base.types = {DB_INT8_ARRAY, DB_INT4_ARRAY, DB_INT8_ARRAY},
-                         .isolation = CONTROL_READ_COMMITTED);
+                         .isolation = CONTROL_READ_COMMITTED,
+                         .audit = {"delete_records", "topic", 0});
 enum partition_trim_column { TRIM_EARLIEST, TRIM_IS_BEYOND };
 static CONTROL_STATEMENT(
     partition_sizes,

@@ -14,7 +14,7 @@ enum user_credentials_column { CREDENTIAL_USER, CREDENTIAL_SHA256, CREDENTIAL_SH
 static CONTROL_STATEMENT(set_credential,
                          .base.sql = "SELECT pgcursus_internal.set_credential($1, $2, $3, $4, $5)",
                          .base.types = {DB_TEXT, DB_BOOL, DB_BYTEA, DB_INT4, DB_BYTEA},
-                         .is_repeatable = true);
+                         .is_repeatable = true, .audit = {"set_credential", "user", 1});
 
 void scram_credentials_list(struct request *request, const struct name_list *names,
                             request_callback on_done) {

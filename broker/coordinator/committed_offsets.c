@@ -23,16 +23,11 @@ enum fetch_column {
 };
 
 /* Committing a negative offset deletes the committed offset. */
-static CONTROL_STATEMENT(
-    remove_offsets,
-    .base.sql =
-        "SELECT c.status = 'committed' FROM (SELECT cardinality($2) AS count) n, LATERAL "
-        "pgcursus_internal.commit_group_offsets($1, NULL, NULL, true, $2, $3, "
-        "array_fill(-1::bigint, "
-        "ARRAY[n.count]), array_fill(NULL::int, ARRAY[n.count]), array_fill(NULL::text, "
-        "ARRAY[n.count])) c",
-    .base.types = {DB_TEXT, DB_INT8_ARRAY, DB_INT4_ARRAY}, .isolation = CONTROL_READ_COMMITTED,
-    .is_repeatable = true);
+static CONTROL_STATEMENT(remove_offsets,
+                         .base.sql = "SELECT pgcursus_internal.remove_offsets($1, $2, $3)",
+                         .base.types = {DB_TEXT, DB_INT8_ARRAY, DB_INT4_ARRAY},
+                         .isolation = CONTROL_READ_COMMITTED, .is_repeatable = true,
+                         .audit = {"delete_offsets", "group", 1});
 enum remove_column { REMOVE_IS_DONE };
 
 static void offsets_query(struct request *request, const struct control_statement *statement,

@@ -82,7 +82,8 @@ static CONTROL_STATEMENT(
     .base.sql =
         "SELECT ordinal, error_code FROM pgcursus_internal.alter_queue_offsets($1, $2, $3, $4)",
     .base.types = {DB_TEXT, DB_TEXT_ARRAY, DB_INT4_ARRAY, DB_INT8_ARRAY},
-    .isolation = CONTROL_READ_COMMITTED, .is_repeatable = true, .is_exclusive = true);
+    .isolation = CONTROL_READ_COMMITTED, .is_repeatable = true, .is_exclusive = true,
+    .audit = {"reset_offset", "group", 1});
 enum alter_column { ALTER_INDEX, ALTER_ERROR };
 
 static void changes_open(struct share_offset_changes *changes) {

@@ -19,6 +19,13 @@ CONTROL_STATEMENT(control_barrier, .base.sql = "SELECT", .isolation = CONTROL_RE
                   .is_repeatable = true);
 static CONTROL_STATEMENT(begin_durable_change,
                          .base.sql = "SELECT pgcursus_internal.begin_durable_change()");
+static CONTROL_STATEMENT(begin_audited_change,
+                         .base.sql = "SELECT pgcursus_internal.begin_audited_change($1, $2, $3)",
+                         .base.types = {DB_TEXT, DB_TEXT, DB_TEXT});
+static CONTROL_STATEMENT(end_audited_change,
+                         .base.sql = "SELECT * FROM pgcursus_internal.end_audited_change()");
+
+#define BATCH_CALLS_MAX (3 * CONTROL_BATCH_MAX + 2)
 
 /* The calls in one transaction, usually just one. Calls that declare their locks can share a batch,
  * because all locks are then acquired up front in the global lock order. */
@@ -29,8 +36,10 @@ struct control_batch {
   struct control_batch *prev, *next; /* in pool->running */
   unsigned count;
   struct control_call *members[CONTROL_BATCH_MAX];
-  /* The members' calls, optionally preceded by begin_durable_change and the lock statement. */
-  struct db_call calls[CONTROL_BATCH_MAX + 2];
+  /* The members' calls, optionally preceded by begin_durable_change and the lock statement. A call
+   * with a client is enclosed in begin_audited_change and end_audited_change. */
+  struct db_call calls[BATCH_CALLS_MAX];
+  PGresult **results[BATCH_CALLS_MAX]; /* where each call's rows are kept, or NULL */
   unsigned call_count;
   bool is_durable; /* its commit waits for the synchronous standbys */
   /* The error of a single-call batch, held until control_confirm_rejection() completes. */
@@ -57,13 +66,17 @@ static void control_finish_call(struct control_call *call, enum control_status s
     code = "the response from PostgreSQL was lost; the change may have been made";
     detail = NULL;
   }
-  PGresult *rows = call->rows;
-  call->rows = NULL;
-  const struct control_result result = {
-      .status = status, .rows = rows, .code = code ? code : "", .detail = detail ? detail : ""};
+  PGresult *rows = call->rows, *audit_rows = call->audit_rows;
+  call->rows = call->audit_rows = NULL;
+  const struct control_result result = {.status = status,
+                                        .rows = rows,
+                                        .code = code ? code : "",
+                                        .detail = detail ? detail : "",
+                                        .audit_rows = audit_rows};
   bool keeps_rows = call->keeps_rows;
   call->on_done(call, &result);
   if (!keeps_rows) PQclear(rows);
+  PQclear(audit_rows);
 }
 
 /* ------------------------------------------------------------------ sending */
@@ -106,7 +119,8 @@ static void control_choose_calls(struct control_batch *batch) {
 }
 
 static void control_add_call(struct control_batch *batch, const struct control_statement *statement,
-                             const struct db_parameter *parameters) {
+                             const struct db_parameter *parameters, PGresult **result) {
+  batch->results[batch->call_count] = result;
   batch->calls[batch->call_count++] = (struct db_call){
       .statement = (unsigned)(statement - first_statement), .parameters = parameters};
 }
@@ -121,16 +135,15 @@ static void control_encode_locks(struct control_batch *batch) {
     }
     batch->lock_parameters[kind] = db_array_parameter(&batch->locks[kind]);
   }
-  control_add_call(batch, batch->members[0]->statement->lock, batch->lock_parameters);
+  control_add_call(batch, batch->members[0]->statement->lock, batch->lock_parameters, NULL);
 }
 
 static void control_on_result(struct db_batch *sent, unsigned index, const PGresult *result) {
   struct control_batch *batch = (struct control_batch *)sent;
-  unsigned first = batch->call_count - batch->count;
-  if (index < first || batch->error_code) return;
-  struct control_call *call = batch->members[index - first];
-  PQclear(call->rows);
-  call->rows = PQcopyResult(result, PG_COPYRES_ATTRS | PG_COPYRES_TUPLES);
+  PGresult **kept = batch->results[index];
+  if (kept == NULL) return;
+  PQclear(*kept);
+  *kept = PQcopyResult(result, PG_COPYRES_ATTRS | PG_COPYRES_TUPLES);
 }
 
 static void control_on_done(struct db_batch *sent, enum db_outcome outcome,
@@ -155,10 +168,13 @@ static bool control_send_batch(void *owner, struct db_connection *connection) {
     const struct control_statement *statement = batch->members[i]->statement;
     if (!statement->is_read_only && !statement->skips_standby) batch->is_durable = true;
   }
-  if (batch->is_durable) control_add_call(batch, &begin_durable_change, NULL);
+  if (batch->is_durable) control_add_call(batch, &begin_durable_change, NULL, NULL);
   if (batch->count > 1) control_encode_locks(batch);
   for (unsigned i = 0; i < batch->count; i++) {
-    control_add_call(batch, batch->members[i]->statement, batch->members[i]->parameters);
+    struct control_call *call = batch->members[i];
+    if (call->client) control_add_call(batch, &begin_audited_change, call->client, NULL);
+    control_add_call(batch, call->statement, call->parameters, &call->rows);
+    if (call->client) control_add_call(batch, &end_audited_change, NULL, &call->audit_rows);
   }
   db_connection_send(connection, &batch->sent, batch->calls, batch->call_count);
   return true;
@@ -201,7 +217,8 @@ static void control_conclude_call(struct control_pool *pool, struct control_call
     return;
   }
   PQclear(call->rows);
-  call->rows = NULL;
+  PQclear(call->audit_rows);
+  call->rows = call->audit_rows = NULL;
   if (outcome == DB_UNKNOWN) {
     call->maybe_done = call->maybe_done || !statement->is_read_only;
     if (statement->is_read_only || statement->is_repeatable) {
@@ -225,7 +242,7 @@ static void control_confirm_rejection(struct control_batch *batch,
   batch->error_code = memory_copy_text(failure->message);
   batch->error_detail = memory_copy_text(failure->detail);
   batch->call_count = 0;
-  control_add_call(batch, &begin_durable_change, NULL);
+  control_add_call(batch, &begin_durable_change, NULL, NULL);
   db_connection_send(batch->connection, &batch->sent, batch->calls, batch->call_count);
 }
 
@@ -285,7 +302,7 @@ void control_submit(struct control *control, struct control_call *call,
   for (unsigned i = 0; values && call->statement->base.types[i]; i++) {
     call->parameters[i] = db_encode(&call->scalars[i], call->statement->base.types[i], values[i]);
   }
-  call->rows = NULL;
+  call->rows = call->audit_rows = NULL;
   db_queue_submit(control_choose_pool(control, call->statement)->queue, &call->queued,
                   call->deadline_us);
 }

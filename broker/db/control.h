@@ -37,6 +37,14 @@ enum control_isolation {
   CONTROL_ISOLATIONS
 };
 
+/* Marks a statement that can make an administrative change. Its SQL function records the change
+ * with audit(); these members describe an attempt that did not commit. */
+struct control_audit {
+  const char *operation;        /* NULL: such attempts are not recorded */
+  const char *object_type;      /* NULL: the statement is not audited */
+  unsigned char name_parameter; /* 1-based number of the parameter with the object's name, or 0 */
+};
+
 struct control_statement {
   struct db_statement base; /* first */
   enum control_isolation isolation;
@@ -56,6 +64,7 @@ struct control_statement {
    * parameter that goes into each array, or 0 for none. */
   const struct control_statement *lock;
   unsigned char locks[CONTROL_LOCK_KINDS];
+  struct control_audit audit;
 };
 
 /* Defines a statement next to the code that reads its result. The arguments after the name are
@@ -86,9 +95,10 @@ enum control_status {
 /* Valid during the callback. */
 struct control_result {
   enum control_status status;
-  PGresult *rows;     /* CONTROL_OK only */
-  const char *code;   /* CONTROL_REJECTED: the error code; otherwise a message */
-  const char *detail; /* CONTROL_REJECTED: a JSON object of fields, or empty */
+  PGresult *rows;             /* CONTROL_OK only */
+  const char *code;           /* CONTROL_REJECTED: the error code; otherwise a message */
+  const char *detail;         /* CONTROL_REJECTED: a JSON object of fields, or empty */
+  const PGresult *audit_rows; /* CONTROL_OK with a `client`: from end_audited_change() */
 };
 
 /* Embedded in the caller's struct. Parameter data must stay valid until `on_done`, which is called
@@ -99,12 +109,14 @@ struct control_call {
   int64_t deadline_us; /* monotonic */
   void (*on_done)(struct control_call *call, const struct control_result *result);
   bool keeps_rows; /* on CONTROL_OK the caller owns the rows and must PQclear() them */
+  /* The three arguments of begin_audited_change(). NULL: changes are attributed to the broker. */
+  const struct db_parameter *client;
   /* Initially false. Set by control.c, or by a caller that resubmits the call to continue its
    * work. */
   bool maybe_done; /* some of the work may have committed */
   bool runs_alone; /* must not share a transaction */
   /* private to db/control.c */
-  PGresult *rows;
+  PGresult *rows, *audit_rows;
   struct db_parameter parameters[CONTROL_MAX_PARAMETERS];
   union db_scalar scalars[CONTROL_MAX_PARAMETERS];
 };

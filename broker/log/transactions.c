@@ -19,7 +19,7 @@ static CONTROL_STATEMENT(lock_changes,
 
 CONTROL_STATEMENT(transaction_init_producer, .base.sql = SELECT_RESULT "init_producer_id($1,$2,$3)",
                   .base.types = {DB_TEXT, DB_INT8, DB_INT4}, .isolation = CONTROL_READ_COMMITTED,
-                  LOCKS(1, 1));
+                  LOCKS(1, 1), .audit = {.object_type = "transactional_id"});
 CONTROL_STATEMENT(transaction_begin, .base.sql = SELECT_RESULT "begin_transaction($1,$2,$3,$4)",
                   .base.types = {DB_TEXT, DB_TEXT, DB_INT8, DB_INT8},
                   .isolation = CONTROL_READ_COMMITTED, LOCKS(1));
@@ -40,7 +40,8 @@ CONTROL_STATEMENT(transaction_status, .base.sql = SELECT_RESULT "transaction_sta
 CONTROL_STATEMENT(transaction_init_epoch,
                   .base.sql = SELECT_RESULT "init_producer_epoch($1,$2,$3,$4,$5,$6)",
                   .base.types = {DB_TEXT, DB_INT8, DB_INT8, DB_INT4, DB_INT8, DB_INT4},
-                  .isolation = CONTROL_READ_COMMITTED, LOCKS(1, 1));
+                  .isolation = CONTROL_READ_COMMITTED, LOCKS(1, 1),
+                  .audit = {.object_type = "transactional_id"});
 CONTROL_STATEMENT(transaction_begin_next,
                   .base.sql = SELECT_RESULT "begin_next_transaction($1,$2,$3,$4)",
                   .base.types = {DB_TEXT, DB_INT8, DB_INT8, DB_INT4},

@@ -56,10 +56,12 @@ CONTROL_STATEMENT(read_subject_settings,
 CONTROL_STATEMENT(
     delete_subject_versions,
     .base.sql = "SELECT * FROM pgcursus_internal.delete_subject_versions($1,$2,$3,$4)",
-    .base.types = {DB_TEXT, DB_INT4, DB_BOOL, DB_BOOL}, .isolation = CONTROL_READ_COMMITTED);
+    .base.types = {DB_TEXT, DB_INT4, DB_BOOL, DB_BOOL}, .isolation = CONTROL_READ_COMMITTED,
+    .audit = {"delete_schema", "subject", 1});
 CONTROL_STATEMENT(set_subject_settings,
                   .base.sql = "SELECT * FROM pgcursus_internal.set_subject_settings($1,$2::jsonb)",
-                  .base.types = {DB_TEXT, DB_TEXT}, .isolation = CONTROL_READ_COMMITTED);
+                  .base.types = {DB_TEXT, DB_TEXT}, .isolation = CONTROL_READ_COMMITTED,
+                  .audit = {"alter_subject_settings", "subject", 1});
 
 /* A successful lookup acknowledges a registration, so it must wait for the standbys and is not
  * marked as read-only. */
@@ -72,13 +74,15 @@ static CONTROL_STATEMENT(
     .base.sql = "SELECT * FROM pgcursus_internal.register_schema($1,$2,$3,$4,$5,$6,$7,$8)",
     .base.types = {DB_TEXT, DB_INT8, DB_TEXT, DB_TEXT, DB_BYTEA, DB_TEXT_ARRAY, DB_TEXT_ARRAY,
                    DB_INT4_ARRAY},
-    .isolation = CONTROL_READ_COMMITTED, .is_repeatable = true);
+    .isolation = CONTROL_READ_COMMITTED, .is_repeatable = true,
+    .audit = {"register_schema", "subject", 1});
 static CONTROL_STATEMENT(
     import_schema,
     .base.sql = "SELECT * FROM pgcursus_internal.import_schema($1,$2,$3,$4,$5,$6,$7,$8,$9)",
     .base.types = {DB_TEXT, DB_INT4, DB_INT4, DB_TEXT, DB_TEXT, DB_BYTEA, DB_TEXT_ARRAY,
                    DB_TEXT_ARRAY, DB_INT4_ARRAY},
-    .isolation = CONTROL_READ_COMMITTED, .is_repeatable = true);
+    .isolation = CONTROL_READ_COMMITTED, .is_repeatable = true,
+    .audit = {"import_schema", "subject", 1});
 enum registered_column { REGISTERED_ID, REGISTERED_VERSION, REGISTERED_GUID };
 static CONTROL_STATEMENT(referenced_schemas,
                          .base.sql = "SELECT * FROM pgcursus_internal.referenced_schemas($1,$2,$3)",

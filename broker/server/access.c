@@ -9,6 +9,7 @@
 #include "auth/users.h"
 #include "server/client.h"
 #include "server/request.h"
+#include "server/request_audit.h"
 
 static void access_complete(struct request *request, access_done *on_done,
                             enum access_outcome outcome) {
@@ -97,6 +98,8 @@ static void access_on_login(struct user_login *user_login, enum login_outcome ou
       access_complete(request, login->on_done, ACCESS_GRANTED);
       break;
     case LOGIN_REJECTED:
+      audit_login(request->front_end, request->identity, login->login.principal, IDENTITY_PASSWORD,
+                  false);
       access_complete(request, login->on_done, ACCESS_LOGIN_FAILED);
       break;
     case LOGIN_TIMED_OUT:

@@ -11,6 +11,7 @@
 #include "net/listener.h"
 #include "server/access.h"
 #include "server/request.h"
+#include "server/request_audit.h"
 
 /* Limits on pipelining: the number of concurrent requests, and the memory of a request that starts
  * while others are running (64 KiB of input plus its decoded form). */
@@ -30,6 +31,7 @@ void client_authenticate(struct client *client, const char *principal,
                     identity->fingerprint);
   identity_release(client->identity);
   client->identity = identity;
+  audit_login(client->front_end, identity, slice_text(identity->principal), source, true);
   if (client->connection) listener_trust(client->connection);
 }
 

@@ -11,7 +11,8 @@ static CONTROL_STATEMENT(make_topic,
                              "pgcursus_internal.create_topic_with_configs($1,$2,$3,$4::jsonb,$5:"
                              ":jsonb,$6,$7,$8,$9,$10,$11)",
                          .base.types = {DB_TEXT, DB_INT4, DB_INT4, DB_TEXT, DB_TEXT, DB_BOOL,
-                                        DB_INT4, DB_TEXT, DB_INT8, DB_INT8, DB_INT8});
+                                        DB_INT4, DB_TEXT, DB_INT8, DB_INT8, DB_INT8},
+                         .audit = {"create_topic", "topic", 1});
 
 void create_topic(struct request *request, struct slice name, int32_t partitions,
                   int32_t replication_factor, struct slice columns, struct slice configs,

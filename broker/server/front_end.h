@@ -108,6 +108,7 @@ struct notification_handler {
 
 /* Members are required unless stated otherwise. */
 struct protocol {
+  const char *name; /* for the audit log */
   /* A connection starts with this magic, or with a request length of at most max_first_length. */
   char magic[SNIFF_LENGTH + 1];
   uint32_t max_first_length;

@@ -13,6 +13,7 @@
 #include "net/connection.h"
 #include "net/listener.h"
 #include "server/client.h"
+#include "server/request_audit.h"
 
 struct request *request_begin_detached(struct client *client, struct memory_account *account,
                                        size_t size) {
@@ -85,6 +86,7 @@ static void request_on_result(struct control_call *call, const struct control_re
   struct control_result result = *given;
   PQclear(query->rows);
   query->rows = result.rows;
+  if (call->client) audit_end_change(request, call, &result);
   if (transaction_take_step(call, &result, request->front_end->services.notifier)) {
     control_submit(request->front_end->services.control, call, NULL);
   } else {
@@ -103,6 +105,7 @@ void request_query(struct request *request, const struct control_statement *stat
   query->request = request;
   query->on_done = on_done;
   LL_PREPEND(request->queries, query);
+  if (statement->audit.object_type) audit_begin_change(request, &query->call);
   control_submit(request->front_end->services.control, &query->call, values);
 }
 

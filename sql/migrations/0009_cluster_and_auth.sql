@@ -24,6 +24,8 @@ CREATE TABLE pgcursus_internal.cluster_settings (
   session_key             bytea   NOT NULL
     DEFAULT decode(replace(gen_random_uuid()::text
                            || gen_random_uuid()::text, '-', ''), 'hex'),
+  -- How long audit events are kept; see set_audit_retention().
+  audit_retention         interval NOT NULL DEFAULT '90 days',
   -- Whether client quotas apply; see set_quota_config().
   enforces_quotas         boolean NOT NULL DEFAULT true
 );
@@ -141,3 +143,26 @@ CREATE TABLE pgcursus_internal.client_quotas (
   CHECK (principal <> '' OR client_id <> ''),
   CHECK (producer_byte_rate IS NOT NULL OR consumer_byte_rate IS NOT NULL)
 );
+
+-- The source of audit_events.event_id.
+CREATE SEQUENCE pgcursus_internal.audit_event_ids;
+
+-- The audit log; see the view audit_log. Rows are never updated, and only expire_audit_events()
+-- deletes them.
+CREATE TABLE pgcursus_internal.audit_events (
+  event_id      bigint      PRIMARY KEY,                                -- From audit_event_ids.
+  occurred_at   timestamptz NOT NULL,                                   -- Time of the event.
+  principal     text        CHECK (length(principal) <= 256),           -- Client or role:NAME.
+  address       text        CHECK (length(address) <= 64),              -- IP address.
+  protocol      text        CHECK (length(protocol) <= 16),             -- Protocol, or sql.
+  operation     text        NOT NULL CHECK (length(operation) <= 64),   -- Operation.
+  object_type   text        CHECK (length(object_type) <= 64),          -- Type of the object.
+  object_name   text        CHECK (length(object_name) <= 1000),        -- Name of the object.
+  -- Result of the operation.
+  outcome       text        NOT NULL
+                CHECK (outcome IN ('ok', 'unauthenticated', 'denied', 'rejected', 'failed')),
+  details       jsonb       NOT NULL,                                   -- Never a secret.
+  occurrences   bigint      NOT NULL CHECK (occurrences > 0),           -- Events in this row.
+  database_user text        NOT NULL                                    -- Session user.
+);
+CREATE INDEX audit_events_occurred_at ON pgcursus_internal.audit_events (occurred_at);

@@ -89,6 +89,7 @@ static void toy_free_request(struct request *request) {
 
 extern const struct protocol toy_protocol;
 const struct protocol toy_protocol = {
+    .name = "toy",
     .magic = "TOY1",
     .front_end_size = sizeof(struct front_end),
     .client_size = sizeof(struct client),

@@ -382,7 +382,7 @@ static void api_free_call(struct request *request) {
   identity_release(call->actor.identity);
 }
 
-const struct protocol api_protocol = {.free_request = api_free_call};
+const struct protocol api_protocol = {.name = "http", .free_request = api_free_call};
 
 static bool read_body(struct api_call *call) {
   const struct buffer *body = &call->exchange->body;

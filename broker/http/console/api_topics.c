@@ -19,7 +19,8 @@
 
 static CONTROL_STATEMENT(
     save_topic, .base.sql = "SELECT pgcursus_internal.save_topic($1,$2,$3::jsonb,$4,$5,$6,$7,$8)",
-    .base.types = {DB_TEXT, DB_BOOL, DB_TEXT, DB_INT4, DB_TEXT, DB_INT8, DB_INT8, DB_INT8});
+    .base.types = {DB_TEXT, DB_BOOL, DB_TEXT, DB_INT4, DB_TEXT, DB_INT8, DB_INT8, DB_INT8},
+    .audit = {"alter_topic", "topic", 1});
 static CONTROL_STATEMENT(
     topic_ages,
     .base.sql = "SELECT topic, oldest_at, newest_at FROM pgcursus_internal.topic_ages($1)",

@@ -24,9 +24,9 @@ static CONTROL_STATEMENT(
     reset_group_offsets,
     .base.sql = "SELECT * FROM pgcursus_internal.reset_group_offsets($1,$2,$3,$4,$5,$6)",
     .base.types = {DB_TEXT, DB_TEXT, DB_INT4, DB_TEXT, DB_BOOL, DB_BOOL},
-    .isolation = CONTROL_READ_COMMITTED);
+    .isolation = CONTROL_READ_COMMITTED, .audit = {"reset_offset", "group", 1});
 static CONTROL_STATEMENT(drop_group, .base.sql = "SELECT pgcursus_internal.remove_group($1)",
-                         .base.types = {DB_TEXT});
+                         .base.types = {DB_TEXT}, .audit = {"delete_group", "group", 1});
 static CONTROL_STATEMENT(show_blockers,
                          .base.sql = "SELECT * FROM pgcursus_internal.show_blockers()",
                          .isolation = CONTROL_READ_COMMITTED, .is_read_only = true);

@@ -195,6 +195,7 @@ static const struct notification_handler crs2_notifications[] = {
     {PUSH_NOTIFICATION_PREFIX, push_on_notification}, {NULL, NULL}};
 
 const struct protocol crs2_protocol = {
+    .name = "crs2",
     .magic = "CRS2",
     .front_end_size = sizeof(struct crs2),
     .client_size = sizeof(struct session),

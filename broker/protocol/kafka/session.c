@@ -258,6 +258,7 @@ static const struct notification_handler kafka_notifications[] = {
     {"group ", parked_on_notification}, {NULL, NULL}};
 
 const struct protocol kafka_protocol = {
+    .name = "kafka",
     .max_first_length = MAX_LENGTH,
     .front_end_size = sizeof(struct front_end),
     .client_size = sizeof(struct kafka_client),

@@ -351,6 +351,7 @@ static const struct notification_handler srwv_notifications[] = {{"group ", park
                                                                  {NULL, NULL}};
 
 const struct protocol srwv_protocol = {
+    .name = "srwv",
     .magic = "SRWV",
     .front_end_size = sizeof(struct front_end),
     .client_size = sizeof(struct srwv_client),

@@ -14,13 +14,19 @@ SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
 DECLARE
   _outboxes CONSTANT oid[] := working_outboxes();
-  _added    bigint;
+  _added    bigint := 0::bigint;
+  _entry    acl_entries;
 BEGIN
-  INSERT INTO acl_entries (resource_type, resource_name, pattern_type, principal, host, operation, permission)
-  SELECT * FROM unnest(_resource_types, _resource_names, _pattern_types, _principals, _hosts, _operations,
-                       _permissions)
-      ON CONFLICT DO NOTHING;
-  GET DIAGNOSTICS _added = ROW_COUNT;
+  FOR _entry IN
+    INSERT INTO acl_entries (resource_type, resource_name, pattern_type, principal, host, operation, permission)
+    SELECT * FROM unnest(_resource_types, _resource_names, _pattern_types, _principals, _hosts, _operations,
+                         _permissions)
+        ON CONFLICT DO NOTHING
+    RETURNING *
+  LOOP
+    PERFORM audit('create_acl', 'acl', _entry.resource_name, to_jsonb(_entry) - 'resource_name');
+    _added := _added + 1;
+  END LOOP;
   IF _added > 0 THEN
     PERFORM check_outboxes_work(_outboxes);
     PERFORM notify_brokers('control', 'acls');

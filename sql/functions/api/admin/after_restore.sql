@@ -19,6 +19,7 @@ BEGIN
   LOCK TABLE log_epoch_marker IN EXCLUSIVE MODE;
   PERFORM begin_log_epoch();
   DELETE FROM delegation_tokens;
+  PERFORM audit('after_restore', 'cluster', NULL);
   RETURN (SELECT count(*) FROM partition_states);
 END
 $$;

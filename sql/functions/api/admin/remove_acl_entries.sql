@@ -14,14 +14,19 @@ SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
 DECLARE
   _outboxes CONSTANT oid[] := working_outboxes();
+  _removed  record;
 BEGIN
-  RETURN QUERY
-  DELETE FROM acl_entries a
-   USING unnest(_resource_types, _resource_names, _pattern_types, _principals, _hosts, _operations, _permissions)
-         WITH ORDINALITY AS r (resource_type, resource_name, pattern_type, principal, host, operation, permission, ordinal)
-   WHERE (a.resource_type, a.resource_name, a.pattern_type, a.principal, a.host, a.operation, a.permission)
-         = (r.resource_type, r.resource_name, r.pattern_type, r.principal, r.host, r.operation, r.permission)
-  RETURNING r.ordinal::int;
+  FOR _removed IN
+    DELETE FROM acl_entries a
+     USING unnest(_resource_types, _resource_names, _pattern_types, _principals, _hosts, _operations, _permissions)
+           WITH ORDINALITY AS r (resource_type, resource_name, pattern_type, principal, host, operation, permission, ordinal)
+     WHERE (a.resource_type, a.resource_name, a.pattern_type, a.principal, a.host, a.operation, a.permission)
+           = (r.resource_type, r.resource_name, r.pattern_type, r.principal, r.host, r.operation, r.permission)
+    RETURNING r.ordinal::int, a.resource_name, to_jsonb(a) - 'resource_name' AS details
+  LOOP
+    PERFORM audit('delete_acl', 'acl', _removed.resource_name, _removed.details);
+    RETURN NEXT _removed.ordinal;
+  END LOOP;
   IF FOUND THEN
     PERFORM check_outboxes_work(_outboxes);
     PERFORM notify_brokers('control', 'acls');

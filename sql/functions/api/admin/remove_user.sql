@@ -18,6 +18,7 @@ BEGIN
     RETURN false;
   END IF;
   DELETE FROM delegation_tokens d WHERE d.owner = _principal;
+  PERFORM audit('delete_user', 'user', _principal);
   PERFORM notify_brokers('control', 'users');
   RETURN true;
 END

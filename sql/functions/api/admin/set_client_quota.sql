@@ -25,6 +25,7 @@ BEGIN
   IF _quota.producer_byte_rate IS NOT NULL OR _quota.consumer_byte_rate IS NOT NULL THEN
     INSERT INTO client_quotas VALUES (_quota.*);
   END IF;
+  PERFORM audit('set_quota', 'quota', _principal, to_jsonb(_quota) - 'principal');
   PERFORM notify_brokers('control', 'quotas');
 END
 $$;

@@ -12,6 +12,9 @@ SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
 BEGIN
   UPDATE cluster_settings s SET enforces_quotas = _enforces WHERE s.enforces_quotas <> _enforces;
+  IF FOUND THEN
+    PERFORM audit('set_quota_config', 'cluster', NULL, jsonb_build_object('enforces_quotas', _enforces));
+  END IF;
   PERFORM set_client_quota('*', '', _rates);
 END
 $$;

@@ -64,6 +64,8 @@ BEGIN
   IF _hash IS NOT NULL THEN  -- they may have been created with the old password
     DELETE FROM delegation_tokens d WHERE d.owner = _principal;
   END IF;
+  PERFORM audit(CASE WHEN _is_new THEN 'create_user' ELSE 'alter_user' END, 'user', _principal,
+                jsonb_build_object('permissions', _granted, 'sets_password', _hash IS NOT NULL));
   PERFORM notify_brokers('control', 'users');
   RETURN _is_new;
 END

@@ -12,6 +12,7 @@ AS $$
 BEGIN
   UPDATE cluster_settings s SET requires_authentication = false WHERE s.requires_authentication;
   IF FOUND THEN
+    PERFORM audit('waive_authentication', 'cluster', NULL);
     PERFORM notify_brokers('control', 'users');
   END IF;
 END

@@ -99,6 +99,8 @@ BEGIN
       ELSE
         PERFORM move_committed_offset(_group.group_id, _topic.log_id, _reset.partition, _reset.next_offset);
       END IF;
+      PERFORM audit('reset_offset', 'group', _group.name,
+                    to_jsonb(_reset) || jsonb_build_object('topic', _topic.name, 'force', reset_offset.force));
     END IF;
     RETURN NEXT _reset;
   END LOOP;

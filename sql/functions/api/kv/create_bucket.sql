@@ -37,6 +37,8 @@ BEGIN
   RETURNING bucket_id, clock_timestamp() + kv_buckets.ttl INTO _bucket_id, _expires_at;
   IF _bucket_id IS NOT NULL THEN
     INSERT INTO kv_cleaner_states (bucket_id, expires_at) VALUES (_bucket_id, _expires_at);
+    PERFORM audit('create_bucket', 'bucket', create_bucket.bucket, jsonb_build_object(
+      'max_history', create_bucket.max_history, 'max_value_bytes', create_bucket.max_value_bytes, 'ttl', create_bucket.ttl));
   ELSIF NOT create_bucket.if_not_exists THEN
     PERFORM raise_error('bucket_exists', jsonb_build_object('bucket', create_bucket.bucket));
   END IF;

@@ -23,6 +23,7 @@ BEGIN
   IF NOT FOUND THEN
     PERFORM raise_error('bucket_not_found', jsonb_build_object('bucket', delete_bucket.bucket));
   END IF;
+  PERFORM audit('delete_bucket', 'bucket', delete_bucket.bucket);
   PERFORM notify_brokers('control', 'log ' || _bucket_id);
 END
 $$;

@@ -18,5 +18,8 @@ BEGIN
     PERFORM raise_error('object_rejected', jsonb_build_object('reason', 'object store name must have 1 to 1000 bytes'));
   END IF;
   INSERT INTO object_stores (name) VALUES (create_object_store.store) ON CONFLICT DO NOTHING;
+  IF FOUND THEN
+    PERFORM audit('create_object_store', 'object_store', create_object_store.store);
+  END IF;
 END
 $$;

@@ -75,5 +75,6 @@ BEGIN
                      _prefix || 'truncate_' || _step, _table, _step, outbox.topic, _events, _roles);
     END LOOP;
   END LOOP;
+  PERFORM pgcursus_internal.audit_outbox(outbox.source, outbox.topic, false);
 END
 $$;

@@ -16,6 +16,7 @@ AS $$
 DECLARE
   _trigger record;
 BEGIN
+  PERFORM pgcursus_internal.audit_outbox(remove_outbox.source, remove_outbox.topic, true);
   FOR _trigger IN
     SELECT t.tgname, t.tgrelid::regclass AS source
       FROM pg_trigger t

@@ -11,14 +11,18 @@ SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
 DECLARE
   _expires_at timestamptz;
+  _token_id   text;
 BEGIN
   UPDATE delegation_tokens d
      SET expires_at = least(d.ends_at, now() + greatest(0, least(_period_ms, 604800000)) * interval '1 millisecond')
    WHERE d.hmac = _hmac AND d.expires_at > now() AND (_requester IS NULL OR _requester = d.owner OR _requester = ANY (d.renewers))
-  RETURNING d.expires_at INTO _expires_at;
+  RETURNING d.token_id, d.expires_at INTO _token_id, _expires_at;
   IF FOUND THEN
     PERFORM notify_brokers('control', 'users');
   END IF;
+  PERFORM audit(CASE WHEN _period_ms > 0 THEN 'renew_delegation_token' ELSE 'expire_delegation_token' END,
+                'delegation_token', _token_id, jsonb_build_object('expires_at', _expires_at))
+    WHERE _token_id IS NOT NULL;
   RETURN unix_ms(_expires_at);
 END
 $$;

@@ -17,6 +17,10 @@ AS $$
                    * interval '1 millisecond') AS e (lifetime)
      WHERE (SELECT count(*) FROM delegation_tokens d WHERE d.owner = _owner) < 1000
     RETURNING issued_at, expires_at, ends_at),
-  notified AS MATERIALIZED (SELECT a.*, notify_brokers('control', 'users') FROM added a)
+  notified AS MATERIALIZED (
+    SELECT a.*, notify_brokers('control', 'users'),
+           audit('create_delegation_token', 'delegation_token', _token_id,
+                 jsonb_build_object('owner', _owner, 'renewers', _renewers, 'ends_at', a.ends_at))
+      FROM added a)
   SELECT unix_ms(t.issued_at), unix_ms(t.expires_at), unix_ms(t.ends_at) FROM notified t
 $$;

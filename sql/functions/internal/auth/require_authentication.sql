@@ -14,6 +14,7 @@ BEGIN
   IF _by_broker THEN
     UPDATE cluster_settings s SET requires_authentication = true WHERE NOT s.requires_authentication;
     IF FOUND THEN
+      PERFORM audit('require_authentication', 'cluster', NULL);
       PERFORM notify_brokers('control', 'users');
     END IF;
   END IF;

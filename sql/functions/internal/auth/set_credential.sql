@@ -27,6 +27,8 @@ BEGIN
     RETURN false;
   END IF;
   DELETE FROM delegation_tokens d WHERE d.owner = _principal;
+  PERFORM audit('set_credential', 'user', _principal,
+                jsonb_build_object('mechanism', CASE WHEN _is_sha512 THEN 'SCRAM-SHA-512' ELSE 'SCRAM-SHA-256' END));
   PERFORM notify_brokers('control', 'users');
   RETURN true;
 END

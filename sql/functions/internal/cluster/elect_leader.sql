@@ -50,6 +50,7 @@ BEGIN
      SET preferred_broker = _broker, leader_epoch = p.leader_epoch + changed::int
    WHERE p.log_id = _state.log_id AND p.partition = _partition;
   IF changed THEN
+    PERFORM audit('elect_leader', 'topic', _topic, jsonb_build_object('partition', _partition, 'leader', _broker));
     PERFORM notify_brokers('control', 'topic ' || _topic);
   END IF;
   RETURN NEXT;

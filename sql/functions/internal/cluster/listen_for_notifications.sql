@@ -7,6 +7,7 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.listen_for_notifications()
 RETURNS void
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+SET trace_notify = off
 AS $$
 DECLARE
   _channel text;

@@ -16,5 +16,6 @@ BEGIN
     PERFORM raise_error('group_in_use', jsonb_build_object('group', _group));
   END IF;
   PERFORM retire_group(_group);
+  PERFORM audit('delete_group', 'group', _group);
 END
 $$;

@@ -48,6 +48,10 @@ BEGIN
                                 || g.partition_counts[array_position(g.topics, _request.topic) + 1:]
        WHERE g.name = _group AND _request.topic = ANY (g.topics);  -- the request may repeat a topic
     END IF;
+    PERFORM audit(CASE WHEN _request.partition IS NULL THEN 'delete_offsets' ELSE 'reset_offset' END, 'group', _group,
+                  jsonb_strip_nulls(jsonb_build_object('topic', _request.topic, 'partition', _request.partition,
+                                                       'next_offset', _request.next_offset)))
+      WHERE error_code IS NULL;
   END LOOP;
 END
 $$;

@@ -35,6 +35,7 @@ BEGIN
     RETURN (SELECT t.log_id FROM topic_definitions t WHERE t.name = _name);
   END IF;
   INSERT INTO partition_states (log_id, partition) VALUES (_found, 0);
+  PERFORM audit('create_topic', 'topic', _name, jsonb_build_object('dead_letters_of', _topic.name));
   PERFORM notify_brokers('control', 'topic ' || _name);
   PERFORM add_acl_entries(array_agg(a.resource_type), array_agg(_name), array_agg(a.pattern_type),
                           array_agg(a.principal), array_agg(a.host), array_agg(a.operation), array_agg(a.permission))

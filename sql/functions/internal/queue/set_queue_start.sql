@@ -14,5 +14,6 @@ BEGIN
     INSERT INTO queue_settings (group_name, from_end) VALUES (_group, _from_end)
         ON CONFLICT (group_name) DO UPDATE SET from_end = excluded.from_end;
   END IF;
+  PERFORM audit('alter_group_configs', 'group', _group, jsonb_build_object('from_end', _from_end));
 END
 $$;

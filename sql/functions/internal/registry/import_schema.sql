@@ -34,5 +34,6 @@ BEGIN
          revision = s.revision + 1
    WHERE s.subject IN ('', _subject);
   SELECT t.guid INTO guid FROM schema_texts t WHERE t.schema_id = _schema_id;
+  PERFORM audit('import_schema', 'subject', _subject, jsonb_build_object('schema_id', schema_id, 'version', version));
 END
 $$;

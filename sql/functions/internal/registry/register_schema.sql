@@ -48,5 +48,6 @@ BEGIN
   INSERT INTO subject_versions (subject, version, schema_id)
   VALUES (_subject, register_schema.version, register_schema.schema_id);
   SELECT t.guid INTO guid FROM schema_texts t WHERE t.schema_id = register_schema.schema_id;
+  PERFORM audit('register_schema', 'subject', _subject, jsonb_build_object('schema_id', schema_id, 'version', version));
 END
 $$;

@@ -24,5 +24,6 @@ BEGIN
          mode = CASE WHEN _subject = '' THEN coalesce(_changed.mode, 'READWRITE') ELSE _changed.mode END,
          revision = s.revision + 1
    WHERE s.subject = _subject;
+  PERFORM audit('alter_subject_settings', 'subject', nullif(_subject, ''), _settings);
 END
 $$;

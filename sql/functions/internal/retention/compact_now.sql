@@ -36,6 +36,9 @@ BEGIN
     RETURN;
   END IF;
   PERFORM set_config('synchronous_commit', 'off', true);
+  IF _log_id = 0 THEN  -- the first step of a request
+    PERFORM audit('compact_logs', 'cluster', NULL);
+  END IF;
   LOOP
     SELECT t.* INTO _topic
       FROM topic_definitions t

@@ -93,5 +93,7 @@ BEGIN
   earliest_offset := _to;
   PERFORM store_cleaner_state(advance_log_start(_cleaner, _to));
   PERFORM schedule_retention(_log_id, _partition);
+  PERFORM audit('delete_records', 'topic', t.name, jsonb_build_object('partition', _partition, 'before_offset', _to))
+     FROM topic_definitions t WHERE t.log_id = _log_id;
 END
 $$;

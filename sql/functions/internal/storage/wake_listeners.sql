@@ -10,6 +10,7 @@
 CREATE OR REPLACE FUNCTION pgcursus_internal.wake_listeners(OUT done bigint, OUT more boolean)
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+SET trace_notify = off
 AS $$
 DECLARE
   _listened int[];

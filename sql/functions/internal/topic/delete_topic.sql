@@ -30,6 +30,7 @@ BEGIN
   DELETE FROM topic_definitions t WHERE t.topic_id = _current.topic_id;
   PERFORM check_outboxes_work(_outboxes);
   PERFORM abandon_log(_current);
+  PERFORM audit('delete_topic', 'topic', _topic, jsonb_build_object('partition_count', _current.partition_count));
   RETURN true;
 END
 $$;

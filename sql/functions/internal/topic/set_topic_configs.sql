@@ -105,6 +105,8 @@ BEGIN
   SELECT _current.topic_id, c.key, c.value FROM jsonb_each_text(_configs) AS c (key, value)
       ON CONFLICT DO NOTHING;
   PERFORM store_topic_definition(_wanted, false);
+  PERFORM audit('alter_topic_configs', 'topic', _topic,
+                changed_fields(to_jsonb(_current), to_jsonb(_wanted)) || changed_fields(_kept, _configs));
   PERFORM notify_brokers('control', 'topic ' || _topic);
 END
 $$;

@@ -42,6 +42,7 @@ BEGIN
   UPDATE topic_definitions t
      SET (log_id, revision, lifecycle_epoch) = (_log_id, t.revision + 1, t.lifecycle_epoch + 1)
    WHERE t.topic_id = _current.topic_id;
+  PERFORM audit('truncate_topic', 'topic', _topic);
   RETURN QUERY SELECT d.* FROM topic_definition(_topic) d;
 END
 $$;

@@ -33,6 +33,7 @@ BEGIN
     UPDATE topic_definitions t
        SET (min_in_sync_replicas, revision) = (_min_in_sync_replicas::int, t.revision + 1)
      WHERE t.topic_id = _current.topic_id;
+    PERFORM audit('alter_topic', 'topic', _topic, jsonb_build_object('min_in_sync_replicas', _min_in_sync_replicas));
     PERFORM notify_brokers('control', 'topic ' || _topic);
   END IF;
   RETURN QUERY SELECT d.* FROM topic_definition(_topic) d;

@@ -80,6 +80,10 @@ BEGIN
     IF _added > 0 AND NOT _is_new THEN
       PERFORM grow_groups(_topic, _wanted.partition_count);
     END IF;
+    PERFORM audit(CASE WHEN _is_new THEN 'create_topic' WHEN _added > 0 THEN 'add_partitions' ELSE 'alter_topic' END,
+                  'topic', _topic,
+                  changed_fields(to_jsonb(_current), jsonb_strip_nulls(to_jsonb(_wanted)))
+                  - '{name,topic_id,log_id,revision,lifecycle_epoch}'::text[]);
     PERFORM notify_brokers('control', 'topic ' || _topic);
   END IF;
   RETURN QUERY SELECT d.* FROM topic_definition(_topic) d;

@@ -14,6 +14,8 @@ DECLARE
   _result transaction_result;
 BEGIN
   UPDATE transaction_states t SET timed_out = true WHERE t.transaction_id = _transaction.transaction_id;
+  PERFORM audit('abort_transaction', 'transactional_id', _transaction.transactional_id,
+                jsonb_build_object('reason', _reason));
   _result := decide_transaction(_transaction, false, _batch);
   IF _result.participants > 0 THEN
     _result.aborted_id := _transaction.transactional_id;

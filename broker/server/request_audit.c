@@ -1,0 +1,78 @@
+#include "server/request_audit.h"
+
+#include <string.h>
+
+#include "auth/audit.h"
+#include "db/control.h"
+#include "server/request.h"
+
+/* Kafka's name for a client that has not authenticated. */
+#define ANONYMOUS "ANONYMOUS"
+
+static struct slice audit_text(const char *text) {
+  return slice_text(text ? text : "");
+}
+
+static struct audit_event audit_event_of(const struct front_end *front_end,
+                                         const struct identity *identity) {
+  return (struct audit_event){.principal = audit_text(identity->principal),
+                              .address = slice_text(identity->address),
+                              .protocol = audit_text(front_end->protocol->name)};
+}
+
+void audit_login(const struct front_end *front_end, const struct identity *identity,
+                 struct slice principal, enum identity_source source, bool is_accepted) {
+  if (source == IDENTITY_LISTENER) return; /* the client has presented nothing */
+  struct audit_event event = audit_event_of(front_end, identity);
+  event.outcome = is_accepted ? AUDIT_OK : AUDIT_UNAUTHENTICATED;
+  event.principal = principal;
+  event.operation = slice_text("login");
+  event.detail = slice_text(source == IDENTITY_CERTIFICATE ? "certificate"
+                            : source == IDENTITY_OAUTH     ? "oauth"
+                                                           : "password");
+  audit_record(&event);
+}
+
+void audit_denial(const struct request *request, const char *operation, const char *object_type,
+                  struct slice name) {
+  struct audit_event event = audit_event_of(request->front_end, request->identity);
+  event.outcome = AUDIT_DENIED;
+  event.operation = slice_text(operation);
+  event.object_type = audit_text(object_type);
+  event.object_name = name;
+  audit_record(&event);
+}
+
+void audit_begin_change(struct request *request, struct control_call *call) {
+  const struct audit_event event = audit_event_of(request->front_end, request->identity);
+  struct db_parameter *client = arena_allocate(&request->arena, 3 * sizeof *client);
+  /* Copied, because a later login may release the identity. */
+  struct slice principal = event.principal.length ? event.principal : slice_text(ANONYMOUS);
+  client[0] = db_bytes(slice_text(arena_copy_text(&request->arena, principal)));
+  client[1] = db_bytes(slice_text(arena_copy_text(&request->arena, event.address)));
+  client[2] = db_bytes(event.protocol);
+  call->client = client;
+}
+
+void audit_end_change(const struct request *request, const struct control_call *call,
+                      const struct control_result *result) {
+  const struct control_audit *audit = &call->statement->audit;
+  if (result->status == CONTROL_OK) {
+    audit_report_changes(result->audit_rows);
+    return;
+  }
+  /* The registry repeats a registration that lost a race, so the client never sees that error. */
+  if (audit->operation == NULL || strcmp(result->code, "subject_changed") == 0) return;
+  struct audit_event event = audit_event_of(request->front_end, request->identity);
+  if (event.principal.length == 0) event.principal = slice_text(ANONYMOUS);
+  bool is_rejected = result->status == CONTROL_REJECTED || result->status == CONTROL_FAILED;
+  event.outcome = is_rejected ? AUDIT_REJECTED : AUDIT_FAILED;
+  event.operation = slice_text(audit->operation);
+  event.object_type = slice_text(audit->object_type);
+  if (audit->name_parameter) {
+    const struct db_parameter *name = &call->parameters[audit->name_parameter - 1];
+    event.object_name = slice_of(name->data, (size_t)name->length);
+  }
+  event.detail = slice_text(result->code);
+  audit_record(&event);
+}

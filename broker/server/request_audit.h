@@ -1,0 +1,32 @@
+/* Records the logins, denials and administrative changes of clients in the audit log
+ * (auth/audit.h). None of these functions waits or fails. */
+#ifndef PGCURSUS_SERVER_REQUEST_AUDIT_H
+#define PGCURSUS_SERVER_REQUEST_AUDIT_H
+
+#include <stdbool.h>
+
+#include "auth/identity.h"
+#include "base/slice.h"
+
+struct control_call;
+struct control_result;
+struct front_end;
+struct request;
+
+/* Records a login as `principal`, which is empty if a failed login names none. `identity` supplies
+ * the address. client_authenticate() calls it for every successful login. */
+void audit_login(const struct front_end *front_end, const struct identity *identity,
+                 struct slice principal, enum identity_source source, bool is_accepted);
+
+/* Records that the client was denied an operation. Call it where access to a named object is
+ * refused, but not where a list is filtered. `object_type` may be NULL and `name` empty. */
+void audit_denial(const struct request *request, const char *operation, const char *object_type,
+                  struct slice name);
+
+/* For request_query(), if the statement has `audit`: the first attributes the call to the request's
+ * client, and the second reports the result. */
+void audit_begin_change(struct request *request, struct control_call *call);
+void audit_end_change(const struct request *request, const struct control_call *call,
+                      const struct control_result *result);
+
+#endif

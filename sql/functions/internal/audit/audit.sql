@@ -1,0 +1,61 @@
+-- audit: records an administrative change in the audit log, in the transaction that makes it.
+--
+-- Arguments: _operation, _object_type, _object_name  as in the view audit_log; _details  never a secret;
+--            _outcome  'rejected' if the function declines the change without raising an error.
+-- Tables:    audit_events (written).
+--
+-- Any role can change a setting, so the client that begin_audited_change() named is believed only if the role may call
+-- that function. Otherwise the change is attributed to the role.
+CREATE OR REPLACE FUNCTION pgcursus_internal.audit(
+  _operation text, _object_type text, _object_name text, _details jsonb DEFAULT '{}', _outcome text DEFAULT 'ok')
+RETURNS void
+LANGUAGE plpgsql VOLATILE
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+AS $$
+DECLARE
+  _client jsonb;
+  _event  audit_events;
+  _lines  text;
+BEGIN
+  IF has_function_privilege(sql_role(), 'pgcursus_internal.begin_audited_change(text, text, text)', 'EXECUTE') THEN
+    _client := nullif(current_setting('pgcursus.audit_client', true), '')::jsonb;
+  END IF;
+  _event.occurred_at := clock_timestamp();
+  _event.principal := coalesce(_client ->> 'principal', 'role:' || sql_role());
+  _event.address := CASE WHEN _client IS NULL THEN host(inet_client_addr()) ELSE _client ->> 'address' END;
+  _event.protocol := coalesce(_client ->> 'protocol', 'sql');
+  _event.operation := _operation;
+  _event.object_type := _object_type;
+  _event.object_name := _object_name;
+  _event.outcome := _outcome;
+  _event.details := _details;
+  _event.occurrences := 1;
+  _event := bounded_audit_event(_event);
+
+  IF _operation IN ('delete_topic', 'truncate_topic', 'delete_records', 'alter_topic', 'alter_topic_configs',
+                    'delete_bucket', 'abort_transaction') THEN
+    BEGIN
+      INSERT INTO audit_events VALUES (_event.*);
+    EXCEPTION WHEN disk_full THEN  -- these operations are the way to free space
+      RAISE WARNING 'could not write audit event because the disk is full: %', to_jsonb(_event);
+    END;
+  ELSE
+    INSERT INTO audit_events VALUES (_event.*);
+  END IF;
+
+  -- The events are collected for end_audited_change() in a setting, which a rollback to a savepoint also resets.
+  -- Reading them back from the table would make concurrent SERIALIZABLE transactions conflict.
+  IF _client IS NULL THEN
+    RETURN;
+  ELSIF current_setting('pgcursus.audit_omitted') <> '0' THEN
+    PERFORM set_config('pgcursus.audit_omitted', (current_setting('pgcursus.audit_omitted')::bigint + 1)::text, true);
+    RETURN;
+  END IF;
+  _lines := current_setting('pgcursus.audit_events') || ',' || to_jsonb(_event)::text;
+  IF octet_length(_lines) <= 262144 THEN
+    PERFORM set_config('pgcursus.audit_events', _lines, true);
+  ELSE
+    PERFORM set_config('pgcursus.audit_omitted', '1', true);
+  END IF;
+END
+$$;

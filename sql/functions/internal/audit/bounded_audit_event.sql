@@ -1,0 +1,23 @@
+-- bounded_audit_event: completes an audit event and truncates its fields to the lengths that audit_events allows.
+--
+-- Details of more than 4,096 bytes are replaced by the start of their text, under the key "truncated".
+CREATE OR REPLACE FUNCTION pgcursus_internal.bounded_audit_event(_event pgcursus_internal.audit_events)
+RETURNS pgcursus_internal.audit_events
+LANGUAGE plpgsql VOLATILE
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+AS $$
+BEGIN
+  _event.event_id := nextval('audit_event_ids');
+  _event.database_user := session_user::text;
+  _event.principal := left(_event.principal, 256);
+  _event.address := left(_event.address, 64);
+  _event.protocol := left(_event.protocol, 16);
+  _event.operation := left(_event.operation, 64);
+  _event.object_type := left(_event.object_type, 64);
+  _event.object_name := left(_event.object_name, 1000);
+  _event.details := CASE WHEN octet_length(_event.details::text) > 4096
+                         THEN jsonb_build_object('truncated', left(_event.details::text, 1000))
+                         ELSE coalesce(_event.details, '{}') END;
+  RETURN _event;
+END
+$$;
