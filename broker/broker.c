@@ -10,6 +10,7 @@
 #include "auth/audit.h"
 #include "auth/group_topics.h"
 #include "auth/quotas.h"
+#include "auth/table_cache.h"
 #include "auth/users.h"
 #include "base/clock.h"
 #include "base/deferred.h"
@@ -76,6 +77,8 @@ struct broker_process {
   struct read_pool *reads;
   struct fetcher_services following;
   struct listen *listen;
+  struct table_cache epoch_cache;
+  int32_t log_epoch; /* as last read */
   struct housekeeping *housekeeping;
   struct outbox *outbox;
   struct watermarks *watermarks;
@@ -91,6 +94,9 @@ struct broker_process {
 };
 
 /* ------------------------------------------------------------------ notifications */
+
+/* A notification is only a hint, because PostgreSQL cannot restrict who sends one. A handler may
+ * discard cached data or start a lookup, and must not act on the payload in any other way. */
 
 static void on_topic(void *owner, const char *name) {
   struct broker_process *broker = owner;
@@ -149,10 +155,22 @@ static void on_unreplicated(void *owner, const char *text) {
   watermarks_advance(((struct broker_process *)owner)->watermarks, log_id, partition);
 }
 
-/* EPOCH: a new log epoch has begun, which changes the leader epoch of every partition. */
-static void on_epoch(void *owner, const char *epoch) {
-  struct broker_process *broker = owner;
-  append_set_log_epoch(broker->parts.append, (int32_t)strtol(epoch, NULL, 10));
+/* A new log epoch has begun, which changes the leader epoch of every partition. */
+static void on_epoch(void *owner, const char *rest) {
+  (void)rest;
+  table_cache_read(&((struct broker_process *)owner)->epoch_cache);
+}
+
+static CONTROL_STATEMENT(current_log_epoch,
+                         .base.sql = "SELECT pgcursus_internal.current_log_epoch()",
+                         .is_read_only = true);
+
+static void on_epoch_read(struct table_cache *cache, const PGresult *rows) {
+  struct broker_process *broker =
+      (struct broker_process *)((char *)cache - offsetof(struct broker_process, epoch_cache));
+  if (rows == NULL || db_get_int4(rows, 0, 0) == broker->log_epoch) return;
+  broker->log_epoch = db_get_int4(rows, 0, 0);
+  append_set_log_epoch(broker->parts.append, broker->log_epoch);
   topics_forget_all(broker->parts.topics);
   tail_cache_clear(broker->parts.cache);
   wake_signal_log(broker->parts.wake, 0);
@@ -169,7 +187,7 @@ static const struct notification_handler notification_handlers[] = {
     {"quotas", on_quotas},
     {"staged", on_outbox},
     {"unreplicated ", on_unreplicated},
-    {"epoch ", on_epoch},
+    {"epoch", on_epoch},
     {NULL, NULL},
 };
 
@@ -196,6 +214,7 @@ static void on_listen_change(void *owner, bool listening) {
   users_set_listening(broker->parts.users, listening);
   acls_set_listening(broker->parts.acls, listening);
   quotas_set_listening(broker->parts.quotas, listening);
+  table_cache_set_listening(&broker->epoch_cache, listening);
   if (!listening) return;
   /* Notifications may have been missed while not listening. */
   configured_groups_note_topic(broker->configured_groups, slice_of(NULL, 0));
@@ -298,6 +317,10 @@ static void open_control(struct broker_process *broker) {
   acls_read(broker->parts.acls);
   broker->parts.quotas = quotas_open(broker->parts.loop, broker->parts.control);
   quotas_read(broker->parts.quotas);
+  broker->epoch_cache = (struct table_cache){.loop = broker->parts.loop,
+                                             .control = broker->parts.control,
+                                             .statement = &current_log_epoch,
+                                             .on_read = on_epoch_read};
   const struct listen_options listen_options = {
       .database = &broker->database,
       .on_notify = on_notify,
@@ -560,6 +583,7 @@ void broker_close(struct broker_process *broker) {
   if (broker->parts.users) users_stop(broker->parts.users);
   if (broker->parts.acls) acls_stop(broker->parts.acls);
   if (broker->parts.quotas) quotas_stop(broker->parts.quotas);
+  if (broker->epoch_cache.loop) table_cache_stop(&broker->epoch_cache);
   if (broker->configured_groups) configured_groups_stop(broker->configured_groups);
   if (broker->login_workers) worker_pool_stop(broker->login_workers);
   if (broker->parts.schema_workers) worker_pool_stop(broker->parts.schema_workers);

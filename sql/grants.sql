@@ -94,6 +94,11 @@ WITH wanted (role, privilege, kind, names) AS (VALUES
 '),
 ('pgcursus_writer', 'EXECUTE', 'FUNCTION', 'pgcursus_internal.audit_outbox'),
 
+-- The state that notifications refer to.
+('pgcursus_broker', 'EXECUTE', 'FUNCTION', '
+  pgcursus_internal.claim_stream, pgcursus_internal.latest_stream_claim, pgcursus_internal.current_log_epoch
+'),
+
 -- Transactions that must wait for the synchronous standbys.
 ('pgcursus_broker', 'EXECUTE', 'FUNCTION', 'pgcursus_internal.begin_durable_change, pgcursus_internal.begin_durable_appends'),
 

@@ -7,7 +7,6 @@
 #include <string.h>
 #include <sys/random.h>
 #include <uthash.h>
-#include <utlist.h>
 
 #include "base/clock.h"
 #include "base/deferred.h"
@@ -23,8 +22,7 @@
 
 #define INTERVAL_US 2000
 #define RESPONSE_TIMEOUT_MS 5000
-#define MAX_PAYLOADS 16u  /* per transaction */
-#define MAX_CONTROL 1000u /* queued payloads */
+#define MAX_PAYLOADS 16u /* per transaction */
 
 /* Notifications are only hints and need no durability. Skipping the WAL flush shortens the time
  * that NOTIFY holds its lock. */
@@ -45,11 +43,6 @@ struct pending_end {
   UT_hash_handle hh;
 };
 
-struct control_payload {
-  char *text;
-  struct control_payload *next;
-};
-
 struct payload {
   char text[NOTIFICATION_SIZE];
   struct db_parameter parameters[2];
@@ -61,8 +54,6 @@ struct notifier {
   struct db_connection *connection;
   char sender[20]; /* random id of this process */
   struct pending_end *pending;
-  struct control_payload *control; /* waiting, in order */
-  unsigned control_count;
   struct payload *payloads; /* MAX_PAYLOADS, in flight */
   struct db_call calls[MAX_PAYLOADS];
   int64_t sent_at_us;
@@ -78,25 +69,11 @@ static bool can_send(const struct notifier *notifier) {
 
 /* ------------------------------------------------------------------ sending */
 
-static void add_payload(struct notifier *notifier, unsigned index, const char *kind) {
+static void add_payload(struct notifier *notifier, unsigned index) {
   struct payload *payload = &notifier->payloads[index];
-  payload->parameters[0] = db_bytes(slice_text(kind));
+  payload->parameters[0] = db_bytes(slice_text(NOTIFY_APPEND));
   payload->parameters[1] = db_bytes(slice_text(payload->text));
   notifier->calls[index] = (struct db_call){.statement = 0, .parameters = payload->parameters};
-}
-
-static unsigned take_control(struct notifier *notifier) {
-  unsigned count = 0;
-  while (notifier->control && count < MAX_PAYLOADS / 2) {
-    struct control_payload *first = notifier->control;
-    LL_DELETE(notifier->control, first);
-    notifier->control_count--;
-    snprintf(notifier->payloads[count].text, NOTIFICATION_SIZE, "%s", first->text);
-    free(first->text);
-    free(first);
-    add_payload(notifier, count++, NOTIFY_CONTROL);
-  }
-  return count;
 }
 
 static struct partition_end *list_pending(const struct notifier *notifier, size_t *count) {
@@ -122,7 +99,8 @@ static void notifier_forget_end(struct notifier *notifier, const struct partitio
   free(found);
 }
 
-static unsigned take_ends(struct notifier *notifier, unsigned used) {
+static unsigned take_ends(struct notifier *notifier) {
+  unsigned used = 0;
   size_t count, done = 0;
   struct partition_end *ends = list_pending(notifier, &count);
   while (done < count && used < MAX_PAYLOADS) {
@@ -130,14 +108,14 @@ static unsigned take_ends(struct notifier *notifier, unsigned used) {
                                        notifier->payloads[used].text);
     for (size_t i = 0; i < taken; i++) notifier_forget_end(notifier, &ends[done + i]);
     done += taken;
-    add_payload(notifier, used++, NOTIFY_APPEND);
+    add_payload(notifier, used++);
   }
   free(ends);
   return used;
 }
 
 static void notifier_send_payloads(struct notifier *notifier) {
-  unsigned count = take_ends(notifier, take_control(notifier));
+  unsigned count = take_ends(notifier);
   if (count == 0) return;
   notifier->sent_at_us = clock_monotonic_us();
   metric_add(notifier->sent_total, count);
@@ -150,22 +128,11 @@ static void drop_pending(struct notifier *notifier) {
     HASH_DEL(notifier->pending, pending);
     free(pending);
   }
-  while (notifier->control) {
-    struct control_payload *first = notifier->control;
-    LL_DELETE(notifier->control, first);
-    free(first->text);
-    free(first);
-  }
-  notifier->control_count = 0;
-}
-
-static bool has_pending(const struct notifier *notifier) {
-  return notifier->pending || notifier->control;
 }
 
 /* Sends if nothing is in flight and INTERVAL_US has passed since the last send. */
 static void notifier_proceed(struct notifier *notifier) {
-  if (!has_pending(notifier) || db_connection_in_flight(notifier->connection) > 0) return;
+  if (notifier->pending == NULL || db_connection_in_flight(notifier->connection) > 0) return;
   if (!can_send(notifier)) {
     drop_pending(notifier);
     return;
@@ -228,23 +195,6 @@ void notify_end_offsets(struct notifier *notifier, struct slice log_ids, struct 
     int64_t end = db_array_next_int8(&ends);
     notify_end_offset(notifier, log_id, partition, end > at_least ? end : at_least);
   }
-}
-
-bool notify_control(struct notifier *notifier, const char *text) {
-  if (!can_send(notifier) || notifier->control_count >= MAX_CONTROL ||
-      strlen(text) >= NOTIFICATION_SIZE) {
-    return false;
-  }
-  struct control_payload *payload = memory_allocate_zeroed(1, sizeof *payload);
-  payload->text = memory_copy_text(text);
-  LL_APPEND(notifier->control, payload);
-  notifier->control_count++;
-  deferred_schedule(&notifier->deferred);
-  return true;
-}
-
-const char *notifier_sender(const struct notifier *notifier) {
-  return notifier->sender;
 }
 
 static void wake_end(void *context, const struct partition_end *end) {

@@ -40,13 +40,6 @@ void notify_end_offset(struct notifier *notifier, int64_t log_id, int32_t partit
 void notify_end_offsets(struct notifier *notifier, struct slice log_ids, struct slice partitions,
                         struct slice end_offsets, int64_t at_least);
 
-/* Queues a control notification. Returns false if it is dropped: there are no listeners, PostgreSQL
- * is unreachable, the queue is full, or the payload has 8000 bytes or more. */
-bool notify_control(struct notifier *notifier, const char *payload);
-
-/* The sender id of this process. */
-const char *notifier_sender(const struct notifier *notifier);
-
 /* Handles an append notification by waking the local waiters of its partitions. */
 void notifier_receive(struct notifier *notifier, const char *payload);
 

@@ -257,3 +257,14 @@ CREATE TYPE pgcursus.queued_record AS (
   -- Identifies this delivery to acknowledge(), release(), reject() and extend().
   receipt     text
 );
+
+-- The newest CRS2 stream of each group and partition, for a short time; see claim_stream().
+CREATE TABLE pgcursus_internal.stream_claims (
+  topic      text        COLLATE "C" NOT NULL,          -- Topic name.
+  partition  int         NOT NULL,                      -- Partition.
+  group_name text        COLLATE "C" NOT NULL,          -- Group name.
+  claim_id   bigint      GENERATED ALWAYS AS IDENTITY,  -- Greater for a later stream.
+  claimed_at timestamptz NOT NULL DEFAULT now(),        -- When the stream was opened.
+  PRIMARY KEY (topic, partition, group_name)
+);
+CREATE INDEX stream_claims_claimed_at ON pgcursus_internal.stream_claims (claimed_at);

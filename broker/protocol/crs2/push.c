@@ -16,7 +16,8 @@
 #include "base/report.h"
 #include "base/text.h"
 #include "base/worker.h"
-#include "log/notify.h"
+#include "cluster/broker_registry.h"
+#include "coordinator/stream_claim.h"
 #include "log/read/fetcher.h"
 #include "net/budget.h"
 #include "protocol/crs2/call.h"
@@ -34,8 +35,8 @@
  * stalled client first and can send a close frame. */
 #define WRITE_GRACE_MS 10000
 
-/* A push starts anyway if its own notification has not arrived by then. */
-#define NOTIFY_TIMEOUT_US 500000
+/* A push starts anyway if its claim has not been stored by then. */
+#define CLAIM_TIMEOUT_US 500000
 
 /* Target frame size. The smaller one applies while over half of the memory budget is in use. */
 #define FRAME_BYTES (256u << 10)
@@ -45,7 +46,7 @@
 #define LARGE_FRAME_BYTES (1u << 20)
 
 enum push_step {
-  STEP_NOTIFYING, /* until older pushes of the group have been notified */
+  STEP_CLAIMING, /* until its claim is stored */
   STEP_FETCHING,
   STEP_BUILDING, /* encoding a frame */
   STEP_WRITING,  /* until the frame is sent */
@@ -58,7 +59,8 @@ struct push {
   struct push *prev, *next;
   struct frame_header header;
   char *group;
-  uint64_t serial;
+  char *topic;
+  struct stream_claim claim;
   enum push_step step;
   int64_t begun_at_us;
 
@@ -78,11 +80,14 @@ struct push {
 /* ------------------------------------------------------------------ teardown */
 
 static void push_free_when_idle(struct push *push) {
-  if (push->client || push->step == STEP_FETCHING || push->step == STEP_BUILDING) return;
+  if (push->client || push->step == STEP_FETCHING || push->step == STEP_BUILDING ||
+      push->claim.is_querying)
+    return;
   push->crs2->base.unfinished--;
   fetcher_end(&push->fetcher);
   buffer_release(&push->frame);
   free(push->group);
+  free(push->topic);
   free(push);
 }
 
@@ -271,7 +276,7 @@ static void push_arm_timer(struct push *push, bool is_writing) {
   int64_t timeout_us = push->crs2->base.services.config->stream_timeout * 1000;
   int64_t due = now + (timeout_us < KEEPALIVE_US ? timeout_us : KEEPALIVE_US);
   if (!is_writing && push->sent_at_us + KEEPALIVE_US < due) due = push->sent_at_us + KEEPALIVE_US;
-  if (push->step == STEP_NOTIFYING) due = push->begun_at_us + NOTIFY_TIMEOUT_US;
+  if (push->step == STEP_CLAIMING) due = push->begun_at_us + CLAIM_TIMEOUT_US;
   double seconds = due > now ? (double)(due - now) / 1e6 : 0.;
   ev_timer_stop(push->crs2->base.services.loop, &push->timer);
   ev_timer_set(&push->timer, seconds, 0.);
@@ -291,7 +296,7 @@ static void push_on_timer(struct ev_loop *loop, ev_timer *timer, int events) {
     return;
   }
   if (pending == 0 && now - push->sent_at_us >= KEEPALIVE_US && !push_send_keepalive(push)) return;
-  if (push->step == STEP_NOTIFYING && now - push->begun_at_us >= NOTIFY_TIMEOUT_US) {
+  if (push->step == STEP_CLAIMING && now - push->begun_at_us >= CLAIM_TIMEOUT_US) {
     push_start_fetching(push);
   }
   push_arm_timer(push, pending > 0);
@@ -305,39 +310,45 @@ static bool push_is_of(const struct push *push, struct slice topic, int64_t part
          slice_equals_text(topic, push->source.topic->name);
 }
 
-/* Tells other brokers to close their older pushes. Starts at once if no notification is sent. */
-static void push_notify(struct push *push) {
-  static uint64_t last_serial;
-  push->serial = ++last_serial;
-  struct buffer text = {0};
-  buffer_append_format(&text, PUSH_NOTIFICATION_PREFIX "%s %llu %d %s %s",
-                       notifier_sender(push->crs2->base.services.notifier),
-                       (unsigned long long)push->serial, push->source.partition,
-                       push->source.topic->name, push->group);
-  buffer_append_u8(&text, 0);
-  bool is_sent = notify_control(push->crs2->base.services.notifier, (const char *)text.data);
-  buffer_release(&text);
-  if (!is_sent) push_start_fetching(push);
+static void push_on_claim(struct stream_claim *claim, bool is_superseded) {
+  struct push *push = (struct push *)((char *)claim - offsetof(struct push, claim));
+  if (push->client == NULL) {
+    push_free_when_idle(push);
+  } else if (is_superseded) {
+    push_close(push, "removed");
+  } else if (push->step == STEP_CLAIMING) {
+    push_start_fetching(push);
+  }
+}
+
+/* Makes other brokers close their older pushes. Starts at once if there are no other brokers. */
+static void push_claim(struct push *push) {
+  const struct services *services = &push->crs2->base.services;
+  push->claim = (struct stream_claim){.control = services->control,
+                                      .topic = push->topic,
+                                      .group = push->group,
+                                      .partition = push->source.partition,
+                                      .on_done = push_on_claim};
+  if (broker_registry_has_others(services->broker_registry)) {
+    stream_claim_take(&push->claim);
+  } else {
+    push_start_fetching(push);
+  }
 }
 
 void push_on_notification(void *front_end, const char *text) {
   struct crs2 *crs2 = front_end;
-  enum { SENDER, SERIAL, PARTITION, TOPIC, GROUP, WORDS };
-  struct slice rest = slice_text(text), words[WORDS];
+  enum { CLAIM, PARTITION, TOPIC, WORDS };
+  struct slice group = slice_text(text), words[WORDS];
   for (unsigned i = 0; i < WORDS; i++) {
-    if (!text_take_item(&rest, ' ', &words[i])) return;
+    if (!text_take_item(&group, ' ', &words[i])) return;
   }
-  bool is_own = slice_equals_text(words[SENDER], notifier_sender(crs2->base.services.notifier));
-  uint64_t serial = strtoull((const char *)words[SERIAL].data, NULL, 10);
+  int64_t claim_id = strtoll((const char *)words[CLAIM].data, NULL, 10);
   long partition = strtol((const char *)words[PARTITION].data, NULL, 10);
-  struct push *push, *next;
-  DL_FOREACH_SAFE(crs2->pushes, push, next) {
-    if (is_own) {
-      if (push->serial == serial && push->step == STEP_NOTIFYING) push_start_fetching(push);
-    } else if (push->step != STEP_NOTIFYING &&
-               push_is_of(push, words[TOPIC], partition, words[GROUP])) {
-      push_close(push, "removed");
-    }
+  struct push *push;
+  DL_FOREACH(crs2->pushes, push) {
+    if (push_is_of(push, words[TOPIC], partition, group))
+      stream_claim_check(&push->claim, claim_id);
   }
 }
 
@@ -362,6 +373,7 @@ static void push_begin(struct reading *reading) {
                                        .command = call->header.command,
                                        .request_id = call->header.request_id};
   push->group = memory_copy_text(arena_copy_text(&call->request.arena, reading->group));
+  push->topic = memory_copy_text(found->topic->name);
   push->source = *found;
   topic_retain(found->topic);
   push->fetcher = (struct fetcher){.services = crs2->base.services.fetcher,
@@ -378,7 +390,7 @@ static void push_begin(struct reading *reading) {
   DL_APPEND(crs2->pushes, push);
   crs2->open_push_count++;
   crs2->base.unfinished++;
-  push_notify(push);
+  push_claim(push);
   push_arm_timer(push, false);
   call_count(call);
   client_take_over(&call->request, &push->client_push,

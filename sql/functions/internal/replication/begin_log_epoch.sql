@@ -31,7 +31,7 @@ BEGIN
   -- If recovery has emptied the table, no session has survived and no notification is needed. Sending one could block
   -- all brokers: NOTIFY takes a global lock, which another commit holds while it waits for a standby.
   IF FOUND THEN
-    PERFORM notify_brokers('control', 'epoch ' || _new);
+    PERFORM notify_brokers('control', 'epoch');
   END IF;
   INSERT INTO log_epoch_marker DEFAULT VALUES;
   RETURN _new;

@@ -1,0 +1,10 @@
+-- latest_stream_claim: returns the id of the last claim_stream() for a group and partition, or NULL.
+--
+-- Tables:    stream_claims (read).
+CREATE OR REPLACE FUNCTION pgcursus_internal.latest_stream_claim(_topic text, _partition int, _group text)
+RETURNS bigint
+LANGUAGE sql STABLE SECURITY DEFINER
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+AS $$
+  SELECT c.claim_id FROM stream_claims c WHERE (c.topic, c.partition, c.group_name) = (_topic, _partition, _group)
+$$;

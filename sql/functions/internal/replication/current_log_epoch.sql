@@ -1,0 +1,10 @@
+-- current_log_epoch: log_epoch() for brokers, which look it up after a notification.
+--
+-- Tables:    log_epochs (read).
+CREATE OR REPLACE FUNCTION pgcursus_internal.current_log_epoch()
+RETURNS int
+LANGUAGE sql STABLE SECURITY DEFINER
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+AS $$
+  SELECT log_epoch()
+$$;

@@ -1,0 +1,46 @@
+"""The brokers' notification channel stays secret, and a forged notification changes nothing."""
+
+import subprocess
+
+from crs2_stream import Stream
+from harness import sql
+
+CHANNEL = "SELECT channel FROM pgcursus_internal.cluster_settings"
+
+
+def test_debug_settings_do_not_reveal_the_channel(shared, topic):
+    script = f"""
+        BEGIN;
+        SET LOCAL client_min_messages = debug5; SET LOCAL trace_notify = on;
+        SET LOCAL debug_print_parse = on; SET LOCAL debug_print_plan = on;
+        SELECT pg_notify('visible_channel', '');
+        SELECT pgcursus.create_topic('{topic}-traced');  -- always notifies the brokers
+        SELECT pgcursus.publish('{topic}', key => 'k', payload => 'v'), pgcursus.listen('{topic}');
+        COMMIT"""
+    done = subprocess.run(["psql", "-Xd", shared.dsn, "-c", script], capture_output=True, text=True, check=True)
+    assert "Async_Notify(visible_channel)" in done.stderr
+    assert sql(shared.dsn, CHANNEL)[0][0] not in done.stdout + done.stderr
+
+
+def test_forged_notifications_neither_close_a_stream_nor_hide_records(shared, broker, second_broker, client, topic):
+    client.publish(topic, "a")
+    log = sql(shared.dsn, f"SELECT log_id FROM pgcursus_internal.topic_definitions WHERE name = '{topic}'")[0][0]
+    forged = [
+        ("control", f"stream 999999999 0 {topic} g"),
+        ("control", f"stream ffff 1 0 {topic} g"),
+        ("control", "epoch 2000000000"),
+        ("control", f"trimmed {log} 0 1000"),
+        ("control", f"log {log}"),
+        ("control", f"topic {topic}"),
+        ("control", f"unreplicated {log} 7"),
+        ("control", "group g"),
+        ("append", f"ffff {log}:0=1000000"),
+    ]
+    with Stream(broker, topic, group="g") as stream:
+        assert stream.payloads(1) == [b"a"]
+        sql(shared.dsn, "".join(f"SELECT pgcursus_internal.notify_brokers('{k}', '{p}');" for k, p in forged))
+        for message in "bcd":
+            with second_broker.client() as other:  # its notification follows the forged ones
+                other.publish(topic, message)
+            assert stream.payloads(1) == [message.encode()]
+    assert [record.payload for record in client.consume(topic).records] == [b"a", b"b", b"c", b"d"]
