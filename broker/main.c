@@ -116,6 +116,7 @@ int main(int argc, char **argv) {
   srand48((long)clock_wall_us() ^ (long)getpid() << 16);
   char *error = NULL;
   struct config *config = config_load(argc, argv, &error);
+  config_hide_passwords(argc, argv);
   if (config == NULL) {
     fprintf(stderr, "pgcursusd: %s\n", error);
     free(error);

@@ -56,12 +56,13 @@ WITH wanted (role, privilege, kind, names) AS (VALUES
 '),
 
 ('pgcursus_broker', 'EXECUTE', 'FUNCTION', '
-  pgcursus_internal.login_users, pgcursus_internal.require_authentication, pgcursus_internal.salt_secret, pgcursus_internal.set_credential
+  pgcursus_internal.login_users, pgcursus_internal.require_authentication, pgcursus_internal.salt_secret,
+  pgcursus_internal.set_credential, pgcursus_internal.delete_credential
 '),
 
 -- Delegation tokens. The broker authorizes the client.
 ('pgcursus_broker', 'EXECUTE', 'FUNCTION', '
-  pgcursus_internal.login_tokens, pgcursus_internal.create_delegation_token, pgcursus_internal.change_delegation_token,
+  pgcursus_internal.create_delegation_token, pgcursus_internal.change_delegation_token,
   pgcursus_internal.list_delegation_tokens, pgcursus_internal.expire_delegation_tokens
 '),
 
@@ -133,7 +134,8 @@ WITH wanted (role, privilege, kind, names) AS (VALUES
 -- The console. The broker authorizes the client.
 ('pgcursus_broker', 'EXECUTE', 'FUNCTION', '
   pgcursus_internal.show_topic, pgcursus_internal.show_records, pgcursus_internal.show_groups, pgcursus_internal.show_group, pgcursus_internal.show_server,
-  pgcursus_internal.show_blockers, pgcursus_internal.topic_ages, pgcursus_internal.save_topic, pgcursus_internal.reset_group_offsets, pgcursus_internal.session_key
+  pgcursus_internal.show_blockers, pgcursus_internal.topic_ages, pgcursus_internal.save_topic, pgcursus_internal.reset_group_offsets,
+  pgcursus_internal.begin_console_session, pgcursus_internal.console_session_exists, pgcursus_internal.end_console_session
 '),
 
 -- Housekeeping.

@@ -1,17 +1,25 @@
 #include "admin/delegation_tokens.h"
 
+#include <assert.h>
+#include <stdio.h>
+#include <string.h>
+
+#include "admin/scram_credentials.h"
+#include "auth/users.h"
 #include "coordinator/classic_group.h"
 #include "db/array.h"
+#include "server/front_end.h"
 #include "server/rows.h"
 
-static CONTROL_STATEMENT(create_delegation_token,
-                         .base.sql =
-                             "SELECT issued_ms, expires_ms, ends_ms FROM "
-                             "pgcursus_internal.create_delegation_token($1, $2, $3, $4, $5, $6)",
-                         .base.types = {DB_TEXT, DB_BYTEA, DB_TEXT, DB_TEXT, DB_TEXT_ARRAY,
-                                        DB_INT8},
-                         .audit = {"create_delegation_token", "delegation_token", 1});
-enum created_column { CREATED_ISSUED_MS, CREATED_EXPIRES_MS, CREATED_MAX_MS };
+static CONTROL_STATEMENT(
+    create_delegation_token,
+    .base.sql =
+        "SELECT outcome, issued_ms, expires_ms, ends_ms FROM "
+        "pgcursus_internal.create_delegation_token($1, $2, $3, $4, $5, $6, $7, $8, $9)",
+    .base.types = {DB_TEXT, DB_BYTEA, DB_TEXT, DB_TEXT, DB_TEXT, DB_TEXT, DB_BYTEA, DB_TEXT_ARRAY,
+                   DB_INT8},
+    .audit = {"create_delegation_token", "delegation_token", 1});
+enum created_column { CREATED_OUTCOME, CREATED_ISSUED_MS, CREATED_EXPIRES_MS, CREATED_MAX_MS };
 static CONTROL_STATEMENT(change_delegation_token,
                          .base.sql = "SELECT pgcursus_internal.change_delegation_token($1, $2, $3)",
                          .base.types = {DB_BYTEA, DB_TEXT, DB_INT8},
@@ -19,12 +27,12 @@ static CONTROL_STATEMENT(change_delegation_token,
 static CONTROL_STATEMENT(
     list_delegation_tokens,
     .base.sql =
-        "SELECT token_id, hmac, owner, requester, issued_ms, expires_ms, "
+        "SELECT token_id, hmac_digest, owner, requester, issued_ms, expires_ms, "
         "ends_ms, renewers FROM pgcursus_internal.list_delegation_tokens($1, $2)",
     .base.types = {DB_TEXT, DB_TEXT_ARRAY}, .is_read_only = true);
 enum token_column {
   TOKEN_ID,
-  TOKEN_HMAC,
+  TOKEN_HMAC_DIGEST,
   TOKEN_OWNER,
   TOKEN_REQUESTER,
   TOKEN_ISSUED_MS,
@@ -33,29 +41,101 @@ enum token_column {
   TOKEN_RENEWERS
 };
 
-void delegation_tokens_create(struct request *request, const struct delegation_token *token,
-                              int64_t max_lifetime_ms, request_callback on_done) {
-  request_query(request, &create_delegation_token,
-                DB_VALUES(db_text(token->id), db_text(token->hmac), db_text(token->owner),
-                          db_text(token->requester),
-                          rows_text_array(request, &token->renewers, classic_name_is_valid),
-                          db_number(max_lifetime_ms)),
-                on_done);
+/* A listed digest has this prefix, which tells it apart from a secret. The broker can then hash a
+ * secret before it reaches PostgreSQL, which may log parameters. */
+#define DIGEST_PREFIX "sha256:"
+enum { DIGEST_PREFIX_LENGTH = sizeof DIGEST_PREFIX - 1 };
+
+static struct slice listed_hmac(struct arena *arena, struct slice digest) {
+  uint8_t *bytes = arena_allocate(arena, DIGEST_PREFIX_LENGTH + digest.length);
+  memcpy(bytes, DIGEST_PREFIX, DIGEST_PREFIX_LENGTH);
+  memcpy(bytes + DIGEST_PREFIX_LENGTH, digest.data, digest.length);
+  return slice_of(bytes, DIGEST_PREFIX_LENGTH + digest.length);
 }
 
-bool delegation_tokens_created(const struct control_result *result,
-                               struct delegation_token *token) {
-  if (PQntuples(result->rows) == 0) return false;
+static struct slice digest_of(struct arena *arena, struct slice hmac) {
+  if (hmac.length == DIGEST_PREFIX_LENGTH + PASSWORD_HASH_SIZE &&
+      memcmp(hmac.data, DIGEST_PREFIX, DIGEST_PREFIX_LENGTH) == 0) {
+    return slice_of(hmac.data + DIGEST_PREFIX_LENGTH, PASSWORD_HASH_SIZE);
+  }
+  if (hmac.length != DELEGATION_TOKEN_HMAC_SIZE) return slice_text(""); /* matches no token */
+  uint8_t *digest = arena_allocate(arena, PASSWORD_SHA512_SIZE);
+  return slice_of(digest, password_sum(PASSWORD_SHA256, hmac, digest));
+}
+
+struct creation {
+  struct delegation_token token;
+  int64_t max_lifetime_ms;
+  request_callback on_done;
+  struct credential credentials[PASSWORD_ALGORITHMS];
+};
+
+/* The password is the secret in hexadecimal. It is random, so the minimum of iterations suffices.
+ */
+static void create_derive(struct worker_job *job) {
+  struct creation *creation = request_of_job(job)->state;
+  char password[2 * DELEGATION_TOKEN_HMAC_SIZE + 1];
+  for (size_t i = 0; i < DELEGATION_TOKEN_HMAC_SIZE; i++) {
+    snprintf(password + 2 * i, 3, "%02x", creation->token.hmac.data[i]);
+  }
+  for (int algorithm = 0; algorithm < PASSWORD_ALGORITHMS; algorithm++) {
+    struct credential *credential = &creation->credentials[algorithm];
+    credential->algorithm = (enum password_algorithm)algorithm;
+    credential->salt = credential_random_salt(CREDENTIAL_MIN_ITERATIONS);
+    credential_derive(credential, slice_text(password));
+  }
+  explicit_bzero(password, sizeof password);
+}
+
+/* PostgreSQL compares the fingerprint again, because this broker may not have heard of a change. */
+static void create_store(struct worker_job *job) {
+  struct request *request = request_of_job(job);
+  const struct creation *creation = request->state;
+  const struct delegation_token *token = &creation->token;
+  bool has_stored_password =
+      request->identity->source == IDENTITY_PASSWORD &&
+      !users_is_configured(request->front_end->services.users, token->requester);
+  struct slice fingerprint = has_stored_password
+                                 ? slice_of(request->identity->fingerprint, PASSWORD_HASH_SIZE)
+                                 : slice_of(NULL, 0);
+  request_query(request, &create_delegation_token,
+                DB_VALUES(db_text(token->id), db_text(digest_of(&request->arena, token->hmac)),
+                          scram_credentials_value(request, &creation->credentials[PASSWORD_SHA256]),
+                          scram_credentials_value(request, &creation->credentials[PASSWORD_SHA512]),
+                          db_text(token->owner), db_text(token->requester), db_text(fingerprint),
+                          rows_text_array(request, &token->renewers, classic_name_is_valid),
+                          db_number(creation->max_lifetime_ms)),
+                creation->on_done);
+}
+
+void delegation_tokens_create(struct request *request, const struct delegation_token *token,
+                              int64_t max_lifetime_ms, request_callback on_done) {
+  assert(token->hmac.length == DELEGATION_TOKEN_HMAC_SIZE);
+  struct creation *creation = arena_allocate(&request->arena, sizeof *creation);
+  *creation =
+      (struct creation){.token = *token, .max_lifetime_ms = max_lifetime_ms, .on_done = on_done};
+  request->state = creation;
+  request->job = (struct worker_job){.run = create_derive, .done = create_store};
+  worker_pool_submit(request->front_end->services.workers, &request->job);
+}
+
+enum delegation_token_outcome delegation_tokens_created(const struct control_result *result,
+                                                        struct delegation_token *token) {
+  struct slice outcome = db_get_bytes(result->rows, 0, CREATED_OUTCOME);
+  if (slice_equals_text(outcome, "password_changed")) return DELEGATION_TOKEN_PASSWORD_CHANGED;
+  if (slice_equals_text(outcome, "too_many")) return DELEGATION_TOKEN_TOO_MANY;
   token->issued_ms = db_get_int8(result->rows, 0, CREATED_ISSUED_MS);
   token->expires_ms = db_get_int8(result->rows, 0, CREATED_EXPIRES_MS);
   token->max_ms = db_get_int8(result->rows, 0, CREATED_MAX_MS);
-  return true;
+  return DELEGATION_TOKEN_CREATED;
 }
 
 void delegation_tokens_change(struct request *request, struct slice hmac, struct slice scope,
                               int64_t period_ms, request_callback on_done) {
-  request_query(request, &change_delegation_token,
-                DB_VALUES(db_text(hmac), db_text(scope), db_number(period_ms)), on_done);
+  request_query(
+      request, &change_delegation_token,
+      DB_VALUES(db_text(digest_of(&request->arena, hmac)), db_text(scope), db_number(period_ms)),
+      on_done);
 }
 
 bool delegation_tokens_changed(const struct control_result *result, int64_t *expires_ms) {
@@ -86,7 +166,7 @@ struct delegation_tokens delegation_tokens_listed(struct request *request,
   for (int row = 0; row < PQntuples(rows); row++) {
     list.items[row] = (struct delegation_token){
         .id = db_get_bytes(rows, row, TOKEN_ID),
-        .hmac = db_get_bytes(rows, row, TOKEN_HMAC),
+        .hmac = listed_hmac(&request->arena, db_get_bytes(rows, row, TOKEN_HMAC_DIGEST)),
         .owner = db_get_bytes(rows, row, TOKEN_OWNER),
         .requester = db_get_bytes(rows, row, TOKEN_REQUESTER),
         .issued_ms = db_get_int8(rows, row, TOKEN_ISSUED_MS),

@@ -1,13 +1,19 @@
 /* Stored delegation tokens (KIP-48). `scope` restricts an operation to the tokens that this user
- * may manage; a null slice allows all tokens. */
+ * may manage; a null slice allows all tokens.
+ *
+ * A token's secret, its `hmac`, is known only when it is created. The database stores its SHA-256
+ * digest and SCRAM credentials, which do not suffice to log in. */
 #ifndef PGCURSUS_ADMIN_DELEGATION_TOKENS_H
 #define PGCURSUS_ADMIN_DELEGATION_TOKENS_H
 
 #include "server/name_list.h"
 #include "server/request.h"
 
+enum { DELEGATION_TOKEN_HMAC_SIZE = 32 };
+
 struct delegation_token {
-  struct slice id, hmac, owner, requester;
+  struct slice id, owner, requester;
+  struct slice hmac; /* the secret of a new token; the digest of a listed one */
   struct name_list renewers;
   int64_t issued_ms, expires_ms, max_ms; /* Unix time; renewal stops at max_ms */
 };
@@ -16,14 +22,21 @@ struct delegation_tokens {
   size_t count;
 };
 
-/* Stores a new token. Its time fields are ignored: delegation_tokens_created() fills them in, or
- * returns false if the owner has too many tokens. */
+enum delegation_token_outcome {
+  DELEGATION_TOKEN_CREATED,
+  DELEGATION_TOKEN_PASSWORD_CHANGED, /* since the requester logged in */
+  DELEGATION_TOKEN_TOO_MANY,         /* for this owner */
+};
+
+/* Derives the credentials of a new token on a worker thread, and stores it. Uses the request's
+ * `state` and `job`. The time fields are ignored: delegation_tokens_created() fills them in. */
 void delegation_tokens_create(struct request *request, const struct delegation_token *token,
                               int64_t max_lifetime_ms, request_callback on_done);
-bool delegation_tokens_created(const struct control_result *result, struct delegation_token *token);
+enum delegation_token_outcome delegation_tokens_created(const struct control_result *result,
+                                                        struct delegation_token *token);
 
-/* Renews or expires a token; see change_delegation_token.sql. delegation_tokens_changed() returns
- * false if there is no such token in the scope. */
+/* Renews or expires a token; see change_delegation_token.sql. `hmac` is its secret or the listed
+ * digest. delegation_tokens_changed() returns false if there is no such token in the scope. */
 void delegation_tokens_change(struct request *request, struct slice hmac, struct slice scope,
                               int64_t period_ms, request_callback on_done);
 bool delegation_tokens_changed(const struct control_result *result, int64_t *expires_ms);

@@ -2,6 +2,7 @@
 #ifndef PGCURSUS_ADMIN_SCRAM_CREDENTIALS_H
 #define PGCURSUS_ADMIN_SCRAM_CREDENTIALS_H
 
+#include "base/credential.h"
 #include "server/name_list.h"
 #include "server/request.h"
 
@@ -23,10 +24,19 @@ struct scram_users scram_credentials_listed(struct request *request,
 /* Returns NULL if the user is not listed. */
 const struct scram_user *scram_users_find(struct scram_users users, struct slice name);
 
-/* Replaces one credential. scram_credentials_were_set() is false if the user does not exist. */
-void scram_credentials_set(struct request *request, struct slice user, bool is_sha512,
-                           struct slice salt, int32_t iterations, struct slice salted_password,
-                           request_callback on_done);
-bool scram_credentials_were_set(const struct control_result *result);
+/* Sets one credential. A user that does not exist is created without permissions. The result is
+ * CONTROL_FAILED if the name is invalid. */
+void scram_credentials_set(struct request *request, struct slice user,
+                           const struct credential *credential, request_callback on_done);
+
+/* Deletes one credential, and the user with its last one. scram_credentials_deleted() is false if
+ * the credential does not exist. */
+void scram_credentials_delete(struct request *request, struct slice user,
+                              enum password_algorithm algorithm, request_callback on_done);
+bool scram_credentials_deleted(const struct control_result *result);
+
+/* Encodes a credential as a text parameter, in the request's arena. */
+struct db_value scram_credentials_value(struct request *request,
+                                        const struct credential *credential);
 
 #endif

@@ -113,6 +113,14 @@ struct login_ticket *login_queue_take(struct login_queue *queue) {
   return best;
 }
 
+void login_queue_refund(struct login_queue *queue, const struct login_ticket *ticket) {
+  const struct cost_key keys[] = {key_of(ticket, false), key_of(ticket, true)};
+  for (size_t i = 0; i < sizeof keys / sizeof *keys; i++) {
+    struct cost *cost = find(queue, &keys[i]);
+    if (cost && cost->served > 0) cost->served--;
+  }
+}
+
 struct login_queue *login_queue_create(void) {
   return memory_allocate_zeroed(1, sizeof(struct login_queue));
 }

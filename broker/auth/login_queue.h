@@ -26,4 +26,8 @@ void login_queue_remove(struct login_queue *queue, struct login_ticket *ticket);
  * queue is empty. */
 struct login_ticket *login_queue_take(struct login_queue *queue);
 
+/* Takes back the charge for a ticket whose login succeeded, so that a client that logs in often
+ * does not fall behind an attacker. */
+void login_queue_refund(struct login_queue *queue, const struct login_ticket *ticket);
+
 #endif

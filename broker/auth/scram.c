@@ -6,10 +6,6 @@
 
 #include "base/text.h"
 
-static size_t hash_size(const struct scram *scram) {
-  return scram->algorithm == PASSWORD_SHA512 ? PASSWORD_SHA512_SIZE : PASSWORD_HASH_SIZE;
-}
-
 static void append_base64(struct buffer *out, struct slice bytes) {
   size_t length = (bytes.length + 2) / 3 * 4;
   uint8_t *text = buffer_reserve(out, length + 1); /* and a NUL */
@@ -117,7 +113,7 @@ bool scram_take_proof(struct scram *scram, struct slice message) {
                    scram->nonce);
   buffer_release(&expected);
   uint8_t bytes[PASSWORD_SHA512_SIZE + 3];
-  size_t size = hash_size(scram);
+  size_t size = credential_key_size(scram->algorithm);
   if (!is_valid || proof.length != (size + 2) / 3 * 4 ||
       EVP_DecodeBlock(bytes, proof.data, (int)proof.length) < (int)size) {
     return false;
@@ -127,24 +123,26 @@ bool scram_take_proof(struct scram *scram, struct slice message) {
   return true;
 }
 
-bool scram_is_proved(const struct scram *scram, const uint8_t *hash) {
-  uint8_t key[PASSWORD_SHA512_SIZE], stored[PASSWORD_SHA512_SIZE], proof[PASSWORD_SHA512_SIZE];
-  size_t size = hash_size(scram);
-  password_hmac(scram->algorithm, slice_of(hash, size), slice_text("Client Key"), key);
-  password_sum(scram->algorithm, slice_of(key, size), stored);
-  password_hmac(scram->algorithm, slice_of(stored, size), buffer_slice(&scram->auth_message),
-                proof);
-  for (size_t i = 0; i < size; i++) proof[i] ^= key[i];
-  return CRYPTO_memcmp(proof, scram->proof, size) == 0;
+/* Recovers ClientKey from the proof, and compares its hash with StoredKey. */
+bool scram_is_proved(const struct scram *scram, const struct credential *credential) {
+  uint8_t client_key[PASSWORD_SHA512_SIZE], stored_key[PASSWORD_SHA512_SIZE];
+  size_t size = credential_key_size(scram->algorithm);
+  password_hmac(scram->algorithm, slice_of(credential->stored_key, size),
+                buffer_slice(&scram->auth_message), client_key);
+  for (size_t i = 0; i < size; i++) client_key[i] ^= scram->proof[i];
+  password_sum(scram->algorithm, slice_of(client_key, size), stored_key);
+  explicit_bzero(client_key, sizeof client_key);
+  return CRYPTO_memcmp(stored_key, credential->stored_key, size) == 0;
 }
 
-void scram_prove(const struct scram *scram, const uint8_t *hash, struct buffer *response) {
-  uint8_t key[PASSWORD_SHA512_SIZE], proof[PASSWORD_SHA512_SIZE];
-  size_t size = hash_size(scram);
-  password_hmac(scram->algorithm, slice_of(hash, size), slice_text("Server Key"), key);
-  password_hmac(scram->algorithm, slice_of(key, size), buffer_slice(&scram->auth_message), proof);
+void scram_prove(const struct scram *scram, const struct credential *credential,
+                 struct buffer *response) {
+  uint8_t signature[PASSWORD_SHA512_SIZE];
+  size_t size = credential_key_size(scram->algorithm);
+  password_hmac(scram->algorithm, slice_of(credential->server_key, size),
+                buffer_slice(&scram->auth_message), signature);
   buffer_append_text(response, "v=");
-  append_base64(response, slice_of(proof, size));
+  append_base64(response, slice_of(signature, size));
 }
 
 void scram_release(struct scram *scram) {

@@ -7,7 +7,7 @@
 #include <stddef.h>
 
 #include "base/buffer.h"
-#include "base/password_hash.h"
+#include "base/credential.h"
 #include "base/slice.h"
 
 /* Longer messages are rejected as malformed. */
@@ -36,12 +36,13 @@ void scram_challenge(struct scram *scram, struct slice salt, unsigned iterations
 bool scram_take_proof(struct scram *scram, struct slice message)
     __attribute__((warn_unused_result));
 
-/* Verifies the client's proof against the salted password `hash` (password_hash_sha256()). */
-bool scram_is_proved(const struct scram *scram, const uint8_t *hash)
+/* Verifies the client's proof against the credential's StoredKey. */
+bool scram_is_proved(const struct scram *scram, const struct credential *credential)
     __attribute__((warn_unused_result));
 
 /* Appends server-final, which carries the server signature. */
-void scram_prove(const struct scram *scram, const uint8_t *hash, struct buffer *response);
+void scram_prove(const struct scram *scram, const struct credential *credential,
+                 struct buffer *response);
 
 void scram_release(struct scram *scram);
 

@@ -1,6 +1,6 @@
-/* Passwords of database users are stored only as slow hashes. After the first login, a digest under
- * a per-process key is cached, which makes mass reconnects cheap. Passwords and values derived from
- * them must never be logged. */
+/* Passwords of database users are stored only as SCRAM credentials. After the first login, a digest
+ * under a per-process key is cached, which makes mass reconnects cheap. Passwords and values
+ * derived from them must never be logged. */
 #include "auth/users.h"
 
 #include <ev.h>
@@ -21,46 +21,33 @@
 static CONTROL_STATEMENT(
     login_users,
     .base.sql =
-        "SELECT principal, u.permissions, u.salt, u.iterations, u.hash, u.salt_sha512,"
-        " u.iterations_sha512, u.hash_sha512, a.required, pgcursus_internal.salt_secret(),"
-        " t.owner, t.password, t.expires_ms"
+        "SELECT u.principal, u.permissions, u.scram_sha256, u.scram_sha512, u.fingerprint, u.owner,"
+        " u.expires_ms, a.required, pgcursus_internal.salt_secret()"
         " FROM pgcursus_internal.require_authentication($1) a (required)"
-        " LEFT JOIN (pgcursus_internal.login_users() u FULL JOIN pgcursus_internal.login_tokens() "
-        "t USING "
-        "(principal))"
-        " ON true",
+        " LEFT JOIN pgcursus_internal.login_users() u ON true",
     .base.types = {DB_BOOL}, .is_repeatable = true, .skips_standby = true, );
 enum user_column {
   USER_PRINCIPAL,
   USER_PERMISSIONS,
-  USER_SALT, /* three columns per enum password_algorithm */
-  USER_ITERATIONS,
-  USER_HASH,
-  USER_SALT_SHA512,
-  USER_ITERATIONS_SHA512,
-  USER_HASH_SHA512,
+  USER_SCRAM_SHA256,
+  USER_SCRAM_SHA512,
+  USER_FINGERPRINT,
+  USER_OWNER, /* of a delegation token */
+  USER_EXPIRES_MS,
   USER_IS_REQUIRED, /* authentication is required */
   USER_SALT_SECRET,
-  USER_OWNER, /* of a delegation token */
-  USER_PASSWORD,
-  USER_EXPIRES_MS,
 };
 
 enum { DIGEST_KEY_SIZE = 32 };
 
-/* A salted password hash. */
-struct credential {
-  struct user_salt salt;
-  bool is_known;
-  uint8_t hash[PASSWORD_SHA512_SIZE];
-};
-
 struct user {
   char *principal;
   unsigned permissions;
-  char *password;  /* plaintext, if known; credentials are derived on demand */
+  char *password;  /* of a configured user, whose credentials are derived on demand */
   bool has_digest; /* set if the plaintext is known, or after a login */
   uint8_t digest[PASSWORD_HASH_SIZE];
+  uint8_t fingerprint[PASSWORD_HASH_SIZE];
+  bool has_credential[PASSWORD_ALGORITHMS];
   struct credential credentials[PASSWORD_ALGORITHMS];
   char *owner; /* set for a delegation token */
   int64_t expires_ms;
@@ -78,13 +65,13 @@ struct users {
   unsigned reported;       /* number of database users last logged */
   struct users_wait *waits;
   struct login_queue *queue;
+  struct login_throttle *throttle;
   bool is_hashing; /* one at a time, so the queue decides the order */
   bool is_choosing;
   struct login_report *report;
   struct metric_series *accepted, *rejected;
   uint8_t digest_key[DIGEST_KEY_SIZE];
-  uint8_t
-      dummy_hash[PASSWORD_SHA512_SIZE]; /* random hash that unknown principals are compared with */
+  struct credential dummy; /* random keys that unknown principals are compared with */
   /* Secret from which salts are derived for principals without a stored salt. All brokers share it;
    * otherwise a client could find out which users exist by comparing two brokers' salts. */
   uint8_t salt_secret[PASSWORD_HASH_SIZE];
@@ -133,6 +120,7 @@ static void set_password(const struct users *users, struct user *user, struct sl
   user->password = memory_copy_slice(password);
   user->has_digest = true;
   password_digest(digest_key(users), password, user->digest);
+  password_digest(slice_text("fingerprint"), password, user->fingerprint);
 }
 
 void users_set_configured(struct users *users, const struct config_users *configured) {
@@ -149,7 +137,8 @@ void users_set_configured(struct users *users, const struct config_users *config
 }
 
 /* Derives a deterministic salt from the principal. */
-static void make_salt(const struct users *users, struct slice principal, struct user_salt *salt) {
+static void make_salt(const struct users *users, struct slice principal,
+                      struct credential_salt *salt) {
   uint8_t digest[PASSWORD_HASH_SIZE];
   password_digest(slice_of(users->salt_secret, sizeof users->salt_secret), principal, digest);
   salt->length = PASSWORD_SALT_SIZE;
@@ -158,9 +147,9 @@ static void make_salt(const struct users *users, struct slice principal, struct 
 }
 
 void users_find_salt(const struct users *users, struct slice principal,
-                     enum password_algorithm algorithm, struct user_salt *salt) {
+                     enum password_algorithm algorithm, struct credential_salt *salt) {
   const struct user *user = find(users, principal);
-  if (user && user->credentials[algorithm].is_known) {
+  if (user && user->has_credential[algorithm]) {
     *salt = user->credentials[algorithm].salt;
   } else {
     make_salt(users, principal, salt);
@@ -170,13 +159,18 @@ void users_find_salt(const struct users *users, struct slice principal,
 void users_fingerprint(const struct users *users, struct slice principal,
                        uint8_t fingerprint[PASSWORD_HASH_SIZE]) {
   const struct user *user = find(users, principal);
-  struct slice secret = slice_of(NULL, 0);
-  if (user && user->password) {
-    secret = slice_text(user->password);
-  } else if (user) {
-    secret = slice_of(user->credentials[PASSWORD_SHA256].hash, PASSWORD_HASH_SIZE);
-  }
-  password_digest(slice_text("mark"), secret, fingerprint);
+  memset(fingerprint, 0, PASSWORD_HASH_SIZE);
+  if (user) memcpy(fingerprint, user->fingerprint, PASSWORD_HASH_SIZE);
+}
+
+bool users_password_has_changed(const struct users *users, const struct identity *identity) {
+  if (identity->source != IDENTITY_PASSWORD) return false;
+  const struct user *user = find(users, slice_text(identity->principal));
+  return user == NULL || !password_hash_equals(user->fingerprint, identity->fingerprint);
+}
+
+bool users_is_configured(const struct users *users, struct slice principal) {
+  return find_in(users->configured, principal) != NULL;
 }
 
 bool users_find(const struct users *users, struct slice principal, unsigned *permissions) {
@@ -203,50 +197,33 @@ static unsigned permissions_of(struct slice names) {
   return permissions;
 }
 
-/* Reads one algorithm's columns, ignoring an incomplete credential. */
-static void read_credential(struct users *users, const PGresult *rows, int row, int column,
-                            size_t size, struct credential *credential) {
-  struct slice salt = db_get_bytes(rows, row, column), hash = db_get_bytes(rows, row, column + 2);
-  int32_t iterations = db_get_int4(rows, row, column + 1);
-  if (salt.length == 0 || salt.length > sizeof credential->salt.bytes || hash.length != size ||
-      iterations < 1 || iterations > PASSWORD_HASH_MAX_ITERATIONS) {
-    return;
+static void read_credential(struct users *users, struct user *user, struct slice text) {
+  struct credential credential = {0};
+  if (!credential_parse(text, &credential)) return; /* NULL: none for this mechanism */
+  user->has_credential[credential.algorithm] = true;
+  user->credentials[credential.algorithm] = credential;
+  if (credential.salt.iterations > users->max_iterations) {
+    users->max_iterations = credential.salt.iterations;
   }
-  credential->is_known = true;
-  credential->salt.length = (unsigned)salt.length;
-  credential->salt.iterations = (unsigned)iterations;
-  memcpy(credential->salt.bytes, salt.data, salt.length);
-  memcpy(credential->hash, hash.data, size);
-  if (credential->salt.iterations > users->max_iterations) {
-    users->max_iterations = credential->salt.iterations;
-  }
-}
-
-/* Whether a database user's password has this hash. */
-static bool hash_is(const struct user *user, const uint8_t hash[PASSWORD_HASH_SIZE]) {
-  const struct credential *credential = &user->credentials[PASSWORD_SHA256];
-  return credential->is_known && password_hash_equals(credential->hash, hash);
 }
 
 static void add_row(struct users *users, struct user **set, const PGresult *rows, int row) {
   struct slice principal = db_get_bytes(rows, row, USER_PRINCIPAL);
-  if (!principal.length) return;
+  struct slice fingerprint = db_get_bytes(rows, row, USER_FINGERPRINT);
+  if (!principal.length || fingerprint.length != PASSWORD_HASH_SIZE) return;
   struct user *user = add(set, principal);
-  struct credential *credentials = user->credentials;
+  user->permissions = permissions_of(db_get_bytes(rows, row, USER_PERMISSIONS));
+  memcpy(user->fingerprint, fingerprint.data, fingerprint.length);
+  read_credential(users, user, db_get_bytes(rows, row, USER_SCRAM_SHA256));
+  read_credential(users, user, db_get_bytes(rows, row, USER_SCRAM_SHA512));
   if (!db_is_null(rows, row, USER_OWNER)) {
     user->owner = memory_copy_slice(db_get_bytes(rows, row, USER_OWNER));
     user->expires_ms = db_get_int8(rows, row, USER_EXPIRES_MS);
-    set_password(users, user, db_get_bytes(rows, row, USER_PASSWORD));
     users->delegated++;
-    return;
   }
-  user->permissions = permissions_of(db_get_bytes(rows, row, USER_PERMISSIONS));
-  read_credential(users, rows, row, USER_SALT, PASSWORD_HASH_SIZE, &credentials[PASSWORD_SHA256]);
-  read_credential(users, rows, row, USER_SALT_SHA512, PASSWORD_SHA512_SIZE,
-                  &credentials[PASSWORD_SHA512]);
   const struct user *before = find_in(users->stored, principal);
-  if (before && before->has_digest && hash_is(before, credentials[PASSWORD_SHA256].hash)) {
-    user->has_digest = true;
+  if (before && password_hash_equals(before->fingerprint, user->fingerprint)) {
+    user->has_digest = before->has_digest;
     memcpy(user->digest, before->digest, sizeof user->digest);
   }
 }
@@ -343,13 +320,19 @@ bool users_must_log_in(const struct users *users) {
 
 /* ------------------------------------------------------------------ logins */
 
+/* A login that leaves the queue unverified counts as rejected, or else an attacker could hide
+ * guesses by disconnecting. */
 static void finish(struct user_login *login, enum login_outcome outcome) {
   struct users *users = login->users;
-  if (outcome == LOGIN_ACCEPTED) metric_add(users->accepted, 1);
-  if (outcome == LOGIN_REJECTED) {
+  if (outcome == LOGIN_ACCEPTED) {
+    metric_add(users->accepted, 1);
+    login_throttle_record_success(users->throttle, login->origin);
+    if (login->ticket.principal.data) login_queue_refund(users->queue, &login->ticket);
+  } else if (outcome != LOGIN_UNKNOWN && !users->table.is_stopped) {
     metric_add(users->rejected, 1);
-    login_report_failure(users->report, login->address, login->principal);
+    login_report_failure(users->report, slice_text(login->identity->address), login->principal);
   }
+  explicit_bzero(login->digest, sizeof login->digest);
   login->on_done(login, outcome);
 }
 
@@ -357,13 +340,14 @@ static void finish(struct user_login *login, enum login_outcome outcome) {
 static bool is_verified_by_cache(const struct users *users, struct user_login *login,
                                  const struct user *user) {
   if (login->proof) {
-    const struct credential *credential = user ? &user->credentials[login->algorithm] : NULL;
-    bool is_known = credential && credential->is_known;
-    return login->proof->is_good(login->proof, is_known ? credential->hash : users->dummy_hash) &&
+    enum password_algorithm algorithm = login->proof->algorithm;
+    bool is_known = user && user->has_credential[algorithm];
+    return login->proof->is_good(login->proof,
+                                 is_known ? &user->credentials[algorithm] : &users->dummy) &&
            is_known;
   }
   bool is_known = user && user->has_digest;
-  return password_hash_equals(login->digest, is_known ? user->digest : users->dummy_hash) &&
+  return password_hash_equals(login->digest, is_known ? user->digest : users->dummy.stored_key) &&
          is_known;
 }
 
@@ -382,22 +366,32 @@ static bool finish_at_once(struct user_login *login) {
   return true;
 }
 
-/* Chooses the hash to compute: a database user's stored one, or the SCRAM credential of a
- * configured user on first use. All other logins get a dummy that never matches. The cost is always
- * padded to the highest iteration count. */
+/* The credential that verifies a database user's plaintext password, or NULL. */
+static const struct credential *plaintext_credential(const struct user *user) {
+  if (user == NULL || user->password) return NULL;
+  for (int algorithm = 0; algorithm < PASSWORD_ALGORITHMS; algorithm++) {
+    if (user->has_credential[algorithm]) return &user->credentials[algorithm];
+  }
+  return NULL;
+}
+
+/* Chooses the credential to compute: that of the presented password, with a database user's salt,
+ * or that of a configured user on its first SCRAM login. All other logins compute one that is
+ * discarded. The cost is always padded to the highest iteration count. */
 static void prepare_hash(const struct users *users, struct user_login *login,
                          const struct user *user) {
-  bool needs_own =
-      login->proof && user && user->password && !user->credentials[login->algorithm].is_known;
-  bool is_stored = !login->proof && user && user->credentials[PASSWORD_SHA256].is_known;
-  memcpy(login->expected, users->dummy_hash, PASSWORD_HASH_SIZE);
-  make_salt(users, login->principal, &login->salt);
-  if (is_stored) {
-    login->salt = user->credentials[PASSWORD_SHA256].salt;
-    memcpy(login->expected, user->credentials[PASSWORD_SHA256].hash, PASSWORD_HASH_SIZE);
+  const struct credential *stored = login->proof ? NULL : plaintext_credential(user);
+  struct credential *computed = &login->computed;
+  if (stored) {
+    *computed = (struct credential){.algorithm = stored->algorithm, .salt = stored->salt};
+  } else {
+    computed->algorithm = login->proof ? login->proof->algorithm : PASSWORD_SHA256;
+    make_salt(users, login->principal, &computed->salt);
   }
+  bool needs_own =
+      login->proof && user && user->password && !user->has_credential[computed->algorithm];
   login->own_password = needs_own ? memory_copy_text(user->password) : NULL;
-  login->padding = users->max_iterations - login->salt.iterations;
+  login->padding = users->max_iterations - computed->salt.iterations;
 }
 
 static void choose_next(struct users *users);
@@ -408,21 +402,18 @@ static struct user_login *of_job(struct worker_job *job) {
 
 static void run_hash(struct worker_job *job) {
   struct user_login *login = of_job(job);
-  struct slice salt = slice_of(login->salt.bytes, login->salt.length);
-  struct slice password = login->own_password ? slice_text(login->own_password) : login->password;
   uint8_t unused[PASSWORD_HASH_SIZE];
-  if (login->algorithm == PASSWORD_SHA512) {
-    password_hash_sha512(password, salt, login->salt.iterations, login->computed);
-  } else {
-    password_hash_sha256(password, salt, login->salt.iterations, login->computed);
+  credential_derive(&login->computed,
+                    login->own_password ? slice_text(login->own_password) : login->password);
+  if (login->padding) {
+    password_hash_sha256(login->password, slice_text("padding"), login->padding, unused);
   }
-  if (login->padding) password_hash_sha256(login->password, salt, login->padding, unused);
 }
 
 /* The user may have been changed or removed while the hash was computed. */
 static bool verify_password(struct user_login *login, struct user *user) {
-  bool matches = password_hash_equals(login->computed, login->expected);
-  if (!user || !hash_is(user, login->expected) || !matches) return false;
+  const struct credential *stored = plaintext_credential(user);
+  if (stored == NULL || !credential_equals(stored, &login->computed)) return false;
   user->has_digest = true;
   memcpy(user->digest, login->digest, sizeof user->digest);
   return true;
@@ -433,11 +424,9 @@ static bool verify_proof(struct user_login *login, struct user *user) {
       strcmp(user->password, login->own_password) != 0) {
     return false;
   }
-  struct credential *credential = &user->credentials[login->algorithm];
-  credential->salt = login->salt;
-  memcpy(credential->hash, login->computed, sizeof credential->hash);
-  credential->is_known = true;
-  return login->proof->is_good(login->proof, credential->hash);
+  user->credentials[login->computed.algorithm] = login->computed;
+  user->has_credential[login->computed.algorithm] = true;
+  return login->proof->is_good(login->proof, &login->computed);
 }
 
 static void hash_done(struct worker_job *job) {
@@ -447,8 +436,7 @@ static void hash_done(struct worker_job *job) {
   bool is_verified = login->proof ? verify_proof(login, user) : verify_password(login, user);
   if (login->own_password) explicit_bzero(login->own_password, strlen(login->own_password));
   free(login->own_password);
-  explicit_bzero(login->computed, sizeof login->computed);
-  explicit_bzero(login->digest, sizeof login->digest);
+  explicit_bzero(&login->computed, sizeof login->computed);
   users->is_hashing = false;
   finish(login, is_verified ? LOGIN_ACCEPTED : LOGIN_REJECTED);
   choose_next(users);
@@ -476,16 +464,30 @@ static void choose_next(struct users *users) {
   users->is_choosing = false;
 }
 
+/* A client that repeats the login of its connection, as CRS2 allows in every command, already knows
+ * the password. */
+static bool is_repeated(const struct users *users, const struct user_login *login) {
+  const struct identity *identity = login->identity;
+  return identity->source == IDENTITY_PASSWORD &&
+         slice_equals_text(login->principal, identity->principal) &&
+         !users_password_has_changed(users, identity);
+}
+
 void users_login(struct users *users, struct user_login *login) {
+  struct slice address = slice_text(login->identity->address);
+  int64_t now_us = clock_monotonic_us();
   login->users = users;
-  login->algorithm = login->proof ? login->proof->algorithm : PASSWORD_SHA256;
   if (login->password.length > CONFIG_PASSWORD_MAX_LENGTH) {
     finish(login, LOGIN_REJECTED);
     return;
   }
   if (!login->proof) password_digest(digest_key(users), login->password, login->digest);
-  if (finish_at_once(login)) return;
-  login->ticket = (struct login_ticket){.address = login->address, .principal = login->principal};
+  login->origin = login_throttle_origin(users->throttle, address, login->principal);
+  if (is_repeated(users, login) || login_throttle_allows(users->throttle, login->origin, now_us)) {
+    if (finish_at_once(login)) return;
+    login_throttle_record_failure(users->throttle, login->origin, now_us);
+  }
+  login->ticket = (struct login_ticket){.address = address, .principal = login->principal};
   login->is_waiting = true;
   login_queue_add(users->queue, &login->ticket);
   choose_next(users);
@@ -511,9 +513,10 @@ struct users *users_open(const struct users_options *options) {
   users->max_iterations = PASSWORD_HASH_ITERATIONS;
   users->reported = UINT_MAX;
   random_bytes(users->digest_key, sizeof users->digest_key);
-  random_bytes(users->dummy_hash, sizeof users->dummy_hash);
+  random_bytes(users->dummy.stored_key, sizeof users->dummy.stored_key);
   random_bytes(users->salt_secret, sizeof users->salt_secret);
   users->queue = login_queue_create();
+  users->throttle = login_throttle_create();
   users->report = login_report_open(options->loop);
   struct metric *logins = metric_counter(
       "pgcursus_logins_total", "Authentication attempts, by outcome (accepted or rejected).",
@@ -534,6 +537,7 @@ void users_close(struct users *users) {
   drop_all(&users->stored);
   explicit_bzero(users->digest_key, sizeof users->digest_key);
   login_queue_free(users->queue);
+  login_throttle_free(users->throttle);
   login_report_close(users->report);
   free(users);
 }

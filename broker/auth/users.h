@@ -10,9 +10,11 @@
 
 #include <stdbool.h>
 
+#include "auth/identity.h"
 #include "auth/login_queue.h"
+#include "auth/login_throttle.h"
 #include "auth/table_cache.h"
-#include "base/password_hash.h"
+#include "base/credential.h"
 #include "base/slice.h"
 #include "base/worker.h"
 #include "config/config.h"
@@ -73,51 +75,55 @@ enum login_outcome {
   LOGIN_TIMED_OUT, /* timed out in the login queue, or cancelled */
 };
 
-/* A secret for signatures that changes with the user's password and is the same on all brokers. */
+/* A value that changes with the user's password and is the same on all brokers. For a user of the
+ * configuration it is a fast hash of the password, so it must not be stored or disclosed. */
 void users_fingerprint(const struct users *users, struct slice principal,
                        uint8_t fingerprint[PASSWORD_HASH_SIZE]);
 
+/* True if the identity logged in with a password that has been replaced or removed since. */
+bool users_password_has_changed(const struct users *users, const struct identity *identity);
+
+/* True if the configuration defines this user. */
+bool users_is_configured(const struct users *users, struct slice principal);
+
 /* SCRAM salt and iteration count. Unknown principals get one too, to prevent user enumeration. */
-struct user_salt {
-  uint8_t bytes[64];
-  unsigned length, iterations;
-};
 void users_find_salt(const struct users *users, struct slice principal,
-                     enum password_algorithm algorithm, struct user_salt *salt);
+                     enum password_algorithm algorithm, struct credential_salt *salt);
 
 /* A SCRAM proof, presented instead of a password. */
 struct user_proof {
   enum password_algorithm algorithm;
-  /* Verifies the proof against a salted password hash. */
-  bool (*is_good)(struct user_proof *proof, const uint8_t *hash);
+  /* Verifies the proof against a credential. */
+  bool (*is_good)(struct user_proof *proof, const struct credential *credential);
 };
 
-/* Embedded in the caller's struct. The strings must stay valid until `on_done`. */
+/* Embedded in the caller's struct. The strings and the identity must stay valid until `on_done`. */
 struct user_login {
   struct slice principal;
   struct slice password;
-  struct user_proof *proof; /* NULL: compare the password */
-  struct slice address;     /* of the client, without its port */
-  int64_t deadline_us;      /* monotonic */
+  struct user_proof *proof;        /* NULL: compare the password */
+  const struct identity *identity; /* of the client, before this login */
+  int64_t deadline_us;             /* monotonic */
   void (*on_done)(struct user_login *login, enum login_outcome outcome);
   /* private to auth/users.c */
   struct login_ticket ticket;
   bool is_waiting;
   struct worker_job job;
   struct users *users;
-  enum password_algorithm algorithm; /* of the hash that is computed */
-  char *own_password;                /* the user's password, hashed to verify a proof */
-  struct user_salt salt;
-  unsigned padding;
-  uint8_t expected[PASSWORD_HASH_SIZE], computed[PASSWORD_SHA512_SIZE], digest[PASSWORD_HASH_SIZE];
+  struct login_origin origin;
+  struct credential computed;
+  char *own_password; /* a configured user's password, hashed to verify a proof */
+  unsigned padding;   /* further iterations */
+  uint8_t digest[PASSWORD_HASH_SIZE];
 };
 
-/* Verifies a password or a proof. A password that was verified before is accepted without hashing.
- * Every failure goes through the login queue and takes the same time, whether or not the user
- * exists. `on_done` is called exactly once, possibly before this returns. */
+/* Verifies a password or a proof. A correct proof, or a password that was verified before, is
+ * accepted without hashing: immediately, unless the login throttle sends it through the login
+ * queue. Every failure goes through the queue and costs a hash, whether or not the user exists.
+ * `on_done` is called exactly once, possibly before this returns. */
 void users_login(struct users *users, struct user_login *login);
 
-/* Ends the login now, unless its hash is already being computed. */
+/* Ends the login now, unless its hash is already being computed. It counts as a failure. */
 void users_cancel_login(struct users *users, struct user_login *login);
 
 /* Stops reloading. Call it before closing `control`. */

@@ -18,8 +18,7 @@ enum {
   PASSWORD_HASH_MAX_ITERATIONS = 2000000,
 };
 
-/* Both hashes of a password are stored. SHA-256 verifies plaintext logins; SCRAM (auth/scram.h) can
- * use either. */
+/* The hash functions of SCRAM (base/credential.h). */
 enum password_algorithm { PASSWORD_SHA256, PASSWORD_SHA512, PASSWORD_ALGORITHMS };
 
 /* PBKDF2-HMAC-SHA256. Takes milliseconds: do not call on the event loop. */

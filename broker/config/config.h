@@ -222,6 +222,10 @@ struct config {
  * sets `*error`, which the caller frees. */
 struct config *config_load(int argc, char **argv, char **error) __attribute__((warn_unused_result));
 
+/* Overwrites the arguments that may contain passwords, so that the process list does not show them.
+ * Call it after config_load(), which keeps its own copy. */
+void config_hide_passwords(int argc, char **argv);
+
 /* Reloads the configuration (SIGHUP). Only certificates, users, log level and log format can
  * change; other changes produce a warning and keep the current value. On failure returns NULL and
  * sets `*error`, and `current` stays in effect. */

@@ -66,7 +66,7 @@ static const char *find_problem(const struct config_user *user) {
   if (strncmp(user->principal, "role:", 5) == 0) return "has a principal that begins with role:";
   if (!*user->password) return "has a blank password";
   if (strlen(user->password) > CONFIG_PASSWORD_MAX_LENGTH) return "has a password that is too long";
-  return user->permissions || user->problem ? NULL : "has no permissions";
+  return NULL;
 }
 
 /* "token" is Cursus's name for the password. */

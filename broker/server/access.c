@@ -147,7 +147,7 @@ static void access_begin_login(struct request *request, struct slice principal,
   login->login = (struct user_login){.principal = principal,
                                      .password = password,
                                      .proof = proof,
-                                     .address = slice_text(request->identity->address),
+                                     .identity = request->identity,
                                      .deadline_us = request->deadline_us,
                                      .on_done = access_on_login};
   login->request = request;

@@ -20,10 +20,6 @@ CREATE TABLE pgcursus_internal.cluster_settings (
   requires_authentication boolean NOT NULL DEFAULT false,
   -- Source of SCRAM salts for unknown users, which hides whether a user exists.
   salt_secret             uuid    NOT NULL DEFAULT gen_random_uuid(),
-  -- The key that signs console session cookies.
-  session_key             bytea   NOT NULL
-    DEFAULT decode(replace(gen_random_uuid()::text
-                           || gen_random_uuid()::text, '-', ''), 'hex'),
   -- How long audit events are kept; see set_audit_retention().
   audit_retention         interval NOT NULL DEFAULT '90 days',
   -- Whether client quotas apply; see set_quota_config().
@@ -50,42 +46,47 @@ CREATE TABLE pgcursus_internal.broker_numbers (
   number  int  NOT NULL UNIQUE CHECK (number >= 1)  -- Broker ID.
 );
 
--- Users, in addition to those in the brokers' configuration; see list_users(). Passwords are stored
--- only as hashes.
+-- A SCRAM credential (RFC 5802) in the format of RFC 5803: MECHANISM$ITERATIONS:SALT$STOREDKEY:SERVERKEY,
+-- with the last three in base64. It verifies a password but does not suffice to authenticate.
+CREATE DOMAIN pgcursus_internal.scram_credential AS text COLLATE "C"
+  CONSTRAINT scram_credential_is_valid CHECK (
+    CASE WHEN VALUE ~ ('^SCRAM-SHA-(256|512)[$][0-9]{4,7}:([A-Za-z0-9+/]{2}([A-Za-z0-9+/]{2}|[A-Za-z0-9+/]=|==)){0,85}'
+                       || '[$][A-Za-z0-9+/]+=+:[A-Za-z0-9+/]+=+$')
+         THEN split_part(split_part(VALUE, '$', 2), ':', 1)::int BETWEEN 4096 AND 2000000
+              AND split_part(VALUE, '$', 3) ~ CASE WHEN starts_with(VALUE, 'SCRAM-SHA-256')
+                                                   THEN '^[^=]{43}=:[^=]{43}=$' ELSE '^[^=]{86}==:[^=]{86}==$' END
+         ELSE VALUE IS NULL END);
+
+-- Users, in addition to those in the brokers' configuration; see list_users().
 CREATE TABLE pgcursus_internal.users (
   -- User name.
-  principal         text        COLLATE "C" PRIMARY KEY,
-  -- Coarse permissions; see also acl_entries.
-  permissions       text[]      NOT NULL,
-  -- PBKDF2 salt.
-  salt              bytea       NOT NULL CHECK (octet_length(salt) BETWEEN 16 AND 64),
-  -- PBKDF2 iteration count.
-  iterations        int         NOT NULL CHECK (iterations BETWEEN 1000 AND 2000000),
-  -- PBKDF2-HMAC-SHA256 of the password.
-  hash              bytea       NOT NULL CHECK (octet_length(hash) = 32),
+  principal    text        COLLATE "C" PRIMARY KEY,
+  -- Coarse permissions; see also acl_entries. A user with none is restricted to what ACLs allow.
+  permissions  text[]      NOT NULL,
+  -- The credential for SCRAM-SHA-256, which also verifies plaintext passwords.
+  scram_sha256 pgcursus_internal.scram_credential CHECK (starts_with(scram_sha256, 'SCRAM-SHA-256')),
+  -- The credential for SCRAM-SHA-512. It verifies plaintext passwords if scram_sha256 is NULL.
+  scram_sha512 pgcursus_internal.scram_credential CHECK (starts_with(scram_sha512, 'SCRAM-SHA-512')),
   -- Time of the last change.
-  changed_at        timestamptz NOT NULL DEFAULT now(),
-  -- PBKDF2-HMAC-SHA512 of the password, for SCRAM-SHA-512.
-  hash_sha512       bytea       CHECK (octet_length(hash_sha512) = 64),
-  -- Salt of hash_sha512. NULL: same as salt.
-  salt_sha512       bytea       CHECK (octet_length(salt_sha512) BETWEEN 16 AND 64),
-  -- Iteration count of hash_sha512. NULL: same as iterations.
-  iterations_sha512 int         CHECK (iterations_sha512 BETWEEN 1000 AND 2000000),
+  changed_at   timestamptz NOT NULL DEFAULT now(),
+  CONSTRAINT user_has_a_credential CHECK (num_nonnulls(scram_sha256, scram_sha512) > 0),
   CONSTRAINT principal_is_one_word
     CHECK (octet_length(principal) BETWEEN 1 AND 249 AND principal !~ '[[:space:][:cntrl:],]'
            AND principal <> '*'),
   CONSTRAINT permissions_are_known
-    CHECK (cardinality(permissions) > 0
-           AND permissions <@ '{admin,topic.read,topic.write,group,transaction,*}'::text[])
+    CHECK (permissions <@ '{admin,topic.read,topic.write,group,transaction,*}'::text[])
 );
 
 -- Delegation tokens (KIP-48); see create_delegation_token().
 CREATE TABLE pgcursus_internal.delegation_tokens (
   -- Token ID, used as the user name.
   token_id   text        COLLATE "C" PRIMARY KEY CHECK (token_id ~ '^token-[0-9a-f-]{36}$'),
-  -- The secret. It is stored in clear text because the owner can retrieve it, and is valid for days
-  -- at most.
-  hmac       bytea       NOT NULL UNIQUE CHECK (octet_length(hmac) = 32),
+  -- SHA-256 of the secret, which is not stored. It identifies the token in renewals.
+  hmac_digest  bytea     NOT NULL UNIQUE CHECK (octet_length(hmac_digest) = 32),
+  -- The secret's credential for SCRAM-SHA-256 and plaintext logins.
+  scram_sha256 pgcursus_internal.scram_credential NOT NULL,
+  -- The secret's credential for SCRAM-SHA-512.
+  scram_sha512 pgcursus_internal.scram_credential NOT NULL,
   -- The principal that the token authenticates.
   owner      text        COLLATE "C" NOT NULL CHECK (octet_length(owner) BETWEEN 1 AND 249),
   -- The principal that created it.
@@ -102,6 +103,16 @@ CREATE TABLE pgcursus_internal.delegation_tokens (
 );
 CREATE INDEX delegation_tokens_owner ON pgcursus_internal.delegation_tokens (owner);
 CREATE INDEX delegation_tokens_expires_at ON pgcursus_internal.delegation_tokens (expires_at);
+
+-- Console logins; see begin_console_session().
+CREATE TABLE pgcursus_internal.console_sessions (
+  -- A hash of the random secret in the cookie, which is not stored.
+  verifier   bytea       PRIMARY KEY CHECK (octet_length(verifier) = 32),
+  -- The user.
+  principal  text        COLLATE "C" NOT NULL,
+  -- Expiry time.
+  expires_at timestamptz NOT NULL
+);
 
 -- Kafka ACLs, which apply in addition to user permissions and topic policies; see
 -- list_acl_entries().

@@ -114,6 +114,15 @@ def protobuf_seeds(vectors):
                 yield f"{number}-{side}", bytes(1) + base64.b64decode(item[side])
 
 
+def sasl_seeds(_):
+    yield "plain", b"ann\0ann\0secret"
+    for size in 32, 64:
+        key = base64.b64encode(bytes(size))
+        yield f"scram-{size}", b"n,,n=a=2Cb,r=client\nc=biws,r=clientserver,p=" + key
+        yield f"scram-authzid-{size}", b"y,a=b,n=b,r=client,x=1\nc=eSxhPWIs,r=clientserver,x=1,p=" + key
+        yield f"credential-{size}", b"SCRAM-SHA-%d$4096:c2FsdA==$%s:%s" % (size * 8, key, key)
+
+
 TARGETS = {
     "fuzz_frame": frame_seeds,
     "fuzz_compress": compress_seeds,
@@ -122,7 +131,11 @@ TARGETS = {
     "fuzz_error": error_seeds,
     "fuzz_negotiate": negotiate_seeds,
 }
-KAFKA_TARGETS = {"fuzz_kafka_message": kafka_message_seeds, "fuzz_kafka_batch": kafka_batch_seeds}
+KAFKA_TARGETS = {
+    "fuzz_kafka_message": kafka_message_seeds,
+    "fuzz_kafka_batch": kafka_batch_seeds,
+    "fuzz_sasl": sasl_seeds,
+}
 
 
 SRWV_TARGETS = {"fuzz_srwv": srwv_seeds}

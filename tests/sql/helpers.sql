@@ -208,3 +208,9 @@ LANGUAGE sql AS $$
                     ORDER BY e.version)
     FROM pgcursus.read_stream(_topic, convert_to(_key, 'UTF8')) e
 $$;
+
+-- A well-formed SCRAM-SHA-256 or SCRAM-SHA-512 credential. Its keys repeat the digit _fill.
+CREATE FUNCTION pg_temp.credential(_bits int, _fill int DEFAULT 1) RETURNS text LANGUAGE sql AS $$
+  SELECT format('SCRAM-SHA-%s$4096:c2FsdA==$%2$s:%2$s', _bits,
+                replace(encode(repeat(_fill::text, _bits / 8)::bytea, 'base64'), E'\n', ''))
+$$;

@@ -184,7 +184,9 @@ def populate(broker):
     )
     sql(
         broker.dsn,
-        "SELECT pgcursus_internal.create_delegation_token('token-' || gen_random_uuid(), sha256('t'), 'billing', 'billing', '{}', 0)",
+        "SELECT pgcursus_internal.create_delegation_token('token-' || gen_random_uuid(), sha256('t'),"
+        " scram_sha256, scram_sha512, principal, principal, NULL, '{}', 0) FROM pgcursus_internal.users",
+        "SELECT pgcursus_internal.begin_console_session(sha256('s'), 'billing', 3600)",
     )
     transient = {"removed_logs", "outbox_records", "outbox_key_states"}
     after_replication_events = {"high_watermarks", "log_epoch_ends"}
@@ -232,7 +234,7 @@ def public_columns(dsn):
 def shown(dsn, columns):
     """Returns the rows of these views, and the users' credentials."""
     queries = {view: f"SELECT {names} FROM pgcursus.{view}" for view, names in columns.items()}
-    queries["users"] = "SELECT principal, permissions, salt, iterations, hash FROM pgcursus_internal.users"
+    queries["users"] = "SELECT principal, permissions, scram_sha256, scram_sha512 FROM pgcursus_internal.users"
     return {name: sorted(sql(dsn, query)) for name, query in queries.items()}
 
 

@@ -70,8 +70,8 @@ struct api_call {
   struct json_object *body; /* an object, or NULL */
   struct db_value values[API_MAX_PARAMETERS];
   struct exchange_response reply;         /* handlers may add headers */
-  void (*proceed)(struct api_call *call); /* this and on_key are private to login.c */
-  void (*on_key)(struct api_call *call);
+  void (*proceed)(struct api_call *call); /* this and cookie are private to login.c */
+  const char *cookie;
   void (*on_free)(struct api_call *call); /* frees handler state; may be NULL */
 };
 

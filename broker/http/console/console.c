@@ -188,6 +188,5 @@ void console_close(struct console *console) {
   history_close(console->history);
   memory_account_close(console->account);
   pages_close(console->pages);
-  explicit_bzero(console->session_key, sizeof console->session_key);
   free(console);
 }

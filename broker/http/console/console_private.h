@@ -24,8 +24,6 @@ struct console {
   struct buffer server;
   int64_t server_us; /* time of that query */
   bool is_querying_server;
-  bool has_session_key;
-  uint8_t session_key[32];
 };
 
 extern const struct protocol api_protocol;

@@ -1,4 +1,4 @@
-/* The cookie signing key is the only secret held here. Never log it or a password. */
+/* Never log a cookie or a password. */
 #include "http/console/login.h"
 
 #include <json-c/json.h>
@@ -6,7 +6,6 @@
 #include <string.h>
 
 #include "auth/users.h"
-#include "base/clock.h"
 #include "base/text.h"
 #include "cluster/broker_registry.h"
 #include "http/console/api.h"
@@ -16,9 +15,17 @@
 
 #define COOKIE "pgcursus"
 #define SESSION_SECONDS (12LL * 3600)
+#define SECRET_SIZE 32
 
-static CONTROL_STATEMENT(session_key, .base.sql = "SELECT pgcursus_internal.session_key()",
-                         .is_read_only = true);
+static CONTROL_STATEMENT(begin_session,
+                         .base.sql = "SELECT pgcursus_internal.begin_console_session($1, $2, $3)",
+                         .base.types = {DB_BYTEA, DB_TEXT, DB_INT4}, .is_repeatable = true);
+static CONTROL_STATEMENT(find_session,
+                         .base.sql = "SELECT pgcursus_internal.console_session_exists($1)",
+                         .base.types = {DB_BYTEA}, .is_read_only = true);
+static CONTROL_STATEMENT(end_session,
+                         .base.sql = "SELECT pgcursus_internal.end_console_session($1)",
+                         .base.types = {DB_BYTEA}, .is_repeatable = true);
 
 /* ------------------------------------------------------------------ cookies */
 
@@ -38,41 +45,46 @@ static char *read_hex(struct arena *arena, struct slice digits) {
   return text;
 }
 
-/* Builds EXPIRY.PRINCIPAL.SIGNATURE in hex. Changing the user's password invalidates the
- * signature. */
-static char *make_cookie(struct api_call *call, const char *principal, long long until) {
-  struct slice key = slice_of(call->console->session_key, sizeof call->console->session_key);
-  uint8_t signature[PASSWORD_HASH_SIZE], mark[PASSWORD_HASH_SIZE];
+/* Builds PRINCIPAL.SECRET in hex. */
+static char *make_cookie(struct api_call *call, const char *principal) {
+  uint8_t secret[SECRET_SIZE];
   struct buffer out = {0};
-  buffer_append_format(&out, "%llx.", until);
+  random_bytes(secret, sizeof secret);
   append_hex(&out, slice_text(principal));
-  size_t length = out.length;
-  users_fingerprint(call->request.front_end->services.users, slice_text(principal), mark);
-  buffer_append(&out, mark, sizeof mark);
-  password_digest(key, buffer_slice(&out), signature);
-  buffer_cut(&out, length);
   buffer_append_u8(&out, '.');
-  append_hex(&out, slice_of(signature, sizeof signature));
+  append_hex(&out, slice_of(secret, sizeof secret));
   char *cookie = arena_copy_text(&call->request.arena, buffer_slice(&out));
   buffer_release(&out);
   return cookie;
 }
 
-/* Verifies a cookie by recomputing it. Returns its principal, or NULL. */
-static const char *read_cookie(struct api_call *call, const char *cookie) {
-  struct slice rest = slice_text(cookie), until_digits, name_digits;
-  if (!text_take_item(&rest, '.', &until_digits) || !text_take_item(&rest, '.', &name_digits)) {
+/* The principal that a cookie claims, or NULL if it is malformed. */
+static const char *cookie_principal(struct api_call *call, const char *cookie) {
+  struct slice secret = slice_text(cookie), digits;
+  if (!text_take_item(&secret, '.', &digits) || digits.length < 2 ||
+      secret.length != (size_t)2 * SECRET_SIZE) {
     return NULL;
   }
-  long long until = strtoll(cookie, NULL, 16);
-  const char *principal = read_hex(&call->request.arena, name_digits);
-  if (!principal || !*principal || until < clock_wall_us() / 1000000) return NULL;
-  struct slice wanted = slice_text(make_cookie(call, principal, until));
-  struct slice key = slice_of(call->console->session_key, sizeof call->console->session_key);
-  uint8_t digests[2][PASSWORD_HASH_SIZE]; /* compared in constant time */
-  password_digest(key, wanted, digests[0]);
-  password_digest(key, slice_text(cookie), digests[1]);
-  return password_hash_equals(digests[0], digests[1]) ? principal : NULL;
+  return read_hex(&call->request.arena, digits);
+}
+
+/* The value that the database stores for a well-formed cookie. It covers the user's fingerprint, so
+ * that a password change, even in the configuration, ends the session. */
+static struct slice cookie_verifier(struct api_call *call, const char *cookie) {
+  uint8_t fingerprint[PASSWORD_HASH_SIZE];
+  uint8_t *verifier = arena_allocate(&call->request.arena, PASSWORD_HASH_SIZE);
+  users_fingerprint(call->request.front_end->services.users,
+                    slice_text(cookie_principal(call, cookie)), fingerprint);
+  password_digest(slice_text(cookie), slice_of(fingerprint, sizeof fingerprint), verifier);
+  return slice_of(verifier, PASSWORD_HASH_SIZE);
+}
+
+/* Copies the request's cookie to `call->cookie`. False if it has no well-formed one. */
+static bool read_cookie(struct api_call *call) {
+  const char *cookie = exchange_cookie(call->exchange, COOKIE);
+  if (cookie == NULL || cookie_principal(call, cookie) == NULL) return false;
+  call->cookie = arena_copy_text(&call->request.arena, slice_text(cookie));
+  return true;
 }
 
 static void set_cookie(struct api_call *call, const char *value, long long seconds) {
@@ -80,34 +92,6 @@ static void set_cookie(struct api_call *call, const char *value, long long secon
                       arena_format(&call->request.arena,
                                    COOKIE "=%s; Path=/; Max-Age=%lld; HttpOnly; SameSite=Strict%s",
                                    value, seconds, call->exchange->is_encrypted ? "; Secure" : ""));
-}
-
-/* The key is cached for the life of the process. */
-static void on_key(struct request *request, const struct control_result *result) {
-  struct api_call *call = (struct api_call *)request;
-  struct console *console = call->console;
-  if (result->status != CONTROL_OK) {
-    api_reject_result(call, result);
-    return;
-  }
-  struct slice key = db_get_bytes(result->rows, 0, 0);
-  if (key.length != sizeof console->session_key) {
-    api_reject(call, MHD_HTTP_INTERNAL_SERVER_ERROR, "failed",
-               "The session_key of cluster_settings must have 32 bytes.");
-    return;
-  }
-  memcpy(console->session_key, key.data, key.length);
-  console->has_session_key = true;
-  call->on_key(call);
-}
-
-static void with_key(struct api_call *call, void (*proceed)(struct api_call *call)) {
-  call->on_key = proceed;
-  if (call->console->has_session_key) {
-    proceed(call);
-  } else {
-    request_query(&call->request, &session_key, NULL, on_key);
-  }
 }
 
 /* ------------------------------------------------------------------ authentication */
@@ -131,14 +115,25 @@ static void on_login(struct request *request, const struct access_result *result
   }
 }
 
+static void on_session_found(struct request *request, const struct control_result *result) {
+  struct api_call *call = (struct api_call *)request;
+  if (result->status != CONTROL_OK) {
+    api_reject_result(call, result);
+    return;
+  }
+  if (db_get_bool(result->rows, 0, 0)) {
+    request_authenticate(request, cookie_principal(call, call->cookie), IDENTITY_PASSWORD);
+  }
+  call->proceed(call);
+}
+
 static void take_cookie(struct api_call *call) {
   if (!users_are_read(call->request.front_end->services.users)) {
     api_reject(call, MHD_HTTP_SERVICE_UNAVAILABLE, "busy", "The broker is starting. Try again.");
     return;
   }
-  const char *principal = read_cookie(call, exchange_cookie(call->exchange, COOKIE));
-  if (principal) request_authenticate(&call->request, principal, IDENTITY_PASSWORD);
-  call->proceed(call);
+  request_query(&call->request, &find_session,
+                DB_VALUES(db_text(cookie_verifier(call, call->cookie))), on_session_found);
 }
 
 void login_identify(struct api_call *call, void (*proceed)(struct api_call *call)) {
@@ -149,8 +144,8 @@ void login_identify(struct api_call *call, void (*proceed)(struct api_call *call
   if (!is_open &&
       exchange_credentials(call->exchange, &call->request.arena, &principal, &password)) {
     access_login(&call->request, principal, password, on_login);
-  } else if (!is_open && exchange_cookie(call->exchange, COOKIE)) {
-    with_key(call, take_cookie);
+  } else if (!is_open && read_cookie(call)) {
+    take_cookie(call);
   } else {
     proceed(call);
   }
@@ -183,14 +178,27 @@ void login_show(struct api_call *call) {
   api_respond(call);
 }
 
-static void remember(struct api_call *call) {
-  long long until = clock_wall_us() / 1000000 + SESSION_SECONDS;
-  set_cookie(call, make_cookie(call, api_principal(call), until), SESSION_SECONDS);
+static void on_session_stored(struct request *request, const struct control_result *result) {
+  struct api_call *call = (struct api_call *)request;
+  if (result->status != CONTROL_OK) {
+    api_reject_result(call, result);
+    return;
+  }
+  set_cookie(call, call->cookie, SESSION_SECONDS);
   login_show(call);
 }
 
 static void on_authenticated(struct api_call *call) {
-  with_key(call, remember);
+  const char *principal = api_principal(call);
+  if (principal == NULL) { /* the client has disconnected */
+    api_respond(call);
+    return;
+  }
+  call->cookie = make_cookie(call, principal);
+  request_query(&call->request, &begin_session,
+                DB_VALUES(db_text(cookie_verifier(call, call->cookie)),
+                          db_text(slice_text(principal)), db_number(SESSION_SECONDS)),
+                on_session_stored);
 }
 
 void login_begin(struct api_call *call) {
@@ -199,7 +207,21 @@ void login_begin(struct api_call *call) {
                on_login);
 }
 
+static void on_session_deleted(struct request *request, const struct control_result *result) {
+  struct api_call *call = (struct api_call *)request;
+  if (result->status == CONTROL_OK) {
+    api_respond(call);
+  } else {
+    api_reject_result(call, result);
+  }
+}
+
 void login_end(struct api_call *call) {
   set_cookie(call, "", 0);
-  api_respond(call);
+  if (!read_cookie(call)) {
+    api_respond(call);
+    return;
+  }
+  request_query(&call->request, &end_session,
+                DB_VALUES(db_text(cookie_verifier(call, call->cookie))), on_session_deleted);
 }

@@ -1,8 +1,8 @@
 /* Console authentication against the broker's users, and session cookies.
  *
- * A cookie holds the user name and expiry time, signed with a key shared by all brokers of a
- * database. Brokers keep no session state, so a load balancer needs no sticky sessions. Permissions
- * are looked up on every request. */
+ * A cookie holds the user name and a random secret. The database stores only a hash of it, so every
+ * broker accepts the cookie and a dump does not reveal it. The session and the permissions are
+ * looked up on every request. */
 #ifndef PGCURSUS_HTTP_CONSOLE_LOGIN_H
 #define PGCURSUS_HTTP_CONSOLE_LOGIN_H
 

@@ -3,6 +3,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "auth/sasl_plain.h"
 #include "auth/scram.h"
 #include "auth/users.h"
 #include "base/memory.h"
@@ -45,12 +46,12 @@ void kafka_login_end(struct kafka_client *client) {
 
 /* ------------------------------------------------------------------ SaslHandshake */
 
-/* Also computes the server signature, because the password hash is available only here. */
-static bool sasl_check_proof(struct user_proof *proof, const uint8_t *hash) {
+/* Also computes the server signature, because the credential is available only here. */
+static bool sasl_check_proof(struct user_proof *proof, const struct credential *credential) {
   struct kafka_login *login = (struct kafka_login *)proof;
-  if (!scram_is_proved(&login->scram, hash)) return false;
+  if (!scram_is_proved(&login->scram, credential)) return false;
   login->reply.length = 0;
-  scram_prove(&login->scram, hash, &login->reply);
+  scram_prove(&login->scram, credential, &login->reply);
   return true;
 }
 
@@ -123,24 +124,13 @@ static void sasl_on_decided(struct request *request, const struct access_result 
   }
 }
 
-/* A PLAIN message is: authorization ID, NUL, user name, NUL, password. */
 static void sasl_authenticate_plain(struct kafka_call *call, struct slice message) {
-  struct slice authorization_id, principal;
-  const uint8_t *end = message.length ? memchr(message.data, 0, message.length) : NULL;
-  if (end == NULL) {
+  struct slice principal, password;
+  if (sasl_plain_parse(message, &principal, &password)) {
+    access_login(&call->request, principal, password, sasl_on_decided);
+  } else {
     sasl_reject(call);
-    return;
   }
-  authorization_id = slice_of(message.data, (size_t)(end - message.data));
-  message = slice_of(end + 1, message.length - authorization_id.length - 1);
-  end = message.length ? memchr(message.data, 0, message.length) : NULL;
-  principal = slice_of(message.data, end ? (size_t)(end - message.data) : 0);
-  if (end == NULL || (authorization_id.length && !slice_equals(authorization_id, principal))) {
-    sasl_reject(call);
-    return;
-  }
-  struct slice password = slice_of(end + 1, message.length - principal.length - 1);
-  access_login(&call->request, principal, password, sasl_on_decided);
 }
 
 static void sasl_challenge(struct kafka_call *call, struct slice message) {
@@ -151,7 +141,7 @@ static void sasl_challenge(struct kafka_call *call, struct slice message) {
     sasl_reject(call);
     return;
   }
-  struct user_salt salt;
+  struct credential_salt salt;
   users_find_salt(call->request.front_end->services.users, buffer_slice(&login->scram.user),
                   login->proof.algorithm, &salt);
   uint8_t random[24];

@@ -9,7 +9,6 @@
 #include "protocol/srwv/srwv.h"
 
 #define DAY_MS INT64_C(86400000)
-#define HMAC_SIZE 32
 #define MAX_RENEWERS 10     /* per token; bounds the describe response */
 #define KIND_OF_USER "User" /* the only principal type */
 
@@ -18,7 +17,13 @@ static struct slice tokens_user(struct srwv_call *call) {
   return slice_text(arena_copy_text(&call->request.arena, slice_text(access_user(&call->request))));
 }
 
-/* A client that authenticated with a token must not obtain another, which could outlive it. */
+static void tokens_fail_password_changed(struct srwv_call *call) {
+  srwv_fail(call, SRWV_AUTHORIZATION_FAILED,
+            "the password has changed since this connection authenticated; authenticate again");
+}
+
+/* A client that authenticated with a token, or with a password that has been replaced, must not
+ * obtain a token, which would outlive its credential. */
 static bool tokens_are_open(struct srwv_call *call) {
   struct slice user = tokens_user(call);
   if (!users_must_log_in(call->request.front_end->services.users)) {
@@ -29,6 +34,10 @@ static bool tokens_are_open(struct srwv_call *call) {
   if (user.length == 0 || !slice_equals_text(user, call->request.identity->principal)) {
     srwv_fail(call, SRWV_AUTHORIZATION_FAILED,
               "managing delegation tokens requires password authentication");
+    return false;
+  }
+  if (users_password_has_changed(call->request.front_end->services.users, call->request.identity)) {
+    tokens_fail_password_changed(call);
     return false;
   }
   return true;
@@ -52,7 +61,9 @@ static void create_on_row(struct request *request, const struct control_result *
   struct srwv_call *call = (struct srwv_call *)request;
   struct srwv_create_delegation_token_response *response = call->response;
   struct delegation_token token;
-  if (result->status == CONTROL_OK && delegation_tokens_created(result, &token)) {
+  enum delegation_token_outcome outcome = DELEGATION_TOKEN_CREATED;
+  if (result->status == CONTROL_OK) outcome = delegation_tokens_created(result, &token);
+  if (result->status == CONTROL_OK && outcome == DELEGATION_TOKEN_CREATED) {
     response->issue_ms = token.issued_ms;
     response->expiry_ms = token.expires_ms;
     response->max_ms = token.max_ms;
@@ -60,7 +71,9 @@ static void create_on_row(struct request *request, const struct control_result *
     return;
   }
   response->token_id = response->hmac = slice_of(NULL, 0);
-  if (result->status == CONTROL_OK) {
+  if (outcome == DELEGATION_TOKEN_PASSWORD_CHANGED) {
+    tokens_fail_password_changed(call);
+  } else if (outcome == DELEGATION_TOKEN_TOO_MANY) {
     srwv_fail(call, SRWV_INVALID_REQUEST, "the owner has too many tokens");
   } else {
     srwv_fail_with(call, result);
@@ -103,13 +116,13 @@ void srwv_handle_create_delegation_token(struct srwv_call *call) {
               "owner and renewers must be users, with at most 10 renewers");
     return;
   }
-  uint8_t *hmac = arena_allocate(&call->request.arena, HMAC_SIZE);
-  random_bytes(hmac, HMAC_SIZE);
+  uint8_t *hmac = arena_allocate(&call->request.arena, DELEGATION_TOKEN_HMAC_SIZE);
+  random_bytes(hmac, DELEGATION_TOKEN_HMAC_SIZE);
   response->owner_type = response->requester_type = slice_text(KIND_OF_USER);
   response->owner_name = owner;
   response->requester_name = requester;
   response->token_id = classic_new_member_id(&call->request, slice_text("token"));
-  response->hmac = slice_of(hmac, HMAC_SIZE);
+  response->hmac = slice_of(hmac, DELEGATION_TOKEN_HMAC_SIZE);
   const struct delegation_token token = {.id = response->token_id,
                                          .hmac = response->hmac,
                                          .owner = owner,

@@ -8,7 +8,7 @@
 #include <unistd.h>
 
 #include "base/buffer.h"
-#include "base/password_hash.h"
+#include "base/credential.h"
 #include "cli.h"
 #include "database.h"
 #include "table.h"
@@ -119,28 +119,24 @@ static struct buffer array_literal(const char *names) {
 /* A NULL `password` keeps the current one. */
 static PGresult *store_user(PGconn *database, const char *principal, const struct user_add *add,
                             const char *password) {
-  uint8_t salt[PASSWORD_SALT_SIZE], hash[PASSWORD_HASH_SIZE + PASSWORD_SHA512_SIZE];
-  char iterations[16];
-  snprintf(iterations, sizeof iterations, "%d", PASSWORD_HASH_ITERATIONS);
-  if (password) {
-    random_bytes(salt, sizeof salt);
-    const struct slice text = slice_text(password), salted = slice_of(salt, sizeof salt);
-    password_hash_sha256(text, salted, PASSWORD_HASH_ITERATIONS, hash);
-    password_hash_sha512(text, salted, PASSWORD_HASH_ITERATIONS, hash + PASSWORD_HASH_SIZE);
+  struct buffer credentials[PASSWORD_ALGORITHMS] = {0}, permissions = {0};
+  struct credential credential = {.salt = credential_random_salt(PASSWORD_HASH_ITERATIONS)};
+  for (int algorithm = 0; password && algorithm < PASSWORD_ALGORITHMS; algorithm++) {
+    credential.algorithm = (enum password_algorithm)algorithm;
+    credential_derive(&credential, slice_text(password));
+    credential_format(&credential, &credentials[algorithm]);
+    buffer_append_u8(&credentials[algorithm], '\0');
   }
-  struct buffer permissions = array_literal(add->permissions);
-  const char *values[] = {principal,
-                          (const char *)permissions.data,
-                          password ? (const char *)salt : NULL,
-                          password ? iterations : NULL,
-                          password ? (const char *)hash : NULL,
+  if (add->permissions) permissions = array_literal(add->permissions);
+  const char *values[] = {principal, (const char *)permissions.data,
+                          (const char *)credentials[PASSWORD_SHA256].data,
+                          (const char *)credentials[PASSWORD_SHA512].data,
                           add->replace || add->keep_password ? "t" : "f"};
-  const int lengths[] = {0, 0, sizeof salt, 0, sizeof hash, 0};
-  const int formats[] = {0, 0, 1, 0, 1, 0};
-  PGresult *result = database_change(database,
-                                     "SELECT pgcursus.set_user($1::text, $2::text[], $3::bytea, "
-                                     "$4::int, $5::bytea, $6::boolean)",
-                                     6, values, lengths, formats);
+  PGresult *result = database_change(
+      database, "SELECT pgcursus.set_user($1::text, $2::text[], $3::text, $4::text, $5::boolean)",
+      5, values, NULL, NULL);
+  buffer_release(&credentials[PASSWORD_SHA256]);
+  buffer_release(&credentials[PASSWORD_SHA512]);
   buffer_release(&permissions);
   return result;
 }
@@ -189,22 +185,24 @@ int cmd_user_add(struct cli *cli, int argc, char **argv) {
   const struct option_spec options[] = {
       {0, "permissions", "LIST", OPTION_TEXT, &add.permissions, 0, 0,
        "Comma-separated permissions: admin, topic.read, topic.write, group, transaction or *. "
-       "Required."},
+       "A user with none may do only what ACLs allow. Default: none, or the current ones with "
+       "--replace."},
       {0, "password-file", "FILE", OPTION_TEXT, &add.password_file, 0, 0,
        "Read the new user's password from the first line of FILE; - is standard input."},
       {0, "replace", NULL, OPTION_FLAG, &add.replace, 0, 0,
-       "Replace the password and permissions of an existing user."},
+       "Replace the password of an existing user, and its permissions if they are given."},
       {0, "keep-password", NULL, OPTION_FLAG, &add.keep_password, 0, 0,
        "Change the permissions only."},
       {0, "ask", NULL, OPTION_FLAG, &add.ask, 0, 0, "Prompt for the password on the terminal."},
   };
   struct option_usage usage = {
       .command = "user add",
-      .synopsis = "PRINCIPAL --permissions LIST [options]",
+      .synopsis = "PRINCIPAL [options]",
       .description =
           "Creates a user in the database, effective immediately on all brokers. The password is "
           "read from --password-file (- is standard input), prompted for with --ask, or generated "
-          "and printed on stdout. Only salted hashes are stored.",
+          "and printed on stdout. Only SCRAM credentials are stored, which do not suffice to log "
+          "in.",
       .examples =
           "  pgcursus user add billing --permissions topic.read,group > billing.password\n"
           "  pgcursus --user billing --password-file billing.password consume orders\n",
@@ -213,7 +211,9 @@ int cmd_user_add(struct cli *cli, int argc, char **argv) {
   };
   int words, status;
   if (!cli_parse(cli, usage, argc, argv, 1, 1, &words, &status)) return status;
-  if (!add.permissions) return cli_error("user add: --permissions is required");
+  if (add.keep_password && !add.permissions) {
+    return cli_error("user add: --keep-password requires --permissions");
+  }
   return add_user(cli, &add, argv[0]);
 }
 

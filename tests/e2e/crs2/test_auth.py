@@ -410,7 +410,6 @@ def test_failing_logins_do_not_delay_a_valid_one(start_broker, database, users_f
 def test_an_invalid_users_file_prevents_startup(start_broker, database, tmp_path):
     for users, reason in (
         ([{"principal": " ", "token": "t", "permissions": ["*"]}], "blank principal"),
-        ([USERS[0] | {"permissions": []}], "no permissions"),
         ([USERS[0], USERS[0]], "twice"),
     ):
         broker = start_broker(

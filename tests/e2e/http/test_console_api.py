@@ -1,13 +1,13 @@
 """The console's HTTP API. The pages are tested in tests/console."""
 
 import concurrent.futures
-import hashlib
 import json
 import urllib.parse
 
 import pytest
 
 from api_client import Api
+from credentials import set_user
 from harness import SqlSession, metric_of, sql, wait_until
 
 USERS = json.dumps(
@@ -85,18 +85,13 @@ def test_console_registry_and_per_topic_metrics_can_be_disabled(start_broker, da
 
 def test_a_password_change_ends_console_sessions(start_broker, database):
     api = Api(start_broker(database, enable_sasl=True, sasl_users=USERS))
-
-    def set_password(password):
-        digest = hashlib.pbkdf2_hmac("sha256", password.encode(), b"s" * 16, 4096).hex()
-        sql(database, f"SELECT pgcursus.set_user('ann', '{{topic.read}}', '{'s' * 16}', 4096, '\\x{digest}', true)")
-
-    set_password("old")
+    set_user(database, "ann", "topic.read", "old")
     wait_until(lambda: api.post("/session", {"principal": "ann", "password": "old"})[0] == 200, what="ann")
     api.headers["Cookie"] = api.request("POST", "/api/v1/session", {"principal": "ann", "password": "old"})[2][
         "Set-Cookie"
     ].partition(";")[0]
     assert api.request("GET", "/api/v1/topics")[0] == 200
-    set_password("new")
+    set_user(database, "ann", "topic.read", "new")
     wait_until(lambda: api.request("GET", "/api/v1/topics")[0] == 401, what="the end of the session")
 
 

@@ -1,8 +1,5 @@
 """Kafka authentication (PLAIN, SCRAM, certificates, delegation tokens), ACLs and quotas."""
 
-import base64
-import hashlib
-import hmac
 import json
 import ssl
 import struct
@@ -14,6 +11,7 @@ import pytest
 import kafka_wire
 import srwv_wire
 from certificates import CertificateAuthority
+from credentials import log_in, set_user
 from crs2client import BrokerError
 from harness import sql, wait_until
 
@@ -49,45 +47,6 @@ def brokers(shared_logins):
     yield shared_logins
     for broker in shared_logins:
         broker.check()
-
-
-def prove(client, mechanism, user, password):
-    """Runs the client side of SCRAM (RFC 5802). Returns the final response, or None if authentication fails."""
-    kind = mechanism.removeprefix("SCRAM-").replace("-", "").lower()
-    first = f"n={user},r=nonce"
-    challenge = bytes.fromhex(
-        client.call("sasl_authenticate", 2, auth_bytes=f"n,,{first}".encode().hex())["auth_bytes"]
-    ).decode()
-    nonce, salt, iterations = (part[2:] for part in challenge.split(","))
-    salted = hashlib.pbkdf2_hmac(kind, password.encode(), base64.b64decode(salt), int(iterations))
-    key = hmac.digest(salted, b"Client Key", kind)
-    signed = f"{first},{challenge},c=biws,r={nonce}"
-    signature = hmac.digest(hashlib.new(kind, key).digest(), signed.encode(), kind)
-    proof = base64.b64encode(bytes(a ^ b for a, b in zip(key, signature))).decode()
-    response = client.call("sasl_authenticate", 2, auth_bytes=f"c=biws,r={nonce},p={proof}".encode().hex())
-    if response["error_code"]:
-        assert response["error_code"] == 58
-        return None
-    server = hmac.digest(hmac.digest(salted, b"Server Key", kind), signed.encode(), kind)
-    assert bytes.fromhex(response["auth_bytes"]).decode() == "v=" + base64.b64encode(server).decode()
-    return response
-
-
-def log_in(broker, mechanism, user, password):
-    """Returns an authenticated client, or None."""
-    client = kafka_wire.Client(broker.listen)
-    assert client.call("sasl_handshake", 1, mechanism=mechanism)["error_code"] == 0
-    if mechanism == "PLAIN":
-        response = client.call("sasl_authenticate", 1, auth_bytes=f"\0{user}\0{password}".encode().hex())
-        response = None if response["error_code"] == 58 else response
-    else:
-        response = prove(client, mechanism, user, password)
-    if response:
-        return client
-    with pytest.raises((EOFError, ConnectionError)):
-        client.call("metadata", 12, topics=[])
-    client.close()
-    return None
 
 
 def test_srwv_and_kafka_share_quotas(brokers, new_name):
@@ -222,54 +181,9 @@ def test_no_mechanism_is_offered_when_sasl_is_disabled(broker):
     client.close()
 
 
-def test_scram_credentials_are_described_and_altered(brokers):
-    admin = log_in(brokers[0], "PLAIN", "root", "root-token")
-    sql(
-        brokers[0].dsn,
-        "SELECT pgcursus.set_user('bob', '{topic.read}', repeat('s', 16)::bytea, 1000, repeat('h', 32)::bytea)",
-    )
-    salted = hashlib.pbkdf2_hmac("sha512", b"new", b"0123456789abcdef", 4096).hex()
-
-    def change(name, iterations=4096):
-        response = admin.call(
-            "alter_user_scram_credentials",
-            0,
-            upsertions=[
-                {
-                    "name": name,
-                    "mechanism": 2,
-                    "iterations": iterations,
-                    "salt": b"0123456789abcdef".hex(),
-                    "salted_password": salted,
-                }
-            ],
-        )
-        return response["results"][0]["error_code"]
-
-    assert [change("unknown_user"), change("bob", 4095), change("bob")] == [91, 93, 0]
-    results = admin.call("describe_user_scram_credentials", 0, users=[{"name": "bob"}, {"name": "unknown_user"}])[
-        "results"
-    ]
-    assert results[0]["credential_infos"] == [
-        {"mechanism": 1, "iterations": 1000},
-        {"mechanism": 2, "iterations": 4096},
-    ]
-    assert results[1]["error_code"] == 91
-    admin.close()
-
-    def can_log_in():
-        client = log_in(brokers[0], "SCRAM-SHA-512", "bob", "new")
-        return client and not client.close()
-
-    wait_until(lambda: can_log_in() is True, what="the new password")
-
-
 def test_a_client_certificate_authenticates_its_user(brokers, ca):
     """This broker lacks enable_sasl and learns from the database that authentication is required."""
-    sql(
-        brokers[0].dsn,
-        "SELECT pgcursus.set_user('carol', '{admin}', repeat('s', 16)::bytea, 1000, repeat('h', 32)::bytea)",
-    )
+    set_user(brokers[0].dsn, "carol", "admin", "unused")
 
     def error_of(name):
         context = ssl.create_default_context(cafile=ca.certificate)

@@ -14,6 +14,7 @@ import pytest
 
 import kafka_clients
 from fleet import Fleet
+from credentials import credential
 from harness import BUILD, ROOT, SANITIZED, SLOWNESS, make, sql, wait_until
 from registry_client import Registry
 
@@ -166,8 +167,8 @@ def test_the_broker_works_after_the_hardening_in_the_security_guide(start_broker
     assert (
         sql(
             database,
-            """SET ROLE security_admin;
-                            SELECT FROM pgcursus.set_user('ann', '{group}', repeat('s', 16)::bytea, 4096, sha256(''), true) \\g /dev/null
+            f"""SET ROLE security_admin;
+                            SELECT FROM pgcursus.set_user('ann', '{{group}}', '{credential('x')}', NULL, true) \\g /dev/null
                             SELECT count(*) FROM pgcursus.list_users()""",
         )
         == [["1"]]

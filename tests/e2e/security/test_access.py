@@ -1,11 +1,11 @@
 """Authorization of indirect access (groups, transactions, open streams) and of rights that change at run time."""
 
-import hashlib
 import itertools
 
 import pytest
 
 from crs2_stream import Stream
+from credentials import set_user
 from crs2client import COMMANDS, INTERNAL_COMMANDS, BrokerError
 from harness import metric_of, sql, wait_until
 from rejection import check, rejected
@@ -331,13 +331,7 @@ def test_acl_hosts_match_any_spelling_of_an_address(start_broker, database, user
 
 
 def add_user(dsn, name, permissions="topic.read,group"):
-    salt, iterations = b"0123456789abcdef", 20000
-    digest = hashlib.pbkdf2_hmac("sha256", f"token-of-{name}".encode(), salt, iterations)
-    sql(
-        dsn,
-        f"SELECT pgcursus.set_user('{name}', '{{{permissions}}}', '\\x{salt.hex()}', {iterations},"
-        f" '\\x{digest.hex()}')",
-    )
+    set_user(dsn, name, permissions, f"token-of-{name}")
 
 
 def may_log_in(broker, name):

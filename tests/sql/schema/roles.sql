@@ -64,7 +64,7 @@ SELECT is(pg_temp.permitted_roles($$SELECT * FROM pgcursus.list_users()$$), NULL
           'only_administrators_list_users');
 SELECT is(pg_temp.permitted_roles($$SELECT pgcursus.remove_user('a')$$), NULL,
           'only_administrators_remove_users');
-SELECT is(pg_temp.permitted_roles($$SELECT pgcursus.set_user('a', '{*}', NULL, NULL, NULL)$$), NULL,
+SELECT is(pg_temp.permitted_roles($$SELECT pgcursus.set_user('a', '{*}', NULL, NULL)$$), NULL,
           'only_administrators_set_users');
 SELECT is(pg_temp.permitted_roles($$SELECT nextval('pgcursus_internal.log_ids')$$), NULL, 'no_role_may_draw_log_ids');
 SELECT is(pg_temp.permitted_roles($$CREATE TABLE pgcursus.mine (a int)$$), NULL, 'no_role_may_create_objects_in_the_schema');

@@ -24,18 +24,19 @@ static struct scram challenged(const char *first) {
 
 static void the_correct_password_authenticates(void **state) {
   (void)state;
-  uint8_t hash[PASSWORD_HASH_SIZE];
+  struct credential credential = {.salt = {.length = sizeof salt, .iterations = 4096}};
+  memcpy(credential.salt.bytes, salt, sizeof salt);
   struct buffer response = {0};
   struct scram scram = challenged("n,,n=user,r=" CLIENT_NONCE);
   assert_true(slice_equals_text(buffer_slice(&scram.user), "user"));
   assert_true(scram_take_proof(&scram, slice_text(FINAL)));
-  password_hash_sha256(slice_text("pencil"), slice_of(salt, sizeof salt), 4096, hash);
-  assert_true(scram_is_proved(&scram, hash));
-  scram_prove(&scram, hash, &response);
+  credential_derive(&credential, slice_text("pencil"));
+  assert_true(scram_is_proved(&scram, &credential));
+  scram_prove(&scram, &credential, &response);
   assert_true(
       slice_equals_text(buffer_slice(&response), "v=6rriTRBi23WpRR/wtup+mMhUZUn/dB5nLTJRsjl95G4="));
-  password_hash_sha256(slice_text("Pencil"), slice_of(salt, sizeof salt), 4096, hash);
-  assert_false(scram_is_proved(&scram, hash));
+  credential_derive(&credential, slice_text("Pencil"));
+  assert_false(scram_is_proved(&scram, &credential));
   buffer_release(&response);
   scram_release(&scram);
 }

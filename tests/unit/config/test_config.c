@@ -398,8 +398,6 @@ static void invalid_users_are_an_error_when_sasl_is_on(void **state) {
       {"[{principal: 'role:a', token: t, permissions: [admin]}]", "begins with role:"},
       {"[{principal: a, token: ' ', permissions: [admin]}]", "has a blank password"},
       {"[{principal: a, permissions: [admin]}]", "has a blank password"},
-      {"[{principal: a, token: t, permissions: []}]", "has no permissions"},
-      {"[{principal: a, token: t}]", "has no permissions"},
       {"[{principal: a, token: t, permissions: [read]}]", "unknown permission \"read\""},
       {"[{principal: a, token: t, permissions: [admin, ADMIN]}]", "twice"},
       {"[{principal: a, token: t, permissions: [admin]}, "

@@ -3,13 +3,13 @@
 -- Arguments: none.
 -- Returns:   the number of partitions.
 -- Example:   SELECT pgcursus.after_restore();
--- Tables:    delegation_tokens (written), and as begin_log_epoch().
+-- Tables:    delegation_tokens, console_sessions (written), and as begin_log_epoch().
 --
 -- For administrators. Run it once after the restore, before the brokers start.
 --
 -- Offsets beyond the restored log end will be reused, and the new epoch lets clients detect the truncation (KIP-320).
--- Brokers detect most restores themselves, but not a copy of a cleanly stopped server. All delegation tokens are
--- revoked, because some may have been revoked since the backup.
+-- Brokers detect most restores themselves, but not a copy of a cleanly stopped server. All delegation tokens and
+-- console sessions are revoked, because some may have been revoked since the backup.
 CREATE OR REPLACE FUNCTION pgcursus.after_restore()
 RETURNS bigint
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
@@ -19,6 +19,7 @@ BEGIN
   LOCK TABLE log_epoch_marker IN EXCLUSIVE MODE;
   PERFORM begin_log_epoch();
   DELETE FROM delegation_tokens;
+  DELETE FROM console_sessions;
   PERFORM audit('after_restore', 'cluster', NULL);
   RETURN (SELECT count(*) FROM partition_states);
 END

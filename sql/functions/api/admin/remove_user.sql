@@ -1,9 +1,9 @@
--- remove_user: removes a user and its delegation tokens.
+-- remove_user: removes a user, with its delegation tokens and console sessions.
 --
 -- Arguments: _principal  the user name.
 -- Returns:   false if the user does not exist.
 -- Example:   SELECT pgcursus.remove_user('billing');
--- Tables:    users, delegation_tokens (written).
+-- Tables:    users, delegation_tokens, console_sessions (written).
 --
 -- For administrators. Open connections of the user are rejected at their next request.
 CREATE OR REPLACE FUNCTION pgcursus.remove_user(_principal text)
@@ -17,9 +17,8 @@ BEGIN
   IF NOT FOUND THEN
     RETURN false;
   END IF;
-  DELETE FROM delegation_tokens d WHERE d.owner = _principal;
+  PERFORM credentials_changed(_principal);
   PERFORM audit('delete_user', 'user', _principal);
-  PERFORM notify_brokers('control', 'users');
   RETURN true;
 END
 $$;

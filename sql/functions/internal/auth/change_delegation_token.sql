@@ -1,10 +1,11 @@
 -- change_delegation_token: renews or expires a delegation token (KIP-48).
 --
--- Arguments: _requester  must be the owner or a renewer; NULL: an administrator;
+-- Arguments: _hmac_digest  identifies the token;
+--            _requester  must be the owner or a renewer; NULL: an administrator;
 --            _period_ms  the new validity from now, capped by the maximum lifetime; 0 or less expires it immediately.
 -- Returns:   the expiry time in Unix milliseconds; NULL if the requester has no such token.
 -- Tables:    delegation_tokens (written).
-CREATE OR REPLACE FUNCTION pgcursus_internal.change_delegation_token(_hmac bytea, _requester text, _period_ms bigint)
+CREATE OR REPLACE FUNCTION pgcursus_internal.change_delegation_token(_hmac_digest bytea, _requester text, _period_ms bigint)
 RETURNS bigint
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
@@ -15,7 +16,8 @@ DECLARE
 BEGIN
   UPDATE delegation_tokens d
      SET expires_at = least(d.ends_at, now() + greatest(0, least(_period_ms, 604800000)) * interval '1 millisecond')
-   WHERE d.hmac = _hmac AND d.expires_at > now() AND (_requester IS NULL OR _requester = d.owner OR _requester = ANY (d.renewers))
+   WHERE d.hmac_digest = _hmac_digest AND d.expires_at > now()
+     AND (_requester IS NULL OR _requester = d.owner OR _requester = ANY (d.renewers))
   RETURNING d.token_id, d.expires_at INTO _token_id, _expires_at;
   IF FOUND THEN
     PERFORM notify_brokers('control', 'users');

@@ -5,11 +5,13 @@
 -- Tables:    delegation_tokens (read).
 CREATE OR REPLACE FUNCTION pgcursus_internal.list_delegation_tokens(_requester text, _owners text[])
 RETURNS TABLE (
-  token_id text, hmac bytea, owner text, requester text, renewers text[], issued_ms bigint, expires_ms bigint, ends_ms bigint)
+  token_id text, hmac_digest bytea, owner text, requester text, renewers text[], issued_ms bigint, expires_ms bigint,
+  ends_ms bigint)
 LANGUAGE sql STABLE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
-  SELECT d.token_id, d.hmac, d.owner, d.requester, d.renewers, unix_ms(d.issued_at), unix_ms(d.expires_at), unix_ms(d.ends_at)
+  SELECT d.token_id, d.hmac_digest, d.owner, d.requester, d.renewers, unix_ms(d.issued_at), unix_ms(d.expires_at),
+         unix_ms(d.ends_at)
     FROM delegation_tokens d
    WHERE d.expires_at > now() AND (_requester IS NULL OR _requester = d.owner OR _requester = ANY (d.renewers))
      AND (_owners IS NULL OR d.owner = ANY (_owners))

@@ -1,15 +1,19 @@
--- login_users: lists the users with their password hashes, for authentication by brokers.
+-- login_users: lists the users and the unexpired delegation tokens with their credentials, for authentication by brokers.
 --
--- Returns:   permissions is comma-separated; hash uses HMAC-SHA256; hash_sha512 may be NULL.
--- Tables:    users (read).
+-- Returns:   permissions is comma-separated; one credential may be NULL; owner and expires_ms are set for a token.
+-- Tables:    users, delegation_tokens (read).
 CREATE OR REPLACE FUNCTION pgcursus_internal.login_users()
 RETURNS TABLE (
-  principal text, permissions text, salt bytea, iterations int, hash bytea, salt_sha512 bytea, iterations_sha512 int,
-  hash_sha512 bytea)
+  principal text, permissions text, scram_sha256 text, scram_sha512 text, fingerprint bytea, owner text, expires_ms bigint)
 LANGUAGE sql STABLE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
-  SELECT u.principal, array_to_string(u.permissions, ','), u.salt, u.iterations, u.hash,
-         coalesce(u.salt_sha512, u.salt), coalesce(u.iterations_sha512, u.iterations), u.hash_sha512
+  SELECT u.principal, array_to_string(u.permissions, ','), u.scram_sha256::text, u.scram_sha512::text,
+         credential_fingerprint(u.scram_sha256, u.scram_sha512), NULL, NULL
     FROM users u
+  UNION ALL
+  SELECT d.token_id, '', d.scram_sha256, d.scram_sha512, credential_fingerprint(d.scram_sha256, d.scram_sha512), d.owner,
+         unix_ms(d.expires_at)
+    FROM delegation_tokens d
+   WHERE d.expires_at > now()
 $$;

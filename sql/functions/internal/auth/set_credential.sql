@@ -1,35 +1,29 @@
--- set_credential: replaces a user's SCRAM-SHA-256 or SCRAM-SHA-512 credential.
+-- set_credential: sets a user's SCRAM-SHA-256 or SCRAM-SHA-512 credential (KIP-554).
 --
--- Returns:   false if the user does not exist.
--- Errors:    check_violation for an invalid salt, iteration count or hash.
--- Tables:    users, delegation_tokens (written).
+-- Arguments: _credential  in the format of the domain scram_credential, which names the mechanism.
+-- Errors:    invalid_parameter_value for an invalid name; check_violation for an invalid credential.
+-- Tables:    users (written), and as credentials_changed().
 --
--- The other mechanism keeps the old password. Delegation tokens are revoked, as in set_user().
-CREATE OR REPLACE FUNCTION pgcursus_internal.set_credential(
-  _principal text, _is_sha512 boolean, _salt bytea, _iterations int, _hash bytea)
-RETURNS boolean
+-- A new user has no permissions, so only ACLs give it access. The other mechanism keeps its password.
+CREATE OR REPLACE FUNCTION pgcursus_internal.set_credential(_principal text, _credential text)
+RETURNS void
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
+DECLARE
+  _is_sha512 boolean := starts_with(_credential, 'SCRAM-SHA-512');
+  _is_new    boolean := NOT EXISTS (SELECT FROM users u WHERE u.principal = _principal);
 BEGIN
-  IF _is_sha512 THEN
-    UPDATE users u
-       SET (salt_sha512, iterations_sha512, hash_sha512, changed_at) = (_salt, _iterations, _hash, now())
-     WHERE u.principal = _principal;
-  ELSE
-    UPDATE users u
-       SET (salt_sha512, iterations_sha512, salt, iterations, hash, changed_at) =
-           (coalesce(u.salt_sha512, u.salt), coalesce(u.iterations_sha512, u.iterations), _salt, _iterations, _hash,
-            now())
-     WHERE u.principal = _principal;
+  PERFORM check_user_name(_principal);
+  INSERT INTO users AS u (principal, permissions, scram_sha256, scram_sha512)
+  VALUES (_principal, '{}', CASE WHEN NOT _is_sha512 THEN _credential END, CASE WHEN _is_sha512 THEN _credential END)
+  ON CONFLICT (principal) DO UPDATE
+     SET scram_sha256 = coalesce(excluded.scram_sha256, u.scram_sha256),
+         scram_sha512 = coalesce(excluded.scram_sha512, u.scram_sha512), changed_at = now();
+  PERFORM credentials_changed(_principal);
+  IF _is_new THEN
+    PERFORM audit('create_user', 'user', _principal, '{"permissions": [], "sets_password": true}');
   END IF;
-  IF NOT FOUND THEN
-    RETURN false;
-  END IF;
-  DELETE FROM delegation_tokens d WHERE d.owner = _principal;
-  PERFORM audit('set_credential', 'user', _principal,
-                jsonb_build_object('mechanism', CASE WHEN _is_sha512 THEN 'SCRAM-SHA-512' ELSE 'SCRAM-SHA-256' END));
-  PERFORM notify_brokers('control', 'users');
-  RETURN true;
+  PERFORM audit('set_credential', 'user', _principal, jsonb_build_object('mechanism', split_part(_credential, '$', 1)));
 END
 $$;

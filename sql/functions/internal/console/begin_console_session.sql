@@ -1,0 +1,22 @@
+-- begin_console_session: stores a console session.
+--
+-- Arguments: _verifier  a hash of the secret in the cookie; _seconds  the session's lifetime.
+-- Tables:    console_sessions (written).
+--
+-- Also deletes expired sessions, and all but the user's 100 newest.
+CREATE OR REPLACE FUNCTION pgcursus_internal.begin_console_session(_verifier bytea, _principal text, _seconds int)
+RETURNS void
+LANGUAGE sql VOLATILE SECURITY DEFINER
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+AS $$
+  DELETE FROM console_sessions s
+   WHERE s.verifier IN (
+     SELECT o.verifier FROM console_sessions o
+      WHERE o.expires_at <= now()
+         OR o.verifier IN (SELECT n.verifier FROM console_sessions n
+                            WHERE n.principal = _principal ORDER BY n.expires_at DESC OFFSET 99)
+        FOR UPDATE SKIP LOCKED);
+  INSERT INTO console_sessions (verifier, principal, expires_at)
+  VALUES (_verifier, _principal, now() + _seconds * interval '1 second')
+  ON CONFLICT DO NOTHING
+$$;

@@ -1,0 +1,10 @@
+-- console_session_exists: returns whether an unexpired console session has this verifier.
+--
+-- Tables:    console_sessions (read).
+CREATE OR REPLACE FUNCTION pgcursus_internal.console_session_exists(_verifier bytea)
+RETURNS boolean
+LANGUAGE sql STABLE SECURITY DEFINER
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+AS $$
+  SELECT EXISTS (SELECT FROM console_sessions s WHERE s.verifier = _verifier AND s.expires_at > now())
+$$;

@@ -1,0 +1,10 @@
+-- end_console_session: deletes the console session that has this verifier, if there is one.
+--
+-- Tables:    console_sessions (written).
+CREATE OR REPLACE FUNCTION pgcursus_internal.end_console_session(_verifier bytea)
+RETURNS void
+LANGUAGE sql VOLATILE SECURITY DEFINER
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+AS $$
+  DELETE FROM console_sessions s WHERE s.verifier = _verifier
+$$;
