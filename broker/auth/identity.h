@@ -14,7 +14,8 @@
 
 enum identity_source {
   IDENTITY_NONE,        /* not authenticated */
-  IDENTITY_PASSWORD,    /* PLAIN, SCRAM, HTTP basic authentication or a console cookie */
+  IDENTITY_PASSWORD,    /* PLAIN, SCRAM or HTTP basic authentication */
+  IDENTITY_SESSION,     /* a console cookie */
   IDENTITY_CERTIFICATE, /* mutual TLS */
   IDENTITY_OAUTH,       /* a bearer token (KIP-255) */
   IDENTITY_LISTENER,    /* ANONYMOUS, on a listener without authentication */

@@ -108,7 +108,8 @@ const struct config_setting config_settings[] = {
             "false, it applies to every broker on this database."),
     ROW(NULL, sasl_users, CONFIG_USERS, CONFIG_RELOADABLE, "[]",
         "Static users: a list of {principal, password, permissions}; token is an alias of "
-        "password. As a flag or variable, the path of a YAML file."),
+        "password. A user without permissions may do only what ACLs allow. As a flag or variable, "
+        "the path of a YAML file."),
 
     NUMBER("Clients", max_client_connections, "1000", 1, 1000000,
            "Maximum number of client connections. At the limit, a new connection evicts an unused "

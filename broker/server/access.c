@@ -102,7 +102,9 @@ static void access_on_login(struct user_login *user_login, enum login_outcome ou
                   false);
       access_complete(request, login->on_done, ACCESS_LOGIN_FAILED);
       break;
-    case LOGIN_TIMED_OUT:
+    case LOGIN_TIMED_OUT: /* recorded too, or a client could hide a guess by disconnecting */
+      audit_login(request->front_end, request->identity, login->login.principal, IDENTITY_PASSWORD,
+                  false);
       access_complete(request, login->on_done, ACCESS_LOGIN_TIMED_OUT);
       break;
     case LOGIN_UNKNOWN:

@@ -22,6 +22,7 @@ static struct audit_event audit_event_of(const struct front_end *front_end,
 
 void audit_login(const struct front_end *front_end, const struct identity *identity,
                  struct slice principal, enum identity_source source, bool is_accepted) {
+  if (source == IDENTITY_SESSION) return;  /* recorded when the session began */
   if (source == IDENTITY_LISTENER) return; /* the client has presented nothing */
   struct audit_event event = audit_event_of(front_end, identity);
   event.outcome = is_accepted ? AUDIT_OK : AUDIT_UNAUTHENTICATED;

@@ -122,7 +122,7 @@ static void on_session_found(struct request *request, const struct control_resul
     return;
   }
   if (db_get_bool(result->rows, 0, 0)) {
-    request_authenticate(request, cookie_principal(call, call->cookie), IDENTITY_PASSWORD);
+    request_authenticate(request, cookie_principal(call, call->cookie), IDENTITY_SESSION);
   }
   call->proceed(call);
 }
