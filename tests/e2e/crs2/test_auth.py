@@ -285,7 +285,6 @@ def test_passwords_are_read_from_a_file_or_stdin(empty_sasl, database, manage, t
         (["dave", "--permissions", "read"], "invalid permissions"),
         (["dave", "--permissions", "," * 5000], "invalid permissions"),
         (["dave", "--permissions", 'a"},{"b'], "invalid permissions"),
-        (["dave", "--keep-password"], "requires --permissions"),
         (["dave", "--permissions", "*", "--keep-password"], "a password is required"),
     ],
     ids=lambda a: " ".join(a)[:40] if isinstance(a, list) else None,
@@ -293,6 +292,11 @@ def test_passwords_are_read_from_a_file_or_stdin(empty_sasl, database, manage, t
 def test_invalid_user_definitions_are_rejected(shared, broker, manage, arguments, reason):
     status, out, errors = manage(shared.dsn, "add", *arguments)
     assert status == 1 and out == "" and reason in errors
+
+
+def test_keep_password_requires_permissions(shared, broker, manage):
+    status, _, errors = manage(shared.dsn, "add", "dave", "--keep-password")
+    assert status == 2 and "requires --permissions" in errors
 
 
 def test_adding_an_existing_user_is_rejected(shared, broker, manage):
