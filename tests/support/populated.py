@@ -185,7 +185,7 @@ def populate(broker):
     sql(
         broker.dsn,
         "SELECT pgcursus_internal.create_delegation_token('token-' || gen_random_uuid(), sha256('t'),"
-        " scram_sha256, scram_sha512, principal, principal, NULL, '{}', 0) FROM pgcursus_internal.users",
+        " scram_sha256, scram_sha512, principal, principal, NULL, '{}', 0) FROM pgcursus_internal.users;"
         "SELECT pgcursus_internal.begin_console_session(sha256('s'), 'billing', 3600)",
     )
     transient = {"removed_logs", "outbox_records", "outbox_key_states"}
