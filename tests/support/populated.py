@@ -188,7 +188,7 @@ def populate(broker):
         " scram_sha256, scram_sha512, principal, principal, NULL, '{}', 0) FROM pgcursus_internal.users;"
         "SELECT pgcursus_internal.begin_console_session(sha256('s'), 'billing', 3600)",
     )
-    transient = {"removed_logs", "outbox_records", "outbox_key_states"}
+    transient = {"stream_claims", "removed_logs", "outbox_records", "outbox_key_states"}
     after_replication_events = {"high_watermarks", "log_epoch_ends"}
     wait_until(lambda: empty_tables(broker.dsn) <= transient | after_replication_events, what="rows in every table")
     broker.kill()
