@@ -12,6 +12,7 @@
 #include "auth/quotas.h"
 #include "auth/table_cache.h"
 #include "auth/users.h"
+#include "base/cancellation.h"
 #include "base/clock.h"
 #include "base/deferred.h"
 #include "base/heap.h"
@@ -60,6 +61,8 @@
 /* Logins and schemas have their own thread pools, so that a flood of either delays nothing else. */
 #define LOGIN_THREADS 1u
 #define SCHEMA_THREADS 1u
+/* Schema checks and pattern matches are cancelled this long after shutdown begins. */
+#define COMPUTATION_GRACE_US 1000000
 #define DRAIN_POLL_SECONDS 0.01
 #define PERIOD_SECONDS 5.0
 /* Descriptors other than client, HTTP and PostgreSQL sockets: event loop and thread internals,
@@ -564,6 +567,7 @@ void broker_drain(struct broker_process *broker) {
   broker->draining = true;
   status_set_stopping(broker->status);
   broker->drain_deadline_us = clock_monotonic_us() + broker->parts.config->drain_timeout_ms * 1000;
+  cancellation_set_process_deadline(clock_monotonic_us() + COMPUTATION_GRACE_US);
   broker_registry_leave(broker->parts.broker_registry);
   listener_stop(broker->listener);
   front_ends_drain(&broker->front_ends);

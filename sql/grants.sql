@@ -51,7 +51,7 @@ WITH wanted (role, privilege, kind, names) AS (VALUES
 ('pgcursus_broker', 'EXECUTE', 'FUNCTION', '
   pgcursus_internal.classic_group_join_member, pgcursus_internal.classic_group_sync_member, pgcursus_internal.classic_group_sync_late, pgcursus_internal.classic_group_record_heartbeat, pgcursus_internal.classic_group_remove_members,
   pgcursus_internal.describe_groups_with_members, pgcursus_internal.group_generation, pgcursus_internal.list_group_offsets,
-  pgcursus_internal.find_offsets, pgcursus_internal.create_topic_with_configs, pgcursus_internal.add_partitions, pgcursus_internal.topic_of_log, pgcursus_internal.record_rules,
+  pgcursus_internal.find_offsets, pgcursus_internal.create_topic_with_configs, pgcursus_internal.add_partitions, pgcursus_internal.find_topics, pgcursus_internal.record_rules,
   pgcursus_internal.preferred_leaders
 '),
 

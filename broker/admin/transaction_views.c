@@ -9,8 +9,8 @@ static CONTROL_STATEMENT(producer_sessions,
                          .base.sql =
                              "SELECT transactional_id, producer, epoch, state FROM "
                              "pgcursus_internal.list_transactional_ids($1, $2, "
-                             "$3, $4)",
-                         .base.types = {DB_TEXT_ARRAY, DB_INT8_ARRAY, DB_INT8, DB_TEXT},
+                             "$3)",
+                         .base.types = {DB_TEXT_ARRAY, DB_INT8_ARRAY, DB_INT8},
                          .isolation = CONTROL_SNAPSHOT, .is_read_only = true);
 enum producer_sessions_column {
   SESSIONS_ID,
@@ -45,8 +45,8 @@ static CONTROL_STATEMENT(
         "p.first_offset FROM unnest($1, $2) WITH ORDINALITY "
         "AS w (log_id, partition, ordinal) CROSS JOIN LATERAL "
         "pgcursus_internal.partition_producers(w.log_id, w.partition) p "
-        "ORDER BY w.ordinal",
-    .base.types = {DB_INT8_ARRAY, DB_INT4_ARRAY}, .isolation = CONTROL_SNAPSHOT,
+        "ORDER BY w.ordinal LIMIT $3",
+    .base.types = {DB_INT8_ARRAY, DB_INT4_ARRAY, DB_INT8}, .isolation = CONTROL_SNAPSHOT,
     .is_read_only = true);
 enum producers_column {
   PRODUCERS_INDEX,
@@ -67,8 +67,7 @@ void transaction_views_list(struct request *request, const struct txn_filter *fi
   request_query(request, &producer_sessions,
                 DB_VALUES(rows_text_array(request, filter->states, classic_name_is_valid),
                           filter->producer_count > 0 ? db_text(producers) : DB_NULL,
-                          db_number_if(filter->min_duration_ms >= 0, filter->min_duration_ms),
-                          filter->pattern.length ? db_text(filter->pattern) : DB_NULL),
+                          db_number_if(filter->min_duration_ms >= 0, filter->min_duration_ms)),
                 on_done);
 }
 
@@ -136,7 +135,11 @@ void transaction_views_list_producers(struct request *request,
                                       request_callback on_done) {
   struct db_value values[PARTITION_QUERY_VALUES];
   partition_queries_encode(queries, count, &request->arena, values);
-  request_query(request, &partition_producers, values, on_done);
+  /* A row takes more than 64 bytes in libpq, so a result that reaches this limit fails the request.
+   * The limit only saves PostgreSQL from computing the rest. */
+  int64_t max_rows = (int64_t)(request->config->max_request_memory_bytes + request->charged) / 64;
+  request_query(request, &partition_producers, DB_VALUES(values[0], values[1], db_number(max_rows)),
+                on_done);
 }
 
 struct active_producers transaction_views_producers(struct request *request,

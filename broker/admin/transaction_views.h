@@ -12,7 +12,6 @@ struct txn_filter {
   const int64_t *producers;
   int32_t producer_count;  /* below 1: any */
   int64_t min_duration_ms; /* negative: any */
-  struct slice pattern;    /* a regular expression for the ID; empty: any */
 };
 
 struct txn_listing {
@@ -25,7 +24,7 @@ struct txn_listings {
   size_t count;
 };
 
-/* Lists transactional IDs. An invalid pattern is rejected with DB_ERROR_INVALID_PATTERN. */
+/* Lists transactional IDs. */
 void transaction_views_list(struct request *request, const struct txn_filter *filter,
                             request_callback on_done);
 struct txn_listings transaction_views_listed(struct request *request,

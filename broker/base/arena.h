@@ -5,6 +5,7 @@
 #ifndef PGCURSUS_BASE_ARENA_H
 #define PGCURSUS_BASE_ARENA_H
 
+#include <stdbool.h>
 #include <stddef.h>
 
 #include "base/slice.h"
@@ -14,7 +15,14 @@ struct arena_chunk;
 struct arena {
   struct arena_chunk *chunks;
   size_t allocated; /* bytes held in all chunks, for accounting */
+  size_t limit;     /* bytes, for arena_is_full(); 0: none */
 };
+
+/* Allocations succeed beyond the limit. Code that allocates in a loop must stop when this is true.
+ */
+static inline bool arena_is_full(const struct arena *arena) {
+  return arena->limit && arena->allocated > arena->limit;
+}
 
 /* Returns uninitialized memory, aligned for any type and valid until arena_release(). In
  * libpgcursus, every function here may return NULL; see base/memory.h. */

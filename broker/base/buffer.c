@@ -1,5 +1,4 @@
-/* Growable byte buffer. No size limit is enforced here: the decoders and the memory budget bound
- * how much a client can make the broker allocate. */
+/* Growable byte buffer. */
 #include "base/buffer.h"
 
 #include <assert.h>
@@ -50,7 +49,7 @@ uint8_t *buffer_extend(struct buffer *buffer, size_t extra) {
 }
 
 void buffer_append(struct buffer *buffer, const void *data, size_t length) {
-  if (length == 0) return;
+  if (length == 0 || buffer_is_full(buffer)) return;
   uint8_t *target = buffer_extend(buffer, length);
   if (target) memcpy(target, data, length);
 }
@@ -64,6 +63,7 @@ void buffer_append_text(struct buffer *buffer, const char *text) {
 }
 
 void buffer_append_format(struct buffer *buffer, const char *format, ...) {
+  if (buffer_is_full(buffer)) return;
   size_t size = 128; /* usually enough to format in one pass */
   for (int length = 0;; size = (size_t)length + 1) {
     char *target = (char *)buffer_reserve(buffer, size);
@@ -80,6 +80,7 @@ void buffer_append_format(struct buffer *buffer, const char *format, ...) {
 }
 
 void buffer_append_u8(struct buffer *buffer, uint8_t value) {
+  if (buffer_is_full(buffer)) return;
   uint8_t *target = buffer_extend(buffer, 1);
   if (target) *target = value;
 }
@@ -105,7 +106,7 @@ void buffer_append_string(struct buffer *buffer, struct slice bytes) {
 }
 
 void buffer_patch_u32(struct buffer *buffer, size_t position, uint32_t value) {
-  if (buffer->is_short) return;
+  if (buffer->is_short || buffer_is_full(buffer)) return;
   assert(position <= buffer->length && buffer->length - position >= sizeof value);
   uint32_t ordered = htobe32(value);
   memcpy(buffer->data + position, &ordered, sizeof ordered);

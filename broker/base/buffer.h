@@ -16,7 +16,14 @@ struct buffer {
   size_t length;
   size_t capacity;
   bool is_short; /* an append failed for lack of memory (only in libpgcursus) */
+  size_t limit;  /* bytes, for buffer_is_full(); 0: none */
 };
+
+/* Whether the length exceeds the limit. The buffer_append functions then do nothing, so the
+ * contents are incomplete and must be discarded. */
+static inline bool buffer_is_full(const struct buffer *buffer) {
+  return buffer->limit && buffer->length > buffer->limit;
+}
 
 /* Frees the bytes and leaves a valid empty buffer. */
 void buffer_release(struct buffer *buffer);

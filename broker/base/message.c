@@ -490,7 +490,7 @@ static void message_write_field(const struct writing *writing, const struct mess
     message_write_length(writing, is_short, is_null ? -1 : count);
   }
   size_t size = message_element_size(field);
-  for (int32_t i = 0; i < count; i++) {
+  for (int32_t i = 0; i < count && !buffer_is_full(writing->out); i++) {
     message_write_value(writing, field, (const char *)array->items + (size_t)i * size);
   }
 }
@@ -511,7 +511,7 @@ static void message_write_tags(const struct writing *writing, const struct messa
         count++;
         continue;
       }
-      struct buffer value = {0};
+      struct buffer value = {.limit = writing->out->limit};
       const struct writing inner = {&value, writing->version, writing->is_flexible, writing->error};
       message_write_field(&inner, field, address);
       message_append_uvarint(writing->out, (uint32_t)field->tag);

@@ -104,7 +104,7 @@ bool message_decode(const struct message_layout *layout, int version, struct cur
                     struct arena *arena, void *message) __attribute__((warn_unused_result));
 
 /* Appends a body, omitting fields that the version lacks. Returns the first nonzero error code in
- * the message, or 0. */
+ * the message, or 0. Stops early if `out` becomes full (buffer_is_full()). */
 int16_t message_encode(const struct message_layout *layout, int version, const void *message,
                        struct buffer *out);
 

@@ -144,6 +144,7 @@ struct config {
 
   /* Memory and threads */
   size_t request_memory_bytes;
+  size_t max_request_memory_bytes;
   size_t tail_cache_bytes;
   unsigned worker_threads;
 

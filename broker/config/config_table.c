@@ -147,6 +147,9 @@ const struct config_setting config_settings[] = {
 
     NUMBER("Memory and threads", request_memory_bytes, "268435456", 1 << 20, 1024 * GIB,
            "Memory budget for in-flight requests. Large frames wait while it is exhausted."),
+    NUMBER(NULL, max_request_memory_bytes, "67108864", 1 << 20, GIB,
+           "Memory that one request may use for query results, intermediate data and its "
+           "response, not counting its input and records. A request that needs more fails."),
     NUMBER(NULL, tail_cache_bytes, "67108864", 0, 1024 * GIB,
            "Size of the cache of recently appended batches. 0 disables the cache."),
     NUMBER(NULL, worker_threads, "2", 1, 64,

@@ -69,6 +69,7 @@ void db_batch_lose(struct db_batch *batch, const char *reason) {
 
 void db_batch_take(struct db_batch *batch, const PGresult *result) {
   switch (PQresultStatus(result)) {
+    case PGRES_SINGLE_TUPLE:
     case PGRES_TUPLES_OK:
       if (!batch->failed && batch->on_result) batch->on_result(batch, batch->completed, result);
       break;
@@ -78,6 +79,11 @@ void db_batch_take(struct db_batch *batch, const PGresult *result) {
     default:
       db_batch_take_error(batch, result);
   }
+}
+
+void db_batch_expect_call(const struct db_batch *batch, PGconn *pg) {
+  /* This fails harmlessly if the next result is the Sync response. */
+  if (batch->wants_single_rows) (void)PQsetSingleRowMode(pg);
 }
 
 bool db_batch_ends_connection(const struct db_batch *batch) {

@@ -23,4 +23,8 @@ bool db_batch_ends_connection(const struct db_batch *batch);
 void db_batch_complete(struct db_batch *batch);
 void db_batch_lose(struct db_batch *batch, const char *reason);
 
+/* Selects libpq's row mode for the next call. Call it after sending the batch and after the end of
+ * each call's results, before libpq parses more input. */
+void db_batch_expect_call(const struct db_batch *batch, PGconn *pg);
+
 #endif

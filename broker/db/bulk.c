@@ -3,6 +3,7 @@
 #include "db/bulk.h"
 
 #include "base/clock.h"
+#include "db/batch.h"
 #include "db/connect.h"
 #include "db/timed_wait.h"
 
@@ -10,6 +11,7 @@ static bool send_calls(struct db_bulk *bulk) {
   for (unsigned i = 0; i < bulk->count; i++) {
     if (!db_send_call(bulk->pg, bulk->statements, &bulk->calls[i])) return false;
   }
+  db_batch_expect_call(bulk->batch, bulk->pg);
   return PQpipelineSync(bulk->pg) == 1;
 }
 
@@ -28,11 +30,13 @@ static void note_largest_row(struct db_bulk *bulk, const PGresult *result) {
  * loop. */
 static void keep_result(struct db_bulk *bulk, PGresult *result) {
   struct db_batch *batch = bulk->batch;
+  ExecStatusType status = PQresultStatus(result);
   note_largest_row(bulk, result);
   if (bulk->completed >= bulk->count) {
     PQclear(bulk->sync_result);
     bulk->sync_result = result;
-  } else if (batch->results_on_worker && PQresultStatus(result) == PGRES_TUPLES_OK) {
+  } else if (batch->results_on_worker &&
+             (status == PGRES_TUPLES_OK || status == PGRES_SINGLE_TUPLE)) {
     batch->on_result(batch, bulk->completed, result);
     PQclear(result);
   } else {
@@ -53,6 +57,7 @@ static bool receive_results(struct db_bulk *bulk) {
     if (result == NULL) { /* end of one call's results; twice in a row: end of input */
       if (was_end || PQstatus(bulk->pg) == CONNECTION_BAD) return false;
       if (bulk->completed < bulk->count) bulk->completed++;
+      db_batch_expect_call(bulk->batch, bulk->pg);
       was_end = true;
       continue;
     }

@@ -166,10 +166,11 @@ static bool drain_results(struct db_connection *connection) {
     PGresult *result = PQgetResult(connection->pg);
     if (result == NULL) { /* the end of one statement's results */
       if (batch->completed < batch->call_count) batch->completed++;
+      db_batch_expect_call(batch, connection->pg);
       if (PQstatus(connection->pg) == CONNECTION_BAD) return false;
       continue;
     }
-    connection->unparsed = 0;
+    if (PQresultStatus(result) != PGRES_SINGLE_TUPLE) connection->unparsed = 0;
     if (PQresultStatus(result) == PGRES_PIPELINE_SYNC) {
       PQclear(result);
       bool is_last = db_batch_ends_connection(batch);
@@ -387,6 +388,7 @@ void db_connection_send(struct db_connection *connection, struct db_batch *batch
   for (unsigned i = 0; i < count && healthy; i++) {
     healthy = db_send_call(connection->pg, connection->options.statements, &calls[i]);
   }
+  db_batch_expect_call(batch, connection->pg);
   healthy = healthy && PQpipelineSync(connection->pg) == 1 && flush_output(connection);
   if (!healthy) {
     connection->is_failing = true;

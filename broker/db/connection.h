@@ -62,6 +62,9 @@ struct db_batch {
   /* Set if on_result touches only the batch's own struct and so may run on a worker thread for
    * large results. */
   bool results_on_worker;
+  /* Set to receive each row as a result of its own, before the call's final result, so that libpq
+   * never holds a whole result. Requires results_on_worker, and no other batch in flight. */
+  bool wants_single_rows;
   /* private to db/connection.c and db/batch.c */
   struct db_batch *next;
   unsigned call_count;

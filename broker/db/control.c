@@ -138,12 +138,44 @@ static void control_encode_locks(struct control_batch *batch) {
   control_add_call(batch, batch->members[0]->statement->lock, batch->lock_parameters, NULL);
 }
 
+/* Appends the rows of `result` to `*rows`. False if libpq is out of memory. */
+static bool control_append_rows(PGresult **rows, const PGresult *result) {
+  if (*rows == NULL) *rows = PQcopyResult(result, PG_COPYRES_ATTRS);
+  if (*rows == NULL) return false;
+  for (int row = 0; row < PQntuples(result); row++) {
+    int target = PQntuples(*rows);
+    for (int column = 0; column < PQnfields(result); column++) {
+      int length = PQgetisnull(result, row, column) ? -1 : PQgetlength(result, row, column);
+      if (!PQsetvalue(*rows, target, column, PQgetvalue(result, row, column), length)) return false;
+    }
+  }
+  return true;
+}
+
+static void control_discard_rows(struct control_call *call) {
+  PQclear(call->rows);
+  PQclear(call->audit_rows);
+  call->rows = call->audit_rows = NULL;
+}
+
+/* The member whose rows or audit rows are kept in `kept`. */
+static struct control_call *control_find_member(const struct control_batch *batch,
+                                                PGresult **kept) {
+  unsigned i = 0;
+  while (kept != &batch->members[i]->rows && kept != &batch->members[i]->audit_rows) i++;
+  return batch->members[i];
+}
+
 static void control_on_result(struct db_batch *sent, unsigned index, const PGresult *result) {
   struct control_batch *batch = (struct control_batch *)sent;
   PGresult **kept = batch->results[index];
   if (kept == NULL) return;
-  PQclear(*kept);
-  *kept = PQcopyResult(result, PG_COPYRES_ATTRS | PG_COPYRES_TUPLES);
+  struct control_call *call = control_find_member(batch, kept);
+  if (call->is_too_large) return;
+  call->is_too_large =
+      !control_append_rows(kept, result) ||
+      (call->max_result_bytes && PQresultMemorySize(*kept) > call->max_result_bytes);
+  if (call->is_too_large) control_discard_rows(call);
 }
 
 static void control_on_done(struct db_batch *sent, enum db_outcome outcome,
@@ -164,6 +196,7 @@ static bool control_send_batch(void *owner, struct db_connection *connection) {
   batch->sent.on_result = control_on_result;
   batch->sent.on_done = control_on_done;
   batch->sent.results_on_worker = true; /* copying a large result would block the loop */
+  batch->sent.wants_single_rows = true;
   for (unsigned i = 0; i < batch->count; i++) {
     const struct control_statement *statement = batch->members[i]->statement;
     if (!statement->is_read_only && !statement->skips_standby) batch->is_durable = true;
@@ -212,13 +245,15 @@ static void control_conclude_call(struct control_pool *pool, struct control_call
                                   bool was_alone, enum db_outcome outcome,
                                   const struct db_failure *failure) {
   const struct control_statement *statement = call->statement;
+  if (outcome == DB_COMMITTED && call->is_too_large) {
+    call->maybe_done = call->maybe_done || !statement->is_read_only;
+    control_finish_call(call, CONTROL_FAILED, "the result is too large", NULL);
+    return;
+  }
   if (outcome == DB_COMMITTED) {
     control_finish_call(call, CONTROL_OK, NULL, NULL);
     return;
   }
-  PQclear(call->rows);
-  PQclear(call->audit_rows);
-  call->rows = call->audit_rows = NULL;
   if (outcome == DB_UNKNOWN) {
     call->maybe_done = call->maybe_done || !statement->is_read_only;
     if (statement->is_read_only || statement->is_repeatable) {
@@ -250,6 +285,10 @@ static void control_on_done(struct db_batch *sent, enum db_outcome outcome,
                             const struct db_failure *failure) {
   struct control_batch *batch = (struct control_batch *)sent;
   struct control_pool *pool = batch->pool;
+  for (unsigned i = 0; i < batch->count && outcome != DB_COMMITTED; i++) {
+    control_discard_rows(batch->members[i]);
+    batch->members[i]->is_too_large = false;
+  }
   bool is_unconfirmed = batch->is_durable && batch->count == 1 && outcome == DB_ROLLED_BACK &&
                         failure->fault == DB_FAULT_REJECTED && !batch->error_code;
   if (is_unconfirmed && db_connection_can_send(batch->connection)) {
@@ -303,6 +342,7 @@ void control_submit(struct control *control, struct control_call *call,
     call->parameters[i] = db_encode(&call->scalars[i], call->statement->base.types[i], values[i]);
   }
   call->rows = call->audit_rows = NULL;
+  call->is_too_large = false;
   db_queue_submit(control_choose_pool(control, call->statement)->queue, &call->queued,
                   call->deadline_us);
 }

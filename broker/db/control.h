@@ -111,6 +111,10 @@ struct control_call {
   bool keeps_rows; /* on CONTROL_OK the caller owns the rows and must PQclear() them */
   /* The three arguments of begin_audited_change(). NULL: changes are attributed to the broker. */
   const struct db_parameter *client;
+  /* If the rows need more memory than this, they are discarded as they arrive. The result is then
+   * CONTROL_FAILED, or CONTROL_UNKNOWN unless the statement is read-only. 0: no limit. */
+  size_t max_result_bytes;
+  bool is_too_large; /* set by control.c in that case */
   /* Initially false. Set by control.c, or by a caller that resubmits the call to continue its
    * work. */
   bool maybe_done; /* some of the work may have committed */

@@ -42,7 +42,6 @@ static const char *const code_names[DB_ERROR_COUNT] = {
     [DB_ERROR_TRANSACTION_ALREADY_COMMITTED] = "transaction_already_committed",
     [DB_ERROR_COMMIT_REJECTED] = "commit_rejected",
     [DB_ERROR_OFFSETS_REJECTED] = "offsets_rejected",
-    [DB_ERROR_INVALID_PATTERN] = "invalid_pattern",
     [DB_ERROR_SNAPSHOT_VERSION_EXCEEDS_STREAM] = "snapshot_version_exceeds_stream",
     [DB_ERROR_SNAPSHOT_OUTDATED] = "snapshot_outdated",
     [DB_ERROR_SUBJECT_NOT_FOUND] = "subject_not_found",

@@ -68,6 +68,12 @@ static void note_peer(struct exchange *exchange) {
 
 /* ------------------------------------------------------------------ response */
 
+int exchange_socket(const struct exchange *exchange) {
+  const union MHD_ConnectionInfo *info =
+      MHD_get_connection_info(exchange->connection, MHD_CONNECTION_INFO_CONNECTION_FD);
+  return info ? info->connect_fd : -1;
+}
+
 void exchange_respond(struct exchange *exchange, struct exchange_response *response) {
   assert(exchange->response == NULL);
   exchange->status = response->status;

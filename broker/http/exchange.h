@@ -62,6 +62,9 @@ const char *exchange_query(const struct exchange *exchange, const char *name);
 bool exchange_credentials(const struct exchange *exchange, struct arena *arena, struct slice *user,
                           struct slice *password);
 
+/* The connection's socket, which stays open until the response is sent; -1 if unknown. */
+int exchange_socket(const struct exchange *exchange);
+
 void exchange_respond(struct exchange *exchange, struct exchange_response *response);
 
 /* The rest is called by http.c from libmicrohttpd's callbacks. */

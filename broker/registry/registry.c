@@ -7,6 +7,7 @@
 #include <ctype.h>
 #include <json-c/json.h>
 #include <openssl/sha.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <strings.h>
@@ -184,6 +185,7 @@ static struct slice registry_keep(struct request *request, struct buffer *text) 
 
 static void registry_end(struct request *request, const struct registry_result *result) {
   struct registry_draft *draft = request->state;
+  if (draft->schema) request->held -= schema_memory(draft->schema);
   schema_free(draft->schema);
   draft->schema = NULL;
   draft->on_done(request, result);
@@ -210,6 +212,19 @@ static void registry_fail(struct request *request, const struct control_result *
   } else {
     registry_end(request, &(struct registry_result){.outcome = REGISTRY_FAILED, .result = result});
   }
+}
+
+/* Ends the request and returns true if its job was cancelled or has used too much memory. */
+static bool registry_end_if_interrupted(struct request *request) {
+  struct control_result result = {
+      .status = CONTROL_TIMED_OUT, .code = "the schema check was cancelled", .detail = ""};
+  if (request_is_over_limit(request)) {
+    result = request_limit_result(request);
+  } else if (!cancellation_is_due(&request->cancellation)) {
+    return false;
+  }
+  registry_fail(request, &result);
+  return true;
 }
 
 /* ------------------------------------------------------------------ registering */
@@ -300,12 +315,13 @@ static struct schema *registry_parse_earlier(const PGresult *rows, int row, stru
 
 /* BACKWARD: the new schema reads data of the earlier one. FORWARD: the reverse. FULL: both. */
 static bool registry_fits(const struct schema *schema, const struct schema *earlier,
-                          const char *compatibility, struct buffer *reasons) {
+                          const char *compatibility, const struct cancellation *cancellation,
+                          struct buffer *reasons) {
   bool is_full = strncmp(compatibility, "FULL", 4) == 0;
   bool reads = !(is_full || strncmp(compatibility, "BACKWARD", 8) == 0) ||
-               schema_reads(schema, earlier, reasons);
+               schema_reads_until(schema, earlier, cancellation, reasons);
   bool is_read = !(is_full || strncmp(compatibility, "FORWARD", 7) == 0) ||
-                 schema_reads(earlier, schema, reasons);
+                 schema_reads_until(earlier, schema, cancellation, reasons);
   return reads && is_read;
 }
 
@@ -316,6 +332,7 @@ static void registry_run_compare(struct worker_job *job) {
   const PGresult *rows = draft->earlier;
   const char *compatibility = PQgetvalue(rows, 0, EARLIER_COMPATIBILITY);
   for (int row = 0; row < PQntuples(rows) && draft->reason.data == NULL; row++) {
+    if (cancellation_is_due(&request->cancellation)) return;
     struct arena arena = {0};
     struct buffer reasons = {0};
     char problem[500];
@@ -326,7 +343,8 @@ static void registry_run_compare(struct worker_job *job) {
     if (earlier == NULL) {
       buffer_append_format(&reasons, "this version can no longer be parsed: %s\n", problem);
     }
-    if (earlier == NULL || !registry_fits(draft->schema, earlier, compatibility, &reasons)) {
+    if (earlier == NULL ||
+        !registry_fits(draft->schema, earlier, compatibility, &request->cancellation, &reasons)) {
       draft->reason = registry_keep(request, &reasons);
     }
     schema_free(earlier);
@@ -339,6 +357,7 @@ static void registry_on_compared(struct worker_job *job) {
   struct request *request = request_of_job(job);
   struct registry_draft *draft = request->state;
   const PGresult *rows = draft->earlier;
+  if (registry_end_if_interrupted(request)) return;
   if (draft->reason.data) {
     registry_reject(request, REGISTRY_INCOMPATIBLE, draft->reason);
     return;
@@ -426,9 +445,26 @@ static void registry_take_fingerprint(struct registry_draft *draft) {
   buffer_release(&all);
 }
 
+/* Normalization writes names in full, so its output can be much longer than the schema. */
+#define MAX_WRITTEN_BYTES (8 * SCHEMA_MAX_BYTES)
+
+/* Writes the normal form and, if wanted, the serialized form. False if one is too long. */
+static bool registry_write_forms(struct request *request) {
+  struct registry_draft *draft = request->state;
+  struct buffer normal = {.limit = MAX_WRITTEN_BYTES}, serialized = {.limit = MAX_WRITTEN_BYTES};
+  schema_write_normal(draft->schema, &normal);
+  if (draft->is_serialized) schema_write_serialized(draft->schema, &serialized);
+  bool fits = !buffer_is_full(&normal) && !buffer_is_full(&serialized);
+  draft->normal_form = registry_keep(request, &normal);
+  draft->serialized = registry_keep(request, &serialized);
+  registry_take_fingerprint(draft);
+  return fits;
+}
+
 static void registry_run_parse(struct worker_job *job) {
   struct request *request = request_of_job(job);
   struct registry_draft *draft = request->state;
+  if (cancellation_is_due(&request->cancellation)) return;
   const PGresult *rows = draft->imports;
   int count = rows ? PQntuples(rows) : 0;
   struct schema_import *imports =
@@ -440,22 +476,21 @@ static void registry_run_parse(struct worker_job *job) {
   char problem[500];
   draft->schema =
       schema_parse(draft->type, draft->text, imports, (size_t)count, problem, sizeof problem);
-  struct buffer text = {0};
-  if (draft->schema) {
-    schema_write_normal(draft->schema, &text);
-    draft->normal_form = registry_keep(request, &text);
-    registry_take_fingerprint(draft);
-    if (draft->is_serialized) schema_write_serialized(draft->schema, &text);
-    draft->serialized = registry_keep(request, &text);
-  } else {
-    buffer_append_text(&text, problem);
-    draft->reason = registry_keep(request, &text);
+  if (draft->schema && !registry_write_forms(request)) {
+    schema_free(draft->schema);
+    draft->schema = NULL;
+    snprintf(problem, sizeof problem, "the normalized schema is longer than %zu bytes",
+             MAX_WRITTEN_BYTES);
   }
+  if (draft->schema == NULL)
+    draft->reason = slice_text(arena_copy_text(&request->arena, slice_text(problem)));
 }
 
 static void registry_on_parsed(struct worker_job *job) {
   struct request *request = request_of_job(job);
   struct registry_draft *draft = request->state;
+  if (draft->schema) request->held += schema_memory(draft->schema);
+  if (registry_end_if_interrupted(request)) return;
   if (draft->schema) {
     draft->on_parsed(request);
   } else {
@@ -491,12 +526,8 @@ static const char *registry_precheck(struct request *request, const struct regis
   return NULL;
 }
 
-/* Estimated memory of a parsed schema per byte of text. */
-#define PARSED_WEIGHT 30
-
 static void registry_begin(struct request *request, struct registry_draft *draft,
                            void (*on_parsed)(struct request *request)) {
-  request_set_charge(request, request->charged + PARSED_WEIGHT * draft->text.length);
   request->state = draft;
   draft->on_parsed = on_parsed;
   const char *error = registry_precheck(request, draft);

@@ -20,6 +20,9 @@
 /* Additional requests that may be long polling. */
 #define MAX_WAITING 256u
 
+/* The limit for a request before authentication, both on the wire and decompressed. */
+#define MAX_UNAUTHENTICATED_BYTES (64u << 10)
+
 #define CLOSE_GRACE_MS 5000
 
 static void client_process(struct client *client);
@@ -33,6 +36,11 @@ void client_authenticate(struct client *client, const char *principal,
   client->identity = identity;
   audit_login(client->front_end, identity, slice_text(identity->principal), source, true);
   if (client->connection) listener_trust(client->connection);
+}
+
+bool client_is_unauthenticated(const struct client *client) {
+  return (client->identity->principal == NULL || client->identity->is_revoked) &&
+         users_must_log_in(client->front_end->services.users);
 }
 
 const char *client_peer(const struct client *client) {
@@ -155,6 +163,14 @@ static bool client_may_overlap(const struct client *client, unsigned working) {
          client->request_count < MAX_OVERLAPPING + MAX_WAITING;
 }
 
+static bool client_exceeds_login_limit(const struct client *client,
+                                       const struct next_request *next) {
+  return next->is_known &&
+         (next->length > MAX_UNAUTHENTICATED_BYTES ||
+          next->plain_length > MAX_UNAUTHENTICATED_BYTES) &&
+         client_is_unauthenticated(client);
+}
+
 /* Starts the next request if possible. While other requests are running, only a complete, small,
  * pipelinable one may start. Anything else, including a protocol error, waits until they have
  * finished. */
@@ -172,6 +188,10 @@ static enum client_step client_step(struct client *client) {
   struct next_request *next = &client->expected;
   *next = (struct next_request){0};
   protocol->peek(client, next);
+  if (next->error == NULL && client_exceeds_login_limit(client, next)) {
+    if (is_beside) return STEP_WAITS_FOR_RESPONSE; /* an earlier request may be a login */
+    next->error = "request is too large for an unauthenticated connection";
+  }
   bool is_large = next->is_known && next->memory > MAX_OVERLAPPING_BYTES;
   if ((is_busy && (next->error || is_large || next->begins_last)) ||
       (is_beside && next->is_known && next->order == REQUEST_ALONE)) {
@@ -390,6 +410,7 @@ static void client_on_closed(struct connection *connection, void *owner, const c
   client->connection = NULL;
   DL_FOREACH_SAFE(requests, request, next) {
     request->client = NULL;
+    atomic_store(&request->cancellation.is_requested, true);
     if (request->is_finished) {
       request_free(request);
     } else if (request->on_cancel) {

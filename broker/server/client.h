@@ -73,6 +73,9 @@ void client_disconnect(struct client *client, const char *reason);
 /* Replaces the client's identity. Handlers call request_authenticate() instead. */
 void client_authenticate(struct client *client, const char *principal, enum identity_source source);
 
+/* Whether the client must authenticate and has not, or its user has since been removed. */
+bool client_is_unauthenticated(const struct client *client);
+
 /* "address:port" of the client; "gone" for NULL. */
 const char *client_peer(const struct client *client);
 

@@ -63,7 +63,7 @@ struct services {
   struct users *users;
   struct wake *wake;
   struct worker_pool *workers;
-  struct worker_pool *schema_workers; /* for parsing and comparing schemas */
+  struct worker_pool *schema_workers; /* for schemas and regular expressions */
   struct memory_budget *budget;
   const char *advertised; /* "host:port" */
   const char *broker_id;
@@ -91,9 +91,10 @@ enum request_order {
 
 /* A client's next request, as far as its first bytes describe it. */
 struct next_request {
-  const char *error; /* static text; the input is invalid and the connection must close */
-  size_t length;     /* input bytes needed to identify it or, if `is_known`, to start it */
-  size_t memory;     /* estimated bytes that it will hold */
+  const char *error;   /* static text; the input is invalid and the connection must close */
+  size_t length;       /* input bytes needed to identify it or, if `is_known`, to start it */
+  size_t plain_length; /* its declared size after decompression; 0 if it is not compressed */
+  size_t memory;       /* estimated bytes that it will hold */
   enum request_order order;
   bool begins_last; /* starts after all earlier requests have finished or are waiting */
   bool is_known;

@@ -5,6 +5,7 @@
 
 #include "auth/users.h"
 #include "base/clock.h"
+#include "base/deferred.h"
 #include "base/memory.h"
 #include "base/metrics.h"
 #include "db/control.h"
@@ -28,6 +29,7 @@ struct request *request_begin_detached(struct client *client, struct memory_acco
   request->started_us = clock_monotonic_us();
   request->deadline_us =
       request->started_us + front_end->services.config->client_request_timeout_ms * 1000;
+  request->cancellation.deadline_us = request->deadline_us;
   front_end->unfinished++;
   return request;
 }
@@ -80,13 +82,41 @@ struct query {
   struct query *next; /* utlist */
 };
 
+/* A query that is failed without being sent. */
+struct rejected_query {
+  struct deferred deferred;
+  struct request *request;
+  request_callback on_done;
+};
+
+static void query_set_rows(struct query *query, PGresult *rows) {
+  if (query->rows) query->request->held -= PQresultMemorySize(query->rows);
+  if (rows) query->request->held += PQresultMemorySize(rows);
+  PQclear(query->rows);
+  query->rows = rows;
+}
+
+static void request_on_rejected(void *owner) {
+  struct rejected_query *query = owner;
+  struct request *request = query->request;
+  request_callback on_done = query->on_done;
+  const struct control_result result = request_limit_result(request);
+  free(query);
+  on_done(request, &result);
+}
+
 static void request_on_result(struct control_call *call, const struct control_result *given) {
   struct query *query = (struct query *)call;
   struct request *request = query->request;
   struct control_result result = *given;
-  PQclear(query->rows);
-  query->rows = result.rows;
-  if (call->client) audit_end_change(request, call, &result);
+  query_set_rows(query, result.rows);
+  if (call->is_too_large) request_exceed(request, call->max_result_bytes);
+  /* The outcome of a change is reported even if memory is short. */
+  if (call->statement->is_read_only && request_is_over_limit(request)) {
+    query_set_rows(query, NULL);
+    result = request_limit_result(request);
+  }
+  request_measure(request);
   if (transaction_take_step(call, &result, request->front_end->services.notifier)) {
     control_submit(request->front_end->services.control, call, NULL);
   } else {
@@ -97,11 +127,21 @@ static void request_on_result(struct control_call *call, const struct control_re
 void request_query(struct request *request, const struct control_statement *statement,
                    const struct db_value *values,
                    void (*on_done)(struct request *request, const struct control_result *result)) {
+  if (request_is_over_limit(request)) {
+    struct rejected_query *rejected = memory_allocate(sizeof *rejected);
+    *rejected = (struct rejected_query){.request = request, .on_done = on_done};
+    deferred_init(&rejected->deferred, request->front_end->services.loop, request_on_rejected,
+                  rejected);
+    deferred_schedule(&rejected->deferred);
+    return;
+  }
   struct query *query = arena_allocate_zeroed(&request->arena, sizeof *query);
   query->call = (struct control_call){.statement = statement,
                                       .deadline_us = request->deadline_us,
                                       .on_done = request_on_result,
                                       .keeps_rows = true};
+  query->call.max_result_bytes =
+      statement->is_read_only ? request_room(request) : request->config->max_request_memory_bytes;
   query->request = request;
   query->on_done = on_done;
   LL_PREPEND(request->queries, query);
@@ -112,10 +152,9 @@ void request_query(struct request *request, const struct control_statement *stat
 void request_drop_rows(struct request *request, const PGresult *rows) {
   struct query *query;
   LL_FOREACH(request->queries, query) {
-    if (query->rows != rows) continue;
-    PQclear(query->rows);
-    query->rows = NULL;
+    if (query->rows == rows) query_set_rows(query, NULL);
   }
+  request_measure(request);
 }
 
 /* ------------------------------------------------------------------ completion */
@@ -126,6 +165,7 @@ void request_free(struct request *request) {
   front_end->protocol->free_request(request);
   LL_FOREACH(request->queries, query) PQclear(query->rows);
   request_set_charge(request, 0);
+  memory_account_release(request->account, request->measured);
   buffer_release(&request->output);
   arena_release(&request->arena);
   memory_account_end_request(request->account);
@@ -172,6 +212,7 @@ void request_finish(struct request *request) {
   } else if (!request->is_metered && (request->permissions & CONFIG_PERMISSION_TOPIC_READ)) {
     request_charge_quota(request, QUOTA_FETCHED, request->output.length);
   }
+  request_measure(request);
   request->is_finished = true;
   if (request->client) {
     client_resume(request->client);

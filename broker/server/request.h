@@ -2,7 +2,7 @@
  *
  * A request outlives its connection: if the client disconnects, the handler finishes as usual and
  * the response is discarded. It allocates from its arena, and its memory is charged to the
- * connection's account. */
+ * connection's account and limited (server/request_memory.h). */
 #ifndef PGCURSUS_SERVER_REQUEST_H
 #define PGCURSUS_SERVER_REQUEST_H
 
@@ -15,8 +15,10 @@
 #include "auth/quotas.h"
 #include "base/arena.h"
 #include "base/buffer.h"
+#include "base/cancellation.h"
 #include "base/worker.h"
 #include "server/front_end.h"
+#include "server/request_memory.h"
 
 struct control_result;
 struct control_statement;
@@ -37,9 +39,12 @@ struct request {
   struct config *config; /* a reference, so that it survives a reload */
   struct arena arena;
   struct memory_account *account;
-  size_t charged;         /* bytes charged to `account` */
-  struct slice client_id; /* may be empty */
-  size_t received;        /* input bytes consumed */
+  size_t charged;              /* bytes of input and records, charged to `account` */
+  size_t held;                 /* bytes of query results and parsed schemas */
+  size_t measured;             /* private: the other bytes charged to `account` */
+  enum request_limit exceeded; /* if set, the response may be incomplete and must not be sent */
+  struct slice client_id;      /* may be empty */
+  size_t received;             /* input bytes consumed */
   int64_t started_us;
   int64_t waited_us;   /* time spent in long polling */
   int64_t deadline_us; /* monotonic */
@@ -51,6 +56,7 @@ struct request {
   void *state;           /* the handler's own, in the arena */
   struct query *queries; /* private: its PostgreSQL queries */
   struct worker_job job;
+  struct cancellation cancellation; /* for a job that can take long */
   /* Set while the request waits, usually by request_wait(). Called on shutdown, on disconnect and
    * when a permission is revoked. It must end the wait, so that the request finishes promptly. */
   void (*on_cancel)(struct request *request);
@@ -96,7 +102,8 @@ typedef void (*request_callback)(struct request *request, const struct control_r
 
 /* Runs a statement (db/control.h) with the request's deadline. `values` has one entry per
  * parameter, and the data that they point to must stay valid. `on_done` is called once, never
- * before this returns. The rows live as long as the request. */
+ * before this returns. The rows live as long as the request. If the request exceeds a memory limit,
+ * the result is CONTROL_FAILED or CONTROL_EXHAUSTED, or CONTROL_UNKNOWN if a change was made. */
 void request_query(struct request *request, const struct control_statement *statement,
                    const struct db_value *values,
                    void (*on_done)(struct request *request, const struct control_result *result));
@@ -108,7 +115,7 @@ void request_drop_rows(struct request *request, const PGresult *rows);
  * last: later requests may start before it returns. */
 void request_wait(struct request *request, void (*on_cancel)(struct request *request));
 
-/* Sets the request's total charge on the memory budget. */
+/* Sets the charge for the request's input and records. Its arena is charged automatically. */
 void request_set_charge(struct request *request, size_t bytes);
 
 /* Charges bytes to the client's quota and throttles it. Returns the throttle time in milliseconds,

@@ -1,6 +1,7 @@
 #include "server/topic_set.h"
 
 #include <stddef.h>
+#include <stdio.h>
 #include <stdlib.h>
 
 #include "db/error_code.h"
@@ -122,6 +123,17 @@ static bool topic_set_take_cached(struct topic_set_item *item, int64_t log_id) {
   return true;
 }
 
+/* Whether the client is denied even if the topic's policy is open. It then gets the same error
+ * whether or not the topic exists, without a query. */
+static bool topic_set_is_hidden(const struct topic_set_item *item) {
+  char name[TOPIC_NAME_LENGTH + 1], open[] = "open", none[] = "";
+  snprintf(name, sizeof name, "%.*s", SLICE_PRINT(item->name));
+  const struct topic topic = {
+      .name = name, .auth_policy = open, .read_acl = none, .write_acl = none};
+  return !access_may(item->set->request, item->set->use, &topic) &&
+         !access_may(item->set->request, USE_SEE, &topic);
+}
+
 static void topic_set_lookup(struct topic_set_item *item) {
   struct topic_set *set = item->set;
   struct topics *topics = set->request->front_end->services.topics;
@@ -131,6 +143,10 @@ static void topic_set_lookup(struct topic_set_item *item) {
     item->error = set->errors->unknown_id;
   } else if (!item->id && !topic_name_is_valid(item->name)) {
     item->error = set->errors->invalid_name;
+  } else if (!item->id && topic_set_is_hidden(item)) {
+    item->error = set->errors->denied;
+  } else if (set->request->exceeded) {
+    item->error = set->error_if_unavailable;
   } else {
     set->pending++;
     item->load = (struct topic_load){.deadline_us = set->request->deadline_us,
@@ -145,6 +161,7 @@ static void topic_set_lookup(struct topic_set_item *item) {
 
 void topic_set_find(struct topic_set *set) {
   set->pending = 1;
+  (void)request_is_over_limit(set->request); /* a marked request starts no lookups */
   for (unsigned i = 0; i < set->count; i++) topic_set_lookup(&set->items[i]);
   topic_set_finish_one(set);
 }
@@ -202,7 +219,7 @@ static void topic_set_on_created(struct request *request, const struct control_r
 
 /* Creates the topics one at a time, since PostgreSQL would serialize them anyway. */
 static void topic_set_create_next(struct topic_set *set) {
-  for (; set->pending < set->count; set->pending++) {
+  for (; set->pending < set->count && !set->request->exceeded; set->pending++) {
     const struct topic_set_item *item = &set->items[set->pending];
     bool can_create = item->error == set->errors->unknown && !item->id &&
                       memchr(item->name.data, '=', item->name.length) == NULL;

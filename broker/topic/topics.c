@@ -9,6 +9,7 @@
 #include "base/clock.h"
 #include "base/deferred.h"
 #include "base/memory.h"
+#include "base/text.h"
 #include "db/array.h"
 
 #define TRUST_WITHOUT_LISTENING_US 1000000
@@ -25,14 +26,20 @@ struct cached {
 
 /* The load of one name. At most one query per name is in flight. */
 struct loading {
+  char *name;
+  struct topic_load *in_flight;                /* served by the query in flight */
+  struct topic_load *waiting;                  /* for the next query */
+  bool is_changed;                             /* invalidated since the query was sent */
+  struct loading *prev_planned, *next_planned; /* in `planned`, then in a batch */
+  UT_hash_handle hh;
+};
+
+/* One query for all names that were planned in the same loop iteration. */
+struct load_batch {
   struct control_call call; /* first */
   struct topics *topics;
-  char *name;
-  struct topic_load *in_flight; /* served by the query in flight */
-  struct topic_load *waiting;   /* for the next query */
-  bool is_changed;              /* invalidated since the query was sent */
-  struct loading *prev_planned, *next_planned;
-  UT_hash_handle hh;
+  struct loading *members; /* in the order of the arrays */
+  struct db_array names, log_ids;
 };
 
 struct topics {
@@ -81,16 +88,13 @@ CONTROL_STATEMENT(
         "SELECT topic, auth_policy, read_acl, log_id, partition_count, revision,"
         " pgcursus_internal.leader_epochs(log_id) FROM pgcursus_internal.list_topics()",
     .is_read_only = true);
-static CONTROL_STATEMENT(topic_definition,
-                         .base.sql = "SELECT " TOPIC_COLUMNS
-                                     " FROM pgcursus_internal.topic_definition($1)",
-                         .base.types = {DB_TEXT}, .is_read_only = true);
-static CONTROL_STATEMENT(
-    topic_definition_of_log,
-    .base.sql =
-        "SELECT " TOPIC_COLUMNS
-        " FROM pgcursus_internal.topic_definition(pgcursus_internal.topic_of_log($1::bigint))",
-    .base.types = {DB_TEXT}, .is_read_only = true);
+static CONTROL_STATEMENT(topic_definitions,
+                         .base.sql =
+                             "SELECT " TOPIC_COLUMNS
+                             ", f.ordinal"
+                             " FROM pgcursus_internal.find_topics($1, $2) f,"
+                             " pgcursus_internal.topic_definition(f.name) ORDER BY f.ordinal",
+                         .base.types = {DB_TEXT_ARRAY, DB_INT8_ARRAY}, .is_read_only = true);
 
 /* Prefixes a log id that is used instead of a name. No topic name starts with it. */
 #define LOG_MARK '#'
@@ -368,10 +372,10 @@ static struct topic_load *take_expired(struct loading *loading, struct topic_loa
   return expired;
 }
 
-/* Loads submitted after the query was sent need a new query, unless this one failed. */
-static void on_loaded(struct control_call *call, const struct control_result *result) {
-  struct loading *loading = (struct loading *)call;
-  struct topics *topics = loading->topics;
+/* Loads submitted after the query was sent need a new query, unless this one failed. `row` is -1
+ * if the topic was not found. */
+static void finish_loading(struct topics *topics, struct loading *loading,
+                           const struct control_result *result, int row) {
   struct topic_load *loads = loading->in_flight;
   struct topic *topic = NULL;
   loading->in_flight = NULL;
@@ -380,10 +384,10 @@ static void on_loaded(struct control_call *call, const struct control_result *re
   } else if (result->status != CONTROL_OK) {
     DL_CONCAT(loads, loading->waiting);
     loading->waiting = NULL;
-  } else if (PQntuples(result->rows) == 0) {
+  } else if (row < 0) {
     drop_entry(topics, slice_text(loading->name));
   } else {
-    topic = topic_from_row(result->rows, 0);
+    topic = topic_from_row(result->rows, row);
     /* If a change was notified during the query, the result may already be stale. */
     if (!loading->is_changed) topics_put(topics, topic);
   }
@@ -398,37 +402,62 @@ static void on_loaded(struct control_call *call, const struct control_result *re
   if (is_over) free_loading(loading);
 }
 
-static void send_query(struct loading *loading) {
-  struct topic_load *load;
+static void on_loaded(struct control_call *call, const struct control_result *result) {
+  struct load_batch *batch = (struct load_batch *)call;
+  const PGresult *rows = result->rows;
+  int row = 0, row_count = result->status == CONTROL_OK ? PQntuples(rows) : 0;
+  int64_t ordinal = 1;
+  struct loading *loading, *next;
+  DL_FOREACH_SAFE2(batch->members, loading, next, next_planned) {
+    bool is_found = row < row_count && db_get_int8(rows, row, PQnfields(rows) - 1) == ordinal;
+    finish_loading(batch->topics, loading, result, is_found ? row++ : -1);
+    ordinal++;
+  }
+  db_array_release(&batch->names);
+  db_array_release(&batch->log_ids);
+  free(batch);
+}
+
+static void add_to_batch(struct load_batch *batch, struct loading *loading) {
+  struct slice name = slice_text(loading->name);
   loading->in_flight = loading->waiting;
   loading->waiting = NULL;
   loading->is_changed = false;
-  bool is_log = loading->name[0] == LOG_MARK;
-  loading->call =
-      (struct control_call){.statement = is_log ? &topic_definition_of_log : &topic_definition,
-                            .deadline_us = INT64_MAX,
-                            .on_done = on_loaded};
-  DL_FOREACH(loading->in_flight, load) {
-    if (load->deadline_us < loading->call.deadline_us) {
-      loading->call.deadline_us = load->deadline_us;
-    }
+  if (loading->name[0] == LOG_MARK) {
+    db_array_add_null(&batch->names);
+    db_array_add_int8(&batch->log_ids, strtoll(loading->name + 1, NULL, 10));
+  } else {
+    /* Invalid text would fail the query for all names. */
+    db_array_add_bytes(&batch->names, text_is_utf8(name) ? name : slice_text(""));
+    db_array_add_null(&batch->log_ids);
   }
-  control_submit(loading->topics->options.control, &loading->call,
-                 DB_VALUES(db_text(slice_text(loading->name + is_log))));
+  const struct topic_load *load;
+  DL_FOREACH(loading->in_flight, load) {
+    if (load->deadline_us < batch->call.deadline_us) batch->call.deadline_us = load->deadline_us;
+  }
 }
 
 static void send_planned(void *owner) {
   struct topics *topics = owner;
-  struct loading *loading, *next, *planned = topics->planned;
+  struct load_batch *batch = memory_allocate_zeroed(1, sizeof *batch);
+  batch->call = (struct control_call){
+      .statement = &topic_definitions, .deadline_us = INT64_MAX, .on_done = on_loaded};
+  batch->topics = topics;
+  batch->members = topics->planned;
   topics->planned = NULL;
-  DL_FOREACH_SAFE2(planned, loading, next, next_planned) send_query(loading);
+  db_array_begin(&batch->names, DB_TEXT);
+  db_array_begin(&batch->log_ids, DB_INT8);
+  struct loading *loading;
+  DL_FOREACH2(batch->members, loading, next_planned) add_to_batch(batch, loading);
+  control_submit(topics->options.control, &batch->call,
+                 DB_VALUES(db_text(buffer_slice(&batch->names.bytes)),
+                           db_text(buffer_slice(&batch->log_ids.bytes))));
 }
 
 void topics_load(struct topics *topics, struct topic_load *load, struct slice name) {
   struct loading *loading = find_loading(topics, name);
   if (loading == NULL) {
     loading = memory_allocate_zeroed(1, sizeof *loading);
-    loading->topics = topics;
     loading->name = memory_copy_slice(name);
     HASH_ADD_KEYPTR(hh, topics->loading, loading->name, name.length, loading);
     plan(topics, loading);

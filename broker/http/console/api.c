@@ -406,6 +406,7 @@ void api_handle(struct console *console, const struct api *api, struct exchange 
   call->console = console;
   call->exchange = exchange;
   call->api = api;
+  call->request.cancellation.socket = exchange_socket(exchange);
   request_set_charge(&call->request, exchange->body.length);
   char *path_values[API_MAX_PARAMETERS];
   bool is_known;

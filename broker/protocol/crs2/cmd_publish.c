@@ -140,8 +140,7 @@ static bool publish_on_built(struct produce *produce) {
     call_fail(call, publish->error_code, FIELD_TEXT("reason", publish->error_reason));
     return false;
   }
-  call_set_charge(call, payload_memory(call) + call->request.arena.allocated +
-                            call->batch_arena.allocated + produce->item.bytes);
+  call_set_charge(call, payload_memory(call) + call->batch_arena.allocated + produce->item.bytes);
   call->request.is_enqueued = true; /* appends to a partition keep submission order */
   return true;
 }

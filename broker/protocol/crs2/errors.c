@@ -105,7 +105,6 @@ static const char *const rejections[DB_ERROR_COUNT] = {
     [DB_ERROR_TRANSACTION_ALREADY_COMMITTED] = "transaction_already_committed|transactional_id",
     [DB_ERROR_COMMIT_REJECTED] = "transaction_commit_failed|state|reason",
     [DB_ERROR_OFFSETS_REJECTED] = "transaction_offsets_failed|reason",
-    [DB_ERROR_INVALID_PATTERN] = "command_failed|reason",
     [DB_ERROR_SNAPSHOT_VERSION_EXCEEDS_STREAM] = "snapshot_version_exceeds_stream|version|current",
     [DB_ERROR_SNAPSHOT_OUTDATED] = "snapshot_save_failed|reason",
 };

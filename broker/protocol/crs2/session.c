@@ -117,6 +117,7 @@ static void session_peek(struct client *client, struct next_request *next) {
     connection_consume(session->base.connection, FRAME_HEADER_SIZE);
   }
   next->length = header->encoded_length;
+  next->plain_length = header->decoded_length;
   /* The raw payload, plus its decompressed or stored form. */
   next->memory = (size_t)header->encoded_length + header->decoded_length;
   next->order = session->command->overlaps ? REQUEST_IN_ORDER : REQUEST_ALONE;
@@ -144,8 +145,9 @@ static void session_read_payload(struct call *call) {
 }
 
 static void session_dispatch(struct call *call) {
-  call_set_charge(call, call->encoded.capacity + call->decoded.capacity +
-                            call->request.arena.allocated + call->batch_arena.allocated);
+  call_set_charge(call,
+                  call->encoded.capacity + call->decoded.capacity + call->batch_arena.allocated);
+  request_measure(&call->request);
   if (call->decode_error && !call->is_malformed_batch) {
     call->request.cut_off = call->decode_error; /* earlier requests still get responses */
     request_finish(&call->request);

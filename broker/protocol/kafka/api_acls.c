@@ -166,6 +166,9 @@ void kafka_handle_create_acls(struct kafka_call *call) {
 
 /* ------------------------------------------------------------------ DeleteAcls */
 
+/* Each filter is compared with each entry, on the event loop. */
+#define MAX_FILTER_COMPARISONS 10000000
+
 static void delete_acls_on_done(struct request *request, const struct control_result *result) {
   struct kafka_call *call = (struct kafka_call *)request;
   struct delete_acls_response *response = call->response;
@@ -179,7 +182,7 @@ static void delete_acls_on_done(struct request *request, const struct control_re
 
 static void delete_acls_list(struct kafka_call *call, struct acl_entries entries,
                              const struct acl_filter *filter, struct acl_change *change,
-                             struct delete_acls_response_filter_results *out) {
+                             bool *is_deleted, struct delete_acls_response_filter_results *out) {
   int fitting = 0;
   for (size_t i = 0; i < entries.count; i++)
     fitting += acl_filter_matches(filter, &entries.items[i]);
@@ -198,7 +201,8 @@ static void delete_acls_list(struct kafka_call *call, struct acl_entries entries
             .host = shown.host,
             .operation = shown.operation,
             .permission_type = shown.permission};
-    acl_change_add_entry(change, entry);
+    if (!is_deleted[i]) acl_change_add_entry(change, entry);
+    is_deleted[i] = true;
   }
 }
 
@@ -212,7 +216,8 @@ static void delete_acls_on_rows(struct request *base, const struct control_resul
   }
   const struct acl_entries entries = acl_entries_listed(base, result);
   struct acl_change *change = acl_change_begin(base);
-  for (int32_t i = 0; i < request->filters.count; i++) {
+  bool *is_deleted = arena_allocate_zeroed(&base->arena, entries.count);
+  for (int32_t i = 0; i < request->filters.count && !request_is_over_limit(base); i++) {
     const struct delete_acls_request_filters *filter = &request->filters.items[i];
     struct delete_acls_response_filter_results *out = &response->filter_results.items[i];
     struct acl_message wanted = {.resource = filter->resource_type_filter,
@@ -223,8 +228,11 @@ static void delete_acls_on_rows(struct request *base, const struct control_resul
                                  .operation = filter->operation,
                                  .permission = filter->permission_type};
     struct acl_filter wanted_entries;
-    if (filter_read(&wanted_entries, &wanted)) {
-      delete_acls_list(call, entries, &wanted_entries, change, out);
+    if ((size_t)i * entries.count > MAX_FILTER_COMPARISONS) {
+      out->error_code = KAFKA_INVALID_REQUEST;
+      out->error_message = slice_text("too many ACL filters in one request");
+    } else if (filter_read(&wanted_entries, &wanted)) {
+      delete_acls_list(call, entries, &wanted_entries, change, is_deleted, out);
     } else {
       out->error_code = KAFKA_INVALID_REQUEST;
       out->error_message = slice_text(

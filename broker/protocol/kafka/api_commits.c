@@ -403,7 +403,7 @@ static void fetch_offsets_respond_old(struct kafka_call *call,
 static void fetch_offsets_next(struct kafka_call *call) {
   struct offset_fetch_response *response = call->response;
   struct fetch_offsets *fetch = call->request.state;
-  for (; fetch->group < fetch->count; fetch->group++) {
+  for (; fetch->group < fetch->count && !request_is_over_limit(&call->request); fetch->group++) {
     const struct offset_fetch_request_groups *wanted = &fetch->wanted[fetch->group];
     struct offset_fetch_response_groups *out = &fetch->results[fetch->group];
     out->group_id = wanted->group_id;

@@ -207,7 +207,7 @@ static void describe_on_groups(struct request *base, const struct control_result
   struct describe_configs_response *response = call->response;
   ((struct describe_call *)call->request.state)->groups = *settings;
   KAFKA_ARRAY(call, response->results, describe_configs_response_results, request->resources.count);
-  for (int32_t i = 0; i < request->resources.count; i++) {
+  for (int32_t i = 0; i < request->resources.count && !request_is_over_limit(base); i++) {
     const struct describe_configs_request_resources *resource = &request->resources.items[i];
     struct describe_configs_response_results *result = &response->results.items[i];
     result->resource_type = resource->resource_type;

@@ -10,6 +10,9 @@
 
 /* ------------------------------------------------------------------ ListGroups */
 
+/* Each filter is compared with each group. */
+#define MAX_FILTERS 100
+
 /* An empty filter matches everything. */
 static bool list_passes(const struct slice *filters, int32_t count, struct slice value) {
   for (int32_t i = 0; i < count; i++) {
@@ -58,6 +61,12 @@ void kafka_handle_list_groups(struct kafka_call *call) {
   struct list_groups_response *response = call->response;
   if (!kafka_permits(call, CONFIG_PERMISSION_GROUP)) {
     response->error_code = KAFKA_CLUSTER_AUTHORIZATION_FAILED;
+    kafka_respond(call);
+    return;
+  }
+  const struct list_groups_request *request = call->body;
+  if (request->states_filter.count > MAX_FILTERS || request->types_filter.count > MAX_FILTERS) {
+    response->error_code = KAFKA_INVALID_REQUEST;
     kafka_respond(call);
     return;
   }
@@ -132,7 +141,7 @@ static void describe_on_rows(struct request *base, const struct control_result *
   struct describe_groups_response *response = call->response;
   struct group_views groups = {0};
   if (result->status == CONTROL_OK) groups = group_views_decode(base, result);
-  for (int32_t i = 0; i < response->groups.count; i++) {
+  for (int32_t i = 0; i < response->groups.count && !request_is_over_limit(base); i++) {
     struct describe_groups_response_groups *group = &response->groups.items[i];
     if (group->error_code) continue;
     if (result->status == CONTROL_OK) {

@@ -64,7 +64,7 @@ static void metadata_respond(struct request *base) {
   KAFKA_ARRAY(call, response->topics, metadata_response_topics, metadata->set.count);
   int32_t count = 0;
   topic_set_note_repeated(&metadata->set);
-  for (unsigned i = 0; i < metadata->set.count; i++) {
+  for (unsigned i = 0; i < metadata->set.count && !request_is_over_limit(base); i++) {
     const struct topic_set_item *item = &metadata->set.items[i];
     if (item->is_repeated || (metadata->names_all && item->error)) continue;
     struct metadata_response_topics *row = &response->topics.items[count++];

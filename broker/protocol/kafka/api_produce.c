@@ -44,6 +44,7 @@ struct produced {
   struct arena arena;           /* used by one thread at a time */
   struct buffer plain;          /* decompressed records; likewise */
   bool needs_keys;              /* the topic is compacted */
+  int32_t max_record_errors;    /* capacity of row->record_errors */
   size_t max_record_bytes;      /* max.decompressed.message.bytes */
   int64_t earliest_time;        /* minimum allowed timestamp, in Unix ms */
   int64_t latest_time;          /* maximum allowed timestamp, in Unix ms */
@@ -57,10 +58,11 @@ struct produce_call {
   struct kafka_call *call;
   struct produced *parts;
   unsigned part_count;
-  unsigned pending;           /* incomplete parts, plus one during submission */
-  unsigned unenqueued;        /* parts not yet enqueued, plus one during submission */
-  size_t decompressed_bytes;  /* bytes decompressed by produce_is_large() */
-  atomic_size_t decompressed; /* total of all parts; updated by workers */
+  unsigned pending;            /* incomplete parts, plus one during submission */
+  unsigned unenqueued;         /* parts not yet enqueued, plus one during submission */
+  size_t decompressed_bytes;   /* bytes decompressed by produce_is_large() */
+  atomic_size_t record_errors; /* entries reserved by all parts; updated by workers */
+  atomic_size_t decompressed;  /* total of all parts; updated by workers */
   bool has_failed;
 };
 
@@ -234,7 +236,18 @@ static const char *produce_record_reason(struct produced *part, int32_t index, c
                : arena_format(&part->arena, "%s (record %d)", text, index);
 }
 
-/* Validates one record. Each invalid record is reported (KIP-467), and the batch is rejected. */
+/* A compressed request can have millions of invalid records. */
+#define MAX_RECORD_ERRORS 100000
+
+/* Returns how many invalid records the batch may report: at least one. */
+static int32_t produce_reserve_record_errors(struct produced *part) {
+  size_t wanted = (size_t)part->batch.record_count;
+  size_t before = atomic_fetch_add(&part->of->record_errors, wanted);
+  size_t room = before < MAX_RECORD_ERRORS ? MAX_RECORD_ERRORS - before : 1;
+  return (int32_t)(wanted < room ? wanted : room);
+}
+
+/* Validates one record. Invalid records are reported (KIP-467), and the batch is rejected. */
 static void produce_validate_record(struct produced *part, int32_t index,
                                     const struct log_record *record, size_t encoded_bytes) {
   const char *text = NULL, *field = NULL;
@@ -260,13 +273,15 @@ static void produce_validate_record(struct produced *part, int32_t index,
   }
   if (error == KAFKA_NONE) return;
   if (part->build_error == KAFKA_NONE) {
+    part->max_record_errors = produce_reserve_record_errors(part);
     part->row->record_errors.items = message_allocate(
         &part->arena, &produce_response_responses_partition_responses_record_errors_layout,
-        (int32_t)part->batch.record_count);
+        part->max_record_errors);
     part->row->record_errors.count = 0;
     part->build_error = error;
     part->reason = produce_record_reason(part, index, text, field, value);
   }
+  if (part->row->record_errors.count == part->max_record_errors) return;
   struct produce_response_responses_partition_responses_record_errors *row =
       &part->row->record_errors.items[part->row->record_errors.count++];
   row->batch_index = index;
@@ -317,20 +332,33 @@ static void produce_read_records(struct produced *part) {
  * memory. */
 static void produce_build(struct produce *produce) {
   struct produced *part = (struct produced *)produce;
+  static const char too_large[] = "decompressed size of the request exceeds 64 MiB";
+  if (atomic_load(&part->of->decompressed) > RECORD_BATCH_MAX_PLAIN) {
+    part->build_error = KAFKA_MESSAGE_TOO_LARGE;
+    part->reason = too_large;
+    buffer_release(&part->plain);
+    return;
+  }
   part->build_error =
       record_batch_decompress(&part->batch, RECORD_BATCH_MAX_PLAIN, &part->plain, &part->reason);
   if (part->build_error) {
     part->reason = arena_format(&part->arena, "could not decompress batch with codec %u: %s",
                                 part->batch.attributes & RECORD_BATCH_CODEC, part->reason);
   }
-  size_t before = atomic_fetch_add(&part->of->decompressed, part->plain.length);
+  /* A batch that is rejected as too large has cost as much work as the largest valid one. */
+  size_t before = atomic_fetch_add(
+      &part->of->decompressed,
+      part->build_error == KAFKA_MESSAGE_TOO_LARGE ? RECORD_BATCH_MAX_PLAIN : part->plain.length);
   if (part->build_error == KAFKA_NONE && before + part->plain.length > RECORD_BATCH_MAX_PLAIN) {
     part->build_error = KAFKA_MESSAGE_TOO_LARGE;
-    part->reason = "decompressed size of the request exceeds 64 MiB";
+    part->reason = too_large;
   }
   if (part->build_error == KAFKA_NONE) produce_read_records(part);
   buffer_release(&part->plain);
 }
+
+/* The size of a batch in memory, relative to its size on the wire. */
+#define MAX_RATIO_WHEN_OVERDRAWN 20
 
 static bool produce_on_built(struct produce *produce) {
   struct produced *part = (struct produced *)produce;
@@ -339,6 +367,13 @@ static bool produce_on_built(struct produce *produce) {
     return false;
   }
   struct request *request = &part->of->call->request;
+  /* Admission control saw only the compressed size. */
+  if (part->base.item.bytes > part->bytes.length * MAX_RATIO_WHEN_OVERDRAWN &&
+      request_budget_is_overdrawn(request)) {
+    produce_reject(part, produce_error(part->of->call, APPEND_UNAVAILABLE),
+                   "the decompressed batch needs more memory than is left of request_memory_bytes");
+    return false;
+  }
   request_set_charge(request, request->charged + part->base.item.bytes);
   part->base.item.may_repeat = part->batch.producer_id >= 0;
   produce_part_enqueued(part->of);

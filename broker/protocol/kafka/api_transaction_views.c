@@ -1,9 +1,9 @@
 /* ListTransactions, DescribeTransactions and DescribeProducers (KIP-664). They cover the
  * transactional producers of all protocols. */
 #include "admin/transaction_views.h"
+#include "base/regex.h"
 #include "coordinator/transaction.h"
 #include "db/control.h"
-#include "db/error_code.h"
 #include "protocol/kafka/apis.h"
 #include "protocol/kafka/kafka.h"
 #include "protocol/kafka/rights.h"
@@ -12,14 +12,40 @@
 
 /* ------------------------------------------------------------------ ListTransactions */
 
+/* The work for a pattern: a base amount, and more for each transactional ID. */
+#define PATTERN_STEPS 1000000
+#define PATTERN_STEPS_PER_ID 500
+
+/* Removes the IDs that do not match the pattern, which is the request's state. */
+static void list_run_match(struct worker_job *job) {
+  struct kafka_call *call = (struct kafka_call *)request_of_job(job);
+  struct list_transactions_response *response = call->response;
+  struct list_transactions_response_transaction_states *rows = response->transaction_states.items;
+  int32_t count = response->transaction_states.count, kept = 0;
+  struct regex_budget budget = {.steps = PATTERN_STEPS + PATTERN_STEPS_PER_ID * (size_t)count,
+                                .cancellation = &call->request.cancellation};
+  enum regex_result result =
+      cancellation_is_due(budget.cancellation) ? REGEX_GAVE_UP : REGEX_NO_MATCH;
+  for (int32_t i = 0; i < count && result != REGEX_GAVE_UP; i++) {
+    result = regex_match(call->request.state, rows[i].transactional_id, &budget);
+    if (result == REGEX_MATCH) rows[kept++] = rows[i];
+  }
+  response->transaction_states.count = result == REGEX_GAVE_UP ? 0 : kept;
+  if (result != REGEX_GAVE_UP) return;
+  response->error_code = cancellation_is_due(budget.cancellation)
+                             ? KAFKA_COORDINATOR_NOT_AVAILABLE
+                             : KAFKA_INVALID_REGULAR_EXPRESSION;
+}
+
+static void list_on_matched(struct worker_job *job) {
+  kafka_respond((struct kafka_call *)request_of_job(job));
+}
+
 static void list_on_rows(struct request *base, const struct control_result *result) {
   struct kafka_call *call = (struct kafka_call *)base;
   struct list_transactions_response *response = call->response;
   if (result->status != CONTROL_OK) {
-    bool is_pattern = result->status == CONTROL_REJECTED &&
-                      db_error_code_of(slice_text(result->code)) == DB_ERROR_INVALID_PATTERN;
-    response->error_code = (int16_t)(is_pattern ? KAFKA_INVALID_REGULAR_EXPRESSION
-                                                : kafka_transaction_error(call, result));
+    response->error_code = (int16_t)kafka_transaction_error(call, result);
     kafka_respond(call);
     return;
   }
@@ -36,7 +62,12 @@ static void list_on_rows(struct request *base, const struct control_result *resu
     out->producer_id = txn->producer;
     out->transaction_state = slice_text(txn->state);
   }
-  kafka_respond(call);
+  if (base->state == NULL || request_is_over_limit(base)) {
+    kafka_respond(call);
+    return;
+  }
+  base->job = (struct worker_job){.run = list_run_match, .done = list_on_matched};
+  worker_pool_submit(base->front_end->services.schema_workers, &base->job);
 }
 
 /* Unknown states are reported in the response and match nothing. */
@@ -67,6 +98,9 @@ void kafka_handle_list_transactions(struct kafka_call *call) {
     response->error_code = KAFKA_CLUSTER_AUTHORIZATION_FAILED;
   } else if (!kafka_text_is_valid(pattern)) {
     response->error_code = KAFKA_INVALID_REGULAR_EXPRESSION;
+  } else if (pattern.length) {
+    call->request.state = regex_compile(&call->request.arena, pattern, REGEX_KAFKA);
+    if (call->request.state == NULL) response->error_code = KAFKA_INVALID_REGULAR_EXPRESSION;
   }
   if (response->error_code) {
     kafka_respond(call);
@@ -75,8 +109,7 @@ void kafka_handle_list_transactions(struct kafka_call *call) {
   struct name_list states;
   struct txn_filter filter = {.producers = request->producer_id_filters.items,
                               .producer_count = request->producer_id_filters.count,
-                              .min_duration_ms = request->duration_filter,
-                              .pattern = pattern};
+                              .min_duration_ms = request->duration_filter};
   if (request->state_filters.count > 0) {
     states = list_states(call);
     filter.states = &states;
@@ -120,7 +153,7 @@ static void describe_on_rows(struct request *base, const struct control_result *
   struct describe_transactions_response *response = call->response;
   struct txn_descriptions found = {0};
   if (result->status == CONTROL_OK) found = transaction_views_described(base, result);
-  for (int32_t i = 0; i < response->transaction_states.count; i++) {
+  for (int32_t i = 0; i < response->transaction_states.count && !request_is_over_limit(base); i++) {
     struct describe_transactions_response_transaction_states *out =
         &response->transaction_states.items[i];
     if (out->error_code) continue;

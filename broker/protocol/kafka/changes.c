@@ -15,7 +15,7 @@ void *changes_create(struct kafka_call *call, size_t size, int32_t count,
 void changes_continue(struct request *request) {
   struct kafka_call *call = (struct kafka_call *)request;
   struct changes *changes = call->request.state;
-  for (; changes->next < changes->count; changes->next++) {
+  for (; changes->next < changes->count && !request_is_over_limit(request); changes->next++) {
     if (changes->begin(call, changes->next)) return;
   }
   changes->on_done(call);

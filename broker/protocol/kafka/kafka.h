@@ -60,7 +60,7 @@ struct kafka_call {
   bool is_bare;              /* see login.h */
 };
 
-/* Sends the response. */
+/* Sends the response, or closes the connection if the request has exceeded a memory limit. */
 void kafka_respond(struct kafka_call *call);
 
 /* Completes a call for which the client expects no response. */

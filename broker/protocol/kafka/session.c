@@ -1,7 +1,6 @@
 /* Framing and dispatch of Kafka requests. Each request and response is a 32-bit length followed by
  * a header and a body. A malformed request closes the connection, since the protocol has no error
  * response for it. */
-#include "auth/users.h"
 #include "base/metrics.h"
 #include "base/report.h"
 #include "base/text.h"
@@ -21,8 +20,8 @@
 /* Limit for all APIs except Produce. It bounds the memory needed for decoded arrays. */
 #define MAX_LENGTH_WITHOUT_RECORDS (8u << 20)
 
-/* Limit before authentication. */
-#define MAX_LENGTH_UNAUTHENTICATED (64u << 10)
+/* Limit for a SASL message without a header. */
+#define MAX_SASL_LENGTH (64u << 10)
 
 #define PRODUCE 0
 #define SASL_HANDSHAKE 17
@@ -35,13 +34,6 @@ static const char *kafka_check_length(struct slice input) {
   uint32_t length = cursor_u32(&first);
   bool is_valid = first.failed || (length >= MIN_LENGTH && length <= MAX_LENGTH);
   return is_valid ? NULL : "invalid request length";
-}
-
-/* An unauthenticated client may send only ApiVersions and SASL requests. A connection authenticates
- * once, so a client whose user was removed has to reconnect. */
-static bool kafka_is_unauthenticated(const struct kafka_client *client) {
-  return (client->base.identity->principal == NULL || client->base.identity->is_revoked) &&
-         users_must_log_in(client->base.front_end->services.users);
 }
 
 static const char *kafka_peek_header(struct kafka_client *client) {
@@ -58,9 +50,6 @@ static const char *kafka_peek_header(struct kafka_client *client) {
   if (length > MAX_LENGTH_WITHOUT_RECORDS && client->api_key != PRODUCE) {
     return "request is too large";
   }
-  if (length > MAX_LENGTH_UNAUTHENTICATED && kafka_is_unauthenticated(client)) {
-    return "request is too large for an unauthenticated connection";
-  }
   client->length = length - (FIRST_BYTES - 4);
   return NULL;
 }
@@ -71,7 +60,7 @@ static const char *kafka_peek_sasl_message(struct kafka_client *client) {
   client->length = cursor_u32(&first);
   client->api = kafka_find_api(SASL_AUTHENTICATE);
   client->api_version = 0;
-  return client->length > MAX_LENGTH_UNAUTHENTICATED ? "SASL message is too large" : NULL;
+  return client->length > MAX_SASL_LENGTH ? "SASL message is too large" : NULL;
 }
 
 /* Consumes the prefix, so that the rest of the request is alone in its input block and can be taken
@@ -135,8 +124,9 @@ static const char *kafka_check_call(const struct kafka_call *call) {
       !access_is_known(call->request.front_end)) {
     return "broker has not loaded the cluster state yet";
   }
+  /* A connection authenticates once, so a client whose user was removed has to reconnect. */
   bool is_login = key == SASL_HANDSHAKE || key == SASL_AUTHENTICATE;
-  return !is_login && kafka_is_unauthenticated((const struct kafka_client *)call->request.client)
+  return !is_login && client_is_unauthenticated(call->request.client)
              ? "request before authentication"
              : NULL;
 }
@@ -161,7 +151,11 @@ static void kafka_begin(struct client *base) {
     kafka_disconnect(call, reason);
     return;
   }
-  request_set_charge(&call->request, call->bytes.capacity + call->request.arena.allocated);
+  request_set_charge(&call->request, call->bytes.capacity);
+  if (request_is_over_limit(&call->request)) {
+    kafka_disconnect(call, request_limit_message(&call->request));
+    return;
+  }
   call->request.permissions = call->api->permissions;
   call->response = message_allocate(&call->request.arena, call->api->response, 1);
   call->api->handle(call);
@@ -207,6 +201,7 @@ void kafka_respond(struct kafka_call *call) {
   const struct message_layout *layout = call->api->response;
   struct buffer *out = &call->request.output;
   int version = kafka_api_has_version(call->api, call->version) ? call->version : 0;
+  out->limit = request_room(&call->request);
   buffer_append_u32(out, 0); /* the length, set below */
   buffer_append_u32(out, (uint32_t)call->correlation_id);
   /* ApiVersions always uses header v0, because the client does not know the broker's versions
@@ -214,7 +209,16 @@ void kafka_respond(struct kafka_call *call) {
   if (message_is_flexible(layout, version) && call->api->key != API_VERSIONS) {
     buffer_append_u8(out, 0);
   }
-  call->request.outcome = kafka_outcome(message_encode(layout, version, call->response, out));
+  if (!call->request.exceeded) {
+    call->request.outcome = kafka_outcome(message_encode(layout, version, call->response, out));
+  }
+  if (buffer_is_full(out)) request_exceed(&call->request, out->limit);
+  if (call->request.exceeded) { /* the protocol has no error response for a whole request */
+    buffer_release(out);
+    kafka_disconnect(call, request_limit_message(&call->request));
+    return;
+  }
+  out->limit = 0;
   buffer_patch_u32(out, 0, (uint32_t)(out->length - 4));
   kafka_count(call);
   request_finish(&call->request);

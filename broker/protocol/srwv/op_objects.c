@@ -209,6 +209,12 @@ static void object_get_add(struct srwv_call *call, struct slice piece) {
   }
   get->pieces[get->piece_count++] = piece;
   get->position += (int64_t)piece.length;
+  /* The row is charged as a query result, and this is for its copy in the response. Both replace
+   * their part of the reservation. */
+  request_set_charge(&call->request, call->request.charged + piece.length);
+  size_t used = 2 * piece.length < get->promised ? 2 * piece.length : get->promised;
+  call->request.front_end->services.budget->promised -= used;
+  get->promised -= used;
 }
 
 static void object_get_read(struct srwv_call *call);

@@ -71,6 +71,7 @@ static void srwv_peek(struct client *client, struct next_request *next) {
     if (plain > SRWV_MAX_PAYLOAD) plain = 0; /* rejected later */
   }
   next->length = SRWV_REQUEST_HEADER_SIZE + header.payload_length;
+  next->plain_length = plain;
   next->memory = header.payload_length + plain;
   next->order = REQUEST_AS_READY;
   const struct srwv_opcode *opcode = srwv_find_opcode(header.opcode);
@@ -87,8 +88,11 @@ static void srwv_handle(struct srwv_call *call) {
     srwv_fail(call, SRWV_INVALID_REQUEST, "the payload is too short for %s", opcode->name);
     return;
   }
-  request_set_charge(&call->request,
-                     call->bytes.capacity + call->plain.capacity + call->request.arena.allocated);
+  request_set_charge(&call->request, call->bytes.capacity + call->plain.capacity);
+  if (request_is_over_limit(&call->request)) {
+    srwv_respond(call); /* sends the error */
+    return;
+  }
   opcode->handle(call);
 }
 
@@ -246,25 +250,44 @@ static void srwv_build_error(struct srwv_call *call, struct buffer *out) {
 
 static void srwv_run_build(struct worker_job *job) {
   struct srwv_call *call = srwv_call_of_job(job);
-  size_t start = srwv_frame_begin(&call->request.output), payload = call->request.output.length;
-  call->build(call, &call->request.output);
-  if (call->request.output.length - payload > SRWV_MAX_PAYLOAD) {
-    buffer_cut(&call->request.output, payload);
+  struct buffer *out = &call->request.output;
+  size_t start = srwv_frame_begin(out), payload = out->length;
+  call->build(call, out);
+  if (buffer_is_full(out)) return;
+  out->limit = 0;
+  if (out->length - payload > SRWV_MAX_PAYLOAD) {
+    buffer_cut(out, payload);
     call->error = SRWV_MESSAGE_TOO_LARGE;
     call->error_text = "response exceeds the maximum frame size";
     call->response_opcode = SRWV_OPCODE_ERROR;
-    srwv_build_error(call, &call->request.output);
+    srwv_build_error(call, out);
   }
-  srwv_frame_finish(&call->request.output, start,
+
+  srwv_frame_finish(out, start,
                     &(struct srwv_response_header){.request_id = call->header.request_id,
                                                    .opcode = call->response_opcode,
                                                    .error = call->error},
                     call->compresses);
 }
 
+/* Replaces the response with an Error frame, because the request has exceeded a memory limit. */
+static void srwv_use_limit_error(struct srwv_call *call) {
+  buffer_release(&call->request.output);
+  call->error =
+      call->request.exceeded == REQUEST_OVER_CEILING ? SRWV_MESSAGE_TOO_LARGE : SRWV_TIMEOUT;
+  call->error_text = request_limit_message(&call->request);
+  call->response_opcode = SRWV_OPCODE_ERROR;
+  call->build = srwv_build_error;
+}
+
 static void srwv_on_built(struct worker_job *job) {
   static struct request_kind kinds[256], unknown = {.name = "SRWV unknown"};
   struct srwv_call *call = srwv_call_of_job(job);
+  if (buffer_is_full(&call->request.output)) {
+    request_exceed(&call->request, call->request.output.limit);
+    srwv_use_limit_error(call);
+    srwv_run_build(job);
+  }
   struct request_kind *kind = call->opcode ? &kinds[call->opcode - srwv_opcodes] : &unknown;
   if (call->opcode) kind->name = call->opcode->counted_as;
   if (call->request.outcome == NULL) call->request.outcome = srwv_outcome(call->error);
@@ -276,6 +299,7 @@ static void srwv_send(struct srwv_call *call, uint16_t opcode, size_t bytes,
                       void (*build)(struct srwv_call *call, struct buffer *out)) {
   call->response_opcode = opcode;
   call->build = build;
+  if (call->request.exceeded) srwv_use_limit_error(call);
   call->request.job.run = srwv_run_build;
   call->request.job.done = srwv_on_built;
   bool is_wanted = call->request.client && !(call->header.flags & SRWV_NO_RESPONSE);
@@ -307,6 +331,7 @@ static uint16_t *srwv_error_field(const struct srwv_call *call) {
 void srwv_respond_large(struct srwv_call *call, size_t bytes) {
   const uint16_t *error = srwv_error_field(call);
   if (error) call->error = (enum srwv_error) * error;
+  call->request.output.limit = request_room(&call->request) + bytes;
   srwv_respond_built(call, bytes, srwv_build_response);
 }
 

@@ -5,9 +5,19 @@
 #include <stdio.h>
 #include <uthash.h>
 
+#include "base/cancellation.h"
+#include "base/regex.h"
+
 /* Far above the needs of real schemas. */
 #define MAX_STEPS 1000000
 #define MAX_DEPTH 1000
+
+#define STEPS_BETWEEN_CHECKS 1024
+/* One step pays for this many bytes of a name, or this many steps of a regular expression. */
+#define NAME_BYTES_PER_STEP 256
+#define REGEX_STEPS_PER_STEP 10
+/* The cost of starting a match. */
+#define MATCH_STEPS 10
 
 #define MAX_REASONS 50
 #define MAX_PATH 500
@@ -69,6 +79,8 @@ size_t comparison_enter(struct comparison *comparison, const char *separator, st
   size_t mark = comparison->path.length;
   comparison->depth++;
   buffer_append_text(&comparison->path, separator);
+  comparison->steps += (unsigned)(name.length / NAME_BYTES_PER_STEP);
+  if (name.length > MAX_PATH) name = slice_of(name.data + name.length - MAX_PATH, MAX_PATH);
   buffer_append_slice(&comparison->path, name);
   return mark;
 }
@@ -79,10 +91,27 @@ void comparison_leave(struct comparison *comparison, size_t mark) {
 }
 
 bool comparison_step(struct comparison *comparison) {
-  if (comparison->depth >= MAX_DEPTH || comparison->steps >= MAX_STEPS)
+  if (comparison->depth >= MAX_DEPTH || comparison->steps >= MAX_STEPS ||
+      arena_is_full(&comparison->arena))
     comparison->is_exhausted = true;
+  if (comparison->steps >= comparison->next_check) {
+    comparison->next_check = comparison->steps + STEPS_BETWEEN_CHECKS;
+    if (cancellation_is_due(comparison->cancellation)) comparison->is_exhausted = true;
+  }
   comparison->steps++;
   return !comparison->is_exhausted;
+}
+
+bool comparison_matches(struct comparison *comparison, const struct regex *pattern,
+                        struct slice text) {
+  comparison->steps += MATCH_STEPS;
+  if (!comparison_step(comparison)) return false;
+  size_t granted = (size_t)(MAX_STEPS - comparison->steps) * REGEX_STEPS_PER_STEP;
+  struct regex_budget budget = {granted, comparison->cancellation};
+  enum regex_result result = regex_match(pattern, text, &budget);
+  comparison->steps += (unsigned)((granted - budget.steps) / REGEX_STEPS_PER_STEP);
+  if (result == REGEX_GAVE_UP) comparison->is_exhausted = true;
+  return result == REGEX_MATCH;
 }
 
 static struct compared_pair *find_pair(struct comparison *comparison, const void *reader,

@@ -9,18 +9,22 @@
 #include "base/buffer.h"
 #include "base/slice.h"
 
+struct cancellation;
+struct regex;
 struct schema;
 
-/* Initialize by zeroing and setting the first three members. */
+/* Initialize by zeroing and setting the first four members. */
 struct comparison {
   const struct schema *reader, *writer;
   struct buffer *reasons;
+  const struct cancellation *cancellation; /* may be NULL */
   unsigned reason_count;
   unsigned silent;    /* > 0: do not record reasons, e.g. while trying alternatives */
   struct buffer path; /* from the root to the current element */
   unsigned depth;
   unsigned steps;
-  bool is_exhausted; /* a work limit was reached, so there is no verdict */
+  unsigned next_check; /* the step at which the cancellation is checked next */
+  bool is_exhausted;   /* a work limit was reached, so there is no verdict */
   struct compared_pair *pairs;
   unsigned pass;
   bool must_repeat; /* an assumption about a cycle turned out false */
@@ -42,6 +46,10 @@ void comparison_leave(struct comparison *comparison, size_t mark);
 
 /* Call before each step. Returns false once a work limit is reached. */
 bool comparison_step(struct comparison *comparison) __attribute__((warn_unused_result));
+
+/* Matches a pattern and charges the work. Returns false once a work limit is reached. */
+bool comparison_matches(struct comparison *comparison, const struct regex *pattern,
+                        struct slice text);
 
 /* After a mismatch, checking continues only to collect more reasons. */
 static inline bool comparison_wants_more(const struct comparison *comparison, bool fits) {

@@ -12,6 +12,11 @@
 /* Objects and arrays in a schema and its imports; about 40 MB when parsed. */
 #define MAX_CONTAINERS 50000
 
+/* The memory of all parsed JSON, and roughly what json-c uses for an object and for a value. */
+#define MAX_JSON_BYTES ((size_t)56 << 20)
+#define OBJECT_BYTES 800
+#define VALUE_BYTES 100
+
 struct json_document {
   struct json_document *next;
   struct json_object *value;
@@ -53,15 +58,21 @@ static bool check_content(struct schema *schema, const struct schema_source *sou
                           struct slice text) {
   const uint8_t *at = text.data, *end = at + text.length;
   if (!text_is_utf8(text)) return schema_error(source, "the schema is not UTF-8");
+  schema->json_bytes += text.length;
   while (at < end) {
     size_t length = number_length(at, end);
     if (length && !is_number_kept(slice_of(at, length)))
       return schema_error(source, "the number %.*s is too large",
                           (int)(length < 100 ? length : 100), (const char *)at);
     if (*at == '{' || *at == '[') schema->containers++;
+    if (*at == '{') schema->json_bytes += OBJECT_BYTES;
+    if (*at == '[' || *at == ',') schema->json_bytes += VALUE_BYTES;
     if (*at == '"') length = string_length(at, end);
     at += length ? length : 1;
   }
+  if (schema->containers <= MAX_CONTAINERS && schema->json_bytes > MAX_JSON_BYTES)
+    return schema_error(source, "the schema's JSON needs more than %zu bytes of memory",
+                        MAX_JSON_BYTES);
   if (schema->containers <= MAX_CONTAINERS) return true;
   return schema_error(source, "the schema has more than %d objects and arrays", MAX_CONTAINERS);
 }

@@ -58,7 +58,7 @@ static void write_object(struct buffer *out, struct json_object *object) {
   size_t start = out->length;
   json_write_members(out, object, none);
   if (out->length == start) buffer_append_u8(out, '{');
-  out->data[start] = '{'; /* replaces the leading comma */
+  if (out->length > start) out->data[start] = '{'; /* replaces the leading comma */
   buffer_append_u8(out, '}');
 }
 

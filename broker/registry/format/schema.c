@@ -57,9 +57,19 @@ struct schema *schema_parse(enum schema_type type, struct slice text,
   if (!check_sizes(&source)) return NULL;
   struct schema *schema = memory_allocate_zeroed(1, languages[type]->size);
   schema->language = languages[type];
-  if (schema->language->parse(schema, &source)) return schema;
+  schema->arena.limit = SCHEMA_MAX_MEMORY;
+  bool is_parsed = schema->language->parse(schema, &source);
+  if (arena_is_full(&schema->arena)) {
+    schema_error(&source, "the schema needs more than %zu bytes of memory", SCHEMA_MAX_MEMORY);
+  } else if (is_parsed) {
+    return schema;
+  }
   schema_free(schema);
   return NULL;
+}
+
+size_t schema_memory(const struct schema *schema) {
+  return schema->arena.allocated + schema->json_bytes;
 }
 
 void schema_free(struct schema *schema) {
@@ -79,10 +89,19 @@ void schema_write_serialized(const struct schema *schema, struct buffer *out) {
 
 bool schema_reads(const struct schema *reader, const struct schema *writer,
                   struct buffer *reasons) {
+  return schema_reads_until(reader, writer, NULL, reasons);
+}
+
+bool schema_reads_until(const struct schema *reader, const struct schema *writer,
+                        const struct cancellation *cancellation, struct buffer *reasons) {
   if (reader->language != writer->language) {
     buffer_append_text(reasons, "the schemas are of different types\n");
     return false;
   }
-  struct comparison comparison = {.reader = reader, .writer = writer, .reasons = reasons};
+  struct comparison comparison = {.reader = reader,
+                                  .writer = writer,
+                                  .reasons = reasons,
+                                  .cancellation = cancellation,
+                                  .arena.limit = SCHEMA_MAX_MEMORY};
   return comparison_run(&comparison, reader->language->reads);
 }

@@ -17,6 +17,8 @@ enum schema_type { SCHEMA_AVRO, SCHEMA_JSON, SCHEMA_PROTOBUF };
 /* Limits for a schema and its imports together. */
 #define SCHEMA_MAX_BYTES ((size_t)1 << 20)
 #define SCHEMA_MAX_IMPORTS 1000
+/* Limit for a parsed schema, not counting its JSON, and for a comparison. */
+#define SCHEMA_MAX_MEMORY ((size_t)32 << 20)
 
 /* A referenced schema. `name` is a full name in Avro, a $ref URI in JSON Schema, and an import path
  * in Protobuf. The list includes transitive references, in any order. */
@@ -24,6 +26,7 @@ struct schema_import {
   struct slice name, text;
 };
 
+struct cancellation;
 struct schema;
 
 /* Returns NULL for an invalid schema, with a message for the user in `problem`. The arguments are
@@ -31,6 +34,9 @@ struct schema;
 struct schema *schema_parse(enum schema_type type, struct slice text,
                             const struct schema_import *imports, size_t import_count, char *problem,
                             size_t problem_size) __attribute__((warn_unused_result));
+
+/* The approximate number of bytes that the schema occupies. */
+size_t schema_memory(const struct schema *schema);
 
 void schema_free(struct schema *schema);
 
@@ -47,6 +53,11 @@ void schema_write_serialized(const struct schema *schema, struct buffer *out);
 /* Whether `reader` can read all data written with `writer`. If not, appends one line per reason, up
  * to a limit. */
 bool schema_reads(const struct schema *reader, const struct schema *writer, struct buffer *reasons)
+    __attribute__((warn_unused_result));
+
+/* Likewise, but returns false early once the cancellation is due. */
+bool schema_reads_until(const struct schema *reader, const struct schema *writer,
+                        const struct cancellation *cancellation, struct buffer *reasons)
     __attribute__((warn_unused_result));
 
 #endif

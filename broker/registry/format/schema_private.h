@@ -18,9 +18,10 @@ struct schema_source {
 /* The first member of each format's schema struct. */
 struct schema {
   const struct schema_language *language;
-  struct arena arena;
+  struct arena arena; /* a parser fails once it is full; schema_parse() supplies the message */
   struct json_document *documents; /* parsed JSON that the schema points into */
   unsigned containers;             /* objects and arrays in them */
+  size_t json_bytes;               /* their estimated memory */
 };
 
 struct schema_language {

@@ -151,7 +151,7 @@ BEGIN
                        pg_temp.said(pg_temp.init_step((_path, _new.producer, 32766)::pg_temp.client))],
                  '{producer_not_found,producer_fenced}', _path || '_accepts_no_mix_of_old_and_new');
   RETURN NEXT is(ARRAY[(SELECT (_path, d.producer, d.epoch)::pg_temp.client FROM describe_transactional_ids(ARRAY[_path]) d),
-                       (SELECT (_path, l.producer, l.epoch)::pg_temp.client FROM list_transactional_ids(NULL, ARRAY[_new.producer], NULL, NULL) l),
+                       (SELECT (_path, l.producer, l.epoch)::pg_temp.client FROM list_transactional_ids(NULL, ARRAY[_new.producer], NULL) l),
                        (SELECT (_path, p.producer, p.epoch)::pg_temp.client
                           FROM topic_definition('t') d, partition_producers(d.log_id, 0) p WHERE p.producer = _new.producer)],
                  ARRAY[_new, _new, _new], _path || '_shows_the_new_one_to_administrators');

@@ -144,12 +144,10 @@ SELECT is((SELECT (d.epoch, d.state, d.topics, d.partitions)::text FROM describe
 SELECT results_eq($$SELECT p.producer, p.epoch, p.last_sequence, p.first_offset FROM topic_definition('t') d,
                            partition_producers(d.log_id, 0) p$$, format('VALUES (%s::bigint, 4::bigint, 2::bigint, 9::bigint)', pg_temp.number()),
                   'the_producers_of_a_partition_are_described');
-SELECT is(ARRAY(SELECT l.transactional_id FROM list_transactional_ids(s, p, a, m) l), w, 'transactional_ids_are_found_by_' || n)
-  FROM (VALUES ('state', '{open}'::text[], NULL::bigint[], NULL::bigint, NULL, '{tx}'::text[]), ('another_state', '{empty}', NULL, NULL, NULL, '{}'),
-               ('producer', NULL, ARRAY[pg_temp.number()], NULL, NULL, '{tx}'), ('another', NULL, '{1}', NULL, NULL, '{}'),
-               ('age', NULL, NULL, 0, NULL, '{tx}'), ('more_age', NULL, NULL, 60000, NULL, '{}'),
-               ('name', NULL, NULL, NULL, 't|tx', '{tx}'), ('another_name', NULL, NULL, NULL, 't', '{}')) v (n, s, p, a, m, w);
-SELECT is(pg_temp.error_of($$SELECT list_transactional_ids(NULL, NULL, NULL, '(')$$) ->> 'code', 'invalid_pattern', 'an_invalid_pattern_is_an_error');
+SELECT is(ARRAY(SELECT l.transactional_id FROM list_transactional_ids(s, p, a) l), w, 'transactional_ids_are_found_by_' || n)
+  FROM (VALUES ('state', '{open}'::text[], NULL::bigint[], NULL::bigint, '{tx}'::text[]), ('another_state', '{empty}', NULL, NULL, '{}'),
+               ('producer', NULL, ARRAY[pg_temp.number()], NULL, '{tx}'), ('another', NULL, '{1}', NULL, '{}'),
+               ('age', NULL, NULL, 0, '{tx}'), ('more_age', NULL, NULL, 60000, '{}')) v (n, s, p, a, w);
 
 -- Several transactions in one epoch, each started by its first request.
 SELECT pg_temp.session(4) \g /dev/null

@@ -10,6 +10,8 @@
 
 /* For a schema and its imports together; far above any real schema. */
 #define MAX_NAMED_TYPES 20000
+/* Bytes in the full name of a type. */
+#define MAX_NAME 1000
 
 struct named_type {
   const struct avro_type *type;
@@ -176,6 +178,9 @@ static bool define_type(struct parser *parser, struct avro_type *type, struct sl
   struct slice name = json_string(json_member(type->definition, "name")), *aliases = NULL;
   if (!name.data) return parse_error(parser, "a %s has no name", avro_kind_names[type->kind]);
   type->name = join_name(parser, own_space ? json_string(own_space) : space, name);
+  if (type->name.length > MAX_NAME)
+    return parse_error(parser, "the type name \"%.50s...\" is longer than %d bytes",
+                       (const char *)type->name.data, MAX_NAME);
   if (!is_full_name(type->name) || find_primitive(type->name))
     return parse_error(parser, "\"%.*s\" cannot be the name of a type", SLICE_PRINT(type->name));
   if (find_defined(parser, type->name))
@@ -187,7 +192,7 @@ static bool define_type(struct parser *parser, struct avro_type *type, struct sl
                    &type->alias_count))
     return parse_error(parser, "the aliases of \"%.*s\" must be an array of names",
                        SLICE_PRINT(type->name));
-  for (size_t i = 0; i < type->alias_count; i++)
+  for (size_t i = 0; i < type->alias_count && !arena_is_full(&parser->schema->arena); i++)
     aliases[i] = join_name(parser, schema_namespace(type->name), aliases[i]);
   type->aliases = aliases;
 
@@ -346,6 +351,7 @@ static const struct avro_type *parse_object(struct parser *parser, struct json_o
 
 static const struct avro_type *parse_type(struct parser *parser, struct json_object *value,
                                           struct slice space) {
+  if (arena_is_full(&parser->schema->arena)) return NULL;
   switch (json_object_get_type(value)) {
     case json_type_string:
       return find_type(parser, json_string(value), space);

@@ -76,6 +76,7 @@ static struct slice id_of(struct json_object *value, enum json_draft draft) {
 static void add_addresses(struct json_library *library, struct json_location location) {
   static const char *const anchors[] = {"$anchor", "$dynamicAnchor"};
   struct arena *arena = &library->schema->arena;
+  if (arena_is_full(arena)) return;
   struct slice uri = location.resource->uri, id = id_of(location.value, location.resource->draft);
   if (json_object_is_type(location.value, json_type_array)) {
     for (size_t i = 0; i < json_object_array_length(location.value); i++)
@@ -156,7 +157,8 @@ struct json_location json_step(const struct json_library *library, struct json_l
                                struct json_object *value) {
   struct slice id = id_of(value, location.resource->draft);
   location.value = value;
-  if (id.length == 0 || starts_with(id, "#")) return location;
+  if (id.length == 0 || starts_with(id, "#") || arena_is_full(&library->schema->arena))
+    return location;
   struct slice uri = join_uri(&library->schema->arena, location.resource->uri, id);
   const struct json_address *address = find_address(library, uri);
   return address && address->location.value == value ? address->location : location;

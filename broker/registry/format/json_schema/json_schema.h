@@ -5,7 +5,7 @@
 
 #include <json-c/json.h>
 
-#include "registry/format/json_schema/json_pattern.h"
+#include "base/regex.h"
 #include "registry/format/name_index.h"
 #include "registry/format/schema_private.h"
 
@@ -32,7 +32,7 @@ enum json_kind {
 struct json_part {
   struct slice name; /* property name or pattern; empty in lists */
   const struct json_schema *schema;
-  struct json_pattern *pattern;
+  struct regex *pattern;
   bool has_default;
 };
 

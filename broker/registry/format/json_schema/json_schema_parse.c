@@ -183,7 +183,7 @@ static bool parse_names(struct parser *parser, struct json_object *array,
 static bool parse_patterns(struct parser *parser, struct json_parts *patterns) {
   for (size_t i = 0; i < patterns->count; i++) {
     struct json_part *part = &patterns->items[i];
-    part->pattern = json_pattern_parse(parser->arena, part->name);
+    part->pattern = regex_compile(parser->arena, part->name, REGEX_JSON_SCHEMA);
     if (!part->pattern)
       return parse_error(parser, "invalid pattern \"%.*s\"", SLICE_PRINT(part->name));
   }
@@ -426,6 +426,7 @@ static const struct json_schema *parse_statements(struct parser *parser,
 
 static const struct json_schema *parse_location(struct parser *parser,
                                                 struct json_location location) {
+  if (arena_is_full(parser->arena)) return NULL;
   if (json_object_is_type(location.value, json_type_boolean))
     return json_object_get_boolean(location.value) ? &anything : &nothing;
   if (!json_object_is_type(location.value, json_type_object))

@@ -22,9 +22,6 @@ static const char *const kind_names[JSON_KINDS] = {
     [JSON_REFERENCE] = "itself",
 };
 
-/* The cost of a regular expression match, in steps. */
-#define MATCH_STEPS 100
-
 /* A longer chain of references is treated as a cycle. */
 #define MAX_REFERENCES 100
 
@@ -116,9 +113,8 @@ static bool numbers_fit(struct comparison *comparison, const struct json_schema 
 static const struct json_schema *rest_of(struct comparison *comparison,
                                          const struct json_schema *schema, struct slice name) {
   for (size_t i = 0; i < schema->patterns.count; i++) {
-    comparison->steps += MATCH_STEPS;
-    if (!comparison_step(comparison)) return &nothing;
-    if (json_pattern_matches(schema->patterns.items[i].pattern, name))
+    if (comparison->is_exhausted) return &nothing;
+    if (comparison_matches(comparison, schema->patterns.items[i].pattern, name))
       return schema->patterns.items[i].schema;
   }
   if (schema->additional) return schema->additional;

@@ -52,6 +52,7 @@ static bool load_imports(struct linker *linker) {
 
 static bool join_name(struct linker *linker, struct slice scope, struct slice name,
                       struct slice *full) {
+  if (arena_is_full(linker->arena)) return false;
   if (scope.length + name.length + 2 > PROTO_MAX_NAME)
     return schema_error(linker->source, "a fully qualified name is longer than %d bytes",
                         PROTO_MAX_NAME);
@@ -103,6 +104,7 @@ static bool define_all(struct linker *linker) {
 
 /* Resolves `*name` and replaces it with the fully qualified name. */
 static struct proto_type *find_type(struct linker *linker, struct slice scope, struct slice *name) {
+  if (arena_is_full(linker->arena)) return NULL;
   linker->steps += (unsigned)scope.length + 1;
   if (linker->steps > MAX_STEPS) {
     schema_error(linker->source, "the schema refers to too many types");

@@ -22,7 +22,9 @@ AS $$
          t.stamps_on_append, t.max_ahead_ms, t.delete_retention_ms, t.retention_bytes_is_floor, t.max_behind_ms,
          t.max_record_bytes, t.segment_ms, t.segment_bytes, t.segment_jitter_ms, t.min_compaction_lag_ms,
          t.max_compaction_lag_ms, t.min_cleanable_dirty_ratio
-    FROM unnest(_topics) WITH ORDINALITY AS w (name, ordinal)
+    FROM (SELECT u.name, min(u.ordinal) AS ordinal
+            FROM unnest(_topics) WITH ORDINALITY AS u (name, ordinal)
+           GROUP BY u.name) w
     JOIN topic_definitions t ON t.name = w.name
    ORDER BY w.ordinal
 $$;

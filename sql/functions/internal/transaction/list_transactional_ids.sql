@@ -2,13 +2,12 @@
 --
 -- Arguments: the filters, each of which may be NULL:
 --            _states  the transaction states; _producers  the producer IDs, as producer_number() computes them;
---            _least_age_ms  the minimum age of an unfinished transaction;
---            _pattern  a regular expression that the whole transactional ID must match.
+--            _least_age_ms  the minimum age of an unfinished transaction.
 -- Returns:   producer, epoch  as check_producer_epoch(); state  as in transaction_states, or empty if none has begun.
--- Errors:    PC001: invalid_pattern {reason}.
+-- Errors:    none.
 -- Tables:    producers, transaction_states (read).
 CREATE OR REPLACE FUNCTION pgcursus_internal.list_transactional_ids(
-  _states text[], _producers bigint[], _least_age_ms bigint, _pattern text)
+  _states text[], _producers bigint[], _least_age_ms bigint)
 RETURNS TABLE (transactional_id text, producer bigint, state text, epoch bigint)
 LANGUAGE plpgsql STABLE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
@@ -20,15 +19,12 @@ BEGIN
     FROM producers p
     LEFT JOIN transaction_states t USING (transactional_id, producer_epoch)
    WHERE NOT p.expired
-     AND (_states IS NULL OR coalesce(t.state, 'empty') = ANY (_states))
+     AND (_states IS NULL OR coalesce(t.state, 'empty') IN (SELECT unnest(_states)))
      AND (_producers IS NULL
-          OR producer_number(p.producer_id, coalesce(p.session_epoch, p.producer_epoch)) = ANY (_producers))
+          OR producer_number(p.producer_id, coalesce(p.session_epoch, p.producer_epoch)) IN (SELECT unnest(_producers)))
      AND (_least_age_ms IS NULL
           OR (t.state NOT IN ('committed', 'aborted')
               AND t.begun_at <= clock_timestamp() - least(_least_age_ms, 3153600000000) * interval '1 millisecond'))
-     AND (_pattern IS NULL OR p.transactional_id ~ ('^(?:' || _pattern || ')$'))
    ORDER BY p.transactional_id;
-EXCEPTION WHEN invalid_regular_expression THEN
-  PERFORM raise_error('invalid_pattern', jsonb_build_object('reason', SQLERRM));
 END
 $$;

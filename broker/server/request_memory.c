@@ -1,0 +1,101 @@
+#include "server/request_memory.h"
+
+#include <assert.h>
+
+#include "base/metrics.h"
+#include "base/report.h"
+#include "db/control.h"
+#include "net/budget.h"
+#include "server/client.h"
+#include "server/request.h"
+
+/* A request may use this much even if the budget is overdrawn, so that small ones are served. */
+#define GUARANTEED_BYTES ((size_t)64 << 10)
+
+static size_t remaining(size_t limit, size_t used) {
+  return limit > used ? limit - used : 0;
+}
+
+void request_measure(struct request *request) {
+  /* A handler that returns records has already charged their copy in the response. */
+  size_t bytes = request->arena.allocated + request->held +
+                 remaining(request->output.length, request->charged);
+  if (bytes > request->measured) {
+    memory_account_charge(request->account, bytes - request->measured);
+  } else {
+    memory_account_release(request->account, request->measured - bytes);
+  }
+  request->measured = bytes;
+}
+
+static size_t request_ceiling(const struct request *request) {
+  return request->config->max_request_memory_bytes + request->charged;
+}
+
+/* Large frames can exhaust the budget in normal operation, so requests may overdraw it. A
+ * request's own memory does not count, so that it always succeeds on an otherwise idle broker. */
+static size_t request_overdraft(const struct request *request) {
+  const struct memory_budget *budget = request->account->budget;
+  size_t others = budget->used - request->charged - request->measured;
+  return remaining(budget->limit + request->config->max_request_memory_bytes, others);
+}
+
+bool request_budget_is_overdrawn(const struct request *request) {
+  return request_overdraft(request) == 0;
+}
+
+static void request_mark(struct request *request, enum request_limit limit) {
+  if (request->exceeded) return;
+  request->exceeded = limit;
+  struct metric *total = metric_counter(
+      "pgcursus_request_memory_failures_total",
+      "Requests that failed for lack of memory, by limit: request (max_request_memory_bytes) or "
+      "budget (request_memory_bytes).",
+      "limit", NULL);
+  metric_add(metric_with(total, limit == REQUEST_OVER_CEILING ? "request" : "budget", NULL), 1);
+  report_event(REPORT_WARN, "request failed", "peer", client_peer(request->client), "principal",
+               request->identity->principal, "reason", request_limit_message(request), NULL);
+}
+
+bool request_is_over_limit(struct request *request) {
+  request_measure(request);
+  if (request->measured > request_ceiling(request)) {
+    request_mark(request, REQUEST_OVER_CEILING);
+  } else if (request->measured > request->charged + GUARANTEED_BYTES &&
+             request_budget_is_overdrawn(request)) {
+    request_mark(request, REQUEST_OVER_BUDGET);
+  }
+  return request->exceeded != REQUEST_WITHIN_LIMITS;
+}
+
+static size_t request_own_room(const struct request *request) {
+  size_t room = remaining(request_ceiling(request), request->measured);
+  return room > GUARANTEED_BYTES ? room : GUARANTEED_BYTES;
+}
+
+/* A request gets at most half of the remaining overdraft, which leaves room for smaller ones. */
+size_t request_room(struct request *request) {
+  request_measure(request);
+  size_t own = request_own_room(request);
+  size_t shared = remaining(request_overdraft(request) / 2 + request->charged, request->measured) + GUARANTEED_BYTES;
+  return own < shared ? own : shared;
+}
+
+void request_exceed(struct request *request, size_t room) {
+  request_mark(request,
+               room < request_own_room(request) ? REQUEST_OVER_BUDGET : REQUEST_OVER_CEILING);
+}
+
+const char *request_limit_message(const struct request *request) {
+  assert(request->exceeded);
+  return request->exceeded == REQUEST_OVER_CEILING
+             ? "the request needs more memory than max_request_memory_bytes allows"
+             : "the request needs more memory than is left of request_memory_bytes";
+}
+
+struct control_result request_limit_result(const struct request *request) {
+  return (struct control_result){
+      .status = request->exceeded == REQUEST_OVER_CEILING ? CONTROL_FAILED : CONTROL_EXHAUSTED,
+      .code = request_limit_message(request),
+      .detail = ""};
+}

@@ -1,0 +1,49 @@
+/* Charges a request's memory to the budget (net/budget.h) and limits it.
+ *
+ * Input and records have their own limits, and handlers charge them with request_set_charge().
+ * Everything that the broker derives from the input is measured here: the request's arena, its
+ * PostgreSQL results, its response and its parsed schema. That memory is limited to
+ * max_request_memory_bytes, and to less once the budget is overdrawn, so that many requests at once
+ * are bounded too.
+ *
+ * Allocations never fail. Instead, a request that has exceeded a limit is marked: request_query()
+ * then fails without running the statement, and the protocol replaces the response with an error.
+ * All functions must be called on the event loop, while no worker runs the request's job. */
+#ifndef PGCURSUS_SERVER_REQUEST_MEMORY_H
+#define PGCURSUS_SERVER_REQUEST_MEMORY_H
+
+#include <stdbool.h>
+#include <stddef.h>
+
+struct control_result;
+struct request;
+
+enum request_limit {
+  REQUEST_WITHIN_LIMITS,
+  REQUEST_OVER_CEILING, /* max_request_memory_bytes; a retry would fail too */
+  REQUEST_OVER_BUDGET,  /* other requests hold the memory; retriable */
+};
+
+/* Updates the request's charge and returns whether it has exceeded a limit. A loop that allocates
+ * memory in proportion to stored data for each element of a request must stop when this is true. */
+bool request_is_over_limit(struct request *request);
+
+/* Updates the request's charge, without checking the limits. */
+void request_measure(struct request *request);
+
+/* Returns the number of bytes that the request may still allocate. */
+size_t request_room(struct request *request);
+
+/* Marks the request because it needed more than `room`, an earlier result of request_room(). */
+void request_exceed(struct request *request, size_t room);
+
+/* Whether other requests exceed the budget by max_request_memory_bytes or more. */
+bool request_budget_is_overdrawn(const struct request *request);
+
+/* The error message for a marked request; static text. */
+const char *request_limit_message(const struct request *request);
+
+/* The same error as the result of a query. */
+struct control_result request_limit_result(const struct request *request);
+
+#endif

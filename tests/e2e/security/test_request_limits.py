@@ -1,0 +1,401 @@
+"""The memory and the work of one request are bounded, and a request that exceeds a bound fails alone."""
+
+import contextlib
+import json
+import pathlib
+import re
+import socket
+import struct
+
+import pytest
+
+import crs2client as crs2
+import kafka_wire
+import srwv_wire
+from fleet import Fleet
+from harness import SANITIZED, SqlSession, metric_of, sql, wait_until
+from registry_client import Registry
+
+CEILING, BUDGET = 4 << 20, 8 << 20
+OVER_CEILING = 'pgcursus_request_memory_failures_total{limit="request"}'
+OVER_BUDGET = 'pgcursus_request_memory_failures_total{limit="budget"}'
+MESSAGE = "more memory than max_request_memory_bytes"
+CLOSED = (EOFError, ConnectionError)
+USERS = [
+    {"principal": "root", "token": "root-token", "permissions": ["*"]},
+    {"principal": "txn", "token": "txn-token", "permissions": ["transaction"]},
+]
+
+
+def kafka(broker, user=None):
+    client = kafka_wire.Client(broker.listen)
+    if user:
+        client.call("sasl_handshake", 1, mechanism="PLAIN")
+        login = f"\0{user}\0{user}-token".encode().hex()
+        assert client.call("sasl_authenticate", 2, auth_bytes=login)["error_code"] == 0
+    return contextlib.closing(client)
+
+
+def fill(broker, name):
+    """Creates a topic, a group and a transaction with this name. Each has a large description."""
+    with kafka(broker) as client:
+        topic = {"name": name, "num_partitions": 100, "replication_factor": 1}
+        assert client.call("create_topics", 5, topics=[topic], timeout_ms=60000)["topics"][0]["error_code"] == 0
+        rows = [{"partition_index": n, "committed_offset": 0, "committed_metadata": "m" * 4096} for n in range(100)]
+        offsets = [{"name": name, "partitions": rows}]
+        client.call("offset_commit", 2, group_id=name, generation_id_or_member_epoch=-1, topics=offsets)
+        protocols = [{"name": "range", "metadata": "6d" * 500000}]
+        timeouts = {"session_timeout_ms": 600000, "rebalance_timeout_ms": 1000}
+        joined = client.call("join_group", 3, group_id=name, protocol_type="other", protocols=protocols, **timeouts)
+        member = {"generation_id": joined["generation_id"], "member_id": joined["member_id"]}
+        assert client.call("sync_group", 2, group_id=name, **member)["error_code"] == 0
+        producer = client.call("init_producer_id", 1, transactional_id=name, transaction_timeout_ms=600000)
+        client.call(
+            "add_partitions_to_txn",
+            1,
+            v3_and_below_transactional_id=name,
+            v3_and_below_producer_id=producer["producer_id"],
+            v3_and_below_producer_epoch=producer["producer_epoch"],
+            v3_and_below_topics=[{"name": name, "partitions": list(range(100))}],
+        )
+        batch = {"records": [(None, "x")], "attributes": 0x10, "base_sequence": 0}  # transactional
+        batch |= {"producer_id": producer["producer_id"], "producer_epoch": producer["producer_epoch"]}
+        data = [{"name": name, "partition_data": [{"index": n, "records": batch} for n in range(1, 100)]}]
+        client.call("produce", 9, transactional_id=name, acks=-1, timeout_ms=60000, topic_data=data)
+    with broker.client() as client:
+        client.publish(name, b"r" * 500000, partition=0)
+
+
+@pytest.fixture(scope="module")
+def brokers(cluster, scratch, tmp_path_factory):
+    users = tmp_path_factory.mktemp("users") / "users.yaml"
+    users.write_text(json.dumps(USERS))
+    fleet = Fleet(scratch)
+    limits = {"max_request_memory_bytes": CEILING, "request_memory_bytes": BUDGET}
+    small = fleet.start(cluster.create_database(), group_initial_rebalance_delay_ms=0, **limits)
+    fill(small, "big")
+    yield small, fleet.start(cluster.create_database(), enable_sasl=True, sasl_users=users)
+    fleet.stop()
+
+
+@pytest.fixture
+def small(brokers):
+    """A broker with small memory limits. It must release all memory that a test made it charge."""
+    yield brokers[0]
+    brokers[0].check()
+    wait_until(lambda: brokers[0].metric("pgcursus_request_memory_bytes") < 1 << 20, what="released memory")
+
+
+@pytest.fixture
+def guarded(brokers):
+    """A broker with the default limits that requires authentication."""
+    yield brokers[1]
+    brokers[1].check()
+
+
+def metric(broker, series):
+    return metric_of(broker, series) or 0
+
+
+@contextlib.contextmanager
+def growth_below(broker, limit, what=""):
+    """Asserts that the broker's peak resident memory grows by less than `limit` bytes."""
+    process = pathlib.Path(f"/proc/{broker.pid}")
+    (process / "clear_refs").write_text("5")  # resets the peak
+    before = broker.resident_bytes()
+    yield
+    grown = (int(re.search(r"VmHWM:\s+(\d+)", (process / "status").read_text())[1]) << 10) - before
+    assert SANITIZED or grown < limit, f"{what} grew by {grown >> 20} MiB"
+
+
+# ---- memory --------------------------------------------------------------------------------------
+
+PRODUCTS = {
+    "describe_groups": (0, {"groups": ["big"] * 2000}),
+    "offset_fetch": (1, {"group_id": "big", "topics": [{"name": "big", "partition_indexes": [0] * 30000}]}),
+    "describe_transactions": (0, {"transactional_ids": ["big"] * 20000}),
+    "describe_configs": (1, {"resources": [{"resource_type": 4, "configuration_keys": None}] * 20000}),
+}
+
+
+@pytest.mark.parametrize("api", PRODUCTS)
+def test_a_kafka_request_above_the_ceiling_fails_alone(small, api):
+    version, fields = PRODUCTS[api]
+    failures = metric(small, OVER_CEILING)
+    with kafka(small) as client, kafka(small) as other:
+        with growth_below(small, 8 * CEILING), pytest.raises(CLOSED):
+            client.call(api, version, **fields)
+        assert len(other.call("describe_groups", 0, groups=["big"] * 2)["groups"][1]["members"]) == 1
+    assert metric(small, OVER_CEILING) == failures + 1
+    assert MESSAGE in small.log_text()
+
+
+def test_the_results_of_all_queries_of_a_request_count(small):
+    with kafka(small) as client, growth_below(small, 8 * CEILING), pytest.raises(CLOSED):
+        client.call("offset_fetch", 8, groups=[{"group_id": "big", "topics": None}] * 2000)
+
+
+def test_a_large_result_is_discarded_as_it_arrives_and_each_protocol_reports_it(start_broker, database):
+    broker = start_broker(database, max_request_memory_bytes=1 << 20)
+    sql(
+        database,
+        """CREATE OR REPLACE FUNCTION pgcursus_internal.leader_epochs(_log_id bigint) RETURNS int[]
+           LANGUAGE sql AS 'SELECT array_fill(0, ARRAY[50000])'""",
+    )
+    with broker.client() as client:
+        client.call("CREATE", topic="t0", partitions=1)
+    with kafka(broker) as client:
+        topics = [{"name": f"t{n}", "num_partitions": 1, "replication_factor": 1} for n in range(1, 3)]
+        for topic in topics:
+            client.call("create_topics", 5, topics=[topic], timeout_ms=60000)
+    with srwv_wire.Client(broker.listen) as client:
+        with pytest.raises(srwv_wire.Rejected, match=MESSAGE):
+            client.call("list_topics")
+        client.call("ping")
+    with broker.client() as client:
+        with pytest.raises(crs2.BrokerError, match=MESSAGE):
+            client.call("LIST")
+        client.call("DELETE", topic="t0")
+        client.call("LIST")
+
+
+def test_a_srwv_response_above_the_ceiling_is_an_error_frame(small):
+    with srwv_wire.Client(small.listen) as client:
+        with pytest.raises(srwv_wire.Rejected, match=MESSAGE):
+            client.call("describe_transactions", transactional_ids=["big"] * 99000)
+        assert len(client.call("describe_transactions", transactional_ids=["big"])["transactions"]) == 1
+
+
+def test_records_do_not_count_against_the_ceiling(small):
+    data = b"o" * (3 * CEILING)
+    with small.client() as client:
+        client.call("CREATE", topic="records", partitions=1)
+        client.publish("records", data)
+    with srwv_wire.Client(small.listen) as client:
+        assert len(client.fetch("records")["records"][0]["value"]) == len(data)
+        client.call("obj_create_store", store="store")
+        client.call("obj_put_object", store="store", name="o", data=data)
+        assert client.call("obj_get_object", store="store", name="o")["data"] == data
+
+
+def test_many_requests_below_the_ceiling_share_the_budget(small):
+    with contextlib.ExitStack() as stack, growth_below(small, 6 * BUDGET):
+        clients = [stack.enter_context(kafka(small)) for _ in range(60)]
+        for client in clients:  # none reads its response
+            client.socket.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 4096)
+            client.begin("describe_groups", 0, {"groups": ["big"] * 6})
+            client.begin("describe_groups", 0, {"groups": ["big"] * 6})
+        wait_until(lambda: metric(small, OVER_BUDGET) > 0, what="a request over the budget")
+        with kafka(small) as other:
+            assert other.call("metadata", 9, topics=[{"name": "big"}])["topics"][0]["error_code"] == 0
+
+
+@pytest.mark.slow
+def test_the_invalid_records_of_a_request_are_reported_up_to_a_limit(guarded):
+    with kafka(guarded, "root") as client:
+        configs = [{"name": "cleanup.policy", "value": "compact"}]
+        topic = {"name": "keyed", "num_partitions": 1, "replication_factor": 1, "configs": configs}
+        client.call("create_topics", 5, topics=[topic], timeout_ms=60000)
+        response = client.produce_batch("keyed", {"records": [(None, "")] * 100005})
+        assert [error["batch_index"] for error in response["record_errors"]] == list(range(100000))
+
+
+# ---- every request with an array -----------------------------------------------------------------
+
+
+def array_paths(fields, is_array):
+    for field in fields:
+        if is_array(field):
+            yield (field.name,)
+        for rest in array_paths(field.members, is_array):
+            yield (field.name, *rest)
+
+
+def repeating(fields, is_array, path, count, name, is_repeated=False):
+    """Values in which the array at `path` has `count` elements and every other array has one. Strings are `name`."""
+    values = {}
+    for field in fields:
+        rest = path[1:] if path[:1] == (field.name,) else None
+        inside = is_repeated or rest == ()
+        if field.kind == "struct":
+            value = repeating(field.members, is_array, rest or (), count, name, inside)
+        elif "string" in field.kind:
+            value = "big" if inside else name
+        elif is_array(field):
+            value = "00" * 16 if field.kind == "uuid" else b"" if field.kind == "bytes" else 0
+        elif field.name.endswith("max_bytes"):
+            value = 1 << 30
+        elif field.name == "resource_type":
+            value = 2
+        else:
+            continue
+        values[field.name] = [value] * (count if rest == () else 1) if is_array(field) else value
+    return values
+
+
+def products(messages, is_array):
+    for (kind, api), (*_, fields) in messages.items():
+        for path in array_paths(fields, is_array) if kind == "request" else ():
+            for name in ("big", "n" * 249, "n" * 1000, "n" * 30000):
+                yield api, f"{api} {path} {len(name)}", repeating(fields, is_array, path, 30000, name)
+
+
+@pytest.mark.slow
+def test_no_request_multiplies_an_array_by_a_name_or_by_stored_data(start_broker, database):
+    broker = start_broker(
+        database, max_request_memory_bytes=16 << 20, group_initial_rebalance_delay_ms=0, client_request_timeout_ms=2000
+    )
+    fill(broker, "big")
+    too_large = []
+
+    def is_destructive(api):
+        return api.startswith("delete_") or api in ("leave_group", "offset_delete")
+
+    def send(what, request):
+        try:
+            with growth_below(broker, 80 << 20, what), contextlib.suppress(*CLOSED, srwv_wire.Rejected):
+                request()
+        except AssertionError as error:
+            too_large.append(str(error).splitlines()[0])
+
+    def send_kafka(api, fields):
+        with kafka(broker) as client:
+            client.begin(api, kafka_wire.MESSAGES["request", api][1][-1], fields)
+            client.receive(4)
+
+    def send_srwv(api, fields):
+        with srwv_wire.Client(broker.listen) as client:
+            client.begin(api, **fields)
+            client.frame()
+
+    cases = [(send_kafka, *case) for case in products(kafka_wire.MESSAGES, lambda field: field.is_array)]
+    cases += [(send_srwv, *case) for case in products(srwv_wire.MESSAGES, lambda field: field.count)]
+    for sender, api, what, fields in sorted(cases, key=lambda case: is_destructive(case[1])):
+        send(what, lambda: sender(api, fields))
+    assert too_large == []
+
+
+# ---- schemas -------------------------------------------------------------------------------------
+
+FIELDS = [{"name": f"f{n}", "type": "r"} for n in range(20000)]
+SCHEMAS = {
+    "avro_namespace": (
+        "AVRO",
+        {"type": "fixed", "name": "f", "size": 1, "namespace": "n" * 100000, "aliases": ["a"] * 15000},
+        "longer than 1000",
+    ),
+    "avro_aliases": (
+        "AVRO",
+        {"type": "fixed", "name": "f", "size": 1, "namespace": "n" * 990, "aliases": ["a"] * 150000},
+        "bytes of memory",
+    ),
+    "avro_normal_form": (
+        "AVRO",
+        {"type": "record", "name": "r", "namespace": "n" * 990, "fields": FIELDS},
+        "normalized schema",
+    ),
+    "json_anchors": ("JSON", {"$id": "u" * 100000, "x": [{"$anchor": "a"}] * 15000}, "bytes of memory"),
+    "json_references": (
+        "JSON",
+        {"$id": "u" * 100000, "$anchor": "a", "anyOf": [{"$ref": "#a"}] * 15000},
+        "bytes of memory",
+    ),
+}
+
+
+@pytest.mark.parametrize("case", SCHEMAS)
+def test_a_schema_that_repeats_a_long_prefix_is_rejected(guarded, case):
+    kind, schema, reason = SCHEMAS[case]
+    text = json.dumps(schema, separators=(",", ":"))
+    with growth_below(guarded, 100 << 20):
+        status, response = Registry(guarded, "root:root-token").register("s", text, schemaType=kind)
+    assert status == 422 and reason in response["message"], response
+
+
+def test_a_parsed_schema_counts_against_the_ceiling(small):
+    status, response = Registry(small).register("s", json.dumps({"x": [{}] * 20000}), schemaType="JSON")
+    assert status == 500 and MESSAGE in response["message"], response
+
+
+def test_patterns_are_charged_for_the_length_of_the_names_they_match(small):
+    registry = Registry(small)
+    first = {"type": "object", "properties": {("a" * 10 + "!") * 30000: {}}}
+    assert registry.register("slow", json.dumps(first), schemaType="JSON")[0] == 200
+    second = {"type": "object", "patternProperties": {f"(a+)+[^a!]{{1,{n + 1}}}": {} for n in range(500)}}
+    status, response = registry.register("slow", json.dumps(second), schemaType="JSON")
+    assert status == 409 and "too large to be compared" in response["message"]
+
+
+# ---- PostgreSQL ----------------------------------------------------------------------------------
+
+
+def test_list_transactions_matches_patterns_with_bounded_work(small):
+    long_id = "a" * 300 + "b"
+    with kafka(small) as client:
+        client.call("init_producer_id", 1, transactional_id=long_id, transaction_timeout_ms=1000)
+
+        def listed(pattern):
+            response = client.call("list_transactions", 2, transactional_id_pattern=pattern)
+            return response["error_code"] or [row["transactional_id"] for row in response["transaction_states"]]
+
+        assert (listed("bi|big"), listed("bi"), listed("ig"), listed(".*b")) == (["big"], [], [], [long_id])
+        for pattern in (r"(a*)(a*)\1\2b", "(a|aa)*(a|aa)*[^ab]", "((a{255}){255}){255}", "a)|(b"):
+            assert listed(pattern) == 128, pattern  # INVALID_REGULAR_EXPRESSION
+
+
+def test_metadata_looks_up_many_unknown_topics_in_one_query(guarded):
+    names = [{"name": f"unknown-{n}"} for n in range(5000)]
+    statements = "pgcursus_database_statements_total"
+    with kafka(guarded, "root") as client:
+        client.call("create_topics", 5, topics=[{"name": "known", "num_partitions": 1, "replication_factor": 1}])
+        before = guarded.metric(statements)
+        topics = client.call("metadata", 9, topics=[*names, {"name": "known"}], allow_auto_topic_creation=False)
+        assert [topic["error_code"] for topic in topics["topics"]] == [3] * 5000 + [0]
+        assert guarded.metric(statements) - before < 500  # background tasks also send statements
+
+
+def test_metadata_needs_no_query_for_topics_that_the_principal_may_not_see(guarded):
+    with kafka(guarded, "txn") as client, SqlSession(guarded.dsn) as session:
+        session.run("BEGIN; LOCK pgcursus_internal.topic_definitions")
+        topics = client.call("metadata", 9, topics=[{"name": "hidden"}])["topics"]
+        assert topics[0]["error_code"] == 29  # TOPIC_AUTHORIZATION_FAILED
+
+
+# ---- before authentication -----------------------------------------------------------------------
+
+
+def assert_closed_as_too_large(broker, connection, request):
+    reason = "too large for an unauthenticated connection"
+    with contextlib.suppress(ConnectionError):
+        connection.sendall(request)
+        assert connection.recv(1) == b""
+    wait_until(lambda: reason in broker.log_text(), what="the logged reason")
+
+
+def lz4_zeros(size):
+    """An LZ4 block: one literal, one match that repeats it, and five literals."""
+    more = size - 25
+    return struct.pack(">i", size) + b"\x1f\0\1\0" + b"\xff" * (more // 255) + bytes([more % 255]) + b"\x50" + bytes(5)
+
+
+@pytest.mark.parametrize("flags, payload", [(0, bytes(70000)), (1, lz4_zeros(70000))], ids=["plain", "compressed"])
+def test_srwv_frames_are_small_before_authentication(guarded, flags, payload):
+    ping = int(srwv_wire.MESSAGES["request", "ping"][0], 16)
+    frame = struct.pack(">BBIHi", flags, 0, 9, ping, len(payload)) + payload
+    with srwv_wire.Client(guarded.listen) as client:
+        assert_closed_as_too_large(guarded, client.socket, frame)
+    with srwv_wire.Client(guarded.listen) as client:  # the frame may follow the login without waiting
+        client.begin("authenticate", principal="root", token="root-token")
+        client.socket.sendall(frame)
+        assert [client.frame()[4] for _ in range(2)] == [0, 0]
+
+
+def test_kafka_requests_are_small_before_authentication(guarded):
+    with kafka(guarded) as client:
+        assert_closed_as_too_large(guarded, client.socket, struct.pack(">ihh", 70000, 18, 0))
+
+
+@pytest.mark.parametrize("compression", [0, 1])
+def test_crs2_frames_are_small_before_authentication(guarded, compression):
+    with guarded.client(compressions=[compression]) as client:
+        assert_closed_as_too_large(guarded, client.sock, crs2.encode_frame(3, 13, 0, 7, bytes(70000), compression))
