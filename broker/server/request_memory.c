@@ -77,7 +77,8 @@ static size_t request_own_room(const struct request *request) {
 size_t request_room(struct request *request) {
   request_measure(request);
   size_t own = request_own_room(request);
-  size_t shared = remaining(request_overdraft(request) / 2 + request->charged, request->measured) + GUARANTEED_BYTES;
+  size_t shared = remaining(request_overdraft(request) / 2 + request->charged, request->measured) +
+                  GUARANTEED_BYTES;
   return own < shared ? own : shared;
 }
 

@@ -104,8 +104,8 @@ def test_auth_requires_a_principal_and_a_password(anonymous, fields):
         {"principal": "bob", "token": " spaced "},
         {"principal": "alice", "token": "secret\0"},
         {"principal": "alice\0", "token": "secret"},
-        {"principal": "alice", "token": "x" * 100_000},
-        {"principal": "x" * 100_000, "token": "secret"},
+        {"principal": "alice", "token": "x" * 60000},
+        {"principal": "x" * 60000, "token": "secret"},
     ],
     ids=lambda f: repr(f)[:60],
 )

@@ -21,7 +21,8 @@ static void a_comparison_stops_at_the_deadline_or_on_request(void **state) {
   (void)state;
   assert_true(is_completed(&(struct cancellation){.deadline_us = INT64_MAX}));
   assert_false(is_completed(&(struct cancellation){.deadline_us = 0}));
-  assert_false(is_completed(&(struct cancellation){.deadline_us = INT64_MAX, .is_requested = true}));
+  assert_false(
+      is_completed(&(struct cancellation){.deadline_us = INT64_MAX, .is_requested = true}));
 }
 
 static void a_comparison_stops_when_the_client_disconnects(void **state) {
