@@ -33,6 +33,7 @@
 #include "db/listen.h"
 #include "db/primary.h"
 #include "descriptors.h"
+#include "endpoints.h"
 #include "http/http.h"
 #include "kv/read.h"
 #include "kv/watch.h"
@@ -47,7 +48,6 @@
 #include "log/watermarks.h"
 #include "net/budget.h"
 #include "net/listener.h"
-#include "net/tls.h"
 #include "security.h"
 #include "server/access.h"
 #include "status.h"
@@ -85,7 +85,7 @@ struct broker_process {
   struct housekeeping *housekeeping;
   struct outbox *outbox;
   struct watermarks *watermarks;
-  struct tls_server *tls; /* NULL: plain sockets */
+  struct endpoints endpoints;
   struct listener *listener;
   struct status *status;
   struct front_ends front_ends;
@@ -271,19 +271,19 @@ static bool open_ports(struct broker_process *broker) {
   const struct config *config = broker->parts.config;
   char *reason = NULL;
   const struct listener_options listener_options = {
-      .host = config->listen.host ? config->listen.host : "",
-      .port = config->listen.port,
       .max_connections = config->max_client_connections,
       .max_connections_per_address = config->max_connections_per_address,
       .descriptor_limit = share_descriptors(broker),
       .write_timeout_ms = config->write_timeout_ms,
       .budget = broker->parts.budget,
-      .tls = broker->tls,
+      .proxy_timeout_ms = config->handshake_timeout_ms,
       .on_accept = sniff_accept,
       .context = &broker->front_ends.sniff,
   };
-  broker->listener = listener_open(broker->parts.loop, &listener_options, &reason);
-  bool opened = broker->listener && status_open_ports(broker->status, &reason);
+  broker->listener = listener_open(broker->parts.loop, &listener_options);
+  if (!endpoints_open(&broker->endpoints, config, broker->listener)) return false;
+  broker->parts.endpoints = broker->endpoints.items;
+  bool opened = status_open_ports(broker->status, &reason);
   if (reason) report_event(REPORT_ERROR, "cannot start", "reason", reason, NULL);
   free(reason);
   return opened;
@@ -337,7 +337,7 @@ static void open_broker_registry(struct broker_process *broker) {
   const struct broker_registry_options options = {
       .database = &broker->database,
       .broker_id = broker->parts.broker_id,
-      .address = broker->parts.advertised,
+      .endpoints = broker->parts.endpoints,
       .sessions = count_connections(broker->parts.config),
   };
   broker->parts.broker_registry = broker_registry_open(&options);
@@ -474,8 +474,7 @@ static void on_startup_tick(struct ev_loop *loop, ev_timer *timer, int events) {
     status_report_wait(broker->status);
     return;
   }
-  if (users_must_log_in(broker->parts.users))
-    security_warn_unencrypted(broker->parts.config, broker->listener);
+  if (users_must_log_in(broker->parts.users)) security_warn_unencrypted(broker->parts.endpoints);
   status_report_ready(broker->status);
   ev_timer_stop(loop, timer);
   ev_timer_init(timer, on_period, PERIOD_SECONDS, PERIOD_SECONDS);
@@ -505,11 +504,11 @@ struct broker_process *broker_open(struct ev_loop *loop, struct config *config) 
                                                 .housekeeping = &broker->housekeeping};
   broker->status = status_open(&status_options);
   deferred_measure_iterations(loop);
-  if (!open_workers(broker) || !security_open_tls(config, &broker->tls) || !open_ports(broker)) {
+  if (!open_workers(broker) || !open_ports(broker)) {
     broker_close(broker);
     return NULL;
   }
-  status_choose_names(broker->status, &broker->parts);
+  broker->parts.broker_id = status_choose_id(broker->status);
   snprintf(broker->application_name, sizeof broker->application_name, "pgcursus %s",
            broker->parts.broker_id);
   open_control(broker);
@@ -541,7 +540,7 @@ void broker_reload(struct broker_process *broker) {
   broker->parts.config = config;
   front_ends_set_config(&broker->front_ends, config);
   housekeeping_set_config(broker->housekeeping, config);
-  security_reload_tls(config, broker->tls);
+  endpoints_reload(&broker->endpoints, config);
   users_set_configured(broker->parts.users, &config->sasl_users);
   users_read_table(broker->parts.users);
   report_event(REPORT_INFO, "configuration reloaded", NULL);
@@ -583,7 +582,6 @@ void broker_close(struct broker_process *broker) {
   ev_timer_stop(broker->parts.loop, &broker->timer);
   ev_timer_stop(broker->parts.loop, &broker->drain_timer);
   if (broker->listener) listener_close(broker->listener);
-  tls_server_close(broker->tls);
   if (broker->parts.users) users_stop(broker->parts.users);
   if (broker->parts.acls) acls_stop(broker->parts.acls);
   if (broker->parts.quotas) quotas_stop(broker->parts.quotas);
@@ -623,6 +621,7 @@ void broker_close(struct broker_process *broker) {
   wake_free(broker->parts.wake);
   tail_cache_free(broker->parts.cache);
   front_ends_close(&broker->front_ends);
+  endpoints_free(&broker->endpoints);
   config_free(broker->parts.config);
   free(broker->conninfo);
   free(broker);

@@ -14,6 +14,7 @@
 #include "config/config.h"
 #include "db/migrate.h"
 #include "db/schema_script.h"
+#include "security.h"
 #include "status.h"
 
 /* Before the event loop runs there is nothing to shut down. PostgreSQL rolls back an unfinished
@@ -105,6 +106,19 @@ static int print_schema(struct config *config) {
   return EXIT_FAILURE;
 }
 
+static int check_config(struct config *config) {
+  char *error = security_check_tls(config);
+  int status = error ? 2 : EXIT_SUCCESS;
+  if (error) {
+    fprintf(stderr, "pgcursusd: %s\n", error);
+  } else {
+    config_print_effective(config, stdout);
+  }
+  free(error);
+  config_free(config);
+  return status;
+}
+
 static int finish(struct config *config) {
   config_free(config);
   return EXIT_SUCCESS;
@@ -130,8 +144,7 @@ int main(int argc, char **argv) {
       puts("pgcursusd " PGCURSUS_VERSION);
       return finish(config);
     case CONFIG_CHECK_CONFIG:
-      config_print_effective(config, stdout);
-      return finish(config);
+      return check_config(config);
     case CONFIG_MIGRATE:
       if (config->print) return print_schema(config);
       break;

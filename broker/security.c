@@ -6,81 +6,111 @@
 #include <time.h>
 
 #include "base/clock.h"
+#include "base/memory.h"
 #include "base/metrics.h"
 #include "base/report.h"
-#include "net/listener.h"
+#include "net/endpoint.h"
 #include "net/tls.h"
 
 #define EXPIRY_WARNING_SECONDS (30LL * 86400)
 
-static struct tls_files files_of(const struct config *config) {
-  return (struct tls_files){.certificate = config->tls_cert_path,
-                            .key = config->tls_key_path,
-                            .client_ca = config->tls_ca_path,
-                            .requires_client_certificate = config->require_client_cert,
-                            .ciphers = config->tls_ciphers,
-                            .tls13_ciphers = config->tls13_ciphers,
-                            .requires_tls13 = config->tls_min_version == CONFIG_TLS_1_3};
+static struct tls_files files_of(const struct config *config,
+                                 const struct config_listener *listener) {
+  bool verifies_clients = listener->client_certificates != CONFIG_CERTIFICATES_NONE;
+  return (struct tls_files){
+      .certificate = listener->tls_cert_path,
+      .key = listener->tls_key_path,
+      .client_ca = verifies_clients ? listener->tls_ca_path : NULL,
+      .requires_client_certificate = listener->client_certificates == CONFIG_CERTIFICATES_REQUIRED,
+      .ciphers = config->tls_ciphers,
+      .tls13_ciphers = config->tls13_ciphers,
+      .requires_tls13 = config->tls_min_version == CONFIG_TLS_1_3};
 }
 
-static void report_certificate(const struct config *config, const struct tls_server *tls) {
+void security_export_expiry(const struct endpoint *endpoints) {
   static struct metric *expiry;
+  int64_t earliest = INT64_MAX;
+  for (const struct endpoint *endpoint = endpoints; endpoint; endpoint = endpoint->next) {
+    int64_t at = endpoint->tls ? tls_server_expiry(endpoint->tls) : INT64_MAX;
+    if (at < earliest) earliest = at;
+  }
+  if (earliest == INT64_MAX) return;
   if (!expiry) {
     expiry = metric_gauge(
         "pgcursus_tls_certificate_expiry_timestamp_seconds",
-        "Expiry time of the current TLS certificate, in seconds since the Unix epoch.", NULL, NULL);
+        "Earliest expiry time of the listeners' TLS certificates, in seconds since the Unix epoch.",
+        NULL, NULL);
   }
+  metric_set(metric_with(expiry, NULL, NULL), (double)earliest);
+}
+
+static void report_certificate(const char *path, const struct tls_server *tls) {
   time_t at = (time_t)tls_server_expiry(tls);
-  metric_set(metric_with(expiry, NULL, NULL), (double)at);
   struct tm fields;
   char text[32] = "";
   if (gmtime_r(&at, &fields)) strftime(text, sizeof text, "%Y-%m-%dT%H:%M:%SZ", &fields);
   time_t now = (time_t)(clock_wall_us() / 1000000);
   if (at < now) {
     report_event(REPORT_WARN, "the TLS certificate has expired: clients will reject it",
-                 "certificate", config->tls_cert_path, "expired", text, NULL);
+                 "certificate", path, "expired", text, NULL);
   } else if (at - now < EXPIRY_WARNING_SECONDS) {
-    report_event(REPORT_WARN, "the TLS certificate expires soon", "certificate",
-                 config->tls_cert_path, "expires", text, NULL);
+    report_event(REPORT_WARN, "the TLS certificate expires soon", "certificate", path, "expires",
+                 text, NULL);
   } else {
-    report_event(REPORT_INFO, "TLS certificate loaded", "certificate", config->tls_cert_path,
-                 "expires", text, NULL);
+    report_event(REPORT_INFO, "TLS certificate loaded", "certificate", path, "expires", text, NULL);
   }
 }
 
-bool security_open_tls(const struct config *config, struct tls_server **tls) {
+char *security_check_tls(const struct config *config) {
+  char *reason = NULL, *error = NULL;
+  for (unsigned i = 0; i < config->listeners.count && !error; i++) {
+    const struct config_listener *listener = &config->listeners.items[i];
+    const struct tls_files files = files_of(config, listener);
+    if (listener->tls) tls_server_close(tls_server_open(&files, &reason));
+    if (reason) error = memory_format("listener \"%s\": %s", listener->name, reason);
+  }
+  free(reason);
+  return error;
+}
+
+bool security_open_tls(const struct config *config, const struct config_listener *listener,
+                       struct tls_server **tls) {
   *tls = NULL;
-  if (!config->use_tls) return true;
-  const struct tls_files files = files_of(config);
+  if (!listener->tls) return true;
+  const struct tls_files files = files_of(config, listener);
   char *reason = NULL;
   *tls = tls_server_open(&files, &reason);
   if (*tls) {
-    report_certificate(config, *tls);
+    report_certificate(files.certificate, *tls);
     return true;
   }
-  report_event(REPORT_ERROR, "cannot start with TLS", "reason", reason, NULL);
+  report_event(REPORT_ERROR, "cannot start with TLS", "listener", listener->name, "reason", reason,
+               NULL);
   free(reason);
   return false;
 }
 
-void security_reload_tls(const struct config *config, struct tls_server *tls) {
+void security_reload_tls(const struct config *config, const struct config_listener *listener,
+                         struct tls_server *tls) {
   if (!tls) return;
-  const struct tls_files files = files_of(config);
+  const struct tls_files files = files_of(config, listener);
   char *reason = NULL;
   if (tls_server_reload(tls, &files, &reason)) {
-    report_certificate(config, tls);
+    report_certificate(files.certificate, tls);
     return;
   }
-  report_event(REPORT_ERROR, "could not reload the TLS files; keeping the current ones", "reason",
-               reason, NULL);
+  report_event(REPORT_ERROR, "could not reload the TLS files; keeping the current ones", "listener",
+               listener->name, "reason", reason, NULL);
   free(reason);
 }
 
-void security_warn_unencrypted(const struct config *config, const struct listener *listener) {
-  if (config->use_tls || listener_is_local(listener)) return;
-  report_event(REPORT_WARN,
-               "passwords and records are sent unencrypted: authentication is enabled, use_tls is "
-               "off and the listener "
-               "is reachable from other machines",
-               "listen", listener_address(listener), NULL);
+void security_warn_unencrypted(const struct endpoint *endpoints) {
+  for (const struct endpoint *endpoint = endpoints; endpoint; endpoint = endpoint->next) {
+    if (endpoint->tls || endpoint->is_local || endpoint->allows_anonymous) continue;
+    report_event(
+        REPORT_WARN,
+        "passwords and records are sent unencrypted: authentication is enabled, use_tls is "
+        "off and the listener is reachable from other machines",
+        "listener", endpoint->name, "listen", endpoint->acceptor.address, NULL);
+  }
 }

@@ -22,10 +22,12 @@
 #include "log/append/append.h"
 #include "log/read/tail_cache.h"
 #include "net/budget.h"
+#include "net/host.h"
 #include "net/listener.h"
 
 #define FIRST_WAIT_REPORT_US 6000000 /* just over the default connect timeout */
 #define WAIT_REPORT_US 60000000
+#define BROKERS_PER_PORT_MAX 1000u
 
 struct status {
   struct status_options options;
@@ -33,7 +35,8 @@ struct status {
   int64_t report_wait_at_us;
   struct http_server *http, *exporter;
   struct console *console;
-  char id[300], address[300];
+  char id[300];
+  struct metric *listener_connections;
   struct metric_series *connections, *connections_max, *database_ready, *memory_used, *cache_used,
       *appends_pending, *standby_missing, *resident_memory, *cpu_seconds;
 };
@@ -75,6 +78,10 @@ static void status_write_metrics(void *context, struct buffer *out) {
   const struct services *parts = status->options.parts;
   status_refresh_process(status);
   metric_set(status->connections, listener_connection_count(*status->options.listener));
+  for (const struct endpoint *endpoint = parts->endpoints; endpoint; endpoint = endpoint->next) {
+    metric_set(metric_with(status->listener_connections, endpoint->name, NULL),
+               endpoint->connection_count);
+  }
   metric_set(status->database_ready, db_health_is_ready(status->options.health));
   metric_set(status->memory_used, (double)parts->budget->used);
   metric_set(status->cache_used, (double)tail_cache_memory(parts->cache));
@@ -97,6 +104,8 @@ struct status *status_open(const struct status_options *options) {
   status->options = *options;
   status->report_wait_at_us = clock_monotonic_us() + FIRST_WAIT_REPORT_US;
   status->connections = gauge("pgcursus_connections", "Open client connections.");
+  status->listener_connections = metric_gauge(
+      "pgcursus_listener_connections", "Open client connections, by listener.", "listener", NULL);
   status->connections_max =
       gauge("pgcursus_connections_max", "Maximum number of client connections.");
   status->database_ready =
@@ -168,39 +177,29 @@ bool status_open_ports(struct status *status, char **reason) {
   if (!config->enable_exporter || !config->exporter_port) return true;
   char port[16];
   snprintf(port, sizeof port, "%lld", (long long)config->exporter_port);
-  if (host == NULL) host = config->listen.host ? config->listen.host : "";
+  if (host == NULL) host = config->listeners.items[0].address.host;
   status->exporter = status_open_port(status, host, port, HTTP_METRICS, reason);
   return status->exporter != NULL;
 }
 
-static const char *or_default(const char *text, const char *otherwise) {
-  return text && *text ? text : otherwise;
-}
-
-/* Advertises the configured address, or else the bound one. A wildcard address is useless to
- * clients and becomes localhost. */
-void status_choose_names(struct status *status, struct services *parts) {
-  const struct config *config = parts->config;
-  const char *bound = listener_address(*status->options.listener);
-  const char *colon = strrchr(bound, ':');
-  const char *port = or_default(config->advertise.port, colon ? colon + 1 : "9000");
-  char host[256];
-  snprintf(host, sizeof host, "%.*s", (int)(colon ? colon - bound : 0), bound);
-  bool is_any = strcmp(host, "0.0.0.0") == 0 || strcmp(host, "[::]") == 0 || host[0] == '\0';
-  const char *chosen = or_default(config->advertise.host, is_any ? "localhost" : host);
-  if (strchr(chosen, ':') && chosen[0] != '[') {
-    snprintf(status->address, sizeof status->address, "[%s]:%s", chosen, port);
-  } else {
-    snprintf(status->address, sizeof status->address, "%s:%s", chosen, port);
-  }
-  if (config->broker_id && *config->broker_id) {
+/* The default is HOST-PORT, with the bound port, so that it survives a restart and does not depend
+ * on an advertised address that brokers may share. Further brokers on the same host and port
+ * (SO_REUSEPORT) take the first free one of HOST-PORT-2, HOST-PORT-3 and so on. */
+const char *status_choose_id(struct status *status) {
+  const struct config *config = status->options.parts->config;
+  if (*config->broker_id) {
     snprintf(status->id, sizeof status->id, "%s", config->broker_id);
-  } else {
-    snprintf(status->id, sizeof status->id, "%s-%s",
-             or_default(config->advertised_host, "localhost"), port);
+    return status->id;
   }
-  parts->advertised = status->address;
-  parts->broker_id = status->id;
+  char name[HOST_NAME_SIZE];
+  host_name(name);
+  const char *host = *config->advertised_host ? config->advertised_host : name;
+  const char *port = strrchr(listener_address(*status->options.listener), ':') + 1;
+  snprintf(status->id, sizeof status->id, "%.255s-%.5s", host, port);
+  for (unsigned n = 2; n <= BROKERS_PER_PORT_MAX && !host_reserve_name(status->id); n++) {
+    snprintf(status->id, sizeof status->id, "%.255s-%.5s-%u", host, port, n);
+  }
+  return status->id;
 }
 
 void status_report_ready(struct status *status) {
@@ -208,10 +207,17 @@ void status_report_ready(struct status *status) {
   const char *address = listener_address(*status->options.listener);
   char text[200];
   status->phase = STATUS_SERVING;
+  for (const struct endpoint *endpoint = parts->endpoints;
+       endpoint && parts->config->listeners.is_listed; endpoint = endpoint->next) {
+    report_event(REPORT_INFO, "listening", "listener", endpoint->name, "listen",
+                 endpoint->acceptor.address, "advertise", endpoint->advertised, "tls",
+                 endpoint->tls ? "on" : "off", "authentication",
+                 endpoint->allows_anonymous ? "none" : NULL, NULL);
+  }
   report_event(REPORT_INFO, "ready", "listen", address, "http",
                status->http ? http_address(status->http) : NULL, "exporter",
                status->exporter ? http_address(status->exporter) : NULL, "advertise",
-               parts->advertised, "broker", parts->broker_id, NULL);
+               parts->endpoints->advertised, "broker", parts->broker_id, NULL);
   snprintf(text, sizeof text, "serving clients on %s", address);
   service_notify_ready(text);
 }

@@ -1,4 +1,4 @@
-/* The broker's status: its ID and address, gauges, readiness, and the HTTP ports that expose
+/* The broker's status: its ID, gauges, readiness, and the HTTP ports that expose
  * them. */
 #ifndef PGCURSUS_STATUS_H
 #define PGCURSUS_STATUS_H
@@ -30,9 +30,8 @@ void status_close(struct status *status); /* accepts NULL */
  * sets `*reason`, which the caller frees. */
 bool status_open_ports(struct status *status, char **reason) __attribute__((warn_unused_result));
 
-/* Determines the broker ID and the advertised address. Call after opening the listener. Both
- * strings live as long as `status`. */
-void status_choose_names(struct status *status, struct services *parts);
+/* Determines the broker ID, which lives as long as `status`. Call after opening the endpoints. */
+const char *status_choose_id(struct status *status);
 
 /* Reports readiness to the log and the service manager. */
 void status_report_ready(struct status *status);

@@ -2,16 +2,15 @@
 
 #include <string.h>
 
-#include "cluster/broker_registry.h"
 #include "config/config.h"
+#include "net/endpoint.h"
+#include "server/brokers.h"
 #include "server/request.h"
 
 static const struct known_setting {
   const char *own_name, *name;
   enum topic_config_type type;
 } known_settings[] = {
-    {"listen", "listeners", TOPIC_CONFIG_STRING},
-    {"advertise", "advertised.listeners", TOPIC_CONFIG_STRING},
     {"auto_create_topics", "auto.create.topics.enable", TOPIC_CONFIG_BOOLEAN},
     {"default_partitions", "num.partitions", TOPIC_CONFIG_INT},
     {"default_replication_factor", "default.replication.factor", TOPIC_CONFIG_INT},
@@ -42,14 +41,25 @@ static struct broker_setting name_setting(const struct config_view *view) {
   return setting;
 }
 
+/* The bound or advertised addresses in Kafka's format, "NAME://host:port,...". */
+static const char *format_listeners(struct request *request, bool are_advertised) {
+  const char *text = "";
+  for (const struct endpoint *endpoint = request->front_end->services.endpoints; endpoint;
+       endpoint = endpoint->next) {
+    text = arena_format(&request->arena, "%s%s%s://%s", text, *text ? "," : "", endpoint->name,
+                        are_advertised ? endpoint->advertised : endpoint->acceptor.address);
+  }
+  return text;
+}
+
 unsigned broker_settings_list(struct request *request, struct broker_setting **settings) {
   const struct config *config = request->config;
   /* Configs that Kafka tools expect and that have no matching setting here. */
   const struct broker_setting others[] = {
-      {"broker.id",
-       arena_format(&request->arena, "%d",
-                    (int)broker_registry_own_number(request->front_end->services.broker_registry)),
+      {"broker.id", arena_format(&request->arena, "%d", (int)brokers_own_number(request)),
        TOPIC_CONFIG_INT, false},
+      {"listeners", format_listeners(request, false), TOPIC_CONFIG_STRING, false},
+      {"advertised.listeners", format_listeners(request, true), TOPIC_CONFIG_STRING, false},
       {"log.retention.ms",
        arena_format(&request->arena, "%lld", (long long)config->log_retention_hours * 3600000),
        TOPIC_CONFIG_LONG, false},
@@ -65,7 +75,9 @@ unsigned broker_settings_list(struct request *request, struct broker_setting **s
   while (config_next(config, &row, &view)) capacity++;
   struct broker_setting *list = arena_allocate(&request->arena, capacity * sizeof *list);
   memcpy(list, others, sizeof others);
-  for (row = 0; config_next(config, &row, &view);) list[count++] = name_setting(&view);
+  for (row = 0; config_next(config, &row, &view);) {
+    if (strcmp(view.name, "listeners") != 0) list[count++] = name_setting(&view);
+  }
   *settings = list;
   return count;
 }

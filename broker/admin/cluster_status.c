@@ -1,6 +1,7 @@
 #include "admin/cluster_status.h"
 
 #include "db/control.h"
+#include "net/endpoint.h"
 
 static CONTROL_STATEMENT(
     cluster_state, .base.sql = "SELECT wal_position, leader FROM pgcursus_internal.cluster_state()",
@@ -43,7 +44,8 @@ struct cluster_progress cluster_status_progress(const struct control_result *res
 }
 
 void cluster_status_read_brokers(struct request *request, request_callback on_done) {
-  request_query(request, &broker_registry_query, NULL, on_done);
+  request_query(request, &broker_registry_query,
+                DB_VALUES(db_text(slice_text(request->endpoint->name))), on_done);
 }
 
 struct registration_list cluster_status_brokers(struct request *request,

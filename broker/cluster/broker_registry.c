@@ -4,6 +4,7 @@
 #include "cluster/broker_registry.h"
 
 #include <ev.h>
+#include <json-c/json.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -14,6 +15,7 @@
 #include "base/report.h"
 #include "db/control.h"
 #include "db/database.h"
+#include "net/endpoint.h"
 
 #define REFRESH_SECONDS 2.0
 #define RESPONSE_TIMEOUT_MS 5000
@@ -27,26 +29,30 @@ static const char *const setup[] = {"SET statement_timeout = '5s'", "SET lock_ti
                                     "SET idle_session_timeout = '10s'",
                                     "SET synchronous_commit = local", NULL};
 
-/* The columns of registration_list_read(), and the additional ones of STATEMENT_LIST. */
-#define REGISTRATION_COLUMNS "broker_id, address, started_at, last_seen, is_alive"
-enum { CONNECTIONS_COLUMN = 5, NUMBER_COLUMN, CLUSTER_COLUMN };
+/* The columns that STATEMENT_LIST has after those of registration_list_read(). */
+enum { CONNECTIONS_COLUMN = 5, NUMBER_COLUMN, CLUSTER_COLUMN, LISTENER_COLUMN };
 
-CONTROL_STATEMENT(broker_registry_query,
-                  .base.sql = "SELECT " REGISTRATION_COLUMNS
-                              " FROM pgcursus_internal.registered_brokers()",
-                  .is_read_only = true);
+CONTROL_STATEMENT(
+    broker_registry_query,
+    .base.sql =
+        "SELECT broker_id, coalesce(listeners ->> $1, address), started_at, last_seen, is_alive"
+        " FROM pgcursus_internal.registered_brokers()",
+    .base.types = {DB_TEXT}, .is_read_only = true);
 
 enum { STATEMENT_REGISTER, STATEMENT_LIST, STATEMENT_LEAVE, STATEMENT_TERMINATE };
 
 static const struct db_statement statements[] = {
     [STATEMENT_REGISTER] = {"register_broker",
-                            "SELECT pgcursus_internal.register_broker($1, $2)",
-                            {DB_TEXT, DB_TEXT}},
+                            "SELECT pgcursus_internal.register_broker($1, $2, $3::jsonb)",
+                            {DB_TEXT, DB_TEXT, DB_TEXT}},
     [STATEMENT_LIST] = {"registered_brokers",
-                        "SELECT " REGISTRATION_COLUMNS ", current_setting('max_connections')::int"
+                        "SELECT broker_id, l.value, started_at, last_seen, is_alive"
+                        ", current_setting('max_connections')::int"
                         " - current_setting('superuser_reserved_connections')::int"
-                        ", pgcursus_internal.broker_number(address), pgcursus_internal.cluster_id()"
-                        " FROM pgcursus_internal.registered_brokers()",
+                        ", pgcursus_internal.broker_number(l.value, l.key, listeners)"
+                        ", pgcursus_internal.cluster_id(), l.key"
+                        " FROM pgcursus_internal.registered_brokers(), jsonb_each_text(listeners) l"
+                        " ORDER BY broker_id COLLATE \"C\", l.value <> address, l.key",
                         {0}},
     [STATEMENT_LEAVE] = {"unregister_broker",
                          "SELECT pgcursus_internal.unregister_broker($1)",
@@ -63,7 +69,8 @@ struct broker_registry {
   struct db_batch batch; /* first */
   struct broker_registry_options options;
   struct db_connection *connection;
-  struct db_parameter parameters[2];
+  struct db_parameter parameters[3];
+  char *listeners; /* this broker's advertised addresses by listener name, as a JSON object */
   struct db_call call;
   unsigned sent_statement; /* the statement in flight */
   bool is_dirty;           /* the list needs reloading */
@@ -73,10 +80,11 @@ struct broker_registry {
   bool has_failed;   /* a statement failed, for example on a full disk */
   bool is_duplicate; /* a duplicate broker id has been logged */
   ev_timer timer;
+  /* One entry per broker and listener, ordered by broker, with its first listener first. */
   struct registration_list list;
   struct arena arena; /* of the list */
   int64_t read_at_us;
-  int32_t own_number;
+  int32_t *own_numbers; /* by position in options.endpoints */
   struct cluster_identity cluster;
   unsigned warned_count; /* the highest broker count warned about */
 };
@@ -98,29 +106,45 @@ struct registration_list registration_list_read(const PGresult *rows, struct are
   return list;
 }
 
-static struct registration_list registration_list_copy(struct registration_list list,
-                                                       struct arena *arena) {
-  const struct broker_registration *entries = list.entries;
-  list.entries = arena_allocate(arena, list.count * sizeof *list.entries);
-  for (size_t i = 0; i < list.count; i++) {
-    list.entries[i] = entries[i];
-    list.entries[i].id = arena_copy_text(arena, slice_text(entries[i].id));
-    list.entries[i].address = arena_copy_text(arena, slice_text(entries[i].address));
+static struct broker_registration registration_copy(struct broker_registration entry,
+                                                    struct arena *arena) {
+  entry.id = arena_copy_text(arena, slice_text(entry.id));
+  entry.address = arena_copy_text(arena, slice_text(entry.address));
+  entry.listener = arena_copy_text(arena, slice_text(entry.listener));
+  return entry;
+}
+
+/* True if the entry at `index` is for the endpoint's listener or, for NULL, a broker's first. */
+static bool entry_matches(const struct registration_list *list, size_t index,
+                          const struct endpoint *endpoint) {
+  const struct broker_registration *entry = &list->entries[index];
+  if (endpoint) return strcmp(entry->listener, endpoint->name) == 0;
+  return index == 0 || strcmp(entry->id, list->entries[index - 1].id) != 0;
+}
+
+struct registration_list broker_registry_list(const struct broker_registry *registry,
+                                              const struct endpoint *endpoint,
+                                              struct arena *arena) {
+  const struct registration_list *all = &registry->list;
+  struct registration_list list = {.entries =
+                                       arena_allocate(arena, all->count * sizeof *list.entries)};
+  for (size_t i = 0; i < all->count; i++) {
+    if (!entry_matches(all, i, endpoint)) continue;
+    list.entries[list.count++] = registration_copy(all->entries[i], arena);
   }
   return list;
 }
 
-struct registration_list broker_registry_list(const struct broker_registry *registry,
-                                              struct arena *arena) {
-  return registration_list_copy(registry->list, arena);
-}
-
 bool broker_registry_is_settled(const struct broker_registry *registry) {
-  return registry->own_number != 0 || registry->is_duplicate || registry->has_failed;
+  return registry->own_numbers[0] != 0 || registry->is_duplicate || registry->has_failed;
 }
 
-int32_t broker_registry_own_number(const struct broker_registry *registry) {
-  return registry->own_number;
+int32_t broker_registry_own_number(const struct broker_registry *registry,
+                                   const struct endpoint *endpoint) {
+  const int32_t *number = registry->own_numbers;
+  for (const struct endpoint *at = registry->options.endpoints; at != endpoint; at = at->next)
+    number++;
+  return *number;
 }
 
 const struct cluster_identity *broker_registry_cluster(const struct broker_registry *registry) {
@@ -154,7 +178,9 @@ bool broker_registry_has_others(const struct broker_registry *registry) {
 /* Exhausting max_connections would also lock out the operator's psql. */
 static void warn_of_connection_usage(struct broker_registry *registry, int connections) {
   unsigned alive = 0;
-  for (size_t i = 0; i < registry->list.count; i++) alive += registry->list.entries[i].is_alive;
+  for (size_t i = 0; i < registry->list.count; i++) {
+    alive += registry->list.entries[i].is_alive && entry_matches(&registry->list, i, NULL);
+  }
   unsigned needed = alive * registry->options.sessions;
   if (alive <= registry->warned_count ||
       needed * 100ull < (uint64_t)connections * WARN_CONNECTIONS_PERCENT)
@@ -170,21 +196,38 @@ static void warn_of_connection_usage(struct broker_registry *registry, int conne
                "brokers", counts[0], "sessions", counts[1], "connections", counts[2], NULL);
 }
 
+/* `own` is the first entry with this broker's id. If another broker holds that id, it may lack one
+ * of the listeners, which then gets the number of the first. */
+static void note_own_numbers(struct broker_registry *registry,
+                             const struct broker_registration *own) {
+  const struct broker_registration *end = registry->list.entries + registry->list.count;
+  int32_t *number = registry->own_numbers;
+  for (const struct endpoint *at = registry->options.endpoints; at; at = at->next, number++) {
+    *number = own->number;
+    for (const struct broker_registration *entry = own;
+         entry < end && strcmp(entry->id, own->id) == 0; entry++) {
+      if (strcmp(entry->listener, at->name) == 0) *number = entry->number;
+    }
+  }
+}
+
 static void take_list(struct broker_registry *registry, const PGresult *rows) {
   arena_release(&registry->arena);
   struct registration_list list = registration_list_read(rows, &registry->arena);
   for (int row = 0; row < (int)list.count; row++) {
     list.entries[row].number = db_get_int4(rows, row, NUMBER_COLUMN);
+    list.entries[row].listener = PQgetvalue(rows, row, LISTENER_COLUMN);
+    list.entries[row] = registration_copy(list.entries[row], &registry->arena);
     note_cluster(registry, db_get_bytes(rows, row, CLUSTER_COLUMN));
   }
-  registry->list = registration_list_copy(list, &registry->arena);
+  registry->list = list;
   registry->read_at_us = clock_monotonic_us();
   if (registry->list.count)
     warn_of_connection_usage(registry, db_get_int4(rows, 0, CONNECTIONS_COLUMN));
   /* This broker's registration may have been removed while it appeared to be dead. */
   const struct broker_registration *own = placement_find(
       registry->list.entries, registry->list.count, slice_text(registry->options.broker_id));
-  if (own) registry->own_number = own->number;
+  if (own) note_own_numbers(registry, own);
   if (own == NULL || !own->is_alive) registry->is_registered = false;
 }
 
@@ -193,7 +236,8 @@ static void take_list(struct broker_registry *registry, const PGresult *rows) {
 static void broker_registry_send_statement(struct broker_registry *registry, unsigned statement) {
   registry->sent_statement = statement;
   registry->parameters[0] = db_bytes(slice_text(registry->options.broker_id));
-  registry->parameters[1] = db_bytes(slice_text(registry->options.address));
+  registry->parameters[1] = db_bytes(slice_text(registry->options.endpoints->advertised));
+  registry->parameters[2] = db_bytes(slice_text(registry->listeners));
   registry->call = (struct db_call){.statement = statement, .parameters = registry->parameters};
   db_connection_send(registry->connection, &registry->batch, &registry->call, 1);
 }
@@ -217,9 +261,8 @@ static void note_registration(struct broker_registry *registry, bool registered)
   registry->is_registered = registered;
   if (registered) registry->is_dirty = true; /* otherwise listing and registering would alternate */
   if (!registered && !registry->is_duplicate) {
-    report_event(REPORT_ERROR,
-                 "broker id is already in use; set a unique --broker-id or --advertised-host",
-                 "broker", registry->options.broker_id, NULL);
+    report_event(REPORT_ERROR, "broker id is already in use; set a unique --broker-id", "broker",
+                 registry->options.broker_id, NULL);
   }
   registry->is_duplicate = !registered;
 }
@@ -290,6 +333,14 @@ static void broker_registry_on_state(struct db_connection *connection, void *own
 struct broker_registry *broker_registry_open(const struct broker_registry_options *options) {
   struct broker_registry *registry = memory_allocate_zeroed(1, sizeof *registry);
   registry->options = *options;
+  struct json_object *listeners = json_object_new_object();
+  size_t count = 0;
+  for (const struct endpoint *at = options->endpoints; at; at = at->next, count++) {
+    json_object_object_add(listeners, at->name, json_object_new_string(at->advertised));
+  }
+  registry->listeners = memory_copy_text(json_object_to_json_string(listeners));
+  json_object_put(listeners);
+  registry->own_numbers = memory_allocate_zeroed(count, sizeof *registry->own_numbers);
   registry->sent_statement = STATEMENT_LIST;
   registry->batch.on_result = broker_registry_on_result;
   registry->batch.on_done = broker_registry_on_done;
@@ -330,5 +381,7 @@ void broker_registry_close(struct broker_registry *registry) {
   registry->is_registered = false;
   db_connection_close(registry->connection);
   arena_release(&registry->arena);
+  free(registry->listeners);
+  free(registry->own_numbers);
   free(registry);
 }

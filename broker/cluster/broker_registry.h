@@ -16,13 +16,14 @@
 struct arena;
 struct control_statement;
 struct database;
+struct endpoint;
 struct broker_registry;
 
 struct broker_registry_options {
   const struct database *database;
   const char *broker_id;
-  const char *address; /* advertised "host:port" */
-  unsigned sessions;   /* PostgreSQL connections per broker */
+  const struct endpoint *endpoints; /* a non-empty list that outlives the registry */
+  unsigned sessions;                /* PostgreSQL connections per broker */
 };
 
 /* Connects and registers. The connection does not affect the broker's readiness. */
@@ -34,15 +35,19 @@ struct registration_list {
   struct broker_registration *entries; /* ordered by id */
 };
 
-/* A copy of the last loaded list, which may be passed to another thread. */
+/* The brokers that have a listener with the name of `endpoint`, with that listener's address and
+ * number. For NULL, all brokers with their first listener's. The result is a copy from the last
+ * loaded list, and may be passed to another thread. */
 struct registration_list broker_registry_list(const struct broker_registry *registry,
-                                              struct arena *arena);
+                                              const struct endpoint *endpoint, struct arena *arena);
 
 /* True once the broker has its numeric Kafka id, or has failed to register. */
 bool broker_registry_is_settled(const struct broker_registry *registry);
 
-/* The numeric id of this broker's advertised address; 0 until it is known. */
-int32_t broker_registry_own_number(const struct broker_registry *registry);
+/* The numeric id of the advertised address of one of this broker's endpoints; 0 until it is known.
+ */
+int32_t broker_registry_own_number(const struct broker_registry *registry,
+                                   const struct endpoint *endpoint);
 
 /* The permanent, random cluster id (KIP-78), as bytes and as URL-safe text. */
 struct cluster_identity {
@@ -66,7 +71,8 @@ bool broker_registry_has_left(const struct broker_registry *registry);
 
 void broker_registry_close(struct broker_registry *registry);
 
-/* Lists the registered brokers. registration_list_read() decodes the result; its strings point into
+/* Lists all registered brokers, with the address of the listener named $1 or, if a broker has no
+ * such listener, of its first. registration_list_read() decodes the result; its strings point into
  * the rows. */
 extern const struct control_statement broker_registry_query;
 struct registration_list registration_list_read(const PGresult *rows, struct arena *arena);

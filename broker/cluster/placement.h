@@ -12,10 +12,11 @@
 
 struct broker_registration {
   const char *id;
-  const char *address; /* advertised "host:port" */
-  int64_t started_at;  /* Unix microseconds */
-  int64_t last_seen;   /* likewise */
-  int32_t number;      /* permanent numeric id for this address, starting at 1 */
+  const char *address;  /* advertised "host:port" */
+  const char *listener; /* the name of the listener with that address; may be NULL */
+  int64_t started_at;   /* Unix microseconds */
+  int64_t last_seen;    /* likewise */
+  int32_t number;       /* permanent numeric id for this address, starting at 1 */
   bool is_alive;
 };
 

@@ -14,6 +14,7 @@
 #include <stdio.h>
 
 #include "base/report.h"
+#include "base/subnet.h"
 
 enum config_action {
   CONFIG_RUN,          /* pgcursusd ...              */
@@ -50,6 +51,40 @@ unsigned config_permission_of(const char *name);
 struct config_address {
   char *host; /* without the brackets of an IPv6 address */
   char *port; /* decimal */
+};
+
+/* The name of the listener that `listen`, `advertise` and `use_tls` describe. */
+#define CONFIG_DEFAULT_LISTENER "default"
+
+enum config_authentication {
+  CONFIG_AUTHENTICATION_DEFAULT,  /* required if the cluster requires it */
+  CONFIG_AUTHENTICATION_REQUIRED, /* likewise, but the broker does not start without enable_sasl */
+  CONFIG_AUTHENTICATION_NONE,     /* clients are the principal ANONYMOUS */
+};
+
+enum config_certificates {
+  CONFIG_CERTIFICATES_NONE,
+  CONFIG_CERTIFICATES_OPTIONAL,
+  CONFIG_CERTIFICATES_REQUIRED,
+};
+
+/* A client listener, with the values that it inherits from the top-level settings filled in. */
+struct config_listener {
+  char *name;
+  struct config_address address;
+  struct config_address advertise; /* a NULL part defaults to that of the bound address */
+  bool tls;
+  char *tls_cert_path, *tls_key_path, *tls_ca_path; /* "" = not set */
+  unsigned client_certificates;                     /* enum config_certificates */
+  unsigned authentication;                          /* enum config_authentication */
+  struct subnet *proxies;                           /* proxy_protocol_from */
+  unsigned proxy_count;
+};
+
+struct config_listeners {
+  struct config_listener *items;
+  unsigned count; /* at least 1 */
+  bool is_listed; /* false: `listeners` is empty, and the only item is the default listener */
 };
 
 struct config_user {
@@ -99,7 +134,7 @@ struct config {
   struct config_address http;   /* /live, /ready, /health, /metrics; host NULL = switched off */
   /* Address advertised to clients. A NULL part defaults to that of the bound address. */
   struct config_address advertise;
-  char *broker_id; /* "" = <advertised_host>-<port> */
+  char *broker_id; /* "" = <advertised_host or host name>-<port> */
   bool no_migrate;
   int64_t migration_wait_ms;
   unsigned log_level;  /* enum report_level */
@@ -124,6 +159,10 @@ struct config {
   bool enable_sasl;
   struct config_users sasl_users;
   bool allow_everyone_if_no_acl_found;
+
+  /* Listeners */
+  char *proxy_protocol_from;
+  struct config_listeners listeners;
 
   /* Connections, requests, streams */
   unsigned max_client_connections;

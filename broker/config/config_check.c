@@ -52,6 +52,7 @@ static bool check_file(const struct config *config, const char *name, const char
 }
 
 static bool check_tls(struct config *config, char **error) {
+  if (config->listeners.is_listed) return config_listeners_check(config, error);
   if (config->use_tls) {
     return check_file(config, "tls_cert_path", config->tls_cert_path, true, error) &&
            check_file(config, "tls_key_path", config->tls_key_path, true, error) &&

@@ -12,22 +12,38 @@
 
 #define MAX_DEPTH 8 /* YAML aliases can form cycles */
 
-/* The caller deletes the document when this returns true. */
-static bool load_document(const char *path, yaml_document_t *document, char **error) {
-  FILE *file = fopen(path, "re");
+/* Parses `file` or, if that is NULL, `text`. `source` names the input in errors. The caller deletes
+ * the document when this returns true. */
+static bool parse_document(FILE *file, const char *text, const char *source,
+                           yaml_document_t *document, char **error) {
   yaml_parser_t parser;
-  if (!file || !yaml_parser_initialize(&parser)) {
-    *error = memory_format("file %s: %s", path, strerror(errno));
-    if (file) fclose(file);
+  if (!yaml_parser_initialize(&parser)) {
+    *error = memory_format("%s: %s", source, strerror(errno));
     return false;
   }
-  yaml_parser_set_input_file(&parser, file);
+  if (file) {
+    yaml_parser_set_input_file(&parser, file);
+  } else {
+    yaml_parser_set_input_string(&parser, (const unsigned char *)text, strlen(text));
+  }
   bool is_loaded = yaml_parser_load(&parser, document);
   if (!is_loaded) {
-    *error = memory_format("file %s:%zu: %s", path, parser.problem_mark.line + 1,
+    *error = memory_format("%s:%zu: %s", source, parser.problem_mark.line + 1,
                            parser.problem ? parser.problem : "not YAML");
   }
   yaml_parser_delete(&parser);
+  return is_loaded;
+}
+
+static bool load_document(const char *path, yaml_document_t *document, char **error) {
+  FILE *file = fopen(path, "re");
+  if (!file) {
+    *error = memory_format("file %s: %s", path, strerror(errno));
+    return false;
+  }
+  char *source = memory_format("file %s", path);
+  bool is_loaded = parse_document(file, NULL, source, document, error);
+  free(source);
   fclose(file);
   return is_loaded;
 }
@@ -86,20 +102,20 @@ static struct json_object *json_of(yaml_document_t *document, int index, unsigne
 }
 
 /* Returns a list as JSON text, or NULL with `*error` set. */
-static char *list_text(yaml_document_t *document, int index, const char *path, char **error) {
+static char *list_text(yaml_document_t *document, int index, const char *source, char **error) {
   struct fault fault = {0};
   const yaml_node_t *node = yaml_document_get_node(document, index);
   if (!node || node->type != YAML_SEQUENCE_NODE) {
-    *error = memory_format("file %s:%zu: a list is expected", path,
-                           node ? node->start_mark.line + 1 : 1);
+    *error =
+        memory_format("%s:%zu: a list is expected", source, node ? node->start_mark.line + 1 : 1);
     return NULL;
   }
   struct json_object *list = json_of(document, index, 0, &fault);
   char *text = NULL;
   if (fault.what) {
-    *error = memory_format("file %s:%zu: %s", path, fault.line, fault.what);
+    *error = memory_format("%s:%zu: %s", source, fault.line, fault.what);
   } else {
-    text = memory_copy_text(json_object_to_json_string_ext(list, JSON_C_TO_STRING_PLAIN));
+    text = memory_copy_text(json_object_to_json_string_ext(list, JSON_C_TO_STRING_NOSLASHESCAPE));
   }
   json_object_put(list);
   return text;
@@ -114,7 +130,9 @@ static bool take_pair(struct config *config, yaml_document_t *document,
   int row = name ? config_setting_find(name) : -1;
   bool is_taken = false;
   if (row >= 0 && !text && config_is_list(&config_settings[row])) {
-    text = list = list_text(document, pair->value, path, error);
+    char *source = memory_format("file %s", path);
+    text = list = list_text(document, pair->value, source, error);
+    free(source);
   } else if (row >= 0 && !text) {
     *error = memory_format("%s: %s: one value is expected", origin, name);
   } else if (!name) {
@@ -147,11 +165,16 @@ bool config_file_load(struct config *config, const char *path, char **error) {
   return is_taken;
 }
 
-char *config_file_load_list(const char *path, char **error) {
+char *config_file_load_list(const char *value, const char *origin, char **error) {
   yaml_document_t document;
-  if (!load_document(path, &document, error)) return NULL;
-  char *text =
-      list_text(&document, 1, path, error); /* libyaml numbers nodes from 1, the root first */
-  yaml_document_delete(&document);
+  bool is_inline = value[strspn(value, " \t\n")] == '[';
+  char *source = is_inline ? memory_copy_text(origin) : memory_format("file %s", value);
+  char *text = NULL;
+  if (is_inline ? parse_document(NULL, value, source, &document, error)
+                : load_document(value, &document, error)) {
+    text = list_text(&document, 1, source, error); /* libyaml numbers the root 1 */
+    yaml_document_delete(&document);
+  }
+  free(source);
   return text;
 }

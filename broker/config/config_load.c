@@ -53,11 +53,18 @@ bool config_take(struct config *config, const char *name, const char *text,
   }
   if (*error) return false;
   if (source < before->source) return true;
-  /* In a flag or variable, a list is given as the path of a YAML file. */
-  bool names_file = config_is_list(&config_settings[row]) && text[0] != '[';
-  char *list = names_file ? config_file_load_list(text, error) : NULL;
-  if (names_file && !list) return false;
-  config_set_value(config, (unsigned)row, source, origin, names_file ? list : text);
+  if (source == CONFIG_FROM_FLAG && before->source == CONFIG_FROM_FLAG) {
+    config_warn(config, "%s is repeated, and only the last value is used%s", origin,
+                strcmp(config_settings[row].name, "listen") == 0
+                    ? "; use --listeners for several addresses"
+                    : "");
+  }
+  char *list = NULL;
+  if (config_is_list(&config_settings[row])) {
+    list = config_file_load_list(text, origin, error);
+    if (!list) return false;
+  }
+  config_set_value(config, (unsigned)row, source, origin, list ? list : text);
   free(list);
   return true;
 }

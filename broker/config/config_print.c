@@ -19,6 +19,8 @@ static const char *placeholder(const struct config_setting *setting) {
     case CONFIG_USERS:
     case CONFIG_GROUPS:
       return "FILE";
+    case CONFIG_LISTENERS:
+      return "LIST";
     case CONFIG_DURATION:
       return "DURATION";
     case CONFIG_NUMBER:

@@ -9,18 +9,19 @@
 #define CONFIG_ENVIRONMENT_PREFIX "PGCURSUS_"
 
 enum config_kind {
-  CONFIG_TEXT,     /* char *                                          */
-  CONFIG_DATABASE, /* char *, a connection string: shown masked       */
-  CONFIG_POLICY,   /* char *, "delete", "compact" or "delete,compact" */
-  CONFIG_PORT,     /* char *, a part of an address                    */
-  CONFIG_BOOLEAN,  /* bool                                            */
-  CONFIG_NUMBER,   /* int64_t, size_t or unsigned                     */
-  CONFIG_DURATION, /* int64_t milliseconds, written 30m, 1h30m, 5s    */
-  CONFIG_REAL,     /* double                                          */
-  CONFIG_CHOICE,   /* unsigned, the index into `choices`              */
-  CONFIG_ADDRESS,  /* struct config_address                           */
-  CONFIG_USERS,    /* struct config_users                             */
-  CONFIG_GROUPS,   /* struct config_groups                            */
+  CONFIG_TEXT,      /* char *                                          */
+  CONFIG_DATABASE,  /* char *, a connection string: shown masked       */
+  CONFIG_POLICY,    /* char *, "delete", "compact" or "delete,compact" */
+  CONFIG_PORT,      /* char *, a part of an address                    */
+  CONFIG_BOOLEAN,   /* bool                                            */
+  CONFIG_NUMBER,    /* int64_t, size_t or unsigned                     */
+  CONFIG_DURATION,  /* int64_t milliseconds, written 30m, 1h30m, 5s    */
+  CONFIG_REAL,      /* double                                          */
+  CONFIG_CHOICE,    /* unsigned, the index into `choices`              */
+  CONFIG_ADDRESS,   /* struct config_address                           */
+  CONFIG_USERS,     /* struct config_users                             */
+  CONFIG_GROUPS,    /* struct config_groups                            */
+  CONFIG_LISTENERS, /* struct config_listeners                         */
 };
 
 /* In ascending order of precedence. */
@@ -60,7 +61,8 @@ struct config_value {
 };
 
 static inline bool config_is_list(const struct config_setting *setting) {
-  return setting->kind == CONFIG_USERS || setting->kind == CONFIG_GROUPS;
+  return setting->kind == CONFIG_USERS || setting->kind == CONFIG_GROUPS ||
+         setting->kind == CONFIG_LISTENERS;
 }
 
 /* config_table.c */
@@ -95,6 +97,9 @@ bool config_take(struct config *config, const char *name, const char *text,
 enum config_parsed { CONFIG_PARSE_OK, CONFIG_PARSE_FAILED, CONFIG_PARSE_OUT_OF_RANGE };
 
 bool config_parse_boolean(const char *text, bool *value) __attribute__((warn_unused_result));
+/* Parses HOST:PORT. On failure returns false and keeps `*address`. */
+bool config_parse_address(const char *text, struct config_address *address)
+    __attribute__((warn_unused_result));
 /* Parses `text` into the setting's field. On failure sets `*problem` and keeps the field. */
 enum config_parsed config_value_parse(struct config *config, const struct config_setting *setting,
                                       const char *text, char **problem);
@@ -109,13 +114,25 @@ void config_list_free(struct config *config, const struct config_setting *settin
 /* Returns the JSON list of users with passwords masked. The caller frees it. */
 char *config_mask_users(const char *text) __attribute__((warn_unused_result));
 
+/* config_listeners.c */
+
+/* Returns NULL or an allocated error message. */
+char *config_listeners_parse(struct config *config, const char *text)
+    __attribute__((warn_unused_result));
+void config_listeners_free(struct config_listeners *listeners);
+/* Rejects invalid combinations in a non-empty `listeners`. */
+bool config_listeners_check(struct config *config, char **error)
+    __attribute__((warn_unused_result));
+
 /* config_file.c */
 
 bool config_file_load(struct config *config, const char *path, char **error)
     __attribute__((warn_unused_result));
-/* Reads a YAML list file as JSON text, which the caller frees. Returns NULL with `*error` set on
- * failure. */
-char *config_file_load_list(const char *path, char **error) __attribute__((warn_unused_result));
+/* Converts the flag or variable of a list setting to JSON text, which the caller frees. `value` is
+ * a YAML list in brackets, or the path of a YAML file. Returns NULL with `*error` set on failure.
+ */
+char *config_file_load_list(const char *value, const char *origin, char **error)
+    __attribute__((warn_unused_result));
 
 /* config_check.c */
 

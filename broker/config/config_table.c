@@ -56,12 +56,14 @@ const struct config_setting config_settings[] = {
         "\"off\"."),
     PORT_OF("health_check_port", http, "9080", 1, "Port of --http (Cursus's name for it)."),
     ROW(NULL, advertise, CONFIG_ADDRESS, CONFIG_MAY_BE_OFF, "",
-        "Address that clients are told to connect to. If empty, the bound address is used."),
+        "Address that clients are told to connect to. If empty, the bound address is used, or an "
+        "address of this host if that is a wildcard."),
     ROW_OF("advertised_client_host", advertise.host, CONFIG_TEXT, CONFIG_PART, "", 0, 0, NULL, NULL,
            "Host of --advertise (Cursus's name for it)."),
     PORT_OF("advertised_broker_port", advertise, "0", 0,
             "Port of --advertise (Cursus's name for it). 0 uses the port of --listen."),
-    TEXT(NULL, advertised_host, "localhost", "Host part of the default broker ID, HOST-PORT."),
+    TEXT(NULL, advertised_host, "",
+         "Host part of the default broker ID, HOST-PORT. If empty, the host name is used."),
     TEXT(NULL, broker_id, "",
          "Unique ID of this broker in the cluster. If empty, it is derived from --advertised-host "
          "and the port. Alias: --node-id."),
@@ -109,6 +111,16 @@ const struct config_setting config_settings[] = {
     ROW(NULL, sasl_users, CONFIG_USERS, CONFIG_RELOADABLE, "[]",
         "Static users: a list of {principal, password, permissions}; token is an alias of "
         "password. A user without permissions may do only what ACLs allow. As a flag or variable, "
+        "the path of a YAML file."),
+
+    /* Listeners inherit from the rows above, which must therefore be parsed first. */
+    TEXT("Listeners", proxy_protocol_from, "",
+         "Comma-separated addresses or CIDR ranges of load balancers. Their connections must begin "
+         "with a PROXY protocol v2 header."),
+    ROW(NULL, listeners, CONFIG_LISTENERS, 0, "[]",
+        "Client listeners, instead of --listen and --advertise: a list of {name, address, "
+        "advertise, tls, client_certificates, tls_cert_path, tls_key_path, tls_ca_path, "
+        "authentication, proxy_protocol_from}. As a flag or variable, a YAML list in brackets or "
         "the path of a YAML file."),
 
     NUMBER("Clients", max_client_connections, "1000", 1, 1000000,

@@ -158,20 +158,27 @@ static bool split_address(char *text, char **host, char **port) {
   return !strchr(text, ':') && !strpbrk(text, " \t/");
 }
 
+bool config_parse_address(const char *text, struct config_address *address) {
+  char *copy = memory_copy_text(text), *host, *port;
+  bool is_valid = split_address(copy, &host, &port);
+  if (is_valid) {
+    replace_text(&address->host, host);
+    replace_text(&address->port, port);
+  }
+  free(copy);
+  return is_valid;
+}
+
 static enum config_parsed parse_address(struct config_address *field,
                                         const struct config_setting *setting, const char *text,
                                         char **problem) {
-  char *copy = memory_copy_text(text), *host = NULL, *port = NULL;
-  bool is_off = (setting->flags & CONFIG_MAY_BE_OFF) && (!*text || strcasecmp(text, "off") == 0);
-  bool is_valid = is_off || split_address(copy, &host, &port);
-  if (is_valid) {
-    replace_text(&field->host, host);
-    replace_text(&field->port, port);
-  } else {
-    *problem = memory_format("\"%s\" is not HOST:PORT", text);
+  if ((setting->flags & CONFIG_MAY_BE_OFF) && (!*text || strcasecmp(text, "off") == 0)) {
+    replace_text(&field->host, NULL);
+    return replace_text(&field->port, NULL);
   }
-  free(copy);
-  return is_valid ? CONFIG_PARSE_OK : CONFIG_PARSE_FAILED;
+  if (config_parse_address(text, field)) return CONFIG_PARSE_OK;
+  *problem = memory_format("\"%s\" is not HOST:PORT", text);
+  return CONFIG_PARSE_FAILED;
 }
 
 /* ------------------------------------------------------------------ all kinds */
@@ -203,6 +210,9 @@ enum config_parsed config_value_parse(struct config *config, const struct config
     case CONFIG_GROUPS:
       *problem = config_list_parse(config, setting, text);
       break;
+    case CONFIG_LISTENERS:
+      *problem = config_listeners_parse(config, text);
+      break;
   }
   return *problem ? CONFIG_PARSE_FAILED : CONFIG_PARSE_OK;
 }
@@ -223,6 +233,9 @@ void config_value_free(struct config *config, const struct config_setting *setti
     case CONFIG_USERS:
     case CONFIG_GROUPS:
       config_list_free(config, setting);
+      break;
+    case CONFIG_LISTENERS:
+      config_listeners_free(field);
       break;
     default:
       break;

@@ -229,6 +229,7 @@ void connection_close(struct connection *connection, const char *reason) {
   connection_move(connection, CONNECTION_CLOSED);
   ev_io_stop(loop, &connection->watcher);
   ev_timer_stop(loop, &connection->timer);
+  proxy_reader_stop(connection);
   admission_leave(connection);
   admission_note_full(connection, false);
   list_as_unread(connection, false);
@@ -249,6 +250,10 @@ void connection_close(struct connection *connection, const char *reason) {
 
 struct memory_account *connection_account(const struct connection *connection) {
   return connection->account;
+}
+
+const struct endpoint *connection_endpoint(const struct connection *connection) {
+  return connection->endpoint;
 }
 
 const char *connection_peer(const struct connection *connection) {

@@ -14,6 +14,7 @@
 #include "base/slice.h"
 
 struct connection;
+struct endpoint;
 struct memory_account;
 
 struct connection_handler {
@@ -103,7 +104,10 @@ void connection_close(struct connection *connection, const char *reason);
  * memory budget does not count. */
 void connection_set_deadline(struct connection *connection, int64_t milliseconds);
 
-/* "address:port" of the peer, for logs. */
+/* The endpoint that accepted the connection (net/endpoint.h). */
+const struct endpoint *connection_endpoint(const struct connection *connection);
+
+/* "address:port" of the client: the one in the PROXY protocol header, or else the socket's peer. */
 const char *connection_peer(const struct connection *connection);
 
 /* Copies the common name of the client certificate into `name` (`size` bytes), or "" if there is

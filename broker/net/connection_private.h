@@ -4,11 +4,13 @@
  *   connection.c         states, deadlines, the socket watcher, closing
  *   connection_input.c   reading, the input block, delivery to the front end
  *   connection_output.c  the output queue
+ *   proxy_reader.c       the PROXY protocol header
  *   admission.c          admission control during a memory shortage */
 #ifndef PGCURSUS_NET_CONNECTION_PRIVATE_H
 #define PGCURSUS_NET_CONNECTION_PRIVATE_H
 
 #include <ev.h>
+#include <sys/socket.h>
 
 #include "net/budget.h"
 #include "net/connection.h"
@@ -103,6 +105,8 @@ struct connection {
   bool is_untrusted;
   int64_t accepted_us;
   struct origin *origin; /* source address */
+  struct endpoint *endpoint;
+  struct proxy_reader *proxy_reader; /* set while the PROXY protocol header is awaited */
   void (*on_released)(struct connection *connection, void *listener);
   void *listener;
 };
@@ -180,6 +184,19 @@ void connection_drop_input(struct connection *connection);
 
 void connection_flush(struct connection *connection);
 void connection_drop_output(struct connection *connection);
+
+/* proxy_reader.c */
+
+/* Receives the client's address (see struct proxy_header), unless `problem`, static text, is set.
+ */
+typedef void proxy_reader_done(struct connection *connection, const struct sockaddr_storage *source,
+                               const char *problem);
+/* Reads the header of a connection in state CONNECTION_NEW. Calls `on_done` later, unless the
+ * connection closes first. */
+void proxy_reader_start(struct connection *connection, int64_t timeout_ms,
+                        proxy_reader_done *on_done);
+/* Does nothing if no header is awaited. */
+void proxy_reader_stop(struct connection *connection);
 
 /* admission.c */
 

@@ -19,7 +19,6 @@
 #include "base/memory.h"
 #include "base/metrics.h"
 #include "base/report.h"
-#include "net/acceptor.h"
 #include "net/connection_private.h"
 #include "net/socket.h"
 
@@ -45,8 +44,9 @@ struct origin {
 struct listener {
   struct ev_loop *loop;
   struct net_context *context;
-  struct listener_options options; /* host and port are not kept */
-  struct acceptor acceptor;
+  struct listener_options options;
+  struct endpoint *endpoints;
+  bool is_stopped;
 
   struct connection *connections;
   unsigned connection_count;
@@ -54,6 +54,9 @@ struct listener {
   int64_t login_timeout_us;     /* 0: none */
   ev_timer login_timer;         /* fires by the oldest one's deadline */
   struct origin *origins;
+  /* The origin of a proxy's connections that have no client address, or none yet. It is not in
+   * `origins`, and max_connections_per_address does not apply to it. */
+  struct origin proxies;
 
   bool was_full;                /* as last logged */
   unsigned rejected_while_full; /* rejected or evicted since then */
@@ -84,7 +87,8 @@ static void count_rejection(const char *reason) {
     rejections = metric_counter(
         "pgcursus_connections_rejected_total",
         "Client connections rejected or closed, by reason: full (max_client_connections), address "
-        "(max_connections_per_address), evicted (unused and replaced by a new connection) or login "
+        "(max_connections_per_address), evicted (unused and replaced by a new connection), proxy "
+        "(invalid or missing PROXY protocol header) or login "
         "(authentication timed out).",
         "reason", NULL);
   }
@@ -151,47 +155,59 @@ static void note_full(struct listener *listener) {
   report_event(REPORT_WARN,
                "connection limit reached; new connections evict unused ones or are "
                "rejected (see max_client_connections)",
-               "address", listener->acceptor.address, "connections", count, NULL);
+               "address", listener_address(listener), "connections", count, NULL);
 }
 
 /* Logs recovery only once a tenth of the slots is free, so that a broker at its limit does not log
  * for every connection. */
 static void note_room(struct listener *listener) {
   unsigned max = listener->options.max_connections;
-  if (!listener->was_full || !listener->acceptor.socket_count ||
+  if (!listener->was_full || listener->is_stopped ||
       listener->connection_count > max - (max + 9) / 10)
     return;
   char count[16];
   snprintf(count, sizeof count, "%u", listener->rejected_while_full);
   report_event(REPORT_INFO, "connection count is below the limit again", "address",
-               listener->acceptor.address, "rejected", count, NULL);
+               listener_address(listener), "rejected", count, NULL);
   listener->was_full = false;
   listener->rejected_while_full = 0;
 }
 
-/* Finds a slot for a new connection, which is already counted in `origin`. Returns NULL, or the
- * reason for rejecting the connection.
- *
- * At a limit, an untrusted connection is evicted so that idle sockets cannot lock clients out: the
+/* At a limit, an untrusted connection is evicted so that idle sockets cannot lock clients out: the
  * oldest from the same origin, or else the oldest overall. A connection flood thus evicts its own
  * connections. */
+static bool evict(struct connection *victim) {
+  if (!victim) return false;
+  count_rejection("evicted");
+  connection_close(victim, "evicted by a new connection");
+  return true;
+}
+
+static bool origin_is_full(const struct listener *listener, const struct origin *origin) {
+  unsigned max = listener->options.max_connections_per_address;
+  return max && origin != &listener->proxies && origin->connection_count > max;
+}
+
+/* Finds a slot in a full origin for a new connection, which is counted there but not yet listed as
+ * untrusted. Returns NULL, or the reason for rejecting the connection. */
+static const char *make_room_in_origin(const struct origin *origin) {
+  if (evict(origin->untrusted)) return NULL;
+  count_rejection("address");
+  return "max_connections_per_address reached";
+}
+
+/* Likewise for all limits. */
 static const char *make_room(struct listener *listener, int fd, const struct origin *origin) {
   const struct listener_options *options = &listener->options;
   bool is_full = listener->connection_count >= options->max_connections ||
                  (options->descriptor_limit && (unsigned)fd >= options->descriptor_limit);
-  bool address_is_full = options->max_connections_per_address &&
-                         origin->connection_count > options->max_connections_per_address;
-  if (!is_full && !address_is_full) return NULL;
   if (is_full) note_full(listener);
-  struct connection *victim = origin->untrusted;
-  if (!victim && !address_is_full) victim = listener->untrusted;
-  if (victim) {
-    count_rejection("evicted");
-    connection_close(victim, "evicted by a new connection");
-    return NULL;
-  }
-  count_rejection(address_is_full ? "address" : "full");
-  return address_is_full ? "max_connections_per_address reached" : "max_client_connections reached";
+  if (origin_is_full(listener, origin)) return make_room_in_origin(origin);
+  if (!is_full) return NULL;
+  if (origin != &listener->proxies && evict(origin->untrusted)) return NULL;
+  if (evict(listener->untrusted)) return NULL;
+  count_rejection("full");
+  return "max_client_connections reached";
 }
 
 static void network_of(const struct sockaddr_storage *address, uint8_t network[8]) {
@@ -203,9 +219,13 @@ static void network_of(const struct sockaddr_storage *address, uint8_t network[8
   }
 }
 
-/* Finds or creates the origin and increments its connection count. */
+/* Finds or creates the origin and increments its connection count. NULL stands for a proxy. */
 static struct origin *enter_origin(struct listener *listener,
                                    const struct sockaddr_storage *address) {
+  if (!address) {
+    listener->proxies.connection_count++;
+    return &listener->proxies;
+  }
   uint8_t network[8];
   network_of(address, network);
   struct origin *origin;
@@ -220,7 +240,7 @@ static struct origin *enter_origin(struct listener *listener,
 }
 
 static void leave_origin(struct listener *listener, struct origin *origin) {
-  if (--origin->connection_count) return;
+  if (--origin->connection_count || origin == &listener->proxies) return;
   HASH_DEL(listener->origins, origin);
   free(origin);
 }
@@ -233,35 +253,92 @@ static void on_connection_released(struct connection *connection, void *context)
   leave_origin(listener, connection->origin);
   DL_DELETE2(listener->connections, connection, list_prev, list_next);
   listener->connection_count--;
+  connection->endpoint->connection_count--;
   note_room(listener);
 }
 
-static void add_connection(struct listener *listener, int fd, const char *peer,
-                           struct origin *origin) {
-  struct connection_options options = {.fd = fd,
-                                       .ops = &transport_plain,
-                                       .peer = memory_copy_text(peer),
-                                       .write_timeout_ms = listener->options.write_timeout_ms,
-                                       .on_released = on_connection_released,
-                                       .listener = listener};
-  if (listener->options.tls) {
-    options.ops =
-        transport_tls_accept(listener->options.tls, fd, options.peer, &options.transport_state);
-    if (!options.ops) {
-      report_event(REPORT_WARN, "no memory for TLS", "peer", peer, NULL);
-      close(fd);
-      free(options.peer);
-      leave_origin(listener, origin);
+/* Starts TLS and passes the connection to the front end. */
+static void start_connection(struct listener *listener, struct connection *connection) {
+  if (connection->endpoint->tls) {
+    void *state;
+    const struct transport_ops *ops =
+        transport_tls_accept(connection->endpoint->tls, connection->fd, connection->peer, &state);
+    if (!ops) {
+      report_event(REPORT_WARN, "no memory for TLS", "peer", connection->peer, NULL);
+      connection_close(connection, "no memory for TLS");
       return;
     }
+    connection->ops = ops;
+    connection->transport_state = state;
   }
+  listener->options.on_accept(connection, listener->options.context);
+  if (connection->state == CONNECTION_NEW) connection_close(connection, "no front end attached");
+}
+
+/* Moves a proxy's connection, which is still untrusted, to its client's address. Returns NULL, or
+ * the reason for rejecting it. */
+static const char *move_to_client(struct listener *listener, struct connection *connection,
+                                  const struct sockaddr_storage *address) {
+  char peer[SOCKET_ADDRESS_SIZE];
+  socket_format_address(address, sizeof *address, peer);
+  free(connection->peer);
+  connection->peer = memory_copy_text(peer);
+  struct origin *origin = enter_origin(listener, address);
+  const char *problem = origin_is_full(listener, origin) ? make_room_in_origin(origin) : NULL;
+  DL_DELETE2(connection->origin->untrusted, connection, sibling_prev, sibling_next);
+  leave_origin(listener, connection->origin);
+  connection->origin = origin;
+  DL_APPEND2(origin->untrusted, connection, sibling_prev, sibling_next);
+  return problem;
+}
+
+static void on_proxy_header(struct connection *connection, const struct sockaddr_storage *source,
+                            const char *problem) {
+  struct listener *listener = connection->listener;
+  if (problem) {
+    count_rejection("proxy");
+  } else if (listener->is_stopped) {
+    problem = "the broker is shutting down";
+  } else if (source->ss_family != AF_UNSPEC) {
+    problem = move_to_client(listener, connection, source);
+  }
+  if (!problem) {
+    start_connection(listener, connection);
+    return;
+  }
+  report_event(REPORT_INFO, "rejecting a connection", "peer", connection->peer, "listener",
+               connection->endpoint->name, "reason", problem, NULL);
+  connection_close(connection, problem);
+}
+
+static void add_connection(struct endpoint *endpoint, int fd, const char *peer,
+                           struct origin *origin) {
+  struct listener *listener = endpoint->listener;
+  const struct connection_options options = {.fd = fd,
+                                             .ops = &transport_plain,
+                                             .peer = memory_copy_text(peer),
+                                             .write_timeout_ms = listener->options.write_timeout_ms,
+                                             .on_released = on_connection_released,
+                                             .listener = listener};
   struct connection *connection = connection_create(listener->context, &options);
   connection->origin = origin;
+  connection->endpoint = endpoint;
   add_untrusted(listener, connection);
   DL_APPEND2(listener->connections, connection, list_prev, list_next);
   listener->connection_count++;
-  listener->options.on_accept(connection, listener->options.context);
-  if (connection->state == CONNECTION_NEW) connection_close(connection, "no front end attached");
+  endpoint->connection_count++;
+  if (origin == &listener->proxies) {
+    proxy_reader_start(connection, listener->options.proxy_timeout_ms, on_proxy_header);
+  } else {
+    start_connection(listener, connection);
+  }
+}
+
+static bool is_proxy(const struct endpoint *endpoint, const struct sockaddr_storage *address) {
+  for (unsigned i = 0; i < endpoint->proxy_count; i++) {
+    if (subnet_contains(&endpoint->proxies[i], address)) return true;
+  }
+  return false;
 }
 
 /* If a socket's descriptor is above the limit, moves it to the descriptor that an eviction has just
@@ -280,47 +357,55 @@ static int renumber_socket(const struct listener *listener, int fd) {
  * listen queue could not try another broker. */
 static void on_accept(void *owner, int fd, const struct sockaddr_storage *address,
                       socklen_t length) {
-  struct listener *listener = owner;
+  struct endpoint *endpoint = owner;
+  struct listener *listener = endpoint->listener;
   char peer[SOCKET_ADDRESS_SIZE];
   socket_format_address(address, length, peer);
-  struct origin *origin = enter_origin(listener, address);
+  struct origin *origin = enter_origin(listener, is_proxy(endpoint, address) ? NULL : address);
   const char *problem = make_room(listener, fd, origin);
   if (!problem) {
     set_socket_options(fd);
-    add_connection(listener, renumber_socket(listener, fd), peer, origin);
+    add_connection(endpoint, renumber_socket(listener, fd), peer, origin);
     return;
   }
-  report_event(REPORT_INFO, "rejecting a connection", "peer", peer, "reason", problem, NULL);
+  report_event(REPORT_INFO, "rejecting a connection", "peer", peer, "listener", endpoint->name,
+               "reason", problem, NULL);
   leave_origin(listener, origin);
   close(fd);
 }
 
-struct listener *listener_open(struct ev_loop *loop, const struct listener_options *options,
-                               char **reason) {
+struct listener *listener_open(struct ev_loop *loop, const struct listener_options *options) {
   struct listener *listener = memory_allocate_zeroed(1, sizeof *listener);
   listener->loop = loop;
   listener->context = net_context_create(loop, options->budget);
   listener->options = *options;
-  listener->options.host = listener->options.port = NULL;
   ev_timer_init(&listener->login_timer, on_login_timer, 0., 0.);
   listener->login_timer.data = listener;
-  listener->acceptor.on_accept = on_accept;
-  listener->acceptor.owner = listener;
-  if (!acceptor_open(&listener->acceptor, loop, options->host, options->port, true, reason)) {
-    net_context_free(listener->context);
-    free(listener);
-    return NULL;
-  }
   return listener;
 }
 
+bool listener_bind(struct listener *listener, struct endpoint *endpoint, const char *host,
+                   const char *port, char **reason) {
+  struct acceptor *acceptor = &endpoint->acceptor;
+  acceptor->on_accept = on_accept;
+  acceptor->owner = endpoint;
+  if (!acceptor_open(acceptor, listener->loop, host, port, true, reason)) return false;
+  endpoint->listener = listener;
+  endpoint->is_local = true;
+  for (unsigned i = 0; i < acceptor->socket_count; i++) {
+    if (!socket_is_local(acceptor->sockets[i].fd)) endpoint->is_local = false;
+  }
+  LL_APPEND(listener->endpoints, endpoint);
+  return true;
+}
+
 const char *listener_address(const struct listener *listener) {
-  return listener->acceptor.address;
+  return listener->endpoints->acceptor.address;
 }
 
 bool listener_is_local(const struct listener *listener) {
-  for (unsigned i = 0; i < listener->acceptor.socket_count; i++) {
-    if (!socket_is_local(listener->acceptor.sockets[i].fd)) return false;
+  for (const struct endpoint *endpoint = listener->endpoints; endpoint; endpoint = endpoint->next) {
+    if (!endpoint->is_local) return false;
   }
   return true;
 }
@@ -330,7 +415,10 @@ unsigned listener_connection_count(const struct listener *listener) {
 }
 
 void listener_stop(struct listener *listener) {
-  acceptor_stop(&listener->acceptor);
+  listener->is_stopped = true;
+  for (struct endpoint *endpoint = listener->endpoints; endpoint; endpoint = endpoint->next) {
+    acceptor_stop(&endpoint->acceptor);
+  }
 }
 
 /* Closing a connection removes it from the list, and may close others. */

@@ -1,4 +1,5 @@
-/* The client listener: accepts connections up to a limit and passes them to a front end.
+/* The client listener: accepts connections on one or more endpoints, up to common limits, and
+ * passes them to a front end.
  *
  * A connection is untrusted until the front end calls listener_trust(). At the limit, a new
  * connection evicts an untrusted one. If there is none, it is accepted and closed, so that the
@@ -11,14 +12,12 @@
 
 #include "net/budget.h"
 #include "net/connection.h"
+#include "net/endpoint.h"
 
 struct ev_loop;
 struct listener;
-struct tls_server;
 
 struct listener_options {
-  const char *host; /* name or address; "*" or "" means every address */
-  const char *port; /* decimal; "0" lets the system choose */
   unsigned max_connections;
   /* Per IPv4 address or IPv6 /64; 0 = no limit. */
   unsigned max_connections_per_address;
@@ -26,19 +25,24 @@ struct listener_options {
   unsigned descriptor_limit;
   /* A client that reads no queued output for this long is disconnected. */
   int64_t write_timeout_ms;
+  int64_t proxy_timeout_ms; /* for the PROXY protocol header */
   struct memory_budget *budget;
-  struct tls_server *tls; /* NULL: plain sockets. Outlives the listener */
   /* Called for each new connection; must attach a handler. */
   void (*on_accept)(struct connection *connection, void *context);
   void *context;
 };
 
-/* Binds (SO_REUSEADDR, SO_REUSEPORT) and starts accepting. On failure returns NULL and sets
- * `*reason`, which the caller frees. */
-struct listener *listener_open(struct ev_loop *loop, const struct listener_options *options,
-                               char **reason) __attribute__((warn_unused_result));
+/* Creates a listener without endpoints. */
+struct listener *listener_open(struct ev_loop *loop, const struct listener_options *options)
+    __attribute__((returns_nonnull, warn_unused_result));
 
-/* The bound "host:port". */
+/* Binds an endpoint (SO_REUSEADDR, SO_REUSEPORT) and starts accepting on it. `host` is a name or an
+ * address; "*" or "" means every address. `port` is decimal; "0" lets the system choose. On failure
+ * returns false and sets `*reason`, which the caller frees. */
+bool listener_bind(struct listener *listener, struct endpoint *endpoint, const char *host,
+                   const char *port, char **reason) __attribute__((warn_unused_result));
+
+/* The bound "host:port" of the first endpoint. */
 const char *listener_address(const struct listener *listener);
 
 /* True if all sockets are bound to loopback addresses. */

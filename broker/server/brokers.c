@@ -4,6 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "net/endpoint.h"
 #include "server/request.h"
 
 static struct broker broker_of(int32_t number, const char *address) {
@@ -29,18 +30,23 @@ static const struct broker *brokers_find(const struct broker_list *brokers, int3
   return NULL;
 }
 
+int32_t brokers_own_number(const struct request *request) {
+  return broker_registry_own_number(request->front_end->services.broker_registry,
+                                    request->endpoint);
+}
+
 const struct broker_list *brokers_list(struct request *request) {
   const struct front_end *front_end = request->front_end;
   struct broker_list *list = arena_allocate_zeroed(&request->arena, sizeof *list);
   if (request->config->enabled_distribution)
-    list->registrations =
-        broker_registry_list(front_end->services.broker_registry, &request->arena);
+    list->registrations = broker_registry_list(front_end->services.broker_registry,
+                                               request->endpoint, &request->arena);
   struct broker *brokers =
       arena_allocate(&request->arena, (list->registrations.count + 1) * sizeof *brokers);
   list->all = brokers;
   list->count = 1;
-  int32_t own_id = broker_registry_own_number(front_end->services.broker_registry);
-  brokers[0] = broker_of(own_id, front_end->services.advertised);
+  int32_t own_id = brokers_own_number(request);
+  brokers[0] = broker_of(own_id, request->endpoint->advertised);
   for (size_t i = 0; i < list->registrations.count; i++) {
     const struct broker_registration *entry = &list->registrations.entries[i];
     if (!entry->is_alive || brokers_find(list, entry->number)) continue;

@@ -1,5 +1,6 @@
 /* The cluster as advertised to clients. Each advertised address counts as one broker with a
- * permanent id, so processes behind one load balancer appear as one. */
+ * permanent id, so processes behind one load balancer appear as one. As in Kafka, a client sees
+ * the addresses of the listener on which it came, and only the brokers that have that listener. */
 #ifndef PGCURSUS_SERVER_BROKERS_H
 #define PGCURSUS_SERVER_BROKERS_H
 
@@ -27,6 +28,9 @@ struct broker_list {
 };
 
 const struct broker_list *brokers_list(struct request *request);
+
+/* The numeric id of this broker on the request's listener; 0 until the broker has registered. */
+int32_t brokers_own_number(const struct request *request);
 
 /* The leader of a partition, and the coordinator of a group or transactional id. These only improve
  * locality: any broker can serve any request. */

@@ -433,6 +433,16 @@ static void client_take_certificate(struct client *client) {
   }
 }
 
+/* A client on a listener without authentication is ANONYMOUS, as in Kafka. Its connection remains
+ * subject to eviction until it has sent a request. */
+static struct identity *client_first_identity(const struct connection *connection) {
+  struct identity *identity = identity_create(connection_peer(connection));
+  if (!connection_endpoint(connection)->allows_anonymous) return identity;
+  struct identity *anonymous = identity_authenticate(identity, "ANONYMOUS", IDENTITY_LISTENER);
+  identity_release(identity);
+  return anonymous;
+}
+
 void client_accept(struct connection *connection, void *context) {
   static const struct connection_handler handler = {
       .on_input = client_on_input,
@@ -445,7 +455,7 @@ void client_accept(struct connection *connection, void *context) {
   struct client *client = memory_allocate_zeroed(1, front_end->protocol->client_size);
   client->front_end = front_end;
   client->connection = connection;
-  client->identity = identity_create(connection_peer(connection));
+  client->identity = client_first_identity(connection);
   DL_APPEND(front_end->clients, client);
   connection_attach(connection, &handler, client);
   client_take_certificate(client);

@@ -21,6 +21,7 @@ struct bucket_watch;
 struct client;
 struct connection;
 struct control;
+struct endpoint;
 struct ev_loop;
 struct fetcher_services;
 struct group_topics;
@@ -65,7 +66,7 @@ struct services {
   struct worker_pool *workers;
   struct worker_pool *schema_workers; /* for schemas and regular expressions */
   struct memory_budget *budget;
-  const char *advertised; /* "host:port" */
+  const struct endpoint *endpoints; /* a non-empty list; see net/endpoint.h */
   const char *broker_id;
 };
 

@@ -23,6 +23,8 @@ struct request *request_begin_detached(struct client *client, struct memory_acco
   request->client = client;
   request->identity = identity_retain(client->identity);
   request->front_end = front_end;
+  request->endpoint =
+      client->connection ? connection_endpoint(client->connection) : front_end->services.endpoints;
   request->config = config_retain(front_end->services.config);
   request->account = account;
   memory_account_begin_request(account);
@@ -40,7 +42,10 @@ struct request *request_begin(struct client *client, size_t size) {
   request->order = client->expected.order;
   DL_APPEND(client->requests, request);
   client->request_count++;
-  if (!users_must_log_in(client->front_end->services.users)) listener_trust(client->connection);
+  if (request->endpoint->allows_anonymous ||
+      !users_must_log_in(client->front_end->services.users)) {
+    listener_trust(client->connection);
+  }
   return request;
 }
 

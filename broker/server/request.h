@@ -36,7 +36,8 @@ struct request {
   struct client *client;     /* NULL: disconnected */
   struct identity *identity; /* never NULL; the only basis for authorization */
   struct front_end *front_end;
-  struct config *config; /* a reference, so that it survives a reload */
+  const struct endpoint *endpoint; /* on which the client came; the first one for an HTTP request */
+  struct config *config;           /* a reference, so that it survives a reload */
   struct arena arena;
   struct memory_account *account;
   size_t charged;              /* bytes of input and records, charged to `account` */

@@ -43,6 +43,9 @@ static const struct sniff_foreign {
     {"PATC", 4, "it looks like HTTP", respond_http},
     {"PRI ", 4, "it looks like HTTP", respond_http},
     {{0x16, 0x03}, 2, "it looks like TLS, which is off here (see use_tls)", NULL},
+    {"\r\n\r\n", 4,
+     "it looks like the PROXY protocol, but the address is not in proxy_protocol_from", NULL},
+    {"PROX", 4, "it looks like PROXY protocol version 1, which is not supported", NULL},
     {{0xBA, 0x7C}, 2, "it looks like an old Cursus client, from before CRS2", respond_text},
     /* A length prefix below 16 MiB. */
     {{0x00}, 1, "it looks like an old Cursus client, from before CRS2", respond_text},

@@ -35,15 +35,20 @@ CREATE TABLE pgcursus_internal.broker_registrations (
   broker_id  text        COLLATE "C" NOT NULL PRIMARY KEY
                          CHECK (octet_length(broker_id) BETWEEN 1 AND 300),
   lock_key   int         GENERATED ALWAYS AS IDENTITY UNIQUE,  -- Second key of its advisory lock.
-  address    text        NOT NULL,                             -- Advertised host:port.
+  address    text        NOT NULL,                             -- Advertised host:port of its first listener.
+  listeners  jsonb       NOT NULL DEFAULT '{}',                -- Advertised host:port by listener name.
   started_at timestamptz NOT NULL DEFAULT clock_timestamp(),   -- When it registered.
   lost_at    timestamptz                                       -- When it was found dead, or NULL.
 );
 
--- Numeric broker IDs for Kafka and SRWV. A number belongs to its advertised address permanently.
+-- Numeric broker IDs for Kafka and SRWV. On each listener, a number belongs to its advertised
+-- address permanently.
 CREATE TABLE pgcursus_internal.broker_numbers (
-  address text COLLATE "C" NOT NULL PRIMARY KEY,    -- Advertised host:port.
-  number  int  NOT NULL UNIQUE CHECK (number >= 1)  -- Broker ID.
+  address  text COLLATE "C" NOT NULL,                    -- Advertised host:port.
+  number   int  NOT NULL CHECK (number >= 1),            -- Broker ID.
+  listener text COLLATE "C" NOT NULL DEFAULT 'default',  -- Listener name.
+  PRIMARY KEY (listener, address),
+  UNIQUE (listener, number)
 );
 
 -- A SCRAM credential (RFC 5802) in the format of RFC 5803: MECHANISM$ITERATIONS:SALT$STOREDKEY:SERVERKEY,

@@ -213,9 +213,11 @@ class Broker:
 
     def __init__(self, dsn, log_path, wait=True, descriptors=None, **settings):
         self.dsn, self.log_path = dsn, pathlib.Path(log_path)
-        command = [BROKER, "--database", dsn, "--listen", "127.0.0.1:0", "--http", "127.0.0.1:0"]
-        command += ["--log-format", "json"]
-        for name, value in settings.items():
+        command = [BROKER, "--database", dsn]
+        defaults = {"http": "127.0.0.1:0", "log_format": "json"}
+        if "listeners" not in settings:
+            defaults["listen"] = "127.0.0.1:0"
+        for name, value in (defaults | settings).items():
             command += ["--" + name.replace("_", "-"), str(value).lower() if isinstance(value, bool) else str(value)]
         environment = os.environ | {"UBSAN_OPTIONS": "print_stacktrace=1", "ASAN_OPTIONS": "detect_leaks=1"}
 

@@ -28,8 +28,8 @@ static CONTROL_STATEMENT(
 /* ------------------------------------------------------------------ response sections */
 
 static void append_brokers(struct api_call *call, struct buffer *out) {
-  struct registration_list registrations =
-      broker_registry_list(call->request.front_end->services.broker_registry, &call->request.arena);
+  struct registration_list registrations = broker_registry_list(
+      call->request.front_end->services.broker_registry, NULL, &call->request.arena);
   buffer_append_text(out, "\"brokers\":[");
   for (size_t i = 0; i < registrations.count; i++) {
     const struct broker_registration *registration = &registrations.entries[i];

@@ -49,7 +49,8 @@ static bool standby_is_missing(struct situation *at) {
 
 static bool broker_is_down(struct situation *at) {
   struct arena arena = {0};
-  struct registration_list registrations = broker_registry_list(at->parts->broker_registry, &arena);
+  struct registration_list registrations =
+      broker_registry_list(at->parts->broker_registry, NULL, &arena);
   bool is_lost = false;
   for (size_t i = 0; i < registrations.count && !is_lost; i++) {
     is_lost = !registrations.entries[i].is_alive;

@@ -9,6 +9,7 @@
 #include "base/text.h"
 #include "cluster/broker_registry.h"
 #include "cluster/placement.h"
+#include "net/endpoint.h"
 #include "protocol/crs2/call.h"
 #include "protocol/crs2/commands.h"
 #include "protocol/crs2/crs2.h"
@@ -255,10 +256,10 @@ void handle_elect_leader(struct call *call) {
 void handle_find_coordinator(struct call *call) {
   const struct arguments *given = &call->arguments;
   const struct crs2 *crs2 = call_crs2(call);
-  const char *id = "standalone", *address = crs2->base.services.advertised;
+  const char *id = "standalone", *address = call->request.endpoint->advertised;
   if (call->request.config->enabled_distribution) {
-    struct registration_list registrations =
-        broker_registry_list(crs2->base.services.broker_registry, &call->request.arena);
+    struct registration_list registrations = broker_registry_list(
+        crs2->base.services.broker_registry, call->request.endpoint, &call->request.arena);
     const struct broker_registration *registration =
         placement_choose(registrations.entries, registrations.count,
                          given->group.length ? given->group : given->transactional_id);

@@ -6,6 +6,7 @@
 
 #include "base/hash.h"
 #include "base/text.h"
+#include "net/endpoint.h"
 #include "protocol/crs2/commands.h"
 #include "protocol/crs2/crs2.h"
 #include "protocol/crs2/fields.h"
@@ -59,7 +60,7 @@ static void publish_acknowledge(struct publish *publish, int64_t last_offset) {
                        ",\"producer_epoch\":%lld,\"seq_start\":%lld,\"seq_end\":%lld,\"leader\":",
                        (long long)publish->producer_epoch, (long long)publish->first_sequence,
                        (long long)publish->last_sequence);
-  text_append_json_string(&out, slice_text(call_crs2(call)->base.services.advertised));
+  text_append_json_string(&out, slice_text(call->request.endpoint->advertised));
   buffer_append_u8(&out, '}');
   call_reply_bytes(call, buffer_slice(&out));
   buffer_release(&out);

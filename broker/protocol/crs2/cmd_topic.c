@@ -7,6 +7,7 @@
 #include "base/text.h"
 #include "cluster/broker_registry.h"
 #include "cluster/placement.h"
+#include "net/endpoint.h"
 #include "protocol/crs2/call.h"
 #include "protocol/crs2/commands.h"
 #include "protocol/crs2/crs2.h"
@@ -45,7 +46,8 @@ static struct description *take_description(struct call *call,
       .topic = topic, .partitions = topic_definitions_partitions(&call->request, result)};
   if (call->request.config->enabled_distribution) {
     description->registrations =
-        broker_registry_list(call_crs2(call)->base.services.broker_registry, &call->request.arena);
+        broker_registry_list(call_crs2(call)->base.services.broker_registry, call->request.endpoint,
+                             &call->request.arena);
   }
   call->request.state = description;
   call->on_free = release_description;
@@ -125,7 +127,7 @@ static const char *leader_address(const struct call *call, const struct partitio
   const struct broker_registration *leader = placement_leader(
       description->registrations.entries, description->registrations.count,
       slice_text(description->topic->name), state->partition, state->preferred_broker);
-  return leader ? leader->address : call_crs2(call)->base.services.advertised;
+  return leader ? leader->address : call->request.endpoint->advertised;
 }
 
 static void build_describe(struct call *call, struct buffer *out) {

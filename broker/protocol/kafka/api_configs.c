@@ -5,13 +5,13 @@
 
 #include "admin/broker_settings.h"
 #include "admin/config_overrides.h"
-#include "cluster/broker_registry.h"
 #include "db/control.h"
 #include "protocol/kafka/apis.h"
 #include "protocol/kafka/changes.h"
 #include "protocol/kafka/kafka.h"
 #include "protocol/kafka/rights.h"
 #include "protocol/kafka/topics.h"
+#include "server/brokers.h"
 #include "topic/topic_configs.h"
 
 enum resource_type {
@@ -105,8 +105,7 @@ static void describe_broker(struct kafka_call *call,
                             const struct describe_configs_request_resources *resource,
                             struct describe_configs_response_results *result) {
   char own[16];
-  snprintf(own, sizeof own, "%d",
-           (int)broker_registry_own_number(call->request.front_end->services.broker_registry));
+  snprintf(own, sizeof own, "%d", (int)brokers_own_number(&call->request));
   if (resource->resource_name.length && !slice_equals_text(resource->resource_name, own)) {
     result->error_code = KAFKA_INVALID_REQUEST;
     result->error_message = slice_text(arena_format(

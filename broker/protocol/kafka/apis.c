@@ -2,7 +2,6 @@
 #include <stddef.h>
 
 #include "base/text.h"
-#include "cluster/broker_registry.h"
 #include "protocol/kafka/apis.h"
 #include "protocol/kafka/kafka.h"
 #include "server/brokers.h"
@@ -113,8 +112,7 @@ static enum kafka_error check_api_versions(const struct kafka_call *call) {
   bool names_cluster = request->cluster_id.data != NULL, names_node = request->node_id != -1;
   if (!names_cluster && !names_node) return KAFKA_NONE;
   if (!names_cluster || !names_node) return KAFKA_INVALID_REQUEST;
-  int32_t own_number =
-      broker_registry_own_number(call->request.front_end->services.broker_registry);
+  int32_t own_number = brokers_own_number(&call->request);
   if (own_number == 0) return KAFKA_NONE; /* no broker ID yet, just after startup */
   /* A client that expected another cluster or another broker must bootstrap again (KIP-1242). */
   return slice_equals(request->cluster_id, brokers_cluster_id(&call->request)) &&

@@ -4,13 +4,13 @@
 #include "base/metrics.h"
 #include "base/report.h"
 #include "base/text.h"
-#include "cluster/broker_registry.h"
 #include "coordinator/park.h"
 #include "net/connection.h"
 #include "protocol/kafka/fetch.h"
 #include "protocol/kafka/kafka.h"
 #include "protocol/kafka/login.h"
 #include "server/access.h"
+#include "server/brokers.h"
 
 /* The request prefix: length, API key and API version. */
 #define FIRST_BYTES 8u
@@ -120,8 +120,7 @@ static void kafka_read_message(struct kafka_call *call) {
 static const char *kafka_check_call(const struct kafka_call *call) {
   int16_t key = call->api->key;
   if (key == API_VERSIONS) return NULL;
-  if (broker_registry_own_number(call->request.front_end->services.broker_registry) == 0 ||
-      !access_is_known(call->request.front_end)) {
+  if (brokers_own_number(&call->request) == 0 || !access_is_known(call->request.front_end)) {
     return "broker has not loaded the cluster state yet";
   }
   /* A connection authenticates once, so a client whose user was removed has to reconnect. */

@@ -1,9 +1,9 @@
 /* ElectLeader, DescribeBrokerConfig and AlterBrokerConfig (SRWV specification, section 13), and the
  * unsupported plugin marketplace (section 24). */
 #include "admin/broker_settings.h"
-#include "cluster/broker_registry.h"
 #include "protocol/srwv/handlers.h"
 #include "protocol/srwv/srwv.h"
+#include "server/brokers.h"
 
 /* ------------------------------------------------------------------ ElectLeader */
 
@@ -50,9 +50,7 @@ static bool config_is_wanted(const struct srwv_describe_broker_config_request *r
 void srwv_handle_describe_broker_config(struct srwv_call *call) {
   const struct srwv_describe_broker_config_request *request = call->body;
   struct srwv_describe_broker_config_response *response = call->response;
-  if (request->broker_id != -1 &&
-      request->broker_id !=
-          broker_registry_own_number(call->request.front_end->services.broker_registry)) {
+  if (request->broker_id != -1 && request->broker_id != brokers_own_number(&call->request)) {
     srwv_fail(call, SRWV_INVALID_REQUEST, "configs of broker %d must be requested from that broker",
               request->broker_id);
     return;

@@ -4,6 +4,7 @@
 #include "base/report.h"
 #include "capture.h"
 #include "db_fixture.h"
+#include "net/endpoint.h"
 #include "unit.h"
 
 static void commit(PGresult *rows) {
@@ -12,7 +13,7 @@ static void commit(PGresult *rows) {
 
 /* Four brokers, of which the first `alive` are alive. PostgreSQL allows 97 connections. */
 static PGresult *list(unsigned alive) {
-  PGresult *rows = db_fixture_result(5 + 1);
+  PGresult *rows = db_fixture_result(9);
   for (int i = 0; i < 4; i++) {
     const char id[] = {'n', (char)('0' + i), '\0'};
     db_fixture_set_bytes(rows, i, 0, slice_text(id));
@@ -21,6 +22,8 @@ static PGresult *list(unsigned alive) {
     db_fixture_set_int8(rows, i, 3, 0);
     db_fixture_set_bool(rows, i, 4, (unsigned)i < alive);
     db_fixture_set_int4(rows, i, 5, 97);
+    db_fixture_set_int4(rows, i, 6, 1);
+    db_fixture_set_bytes(rows, i, 8, slice_text("default"));
   }
   return rows;
 }
@@ -35,8 +38,10 @@ static const char *logged_with(struct broker_registry *registry, unsigned alive)
 static void a_warning_is_logged_when_brokers_near_max_connections(void **state) {
   (void)state;
   db_fixture_begin();
+  char name[] = "default", advertised[] = "host:9000";
+  const struct endpoint endpoint = {.name = name, .advertised = advertised};
   struct broker_registry *registry = broker_registry_open(&(struct broker_registry_options){
-      .database = &database, .broker_id = "n0", .address = "host:9000", .sessions = 26});
+      .database = &database, .broker_id = "n0", .endpoints = &endpoint, .sessions = 26});
   db_fixture_connect();
   PGresult *registered = db_fixture_result(1);
   db_fixture_set_bool(registered, 0, 0, true);

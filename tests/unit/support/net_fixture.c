@@ -68,20 +68,21 @@ struct net_fixture *net_fixture_open(struct net_fixture_options options) {
   fixture->budget.limit = options.memory_limit ? options.memory_limit : 256u << 20;
   fixture->on_input = front_take_all;
   struct listener_options listener = {
-      .host = options.host ? options.host : "127.0.0.1",
-      .port = "0",
       .max_connections = options.max_connections ? options.max_connections : 2000,
       .write_timeout_ms = options.write_timeout_ms ? options.write_timeout_ms : 30000,
       .budget = &fixture->budget,
-      .tls = options.tls,
       .max_connections_per_address = options.max_connections_per_address,
       .descriptor_limit = options.descriptor_limit,
       .on_accept = options.on_accept ? options.on_accept : net_fixture_accept,
       .context = options.on_accept ? options.context : fixture,
   };
   char *reason = NULL;
-  fixture->listener = listener_open(fixture->loop, &listener, &reason);
-  if (!fixture->listener) fail_msg("%s", reason);
+  fixture->listener = listener_open(fixture->loop, &listener);
+  fixture->endpoint.tls = options.tls;
+  if (!listener_bind(fixture->listener, &fixture->endpoint,
+                     options.host ? options.host : "127.0.0.1", "0", &reason)) {
+    fail_msg("%s", reason);
+  }
   listener_set_login_timeout(fixture->listener, options.login_timeout_ms);
   return fixture;
 }

@@ -31,6 +31,7 @@ struct net_fixture {
   struct ev_loop *loop;
   struct memory_budget budget;
   struct listener *listener;
+  struct endpoint endpoint;
   struct front fronts[NET_FIXTURE_FRONTS];
   unsigned accepted;
   void (*on_input)(struct front *front); /* for connections accepted later */

@@ -1,11 +1,12 @@
 -- register_broker: idempotently registers a broker and notifies the others.
 --
--- Arguments: _address  the advertised host:port.
+-- Arguments: _address    the advertised host:port of the first listener.
+--            _listeners  the advertised host:port of every listener, by name; NULL for only the default listener.
 -- Returns:   false if another session holds the ID: that broker is alive, or its failure has not been detected yet.
 -- Tables:    broker_registrations (read, written), pg_locks (read).
 --
 -- The broker is alive for as long as this connection holds its session-level advisory lock.
-CREATE OR REPLACE FUNCTION pgcursus_internal.register_broker(_broker_id text, _address text)
+CREATE OR REPLACE FUNCTION pgcursus_internal.register_broker(_broker_id text, _address text, _listeners jsonb DEFAULT NULL)
 RETURNS boolean
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
@@ -13,7 +14,8 @@ AS $$
 DECLARE
   _lock_key int;
 BEGIN
-  INSERT INTO broker_registrations (broker_id, address) VALUES (_broker_id, _address)
+  _listeners := coalesce(_listeners, jsonb_build_object('default', _address));
+  INSERT INTO broker_registrations (broker_id, address, listeners) VALUES (_broker_id, _address, _listeners)
   ON CONFLICT (broker_id) DO NOTHING;
   -- The row lock keeps housekeeping from deleting the registration meanwhile.
   SELECT n.lock_key INTO _lock_key FROM broker_registrations n WHERE n.broker_id = _broker_id FOR UPDATE;
@@ -29,7 +31,7 @@ BEGIN
     RETURN false;
   END IF;
   UPDATE broker_registrations n
-     SET address = _address, started_at = clock_timestamp(), lost_at = NULL
+     SET address = _address, listeners = _listeners, started_at = clock_timestamp(), lost_at = NULL
    WHERE n.broker_id = _broker_id;
   -- NOTIFY takes a global lock, which another commit may hold while it waits for a standby. Skip the notification in
   -- that case: the other brokers also poll the list.

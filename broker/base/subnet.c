@@ -1,0 +1,44 @@
+#include "base/subnet.h"
+
+#include <arpa/inet.h>
+#include <ctype.h>
+#include <stdlib.h>
+#include <string.h>
+
+static bool bit_at(const uint8_t *bytes, unsigned index) {
+  return bytes[index / 8] & (0x80u >> index % 8);
+}
+
+bool subnet_parse(struct slice text, struct subnet *subnet) {
+  char address[INET6_ADDRSTRLEN + sizeof "/128"] = "";
+  if (text.length == 0 || text.length >= sizeof address) return false;
+  memcpy(address, text.data, text.length);
+  *subnet = (struct subnet){.family = strchr(address, ':') ? AF_INET6 : AF_INET};
+  unsigned address_bits = subnet->family == AF_INET6 ? 128 : 32;
+  subnet->prefix_bits = address_bits;
+  char *slash = strchr(address, '/');
+  if (slash) {
+    char *end;
+    unsigned long bits = strtoul(slash + 1, &end, 10);
+    if (!isdigit((unsigned char)slash[1]) || *end || bits > address_bits) return false;
+    subnet->prefix_bits = (unsigned)bits;
+    *slash = '\0';
+  }
+  if (inet_pton(subnet->family, address, subnet->bytes) != 1) return false;
+  for (unsigned i = subnet->prefix_bits; i < address_bits; i++) {
+    if (bit_at(subnet->bytes, i)) return false;
+  }
+  return true;
+}
+
+bool subnet_contains(const struct subnet *subnet, const struct sockaddr_storage *address) {
+  if (address->ss_family != subnet->family) return false;
+  const uint8_t *bytes =
+      subnet->family == AF_INET6
+          ? ((const struct sockaddr_in6 *)(const void *)address)->sin6_addr.s6_addr
+          : (const uint8_t *)&((const struct sockaddr_in *)(const void *)address)->sin_addr;
+  for (unsigned i = 0; i < subnet->prefix_bits; i++) {
+    if (bit_at(bytes, i) != bit_at(subnet->bytes, i)) return false;
+  }
+  return true;
+}
