@@ -123,7 +123,16 @@ def sasl_seeds(_):
         yield f"credential-{size}", b"SCRAM-SHA-%d$4096:c2FsdA==$%s:%s" % (size * 8, key, key)
 
 
+def proxy_header_seeds(_vectors):
+    signature = b"\r\n\r\n\0\r\nQUIT\n"
+    yield "local", signature + b"\x20\0\0\0"
+    yield "tcp4", signature + b"\x21\x11\0\x10" + bytes(range(12)) + b"\x04\0\x01\0"
+    yield "tcp6", signature + b"\x21\x21\0\x24" + bytes(10) + b"\xff\xff" + bytes(range(24))
+    yield "version-1", b"PROXY TCP4 192.0.2.1 192.0.2.2 4711 9000\r\n"
+
+
 TARGETS = {
+    "fuzz_proxy_header": proxy_header_seeds,
     "fuzz_frame": frame_seeds,
     "fuzz_compress": compress_seeds,
     "fuzz_request": request_seeds,

@@ -17,6 +17,7 @@ HEADERS := $(PROTOCOLS:%=$(OUT)/gen/%_messages.h)
 SOURCES := $(wildcard broker/base/*.c broker/protocol/*/wire/*.c) $(HEADERS:.h=.c)
 SOURCES += $(wildcard broker/registry/format/*.c broker/registry/format/*/*.c)
 SOURCES += $(addprefix broker/log/,batch.c columns.c headers.c record_headers.c)
+SOURCES += broker/net/proxy_header.c
 SOURCES += broker/auth/sasl_plain.c broker/auth/scram.c
 
 .SECONDARY:

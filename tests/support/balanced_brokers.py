@@ -2,7 +2,7 @@
 
 import pytest
 
-from deployment import HAProxy
+from deployment import BEHIND_HAPROXY, HAProxy
 
 
 def port_of(address):
@@ -14,7 +14,7 @@ class BalancedBrokers:
 
     def __init__(self, start_broker, dsn):
         self.start_broker, self.dsn = start_broker, dsn
-        self.brokers = [start_broker(dsn) for _ in range(3)]
+        self.brokers = [start_broker(dsn, **BEHIND_HAPROXY) for _ in range(3)]
         with self.brokers[0].client() as client:
             client.call("CREATE", topic="t", partitions=3)
 
@@ -23,7 +23,7 @@ class BalancedBrokers:
 
     def restart(self, number):
         old = self.brokers[number]
-        self.brokers[number] = self.start_broker(self.dsn, listen=old.listen, http=old.http)
+        self.brokers[number] = self.start_broker(self.dsn, listen=old.listen, http=old.http, **BEHIND_HAPROXY)
 
 
 @pytest.fixture

@@ -76,11 +76,15 @@ def port_of_dsn(dsn):
 # ---- HAProxy -------------------------------------------------------------------------------------
 
 
+# HAProxy connects from its own address, so that tests can also connect to the brokers directly.
+BEHIND_HAPROXY = {"proxy_protocol_from": "127.0.0.2"}
+
+
 class HAProxy(Process):
     """HAProxy with the shipped configuration, except for addresses and logging.
 
     `brokers` is a list of (client port, HTTP port). HAProxy inherits its listening socket, which avoids a race
-    for the port.
+    for the port. The brokers need BEHIND_HAPROXY among their settings.
     """
 
     shipped = ROOT / "deploy" / "haproxy" / "haproxy.cfg"
@@ -102,7 +106,7 @@ class HAProxy(Process):
         text, count = re.subn(r"^  server .*\n", "", text, flags=re.MULTILINE)
         assert count == 3 and f"fd@{descriptor}" in text, "deploy/haproxy/haproxy.cfg has an unexpected layout"
         for number, (port, http) in enumerate(brokers):
-            text += f"  server broker{number} 127.0.0.1:{port} port {http}\n"
+            text += f"  server broker{number} 127.0.0.1:{port} port {http} source 127.0.0.2\n"
         return text
 
 

@@ -12,7 +12,7 @@ import pytest
 import kafka_wire
 from cli_process import feed
 from crs2client import BrokerError, Client
-from deployment import HAProxy
+from deployment import BEHIND_HAPROXY, HAProxy
 from harness import CLI, Load, SqlSession, dsn_with, metric_of, sql, status_of, wait_for_database, wait_until
 
 pytestmark = pytest.mark.slow
@@ -104,7 +104,7 @@ def test_the_cli_survives_a_database_crash(start_broker, own_cluster, own_databa
 
 def test_a_short_database_outage_disconnects_no_clients(start_broker, own_cluster, own_database, scratch):
     """If /ready failed at once, the load balancer would disconnect the clients of every broker."""
-    broker = start_broker(own_database, ready_grace_ms=3600000)
+    broker = start_broker(own_database, ready_grace_ms=3600000, **BEHIND_HAPROXY)
     ports = [int(address.rpartition(":")[2]) for address in (broker.listen, broker.http)]
     with HAProxy([ports], scratch) as proxy, Client(proxy.address) as client:
         client.call("CREATE", topic="t", partitions=1)

@@ -14,7 +14,7 @@ import crs2client as crs2
 import kafka_wire
 import srwv_wire
 from certificates import CertificateAuthority
-from deployment import HAProxy
+from deployment import BEHIND_HAPROXY, HAProxy
 from fleet import Fleet
 from harness import BROKER, SLOWNESS, free_port, metric_of, sql, wait_until
 
@@ -124,7 +124,7 @@ def kafka_brokers(address, user=None):
     with contextlib.closing(kafka_wire.Client(address)) as kafka:
         if user:
             kafka.call("sasl_handshake", 1, mechanism="PLAIN")
-            kafka.call("sasl_authenticate", 1, auth_bytes=f"\0{user}\0secret".encode())
+            kafka.call("sasl_authenticate", 1, auth_bytes=f"\0{user}\0secret".encode().hex())
         return {b["host"]: (b["node_id"], b["port"]) for b in kafka.call("metadata", 9, topics=[])["brokers"]}
 
 
@@ -144,7 +144,7 @@ def test_clients_are_given_the_addresses_of_their_listener(brokers, guarded):
     with contextlib.closing(kafka_wire.Client(address)) as kafka:
         assert {row["host"] for row in kafka.call("describe_cluster", 0)["brokers"]} == hosts
         kafka.call("sasl_handshake", 1, mechanism="PLAIN")
-        kafka.call("sasl_authenticate", 1, auth_bytes=b"\0boss\0secret")
+        kafka.call("sasl_authenticate", 1, auth_bytes=b"\0boss\0secret".hex())
         assert kafka.call("find_coordinator", 2, key="g")["host"] in hosts
     with client_from(address, "127.0.0.1", user="boss") as client:
         assert client.call("FIND_COORDINATOR", group="g").ok_fields["host"] in hosts
@@ -262,8 +262,9 @@ def test_an_untrusted_or_invalid_header_closes_the_connection(brokers, source, f
     wait_for_log(brokers[0], reason)
 
 
+@pytest.mark.slow
 def test_haproxy_passes_on_the_address_of_its_client(start_broker, database, scratch):
-    broker = start_broker(database, proxy_protocol_from="127.0.0.1", max_connections_per_address=1)
+    broker = start_broker(database, max_connections_per_address=1, **BEHIND_HAPROXY)
     with HAProxy([(port_of(broker.listen), port_of(broker.http))], scratch) as proxy, contextlib.ExitStack() as stack:
         for source in ("127.0.0.21", "127.0.0.22"):
             stack.enter_context(client_from(proxy.address, source)).call("LIST_CLUSTER")
@@ -272,6 +273,7 @@ def test_haproxy_passes_on_the_address_of_its_client(start_broker, database, scr
         wait_for_log(broker, "127.0.0.21:", "max_connections_per_address reached")
 
 
+@pytest.mark.slow
 def test_listeners_share_the_connection_limit_and_a_partial_header_times_out(start_broker, database):
     listeners = [dict(name=name, address=ANY_PORT) for name in "xy"]
     limits = dict(max_client_connections=1, handshake_timeout_ms=int(1000 * SLOWNESS))
