@@ -28,5 +28,4 @@ STOPSIGNAL SIGTERM
 # The check starts no child process: the broker is PID 1, and would inherit it without reaping it.
 HEALTHCHECK --interval=5s --timeout=3s --start-period=2m --retries=3 CMD ["bash", "-c", \
   "exec 3<>/dev/tcp/127.0.0.1/9080 && printf 'GET /ready HTTP/1.0\\r\\n\\r\\n' >&3 && read -r _ status _ <&3 && [ $status = 200 ]"]
-# Each broker needs a unique id. The default is the container's host name.
-ENTRYPOINT ["/bin/sh", "-c", "PGCURSUS_BROKER_ID=${PGCURSUS_BROKER_ID:-${PGCURSUS_NODE_ID:-$(hostname)}} exec pgcursusd \"$@\"", "pgcursusd"]
+ENTRYPOINT ["pgcursusd"]

@@ -40,8 +40,13 @@ services:
     environment:
       PGCURSUS_DATABASE: >-
         host=postgres dbname=pgcursus user=pgcursus password=${PGCURSUS_DB_PASSWORD:-pgcursus}
-      # Clients must connect through the load balancer.
-      PGCURSUS_ADVERTISE: ${PGCURSUS_ADVERTISE:-localhost:9000}
+      # Clients on the host connect through HAProxy, which passes on their addresses. Other containers in this
+      # network connect to broker:9001.
+      PGCURSUS_LISTEN: ""
+      PGCURSUS_LISTENERS: >-
+        [{name: outside, address: "*:9000", advertise: "${PGCURSUS_ADVERTISE:-localhost:9000}",
+        proxy_protocol_from: "${PGCURSUS_NETWORK:-172.29.90}.2"},
+        {name: inside, address: "*:9001", advertise: "broker:9001"}]
       # Users reach the console through HAProxy.
       PGCURSUS_CONSOLE_URL: http://localhost:9080
     depends_on:
@@ -54,6 +59,9 @@ services:
 
   haproxy:
     image: haproxy:2.8
+    networks:
+      default:
+        ipv4_address: ${PGCURSUS_NETWORK:-172.29.90}.2
     depends_on:
       broker:
         condition: service_healthy
@@ -94,6 +102,16 @@ services:
       - ./deploy/grafana/provisioning:/etc/grafana/provisioning:ro
       - ./deploy/grafana/pgcursus.json:/var/lib/grafana/dashboards/pgcursus.json:ro
     restart: unless-stopped
+
+# The brokers accept PROXY protocol headers only from HAProxy, which therefore has a fixed address. If this range is in
+# use, set PGCURSUS_NETWORK to the first three numbers of another.
+networks:
+  default:
+    ipam:
+      config:
+        - subnet: ${PGCURSUS_NETWORK:-172.29.90}.0/24
+          ip_range: ${PGCURSUS_NETWORK:-172.29.90}.128/25
+          gateway: ${PGCURSUS_NETWORK:-172.29.90}.1
 
 volumes:
   postgres-data:
