@@ -66,7 +66,7 @@ services:
       broker:
         condition: service_healthy
     ports:
-      - "9000:9000"
+      - "127.0.0.1:9000:9000"
       - "127.0.0.1:9080:9080"
       - "127.0.0.1:8404:8404"
     volumes:

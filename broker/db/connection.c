@@ -23,6 +23,7 @@
 #include "db/database.h"
 #include "db/health.h"
 #include "db/primary.h"
+#include "db/transport_check.h"
 
 /* Parameters of a batch above this many bytes are sent by a worker. */
 #define BULK_PARAMETER_BYTES (1u << 20)
@@ -457,6 +458,7 @@ static void connect_done(struct db_connect *connect) {
   connection->retry_delay_ms = RETRY_FIRST_MS;
   connection->largest_message = 0;
   PQsetNoticeReceiver(connection->pg, on_notice, connection);
+  db_warn_if_unverified(connection->pg);
   set_state(connection, DB_READY);
   watch_socket(connection);
   drain_notifications(connection);

@@ -3,7 +3,7 @@ replicas: 3
 
 image:
   repository: pgcursus
-  tag: latest
+  tag: "0.1.0"
   pullPolicy: IfNotPresent
   pullSecrets: []
 
@@ -18,7 +18,24 @@ database:
 # The host:port advertised to clients. Empty: the service's name inside the cluster.
 advertise: ""
 
-# Any setting by its name; see docs/reference/settings.md.
+auth:
+  # Whether clients must authenticate. Without it, every client is an administrator.
+  enabled: true
+  # A secret whose key users.yaml is a list for the setting sasl_users. Empty: the chart generates one with the user admin.
+  # Supply one if a tool renders the chart without cluster access (helm template, Argo CD): each rendering would
+  # generate a new password.
+  existingSecret: ""
+
+networkPolicy:
+  enabled: true
+  # The peers that may connect to each port. The default is the pods of the release's namespace.
+  clientsFrom:
+    - podSelector: {}
+  # The schema registry, the console and the metrics. Add Prometheus here if it runs in another namespace.
+  httpFrom:
+    - podSelector: {}
+
+# Any setting by its name; see docs/reference/settings.md. This becomes a ConfigMap, so database and sasl_users are rejected.
 config:
   log_format: json
   min_insync_replicas: 1

@@ -69,6 +69,12 @@ spec:
               {{- else }}
               value: "{{ include "pgcursus.name" . }}.{{ .Release.Namespace }}.svc:{{ .Values.service.port }}"
               {{- end }}
+            {{- if .Values.auth.enabled }}
+            - name: PGCURSUS_ENABLE_SASL
+              value: "true"
+            - name: PGCURSUS_SASL_USERS
+              value: /etc/pgcursus-users/users.yaml
+            {{- end }}
             {{- if .Values.tls.existingSecret }}
             - name: PGCURSUS_USE_TLS
               value: "true"
@@ -119,6 +125,11 @@ spec:
             - name: config
               mountPath: /etc/pgcursus
               readOnly: true
+            {{- if .Values.auth.enabled }}
+            - name: users
+              mountPath: /etc/pgcursus-users
+              readOnly: true
+            {{- end }}
             {{- if .Values.tls.existingSecret }}
             - name: tls
               mountPath: /etc/pgcursus-tls
@@ -128,6 +139,16 @@ spec:
         - name: config
           configMap:
             name: {{ include "pgcursus.name" . }}
+        {{- if .Values.auth.enabled }}
+        - name: users
+          secret:
+            {{- if .Values.auth.existingSecret }}
+            secretName: {{ .Values.auth.existingSecret }}
+            {{- else }}
+            secretName: {{ include "pgcursus.name" . }}-users
+            {{- end }}
+            defaultMode: 288  # 0440
+        {{- end }}
         {{- if .Values.tls.existingSecret }}
         - name: tls
           secret:
