@@ -8,6 +8,7 @@
 
 #include "auth/acls.h"
 #include "auth/audit.h"
+#include "auth/broker_limits.h"
 #include "auth/group_topics.h"
 #include "auth/quotas.h"
 #include "auth/table_cache.h"
@@ -76,6 +77,7 @@ struct broker_process {
   struct worker_pool *login_workers;
   struct memory_budget memory;
   struct db_health health;
+  struct broker_limits limits;
   struct configured_groups *configured_groups;
   struct read_pool *reads;
   struct fetcher_services following;
@@ -319,7 +321,9 @@ static void open_control(struct broker_process *broker) {
   broker->parts.acls = acls_open(&acls_options);
   acls_read(broker->parts.acls);
   broker->parts.quotas = quotas_open(broker->parts.loop, broker->parts.control);
+  quotas_set_default_request_rate(broker->parts.quotas, config->max_requests_per_second);
   quotas_read(broker->parts.quotas);
+  broker_limits_store(&broker->limits, broker->parts.loop, broker->parts.control, config);
   broker->epoch_cache = (struct table_cache){.loop = broker->parts.loop,
                                              .control = broker->parts.control,
                                              .statement = &current_log_epoch,
@@ -467,7 +471,7 @@ static void on_startup_tick(struct ev_loop *loop, ev_timer *timer, int events) {
   (void)events;
   if (broker->draining) return;
   bool is_ready = db_health_is_ready(&broker->health) && users_are_read(broker->parts.users) &&
-                  acls_are_read(broker->parts.acls) &&
+                  acls_are_read(broker->parts.acls) && broker->limits.is_settled &&
                   broker_registry_is_settled(broker->parts.broker_registry) &&
                   configured_groups_are_settled(broker->configured_groups);
   if (!is_ready) {
@@ -586,6 +590,7 @@ void broker_close(struct broker_process *broker) {
   if (broker->parts.acls) acls_stop(broker->parts.acls);
   if (broker->parts.quotas) quotas_stop(broker->parts.quotas);
   if (broker->epoch_cache.loop) table_cache_stop(&broker->epoch_cache);
+  broker_limits_stop(&broker->limits);
   if (broker->configured_groups) configured_groups_stop(broker->configured_groups);
   if (broker->login_workers) worker_pool_stop(broker->login_workers);
   if (broker->parts.schema_workers) worker_pool_stop(broker->parts.schema_workers);

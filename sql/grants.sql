@@ -100,6 +100,9 @@ WITH wanted (role, privilege, kind, names) AS (VALUES
   pgcursus_internal.claim_stream, pgcursus_internal.latest_stream_claim, pgcursus_internal.current_log_epoch
 '),
 
+-- Limits.
+('pgcursus_broker', 'EXECUTE', 'FUNCTION', 'pgcursus_internal.store_broker_limits'),
+
 -- Transactions that must wait for the synchronous standbys.
 ('pgcursus_broker', 'EXECUTE', 'FUNCTION', 'pgcursus_internal.begin_durable_change, pgcursus_internal.begin_durable_appends'),
 

@@ -4,12 +4,29 @@
 
 #include "server/request.h"
 
-/* Special values of a rate. Other values are in bytes per second. */
-#define QUOTA_UNLIMITED (-1)
-#define QUOTA_UNCHANGED 0 /* only when setting */
-struct quota_rates {
-  int64_t producer, consumer;
+/* The values of a quota, in the order of the columns of client_quotas. */
+enum quota_key {
+  QUOTA_PRODUCER_BYTE_RATE,
+  QUOTA_CONSUMER_BYTE_RATE,
+  QUOTA_REQUEST_RATE,
+  QUOTA_MAX_GROUPS, /* from here on: counts, which may be 0 and apply only to users */
+  QUOTA_MAX_GROUP_MEMBERS,
+  QUOTA_MAX_TRANSACTIONAL_IDS,
+  QUOTA_MAX_SUBJECTS,
+  QUOTA_MAX_TOPICS,
+  QUOTA_KEYS
 };
+extern const char *const quota_key_names[QUOTA_KEYS];
+
+/* Special values. Others are rates per second, or counts. */
+#define QUOTA_UNLIMITED (-1) /* not set */
+#define QUOTA_UNCHANGED (-2) /* only when setting */
+struct quota_rates {
+  int64_t values[QUOTA_KEYS];
+};
+
+/* Returns QUOTA_UNCHANGED for every key. */
+struct quota_rates quota_rates_unchanged(void);
 
 /* `user` and `client_id` are "*" for the default entity, and empty if they are not part of the
  * entity. */

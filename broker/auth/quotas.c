@@ -10,13 +10,19 @@
 #include "base/clock.h"
 #include "base/memory.h"
 
-static CONTROL_STATEMENT(client_quotas,
-                         .base.sql =
-                             "SELECT q.principal, q.client_id, q.producer_byte_rate, "
-                             "q.consumer_byte_rate FROM pgcursus_internal.quota_config() c "
-                             "JOIN pgcursus_internal.list_client_quotas() q ON c.is_enforced",
-                         .is_read_only = true);
-enum quota_column { QUOTA_PRINCIPAL, QUOTA_CLIENT_ID, QUOTA_RATES /* one for each direction */ };
+static CONTROL_STATEMENT(
+    client_quotas,
+    .base.sql =
+        "SELECT c.is_enforced, q.principal, q.client_id, q.producer_byte_rate, "
+        "q.consumer_byte_rate, q.request_rate FROM pgcursus_internal.quota_config() c "
+        "LEFT JOIN pgcursus_internal.list_client_quotas() q ON c.is_enforced",
+    .is_read_only = true);
+enum quota_column {
+  QUOTA_IS_ENFORCED,
+  QUOTA_PRINCIPAL,
+  QUOTA_CLIENT_ID,
+  QUOTA_RATES /* one for each direction */
+};
 
 /* Idle buckets are swept whenever this many have been added. */
 #define BUCKETS_BETWEEN_SWEEPS 1000u
@@ -41,6 +47,8 @@ struct quotas {
   struct table_cache table; /* first */
   struct quota *quotas;
   struct bucket *buckets[QUOTA_DIRECTIONS];
+  double default_request_rate;
+  bool is_suspended;
   unsigned next_sweep;
   struct buffer key;
 };
@@ -81,6 +89,7 @@ static void on_read(struct table_cache *table, const PGresult *rows) {
   struct quotas *quotas = (struct quotas *)table;
   if (rows == NULL) return;
   drop_quotas(quotas);
+  quotas->is_suspended = PQntuples(rows) > 0 && !db_get_bool(rows, 0, QUOTA_IS_ENFORCED);
   for (int row = 0; row < PQntuples(rows); row++) {
     for (int direction = 0; direction < QUOTA_DIRECTIONS; direction++) {
       if (db_is_null(rows, row, QUOTA_RATES + direction)) continue;
@@ -103,7 +112,7 @@ static double find_rate(struct quotas *quotas, enum quota_direction direction,
       {*principal, *client_id}, {*principal, others}, {*principal, none}, {others, *client_id},
       {others, others},         {others, none},       {none, *client_id}, {none, others},
   };
-  for (size_t i = 0; i < sizeof choices / sizeof *choices; i++) {
+  for (size_t i = 0; quotas->quotas && i < sizeof choices / sizeof *choices; i++) {
     struct slice key = make_key(quotas, choices[i][0], choices[i][1]);
     const struct quota *quota = NULL;
     HASH_FIND(hh, quotas->quotas, key.data, key.length, quota);
@@ -112,7 +121,8 @@ static double find_rate(struct quotas *quotas, enum quota_direction direction,
     if (choices[i][1].length == 0) *client_id = none;
     return quota->rates[direction];
   }
-  return 0;
+  *client_id = none;
+  return direction == QUOTA_REQUESTS && !quotas->is_suspended ? quotas->default_request_rate : 0;
 }
 
 /* ------------------------------------------------------------------ buckets */
@@ -158,17 +168,34 @@ static struct bucket *find_bucket(struct quotas *quotas, enum quota_direction di
   return bucket;
 }
 
-int64_t quotas_charge(struct quotas *quotas, enum quota_direction direction, struct slice principal,
-                      struct slice client_id, size_t bytes) {
-  if (quotas == NULL || quotas->quotas == NULL) return 0;
-  double rate = find_rate(quotas, direction, &principal, &client_id);
-  if (rate <= 0) return 0;
+/* Returns the client's bucket, refilled up to now, or NULL if its rate is unlimited. */
+static struct bucket *refill(struct quotas *quotas, enum quota_direction direction,
+                             struct slice principal, struct slice client_id) {
+  double rate = quotas ? find_rate(quotas, direction, &principal, &client_id) : 0;
+  if (rate <= 0) return NULL;
   int64_t now_us = clock_monotonic_us();
   struct slice key = make_key(quotas, principal, client_id);
   struct bucket *bucket = find_bucket(quotas, direction, key, rate, now_us);
-  bucket->bytes = bucket_level(bucket, rate, now_us) - (double)bytes;
+  bucket->bytes = bucket_level(bucket, rate, now_us);
   bucket->rate = rate;
   bucket->filled_at_us = now_us;
+  return bucket;
+}
+
+int64_t quotas_admit(struct quotas *quotas, struct slice principal) {
+  struct bucket *bucket = refill(quotas, QUOTA_REQUESTS, principal, slice_text(""));
+  if (bucket == NULL) return 0;
+  if (bucket->bytes < 1) return (int64_t)((1 - bucket->bytes) / bucket->rate * 1e3) + 1;
+  bucket->bytes -= 1;
+  return 0;
+}
+
+int64_t quotas_charge(struct quotas *quotas, enum quota_direction direction, struct slice principal,
+                      struct slice client_id, size_t bytes) {
+  struct bucket *bucket = refill(quotas, direction, principal, client_id);
+  if (bucket == NULL) return 0;
+  double rate = bucket->rate;
+  bucket->bytes -= (double)bytes;
   if (bucket->bytes >= 0) return 0;
   double wait_ms = -bucket->bytes / rate * 1e3;
   if (wait_ms <= QUOTA_MAX_THROTTLE_MS) return (int64_t)wait_ms + 1;
@@ -219,8 +246,10 @@ unsigned quotas_list(struct quotas *quotas, struct arena *arena, struct quota_us
   for (int i = 0; i < QUOTA_DIRECTIONS; i++) {
     for (bucket = quotas->buckets[i]; bucket; bucket = bucket->hh.next) {
       HASH_FIND(hh, quotas->quotas, bucket->key, bucket->hh.keylen, known);
-      other = NULL; /* already listed for the other direction */
-      if (i > 0) HASH_FIND(hh, quotas->buckets[i - 1], bucket->key, bucket->hh.keylen, other);
+      other = NULL; /* already listed for another direction */
+      for (int earlier = 0; earlier < i && !other; earlier++) {
+        HASH_FIND(hh, quotas->buckets[earlier], bucket->key, bucket->hh.keylen, other);
+      }
       if (known || other) continue;
       list_key(quotas, arena, bucket->key, bucket->hh.keylen, &(*uses)[count]);
       count += (*uses)[count].rates[i] > 0; /* skip it if its quota was removed */
@@ -237,6 +266,10 @@ struct quotas *quotas_open(struct ev_loop *loop, struct control *control) {
       .loop = loop, .control = control, .statement = &client_quotas, .on_read = on_read};
   quotas->next_sweep = BUCKETS_BETWEEN_SWEEPS;
   return quotas;
+}
+
+void quotas_set_default_request_rate(struct quotas *quotas, int64_t rate) {
+  quotas->default_request_rate = (double)rate;
 }
 
 void quotas_read(struct quotas *quotas) {

@@ -1,5 +1,5 @@
-/* Produce and fetch byte-rate quotas (KIP-13, KIP-55), enforced per broker. A client that exceeds
- * its rate is throttled after the request; nothing is rejected. */
+/* Produce, fetch and request rate quotas (KIP-13, KIP-55), enforced per broker. A client that
+ * exceeds its rate is throttled after the request. Only HTTP requests are rejected. */
 #ifndef PGCURSUS_AUTH_QUOTAS_H
 #define PGCURSUS_AUTH_QUOTAS_H
 
@@ -13,13 +13,17 @@
 struct arena;
 struct quotas;
 
-enum quota_direction { QUOTA_SENT, QUOTA_FETCHED, QUOTA_DIRECTIONS };
+/* For QUOTA_REQUESTS, the "bytes" below are requests. */
+enum quota_direction { QUOTA_SENT, QUOTA_FETCHED, QUOTA_REQUESTS, QUOTA_DIRECTIONS };
 
 /* Upper bound of a single throttle delay. */
 #define QUOTA_MAX_THROTTLE_MS 30000
 
 struct quotas *quotas_open(struct ev_loop *loop, struct control *control)
     __attribute__((returns_nonnull, warn_unused_result));
+
+/* Sets the requests per second of a principal without a request_rate quota. 0: unlimited. */
+void quotas_set_default_request_rate(struct quotas *quotas, int64_t rate);
 
 void quotas_read(struct quotas *quotas);
 void quotas_set_listening(struct quotas *quotas, bool listening);
@@ -28,6 +32,10 @@ void quotas_set_listening(struct quotas *quotas, bool listening);
  * principal is its address. `client_id` may be empty. Returns 0 if `quotas` is NULL. */
 int64_t quotas_charge(struct quotas *quotas, enum quota_direction direction, struct slice principal,
                       struct slice client_id, size_t bytes);
+
+/* Charges one request and returns 0 if the principal's rate allows it now. Otherwise charges
+ * nothing and returns the milliseconds until it does. */
+int64_t quotas_admit(struct quotas *quotas, struct slice principal);
 
 /* A quota entity, named as in the client_quotas table, and its remaining allowance. */
 struct quota_use {

@@ -69,6 +69,7 @@ struct message_field {
   int64_t initial;       /* default value of a numeric field */
   bool is_error;         /* the field is an error code */
   bool is_error_message; /* free text that may quote client input; written as valid UTF-8 */
+  bool is_throttle_time; /* the field is throttle_time_ms, an int32 */
   const struct message_layout *members;
 };
 

@@ -216,6 +216,14 @@ struct config {
   int64_t max_partitions_per_topic;
   int64_t max_partitions;
 
+  /* Limits per principal; 0: none */
+  int64_t max_groups_per_principal;
+  int64_t max_group_members;
+  int64_t max_transactional_ids_per_principal;
+  int64_t max_subjects_per_principal;
+  int64_t max_topics_per_principal;
+  int64_t max_requests_per_second;
+
   /* Producers and transactions */
   bool enable_idempotence;
   int64_t producer_state_ttl_ms;

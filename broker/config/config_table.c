@@ -217,6 +217,20 @@ const struct config_setting config_settings[] = {
            "Maximum number of partitions per topic."),
     NUMBER(NULL, max_partitions, "100000", 1, INT_MAX, "Maximum total number of partitions."),
 
+    NUMBER("Limits per principal", max_groups_per_principal, "10000", 0, INT_MAX,
+           "Maximum number of groups that one principal has created. 0 means no limit."),
+    NUMBER(NULL, max_group_members, "10000", 0, INT_MAX,
+           "Maximum number of members of a group. 0 means no limit."),
+    NUMBER(NULL, max_transactional_ids_per_principal, "10000", 0, INT_MAX,
+           "Maximum number of transactional IDs and open cross-topic transactions of one "
+           "principal. 0 means no limit."),
+    NUMBER(NULL, max_subjects_per_principal, "10000", 0, INT_MAX,
+           "Maximum number of schema subjects that one principal has created. 0 means no limit."),
+    NUMBER(NULL, max_topics_per_principal, "5000", 0, INT_MAX,
+           "Maximum number of topics that one principal has created. 0 means no limit."),
+    NUMBER(NULL, max_requests_per_second, "0", 0, INT_MAX,
+           "Maximum rate of requests from one principal to this broker. 0 means no limit."),
+
     BOOLEAN("Producers and transactions", enable_idempotence, "false",
             "Treat every CRS2 publish as idempotent."),
     NUMBER(

@@ -6,6 +6,7 @@
 #include "base/text.h"
 #include "coordinator/heartbeats.h"
 #include "db/control.h"
+#include "db/error_code.h"
 #include "server/client.h"
 #include "server/rows.h"
 
@@ -88,6 +89,11 @@ static enum classic_status classic_status_of(struct slice word) {
 }
 
 enum classic_status classic_status_of_failure(const struct control_result *result) {
+  if (result->status == CONTROL_REJECTED) {
+    enum db_error_code code = db_error_code_of(slice_text(result->code));
+    if (code == DB_ERROR_GROUP_FULL) return CLASSIC_GROUP_FULL;
+    if (code == DB_ERROR_LIMIT_EXCEEDED) return CLASSIC_LIMIT_EXCEEDED;
+  }
   return result->status == CONTROL_FAILED || result->status == CONTROL_REJECTED
              ? CLASSIC_FAILED
              : CLASSIC_UNAVAILABLE;

@@ -28,6 +28,8 @@ enum classic_status {
   CLASSIC_REBALANCING,           /* the member must rejoin */
   CLASSIC_CANCELLED,             /* broker shutdown, or the client disconnected */
   CLASSIC_UNAVAILABLE,           /* PostgreSQL is unavailable */
+  CLASSIC_GROUP_FULL,            /* max_group_members */
+  CLASSIC_LIMIT_EXCEEDED,        /* the principal may create no more groups */
   CLASSIC_FAILED,
 };
 

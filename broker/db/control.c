@@ -24,8 +24,12 @@ static CONTROL_STATEMENT(begin_audited_change,
                          .base.types = {DB_TEXT, DB_TEXT, DB_TEXT});
 static CONTROL_STATEMENT(end_audited_change,
                          .base.sql = "SELECT * FROM pgcursus_internal.end_audited_change()");
+static CONTROL_STATEMENT(
+    set_client_principal,
+    .base.sql = "SELECT set_config('pgcursus.principal', coalesce($1, ''), true)",
+    .base.types = {DB_TEXT});
 
-#define BATCH_CALLS_MAX (3 * CONTROL_BATCH_MAX + 2)
+#define BATCH_CALLS_MAX (4 * CONTROL_BATCH_MAX + 2)
 
 /* The calls in one transaction, usually just one. Calls that declare their locks can share a batch,
  * because all locks are then acquired up front in the global lock order. */
@@ -203,8 +207,11 @@ static bool control_send_batch(void *owner, struct db_connection *connection) {
   }
   if (batch->is_durable) control_add_call(batch, &begin_durable_change, NULL, NULL);
   if (batch->count > 1) control_encode_locks(batch);
+  bool has_principal = false; /* once set, it must be replaced for every later call */
   for (unsigned i = 0; i < batch->count; i++) {
     struct control_call *call = batch->members[i];
+    has_principal = has_principal || call->principal.data;
+    if (has_principal) control_add_call(batch, &set_client_principal, &call->principal, NULL);
     if (call->client) control_add_call(batch, &begin_audited_change, call->client, NULL);
     control_add_call(batch, call->statement, call->parameters, &call->rows);
     if (call->client) control_add_call(batch, &end_audited_change, NULL, &call->audit_rows);

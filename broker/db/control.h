@@ -115,6 +115,8 @@ struct control_call {
    * CONTROL_FAILED, or CONTROL_UNKNOWN unless the statement is read-only. 0: no limit. */
   size_t max_result_bytes;
   bool is_too_large; /* set by control.c in that case */
+  /* The value of client_principal() in SQL, whose limits apply. NULL data: none. */
+  struct db_parameter principal;
   /* Initially false. Set by control.c, or by a caller that resubmits the call to continue its
    * work. */
   bool maybe_done; /* some of the work may have committed */

@@ -61,6 +61,8 @@ static const char *const code_names[DB_ERROR_COUNT] = {
     [DB_ERROR_STORE_NOT_FOUND] = "store_not_found",
     [DB_ERROR_OBJECT_NOT_FOUND] = "object_not_found",
     [DB_ERROR_OBJECT_REJECTED] = "object_rejected",
+    [DB_ERROR_LIMIT_EXCEEDED] = "limit_exceeded",
+    [DB_ERROR_GROUP_FULL] = "group_full",
 };
 
 enum db_error_code db_error_code_of(struct slice code_name) {

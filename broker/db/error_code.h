@@ -76,6 +76,9 @@ enum db_error_code {
   DB_ERROR_STORE_NOT_FOUND,
   DB_ERROR_OBJECT_NOT_FOUND,
   DB_ERROR_OBJECT_REJECTED, /* invalid object or store name */
+  /* limits per principal */
+  DB_ERROR_LIMIT_EXCEEDED,
+  DB_ERROR_GROUP_FULL,
   DB_ERROR_COUNT
 };
 

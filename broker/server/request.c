@@ -3,6 +3,7 @@
 #include <stdlib.h>
 #include <utlist.h>
 
+#include "auth/broker_limits.h"
 #include "auth/users.h"
 #include "base/clock.h"
 #include "base/deferred.h"
@@ -13,6 +14,7 @@
 #include "net/budget.h"
 #include "net/connection.h"
 #include "net/listener.h"
+#include "server/access.h"
 #include "server/client.h"
 #include "server/request_audit.h"
 
@@ -122,6 +124,7 @@ static void request_on_result(struct control_call *call, const struct control_re
     result = request_limit_result(request);
   }
   request_measure(request);
+  broker_limits_report(&result, &request->arena);
   if (transaction_take_step(call, &result, request->front_end->services.notifier)) {
     control_submit(request->front_end->services.control, call, NULL);
   } else {
@@ -150,6 +153,11 @@ void request_query(struct request *request, const struct control_statement *stat
   query->request = request;
   query->on_done = on_done;
   LL_PREPEND(request->queries, query);
+  const char *principal = statement->is_read_only ? NULL : access_user(request);
+  if (principal) { /* copied, because the users may be reloaded */
+    query->call.principal =
+        db_bytes(slice_text(arena_copy_text(&request->arena, slice_text(principal))));
+  }
   if (statement->audit.object_type) audit_begin_change(request, &query->call);
   control_submit(request->front_end->services.control, &query->call, values);
 }
@@ -211,7 +219,29 @@ int32_t request_charge_quota(struct request *request, enum quota_direction direc
              : 0;
 }
 
+int32_t request_charge_rate(struct request *request) {
+  /* Logins have limits of their own. Behind a proxy, all of them would share one address. */
+  bool is_exempt = request->is_rate_charged || request->client == NULL ||
+                   (request->identity->principal == NULL &&
+                    users_must_log_in(request->front_end->services.users));
+  request->is_rate_charged = true;
+  if (is_exempt) return 0;
+  int32_t wait_ms = client_charge_quota(request->client, QUOTA_REQUESTS, request->client_id, 1);
+  if (wait_ms > 0) broker_limits_count("request_rate");
+  return wait_ms;
+}
+
+int32_t request_admit(struct request *request) {
+  const char *principal = access_user(request);
+  if (principal == NULL && users_must_log_in(request->front_end->services.users)) return 0;
+  int64_t wait_ms = quotas_admit(request->front_end->services.quotas,
+                                 slice_text(principal ? principal : request->identity->address));
+  if (wait_ms > 0) broker_limits_count("request_rate");
+  return (int32_t)wait_ms;
+}
+
 void request_finish(struct request *request) {
+  request_charge_rate(request);
   if (!request->is_metered && (request->permissions & CONFIG_PERMISSION_TOPIC_WRITE)) {
     request_charge_quota(request, QUOTA_SENT, request->received);
   } else if (!request->is_metered && (request->permissions & CONFIG_PERMISSION_TOPIC_READ)) {

@@ -68,6 +68,7 @@ struct request {
   const char *cut_off;         /* static text: disconnect for this reason instead of responding */
   const char *outcome;         /* metric label, static text; NULL: "ok" */
   bool is_metered;             /* private: charged to quotas */
+  bool is_rate_charged;        /* private: charged to the request rate */
   bool is_finished;            /* private: the response waits for earlier ones */
   struct request *prev, *next; /* private: the client's list */
 };
@@ -123,6 +124,13 @@ void request_set_charge(struct request *request, size_t bytes);
  * for protocols that report it (KIP-219). If it is not called, request_finish() charges according
  * to the request's bytes and permissions. */
 int32_t request_charge_quota(struct request *request, enum quota_direction direction, size_t bytes);
+
+/* Likewise charges the request, once, to the client's request rate. request_finish() calls it. */
+int32_t request_charge_rate(struct request *request);
+
+/* Charges a detached request, whose client cannot be throttled, before it runs. Returns 0, or the
+ * milliseconds after which the client may retry; the caller must then reject the request. */
+int32_t request_admit(struct request *request);
 
 /* Records a finished request in the metrics, by kind and outcome. */
 void request_count(const struct request *request, struct request_kind *kind);

@@ -87,9 +87,15 @@ CREATE TABLE pgcursus_internal.topic_definitions (
   -- The topic was created through an interface with Kafka's topic configs, so limits inherited from
   -- the broker have Kafka's meaning (retention_rules()).
   uses_configs              boolean     NOT NULL DEFAULT false,
+  -- The principal whose quota it counts against; see charge_principal(). NULL: none.
+  created_by                text        COLLATE "C",
   CHECK (NOT aggregate_replay OR (event_sourcing AND idempotent)),
   CHECK (NOT event_sourcing OR cleanup_policy = 'delete')
 );
+
+-- For charge_principal().
+CREATE INDEX topic_definitions_created_by ON pgcursus_internal.topic_definitions (created_by)
+ WHERE created_by IS NOT NULL;
 
 -- For compact_logs().
 CREATE INDEX topic_definitions_compacted ON pgcursus_internal.topic_definitions (log_id)

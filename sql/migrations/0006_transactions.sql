@@ -29,8 +29,12 @@ CREATE TABLE pgcursus_internal.producers (
   -- An epoch bump that takes several commits is in progress, and session_epoch is invalid. Only the
   -- request that previous_epoch identifies, or a new producer instance, may continue.
   fenced           boolean     NOT NULL DEFAULT false,
+  -- The principal whose quota it counts against; see charge_principal(). NULL: none.
+  created_by       text        COLLATE "C",
   PRIMARY KEY (transactional_id, producer_epoch)
 );
+CREATE INDEX producers_created_by ON pgcursus_internal.producers (created_by)
+ WHERE created_by IS NOT NULL AND NOT expired;
 
 -- The second condition keeps the planner from using the index for queries without a condition on
 -- the time.
@@ -198,8 +202,12 @@ CREATE TABLE pgcursus_internal.srwv_transactions (
   topic_count    int,                   -- Commit result, kept for retries: number of topics.
   record_count   int,                   -- Commit result: number of records.
   duration_ms    bigint,                -- Commit result: duration.
-  reason         text                   -- Commit result: why it was rejected.
+  reason         text,                  -- Commit result: why it was rejected.
+  -- The principal whose quota it counts against; see charge_principal(). NULL: none.
+  created_by     text        COLLATE "C"
 );
+CREATE INDEX srwv_transactions_created_by ON pgcursus_internal.srwv_transactions (created_by)
+ WHERE created_by IS NOT NULL AND state = 'open';
 CREATE INDEX srwv_transactions_deadline ON pgcursus_internal.srwv_transactions (deadline);
 
 -- The buffered writes of SRWV cross-topic transactions.

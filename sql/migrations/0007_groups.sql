@@ -46,8 +46,12 @@ CREATE TABLE pgcursus_internal.group_definitions (
   -- When the phase times out.
   phase_deadline     timestamptz,
   -- When the last member left.
-  emptied_at         timestamptz
+  emptied_at         timestamptz,
+  -- The principal whose quota it counts against; see charge_principal(). NULL: none.
+  created_by         text        COLLATE "C"
 ) WITH (fillfactor = 50);
+CREATE INDEX group_definitions_created_by ON pgcursus_internal.group_definitions (created_by)
+ WHERE created_by IS NOT NULL AND registered;
 
 -- Group members and their assignments. A broker-side assignment is a range of the group's
 -- partitions, so a rebalance writes one row per member. Only the key is indexed and pages have free
@@ -234,11 +238,12 @@ CREATE TABLE pgcursus_internal.nack_retries (
   log_id        bigint      NOT NULL,                            -- Log ID.
   partition     int         NOT NULL,                            -- Partition number.
   record_offset bigint      NOT NULL,                            -- Offset of the record.
-  count         int         NOT NULL CHECK (count >= 1),         -- Failed attempts.
-  nacked_at     timestamptz NOT NULL DEFAULT clock_timestamp(),  -- Time of the last one.
+  count         int         NOT NULL CHECK (count >= 0),         -- Failed attempts.
+  is_routed     boolean     NOT NULL DEFAULT false,              -- It has been dead-lettered.
+  expires_at    timestamptz NOT NULL,                            -- See expire_nack_retries().
   PRIMARY KEY (log_id, partition, record_offset)
 );
-CREATE INDEX nack_retries_nacked_at ON pgcursus_internal.nack_retries (nacked_at);
+CREATE INDEX nack_retries_expires_at ON pgcursus_internal.nack_retries (expires_at);
 
 -- A record, as take() returns it.
 CREATE TYPE pgcursus.queued_record AS (

@@ -267,7 +267,11 @@ CREATE TABLE pgcursus_internal.subject_settings (
   -- Last version assigned. In the row '': last schema ID.
   last_number   int    NOT NULL DEFAULT 0,
   -- Incremented by any change that can affect a compatibility check.
-  revision      bigint NOT NULL DEFAULT 0
+  revision      bigint NOT NULL DEFAULT 0,
+  -- The principal whose quota it counts against; see charge_subject(). '': none. NULL: not in use.
+  created_by    text   COLLATE "C"
 );
+CREATE INDEX subject_settings_created_by ON pgcursus_internal.subject_settings (created_by)
+ WHERE created_by IS NOT NULL;
 INSERT INTO pgcursus_internal.subject_settings (subject, compatibility, mode)
 VALUES ('', 'BACKWARD', 'READWRITE');

@@ -144,8 +144,8 @@ CREATE TABLE pgcursus_internal.acl_entries (
   PRIMARY KEY (resource_type, resource_name, pattern_type, principal, host, operation, permission)
 );
 
--- Client quotas, enforced per broker; see set_client_quota(). For each rate, the most specific
--- matching row applies.
+-- Client quotas; see set_client_quota(). Rates apply per broker, and counts to the cluster. For each
+-- column, the most specific matching row applies.
 CREATE TABLE pgcursus_internal.client_quotas (
   -- User. '': not part of the entity. '*': the default user.
   principal          text   COLLATE "C" NOT NULL CHECK (octet_length(principal) <= 1000),
@@ -155,10 +155,47 @@ CREATE TABLE pgcursus_internal.client_quotas (
   producer_byte_rate bigint CHECK (producer_byte_rate > 0),
   -- Bytes per second for fetches. NULL: inherited from a less specific row.
   consumer_byte_rate bigint CHECK (consumer_byte_rate > 0),
+  -- Requests per second. NULL, here and below: inherited from a less specific row or a setting.
+  request_rate          bigint CHECK (request_rate > 0),
+  -- Number of groups that the user has created.
+  max_groups            bigint CHECK (max_groups >= 0),
+  -- Size of a group that the user joins.
+  max_group_members     bigint CHECK (max_group_members >= 0),
+  -- Number of the user's unexpired transactional IDs and open SRWV cross-topic transactions.
+  max_transactional_ids bigint CHECK (max_transactional_ids >= 0),
+  -- Number of subjects that the user has created.
+  max_subjects          bigint CHECK (max_subjects >= 0),
+  -- Number of topics that the user has created.
+  max_topics            bigint CHECK (max_topics >= 0),
   PRIMARY KEY (principal, client_id),
   CHECK (principal <> '' OR client_id <> ''),
-  CHECK (producer_byte_rate IS NOT NULL OR consumer_byte_rate IS NOT NULL)
+  CHECK (num_nonnulls(producer_byte_rate, consumer_byte_rate, request_rate, max_groups,
+                      max_group_members, max_transactional_ids, max_subjects, max_topics) > 0),
+  CONSTRAINT counts_are_per_user
+    CHECK (client_id = '' OR num_nonnulls(max_groups, max_group_members, max_transactional_ids,
+                                          max_subjects, max_topics) = 0)
 );
+
+-- The broker settings of the same names, from the broker that started last, in one row. They are
+-- stored so that all brokers and SQL sessions apply the same limits.
+CREATE TABLE pgcursus_internal.broker_limits (
+  -- Limits the table to one row.
+  is_only                             boolean PRIMARY KEY DEFAULT true CHECK (is_only),
+  max_topics                          bigint  NOT NULL DEFAULT 10000,   -- For dead-letter topics.
+  max_partitions                      bigint  NOT NULL DEFAULT 100000,  -- For dead-letter topics.
+  max_groups_per_principal            bigint  NOT NULL DEFAULT 10000,   -- 0: no limit.
+  max_group_members                   bigint  NOT NULL DEFAULT 10000,   -- 0: no limit.
+  max_transactional_ids_per_principal bigint  NOT NULL DEFAULT 10000,   -- 0: no limit.
+  max_subjects_per_principal          bigint  NOT NULL DEFAULT 10000,   -- 0: no limit.
+  max_topics_per_principal            bigint  NOT NULL DEFAULT 5000     -- 0: no limit.
+);
+INSERT INTO pgcursus_internal.broker_limits DEFAULT VALUES;
+
+-- Rows that serialize the creation of objects by one principal; see charge_principal().
+CREATE TABLE pgcursus_internal.limit_locks (
+  slot int PRIMARY KEY  -- Hash of the principal and the limit.
+) WITH (fillfactor = 50);
+INSERT INTO pgcursus_internal.limit_locks SELECT generate_series(0, 255);
 
 -- The source of audit_events.event_id.
 CREATE SEQUENCE pgcursus_internal.audit_event_ids;

@@ -41,7 +41,7 @@ CLASSES = {
         "OFFSET_OUT_OF_RANGE topic_delete_blocked topic_truncate_blocked topic_revision_conflict "
         "producer_reinitialization_required transaction_aborted transaction_already_committed transaction_not_abortable "
         "topic_not_assigned_to_group offset_regression leader_election_rejected "
-        "aggregate_identity_conflict snapshot_version_exceeds_stream version_conflict"
+        "aggregate_identity_conflict snapshot_version_exceeds_stream version_conflict limit_exceeded"
     ),
     "fencing": ("stale_producer_epoch producer_fenced GEN_MISMATCH NOT_OWNER member_not_found group_epoch_mismatch"),
     "not_found": (

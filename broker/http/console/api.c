@@ -69,6 +69,7 @@ static const struct {
     {DB_ERROR_GROUP_NOT_FOUND, 404, "Group \"{group}\" does not exist."},
     {DB_ERROR_GROUP_IN_USE, 409, "Group \"{group}\" has active members."},
     {DB_ERROR_OFFSETS_REJECTED, 400, "{reason}."},
+    {DB_ERROR_LIMIT_EXCEEDED, 403, "{reason}."},
     {DB_ERROR_SUBJECT_NOT_FOUND, 404, "Subject \"{subject}\" not found."},
     {DB_ERROR_VERSION_NOT_FOUND, 404, "Version {version} of subject \"{subject}\" not found."},
     {DB_ERROR_SCHEMA_NOT_FOUND, 404, "Schema not found."},
@@ -253,6 +254,19 @@ static void check_rights(struct api_call *call) {
   access_check(&call->request, &claim, on_checked);
 }
 
+/* An HTTP client cannot be throttled, so a request above its rate is rejected (RFC 6585). */
+static void check_rate(struct api_call *call) {
+  int32_t wait_ms = request_admit(&call->request);
+  if (wait_ms == 0) {
+    check_rights(call);
+    return;
+  }
+  exchange_add_header(&call->reply, MHD_HTTP_HEADER_RETRY_AFTER,
+                      arena_format(&call->request.arena, "%d", (wait_ms + 999) / 1000));
+  api_reject(call, MHD_HTTP_TOO_MANY_REQUESTS, "request_rate_exceeded",
+             "The request rate limit is exceeded. Retry in %d ms.", wait_ms);
+}
+
 /* ------------------------------------------------------------------ parameters */
 
 static const struct db_value *find_value(const struct api_call *call, const char *name) {
@@ -417,6 +431,6 @@ void api_handle(struct console *console, const struct api *api, struct exchange 
   } else if (!read_body(call)) {
     api_reject(call, MHD_HTTP_BAD_REQUEST, "invalid_body", "The body must be a JSON object.");
   } else if (read_parameters(call, path_values)) {
-    login_identify(call, check_rights);
+    login_identify(call, check_rate);
   }
 }

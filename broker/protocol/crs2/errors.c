@@ -107,6 +107,8 @@ static const char *const rejections[DB_ERROR_COUNT] = {
     [DB_ERROR_OFFSETS_REJECTED] = "transaction_offsets_failed|reason",
     [DB_ERROR_SNAPSHOT_VERSION_EXCEEDS_STREAM] = "snapshot_version_exceeds_stream|version|current",
     [DB_ERROR_SNAPSHOT_OUTDATED] = "snapshot_save_failed|reason",
+    [DB_ERROR_LIMIT_EXCEEDED] = "limit_exceeded|limit|maximum|reason",
+    [DB_ERROR_GROUP_FULL] = "limit_exceeded|limit|maximum|reason",
 };
 
 /* Per-command overrides. */

@@ -27,6 +27,10 @@ enum kafka_error kafka_group_error(enum classic_status status) {
     case CLASSIC_CANCELLED:
     case CLASSIC_UNAVAILABLE:
       return KAFKA_COORDINATOR_NOT_AVAILABLE;
+    case CLASSIC_GROUP_FULL:
+      return KAFKA_GROUP_MAX_SIZE_REACHED;
+    case CLASSIC_LIMIT_EXCEEDED:
+      return KAFKA_POLICY_VIOLATION;
     case CLASSIC_FAILED:
       break;
   }

@@ -10,27 +10,18 @@
 #include "protocol/kafka/kafka.h"
 #include "protocol/kafka/rights.h"
 
-/* Indexes of the name table below: entity types, then rates. */
-enum quota_part {
-  PART_USER,
-  PART_CLIENT_ID,
-  QUOTA_NAMES,
-  PART_SENT = QUOTA_NAMES,
-  PART_FETCHED,
-  PARTS
-};
-static const char *const part_words[PARTS] = {"user", "client-id", "producer_byte_rate",
-                                              "consumer_byte_rate"};
+enum quota_part { PART_USER, PART_CLIENT_ID, QUOTA_NAMES };
+static const char *const part_words[QUOTA_NAMES] = {"user", "client-id"};
 
 /* Stored names for the default entity and for an absent entity type. */
 #define DEFAULT_NAME "*"
 #define NO_NAME ""
 
-/* Returns the index of `word`, searching from `first`, or PARTS if it is not found. */
-static int part_of(struct slice word, int first) {
-  int part = first;
-  while (part < PARTS && !slice_equals_text(word, part_words[part])) part++;
-  return part;
+/* Returns the index of `word`, or `count` if it is not found. */
+static int index_of(struct slice word, const char *const *words, int count) {
+  int index = 0;
+  while (index < count && !slice_equals_text(word, words[index])) index++;
+  return index;
 }
 
 /* ------------------------------------------------------------------ DescribeClientQuotas */
@@ -47,7 +38,7 @@ static bool quota_matches(const struct describe_client_quotas_request *request,
   bool is_filtered[QUOTA_NAMES] = {0};
   for (int32_t i = 0; i < request->components.count; i++) {
     const struct describe_client_quotas_request_components *wanted = &request->components.items[i];
-    int part = part_of(wanted->entity_type, 0);
+    int part = index_of(wanted->entity_type, part_words, QUOTA_NAMES);
     if (part >= QUOTA_NAMES) return false; /* IP quotas are not supported */
     struct slice name = quota_name(quota, part);
     is_filtered[part] = true;
@@ -66,7 +57,7 @@ static bool quota_matches(const struct describe_client_quotas_request *request,
 static void quota_list(struct kafka_call *call, const struct client_quota *quota,
                        struct describe_client_quotas_response_entries *entry) {
   KAFKA_ARRAY(call, entry->entity, describe_client_quotas_response_entries_entity, QUOTA_NAMES);
-  KAFKA_ARRAY(call, entry->values, describe_client_quotas_response_entries_values, 2);
+  KAFKA_ARRAY(call, entry->values, describe_client_quotas_response_entries_values, QUOTA_KEYS);
   entry->entity.count = entry->values.count = 0;
   for (int part = 0; part < QUOTA_NAMES; part++) {
     struct slice name = quota_name(quota, part);
@@ -76,12 +67,12 @@ static void quota_list(struct kafka_call *call, const struct client_quota *quota
     entity->entity_type = slice_text(part_words[part]);
     entity->entity_name = slice_equals_text(name, DEFAULT_NAME) ? slice_of(NULL, 0) : name;
   }
-  for (int part = PART_SENT; part < PARTS; part++) {
-    int64_t rate = part == PART_SENT ? quota->rates.producer : quota->rates.consumer;
+  for (int key = 0; key < QUOTA_KEYS; key++) {
+    int64_t rate = quota->rates.values[key];
     if (rate == QUOTA_UNLIMITED) continue;
     struct describe_client_quotas_response_entries_values *value =
         &entry->values.items[entry->values.count++];
-    value->key = slice_text(part_words[part]);
+    value->key = slice_text(quota_key_names[key]);
     value->value = (double)rate;
   }
 }
@@ -124,7 +115,7 @@ static const char *quota_read_names(struct kafka_call *call,
   for (int part = 0; part < QUOTA_NAMES; part++) names[part] = slice_text(NO_NAME);
   for (int32_t i = 0; i < entry->entity.count; i++) {
     const struct alter_client_quotas_request_entries_entity *entity = &entry->entity.items[i];
-    int part = part_of(entity->entity_type, 0);
+    int part = index_of(entity->entity_type, part_words, QUOTA_NAMES);
     if (part >= QUOTA_NAMES)
       return arena_format(&call->request.arena,
                           "unsupported quota entity type \"%.*s\": expected user or client-id",
@@ -145,24 +136,30 @@ static const char *quota_read_names(struct kafka_call *call,
 /* Returns an error message, or NULL. */
 static const char *quota_read_rates(struct kafka_call *call,
                                     const struct alter_client_quotas_request_entries *entry,
-                                    struct quota_rates *rates) {
+                                    bool has_client_id, struct quota_rates *rates) {
   for (int32_t i = 0; i < entry->ops.count; i++) {
     const struct alter_client_quotas_request_entries_ops *change = &entry->ops.items[i];
-    int part = part_of(change->key, PART_SENT);
-    if (part == PARTS)
-      return arena_format(
-          &call->request.arena,
-          "unsupported quota \"%.*s\": expected producer_byte_rate or consumer_byte_rate",
-          SLICE_PRINT(change->key));
-    int64_t *rate = part == PART_SENT ? &rates->producer : &rates->consumer;
-    if (change->remove) {
-      *rate = QUOTA_UNLIMITED;
-    } else if (change->value > 0 && change->value < 9e18) {
-      *rate = (int64_t)ceil(change->value);
-    } else {
+    int key = index_of(change->key, quota_key_names, QUOTA_KEYS);
+    bool is_count = key >= QUOTA_MAX_GROUPS;
+    if (key == QUOTA_KEYS) {
       return arena_format(&call->request.arena,
-                          "invalid value %g for quota \"%.*s\": expected a positive rate",
-                          change->value, SLICE_PRINT(change->key));
+                          "unsupported quota \"%.*s\": expected producer_byte_rate, "
+                          "consumer_byte_rate, request_rate, max_groups, max_group_members, "
+                          "max_transactional_ids, max_subjects or max_topics",
+                          SLICE_PRINT(change->key));
+    }
+    if (is_count && has_client_id) {
+      return arena_format(&call->request.arena, "quota \"%s\" applies to users, not to client IDs",
+                          quota_key_names[key]);
+    }
+    if (change->remove) {
+      rates->values[key] = QUOTA_UNLIMITED;
+    } else if ((is_count ? change->value >= 0 : change->value > 0) && change->value < 9e18) {
+      rates->values[key] = (int64_t)ceil(change->value);
+    } else {
+      return arena_format(&call->request.arena, "invalid value %g for quota \"%s\": expected %s",
+                          change->value, quota_key_names[key],
+                          is_count ? "a count of 0 or more" : "a positive rate");
     }
   }
   return NULL;
@@ -201,9 +198,10 @@ static bool quota_begin(struct kafka_call *call, int32_t index) {
     return false;
   }
   struct slice names[QUOTA_NAMES];
-  struct quota_rates rates = {QUOTA_UNCHANGED, QUOTA_UNCHANGED};
+  struct quota_rates rates = quota_rates_unchanged();
   const char *reason = quota_read_names(call, entry, names);
-  if (reason == NULL) reason = quota_read_rates(call, entry, &rates);
+  if (reason == NULL)
+    reason = quota_read_rates(call, entry, names[PART_CLIENT_ID].length > 0, &rates);
   if (reason) quota_reject(row, KAFKA_INVALID_REQUEST, reason);
   if (reason || request->validate_only) return false;
   client_quotas_set(&call->request,

@@ -1,5 +1,6 @@
 /* ShareGroupHeartbeat and ShareGroupDescribe (KIP-932). */
 #include "coordinator/share_members.h"
+#include "db/error_code.h"
 #include "protocol/kafka/apis.h"
 #include "protocol/kafka/group_error.h"
 #include "protocol/kafka/kafka.h"
@@ -105,7 +106,9 @@ static void heartbeat_on_result(struct request *base, const struct control_resul
   const struct share_group_heartbeat_request *request = call->body;
   struct share_group_heartbeat_response *response = call->response;
   if (result->status != CONTROL_OK) {
-    heartbeat_respond(call, kafka_group_failure(result), result->code);
+    const struct db_error error = db_error_parse(result->code, result->detail, &base->arena);
+    const char *reason = (const char *)db_error_field(&error, "reason").data;
+    heartbeat_respond(call, kafka_group_failure(result), reason ? reason : result->code);
     return;
   }
   struct share_membership member = share_heartbeat_decode(base, result);

@@ -51,6 +51,7 @@ enum kafka_error kafka_transaction_error(const struct kafka_call *call,
       return KAFKA_ILLEGAL_GENERATION;
     case DB_ERROR_MEMBER_NOT_FOUND:
       return KAFKA_UNKNOWN_MEMBER_ID;
+    case DB_ERROR_LIMIT_EXCEEDED:
     case DB_ERROR_PRODUCER_REJECTED:
       return KAFKA_POLICY_VIOLATION;
     default:

@@ -196,7 +196,19 @@ static const char *kafka_outcome(enum kafka_error error) {
   }
 }
 
+/* Reports the delay for exceeding the request rate (KIP-219), unless a byte rate's is longer. */
+static void kafka_throttle(struct kafka_call *call) {
+  const struct message_layout *layout = call->api->response;
+  int32_t wait_ms = request_charge_rate(&call->request);
+  for (unsigned i = 0; wait_ms > 0 && i < layout->field_count; i++) {
+    if (!layout->fields[i].is_throttle_time) continue;
+    int32_t *field = (int32_t *)((char *)call->response + layout->fields[i].offset);
+    if (*field < wait_ms) *field = wait_ms;
+  }
+}
+
 void kafka_respond(struct kafka_call *call) {
+  kafka_throttle(call);
   const struct message_layout *layout = call->api->response;
   struct buffer *out = &call->request.output;
   int version = kafka_api_has_version(call->api, call->version) ? call->version : 0;

@@ -21,6 +21,7 @@ enum kafka_error kafka_topic_failure(struct kafka_call *call, const struct contr
       return KAFKA_UNKNOWN_TOPIC_OR_PARTITION;
     case DB_ERROR_TOPIC_REJECTED:
       return KAFKA_INVALID_PARTITIONS;
+    case DB_ERROR_LIMIT_EXCEEDED:
     case DB_ERROR_TOPIC_IN_USE:
       return KAFKA_POLICY_VIOLATION;
     case DB_ERROR_INVALID_TOPIC_POLICY:

@@ -29,6 +29,9 @@ enum srwv_error srwv_group_error(enum classic_status status) {
     case CLASSIC_CANCELLED:
     case CLASSIC_UNAVAILABLE:
       return SRWV_COORDINATOR_NOT_AVAILABLE;
+    case CLASSIC_GROUP_FULL:
+    case CLASSIC_LIMIT_EXCEEDED:
+      return SRWV_INVALID_REQUEST;
     case CLASSIC_FAILED:
       break;
   }
@@ -38,7 +41,10 @@ enum srwv_error srwv_group_error(enum classic_status status) {
 void srwv_respond_group_status(struct srwv_call *call, enum classic_status status) {
   enum srwv_error error = srwv_group_error(status);
   if (error) {
-    srwv_fail(call, error, "group coordinator rejected the request");
+    srwv_fail(call, error, "%s",
+              status == CLASSIC_LIMIT_EXCEEDED
+                  ? "cannot create the group: the principal has reached its quota max_groups"
+                  : "group coordinator rejected the request");
   } else {
     srwv_respond(call);
   }

@@ -1,5 +1,6 @@
 /* Nack (SRWV specification, section 7.4). After nack_max_retries attempts, the record is copied to
- * a dead-letter topic. Until then it is redelivered if it was pushed by a subscription. */
+ * a dead-letter topic. Until then it is redelivered if it was pushed by a subscription. The copy
+ * requires write access to the dead-letter topic. */
 #include <endian.h>
 
 #include "coordinator/nack.h"
@@ -25,6 +26,41 @@ static struct slice nack_header(struct srwv_call *call) {
   return kept;
 }
 
+static void nack_send(struct srwv_call *call, bool may_write);
+
+struct target_check {
+  struct topic_load load; /* first */
+  struct srwv_call *call;
+  struct slice name;
+};
+
+/* A dead-letter topic that does not exist yet will inherit the access rules of its source. */
+static void nack_on_target(struct topic_load *load, enum control_status status, struct topic *topic,
+                           const char *reason) {
+  const struct target_check *check = (struct target_check *)load;
+  struct srwv_call *call = check->call;
+  const struct request *request = &call->request;
+  if (status != CONTROL_OK) {
+    srwv_fail_with(call, &(struct control_result){.status = status, .code = reason, .detail = ""});
+    return;
+  }
+  if (access_may(request, USE_WRITE, topic ? topic : call->topics.items->topic)) {
+    nack_send(call, true);
+  } else {
+    srwv_fail(call, SRWV_AUTHORIZATION_FAILED,
+              "permission denied to write to dead-letter topic: %.*s", SLICE_PRINT(check->name));
+  }
+}
+
+static void nack_check_target(struct srwv_call *call, struct slice name) {
+  struct target_check *check = arena_allocate(&call->request.arena, sizeof *check);
+  *check = (struct target_check){
+      .load = {.deadline_us = call->request.deadline_us, .on_done = nack_on_target},
+      .call = call,
+      .name = name};
+  topics_load(call->request.front_end->services.topics, &check->load, name);
+}
+
 static void nack_on_done(struct request *base, const struct control_result *result) {
   struct srwv_call *call = (struct srwv_call *)base;
   const struct srwv_nack_request *request = call->body;
@@ -34,6 +70,10 @@ static void nack_on_done(struct request *base, const struct control_result *resu
     return;
   }
   struct nack_outcome outcome = nack_decode(result);
+  if (outcome.needs_topic.data) {
+    nack_check_target(call, outcome.needs_topic);
+    return;
+  }
   response->routed_to_dlq = outcome.is_dead_lettered;
   response->retry_count = outcome.retry_count;
   if (!response->routed_to_dlq && call->request.client) {
@@ -43,15 +83,21 @@ static void nack_on_done(struct request *base, const struct control_result *resu
   srwv_respond(call);
 }
 
-static void nack_on_topic(struct srwv_call *call, struct topic *topic) {
+static void nack_send(struct srwv_call *call, bool may_write) {
   const struct srwv_nack_request *request = call->body;
-  const struct nack nack = {.log_id = topic->log_id,
+  const struct nack nack = {.log_id = call->topics.items->topic->log_id,
                             .partition = request->partition,
                             .offset = request->offset,
                             .max_retries = call->request.config->nack_max_retries,
                             .suffix = slice_text(SUFFIX),
-                            .headers = nack_header(call)};
+                            .headers = nack_header(call),
+                            .may_write = may_write};
   nack_submit(&call->request, &nack, nack_on_done);
+}
+
+static void nack_on_topic(struct srwv_call *call, struct topic *topic) {
+  (void)topic;
+  nack_send(call, false);
 }
 
 void srwv_handle_nack(struct srwv_call *call) {

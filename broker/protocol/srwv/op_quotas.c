@@ -27,9 +27,9 @@ static void config_on_row(struct request *request, const struct control_result *
   }
   const struct quota_defaults defaults = client_quotas_defaults(result);
   response->enabled = defaults.is_enforced;
-  response->produce_rate_limit = defaults.rates.producer;
-  response->fetch_rate_limit = defaults.rates.consumer;
-  response->request_rate_limit = NO_RATE;
+  response->produce_rate_limit = defaults.rates.values[QUOTA_PRODUCER_BYTE_RATE];
+  response->fetch_rate_limit = defaults.rates.values[QUOTA_CONSUMER_BYTE_RATE];
+  response->request_rate_limit = defaults.rates.values[QUOTA_REQUEST_RATE];
   srwv_respond(call);
 }
 
@@ -60,15 +60,16 @@ void srwv_handle_set_quota_config(struct srwv_call *call) {
   int64_t sent = is_long ? given.producer_bytes_per_second : request->produce_rate_limit;
   int64_t fetched = is_long ? given.consumer_bytes_per_second : request->fetch_rate_limit;
   int enabled = is_long ? given.enabled : request->enabled;
-  if (sent < NO_RATE || sent == 0 || fetched < NO_RATE || fetched == 0 ||
-      (!is_long && request->request_rate_limit != NO_RATE)) {
-    srwv_fail(call, SRWV_INVALID_CONFIG,
-              "byte rates must be positive or -1, and request rate limits are not supported");
+  int64_t requests = is_long ? NO_RATE : request->request_rate_limit;
+  if (sent < NO_RATE || sent == 0 || fetched < NO_RATE || fetched == 0 || requests < NO_RATE ||
+      requests == 0) {
+    srwv_fail(call, SRWV_INVALID_CONFIG, "rates must be positive or -1");
     return;
   }
-  const struct quota_rates rates = {
-      .producer = is_long || sent != NO_RATE ? sent : QUOTA_UNCHANGED,
-      .consumer = is_long || fetched != NO_RATE ? fetched : QUOTA_UNCHANGED};
+  struct quota_rates rates = quota_rates_unchanged();
+  if (is_long || sent != NO_RATE) rates.values[QUOTA_PRODUCER_BYTE_RATE] = sent;
+  if (is_long || fetched != NO_RATE) rates.values[QUOTA_CONSUMER_BYTE_RATE] = fetched;
+  if (requests != NO_RATE) rates.values[QUOTA_REQUEST_RATE] = requests;
   client_quotas_set_defaults(&call->request, enabled, rates, config_on_set);
 }
 
@@ -91,7 +92,7 @@ static int64_t client_tokens(const struct quota_use *use, enum quota_direction d
 }
 
 static bool client_waits(const struct quota_use *use) {
-  return use->left[QUOTA_SENT] < 0 || use->left[QUOTA_FETCHED] < 0;
+  return use->left[QUOTA_SENT] < 0 || use->left[QUOTA_FETCHED] < 0 || use->left[QUOTA_REQUESTS] < 0;
 }
 
 /* ------------------------------------------------------------------ DescribeClientQuotas */

@@ -50,6 +50,7 @@ static const struct {
     {"OFFSET_OUT_OF_RANGE", ERROR_CONFLICT},
     {"aggregate_identity_conflict", ERROR_CONFLICT},
     {"leader_election_rejected", ERROR_CONFLICT},
+    {"limit_exceeded", ERROR_CONFLICT},
     {"offset_regression", ERROR_CONFLICT},
     {"producer_reinitialization_required", ERROR_CONFLICT},
     {"snapshot_version_exceeds_stream", ERROR_CONFLICT},

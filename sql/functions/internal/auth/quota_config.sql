@@ -2,11 +2,11 @@
 --
 -- Tables:    cluster_settings, client_quotas (read).
 CREATE OR REPLACE FUNCTION pgcursus_internal.quota_config()
-RETURNS TABLE (is_enforced boolean, producer_byte_rate bigint, consumer_byte_rate bigint)
+RETURNS TABLE (is_enforced boolean, producer_byte_rate bigint, consumer_byte_rate bigint, request_rate bigint)
 LANGUAGE sql STABLE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
-  SELECT s.enforces_quotas, q.producer_byte_rate, q.consumer_byte_rate
+  SELECT s.enforces_quotas, q.producer_byte_rate, q.consumer_byte_rate, q.request_rate
     FROM cluster_settings s
     LEFT JOIN client_quotas q ON q.principal = '*' AND q.client_id = ''
 $$;

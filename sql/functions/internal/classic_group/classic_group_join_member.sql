@@ -11,6 +11,7 @@
 --            _first_wait_ms  the initial rebalance delay, restarted by each new member.
 -- Returns:   status is done, id_needed, unknown_member, fenced_instance, inconsistent or wait. After wait, call again
 --            with the returned member_id when a group notification arrives or wait_ms has passed.
+-- Errors:    as store_group() and check_group_size().
 -- Tables:    group_definitions, group_members (written).
 --
 -- Runs at READ COMMITTED, so statements after the lock see the previous holder's changes.
@@ -60,6 +61,7 @@ BEGIN
   END IF;
 
   IF _member = '' AND _m.member_id IS NULL THEN
+    PERFORM check_group_size(_g);
     INSERT INTO group_members AS n (group_id, member_id, instance_id, session_timeout_ms)
     VALUES (_g.group_id, _new_member, _instance, _session_ms)
     RETURNING n.* INTO _m;

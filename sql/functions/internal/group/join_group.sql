@@ -5,7 +5,7 @@
 --            _session_timeout_ms  the default session timeout. Expired members are removed before the new one joins.
 -- Returns:   the new member's assignment, as assignment_of().
 -- Errors:    PC001 topic_needed, topic_not_assigned_to_group, topic_not_found {topic},
---            no_member_id {reason}, also as adopt_group(); serialization_failure.
+--            no_member_id {reason}, also as adopt_group(), store_group() and check_group_size(); serialization_failure.
 -- Tables:    group_definitions, group_members (written), topic_definitions (locked).
 CREATE OR REPLACE FUNCTION pgcursus_internal.join_group(
   _group text, _member text, _topic text, _session_timeout_ms bigint)
@@ -35,6 +35,7 @@ BEGIN
   IF remove_expired_members(_current.group_id, _session_timeout_ms) > 0 THEN
     _current.generation := rebalance_group(_group);
   END IF;
+  PERFORM check_group_size(_current);
   _member_id := new_member_id(_current.group_id, _current.generation, _member);
   INSERT INTO group_members (group_id, member_id) VALUES (_current.group_id, _member_id);
   PERFORM rebalance_group(_group);

@@ -26,6 +26,7 @@ DECLARE
   _rows    queue_deliveries[];
   _row     queue_deliveries;
   _rest    int8multirange;
+  _parked  int8multirange := int8multirange();  -- rejected, but waiting for the dead-letter topic
 BEGIN
   SELECT coalesce(range_agg(s.r) FILTER (WHERE s.outcome <> 'skip'), '{}') AS held,
          coalesce(range_agg(s.r) FILTER (WHERE s.outcome IN ('accept', 'skip', 'reject')), '{}') AS done,
@@ -67,12 +68,15 @@ BEGIN
     END IF;
   END LOOP;
 
+  IF NOT isempty(_request.rejected) AND NOT can_dead_letter(_log_id) THEN
+    _parked := _request.rejected;
+  END IF;
   FOREACH _row IN ARRAY _rows LOOP
-    IF _row.offsets && _request.rejected THEN
+    IF _row.offsets && (_request.rejected - _parked) THEN
       PERFORM dead_letter_records(_log_id, _partition, _row.offsets * _request.rejected, _row.delivery_count);
     END IF;
     _rest := _row.offsets - _request.done;
-    IF NOT isempty(_rest) AND NOT _rest && (_request.released + _request.extended) THEN
+    IF NOT isempty(_rest) AND NOT _rest && (_request.released + _request.extended) AND NOT _row.offsets && _parked THEN
       UPDATE queue_deliveries d SET offsets = _rest
        WHERE d.log_id = _log_id AND d.partition = _partition AND d.group_id = _group_id
          AND d.first_offset = _row.first_offset;
@@ -84,15 +88,18 @@ BEGIN
     -- Adjacent ranges with the same outcome share a row, and rows never interleave.
     INSERT INTO queue_deliveries (
       log_id, partition, group_id, first_offset, delivery_count, leased_until, holder, offsets)
-    SELECT _log_id, _partition, _group_id, min(lower(n.r)), _row.delivery_count,
+    SELECT _log_id, _partition, _group_id, min(lower(n.r)),
+           CASE n.outcome WHEN 'park' THEN max_deliveries() ELSE _row.delivery_count END,
            CASE n.outcome WHEN 'keep' THEN _row.leased_until
                           WHEN 'extend' THEN greatest(_row.leased_until,
                                                       clock_timestamp() + _lease_ms * interval '1 millisecond')
            END,
-           CASE WHEN n.outcome <> 'release' THEN _holder END, range_agg(n.r)
+           CASE WHEN n.outcome NOT IN ('release', 'park') THEN _holder END, range_agg(n.r)
       FROM (SELECT p.r, p.outcome,
                    row_number() OVER (ORDER BY p.r) - row_number() OVER (PARTITION BY p.outcome ORDER BY p.r) AS run
               FROM (SELECT unnest(_rest * _request.released) AS r, 'release' AS outcome
+                     UNION ALL
+                    SELECT unnest(_row.offsets * _parked), 'park'
                      UNION ALL
                     SELECT unnest(_rest * _request.extended - _request.released), 'extend'
                      UNION ALL

@@ -27,7 +27,7 @@ DECLARE
   _result append_result;
 BEGIN
   IF _target IS NULL THEN
-    RETURN;  -- the source topic was deleted
+    RETURN;  -- the source topic was deleted, or the records are dead letters already
   END IF;
   IF _name IS NULL THEN  -- the dead-letter topic was truncated or deleted concurrently
     PERFORM copy_dead_letters(_log_id, _partition, _offsets, _suffix, _headers);

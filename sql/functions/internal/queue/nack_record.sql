@@ -1,50 +1,63 @@
 -- nack_record: counts a processing failure of a record, across all groups, and dead-letters it after _max_count
 -- retries.
 --
--- Arguments: _suffix, _headers  as in copy_dead_letters().
--- Returns:   is_routed    whether it was dead-lettered, which resets the count;
---            retry_count  the number of failures so far.
--- Errors:    PC001 offset_out_of_range {offset} if the record does not exist; as copy_dead_letters().
--- Tables:    nack_retries (written), and as copy_dead_letters().
+-- Arguments: _suffix, _headers  as in copy_dead_letters();
+--            _may_write   whether the broker has authorized the client to write to the dead-letter topic.
+-- Returns:   is_routed    whether the record has been dead-lettered, now or earlier;
+--            retry_count  the number of failures so far; 0 once routed;
+--            needs_topic  the dead-letter topic, if the record is due but _may_write is false. Nothing has changed.
+-- Errors:    PC001 offset_out_of_range {offset} if the record does not exist; topic_rejected {topic, reason} if it is due
+--            but is itself a dead letter; as copy_dead_letters().
+-- Tables:    nack_retries (written), partition_states, topic_definitions (read), and as copy_dead_letters().
 --
--- The count also resets after five minutes without a failure.
+-- The count resets after five minutes without a failure. A routed record is remembered for as long as it exists, so
+-- it is copied only once.
 CREATE OR REPLACE FUNCTION pgcursus_internal.nack_record(
-  _log_id bigint, _partition int, _offset bigint, _max_count int, _suffix text, _headers bytea,
-  OUT is_routed boolean, OUT retry_count int)
+  _log_id bigint, _partition int, _offset bigint, _max_count int, _suffix text, _headers bytea, _may_write boolean,
+  OUT is_routed boolean, OUT retry_count int, OUT needs_topic text)
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
 DECLARE
-  _forgotten timestamptz := clock_timestamp() - interval '5 minutes';
+  _now    CONSTANT timestamptz := clock_timestamp();
+  _topic  CONSTANT text := (SELECT t.name FROM topic_definitions t WHERE t.log_id = _log_id);
+  _target CONSTANT text := dead_letter_topic_name(_topic, _suffix);
 BEGIN
   PERFORM
      FROM partition_states p
     WHERE p.log_id = _log_id AND p.partition = _partition
       AND _offset >= p.earliest_offset AND _offset < partition_end(_log_id, _partition);
-  IF NOT FOUND OR isempty((visible_offsets(_log_id, _partition, _offset, _offset + 1, 1, 1)).offsets) THEN
+  IF NOT FOUND OR _topic IS NULL OR isempty((visible_offsets(_log_id, _partition, _offset, _offset + 1, 1, 1)).offsets) THEN
     PERFORM raise_error('offset_out_of_range', jsonb_build_object('offset', _offset));
   END IF;
 
-  DELETE FROM nack_retries n
-   WHERE (n.log_id, n.partition, n.record_offset) IN (SELECT o.log_id, o.partition, o.record_offset
-                                                        FROM nack_retries o
-                                                       WHERE o.nacked_at < _forgotten
-                                                       ORDER BY o.nacked_at
-                                                       LIMIT 100
-                                                         FOR UPDATE SKIP LOCKED);
-  INSERT INTO nack_retries AS n (log_id, partition, record_offset, count)
-  VALUES (_log_id, _partition, _offset, 1)
+  INSERT INTO nack_retries AS n (log_id, partition, record_offset, count, expires_at)
+  VALUES (_log_id, _partition, _offset, 0, _now + interval '5 minutes')
       ON CONFLICT (log_id, partition, record_offset)
-      DO UPDATE SET count = CASE WHEN n.nacked_at < _forgotten THEN 1 ELSE n.count + 1 END,
-                    nacked_at = clock_timestamp()
-  RETURNING n.count INTO retry_count;
-  is_routed := retry_count > _max_count;
+      DO UPDATE SET count = CASE WHEN n.expires_at < _now THEN 0 ELSE n.count END, expires_at = excluded.expires_at
+  RETURNING n.is_routed, n.count + 1 INTO is_routed, retry_count;
+  PERFORM expire_nack_retries();
   IF is_routed THEN
+    retry_count := 0;
+    RETURN;
+  ELSIF retry_count > _max_count THEN
+    IF _target IS NULL THEN
+      PERFORM raise_error('topic_rejected', jsonb_build_object('topic', _topic, 'reason', format(
+        'cannot dead-letter offset %s: "%s" is a dead-letter topic', _offset, _topic)));
+    ELSIF NOT _may_write THEN
+      needs_topic := _target;
+      RETURN;
+    END IF;
+    IF NOT EXISTS (SELECT FROM topic_definitions t WHERE t.name = _target) THEN
+      PERFORM pg_advisory_xact_lock(partition_lock_key(0, 0));  -- as upsert_topic(), for the limits
+    END IF;
     PERFORM set_config('pgcursus.ends_soon', 'on', true);
-    DELETE FROM nack_retries n
-     WHERE n.log_id = _log_id AND n.partition = _partition AND n.record_offset = _offset;
     PERFORM copy_dead_letters(_log_id, _partition, int8multirange(int8range(_offset, _offset + 1)), _suffix, _headers);
+    is_routed := true;
     retry_count := 0;
   END IF;
+  UPDATE nack_retries n
+     SET count = retry_count, is_routed = nack_record.is_routed
+   WHERE n.log_id = _log_id AND n.partition = _partition AND n.record_offset = _offset;
 END
 $$;

@@ -13,10 +13,10 @@ SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
 #variable_conflict use_column
 DECLARE
-  _max_deliveries     CONSTANT int := 5;
   _dead_letter_budget bigint := 1000::bigint;  -- dead-letter limits per call
   _dead_letter_bytes  bigint := 16777216::bigint;
   _is_exhausted       boolean;
+  _can_dead_letter    boolean;
   _row                queue_deliveries;
   _rest               int8multirange;
   _seen               record;
@@ -29,8 +29,12 @@ BEGIN
        FOR UPDATE SKIP LOCKED
   LOOP
     EXIT WHEN _max_count <= 0 OR _max_bytes <= 0;
-    _is_exhausted := _row.delivery_count >= _max_deliveries;
+    _is_exhausted := _row.delivery_count >= max_deliveries();
     CONTINUE WHEN _is_exhausted AND (_dead_letter_budget <= 0 OR _dead_letter_bytes <= 0);
+    IF _is_exhausted THEN
+      _can_dead_letter := coalesce(_can_dead_letter, can_dead_letter(_log_id));
+      CONTINUE WHEN NOT _can_dead_letter;
+    END IF;
     _rest := _row.offsets;
     LOOP
       SELECT v.offsets * _rest AS offsets, v.next_offset, v.byte_count INTO _seen

@@ -6,7 +6,7 @@
 --            queue;
 --            epoch   the group epoch;
 --            topics  the member's subscription.
--- Errors:    serialization_failure.
+-- Errors:    serialization_failure; as store_group() and check_group_size().
 -- Tables:    group_definitions, group_members, member_heartbeats, queue_deliveries (written), topic_definitions (read).
 --
 -- Every member may acquire from all partitions of its topics, so there is no assignment to wait for.
@@ -47,6 +47,9 @@ BEGIN
     IF _g.name IS NULL THEN
       status := 'inconsistent';
       RETURN;
+    END IF;
+    IF _m.member_id IS NULL THEN
+      PERFORM check_group_size(_g);
     END IF;
     INSERT INTO group_members AS m (
       group_id, member_id, topics, rack_id, client_id, client_host, session_timeout_ms)

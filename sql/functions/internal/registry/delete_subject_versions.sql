@@ -59,6 +59,7 @@ BEGIN
          mode = CASE WHEN u.is_used THEN s.mode END
     FROM (SELECT EXISTS (SELECT FROM subject_versions v WHERE v.subject = _subject AND NOT v.is_deleted) AS is_used) u
    WHERE s.subject = _subject;
+  PERFORM charge_subject(_subject);
   PERFORM audit('delete_schema', 'subject', _subject, jsonb_build_object(
     'versions', CASE WHEN _is_permanent THEN _chosen ELSE _live END, 'permanent', _is_permanent));
   RETURN QUERY SELECT unnest(CASE WHEN _is_permanent THEN _chosen ELSE _live END);

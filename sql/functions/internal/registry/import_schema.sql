@@ -2,7 +2,7 @@
 --
 -- Arguments: _version  NULL: the next; the others are as in register_schema().
 -- Errors:    PC001 mode_forbids {subject, mode} unless the mode is IMPORT; number_taken {subject, schema_id, version}
---            if the ID or version belongs to another schema.
+--            if the ID or version belongs to another schema; as charge_subject().
 -- Tables:    subject_settings, schema_texts, schema_references, subject_versions (written).
 --
 -- Compatibility is not checked, because existing records must remain readable.
@@ -33,6 +33,7 @@ BEGIN
      SET last_number = greatest(s.last_number, CASE s.subject WHEN '' THEN _schema_id ELSE import_schema.version END),
          revision = s.revision + 1
    WHERE s.subject IN ('', _subject);
+  PERFORM charge_subject(_subject);
   SELECT t.guid INTO guid FROM schema_texts t WHERE t.schema_id = _schema_id;
   PERFORM audit('import_schema', 'subject', _subject, jsonb_build_object('schema_id', schema_id, 'version', version));
 END

@@ -4,7 +4,7 @@
 --            _fingerprint  a hash of the normalized schema and its references;
 --            _names, _subjects, _versions  the references, as parallel arrays.
 -- Errors:    PC001 subject_changed {subject}: repeat the compatibility check; mode_forbids {subject, mode};
---            reference_not_found {name, subject, version}.
+--            reference_not_found {name, subject, version}; as charge_subject().
 -- Tables:    subject_settings, schema_texts, schema_references, subject_versions (written).
 CREATE OR REPLACE FUNCTION pgcursus_internal.register_schema(
   _subject text, _revision bigint, _schema_type text, _schema_text text, _fingerprint bytea,
@@ -47,6 +47,7 @@ BEGIN
   RETURNING s.last_number INTO version;
   INSERT INTO subject_versions (subject, version, schema_id)
   VALUES (_subject, register_schema.version, register_schema.schema_id);
+  PERFORM charge_subject(_subject);
   SELECT t.guid INTO guid FROM schema_texts t WHERE t.schema_id = register_schema.schema_id;
   PERFORM audit('register_schema', 'subject', _subject, jsonb_build_object('schema_id', schema_id, 'version', version));
 END

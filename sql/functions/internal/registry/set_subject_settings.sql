@@ -3,7 +3,7 @@
 -- Arguments: _settings  an object with the keys to change; null removes an override, or restores the global defaults
 --              BACKWARD and READWRITE.
 -- Returns:   the subject's previous overrides.
--- Errors:    check_violation for an invalid value.
+-- Errors:    check_violation for an invalid value; as charge_subject().
 -- Tables:    subject_settings (written).
 CREATE OR REPLACE FUNCTION pgcursus_internal.set_subject_settings(
   _subject text, _settings jsonb, OUT compatibility text, OUT mode text)
@@ -24,6 +24,7 @@ BEGIN
          mode = CASE WHEN _subject = '' THEN coalesce(_changed.mode, 'READWRITE') ELSE _changed.mode END,
          revision = s.revision + 1
    WHERE s.subject = _subject;
+  PERFORM charge_subject(_subject);
   PERFORM audit('alter_subject_settings', 'subject', nullif(_subject, ''), _settings);
 END
 $$;

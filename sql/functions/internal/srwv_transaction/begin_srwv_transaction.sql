@@ -2,14 +2,15 @@
 --
 -- Arguments: _producer  the client's name, or NULL; _timeout_ms  the time within which it must commit.
 -- Returns:   its id: 32 random hexadecimal digits.
--- Errors:    none.
+-- Errors:    as charge_principal().
 -- Tables:    srwv_transactions (written).
 CREATE OR REPLACE FUNCTION pgcursus_internal.begin_srwv_transaction(_producer text, _timeout_ms bigint)
 RETURNS text
 LANGUAGE sql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
-  INSERT INTO srwv_transactions (transaction_id, producer, deadline)
-  VALUES (replace(gen_random_uuid()::text, '-', ''), _producer, clock_timestamp() + _timeout_ms * interval '1 millisecond')
+  INSERT INTO srwv_transactions (transaction_id, producer, deadline, created_by)
+  VALUES (replace(gen_random_uuid()::text, '-', ''), _producer, clock_timestamp() + _timeout_ms * interval '1 millisecond',
+          charge_principal('max_transactional_ids', 'a cross-topic transaction'))
   RETURNING transaction_id
 $$;

@@ -4,7 +4,7 @@
 --            _is_new  true: insert it; false: update the existing row.
 -- Returns:   the definition as stored: a new topic has its log, an existing one the next revision.
 -- Errors:    serialization_failure if another session created the topic after the caller's snapshot; as
---            check_outboxes_work().
+--            check_outboxes_work() and charge_principal().
 -- Tables:    topic_definitions, retention_schedule (written).
 CREATE OR REPLACE FUNCTION pgcursus_internal.store_topic_definition(
   _wanted pgcursus_internal.topic_definitions, _is_new boolean)
@@ -47,13 +47,13 @@ BEGIN
   INSERT INTO topic_definitions AS t (
     name, log_id, partition_count, replication_factor, idempotent, event_sourcing,
     aggregate_replay, min_in_sync_replicas, cleanup_policy, retention_hours, retention_bytes,
-    partitioner, auth_policy, read_acl, write_acl)
+    partitioner, auth_policy, read_acl, write_acl, created_by)
   VALUES (
     _wanted.name, nextval('log_ids'), _wanted.partition_count, _wanted.replication_factor,
     _wanted.idempotent, _wanted.event_sourcing, _wanted.aggregate_replay,
     _wanted.min_in_sync_replicas, _wanted.cleanup_policy, _wanted.retention_hours,
     _wanted.retention_bytes, _wanted.partitioner, _wanted.auth_policy, _wanted.read_acl,
-    _wanted.write_acl)
+    _wanted.write_acl, charge_principal('max_topics', format('topic "%s"', _wanted.name)))
   RETURNING t.* INTO STRICT _stored;
   RETURN _stored;
 EXCEPTION WHEN unique_violation THEN

@@ -4,7 +4,8 @@
 --            _max_epoch  the greatest producer_epoch that the client's protocol can carry; NULL: any.
 -- Returns:   the new producer_id and producer_epoch, or `more` while the previous transaction is being aborted. If it
 --            aborts a transaction, also the partitions that received markers.
--- Errors:    PC001: producer_rejected {reason}; transaction_committing {transactional_id}: the commit must be retried.
+-- Errors:    PC001: producer_rejected {reason}; transaction_committing {transactional_id}: the commit must be retried;
+--            as charge_principal().
 -- Tables:    producers (read, written), and as force_abort().
 --
 -- If the abort takes several commits, the first fences the previous producer, even if this call is never repeated, and
@@ -57,14 +58,17 @@ BEGIN
       PERFORM raise_error('producer_rejected', jsonb_build_object('reason',
         format('too many transactional ids: the maximum is %s', _max_ids)));
     END IF;
+    _producer_row.created_by := charge_principal('max_transactional_ids', format('transactional id "%s"', _transactional_id));
   END IF;
   IF _producer_row.producer_epoch = 0 THEN
-    INSERT INTO producers (transactional_id, producer_id, producer_epoch, session_epoch)
-    VALUES (_transactional_id, _producer_row.producer_id, _producer_row.producer_epoch, _producer_row.session_epoch);
+    INSERT INTO producers (transactional_id, producer_id, producer_epoch, session_epoch, created_by)
+    VALUES (_transactional_id, _producer_row.producer_id, _producer_row.producer_epoch, _producer_row.session_epoch,
+            _producer_row.created_by);
   ELSE
     UPDATE producers p
        SET producer_epoch = _producer_row.producer_epoch, session_epoch = _producer_row.session_epoch, previous_epoch = NULL,
-           timeout_ms = NULL, changed_at = clock_timestamp(), expired = false, fenced = false
+           timeout_ms = NULL, changed_at = clock_timestamp(), expired = false, fenced = false,
+           created_by = _producer_row.created_by
      WHERE p.transactional_id = _transactional_id AND p.producer_epoch = _producer_row.producer_epoch - 1;
   END IF;
   _result.more := false;

@@ -1,0 +1,65 @@
+#include "auth/broker_limits.h"
+
+#include <stdio.h>
+
+#include "base/metrics.h"
+#include "base/report.h"
+#include "config/config.h"
+#include "db/error_code.h"
+
+static CONTROL_STATEMENT(store_broker_limits,
+                         .base.sql = "SELECT pgcursus_internal.store_broker_limits($1::jsonb)",
+                         .base.types = {DB_TEXT}, .isolation = CONTROL_READ_COMMITTED,
+                         .is_repeatable = true, .skips_standby = true);
+
+static void on_stored(struct table_cache *table, const PGresult *rows) {
+  (void)rows;
+  ((struct broker_limits *)table)->is_settled = true;
+}
+
+void broker_limits_store(struct broker_limits *limits, struct ev_loop *loop,
+                         struct control *control, const struct config *config) {
+  snprintf(limits->json, sizeof limits->json,
+           "{\"max_topics\":%lld,\"max_partitions\":%lld,\"max_groups_per_principal\":%lld,"
+           "\"max_group_members\":%lld,\"max_transactional_ids_per_principal\":%lld,"
+           "\"max_subjects_per_principal\":%lld,\"max_topics_per_principal\":%lld}",
+           (long long)config->max_topics, (long long)config->max_partitions,
+           (long long)config->max_groups_per_principal, (long long)config->max_group_members,
+           (long long)config->max_transactional_ids_per_principal,
+           (long long)config->max_subjects_per_principal,
+           (long long)config->max_topics_per_principal);
+  limits->table = (struct table_cache){.loop = loop,
+                                       .control = control,
+                                       .statement = &store_broker_limits,
+                                       .value = db_text(slice_text(limits->json)),
+                                       .on_read = on_stored};
+  table_cache_set_listening(&limits->table, true); /* runs the statement once, without polling */
+}
+
+void broker_limits_stop(struct broker_limits *limits) {
+  if (limits->table.loop) table_cache_stop(&limits->table);
+}
+
+void broker_limits_count(const char *limit) {
+  static struct metric *total;
+  if (total == NULL) {
+    total = metric_counter("pgcursus_limit_exceeded_total",
+                           "Requests that were rejected or throttled by a limit per principal, by "
+                           "the name of the quota.",
+                           "limit", NULL);
+  }
+  metric_add(metric_with(total, limit, NULL), 1);
+}
+
+void broker_limits_report(const struct control_result *result, struct arena *arena) {
+  if (result->status != CONTROL_REJECTED) return;
+  enum db_error_code code = db_error_code_of(slice_text(result->code));
+  if (code != DB_ERROR_LIMIT_EXCEEDED && code != DB_ERROR_GROUP_FULL) return;
+  const struct db_error error = db_error_parse(result->code, result->detail, arena);
+  const char *limit = (const char *)db_error_field(&error, "limit").data;
+  if (limit == NULL) return;
+  broker_limits_count(limit);
+  /* Repeats are suppressed by `reason`, so that has no name that a client chooses. */
+  report_event(REPORT_WARN, "limit exceeded", "reason", limit, "detail",
+               (const char *)db_error_field(&error, "reason").data, NULL);
+}

@@ -1,0 +1,34 @@
+/* The limits on groups, members, transactional IDs, subjects and topics. SQL functions enforce them
+ * (sql/functions/internal/limit/). The broker stores its settings there and reports rejections. */
+#ifndef PGCURSUS_AUTH_BROKER_LIMITS_H
+#define PGCURSUS_AUTH_BROKER_LIMITS_H
+
+#include <stdbool.h>
+
+#include "auth/table_cache.h"
+
+struct arena;
+struct config;
+
+/* Embedded, zeroed, in the owner's struct. */
+struct broker_limits {
+  struct table_cache table; /* first */
+  bool is_settled;          /* the first attempt to store them has ended */
+  char json[512];
+};
+
+/* Stores the limits of `config` in PostgreSQL, retrying until that succeeds. */
+void broker_limits_store(struct broker_limits *limits, struct ev_loop *loop,
+                         struct control *control, const struct config *config);
+
+/* Stops retrying. Call it before closing `control`. */
+void broker_limits_stop(struct broker_limits *limits);
+
+/* Counts and logs the result of a call if a limit rejected it. Some protocols have no field for the
+ * message. */
+void broker_limits_report(const struct control_result *result, struct arena *arena);
+
+/* Counts a request that was rejected or throttled by the named limit. */
+void broker_limits_count(const char *limit);
+
+#endif

@@ -1,0 +1,27 @@
+-- charge_subject: charges the client for a subject that has just come into use, or releases one that no longer is.
+--
+-- Errors:    as charge_principal().
+-- Tables:    subject_settings (written), subject_versions (read), and as charge_principal().
+--
+-- A subject is in use while it has settings or versions, including soft-deleted ones. The caller holds the registry's
+-- lock and has made its change.
+CREATE OR REPLACE FUNCTION pgcursus_internal.charge_subject(_subject text)
+RETURNS void
+LANGUAGE plpgsql VOLATILE
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+AS $$
+DECLARE
+  _is_used    boolean;
+  _created_by text;
+BEGIN
+  SELECT s.compatibility IS NOT NULL OR s.mode IS NOT NULL
+         OR EXISTS (SELECT FROM subject_versions v WHERE v.subject = _subject), s.created_by
+    INTO _is_used, _created_by
+    FROM subject_settings s
+   WHERE s.subject = _subject AND s.subject <> '';
+  IF _is_used <> (_created_by IS NOT NULL) THEN
+    _created_by := CASE WHEN _is_used THEN coalesce(charge_principal('max_subjects', format('subject "%s"', _subject)), '') END;
+    UPDATE subject_settings s SET created_by = _created_by WHERE s.subject = _subject;
+  END IF;
+END
+$$;
