@@ -49,7 +49,7 @@ FORTIFY   := $(if $(findstring -fsanitize,$(OPTIMIZE) $(CFLAGS))$(findstring _FO
                $(if $(OPTIMIZED),-U_FORTIFY_SOURCE -D_FORTIFY_SOURCE=2))
 HARDENING := -fstack-protector-strong -fstack-clash-protection -fPIE $(FORTIFY)
 
-# CPPFLAGS, CFLAGS and LDFLAGS belong to whoever runs make, and come last. OWN_* are set per target.
+# CPPFLAGS, CFLAGS and LDFLAGS are the caller's, and come last. OWN_* are set per target.
 ALL_CFLAGS  = -std=c17 $(OPTIMIZE) $(HARDENING) $(WARNINGS) $(DEFINES) $(INCLUDES) -pthread $(OWN_CFLAGS) $(CPPFLAGS) $(CFLAGS)
 ALL_LDFLAGS = $(OPTIMIZE) -pthread -Wl,-z,relro,-z,now,-z,noexecstack $(OWN_LDFLAGS) $(CFLAGS) $(LDFLAGS)
 OWN_LDFLAGS := -pie
