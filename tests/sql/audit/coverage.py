@@ -1,0 +1,54 @@
+"""No administrative change can miss the audit log, or be attributed to the broker instead of its client."""
+
+import json
+import re
+
+from sessions import ROOT, equal, finish, psql
+
+# Functions that write records, offsets, memberships or the broker's own bookkeeping. Add a function here only if no
+# administrator would look for its calls in the audit log.
+DATA_PLANE = set("""
+@@
+""".split())
+
+# A data-plane call reaches audit() through these only in rare cases. The event is attributed to the database role.
+SIDE_EFFECTS = {"dead_letter_topic", "end_overdue", "require_authentication"}
+
+functions = json.loads(psql("""
+    SELECT json_agg(json_build_object(
+             'name', p.proname, 'body', regexp_replace(p.prosrc, '--[^\\n]*', '', 'g'),
+             'is_callable', p.pronamespace = 'pgcursus'::regnamespace
+                            OR EXISTS (SELECT FROM aclexplode(p.proacl) a WHERE a.grantee <> p.proowner)))
+      FROM pg_proc p WHERE p.pronamespace IN ('pgcursus'::regnamespace, 'pgcursus_internal'::regnamespace)"""))
+bodies = {}
+for function in functions:
+    bodies[function["name"]] = bodies.get(function["name"], "") + function["body"]
+callees = {name: set(re.findall(r"(\w+)\(", body)) & set(bodies) for name, body in bodies.items()}
+
+
+def callers_of(names, ignoring=frozenset()):
+    """`names` and every function that calls one of them, directly or not."""
+    found = set(names)
+    while more := {name for name in bodies if callees[name] & found} - found - ignoring:
+        found |= more
+    return found
+
+
+WRITE = r"\b(INSERT INTO|DELETE FROM|TRUNCATE|MERGE INTO|UPDATE \w+( \w+)?\s+SET|(CREATE|DROP) TRIGGER)\b"
+writing = callers_of(name for name, body in bodies.items() if re.search(WRITE, body))
+audited = callers_of({"audit"}, ignoring=SIDE_EFFECTS)
+unaudited = {function["name"] for function in functions if function["is_callable"]} & writing - audited
+unaudited -= {name for name in SIDE_EFFECTS if "audit" in callees[name]}
+equal(sorted(unaudited - DATA_PLANE), [], "a_function_that_writes_is_audited_or_listed_as_data_plane")
+equal(sorted(DATA_PLANE & audited), [], "no_data_plane_function_is_audited")
+
+marked, calling = set(), set()
+for path in (ROOT / "broker").rglob("*.c"):
+    for name, definition in re.findall(r"CONTROL_STATEMENT\(\s*(\w+),(.*?)\);", path.read_text(), re.S):
+        if set(re.findall(r"(\w+)\(", re.sub(r'"\s+"', "", definition))) & audited:
+            calling.add(name)
+        if ".audit =" in definition:
+            marked.add(name)
+equal("topic_delete" in calling, True, "the_statements_are_found")
+equal(sorted(calling ^ marked), [], "exactly_the_statements_that_reach_audit_pass_their_client")
+finish()
