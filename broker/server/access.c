@@ -230,14 +230,31 @@ static enum acl_verdict access_evaluate_acls(const struct services *services, co
                                                                               : verdict;
 }
 
-bool access_allows(const struct request *request, enum topic_operation operation,
-                   const struct topic *topic) {
+static bool access_allows_topic(const struct request *request, enum topic_operation operation,
+                                const struct topic *topic) {
   const char *principal = access_user(request);
   enum acl_verdict verdict = access_evaluate_acls(
       (const struct services *)request->front_end, principal, request->identity->address, ACL_TOPIC,
       slice_text(topic->name), operation == TOPIC_READ_ACCESS ? ACL_READ : ACL_WRITE);
   return verdict == ACL_NO_ENTRY ? topic_allows(topic, operation, principal)
                                  : verdict == ACL_ALLOWS;
+}
+
+/* Notes a refusal for the audit log, and returns false. */
+static bool access_refuse(const struct request *request, enum acl_resource resource,
+                          struct slice name) {
+  const char *type = resource == ACL_TOPIC              ? "topic"
+                     : resource == ACL_GROUP            ? "group"
+                     : resource == ACL_TRANSACTIONAL_ID ? "transactional_id"
+                                                        : "cluster";
+  audit_note_refusal(request, type, name, false);
+  return false;
+}
+
+bool access_allows(const struct request *request, enum topic_operation operation,
+                   const struct topic *topic) {
+  return access_allows_topic(request, operation, topic) ||
+         access_refuse(request, ACL_TOPIC, slice_text(topic->name));
 }
 
 bool access_may_read(const struct services *services, const char *principal, const char *address,
@@ -253,7 +270,8 @@ bool access_allows_use(const struct request *request, enum acl_resource resource
                        enum acl_operation operation) {
   return access_evaluate_acls((const struct services *)request->front_end,
                               access_principal(request), request->identity->address, resource, name,
-                              operation) != ACL_DENIES;
+                              operation) != ACL_DENIES ||
+         access_refuse(request, resource, name);
 }
 
 bool access_allows_client(const struct client *client, enum acl_resource resource,
@@ -263,29 +281,38 @@ bool access_allows_client(const struct client *client, enum acl_resource resourc
                               name, operation) != ACL_DENIES;
 }
 
+static bool access_may_use(const struct request *request, enum topic_use use,
+                           const struct topic *topic);
+
 /* A DESCRIBE entry is enough to see that a topic exists. */
 static bool access_may_see(const struct request *request, const struct topic *topic) {
-  return access_may(request, USE_READ, topic) || access_may(request, USE_WRITE, topic) ||
+  return access_may_use(request, USE_READ, topic) || access_may_use(request, USE_WRITE, topic) ||
          (access_has(request, CONFIG_PERMISSION_TOPIC_READ) &&
           access_evaluate_acls((const struct services *)request->front_end,
                                access_principal(request), request->identity->address, ACL_TOPIC,
                                slice_text(topic->name), ACL_DESCRIBE) == ACL_ALLOWS);
 }
 
-bool access_may(const struct request *request, enum topic_use use, const struct topic *topic) {
+static bool access_may_use(const struct request *request, enum topic_use use,
+                           const struct topic *topic) {
   switch (use) {
     case USE_SEE:
       return access_may_see(request, topic);
     case USE_READ:
       return access_has(request, CONFIG_PERMISSION_TOPIC_READ) &&
-             access_allows(request, TOPIC_READ_ACCESS, topic);
+             access_allows_topic(request, TOPIC_READ_ACCESS, topic);
     case USE_WRITE:
       return access_has(request, CONFIG_PERMISSION_TOPIC_WRITE) &&
-             access_allows(request, TOPIC_WRITE_ACCESS, topic);
+             access_allows_topic(request, TOPIC_WRITE_ACCESS, topic);
     case USE_CHANGE:
       return access_has(request, CONFIG_PERMISSION_ADMIN);
   }
   return false;
+}
+
+bool access_may(const struct request *request, enum topic_use use, const struct topic *topic) {
+  return access_may_use(request, use, topic) ||
+         access_refuse(request, ACL_TOPIC, topic ? slice_text(topic->name) : slice_of(NULL, 0));
 }
 
 /* The first permission missing, or NULL. */
@@ -469,6 +496,11 @@ void access_check(struct request *request, const struct access_claim *claim, acc
     return;
   }
   struct access_result result = access_check_user(request, claim);
+  if (result.outcome != ACCESS_GRANTED) {
+    if (claim->group.length) access_refuse(request, ACL_GROUP, claim->group);
+    for (size_t i = 0; i < claim->topic_count; i++)
+      access_refuse(request, ACL_TOPIC, claim->topics[i]);
+  }
   if (result.outcome == ACCESS_GRANTED) result = access_check_names(request, claim);
   if (result.outcome != ACCESS_GRANTED || access_is_granted_by_cache(request, claim)) {
     on_done(request, &result);

@@ -27,6 +27,7 @@ struct request *request_begin_detached(struct client *client, struct memory_acco
   request->front_end = front_end;
   request->endpoint =
       client->connection ? connection_endpoint(client->connection) : front_end->services.endpoints;
+  request->refusals = &request->refusal_storage;
   request->config = config_retain(front_end->services.config);
   request->account = account;
   memory_account_begin_request(account);
@@ -180,6 +181,7 @@ void request_free(struct request *request) {
   request_set_charge(request, 0);
   memory_account_release(request->account, request->measured);
   buffer_release(&request->output);
+  buffer_release(request->refusals);
   arena_release(&request->arena);
   memory_account_end_request(request->account);
   identity_release(request->identity);
@@ -202,6 +204,7 @@ void request_count(const struct request *request, struct request_kind *kind) {
         "Time from receiving a request to its response, excluding long-poll waits.", "command",
         NULL, bounds, sizeof bounds / sizeof *bounds);
   }
+  if (request->outcome || request->refusals->length) audit_end_request(request, kind->name);
   if (kind->ok == NULL) {
     kind->ok = metric_with(total, kind->name, "ok");
     kind->seconds = metric_with(seconds, kind->name, NULL);

@@ -56,6 +56,8 @@ struct request {
   unsigned permissions;  /* required; rechecked when users change */
   void *state;           /* the handler's own, in the arena */
   struct query *queries; /* private: its PostgreSQL queries */
+  /* For server/request_audit.h. It is a pointer because access checks take a const request. */
+  struct buffer *refusals, refusal_storage;
   struct worker_job job;
   struct cancellation cancellation; /* for a job that can take long */
   /* Set while the request waits, usually by request_wait(). Called on shutdown, on disconnect and
@@ -67,6 +69,7 @@ struct request {
   bool closes_client;          /* close after writing the response */
   const char *cut_off;         /* static text: disconnect for this reason instead of responding */
   const char *outcome;         /* metric label, static text; NULL: "ok" */
+  bool is_denied;              /* the response has an authorization error */
   bool is_metered;             /* private: charged to quotas */
   bool is_rate_charged;        /* private: charged to the request rate */
   bool is_finished;            /* private: the response waits for earlier ones */

@@ -9,6 +9,16 @@
 /* Kafka's name for a client that has not authenticated. */
 #define ANONYMOUS "ANONYMOUS"
 
+#define REFUSALS_MAX 64u /* per request */
+
+/* An element of request->refusals. */
+struct refusal {
+  const char *object_type;
+  bool is_certain;
+  uint16_t length;
+  uint8_t name[256]; /* truncated */
+};
+
 static struct slice audit_text(const char *text) {
   return slice_text(text ? text : "");
 }
@@ -42,6 +52,40 @@ void audit_denial(const struct request *request, const char *operation, const ch
   event.object_type = audit_text(object_type);
   event.object_name = name;
   audit_record(&event);
+}
+
+void audit_note_refusal(const struct request *request, const char *object_type, struct slice name,
+                        bool is_certain) {
+  struct refusal refusal = {.object_type = object_type, .is_certain = is_certain};
+  struct buffer *noted = request->refusals;
+  if (noted->length >= REFUSALS_MAX * sizeof refusal) return;
+  refusal.length =
+      (uint16_t)(name.length < sizeof refusal.name ? name.length : sizeof refusal.name);
+  if (refusal.length) memcpy(refusal.name, name.data, refusal.length);
+  /* An object is often checked twice in a row: in the cache, and after a lookup. */
+  if (noted->length) {
+    struct refusal *last = (void *)(noted->data + noted->length - sizeof refusal);
+    if (last->object_type == object_type &&
+        slice_equals(slice_of(last->name, last->length), slice_of(refusal.name, refusal.length))) {
+      last->is_certain = last->is_certain || is_certain;
+      return;
+    }
+  }
+  buffer_append_slice(noted, slice_of(&refusal, sizeof refusal));
+}
+
+/* `outcome` names only a response's first error, so any error can hide a denial. */
+void audit_end_request(const struct request *request, const char *operation) {
+  size_t count = request->refusals->length / sizeof(struct refusal);
+  const struct refusal *refusals = (const void *)request->refusals->data;
+  for (size_t i = 0; i < count; i++) {
+    if (request->outcome == NULL && !refusals[i].is_certain) continue;
+    audit_denial(request, operation, refusals[i].object_type,
+                 slice_of(refusals[i].name, refusals[i].length));
+  }
+  if (count == 0 && request->is_denied) {
+    audit_denial(request, operation, NULL, slice_of(NULL, 0));
+  }
 }
 
 void audit_begin_change(struct request *request, struct control_call *call) {

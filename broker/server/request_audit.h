@@ -18,10 +18,20 @@ struct request;
 void audit_login(const struct front_end *front_end, const struct identity *identity,
                  struct slice principal, enum identity_source source, bool is_accepted);
 
-/* Records that the client was denied an operation. Call it where access to a named object is
- * refused, but not where a list is filtered. `object_type` may be NULL and `name` empty. */
+/* Records that the client was denied an operation. It is needed only for a refusal that
+ * audit_end_request() cannot see. `object_type` may be NULL and `name` empty. */
 void audit_denial(const struct request *request, const char *operation, const char *object_type,
                   struct slice name);
+
+/* Notes that an access check has refused an object. A check cannot tell a denial from the filtering
+ * of a list, so unless `is_certain`, it is recorded only if the response has an error.
+ * `object_type` is static text. */
+void audit_note_refusal(const struct request *request, const char *object_type, struct slice name,
+                        bool is_certain);
+
+/* Records the denials of a finished request, whose `outcome` is set. A request that
+ * `is_denied` is always recorded, even if no check has noted an object. */
+void audit_end_request(const struct request *request, const char *operation);
 
 /* For request_query(), if the statement has `audit`: the first attributes the call to the request's
  * client, and the second reports the result. */

@@ -17,6 +17,7 @@
 #include "http/console/login.h"
 #include "http/json.h"
 #include "server/access.h"
+#include "server/request_audit.h"
 
 /* ------------------------------------------------------------------ responses */
 
@@ -46,6 +47,9 @@ void api_reject(struct api_call *call, unsigned status, const char *error, const
   va_end(arguments);
   buffer_cut(&call->reply.body, 0);
   call->reply.status = status;
+  if (status == MHD_HTTP_FORBIDDEN) {
+    audit_denial(&call->request, call->exchange->method, "path", slice_text(call->exchange->path));
+  }
   call->api->write_error(call, status, error, slice_text(text));
   finish(call);
 }

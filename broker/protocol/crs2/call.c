@@ -161,6 +161,8 @@ void call_fail_with(struct call *call, const char *code, const struct error_fiel
   /* The specification classifies some client errors as internal. Metrics must distinguish them from
    * real faults. */
   bool is_client_error = call->is_rejected && error.error_class == ERROR_INTERNAL;
+  call->request.is_denied =
+      error.error_class == ERROR_AUTHORIZATION && strcmp(code, "authentication_failed") != 0;
   call->request.outcome = is_client_error ? "rejected" : error_class_name(error.error_class);
   struct error_field *copies = NULL;
   if (field_count) {

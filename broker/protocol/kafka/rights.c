@@ -18,12 +18,14 @@ enum operation {
 
 int32_t kafka_topic_operations(const struct kafka_call *call, const struct topic *topic) {
   int32_t operations = 0;
+  size_t refusals = call->request.refusals->length;
   if (kafka_may(call, USE_READ, topic)) operations |= CAN_READ | CAN_DESCRIBE;
   if (kafka_may(call, USE_WRITE, topic)) operations |= CAN_WRITE | CAN_DESCRIBE;
   if (kafka_may(call, USE_CHANGE, topic)) {
     operations |= CAN_CREATE | CAN_DELETE | CAN_ALTER | CAN_DESCRIBE | CAN_DESCRIBE_CONFIGS |
                   CAN_ALTER_CONFIGS;
   }
+  buffer_cut(call->request.refusals, refusals); /* the client has attempted none of these */
   return operations;
 }
 

@@ -221,7 +221,12 @@ void kafka_respond(struct kafka_call *call) {
     buffer_append_u8(out, 0);
   }
   if (!call->request.exceeded) {
-    call->request.outcome = kafka_outcome(message_encode(layout, version, call->response, out));
+    enum kafka_error error = message_encode(layout, version, call->response, out);
+    call->request.outcome = kafka_outcome(error);
+    call->request.is_denied = error == KAFKA_TOPIC_AUTHORIZATION_FAILED ||
+                              error == KAFKA_GROUP_AUTHORIZATION_FAILED ||
+                              error == KAFKA_CLUSTER_AUTHORIZATION_FAILED ||
+                              error == KAFKA_TRANSACTIONAL_ID_AUTHORIZATION_FAILED;
   }
   if (buffer_is_full(out)) request_exceed(&call->request, out->limit);
   if (call->request.exceeded) { /* the protocol has no error response for a whole request */

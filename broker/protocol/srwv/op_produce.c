@@ -8,6 +8,7 @@
 #include "protocol/srwv/handlers.h"
 #include "protocol/srwv/srwv.h"
 #include "protocol/srwv/wire/records.h"
+#include "server/request_audit.h"
 
 struct produced {
   struct produce base; /* first */
@@ -95,7 +96,10 @@ static void produce_on_appended(struct append_item *item, const struct append_re
 enum srwv_error srwv_check_append(const struct srwv_call *call, const struct topic *topic,
                                   int32_t partition, size_t bytes, const char **reason) {
   *reason = "permission denied to write to the topic";
-  if (!access_may(&call->request, USE_WRITE, topic)) return SRWV_AUTHORIZATION_FAILED;
+  if (!access_may(&call->request, USE_WRITE, topic)) {
+    audit_note_refusal(&call->request, "topic", slice_text(topic->name), true);
+    return SRWV_AUTHORIZATION_FAILED;
+  }
   *reason = "partition does not exist";
   if (partition < 0 || partition >= topic->partition_count) return SRWV_PARTITION_NOT_FOUND;
   *reason = "topic accepts only event stream appends";

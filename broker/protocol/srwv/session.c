@@ -291,6 +291,7 @@ static void srwv_on_built(struct worker_job *job) {
   struct request_kind *kind = call->opcode ? &kinds[call->opcode - srwv_opcodes] : &unknown;
   if (call->opcode) kind->name = call->opcode->counted_as;
   if (call->request.outcome == NULL) call->request.outcome = srwv_outcome(call->error);
+  call->request.is_denied = call->error == SRWV_AUTHORIZATION_FAILED;
   request_count(&call->request, kind);
   request_finish(&call->request);
 }

@@ -40,7 +40,8 @@ SELECT pgcursus.add_acl_entries('{topic}', '{x}', '{literal}', '{User:a}', '{*}'
 SELECT pgcursus.remove_acl_entries('{topic}', '{x}', '{literal}', '{User:a}', '{*}', '{read}', '{allow}');
 SELECT pgcursus.set_client_quota('a', '', '{"producer_byte_rate": 5}');
 SELECT pgcursus.create_bucket('b'), pgcursus.delete_bucket('b'), pgcursus.create_object_store('s');
-SELECT FROM create_delegation_token('token-' || gen_random_uuid(), sha256('secret'), 'a', 'a', '{}', 0);
+SELECT FROM create_delegation_token('token-' || gen_random_uuid(), sha256('secret'), pg_temp.credential(256), pg_temp.credential(512),
+                                    'a', 'a', NULL, '{}', 0);
 SELECT change_delegation_token(sha256('secret'), 'a', 0);
 SELECT is((SELECT count(*) FROM audit_log a WHERE a::text LIKE '%' || encode(sha256('secret'), 'hex') || '%'), 0::bigint,
           'the_secret_of_a_token_is_not_recorded');

@@ -7,19 +7,39 @@ from sessions import ROOT, equal, finish, psql
 
 # Functions that write records, offsets, memberships or the broker's own bookkeeping. Add a function here only if no
 # administrator would look for its calls in the audit log.
-DATA_PLANE = set("""
-@@
-""".split())
+DATA_PLANE = set(
+    """
+    abort_overdue_transactions abort_srwv_transaction add_crs2_transaction_offsets add_srwv_transaction_write
+    add_transaction_offsets advance_high_watermarks append append_events append_in_transaction append_to_object
+    append_transactional begin_console_session begin_next_transaction begin_object begin_srwv_transaction
+    begin_transaction broker_number change_bucket check_log_epoch check_outbox_delay claim_stream
+    classic_group_join_member classic_group_record_heartbeat classic_group_remove_members classic_group_sync_late
+    classic_group_sync_member clean_transactions commit_group_offsets commit_offsets commit_srwv_transaction
+    compact_logs delete_object drain_outbox end_console_session end_producer_transaction end_transaction
+    end_transaction_and_bump expire_audit_events expire_buckets expire_dead_brokers expire_delegation_tokens
+    expire_group_members expire_groups expire_producers expire_published_keys expire_srwv_transactions
+    expire_transactional_ids find_unreplicated finish_object hold_high_watermarks join_group kv_delete kv_purge
+    kv_put leave_group maintain_storage_tables nack_record object_append object_begin object_delete object_finish
+    object_put put_object put_value record_audit_events record_heartbeats register_broker register_configured_group
+    register_group relay_held_records relay_outbox_records remove_objects remove_old_logs retain_logs save_snapshot
+    share_member_acknowledge share_member_acquire share_member_heartbeat share_member_release sync_group
+    terminate_stalled_sessions transaction_status trim_buckets trim_offset_commits unregister_broker
+""".split()
+)
 
 # A data-plane call reaches audit() through these only in rare cases. The event is attributed to the database role.
 SIDE_EFFECTS = {"dead_letter_topic", "end_overdue", "require_authentication"}
 
-functions = json.loads(psql("""
+functions = json.loads(
+    psql(
+        """
     SELECT json_agg(json_build_object(
              'name', p.proname, 'body', regexp_replace(p.prosrc, '--[^\\n]*', '', 'g'),
              'is_callable', p.pronamespace = 'pgcursus'::regnamespace
                             OR EXISTS (SELECT FROM aclexplode(p.proacl) a WHERE a.grantee <> p.proowner)))
-      FROM pg_proc p WHERE p.pronamespace IN ('pgcursus'::regnamespace, 'pgcursus_internal'::regnamespace)"""))
+      FROM pg_proc p WHERE p.pronamespace IN ('pgcursus'::regnamespace, 'pgcursus_internal'::regnamespace)"""
+    )
+)
 bodies = {}
 for function in functions:
     bodies[function["name"]] = bodies.get(function["name"], "") + function["body"]
