@@ -291,7 +291,7 @@ static void client_on_release(struct ev_loop *loop, ev_timer *timer, int events)
   bool owes_drained = client->owes_drained;
   client->is_throttled = client->owes_drained = false;
   if (owes_drained) client_notify_drained(client);
-  if (client->state == CLIENT_OPEN) client_process(client);
+  if (client->state < CLIENT_PUSHED) client_process(client);
 }
 
 int32_t client_charge_quota(struct client *client, enum quota_direction direction,

@@ -2,6 +2,7 @@
 BEGIN;
 \ir ../helpers.sql
 SELECT no_plan();
+UPDATE broker_limits SET max_group_members = 0;  -- one test uses up the member IDs
 SELECT pg_temp.create_topic(t, n) FROM (VALUES ('t', 5), ('a', 3), ('b', 2), ('two', 2)) AS v (t, n) \g /dev/null
 
 SELECT is(pg_temp.join_group('g', 'c', 't'), '1 c: t:P0 t:P1 t:P2 t:P3 t:P4',
