@@ -118,6 +118,7 @@ static void request_on_result(struct control_call *call, const struct control_re
   struct request *request = query->request;
   struct control_result result = *given;
   query_set_rows(query, result.rows);
+  if (call->client) audit_end_change(request, call, &result);
   if (call->is_too_large) request_exceed(request, call->max_result_bytes);
   /* The outcome of a change is reported even if memory is short. */
   if (call->statement->is_read_only && request_is_over_limit(request)) {
