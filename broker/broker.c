@@ -35,7 +35,6 @@
 #include "db/primary.h"
 #include "descriptors.h"
 #include "endpoints.h"
-#include "http/http.h"
 #include "kv/read.h"
 #include "kv/watch.h"
 #include "kv/write.h"
@@ -261,7 +260,8 @@ static unsigned count_connections(const struct config *config) {
 /* Reserves descriptors for HTTP and PostgreSQL, and returns the limit for clients. */
 static unsigned share_descriptors(struct broker_process *broker) {
   const struct config *config = broker->parts.config;
-  unsigned reserved = count_connections(config) + 2 * HTTP_CONNECTIONS_MAX + OTHER_DESCRIPTORS;
+  unsigned reserved =
+      count_connections(config) + status_count_descriptors(config) + OTHER_DESCRIPTORS;
   unsigned max = config->max_client_connections;
   descriptors_raise_limit();
   unsigned limit = descriptors_for_clients(reserved, max);
@@ -545,6 +545,7 @@ void broker_reload(struct broker_process *broker) {
   front_ends_set_config(&broker->front_ends, config);
   housekeeping_set_config(broker->housekeeping, config);
   endpoints_reload(&broker->endpoints, config);
+  status_reload_tls(broker->status);
   users_set_configured(broker->parts.users, &config->sasl_users);
   users_read_table(broker->parts.users);
   report_event(REPORT_INFO, "configuration reloaded", NULL);

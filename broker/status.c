@@ -19,11 +19,13 @@
 #include "db/health.h"
 #include "http/console/console.h"
 #include "http/http.h"
+#include "http_tls.h"
 #include "log/append/append.h"
 #include "log/read/tail_cache.h"
 #include "net/budget.h"
 #include "net/host.h"
 #include "net/listener.h"
+#include "net/tls.h"
 
 #define FIRST_WAIT_REPORT_US 6000000 /* just over the default connect timeout */
 #define WAIT_REPORT_US 60000000
@@ -35,6 +37,7 @@ struct status {
   int64_t report_wait_at_us;
   struct http_server *http, *exporter;
   struct console *console;
+  struct tls_server *tls; /* of both ports; NULL without http_use_tls */
   char id[300];
   struct metric *listener_connections;
   struct metric_series *connections, *connections_max, *database_ready, *memory_used, *cache_used,
@@ -136,6 +139,7 @@ void status_close(struct status *status) {
   if (status->http) http_stop(status->http);
   if (status->exporter) http_stop(status->exporter);
   console_close(status->console);
+  tls_server_close(status->tls);
   free(status);
 }
 
@@ -150,6 +154,8 @@ static struct http_server *status_open_port(struct status *status, const char *h
       .host = host,
       .port = port,
       .serves = serves,
+      .tls = status->tls,
+      .protects_status = status->options.parts->config->require_metrics_auth,
       .readiness = status_check,
       .write_metrics = status_write_metrics,
       .on_exchange = status_on_exchange,
@@ -161,16 +167,20 @@ static struct http_server *status_open_port(struct status *status, const char *h
 bool status_open_ports(struct status *status, char **reason) {
   const struct config *config = status->options.parts->config;
   const char *host = config->http.host;
+  if (config->http_use_tls) {
+    status->tls = http_tls_open(config, reason);
+    if (!status->tls) return false;
+  }
+  if (config->require_metrics_auth ||
+      (host && (config->enable_console || config->enable_schema_registry))) {
+    status->console = console_open(&(struct console_options){.parts = status->options.parts,
+                                                             .health = status->options.health,
+                                                             .listener = status->options.listener});
+  }
   if (host) {
     unsigned serves = HTTP_HEALTH | (config->enable_exporter ? HTTP_METRICS : 0) |
                       (config->enable_console ? HTTP_CONSOLE : 0) |
                       (config->enable_schema_registry ? HTTP_SCHEMAS : 0);
-    if (config->enable_console || config->enable_schema_registry) {
-      status->console =
-          console_open(&(struct console_options){.parts = status->options.parts,
-                                                 .health = status->options.health,
-                                                 .listener = status->options.listener});
-    }
     status->http = status_open_port(status, host, config->http.port, serves, reason);
     if (!status->http) return false;
   }
@@ -244,6 +254,15 @@ void status_report_wait(struct status *status) {
       "still starting: some PostgreSQL connections timed out or were rejected; a connection pooler "
       "must allow all of them (PgBouncer: default_pool_size)",
       "ready", sessions, "reason", db_health_text(health), NULL);
+}
+
+unsigned status_count_descriptors(const struct config *config) {
+  unsigned ports = config->exporter_port ? 2 : 1;
+  return ports * HTTP_CONNECTIONS_MAX * (config->http_use_tls ? HTTP_TLS_DESCRIPTORS : 1);
+}
+
+void status_reload_tls(struct status *status) {
+  if (status->tls) http_tls_reload(status->options.parts->config, status->tls);
 }
 
 void status_set_stopping(struct status *status) {

@@ -38,6 +38,11 @@ void status_report_ready(struct status *status);
 /* Periodically logs what startup is waiting for. */
 void status_report_wait(struct status *status);
 
+/* The number of descriptors that HTTP connections can take. */
+unsigned status_count_descriptors(const struct config *config);
+/* Reloads the certificate of the HTTP ports, if they use TLS. */
+void status_reload_tls(struct status *status);
+
 void status_set_stopping(struct status *status);
 /* True if no HTTP request is in progress. */
 bool status_is_idle(const struct status *status);

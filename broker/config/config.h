@@ -146,6 +146,11 @@ struct config {
   bool enable_schema_registry;
   char *console_url; /* "" = local access only */
   int64_t metrics_max_series;
+  bool http_use_tls;
+  char *http_tls_cert_path; /* "" = tls_cert_path and tls_key_path */
+  char *http_tls_key_path;
+  char *http_allowed_hosts; /* comma-separated */
+  bool require_metrics_auth;
 
   /* Security */
   bool use_tls;

@@ -64,7 +64,7 @@ static bool check_tls(struct config *config, char **error) {
                            config_origin_of(config, "require_client_cert"));
     return false;
   }
-  if (*config->tls_cert_path) {
+  if (*config->tls_cert_path && !config->http_use_tls) {
     config_warn(config, "%s: tls_cert_path is not used, because use_tls is off",
                 config_origin_of(config, "tls_cert_path"));
   }
@@ -96,7 +96,9 @@ static bool check_console(const struct config *config, char **error) {
                                          "http://[::1]"};
   const char *url = config->console_url;
   for (size_t i = 0; i < sizeof prefixes / sizeof *prefixes; i++) {
-    if (strncmp(url, prefixes[i], strlen(prefixes[i])) == 0) return true;
+    size_t length = strlen(prefixes[i]);
+    if (strncmp(url, prefixes[i], length) == 0 && (i == 0 || strchr(":/", url[length])))
+      return true;
   }
   if (!*url) return true;
   *error = memory_format("%s: console_url must begin with https:// or http://localhost",
@@ -104,7 +106,28 @@ static bool check_console(const struct config *config, char **error) {
   return false;
 }
 
+static bool check_http(const struct config *config, char **error) {
+  const char *name = "http_use_tls", *needed = NULL;
+  if (config->require_metrics_auth && !config->enable_sasl) {
+    name = "require_metrics_auth";
+    needed = "enable_sasl";
+  } else if (*config->http_tls_cert_path || *config->http_tls_key_path) {
+    name = *config->http_tls_cert_path ? "http_tls_cert_path" : "http_tls_key_path";
+    if (!config->http_use_tls) needed = "http_use_tls";
+    if (!*config->http_tls_cert_path) needed = "http_tls_cert_path";
+    if (!*config->http_tls_key_path) needed = "http_tls_key_path";
+  } else if (config->http_use_tls && (!*config->tls_cert_path || !*config->tls_key_path)) {
+    needed = "http_tls_cert_path and http_tls_key_path, or tls_cert_path and tls_key_path";
+  }
+  if (needed) {
+    *error = memory_format("%s: %s needs %s", config_origin_of(config, name), name, needed);
+    return false;
+  }
+  return check_file(config, "http_tls_cert_path", config->http_tls_cert_path, false, error) &&
+         check_file(config, "http_tls_key_path", config->http_tls_key_path, false, error);
+}
+
 bool config_check(struct config *config, char **error) {
   return check_database(config, error) && check_tls(config, error) && check_users(config, error) &&
-         check_console(config, error);
+         check_console(config, error) && check_http(config, error);
 }

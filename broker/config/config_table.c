@@ -78,6 +78,17 @@ const struct config_setting config_settings[] = {
     TEXT(NULL, console_url, "",
          "Public https:// URL of the console behind a reverse proxy. If empty, only local access "
          "is allowed."),
+    BOOLEAN(NULL, http_use_tls, "false",
+            "Require TLS on the HTTP and metrics ports, except for /live and /ready."),
+    ROW(NULL, http_tls_cert_path, CONFIG_TEXT, CONFIG_RELOADABLE, "",
+        "PEM file with the certificate chain for HTTP. If empty, --tls-cert-path is used."),
+    ROW(NULL, http_tls_key_path, CONFIG_TEXT, CONFIG_RELOADABLE, "",
+        "PEM file with the private key of --http-tls-cert-path."),
+    TEXT(NULL, http_allowed_hosts, "",
+         "Comma-separated DNS names under which the schema registry is served without TLS and "
+         "authentication. * allows all."),
+    BOOLEAN(NULL, require_metrics_auth, "false",
+            "Require a user with the permission topic.read for /metrics and /health."),
     BOOLEAN(NULL, enable_schema_registry, "true",
             "Serve the schema registry API on the HTTP listener."),
     BOOLEAN(NULL, enable_exporter, "true", "Serve Prometheus metrics at /metrics."),

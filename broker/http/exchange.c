@@ -5,8 +5,15 @@
 #include <netinet/in.h>
 #include <stdlib.h>
 #include <string.h>
+#include <strings.h>
 
+#include "base/hash.h"
 #include "base/memory.h"
+#include "http/credentials.h"
+#include "http/slots.h"
+
+/* Logins that cannot be displaced may exceed SLOTS_PER_ACTIVITY, up to this number. */
+enum { LOGINS_MAX = SLOTS_PER_ACTIVITY * 3 / 2 };
 
 void exchange_add_header(struct exchange_response *response, const char *name, const char *value) {
   assert(response->header_count < EXCHANGE_HEADERS_MAX);
@@ -30,16 +37,8 @@ const char *exchange_query(const struct exchange *exchange, const char *name) {
 
 bool exchange_credentials(const struct exchange *exchange, struct arena *arena, struct slice *user,
                           struct slice *password) {
-  char *secret = NULL;
-  char *name = MHD_basic_auth_get_username_password(exchange->connection, &secret);
-  if (name && secret) {
-    *user = slice_text(arena_copy_text(arena, slice_text(name)));
-    *password = slice_text(arena_copy_text(arena, slice_text(secret)));
-  }
-  bool is_given = name && secret;
-  MHD_free(name);
-  MHD_free(secret);
-  return is_given;
+  const char *header = exchange_header(exchange, MHD_HTTP_HEADER_AUTHORIZATION);
+  return header && credentials_decode_basic(header, arena, user, password);
 }
 
 /* An IPv4 client of an IPv6 socket has an IPv4-mapped address. */
@@ -66,6 +65,100 @@ static void note_peer(struct exchange *exchange) {
   exchange->is_local = is_loopback(address);
 }
 
+/* ------------------------------------------------------------------ slots */
+
+static unsigned count_slots(const struct exchange *exchange, enum slot_activity activity) {
+  return slots_count(exchange->port->slots, activity);
+}
+
+static void set_activity(struct exchange *exchange, enum slot_activity activity) {
+  exchange->slot->activity = activity;
+  exchange->slot->is_pinned = false;
+  if (activity != SLOT_LOGIN) exchange->slot->login = 0;
+}
+
+void exchange_claim_user(struct exchange *exchange, struct slice user) {
+  exchange->slot->login = hash_fnv1a64(user);
+}
+
+/* One network gets at most half of the slots. */
+bool exchange_may_query(const struct exchange *exchange) {
+  unsigned all = 0, own = 0;
+  for (const struct slot *slot = exchange->port->slots; slot; slot = slot->next) {
+    if (slot->activity != SLOT_LOGIN || !slot->is_pinned) continue;
+    all++;
+    own += slot->network == exchange->slot->network;
+  }
+  exchange->slot->is_pinned = all < SLOTS_PER_ACTIVITY && own < SLOTS_PER_ACTIVITY / 2;
+  return exchange->slot->is_pinned;
+}
+
+bool exchange_admit(struct exchange *exchange) {
+  exchange->slot->is_trusted = true;
+  if (exchange->slot->activity == SLOT_WORKING) return true;
+  if (count_slots(exchange, SLOT_WORKING) >= SLOTS_PER_ACTIVITY) return false;
+  set_activity(exchange, SLOT_WORKING);
+  return true;
+}
+
+/* May respond to `exchange` itself. */
+static void take_login_slot(struct exchange *exchange) {
+  exchange->slot->activity = SLOT_LOGIN;
+  while (count_slots(exchange, SLOT_LOGIN) > SLOTS_PER_ACTIVITY) {
+    struct slot *slot = slots_choose_request(exchange->port->slots, SLOT_LOGIN);
+    if (slot == NULL) return;
+    slot->is_pinned = true; /* until it responds */
+    slot->exchange->on_displace(slot->exchange->owner);
+  }
+}
+
+/* ------------------------------------------------------------------ body */
+
+static void resume(struct exchange *exchange) {
+  if (!exchange->is_suspended) return;
+  exchange->is_suspended = false;
+  MHD_resume_connection(exchange->connection);
+  exchange->port->on_response(exchange->port->owner);
+}
+
+static void end_body(struct exchange *exchange, enum exchange_body state) {
+  void (*on_body)(void *, enum exchange_body) = exchange->on_body;
+  exchange->on_body = NULL;
+  on_body(exchange->owner, state);
+}
+
+/* 0 for a chunked body. libmicrohttpd has validated the header. */
+static unsigned long long declared_length(const struct exchange *exchange) {
+  const char *length = exchange_header(exchange, MHD_HTTP_HEADER_CONTENT_LENGTH);
+  return length ? strtoull(length, NULL, 10) : 0;
+}
+
+void exchange_read_body(struct exchange *exchange, size_t limit,
+                        void (*on_body)(void *owner, enum exchange_body state)) {
+  if (!exchange->has_body || declared_length(exchange) > limit) {
+    on_body(exchange->owner, exchange->has_body ? EXCHANGE_BODY_TOO_LARGE : EXCHANGE_BODY_COMPLETE);
+    return;
+  }
+  bool is_admitted = exchange->slot->activity == SLOT_WORKING;
+  if (is_admitted && count_slots(exchange, SLOT_UPLOAD) >= SLOTS_PER_ACTIVITY) {
+    end_body(slots_choose_request(exchange->port->slots, SLOT_UPLOAD)->exchange,
+             EXCHANGE_BODY_ABORTED);
+  }
+  set_activity(exchange, is_admitted ? SLOT_UPLOAD : SLOT_IDLE);
+  exchange->body_limit = limit;
+  exchange->on_body = on_body;
+  resume(exchange);
+}
+
+static void receive(struct exchange *exchange, const char *bytes, size_t length) {
+  if (length > exchange->body_limit - exchange->body.length) {
+    end_body(exchange, EXCHANGE_BODY_TOO_LARGE);
+    return;
+  }
+  buffer_append(&exchange->body, bytes, length);
+  exchange->on_body(exchange->owner, EXCHANGE_BODY_PARTIAL);
+}
+
 /* ------------------------------------------------------------------ response */
 
 int exchange_socket(const struct exchange *exchange) {
@@ -75,7 +168,9 @@ int exchange_socket(const struct exchange *exchange) {
 }
 
 void exchange_respond(struct exchange *exchange, struct exchange_response *response) {
-  assert(exchange->response == NULL);
+  assert(exchange->status == 0 && exchange->on_body == NULL);
+  buffer_release(&exchange->body);
+  set_activity(exchange, SLOT_IDLE);
   exchange->status = response->status;
   struct slice static_body = response->static_body;
   if (static_body.data) {
@@ -91,28 +186,28 @@ void exchange_respond(struct exchange *exchange, struct exchange_response *respo
     MHD_add_response_header(exchange->response, response->headers[i].name,
                             response->headers[i].value);
   }
-  if (!exchange->is_suspended) return;
-  exchange->is_suspended = false;
-  MHD_resume_connection(exchange->connection);
-  exchange->port->on_response(exchange->port->owner);
+  resume(exchange);
+}
+
+void exchange_reject(struct exchange *exchange, unsigned status, const char *text) {
+  struct exchange_response response = {.status = status};
+  buffer_append_format(&response.body, "%s\n", text);
+  exchange_add_header(&response, MHD_HTTP_HEADER_CONTENT_TYPE, "text/plain; charset=utf-8");
+  exchange_respond(exchange, &response);
 }
 
 /* ------------------------------------------------------------------ libmicrohttpd callbacks */
 
 struct exchange *exchange_create(struct MHD_Connection *connection, const char *uri,
-                                 struct exchange_port *port) {
+                                 struct exchange_port *port, struct slot *slot) {
   struct exchange *exchange = memory_allocate_zeroed(1, sizeof *exchange);
   exchange->connection = connection;
   exchange->path = memory_copy_slice(slice_of(uri, strcspn(uri, "?")));
+  exchange->has_nul = strstr(uri, "%00") != NULL; /* would truncate the unescaped value */
   exchange->port = port;
+  exchange->slot = slot;
+  slot->exchange = exchange;
   return exchange;
-}
-
-static void reject(struct exchange *exchange, unsigned status, const char *text) {
-  struct exchange_response response = {.status = status};
-  buffer_append_text(&response.body, text);
-  exchange_add_header(&response, MHD_HTTP_HEADER_CONTENT_TYPE, "text/plain; charset=utf-8");
-  exchange_respond(exchange, &response);
 }
 
 static void end_wait(struct exchange *exchange) {
@@ -120,39 +215,67 @@ static void end_wait(struct exchange *exchange) {
   exchange->is_waiting = false;
 }
 
-/* libmicrohttpd calls this once for the headers, once per body chunk, and finally without data. */
+static void dispatch(struct exchange *exchange,
+                     void (*handle)(void *context, struct exchange *exchange), void *context) {
+  exchange->is_dispatched = true;
+  if (exchange->has_nul) {
+    exchange_reject(exchange, MHD_HTTP_BAD_REQUEST, "the URL must not contain %00");
+  } else if (count_slots(exchange, SLOT_LOGIN) >= LOGINS_MAX) {
+    exchange_reject(exchange, MHD_HTTP_SERVICE_UNAVAILABLE,
+                    "too many concurrent logins; try again");
+  } else {
+    handle(context, exchange);
+  }
+}
+
+/* Suspends the connection if the handler has neither responded nor asked for the body. */
+static bool suspend_for_handler(struct exchange *exchange) {
+  if (exchange->status || exchange->on_body) return false;
+  if (exchange->slot->activity != SLOT_WORKING) take_login_slot(exchange);
+  if (exchange->status) return false;
+  exchange->is_suspended = exchange->is_waiting = true;
+  exchange->port->waiting++;
+  MHD_suspend_connection(exchange->connection);
+  return true;
+}
+
+static bool expects_continue(const struct exchange *exchange) {
+  const char *expect = exchange_header(exchange, MHD_HTTP_HEADER_EXPECT);
+  return expect && strcasecmp(expect, "100-continue") == 0;
+}
+
+/* libmicrohttpd calls this once for the headers, once per body chunk, and finally without data. It
+ * repeats a call that suspended the connection. A response in the first call closes the connection,
+ * and a client that is still sending would miss it, so it waits until the body has been discarded.
+ */
 enum MHD_Result exchange_run(struct exchange *exchange, const char *method, const char *upload,
                              size_t *upload_size,
                              void (*handle)(void *context, struct exchange *exchange),
                              void *context) {
+  end_wait(exchange);
   if (exchange->method == NULL) {
     exchange->method = method;
     note_peer(exchange);
-    return MHD_YES;
+    exchange->has_body = declared_length(exchange) > 0 ||
+                         exchange_header(exchange, MHD_HTTP_HEADER_TRANSFER_ENCODING);
+    exchange->is_past_headers = !exchange->has_body;
+    if (!exchange->has_body) return MHD_YES;
   }
   if (*upload_size) {
-    size_t room = EXCHANGE_BODY_MAX + 1 - exchange->body.length;
-    buffer_append(&exchange->body, upload, *upload_size < room ? *upload_size : room);
+    if (exchange->on_body) receive(exchange, upload, *upload_size);
     *upload_size = 0;
     return MHD_YES;
   }
   if (!exchange->is_dispatched) {
-    exchange->is_dispatched = true;
-    if (exchange->body.length > EXCHANGE_BODY_MAX) {
-      reject(exchange, MHD_HTTP_CONTENT_TOO_LARGE, "request body exceeds 1 MiB\n");
-    } else if (exchange->port->waiting >= EXCHANGE_WAITING_MAX) {
-      reject(exchange, MHD_HTTP_SERVICE_UNAVAILABLE, "too many concurrent requests; try again\n");
-    } else {
-      handle(context, exchange);
-    }
-    if (exchange->response == NULL) {
-      exchange->is_suspended = exchange->is_waiting = true;
-      exchange->port->waiting++;
-      MHD_suspend_connection(exchange->connection);
-      return MHD_YES;
-    }
+    dispatch(exchange, handle, context);
+  } else if (exchange->is_past_headers && exchange->on_body) {
+    end_body(exchange, EXCHANGE_BODY_COMPLETE);
   }
-  end_wait(exchange);
+  if (suspend_for_handler(exchange)) return MHD_YES;
+  if (!exchange->is_past_headers) {
+    exchange->is_past_headers = true;
+    if (exchange->on_body || !expects_continue(exchange)) return MHD_YES;
+  }
   if (exchange->response == NULL) return MHD_NO;
   enum MHD_Result result =
       MHD_queue_response(exchange->connection, exchange->status, exchange->response);
@@ -162,9 +285,10 @@ enum MHD_Result exchange_run(struct exchange *exchange, const char *method, cons
 }
 
 void exchange_free(struct exchange *exchange) {
+  if (exchange->on_body) end_body(exchange, EXCHANGE_BODY_ABORTED);
   end_wait(exchange);
   if (exchange->response) MHD_destroy_response(exchange->response);
-  buffer_release(&exchange->body);
+  exchange->slot->exchange = NULL;
   free(exchange->path);
   free(exchange);
 }

@@ -1,6 +1,6 @@
-/* An HTTP request with an asynchronous response. The handler gets it once the body is complete and
- * must respond exactly once. Until then the libmicrohttpd connection is suspended and the event
- * loop keeps running. */
+/* An HTTP request with an asynchronous response. The handler gets it once the headers are complete
+ * and must respond exactly once. The body is discarded unless the handler asks for it. While the
+ * handler works, the libmicrohttpd connection is suspended and the event loop keeps running. */
 #ifndef PGCURSUS_HTTP_EXCHANGE_H
 #define PGCURSUS_HTTP_EXCHANGE_H
 
@@ -12,11 +12,9 @@
 #include "base/buffer.h"
 #include "net/socket.h"
 
-enum {
-  EXCHANGE_BODY_MAX = 1 << 20,
-  EXCHANGE_HEADERS_MAX = 10,
-  EXCHANGE_WAITING_MAX = 32, /* per port; leaves connections free for health checks */
-};
+struct slot;
+
+enum { EXCHANGE_HEADERS_MAX = 10 };
 
 /* Sending the response takes ownership of `body`. */
 struct exchange_response {
@@ -33,24 +31,41 @@ void exchange_add_header(struct exchange_response *response, const char *name, c
 
 /* The port that a request arrived on. */
 struct exchange_port {
+  struct slot *slots;               /* its connections */
   unsigned waiting;                 /* requests whose response is not yet queued */
   void (*on_response)(void *owner); /* a response is ready: run libmicrohttpd soon */
   void *owner;
 };
 
+enum exchange_body {
+  EXCHANGE_BODY_PARTIAL, /* more has arrived; all other states are final */
+  EXCHANGE_BODY_COMPLETE,
+  EXCHANGE_BODY_TOO_LARGE,
+  EXCHANGE_BODY_ABORTED, /* the client disconnected, or its slot is needed */
+};
+
 struct exchange {
   const char *method;
-  char *path; /* still escaped, without the query string */
-  struct buffer body;
+  char *path;                     /* still escaped, without the query string */
+  bool has_body;                  /* according to the headers */
+  struct buffer body;             /* filled by exchange_read_body() */
   char peer[SOCKET_ADDRESS_SIZE]; /* "address:port" */
   bool is_local;                  /* the peer is on this machine */
-  bool is_encrypted;              /* console_url is https, so a proxy terminates TLS */
+  bool is_encrypted;              /* by TLS on this port, or at the proxy of console_url */
+  bool is_status;                 /* for /health, / or /metrics, and must be authorized */
+  /* Set by a handler that waits. `on_displace` is called when the slot of a login is needed, and
+   * responds before it returns if it can. */
+  void *owner;
+  void (*on_displace)(void *owner);
   /* private to http/ */
   struct MHD_Connection *connection;
   struct exchange_port *port;
-  bool is_dispatched, is_suspended, is_waiting;
-  unsigned status;
-  struct MHD_Response *response; /* NULL until the handler responds */
+  struct slot *slot;
+  void (*on_body)(void *owner, enum exchange_body state); /* set while the body is read */
+  size_t body_limit;
+  bool has_nul, is_past_headers, is_dispatched, is_suspended, is_waiting;
+  unsigned status; /* 0 until the handler responds */
+  struct MHD_Response *response;
 };
 
 /* These return NULL if the name is absent. Values are valid until the response is sent. Query
@@ -65,13 +80,31 @@ bool exchange_credentials(const struct exchange *exchange, struct arena *arena, 
 /* The connection's socket, which stays open until the response is sent; -1 if unknown. */
 int exchange_socket(const struct exchange *exchange);
 
+/* Records the user name of a login, so that an attack on one name displaces only its own logins. */
+void exchange_claim_user(struct exchange *exchange, struct slice user);
+
+/* Whether an unauthenticated request may start a query, which cannot be displaced. */
+bool exchange_may_query(const struct exchange *exchange);
+
+/* Moves the request from the slots of unauthenticated clients to those of users. Returns false if
+ * none is free. Call it again once the body is complete. */
+bool exchange_admit(struct exchange *exchange) __attribute__((warn_unused_result));
+
+/* Collects at most `limit` bytes in `body`. `on_body` is called with one final state, possibly
+ * before this returns, and must respond unless the body is complete. */
+void exchange_read_body(struct exchange *exchange, size_t limit,
+                        void (*on_body)(void *owner, enum exchange_body state));
+
+/* Responds with a line of plain text. */
+void exchange_reject(struct exchange *exchange, unsigned status, const char *text);
+
 void exchange_respond(struct exchange *exchange, struct exchange_response *response);
 
 /* The rest is called by http.c from libmicrohttpd's callbacks. */
 struct exchange *exchange_create(struct MHD_Connection *connection, const char *uri,
-                                 struct exchange_port *port)
+                                 struct exchange_port *port, struct slot *slot)
     __attribute__((returns_nonnull, warn_unused_result));
-/* Collects the body, then calls `handle`, which must eventually respond. */
+/* Advances the request. Calls `handle` once, which must eventually respond. */
 enum MHD_Result exchange_run(struct exchange *exchange, const char *method, const char *upload,
                              size_t *upload_size,
                              void (*handle)(void *context, struct exchange *exchange),

@@ -2,7 +2,7 @@
  * loop through its epoll descriptor and a timer.
  *
  * Connections are accepted here because libmicrohttpd stops listening when it is full or out of
- * descriptors, and a load balancer would then consider a healthy broker dead. Instead, the oldest
+ * descriptors, and a load balancer would then consider a healthy broker dead. Instead, an idle
  * connection is evicted.
  *
  * Responses come from callbacks. This file has no access to the database or to protocol state. */
@@ -20,18 +20,24 @@
 #include "base/buffer.h"
 #include "base/memory.h"
 #include "http/exchange.h"
+#include "http/slots.h"
+#include "http/tunnel.h"
 #include "net/acceptor.h"
 
 enum {
   CHECKS_MAX = 16,
+  CLOSING_MAX = 8, /* evicted connections that the daemon has not closed yet */
   CONNECTION_TIMEOUT_SECONDS = 10,
   CONNECTION_MEMORY = 16 << 10,
 };
 
+/* Lives until both the daemon and the tunnel have closed their sockets. */
 struct http_client {
-  int fd; /* owned by libmicrohttpd */
-  struct MHD_Connection *connection;
-  struct http_client *prev, *next;
+  struct slot slot; /* first; in the port's list unless evicted */
+  struct http_server *server;
+  int fd;                /* owned by the daemon; -1 once closed */
+  struct tunnel *tunnel; /* NULL without TLS, and once closed */
+  bool is_started, is_evicted;
 };
 
 struct http_server {
@@ -42,8 +48,8 @@ struct http_server {
   ev_io watcher;  /* of the daemon's epoll descriptor */
   ev_timer timer; /* the daemon's next timeout */
 
-  struct http_client *clients; /* oldest first */
-  unsigned client_count;
+  unsigned client_count; /* excluding evicted ones */
+  struct tunnel_context tunnels;
   struct exchange_port port;
 };
 
@@ -52,6 +58,7 @@ struct http_server {
 struct response {
   unsigned status;
   const char *content_type;
+  bool is_terse; /* omit the checks from /ready */
   struct buffer body;
 };
 
@@ -95,6 +102,7 @@ static void respond_ready(struct http_server *server, struct response *response)
     json_object_object_add(states, checks[i].name, json_object_new_string(checks[i].state));
   }
   json_object_object_add(object, "checks", states);
+  if (response->is_terse) json_object_object_del(object, "checks");
   buffer_append_text(&response->body,
                      json_object_to_json_string_ext(
                          object, JSON_C_TO_STRING_PLAIN | JSON_C_TO_STRING_NOSLASHESCAPE));
@@ -186,25 +194,61 @@ static bool is_for_console(const struct http_server *server, const struct exchan
   return strcmp(exchange->path, "/") == 0 && accepted && strstr(accepted, "text/html");
 }
 
+const char *http_write_status(const struct exchange *exchange, struct exchange_response *out) {
+  struct http_server *server = exchange->port->owner;
+  struct response response = {.status = MHD_HTTP_OK, .content_type = text_plain};
+  find_handler(server->options.serves, exchange->path, exchange->method)(server, &response);
+  out->status = response.status;
+  out->body = response.body;
+  return response.content_type;
+}
+
+static struct http_client *client_of(struct MHD_Connection *connection) {
+  return MHD_get_connection_info(connection, MHD_CONNECTION_INFO_SOCKET_CONTEXT)->socket_context;
+}
+
+static void reject_plaintext(void *context, struct exchange *exchange) {
+  (void)context;
+  exchange_reject(exchange, MHD_HTTP_BAD_REQUEST, "this port requires TLS: use https://");
+}
+
 static enum MHD_Result on_request(void *context, struct MHD_Connection *connection,
                                   const char *path, const char *method, const char *version,
                                   const char *upload, size_t *upload_size, void **request) {
   (void)version;
   struct http_server *server = context;
+  const struct http_options *options = &server->options;
+  const struct http_client *client = client_of(connection);
   struct exchange *exchange = *request;
-  handler_function *function = find_handler(server->options.serves, path, method);
-  if (is_for_console(server, exchange, function)) {
-    return exchange_run(exchange, method, upload, upload_size, server->options.on_exchange,
-                        server->options.context);
+  if (client->is_evicted) return MHD_NO;
+  if (client->tunnel && tunnel_is_encrypted(client->tunnel)) exchange->is_encrypted = true;
+  bool lacks_tls = options->tls && !exchange->is_encrypted;
+  handler_function *function = find_handler(options->serves, path, method);
+  if (lacks_tls && function != respond_live && function != respond_ready) {
+    return exchange_run(exchange, method, upload, upload_size, reject_plaintext, NULL);
   }
-  struct response response = {.status = MHD_HTTP_OK, .content_type = text_plain};
+  bool is_protected =
+      options->protects_status && (function == respond_health || function == respond_metrics);
+  exchange->is_status = is_protected && !is_for_console(server, exchange, function);
+  if (is_protected || is_for_console(server, exchange, function)) {
+    return exchange_run(exchange, method, upload, upload_size, options->on_exchange,
+                        options->context);
+  }
+  struct response response = {.status = MHD_HTTP_OK,
+                              .content_type = text_plain,
+                              .is_terse = options->protects_status || lacks_tls};
   function(server, &response);
   return send_response(connection, &response);
 }
 
 static void *on_begin(void *context, const char *uri, struct MHD_Connection *connection) {
   struct http_server *server = context;
-  return exchange_create(connection, uri, &server->port);
+  struct http_client *client = client_of(connection);
+  if (!client->is_evicted) { /* it is now the most recently used */
+    DL_DELETE(server->port.slots, &client->slot);
+    DL_APPEND(server->port.slots, &client->slot);
+  }
+  return exchange_create(connection, uri, &server->port, &client->slot);
 }
 
 static void on_end(void *context, struct MHD_Connection *connection, void **request,
@@ -249,46 +293,87 @@ static void run_daemon_soon(void *owner) {
 
 /* Connections */
 
+static void unlist(struct http_client *client) {
+  DL_DELETE(client->server->port.slots, &client->slot);
+  client->server->client_count--;
+}
+
+static void free_if_closed(struct http_client *client) {
+  if (client->fd >= 0 || client->tunnel) return;
+  if (!client->is_evicted) unlist(client);
+  free(client);
+}
+
+static void close_tunnel(void *owner) {
+  struct http_client *client = owner;
+  if (client->tunnel) tunnel_close(client->tunnel);
+  client->tunnel = NULL;
+  free_if_closed(client);
+}
+
+/* The client whose socket was just passed to the daemon, or NULL. */
+static struct http_client *find_new_client(const struct http_server *server, int fd) {
+  for (struct slot *slot = server->port.slots; slot; slot = slot->next) {
+    struct http_client *client = (struct http_client *)slot;
+    if (client->fd == fd && !client->is_started) return client;
+  }
+  return NULL;
+}
+
 static void on_connection(void *context, struct MHD_Connection *connection, void **socket_context,
                           enum MHD_ConnectionNotificationCode event) {
-  struct http_server *server = context;
+  struct http_client *client = *socket_context;
   if (event == MHD_CONNECTION_NOTIFY_STARTED) {
-    struct http_client *client = memory_allocate_zeroed(1, sizeof *client);
-    client->connection = connection;
-    client->fd = MHD_get_connection_info(connection, MHD_CONNECTION_INFO_CONNECTION_FD)->connect_fd;
-    DL_APPEND(server->clients, client);
-    server->client_count++;
+    client = find_new_client(
+        context,
+        MHD_get_connection_info(connection, MHD_CONNECTION_INFO_CONNECTION_FD)->connect_fd);
+    client->is_started = true;
     *socket_context = client;
   } else {
-    struct http_client *client = *socket_context;
-    DL_DELETE(server->clients, client);
-    server->client_count--;
-    free(client);
+    client->fd = -1;
+    free_if_closed(client);
   }
 }
 
-/* Skips suspended connections, which the daemon does not poll. EXCHANGE_WAITING_MAX is below the
- * connection limit, so there is always another one. */
-static const struct http_client *longest_connected(const struct http_server *server) {
-  const struct http_client *client = server->clients;
-  while (client->next &&
-         MHD_get_connection_info(client->connection, MHD_CONNECTION_INFO_CONNECTION_SUSPENDED)
-             ->suspended) {
-    client = client->next;
-  }
-  return client;
+/* The daemon sees EOF and closes its socket. */
+static void evict(struct http_client *client) {
+  unlist(client);
+  client->is_evicted = true;
+  if (client->fd >= 0) (void)shutdown(client->fd, SHUT_RDWR);
+  close_tunnel(client);
 }
 
 static void on_accept(void *owner, int fd, const struct sockaddr_storage *address,
                       socklen_t length) {
   struct http_server *server = owner;
   if (server->client_count >= HTTP_CONNECTIONS_MAX) {
-    /* The daemon sees EOF and closes the socket. */
-    (void)shutdown(longest_connected(server)->fd, SHUT_RDWR);
+    /* The limits of the other activities leave idle connections. */
+    evict((struct http_client *)slots_choose_connection(server->port.slots));
     MHD_run(server->daemon);
   }
-  /* Closes the socket on failure. */
-  (void)MHD_add_connection(server->daemon, fd, (const struct sockaddr *)address, length);
+  struct http_client *client = memory_allocate_zeroed(1, sizeof *client);
+  if (server->options.tls) {
+    char peer[SOCKET_ADDRESS_SIZE];
+    socket_format_address(address, length, peer);
+    client->tunnel = tunnel_open(&server->tunnels, fd, peer, client, &fd);
+    if (client->tunnel == NULL) {
+      free(client);
+      return;
+    }
+  }
+  client->server = server;
+  client->fd = fd;
+  client->slot.network = slot_network(address);
+  DL_APPEND(server->port.slots, &client->slot);
+  server->client_count++;
+  /* Closes the socket on failure, and may have reported that to on_connection(). */
+  if (MHD_add_connection(server->daemon, fd, (const struct sockaddr *)address, length) != MHD_YES) {
+    client = find_new_client(server, fd);
+    if (client) {
+      client->fd = -1;
+      close_tunnel(client);
+    }
+  }
   run_daemon(server);
 }
 
@@ -297,7 +382,7 @@ static bool start_daemon(struct http_server *server) {
       MHD_USE_EPOLL | MHD_USE_NO_LISTEN_SOCKET | MHD_ALLOW_SUSPEND_RESUME, 0, NULL, NULL,
       on_request, server, MHD_OPTION_URI_LOG_CALLBACK, on_begin, server,
       MHD_OPTION_NOTIFY_COMPLETED, on_end, server, MHD_OPTION_NOTIFY_CONNECTION, on_connection,
-      server, MHD_OPTION_CONNECTION_LIMIT, (unsigned)HTTP_CONNECTIONS_MAX,
+      server, MHD_OPTION_CONNECTION_LIMIT, (unsigned)HTTP_CONNECTIONS_MAX + CLOSING_MAX,
       MHD_OPTION_CONNECTION_TIMEOUT, (unsigned)CONNECTION_TIMEOUT_SECONDS,
       MHD_OPTION_CONNECTION_MEMORY_LIMIT, (size_t)CONNECTION_MEMORY, MHD_OPTION_END);
   if (!server->daemon) return false;
@@ -317,6 +402,8 @@ struct http_server *http_start(struct ev_loop *loop, const struct http_options *
   ev_timer_init(&server->timer, on_timeout, 0., 0.);
   server->watcher.data = server->timer.data = server;
   server->port = (struct exchange_port){.on_response = run_daemon_soon, .owner = server};
+  server->tunnels =
+      (struct tunnel_context){.loop = loop, .tls = options->tls, .on_end = close_tunnel};
   server->acceptor.on_accept = on_accept;
   server->acceptor.owner = server;
   bool started = start_daemon(server);
@@ -340,7 +427,9 @@ bool http_is_idle(const struct http_server *server) {
 void http_stop(struct http_server *server) {
   acceptor_stop(&server->acceptor);
   ev_io_stop(server->loop, &server->watcher);
-  ev_timer_stop(server->loop, &server->timer);
   if (server->daemon) MHD_stop_daemon(server->daemon);
+  ev_timer_stop(server->loop, &server->timer);
+  struct slot *slot, *next;
+  DL_FOREACH_SAFE(server->port.slots, slot, next) close_tunnel(slot);
   free(server);
 }

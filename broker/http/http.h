@@ -8,10 +8,13 @@
 struct buffer;
 struct ev_loop;
 struct exchange;
+struct exchange_response;
 struct http_server;
+struct tls_server;
 
-/* Maximum connections per port. At the limit, the oldest connection is evicted. */
-enum { HTTP_CONNECTIONS_MAX = 64 };
+/* Maximum connections per port. At the limit, an idle connection is evicted (http/slots.h). With
+ * TLS, each takes HTTP_TLS_DESCRIPTORS descriptors. */
+enum { HTTP_CONNECTIONS_MAX = 128, HTTP_TLS_DESCRIPTORS = 3 };
 
 /* One readiness check. `state` is "ok" or a description of the problem. */
 struct http_check {
@@ -32,6 +35,8 @@ struct http_options {
   const char *host;
   const char *port;
   unsigned serves;
+  struct tls_server *tls; /* if set, only /live and /ready are also served without TLS */
+  bool protects_status; /* /health, / and /metrics go to `on_exchange`, and /ready has no details */
   /* Fills at most `capacity` checks and returns how many there are. All "ok" means ready. */
   unsigned (*readiness)(void *context, struct http_check *checks, unsigned capacity);
   void (*write_metrics)(void *context, struct buffer *out);
@@ -46,6 +51,10 @@ struct http_server *http_start(struct ev_loop *loop, const struct http_options *
 
 /* The bound "host:port". */
 const char *http_address(const struct http_server *server);
+
+/* Fills the status and body of the response for /health, / or /metrics, which `on_exchange` has
+ * authorized. Returns its content type. */
+const char *http_write_status(const struct exchange *exchange, struct exchange_response *response);
 
 /* True if no request is waiting for its response. */
 bool http_is_idle(const struct http_server *server);

@@ -131,7 +131,15 @@ def proxy_header_seeds(_vectors):
     yield "version-1", b"PROXY TCP4 192.0.2.1 192.0.2.2 4711 9000\r\n"
 
 
+def http_seeds(_):
+    yield "body", rb'{"schema":"\"int\u00e9\"","references":[{"version":-1.5e3}],"a":true,"b":null}'
+    yield "containers", b'{"x":[' + b"{}," * 1990 + b"[]]}"
+    yield "basic", b"Basic " + base64.b64encode(b"ann:secret")
+    yield "cookie", b"616e6e." + b"0f" * 32
+
+
 TARGETS = {
+    "fuzz_http": http_seeds,
     "fuzz_proxy_header": proxy_header_seeds,
     "fuzz_frame": frame_seeds,
     "fuzz_compress": compress_seeds,

@@ -19,6 +19,7 @@ SOURCES += $(wildcard broker/registry/format/*.c broker/registry/format/*/*.c)
 SOURCES += $(addprefix broker/log/,batch.c columns.c headers.c record_headers.c)
 SOURCES += broker/net/proxy_header.c
 SOURCES += broker/auth/sasl_plain.c broker/auth/scram.c
+SOURCES += broker/http/credentials.c broker/http/json_body.c
 
 .SECONDARY:
 .DELETE_ON_ERROR:

@@ -26,7 +26,7 @@ static void finish(struct api_call *call) {
   struct exchange_response reply = call->reply;
   exchange_add_header(&reply, MHD_HTTP_HEADER_CACHE_CONTROL, "no-store");
   if (reply.body.length) {
-    exchange_add_header(&reply, MHD_HTTP_HEADER_CONTENT_TYPE, call->api->content_type);
+    exchange_add_header(&reply, MHD_HTTP_HEADER_CONTENT_TYPE, call->content_type);
   }
   exchange_respond(exchange, &reply);
   call->reply.body = (struct buffer){0};
@@ -34,7 +34,9 @@ static void finish(struct api_call *call) {
 }
 
 void api_respond(struct api_call *call) {
-  call->reply.status = call->reply.body.length ? MHD_HTTP_OK : MHD_HTTP_NO_CONTENT;
+  if (call->reply.status == 0) {
+    call->reply.status = call->reply.body.length ? MHD_HTTP_OK : MHD_HTTP_NO_CONTENT;
+  }
   finish(call);
 }
 
@@ -175,8 +177,13 @@ bool api_sees_all(const struct api_call *call) {
   return access_has(&call->request, CONFIG_PERMISSION_ADMIN);
 }
 
+static void on_body(struct api_call *call);
+
+/* Called once the call is authorized. The body is not received until then. */
 static void run_route(struct api_call *call) {
-  if (call->route->handle) {
+  if (!call->is_body_read) {
+    api_read_body(call, on_body);
+  } else if (call->route->handle) {
     call->route->handle(call);
   } else {
     request_query(&call->request, call->route->statement, call->values, respond_rows);
@@ -290,15 +297,9 @@ int64_t api_number(const struct api_call *call, const char *name) {
   return find_value(call, name)->number;
 }
 
-/* Returns a body member as text (objects and arrays as JSON). For a string with an embedded NUL,
- * returns invalid UTF-8, so that the value fails validation instead of being truncated. */
+/* Returns a body member as text (objects and arrays as JSON). */
 static const char *member_text(const struct api_call *call, const char *name) {
-  struct json_object *member;
-  if (!json_object_object_get_ex(call->body, name, &member) || member == NULL) return NULL;
-  const char *text = json_object_get_string(member);
-  bool has_nul = json_object_is_type(member, json_type_string) &&
-                 strlen(text) != (size_t)json_object_get_string_len(member);
-  return has_nul ? "\xff" : text;
+  return json_object_get_string(json_object_object_get(call->body, name));
 }
 
 /* Returns NULL, or the validation error. */
@@ -325,12 +326,14 @@ static const char *read_value(const struct api_parameter *parameter, Oid type, c
   return is_outside ? "is out of range" : NULL;
 }
 
-/* Looks for each parameter in the path, then the body, then the query string. */
-static bool read_parameters(struct api_call *call, char *const path_values[]) {
+/* Looks for each parameter in the path, then the body, then the query string. Until the
+ * body is read, only the path is used. */
+static bool read_parameters(struct api_call *call) {
   const struct api_route *route = call->route;
   for (unsigned i = 0; i < API_MAX_PARAMETERS && route->parameters[i].name; i++) {
     const struct api_parameter *parameter = &route->parameters[i];
-    const char *text = path_values[i];
+    const char *text = call->path_values[i];
+    if (!text && !call->is_body_read) continue;
     if (!text && call->body) text = member_text(call, parameter->name);
     if (!text) text = exchange_query(call->exchange, parameter->name);
     Oid type = route->statement ? route->statement->base.types[i] : parameter->type;
@@ -402,15 +405,41 @@ static void api_free_call(struct request *request) {
 
 const struct protocol api_protocol = {.name = "http", .free_request = api_free_call};
 
-static bool read_body(struct api_call *call) {
-  const struct buffer *body = &call->exchange->body;
-  if (body->length == 0) return true;
-  struct json_tokener *tokener = json_tokener_new();
-  call->body = json_tokener_parse_ex(tokener, (const char *)body->data, (int)body->length);
-  bool is_whole = json_tokener_get_error(tokener) == json_tokener_success &&
-                  json_object_is_type(call->body, json_type_object);
-  json_tokener_free(tokener);
-  return is_whole;
+/* Whether a topic or group is named outside the path, and so was unknown to the first check. */
+static bool names_object_late(const struct api_call *call) {
+  const struct api_parameter *parameters = call->route->parameters;
+  for (unsigned i = 0; i < API_MAX_PARAMETERS && parameters[i].name; i++) {
+    const char *name = parameters[i].name;
+    if (!call->path_values[i] && (strcmp(name, "topic") == 0 || strcmp(name, "group") == 0)) {
+      return true;
+    }
+  }
+  return false;
+}
+
+static void on_body(struct api_call *call) {
+  if (!read_parameters(call)) return;
+  if (names_object_late(call)) {
+    check_rights(call);
+  } else {
+    run_route(call);
+  }
+}
+
+static void on_identified(struct api_call *call) {
+  const struct users *users = call->request.front_end->services.users;
+  bool is_user = api_principal(call) || (users_are_read(users) && !users_must_log_in(users));
+  if ((!is_user || api_admit(call)) && read_parameters(call)) check_rate(call);
+}
+
+/* Cancels a queued login in the same way as a disconnect does. */
+static void on_displace(void *owner) {
+  struct api_call *call = owner;
+  const struct exchange *exchange = call->exchange;
+  if (call->request.on_cancel == NULL) return;
+  call->request.client = NULL;
+  call->request.on_cancel(&call->request);
+  if (exchange->status == 0) call->request.client = &call->actor; /* it is still in progress */
 }
 
 void api_handle(struct console *console, const struct api *api, struct exchange *exchange) {
@@ -425,16 +454,15 @@ void api_handle(struct console *console, const struct api *api, struct exchange 
   call->exchange = exchange;
   call->api = api;
   call->request.cancellation.socket = exchange_socket(exchange);
-  request_set_charge(&call->request, exchange->body.length);
-  char *path_values[API_MAX_PARAMETERS];
+  call->content_type = api->content_type;
+  exchange->owner = call;
+  exchange->on_displace = on_displace;
   bool is_known;
-  call->route = find_route(api, exchange, &call->request.arena, path_values, &is_known);
+  call->route = find_route(api, exchange, &call->request.arena, call->path_values, &is_known);
   if (call->route == NULL) {
     api_reject(call, is_known ? MHD_HTTP_METHOD_NOT_ALLOWED : MHD_HTTP_NOT_FOUND, "no_such_request",
                "Unknown endpoint: %s %s.", exchange->method, exchange->path);
-  } else if (!read_body(call)) {
-    api_reject(call, MHD_HTTP_BAD_REQUEST, "invalid_body", "The body must be a JSON object.");
-  } else if (read_parameters(call, path_values)) {
-    login_identify(call, check_rate);
+  } else {
+    login_identify(call, on_identified);
   }
 }

@@ -59,6 +59,7 @@ struct api {
 };
 extern const struct api console_api;  /* console/routes.c */
 extern const struct api registry_api; /* registry_api/routes.c */
+extern const struct api status_api;   /* console/status_routes.c */
 
 struct api_call {
   struct request request; /* first */
@@ -67,6 +68,11 @@ struct api_call {
   struct exchange *exchange;
   const struct api *api;
   const struct api_route *route;
+  char *path_values[API_MAX_PARAMETERS];
+  const char *content_type;               /* of the response */
+  void (*on_body)(struct api_call *call); /* this and the next two are private to api_body.c */
+  const char *body_problem;
+  bool is_body_read;
   struct json_object *body; /* an object, or NULL */
   struct db_value values[API_MAX_PARAMETERS];
   struct exchange_response reply;         /* handlers may add headers */
@@ -81,6 +87,12 @@ bool api_has(const struct api *api, const char *path);
 /* Handles a request for such a path. The caller has checked the client's origin. */
 void api_handle(struct console *console, const struct api *api, struct exchange *exchange);
 
+/* Takes a user's slot for the call, or sends an error and returns false. */
+bool api_admit(struct api_call *call) __attribute__((warn_unused_result));
+
+/* Receives and parses the body of an authorized call, then calls `proceed`, or sends an error. */
+void api_read_body(struct api_call *call, void (*proceed)(struct api_call *call));
+
 /* For handlers. */
 
 /* Parameter values by name. */
@@ -88,7 +100,7 @@ struct slice api_text(const struct api_call *call, const char *name);
 int64_t api_number(const struct api_call *call, const char *name);
 
 /* The next three functions send the response and free the call. This one sends `call->reply.body`,
- * or 204 No Content if it is empty. */
+ * or 204 No Content if it is empty. It keeps a status that the handler has set. */
 void api_respond(struct api_call *call);
 /* Sends an error with a machine-readable code and a message. */
 void api_reject(struct api_call *call, unsigned status, const char *error, const char *format, ...)

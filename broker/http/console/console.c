@@ -1,10 +1,11 @@
 /* Checks where a request comes from and dispatches it to the pages or to an API. Authorization is
  * done by the API.
  *
- * The console accepts local clients, and clients that use console_url through a TLS-terminating
- * proxy. Any other client would send passwords and read records in plaintext. */
+ * The console accepts local clients, and clients that use TLS, on this port or to the proxy of
+ * console_url. Any other client would send passwords and read records in plaintext. */
 #include "http/console/console.h"
 
+#include <arpa/inet.h>
 #include <stdlib.h>
 #include <string.h>
 #include <strings.h>
@@ -45,11 +46,45 @@ static bool names_this_machine(const char *host) {
   return false;
 }
 
+static bool is_https(const char *url) {
+  return strncmp(url, "https:", 6) == 0;
+}
+
+/* A page can set X-Forwarded-Host itself, so it counts only where a login is required as well. */
 static bool came_by_url(const struct exchange *exchange, const char *url) {
   if (*url == '\0') return false;
   struct slice authority = authority_of(url);
   return is_authority(exchange_header(exchange, MHD_HTTP_HEADER_HOST), authority) ||
-         is_authority(exchange_header(exchange, "X-Forwarded-Host"), authority);
+         (is_https(url) && is_authority(exchange_header(exchange, "X-Forwarded-Host"), authority));
+}
+
+static bool has_suffix(const char *name, const char *suffix) {
+  size_t length = strlen(name), wanted = strlen(suffix);
+  return length >= wanted && strcasecmp(name + length - wanted, suffix) == 0;
+}
+
+/* Whether a Host header is safe from DNS rebinding: an address, a name that cannot be registered in
+ * the public DNS, or a configured name. */
+static bool is_known_host(const struct config *config, const char *host) {
+  static const char *const suffixes[] = {".localhost", ".internal", ".svc", ".cluster.local"};
+  if (host == NULL || *host == '[') return true;
+  char name[256];
+  struct in_addr address;
+  size_t length = strcspn(host, ":");
+  if (length >= sizeof name) return false;
+  memcpy(name, host, length);
+  name[length] = '\0';
+  if (!strchr(name, '.') || inet_pton(AF_INET, name, &address) == 1) return true;
+  for (size_t i = 0; i < sizeof suffixes / sizeof *suffixes; i++) {
+    if (has_suffix(name, suffixes[i])) return true;
+  }
+  struct slice allowed = slice_text(config->http_allowed_hosts), item;
+  while (text_take_item(&allowed, ',', &item)) {
+    item = text_trim(item);
+    if (is_authority(name, item) || is_authority("*", item)) return true;
+  }
+  return (config->advertise.host && strcasecmp(name, config->advertise.host) == 0) ||
+         (*config->console_url && is_authority(host, authority_of(config->console_url)));
 }
 
 static bool came_by_proxy(const struct exchange *exchange) {
@@ -61,19 +96,21 @@ static const char *check_origin(const struct console *console, struct exchange *
   const struct config *config = console->front_end.services.config;
   const struct users *users = console->front_end.services.users;
   if (came_by_url(exchange, config->console_url)) {
-    exchange->is_encrypted = strncmp(config->console_url, "https:", 6) == 0;
-    if (!exchange->is_encrypted || users_must_log_in(users)) return NULL;
+    if (!is_https(config->console_url)) return NULL;
+    exchange->is_encrypted = true;
+  } else if (exchange->is_local && !came_by_proxy(exchange) &&
+             names_this_machine(exchange_header(exchange, MHD_HTTP_HEADER_HOST))) {
+    return NULL;
+  }
+  if (exchange->is_encrypted) {
+    if (users_must_log_in(users)) return NULL;
     return users_are_read(users) ? "Remote access to the console requires authentication. Start "
                                    "the broker with enable_sasl."
                                  : "The broker is starting. Try again in a moment.";
   }
-  if (exchange->is_local && !came_by_proxy(exchange) &&
-      names_this_machine(exchange_header(exchange, MHD_HTTP_HEADER_HOST))) {
-    return NULL;
-  }
   return "The console accepts only local or TLS connections. For remote access, run ssh -L "
-         "9080:127.0.0.1:9080 HOST and open http://localhost:9080/, or put a TLS proxy in front of "
-         "it and set console_url.";
+         "9080:127.0.0.1:9080 HOST and open http://localhost:9080/, or set http_use_tls, or put a "
+         "TLS proxy in front of it and set console_url.";
 }
 
 static bool begins_with(const char *text, const char *beginning) {
@@ -91,7 +128,7 @@ static bool is_cross_site(const struct console *console, const struct exchange *
   if (strcmp(exchange->method, "GET") == 0 || strcmp(exchange->method, "HEAD") == 0) return false;
   const char *origin = exchange_header(exchange, MHD_HTTP_HEADER_ORIGIN);
   const char *type = exchange_header(exchange, MHD_HTTP_HEADER_CONTENT_TYPE);
-  if (exchange->body.length && !is_json(type)) return true;
+  if (exchange->has_body && !is_json(type)) return true;
   if (origin == NULL) return false;
   struct slice authority = authority_of(origin);
   const char *url = console->front_end.services.config->console_url;
@@ -125,12 +162,21 @@ static void send_to_pages(struct exchange *exchange) {
 }
 
 /* Schema registry clients may connect from any host, like other broker clients. Browser requests
- * get the console's origin checks. */
+ * get the console's origin checks. A page's own GET requests have no Origin, so without TLS or a
+ * login only the host name reveals DNS rebinding. */
 static void serve_registry(struct console *console, struct exchange *exchange) {
+  const struct config *config = console->front_end.services.config;
   bool is_from_page = exchange_header(exchange, MHD_HTTP_HEADER_ORIGIN);
   if (is_cross_site(console, exchange) || (is_from_page && check_origin(console, exchange))) {
     reject(exchange, MHD_HTTP_FORBIDDEN,
            "Requests must have Content-Type: application/json and must not be cross-origin.");
+  } else if (!config->http_use_tls && !users_must_log_in(console->front_end.services.users) &&
+             !is_known_host(config, exchange_header(exchange, MHD_HTTP_HEADER_HOST))) {
+    reject(exchange,
+           users_are_read(console->front_end.services.users) ? MHD_HTTP_FORBIDDEN
+                                                             : MHD_HTTP_SERVICE_UNAVAILABLE,
+           "The name in the Host header is unknown. Add it to http_allowed_hosts, or set "
+           "enable_sasl.");
   } else {
     api_handle(console, &registry_api, exchange);
   }
@@ -140,6 +186,10 @@ void console_handle(struct console *console, struct exchange *exchange) {
   struct services *parts = (struct services *)&console->front_end;
   *parts = *console->options.parts; /* the configuration may have been reloaded */
   const char *path = exchange->path;
+  if (exchange->is_status) {
+    api_handle(console, &status_api, exchange);
+    return;
+  }
   if (parts->config->enable_schema_registry && api_has(&registry_api, path)) {
     serve_registry(console, exchange);
     return;
@@ -188,5 +238,6 @@ void console_close(struct console *console) {
   history_close(console->history);
   memory_account_close(console->account);
   pages_close(console->pages);
+  buffer_release(&console->server);
   free(console);
 }

@@ -10,12 +10,12 @@
 #include "cluster/broker_registry.h"
 #include "http/console/api.h"
 #include "http/console/console_private.h"
+#include "http/credentials.h"
 #include "http/json.h"
 #include "server/access.h"
 
 #define COOKIE "pgcursus"
 #define SESSION_SECONDS (12LL * 3600)
-#define SECRET_SIZE 32
 
 static CONTROL_STATEMENT(begin_session,
                          .base.sql = "SELECT pgcursus_internal.begin_console_session($1, $2, $3)",
@@ -33,21 +33,9 @@ static void append_hex(struct buffer *out, struct slice bytes) {
   for (size_t i = 0; i < bytes.length; i++) buffer_append_format(out, "%02x", bytes.data[i]);
 }
 
-/* Returns NULL for invalid input. */
-static char *read_hex(struct arena *arena, struct slice digits) {
-  char *text = arena_allocate(arena, digits.length / 2 + 1);
-  for (size_t i = 0; i < digits.length / 2; i++) {
-    char *end, pair[3] = {(char)digits.data[2 * i], (char)digits.data[2 * i + 1], '\0'};
-    text[i] = (char)strtoul(pair, &end, 16);
-    if (*end || text[i] == '\0') return NULL;
-  }
-  text[digits.length / 2] = '\0';
-  return text;
-}
-
 /* Builds PRINCIPAL.SECRET in hex. */
 static char *make_cookie(struct api_call *call, const char *principal) {
-  uint8_t secret[SECRET_SIZE];
+  uint8_t secret[CREDENTIALS_SECRET_SIZE];
   struct buffer out = {0};
   random_bytes(secret, sizeof secret);
   append_hex(&out, slice_text(principal));
@@ -60,12 +48,7 @@ static char *make_cookie(struct api_call *call, const char *principal) {
 
 /* The principal that a cookie claims, or NULL if it is malformed. */
 static const char *cookie_principal(struct api_call *call, const char *cookie) {
-  struct slice secret = slice_text(cookie), digits;
-  if (!text_take_item(&secret, '.', &digits) || digits.length < 2 ||
-      secret.length != (size_t)2 * SECRET_SIZE) {
-    return NULL;
-  }
-  return read_hex(&call->request.arena, digits);
+  return credentials_decode_cookie(cookie, &call->request.arena);
 }
 
 /* The value that the database stores for a well-formed cookie. It covers the user's fingerprint, so
@@ -132,6 +115,11 @@ static void take_cookie(struct api_call *call) {
     api_reject(call, MHD_HTTP_SERVICE_UNAVAILABLE, "busy", "The broker is starting. Try again.");
     return;
   }
+  if (!exchange_may_query(call->exchange)) {
+    api_reject(call, MHD_HTTP_SERVICE_UNAVAILABLE, "busy",
+               "Too many concurrent logins. Try again.");
+    return;
+  }
   request_query(&call->request, &find_session,
                 DB_VALUES(db_text(cookie_verifier(call, call->cookie))), on_session_found);
 }
@@ -143,6 +131,7 @@ void login_identify(struct api_call *call, void (*proceed)(struct api_call *call
   call->proceed = proceed;
   if (!is_open &&
       exchange_credentials(call->exchange, &call->request.arena, &principal, &password)) {
+    exchange_claim_user(call->exchange, principal);
     access_login(&call->request, principal, password, on_login);
   } else if (!is_open && read_cookie(call)) {
     take_cookie(call);
@@ -203,6 +192,7 @@ static void on_authenticated(struct api_call *call) {
 
 void login_begin(struct api_call *call) {
   call->proceed = on_authenticated;
+  exchange_claim_user(call->exchange, api_text(call, "principal"));
   access_login(&call->request, text_trim(api_text(call, "principal")), api_text(call, "password"),
                on_login);
 }

@@ -1,7 +1,9 @@
 /* `context` commands: named connection settings. settings.c owns the file format. */
+#include <stdlib.h>
 #include <string.h>
 
 #include "cli.h"
+#include "config/config.h"
 #include "groups.h"
 #include "settings.h"
 #include "table.h"
@@ -86,7 +88,9 @@ int cmd_context_list(struct cli *cli, int argc, char **argv) {
     table_add(&table, strcmp(name, current) == 0 ? "true" : "false");
     table_add(&table, group_text(context, "broker"));
     table_add(&table, group_text(context, "user"));
-    table_add(&table, group_text(context, "database"));
+    char *database = config_mask_database(group_text(context, "database"));
+    table_add(&table, database);
+    free(database);
   }
   json_object_put(file);
   return table_print(&table, cli);

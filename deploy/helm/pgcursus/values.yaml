@@ -71,4 +71,6 @@ tolerations: []
 serviceMonitor:
   enabled: false
   interval: 15s
+  # More fields of the endpoint: scheme and tlsConfig for http_use_tls, basicAuth for require_metrics_auth.
+  endpoint: {}
   labels: {}

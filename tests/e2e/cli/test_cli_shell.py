@@ -22,6 +22,13 @@ def shell(broker, tmp_path):
     return run
 
 
+def test_context_list_hides_the_database_password(shell):
+    for database in "host=db password=hush", "postgresql://ann:hush@db/x", "postgresql://db?password=hush", "=hush":
+        assert shell("context", "add", "secret", "--database", database)[0] == 0
+        status, output, _ = shell("context", "list")
+        assert status == 0 and "***" in output and "hush" not in output
+
+
 def test_a_context_with_an_unknown_key_is_rejected(shell, broker, tmp_path):
     file = tmp_path / ".config/pgcursus/contexts.json"
     file.parent.mkdir(parents=True)

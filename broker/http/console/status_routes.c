@@ -1,0 +1,35 @@
+/* /health and /metrics as API routes, for require_metrics_auth. */
+#include "http/console/api.h"
+#include "http/http.h"
+
+static void show_status(struct api_call *call) {
+  call->content_type = http_write_status(call->exchange, &call->reply);
+  api_respond(call);
+}
+
+#define ROUTE(method, path) \
+  { method, path, CONFIG_PERMISSION_TOPIC_READ, .handle = show_status }
+
+static const struct api_route routes[] = {
+    ROUTE("GET", "/metrics"),
+    ROUTE("HEAD", "/metrics"),
+    ROUTE("GET", "/health"),
+    ROUTE("HEAD", "/health"),
+    ROUTE("GET", "/"),
+    ROUTE("HEAD", "/"),
+    {NULL},
+};
+
+static void write_error(struct api_call *call, unsigned status, const char *error,
+                        struct slice text) {
+  (void)error;
+  if (status == MHD_HTTP_UNAUTHORIZED) {
+    exchange_add_header(&call->reply, MHD_HTTP_HEADER_WWW_AUTHENTICATE, "Basic realm=\"pgcursus\"");
+  }
+  buffer_append_format(&call->reply.body, "%.*s\n", SLICE_PRINT(text));
+}
+
+const struct api status_api = {.path = "",
+                               .routes = routes,
+                               .content_type = "text/plain; charset=utf-8",
+                               .write_error = write_error};

@@ -1,0 +1,44 @@
+#include "http/credentials.h"
+
+#include <openssl/evp.h>
+#include <stdlib.h>
+#include <string.h>
+#include <strings.h>
+
+#include "base/text.h"
+
+#define HEX_DIGITS "0123456789abcdef"
+#define BASE64_DIGITS "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/"
+
+bool credentials_decode_basic(const char *header, struct arena *arena, struct slice *user,
+                              struct slice *password) {
+  if (strncasecmp(header, "Basic ", 6) != 0) return false;
+  struct slice encoded = text_trim(slice_text(header + 6));
+  if (encoded.length == 0 || encoded.length % 4) return false;
+  size_t digits = strspn((const char *)encoded.data, BASE64_DIGITS);
+  size_t padding = strspn((const char *)encoded.data + digits, "=");
+  if (digits + padding != encoded.length || padding > 2) return false;
+  size_t length = encoded.length / 4 * 3 - padding;
+  char *text = arena_allocate(arena, length + padding + 1);
+  if (EVP_DecodeBlock((uint8_t *)text, encoded.data, (int)encoded.length) < 0) return false;
+  text[length] = '\0';
+  char *colon = strchr(text, ':');
+  if (colon == NULL || strlen(text) != length) return false;
+  *colon = '\0';
+  *user = slice_text(text);
+  *password = slice_text(colon + 1);
+  return true;
+}
+
+const char *credentials_decode_cookie(const char *cookie, struct arena *arena) {
+  size_t length = strspn(cookie, HEX_DIGITS) / 2;
+  if (length == 0 || cookie[2 * length] != '.') return NULL;
+  if (strlen(cookie + 2 * length + 1) != (size_t)2 * CREDENTIALS_SECRET_SIZE) return NULL;
+  char *principal = arena_allocate(arena, length + 1);
+  for (size_t i = 0; i < length; i++) {
+    principal[i] = (char)strtoul((char[]){cookie[2 * i], cookie[2 * i + 1], '\0'}, NULL, 16);
+    if (principal[i] == '\0') return NULL;
+  }
+  principal[length] = '\0';
+  return principal;
+}
