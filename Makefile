@@ -14,6 +14,7 @@ endif
 # Everything the project needs on Debian 12.  `make deps` installs what is missing.
 PACKAGES := build-essential pkg-config libev-dev libpq-dev libssl-dev zlib1g-dev liblz4-dev libsnappy-dev libzstd-dev \
             libjson-c-dev libpcre2-dev uthash-dev libyaml-dev libmicrohttpd-dev libisal-dev esbuild libcmocka-dev \
+            libcjose-dev libcurl4-openssl-dev \
             postgresql-15 postgresql-client-15 postgresql-15-pgtap postgresql-15-plpgsql-check libtap-parser-sourcehandler-pgtap-perl \
             python3 python3-pytest python3-pytest-xdist util-linux procps git curl
 TEST_PACKAGES := haproxy pgbouncer kcat python3-hypothesis python3-psycopg python3-venv
@@ -54,7 +55,7 @@ ALL_CFLAGS  = -std=c17 $(OPTIMIZE) $(HARDENING) $(WARNINGS) $(DEFINES) $(INCLUDE
 ALL_LDFLAGS = $(OPTIMIZE) -pthread -Wl,-z,relro,-z,now,-z,noexecstack $(OWN_LDFLAGS) $(CFLAGS) $(LDFLAGS)
 OWN_LDFLAGS := -pie
 CODEC_LIBS  := -lz -llz4 -lsnappy -lzstd -lisal
-BROKER_LIBS := $(CODEC_LIBS) -lev -lpq -ljson-c -lpcre2-8 -lyaml -lmicrohttpd -lssl -lcrypto -lm
+BROKER_LIBS := $(CODEC_LIBS) -lev -lpq -ljson-c -lpcre2-8 -lyaml -lmicrohttpd -lcjose -lcurl -lssl -lcrypto -lm
 CLIENT_LIBS := $(CODEC_LIBS) -lssl -lcrypto -lm
 
 # One short line a file; `make V=1` shows the commands.

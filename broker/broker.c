@@ -10,6 +10,7 @@
 #include "auth/audit.h"
 #include "auth/broker_limits.h"
 #include "auth/group_topics.h"
+#include "auth/oauth.h"
 #include "auth/quotas.h"
 #include "auth/table_cache.h"
 #include "auth/users.h"
@@ -456,6 +457,15 @@ static bool open_workers(struct broker_process *broker) {
   return false;
 }
 
+static bool open_oauth(struct broker_process *broker) {
+  if (!*broker->parts.config->sasl_oauthbearer_jwks_endpoint_url) return true;
+  broker->parts.oauth = oauth_open(broker->parts.loop, broker->login_workers, broker->parts.config);
+  if (broker->parts.oauth) return true;
+  report_event(REPORT_ERROR, "cannot start", "reason", "could not start the OAuth key set's thread",
+               NULL);
+  return false;
+}
+
 static void on_period(struct ev_loop *loop, ev_timer *timer, int events) {
   const struct broker_process *broker = timer->data;
   (void)loop;
@@ -508,7 +518,7 @@ struct broker_process *broker_open(struct ev_loop *loop, struct config *config) 
                                                 .housekeeping = &broker->housekeeping};
   broker->status = status_open(&status_options);
   deferred_measure_iterations(loop);
-  if (!open_workers(broker) || !open_ports(broker)) {
+  if (!open_workers(broker) || !open_oauth(broker) || !open_ports(broker)) {
     broker_close(broker);
     return NULL;
   }
@@ -593,6 +603,7 @@ void broker_close(struct broker_process *broker) {
   if (broker->epoch_cache.loop) table_cache_stop(&broker->epoch_cache);
   broker_limits_stop(&broker->limits);
   if (broker->configured_groups) configured_groups_stop(broker->configured_groups);
+  oauth_stop(broker->parts.oauth);
   if (broker->login_workers) worker_pool_stop(broker->login_workers);
   if (broker->parts.schema_workers) worker_pool_stop(broker->parts.schema_workers);
   if (broker->parts.workers) worker_pool_stop(broker->parts.workers);
@@ -618,6 +629,7 @@ void broker_close(struct broker_process *broker) {
   stats_close(broker->parts.stats);
   status_close(broker->status);
   primary_free(broker->database.primary);
+  oauth_close(broker->parts.oauth);
   users_close(broker->parts.users);
   acls_close(broker->parts.acls);
   quotas_close(broker->parts.quotas);

@@ -27,6 +27,7 @@ struct identity {
   char address[INET6_ADDRSTRLEN];          /* without port or brackets */
   uint8_t fingerprint[PASSWORD_HASH_SIZE]; /* users_fingerprint() at the time of the login */
   bool is_revoked;     /* the user was deleted, even if the name has been reused since */
+  int64_t expires_us;  /* monotonic; when the bearer token expires, or 0 */
   unsigned references; /* private */
 };
 

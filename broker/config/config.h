@@ -169,6 +169,17 @@ struct config {
   char *proxy_protocol_from;
   struct config_listeners listeners;
 
+  /* OAuth and re-authentication */
+  char *sasl_oauthbearer_jwks_endpoint_url; /* "" = bearer tokens are not accepted */
+  char *sasl_oauthbearer_jwks_endpoint_ca_path;
+  int64_t sasl_oauthbearer_jwks_endpoint_refresh_ms;
+  int64_t sasl_oauthbearer_jwks_endpoint_min_refresh_ms;
+  char *sasl_oauthbearer_expected_issuer;
+  char *sasl_oauthbearer_expected_audience;
+  char *sasl_oauthbearer_sub_claim_name;
+  int64_t sasl_oauthbearer_clock_skew_seconds;
+  int64_t connections_max_reauth_ms; /* 0 = no limit */
+
   /* Connections, requests, streams */
   unsigned max_client_connections;
   unsigned max_connections_per_address; /* 0 = no limit */

@@ -127,7 +127,39 @@ static bool check_http(const struct config *config, char **error) {
          check_file(config, "http_tls_key_path", config->http_tls_key_path, false, error);
 }
 
+/* An attacker who can alter the key set can log in as any user, so plain HTTP is allowed only on
+ * the loopback interface. */
+static bool is_safe_jwks_url(const char *url) {
+  static const char *const local[] = {"http://localhost", "http://127.0.0.1", "http://[::1]"};
+  for (size_t i = 0; i < sizeof local / sizeof *local; i++) {
+    if (strncmp(url, local[i], strlen(local[i])) != 0) continue;
+    const char *rest = url + strlen(local[i]);
+    if (*rest == ':') rest += 1 + strspn(rest + 1, "0123456789");
+    return *rest == '/' || *rest == '\0';
+  }
+  return strncmp(url, "https://", 8) == 0 || strncmp(url, "file:/", 6) == 0;
+}
+
+/* Without an issuer and an audience, tokens issued for other services would be accepted. */
+static bool check_oauth(const struct config *config, char **error) {
+  static const char name[] = "sasl_oauthbearer_jwks_endpoint_url";
+  const char *url = config->sasl_oauthbearer_jwks_endpoint_url, *missing = NULL;
+  if (!*url) return true;
+  if (!is_safe_jwks_url(url)) {
+    *error = memory_format(
+        "%s: invalid value \"%s\" for %s: expected https://, file:/// or http://localhost",
+        config_origin_of(config, name), url, name);
+    return false;
+  }
+  if (!*config->sasl_oauthbearer_sub_claim_name) missing = "sasl_oauthbearer_sub_claim_name";
+  if (!*config->sasl_oauthbearer_expected_audience) missing = "sasl_oauthbearer_expected_audience";
+  if (!*config->sasl_oauthbearer_expected_issuer) missing = "sasl_oauthbearer_expected_issuer";
+  if (missing)
+    *error = memory_format("%s: %s needs %s", config_origin_of(config, name), name, missing);
+  return missing == NULL;
+}
+
 bool config_check(struct config *config, char **error) {
   return check_database(config, error) && check_tls(config, error) && check_users(config, error) &&
-         check_console(config, error) && check_http(config, error);
+         check_oauth(config, error) && check_console(config, error) && check_http(config, error);
 }

@@ -134,6 +134,27 @@ const struct config_setting config_settings[] = {
         "authentication, proxy_protocol_from}. As a flag or variable, a YAML list in brackets or "
         "the path of a YAML file."),
 
+    TEXT("OAuth and re-authentication", sasl_oauthbearer_jwks_endpoint_url, "",
+         "https:// or file:/// URL of the issuer's JSON Web Key Set. Enables SASL OAUTHBEARER and "
+         "bearer tokens on HTTP."),
+    TEXT(NULL, sasl_oauthbearer_jwks_endpoint_ca_path, "",
+         "PEM file with the CA certificates used to verify that URL's server. If empty, the "
+         "system's are used."),
+    NUMBER(NULL, sasl_oauthbearer_jwks_endpoint_refresh_ms, "3600000", 100, MAX_MS,
+           "Interval between fetches of the key set."),
+    NUMBER(NULL, sasl_oauthbearer_jwks_endpoint_min_refresh_ms, "5000", 100, MAX_MS,
+           "Minimum interval between fetches caused by unknown key IDs, and the retry interval "
+           "after a failed fetch."),
+    TEXT(NULL, sasl_oauthbearer_expected_issuer, "", "Required value of a token's iss claim."),
+    TEXT(NULL, sasl_oauthbearer_expected_audience, "",
+         "Comma-separated audiences. A token's aud claim must contain one of them."),
+    TEXT(NULL, sasl_oauthbearer_sub_claim_name, "sub", "Claim that contains the principal."),
+    NUMBER(NULL, sasl_oauthbearer_clock_skew_seconds, "30", 0, 3600,
+           "Tolerance for clock differences when the exp and nbf claims are checked."),
+    NUMBER(NULL, connections_max_reauth_ms, "0", 0, MAX_MS,
+           "Maximum lifetime of a Kafka SASL session, after which the client must re-authenticate "
+           "(KIP-368). 0 limits only OAuth sessions, by their token."),
+
     NUMBER("Clients", max_client_connections, "1000", 1, 1000000,
            "Maximum number of client connections. At the limit, a new connection evicts an unused "
            "one or is closed."),

@@ -5,6 +5,7 @@
 #include <utlist.h>
 
 #include "auth/users.h"
+#include "base/clock.h"
 #include "base/memory.h"
 #include "base/report.h"
 #include "net/connection.h"
@@ -24,6 +25,7 @@
 #define MAX_UNAUTHENTICATED_BYTES (64u << 10)
 
 #define CLOSE_GRACE_MS 5000
+#define EXPIRY_REPEAT_SECONDS 0.05
 
 static void client_process(struct client *client);
 
@@ -39,7 +41,8 @@ void client_authenticate(struct client *client, const char *principal,
 }
 
 bool client_is_unauthenticated(const struct client *client) {
-  return (client->identity->principal == NULL || client->identity->is_revoked) &&
+  return (client->identity->principal == NULL || client->identity->is_revoked ||
+          client_session_has_expired(client)) &&
          users_must_log_in(client->front_end->services.users);
 }
 
@@ -273,6 +276,38 @@ static void client_interrupt(struct client *client, enum push_event event) {
   if (!was_processing) client_process(client);
 }
 
+/* ------------------------------------------------------------------ session lifetime */
+
+bool client_session_is_limited(const struct client *client) {
+  return client->session_ends_us != 0;
+}
+
+bool client_session_has_expired(const struct client *client) {
+  return client_session_is_limited(client) && clock_monotonic_us() >= client->session_ends_us;
+}
+
+/* Repeats while requests are in progress, because they may begin to wait later. */
+static void client_on_expiry(struct ev_loop *loop, ev_timer *timer, int events) {
+  struct client *client = timer->data;
+  (void)events;
+  if (!client_session_has_expired(client)) return; /* the loop's clock lags behind */
+  if (client->requests == NULL && client->pushes == NULL) {
+    ev_timer_stop(loop, timer);
+  } else {
+    client_interrupt(client, PUSH_STOP);
+  }
+}
+
+void client_limit_session(struct client *client, int64_t ends_us) {
+  struct ev_loop *loop = client->front_end->services.loop;
+  ev_tstamp remaining = (double)(ends_us - clock_monotonic_us()) / 1e6;
+  client->session_ends_us = ends_us;
+  ev_timer_stop(loop, &client->expiry);
+  ev_timer_init(&client->expiry, client_on_expiry, remaining, EXPIRY_REPEAT_SECONDS);
+  client->expiry.data = client;
+  ev_timer_start(loop, &client->expiry);
+}
+
 /* ------------------------------------------------------------------ quotas */
 
 static void client_notify_drained(struct client *client) {
@@ -402,6 +437,7 @@ static void client_on_closed(struct connection *connection, void *owner, const c
                reason, NULL);
   DL_DELETE(client->front_end->clients, client);
   ev_timer_stop(client->front_end->services.loop, &client->release);
+  ev_timer_stop(client->front_end->services.loop, &client->expiry);
   struct request *requests = client->requests, *request, *next;
   struct client_push *push, *next_push;
   DL_FOREACH_SAFE(client->pushes, push, next_push) push->on_event(push, PUSH_CLOSED);

@@ -44,6 +44,8 @@ struct client {
   bool is_throttled;          /* throttled until the `release` timer fires */
   bool owes_drained;          /* send PUSH_DRAINED when throttling ends */
   ev_timer release;
+  int64_t session_ends_us; /* monotonic; 0: the session has no limit */
+  ev_timer expiry;
   struct client *prev, *next;
 };
 
@@ -73,8 +75,15 @@ void client_disconnect(struct client *client, const char *reason);
 /* Replaces the client's identity. Handlers call request_authenticate() instead. */
 void client_authenticate(struct client *client, const char *principal, enum identity_source source);
 
-/* Whether the client must authenticate and has not, or its user has since been removed. */
+/* Whether the client must authenticate and has not, its user has been removed, or its session has
+ * expired. */
 bool client_is_unauthenticated(const struct client *client);
+
+/* Ends the session of a connected client at `ends_us` (monotonic), replacing any earlier limit.
+ * Its long polls and pushes then end. The protocol must accept only a new login after that. */
+void client_limit_session(struct client *client, int64_t ends_us);
+bool client_session_is_limited(const struct client *client);
+bool client_session_has_expired(const struct client *client);
 
 /* "address:port" of the client; "gone" for NULL. */
 const char *client_peer(const struct client *client);

@@ -28,6 +28,7 @@ struct group_topics;
 struct heartbeats;
 struct memory_budget;
 struct broker_registry;
+struct oauth;
 struct offset_commits;
 struct db_lookups;
 struct parked;
@@ -54,6 +55,7 @@ struct services {
   struct group_topics *group_topics;
   struct heartbeats *heartbeats;
   struct broker_registry *broker_registry;
+  struct oauth *oauth; /* NULL: bearer tokens are not accepted */
   struct offset_commits *offset_commits;
   struct db_lookups *offset_lookups;
   const struct fetcher_services *fetcher;

@@ -163,6 +163,19 @@ SCHEMA_TARGETS = {
 }
 
 
+def jwt_seeds(vectors):
+    for name, token in vectors["tokens"].items():
+        yield name, token.encode()
+        yield f"{name}-payload", base64.urlsafe_b64decode(token.split(".")[1] + "==")
+
+
+OAUTH_TARGETS = {
+    "fuzz_jwt": jwt_seeds,
+    "fuzz_jwks": lambda vectors: [("key_set", json.dumps(vectors["key_set"]).encode())],
+    "fuzz_oauthbearer": lambda _: [("sasl", b"n,a=a=3Db,\1auth=Bearer a.b.c\1x=y\1\1"), ("http", b"Bearer a.b.c")],
+}
+
+
 def main(arguments):
     if len(arguments) != 1:
         sys.exit(__doc__)
@@ -171,6 +184,7 @@ def main(arguments):
         "kafka.json": KAFKA_TARGETS,
         "srwv.json": SRWV_TARGETS,
         "schemas.json": SCHEMA_TARGETS,
+        "oauth.json": OAUTH_TARGETS,
     }
     every = [
         (*item, json.loads((ROOT / "tests/vectors" / name).read_text(encoding="utf-8")))

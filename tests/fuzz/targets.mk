@@ -7,7 +7,7 @@ OUT := build-fuzz
 WARNINGS := -Wall -Wextra -Wformat=2 -Wconversion -Wshadow -Wstrict-prototypes -Wmissing-prototypes -Werror
 FLAGS := -std=c17 -O1 -g -D_GNU_SOURCE $(WARNINGS) -Ibroker -Iclient -Iclient/cli -Itests/fuzz \
   -I$(OUT)/gen -I$(shell pg_config --includedir) -fno-sanitize-recover=undefined
-LIBRARIES := -lz -llz4 -lsnappy -lzstd -lisal -ljson-c -lpcre2-8 -lcrypto -lm
+LIBRARIES := -lz -llz4 -lsnappy -lzstd -lisal -ljson-c -lpcre2-8 -lcjose -lcrypto -lm
 
 PROTOCOLS := $(patsubst broker/protocol/%/wire/messages.tsv,%,$(wildcard broker/protocol/*/wire/messages.tsv))
 HEADERS := $(PROTOCOLS:%=$(OUT)/gen/%_messages.h)
@@ -20,6 +20,7 @@ SOURCES += $(addprefix broker/log/,batch.c columns.c headers.c record_headers.c)
 SOURCES += broker/net/proxy_header.c
 SOURCES += broker/auth/sasl_plain.c broker/auth/scram.c
 SOURCES += broker/http/credentials.c broker/http/json_body.c
+SOURCES += $(addprefix broker/auth/,jose_json.c jwks.c jwt.c oauthbearer.c)
 
 .SECONDARY:
 .DELETE_ON_ERROR:

@@ -5,6 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "auth/oauthbearer.h"
 #include "auth/users.h"
 #include "base/text.h"
 #include "cluster/broker_registry.h"
@@ -13,6 +14,7 @@
 #include "http/credentials.h"
 #include "http/json.h"
 #include "server/access.h"
+#include "server/bearer.h"
 
 #define COOKIE "pgcursus"
 #define SESSION_SECONDS (12LL * 3600)
@@ -98,6 +100,30 @@ static void on_login(struct request *request, const struct access_result *result
   }
 }
 
+/* RFC 6750, section 3. */
+static void on_bearer_login(struct request *request, const struct access_result *result) {
+  struct api_call *call = (struct api_call *)request;
+  if (result->outcome == ACCESS_LOGIN_FAILED) {
+    exchange_add_header(&call->reply, MHD_HTTP_HEADER_WWW_AUTHENTICATE,
+                        "Bearer error=\"invalid_token\"");
+    api_reject(call, MHD_HTTP_UNAUTHORIZED, "login_failed", "Authentication failed: %s.",
+               result->reason);
+  } else if (result->outcome == ACCESS_UNDECIDED) {
+    api_reject(call, MHD_HTTP_SERVICE_UNAVAILABLE, "busy",
+               "Cannot verify the token: %s. Try again.", result->reason);
+  } else {
+    on_login(request, result);
+  }
+}
+
+/* Copies the token, because a worker thread reads it. False if the request has none. */
+static bool read_bearer_token(struct api_call *call, struct slice *token) {
+  const char *header = exchange_header(call->exchange, MHD_HTTP_HEADER_AUTHORIZATION);
+  if (!oauthbearer_read_credentials(slice_text(header), token)) return false;
+  *token = slice_text(arena_copy_text(&call->request.arena, *token));
+  return true;
+}
+
 static void on_session_found(struct request *request, const struct control_result *result) {
   struct api_call *call = (struct api_call *)request;
   if (result->status != CONTROL_OK) {
@@ -127,12 +153,14 @@ static void take_cookie(struct api_call *call) {
 void login_identify(struct api_call *call, void (*proceed)(struct api_call *call)) {
   const struct users *users = call->request.front_end->services.users;
   bool is_open = users_are_read(users) && !users_must_log_in(users);
-  struct slice principal, password;
+  struct slice principal, password, token;
   call->proceed = proceed;
   if (!is_open &&
       exchange_credentials(call->exchange, &call->request.arena, &principal, &password)) {
     exchange_claim_user(call->exchange, principal);
     access_login(&call->request, principal, password, on_login);
+  } else if (!is_open && read_bearer_token(call, &token)) {
+    bearer_login(&call->request, token, slice_of(NULL, 0), on_bearer_login);
   } else if (!is_open && read_cookie(call)) {
     take_cookie(call);
   } else {
@@ -150,7 +178,7 @@ void login_show(struct api_call *call) {
   bool must_log_in = users_must_log_in(front_end->services.users);
   if (must_log_in &&
       (!principal || !users_find(front_end->services.users, slice_text(principal), &permissions))) {
-    principal = NULL;
+    if (!identity_is_external(call->request.identity)) principal = NULL;
     permissions = 0;
   }
   struct json_object *response = json_object_new_object(), *names = json_object_new_array();

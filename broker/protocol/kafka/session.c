@@ -119,12 +119,14 @@ static void kafka_read_message(struct kafka_call *call) {
 /* Returns the reason to reject the request, or NULL. */
 static const char *kafka_check_call(const struct kafka_call *call) {
   int16_t key = call->api->key;
+  bool is_login = key == SASL_HANDSHAKE || key == SASL_AUTHENTICATE;
+  if (!is_login && client_session_has_expired(call->request.client)) {
+    return kafka_login_report_expiry();
+  }
   if (key == API_VERSIONS) return NULL;
   if (brokers_own_number(&call->request) == 0 || !access_is_known(call->request.front_end)) {
     return "broker has not loaded the cluster state yet";
   }
-  /* A connection authenticates once, so a client whose user was removed has to reconnect. */
-  bool is_login = key == SASL_HANDSHAKE || key == SASL_AUTHENTICATE;
   return !is_login && client_is_unauthenticated(call->request.client)
              ? "request before authentication"
              : NULL;

@@ -13,7 +13,7 @@ struct json_object *json_member(struct json_object *object, const char *name) {
   return value;
 }
 
-struct slice json_string(struct json_object *value) {
+struct slice json_string_of(struct json_object *value) {
   if (!json_object_is_type(value, json_type_string)) return slice_of(NULL, 0);
   return slice_of(json_object_get_string(value), (size_t)json_object_get_string_len(value));
 }
@@ -89,7 +89,7 @@ void json_write_sorted(struct buffer *out, struct json_object *value) {
       buffer_append_text(out, json_object_get_userdata(value));
       break;
     case json_type_string:
-      text_append_json_string(out, json_string(value));
+      text_append_json_string(out, json_string_of(value));
       break;
     case json_type_array:
       write_array(out, value);

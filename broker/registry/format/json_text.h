@@ -20,7 +20,7 @@ void json_free(struct schema *schema);
 struct json_object *json_member(struct json_object *object, const char *name);
 
 /* A string's bytes; `data` is NULL for anything else. */
-struct slice json_string(struct json_object *value);
+struct slice json_string_of(struct json_object *value);
 
 /* Appends a value without whitespace and with object members sorted. */
 void json_write_sorted(struct buffer *out, struct json_object *value);

@@ -53,7 +53,7 @@ static bool is_integer(struct json_object *value, int64_t smallest, int64_t larg
 
 /* NaN and the infinities are written as strings. */
 static bool is_number(struct json_object *value) {
-  struct slice word = json_string(value);
+  struct slice word = json_string_of(value);
   return json_object_is_type(value, json_type_int) ||
          json_object_is_type(value, json_type_double) || slice_equals_text(word, "NaN") ||
          slice_equals_text(word, "Infinity") || slice_equals_text(word, "-Infinity");

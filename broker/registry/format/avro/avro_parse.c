@@ -166,7 +166,7 @@ static bool parse_names(struct parser *parser, struct json_object *array,
   *count = json_object_array_length(array);
   *names = arena_allocate(&parser->schema->arena, (*count + 1) * sizeof **names);
   for (size_t i = 0; i < *count; i++) {
-    (*names)[i] = json_string(json_object_array_get_idx(array, i));
+    (*names)[i] = json_string_of(json_object_array_get_idx(array, i));
     if (!is_valid((*names)[i])) return false;
   }
   return true;
@@ -175,9 +175,9 @@ static bool parse_names(struct parser *parser, struct json_object *array,
 /* Registers a named type with its name, aliases and number. */
 static bool define_type(struct parser *parser, struct avro_type *type, struct slice space) {
   struct json_object *own_space = json_member(type->definition, "namespace");
-  struct slice name = json_string(json_member(type->definition, "name")), *aliases = NULL;
+  struct slice name = json_string_of(json_member(type->definition, "name")), *aliases = NULL;
   if (!name.data) return parse_error(parser, "a %s has no name", avro_kind_names[type->kind]);
-  type->name = join_name(parser, own_space ? json_string(own_space) : space, name);
+  type->name = join_name(parser, own_space ? json_string_of(own_space) : space, name);
   if (type->name.length > MAX_NAME)
     return parse_error(parser, "the type name \"%.50s...\" is longer than %d bytes",
                        (const char *)type->name.data, MAX_NAME);
@@ -217,7 +217,7 @@ static bool parse_enum(struct parser *parser, struct avro_type *type) {
     return parse_error(parser, "enum \"%.*s\" has the symbol \"%.*s\" twice",
                        SLICE_PRINT(type->name), SLICE_PRINT(*duplicate));
   type->has_default = other != NULL;
-  if (other && !name_index_find(&type->symbol_index, json_string(other)))
+  if (other && !name_index_find(&type->symbol_index, json_string_of(other)))
     return parse_error(parser, "the default of enum \"%.*s\" is not one of its symbols",
                        SLICE_PRINT(type->name));
   return true;
@@ -235,7 +235,7 @@ static bool parse_size(struct parser *parser, struct avro_type *type) {
 /* Case-insensitive. */
 static bool parse_order(struct json_object *order, struct avro_field *field) {
   static const char *const others[] = {"descending", "ignore"};
-  struct slice word = json_string(order);
+  struct slice word = json_string_of(order);
   if (!order || (word.data && strcasecmp((const char *)word.data, "ascending") == 0)) return true;
   for (size_t i = 0; word.data && i < 2; i++)
     if (strcasecmp((const char *)word.data, others[i]) == 0) field->order = others[i];
@@ -247,7 +247,7 @@ static bool parse_field(struct parser *parser, struct json_object *value, struct
   struct slice *aliases = NULL;
   struct json_object *type = json_member(value, "type");
   field->definition = value;
-  field->name = json_string(json_member(value, "name"));
+  field->name = json_string_of(json_member(value, "name"));
   if (!is_name(field->name))
     return parse_error(parser, "record \"%.*s\" has a field without a valid name",
                        SLICE_PRINT(parser->record));
@@ -322,7 +322,7 @@ static const struct avro_type *parse_container(struct parser *parser, struct avr
 
 static const struct avro_type *parse_object(struct parser *parser, struct json_object *object,
                                             struct slice space) {
-  struct slice name = json_string(json_member(object, "type"));
+  struct slice name = json_string_of(json_member(object, "type"));
   if (!name.data) return parse_error(parser, "\"type\" must be a string");
   if (slice_equals_text(name, "array"))
     return parse_container(parser, new_type(parser, AVRO_ARRAY, object), "items", space);
@@ -354,7 +354,7 @@ static const struct avro_type *parse_type(struct parser *parser, struct json_obj
   if (arena_is_full(&parser->schema->arena)) return NULL;
   switch (json_object_get_type(value)) {
     case json_type_string:
-      return find_type(parser, json_string(value), space);
+      return find_type(parser, json_string_of(value), space);
     case json_type_array:
       return parse_union(parser, value, space);
     case json_type_object:

@@ -68,7 +68,7 @@ static void add_address(struct json_library *library, struct slice uri,
 }
 
 static struct slice id_of(struct json_object *value, enum json_draft draft) {
-  struct slice id = json_string(json_member(value, draft == JSON_DRAFT_4 ? "id" : "$id"));
+  struct slice id = json_string_of(json_member(value, draft == JSON_DRAFT_4 ? "id" : "$id"));
   return starts_with(id, "#") ? id : text_before(id, '#');
 }
 
@@ -97,7 +97,7 @@ static void add_addresses(struct json_library *library, struct json_location loc
     add_address(library, resource->uri, location);
   }
   for (size_t i = 0; i < 2; i++) {
-    struct slice anchor = json_string(json_member(location.value, anchors[i]));
+    struct slice anchor = json_string_of(json_member(location.value, anchors[i]));
     if (anchor.length)
       add_address(library,
                   slice_text(arena_format(arena, "%.*s#%.*s", SLICE_PRINT(location.resource->uri),
@@ -119,7 +119,7 @@ static enum json_draft draft_of(struct json_object *value, enum json_draft defau
                 {"draft-07", JSON_DRAFT_7},
                 {"2019-09", JSON_DRAFT_2019},
                 {"2020-12", JSON_DRAFT_2020}};
-  struct slice uri = json_string(json_member(value, "$schema"));
+  struct slice uri = json_string_of(json_member(value, "$schema"));
   for (size_t i = 0; uri.length && i < sizeof drafts / sizeof *drafts; i++)
     if (memmem(uri.data, uri.length, drafts[i].part, strlen(drafts[i].part)))
       return drafts[i].draft;

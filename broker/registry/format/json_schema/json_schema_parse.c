@@ -173,7 +173,7 @@ static bool parse_names(struct parser *parser, struct json_object *array,
   size_t count = array ? json_object_array_length(array) : 0;
   struct slice *names = arena_allocate(parser->arena, (count + 1) * sizeof *names);
   for (size_t i = 0; i < count; i++) {
-    names[i] = json_string(json_object_array_get_idx(array, i));
+    names[i] = json_string_of(json_object_array_get_idx(array, i));
     if (!names[i].data) return parse_error(parser, "\"required\" must contain only strings");
   }
   (void)name_index_build(index, parser->arena, names, count, sizeof *names);
@@ -263,7 +263,7 @@ static bool add_type(struct parser *parser, struct json_location location, struc
   } types[] = {{"null", JSON_NULL},      {"boolean", JSON_BOOLEAN}, {"number", JSON_NUMBER},
                {"integer", JSON_NUMBER}, {"string", JSON_STRING},   {"array", JSON_ARRAY},
                {"object", JSON_OBJECT}};
-  struct slice wanted = json_string(name);
+  struct slice wanted = json_string_of(name);
   for (size_t i = 0; i < sizeof types / sizeof *types; i++) {
     if (!slice_equals_text(wanted, types[i].name)) continue;
     if (statements->types & 1u << types[i].kind) return true;
@@ -397,7 +397,7 @@ static bool add_reference(struct parser *parser, struct json_location location,
                           struct statements *statements) {
   static const char *const keywords_of_references[] = {"$ref", "$dynamicRef", "$recursiveRef"};
   for (size_t i = 0; i < 3; i++) {
-    struct slice reference = json_string(json_member(location.value, keywords_of_references[i]));
+    struct slice reference = json_string_of(json_member(location.value, keywords_of_references[i]));
     if (!reference.data || is_meta_schema(reference)) continue;
     struct pending *pending = arena_allocate(parser->arena, sizeof *pending);
     *pending =

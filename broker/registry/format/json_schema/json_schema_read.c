@@ -83,8 +83,8 @@ static bool limits_fit(struct comparison *comparison, const struct json_schema *
 static bool strings_fit(struct comparison *comparison, const struct json_schema *reader,
                         const struct json_schema *writer) {
   static const struct limit limits[] = {{"minLength", -1}, {"maxLength", 1}, {NULL, 0}};
-  struct slice read = json_string(json_member(reader->source, "pattern"));
-  struct slice written = json_string(json_member(writer->source, "pattern"));
+  struct slice read = json_string_of(json_member(reader->source, "pattern"));
+  struct slice written = json_string_of(json_member(writer->source, "pattern"));
   bool fits = limits_fit(comparison, reader, writer, limits);
   if (!read.data || (written.data && slice_equals(read, written))) return fits;
   return comparison_mismatch(comparison, "the reader has a pattern that the writer does not have");
@@ -162,7 +162,7 @@ static bool has_name(struct comparison *comparison, struct json_object *names, s
   size_t count = json_object_is_type(names, json_type_array) ? json_object_array_length(names) : 0;
   comparison->steps += (unsigned)count;
   for (size_t i = 0; i < count; i++)
-    if (slice_equals(json_string(json_object_array_get_idx(names, i)), name)) return true;
+    if (slice_equals(json_string_of(json_object_array_get_idx(names, i)), name)) return true;
   return false;
 }
 
@@ -177,7 +177,7 @@ static bool companions_fit(struct comparison *comparison, const struct json_sche
     struct json_object *known = json_member(written, name);
     if (!json_object_is_type(names, json_type_array)) continue;
     for (size_t i = 0; i < json_object_array_length(names); i++) {
-      struct slice other = json_string(json_object_array_get_idx(names, i));
+      struct slice other = json_string_of(json_object_array_get_idx(names, i));
       if (!comparison_step(comparison)) return false;
       if (has_name(comparison, known, other)) continue;
       fits = comparison_mismatch(

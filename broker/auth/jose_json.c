@@ -1,0 +1,52 @@
+#include "auth/jose_json.h"
+
+#include "base/text.h"
+
+#define MAX_DEPTH 16
+/* json-c allocates about 1 KiB for an empty object. */
+#define MAX_CONTAINERS 1024u
+
+struct json_object *jose_json_parse(struct slice text) {
+  size_t containers = 0;
+  text = text_trim(text);
+  for (size_t i = 0; i < text.length; i++) containers += text.data[i] == '{' || text.data[i] == '[';
+  if (containers == 0 || containers > MAX_CONTAINERS || !text_is_utf8(text)) return NULL;
+  struct json_tokener *tokener = json_tokener_new_ex(MAX_DEPTH);
+  if (tokener == NULL) return NULL;
+  json_tokener_set_flags(tokener, JSON_TOKENER_STRICT);
+  struct json_object *object =
+      json_tokener_parse_ex(tokener, (const char *)text.data, (int)text.length);
+  bool is_whole = json_tokener_get_parse_end(tokener) == text.length;
+  json_tokener_free(tokener);
+  if (is_whole && json_object_is_type(object, json_type_object)) return object;
+  json_object_put(object);
+  return NULL;
+}
+
+struct slice jose_json_text(struct json_object *value) {
+  if (!json_object_is_type(value, json_type_string)) return slice_of(NULL, 0);
+  return slice_of(json_object_get_string(value), (size_t)json_object_get_string_len(value));
+}
+
+struct slice jose_json_member(struct json_object *object, const char *name) {
+  return jose_json_text(json_object_object_get(object, name));
+}
+
+bool jose_json_contains(struct json_object *value, struct slice text) {
+  if (text.length == 0) return false;
+  if (!json_object_is_type(value, json_type_array)) {
+    return slice_equals(jose_json_text(value), text);
+  }
+  for (size_t i = 0; i < json_object_array_length(value); i++) {
+    if (slice_equals(jose_json_text(json_object_array_get_idx(value, i)), text)) return true;
+  }
+  return false;
+}
+
+bool jose_is_base64url(struct slice text) {
+  static const char digits[] = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_";
+  for (size_t i = 0; i < text.length; i++) {
+    if (memchr(digits, text.data[i], sizeof digits - 1) == NULL) return false;
+  }
+  return text.length > 0 && text.length % 4 != 1;
+}
