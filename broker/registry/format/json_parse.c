@@ -64,6 +64,8 @@ static bool check_content(struct schema *schema, const struct schema_source *sou
     if (length && !is_number_kept(slice_of(at, length)))
       return schema_error(source, "the number %.*s is too large",
                           (int)(length < 100 ? length : 100), (const char *)at);
+    /* json-c accepts single-quoted names, which could hide the rest of the text from this scan. */
+    if (*at == '\'') return schema_error(source, "JSON strings must use double quotes");
     if (*at == '{' || *at == '[') schema->containers++;
     if (*at == '{') schema->json_bytes += OBJECT_BYTES;
     if (*at == '[' || *at == ',') schema->json_bytes += VALUE_BYTES;

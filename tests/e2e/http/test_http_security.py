@@ -108,6 +108,12 @@ def test_json_is_bounded_and_strict_without_authentication(broker, body):
     assert (response.status, json.loads(response.text)["error"]) == (400, "invalid_body")
 
 
+def test_single_quotes_cannot_hide_the_size_of_a_schema(broker):
+    schema = "{'\"':[" + "{}," * 60000 + "{}]}"
+    response = send(broker, "POST", "/subjects/quotes/versions", json.dumps({"schemaType": "JSON", "schema": schema}))
+    assert response.status == 422 and "double quotes" in response.text
+
+
 def test_a_nul_in_the_url_is_rejected(broker, make_topic):
     assert send(broker, "DELETE", f"/api/v1/topics/{make_topic(1)}%00-other").status == 400
 
