@@ -90,6 +90,10 @@ struct query {
   struct query *next; /* utlist */
 };
 
+/* A statement is sent even after its deadline if a connection is free, so that a request can finish
+ * its steps. That ends after this many, since a request can have one for each of its elements. */
+#define QUERIES_TO_FINISH 1000
+
 /* A query that is failed without being sent. */
 struct rejected_query {
   struct deferred deferred;
@@ -108,7 +112,9 @@ static void request_on_rejected(void *owner) {
   struct rejected_query *query = owner;
   struct request *request = query->request;
   request_callback on_done = query->on_done;
-  const struct control_result result = request_limit_result(request);
+  struct control_result result = {
+      .status = CONTROL_TIMED_OUT, .code = "the request timed out", .detail = ""};
+  if (request->exceeded) result = request_limit_result(request);
   free(query);
   on_done(request, &result);
 }
@@ -137,7 +143,9 @@ static void request_on_result(struct control_call *call, const struct control_re
 void request_query(struct request *request, const struct control_statement *statement,
                    const struct db_value *values,
                    void (*on_done)(struct request *request, const struct control_result *result)) {
-  if (request_is_over_limit(request)) {
+  bool is_late =
+      ++request->query_count > QUERIES_TO_FINISH && clock_monotonic_us() > request->deadline_us;
+  if (request_is_over_limit(request) || is_late) {
     struct rejected_query *rejected = memory_allocate(sizeof *rejected);
     *rejected = (struct rejected_query){.request = request, .on_done = on_done};
     deferred_init(&rejected->deferred, request->front_end->services.loop, request_on_rejected,

@@ -58,6 +58,7 @@ struct request {
   struct query *queries; /* private: its PostgreSQL queries */
   /* For server/request_audit.h. It is a pointer because access checks take a const request. */
   struct buffer *refusals, refusal_storage;
+  unsigned query_count; /* private */
   struct worker_job job;
   struct cancellation cancellation; /* for a job that can take long */
   /* Set while the request waits, usually by request_wait(). Called on shutdown, on disconnect and

@@ -34,6 +34,12 @@ static void finish(struct api_call *call) {
 }
 
 void api_respond(struct api_call *call) {
+  if (buffer_is_full(&call->reply.body)) {
+    request_exceed(&call->request, call->reply.body.limit);
+    const struct control_result result = request_limit_result(&call->request);
+    api_reject_result(call, &result);
+    return;
+  }
   if (call->reply.status == 0) {
     call->reply.status = call->reply.body.length ? MHD_HTTP_OK : MHD_HTTP_NO_CONTENT;
   }
@@ -457,6 +463,7 @@ void api_handle(struct console *console, const struct api *api, struct exchange 
   call->content_type = api->content_type;
   exchange->owner = call;
   exchange->on_displace = on_displace;
+  call->reply.body.limit = request_room(&call->request);
   bool is_known;
   call->route = find_route(api, exchange, &call->request.arena, call->path_values, &is_known);
   if (call->route == NULL) {

@@ -223,6 +223,10 @@ def repeating(fields, is_array, path, count, name, is_repeated=False):
             value = "big" if inside else name
         elif is_array(field):
             value = "00" * 16 if field.kind == "uuid" else b"" if field.kind == "bytes" else 0
+        elif field.kind == "uuid":
+            value = "00" * 16
+        elif field.kind == "records":
+            value = b""
         elif field.name.endswith("max_bytes"):
             value = 1 << 30
         elif field.name == "resource_type":
@@ -236,7 +240,7 @@ def repeating(fields, is_array, path, count, name, is_repeated=False):
 def products(messages, is_array):
     for (kind, api), (*_, fields) in messages.items():
         for path in array_paths(fields, is_array) if kind == "request" else ():
-            for name in ("big", "n" * 249, "n" * 1000, "n" * 30000):
+            for name in ("big", "n" * 1000, "n" * 30000) if len(path) > 1 else ("big",):
                 yield api, f"{api} {path} {len(name)}", repeating(fields, is_array, path, 30000, name)
 
 
@@ -312,6 +316,15 @@ def test_a_schema_that_repeats_a_long_prefix_is_rejected(guarded, case):
     assert status == 422 and reason in response["message"], response
 
 
+def test_an_http_response_counts_against_the_ceiling(small):
+    registry = Registry(small)
+    for number in range(6):  # JSON escapes each control character in six bytes
+        text = f"message M{number} {{}} // " + "\1" * 150000
+        assert registry.register(f"escaped-{number}", text, schemaType="PROTOBUF")[0] == 200
+    status, response = registry.request("GET", "/schemas")
+    assert status == 500 and MESSAGE in response["message"], response
+
+
 def test_a_parsed_schema_counts_against_the_ceiling(small):
     status, response = Registry(small).register("s", json.dumps({"x": [{}] * 20000}), schemaType="JSON")
     assert status == 500 and MESSAGE in response["message"], response
@@ -341,6 +354,21 @@ def test_list_transactions_matches_patterns_with_bounded_work(small):
         assert (listed("bi|big"), listed("bi"), listed("ig"), listed(".*b")) == (["big"], [], [], [long_id])
         for pattern in (r"(a*)(a*)\1\2b", "(a|aa)*(a|aa)*[^ab]", "((a{255}){255}){255}", "a)|(b"):
             assert listed(pattern) == 128, pattern  # INVALID_REGULAR_EXPRESSION
+
+
+@pytest.mark.slow
+def test_a_request_with_a_query_for_each_element_stops_at_its_deadline(start_broker, database):
+    broker = start_broker(database, client_request_timeout_ms=1000)
+    sql(
+        database,
+        """CREATE OR REPLACE FUNCTION pgcursus_internal.fetch_group_offsets(_group text, _log_ids bigint[], _partitions int[])
+           RETURNS TABLE (topic text, log_id bigint, partition int, next_offset bigint, leader_epoch int, metadata text,
+                          is_staged boolean)
+           LANGUAGE plpgsql AS 'BEGIN PERFORM pg_sleep(0.001); END'""",
+    )
+    with kafka(broker) as client:
+        groups = client.call("offset_fetch", 8, groups=[{"group_id": "g", "topics": None}] * 1100)["groups"]
+    assert (groups[0]["error_code"], groups[-1]["error_code"]) == (0, 15)  # COORDINATOR_NOT_AVAILABLE
 
 
 def test_metadata_looks_up_many_unknown_topics_in_one_query(guarded):

@@ -37,7 +37,8 @@ static void compatibility_follows_the_resolution_rules(void **state) {
       {"the writer's aliases do not matter", RECORD("{'name':'g','type':'int'}"),
        RECORD("{'name':'f','type':'int','aliases':['g']}"), "R.g: "},
       {"a field has one source", RECORD("{'name':'g','type':'int','aliases':['f']}"),
-       RECORD("{'name':'f','type':'int'},{'name':'g','type':'int'}"), "fields g and f would both"},
+       RECORD("{'name':'f','type':'int'},{'name':'g','type':'int'}"),
+       "fields g and f both resolve"},
 
       {"names must be the same", "{'type':'record','name':'S','fields':[]}", RECORD(""),
        "record R has a different name than the reader's record S"},

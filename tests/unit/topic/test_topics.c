@@ -6,6 +6,7 @@
 #include "base/clock.h"
 #include "base/memory.h"
 #include "base/report.h"
+#include "db/array.h"
 #include "db_fixture.h"
 #include "unit.h"
 
@@ -179,7 +180,8 @@ static void load(struct loading *loading) {
 }
 
 static PGresult *definition(int64_t revision) {
-  PGresult *rows = db_fixture_result(TOPIC_PARTITION);
+  PGresult *rows = db_fixture_result(TOPIC_PARTITION + 1);
+  db_fixture_set_int8(rows, 0, TOPIC_PARTITION, 1); /* the position of the name in the query */
   db_fixture_set_bytes(rows, 0, TOPIC_NAME, slice_text("t"));
   db_fixture_set_int8(rows, 0, TOPIC_LOG_ID, 9);
   db_fixture_set_int4(rows, 0, TOPIC_PARTITION_COUNT, 4);
@@ -201,7 +203,9 @@ static void a_definition_that_was_read_is_cached(void **state) {
   (void)state;
   struct loading loading;
   load(&loading);
-  assert_slice_text(db_fixture_bytes(&db_fixture[0]->sent[0], 0, 0), "t");
+  struct cursor names;
+  assert_int_equal(db_array_open(&names, db_fixture_bytes(&db_fixture[0]->sent[0], 0, 0)), 1);
+  assert_slice_text(db_array_next(&names), "t");
   respond(0, definition(3));
   assert_int_equal(loading.completions, 1);
   assert_int_equal(loading.status, CONTROL_OK);
@@ -253,6 +257,19 @@ static void concurrent_loads_share_a_query(void **state) {
   respond(0, definition(4));
   for (unsigned i = 0; i < 2; i++) assert_int_equal(later[i].revision, 4);
   assert_int_equal(db_fixture[0]->batches + db_fixture[1]->batches, 2);
+}
+
+static void different_names_share_a_query(void **state) {
+  (void)state;
+  struct loading missing = {.load = {.on_done = on_loaded, .deadline_us = INT64_MAX}}, found;
+  topics_load(topics, &missing.load, slice_text("missing"));
+  load(&found);
+  assert_int_equal(db_fixture[0]->batches + db_fixture[1]->batches, 1);
+  PGresult *rows = definition(3);
+  db_fixture_set_int8(rows, 0, TOPIC_PARTITION, 2);
+  respond(0, rows);
+  assert_int_equal(missing.revision, -1);
+  assert_int_equal(found.revision, 3);
 }
 
 static void each_load_of_a_shared_query_has_its_own_deadline(void **state) {
@@ -382,6 +399,7 @@ int main(void) {
       TEST(a_definition_that_was_read_is_cached),
       TEST(a_load_that_raced_with_a_change_is_not_cached),
       TEST(concurrent_loads_share_a_query),
+      TEST(different_names_share_a_query),
       TEST(each_load_of_a_shared_query_has_its_own_deadline),
       TEST(an_unavailable_database_fails_all_pending_loads),
       TEST(closing_completes_pending_loads),
