@@ -154,9 +154,12 @@ static bool check_oauth(const struct config *config, char **error) {
   if (!*config->sasl_oauthbearer_sub_claim_name) missing = "sasl_oauthbearer_sub_claim_name";
   if (!*config->sasl_oauthbearer_expected_audience) missing = "sasl_oauthbearer_expected_audience";
   if (!*config->sasl_oauthbearer_expected_issuer) missing = "sasl_oauthbearer_expected_issuer";
-  if (missing)
+  if (missing) {
     *error = memory_format("%s: %s needs %s", config_origin_of(config, name), name, missing);
-  return missing == NULL;
+    return false;
+  }
+  return check_file(config, "sasl_oauthbearer_jwks_endpoint_ca_path",
+                    config->sasl_oauthbearer_jwks_endpoint_ca_path, false, error);
 }
 
 bool config_check(struct config *config, char **error) {

@@ -8,8 +8,8 @@
 
 struct api_call;
 
-/* Identifies the client by HTTP basic authentication or its cookie, then calls `proceed`, even for
- * an anonymous client. Sends an error instead if authentication fails. */
+/* Identifies the client by HTTP basic authentication, a bearer token or its cookie, then calls
+ * `proceed`, even for an anonymous client. Sends an error instead if authentication fails. */
 void login_identify(struct api_call *call, void (*proceed)(struct api_call *call));
 
 /* Routes. */

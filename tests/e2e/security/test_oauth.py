@@ -331,6 +331,13 @@ def test_the_key_set_comes_from_a_verified_server_or_a_file(start_broker, databa
     assert "subject" in verdict(broker, P256.token())
 
 
+@pytest.mark.slow
+def test_metrics_accept_a_bearer_token(start_broker, database, issuer, users):
+    broker = start_broker(database, sasl_users=users, require_metrics_auth=True, **settings(issuer.url))
+    for token, status in ((P256.token(), 200), (P256.token(lifetime=-60), 401)):
+        assert Api(broker, Authorization=f"Bearer {token}").request("GET", "/metrics")[0] == status
+
+
 def test_unsafe_settings_are_rejected():
     for arguments, error in (
         (["--sasl-oauthbearer-jwks-endpoint-url", "http://localhost:1@issuer.example/"], "expected https://"),
