@@ -244,9 +244,8 @@ static void on_acls_change(void *owner) {
   front_ends_check_users(&((struct broker_process *)owner)->front_ends);
 }
 
-static bool may_read(void *owner, const char *principal, const char *address,
-                     const struct topic *topic) {
-  return access_may_read(&((struct broker_process *)owner)->parts, principal, address, topic);
+static bool may_read(void *owner, const struct identity *identity, const struct topic *topic) {
+  return access_may_read(&((struct broker_process *)owner)->parts, identity, topic);
 }
 
 /* ------------------------------------------------------------------ opening */
@@ -317,6 +316,7 @@ static void open_control(struct broker_process *broker) {
   users_read_table(broker->parts.users);
   const struct acls_options acls_options = {.loop = broker->parts.loop,
                                             .control = broker->parts.control,
+                                            .are_required = !config->allow_everyone_if_no_acl_found,
                                             .on_change = on_acls_change,
                                             .owner = broker};
   broker->parts.acls = acls_open(&acls_options);

@@ -38,6 +38,7 @@ WITH wanted (role, privilege, kind, names) AS (VALUES
   pgcursus_internal.end_transaction, pgcursus_internal.transaction_status, pgcursus_internal.list_transactions, pgcursus_internal.transactional_id_of,
   pgcursus_internal.upsert_topic, pgcursus_internal.topic_definition, pgcursus_internal.describe_topic, pgcursus_internal.list_topics,
   pgcursus_internal.register_group, pgcursus_internal.register_configured_group, pgcursus_internal.join_group, pgcursus_internal.sync_group, pgcursus_internal.leave_group,
+  pgcursus_internal.require_acls, pgcursus_internal.group_topic_policies, pgcursus_internal.closed_topic_policies,
   pgcursus_internal.check_group_topic, pgcursus_internal.group_topics, pgcursus_internal.describe_group, pgcursus_internal.list_groups, pgcursus_internal.record_heartbeats,
   pgcursus_internal.commit_offsets, pgcursus_internal.validate_commit, pgcursus_internal.committed_offsets, pgcursus_internal.fetch_offset,
   pgcursus_internal.append_events, pgcursus_internal.read_stream_page, pgcursus_internal.stream_version, pgcursus_internal.save_snapshot,
@@ -188,7 +189,7 @@ WITH wanted (role, privilege, kind, names) AS (VALUES
   pgcursus.records, pgcursus.text_of, pgcursus.json_of
 '),
 -- Called by the public views.
-('pgcursus_reader', 'EXECUTE', 'FUNCTION', 'pgcursus_internal.registered_brokers, pgcursus_internal.other_headers, pgcursus_internal.sql_may_read'),
+('pgcursus_reader', 'EXECUTE', 'FUNCTION', 'pgcursus_internal.registered_brokers, pgcursus_internal.other_headers, pgcursus_internal.sql_may_read, pgcursus_internal.sql_may_read_subject'),
 
 -- consume() and take() also require the privilege to call read().
 ('pgcursus_writer', 'EXECUTE', 'FUNCTION', '

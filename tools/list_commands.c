@@ -5,17 +5,8 @@
 #include <string.h>
 
 #include "config/config.h"
+#include "print_operations.h"
 #include "protocol/crs2/commands.h"
-
-static void print_permissions(unsigned permissions) {
-  const char *separator = "";
-  for (const struct config_permission_name *row = config_permission_names; row->name; row++) {
-    if (!(permissions & row->permission)) continue;
-    printf("%s%s", separator, row->name);
-    separator = ", ";
-  }
-  if (permissions == 0) printf("none");
-}
 
 static void print_rule(const struct field *field) {
   static const char *const rules[] = {
@@ -90,7 +81,7 @@ int main(int argc, char **argv) {
     if (command->handle == NULL) continue;
     printf("\n## %s\n\n%s. Command ID %u. Required permissions: ", command->name, command->summary,
            command->id);
-    print_permissions(command->permissions);
+    print_operations(command->operations);
     puts(".");
     print_usage(command);
     if (command->fields->names) puts("\n| Field | Rule | Errors |\n|---|---|---|");

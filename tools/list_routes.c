@@ -5,16 +5,7 @@
 
 #include "config/config.h"
 #include "http/console/api.h"
-
-static void print_permissions(unsigned permissions) {
-  const char *separator = " Requires ";
-  for (const struct config_permission_name *row = config_permission_names; row->name; row++) {
-    if (!(permissions & row->permission)) continue;
-    printf("%s`%s`", separator, row->name);
-    separator = " or ";
-  }
-  if (permissions) printf(".");
-}
+#include "print_operations.h"
 
 static void print_parameters(const struct api_route *route) {
   const char *head = "\n| parameter | |\n|---|---|\n";
@@ -40,7 +31,9 @@ static void print_parameters(const struct api_route *route) {
 static void print_routes(const struct api *api) {
   for (const struct api_route *route = api->routes; route->path; route++) {
     printf("\n## %s %s\n\n%s", route->method, route->path, route->summary);
-    print_permissions(route->permissions);
+    printf(" Operations: ");
+    print_operations(route->operations);
+    printf(".");
     puts("");
     print_parameters(route);
     if (route->response)

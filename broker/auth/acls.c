@@ -7,12 +7,16 @@
 #include <utlist.h>
 
 #include "base/memory.h"
+#include "base/report.h"
 
+/* Always returns a row; its resource type is NULL if there are no entries. */
 static CONTROL_STATEMENT(acl_entries,
                          .base.sql =
                              "SELECT resource_type, resource_name, pattern_type, principal, host, "
-                             "operation, permission FROM pgcursus.list_acl_entries()",
-                         .is_read_only = true);
+                             "operation, permission, r.required "
+                             "FROM pgcursus_internal.require_acls($1) r (required) "
+                             "LEFT JOIN pgcursus.list_acl_entries() ON true",
+                         .base.types = {DB_BOOL}, .is_repeatable = true, .skips_standby = true);
 enum entry_column {
   ENTRY_RESOURCE,
   ENTRY_NAME,
@@ -21,6 +25,7 @@ enum entry_column {
   ENTRY_HOST,
   ENTRY_OPERATION,
   ENTRY_PERMISSION,
+  ENTRY_ARE_REQUIRED,
 };
 
 const char *const acl_resource_words[ACL_RESOURCES] = {
@@ -61,6 +66,7 @@ struct acl_subject {
 struct acls {
   struct table_cache table; /* first */
   struct acls_options options;
+  bool are_required;                        /* by the database */
   struct acl_subject *names[ACL_RESOURCES]; /* "*" matches every name */
   struct acl_subject *prefixes[ACL_RESOURCES];
 };
@@ -99,7 +105,7 @@ static unsigned index_of(struct slice word, const char *const *words, unsigned c
 
 static struct acl_subject *find_subject(struct acl_subject *subjects, struct slice name) {
   struct acl_subject *subject = NULL;
-  HASH_FIND(hh, subjects, name.data, name.length, subject);
+  if (name.length) HASH_FIND(hh, subjects, name.data, name.length, subject);
   return subject;
 }
 
@@ -139,22 +145,39 @@ static void on_read(struct table_cache *table, const PGresult *rows) {
   if (rows == NULL) return;
   drop_all(acls);
   for (int row = 0; row < PQntuples(rows); row++) add_row(acls, rows, row);
+  bool were_required = acls_are_required(acls);
+  acls->are_required = PQntuples(rows) > 0 && db_get_bool(rows, 0, ENTRY_ARE_REQUIRED);
+  if (acls_are_required(acls) && !were_required) {
+    report_event(REPORT_WARN,
+                 "ACLs are required although allow_everyone_if_no_acl_found is true, because a "
+                 "broker with the opposite setting has used this database",
+                 NULL);
+  }
   acls->options.on_change(acls->options.owner);
 }
 
 /* ------------------------------------------------------------------ evaluation */
 
+/* DENY entries imply nothing. */
+static bool entry_covers(const struct acl_entry *entry, enum acl_operation operation) {
+  if (entry->operation == ACL_ALL || entry->operation == operation) return true;
+  if (!entry->allows) return false;
+  if (operation == ACL_DESCRIBE_CONFIGS) return entry->operation == ACL_ALTER_CONFIGS;
+  return operation == ACL_DESCRIBE &&
+         (entry->operation == ACL_READ || entry->operation == ACL_WRITE ||
+          entry->operation == ACL_DELETE || entry->operation == ACL_ALTER);
+}
+
 static bool entry_matches(const struct acl_entry *entry, enum acl_operation operation,
                           const char *principal, struct slice address) {
   static const char user[] = "User:";
-  bool is_covered = entry->operation == ACL_ALL || entry->operation == operation ||
-                    (entry->allows && operation == ACL_DESCRIBE && entry->operation < ACL_DESCRIBE);
+  if (principal == NULL || !entry_covers(entry, operation)) return false;
   bool is_here = strcmp(entry->host, "*") == 0 ||
-                 (address.data ? slice_equals_text(address, entry->host) : entry->allows);
+                 (address.length ? slice_equals_text(address, entry->host) : !entry->allows);
   const char *named = entry->principal;
-  if (!is_covered || !is_here || strncmp(named, user, sizeof user - 1) != 0) return false;
+  if (!is_here || strncmp(named, user, sizeof user - 1) != 0) return false;
   named += sizeof user - 1;
-  return strcmp(named, "*") == 0 || (principal && strcmp(named, principal) == 0);
+  return strcmp(named, "*") == 0 || strcmp(named, principal) == 0;
 }
 
 /* A DENY entry overrides any ALLOW. */
@@ -166,6 +189,11 @@ static void evaluate_subject(const struct acl_subject *subject, enum acl_operati
     if (!entry_matches(entry, operation, principal, address)) continue;
     *(entry->allows ? allows : denies) = true;
   }
+}
+
+static bool is_prefix_of(const struct acl_subject *subject, struct slice name) {
+  size_t length = strlen(subject->name);
+  return length <= name.length && memcmp(subject->name, name.data, length) == 0;
 }
 
 enum acl_verdict acls_evaluate(const struct acls *acls, enum acl_resource resource,
@@ -182,13 +210,45 @@ enum acl_verdict acls_evaluate(const struct acls *acls, enum acl_resource resour
   }
   struct acl_subject *subject, *next;
   HASH_ITER(hh, acls->prefixes[resource], subject, next) {
-    size_t length = strlen(subject->name);
-    if (length > name.length || memcmp(subject->name, name.data, length) != 0) continue;
+    if (!is_prefix_of(subject, name)) continue;
     is_known = true;
     evaluate_subject(subject, operation, principal, address, &allows, &denies);
   }
   if (!is_known) return ACL_NO_ENTRY;
   return allows && !denies ? ACL_ALLOWS : ACL_DENIES;
+}
+
+bool acls_allow_some(const struct acls *acls, enum acl_resource resource,
+                     enum acl_operation operation, const char *principal, struct slice address) {
+  if (acls == NULL) return false;
+  struct acl_subject *sets[] = {acls->names[resource], acls->prefixes[resource]}, *subject, *next;
+  for (unsigned i = 0; i < 2; i++) {
+    HASH_ITER(hh, sets[i], subject, next) {
+      bool allows = false, denies = false;
+      evaluate_subject(subject, operation, principal, address, &allows, &denies);
+      if (!allows || denies) continue;
+      /* The NUL makes a longer name, to which a DENY of the same literal name does not apply. */
+      bool is_prefix = sets[i] == acls->prefixes[resource];
+      struct slice name = slice_of(subject->name, strlen(subject->name) + is_prefix);
+      if (acls_evaluate(acls, resource, name, operation, principal, address) == ACL_ALLOWS) {
+        return true;
+      }
+    }
+  }
+  return false;
+}
+
+bool acls_name_resource(const struct acls *acls, enum acl_resource resource, struct slice name) {
+  if (acls == NULL) return false;
+  struct acl_subject *subject, *next;
+  HASH_ITER(hh, acls->prefixes[resource], subject, next) {
+    if (is_prefix_of(subject, name)) return true;
+  }
+  return find_subject(acls->names[resource], name) != NULL;
+}
+
+bool acls_are_required(const struct acls *acls) {
+  return acls && (acls->options.are_required || acls->are_required);
 }
 
 /* ------------------------------------------------------------------ lifecycle */
@@ -199,6 +259,7 @@ struct acls *acls_open(const struct acls_options *options) {
   acls->table = (struct table_cache){.loop = options->loop,
                                      .control = options->control,
                                      .statement = &acl_entries,
+                                     .value = db_number(options->are_required),
                                      .on_read = on_read};
   return acls;
 }

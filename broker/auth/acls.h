@@ -1,8 +1,5 @@
-/* In-memory copy of the acl_entries table. ACLs apply in addition to user permissions and topic
- * policies, and are evaluated for every request.
- *
- * A resource without entries is governed by permissions and policies alone. Once it has an entry,
- * only principals with a matching ALLOW entry have access. */
+/* In-memory copy of the acl_entries table, and Kafka's rules for matching entries.
+ * auth/authorizer.h combines the result with permissions and topic policies. */
 #ifndef PGCURSUS_AUTH_ACLS_H
 #define PGCURSUS_AUTH_ACLS_H
 
@@ -12,6 +9,11 @@
 #include "base/slice.h"
 
 struct acls;
+
+/* The only resource of type ACL_CLUSTER. */
+#define ACL_CLUSTER_NAME "kafka-cluster"
+/* In bytes; the table enforces it. */
+#define ACL_MAX_NAME_LENGTH 1000
 
 enum acl_resource {
   ACL_TOPIC,
@@ -29,12 +31,13 @@ enum acl_operation {
   ACL_CREATE,
   ACL_DELETE,
   ACL_ALTER,
-  ACL_DESCRIBE, /* implied by an ALLOW of any operation above */
+  ACL_DESCRIBE, /* implied by an ALLOW of Read, Write, Delete or Alter */
   ACL_CLUSTER_ACTION,
-  ACL_DESCRIBE_CONFIGS,
+  ACL_DESCRIBE_CONFIGS, /* implied by an ALLOW of AlterConfigs */
   ACL_ALTER_CONFIGS,
   ACL_IDEMPOTENT_WRITE,
-  ACL_OPERATIONS
+  ACL_OPERATIONS,
+  ACL_NONE /* for a right that no entry can grant */
 };
 
 /* The names stored in the table, indexed by the enums. */
@@ -46,6 +49,7 @@ enum acl_verdict { ACL_NO_ENTRY, ACL_ALLOWS, ACL_DENIES };
 struct acls_options {
   struct ev_loop *loop;
   struct control *control;
+  bool are_required;              /* allow_everyone_if_no_acl_found is false */
   void (*on_change)(void *owner); /* called after each reload */
   void *owner;
 };
@@ -62,11 +66,22 @@ void acls_set_listening(struct acls *acls, bool listening);
 /* See table_cache_wait(). */
 void acls_wait_until_read(struct acls *acls, struct table_wait *wait);
 
-/* Evaluates the entries for a principal (NULL: anonymous) at an address. If the address is empty,
- * host-specific entries apply only if they allow. Returns ACL_NO_ENTRY if `acls` is NULL. */
+/* Whether this broker, or any other on the database, has allow_everyone_if_no_acl_found: false. */
+bool acls_are_required(const struct acls *acls);
+
+/* Evaluates the entries for a principal at an address. A NULL principal matches no entry. If the
+ * address is empty, a host-specific entry never allows, and always denies. The functions below
+ * treat a NULL `acls` as empty. */
 enum acl_verdict acls_evaluate(const struct acls *acls, enum acl_resource resource,
                                struct slice name, enum acl_operation operation,
                                const char *principal, struct slice address);
+
+/* Whether the principal is allowed the operation on at least one name (KIP-679). */
+bool acls_allow_some(const struct acls *acls, enum acl_resource resource,
+                     enum acl_operation operation, const char *principal, struct slice address);
+
+/* Whether any entry other than the wildcard "*" applies to the name. */
+bool acls_name_resource(const struct acls *acls, enum acl_resource resource, struct slice name);
 
 /* Call acls_stop() before closing `control` and acls_close() after. Both accept NULL. */
 void acls_stop(struct acls *acls);

@@ -199,7 +199,7 @@ static bool acquire_may_read(const struct share_acquire *acquire) {
     const struct topic *topic = acquire->sources[i].topic;
     if (i > 0 && topic == acquire->sources[i - 1].topic) continue;
     topic = topics_find(request->front_end->services.topics, slice_text(topic->name));
-    if (topic == NULL || !access_may(request, USE_READ, topic)) return false;
+    if (topic == NULL || !access_allows_topic(request, topic)) return false;
   }
   return true;
 }

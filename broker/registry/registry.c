@@ -143,11 +143,6 @@ bool registry_name_is_valid(struct slice subject) {
   return subject.length >= 1 && subject.length <= 1000 && registry_is_storable(subject);
 }
 
-bool registry_allows(struct request *request, struct slice subject, enum acl_operation operation) {
-  const char *name = arena_format(&request->arena, "_schema_%.*s", SLICE_PRINT(subject));
-  return access_allows_use(request, ACL_TOPIC, slice_text(name), operation);
-}
-
 bool registry_read_references(struct request *request, struct json_object *list,
                               const struct registry_reference **references, size_t *count) {
   if (list && !json_object_is_type(list, json_type_array)) return false;
@@ -519,7 +514,8 @@ static const char *registry_precheck(struct request *request, const struct regis
   if (!registry_is_storable(draft->text)) return "the schema is not valid UTF-8 text";
   if (draft->reference_count > SCHEMA_MAX_IMPORTS) return "the schema has too many references";
   for (size_t i = 0; i < draft->reference_count && !draft->is_serialized; i++) {
-    if (!registry_allows(request, draft->references[i].subject, ACL_DESCRIBE)) {
+    if (!access_may_on(request, OPERATION_DESCRIBE_SUBJECT, ON_SUBJECT,
+                       draft->references[i].subject)) {
       return "not authorized to access a referenced subject";
     }
   }

@@ -93,10 +93,6 @@ void registry_compare(struct request *request, struct registry_draft *draft);
  * authorization. */
 void registry_serialize(struct request *request, struct registry_draft *draft);
 
-/* Checks the ACLs for a subject, which they treat as the topic _schema_SUBJECT. The caller must
- * also check the operation's permission. */
-bool registry_allows(struct request *request, struct slice subject, enum acl_operation operation);
-
 /* Subject names are 1 to 1000 bytes of UTF-8 without NUL. */
 bool registry_name_is_valid(struct slice subject);
 

@@ -2,6 +2,7 @@
 
 #include "db/array.h"
 #include "registry/registry.h"
+#include "server/access.h"
 #include "server/rows.h"
 
 void subjects_list(struct request *request, bool include_deleted, request_callback on_done) {
@@ -69,7 +70,7 @@ bool subjects_schema_of_id(struct request *request, const struct control_result 
   for (; count > 0; count--) {
     schema->subject = db_array_next(&subjects);
     schema->version = db_array_next_int4(&versions);
-    if (registry_allows(request, schema->subject, ACL_DESCRIBE)) return true;
+    if (access_allows(request, ON_SUBJECT, schema->subject)) return true;
   }
   return false;
 }

@@ -1,5 +1,5 @@
-/* Coordinates logins and access checks. Passwords are verified in auth/users.c, and ACLs are
- * evaluated in auth/acls.c. */
+/* Coordinates logins and access checks. Passwords are verified in auth/users.c, and rights are
+ * evaluated in auth/authorizer.c. */
 #include "server/access.h"
 
 #include <stddef.h>
@@ -7,9 +7,11 @@
 
 #include "auth/group_topics.h"
 #include "auth/users.h"
+#include "base/text.h"
 #include "server/client.h"
 #include "server/request.h"
 #include "server/request_audit.h"
+#include "server/rows.h"
 
 static void access_complete(struct request *request, access_done *on_done,
                             enum access_outcome outcome) {
@@ -169,191 +171,232 @@ void access_prove(struct request *request, struct slice principal, struct user_p
   access_begin_login(request, principal, slice_of(NULL, 0), proof, on_done);
 }
 
-/* ------------------------------------------------------------------ permissions */
+/* ------------------------------------------------------------------ related topics */
 
-/* A restricted principal needs no permissions, and may do only what ACLs allow. */
-static bool access_is_restricted(const struct services *services, const char *principal) {
-  unsigned granted = 0;
-  if (principal == NULL || !users_find(services->users, slice_text(principal), &granted))
-    return true;
-  return granted == 0 || (!(granted & CONFIG_PERMISSION_ADMIN) &&
-                          !services->config->allow_everyone_if_no_acl_found);
+/* The policies that govern groups and subjects. Both statements return the columns below. */
+static CONTROL_STATEMENT(group_policies,
+                         .base.sql = "SELECT * FROM pgcursus_internal.group_topic_policies($1)",
+                         .base.types = {DB_TEXT_ARRAY}, .isolation = CONTROL_SNAPSHOT,
+                         .is_read_only = true);
+static CONTROL_STATEMENT(closed_topics,
+                         .base.sql = "SELECT * FROM pgcursus_internal.closed_topic_policies()",
+                         .isolation = CONTROL_SNAPSHOT, .is_read_only = true);
+enum policy_column {
+  POLICY_COLUMN_KEY, /* the group or the topic; rows are sorted by it, bytewise */
+  POLICY_COLUMN_TOPIC,
+  POLICY_COLUMN_AUTH_POLICY,
+  POLICY_COLUMN_READ_ACL,
+  POLICY_COLUMN_WRITE_ACL,
+};
+
+struct access_policies {
+  const PGresult *rows; /* NULL: not loaded */
+  void (*on_done)(struct request *request);
+};
+
+static const PGresult *access_policy_rows(const struct request *request) {
+  return request->policies ? request->policies->rows : NULL;
 }
 
-static bool access_find_permissions(const struct services *services,
-                                    const struct identity *identity, unsigned *granted) {
-  if (identity->principal == NULL || identity->is_revoked) return false;
-  if (!users_find(services->users, slice_text(identity->principal), granted) &&
-      !identity_is_external(identity)) {
+/* The first row whose key is not less than `key`. */
+static int access_seek_policy(const PGresult *rows, struct slice key) {
+  int low = 0, high = PQntuples(rows);
+  while (low < high) {
+    int middle = low + (high - low) / 2;
+    if (slice_compare(db_get_bytes(rows, middle, POLICY_COLUMN_KEY), key) < 0) {
+      low = middle + 1;
+    } else {
+      high = middle;
+    }
+  }
+  return low;
+}
+
+/* Returns false unless the row exists and has this key. `topic` borrows from `rows`. */
+static bool access_read_policy(const PGresult *rows, int row, struct slice key,
+                               struct topic *topic) {
+  if (row >= PQntuples(rows) || !slice_equals(db_get_bytes(rows, row, POLICY_COLUMN_KEY), key)) {
     return false;
   }
-  if (access_is_restricted(services, identity->principal)) {
-    *granted = CONFIG_PERMISSION_ALL & ~(unsigned)CONFIG_PERMISSION_ADMIN;
-  }
+  *topic = (struct topic){.name = PQgetvalue(rows, row, POLICY_COLUMN_TOPIC),
+                          .auth_policy = PQgetvalue(rows, row, POLICY_COLUMN_AUTH_POLICY),
+                          .read_acl = PQgetvalue(rows, row, POLICY_COLUMN_READ_ACL),
+                          .write_acl = PQgetvalue(rows, row, POLICY_COLUMN_WRITE_ACL)};
   return true;
 }
 
+/* ------------------------------------------------------------------ decisions */
+
+static struct actor access_actor(const struct request *request) {
+  const struct services *services = &request->front_end->services;
+  return authorizer_find_actor(services->users, services->acls, request->identity);
+}
+
 bool access_permits(const struct services *services, const struct identity *identity,
-                    unsigned permissions) {
-  unsigned granted;
-  if (permissions == 0 || !users_must_log_in(services->users)) return true;
-  return access_find_permissions(services, identity, &granted) && (permissions & ~granted) == 0;
+                    enum operation operation) {
+  const struct actor actor = authorizer_find_actor(services->users, services->acls, identity);
+  return authorizer_missing_permissions(&actor, operation) == 0;
+}
+
+bool access_may(const struct request *request, enum operation operation) {
+  return access_permits(&request->front_end->services, request->identity, operation);
 }
 
 /* A deleted user becomes the empty name, which matches no user. */
-static const char *access_principal(const struct request *request) {
-  return request->identity->is_revoked ? "" : request->identity->principal;
-}
-
 const char *access_user(const struct request *request) {
-  return users_acting_for(request->front_end->services.users, access_principal(request));
+  if (request->identity->is_revoked) return "";
+  return users_acting_for(request->front_end->services.users, request->identity->principal);
 }
 
-bool access_has(const struct request *request, unsigned permissions) {
-  return access_permits(&request->front_end->services, request->identity, permissions);
+static enum verdict access_decide(const struct request *request, enum operation operation,
+                                  enum resource resource, struct slice name,
+                                  const struct topic *topic) {
+  const struct actor actor = access_actor(request);
+  enum verdict verdict = authorizer_decide(&actor, operation, resource, name, topic);
+  if (verdict == VERDICT_DENY)
+    audit_note_refusal(request, resource_namings[resource].name, name, false);
+  return verdict;
 }
 
-/* Administrators bypass ACLs, which they manage, but not topic policies. */
-static enum acl_verdict access_evaluate_acls(const struct services *services, const char *principal,
-                                             const char *address, enum acl_resource resource,
-                                             struct slice name, enum acl_operation operation) {
-  unsigned granted;
-  if (!users_must_log_in(services->users) ||
-      (principal && users_find(services->users, slice_text(principal), &granted) &&
-       (granted & CONFIG_PERMISSION_ADMIN))) {
-    return ACL_NO_ENTRY;
-  }
-  principal = users_acting_for(services->users, principal);
-  enum acl_verdict verdict =
-      acls_evaluate(services->acls, resource, name, operation, principal, slice_text(address));
-  return verdict == ACL_NO_ENTRY && access_is_restricted(services, principal) ? ACL_DENIES
-                                                                              : verdict;
+bool access_may_on(const struct request *request, enum operation operation, enum resource resource,
+                   struct slice name) {
+  enum verdict verdict = access_decide(request, operation, resource, name, NULL);
+  if (verdict != VERDICT_ASK_TOPIC || resource != ON_SUBJECT) return verdict != VERDICT_DENY;
+  const PGresult *rows = access_policy_rows(request);
+  struct slice key = authorizer_subject_topic(name);
+  struct topic topic;
+  return rows && (!access_read_policy(rows, access_seek_policy(rows, key), key, &topic) ||
+                  access_decide(request, operation, resource, name, &topic) == VERDICT_ALLOW);
 }
 
-static bool access_allows_topic(const struct request *request, enum topic_operation operation,
-                                const struct topic *topic) {
-  const char *principal = access_user(request);
-  enum acl_verdict verdict = access_evaluate_acls(
-      (const struct services *)request->front_end, principal, request->identity->address, ACL_TOPIC,
-      slice_text(topic->name), operation == TOPIC_READ_ACCESS ? ACL_READ : ACL_WRITE);
-  return verdict == ACL_NO_ENTRY ? topic_allows(topic, operation, principal)
-                                 : verdict == ACL_ALLOWS;
+bool access_may_on_topic(const struct request *request, enum operation operation,
+                         const struct topic *topic) {
+  return access_decide(request, operation, ON_TOPIC, slice_text(topic->name), topic) ==
+         VERDICT_ALLOW;
 }
 
-/* Notes a refusal for the audit log, and returns false. */
-static bool access_refuse(const struct request *request, enum acl_resource resource,
-                          struct slice name) {
-  const char *type = resource == ACL_TOPIC              ? "topic"
-                     : resource == ACL_GROUP            ? "group"
-                     : resource == ACL_TRANSACTIONAL_ID ? "transactional_id"
-                                                        : "cluster";
-  audit_note_refusal(request, type, name, false);
-  return false;
+bool access_allows(const struct request *request, enum resource resource, struct slice name) {
+  return access_may_on(request, request->operation, resource, name);
 }
 
-bool access_allows(const struct request *request, enum topic_operation operation,
-                   const struct topic *topic) {
-  return access_allows_topic(request, operation, topic) ||
-         access_refuse(request, ACL_TOPIC, slice_text(topic->name));
+bool access_allows_topic(const struct request *request, const struct topic *topic) {
+  return access_may_on_topic(request, request->operation, topic);
 }
 
-bool access_may_read(const struct services *services, const char *principal, const char *address,
+bool access_may_read(const struct services *services, const struct identity *identity,
                      const struct topic *topic) {
-  principal = users_acting_for(services->users, principal);
-  enum acl_verdict verdict = access_evaluate_acls(services, principal, address, ACL_TOPIC,
-                                                  slice_text(topic->name), ACL_READ);
-  return verdict == ACL_NO_ENTRY ? topic_allows(topic, TOPIC_READ_ACCESS, principal)
-                                 : verdict == ACL_ALLOWS;
+  const struct actor actor = authorizer_find_actor(services->users, services->acls, identity);
+  return authorizer_decide(&actor, OPERATION_FETCH, ON_TOPIC, slice_text(topic->name), topic) ==
+         VERDICT_ALLOW;
 }
 
-bool access_allows_use(const struct request *request, enum acl_resource resource, struct slice name,
-                       enum acl_operation operation) {
-  return access_evaluate_acls((const struct services *)request->front_end,
-                              access_principal(request), request->identity->address, resource, name,
-                              operation) != ACL_DENIES ||
-         access_refuse(request, resource, name);
+bool access_may_watch(const struct services *services, const struct identity *identity,
+                      struct slice bucket) {
+  const struct actor actor = authorizer_find_actor(services->users, services->acls, identity);
+  return authorizer_decide(&actor, OPERATION_READ_BUCKET, ON_BUCKET, bucket, NULL) == VERDICT_ALLOW;
 }
 
-bool access_allows_client(const struct client *client, enum acl_resource resource,
-                          struct slice name, enum acl_operation operation) {
-  return access_evaluate_acls((const struct services *)client->front_end,
-                              client->identity->principal, client->identity->address, resource,
-                              name, operation) != ACL_DENIES;
+/* ------------------------------------------------------------------ groups */
+
+static void access_on_groups_loaded(struct request *request, const struct control_result *result) {
+  if (result->status == CONTROL_OK) request->policies->rows = result->rows;
+  request->policies->on_done(request);
 }
 
-static bool access_may_use(const struct request *request, enum topic_use use,
-                           const struct topic *topic);
-
-/* A DESCRIBE entry is enough to see that a topic exists. */
-static bool access_may_see(const struct request *request, const struct topic *topic) {
-  return access_may_use(request, USE_READ, topic) || access_may_use(request, USE_WRITE, topic) ||
-         (access_has(request, CONFIG_PERMISSION_TOPIC_READ) &&
-          access_evaluate_acls((const struct services *)request->front_end,
-                               access_principal(request), request->identity->address, ACL_TOPIC,
-                               slice_text(topic->name), ACL_DESCRIBE) == ACL_ALLOWS);
-}
-
-static bool access_may_use(const struct request *request, enum topic_use use,
-                           const struct topic *topic) {
-  switch (use) {
-    case USE_SEE:
-      return access_may_see(request, topic);
-    case USE_READ:
-      return access_has(request, CONFIG_PERMISSION_TOPIC_READ) &&
-             access_allows_topic(request, TOPIC_READ_ACCESS, topic);
-    case USE_WRITE:
-      return access_has(request, CONFIG_PERMISSION_TOPIC_WRITE) &&
-             access_allows_topic(request, TOPIC_WRITE_ACCESS, topic);
-    case USE_CHANGE:
-      return access_has(request, CONFIG_PERMISSION_ADMIN);
+void access_load_groups(struct request *request, const struct name_list *groups,
+                        void (*on_done)(struct request *request)) {
+  const struct actor actor = access_actor(request);
+  if (!authorizer_needs_group_topics(&actor, request->operation)) {
+    on_done(request);
+    return;
   }
-  return false;
+  struct db_value names = DB_NULL;
+  if (groups) {
+    struct name_list valid = name_list_create(&request->arena, (int32_t)groups->count);
+    for (size_t i = 0; i < groups->count; i++) {
+      struct slice name = groups->items[i];
+      if (name.length && text_is_utf8(name) && !memchr(name.data, 0, name.length)) {
+        valid.items[valid.count++] = name;
+      }
+    }
+    names = rows_text_array(request, &valid, NULL);
+  }
+  request->policies = arena_allocate_zeroed(&request->arena, sizeof *request->policies);
+  request->policies->on_done = on_done;
+  request_query(request, &group_policies, &names, access_on_groups_loaded);
 }
 
-bool access_may(const struct request *request, enum topic_use use, const struct topic *topic) {
-  return access_may_use(request, use, topic) ||
-         access_refuse(request, ACL_TOPIC, topic ? slice_text(topic->name) : slice_of(NULL, 0));
+enum access_outcome access_check_group(const struct request *request, struct slice group) {
+  const struct actor actor = access_actor(request);
+  if (!access_allows(request, ON_GROUP, group)) return ACCESS_GROUP_DENIED;
+  if (!authorizer_needs_group_topics(&actor, request->operation)) return ACCESS_GRANTED;
+  const PGresult *rows = access_policy_rows(request);
+  if (rows == NULL) return ACCESS_UNDECIDED;
+  struct topic topic;
+  for (int row = access_seek_policy(rows, group); access_read_policy(rows, row, group, &topic);
+       row++) {
+    if (authorizer_allows_group_topic(&actor, &topic)) continue;
+    audit_note_refusal(request, "group", group, false);
+    return ACCESS_GROUP_DENIED;
+  }
+  return ACCESS_GRANTED;
 }
 
-/* The first permission missing, or NULL. */
-static const char *access_name_missing(unsigned missing) {
+/* ------------------------------------------------------------------ names of a claim */
+
+/* Names the first of the missing permissions. */
+static struct access_result access_lacks(unsigned missing) {
   const struct config_permission_name *row = config_permission_names;
   while (row->name && !(missing & row->permission)) row++;
-  return row->name;
+  return (struct access_result){.outcome = ACCESS_NOT_PERMITTED, .permission = row->name};
 }
 
-static struct access_result access_check_user(const struct request *request,
-                                              const struct access_claim *claim) {
-  const char *principal = access_principal(request);
-  unsigned granted;
-  if (principal == NULL) return (struct access_result){.outcome = ACCESS_UNAUTHENTICATED};
-  if (!access_find_permissions(&request->front_end->services, request->identity, &granted)) {
-    return (struct access_result){.outcome = ACCESS_UNKNOWN_USER};
-  }
-  bool has_one = claim->is_any && (claim->permissions & granted) != 0;
-  const char *missing = has_one ? NULL : access_name_missing(claim->permissions & ~granted);
-  return (struct access_result){.outcome = missing ? ACCESS_NOT_PERMITTED : ACCESS_GRANTED,
-                                .permission = missing};
+/* A denial is reported as a missing `admin` if only that permission would have avoided it. */
+static struct access_result access_denies(const struct request *request, enum resource resource,
+                                          struct access_result denial) {
+  unsigned permissions = operations[request->operation].on[resource].permissions;
+  return permissions == CONFIG_PERMISSION_ADMIN ? access_lacks(permissions) : denial;
 }
 
-/* Checks the ACLs of the group and the transactional id. */
+static bool access_denies_name(const struct request *request, enum resource resource,
+                               struct slice name) {
+  return name.length && operation_concerns(request->operation, resource) &&
+         !access_allows(request, resource, name);
+}
+
+/* Decides everything that does not depend on a topic's definition. */
 static struct access_result access_check_names(const struct request *request,
                                                const struct access_claim *claim) {
-  if (claim->group.length && !access_allows_use(request, ACL_GROUP, claim->group, ACL_READ)) {
-    return (struct access_result){.outcome = ACCESS_GROUP_DENIED};
+  const struct actor actor = access_actor(request);
+  if (actor.kind == ACTOR_UNAUTHENTICATED)
+    return (struct access_result){.outcome = ACCESS_UNAUTHENTICATED};
+  if (actor.kind == ACTOR_DELETED) return (struct access_result){.outcome = ACCESS_UNKNOWN_USER};
+  unsigned missing = authorizer_missing_permissions(&actor, request->operation);
+  if (missing) {
+    if (claim->group.length) audit_note_refusal(request, "group", claim->group, false);
+    if (claim->topic_count) audit_note_refusal(request, "topic", claim->topics[0], false);
+    return access_lacks(missing);
   }
-  if (claim->transactional_id.length &&
-      !access_allows_use(request, ACL_TRANSACTIONAL_ID, claim->transactional_id, ACL_WRITE)) {
-    return (struct access_result){.outcome = ACCESS_NOT_PERMITTED,
-                                  .permission = access_name_missing(CONFIG_PERMISSION_TRANSACTION)};
+  if (access_denies_name(request, ON_GROUP, claim->group)) {
+    return access_denies(request, ON_GROUP, (struct access_result){.outcome = ACCESS_GROUP_DENIED});
   }
-  return (struct access_result){.outcome = ACCESS_GRANTED};
+  if (access_denies_name(request, ON_TRANSACTIONAL_ID, claim->transactional_id)) {
+    return access_lacks(CONFIG_PERMISSION_TRANSACTION);
+  }
+  for (size_t i = 0; i < claim->topic_count; i++) {
+    if (!access_denies_name(request, ON_TOPIC, claim->topics[i])) continue;
+    return access_denies(
+        request, ON_TOPIC,
+        (struct access_result){.outcome = ACCESS_TOPIC_DENIED, .topic = claim->topics[i]});
+  }
+  bool is_denied = access_denies_name(request, ON_TOPIC, claim->pattern);
+  return (struct access_result){.outcome = is_denied ? ACCESS_SELECTION_DENIED : ACCESS_GRANTED};
 }
 
 /* ------------------------------------------------------------------ topics */
 
 /* An asynchronous check of the named topics, then the group's topics, then those that match the
- * pattern. */
+ * pattern or govern subjects. */
 struct access_lookup {
   struct topic_load load; /* first */
   struct request *request;
@@ -365,6 +408,33 @@ struct access_lookup {
 };
 
 static void access_check_topics(struct access_lookup *lookup);
+
+static bool access_allows_found(const struct request *request, bool is_of_group,
+                                const struct topic *topic) {
+  const struct actor actor = access_actor(request);
+  return is_of_group ? authorizer_allows_group_topic(&actor, topic)
+                     : access_allows_topic(request, topic);
+}
+
+/* Whether a claimed topic is allowed without loading it. */
+static bool access_knows_allowed(const struct request *request, bool is_of_group,
+                                 struct slice name) {
+  const struct topic *topic = topics_find(request->front_end->services.topics, name);
+  if (topic) return access_allows_found(request, is_of_group, topic);
+  return !is_of_group &&
+         access_decide(request, request->operation, ON_TOPIC, name, NULL) == VERDICT_ALLOW;
+}
+
+static bool access_needs_group_topics(const struct request *request,
+                                      const struct access_claim *claim) {
+  const struct actor actor = access_actor(request);
+  return claim->group.length && authorizer_needs_group_topics(&actor, request->operation);
+}
+
+static bool access_needs_subject_topics(const struct request *request) {
+  const struct actor actor = access_actor(request);
+  return authorizer_needs_subject_topics(&actor, request->operation);
+}
 
 static void access_end_lookup(const struct access_lookup *lookup,
                               const struct access_result *result) {
@@ -383,10 +453,13 @@ static void access_on_topic(struct topic_load *load, enum control_status status,
   struct access_lookup *lookup = (struct access_lookup *)load;
   if (status != CONTROL_OK) {
     access_end_undecided(lookup, status, reason);
-  } else if (topic && !access_allows(lookup->request, lookup->claim.operation, topic)) {
-    const struct access_result denied = {
-        .outcome = lookup->is_listed ? ACCESS_GROUP_DENIED : ACCESS_TOPIC_DENIED,
-        .topic = lookup->is_listed ? slice_of(NULL, 0) : lookup->claim.topics[lookup->next]};
+  } else if (topic && !access_allows_found(lookup->request, lookup->is_listed, topic)) {
+    struct access_result denied = {.outcome = ACCESS_GROUP_DENIED};
+    if (!lookup->is_listed) {
+      denied = (struct access_result){.outcome = ACCESS_TOPIC_DENIED,
+                                      .topic = lookup->claim.topics[lookup->next]};
+      denied = access_denies(lookup->request, ON_TOPIC, denied);
+    }
     access_end_lookup(lookup, &denied);
   } else {
     lookup->next++;
@@ -405,7 +478,7 @@ static void access_on_topics_listed(struct request *request, const struct contro
     struct slice name = db_get_bytes(result->rows, row, TOPIC_LIST_NAME);
     if (!lookup->claim.matches(lookup->claim.pattern, name)) continue;
     struct topic *topic = topic_from_list_row(result->rows, row);
-    allows = access_allows(request, lookup->claim.operation, topic);
+    allows = access_allows_topic(request, topic);
     topic_release(topic);
   }
   access_end_lookup(lookup, &(struct access_result){.outcome = allows ? ACCESS_GRANTED
@@ -431,23 +504,35 @@ static void access_on_group_listed(struct request *request, const struct control
   access_check_topics(lookup);
 }
 
+static void access_on_closed_topics(struct request *request, const struct control_result *result) {
+  struct access_lookup *lookup = request->state;
+  if (result->status != CONTROL_OK) {
+    access_end_undecided(lookup, result->status, result->code);
+    return;
+  }
+  request->policies = arena_allocate_zeroed(&request->arena, sizeof *request->policies);
+  request->policies->rows = result->rows;
+  access_end_lookup(lookup, &(struct access_result){.outcome = ACCESS_GRANTED});
+}
+
 static void access_check_topics(struct access_lookup *lookup) {
   struct request *request = lookup->request;
   const struct access_claim *claim = &lookup->claim;
   for (; lookup->next < claim->topic_count; lookup->next++) {
     struct slice name = claim->topics[lookup->next];
-    const struct topic *topic = topics_find(request->front_end->services.topics, name);
-    if (topic && access_allows(request, claim->operation, topic)) continue;
+    if (access_knows_allowed(request, lookup->is_listed, name)) continue;
     lookup->load =
         (struct topic_load){.on_done = access_on_topic, .deadline_us = request->deadline_us};
     topics_load(request->front_end->services.topics, &lookup->load, name);
     return;
   }
-  if (claim->concerns_consumed && !lookup->is_listed) {
+  if (access_needs_group_topics(request, claim) && !lookup->is_listed) {
     request_query(request, &group_topics_statement, DB_VALUES(db_text(claim->group)),
                   access_on_group_listed);
   } else if (claim->matches) {
     request_query(request, &topic_list, NULL, access_on_topics_listed);
+  } else if (access_needs_subject_topics(request)) {
+    request_query(request, &closed_topics, NULL, access_on_closed_topics);
   } else {
     access_end_lookup(lookup, &(struct access_result){.outcome = ACCESS_GRANTED});
   }
@@ -458,19 +543,19 @@ static void access_check_topics(struct access_lookup *lookup) {
 static bool access_is_granted_by_cache(const struct request *request,
                                        const struct access_claim *claim) {
   const struct front_end *front_end = request->front_end;
-  if (claim->matches) return false;
+  if (claim->matches || access_needs_subject_topics(request)) return false;
   for (size_t i = 0; i < claim->topic_count; i++) {
-    const struct topic *topic = topics_find(front_end->services.topics, claim->topics[i]);
-    if (topic == NULL || !access_allows(request, claim->operation, topic)) return false;
+    if (!access_knows_allowed(request, false, claim->topics[i])) return false;
   }
-  if (!claim->concerns_consumed) return true;
+  if (!access_needs_group_topics(request, claim)) return true;
+  /* The cache may lack a topic that the group has added since, so only members may rely on it. */
+  if (request->operation != OPERATION_JOIN_GROUP) return false;
   size_t count;
   const struct group_topic *topics =
       group_topics_find(front_end->services.group_topics, claim->group, &count);
   for (size_t i = 0; i < count; i++) {
     const struct topic *topic = topics_find(front_end->services.topics, slice_text(topics[i].name));
-    if (!topic || topic->log_id != topics[i].log_id ||
-        !access_allows(request, claim->operation, topic)) {
+    if (!topic || topic->log_id != topics[i].log_id || !access_allows_found(request, true, topic)) {
       return false;
     }
   }
@@ -485,30 +570,26 @@ static void access_proceed_check(struct access_wait *wait) {
 
 void access_check(struct request *request, const struct access_claim *claim, access_done *on_done) {
   const struct users *users = request->front_end->services.users;
-  if (!claim->is_any) request->permissions = claim->permissions;
-  if (claim->permissions && !access_is_known(request->front_end)) {
+  bool is_public = request->operation == OPERATION_PUBLIC;
+  if (!is_public && !access_is_known(request->front_end)) {
     access_wait(&(struct access_wait){
         .request = request, .on_done = on_done, .proceed = access_proceed_check, .claim = *claim});
     return;
   }
-  if (claim->permissions == 0 || !users_must_log_in(users)) {
+  if (is_public || (!users_must_log_in(users) && request->operation != OPERATION_UNSET)) {
     access_complete(request, on_done, ACCESS_GRANTED);
     return;
   }
-  struct access_result result = access_check_user(request, claim);
-  if (result.outcome != ACCESS_GRANTED) {
-    if (claim->group.length) access_refuse(request, ACL_GROUP, claim->group);
-    for (size_t i = 0; i < claim->topic_count; i++)
-      access_refuse(request, ACL_TOPIC, claim->topics[i]);
-  }
-  if (result.outcome == ACCESS_GRANTED) result = access_check_names(request, claim);
-  if (result.outcome != ACCESS_GRANTED || access_is_granted_by_cache(request, claim)) {
+  struct access_claim concerned = *claim;
+  if (!operation_concerns(request->operation, ON_TOPIC)) concerned.topic_count = 0;
+  const struct access_result result = access_check_names(request, &concerned);
+  if (result.outcome != ACCESS_GRANTED || access_is_granted_by_cache(request, &concerned)) {
     on_done(request, &result);
     return;
   }
   struct access_lookup *lookup = arena_allocate_zeroed(&request->arena, sizeof *lookup);
   lookup->request = request;
-  lookup->claim = *claim;
+  lookup->claim = concerned;
   lookup->on_done = on_done;
   lookup->state = request->state;
   request->state = lookup;

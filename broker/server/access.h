@@ -1,19 +1,20 @@
-/* Protocol-independent authentication and authorization. The protocol determines the resources of a
- * request and formats the error.
+/* Protocol-independent authentication and authorization of requests. A protocol names the operation
+ * (auth/operations.h) and the resources of a request, and formats the error.
  *
- * Cached definitions suffice to grant access. Access is denied only after querying PostgreSQL,
- * because another broker may just have changed the definition. Long-running requests are rechecked
- * when users or topics change. */
+ * Cached topic definitions suffice to grant access. A policy denies access only after querying
+ * PostgreSQL, because another broker may just have changed it. Long-running requests are rechecked
+ * when users, ACLs or topics change. */
 #ifndef PGCURSUS_SERVER_ACCESS_H
 #define PGCURSUS_SERVER_ACCESS_H
 
 #include <stdbool.h>
 #include <stddef.h>
 
-#include "auth/acls.h"
+#include "auth/authorizer.h"
 #include "base/slice.h"
 #include "config/config.h"
 #include "db/control.h"
+#include "server/name_list.h"
 #include "topic/topics.h"
 
 struct client;
@@ -24,20 +25,14 @@ struct request;
 struct user_proof;
 struct users;
 
-/* The access that a request needs. Zero fields need nothing. The strings must stay valid until
- * `on_done`. */
+/* The resources that a request names. Those that its operation does not concern are ignored, and
+ * so are empty ones. The strings must stay valid until `on_done`. */
 struct access_claim {
-  unsigned permissions; /* set of enum config_permission; 0 skips all checks */
-  bool is_any;          /* any one of them suffices */
-  /* The access needed to the topics. Managing a group's members or offsets counts as reading,
-   * because it controls which records the group's consumers receive. */
-  enum topic_operation operation;
   const struct slice *topics; /* valid names; the topics need not exist */
   size_t topic_count;
-  struct slice group;
-  bool concerns_consumed; /* also check all topics that the group consumes */
-  struct slice transactional_id;
-  /* Also check every topic whose name matches. */
+  struct slice group, transactional_id;
+  /* ACLs must allow the pattern as if it were a name, so that the outcome does not reveal which
+   * topics exist. With `matches`, every matching topic is checked too. */
   struct slice pattern;
   bool (*matches)(struct slice pattern, struct slice topic);
 };
@@ -78,44 +73,48 @@ void access_prove(struct request *request, struct slice principal, struct user_p
 /* True once users and ACLs are loaded. No request may be served before that. */
 bool access_is_known(const struct front_end *front_end);
 
-/* Checks a claim: authentication, permissions, then topics. `on_done` is called once, synchronously
- * if no query is needed, with the request's `state` restored. */
+/* Checks authentication, the permissions of the request's operation, its rights on the cluster, and
+ * then the claim. `on_done` is called once, synchronously if no query is needed, with the request's
+ * `state` restored. The handler must check resources outside the claim with the functions below. */
 void access_check(struct request *request, const struct access_claim *claim, access_done *on_done);
 
-/* Whether an identity currently has these permissions. */
+/* Whether an identity may perform an operation on at least some resources. For an operation on the
+ * cluster, this is the whole check. */
 bool access_permits(const struct services *services, const struct identity *identity,
-                    unsigned permissions);
+                    enum operation operation);
+
+/* Likewise for a request's client. */
+bool access_may(const struct request *request, enum operation operation);
 
 /* The effective user of a request's client; NULL if anonymous. */
 const char *access_user(const struct request *request);
 
-/* The kind of access to a topic. */
-enum topic_use {
-  USE_SEE, /* describe; implied by read or write access */
-  USE_READ,
-  USE_WRITE,
-  USE_CHANGE, /* alter or delete */
-};
+/* Whether a request may perform its operation on a resource. A topic is judged as if it did not
+ * exist, and a group without its topics. A subject needs an earlier access_check(). */
+bool access_allows(const struct request *request, enum resource resource, struct slice name);
 
-/* These authorize a request's client. access_has() checks only its permissions. access_may() also
- * checks the topic's ACLs and policy. */
-bool access_has(const struct request *request, unsigned permissions);
-bool access_may(const struct request *request, enum topic_use use, const struct topic *topic);
+/* Likewise for an existing topic, including its policy. */
+bool access_allows_topic(const struct request *request, const struct topic *topic);
 
-/* Whether a request's client may use a topic or another named resource. ACL entries decide
- * (auth/acls.h); for a topic without entries, its policy does. Permissions must be checked
- * separately. */
-bool access_allows(const struct request *request, enum topic_operation operation,
-                   const struct topic *topic);
-bool access_allows_use(const struct request *request, enum acl_resource resource, struct slice name,
-                       enum acl_operation operation);
+/* The same for an operation that a request performs besides its main one. */
+bool access_may_on(const struct request *request, enum operation operation, enum resource resource,
+                   struct slice name);
+bool access_may_on_topic(const struct request *request, enum operation operation,
+                         const struct topic *topic);
 
-/* Likewise for a client without a request in progress. */
-bool access_allows_client(const struct client *client, enum acl_resource resource,
-                          struct slice name, enum acl_operation operation);
+/* Loads what access_check_group() needs for these groups (NULL: all), if anything. `on_done` is
+ * called once, possibly before this returns. */
+void access_load_groups(struct request *request, const struct name_list *groups,
+                        void (*on_done)(struct request *request));
 
-/* Like access_allows() for reading, outside a request. */
-bool access_may_read(const struct services *services, const char *principal, const char *address,
+/* Decides the request's operation on a group, including its topics. Returns ACCESS_GRANTED,
+ * ACCESS_GROUP_DENIED, or ACCESS_UNDECIDED if they are needed and have not been loaded. */
+enum access_outcome access_check_group(const struct request *request, struct slice group);
+
+/* For pushes and fetchers, which outlive their request. */
+bool access_may_read(const struct services *services, const struct identity *identity,
                      const struct topic *topic);
+bool access_may_watch(const struct services *services, const struct identity *identity,
+                      struct slice bucket);
 
 #endif

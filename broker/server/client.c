@@ -262,14 +262,14 @@ static void client_interrupt(struct client *client, enum push_event event) {
   client->is_processing = true; /* defers freeing until the loops are done */
   struct client_push *push, *next_push;
   DL_FOREACH_SAFE(client->pushes, push, next_push) {
-    if (all || !access_permits(services, client->identity, push->permissions)) {
+    if (all || !access_permits(services, push->identity, push->operation)) {
       push->on_event(push, event);
     }
   }
   struct request *request, *next;
   DL_FOREACH_SAFE(client->requests, request, next) {
     if (request->on_cancel && !request->is_finished &&
-        (all || !access_permits(services, request->identity, request->permissions))) {
+        (all || !access_permits(services, request->identity, request->operation))) {
       request->on_cancel(request);
     }
   }
@@ -506,13 +506,22 @@ void client_stop(struct client *client) {
   }
 }
 
+static void client_revoke_if_deleted(const struct users *users, struct identity *identity) {
+  unsigned permissions;
+  if (identity && identity->principal && !identity_is_external(identity) &&
+      users_must_log_in(users) &&
+      !users_find(users, slice_text(identity->principal), &permissions)) {
+    identity->is_revoked = true;
+  }
+}
+
+/* Requests and pushes may hold the identity of an earlier login. */
 void client_check_permissions(struct client *client) {
   const struct users *users = client->front_end->services.users;
-  unsigned permissions;
-  if (client->identity->principal && !identity_is_external(client->identity) &&
-      users_must_log_in(users) &&
-      !users_find(users, slice_text(client->identity->principal), &permissions)) {
-    client->identity->is_revoked = true;
-  }
+  struct client_push *push;
+  struct request *request;
+  client_revoke_if_deleted(users, client->identity);
+  DL_FOREACH(client->pushes, push) client_revoke_if_deleted(users, push->identity);
+  DL_FOREACH(client->requests, request) client_revoke_if_deleted(users, request->identity);
   client_interrupt(client, PUSH_DENIED);
 }

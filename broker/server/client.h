@@ -13,6 +13,7 @@
 #include <ev.h>
 
 #include "auth/identity.h"
+#include "auth/operations.h"
 #include "auth/quotas.h"
 #include "base/buffer.h"
 #include "server/front_end.h"
@@ -60,7 +61,9 @@ enum push_event {
  * concurrently with the client's requests, or takes over the connection, in which case input is
  * discarded. */
 struct client_push {
-  unsigned permissions; /* that the client must keep */
+  /* Of the request that started it. The owner retains and releases the identity. */
+  struct identity *identity;
+  enum operation operation;
   void (*on_event)(struct client_push *push, enum push_event event);
   struct client_push *prev, *next; /* private to client.c */
 };

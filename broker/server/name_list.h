@@ -17,4 +17,9 @@ static inline struct name_list name_list_create(struct arena *arena, int32_t cap
   return (struct name_list){.items = arena_allocate(arena, bytes)};
 }
 
+/* Borrows an array of a request, whose count is negative if it is null. */
+static inline struct name_list name_list_of(struct slice *items, int32_t count) {
+  return (struct name_list){.items = items, .count = count > 0 ? (size_t)count : 0};
+}
+
 #endif

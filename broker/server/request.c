@@ -253,10 +253,11 @@ int32_t request_admit(struct request *request) {
 }
 
 void request_finish(struct request *request) {
+  unsigned permissions = operation_permissions(request->operation);
   request_charge_rate(request);
-  if (!request->is_metered && (request->permissions & CONFIG_PERMISSION_TOPIC_WRITE)) {
+  if (!request->is_metered && (permissions & CONFIG_PERMISSION_TOPIC_WRITE)) {
     request_charge_quota(request, QUOTA_SENT, request->received);
-  } else if (!request->is_metered && (request->permissions & CONFIG_PERMISSION_TOPIC_READ)) {
+  } else if (!request->is_metered && (permissions & CONFIG_PERMISSION_TOPIC_READ)) {
     request_charge_quota(request, QUOTA_FETCHED, request->output.length);
   }
   request_measure(request);

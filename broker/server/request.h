@@ -12,6 +12,7 @@
 #include <stdint.h>
 
 #include "auth/identity.h"
+#include "auth/operations.h"
 #include "auth/quotas.h"
 #include "base/arena.h"
 #include "base/buffer.h"
@@ -20,6 +21,7 @@
 #include "server/front_end.h"
 #include "server/request_memory.h"
 
+struct access_policies;
 struct control_result;
 struct control_statement;
 struct db_value;
@@ -53,9 +55,11 @@ struct request {
   /* The handler sets this once the request's effects are ordered, so that a later request of the
    * connection cannot overtake it. The next pipelined request does not start until then. */
   bool is_enqueued;
-  unsigned permissions;  /* required; rechecked when users change */
-  void *state;           /* the handler's own, in the arena */
-  struct query *queries; /* private: its PostgreSQL queries */
+  /* From the dispatch table. A handler whose request has several forms may replace it. */
+  enum operation operation;
+  struct access_policies *policies; /* private to server/access.c */
+  void *state;                      /* the handler's own, in the arena */
+  struct query *queries;            /* private: its PostgreSQL queries */
   /* For server/request_audit.h. It is a pointer because access checks take a const request. */
   struct buffer *refusals, refusal_storage;
   unsigned query_count; /* private */
@@ -126,7 +130,7 @@ void request_set_charge(struct request *request, size_t bytes);
 
 /* Charges bytes to the client's quota and throttles it. Returns the throttle time in milliseconds,
  * for protocols that report it (KIP-219). If it is not called, request_finish() charges according
- * to the request's bytes and permissions. */
+ * to the request's bytes and operation. */
 int32_t request_charge_quota(struct request *request, enum quota_direction direction, size_t bytes);
 
 /* Likewise charges the request, once, to the client's request rate. request_finish() calls it. */

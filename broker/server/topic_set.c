@@ -1,7 +1,6 @@
 #include "server/topic_set.h"
 
 #include <stddef.h>
-#include <stdio.h>
 #include <stdlib.h>
 
 #include "db/error_code.h"
@@ -28,10 +27,9 @@ bool topic_name_is_valid(struct slice name) {
 }
 
 void topic_set_begin(struct topic_set *set, struct request *request,
-                     const struct topic_set_errors *errors, enum topic_use use, int32_t count) {
+                     const struct topic_set_errors *errors, int32_t count) {
   set->request = request;
   set->errors = errors;
-  set->use = use;
   set->count = count > 0 ? (unsigned)count : 0;
   set->error_if_unavailable = errors->unavailable;
   set->items = arena_allocate_zeroed(&request->arena, set->count * sizeof *set->items);
@@ -63,11 +61,11 @@ static void topic_set_on_barrier(struct control_call *call, const struct control
   set->on_done(set->request);
 }
 
-/* A client that retries a deletion treats "unknown topic" as success. For USE_CHANGE, that error is
+/* A client that retries a deletion treats "unknown topic" as success. For a deletion, that error is
  * therefore delayed until the synchronous standbys have replicated the deletion. */
 static void topic_set_finish_one(struct topic_set *set) {
   if (--set->pending > 0) return;
-  for (unsigned i = 0; i < set->count && set->use == USE_CHANGE; i++) {
+  for (unsigned i = 0; i < set->count && set->request->operation == OPERATION_DELETE_TOPIC; i++) {
     if (!topic_set_is_unknown(&set->items[i])) continue;
     struct topic_set_barrier *barrier = arena_allocate(&set->request->arena, sizeof *barrier);
     *barrier = (struct topic_set_barrier){.call = {.statement = &control_barrier,
@@ -82,9 +80,10 @@ static void topic_set_finish_one(struct topic_set *set) {
 
 static void topic_set_take(struct topic_set_item *item, struct topic *topic) {
   const struct topic_set *set = item->set;
+  item->error = access_allows_topic(set->request, topic) ? 0 : set->errors->denied;
+  if (item->error) return; /* a request by id must not learn the name, nor one by name the id */
   item->topic = topic_retain(topic);
   item->name = slice_text(topic->name);
-  item->error = access_may(set->request, set->use, topic) ? 0 : set->errors->denied;
 }
 
 static struct topic_set_item *topic_set_take_loaded(struct topic_load *load,
@@ -116,22 +115,11 @@ static bool topic_set_take_cached(struct topic_set_item *item, int64_t log_id) {
   struct topic *topic =
       item->id ? topics_find_log(topics, log_id) : topics_find(topics, item->name);
   if (topic == NULL || topic->partition_count < item->min_partitions ||
-      !access_may(request, item->set->use, topic)) {
+      !access_allows_topic(request, topic)) {
     return false;
   }
   topic_set_take(item, topic);
   return true;
-}
-
-/* Whether the client is denied even if the topic's policy is open. It then gets the same error
- * whether or not the topic exists, without a query. */
-static bool topic_set_is_hidden(const struct topic_set_item *item) {
-  char name[TOPIC_NAME_LENGTH + 1], open[] = "open", none[] = "";
-  snprintf(name, sizeof name, "%.*s", SLICE_PRINT(item->name));
-  const struct topic topic = {
-      .name = name, .auth_policy = open, .read_acl = none, .write_acl = none};
-  return !access_may(item->set->request, item->set->use, &topic) &&
-         !access_may(item->set->request, USE_SEE, &topic);
 }
 
 static void topic_set_lookup(struct topic_set_item *item) {
@@ -143,7 +131,7 @@ static void topic_set_lookup(struct topic_set_item *item) {
     item->error = set->errors->unknown_id;
   } else if (!item->id && !topic_name_is_valid(item->name)) {
     item->error = set->errors->invalid_name;
-  } else if (!item->id && topic_set_is_hidden(item)) {
+  } else if (!item->id && !access_allows(set->request, ON_TOPIC, item->name)) {
     item->error = set->errors->denied;
   } else if (set->request->exceeded) {
     item->error = set->error_if_unavailable;
@@ -223,7 +211,8 @@ static void topic_set_create_next(struct topic_set *set) {
     const struct topic_set_item *item = &set->items[set->pending];
     bool can_create = item->error == set->errors->unknown && !item->id &&
                       memchr(item->name.data, '=', item->name.length) == NULL;
-    if (!can_create || !access_has(set->request, CONFIG_PERMISSION_ADMIN)) continue;
+    if (!can_create || !access_may_on(set->request, OPERATION_CREATE_TOPIC, ON_TOPIC, item->name))
+      continue;
     struct slice none = slice_text("{}");
     create_topic(set->request, item->name, 0, 0, none, none, false, topic_set_on_created);
     return;

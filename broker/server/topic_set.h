@@ -1,5 +1,6 @@
-/* Resolves and authorizes the topics that a request names, by name or id. A cached definition is
- * used only if it lets the request proceed; errors are always based on a fresh one. */
+/* Resolves the topics that a request names, by name or id, and authorizes its operation on them. A
+ * cached definition is used only if it lets the request proceed. A name that permissions or ACLs
+ * deny is not looked up, so the error does not reveal whether the topic exists. */
 #ifndef PGCURSUS_SERVER_TOPIC_SET_H
 #define PGCURSUS_SERVER_TOPIC_SET_H
 
@@ -37,7 +38,6 @@ struct topic_set_item {
 struct topic_set {
   struct request *request;
   const struct topic_set_errors *errors;
-  enum topic_use use;
   struct topic_set_item *items;
   unsigned count;
   void (*on_done)(struct request *request);
@@ -47,7 +47,7 @@ struct topic_set {
 
 /* Allocates `count` items in the request's arena. */
 void topic_set_begin(struct topic_set *set, struct request *request,
-                     const struct topic_set_errors *errors, enum topic_use use, int32_t count);
+                     const struct topic_set_errors *errors, int32_t count);
 
 /* Resolves all items. `on_done` is called once, possibly before this returns. */
 void topic_set_find(struct topic_set *set);

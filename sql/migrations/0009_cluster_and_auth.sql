@@ -18,6 +18,8 @@ CREATE TABLE pgcursus_internal.cluster_settings (
                                   DEFAULT 'pgcursus_' || replace(gen_random_uuid()::text, '-', ''),
   -- Whether every broker must authenticate its clients.
   requires_authentication boolean NOT NULL DEFAULT false,
+  -- Whether users without admin, and SQL roles, may do only what ACLs allow.
+  requires_acls           boolean NOT NULL DEFAULT false,
   -- Source of SCRAM salts for unknown users, which hides whether a user exists.
   salt_secret             uuid    NOT NULL DEFAULT gen_random_uuid(),
   -- How long audit events are kept; see set_audit_retention().

@@ -31,4 +31,4 @@ SELECT v.subject::text AS subject,
      FROM pgcursus_internal.schema_references r
     WHERE r.schema_id = v.schema_id) r
  WHERE NOT v.is_deleted
-   AND pgcursus_internal.sql_may_read('_schema_' || v.subject, 'open', '{}');
+   AND pgcursus_internal.sql_may_read_subject(v.subject);

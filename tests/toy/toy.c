@@ -76,8 +76,8 @@ static void toy_begin(struct client *client) {
   if (strcmp(word, "LOGIN") == 0 && rest) {
     access_login(request, slice_text(principal), slice_text(rest), toy_on_login);
   } else if (strcmp(word, "LIST") == 0) {
-    const struct access_claim claim = {.permissions = CONFIG_PERMISSION_TOPIC_READ};
-    access_check(request, &claim, toy_on_access);
+    request->operation = OPERATION_INSPECT_TOPIC;
+    access_check(request, &(struct access_claim){0}, toy_on_access);
   } else {
     toy_respond(request, strcmp(word, "TOY1") == 0 ? "OK" : "ERROR");
   }

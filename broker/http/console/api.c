@@ -180,7 +180,7 @@ struct policy_check {
 };
 
 bool api_sees_all(const struct api_call *call) {
-  return access_has(&call->request, CONFIG_PERMISSION_ADMIN);
+  return access_may(&call->request, OPERATION_ADMINISTER);
 }
 
 static void on_body(struct api_call *call);
@@ -202,7 +202,7 @@ static void on_topic(struct topic_load *load, enum control_status status, struct
   struct api_call *call = ((struct policy_check *)load)->call;
   if (status != CONTROL_OK) {
     api_reject_result(call, &(struct control_result){.status = status, .code = reason});
-  } else if (topic && !access_allows(&call->request, TOPIC_READ_ACCESS, topic)) {
+  } else if (topic && !access_allows_topic(&call->request, topic)) {
     api_reject(call, MHD_HTTP_FORBIDDEN, "topic_access_denied",
                "The access policy of topic \"%s\" denies read access.", topic->name);
   } else {
@@ -214,7 +214,7 @@ static void check_policy(struct api_call *call) {
   struct topics *topics = call->request.front_end->services.topics;
   struct slice name = api_text(call, "topic");
   const struct topic *topic = topics_find(topics, name);
-  if (topic && access_allows(&call->request, TOPIC_READ_ACCESS, topic)) {
+  if (topic && access_allows_topic(&call->request, topic)) {
     run_route(call);
     return;
   }
@@ -248,26 +248,16 @@ static void on_checked(struct request *request, const struct access_result *resu
       break;
     default:
       api_reject(call, MHD_HTTP_FORBIDDEN, "topic_access_denied",
-                 "Denied by the access policy of a topic.");
+                 "Denied by an ACL or by the access policy of a topic.");
   }
 }
 
-/* As in the other protocols, topic policies apply to topic and group operations but not to
- * admin-only routes. */
 static void check_rights(struct api_call *call) {
-  unsigned topical =
-      CONFIG_PERMISSION_TOPIC_READ | CONFIG_PERMISSION_TOPIC_WRITE | CONFIG_PERMISSION_GROUP;
-  struct access_claim claim = {.permissions = call->route->permissions, .is_any = true};
   struct slice *topic = arena_allocate(&call->request.arena, sizeof *topic);
   *topic = api_text(call, "topic");
-  if (claim.permissions & topical) {
-    claim.operation =
-        claim.permissions & CONFIG_PERMISSION_TOPIC_WRITE ? TOPIC_WRITE_ACCESS : TOPIC_READ_ACCESS;
-    claim.topics = topic;
-    claim.topic_count = topic->length > 0;
-    claim.group = api_text(call, "group");
-    claim.concerns_consumed = claim.group.length > 0;
-  }
+  const struct access_claim claim = {
+      .topics = topic, .topic_count = topic->length > 0, .group = api_text(call, "group")};
+  call->request.operation = call->route->operations[0];
   access_check(&call->request, &claim, on_checked);
 }
 

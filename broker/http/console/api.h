@@ -1,8 +1,8 @@
 /* JSON over HTTP: the console's API under /api/v1, and the Confluent-compatible schema registry
  * API.
  *
- * Each endpoint is a row in console/routes.c or registry_api/routes.c with its path, required
- * permissions, parameters, and either an SQL statement or a handler. Dispatch, validation and the
+ * Each endpoint is a row in console/routes.c or registry_api/routes.c with its path,
+ * operations, parameters, and either an SQL statement or a handler. Dispatch, validation and the
  * reference pages are all derived from that row. A call embeds a request (server/request.h), so
  * authorization and database queries work as in the other protocols. */
 #ifndef PGCURSUS_HTTP_CONSOLE_API_H
@@ -35,9 +35,11 @@ struct api_parameter {
 
 struct api_route {
   const char *method;
-  const char *path;     /* relative to the API's; {name} is a parameter */
-  unsigned permissions; /* enum config_permission bits; any one suffices; 0: public */
-  const char *summary;  /* a sentence */
+  const char *path; /* relative to the API's; {name} is a parameter */
+  /* The main operation, checked on the parameters `topic` and `group` before the handler, then any
+   * others that the request can contain. */
+  enum operation operations[1 + MAX_OTHER_OPERATIONS];
+  const char *summary; /* a sentence */
   struct api_parameter parameters[API_MAX_PARAMETERS];
   bool reads_records; /* enforce the policy of `topic` even without authentication */
   /* Set either `statement` or `handle`. A statement's response is its only row, or all rows in an

@@ -9,7 +9,7 @@ enum {
 };
 
 static size_t body_limit(const struct api_call *call) {
-  return call->route->permissions ? BODY_MAX : PUBLIC_BODY_MAX;
+  return call->route->operations[0] == OPERATION_PUBLIC ? PUBLIC_BODY_MAX : BODY_MAX;
 }
 
 static void reject_busy(struct api_call *call) {
@@ -19,7 +19,7 @@ static void reject_busy(struct api_call *call) {
 
 bool api_admit(struct api_call *call) {
   /* A public route may wait for a login, so it stays in the slots for those. */
-  if (call->route->permissions == 0 || exchange_admit(call->exchange)) return true;
+  if (call->route->operations[0] == OPERATION_PUBLIC || exchange_admit(call->exchange)) return true;
   reject_busy(call);
   return false;
 }

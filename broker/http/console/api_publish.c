@@ -40,7 +40,7 @@ static enum produce_verdict check_topic(struct produce *produce, const struct to
   struct slice key = publish->record.key;
   struct slice wanted = api_text(call, "partition");
   int64_t partition = wanted.length ? api_number(call, "partition") : -1;
-  bool is_allowed = access_allows(&call->request, TOPIC_WRITE_ACCESS, topic);
+  bool is_allowed = access_allows_topic(&call->request, topic);
   if ((!is_allowed || partition >= topic->partition_count) && !produce->is_fresh) {
     return PRODUCE_RELOAD_TOPIC;
   }

@@ -56,7 +56,7 @@ static bool may_see(const struct api_call *call, const struct stats_topic *topic
   const struct topic definition = {.name = (char *)topic->topic,
                                    .auth_policy = (char *)topic->auth_policy,
                                    .read_acl = (char *)topic->read_acl};
-  return api_sees_all(call) || access_allows(&call->request, TOPIC_READ_ACCESS, &definition);
+  return api_sees_all(call) || access_allows_topic(&call->request, &definition);
 }
 
 /* Keeps the order of the stats, which are sorted by name. */
@@ -223,7 +223,7 @@ void api_list_topics(struct api_call *call) {
 
 /* ------------------------------------------------------------------ groups */
 
-/* Omits groups that the client is not authorized to read. */
+/* Omits groups that the client is not authorized to describe. */
 static void on_groups(struct request *request, const struct control_result *result) {
   struct api_call *call = (struct api_call *)request;
   struct buffer *body = &call->reply.body;
@@ -234,7 +234,7 @@ static void on_groups(struct request *request, const struct control_result *resu
   }
   buffer_append_text(body, "{\"groups\":[");
   for (int row = 0; row < PQntuples(result->rows); row++) {
-    if (!access_allows_use(request, ACL_GROUP, db_get_bytes(result->rows, row, 0), ACL_READ)) {
+    if (!access_allows(request, ON_GROUP, db_get_bytes(result->rows, row, 0))) {
       continue;
     }
     buffer_append_text(body, separator);
@@ -293,9 +293,38 @@ static void on_topic_changed(struct request *request, const struct control_resul
   }
 }
 
+/* Settings that need more than the route's main operation. */
+static const struct {
+  const char *name;
+  enum operation operation;
+  bool is_part_of_creation;
+} guarded_settings[] = {
+    {"partitions", OPERATION_ADD_PARTITIONS, true},
+    {"auth_policy", OPERATION_SET_TOPIC_POLICY, false},
+    {"read_acl", OPERATION_SET_TOPIC_POLICY, false},
+    {"write_acl", OPERATION_SET_TOPIC_POLICY, false},
+};
+
+/* On denial, responds and returns false. */
+static bool authorize_settings(struct api_call *call, bool is_new) {
+  for (size_t i = 0; i < sizeof guarded_settings / sizeof *guarded_settings; i++) {
+    const char *name = guarded_settings[i].name;
+    if ((is_new && guarded_settings[i].is_part_of_creation) ||
+        !json_object_object_get_ex(call->body, name, NULL) ||
+        access_may_on(&call->request, guarded_settings[i].operation, ON_TOPIC,
+                      api_text(call, "topic"))) {
+      continue;
+    }
+    api_reject(call, MHD_HTTP_FORBIDDEN, "not_permitted", "Not authorized to set \"%s\".", name);
+    return false;
+  }
+  return true;
+}
+
 /* Passes the body, without the topic name, to save_topic() as its settings. */
 static void save(struct api_call *call, bool is_new) {
   const struct config *config = call->request.config;
+  if (!authorize_settings(call, is_new)) return;
   if (call->body) json_object_object_del(call->body, "topic");
   struct slice settings = slice_text(call->body ? json_object_to_json_string(call->body) : "{}");
   request_query(

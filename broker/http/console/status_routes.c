@@ -8,7 +8,7 @@ static void show_status(struct api_call *call) {
 }
 
 #define ROUTE(method, path) \
-  { method, path, CONFIG_PERMISSION_TOPIC_READ, .handle = show_status }
+  { method, path, {OPERATION_SHOW_OVERVIEW}, .handle = show_status }
 
 static const struct api_route routes[] = {
     ROUTE("GET", "/metrics"),

@@ -8,14 +8,15 @@
 #include "base/text.h"
 #include "db/array.h"
 #include "http/json.h"
+#include "server/access.h"
 
 /* ------------------------------------------------------------------ request parsing */
 
-bool schemas_check_subject(struct api_call *call, enum acl_operation operation) {
+bool schemas_check_subject(struct api_call *call) {
   struct slice subject = api_text(call, "subject");
   if (!registry_name_is_valid(subject)) {
     api_reject(call, 422, "invalid_subject", "Subject name must be 1 to 1000 bytes long.");
-  } else if (!registry_allows(&call->request, subject, operation)) {
+  } else if (!access_allows(&call->request, ON_SUBJECT, subject)) {
     api_reject(call, 403, "not_permitted", "Not authorized to access subject \"%.*s\".",
                SLICE_PRINT(subject));
   } else {
@@ -229,7 +230,7 @@ static void respond_subjects(struct request *request, const struct control_resul
   struct page page = page_begin(call);
   for (int row = 0; row < PQntuples(result->rows); row++) {
     struct slice subject = db_get_bytes(result->rows, row, 0);
-    if (registry_allows(request, subject, ACL_DESCRIBE) && page_has_next(&page)) {
+    if (access_allows(request, ON_SUBJECT, subject) && page_has_next(&page)) {
       text_append_json_string(page.out, subject);
     }
   }
@@ -278,7 +279,7 @@ static void on_subjects_to_show(struct request *request, const struct control_re
   db_array_begin(&subjects, DB_TEXT);
   for (int row = 0; row < PQntuples(result->rows); row++) {
     struct slice subject = db_get_bytes(result->rows, row, 0);
-    if (registry_allows(request, subject, ACL_DESCRIBE)) db_array_add_bytes(&subjects, subject);
+    if (access_allows(request, ON_SUBJECT, subject)) db_array_add_bytes(&subjects, subject);
   }
   request_query(
       request, &list_schemas,
@@ -293,7 +294,7 @@ void schemas_show_schemas(struct api_call *call) {
 }
 
 void schemas_show_versions(struct api_call *call) {
-  if (!schemas_check_subject(call, ACL_DESCRIBE)) return;
+  if (!schemas_check_subject(call)) return;
   request_query(
       &call->request, &list_subject_versions,
       DB_VALUES(db_text(api_text(call, "subject")), db_number(api_number(call, "deleted")),
@@ -304,7 +305,7 @@ void schemas_show_versions(struct api_call *call) {
 static void query_version(struct api_call *call,
                           void (*on_done)(struct request *, const struct control_result *)) {
   int32_t version;
-  if (!schemas_check_subject(call, ACL_DESCRIBE) || !read_version(call, &version)) return;
+  if (!schemas_check_subject(call) || !read_version(call, &version)) return;
   request_query(&call->request, &find_schema,
                 DB_VALUES(db_text(api_text(call, "subject")), db_number(version), DB_NULL,
                           db_number(api_number(call, "deleted"))),
@@ -331,7 +332,7 @@ void schemas_show_version_text(struct api_call *call) {
 
 void schemas_show_referrers(struct api_call *call) {
   int32_t version;
-  if (!schemas_check_subject(call, ACL_DESCRIBE) || !read_version(call, &version)) return;
+  if (!schemas_check_subject(call) || !read_version(call, &version)) return;
   request_query(&call->request, &list_schema_referrers,
                 DB_VALUES(db_text(api_text(call, "subject")), db_number(version),
                           db_number(api_number(call, "deleted"))),
@@ -346,6 +347,11 @@ static void query_delete(struct api_call *call, struct db_value version,
                 on_done);
 }
 
+static bool check_deletion(struct api_call *call) {
+  if (api_number(call, "permanent")) call->request.operation = OPERATION_PURGE_SUBJECT;
+  return schemas_check_subject(call);
+}
+
 static void on_subject_deleted(struct request *request, const struct control_result *result) {
   struct api_call *call = schemas_call_of(request, result);
   if (call == NULL) return;
@@ -358,7 +364,7 @@ static void on_subject_deleted(struct request *request, const struct control_res
 }
 
 void schemas_delete_subject(struct api_call *call) {
-  if (schemas_check_subject(call, ACL_DELETE)) query_delete(call, DB_NULL, on_subject_deleted);
+  if (check_deletion(call)) query_delete(call, DB_NULL, on_subject_deleted);
 }
 
 static void on_version_deleted(struct request *request, const struct control_result *result) {
@@ -370,7 +376,7 @@ static void on_version_deleted(struct request *request, const struct control_res
 
 void schemas_delete_version(struct api_call *call) {
   int32_t version;
-  if (!schemas_check_subject(call, ACL_DELETE) || !read_version(call, &version)) return;
+  if (!check_deletion(call) || !read_version(call, &version)) return;
   query_delete(call, db_number(version), on_version_deleted);
 }
 
@@ -389,7 +395,7 @@ static void on_registered(struct request *request, const struct registry_result 
 
 /* In IMPORT mode, the client supplies the ID and version from the source registry. */
 void schemas_register_version(struct api_call *call) {
-  if (!schemas_check_subject(call, ACL_WRITE)) return;
+  if (!schemas_check_subject(call)) return;
   struct registry_draft *draft = read_draft(call, on_registered);
   if (draft == NULL) return;
   draft->schema_id = (int32_t)api_number(call, "id");
@@ -412,7 +418,7 @@ static void on_found(struct request *request, const struct registry_result *resu
 }
 
 void schemas_find_version(struct api_call *call) {
-  if (!schemas_check_subject(call, ACL_DESCRIBE)) return;
+  if (!schemas_check_subject(call)) return;
   struct registry_draft *draft = read_draft(call, on_found);
   if (draft) registry_find(&call->request, draft);
 }
@@ -445,14 +451,14 @@ static void on_compared(struct request *request, const struct registry_result *r
 }
 
 void schemas_compare_with_all(struct api_call *call) {
-  if (!schemas_check_subject(call, ACL_DESCRIBE)) return;
+  if (!schemas_check_subject(call)) return;
   struct registry_draft *draft = read_draft(call, on_compared);
   if (draft) registry_compare(&call->request, draft);
 }
 
 void schemas_compare_with_version(struct api_call *call) {
   int32_t version;
-  if (!schemas_check_subject(call, ACL_DESCRIBE) || !read_version(call, &version)) return;
+  if (!schemas_check_subject(call) || !read_version(call, &version)) return;
   struct registry_draft *draft = read_draft(call, on_compared);
   if (draft == NULL) return;
   draft->version = version;
@@ -478,7 +484,7 @@ static struct holders holders_of(const PGresult *rows) {
 static bool holders_next(struct request *request, struct holders *holders) {
   while (db_array_read_bytes(&holders->subjects, &holders->subject)) {
     holders->version = db_array_next_int4(&holders->versions);
-    if (registry_allows(request, holders->subject, ACL_DESCRIBE)) return true;
+    if (access_allows(request, ON_SUBJECT, holders->subject)) return true;
   }
   return false;
 }

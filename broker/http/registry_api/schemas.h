@@ -7,7 +7,7 @@
 
 /* Sends an error and returns false if the subject name is invalid or the client is not
  * authorized. */
-bool schemas_check_subject(struct api_call *call, enum acl_operation operation);
+bool schemas_check_subject(struct api_call *call);
 
 /* Returns the call. If the query failed, sends the error and returns NULL. */
 struct api_call *schemas_call_of(struct request *request, const struct control_result *result);

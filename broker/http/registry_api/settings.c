@@ -45,8 +45,8 @@ static struct slice subject_or_all(const struct api_call *call) {
   return subject.data ? subject : slice_text("");
 }
 
-static bool check_subject_or_all(struct api_call *call, enum acl_operation operation) {
-  return subject_or_all(call).length == 0 || schemas_check_subject(call, operation);
+static bool check_subject_or_all(struct api_call *call) {
+  return subject_or_all(call).length == 0 || schemas_check_subject(call);
 }
 
 static void respond_setting(struct api_call *call, const char *name, struct slice value) {
@@ -72,7 +72,7 @@ static void on_setting(struct request *request, const struct control_result *res
 }
 
 void schemas_show_setting(struct api_call *call) {
-  if (!check_subject_or_all(call, ACL_DESCRIBE)) return;
+  if (!check_subject_or_all(call)) return;
   request_query(&call->request, &read_subject_settings, DB_VALUES(db_text(subject_or_all(call))),
                 on_setting);
 }
@@ -110,7 +110,7 @@ void schemas_set_setting(struct api_call *call) {
   const struct setting *setting = setting_of(call);
   struct slice given = api_text(call, setting->name);
   const char *word = setting->find_word(given), *other = find_other(call, setting->name);
-  if (!check_subject_or_all(call, ACL_ALTER)) return;
+  if (!check_subject_or_all(call)) return;
   if (other) {
     api_reject(call, 422, setting->invalid, "Setting \"%s\" is not supported.", other);
   } else if (word == NULL) {
@@ -134,5 +134,5 @@ static void on_unset(struct request *request, const struct control_result *resul
 }
 
 void schemas_unset_setting(struct api_call *call) {
-  if (check_subject_or_all(call, ACL_ALTER)) change_setting(call, NULL, on_unset);
+  if (check_subject_or_all(call)) change_setting(call, NULL, on_unset);
 }

@@ -288,8 +288,7 @@ static void fetcher_read(struct fetcher *fetcher) {
 static bool fetcher_may_read(const struct fetcher *fetcher, const struct topic *topic) {
   const struct topic *fetched = fetcher->sources[fetcher->current].topic;
   return topic && topic->log_id == fetched->log_id &&
-         fetcher->services->may_read(fetcher->services->owner, fetcher->principal, fetcher->address,
-                                     topic);
+         fetcher->services->may_read(fetcher->services->owner, fetcher->identity, topic);
 }
 
 static void fetcher_on_topic(struct topic_load *load, enum control_status status,
@@ -396,9 +395,8 @@ void fetcher_next(struct fetcher *fetcher) {
   }
 }
 
-void fetcher_begin(struct fetcher *fetcher, const char *principal, const char *address) {
-  fetcher->principal = principal ? memory_copy_text(principal) : NULL;
-  fetcher->address = memory_copy_text(address);
+void fetcher_begin(struct fetcher *fetcher, struct identity *identity) {
+  fetcher->identity = identity_retain(identity);
   ev_timer_init(&fetcher->timer, fetcher_on_timer, 0., 0.);
   fetcher->timer.data = fetcher;
   for (unsigned i = 0; i < fetcher->source_count; i++) {
@@ -468,7 +466,6 @@ void fetcher_end(struct fetcher *fetcher) {
   fetcher->source_count = 0;
   fetcher->records = 0;
   fetcher->bytes = 0;
-  free(fetcher->principal);
-  free(fetcher->address);
-  fetcher->principal = fetcher->address = NULL;
+  identity_release(fetcher->identity);
+  fetcher->identity = NULL;
 }

@@ -12,6 +12,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
+#include "auth/identity.h"
 #include "log/read/read.h"
 #include "log/read/visible.h"
 #include "log/wake.h"
@@ -26,9 +27,8 @@ struct fetcher_services {
   struct topics *topics;
   struct wake *wake;
   struct memory_budget *budget;
-  /* Whether a principal (NULL: anonymous) at address `address` may read a topic. */
-  bool (*may_read)(void *owner, const char *principal, const char *address,
-                   const struct topic *topic);
+  /* Whether an identity may read a topic. */
+  bool (*may_read)(void *owner, const struct identity *identity, const struct topic *topic);
   void *owner;
 };
 
@@ -115,7 +115,7 @@ struct fetcher {
   const char *reason; /* in on_ready(): human-readable cause of a failure */
 
   /* private to log/read/fetcher.c */
-  char *principal, *address;
+  struct identity *identity;
   enum fetcher_state {
     FETCHER_IDLE,
     FETCHER_LOADING_TOPIC,
@@ -137,10 +137,9 @@ static inline int64_t fetcher_known_end(const struct fetcher_source *source) {
   return end > source->next_offset ? end : source->next_offset;
 }
 
-/* Starts the first fetch. The caller has authorized `principal` (NULL: anonymous) at address
- * `address` for the topics; the fetcher rechecks before each later read. Both strings are copied.
- */
-void fetcher_begin(struct fetcher *fetcher, const char *principal, const char *address);
+/* Starts the first fetch. The caller has authorized `identity` for the topics; the fetcher retains
+ * it and rechecks before each later read. */
+void fetcher_begin(struct fetcher *fetcher, struct identity *identity);
 
 /* A record's position in a fetch result. source == source_count denotes the end. */
 struct fetcher_position {

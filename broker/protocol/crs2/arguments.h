@@ -6,6 +6,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+#include "auth/operations.h"
 #include "base/arena.h"
 #include "base/slice.h"
 #include "protocol/crs2/wire/request.h"
@@ -86,7 +87,7 @@ struct field {
   bool is_trimmed;   /* surrounding white space is ignored */
   bool may_be_empty; /* empty is treated as omitted */
   enum field_phase phase;
-  unsigned permissions; /* override the command's if this is the first field sent */
+  enum operation operation; /* replaces the command's if this is the first field sent */
 };
 
 /* Returns the value of the first alias that has one, or a null slice if none was sent. `*given` is

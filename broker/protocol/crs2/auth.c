@@ -18,7 +18,7 @@
 #define MAX_PATTERN_BYTES 1024
 
 static void auth_fail_topic(struct call *call, struct slice topic, struct slice group) {
-  bool writes = call->command->permissions & CONFIG_PERMISSION_TOPIC_WRITE;
+  bool writes = operations[call->request.operation].on[ON_TOPIC].policy == POLICY_WRITE;
   const struct error_field fields[] = {FIELD_TEXT("operation", writes ? "write" : "read"),
                                        FIELD_SLICE("topic", topic), FIELD_SLICE("group", group)};
   call_fail_with(call, "NOT_AUTHORIZED_FOR_TOPIC", fields, group.length ? 3 : 2, NULL);
@@ -51,7 +51,8 @@ static void auth_fail(struct call *call, const struct access_result *result) {
       auth_fail_topic(call, call_field(call, "topic"), call_field(call, "group"));
       break;
     case ACCESS_SELECTION_DENIED:
-      auth_fail_topic(call, call_field(call, "pattern"), none);
+      auth_fail_topic(call, call_field(call, call->command->selects_topics ? "pattern" : "topic"),
+                      none);
       break;
     case ACCESS_GRANTED:
     case ACCESS_UNDECIDED:
@@ -100,22 +101,18 @@ static void auth_claim_transaction(const struct call *call, struct access_claim 
 static bool auth_claim_topics(struct call *call, struct access_claim *claim) {
   const struct command *command = call->command;
   const struct users *users = call->request.front_end->services.users;
-  unsigned topical =
-      CONFIG_PERMISSION_TOPIC_READ | CONFIG_PERMISSION_TOPIC_WRITE | CONFIG_PERMISSION_GROUP;
   bool is_open = users_are_read(users) && !users_must_log_in(users);
   if (is_open) return true;
-  if (command->permissions & CONFIG_PERMISSION_TRANSACTION) auth_claim_transaction(call, claim);
-  if (!(command->permissions & topical)) return true;
-  if (command->permissions & CONFIG_PERMISSION_TOPIC_WRITE) claim->operation = TOPIC_WRITE_ACCESS;
+  auth_claim_transaction(call, claim);
   call->concerned_topic = call->is_batch ? call->batch.topic : call_field(call, "topic");
   claim->topics = &call->concerned_topic;
   claim->topic_count = field_check_topic_name(call->concerned_topic) == NULL;
+  /* Any other value is a pattern, or is rejected by field validation. */
+  if (claim->topic_count == 0 && call->request.operation == OPERATION_CONSUME)
+    claim->pattern = call->concerned_topic;
   struct slice group = call_field(call, "group");
-  if ((command->permissions & CONFIG_PERMISSION_GROUP) && field_is_identifier(group)) {
-    claim->group = group;
-    claim->concerns_consumed = command->concerns == COMMAND_CONCERNS_GROUP;
-  }
-  return command->concerns != COMMAND_CONCERNS_SELECTION || auth_claim_selection(call, claim);
+  if (field_is_identifier(group)) claim->group = group;
+  return !command->selects_topics || auth_claim_selection(call, claim);
 }
 
 /* ------------------------------------------------------------------ checks */
@@ -130,7 +127,7 @@ static void auth_on_checked(struct request *request, const struct access_result 
 }
 
 static void auth_check_claim(struct call *call) {
-  struct access_claim claim = {.permissions = command_permissions(call)};
+  struct access_claim claim = {0};
   if (auth_claim_topics(call, &claim)) access_check(&call->request, &claim, auth_on_checked);
 }
 
@@ -147,7 +144,8 @@ void auth_check(struct call *call, void (*proceed)(struct call *call)) {
   struct slice principal = text_trim(call_field(call, "principal"));
   struct slice token = call_field(call, "auth_token");
   call->proceed = proceed;
-  if (call->command->permissions == 0) {
+  call->request.operation = command_operation(call);
+  if (call->request.operation == OPERATION_PUBLIC) {
     proceed(call);
   } else if (call->is_batch || (principal.length == 0 && token.length == 0)) {
     auth_check_claim(call);

@@ -45,8 +45,7 @@ static void browse_on_ready(struct fetcher *fetcher) {
 }
 
 static void browse_on_found(struct reading *reading) {
-  fetcher_begin(&reading->fetcher, reading->call->request.identity->principal,
-                reading->call->request.identity->address);
+  fetcher_begin(&reading->fetcher, reading->call->request.identity);
 }
 
 void handle_browse_messages(struct call *call) {

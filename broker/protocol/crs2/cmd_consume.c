@@ -106,8 +106,7 @@ static void consume_on_cancel(struct request *request) {
 
 static void consume_on_found(struct reading *reading) {
   resume_from_positions(reading);
-  fetcher_begin(&reading->fetcher, reading->call->request.identity->principal,
-                reading->call->request.identity->address);
+  fetcher_begin(&reading->fetcher, reading->call->request.identity);
 }
 
 /* ------------------------------------------------------------------ request */

@@ -92,7 +92,7 @@ static void respond_list(struct call *call, const struct control_result *result)
   struct buffer names = {0}, out = {0};
   unsigned count = 0;
   for (size_t i = 0; i < groups.count; i++) {
-    if (!access_allows_use(&call->request, ACL_GROUP, groups.items[i], ACL_DESCRIBE)) continue;
+    if (!access_allows(&call->request, ON_GROUP, groups.items[i])) continue;
     if (count++) buffer_append_u8(&names, ',');
     buffer_append_slice(&names, groups.items[i]);
   }

@@ -80,7 +80,7 @@ static void publish_on_appended(struct append_item *item, const struct append_re
 
 enum produce_verdict publish_check_write_access(struct publish *publish,
                                                 const struct topic *topic) {
-  if (access_allows(&publish->call->request, TOPIC_WRITE_ACCESS, topic)) {
+  if (access_allows_topic(&publish->call->request, topic)) {
     return PRODUCE_PASSED;
   }
   PUBLISH_REJECT(publish, "NOT_AUTHORIZED_FOR_TOPIC", FIELD_TEXT("operation", "write"),

@@ -70,7 +70,7 @@ static void respond_list(struct call *call, const struct control_result *result)
   struct listed_topics topics =
       topic_definitions_listed(&call->request, result, NULL, slice_of(NULL, 0));
   for (unsigned i = 0; i < topics.count; i++) {
-    if (!access_allows(&call->request, TOPIC_READ_ACCESS, topics.items[i])) continue;
+    if (!access_allows_topic(&call->request, topics.items[i])) continue;
     if (count++) buffer_append_u8(&names, ',');
     buffer_append_text(&names, topics.items[i]->name);
   }
@@ -230,7 +230,7 @@ static void build_offsets(struct call *call, struct buffer *out) {
 static void respond_list_offsets(struct call *call, const struct control_result *result) {
   const struct description *description = take_description(call, result);
   if (description == NULL) return;
-  if (!access_allows(&call->request, TOPIC_READ_ACCESS, description->topic)) {
+  if (!access_allows_topic(&call->request, description->topic)) {
     call_fail(call, "NOT_AUTHORIZED_FOR_TOPIC", FIELD_TEXT("operation", "read"),
               FIELD_SLICE("topic", call->arguments.topic));
     return;

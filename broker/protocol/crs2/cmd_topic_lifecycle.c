@@ -4,6 +4,7 @@
 #include "protocol/crs2/call.h"
 #include "protocol/crs2/crs2.h"
 #include "protocol/crs2/handlers.h"
+#include "server/access.h"
 #include "topic/topics.h"
 
 /* NOLINTNEXTLINE(misc-redundant-expression) */
@@ -51,6 +52,13 @@ static void respond_create(struct call *call, const struct control_result *resul
 
 void handle_create(struct call *call) {
   const struct arguments *given = &call->arguments;
+  bool sets_policy = given->auth_policy.data || given->read_acl.data || given->write_acl.data;
+  if (sets_policy &&
+      !access_may_on(&call->request, OPERATION_SET_TOPIC_POLICY, ON_TOPIC, given->topic)) {
+    call_fail(call, "NOT_AUTHORIZED_FOR_OPERATION", FIELD_TEXT("command", "CREATE"),
+              FIELD_TEXT("permission", "admin"));
+    return;
+  }
   struct topic_settings settings = {.partitions = given->partitions,
                                     .replication_factor = given->replication_factor,
                                     .idempotent = given->idempotent,

@@ -13,16 +13,10 @@
 #include "protocol/crs2/fields.h"
 #include "protocol/crs2/handlers.h"
 
-#define ADMIN CONFIG_PERMISSION_ADMIN
-#define READ CONFIG_PERMISSION_TOPIC_READ
-#define WRITE CONFIG_PERMISSION_TOPIC_WRITE
-#define GROUP CONFIG_PERMISSION_GROUP
-#define TRANSACTION CONFIG_PERMISSION_TRANSACTION
-
-#define COMMAND(name_, permissions_, handle_) \
-  .id = COMMAND_##name_, .name = #name_, .permissions = permissions_, .handle = handle_
+#define COMMAND(name_, handle_, ...) \
+  .id = COMMAND_##name_, .name = #name_, .operations = {__VA_ARGS__}, .handle = handle_
 #define INTERNAL(name) \
-  { COMMAND(name, 0, NULL), "internal to Cursus brokers" }
+  { COMMAND(name, NULL, OPERATION_UNSET), "internal to Cursus brokers" }
 
 /* FIELD has the name of its argument. NAMED has a different name, or aliases. */
 #define FIELD(argument) .names = #argument, .offset = offsetof(struct arguments, argument)
@@ -77,7 +71,7 @@
 
 /* Commands are in the order of HELP. Field rules are checked in the order listed. */
 static const struct command commands[] = {
-    {COMMAND(CREATE, ADMIN, handle_create),
+    {COMMAND(CREATE, handle_create, OPERATION_DEFINE_TOPIC, OPERATION_SET_TOPIC_POLICY),
      "Creates a topic, or changes the fields that are given",
      "OK topic=orders partitions=4 cleanup_policy=delete partitioner=hash_key auth_policy=open "
      "read_acl= write_acl= retention_hours=0 retention_bytes=0 revision=1 replication_factor=3 "
@@ -108,7 +102,7 @@ static const struct command commands[] = {
          {FIELD(read_acl), IS_LIST, "invalid_topic_policy {field, reason}"},
          {FIELD(write_acl), IS_LIST, "invalid_topic_policy {field, reason}"},
      }},
-    {COMMAND(DELETE, ADMIN, handle_delete),
+    {COMMAND(DELETE, handle_delete, OPERATION_DELETE_TOPIC),
      "Deletes a topic and its records",
      "OK topic=orders deleted=true",
      {
@@ -116,7 +110,7 @@ static const struct command commands[] = {
          {NOT_INTERNAL("internal_topic_delete_forbidden {topic}")},
          {FIELD(if_exists), IS_BOOLEAN, "invalid_if_exists {value}"},
      }},
-    {COMMAND(TRUNCATE, ADMIN, handle_truncate),
+    {COMMAND(TRUNCATE, handle_truncate, OPERATION_DELETE_RECORDS),
      "Deletes a topic's records and keeps its definition",
      "OK topic=orders truncated=true revision=2 lifecycle_epoch=2 leo=0 hwm=0",
      {
@@ -125,9 +119,9 @@ static const struct command commands[] = {
          {FIELD(expected_revision), IS_UNSIGNED, "invalid_expected_revision {value}",
           "missing_expected_revision {command}", .minimum = 1, .maximum = -1},
      }},
-    {COMMAND(LIST, READ, handle_list), "Lists the topics that the connection may read",
-     "OK count=2 topics=orders,payments"},
-    {COMMAND(PUBLISH, WRITE, handle_publish),
+    {COMMAND(LIST, handle_list, OPERATION_INSPECT_TOPIC),
+     "Lists the topics that the connection may read", "OK count=2 topics=orders,payments"},
+    {COMMAND(PUBLISH, handle_publish, OPERATION_PRODUCE),
      "Appends one record, or a CBV2 batch",
      "{'status':'OK', 'last_offset':7, 'producer_id':'shop', 'producer_epoch':0, 'seq_start':0, "
      "'seq_end':0, 'leader':'10.0.0.1:9000'}",
@@ -160,7 +154,7 @@ static const struct command commands[] = {
           IS_BYTES},
      },
      .append_failure = "broker_error"},
-    {COMMAND(CONSUME, READ | GROUP, handle_consume),
+    {COMMAND(CONSUME, handle_consume, OPERATION_CONSUME),
      "Reads records, optionally waiting for them",
      "a batch",
      {
@@ -178,7 +172,7 @@ static const struct command commands[] = {
          {FIELD(wait_ms), IS_INTEGER, "invalid_wait_ms {maximum}",
           .above = "fetch_wait_too_large {requested, maximum}", .maximum = 30000},
      }},
-    {COMMAND(STREAM, READ | GROUP, handle_stream),
+    {COMMAND(STREAM, handle_stream, OPERATION_CONSUME),
      "Pushes records as they arrive; the connection is dedicated to the stream",
      "stream frames",
      {
@@ -195,7 +189,7 @@ static const struct command commands[] = {
          {NAMED("autoOffsetReset", offset_reset), IS_WORD, .words = "latest"},
      },
      .is_streamed = true},
-    {COMMAND(JOIN_GROUP, GROUP, handle_join_group),
+    {COMMAND(JOIN_GROUP, handle_join_group, OPERATION_JOIN_GROUP),
      "Joins a consumer group",
      "OK generation=3 member=worker-0028 assignments=[0,1] [resumed=true]",
      {
@@ -205,9 +199,8 @@ static const struct command commands[] = {
          {MEMBER_ID},
          {TOPIC_TEXT},
          {GENERATION, .may_be_empty = true, .phase = AFTER_GROUP},
-     },
-     .concerns = COMMAND_CONCERNS_GROUP},
-    {COMMAND(SYNC_GROUP, GROUP, handle_sync_group),
+     }},
+    {COMMAND(SYNC_GROUP, handle_sync_group, OPERATION_JOIN_GROUP),
      "Fetches a member's assignment",
      "OK assignments=[0,1]",
      {
@@ -217,9 +210,8 @@ static const struct command commands[] = {
          {MEMBER_ID},
          {TOPIC_TEXT},
          {GENERATION, .missing = "missing_generation {command}", .phase = AFTER_GROUP},
-     },
-     .concerns = COMMAND_CONCERNS_GROUP},
-    {COMMAND(LEAVE_GROUP, GROUP, handle_leave_group),
+     }},
+    {COMMAND(LEAVE_GROUP, handle_leave_group, OPERATION_JOIN_GROUP),
      "Leaves a consumer group",
      "OK group=billing member=worker-0028 left=true",
      {
@@ -228,9 +220,8 @@ static const struct command commands[] = {
          {MEMBER_ID, .phase = AFTER_GROUP_ALONE},
          {TOPIC_TEXT},
          {GENERATION, .may_be_empty = true, .phase = AFTER_GROUP_ALONE},
-     },
-     .concerns = COMMAND_CONCERNS_GROUP},
-    {COMMAND(HEARTBEAT, GROUP, handle_heartbeat),
+     }},
+    {COMMAND(HEARTBEAT, handle_heartbeat, OPERATION_JOIN_GROUP),
      "Keeps a member alive",
      "OK member=worker-0028 generation=3",
      {
@@ -239,9 +230,8 @@ static const struct command commands[] = {
          {MEMBER_ID, .phase = AFTER_GROUP_ALONE},
          {TOPIC_TEXT},
          {GENERATION, .may_be_empty = true, .phase = AFTER_GROUP},
-     },
-     .concerns = COMMAND_CONCERNS_GROUP},
-    {COMMAND(COMMIT_OFFSET, GROUP, handle_commit_offset),
+     }},
+    {COMMAND(COMMIT_OFFSET, handle_commit_offset, OPERATION_COMMIT_OFFSETS),
      "Commits one offset",
      "OK [validated=true]",
      {
@@ -256,7 +246,7 @@ static const struct command commands[] = {
          {FIELD(validate_only), IS_BOOLEAN},
          {FIELD(ownership_only), IS_BOOLEAN},
      }},
-    {COMMAND(BATCH_COMMIT, GROUP, handle_batch_commit),
+    {COMMAND(BATCH_COMMIT, handle_batch_commit, OPERATION_COMMIT_OFFSETS),
      "Commits several offsets",
      "OK batched=2",
      {
@@ -272,7 +262,7 @@ static const struct command commands[] = {
           "invalid_batch_commit_entry {reason}", .phase = AFTER_GROUP},
          {FIELD(registration_epoch), IS_INTEGER, .minimum = 1, .may_be_empty = true},
      }},
-    {COMMAND(FETCH_OFFSET, GROUP, handle_fetch_offset),
+    {COMMAND(FETCH_OFFSET, handle_fetch_offset, OPERATION_FETCH_OFFSETS),
      "Reads a committed offset",
      "OK offset=8 [found=true] [registration_epoch=1]",
      {
@@ -283,7 +273,7 @@ static const struct command commands[] = {
          {FIELD(include_found), IS_BOOLEAN},
          {FIELD(include_epoch), IS_BOOLEAN},
      }},
-    {COMMAND(LIST_OFFSETS, READ, handle_list_offsets),
+    {COMMAND(LIST_OFFSETS, handle_list_offsets, OPERATION_INSPECT_TOPIC),
      "Returns partition start and end offsets, and the first offset `since` a Unix ms time",
      "OK topic=orders partitions=2 "
      "offsets=P0:earliest=0:latest=8:leo=8:hwm=8,P1:earliest=0:latest=0:leo=0:hwm=0",
@@ -295,15 +285,15 @@ static const struct command commands[] = {
          {FIELD(partition), IS_INTEGER, "invalid_partition {command}", .minimum = INT64_MIN,
           .otherwise = ABSENT, .may_be_empty = true, .phase = AFTER_TOPIC},
      }},
-    {COMMAND(INIT_PRODUCER_ID, TRANSACTION, handle_init_producer_id),
+    {COMMAND(INIT_PRODUCER_ID, handle_init_producer_id, OPERATION_TRANSACT),
      "Returns a producer ID and a new epoch",
      "OK transactional_id=invoices producerId=txn-c44474038d459e40 epoch=0",
      {{TRANSACTIONAL_ID, "missing_transactional_id {command}"}}},
-    {COMMAND(BEGIN_TXN, TRANSACTION, handle_begin_txn),
+    {COMMAND(BEGIN_TXN, handle_begin_txn, OPERATION_TRANSACT),
      "Begins a transaction",
      "OK transactional_id=invoices state=open producerId=txn-c44474038d459e40 epoch=0",
      {{TRANSACTIONAL_ID, "missing_transactional_id {command}"}, {PRODUCER}, {EPOCH}}},
-    {COMMAND(TXN_PUBLISH, TRANSACTION | WRITE, handle_txn_publish),
+    {COMMAND(TXN_PUBLISH, handle_txn_publish, OPERATION_PRODUCE_IN_TRANSACTION),
      "Appends a record in a transaction",
      "OK transactional_id=invoices appended=true topic=orders partition=1 state=open",
      {
@@ -321,7 +311,7 @@ static const struct command commands[] = {
      },
      .append_failure = "transaction_publish_failed",
      .overlaps = true},
-    {COMMAND(TXN_APPEND_STREAM, TRANSACTION | WRITE, handle_txn_append_stream),
+    {COMMAND(TXN_APPEND_STREAM, handle_txn_append_stream, OPERATION_PRODUCE_IN_TRANSACTION),
      "Appends an event in a transaction",
      "OK transactional_id=invoices appended=true topic=accounts partition=0 version=2 state=open",
      {
@@ -343,7 +333,7 @@ static const struct command commands[] = {
          {SCHEMA_VERSION, .phase = AFTER_TOPIC},
      },
      .append_failure = "transaction_stream_failed"},
-    {COMMAND(SEND_OFFSETS_TO_TXN, TRANSACTION | GROUP, handle_send_offsets_to_txn),
+    {COMMAND(SEND_OFFSETS_TO_TXN, handle_send_offsets_to_txn, OPERATION_COMMIT_IN_TRANSACTION),
      "Commits offsets with a transaction",
      "OK transactional_id=invoices staged_offsets=1",
      {
@@ -358,7 +348,7 @@ static const struct command commands[] = {
          {FIELD(offsets), IS_OFFSETS, "invalid_txn_offsets {reason}",
           "invalid_txn_offsets {reason}", .phase = AFTER_GROUP},
      }},
-    {COMMAND(END_TXN, TRANSACTION, handle_end_txn),
+    {COMMAND(END_TXN, handle_end_txn, OPERATION_TRANSACT),
      "Commits or aborts a transaction",
      "OK transactional_id=invoices state=committed messages=2 offsets=1",
      {
@@ -368,15 +358,16 @@ static const struct command commands[] = {
          {NAMED("result action state", result), IS_WORD, "invalid_transaction_result {value}",
           "invalid_transaction_result {value}", .words = "commit abort"},
      }},
-    {COMMAND(TXN_STATUS, TRANSACTION, handle_txn_status),
+    {COMMAND(TXN_STATUS, handle_txn_status, OPERATION_DESCRIBE_TRANSACTION,
+             OPERATION_LIST_ALL_TRANSACTIONS),
      "Returns a transaction's state",
      "OK transactional_id=invoices mode=exactly_once state=committed messages=2 participants=2 "
      "offsets=1",
      {
          {TRANSACTIONAL_ID, .may_be_empty = true},
-         {FIELD(list), IS_BOOLEAN, .permissions = ADMIN | TRANSACTION},
+         {FIELD(list), IS_BOOLEAN, .operation = OPERATION_LIST_ALL_TRANSACTIONS},
      }},
-    {COMMAND(REGISTER_GROUP, GROUP, handle_register_group),
+    {COMMAND(REGISTER_GROUP, handle_register_group, OPERATION_COMMIT_OFFSETS),
      "Registers a consumer group",
      "OK group=billing topic=orders registered=true",
      {
@@ -389,25 +380,24 @@ static const struct command commands[] = {
          {FIELD(topics), IS_TEXT, "topic_not_found {topics}"},
          {TOPIC_TEXT},
      },
-     .concerns = COMMAND_CONCERNS_SELECTION},
-    {COMMAND(GROUP_STATUS, GROUP, handle_group_status),
+     .selects_topics = true},
+    {COMMAND(GROUP_STATUS, handle_group_status, OPERATION_DESCRIBE_GROUP),
      "Describes a consumer group",
      "{'status':'OK', 'group_name':'billing', 'topic_name':'orders', 'state':'Stable', "
      "'generation':3, 'member_count':1, 'partition_count':2, "
      "'members':[{'member_id':'worker-0028', 'last_heartbeat':'2026-12-17T19:01:27.2Z', "
      "'assignments':[0,1]}], 'last_rebalance':'2026-12-17T19:01:27.2Z'}",
-     {{GROUP_ID}},
-     .concerns = COMMAND_CONCERNS_GROUP},
-    {COMMAND(LIST_GROUPS, GROUP, handle_list_groups), "Lists the consumer groups",
+     {{GROUP_ID}}},
+    {COMMAND(LIST_GROUPS, handle_list_groups, OPERATION_LIST_GROUPS), "Lists the consumer groups",
      "OK count=1 groups=billing"},
-    {COMMAND(DESCRIBE, READ, handle_describe),
+    {COMMAND(DESCRIBE, handle_describe, OPERATION_INSPECT_TOPIC),
      "Describes a topic and its partitions as JSON",
      "{'status':'OK', 'topic':'orders', 'definition':{...}, 'partitions':[{'id':0, "
      "'leader':'10.0.0.1:9000', 'replicas':['broker-1'], 'isr':['broker-1'], 'leo':8, 'hwm':8}]}",
      {
          {FIELD(topic), IS_TOPIC, "topic_not_found {topic}", "missing_topic {expected}"},
      }},
-    {COMMAND(APPEND_STREAM, WRITE, handle_append_stream),
+    {COMMAND(APPEND_STREAM, handle_append_stream, OPERATION_PRODUCE),
      "Appends an event to an aggregate",
      "OK version=1 offset=0 partition=0",
      {
@@ -431,7 +421,7 @@ static const struct command commands[] = {
          {EVENT_KEY, .phase = AFTER_TOPIC},
      },
      .append_failure = "append_stream_failed"},
-    {COMMAND(READ_STREAM, READ, handle_read_stream),
+    {COMMAND(READ_STREAM, handle_read_stream, OPERATION_FETCH),
      "Reads an aggregate's events",
      "{'status':'OK', 'topic':'accounts', 'key':'ann', 'partition':0, 'count':1} and a batch",
      {
@@ -444,7 +434,7 @@ static const struct command commands[] = {
          {FIELD(max_bytes), IS_UNSIGNED, "invalid_max_bytes", .minimum = 1024, .maximum = 33554432,
           .otherwise = ABSENT, .phase = AFTER_TOPIC},
      }},
-    {COMMAND(SAVE_SNAPSHOT, WRITE, handle_save_snapshot),
+    {COMMAND(SAVE_SNAPSHOT, handle_save_snapshot, OPERATION_PRODUCE),
      "Stores an aggregate's snapshot",
      "OK version=1 partition=0",
      {
@@ -454,37 +444,39 @@ static const struct command commands[] = {
          {FIELD(version), IS_UNSIGNED, "invalid_version", "missing_version", .phase = AFTER_TOPIC},
          {FIELD(message), IS_BYTES, .missing = "missing_message", .phase = AFTER_TOPIC},
      }},
-    {COMMAND(READ_SNAPSHOT, READ, handle_read_snapshot),
+    {COMMAND(READ_SNAPSHOT, handle_read_snapshot, OPERATION_FETCH),
      "Reads an aggregate's snapshot",
      "OK snapshot={'version':1, 'payload':'...'}",
      {{STREAM_TOPIC}, {STREAM_KEY}, {KNOWN_TOPIC}}},
-    {COMMAND(STREAM_VERSION, READ, handle_stream_version),
+    {COMMAND(STREAM_VERSION, handle_stream_version, OPERATION_FETCH),
      "Returns an aggregate's version",
      "OK version=1",
      {{STREAM_TOPIC}, {STREAM_KEY}, {KNOWN_TOPIC}}},
-    {COMMAND(METADATA, READ, handle_metadata),
+    {COMMAND(METADATA, handle_metadata, OPERATION_INSPECT_TOPIC),
      "Returns a topic's definition and partition leaders",
      "OK topic=orders partitions=2 leaders=10.0.0.1:9000,10.0.0.2:9000 epochs=0,0 revision=1 "
      "replication_factor=3 idempotent=false event_sourcing=false cleanup_policy=delete "
      "partitioner=hash_key auth_policy=open read_acl= write_acl= retention_hours=0 "
      "retention_bytes=0 lifecycle_epoch=1",
      {{TOPIC}}},
-    {COMMAND(FIND_COORDINATOR, GROUP, handle_find_coordinator),
+    {COMMAND(FIND_COORDINATOR, handle_find_coordinator, OPERATION_FIND_GROUP_COORDINATOR,
+             OPERATION_DESCRIBE_TRANSACTION),
      "Returns the coordinator broker",
      "OK coordinator_id=broker-1 host=10.0.0.1 port=9000",
      {
          {FIELD(group), IS_BYTES},
          {NAMED("transactional_id txn transaction group", transactional_id), IS_BYTES,
-          .missing = "missing_coordinator_key {command}", .permissions = TRANSACTION},
+          .missing = "missing_coordinator_key {command}",
+          .operation = OPERATION_DESCRIBE_TRANSACTION},
      }},
-    {COMMAND(LIST_CLUSTER, ADMIN, handle_list_cluster), "Lists the brokers",
+    {COMMAND(LIST_CLUSTER, handle_list_cluster, OPERATION_DESCRIBE_CLUSTER), "Lists the brokers",
      "OK brokers=[{'id':'broker-1', 'addr':'10.0.0.1:9000', 'status':'active', ...}]",
      .standalone = "distribution_not_enabled"},
-    {COMMAND(CLUSTER_STATUS, ADMIN, handle_cluster_status),
+    {COMMAND(CLUSTER_STATUS, handle_cluster_status, OPERATION_DESCRIBE_CLUSTER),
      "Describes the brokers and partitions as JSON",
      "OK cluster={'broker_count':1, 'brokers':[...], 'partitions':[...], ...}",
      .standalone = "distribution_required {command}"},
-    {COMMAND(ELECT_LEADER, ADMIN, handle_elect_leader),
+    {COMMAND(ELECT_LEADER, handle_elect_leader, OPERATION_ALTER_CLUSTER),
      "Changes a partition's preferred leader",
      "OK topic=orders partition=0 previous_leader=broker-1 leader=broker-2 leader_epoch=1 "
      "changed=true",
@@ -500,9 +492,10 @@ static const struct command commands[] = {
           .is_trimmed = true},
      },
      .standalone = "distribution_required {command}"},
-    {COMMAND(HELP, 0, handle_help), "Lists the commands", "OK commands=CREATE,DELETE,..."},
-    {COMMAND(EXIT, 0, handle_exit), "Responds OK and closes the connection", "OK"},
-    {COMMAND(ALTER_TOPIC_CONFIG, ADMIN, handle_alter_topic_config),
+    {COMMAND(HELP, handle_help, OPERATION_PUBLIC), "Lists the commands",
+     "OK commands=CREATE,DELETE,..."},
+    {COMMAND(EXIT, handle_exit, OPERATION_PUBLIC), "Responds OK and closes the connection", "OK"},
+    {COMMAND(ALTER_TOPIC_CONFIG, handle_alter_topic_config, OPERATION_ALTER_TOPIC_CONFIGS),
      "Changes a topic's min_in_sync_replicas",
      "OK topic=orders min_in_sync_replicas=2 effective_min_in_sync_replicas=2",
      {
@@ -515,7 +508,7 @@ static const struct command commands[] = {
           "missing_min_in_sync_replicas {command}", .words = "default", .otherwise = ABSENT,
           .minimum = 1, .is_trimmed = true},
      }},
-    {COMMAND(AGGREGATE_REPLAY_PROOF, READ, handle_aggregate_replay_proof),
+    {COMMAND(AGGREGATE_REPLAY_PROOF, handle_aggregate_replay_proof, OPERATION_FETCH),
      "Checks that an aggregate's events are complete",
      "OK proof={'partition':0, 'event_count':1, 'status':'complete', ...}",
      {
@@ -526,7 +519,7 @@ static const struct command commands[] = {
          {NAMED("expected_last_sequence", sequence), IS_UNSIGNED, "invalid_expected_last_sequence",
           .minimum = 1, .otherwise = ABSENT, .phase = AFTER_TOPIC},
      }},
-    {COMMAND(AGGREGATE_EVENT_RANGE_READ, READ, handle_aggregate_event_range_read),
+    {COMMAND(AGGREGATE_EVENT_RANGE_READ, handle_aggregate_event_range_read, OPERATION_FETCH),
      "Reads a range of an aggregate's events",
      "OK range={'proof':{...}, 'events':[{'offset':0, 'event_id':'e1', ...}]}",
      {
@@ -541,7 +534,7 @@ static const struct command commands[] = {
          {FIELD(max_records), IS_UNSIGNED, "invalid_max_records", .minimum = 1, .otherwise = 1000,
           .phase = AFTER_TOPIC},
      }},
-    {COMMAND(BROWSE_MESSAGES, READ, handle_browse_messages),
+    {COMMAND(BROWSE_MESSAGES, handle_browse_messages, OPERATION_FETCH),
      "Reads a page of committed records without committing an offset",
      "{'status':'OK', 'next_offset':8, 'earliest_offset':0, 'readable_end_offset':8, "
      "'has_more':false} and a batch",
@@ -560,7 +553,7 @@ static const struct command commands[] = {
           .ceiling = offsetof(struct arguments, browse_max_bytes), .otherwise = 1 << 20,
           .may_be_empty = true},
      }},
-    {COMMAND(READ_STREAM_HISTORY, READ, handle_read_stream),
+    {COMMAND(READ_STREAM_HISTORY, handle_read_stream, OPERATION_FETCH),
      "Reads an aggregate's history, without snapshots",
      "{'status':'OK', 'topic':'accounts', 'key':'ann', 'partition':0, 'next_version':2, "
      "'head_version':1, 'completeness':'complete', 'has_more':false} and a batch",
@@ -576,7 +569,7 @@ static const struct command commands[] = {
          {FIELD(max_bytes), IS_UNSIGNED, "invalid_max_bytes {json}", .minimum = 1,
           .maximum = 4 << 20, .otherwise = 1 << 20, .phase = AFTER_TOPIC},
      }},
-    {COMMAND(AUTH, 0, handle_auth),
+    {COMMAND(AUTH, handle_auth, OPERATION_PUBLIC),
      "Authenticates the connection",
      "OK principal=shop authenticated=true",
      {
@@ -614,13 +607,13 @@ const struct command *command_find(uint16_t id) {
   return id < COMMAND_COUNT ? by_id[id] : NULL;
 }
 
-unsigned command_permissions(const struct call *call) {
+enum operation command_operation(const struct call *call) {
   unsigned given = 0;
   for (const struct field *field = call->command->fields; field->names; field++) {
     field_find(field, &call->fields, &given);
-    if (given) return field->permissions ? field->permissions : call->command->permissions;
+    if (given) return field->operation ? field->operation : call->command->operations[0];
   }
-  return call->command->permissions;
+  return call->command->operations[0];
 }
 
 /* Whether two rules have the same primary name. */

@@ -12,20 +12,14 @@
 
 struct call;
 
-/* The topics on which a command with topic or group permissions is authorized (auth.c). The topic
- * in its `topic` field is always included. */
-enum command_concerns {
-  COMMAND_CONCERNS_TOPIC,     /* only that topic */
-  COMMAND_CONCERNS_GROUP,     /* also all topics that the group consumes */
-  COMMAND_CONCERNS_SELECTION, /* also all selected by `topics` or `pattern` */
-};
-
 #define COMMAND_MAX_FIELDS 20
 
 struct command {
   uint16_t id; /* enum command_id */
   const char *name;
-  unsigned permissions;              /* set of enum config_permission; all required */
+  /* The main operation, checked before the handler (auth.c), then any others that the command can
+   * contain. */
+  enum operation operations[1 + MAX_OTHER_OPERATIONS];
   void (*handle)(struct call *call); /* NULL for Cursus's inter-broker commands */
   const char *summary;
   const char *example; /* an example, with ' for " and optional parts in brackets */
@@ -35,7 +29,7 @@ struct command {
   bool is_unlisted;                        /* omitted from HELP */
   bool is_streamed;                        /* responses and errors are STREAM frames */
   bool overlaps;                           /* may be pipelined; effects stay in order */
-  enum command_concerns concerns;
+  bool selects_topics;                     /* by `topics` or `pattern`, in addition to `topic` */
 };
 
 /* Looks up an internal command number. Returns NULL for NEGOTIATE and unknown numbers. */
@@ -47,8 +41,8 @@ const struct command *command_table(size_t *count);
 /* Runs a decoded call: common checks, field validation, then the handler. */
 void command_dispatch(struct call *call);
 
-/* Returns the set of enum config_permission that the call requires. */
-unsigned command_permissions(const struct call *call);
+/* Returns the operation that the call's fields select. */
+enum operation command_operation(const struct call *call);
 
 /* Applies the field rules that are deferred until the topic is known. On failure, responds and
  * returns false. */

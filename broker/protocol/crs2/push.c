@@ -88,6 +88,7 @@ static void push_free_when_idle(struct push *push) {
   buffer_release(&push->frame);
   free(push->group);
   free(push->topic);
+  identity_release(push->client_push.identity);
   free(push);
 }
 
@@ -236,7 +237,7 @@ static void push_start_fetching(struct push *push) {
   push_limit_frame(push);
   push->source.epoch_rule = EPOCH_VALIDATE;
   push->source.leader_epoch = topic_leader_epoch(push->source.topic, push->source.partition);
-  fetcher_begin(&push->fetcher, push->client->identity->principal, push->client->identity->address);
+  fetcher_begin(&push->fetcher, push->client_push.identity);
 }
 
 static void push_on_event(struct client_push *client_push, enum push_event event) {
@@ -364,8 +365,9 @@ static void push_begin(struct reading *reading) {
     }
   }
   push = memory_allocate_zeroed(1, sizeof *push);
-  push->client_push =
-      (struct client_push){.permissions = call->request.permissions, .on_event = push_on_event};
+  push->client_push = (struct client_push){.identity = identity_retain(call->request.identity),
+                                           .operation = call->request.operation,
+                                           .on_event = push_on_event};
   push->crs2 = crs2;
   push->client = call->request.client;
   push->header = (struct frame_header){.kind = FRAME_STREAM,

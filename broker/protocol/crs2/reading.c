@@ -157,7 +157,7 @@ static bool has_partition(const struct reading *reading, const struct topic *top
 }
 
 static bool allows(const struct reading *reading, const struct topic *topic) {
-  return access_allows(&reading->call->request, TOPIC_READ_ACCESS, topic);
+  return access_allows_topic(&reading->call->request, topic);
 }
 
 /* Checks each topic in order (checks 13 and 14 of the specification). */

@@ -29,8 +29,7 @@ static enum kafka_error acls_check(const struct kafka_call *call, const char **r
   *reason = "ACLs are unavailable because authentication is disabled";
   if (!users_must_log_in(call->request.front_end->services.users)) return KAFKA_SECURITY_DISABLED;
   *reason = "permission denied: managing ACLs requires the admin permission";
-  return kafka_permits(call, CONFIG_PERMISSION_ADMIN) ? KAFKA_NONE
-                                                      : KAFKA_CLUSTER_AUTHORIZATION_FAILED;
+  return kafka_permits(call) ? KAFKA_NONE : KAFKA_CLUSTER_AUTHORIZATION_FAILED;
 }
 
 static enum kafka_error acls_failure(const struct control_result *result) {

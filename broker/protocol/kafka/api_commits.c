@@ -22,7 +22,7 @@
 #define BEGINS_TRANSACTIONS 5
 
 static enum kafka_error commits_check_group(const struct kafka_call *call, struct slice group) {
-  if (!kafka_may_use_group(call, group, ACL_READ)) return KAFKA_GROUP_AUTHORIZATION_FAILED;
+  if (!access_allows(&call->request, ON_GROUP, group)) return KAFKA_GROUP_AUTHORIZATION_FAILED;
   return kafka_text_is_valid(group) ? KAFKA_NONE : KAFKA_INVALID_GROUP_ID;
 }
 
@@ -142,7 +142,7 @@ static void commit_begin(struct kafka_call *call, bool by_id,
   commit->base.on_done = commit_on_done;
   commit->txn_request = txn_request;
   if (txn_request) commit->base.base.query = commit_in_transaction;
-  kafka_topics_begin(&commit->set, call, USE_READ, request->topics.count);
+  kafka_topics_begin(&commit->set, call, request->topics.count);
   commit->set.on_done = commit_on_topics;
   commit->set.error_if_unavailable = KAFKA_COORDINATOR_NOT_AVAILABLE;
   KAFKA_ARRAY(call, response->topics, offset_commit_response_topics, request->topics.count);
@@ -163,8 +163,9 @@ static void commit_begin(struct kafka_call *call, bool by_id,
                                kafka_text_is_valid(request->group_instance_id))) {
     error = KAFKA_UNKNOWN_MEMBER_ID;
   }
-  if (txn_request && !(kafka_may_use_transaction(call, txn_request->transactional_id, ACL_WRITE) &&
-                       kafka_text_is_valid(txn_request->transactional_id))) {
+  if (txn_request &&
+      !(access_allows(&call->request, ON_TRANSACTIONAL_ID, txn_request->transactional_id) &&
+        kafka_text_is_valid(txn_request->transactional_id))) {
     error = KAFKA_TRANSACTIONAL_ID_AUTHORIZATION_FAILED;
   }
   if (error) {
@@ -284,7 +285,7 @@ static void fetch_offsets_take_all(struct request *base) {
 
 static void fetch_offsets_authorize_all(struct kafka_call *call) {
   struct fetch_offsets *fetch = call->request.state;
-  kafka_topics_begin(&fetch->set, call, USE_READ, fetch->offsets.topic_count);
+  kafka_topics_begin(&fetch->set, call, fetch->offsets.topic_count);
   fetch->set.on_done = fetch_offsets_take_all;
   fetch->set.error_if_unavailable = KAFKA_COORDINATOR_NOT_AVAILABLE;
   for (int32_t t = 0; t < fetch->offsets.topic_count; t++) {
@@ -410,7 +411,7 @@ static void fetch_offsets_next(struct kafka_call *call) {
     out->error_code = (int16_t)commits_check_group(call, wanted->group_id);
     fetch_offsets_list(call, wanted, out);
     if (out->error_code) continue;
-    kafka_topics_begin(&fetch->set, call, USE_READ, wanted->topics.count);
+    kafka_topics_begin(&fetch->set, call, wanted->topics.count);
     fetch->set.on_done = fetch_offsets_on_topics;
     fetch->set.error_if_unavailable = KAFKA_COORDINATOR_NOT_AVAILABLE;
     for (int32_t t = 0; t < wanted->topics.count; t++) {

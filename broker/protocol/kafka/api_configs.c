@@ -135,8 +135,10 @@ static void describe_broker(struct kafka_call *call,
 #define LATEST "latest"
 #define EARLIEST "earliest"
 
-static enum kafka_error check_group(const struct kafka_call *call, struct slice group) {
-  if (!kafka_permits(call, CONFIG_PERMISSION_ADMIN)) return KAFKA_GROUP_AUTHORIZATION_FAILED;
+static enum kafka_error check_group(const struct kafka_call *call, enum operation operation,
+                                    struct slice group) {
+  if (!access_may_on(&call->request, operation, ON_GROUP, group))
+    return KAFKA_GROUP_AUTHORIZATION_FAILED;
   return group.length > 0 && kafka_text_is_valid(group) ? KAFKA_NONE : KAFKA_INVALID_GROUP_ID;
 }
 
@@ -144,7 +146,8 @@ static void describe_group(struct kafka_call *call, const struct control_result 
                            const struct describe_configs_request_resources *resource,
                            struct describe_configs_response_results *result) {
   const char *reason;
-  result->error_code = (int16_t)check_group(call, resource->resource_name);
+  result->error_code =
+      (int16_t)check_group(call, OPERATION_DESCRIBE_GROUP_CONFIGS, resource->resource_name);
   if (!result->error_code && settings->status != CONTROL_OK) {
     result->error_code = (int16_t)kafka_topic_failure(call, settings, &reason);
   }
@@ -172,7 +175,7 @@ static void describe_resource(struct kafka_call *call,
   const char *reason;
   switch (resource->resource_type) {
     case RESOURCE_TOPIC:
-      if (!kafka_permits(call, CONFIG_PERMISSION_ADMIN)) {
+      if (!access_allows(&call->request, ON_TOPIC, resource->resource_name)) {
         result->error_code = KAFKA_TOPIC_AUTHORIZATION_FAILED;
       } else if (!topic_name_is_valid(resource->resource_name)) {
         result->error_code = KAFKA_INVALID_TOPIC;
@@ -183,7 +186,7 @@ static void describe_resource(struct kafka_call *call,
       }
       break;
     case RESOURCE_BROKER:
-      if (kafka_permits(call, CONFIG_PERMISSION_ADMIN)) {
+      if (access_may(&call->request, OPERATION_DESCRIBE_CLUSTER_CONFIGS)) {
         describe_broker(call, resource, result);
       } else {
         result->error_code = KAFKA_CLUSTER_AUTHORIZATION_FAILED;
@@ -325,8 +328,10 @@ static enum kafka_error alter_check(
     struct kafka_call *call, const struct incremental_alter_configs_request_resources *resource,
     const char **reason) {
   bool is_topic = resource->resource_type == RESOURCE_TOPIC;
-  *reason = "permission denied: altering configs requires the admin permission";
-  if (!kafka_permits(call, CONFIG_PERMISSION_ADMIN)) {
+  *reason =
+      "permission denied: altering configs requires the admin permission or an AlterConfigs ACL";
+  if (is_topic ? !access_allows(&call->request, ON_TOPIC, resource->resource_name)
+               : !access_may(&call->request, OPERATION_ALTER_CLUSTER_CONFIGS)) {
     return is_topic ? KAFKA_TOPIC_AUTHORIZATION_FAILED : KAFKA_CLUSTER_AUTHORIZATION_FAILED;
   }
   *reason = "only topic and group configs can be altered; broker configs are set at startup";
@@ -380,11 +385,12 @@ static bool alter_begin_group(struct kafka_call *call,
                               struct incremental_alter_configs_response_responses *row) {
   const struct alter_call *alter = call->request.state;
   enum group_start start = GROUP_START_DEFAULT;
-  enum kafka_error error = check_group(call, resource->resource_name);
+  enum kafka_error error =
+      check_group(call, OPERATION_ALTER_GROUP_CONFIGS, resource->resource_name);
   row->error_message =
-      slice_text(error == KAFKA_INVALID_GROUP_ID
-                     ? "invalid group ID"
-                     : "permission denied: altering configs requires the admin permission");
+      slice_text(error == KAFKA_INVALID_GROUP_ID ? "invalid group ID"
+                                                 : "permission denied: altering configs requires "
+                                                   "the admin permission or an AlterConfigs ACL");
   for (int32_t i = 0; i < resource->configs.count && !error; i++) {
     const struct incremental_alter_configs_request_resources_configs *change =
         &resource->configs.items[i];

@@ -112,7 +112,7 @@ static void credentials_on_rows(struct request *base, const struct control_resul
 void kafka_handle_describe_user_scram_credentials(struct kafka_call *call) {
   const struct describe_user_scram_credentials_request *request = call->body;
   struct describe_user_scram_credentials_response *response = call->response;
-  if (!kafka_permits(call, CONFIG_PERMISSION_ADMIN)) {
+  if (!kafka_permits(call)) {
     response->error_code = KAFKA_CLUSTER_AUTHORIZATION_FAILED;
     kafka_respond(call);
     return;
@@ -250,7 +250,7 @@ void kafka_handle_alter_user_scram_credentials(struct kafka_call *call) {
   count = mentions_merge(mentions, count);
   KAFKA_ARRAY(call, response->results, alter_user_scram_credentials_response_results, count);
   for (int32_t i = 0; i < count; i++) response->results.items[i].user = mentions[i].name;
-  if (!kafka_permits(call, CONFIG_PERMISSION_ADMIN)) {
+  if (!kafka_permits(call)) {
     for (int32_t i = 0; i < count; i++) {
       response->results.items[i].error_code = KAFKA_CLUSTER_AUTHORIZATION_FAILED;
     }

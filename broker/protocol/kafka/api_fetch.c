@@ -344,8 +344,7 @@ static void fetch_read(struct kafka_call *call, const struct fetcher_source *wan
   if (resumes) {
     fetcher_next((struct fetcher *)fetcher);
   } else {
-    fetcher_begin((struct fetcher *)fetcher, call->request.identity->principal,
-                  call->request.identity->address);
+    fetcher_begin((struct fetcher *)fetcher, call->request.identity);
   }
 }
 
@@ -463,7 +462,7 @@ void kafka_handle_fetch(struct kafka_call *call) {
   struct fetch_call *fetch = arena_allocate_zeroed(&call->request.arena, sizeof *fetch);
   call->request.state = fetch;
   call->on_free = fetch_free;
-  kafka_topics_begin(&fetch->set, call, USE_READ, request->topics.count);
+  kafka_topics_begin(&fetch->set, call, request->topics.count);
   fetch->set.on_done = fetch_on_topics;
   fetch->set.error_if_unavailable = fetch_error(call, FETCHER_UNAVAILABLE);
   KAFKA_ARRAY(call, response->responses, fetch_response_responses, request->topics.count);

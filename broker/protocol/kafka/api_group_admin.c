@@ -10,7 +10,7 @@
 #include "protocol/kafka/topics.h"
 
 static enum kafka_error admin_check_group(const struct kafka_call *call, struct slice group) {
-  if (!kafka_may_use_group(call, group, ACL_DELETE)) return KAFKA_GROUP_AUTHORIZATION_FAILED;
+  if (!access_allows(&call->request, ON_GROUP, group)) return KAFKA_GROUP_AUTHORIZATION_FAILED;
   return kafka_text_is_valid(group) ? KAFKA_NONE : KAFKA_INVALID_GROUP_ID;
 }
 
@@ -37,7 +37,6 @@ static void remove_on_done(struct request *request, const struct control_result 
   changes_continue(&call->request);
 }
 
-/* Deleting a group resets its consumers, so it requires read access to the topics it consumes. */
 static void remove_on_checked(struct request *request, const struct access_result *result) {
   struct kafka_call *call = (struct kafka_call *)request;
   struct delete_groups_response *response = call->response;
@@ -61,8 +60,7 @@ static bool remove_begin(struct kafka_call *call, int32_t index) {
   row->group_id = group;
   row->error_code = (int16_t)admin_check_group(call, group);
   if (row->error_code) return false;
-  const struct access_claim claim = {
-      .permissions = CONFIG_PERMISSION_GROUP, .group = group, .concerns_consumed = true};
+  const struct access_claim claim = {.group = group};
   access_check(&call->request, &claim, remove_on_checked);
   return true;
 }
@@ -183,7 +181,7 @@ void kafka_handle_offset_delete(struct kafka_call *call) {
     offset_delete_reject(call, error);
     return;
   }
-  kafka_topics_begin(set, call, USE_READ, request->topics.count);
+  kafka_topics_begin(set, call, request->topics.count);
   set->on_done = offset_delete_on_topics;
   set->error_if_unavailable = KAFKA_COORDINATOR_NOT_AVAILABLE;
   KAFKA_ARRAY(call, response->topics, offset_delete_response_topics, request->topics.count);

@@ -44,7 +44,7 @@ static void list_on_rows(struct request *base, const struct control_result *resu
     struct slice type = slice_text(is_share ? "share" : "classic");
     if (!list_passes(request->states_filter.items, request->states_filter.count, view->state) ||
         !list_passes(request->types_filter.items, request->types_filter.count, type) ||
-        !kafka_may_use_group(call, view->name, ACL_DESCRIBE)) {
+        !access_allows(&call->request, ON_GROUP, view->name)) {
       continue;
     }
     struct list_groups_response_groups *group = &response->groups.items[count++];
@@ -59,7 +59,7 @@ static void list_on_rows(struct request *base, const struct control_result *resu
 
 void kafka_handle_list_groups(struct kafka_call *call) {
   struct list_groups_response *response = call->response;
-  if (!kafka_permits(call, CONFIG_PERMISSION_GROUP)) {
+  if (!kafka_permits(call)) {
     response->error_code = KAFKA_CLUSTER_AUTHORIZATION_FAILED;
     kafka_respond(call);
     return;
@@ -150,13 +150,14 @@ static void describe_on_rows(struct request *base, const struct control_result *
       group->error_code = (int16_t)kafka_group_failure(result);
     }
     if (request->include_authorized_operations) {
-      group->authorized_operations = kafka_group_operations(call);
+      group->authorized_operations = kafka_group_operations(call, group->group_id);
     }
   }
   kafka_respond(call);
 }
 
-void kafka_handle_describe_groups(struct kafka_call *call) {
+static void describe_on_loaded(struct request *base) {
+  struct kafka_call *call = (struct kafka_call *)base;
   const struct describe_groups_request *request = call->body;
   struct describe_groups_response *response = call->response;
   struct name_list names = name_list_create(&call->request.arena, request->groups.count);
@@ -164,13 +165,19 @@ void kafka_handle_describe_groups(struct kafka_call *call) {
   for (int32_t i = 0; i < request->groups.count; i++) {
     struct describe_groups_response_groups *group = &response->groups.items[i];
     group->group_id = request->groups.items[i];
-    if (!kafka_may_use_group(call, group->group_id, ACL_DESCRIBE)) {
-      group->error_code = KAFKA_GROUP_AUTHORIZATION_FAILED;
-    } else if (!kafka_text_is_valid(group->group_id)) {
+    group->error_code = (int16_t)kafka_authorize_group(call, group->group_id);
+    if (group->error_code) continue;
+    if (!kafka_text_is_valid(group->group_id)) {
       group->error_code = KAFKA_INVALID_GROUP_ID;
     } else {
       names.items[names.count++] = group->group_id;
     }
   }
   group_views_describe(&call->request, names, describe_on_rows);
+}
+
+void kafka_handle_describe_groups(struct kafka_call *call) {
+  const struct describe_groups_request *request = call->body;
+  const struct name_list groups = name_list_of(request->groups.items, request->groups.count);
+  access_load_groups(&call->request, &groups, describe_on_loaded);
 }

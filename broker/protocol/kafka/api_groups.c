@@ -44,7 +44,8 @@ enum kafka_error kafka_group_failure(const struct control_result *result) {
 /* Validation common to all group requests. */
 static enum kafka_error group_check(const struct kafka_call *call, struct slice group,
                                     struct slice member, struct slice instance) {
-  if (!kafka_may_use_group(call, group, ACL_READ)) return KAFKA_GROUP_AUTHORIZATION_FAILED;
+  enum kafka_error denial = kafka_authorize_group(call, group);
+  if (denial) return denial;
   if (group.length == 0 || !kafka_text_is_valid(group)) return KAFKA_INVALID_GROUP_ID;
   if (!kafka_text_is_valid(member) || !kafka_text_is_valid(instance)) {
     return KAFKA_UNKNOWN_MEMBER_ID;
@@ -120,7 +121,8 @@ static enum kafka_error join_check(const struct kafka_call *call) {
   return kafka_text_is_valid(call->request.client_id) ? KAFKA_NONE : KAFKA_INVALID_REQUEST;
 }
 
-void kafka_handle_join_group(struct kafka_call *call) {
+static void join_on_loaded(struct request *base) {
+  struct kafka_call *call = (struct kafka_call *)base;
   const struct join_group_request *request = call->body;
   enum kafka_error error = join_check(call);
   if (error) {
@@ -152,6 +154,12 @@ void kafka_handle_join_group(struct kafka_call *call) {
     join_note_topics(call, join, request->protocols.items[0].metadata);
   }
   classic_group_join(&call->request, join);
+}
+
+void kafka_handle_join_group(struct kafka_call *call) {
+  const struct join_group_request *request = call->body;
+  struct slice group = request->group_id;
+  access_load_groups(&call->request, &(struct name_list){&group, 1}, join_on_loaded);
 }
 
 /* ------------------------------------------------------------------ SyncGroup */
@@ -250,7 +258,8 @@ static void leave_on_done(struct request *base, enum classic_status status,
   kafka_respond(call);
 }
 
-void kafka_handle_leave_group(struct kafka_call *call) {
+static void leave_on_loaded(struct request *base) {
+  struct kafka_call *call = (struct kafka_call *)base;
   const struct leave_group_request *request = call->body;
   struct leave_group_response *response = call->response;
   enum kafka_error error =
@@ -270,4 +279,10 @@ void kafka_handle_leave_group(struct kafka_call *call) {
   } else {
     classic_group_leave(&call->request, request->group_id, members, count, leave_on_done);
   }
+}
+
+void kafka_handle_leave_group(struct kafka_call *call) {
+  const struct leave_group_request *request = call->body;
+  struct slice group = request->group_id;
+  access_load_groups(&call->request, &(struct name_list){&group, 1}, leave_on_loaded);
 }

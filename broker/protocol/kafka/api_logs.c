@@ -86,7 +86,7 @@ void kafka_handle_delete_records(struct kafka_call *call) {
   struct trim_call *trim = arena_allocate_zeroed(&call->request.arena, sizeof *trim);
   call->request.state = trim;
   call->on_free = trim_free;
-  kafka_topics_begin(&trim->set, call, USE_CHANGE, request->topics.count);
+  kafka_topics_begin(&trim->set, call, request->topics.count);
   trim->set.on_done = trim_on_topics;
   trim->set.error_if_unavailable = KAFKA_REQUEST_TIMED_OUT;
   unsigned capacity = 0;
@@ -171,7 +171,7 @@ static void sizes_on_rows(struct request *base, const struct control_result *res
 void kafka_handle_describe_log_dirs(struct kafka_call *call) {
   const struct describe_log_dirs_request *request = call->body;
   struct describe_log_dirs_response *response = call->response;
-  if (!kafka_permits(call, CONFIG_PERMISSION_ADMIN)) {
+  if (!kafka_permits(call)) {
     response->error_code = KAFKA_CLUSTER_AUTHORIZATION_FAILED;
     kafka_respond(call);
     return;

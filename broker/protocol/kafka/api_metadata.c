@@ -88,7 +88,7 @@ static void metadata_on_list(struct request *request, const struct control_resul
     return;
   }
   struct listed_topics topics = topic_definitions_listed(request, result, NULL, slice_of(NULL, 0));
-  kafka_topics_begin(&metadata->set, call, USE_SEE, (int32_t)topics.count);
+  kafka_topics_begin(&metadata->set, call, (int32_t)topics.count);
   for (size_t i = 0; i < topics.count; i++) {
     struct topic_set_item *item = &metadata->set.items[i];
     item->topic = topics.items[i];
@@ -102,8 +102,9 @@ static void metadata_on_list(struct request *request, const struct control_resul
       item->topic = topic_retain(known);
     }
     item->name = slice_text(item->topic->name);
-    item->error =
-        kafka_may(call, USE_SEE, item->topic) ? KAFKA_NONE : KAFKA_TOPIC_AUTHORIZATION_FAILED;
+    item->error = access_allows_topic(&call->request, item->topic)
+                      ? KAFKA_NONE
+                      : KAFKA_TOPIC_AUTHORIZATION_FAILED;
   }
   free(topics.items);
   metadata_respond(&call->request);
@@ -138,7 +139,7 @@ void kafka_handle_metadata(struct kafka_call *call) {
     topic_admin_list(&call->request, metadata_on_list);
     return;
   }
-  kafka_topics_begin(&metadata->set, call, USE_SEE, count);
+  kafka_topics_begin(&metadata->set, call, count);
   for (int32_t i = 0; i < count; i++) {
     const struct metadata_request_topics *topic = &request->topics.items[i];
     struct topic_set_item *item = &metadata->set.items[i];
@@ -192,6 +193,17 @@ static void find_one(struct kafka_call *call, const struct broker_list *cluster,
     row->error_code = KAFKA_INVALID_REQUEST;
     row->error_message = slice_text(arena_format(
         &call->request.arena, "unsupported coordinator key type %d", request->key_type));
+    row->node_id = row->port = -1;
+    return;
+  }
+  if (request->key_type == COORDINATOR_OF_GROUP && !access_allows(&call->request, ON_GROUP, key)) {
+    row->error_code = KAFKA_GROUP_AUTHORIZATION_FAILED;
+  } else if (request->key_type == COORDINATOR_OF_TRANSACTION &&
+             !access_may_on(&call->request, OPERATION_DESCRIBE_TRANSACTION, ON_TRANSACTIONAL_ID,
+                            key)) {
+    row->error_code = KAFKA_TRANSACTIONAL_ID_AUTHORIZATION_FAILED;
+  }
+  if (row->error_code) {
     row->node_id = row->port = -1;
     return;
   }

@@ -47,7 +47,7 @@ static struct offsets_call *offsets_begin(struct kafka_call *call, int32_t topic
   struct offsets_call *offsets = arena_allocate_zeroed(&call->request.arena, sizeof *offsets);
   call->request.state = offsets;
   call->on_free = offsets_free;
-  kafka_topics_begin(&offsets->set, call, USE_READ, topics);
+  kafka_topics_begin(&offsets->set, call, topics);
   offsets->set.on_done = on_topics;
   offsets->since = since;
   offsets->set.error_if_unavailable = offsets_unavailable_error(call);

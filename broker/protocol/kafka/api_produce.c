@@ -181,7 +181,7 @@ static enum produce_verdict produce_check(struct produce *produce, const struct 
   struct kafka_call *call = part->of->call;
   enum kafka_error error = KAFKA_NONE;
   const char *reason = NULL;
-  if (!kafka_may(call, USE_WRITE, topic)) {
+  if (!access_allows_topic(&call->request, topic)) {
     error = KAFKA_TOPIC_AUTHORIZATION_FAILED;
     reason = arena_format(&call->request.arena, "permission denied to write to topic \"%s\"",
                           topic->name);
@@ -398,7 +398,8 @@ static enum kafka_error produce_validate_batch(struct produced *part, const stru
   if (!(part->batch.attributes & RECORD_BATCH_TRANSACTIONAL)) return KAFKA_NONE;
   if (request->transactional_id.length == 0 || !kafka_text_is_valid(request->transactional_id)) {
     *reason = "transactional batch requires a valid transactional ID";
-  } else if (!kafka_may_use_transaction(call, request->transactional_id, ACL_WRITE)) {
+  } else if (!access_may_on(&call->request, OPERATION_PRODUCE_IN_TRANSACTION, ON_TRANSACTIONAL_ID,
+                            request->transactional_id)) {
     *reason = arena_format(&call->request.arena, "permission denied for transactional ID \"%.*s\"",
                            SLICE_PRINT(request->transactional_id));
   } else {
@@ -525,7 +526,7 @@ void kafka_handle_produce(struct kafka_call *call) {
   if (request->timeout_ms > 0 && limit_us < call->request.deadline_us)
     call->request.deadline_us = limit_us;
   int32_t count = request->topic_data.count;
-  kafka_topics_begin(&produce->set, call, USE_WRITE, count);
+  kafka_topics_begin(&produce->set, call, count);
   produce->set.on_done = produce_on_topics;
   produce->set.error_if_unavailable = produce_error(call, APPEND_UNAVAILABLE);
   KAFKA_ARRAY(call, response->responses, produce_response_responses, count);

@@ -98,7 +98,7 @@ static void quotas_on_rows(struct request *base, const struct control_result *re
 
 void kafka_handle_describe_client_quotas(struct kafka_call *call) {
   struct describe_client_quotas_response *response = call->response;
-  if (kafka_permits(call, CONFIG_PERMISSION_ADMIN)) {
+  if (kafka_permits(call)) {
     client_quotas_list(&call->request, quotas_on_rows);
     return;
   }
@@ -192,7 +192,7 @@ static bool quota_begin(struct kafka_call *call, int32_t index) {
     row->entity.items[i].entity_type = entry->entity.items[i].entity_type;
     row->entity.items[i].entity_name = entry->entity.items[i].entity_name;
   }
-  if (!kafka_permits(call, CONFIG_PERMISSION_ADMIN)) {
+  if (!kafka_permits(call)) {
     quota_reject(row, KAFKA_CLUSTER_AUTHORIZATION_FAILED,
                  "permission denied: altering quotas requires the admin permission");
     return false;

@@ -222,7 +222,7 @@ static void share_find_topics(struct kafka_call *call) {
     struct message_uuid *id = &share->parts[i].base.topic_id;
     if (count == 0 || memcmp(ids[count - 1], id, sizeof *id) != 0) ids[count++] = id;
   }
-  kafka_topics_begin(&share->set, call, USE_READ, count);
+  kafka_topics_begin(&share->set, call, count);
   share->set.error_if_unavailable = KAFKA_STORAGE_ERROR;
   share->set.on_done = share_on_topics;
   for (int32_t i = 0; i < count; i++) share->set.items[i].id = ids[i];

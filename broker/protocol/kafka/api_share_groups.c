@@ -26,7 +26,7 @@ static struct share_group_call *share_group_begin(struct kafka_call *call) {
 
 enum kafka_error kafka_check_share_member(const struct kafka_call *call, struct slice group,
                                           struct slice member) {
-  if (!kafka_may_use_group(call, group, ACL_READ)) return KAFKA_GROUP_AUTHORIZATION_FAILED;
+  if (!access_allows(&call->request, ON_GROUP, group)) return KAFKA_GROUP_AUTHORIZATION_FAILED;
   return group.length == 0 || member.length == 0 || !kafka_text_is_valid(group) ||
                  !kafka_text_is_valid(member)
              ? KAFKA_INVALID_REQUEST
@@ -95,7 +95,7 @@ static void heartbeat_find_topics(struct kafka_call *call, const struct slice *n
                                   void (*on_done)(struct request *request)) {
   struct topic_set *set = &((struct share_group_call *)call->request.state)->set;
   topic_set_release(set);
-  kafka_topics_begin(set, call, USE_READ, count);
+  kafka_topics_begin(set, call, count);
   set->on_done = on_done;
   for (int32_t i = 0; i < count; i++) set->items[i].name = names[i];
   topic_set_find(set);
@@ -178,7 +178,7 @@ static const char *heartbeat_check_fields(struct kafka_call *call) {
 
 static enum kafka_error heartbeat_check(struct kafka_call *call, const char **reason) {
   const struct share_group_heartbeat_request *request = call->body;
-  if (!kafka_may_use_group(call, request->group_id, ACL_READ)) {
+  if (!access_allows(&call->request, ON_GROUP, request->group_id)) {
     *reason = arena_format(&call->request.arena, "permission denied for share group \"%.*s\"",
                            SLICE_PRINT(heartbeat_quote(request->group_id)));
     return KAFKA_GROUP_AUTHORIZATION_FAILED;
@@ -283,13 +283,14 @@ static void describe_on_rows(struct request *request, const struct control_resul
   }
   struct share_group_call *own = share_group_begin(call);
   own->groups = share_groups_decode(request, result);
-  kafka_topics_begin(&own->set, call, USE_SEE, own->groups->topic_count);
+  kafka_topics_begin(&own->set, call, own->groups->topic_count);
   own->set.on_done = describe_on_topics;
   for (unsigned i = 0; i < own->set.count; i++) own->set.items[i].name = own->groups->topics[i];
   topic_set_find(&own->set);
 }
 
-void kafka_handle_share_group_describe(struct kafka_call *call) {
+static void describe_on_loaded(struct request *base) {
+  struct kafka_call *call = (struct kafka_call *)base;
   const struct share_group_describe_request *request = call->body;
   struct share_group_describe_response *response = call->response;
   struct name_list names = name_list_create(&call->request.arena, request->group_ids.count);
@@ -299,15 +300,21 @@ void kafka_handle_share_group_describe(struct kafka_call *call) {
     struct share_group_describe_response_groups *group = &response->groups.items[i];
     group->group_id = request->group_ids.items[i];
     if (request->include_authorized_operations) {
-      group->authorized_operations = kafka_group_operations(call);
+      group->authorized_operations = kafka_group_operations(call, group->group_id);
     }
-    if (!kafka_may_use_group(call, group->group_id, ACL_DESCRIBE)) {
-      group->error_code = KAFKA_GROUP_AUTHORIZATION_FAILED;
-    } else if (group->group_id.length == 0 || !kafka_text_is_valid(group->group_id)) {
+    group->error_code = (int16_t)kafka_authorize_group(call, group->group_id);
+    if (group->error_code) continue;
+    if (group->group_id.length == 0 || !kafka_text_is_valid(group->group_id)) {
       group->error_code = KAFKA_INVALID_GROUP_ID;
     } else {
       names.items[names.count++] = group->group_id;
     }
   }
   share_groups_describe(&call->request, names, describe_on_rows);
+}
+
+void kafka_handle_share_group_describe(struct kafka_call *call) {
+  const struct share_group_describe_request *request = call->body;
+  const struct name_list groups = name_list_of(request->group_ids.items, request->group_ids.count);
+  access_load_groups(&call->request, &groups, describe_on_loaded);
 }

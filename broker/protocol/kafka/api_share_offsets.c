@@ -20,9 +20,8 @@ static enum kafka_error offsets_error(enum share_offset_status status) {
   return errors[status];
 }
 
-static enum kafka_error offsets_check_group(const struct kafka_call *call, struct slice group,
-                                            enum acl_operation operation) {
-  if (!kafka_may_use_group(call, group, operation)) return KAFKA_GROUP_AUTHORIZATION_FAILED;
+static enum kafka_error offsets_check_group(const struct kafka_call *call, struct slice group) {
+  if (!access_allows(&call->request, ON_GROUP, group)) return KAFKA_GROUP_AUTHORIZATION_FAILED;
   return group.length > 0 && kafka_text_is_valid(group) ? KAFKA_NONE : KAFKA_INVALID_GROUP_ID;
 }
 
@@ -104,10 +103,9 @@ static bool describe_begin(struct kafka_call *call, int32_t index) {
   struct describe_share_group_offsets_response *response = call->response;
   offsets_group *group = &response->groups.items[index];
   if (group->error_code) return false;
-  group->error_code = (int16_t)offsets_check_group(call, group->group_id, ACL_DESCRIBE);
+  group->error_code = (int16_t)offsets_check_group(call, group->group_id);
   if (group->error_code) return false;
-  const struct access_claim claim = {
-      .permissions = CONFIG_PERMISSION_GROUP, .group = group->group_id, .concerns_consumed = true};
+  const struct access_claim claim = {.group = group->group_id};
   access_check(&call->request, &claim, describe_on_checked);
   return true;
 }
@@ -155,7 +153,7 @@ static struct topic_set *offsets_begin_topics(struct kafka_call *call, int32_t c
   struct topic_set *set = arena_allocate_zeroed(&call->request.arena, sizeof *set);
   call->request.state = set;
   call->on_free = offsets_free;
-  kafka_topics_begin(set, call, USE_READ, count);
+  kafka_topics_begin(set, call, count);
   set->on_done = on_done;
   set->error_if_unavailable = KAFKA_COORDINATOR_NOT_AVAILABLE;
   return set;
@@ -210,7 +208,7 @@ static void alter_on_topics(struct request *base) {
 void kafka_handle_alter_share_group_offsets(struct kafka_call *call) {
   const struct alter_share_group_offsets_request *request = call->body;
   struct alter_share_group_offsets_response *response = call->response;
-  response->error_code = (int16_t)offsets_check_group(call, request->group_id, ACL_READ);
+  response->error_code = (int16_t)offsets_check_group(call, request->group_id);
   if (response->error_code) {
     kafka_respond(call);
     return;
@@ -265,7 +263,7 @@ static void delete_on_topics(struct request *base) {
 void kafka_handle_delete_share_group_offsets(struct kafka_call *call) {
   const struct delete_share_group_offsets_request *request = call->body;
   struct delete_share_group_offsets_response *response = call->response;
-  response->error_code = (int16_t)offsets_check_group(call, request->group_id, ACL_DELETE);
+  response->error_code = (int16_t)offsets_check_group(call, request->group_id);
   if (response->error_code) {
     kafka_respond(call);
     return;

@@ -124,8 +124,9 @@ static enum kafka_error create_check(struct kafka_call *call, const struct wante
   const struct create_topics_request *request = call->body;
   const struct create_topics_request_topics *topic = &request->topics.items[wanted->index];
   bool is_assigned = topic->assignments.count > 0;
-  *reason = "permission denied: creating topics requires the admin permission";
-  if (!kafka_permits(call, CONFIG_PERMISSION_ADMIN)) return KAFKA_TOPIC_AUTHORIZATION_FAILED;
+  *reason = "permission denied: creating topics requires the admin permission or a Create ACL";
+  if (!access_allows(&call->request, ON_TOPIC, topic->name))
+    return KAFKA_TOPIC_AUTHORIZATION_FAILED;
   if (wanted->is_named_twice) {
     *reason = arena_format(&call->request.arena, "duplicate topic \"%.*s\" in request",
                            SLICE_PRINT(topic->name));
@@ -241,7 +242,7 @@ void kafka_handle_delete_topics(struct kafka_call *call) {
   struct topic_changes *changes = changes_create(call, sizeof *changes, count, delete_begin);
   call->on_free = changes_free;
   KAFKA_ARRAY(call, response->responses, delete_topics_response_responses, count);
-  kafka_topics_begin(&changes->set, call, USE_CHANGE, count);
+  kafka_topics_begin(&changes->set, call, count);
   changes->set.on_done = changes_continue;
   changes->set.error_if_unavailable = KAFKA_REQUEST_TIMED_OUT;
   static const struct message_uuid none;
@@ -273,7 +274,7 @@ static bool partitions_begin(struct kafka_call *call, int32_t index) {
   const struct create_partitions_request_topics *topic = &request->topics.items[index];
   struct create_partitions_response_results *row = &response->results.items[index];
   row->name = topic->name;
-  if (!kafka_permits(call, CONFIG_PERMISSION_ADMIN)) {
+  if (!access_allows(&call->request, ON_TOPIC, topic->name)) {
     row->error_code = KAFKA_TOPIC_AUTHORIZATION_FAILED;
   } else if (!topic_name_is_valid(topic->name)) {
     row->error_code = KAFKA_INVALID_TOPIC;

@@ -55,7 +55,7 @@ static void list_on_rows(struct request *base, const struct control_result *resu
   response->transaction_states.count = 0;
   for (size_t i = 0; i < listings.count; i++) {
     const struct txn_listing *txn = &listings.items[i];
-    if (!kafka_may_use_transaction(call, txn->id, ACL_DESCRIBE)) continue;
+    if (!access_allows(&call->request, ON_TRANSACTIONAL_ID, txn->id)) continue;
     struct list_transactions_response_transaction_states *out =
         &response->transaction_states.items[response->transaction_states.count++];
     out->transactional_id = txn->id;
@@ -94,7 +94,7 @@ void kafka_handle_list_transactions(struct kafka_call *call) {
   const struct list_transactions_request *request = call->body;
   struct list_transactions_response *response = call->response;
   struct slice pattern = request->transactional_id_pattern;
-  if (!kafka_permits(call, CONFIG_PERMISSION_TRANSACTION)) {
+  if (!kafka_permits(call)) {
     response->error_code = KAFKA_CLUSTER_AUTHORIZATION_FAILED;
   } else if (!kafka_text_is_valid(pattern)) {
     response->error_code = KAFKA_INVALID_REGULAR_EXPRESSION;
@@ -181,7 +181,7 @@ void kafka_handle_describe_transactions(struct kafka_call *call) {
   for (int32_t i = 0; i < count; i++) {
     struct slice id = request->transactional_ids.items[i];
     response->transaction_states.items[i].transactional_id = id;
-    if (!kafka_may_use_transaction(call, id, ACL_DESCRIBE)) {
+    if (!access_allows(&call->request, ON_TRANSACTIONAL_ID, id)) {
       response->transaction_states.items[i].error_code =
           KAFKA_TRANSACTIONAL_ID_AUTHORIZATION_FAILED;
     } else {
@@ -263,7 +263,7 @@ void kafka_handle_describe_producers(struct kafka_call *call) {
   size_t capacity = 0;
   call->request.state = producers;
   call->on_free = producers_free;
-  kafka_topics_begin(&producers->set, call, USE_READ, request->topics.count);
+  kafka_topics_begin(&producers->set, call, request->topics.count);
   producers->set.on_done = producers_on_topics;
   KAFKA_ARRAY(call, response->topics, describe_producers_response_topics, request->topics.count);
   for (int32_t t = 0; t < request->topics.count; t++) {

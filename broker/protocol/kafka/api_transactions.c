@@ -61,7 +61,7 @@ enum kafka_error kafka_transaction_error(const struct kafka_call *call,
 
 /* Validation common to all requests with a transactional ID. */
 static enum kafka_error transaction_check(const struct kafka_call *call, struct slice id) {
-  if (!kafka_may_use_transaction(call, id, ACL_WRITE)) {
+  if (!access_allows(&call->request, ON_TRANSACTIONAL_ID, id)) {
     return KAFKA_TRANSACTIONAL_ID_AUTHORIZATION_FAILED;
   }
   return id.length > 0 && kafka_text_is_valid(id) ? KAFKA_NONE : KAFKA_INVALID_REQUEST;
@@ -80,7 +80,7 @@ static void init_respond(struct kafka_call *call, enum kafka_error error, int64_
 
 /* An idempotent producer without a transactional ID only needs a unique producer ID. */
 static void init_number(struct kafka_call *call) {
-  if (!kafka_permits(call, CONFIG_PERMISSION_TOPIC_WRITE)) {
+  if (!access_may(&call->request, OPERATION_INIT_PRODUCER)) {
     init_respond(call, KAFKA_CLUSTER_AUTHORIZATION_FAILED, -1, -1);
     return;
   }
@@ -188,7 +188,7 @@ void kafka_handle_add_partitions_to_txn(struct kafka_call *call) {
   int32_t count = request->v3_and_below_topics.count;
   call->request.state = set;
   call->on_free = add_partitions_free;
-  kafka_topics_begin(set, call, USE_WRITE, count);
+  kafka_topics_begin(set, call, count);
   set->on_done = add_partitions_on_topics;
   set->error_if_unavailable = KAFKA_COORDINATOR_NOT_AVAILABLE;
   KAFKA_ARRAY(call, response->results_by_topic_v3_and_below,
@@ -230,7 +230,7 @@ static void add_offsets_on_begun(struct request *base, const struct control_resu
 void kafka_handle_add_offsets_to_txn(struct kafka_call *call) {
   const struct add_offsets_to_txn_request *request = call->body;
   enum kafka_error error = transaction_check(call, request->transactional_id);
-  if (error == KAFKA_NONE && !kafka_may_use_group(call, request->group_id, ACL_READ)) {
+  if (error == KAFKA_NONE && !access_allows(&call->request, ON_GROUP, request->group_id)) {
     error = KAFKA_GROUP_AUTHORIZATION_FAILED;
   }
   if (error) {

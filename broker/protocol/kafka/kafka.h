@@ -19,9 +19,9 @@ struct kafka_api {
   int16_t key;
   const char *name;
   const struct message_layout *request, *response;
-  /* A set of enum config_permission. A waiting request is cancelled when the user loses one of
-   * them. Authorization itself is done by the handler, per resource (protocol/kafka/rights.h). */
-  unsigned permissions;
+  /* The main operation, then any others that the request can contain. Kafka reports errors per
+   * resource, so the handler passes each resource to server/access.h. */
+  enum operation operations[1 + MAX_OTHER_OPERATIONS];
   enum request_order order;
   void (*handle)(struct kafka_call *call);
 };

@@ -2,48 +2,65 @@
 
 #include "protocol/kafka/kafka.h"
 
-/* Bit positions are Kafka's AclOperation codes. */
-enum operation {
-  CAN_READ = 1 << 3,
-  CAN_WRITE = 1 << 4,
-  CAN_CREATE = 1 << 5,
-  CAN_DELETE = 1 << 6,
-  CAN_ALTER = 1 << 7,
-  CAN_DESCRIBE = 1 << 8,
-  CAN_ACT_FOR_THE_CLUSTER = 1 << 9,
-  CAN_DESCRIBE_CONFIGS = 1 << 10,
-  CAN_ALTER_CONFIGS = 1 << 11,
-  CAN_WRITE_IDEMPOTENTLY = 1 << 12,
-};
-
-int32_t kafka_topic_operations(const struct kafka_call *call, const struct topic *topic) {
-  int32_t operations = 0;
-  size_t refusals = call->request.refusals->length;
-  if (kafka_may(call, USE_READ, topic)) operations |= CAN_READ | CAN_DESCRIBE;
-  if (kafka_may(call, USE_WRITE, topic)) operations |= CAN_WRITE | CAN_DESCRIBE;
-  if (kafka_may(call, USE_CHANGE, topic)) {
-    operations |= CAN_CREATE | CAN_DELETE | CAN_ALTER | CAN_DESCRIBE | CAN_DESCRIBE_CONFIGS |
-                  CAN_ALTER_CONFIGS;
+enum kafka_error kafka_authorize_group(const struct kafka_call *call, struct slice group) {
+  switch (access_check_group(&call->request, group)) {
+    case ACCESS_GRANTED:
+      return KAFKA_NONE;
+    case ACCESS_UNDECIDED:
+      return KAFKA_COORDINATOR_NOT_AVAILABLE;
+    default:
+      return KAFKA_GROUP_AUTHORIZATION_FAILED;
   }
-  buffer_cut(call->request.refusals, refusals); /* the client has attempted none of these */
-  return operations;
 }
 
-int32_t kafka_group_operations(const struct kafka_call *call) {
-  int32_t operations = 0;
-  if (kafka_permits(call, CONFIG_PERMISSION_GROUP)) operations |= CAN_READ | CAN_DESCRIBE;
-  if (kafka_permits(call, CONFIG_PERMISSION_ADMIN)) {
-    operations |= CAN_DELETE | CAN_DESCRIBE | CAN_DESCRIBE_CONFIGS | CAN_ALTER_CONFIGS;
+/* The bit position is Kafka's AclOperation code, which starts with All at 2. */
+static int32_t bit_of(enum acl_operation operation) {
+  return 1 << (operation + 2);
+}
+
+/* An ACL operation is reported if an operation that needs it is allowed. */
+static int32_t list_operations(const struct kafka_call *call, enum resource resource,
+                               struct slice name, const struct topic *topic,
+                               const enum operation *candidates) {
+  int32_t bits = 0;
+  for (; *candidates != OPERATION_UNSET; candidates++) {
+    bool is_allowed = topic ? access_may_on_topic(&call->request, *candidates, topic)
+                            : access_may_on(&call->request, *candidates, resource, name);
+    if (is_allowed) bits |= bit_of(operations[*candidates].on[resource].acl);
   }
-  return operations;
+  return bits;
+}
+
+int32_t kafka_topic_operations(const struct kafka_call *call, const struct topic *topic) {
+  static const enum operation candidates[] = {OPERATION_FETCH,
+                                              OPERATION_PRODUCE,
+                                              OPERATION_CREATE_TOPIC,
+                                              OPERATION_DELETE_TOPIC,
+                                              OPERATION_ADD_PARTITIONS,
+                                              OPERATION_DESCRIBE_TOPIC,
+                                              OPERATION_DESCRIBE_TOPIC_CONFIGS,
+                                              OPERATION_ALTER_TOPIC_CONFIGS,
+                                              OPERATION_UNSET};
+  return list_operations(call, ON_TOPIC, slice_text(topic->name), topic, candidates);
+}
+
+int32_t kafka_group_operations(const struct kafka_call *call, struct slice group) {
+  static const enum operation candidates[] = {
+      OPERATION_JOIN_GROUP,          OPERATION_DELETE_GROUP,
+      OPERATION_DESCRIBE_GROUP,      OPERATION_DESCRIBE_GROUP_CONFIGS,
+      OPERATION_ALTER_GROUP_CONFIGS, OPERATION_UNSET};
+  return list_operations(call, ON_GROUP, group, NULL, candidates);
 }
 
 int32_t kafka_cluster_operations(const struct kafka_call *call) {
-  int32_t operations = CAN_DESCRIBE;
-  if (kafka_permits(call, CONFIG_PERMISSION_TOPIC_WRITE)) operations |= CAN_WRITE_IDEMPOTENTLY;
-  if (kafka_permits(call, CONFIG_PERMISSION_ADMIN)) {
-    operations |=
-        CAN_CREATE | CAN_ALTER | CAN_ACT_FOR_THE_CLUSTER | CAN_DESCRIBE_CONFIGS | CAN_ALTER_CONFIGS;
-  }
-  return operations;
+  static const enum operation candidates[] = {
+      OPERATION_INIT_PRODUCER,         OPERATION_DESCRIBE_CLUSTER,
+      OPERATION_ALTER_CLUSTER,         OPERATION_DESCRIBE_CLUSTER_CONFIGS,
+      OPERATION_ALTER_CLUSTER_CONFIGS, OPERATION_UNSET};
+  const struct slice none = slice_of(NULL, 0);
+  int32_t bits = list_operations(call, ON_CLUSTER, none, NULL, candidates);
+  if (access_may_on(&call->request, OPERATION_CREATE_TOPIC, ON_TOPIC, none))
+    bits |= bit_of(ACL_CREATE);
+  if (access_may(&call->request, OPERATION_ADMINISTER)) bits |= bit_of(ACL_CLUSTER_ACTION);
+  return bits;
 }

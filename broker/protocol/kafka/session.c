@@ -157,7 +157,7 @@ static void kafka_begin(struct client *base) {
     kafka_disconnect(call, request_limit_message(&call->request));
     return;
   }
-  call->request.permissions = call->api->permissions;
+  call->request.operation = call->api->operations[0];
   call->response = message_allocate(&call->request.arena, call->api->response, 1);
   call->api->handle(call);
 }

@@ -44,13 +44,12 @@ static int kafka_creation_error(struct request *request, const struct control_re
   return kafka_topic_failure((struct kafka_call *)request, result, &reason);
 }
 
-void kafka_topics_begin(struct topic_set *set, struct kafka_call *call, enum topic_use use,
-                        int32_t count) {
+void kafka_topics_begin(struct topic_set *set, struct kafka_call *call, int32_t count) {
   static const struct topic_set_errors errors = {.invalid_name = KAFKA_INVALID_TOPIC,
                                                  .unknown = KAFKA_UNKNOWN_TOPIC_OR_PARTITION,
                                                  .unknown_id = KAFKA_UNKNOWN_TOPIC_ID,
                                                  .denied = KAFKA_TOPIC_AUTHORIZATION_FAILED,
                                                  .unavailable = KAFKA_LEADER_NOT_AVAILABLE,
                                                  .of_creation = kafka_creation_error};
-  topic_set_begin(set, &call->request, &errors, use, count);
+  topic_set_begin(set, &call->request, &errors, count);
 }

@@ -9,8 +9,7 @@ struct control_result;
 struct kafka_call;
 
 /* Calls topic_set_begin() with Kafka's error codes. */
-void kafka_topics_begin(struct topic_set *set, struct kafka_call *call, enum topic_use use,
-                        int32_t count);
+void kafka_topics_begin(struct topic_set *set, struct kafka_call *call, int32_t count);
 
 /* Maps a rejected or failed topic change to an error code. `*reason` receives a message for the
  * client, valid for the lifetime of the call. */

@@ -27,7 +27,7 @@ static void elect_on_topics(struct request *base) {
 
 void srwv_handle_elect_leader(struct srwv_call *call) {
   const struct srwv_elect_leader_request *request = call->body;
-  srwv_begin_topics(call, USE_CHANGE, request->partitions.count);
+  srwv_begin_topics(call, request->partitions.count);
   for (unsigned i = 0; i < call->topics.count; i++) {
     struct slice name = request->partitions.items[i].topic;
     call->topics.items[i].name = name;

@@ -51,7 +51,7 @@ void srwv_handle_get_metadata(struct srwv_call *call) {
     srwv_list_topics(call, metadata_respond);
     return;
   }
-  srwv_begin_topics(call, USE_SEE, request->topics.count);
+  srwv_begin_topics(call, request->topics.count);
   for (int32_t i = 0; i < request->topics.count; i++) {
     call->topics.items[i].name = request->topics.items[i];
   }
@@ -64,6 +64,7 @@ void srwv_handle_get_metadata(struct srwv_call *call) {
 void srwv_handle_find_coordinator(struct srwv_call *call) {
   const struct srwv_find_coordinator_request *request = call->body;
   struct srwv_find_coordinator_response *response = call->response;
+  if (!srwv_authorize(call, ON_GROUP, request->key)) return;
   const struct broker *broker = brokers_coordinator(brokers_list(&call->request), request->key);
   response->coordinator_id = broker->number;
   response->host = broker->host;

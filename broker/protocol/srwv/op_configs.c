@@ -74,7 +74,7 @@ static void alter_on_topic(struct srwv_call *call, struct topic *topic) {
 
 void srwv_handle_alter_config(struct srwv_call *call) {
   const struct srwv_alter_config_request *request = call->body;
-  srwv_find_topic(call, request->topic, USE_CHANGE, false, alter_on_topic);
+  srwv_find_topic(call, request->topic, false, alter_on_topic);
 }
 
 /* ------------------------------------------------------------------ DescribeConfig */
@@ -104,5 +104,5 @@ static void describe_on_topic(struct srwv_call *call, struct topic *topic) {
 
 void srwv_handle_describe_config(struct srwv_call *call) {
   const struct srwv_describe_config_request *request = call->body;
-  srwv_find_topic(call, request->topic, USE_SEE, false, describe_on_topic);
+  srwv_find_topic(call, request->topic, false, describe_on_topic);
 }

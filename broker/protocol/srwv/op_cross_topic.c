@@ -85,7 +85,7 @@ static void write_on_topic(struct srwv_call *call, struct topic *topic) {
 void srwv_handle_cross_topic_txn_add_write(struct srwv_call *call) {
   const struct srwv_cross_topic_txn_add_write_request *request = call->body;
   if (cross_id_is_valid(request->transaction_id)) {
-    srwv_find_partition(call, request->topic, request->partition, USE_WRITE, true, write_on_topic);
+    srwv_find_partition(call, request->topic, request->partition, true, write_on_topic);
   } else {
     srwv_fail(call, SRWV_CROSS_TOPIC_TXN_NOT_FOUND, "transaction does not exist");
   }
@@ -166,7 +166,7 @@ static void commit_on_names(struct request *request, const struct control_result
     return;
   }
   const struct name_list names = cross_topic_topics(request, result);
-  srwv_begin_topics(call, USE_WRITE, (int32_t)names.count);
+  srwv_begin_topics(call, (int32_t)names.count);
   for (size_t i = 0; i < names.count; i++) call->topics.items[i].name = names.items[i];
   call->topics.on_done = commit_on_topics;
   topic_set_find(&call->topics);

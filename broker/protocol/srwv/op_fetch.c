@@ -187,13 +187,12 @@ static void fetch_on_topic(struct srwv_call *call, struct topic *topic) {
   if (resumes) {
     fetcher_next((struct fetcher *)cached);
   } else {
-    fetcher_begin((struct fetcher *)cached, call->request.identity->principal,
-                  call->request.identity->address);
+    fetcher_begin((struct fetcher *)cached, call->request.identity);
   }
   request_wait(&call->request, fetch_on_cancel);
 }
 
 void srwv_handle_fetch(struct srwv_call *call) {
   const struct srwv_fetch_request *request = call->body;
-  srwv_find_partition(call, request->topic, request->partition, USE_READ, true, fetch_on_topic);
+  srwv_find_partition(call, request->topic, request->partition, true, fetch_on_topic);
 }

@@ -9,8 +9,7 @@
 #define HIGH_LAG 1000
 
 void srwv_check_view(struct srwv_call *call, struct slice group, access_done *on_checked) {
-  const struct access_claim claim = {
-      .permissions = CONFIG_PERMISSION_GROUP, .group = group, .concerns_consumed = true};
+  const struct access_claim claim = {.group = group};
   if (srwv_check_group(call, group, slice_of(NULL, 0))) {
     access_check(&call->request, &claim, on_checked);
   }
@@ -41,7 +40,7 @@ static void list_on_rows(struct request *request, const struct control_result *r
   response->groups.count = 0;
   for (int32_t i = 0; i < groups.count; i++) {
     const struct group_view *group = &groups.items[i];
-    if (!access_allows_use(request, ACL_GROUP, group->name, ACL_DESCRIBE)) continue;
+    if (!access_allows(request, ON_GROUP, group->name)) continue;
     struct srwv_list_groups_response_groups *row =
         &response->groups.items[response->groups.count++];
     row->group_id = group->name;
@@ -214,13 +213,20 @@ static void summary_on_rows(struct request *request, const struct control_result
   SRWV_ARRAY(call, response->groups, get_lag_summary_response_groups, groups.count);
   response->groups.count = 0;
   for (int32_t i = 0; i < groups.count; i++) {
-    if (access_allows_use(request, ACL_GROUP, groups.items[i].name, ACL_DESCRIBE)) {
-      summary_add(response, &groups.items[i]);
+    enum access_outcome outcome = access_check_group(request, groups.items[i].name);
+    if (outcome == ACCESS_UNDECIDED) {
+      srwv_fail(call, SRWV_COORDINATOR_NOT_AVAILABLE, "authorization is temporarily unavailable");
+      return;
     }
+    if (outcome == ACCESS_GRANTED) summary_add(response, &groups.items[i]);
   }
   srwv_respond(call);
 }
 
+static void summary_on_loaded(struct request *request) {
+  group_lags_query(request, NULL, summary_on_rows);
+}
+
 void srwv_handle_get_lag_summary(struct srwv_call *call) {
-  group_lags_query(&call->request, NULL, summary_on_rows);
+  access_load_groups(&call->request, NULL, summary_on_loaded);
 }

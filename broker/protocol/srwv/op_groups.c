@@ -55,10 +55,7 @@ bool srwv_check_group(struct srwv_call *call, struct slice group, struct slice m
     srwv_fail(call, SRWV_INVALID_REQUEST, "invalid group ID or member ID");
     return false;
   }
-  if (access_allows_use(&call->request, ACL_GROUP, group, ACL_READ)) return true;
-  srwv_fail(call, SRWV_GROUP_AUTHORIZATION_FAILED, "permission denied for group \"%.*s\"",
-            SLICE_PRINT(group));
-  return false;
+  return srwv_authorize(call, ON_GROUP, group);
 }
 
 /* ------------------------------------------------------------------ JoinGroup */
@@ -118,7 +115,9 @@ static bool join_check(struct srwv_call *call) {
 }
 
 /* An unknown member ID joins as a new member: clients reuse their ID after a session timeout. */
-void srwv_handle_join_group(struct srwv_call *call) {
+static void join_on_checked(struct request *base, const struct access_result *result) {
+  struct srwv_call *call = (struct srwv_call *)base;
+  if (srwv_view_is_denied(call, result)) return;
   const struct srwv_join_group_request *request = call->body;
   if (!join_check(call)) return;
   bool is_new = request->member_id.length == 0;
@@ -143,6 +142,11 @@ void srwv_handle_join_group(struct srwv_call *call) {
     join_note_topics(call, join, request->protocols.items[0].metadata);
   }
   classic_group_join(&call->request, join);
+}
+
+void srwv_handle_join_group(struct srwv_call *call) {
+  const struct srwv_join_group_request *request = call->body;
+  srwv_check_view(call, request->group_id, join_on_checked);
 }
 
 /* ------------------------------------------------------------------ SyncGroup */
@@ -182,12 +186,19 @@ static void leave_on_done(struct request *request, enum classic_status status,
                             is_unknown ? CLASSIC_UNKNOWN_GROUP : status);
 }
 
-void srwv_handle_leave_group(struct srwv_call *call) {
+static void leave_on_checked(struct request *base, const struct access_result *result) {
+  struct srwv_call *call = (struct srwv_call *)base;
+  if (srwv_view_is_denied(call, result)) return;
   const struct srwv_leave_group_request *request = call->body;
   if (!srwv_check_group(call, request->group_id, request->member_id)) return;
   struct classic_member *member = arena_allocate_zeroed(&call->request.arena, sizeof *member);
   member->id = request->member_id;
   classic_group_leave(&call->request, request->group_id, member, 1, leave_on_done);
+}
+
+void srwv_handle_leave_group(struct srwv_call *call) {
+  const struct srwv_leave_group_request *request = call->body;
+  srwv_check_view(call, request->group_id, leave_on_checked);
 }
 
 static void heartbeat_on_done(struct request *request, enum classic_status status) {

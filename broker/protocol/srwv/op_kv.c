@@ -19,27 +19,17 @@
 
 /* ------------------------------------------------------------------ authorization */
 
-bool srwv_may_use(struct srwv_call *call, const char *prefix, struct slice name,
-                  enum acl_operation operation) {
-  const char *resource = arena_format(&call->request.arena, "%s%.*s", prefix, SLICE_PRINT(name));
-  return access_allows_use(&call->request, ACL_TOPIC, slice_text(resource), operation);
-}
-
 bool srwv_is_text(struct slice name) {
   return name.length > 0 && text_is_utf8(name) && memchr(name.data, 0, name.length) == NULL;
 }
 
-bool srwv_kv_check(struct srwv_call *call, struct slice bucket, struct slice key,
-                   enum acl_operation operation) {
+bool srwv_kv_check(struct srwv_call *call, struct slice bucket, struct slice key) {
   if (!srwv_is_text(bucket)) {
     srwv_fail(call, SRWV_KV_BUCKET_NOT_FOUND, "invalid bucket name");
   } else if (key.data && !srwv_is_text(key)) {
     srwv_fail(call, SRWV_INVALID_REQUEST, "invalid key: expected non-empty UTF-8 text");
-  } else if (!srwv_may_use(call, "_kv_", bucket, operation)) {
-    srwv_fail(call, SRWV_AUTHORIZATION_FAILED, "permission denied for bucket \"%.*s\"",
-              SLICE_PRINT(bucket));
   } else {
-    return true;
+    return srwv_authorize(call, ON_BUCKET, bucket);
   }
   return false;
 }
@@ -62,6 +52,7 @@ void srwv_handle_kv_create_bucket(struct srwv_call *call) {
     srwv_fail(call, SRWV_INVALID_REQUEST, "invalid bucket name: expected non-empty UTF-8 text");
     return;
   }
+  if (!srwv_authorize(call, ON_BUCKET, request->name)) return;
   int64_t ttl_ms = request->ttl_ms < LONGEST_TTL_MS ? request->ttl_ms : 0;
   response->name = request->name;
   buckets_create(&call->request, request->name, request->max_history, request->max_value_bytes,
@@ -70,10 +61,10 @@ void srwv_handle_kv_create_bucket(struct srwv_call *call) {
 
 void srwv_handle_kv_delete_bucket(struct srwv_call *call) {
   const struct srwv_kv_delete_bucket_request *request = call->body;
-  if (srwv_is_text(request->name)) {
-    buckets_delete(&call->request, request->name, kv_on_changed);
-  } else {
+  if (!srwv_is_text(request->name)) {
     srwv_fail(call, SRWV_INVALID_REQUEST, "invalid bucket name: expected non-empty UTF-8 text");
+  } else if (srwv_authorize(call, ON_BUCKET, request->name)) {
+    buckets_delete(&call->request, request->name, kv_on_changed);
   }
 }
 
@@ -89,7 +80,7 @@ static void list_buckets_on_done(struct request *request, const struct control_r
   response->buckets.items = names.items; /* filtered in place */
   for (size_t i = 0; i < names.count; i++) {
     struct slice name = names.items[i];
-    if (srwv_may_use(call, "_kv_", name, ACL_DESCRIBE)) response->buckets.items[count++] = name;
+    if (access_allows(request, ON_BUCKET, name)) response->buckets.items[count++] = name;
   }
   response->buckets.count = count;
   srwv_respond(call);
@@ -149,7 +140,7 @@ static void kv_get_on_done(struct bucket_lookup *lookup, const struct control_re
 
 void srwv_handle_kv_get(struct srwv_call *call) {
   const struct srwv_kv_get_request *request = call->body;
-  if (!srwv_kv_check(call, request->bucket, request->key, ACL_READ)) return;
+  if (!srwv_kv_check(call, request->bucket, request->key)) return;
   struct kv_get *get = arena_allocate_zeroed(&call->request.arena, sizeof *get);
   get->call = call;
   get->lookup = (struct bucket_lookup){.bucket = request->bucket,
@@ -223,7 +214,7 @@ static void kv_put_long(struct ev_loop *loop, ev_timer *timer, int events) {
 
 static void kv_change_begin(struct srwv_call *call, struct slice bucket, struct slice key,
                             struct slice value, enum bucket_operation operation) {
-  if (!srwv_kv_check(call, bucket, key, ACL_WRITE)) return;
+  if (!srwv_kv_check(call, bucket, key)) return;
   struct kv_change *change = arena_allocate_zeroed(&call->request.arena, sizeof *change);
   change->call = call;
   change->change = (struct bucket_change){.bucket = bucket,
@@ -284,7 +275,7 @@ static void list_keys_on_done(struct request *request, const struct control_resu
 
 void srwv_handle_kv_list_keys(struct srwv_call *call) {
   const struct srwv_kv_list_keys_request *request = call->body;
-  if (!srwv_kv_check(call, request->bucket, slice_of(NULL, 0), ACL_READ)) return;
+  if (!srwv_kv_check(call, request->bucket, slice_of(NULL, 0))) return;
   buckets_list_keys(&call->request, request->bucket, SRWV_MAX_PAYLOAD, list_keys_on_done);
 }
 
@@ -314,7 +305,7 @@ static void kv_history_on_done(struct request *base, const struct control_result
 
 void srwv_handle_kv_history(struct srwv_call *call) {
   const struct srwv_kv_history_request *request = call->body;
-  if (!srwv_kv_check(call, request->bucket, request->key, ACL_READ)) return;
+  if (!srwv_kv_check(call, request->bucket, request->key)) return;
   buckets_read_history(&call->request, request->bucket, request->key, SRWV_MAX_PAYLOAD,
                        kv_history_on_done);
 }

@@ -60,6 +60,7 @@ static void watch_free_when_idle(struct srwv_watch *watch) {
   free(watch->bucket);
   free(watch->resource);
   free(watch->key);
+  identity_release(watch->base.identity);
   free(watch);
 }
 
@@ -111,8 +112,8 @@ static void watch_listen(struct srwv_watch *watch) {
 }
 
 static void watch_read(struct srwv_watch *watch) {
-  if (!access_allows_client((struct client *)watch->client, ACL_TOPIC, slice_text(watch->resource),
-                            ACL_READ)) {
+  if (!access_may_watch(&watch->front_end->services, watch->base.identity,
+                        slice_text(watch->resource + strlen(resource_namings[ON_BUCKET].prefix)))) {
     watch_end(watch, false);
   } else if (memory_budget_is_over(watch->front_end->services.budget)) {
     watch_sleep(watch, PAUSE_SECONDS);
@@ -129,13 +130,14 @@ static void watch_build(struct worker_job *job) {
   struct srwv_watch *watch = (struct srwv_watch *)((char *)job - offsetof(struct srwv_watch, job));
   for (size_t i = 0; i < watch->rows->count; i++) {
     const struct bucket_event *change = &watch->rows->events[i];
-    const struct srwv_kv_watch_event event = {.watch_id = watch->id,
-                                              .bucket = slice_text(watch->bucket),
-                                              .key = change->key,
-                                              .value = change->value,
-                                              .revision = change->revision,
-                                              .created_ticks = srwv_ticks(change->created_us),
-                                              .operation = (int8_t)change->operation};
+    const struct srwv_kv_watch_event event = {
+        .watch_id = watch->id,
+        .bucket = slice_text(watch->resource + strlen(resource_namings[ON_BUCKET].prefix)),
+        .key = change->key,
+        .value = change->value,
+        .revision = change->revision,
+        .created_ticks = srwv_ticks(change->created_us),
+        .operation = (int8_t)change->operation};
     size_t start = srwv_frame_begin(&watch->frames);
     message_encode(&srwv_kv_watch_event_layout, 0, &event, &watch->frames);
     srwv_frame_finish(
@@ -228,7 +230,8 @@ static void watch_begin(struct srwv_call *call, int64_t bucket_id, int64_t revis
   const struct srwv_kv_watch_request *request = call->body;
   struct srwv_kv_watch_response *response = call->response;
   struct srwv_watch *watch = memory_allocate_zeroed(1, sizeof *watch);
-  watch->base.permissions = call->opcode->permissions;
+  watch->base.identity = identity_retain(call->request.identity);
+  watch->base.operation = call->request.operation;
   watch->base.on_event = watch_on_event;
   watch->front_end = call->request.front_end;
   watch->client = srwv_client_of(call);
@@ -279,6 +282,6 @@ static void watch_on_start(struct request *request, const struct control_result 
 
 void srwv_handle_kv_watch(struct srwv_call *call) {
   const struct srwv_kv_watch_request *request = call->body;
-  if (!srwv_kv_check(call, request->bucket, request->key, ACL_READ)) return;
+  if (!srwv_kv_check(call, request->bucket, request->key)) return;
   buckets_find_head(&call->request, request->bucket, watch_on_start);
 }

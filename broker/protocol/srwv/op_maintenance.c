@@ -158,8 +158,8 @@ void srwv_handle_verify_log_integrity(struct srwv_call *call) {
   if (request->topic.length == 0) {
     verify_begin(call, NULL);
   } else if (request->partition < 0) {
-    srwv_find_topic(call, request->topic, USE_CHANGE, false, verify_begin);
+    srwv_find_topic(call, request->topic, false, verify_begin);
   } else {
-    srwv_find_partition(call, request->topic, request->partition, USE_CHANGE, false, verify_begin);
+    srwv_find_partition(call, request->topic, request->partition, false, verify_begin);
   }
 }

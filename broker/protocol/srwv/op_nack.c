@@ -44,7 +44,7 @@ static void nack_on_target(struct topic_load *load, enum control_status status, 
     srwv_fail_with(call, &(struct control_result){.status = status, .code = reason, .detail = ""});
     return;
   }
-  if (access_may(request, USE_WRITE, topic ? topic : call->topics.items->topic)) {
+  if (access_allows_topic(request, topic ? topic : call->topics.items->topic)) {
     nack_send(call, true);
   } else {
     srwv_fail(call, SRWV_AUTHORIZATION_FAILED,
@@ -102,5 +102,5 @@ static void nack_on_topic(struct srwv_call *call, struct topic *topic) {
 
 void srwv_handle_nack(struct srwv_call *call) {
   const struct srwv_nack_request *request = call->body;
-  srwv_find_partition(call, request->topic, request->partition, USE_READ, false, nack_on_topic);
+  srwv_find_partition(call, request->topic, request->partition, false, nack_on_topic);
 }

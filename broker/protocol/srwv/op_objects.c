@@ -21,17 +21,13 @@
 /* Upper bound on the size of a response without the object's data. */
 #define INFO_ROOM 66000u
 
-static bool object_check(struct srwv_call *call, struct slice store, struct slice name,
-                         enum acl_operation operation) {
+static bool object_check(struct srwv_call *call, struct slice store, struct slice name) {
   if (!srwv_is_text(store)) {
     srwv_fail(call, SRWV_OBJ_STORE_NOT_FOUND, "invalid object store name");
   } else if (!srwv_is_text(name)) {
     srwv_fail(call, SRWV_INVALID_REQUEST, "invalid object name: expected non-empty UTF-8 text");
-  } else if (!srwv_may_use(call, "_obj_", store, operation)) {
-    srwv_fail(call, SRWV_AUTHORIZATION_FAILED, "permission denied for object store \"%.*s\"",
-              SLICE_PRINT(store));
   } else {
-    return true;
+    return srwv_authorize(call, ON_STORE, store);
   }
   return false;
 }
@@ -59,13 +55,14 @@ void srwv_handle_obj_create_store(struct srwv_call *call) {
               "invalid object store name: expected non-empty UTF-8 text");
     return;
   }
+  if (!srwv_authorize(call, ON_STORE, request->store)) return;
   response->store = request->store;
   objects_create_store(&call->request, request->store, object_on_done);
 }
 
 void srwv_handle_obj_delete_object(struct srwv_call *call) {
   const struct srwv_obj_delete_object_request *request = call->body;
-  if (!object_check(call, request->store, request->name, ACL_WRITE)) return;
+  if (!object_check(call, request->store, request->name)) return;
   objects_delete(&call->request, request->store, request->name, object_on_done);
 }
 
@@ -134,7 +131,7 @@ static void object_put_on_begun(struct request *request, const struct control_re
 
 void srwv_handle_obj_put_object(struct srwv_call *call) {
   const struct srwv_obj_put_object_request *request = call->body;
-  if (!object_check(call, request->store, request->name, ACL_WRITE)) return;
+  if (!object_check(call, request->store, request->name)) return;
   if (request->content_type.length > 0 && !srwv_is_text(request->content_type)) {
     srwv_fail(call, SRWV_INVALID_REQUEST, "invalid content type: expected UTF-8 text");
   } else if (request->data.length > SRWV_MAX_PAYLOAD - INFO_ROOM) {
@@ -170,7 +167,7 @@ static void object_on_info(struct request *base, const struct control_result *re
 
 void srwv_handle_obj_get_object_info(struct srwv_call *call) {
   const struct srwv_obj_get_object_info_request *request = call->body;
-  if (!object_check(call, request->store, request->name, ACL_READ)) return;
+  if (!object_check(call, request->store, request->name)) return;
   objects_find(&call->request, request->store, request->name, object_on_info);
 }
 
@@ -312,7 +309,7 @@ static void object_get_begin(struct srwv_call *call) {
 
 void srwv_handle_obj_get_object(struct srwv_call *call) {
   const struct srwv_obj_get_object_request *request = call->body;
-  if (!object_check(call, request->store, request->name, ACL_READ)) return;
+  if (!object_check(call, request->store, request->name)) return;
   struct object_get *get = arena_allocate_zeroed(&call->request.arena, sizeof *get);
   ev_timer_init(&get->timer, object_get_on_timer, 0., 0.);
   get->timer.data = call;
@@ -350,6 +347,6 @@ static void list_objects_on_done(struct request *request, const struct control_r
 
 void srwv_handle_obj_list_objects(struct srwv_call *call) {
   const struct srwv_obj_list_objects_request *request = call->body;
-  if (!object_check(call, request->store, slice_text("any"), ACL_READ)) return;
+  if (!object_check(call, request->store, slice_text("any"))) return;
   objects_list(&call->request, request->store, list_objects_on_done);
 }

@@ -37,7 +37,7 @@ void srwv_handle_commit_offset(struct srwv_call *call) {
     srwv_fail(call, SRWV_INVALID_OFFSET, "invalid offset %lld: must not be negative",
               (long long)request->offset);
   } else {
-    srwv_find_partition(call, request->topic, request->partition, USE_READ, false, commit_on_topic);
+    srwv_find_partition(call, request->topic, request->partition, false, commit_on_topic);
   }
 }
 
@@ -90,7 +90,7 @@ void srwv_handle_fetch_offset(struct srwv_call *call) {
   const struct srwv_fetch_offset_request *request = call->body;
   if (!srwv_check_group(call, request->group_id, slice_of(NULL, 0))) return;
   call->on_topic_error = fetch_offset_on_no_topic;
-  srwv_find_topic(call, request->topic, USE_READ, false, fetch_offset_on_topic);
+  srwv_find_topic(call, request->topic, false, fetch_offset_on_topic);
 }
 
 /* ------------------------------------------------------------------ ListOffsets */
@@ -134,6 +134,5 @@ static void list_offsets_on_topic(struct srwv_call *call, struct topic *topic) {
 
 void srwv_handle_list_offsets(struct srwv_call *call) {
   const struct srwv_list_offsets_request *request = call->body;
-  srwv_find_partition(call, request->topic, request->partition, USE_READ, true,
-                      list_offsets_on_topic);
+  srwv_find_partition(call, request->topic, request->partition, true, list_offsets_on_topic);
 }

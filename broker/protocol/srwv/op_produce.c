@@ -96,7 +96,7 @@ static void produce_on_appended(struct append_item *item, const struct append_re
 enum srwv_error srwv_check_append(const struct srwv_call *call, const struct topic *topic,
                                   int32_t partition, size_t bytes, const char **reason) {
   *reason = "permission denied to write to the topic";
-  if (!access_may(&call->request, USE_WRITE, topic)) {
+  if (!access_allows_topic(&call->request, topic)) {
     audit_note_refusal(&call->request, "topic", slice_text(topic->name), true);
     return SRWV_AUTHORIZATION_FAILED;
   }
@@ -206,11 +206,12 @@ void srwv_handle_produce(struct srwv_call *call) {
   struct slice id = call->session.transactional_id;
   if (request->record_count <= 0) {
     produce_fail(call, SRWV_INVALID_REQUEST, "request has no records");
-  } else if (id.length && !srwv_may_use_transaction(call, id)) {
+  } else if (id.length && !access_may_on(&call->request, OPERATION_PRODUCE_IN_TRANSACTION,
+                                         ON_TRANSACTIONAL_ID, id)) {
     produce_fail(call, SRWV_AUTHORIZATION_FAILED, "permission denied for the transactional ID");
   } else {
     if (call->request.client) srwv_client_of(call)->binding.has_sent = true;
-    srwv_find_topic(call, request->topic, USE_WRITE, true, produce_on_topic);
+    srwv_find_topic(call, request->topic, true, produce_on_topic);
   }
 }
 

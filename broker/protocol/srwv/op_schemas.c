@@ -12,16 +12,9 @@
 /* ------------------------------------------------------------------ common helpers */
 
 /* Validates and authorizes the subject. On failure, responds and returns false. */
-static bool schema_check(struct srwv_call *call, struct slice subject,
-                         enum acl_operation operation) {
-  if (!registry_name_is_valid(subject)) {
-    srwv_fail(call, SRWV_INVALID_REQUEST, "invalid subject name");
-  } else if (!registry_allows(&call->request, subject, operation)) {
-    srwv_fail(call, SRWV_AUTHORIZATION_FAILED, "permission denied for subject \"%.*s\"",
-              SLICE_PRINT(subject));
-  } else {
-    return true;
-  }
+static bool schema_check(struct srwv_call *call, struct slice subject) {
+  if (registry_name_is_valid(subject)) return srwv_authorize(call, ON_SUBJECT, subject);
+  srwv_fail(call, SRWV_INVALID_REQUEST, "invalid subject name");
   return false;
 }
 
@@ -71,7 +64,7 @@ static void list_on_rows(struct request *request, const struct control_result *r
   response->subjects.items = subjects.items; /* filtered in place */
   for (size_t i = 0; i < subjects.count; i++) {
     struct slice subject = subjects.items[i];
-    if (!registry_allows(request, subject, ACL_DESCRIBE)) continue;
+    if (!access_allows(request, ON_SUBJECT, subject)) continue;
     response->subjects.items[response->subjects.count++] = subject;
   }
   srwv_respond(call);
@@ -94,7 +87,7 @@ static void versions_on_rows(struct request *request, const struct control_resul
 
 void srwv_handle_get_subject_versions(struct srwv_call *call) {
   const struct srwv_get_subject_versions_request *request = call->body;
-  if (!schema_check(call, request->subject, ACL_DESCRIBE)) return;
+  if (!schema_check(call, request->subject)) return;
   subjects_list_versions(&call->request, request->subject, request->include_deleted,
                          versions_on_rows);
 }
@@ -116,7 +109,7 @@ static void register_on_done(struct request *request,
 
 void srwv_handle_register_schema(struct srwv_call *call) {
   const struct srwv_register_schema_request *request = call->body;
-  if (!schema_check(call, request->subject, ACL_WRITE)) return;
+  if (!schema_check(call, request->subject)) return;
   struct registry_draft *draft =
       schema_draft(call, request->subject, request->schema_type, request->schema);
   if (draft == NULL) return;
@@ -190,7 +183,7 @@ static void by_version_on_row(struct request *request, const struct control_resu
 
 void srwv_handle_get_schema_by_version(struct srwv_call *call) {
   const struct srwv_get_schema_by_version_request *request = call->body;
-  if (!schema_check(call, request->subject, ACL_DESCRIBE)) return;
+  if (!schema_check(call, request->subject)) return;
   subjects_find_version(&call->request, request->subject, request->version, by_version_on_row);
 }
 
@@ -208,7 +201,8 @@ static void delete_subject_on_done(struct request *request, const struct control
 
 void srwv_handle_delete_subject(struct srwv_call *call) {
   const struct srwv_delete_subject_request *request = call->body;
-  if (!schema_check(call, request->subject, ACL_DELETE)) return;
+  if (request->permanent) call->request.operation = OPERATION_PURGE_SUBJECT;
+  if (!schema_check(call, request->subject)) return;
   subjects_delete(&call->request, request->subject, NULL, request->permanent,
                   delete_subject_on_done);
 }
@@ -224,7 +218,8 @@ static void delete_version_on_done(struct request *request, const struct control
 
 void srwv_handle_delete_schema_version(struct srwv_call *call) {
   const struct srwv_delete_schema_version_request *request = call->body;
-  if (!schema_check(call, request->subject, ACL_DELETE)) return;
+  if (request->permanent) call->request.operation = OPERATION_PURGE_SUBJECT;
+  if (!schema_check(call, request->subject)) return;
   subjects_delete(&call->request, request->subject, &request->version, request->permanent,
                   delete_version_on_done);
 }
@@ -251,7 +246,7 @@ static void check_on_done(struct request *request, const struct registry_result 
 
 void srwv_handle_check_compatibility(struct srwv_call *call) {
   const struct srwv_check_compatibility_request *request = call->body;
-  if (!schema_check(call, request->subject, ACL_DESCRIBE)) return;
+  if (!schema_check(call, request->subject)) return;
   struct registry_draft *draft =
       schema_draft(call, request->subject, request->schema_type, request->schema);
   if (draft == NULL) return;
@@ -282,7 +277,7 @@ static void config_on_row(struct request *request, const struct control_result *
 void srwv_handle_get_compatibility_config(struct srwv_call *call) {
   const struct srwv_get_compatibility_config_request *request = call->body;
   struct slice subject = request->subject.length ? request->subject : slice_text("");
-  if (subject.length && !schema_check(call, subject, ACL_DESCRIBE)) return;
+  if (subject.length && !schema_check(call, subject)) return;
   subjects_get_compatibility(&call->request, subject, config_on_row);
 }
 
@@ -298,7 +293,11 @@ void srwv_handle_set_compatibility_config(struct srwv_call *call) {
   struct slice requested =
       request->compatibility.data ? request->compatibility : slice_text("BACKWARD");
   const char *word = registry_find_compatibility(requested);
-  if (subject.length && !schema_check(call, subject, ACL_ALTER)) return;
+  call->request.operation =
+      subject.length ? OPERATION_ALTER_SUBJECT_CONFIGS : OPERATION_ALTER_CLUSTER_CONFIGS;
+  if (subject.length ? !schema_check(call, subject)
+                     : !srwv_authorize(call, ON_CLUSTER, slice_text(ACL_CLUSTER_NAME)))
+    return;
   if (word == NULL) {
     srwv_fail(call, SRWV_INVALID_CONFIG, "invalid compatibility level \"%.*s\"",
               SLICE_PRINT(requested));

@@ -177,7 +177,7 @@ static void acknowledge_on_topics(struct request *base) {
 void srwv_handle_share_acknowledge(struct srwv_call *call) {
   const struct srwv_share_acknowledge_request *request = call->body;
   if (!srwv_check_group(call, request->group_id, request->member_id)) return;
-  srwv_begin_topics(call, USE_READ, request->topics.count);
+  srwv_begin_topics(call, request->topics.count);
   for (int32_t i = 0; i < request->topics.count; i++) {
     call->topics.items[i].id = &request->topics.items[i].topic_id;
   }
@@ -324,7 +324,7 @@ static void fetch_on_topics(struct request *base) {
 void srwv_handle_share_fetch(struct srwv_call *call) {
   const struct srwv_share_fetch_request *request = call->body;
   if (!srwv_check_group(call, request->group_id, request->member_id)) return;
-  srwv_begin_topics(call, USE_READ, request->topics.count);
+  srwv_begin_topics(call, request->topics.count);
   for (int32_t i = 0; i < request->topics.count; i++) {
     call->topics.items[i].id = &request->topics.items[i].topic_id;
   }

@@ -22,10 +22,10 @@
     }                                                                                       \
   } while (0)
 
-static void share_find_topics(struct srwv_call *call, enum topic_use use, const struct slice *names,
-                              int32_t count, void (*on_done)(struct request *request)) {
+static void share_find_topics(struct srwv_call *call, const struct slice *names, int32_t count,
+                              void (*on_done)(struct request *request)) {
   topic_set_release(&call->topics);
-  srwv_begin_topics(call, use, count);
+  srwv_begin_topics(call, count);
   for (int32_t i = 0; i < count; i++) call->topics.items[i].name = names[i];
   call->topics.on_done = on_done;
   topic_set_find(&call->topics);
@@ -64,7 +64,7 @@ static void heartbeat_on_result(struct request *request, const struct control_re
   }
   response->member_epoch = (int32_t)member.epoch;
   response->heartbeat_interval_ms = SHARE_HEARTBEAT_INTERVAL_MS;
-  share_find_topics(call, USE_READ, member.topics, member.topic_count, heartbeat_on_topics);
+  share_find_topics(call, member.topics, member.topic_count, heartbeat_on_topics);
 }
 
 /* The subscribed topics are added to the group, so the client needs read access to them. */
@@ -105,7 +105,7 @@ void srwv_handle_share_group_heartbeat(struct srwv_call *call) {
     heartbeat_respond(call, SRWV_INVALID_REQUEST);
     return;
   }
-  share_find_topics(call, USE_READ, request->topics.items, request->topics.count, heartbeat_query);
+  share_find_topics(call, request->topics.items, request->topics.count, heartbeat_query);
 }
 
 void srwv_handle_share_group_join(struct srwv_call *call) {
@@ -139,7 +139,7 @@ void srwv_handle_share_group_leave(struct srwv_call *call) {
 
 static bool describe_may_see(struct srwv_call *call, struct slice group) {
   return group.length > 0 && classic_name_is_valid(group) &&
-         access_allows_use(&call->request, ACL_GROUP, group, ACL_DESCRIBE);
+         access_check_group(&call->request, group) == ACCESS_GRANTED;
 }
 
 static void describe_member(struct srwv_call *call, const struct share_member_view *view,
@@ -192,15 +192,26 @@ static void describe_on_rows(struct request *request, const struct control_resul
   }
   struct share_group_views *groups = share_groups_decode(request, result);
   call->request.state = groups;
-  share_find_topics(call, USE_SEE, groups->topics, groups->topic_count, describe_on_topics);
+  share_find_topics(call, groups->topics, groups->topic_count, describe_on_topics);
 }
 
-void srwv_handle_share_group_describe(struct srwv_call *call) {
+static void describe_on_loaded(struct request *base) {
+  struct srwv_call *call = (struct srwv_call *)base;
   const struct srwv_share_group_describe_request *request = call->body;
   struct name_list names = name_list_create(&call->request.arena, request->group_ids.count);
   for (int32_t i = 0; i < request->group_ids.count; i++) {
     struct slice name = request->group_ids.items[i];
+    if (access_check_group(base, name) == ACCESS_UNDECIDED) {
+      srwv_fail(call, SRWV_COORDINATOR_NOT_AVAILABLE, "authorization is temporarily unavailable");
+      return;
+    }
     if (describe_may_see(call, name)) names.items[names.count++] = name;
   }
   share_groups_describe(&call->request, names, describe_on_rows);
+}
+
+void srwv_handle_share_group_describe(struct srwv_call *call) {
+  const struct srwv_share_group_describe_request *request = call->body;
+  const struct name_list groups = name_list_of(request->group_ids.items, request->group_ids.count);
+  access_load_groups(&call->request, &groups, describe_on_loaded);
 }

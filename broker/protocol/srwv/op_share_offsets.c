@@ -134,7 +134,7 @@ static void alter_on_checked(struct request *base, const struct access_result *r
   struct srwv_call *call = (struct srwv_call *)base;
   const struct srwv_alter_share_group_offsets_request *request = call->body;
   if (srwv_view_is_denied(call, result)) return;
-  srwv_begin_topics(call, USE_READ, request->topics.count);
+  srwv_begin_topics(call, request->topics.count);
   for (int32_t i = 0; i < request->topics.count; i++) {
     call->topics.items[i].name = request->topics.items[i].topic;
   }

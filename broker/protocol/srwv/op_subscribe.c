@@ -89,6 +89,7 @@ static void subscription_free_when_idle(struct srwv_subscription *subscription) 
   free(subscription->starts);
   free(subscription->ends);
   free(subscription->id);
+  identity_release(subscription->base.identity);
   free(subscription);
 }
 
@@ -326,15 +327,15 @@ static void subscription_on_timer(struct ev_loop *loop, ev_timer *timer, int eve
   (void)loop;
   (void)events;
   subscription->step = SUBSCRIPTION_FETCHING;
-  fetcher_begin(&subscription->fetcher, subscription->client->base.identity->principal,
-                subscription->client->base.identity->address);
+  fetcher_begin(&subscription->fetcher, subscription->base.identity);
 }
 
 static void subscription_begin(struct srwv_call *call, const struct fetcher_source *sources,
                                unsigned count) {
   const struct srwv_subscribe_request *request = call->body;
   struct srwv_subscription *subscription = memory_allocate_zeroed(1, sizeof *subscription);
-  subscription->base.permissions = CONFIG_PERMISSION_TOPIC_READ;
+  subscription->base.identity = identity_retain(call->request.identity);
+  subscription->base.operation = call->request.operation;
   subscription->base.on_event = subscription_on_event;
   subscription->front_end = call->request.front_end;
   subscription->client = srwv_client_of(call);
@@ -469,7 +470,7 @@ static void subscribe_on_topic(struct srwv_call *call, struct topic *topic) {
 void srwv_handle_subscribe(struct srwv_call *call) {
   const struct srwv_subscribe_request *request = call->body;
   if (!subscribe_is_rejected(call)) {
-    srwv_find_topic(call, request->topic, USE_READ, false, subscribe_on_topic);
+    srwv_find_topic(call, request->topic, false, subscribe_on_topic);
   }
 }
 

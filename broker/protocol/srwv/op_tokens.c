@@ -45,7 +45,7 @@ static bool tokens_are_open(struct srwv_call *call) {
 
 /* Returns the user whose tokens are accessible, or a null slice (all tokens) for administrators. */
 static struct slice tokens_scope(struct srwv_call *call) {
-  bool is_admin = access_has(&call->request, CONFIG_PERMISSION_ADMIN);
+  bool is_admin = access_may(&call->request, OPERATION_ADMINISTER);
   return is_admin ? slice_of(NULL, 0) : tokens_user(call);
 }
 
@@ -103,7 +103,7 @@ void srwv_handle_create_delegation_token(struct srwv_call *call) {
   struct slice owner = request->owner_name.length ? request->owner_name : requester;
   struct name_list renewers;
   unsigned permissions;
-  if (!slice_equals(owner, requester) && !access_has(&call->request, CONFIG_PERMISSION_ADMIN)) {
+  if (!slice_equals(owner, requester) && !access_may(&call->request, OPERATION_ADMINISTER)) {
     srwv_fail(call, SRWV_AUTHORIZATION_FAILED,
               "permission denied to create a token for another user");
     return;

@@ -30,6 +30,7 @@ void srwv_handle_create_topic(struct srwv_call *call) {
               SLICE_PRINT(request->name));
     return;
   }
+  if (!srwv_authorize(call, ON_TOPIC, request->name)) return;
   if (request->partitions == 0 || request->partitions < -1) {
     srwv_fail(call, SRWV_INVALID_REQUEST,
               "invalid number of partitions %d: expected a positive number or -1",
@@ -59,7 +60,7 @@ static void delete_on_topic(struct srwv_call *call, struct topic *topic) {
 
 void srwv_handle_delete_topic(struct srwv_call *call) {
   const struct srwv_delete_topic_request *request = call->body;
-  srwv_find_topic(call, request->name, USE_CHANGE, false, delete_on_topic);
+  srwv_find_topic(call, request->name, false, delete_on_topic);
 }
 
 /* ------------------------------------------------------------------ ListTopics */
@@ -128,7 +129,7 @@ static void describe_on_topic(struct srwv_call *call, struct topic *topic) {
 
 void srwv_handle_describe_topic(struct srwv_call *call) {
   const struct srwv_describe_topic_request *request = call->body;
-  srwv_find_topic(call, request->topic, USE_SEE, false, describe_on_topic);
+  srwv_find_topic(call, request->topic, false, describe_on_topic);
 }
 
 /* ------------------------------------------------------------------ CreatePartitions */
@@ -141,7 +142,7 @@ static void partitions_on_topic(struct srwv_call *call, struct topic *topic) {
 
 void srwv_handle_create_partitions(struct srwv_call *call) {
   const struct srwv_create_partitions_request *request = call->body;
-  srwv_find_topic(call, request->topic, USE_CHANGE, false, partitions_on_topic);
+  srwv_find_topic(call, request->topic, false, partitions_on_topic);
 }
 
 /* ------------------------------------------------------------------ DeleteRecords */
@@ -193,5 +194,5 @@ void srwv_handle_delete_records(struct srwv_call *call) {
     srwv_fail(call, SRWV_INVALID_REQUEST, "partition must be at least 0 and offset at least -1");
     return;
   }
-  srwv_find_topic(call, request->topic, USE_CHANGE, false, trim_on_topic);
+  srwv_find_topic(call, request->topic, false, trim_on_topic);
 }

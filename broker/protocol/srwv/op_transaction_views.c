@@ -16,7 +16,7 @@ static void list_on_rows(struct request *base, const struct control_result *resu
   response->transactions.count = 0;
   for (size_t i = 0; i < listings.count; i++) {
     const struct txn_listing *txn = &listings.items[i];
-    if (!access_allows_use(base, ACL_TRANSACTIONAL_ID, txn->id, ACL_DESCRIBE)) continue;
+    if (!access_allows(base, ON_TRANSACTIONAL_ID, txn->id)) continue;
     struct srwv_list_transactions_response_transactions *row =
         &response->transactions.items[response->transactions.count++];
     row->transactional_id = txn->id;
@@ -66,7 +66,7 @@ static void describe_on_rows(struct request *base, const struct control_result *
     const struct txn_description *txn = txn_descriptions_find(found, id);
     out->transactional_id = id;
     out->state = slice_text("Unknown");
-    if (!access_allows_use(base, ACL_TRANSACTIONAL_ID, id, ACL_DESCRIBE)) {
+    if (!access_allows(base, ON_TRANSACTIONAL_ID, id)) {
       out->error_code = SRWV_AUTHORIZATION_FAILED;
     } else if (txn == NULL) {
       out->error_code = SRWV_UNKNOWN_PRODUCER_ID;

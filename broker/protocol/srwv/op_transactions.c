@@ -25,7 +25,8 @@
 static enum srwv_error txn_check_id(const struct srwv_call *call, struct slice id) {
   if (id.length == 0) return SRWV_INVALID_TXN_STATE;
   if (!classic_name_is_valid(id)) return SRWV_INVALID_REQUEST;
-  return srwv_may_use_transaction(call, id) ? SRWV_NONE : SRWV_AUTHORIZATION_FAILED;
+  return access_allows(&call->request, ON_TRANSACTIONAL_ID, id) ? SRWV_NONE
+                                                                : SRWV_AUTHORIZATION_FAILED;
 }
 
 static enum srwv_error txn_error(struct srwv_call *call, const struct control_result *result) {
@@ -40,11 +41,6 @@ static void txn_respond(struct srwv_call *call, enum srwv_error error) {
   } else {
     srwv_respond(call);
   }
-}
-
-bool srwv_may_use_transaction(const struct srwv_call *call, struct slice id) {
-  return access_has(&call->request, CONFIG_PERMISSION_TRANSACTION) &&
-         access_allows_use(&call->request, ACL_TRANSACTIONAL_ID, id, ACL_WRITE);
 }
 
 /* ------------------------------------------------------------------ the binding */
@@ -133,7 +129,7 @@ static void init_on_begun(struct request *base, const struct control_result *res
 /* A producer without a transactional ID only needs a unique producer ID. */
 static void init_number(struct srwv_call *call) {
   const struct txn_producer session = {.producer = producer_new_id()};
-  if (!access_has(&call->request, CONFIG_PERMISSION_TOPIC_WRITE)) {
+  if (!access_may(&call->request, OPERATION_INIT_PRODUCER)) {
     txn_respond(call, SRWV_AUTHORIZATION_FAILED);
   } else if (session.producer < 0) {
     txn_respond(call, SRWV_UNKNOWN_ERROR);
@@ -176,6 +172,7 @@ static void init_check_bound_session(struct srwv_call *call) {
 
 void srwv_handle_init_producer_id(struct srwv_call *call) {
   const struct srwv_init_producer_id_request *request = call->body;
+  call->request.operation = OPERATION_TRANSACT;
   if (request->transactional_id.length == 0) {
     init_number(call);
     return;
@@ -198,9 +195,9 @@ void srwv_handle_init_producer_id(struct srwv_call *call) {
 /* AddPartitionsToTxn and TxnOffsetCommit have the same response layout. */
 typedef struct srwv_add_partitions_to_txn_response txn_partitions;
 
-static void txn_begin_topics(struct srwv_call *call, enum topic_use use, int32_t count) {
+static void txn_begin_topics(struct srwv_call *call, int32_t count) {
   txn_partitions *response = call->response;
-  srwv_begin_topics(call, use, count);
+  srwv_begin_topics(call, count);
   SRWV_ARRAY(call, response->topics, add_partitions_to_txn_response_topics, count);
 }
 
@@ -280,7 +277,7 @@ static void add_partitions_on_topics(struct request *request) {
 
 void srwv_handle_add_partitions_to_txn(struct srwv_call *call) {
   const struct srwv_add_partitions_to_txn_request *request = call->body;
-  txn_begin_topics(call, USE_WRITE, request->topics.count);
+  txn_begin_topics(call, request->topics.count);
   for (int32_t t = 0; t < request->topics.count; t++) {
     const struct srwv_add_partitions_to_txn_request_topics *topic = &request->topics.items[t];
     struct srwv_add_partitions_to_txn_response_topics_partitions *rows =
@@ -382,7 +379,7 @@ static void txn_commit_on_topics(struct request *base) {
 void srwv_handle_txn_offset_commit(struct srwv_call *call) {
   const struct srwv_txn_offset_commit_request *request = call->body;
   if (!srwv_check_group(call, request->group_id, slice_of(NULL, 0))) return;
-  txn_begin_topics(call, USE_READ, request->topics.count);
+  txn_begin_topics(call, request->topics.count);
   for (int32_t t = 0; t < request->topics.count; t++) {
     const struct srwv_txn_offset_commit_request_topics *topic = &request->topics.items[t];
     struct srwv_add_partitions_to_txn_response_topics_partitions *rows =

@@ -133,7 +133,7 @@ static void srwv_on_access(struct request *request, const struct access_result *
                 result->permission);
       break;
     default:
-      srwv_fail(call, srwv_unavailable_error(call), "users have not been loaded yet");
+      srwv_fail(call, srwv_unavailable_error(call), "authorization is temporarily unavailable");
   }
 }
 
@@ -144,13 +144,8 @@ static void srwv_dispatch(struct srwv_call *call) {
   }
   call->request.is_enqueued = !call->opcode->keeps_order;
   call->response = message_allocate(&call->request.arena, call->opcode->response, 1);
-  if (call->opcode->access == SRWV_FOR_ALL) {
-    srwv_handle(call);
-    return;
-  }
-  const struct access_claim claim = {.permissions = call->opcode->permissions,
-                                     .is_any = call->opcode->any_permission};
-  access_check(&call->request, &claim, srwv_on_access);
+  call->request.operation = call->opcode->operations[0];
+  access_check(&call->request, &(struct access_claim){0}, srwv_on_access);
 }
 
 /* ------------------------------------------------------------------ compressed requests */

@@ -27,16 +27,15 @@ struct srwv_opcode {
   uint16_t number, response_number;
   const char *name, *counted_as;
   const struct message_layout *request, *response;
-  /* The client needs all of these permissions, or just one if any_permission is set. */
-  unsigned permissions;
+  /* The main operation, then any others that the request can contain. Its permissions are checked
+   * before the handler, which passes each resource to server/access.h. */
+  enum operation operations[1 + MAX_OTHER_OPERATIONS];
   enum srwv_access {
-    SRWV_FOR_ALL, /* allowed before authentication */
     SRWV_FOR_USERS,
     /* Like SRWV_FOR_USERS, but a database outage is COORDINATOR_NOT_AVAILABLE. */
     SRWV_FOR_GROUPS, /* denial is GROUP_AUTHORIZATION_FAILED */
     SRWV_FOR_TRANSACTIONS,
   } access;
-  bool any_permission;
   bool keeps_order; /* later requests wait until this one is enqueued */
   bool begins_last; /* waits for earlier requests, except long polls */
   void (*handle)(struct srwv_call *call);
@@ -151,8 +150,6 @@ enum srwv_error srwv_check_append(const struct srwv_call *call, const struct top
 /* Binds the connection to a transactional producer. An empty transactional ID unbinds it. */
 void srwv_bind(struct srwv_client *client, const struct txn_producer *session);
 
-bool srwv_may_use_transaction(const struct srwv_call *call, struct slice transactional_id);
-
 /* errors.c */
 
 /* Returns the error code for a query that failed or was rejected. `*text` is a message in the
@@ -169,19 +166,18 @@ enum srwv_error srwv_unavailable_error(const struct srwv_call *call);
 /* Looks up a topic and calls `on_found`, possibly before returning, or responds with an error. The
  * definition lives as long as the call. With `creates`, a missing topic is auto-created if the
  * settings and the client's permissions allow it. */
-void srwv_find_topic(struct srwv_call *call, struct slice name, enum topic_use use, bool creates,
+void srwv_find_topic(struct srwv_call *call, struct slice name, bool creates,
                      void (*on_found)(struct srwv_call *call, struct topic *topic));
 
 /* Like srwv_find_topic(), but also checks that the partition exists. */
-void srwv_find_partition(struct srwv_call *call, struct slice name, int32_t partition,
-                         enum topic_use use, bool creates,
+void srwv_find_partition(struct srwv_call *call, struct slice name, int32_t partition, bool creates,
                          void (*on_found)(struct srwv_call *call, struct topic *topic));
 
 /* Auto-creates the missing topics of call->topics, if settings and permissions allow it. */
 void srwv_create_missing(struct srwv_call *call, void (*on_done)(struct request *request));
 
 /* Initializes call->topics with SRWV's error codes, for a request with several topics. */
-void srwv_begin_topics(struct srwv_call *call, enum topic_use use, int32_t count);
+void srwv_begin_topics(struct srwv_call *call, int32_t count);
 
 /* Loads all topics into call->topics, with an error for unauthorized ones. The definitions are
  * partial; see topic_from_list_row(). On failure, responds instead of calling `on_done`. */
@@ -192,6 +188,10 @@ const char *srwv_topic_error_message(int error);
 
 /* Whether the name is a valid, non-reserved topic name. */
 bool srwv_topic_name_is_valid(struct slice name);
+
+/* Applies access_allows(). On denial, responds and returns false. */
+bool srwv_authorize(struct srwv_call *call, enum resource resource, struct slice name)
+    __attribute__((warn_unused_result));
 
 extern const struct protocol srwv_protocol;
 

@@ -8,13 +8,8 @@
 /* Whether the name is non-empty UTF-8 without NUL. */
 bool srwv_is_text(struct slice name);
 
-/* Authorizes an operation. In ACLs, the resource is a topic named `prefix` followed by `name`. */
-bool srwv_may_use(struct srwv_call *call, const char *prefix, struct slice name,
-                  enum acl_operation operation);
-
 /* Validates the bucket and the key, which may be a null slice, and authorizes the operation. On
  * failure, responds and returns false. */
-bool srwv_kv_check(struct srwv_call *call, struct slice bucket, struct slice key,
-                   enum acl_operation operation);
+bool srwv_kv_check(struct srwv_call *call, struct slice bucket, struct slice key);
 
 #endif

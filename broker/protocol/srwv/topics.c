@@ -10,6 +10,14 @@ static int srwv_creation_error(struct request *request, const struct control_res
   return (int)srwv_error_of((struct srwv_call *)request, result, &text);
 }
 
+bool srwv_authorize(struct srwv_call *call, enum resource resource, struct slice name) {
+  if (access_allows(&call->request, resource, name)) return true;
+  srwv_fail(
+      call, resource == ON_GROUP ? SRWV_GROUP_AUTHORIZATION_FAILED : SRWV_AUTHORIZATION_FAILED,
+      "permission denied for %s \"%.*s\"", resource_namings[resource].name, SLICE_PRINT(name));
+  return false;
+}
+
 bool srwv_topic_name_is_valid(struct slice name) {
   return topic_name_is_valid(name) && !slice_equals_text(name, "__consumer_offsets");
 }
@@ -46,16 +54,18 @@ static void srwv_take_topic(struct request *request) {
   }
 }
 
-/* A client without the admin permission gets an authorization error for a missing topic. */
+/* A client that may not create a missing topic gets an authorization error. */
 void srwv_create_missing(struct srwv_call *call, void (*on_done)(struct request *request)) {
-  bool may_create = access_has(&call->request, CONFIG_PERMISSION_ADMIN);
   if (!call->request.config->auto_create_topics) {
     on_done(&call->request);
     return;
   }
-  for (unsigned i = 0; i < call->topics.count && !may_create; i++) {
-    int *error = &call->topics.items[i].error;
-    if (*error == SRWV_TOPIC_NOT_FOUND) *error = SRWV_AUTHORIZATION_FAILED;
+  for (unsigned i = 0; i < call->topics.count; i++) {
+    struct topic_set_item *item = &call->topics.items[i];
+    if (item->error == SRWV_TOPIC_NOT_FOUND &&
+        !access_may_on(&call->request, OPERATION_CREATE_TOPIC, ON_TOPIC, item->name)) {
+      item->error = SRWV_AUTHORIZATION_FAILED;
+    }
   }
   call->request.state = &call->topics;
   topic_set_create_missing(&call->topics, on_done);
@@ -65,20 +75,20 @@ static void srwv_take_or_create(struct request *request) {
   srwv_create_missing((struct srwv_call *)request, srwv_take_topic);
 }
 
-void srwv_begin_topics(struct srwv_call *call, enum topic_use use, int32_t count) {
+void srwv_begin_topics(struct srwv_call *call, int32_t count) {
   static const struct topic_set_errors errors = {.invalid_name = SRWV_INVALID_REQUEST,
                                                  .unknown = SRWV_TOPIC_NOT_FOUND,
                                                  .unknown_id = SRWV_TOPIC_NOT_FOUND,
                                                  .denied = SRWV_AUTHORIZATION_FAILED,
                                                  .unavailable = SRWV_UNKNOWN_ERROR,
                                                  .of_creation = srwv_creation_error};
-  topic_set_begin(&call->topics, &call->request, &errors, use, count);
+  topic_set_begin(&call->topics, &call->request, &errors, count);
   call->topics.error_if_unavailable = (int)srwv_unavailable_error(call);
 }
 
-void srwv_find_topic(struct srwv_call *call, struct slice name, enum topic_use use, bool creates,
+void srwv_find_topic(struct srwv_call *call, struct slice name, bool creates,
                      void (*on_found)(struct srwv_call *call, struct topic *topic)) {
-  srwv_begin_topics(call, use, 1);
+  srwv_begin_topics(call, 1);
   /* The cached definition may predate a newly added partition. */
   if (call->needs_partition && call->partition < INT32_MAX) {
     call->topics.items->min_partitions = call->partition + 1;
@@ -90,12 +100,11 @@ void srwv_find_topic(struct srwv_call *call, struct slice name, enum topic_use u
   topic_set_find(&call->topics);
 }
 
-void srwv_find_partition(struct srwv_call *call, struct slice name, int32_t partition,
-                         enum topic_use use, bool creates,
+void srwv_find_partition(struct srwv_call *call, struct slice name, int32_t partition, bool creates,
                          void (*on_found)(struct srwv_call *call, struct topic *topic)) {
   call->needs_partition = true;
   call->partition = partition;
-  srwv_find_topic(call, name, use, creates, on_found);
+  srwv_find_topic(call, name, creates, on_found);
 }
 
 static void srwv_take_list(struct request *request, const struct control_result *result) {
@@ -106,12 +115,12 @@ static void srwv_take_list(struct request *request, const struct control_result 
   }
   struct listed_topics topics = topic_definitions_listed(request, result, NULL, slice_of(NULL, 0));
   void (*on_done)(struct request * request) = call->topics.on_done;
-  srwv_begin_topics(call, USE_SEE, (int32_t)topics.count);
+  srwv_begin_topics(call, (int32_t)topics.count);
   for (size_t i = 0; i < topics.count; i++) {
     struct topic_set_item *item = &call->topics.items[i];
     item->topic = topics.items[i];
     item->name = slice_text(item->topic->name);
-    item->error = access_may(request, USE_SEE, item->topic) ? SRWV_NONE : SRWV_AUTHORIZATION_FAILED;
+    item->error = access_allows_topic(request, item->topic) ? SRWV_NONE : SRWV_AUTHORIZATION_FAILED;
   }
   free(topics.items);
   on_done(request);

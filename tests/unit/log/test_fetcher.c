@@ -21,11 +21,12 @@ static struct fetcher fetcher;
 static struct fetcher_source sources[2];
 static unsigned completions;
 
-static bool may_read(void *owner, const char *principal, const char *peer,
-                     const struct topic *topic) {
+static struct identity alice = {.principal = "alice", .address = "gone", .references = 1};
+
+static bool may_read(void *owner, const struct identity *identity, const struct topic *topic) {
   (void)owner;
-  (void)peer;
-  return topic_allows(topic, TOPIC_READ_ACCESS, principal);
+  (void)identity->address;
+  return topic_allows(topic, TOPIC_READ_ACCESS, identity->principal);
 }
 
 static int open_all(void **state) {
@@ -105,7 +106,7 @@ static void prepare(unsigned count, int64_t offset, int64_t until_us) {
 }
 
 static void begin(void) {
-  fetcher_begin(&fetcher, "alice", "gone");
+  fetcher_begin(&fetcher, &alice);
   assert_int_equal(completions, 0);
   run_iteration();
 }
@@ -669,7 +670,7 @@ static void no_record_is_lost_or_repeated_under_random_interleavings(void **stat
     prepare(1, 0, FETCHER_FOREVER);
     fetcher.below_stable = fetcher.only_committed = model.only_committed;
     fetcher.max_records = 1 + (int64_t)noise_below(&model.noise, 30);
-    fetcher_begin(&fetcher, "alice", "gone");
+    fetcher_begin(&fetcher, &alice);
     for (unsigned step = 0; step < 200; step++) {
       switch (noise_below(&model.noise, 7)) {
         case 0:

@@ -127,7 +127,7 @@ static void every_command_requires_the_permissions_in_the_matrix(void **state) {
     for (size_t j = 0; j < sizeof matrix / sizeof *matrix; j++) {
       if (!is_named(matrix[j].commands, rows[i].name)) continue;
       found++;
-      CHECK(rows[i].name, rows[i].permissions == matrix[j].permissions);
+      CHECK(rows[i].name, operation_permissions(rows[i].operations[0]) == matrix[j].permissions);
     }
     CHECK(rows[i].name, found == 1); /* a command without a row would be open to every user */
   }
@@ -157,13 +157,14 @@ static void commands_that_access_a_topic_authorize_it(void **state) {
     bool names_topic = takes_field(row, "topic", &needs_topic);
     bool names_group = takes_field(row, "group", &needs_other);
     bool selects = takes_field(row, "pattern", &needs_other);
-    if (row->permissions & ADMIN) continue; /* topic policies do not apply to admin commands */
-    CHECK(row->name, !names_topic || (row->permissions & (READ | WRITE | GROUP)));
+    enum operation operation = row->operations[0];
+    if (operation_concerns(operation, ON_CLUSTER)) continue;
+    CHECK(row->name, !names_topic || operation_concerns(operation, ON_TOPIC));
     /* FIND_COORDINATOR returns an address whether or not the group exists. */
     bool through_group = names_group && !needs_topic && row->id != COMMAND_FIND_COORDINATOR;
-    CHECK(row->name, row->concerns == (selects         ? COMMAND_CONCERNS_SELECTION
-                                       : through_group ? COMMAND_CONCERNS_GROUP
-                                                       : COMMAND_CONCERNS_TOPIC));
+    CHECK(row->name, row->selects_topics == selects);
+    CHECK(row->name, (operations[operation].on[ON_GROUP].policy == POLICY_GROUP_TOPICS) ==
+                         (through_group && !selects));
   }
 }
 

@@ -1,0 +1,223 @@
+#include "auth/authorizer.h"
+
+#include <string.h>
+
+#include "auth/identity.h"
+#include "auth/users.h"
+#include "config/config.h"
+#include "topic/topics.h"
+
+/* ------------------------------------------------------------------ actors */
+
+struct actor authorizer_find_actor(const struct users *users, const struct acls *acls,
+                                   const struct identity *identity) {
+  struct actor actor = {.kind = ACTOR_UNAUTHENTICATED, .acls = acls};
+  if (identity == NULL) return actor;
+  actor.address = slice_text(identity->address);
+  actor.user = identity->is_revoked ? NULL : users_acting_for(users, identity->principal);
+  if (!users_must_log_in(users)) {
+    actor.kind = ACTOR_UNCHECKED;
+    actor.permissions = CONFIG_PERMISSION_ALL;
+    return actor;
+  }
+  if (identity->principal == NULL) return actor;
+  bool is_user = actor.user && users_find(users, slice_text(actor.user), &actor.permissions);
+  if (actor.user && identity_is_external(identity)) {
+    /* Only the token's secret gives its owner's rights, not a subject with the token's ID. */
+    if (strcmp(actor.user, identity->principal) != 0) actor.permissions = 0;
+    actor.user = identity->principal;
+  } else if (!is_user) {
+    return (struct actor){.kind = ACTOR_DELETED, .acls = acls};
+  }
+  bool is_admin = actor.permissions & CONFIG_PERMISSION_ADMIN;
+  if (acls_are_required(acls) && !is_admin) actor.permissions = 0;
+  actor.kind = actor.permissions ? ACTOR_USER : ACTOR_RESTRICTED;
+  return actor;
+}
+
+static bool is_admin(const struct actor *actor) {
+  return actor->permissions & CONFIG_PERMISSION_ADMIN;
+}
+
+static bool is_administrative(const struct right *right) {
+  return right->permissions == CONFIG_PERMISSION_ADMIN;
+}
+
+/* ------------------------------------------------------------------ names */
+
+static bool ends_with(struct slice name, const char *suffix) {
+  size_t length = strlen(suffix);
+  return name.length > length && memcmp(name.data + name.length - length, suffix, length) == 0;
+}
+
+struct slice authorizer_subject_topic(struct slice subject) {
+  if (ends_with(subject, "-key")) return slice_of(subject.data, subject.length - strlen("-key"));
+  if (ends_with(subject, "-value"))
+    return slice_of(subject.data, subject.length - strlen("-value"));
+  return slice_of(NULL, 0);
+}
+
+/* A longer name is cut off. It still matches the same prefixes, and no literal entry. */
+struct acl_name {
+  uint8_t bytes[ACL_MAX_NAME_LENGTH + 1];
+};
+
+static struct slice write_acl_name(enum resource resource, struct slice name,
+                                   struct acl_name *storage) {
+  size_t prefix_length = strlen(resource_namings[resource].prefix);
+  if (prefix_length == 0) return name;
+  size_t room = sizeof storage->bytes - prefix_length;
+  size_t length = name.length < room ? name.length : room;
+  memcpy(storage->bytes, resource_namings[resource].prefix, prefix_length);
+  if (length) memcpy(storage->bytes + prefix_length, name.data, length);
+  return slice_of(storage->bytes, prefix_length + length);
+}
+
+/* ------------------------------------------------------------------ ACL entries */
+
+static enum acl_verdict evaluate(const struct actor *actor, enum acl_resource resource,
+                                 struct slice name, enum acl_operation operation) {
+  return acls_evaluate(actor->acls, resource, name, operation, actor->user, actor->address);
+}
+
+static bool cluster_allows(const struct actor *actor, enum acl_operation operation) {
+  return evaluate(actor, ACL_CLUSTER, slice_text(ACL_CLUSTER_NAME), operation) == ACL_ALLOWS;
+}
+
+static bool allows_some(const struct actor *actor, enum acl_resource resource,
+                        enum acl_operation operation) {
+  return acls_allow_some(actor->acls, resource, operation, actor->user, actor->address);
+}
+
+/* The broker creates a dead-letter topic with the access rules of its source. A client that
+ * created it first would get an open one, and with it the failed records of a closed topic. */
+static bool is_dead_letter_topic(enum acl_resource resource, struct slice name) {
+  return resource == ACL_TOPIC && (ends_with(name, ".dlq") || ends_with(name, ".DLQ"));
+}
+
+static enum acl_verdict evaluate_right(const struct actor *actor, const struct right *right,
+                                       enum acl_resource resource, struct slice name) {
+  if (right->acl == ACL_NONE) return ACL_NO_ENTRY;
+  if (right->or_cluster && !is_dead_letter_topic(resource, name) &&
+      cluster_allows(actor, right->acl)) {
+    return ACL_ALLOWS;
+  }
+  if (right->or_any_topic && allows_some(actor, ACL_TOPIC, ACL_WRITE)) return ACL_ALLOWS;
+  return evaluate(actor, resource, name, right->acl);
+}
+
+/* ------------------------------------------------------------------ decisions */
+
+static enum verdict verdict_of(bool is_allowed) {
+  return is_allowed ? VERDICT_ALLOW : VERDICT_DENY;
+}
+
+static enum verdict decide_by_policy(const struct actor *actor, enum policy policy,
+                                     const struct topic *topic) {
+  if (policy == POLICY_NONE || policy == POLICY_GROUP_TOPICS) return VERDICT_ALLOW;
+  if (topic == NULL) return VERDICT_ASK_TOPIC;
+  bool is_either = policy == POLICY_EITHER;
+  bool reads =
+      is_either ? actor->permissions & CONFIG_PERMISSION_TOPIC_READ : policy == POLICY_READ;
+  bool writes =
+      is_either ? actor->permissions & CONFIG_PERMISSION_TOPIC_WRITE : policy == POLICY_WRITE;
+  return verdict_of((reads && topic_allows(topic, TOPIC_READ_ACCESS, actor->user)) ||
+                    (writes && topic_allows(topic, TOPIC_WRITE_ACCESS, actor->user)));
+}
+
+/* For an actor without `admin`, and a resource that ACL entries know by `name`. */
+static enum verdict decide_by_acls(const struct actor *actor, const struct right *right,
+                                   enum acl_resource resource, struct slice name,
+                                   enum policy policy, const struct topic *topic) {
+  bool needs_entry = actor->kind == ACTOR_RESTRICTED || is_administrative(right);
+  if (!needs_entry && !(actor->permissions & right->permissions)) return VERDICT_DENY;
+  /* An entry that grants one principal a cluster operation must not lock out all others. */
+  if (!needs_entry && resource == ACL_CLUSTER) return VERDICT_ALLOW;
+  enum acl_verdict entries = evaluate_right(actor, right, resource, name);
+  if (entries == ACL_NO_ENTRY && !needs_entry) return decide_by_policy(actor, policy, topic);
+  if (entries != ACL_ALLOWS) return VERDICT_DENY;
+  if (!right->alters_existing ||
+      (evaluate(actor, resource, name, ACL_ALTER) == ACL_ALLOWS &&
+       evaluate(actor, resource, name, ACL_ALTER_CONFIGS) == ACL_ALLOWS)) {
+    return VERDICT_ALLOW;
+  }
+  return topic ? VERDICT_DENY : VERDICT_ASK_TOPIC;
+}
+
+static enum verdict decide(const struct actor *actor, const struct right *right,
+                           enum resource resource, struct slice name, const struct topic *topic) {
+  if (actor->kind == ACTOR_UNAUTHENTICATED || actor->kind == ACTOR_DELETED) return VERDICT_DENY;
+  enum policy policy = resource == ON_TOPIC ? right->policy : POLICY_NONE;
+  if (is_admin(actor)) {
+    if (!(actor->permissions & right->permissions)) return VERDICT_DENY;
+    return decide_by_policy(actor, policy, topic);
+  }
+  struct acl_name storage;
+  struct slice acl_name = write_acl_name(resource, name, &storage);
+  if (resource == ON_SUBJECT) {
+    struct slice followed = authorizer_subject_topic(name);
+    if (followed.length && !acls_name_resource(actor->acls, ACL_TOPIC, acl_name)) {
+      acl_name = followed;
+      policy = right->policy;
+    }
+  }
+  return decide_by_acls(actor, right, resource_namings[resource].acl_resource, acl_name, policy,
+                        topic);
+}
+
+enum verdict authorizer_decide(const struct actor *actor, enum operation operation,
+                               enum resource resource, struct slice name,
+                               const struct topic *topic) {
+  if (!operation_concerns(operation, resource)) resource = ON_CLUSTER;
+  if (!operation_concerns(operation, resource)) return VERDICT_DENY;
+  if (resource == ON_CLUSTER) name = slice_of(NULL, 0);
+  return decide(actor, &operations[operation].on[resource], resource, name, topic);
+}
+
+static bool may_hold(const struct actor *actor, const struct right *right, enum resource resource) {
+  if (resource == ON_CLUSTER) {
+    return decide(actor, right, resource, slice_of(NULL, 0), NULL) == VERDICT_ALLOW;
+  }
+  if (actor->permissions & right->permissions) return true;
+  if (!is_administrative(right)) return actor->kind == ACTOR_RESTRICTED;
+  return right->acl != ACL_NONE &&
+         (allows_some(actor, resource_namings[resource].acl_resource, right->acl) ||
+          (right->or_cluster && cluster_allows(actor, right->acl)));
+}
+
+unsigned authorizer_missing_permissions(const struct actor *actor, enum operation operation) {
+  if (operation == OPERATION_PUBLIC) return 0;
+  if (operation == OPERATION_UNSET || actor->kind == ACTOR_UNAUTHENTICATED ||
+      actor->kind == ACTOR_DELETED) {
+    return CONFIG_PERMISSION_ALL;
+  }
+  unsigned missing = 0;
+  for (enum resource resource = 0; resource < RESOURCE_KINDS; resource++) {
+    const struct right *right = &operations[operation].on[resource];
+    if (right->permissions == 0 || may_hold(actor, right, resource)) continue;
+    /* `admin` is reported only if no lesser permission would do. */
+    missing |= is_administrative(right) ? right->permissions
+                                        : right->permissions & ~(unsigned)CONFIG_PERMISSION_ADMIN;
+  }
+  return missing;
+}
+
+/* ------------------------------------------------------------------ related topics */
+
+bool authorizer_needs_subject_topics(const struct actor *actor, enum operation operation) {
+  return actor->kind == ACTOR_USER && !is_admin(actor) &&
+         operations[operation].on[ON_SUBJECT].policy != POLICY_NONE;
+}
+
+/* As in Kafka, the group's own entries suffice for a restricted principal. */
+bool authorizer_needs_group_topics(const struct actor *actor, enum operation operation) {
+  const struct right *right = &operations[operation].on[ON_GROUP];
+  return actor->kind == ACTOR_USER && right->policy == POLICY_GROUP_TOPICS &&
+         !(is_admin(actor) && (right->permissions & CONFIG_PERMISSION_ADMIN));
+}
+
+bool authorizer_allows_group_topic(const struct actor *actor, const struct topic *topic) {
+  static const struct right read = {
+      .permissions = CONFIG_PERMISSION_GROUP, .acl = ACL_READ, .policy = POLICY_READ};
+  return decide(actor, &read, ON_TOPIC, slice_text(topic->name), topic) == VERDICT_ALLOW;
+}
