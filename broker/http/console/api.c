@@ -453,7 +453,8 @@ void api_handle(struct console *console, const struct api *api, struct exchange 
   call->content_type = api->content_type;
   exchange->owner = call;
   exchange->on_displace = on_displace;
-  call->reply.body.limit = request_room(&call->request);
+  /* Not request_room(): monitoring must work while memory is short. */
+  call->reply.body.limit = call->request.config->max_request_memory_bytes;
   bool is_known;
   call->route = find_route(api, exchange, &call->request.arena, call->path_values, &is_known);
   if (call->route == NULL) {
