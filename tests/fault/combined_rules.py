@@ -314,16 +314,16 @@ def check_transactions(history):
 
 def check_queue(history):
     """C16: each job is acknowledged once or is a dead letter, and a worker that lost its lease is told (W1 to W4)"""
-    queue_rules.check_done_once(history)
-    queue_rules.check_done_stays_done(history)
-    queue_rules.check_the_late_are_told(history)
+    queue_rules.check_acknowledged_once(history)
+    queue_rules.check_no_redelivery_after_acknowledgement(history)
+    queue_rules.check_late_acknowledgements_are_rejected(history)
     dead_letters = audit(history).dead_letters
     jobs = {
         (write.partition[1], write.offset)
         for write in must_survive(history)
         if write.partition[0] == QUEUE and write.value not in dead_letters
     }
-    queue_rules.check_nothing_is_lost(history, jobs, given_up=0)
+    queue_rules.check_nothing_is_lost(history, jobs, dead_letters=0)
 
 
 ALWAYS = [
