@@ -7,6 +7,7 @@
 #include "coordinator/heartbeats.h"
 #include "db/control.h"
 #include "db/error_code.h"
+#include "server/access.h"
 #include "server/client.h"
 #include "server/rows.h"
 
@@ -223,7 +224,16 @@ void classic_join_add_protocol(struct classic_join *join, struct slice protocol,
 
 void classic_join_set_topics(struct request *request, struct classic_join *join,
                              struct name_list topics, bool (*is_valid)(struct slice name)) {
-  join->topics = rows_text_array(request, &topics, is_valid).bytes;
+  /* Adding a topic that the member may not read could lock the other members out of the group. */
+  struct name_list readable = name_list_create(&request->arena, (int32_t)topics.count);
+  for (size_t i = 0; i < topics.count; i++) {
+    struct slice name = topics.items[i];
+    const struct topic *topic = topics_find(request->front_end->services.topics, name);
+    if (topic ? access_allows_topic(request, topic) : access_allows(request, ON_TOPIC, name)) {
+      readable.items[readable.count++] = name;
+    }
+  }
+  join->topics = rows_text_array(request, &readable, is_valid).bytes;
 }
 
 void classic_group_join(struct request *request, struct classic_join *join) {

@@ -44,7 +44,7 @@ static void nack_on_target(struct topic_load *load, enum control_status status, 
     srwv_fail_with(call, &(struct control_result){.status = status, .code = reason, .detail = ""});
     return;
   }
-  if (access_allows_topic(request, topic ? topic : call->topics.items->topic)) {
+  if (access_may_on_topic(request, OPERATION_PRODUCE, topic ? topic : call->topics.items->topic)) {
     nack_send(call, true);
   } else {
     srwv_fail(call, SRWV_AUTHORIZATION_FAILED,

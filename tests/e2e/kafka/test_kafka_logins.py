@@ -259,7 +259,7 @@ def test_acls_apply_to_every_protocol(brokers, new_name):
         ],
     )
     assert sees()
-    admin.call("create_acls", 3, creations=[{**entry, "principal": "User:ann", "permission_type": 2}])
+    admin.call("create_acls", 3, creations=[{**entry, "principal": "User:ann", "operation": 2, "permission_type": 2}])
     assert not sees(), "deny overrides allow"
     any_principal = {"principal_filter": None, "host_filter": None, "operation": 1, "permission_type": 1}
     found = admin.call(
