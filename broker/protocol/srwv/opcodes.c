@@ -50,7 +50,8 @@ const struct srwv_opcode srwv_opcodes[] = {
     {SAME(0x0203, "Unsubscribe", unsubscribe, SRWV_FOR_USERS, FETCH,
           "ends a subscription or a watch")},
     {OPCODE(0x0204, 0x0205, "Nack", nack, nack, SRWV_FOR_USERS, FETCH, nack,
-            "reports a failed record, which is retried and then copied to TOPIC.DLQ"), .operations[1] = OPERATION_PRODUCE},
+            "reports a failed record, which is retried and then copied to TOPIC.DLQ"),
+     .operations[1] = OPERATION_PRODUCE},
     {SAME(0x0206, "StreamAck", stream_ack, SRWV_FOR_USERS, FETCH,
           "grants credit to a subscription")},
 
