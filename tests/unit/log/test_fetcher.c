@@ -25,7 +25,6 @@ static struct identity alice = {.principal = "alice", .address = "gone", .refere
 
 static bool may_read(void *owner, const struct identity *identity, const struct topic *topic) {
   (void)owner;
-  (void)identity->address;
   return topic_allows(topic, TOPIC_READ_ACCESS, identity->principal);
 }
 
