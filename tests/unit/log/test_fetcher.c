@@ -473,7 +473,8 @@ static void revoked_access_ends_the_fetch(void **state) {
   run_iteration();
   assert_int_equal(reader_connection->in_flight, 0); /* reloads the topic before denying */
   assert_int_equal(db_fixture[0]->in_flight, 1);
-  PGresult *rows = db_fixture_result(TOPIC_PARTITION);
+  PGresult *rows = db_fixture_result(TOPIC_PARTITION + 1);
+  db_fixture_set_int8(rows, 0, TOPIC_PARTITION, 1); /* the position in the batch of names */
   db_fixture_set_bytes(rows, 0, TOPIC_NAME, slice_text("t"));
   db_fixture_set_int8(rows, 0, TOPIC_LOG_ID, 1);
   db_fixture_set_bytes(rows, 0, TOPIC_AUTH_POLICY, slice_text("deny_read"));
