@@ -431,9 +431,10 @@ static bool access_needs_group_topics(const struct request *request,
   return claim->group.length && authorizer_needs_group_topics(&actor, request->operation);
 }
 
-static bool access_needs_subject_topics(const struct request *request) {
+static bool access_needs_subject_topics(const struct request *request,
+                                        const struct access_claim *claim) {
   const struct actor actor = access_actor(request);
-  return authorizer_needs_subject_topics(&actor, request->operation);
+  return !claim->omits_subjects && authorizer_needs_subject_topics(&actor, request->operation);
 }
 
 static void access_end_lookup(const struct access_lookup *lookup,
@@ -531,7 +532,7 @@ static void access_check_topics(struct access_lookup *lookup) {
                   access_on_group_listed);
   } else if (claim->matches) {
     request_query(request, &topic_list, NULL, access_on_topics_listed);
-  } else if (access_needs_subject_topics(request)) {
+  } else if (access_needs_subject_topics(request, claim)) {
     request_query(request, &closed_topics, NULL, access_on_closed_topics);
   } else {
     access_end_lookup(lookup, &(struct access_result){.outcome = ACCESS_GRANTED});
@@ -543,7 +544,7 @@ static void access_check_topics(struct access_lookup *lookup) {
 static bool access_is_granted_by_cache(const struct request *request,
                                        const struct access_claim *claim) {
   const struct front_end *front_end = request->front_end;
-  if (claim->matches || access_needs_subject_topics(request)) return false;
+  if (claim->matches || access_needs_subject_topics(request, claim)) return false;
   for (size_t i = 0; i < claim->topic_count; i++) {
     if (!access_knows_allowed(request, false, claim->topics[i])) return false;
   }

@@ -35,6 +35,7 @@ struct access_claim {
    * topics exist. With `matches`, every matching topic is checked too. */
   struct slice pattern;
   bool (*matches)(struct slice pattern, struct slice topic);
+  bool omits_subjects; /* a later check loads the policies that govern subjects */
 };
 
 enum access_outcome {

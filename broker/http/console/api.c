@@ -186,9 +186,23 @@ bool api_sees_all(const struct api_call *call) {
 static void on_body(struct api_call *call);
 
 /* Called once the call is authorized. The body is not received until then. */
+static void on_checked(struct request *request, const struct access_result *result);
+
+static void on_subjects_checked(struct request *request, const struct access_result *result) {
+  struct api_call *call = (struct api_call *)request;
+  if (result->outcome == ACCESS_GRANTED) {
+    call->route->handle(call);
+  } else {
+    on_checked(request, result);
+  }
+}
+
 static void run_route(struct api_call *call) {
   if (!call->is_body_read) {
     api_read_body(call, on_body);
+  } else if (operation_concerns(call->request.operation, ON_SUBJECT)) {
+    /* This check may query, so it waits for the body: stalled uploads must not occupy slots. */
+    access_check(&call->request, &(struct access_claim){0}, on_subjects_checked);
   } else if (call->route->handle) {
     call->route->handle(call);
   } else {
@@ -255,8 +269,10 @@ static void on_checked(struct request *request, const struct access_result *resu
 static void check_rights(struct api_call *call) {
   struct slice *topic = arena_allocate(&call->request.arena, sizeof *topic);
   *topic = api_text(call, "topic");
-  const struct access_claim claim = {
-      .topics = topic, .topic_count = topic->length > 0, .group = api_text(call, "group")};
+  const struct access_claim claim = {.topics = topic,
+                                     .topic_count = topic->length > 0,
+                                     .group = api_text(call, "group"),
+                                     .omits_subjects = true};
   call->request.operation = call->route->operations[0];
   access_check(&call->request, &claim, on_checked);
 }

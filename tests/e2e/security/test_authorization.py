@@ -180,6 +180,7 @@ def test_groups_and_subjects_follow_a_closed_topic(root, worker, new_name):
     assert worker.kafka.call("describe_groups", 0, groups=[name])["groups"][0]["error_code"] == GROUP_DENIED
     assert worker.kafka.call("leave_group", 0, group_id=name, member_id="m")["error_code"] == GROUP_DENIED
     subject = f"/subjects/{name}-value"
+    assert worker.http("POST", f"/subjects/{new_name()}-value/versions", SCHEMA) == 200
     assert root.http("POST", subject + "/versions", SCHEMA) == 200
     assert [worker.http("GET", subject + "/versions"), worker.http("DELETE", subject)] == [403, 403]
     root.grant("worker", "all", "topic", f"_schema_{name}-value")
