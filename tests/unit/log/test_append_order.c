@@ -41,7 +41,8 @@ static void an_oversized_item_blocks_only_its_own_partition(void **state) {
 /* ---- topic changes ---- */
 
 static PGresult *definition(int64_t log_id, int64_t revision, int32_t partitions) {
-  PGresult *rows = db_fixture_result(TOPIC_PARTITION);
+  PGresult *rows = db_fixture_result(TOPIC_PARTITION + 1);
+  db_fixture_set_int8(rows, 0, TOPIC_PARTITION, 1); /* the position of the name in the query */
   db_fixture_set_bytes(rows, 0, TOPIC_NAME, slice_text("t"));
   db_fixture_set_int8(rows, 0, TOPIC_LOG_ID, log_id);
   db_fixture_set_int4(rows, 0, TOPIC_PARTITION_COUNT, partitions);

@@ -12,6 +12,7 @@ AS $$
 BEGIN
   UPDATE cluster_settings s SET requires_acls = false WHERE s.requires_acls;
   IF FOUND THEN
+    PERFORM audit('waive_acls', 'cluster', NULL);
     PERFORM notify_brokers('control', 'acls');
   END IF;
 END

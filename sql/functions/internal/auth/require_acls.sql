@@ -14,6 +14,7 @@ BEGIN
   IF _by_broker THEN
     UPDATE cluster_settings s SET requires_acls = true WHERE NOT s.requires_acls;
     IF FOUND THEN
+      PERFORM audit('require_acls', 'cluster', NULL);
       PERFORM notify_brokers('control', 'acls');
     END IF;
   END IF;
