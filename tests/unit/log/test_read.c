@@ -125,7 +125,7 @@ enum { QUERY_OFFSET = 2, QUERY_RECORDS, QUERY_BYTES, QUERY_STABLE, QUERY_COMMITT
 
 static void readers_of_one_range_share_a_query(void **state) {
   (void)state;
-  struct reader *first = read_from(5, 10, 1000), *second = read_from(5, 20, 500);
+  struct reader *first = read_from(5, 10, 1000), *second = read_from(5, 20, 900);
   struct reader *other = read_from(6, 10, 1000);
   run_iteration();
   assert_int_equal(first_connection->in_flight, 2);
