@@ -33,6 +33,12 @@ SELECT is(pg_temp.stored(c.call), c.stored, c.call)
     ($$publish('t', 'k', NULL)$$, 'k|NULL'),
     ($$publish('t', '', '')$$, '|'),
     ($$publish('t', 'k', 'p'::text)$$, 'k|p'),
+    -- The key is optional.
+    ($$publish('t', payload => 'p')$$, 'NULL|p'),
+    ($$publish('t', payload => o.bytes)$$, $$NULL|\000\377\\$$),
+    ($$publish('t', payload => o.doc, partition => 0)$$, 'NULL|{"a": "A", "b": 1}'),
+    ($$publish_now('t', payload => 'now')$$, 'NULL|now'),
+    ($$publish_now('t', payload => o.id)$$, 'NULL|7'),
     -- Keys.
     ($$publish('t', 42, 'p')$$, '42|p'),
     ($$publish('t', o.id, 'p')$$, '7|p'),
@@ -88,6 +94,8 @@ SELECT is((SELECT (r.event_type, r.metadata, r."timestamp" = '2020-01-02 03:04:0
 SELECT throws_ok(c.call, c.code, NULL, c.name)
   FROM (VALUES
     ($$SELECT publish('nope', 'k', 'v')$$, '42704', 'an_unknown_topic_is_rejected'),
+    ($$SELECT publish('t', 'v')$$, '42725', 'a_call_without_a_payload_is_rejected'),
+    ($$SELECT publish_now('t', key => 7)$$, '42725', 'publish_now_without_a_payload_is_rejected'),
     ($$SELECT publish('t', 'k', 'v', 1)$$, '22023', 'an_unknown_partition_is_rejected'),
     ($$SELECT publish('t', 'k', 'v', headers => '["a"]')$$, '22023', 'headers_that_are_a_list_are_rejected'),
     ($$SELECT publish('t', 'k', repeat('x', 67000000))$$, '22023', 'a_record_larger_than_a_frame_is_rejected'),

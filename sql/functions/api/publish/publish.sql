@@ -1,8 +1,8 @@
 -- publish: publishes one record in the caller's transaction. It reaches the log shortly after the commit.
 --
 -- Arguments: topic;
---            key          any type, converted like payload; NULL: no key;
---            payload      any type; text, json and bytea are stored byte for byte, and other types as JSON text
+--            key          any type, converted like payload; omitted or NULL: no key;
+--            payload      required; any type; text, json and bytea are stored byte for byte, and other types as JSON text
 --              without the quotes around a string; NULL: a tombstone;
 --            partition    NULL: the topic's partitioner chooses; with no key or with round_robin, any partition;
 --            event_type, metadata, created_at  optional record attributes;
@@ -20,9 +20,12 @@
 -- It neither blocks nor waits for other publishers, however long the transaction runs. A transaction's records keep
 -- their order within each partition. Two transactions are ordered if the first committed before the second began to
 -- publish.
+--
+-- payload has a default only because it follows key. A call without it matches both overloads, so PostgreSQL rejects it
+-- as "not unique", and publish('orders', 'x') cannot write a tombstone by mistake.
 CREATE OR REPLACE FUNCTION pgcursus.publish(
-  topic text, key anycompatible, payload anyelement, partition int DEFAULT NULL, event_type text DEFAULT NULL,
-  metadata text DEFAULT NULL, created_at timestamptz DEFAULT NULL, headers jsonb DEFAULT NULL,
+  topic text, key anycompatible DEFAULT NULL::text, payload anyelement DEFAULT NULL::text, partition int DEFAULT NULL,
+  event_type text DEFAULT NULL, metadata text DEFAULT NULL, created_at timestamptz DEFAULT NULL, headers jsonb DEFAULT NULL,
   idempotency_key text DEFAULT NULL)
 RETURNS bigint
 LANGUAGE plpgsql VOLATILE

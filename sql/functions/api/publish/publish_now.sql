@@ -10,8 +10,8 @@
 -- until the transaction ends. To avoid deadlocks, write to several partitions in topic and partition order, as
 -- publish_batch_now() does.
 CREATE OR REPLACE FUNCTION pgcursus.publish_now(
-  topic text, key anycompatible, payload anyelement, partition int DEFAULT NULL, event_type text DEFAULT NULL,
-  metadata text DEFAULT NULL, created_at timestamptz DEFAULT NULL, headers jsonb DEFAULT NULL)
+  topic text, key anycompatible DEFAULT NULL::text, payload anyelement DEFAULT NULL::text, partition int DEFAULT NULL,
+  event_type text DEFAULT NULL, metadata text DEFAULT NULL, created_at timestamptz DEFAULT NULL, headers jsonb DEFAULT NULL)
 RETURNS bigint
 LANGUAGE plpgsql VOLATILE
 AS $$

@@ -1,7 +1,7 @@
 -- publish_text: the overload of publish() for text payloads and string literals. See publish.sql.
 CREATE OR REPLACE FUNCTION pgcursus.publish(
-  topic text, key anycompatible, payload text, partition int DEFAULT NULL, event_type text DEFAULT NULL,
-  metadata text DEFAULT NULL, created_at timestamptz DEFAULT NULL, headers jsonb DEFAULT NULL,
+  topic text, key anycompatible DEFAULT NULL::text, payload text DEFAULT NULL, partition int DEFAULT NULL,
+  event_type text DEFAULT NULL, metadata text DEFAULT NULL, created_at timestamptz DEFAULT NULL, headers jsonb DEFAULT NULL,
   idempotency_key text DEFAULT NULL)
 RETURNS bigint
 LANGUAGE plpgsql VOLATILE
