@@ -39,10 +39,28 @@ static void choose_advertised(struct endpoint *endpoint, const struct config_add
                "listener", endpoint->name, "advertise", endpoint->advertised, NULL);
 }
 
+/* Anonymous clients cannot be evicted. If other listeners require authentication, those without it
+ * therefore divide half of the connections between them by default. */
+static unsigned default_max_connections(const struct config_listeners *listeners,
+                                        unsigned capacity) {
+  unsigned anonymous = 0;
+  for (unsigned i = 0; i < listeners->count; i++) {
+    anonymous += listeners->items[i].authentication == CONFIG_AUTHENTICATION_NONE;
+  }
+  if (anonymous == 0 || anonymous == listeners->count) return 0;
+  unsigned share = capacity / 2 / anonymous;
+  return share ? share : 1;
+}
+
 static bool open_endpoint(struct endpoint *endpoint, const struct config *config,
                           const struct config_listener *settings, struct listener *listener) {
   endpoint->name = memory_copy_text(settings->name);
   endpoint->allows_anonymous = settings->authentication == CONFIG_AUTHENTICATION_NONE;
+  endpoint->max_connections = settings->max_connections;
+  if (endpoint->allows_anonymous && !endpoint->max_connections) {
+    endpoint->max_connections =
+        default_max_connections(&config->listeners, listener_capacity(listener));
+  }
   endpoint->proxy_count = settings->proxy_count;
   endpoint->proxies = memory_allocate_zeroed(settings->proxy_count + 1, sizeof *endpoint->proxies);
   for (unsigned i = 0; i < settings->proxy_count; i++) endpoint->proxies[i] = settings->proxies[i];

@@ -154,6 +154,7 @@ static struct http_server *status_open_port(struct status *status, const char *h
       .host = host,
       .port = port,
       .serves = serves,
+      .budget = status->options.parts->budget,
       .tls = status->tls,
       .protects_status = status->options.parts->config->require_metrics_auth,
       .readiness = status_check,

@@ -7,6 +7,7 @@
 #include "auth/jwks.h"
 #include "auth/jwks_cache.h"
 #include "auth/oauthbearer.h"
+#include "base/arena.h"
 #include "base/clock.h"
 #include "base/memory.h"
 #include "base/metrics.h"
@@ -17,7 +18,8 @@
 #define MAX_AWAITING_KEYS 16u
 
 struct oauth {
-  struct config *config; /* a reference; it owns the strings in `rules` */
+  /* Copies of the settings. A reference to the configuration would keep all its successors. */
+  struct arena settings;
   struct jwt_rules rules;
   struct worker_pool *workers;
   struct jwks_cache *cache; /* NULL: stopped */
@@ -158,14 +160,18 @@ void oauth_cancel(struct oauth_login *login) {
 
 /* ------------------------------------------------------------------ lifecycle */
 
-struct oauth *oauth_open(struct ev_loop *loop, struct worker_pool *workers, struct config *config) {
+static const char *copy_setting(struct oauth *oauth, const char *text) {
+  return arena_copy_text(&oauth->settings, slice_text(text));
+}
+
+struct oauth *oauth_open(struct ev_loop *loop, struct worker_pool *workers,
+                         const struct config *config) {
   struct oauth *oauth = memory_allocate_zeroed(1, sizeof *oauth);
-  oauth->config = config_retain(config);
-  oauth->rules =
-      (struct jwt_rules){.issuer = config->sasl_oauthbearer_expected_issuer,
-                         .audiences = config->sasl_oauthbearer_expected_audience,
-                         .subject_claim = config->sasl_oauthbearer_sub_claim_name,
-                         .clock_skew_ms = config->sasl_oauthbearer_clock_skew_seconds * 1000};
+  oauth->rules = (struct jwt_rules){
+      .issuer = copy_setting(oauth, config->sasl_oauthbearer_expected_issuer),
+      .audiences = copy_setting(oauth, config->sasl_oauthbearer_expected_audience),
+      .subject_claim = copy_setting(oauth, config->sasl_oauthbearer_sub_claim_name),
+      .clock_skew_ms = config->sasl_oauthbearer_clock_skew_seconds * 1000};
   oauth->workers = workers;
   oauth->queue = login_queue_create();
   oauth->tokens = metric_counter("pgcursus_oauth_tokens_total",
@@ -174,8 +180,8 @@ struct oauth *oauth_open(struct ev_loop *loop, struct worker_pool *workers, stru
                                  "outcome", NULL);
   oauth->cache = jwks_cache_open(&(struct jwks_cache_options){
       .loop = loop,
-      .url = config->sasl_oauthbearer_jwks_endpoint_url,
-      .ca_path = config->sasl_oauthbearer_jwks_endpoint_ca_path,
+      .url = copy_setting(oauth, config->sasl_oauthbearer_jwks_endpoint_url),
+      .ca_path = copy_setting(oauth, config->sasl_oauthbearer_jwks_endpoint_ca_path),
       .refresh_ms = config->sasl_oauthbearer_jwks_endpoint_refresh_ms,
       .min_refresh_ms = config->sasl_oauthbearer_jwks_endpoint_min_refresh_ms,
       .on_fetched = on_fetched,
@@ -197,6 +203,6 @@ void oauth_close(struct oauth *oauth) {
   if (oauth == NULL) return;
   assert(oauth->cache == NULL && !oauth->is_verifying);
   login_queue_free(oauth->queue);
-  config_free(oauth->config);
+  arena_release(&oauth->settings);
   free(oauth);
 }

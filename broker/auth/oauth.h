@@ -16,8 +16,8 @@ struct oauth;
 
 /* Applies the sasl_oauthbearer_* settings, which must include a URL. `workers` verifies the tokens.
  * Returns NULL if the key set's thread cannot be started. */
-struct oauth *oauth_open(struct ev_loop *loop, struct worker_pool *workers, struct config *config)
-    __attribute__((warn_unused_result));
+struct oauth *oauth_open(struct ev_loop *loop, struct worker_pool *workers,
+                         const struct config *config) __attribute__((warn_unused_result));
 
 enum oauth_outcome {
   OAUTH_ACCEPTED,  /* see `claims` */

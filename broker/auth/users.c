@@ -75,6 +75,7 @@ struct users {
   /* Secret from which salts are derived for principals without a stored salt. All brokers share it;
    * otherwise a client could find out which users exist by comparing two brokers' salts. */
   uint8_t salt_secret[PASSWORD_HASH_SIZE];
+  uint8_t signing_key[PASSWORD_HASH_SIZE]; /* also shared; separate, because salts are public */
 };
 
 /* ------------------------------------------------------------------ lookup */
@@ -161,6 +162,11 @@ void users_fingerprint(const struct users *users, struct slice principal,
   const struct user *user = find(users, principal);
   memset(fingerprint, 0, PASSWORD_HASH_SIZE);
   if (user) memcpy(fingerprint, user->fingerprint, PASSWORD_HASH_SIZE);
+}
+
+void users_sign(const struct users *users, struct slice text,
+                uint8_t signature[PASSWORD_HASH_SIZE]) {
+  password_digest(slice_of(users->signing_key, sizeof users->signing_key), text, signature);
 }
 
 bool users_password_has_changed(const struct users *users, const struct identity *identity) {
@@ -269,6 +275,8 @@ static void replace_table(struct users *users, const PGresult *rows) {
     users->is_required = db_get_bool(rows, 0, USER_IS_REQUIRED);
     password_digest(slice_text("salts"), db_get_bytes(rows, 0, USER_SALT_SECRET),
                     users->salt_secret);
+    password_digest(slice_text("signatures"), db_get_bytes(rows, 0, USER_SALT_SECRET),
+                    users->signing_key);
   }
   report_users(users, was_required);
 }
@@ -515,6 +523,7 @@ struct users *users_open(const struct users_options *options) {
   random_bytes(users->digest_key, sizeof users->digest_key);
   random_bytes(users->dummy.stored_key, sizeof users->dummy.stored_key);
   random_bytes(users->salt_secret, sizeof users->salt_secret);
+  random_bytes(users->signing_key, sizeof users->signing_key);
   users->queue = login_queue_create();
   users->throttle = login_throttle_create();
   users->report = login_report_open(options->loop);

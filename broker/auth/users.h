@@ -80,6 +80,11 @@ enum login_outcome {
 void users_fingerprint(const struct users *users, struct slice principal,
                        uint8_t fingerprint[PASSWORD_HASH_SIZE]);
 
+/* An HMAC that is the same on all brokers once users_are_read(). Its key follows from a dump of the
+ * database, so it can filter out forgeries but must not authenticate a client by itself. */
+void users_sign(const struct users *users, struct slice text,
+                uint8_t signature[PASSWORD_HASH_SIZE]);
+
 /* True if the identity logged in with a password that has been replaced or removed since. */
 bool users_password_has_changed(const struct users *users, const struct identity *identity);
 

@@ -79,6 +79,7 @@ struct config_listener {
   unsigned authentication;                          /* enum config_authentication */
   struct subnet *proxies;                           /* proxy_protocol_from */
   unsigned proxy_count;
+  unsigned max_connections; /* 0 = not set */
 };
 
 struct config_listeners {

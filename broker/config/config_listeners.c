@@ -14,6 +14,7 @@
 #include "config/config_private.h"
 
 #define LISTENERS_MAX 16u
+#define CONNECTIONS_MAX 1000000u /* as for max_client_connections */
 #define NAME_MAX_LENGTH 64u
 #define NAME_CHARACTERS "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789_-"
 
@@ -71,6 +72,15 @@ static char *read_choice(unsigned *field, const char *key, const char *text,
                        words[1], words[2]);
 }
 
+static char *read_max_connections(struct config_listener *listener, const char *text) {
+  unsigned long count = strtoul(text, NULL, 10);
+  if (text[strspn(text, "0123456789")] || count == 0 || count > CONNECTIONS_MAX) {
+    return invalid("max_connections", text, "an integer from 1 to 1000000");
+  }
+  listener->max_connections = (unsigned)count;
+  return NULL;
+}
+
 static char *read_key(struct config_listener *listener, const char *key,
                       struct json_object *value) {
   static const char *const authentication_modes[] = {"default", "required", "none"};
@@ -82,6 +92,7 @@ static char *read_key(struct config_listener *listener, const char *key,
   if (strcmp(key, "tls_cert_path") == 0) return set_text(&listener->tls_cert_path, text);
   if (strcmp(key, "tls_key_path") == 0) return set_text(&listener->tls_key_path, text);
   if (strcmp(key, "tls_ca_path") == 0) return set_text(&listener->tls_ca_path, text);
+  if (strcmp(key, "max_connections") == 0) return read_max_connections(listener, text);
   if (strcmp(key, "address") == 0) {
     return config_parse_address(text, &listener->address) ? NULL : invalid(key, text, "HOST:PORT");
   }
@@ -101,7 +112,8 @@ static char *read_key(struct config_listener *listener, const char *key,
   }
   return memory_format(
       "unknown listener key \"%s\"; expected name, address, advertise, tls, client_certificates, "
-      "tls_cert_path, tls_key_path, tls_ca_path, authentication or proxy_protocol_from",
+      "tls_cert_path, tls_key_path, tls_ca_path, authentication, max_connections or "
+      "proxy_protocol_from",
       key);
 }
 

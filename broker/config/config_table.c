@@ -131,7 +131,8 @@ const struct config_setting config_settings[] = {
     ROW(NULL, listeners, CONFIG_LISTENERS, 0, "[]",
         "Client listeners, instead of --listen and --advertise: a list of {name, address, "
         "advertise, tls, client_certificates, tls_cert_path, tls_key_path, tls_ca_path, "
-        "authentication, proxy_protocol_from}. As a flag or variable, a YAML list in brackets or "
+        "authentication, max_connections, proxy_protocol_from}. As a flag or variable, a YAML list "
+        "in brackets or "
         "the path of a YAML file."),
 
     TEXT("OAuth and re-authentication", sasl_oauthbearer_jwks_endpoint_url, "",

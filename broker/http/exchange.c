@@ -11,9 +11,13 @@
 #include "base/memory.h"
 #include "http/credentials.h"
 #include "http/slots.h"
+#include "net/budget.h"
 
 /* Logins that cannot be displaced may exceed SLOTS_PER_ACTIVITY, up to this number. */
 enum { LOGINS_MAX = SLOTS_PER_ACTIVITY * 3 / 2 };
+
+/* A user with few requests in progress has extra slots, so one user cannot lock out the others. */
+enum { FEW_REQUESTS = 4, WORKING_MAX = SLOTS_PER_ACTIVITY + 8 };
 
 void exchange_add_header(struct exchange_response *response, const char *name, const char *value) {
   assert(response->header_count < EXCHANGE_HEADERS_MAX);
@@ -81,23 +85,34 @@ void exchange_claim_user(struct exchange *exchange, struct slice user) {
   exchange->slot->login = hash_fnv1a64(user);
 }
 
-/* One network gets at most half of the slots. */
+/* One user gets at most half of the slots. Behind a proxy, all users have the same address. */
 bool exchange_may_query(const struct exchange *exchange) {
   unsigned all = 0, own = 0;
   for (const struct slot *slot = exchange->port->slots; slot; slot = slot->next) {
     if (slot->activity != SLOT_LOGIN || !slot->is_pinned) continue;
     all++;
-    own += slot->network == exchange->slot->network;
+    own += slot->login == exchange->slot->login;
   }
   exchange->slot->is_pinned = all < SLOTS_PER_ACTIVITY && own < SLOTS_PER_ACTIVITY / 2;
   return exchange->slot->is_pinned;
 }
 
-bool exchange_admit(struct exchange *exchange) {
+static unsigned count_working(const struct exchange *exchange, uint64_t login) {
+  unsigned count = 0;
+  for (const struct slot *slot = exchange->port->slots; slot; slot = slot->next) {
+    count += slot->activity == SLOT_WORKING && slot->login == login;
+  }
+  return count;
+}
+
+bool exchange_admit(struct exchange *exchange, struct slice user) {
+  uint64_t login = hash_fnv1a64(user);
   exchange->slot->is_trusted = true;
   if (exchange->slot->activity == SLOT_WORKING) return true;
-  if (count_slots(exchange, SLOT_WORKING) >= SLOTS_PER_ACTIVITY) return false;
+  unsigned limit = count_working(exchange, login) < FEW_REQUESTS ? WORKING_MAX : SLOTS_PER_ACTIVITY;
+  if (count_slots(exchange, SLOT_WORKING) >= limit) return false;
   set_activity(exchange, SLOT_WORKING);
+  exchange->slot->login = login;
   return true;
 }
 
@@ -167,6 +182,11 @@ int exchange_socket(const struct exchange *exchange) {
   return info ? info->connect_fd : -1;
 }
 
+void exchange_charge_response(struct exchange *exchange, size_t bytes) {
+  exchange->slot->unsent = bytes;
+  memory_budget_charge(exchange->port->budget, bytes);
+}
+
 void exchange_respond(struct exchange *exchange, struct exchange_response *response) {
   assert(exchange->status == 0 && exchange->on_body == NULL);
   buffer_release(&exchange->body);
@@ -179,7 +199,10 @@ void exchange_respond(struct exchange *exchange, struct exchange_response *respo
   } else {
     exchange->response = MHD_create_response_from_buffer(response->body.length, response->body.data,
                                                          MHD_RESPMEM_MUST_FREE);
-    if (exchange->response) response->body = (struct buffer){0};
+    if (exchange->response) {
+      exchange_charge_response(exchange, response->body.length);
+      response->body = (struct buffer){0};
+    }
   }
   buffer_release(&response->body);
   for (unsigned i = 0; exchange->response && i < response->header_count; i++) {
@@ -288,6 +311,8 @@ void exchange_free(struct exchange *exchange) {
   if (exchange->on_body) end_body(exchange, EXCHANGE_BODY_ABORTED);
   end_wait(exchange);
   if (exchange->response) MHD_destroy_response(exchange->response);
+  memory_budget_release(exchange->port->budget, exchange->slot->unsent);
+  exchange->slot->unsent = 0;
   exchange->slot->exchange = NULL;
   free(exchange->path);
   free(exchange);

@@ -12,6 +12,7 @@
 #include "base/buffer.h"
 #include "net/socket.h"
 
+struct memory_budget;
 struct slot;
 
 enum { EXCHANGE_HEADERS_MAX = 10 };
@@ -32,6 +33,7 @@ void exchange_add_header(struct exchange_response *response, const char *name, c
 /* The port that a request arrived on. */
 struct exchange_port {
   struct slot *slots;               /* its connections */
+  struct memory_budget *budget;     /* for responses that have not been sent */
   unsigned waiting;                 /* requests whose response is not yet queued */
   void (*on_response)(void *owner); /* a response is ready: run libmicrohttpd soon */
   void *owner;
@@ -83,12 +85,14 @@ int exchange_socket(const struct exchange *exchange);
 /* Records the user name of a login, so that an attack on one name displaces only its own logins. */
 void exchange_claim_user(struct exchange *exchange, struct slice user);
 
-/* Whether an unauthenticated request may start a query, which cannot be displaced. */
+/* Whether an unauthenticated request may start a query, which cannot be displaced. The user name
+ * from exchange_claim_user() must be authentic. */
 bool exchange_may_query(const struct exchange *exchange);
 
 /* Moves the request from the slots of unauthenticated clients to those of users. Returns false if
  * none is free. Call it again once the body is complete. */
-bool exchange_admit(struct exchange *exchange) __attribute__((warn_unused_result));
+bool exchange_admit(struct exchange *exchange, struct slice user)
+    __attribute__((warn_unused_result));
 
 /* Collects at most `limit` bytes in `body`. `on_body` is called with one final state, possibly
  * before this returns, and must respond unless the body is complete. */
@@ -109,6 +113,8 @@ enum MHD_Result exchange_run(struct exchange *exchange, const char *method, cons
                              size_t *upload_size,
                              void (*handle)(void *context, struct exchange *exchange),
                              void *context);
+/* Charges a response body to the budget until the exchange is freed. */
+void exchange_charge_response(struct exchange *exchange, size_t bytes);
 void exchange_free(struct exchange *exchange);
 
 #endif

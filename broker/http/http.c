@@ -23,12 +23,14 @@
 #include "http/slots.h"
 #include "http/tunnel.h"
 #include "net/acceptor.h"
+#include "net/budget.h"
 
 enum {
   CHECKS_MAX = 16,
   CLOSING_MAX = 8, /* evicted connections that the daemon has not closed yet */
   CONNECTION_TIMEOUT_SECONDS = 10,
   CONNECTION_MEMORY = 16 << 10,
+  UNTRUSTED_BUDGET_DIVISOR = 8, /* unread responses without a login get this part of the budget */
 };
 
 /* Lives until both the daemon and the tunnel have closed their sockets. */
@@ -212,6 +214,17 @@ static void reject_plaintext(void *context, struct exchange *exchange) {
   exchange_reject(exchange, MHD_HTTP_BAD_REQUEST, "this port requires TLS: use https://");
 }
 
+static void evict(struct http_client *client);
+
+/* /metrics is large and may need no login, so its slow readers must not exhaust the budget. */
+static void evict_slow_readers(struct http_server *server, const struct http_client *spared) {
+  size_t limit = server->port.budget->limit / UNTRUSTED_BUDGET_DIVISOR;
+  struct slot *slot;
+  while ((slot = slots_choose_slow_reader(server->port.slots, limit, &spared->slot))) {
+    evict((struct http_client *)slot);
+  }
+}
+
 static enum MHD_Result on_request(void *context, struct MHD_Connection *connection,
                                   const char *path, const char *method, const char *version,
                                   const char *upload, size_t *upload_size, void **request) {
@@ -238,6 +251,8 @@ static enum MHD_Result on_request(void *context, struct MHD_Connection *connecti
                               .content_type = text_plain,
                               .is_terse = options->protects_status || lacks_tls};
   function(server, &response);
+  exchange_charge_response(exchange, response.body.length);
+  evict_slow_readers(server, client);
   return send_response(connection, &response);
 }
 
@@ -347,8 +362,12 @@ static void on_accept(void *owner, int fd, const struct sockaddr_storage *addres
                       socklen_t length) {
   struct http_server *server = owner;
   if (server->client_count >= HTTP_CONNECTIONS_MAX) {
-    /* The limits of the other activities leave idle connections. */
-    evict((struct http_client *)slots_choose_connection(server->port.slots));
+    struct slot *idle = slots_choose_connection(server->port.slots);
+    if (idle == NULL) { /* requests that cannot be displaced have exceeded their slots */
+      close(fd);
+      return;
+    }
+    evict((struct http_client *)idle);
     MHD_run(server->daemon);
   }
   struct http_client *client = memory_allocate_zeroed(1, sizeof *client);
@@ -401,7 +420,8 @@ struct http_server *http_start(struct ev_loop *loop, const struct http_options *
   server->options.host = server->options.port = NULL;
   ev_timer_init(&server->timer, on_timeout, 0., 0.);
   server->watcher.data = server->timer.data = server;
-  server->port = (struct exchange_port){.on_response = run_daemon_soon, .owner = server};
+  server->port = (struct exchange_port){
+      .budget = options->budget, .on_response = run_daemon_soon, .owner = server};
   server->tunnels =
       (struct tunnel_context){.loop = loop, .tls = options->tls, .on_end = close_tunnel};
   server->acceptor.on_accept = on_accept;

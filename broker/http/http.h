@@ -10,6 +10,7 @@ struct ev_loop;
 struct exchange;
 struct exchange_response;
 struct http_server;
+struct memory_budget;
 struct tls_server;
 
 /* Maximum connections per port. At the limit, an idle connection is evicted (http/slots.h). With
@@ -35,7 +36,8 @@ struct http_options {
   const char *host;
   const char *port;
   unsigned serves;
-  struct tls_server *tls; /* if set, only /live and /ready are also served without TLS */
+  struct memory_budget *budget; /* charged for responses until they have been sent */
+  struct tls_server *tls;       /* if set, only /live and /ready are also served without TLS */
   bool protects_status; /* /health, / and /metrics go to `on_exchange`, and /ready has no details */
   /* Fills at most `capacity` checks and returns how many there are. All "ok" means ready. */
   unsigned (*readiness)(void *context, struct http_check *checks, unsigned capacity);

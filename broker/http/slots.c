@@ -64,3 +64,14 @@ struct slot *slots_choose_connection(struct slot *slots) {
   struct slot *trusted = untrusted < UNTRUSTED_RESERVE ? choose(slots, SLOT_IDLE, true) : NULL;
   return trusted ? trusted : choose(slots, SLOT_IDLE, false);
 }
+
+struct slot *slots_choose_slow_reader(struct slot *slots, size_t limit, const struct slot *spared) {
+  struct slot *oldest = NULL, *slot;
+  size_t unsent = 0;
+  DL_FOREACH(slots, slot) {
+    if (slot->is_trusted || slot->unsent == 0) continue;
+    unsent += slot->unsent;
+    if (oldest == NULL && slot != spared) oldest = slot;
+  }
+  return unsent > limit ? oldest : NULL;
+}

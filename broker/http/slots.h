@@ -6,6 +6,7 @@
 #define PGCURSUS_HTTP_SLOTS_H
 
 #include <stdbool.h>
+#include <stddef.h>
 #include <stdint.h>
 #include <sys/socket.h>
 
@@ -27,7 +28,8 @@ struct slot {
   bool is_trusted;           /* has carried a user's request */
   bool is_pinned;            /* its request could not be cancelled */
   uint64_t network;          /* slot_network() of the client */
-  uint64_t login;            /* hash of the user name that a SLOT_LOGIN request claims */
+  uint64_t login;            /* hash of the user name, in SLOT_LOGIN and SLOT_WORKING */
+  size_t unsent;             /* bytes of the response that is being sent */
   struct exchange *exchange; /* the current request, or NULL */
   struct slot *prev, *next;  /* utlist; least recently used first */
 };
@@ -45,5 +47,9 @@ struct slot *slots_choose_request(struct slot *slots, enum slot_activity activit
 /* Chooses an idle connection to close in the same way. Trusted connections are chosen only if they
  * leave too few for new clients. Returns NULL if no connection is idle. */
 struct slot *slots_choose_connection(struct slot *slots);
+
+/* If untrusted connections hold more than `limit` bytes of responses, returns the least recently
+ * used one that holds any and is not `spared`. Otherwise returns NULL. */
+struct slot *slots_choose_slow_reader(struct slot *slots, size_t limit, const struct slot *spared);
 
 #endif

@@ -15,9 +15,10 @@ struct tls_server;
 /* Outlives the listener and all requests. */
 struct endpoint {
   char *name;
-  char *advertised;       /* "host:port" */
-  struct tls_server *tls; /* NULL: plain sockets */
-  bool allows_anonymous;  /* clients are ANONYMOUS until they authenticate */
+  char *advertised;         /* "host:port" */
+  struct tls_server *tls;   /* NULL: plain sockets */
+  bool allows_anonymous;    /* clients are ANONYMOUS until they authenticate */
+  unsigned max_connections; /* 0: only the common limits apply */
   /* Connections from these ranges must begin with a PROXY protocol header; others must not. */
   struct subnet *proxies;
   unsigned proxy_count;

@@ -87,7 +87,8 @@ static void count_rejection(const char *reason) {
     rejections = metric_counter(
         "pgcursus_connections_rejected_total",
         "Client connections rejected or closed, by reason: full (max_client_connections), address "
-        "(max_connections_per_address), evicted (unused and replaced by a new connection), proxy "
+        "(max_connections_per_address), listener (its max_connections), evicted (unused and "
+        "replaced by a new connection), proxy "
         "(invalid or missing PROXY protocol header) or login "
         "(authentication timed out).",
         "reason", NULL);
@@ -196,13 +197,33 @@ static const char *make_room_in_origin(const struct origin *origin) {
   return "max_connections_per_address reached";
 }
 
+/* Likewise in a full endpoint, which evicts only its own connections. */
+static const char *make_room_in_endpoint(const struct endpoint *endpoint,
+                                         const struct origin *origin) {
+  struct connection *victim = origin->untrusted;
+  while (victim && victim->endpoint != endpoint) victim = victim->sibling_next;
+  if (!victim) victim = endpoint->listener->untrusted;
+  while (victim && victim->endpoint != endpoint) victim = victim->untrusted_next;
+  if (evict(victim)) return NULL;
+  count_rejection("listener");
+  return "max_connections of the listener reached";
+}
+
 /* Likewise for all limits. */
-static const char *make_room(struct listener *listener, int fd, const struct origin *origin) {
+static const char *make_room(const struct endpoint *endpoint, int fd, const struct origin *origin) {
+  struct listener *listener = endpoint->listener;
   const struct listener_options *options = &listener->options;
   bool is_full = listener->connection_count >= options->max_connections ||
                  (options->descriptor_limit && (unsigned)fd >= options->descriptor_limit);
   if (is_full) note_full(listener);
-  if (origin_is_full(listener, origin)) return make_room_in_origin(origin);
+  if (origin_is_full(listener, origin)) {
+    const char *problem = make_room_in_origin(origin);
+    if (problem) return problem;
+    is_full = false;
+  }
+  if (endpoint->max_connections && endpoint->connection_count >= endpoint->max_connections) {
+    return make_room_in_endpoint(endpoint, origin);
+  }
   if (!is_full) return NULL;
   if (origin != &listener->proxies && evict(origin->untrusted)) return NULL;
   if (evict(listener->untrusted)) return NULL;
@@ -362,7 +383,7 @@ static void on_accept(void *owner, int fd, const struct sockaddr_storage *addres
   char peer[SOCKET_ADDRESS_SIZE];
   socket_format_address(address, length, peer);
   struct origin *origin = enter_origin(listener, is_proxy(endpoint, address) ? NULL : address);
-  const char *problem = make_room(listener, fd, origin);
+  const char *problem = make_room(endpoint, fd, origin);
   if (!problem) {
     set_socket_options(fd);
     add_connection(endpoint, renumber_socket(listener, fd), peer, origin);
@@ -408,6 +429,11 @@ bool listener_is_local(const struct listener *listener) {
     if (!endpoint->is_local) return false;
   }
   return true;
+}
+
+unsigned listener_capacity(const struct listener *listener) {
+  unsigned max = listener->options.max_connections, limit = listener->options.descriptor_limit;
+  return limit && limit < max ? limit : max;
 }
 
 unsigned listener_connection_count(const struct listener *listener) {

@@ -56,6 +56,9 @@ void listener_trust(struct connection *connection);
  * timeout. */
 void listener_set_login_timeout(struct listener *listener, int64_t timeout_ms);
 
+/* The lower of `max_connections` and `descriptor_limit`. */
+unsigned listener_capacity(const struct listener *listener);
+
 unsigned listener_connection_count(const struct listener *listener);
 
 /* Stops accepting. Open connections are unaffected. */

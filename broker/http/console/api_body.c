@@ -19,7 +19,8 @@ static void reject_busy(struct api_call *call) {
 
 bool api_admit(struct api_call *call) {
   /* A public route may wait for a login, so it stays in the slots for those. */
-  if (call->route->operations[0] == OPERATION_PUBLIC || exchange_admit(call->exchange)) return true;
+  if (call->route->operations[0] == OPERATION_PUBLIC) return true;
+  if (exchange_admit(call->exchange, slice_text(api_principal(call)))) return true;
   reject_busy(call);
   return false;
 }

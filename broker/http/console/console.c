@@ -83,8 +83,11 @@ static bool is_known_host(const struct config *config, const char *host) {
     item = text_trim(item);
     if (is_authority(name, item) || is_authority("*", item)) return true;
   }
-  return (config->advertise.host && strcasecmp(name, config->advertise.host) == 0) ||
-         (*config->console_url && is_authority(host, authority_of(config->console_url)));
+  for (unsigned i = 0; i < config->listeners.count; i++) {
+    const char *advertised = config->listeners.items[i].advertise.host;
+    if (advertised && strcasecmp(name, advertised) == 0) return true;
+  }
+  return *config->console_url && is_authority(host, authority_of(config->console_url));
 }
 
 static bool came_by_proxy(const struct exchange *exchange) {

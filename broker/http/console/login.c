@@ -2,6 +2,7 @@
 #include "http/console/login.h"
 
 #include <json-c/json.h>
+#include <openssl/crypto.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -19,6 +20,8 @@
 #define COOKIE "pgcursus"
 #define SESSION_SECONDS (12LL * 3600)
 
+enum { SIGNATURE_SIZE = 12 }; /* bytes of the secret; the other 160 bits are random */
+
 static CONTROL_STATEMENT(begin_session,
                          .base.sql = "SELECT pgcursus_internal.begin_console_session($1, $2, $3)",
                          .base.types = {DB_BYTEA, DB_TEXT, DB_INT4}, .is_repeatable = true);
@@ -35,17 +38,36 @@ static void append_hex(struct buffer *out, struct slice bytes) {
   for (size_t i = 0; i < bytes.length; i++) buffer_append_format(out, "%02x", bytes.data[i]);
 }
 
-/* Builds PRINCIPAL.SECRET in hex. */
+/* Appends the signature of the text in `cookie`. */
+static void append_signature(const struct api_call *call, struct buffer *cookie) {
+  uint8_t signature[PASSWORD_HASH_SIZE];
+  users_sign(call->request.front_end->services.users, buffer_slice(cookie), signature);
+  append_hex(cookie, slice_of(signature, SIGNATURE_SIZE));
+}
+
+/* Builds PRINCIPAL.SECRET in hex. The secret is random bytes followed by a signature, which lets a
+ * broker reject a forged cookie without a query. */
 static char *make_cookie(struct api_call *call, const char *principal) {
-  uint8_t secret[CREDENTIALS_SECRET_SIZE];
+  uint8_t random[CREDENTIALS_SECRET_SIZE - SIGNATURE_SIZE];
   struct buffer out = {0};
-  random_bytes(secret, sizeof secret);
+  random_bytes(random, sizeof random);
   append_hex(&out, slice_text(principal));
   buffer_append_u8(&out, '.');
-  append_hex(&out, slice_of(secret, sizeof secret));
+  append_hex(&out, slice_of(random, sizeof random));
+  append_signature(call, &out);
   char *cookie = arena_copy_text(&call->request.arena, buffer_slice(&out));
   buffer_release(&out);
   return cookie;
+}
+
+/* `cookie` is well-formed. */
+static bool is_signed(const struct api_call *call, const char *cookie) {
+  struct buffer expected = {0};
+  buffer_append(&expected, cookie, strlen(cookie) - (size_t)2 * SIGNATURE_SIZE);
+  append_signature(call, &expected);
+  bool is_equal = CRYPTO_memcmp(expected.data, cookie, expected.length) == 0;
+  buffer_release(&expected);
+  return is_equal;
 }
 
 /* The principal that a cookie claims, or NULL if it is malformed. */
@@ -136,16 +158,28 @@ static void on_session_found(struct request *request, const struct control_resul
   call->proceed(call);
 }
 
+/* For a query about the session of a signed cookie. Responds and returns false if none is free. */
+static bool take_query_slot(struct api_call *call) {
+  exchange_claim_user(call->exchange, slice_text(cookie_principal(call, call->cookie)));
+  if (exchange_may_query(call->exchange)) return true;
+  api_reject(call, MHD_HTTP_SERVICE_UNAVAILABLE, "busy", "Too many concurrent logins. Try again.");
+  return false;
+}
+
+/* Signatures need the cluster's key. Responds and returns false until it has been read. */
+static bool require_users(struct api_call *call) {
+  if (users_are_read(call->request.front_end->services.users)) return true;
+  api_reject(call, MHD_HTTP_SERVICE_UNAVAILABLE, "busy", "The broker is starting. Try again.");
+  return false;
+}
+
 static void take_cookie(struct api_call *call) {
-  if (!users_are_read(call->request.front_end->services.users)) {
-    api_reject(call, MHD_HTTP_SERVICE_UNAVAILABLE, "busy", "The broker is starting. Try again.");
+  if (!require_users(call)) return;
+  if (!is_signed(call, call->cookie)) {
+    call->proceed(call);
     return;
   }
-  if (!exchange_may_query(call->exchange)) {
-    api_reject(call, MHD_HTTP_SERVICE_UNAVAILABLE, "busy",
-               "Too many concurrent logins. Try again.");
-    return;
-  }
+  if (!take_query_slot(call)) return;
   request_query(&call->request, &find_session,
                 DB_VALUES(db_text(cookie_verifier(call, call->cookie))), on_session_found);
 }
@@ -211,6 +245,7 @@ static void on_authenticated(struct api_call *call) {
     api_respond(call);
     return;
   }
+  if (!require_users(call)) return;
   call->cookie = make_cookie(call, principal);
   request_query(&call->request, &begin_session,
                 DB_VALUES(db_text(cookie_verifier(call, call->cookie)),
@@ -236,10 +271,11 @@ static void on_session_deleted(struct request *request, const struct control_res
 
 void login_end(struct api_call *call) {
   set_cookie(call, "", 0);
-  if (!read_cookie(call)) {
+  if (api_principal(call) == NULL || !read_cookie(call) || !is_signed(call, call->cookie)) {
     api_respond(call);
     return;
   }
+  if (!take_query_slot(call)) return;
   request_query(&call->request, &end_session,
                 DB_VALUES(db_text(cookie_verifier(call, call->cookie))), on_session_deleted);
 }

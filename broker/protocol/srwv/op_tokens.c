@@ -23,7 +23,8 @@ static void tokens_fail_password_changed(struct srwv_call *call) {
 }
 
 /* A client that authenticated with a token, or with a password that has been replaced, must not
- * obtain a token, which would outlive its credential. */
+ * obtain a token, which would outlive its credential. Nor must ANONYMOUS, whose token would be
+ * valid on every listener. */
 static bool tokens_are_open(struct srwv_call *call) {
   struct slice user = tokens_user(call);
   if (!users_must_log_in(call->request.front_end->services.users)) {
@@ -31,7 +32,8 @@ static bool tokens_are_open(struct srwv_call *call) {
               "delegation tokens are unavailable because authentication is disabled");
     return false;
   }
-  if (user.length == 0 || !slice_equals_text(user, call->request.identity->principal)) {
+  if (user.length == 0 || identity_is_external(call->request.identity) ||
+      !slice_equals_text(user, call->request.identity->principal)) {
     srwv_fail(call, SRWV_AUTHORIZATION_FAILED,
               "managing delegation tokens requires password authentication");
     return false;

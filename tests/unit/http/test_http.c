@@ -9,10 +9,12 @@
 #include "base/buffer.h"
 #include "base/clock.h"
 #include "http/http.h"
+#include "net/budget.h"
 #include "unit.h"
 
 static struct ev_loop *loop;
 static struct http_server *server;
+static struct memory_budget budget = {.limit = 1 << 20};
 static const char *database_state;
 static bool starting, is_tolerated;
 
@@ -40,6 +42,7 @@ static int start(void **state) {
   struct http_options options = {.host = "127.0.0.1",
                                  .port = "0",
                                  .serves = HTTP_HEALTH | HTTP_METRICS,
+                                 .budget = &budget,
                                  .readiness = readiness,
                                  .write_metrics = write_metrics};
   server = http_start(loop, &options, &reason);
