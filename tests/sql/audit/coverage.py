@@ -29,7 +29,7 @@ DATA_PLANE = set(
 )
 
 # A data-plane call reaches audit() through these only in rare cases. The event is attributed to the database role.
-SIDE_EFFECTS = {"dead_letter_topic", "end_overdue", "require_authentication"}
+SIDE_EFFECTS = {"dead_letter_topic", "end_overdue", "require_acls", "require_authentication"}
 
 functions = json.loads(
     psql(
