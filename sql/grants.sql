@@ -120,7 +120,7 @@ WITH wanted (role, privilege, kind, names) AS (VALUES
   pgcursus_internal.delete_subject_versions, pgcursus_internal.read_subject_settings, pgcursus_internal.set_subject_settings
 '),
 ('pgcursus_reader', 'SELECT', 'TABLE', 'pgcursus.schemas, pgcursus.subjects'),
-('pgcursus_reader', 'EXECUTE', 'FUNCTION', 'pgcursus.schema_id_of'),
+('pgcursus_reader', 'EXECUTE', 'FUNCTION', 'pgcursus.schema_id_of, pgcursus.decode_payload'),
 
 -- SRWV cross-topic transactions.
 ('pgcursus_broker', 'EXECUTE', 'FUNCTION', '

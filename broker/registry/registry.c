@@ -72,16 +72,18 @@ static CONTROL_STATEMENT(find_registered_schema,
                          .isolation = CONTROL_READ_COMMITTED, .is_repeatable = true);
 static CONTROL_STATEMENT(
     register_schema,
-    .base.sql = "SELECT * FROM pgcursus_internal.register_schema($1,$2,$3,$4,$5,$6,$7,$8)",
+    .base.sql =
+        "SELECT * FROM pgcursus_internal.register_schema($1,$2,$3,$4,$5,$6,$7,$8,$9::jsonb)",
     .base.types = {DB_TEXT, DB_INT8, DB_TEXT, DB_TEXT, DB_BYTEA, DB_TEXT_ARRAY, DB_TEXT_ARRAY,
-                   DB_INT4_ARRAY},
+                   DB_INT4_ARRAY, DB_TEXT},
     .isolation = CONTROL_READ_COMMITTED, .is_repeatable = true,
     .audit = {"register_schema", "subject", 1});
 static CONTROL_STATEMENT(
     import_schema,
-    .base.sql = "SELECT * FROM pgcursus_internal.import_schema($1,$2,$3,$4,$5,$6,$7,$8,$9)",
+    .base.sql =
+        "SELECT * FROM pgcursus_internal.import_schema($1,$2,$3,$4,$5,$6,$7,$8,$9,$10::jsonb)",
     .base.types = {DB_TEXT, DB_INT4, DB_INT4, DB_TEXT, DB_TEXT, DB_BYTEA, DB_TEXT_ARRAY,
-                   DB_TEXT_ARRAY, DB_INT4_ARRAY},
+                   DB_TEXT_ARRAY, DB_INT4_ARRAY, DB_TEXT},
     .isolation = CONTROL_READ_COMMITTED, .is_repeatable = true,
     .audit = {"import_schema", "subject", 1});
 enum registered_column { REGISTERED_ID, REGISTERED_VERSION, REGISTERED_GUID };
@@ -276,16 +278,17 @@ static void registry_store(struct request *request) {
   struct db_value fingerprint = db_text(slice_of(draft->fingerprint, sizeof draft->fingerprint));
   struct db_value names = db_text(refers_to.names), subjects = db_text(refers_to.subjects),
                   versions = db_text(refers_to.versions);
+  struct db_value description = draft->description.length ? db_text(draft->description) : DB_NULL;
   if (draft->schema_id) {
     request_query(request, &import_schema,
                   DB_VALUES(db_text(draft->subject), db_number(draft->schema_id),
                             db_number_if(draft->version != 0, draft->version), type, text,
-                            fingerprint, names, subjects, versions),
+                            fingerprint, names, subjects, versions, description),
                   registry_on_registered);
   } else {
     request_query(request, &register_schema,
                   DB_VALUES(db_text(draft->subject), db_number(draft->revision), type, text,
-                            fingerprint, names, subjects, versions),
+                            fingerprint, names, subjects, versions, description),
                   registry_on_registered);
   }
 }
@@ -443,13 +446,18 @@ static void registry_take_fingerprint(struct registry_draft *draft) {
 /* Normalization writes names in full, so its output can be much longer than the schema. */
 #define MAX_WRITTEN_BYTES (8 * SCHEMA_MAX_BYTES)
 
-/* Writes the normal form and, if wanted, the serialized form. False if one is too long. */
+/* Writes the normal form and, if wanted, the serialized form and the description. False if one is
+ * too long. */
 static bool registry_write_forms(struct request *request) {
   struct registry_draft *draft = request->state;
   struct buffer normal = {.limit = MAX_WRITTEN_BYTES}, serialized = {.limit = MAX_WRITTEN_BYTES};
+  struct buffer description = {.limit = MAX_WRITTEN_BYTES};
   schema_write_normal(draft->schema, &normal);
   if (draft->is_serialized) schema_write_serialized(draft->schema, &serialized);
-  bool fits = !buffer_is_full(&normal) && !buffer_is_full(&serialized);
+  if (draft->is_new) schema_write_description(draft->schema, &description);
+  bool fits =
+      !buffer_is_full(&normal) && !buffer_is_full(&serialized) && !buffer_is_full(&description);
+  draft->description = registry_keep(request, &description);
   draft->normal_form = registry_keep(request, &normal);
   draft->serialized = registry_keep(request, &serialized);
   registry_take_fingerprint(draft);

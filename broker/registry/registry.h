@@ -61,6 +61,7 @@ struct registry_draft {
   void (*on_parsed)(struct request *request);
   struct schema *schema;
   struct slice normal_form;
+  struct slice description; /* see schema_write_description() */
   struct slice serialized;
   uint8_t fingerprint[32];
   const PGresult *imports; /* referenced schemas */

@@ -215,6 +215,8 @@ CREATE TABLE pgcursus_internal.schema_texts (
   fingerprint   bytea       NOT NULL,
   -- The text as first registered.
   schema_text   text        NOT NULL,
+  -- The types of the schema and its references, compiled by the broker for decode_payload(). NULL for a JSON Schema.
+  description   jsonb,
   -- Registration time.
   registered_at timestamptz NOT NULL DEFAULT now(),
   -- A hash that is the same in every registry. Newer serializers send it in a record header.

@@ -3,6 +3,9 @@
 #ifndef PGCURSUS_TESTS_FUZZ_SCHEMA_H
 #define PGCURSUS_TESTS_FUZZ_SCHEMA_H
 
+#include <json-c/json.h>
+
+#include "base/text.h"
 #include "fuzz.h"
 #include "registry/format/schema.h"
 
@@ -21,6 +24,20 @@ static struct schema *fuzz_normal(enum schema_type type, const struct schema *sc
   buffer_release(&first);
   buffer_release(&second);
   return normal;
+}
+
+/* PostgreSQL must accept the description as jsonb. */
+static void fuzz_description(const struct schema *schema) {
+  struct buffer description = {0};
+  schema_write_description(schema, &description);
+  if (description.length) {
+    FUZZ_CHECK(text_is_utf8(buffer_slice(&description)));
+    buffer_append_u8(&description, 0);
+    struct json_object *parsed = json_tokener_parse((const char *)description.data);
+    FUZZ_CHECK(parsed != NULL);
+    json_object_put(parsed);
+  }
+  buffer_release(&description);
 }
 
 static bool fuzz_reads(const struct schema *reader, const struct schema *writer) {
@@ -42,6 +59,7 @@ static inline int fuzz_schemas(enum schema_type type, struct slice input) {
       schema_parse(type, slice_of(input.data, length), NULL, 0, problem, sizeof problem);
   struct schema *writer = schema_parse(type, slice_of(input.data + second, input.length - second),
                                        NULL, 0, problem, sizeof problem);
+  if (reader) fuzz_description(reader);
   if (reader && writer) {
     struct schema *normal_reader = fuzz_normal(type, reader);
     struct schema *normal_writer = fuzz_normal(type, writer);

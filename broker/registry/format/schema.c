@@ -87,6 +87,10 @@ void schema_write_serialized(const struct schema *schema, struct buffer *out) {
   if (schema->language->write_serialized) schema->language->write_serialized(schema, out);
 }
 
+void schema_write_description(const struct schema *schema, struct buffer *out) {
+  if (schema->language->write_description) schema->language->write_description(schema, out);
+}
+
 bool schema_reads(const struct schema *reader, const struct schema *writer,
                   struct buffer *reasons) {
   return schema_reads_until(reader, writer, NULL, reasons);

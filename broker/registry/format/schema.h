@@ -50,6 +50,11 @@ void schema_write_normal(const struct schema *schema, struct buffer *out);
  * accepts. Options that no import defines are omitted. Appends nothing for other schema types. */
 void schema_write_serialized(const struct schema *schema, struct buffer *out);
 
+/* Appends the JSON type description that the SQL function decode_payload() interprets. It includes
+ * the imported types. avro_describe.c and proto_describe.c define the formats. Descriptions are
+ * stored, so a format may only be extended. Appends nothing for a JSON Schema. */
+void schema_write_description(const struct schema *schema, struct buffer *out);
+
 /* Whether `reader` can read all data written with `writer`. If not, appends one line per reason, up
  * to a limit. */
 bool schema_reads(const struct schema *reader, const struct schema *writer, struct buffer *reasons)

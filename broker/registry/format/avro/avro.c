@@ -19,5 +19,6 @@ const struct schema_language avro_language = {
     .size = sizeof(struct avro_schema),
     .parse = avro_parse,
     .write_normal = avro_write_normal,
+    .write_description = avro_write_description,
     .reads = avro_reads,
 };

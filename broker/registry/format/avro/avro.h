@@ -85,6 +85,7 @@ bool avro_is_value(const struct avro_type *type, struct json_object *value, unsi
 
 bool avro_parse(struct schema *schema, const struct schema_source *source);
 void avro_write_normal(const struct schema *schema, struct buffer *out);
+void avro_write_description(const struct schema *schema, struct buffer *out);
 bool avro_reads(struct comparison *comparison);
 
 #endif

@@ -86,5 +86,6 @@ const struct schema_language proto_language = {
     .parse = parse,
     .write_normal = proto_write_normal,
     .write_serialized = proto_write_serialized,
+    .write_description = proto_write_description,
     .reads = proto_reads,
 };

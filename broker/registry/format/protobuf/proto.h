@@ -82,9 +82,10 @@ struct proto_field {
   struct proto_options options;
   int32_t oneof; /* oneof index + 1; 0: none */
   bool is_proto3_optional;
-  bool has_label;          /* the label is explicit */
-  bool is_owner;           /* a map or group, which defines its type inline */
-  struct proto_type *type; /* for messages, groups and enums */
+  bool has_label;                    /* the label is explicit */
+  bool is_owner;                     /* a map or group, which defines its type inline */
+  struct proto_type *type;           /* for messages, groups and enums */
+  const struct proto_type *extended; /* the type named by `extendee`, or NULL */
 };
 
 struct proto_oneof {
@@ -178,6 +179,7 @@ bool proto_link(struct proto_schema *schema, const struct schema_source *source)
 
 void proto_write_serialized(const struct schema *schema, struct buffer *out);
 void proto_write_normal(const struct schema *schema, struct buffer *out);
+void proto_write_description(const struct schema *schema, struct buffer *out);
 bool proto_reads(struct comparison *comparison);
 
 #endif

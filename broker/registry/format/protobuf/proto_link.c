@@ -170,7 +170,8 @@ static bool link_extensions(struct linker *linker, struct slice scope,
                             const struct proto_list *extensions) {
   for (uint32_t i = 0; i < extensions->count; i++) {
     struct proto_field *field = extensions->items[i];
-    if (!find_type(linker, scope, &field->extendee) || !link_field(linker, scope, field) ||
+    field->extended = find_type(linker, scope, &field->extendee);
+    if (!field->extended || !link_field(linker, scope, field) ||
         !join_name(linker, scope, field->name, &field->full_name))
       return false;
     proto_append(&linker->schema->extensions, linker->arena, field);

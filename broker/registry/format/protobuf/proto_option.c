@@ -407,6 +407,17 @@ static void read_services(struct reader *reader, const struct proto_list *servic
   }
 }
 
+/* Decoding needs the defaults of imported messages. */
+static void read_imported_defaults(struct reader *reader) {
+  const struct name_index *types = &reader->schema->types;
+  for (size_t i = 0; i < types->count; i++) {
+    const struct proto_type *type = (const struct proto_type *)types->names[i];
+    if (type->is_enum || type->file == reader->schema->file) continue;
+    const struct proto_list *fields = &((const struct proto_message *)type)->fields;
+    for (uint32_t j = 0; j < fields->count; j++) read_field_words(reader, fields->items[j]);
+  }
+}
+
 void proto_read_options(struct proto_schema *schema) {
   struct reader reader = {.schema = schema, .arena = &schema->base.arena};
   struct proto_file *file = schema->file;
@@ -415,4 +426,5 @@ void proto_read_options(struct proto_schema *schema) {
   read_enums(&reader, &file->enums);
   read_services(&reader, &file->services);
   read_fields(&reader, &file->extensions);
+  read_imported_defaults(&reader);
 }

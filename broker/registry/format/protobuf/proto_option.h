@@ -32,7 +32,8 @@ int proto_compare_numbers(const void *a, const void *b);
 const struct proto_field *proto_find_number(const struct proto_schema *schema,
                                             const struct proto_message *message, uint32_t number);
 
-/* Interprets all options of the schema's file whose definitions are known. */
+/* Interprets all options of the schema's file whose definitions are known, and the
+ * defaults in its imports. */
 void proto_read_options(struct proto_schema *schema);
 
 /* Appends one value in .proto syntax. */

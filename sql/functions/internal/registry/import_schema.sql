@@ -8,7 +8,8 @@
 -- Compatibility is not checked, because existing records must remain readable.
 CREATE OR REPLACE FUNCTION pgcursus_internal.import_schema(
   _subject text, _schema_id int, _version int, _schema_type text, _schema_text text, _fingerprint bytea,
-  _names text[], _subjects text[], _versions int[], OUT schema_id int, OUT version int, OUT guid text)
+  _names text[], _subjects text[], _versions int[], _description jsonb DEFAULT NULL,
+  OUT schema_id int, OUT version int, OUT guid text)
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
@@ -25,7 +26,7 @@ BEGIN
     PERFORM raise_error('number_taken', jsonb_build_object('subject', _subject, 'schema_id', _schema_id, 'version', version));
   END IF;
   schema_id := _schema_id;
-  PERFORM store_schema_text(_schema_id, _schema_type, _schema_text, _fingerprint, _names, _subjects, _versions);
+  PERFORM store_schema_text(_schema_id, _schema_type, _schema_text, _fingerprint, _names, _subjects, _versions, _description);
   INSERT INTO subject_versions (subject, version, schema_id)
   VALUES (_subject, import_schema.version, _schema_id)
       ON CONFLICT ON CONSTRAINT subject_versions_pkey DO NOTHING;

@@ -2,13 +2,15 @@
 --
 -- Arguments: _revision     the revision returned by schemas_to_compare() for the compatibility check;
 --            _fingerprint  a hash of the normalized schema and its references;
---            _names, _subjects, _versions  the references, as parallel arrays.
+--            _names, _subjects, _versions  the references, as parallel arrays;
+--            _description  the type description for decode_payload(); NULL for a JSON Schema.
 -- Errors:    PC001 subject_changed {subject}: repeat the compatibility check; mode_forbids {subject, mode};
 --            reference_not_found {name, subject, version}; as charge_subject().
 -- Tables:    subject_settings, schema_texts, schema_references, subject_versions (written).
 CREATE OR REPLACE FUNCTION pgcursus_internal.register_schema(
   _subject text, _revision bigint, _schema_type text, _schema_text text, _fingerprint bytea,
-  _names text[], _subjects text[], _versions int[], OUT schema_id int, OUT version int, OUT guid text)
+  _names text[], _subjects text[], _versions int[], _description jsonb DEFAULT NULL,
+  OUT schema_id int, OUT version int, OUT guid text)
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
@@ -41,7 +43,7 @@ BEGIN
   IF schema_id IS NULL THEN
     UPDATE subject_settings s SET last_number = s.last_number + 1 WHERE s.subject = ''
     RETURNING s.last_number INTO schema_id;
-    PERFORM store_schema_text(schema_id, _schema_type, _schema_text, _fingerprint, _names, _subjects, _versions);
+    PERFORM store_schema_text(schema_id, _schema_type, _schema_text, _fingerprint, _names, _subjects, _versions, _description);
   END IF;
   UPDATE subject_settings s SET last_number = s.last_number + 1, revision = s.revision + 1 WHERE s.subject = _subject
   RETURNING s.last_number INTO version;

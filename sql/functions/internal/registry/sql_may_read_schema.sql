@@ -1,0 +1,31 @@
+-- sql_may_read_schema: tests whether a schema exists and the calling role may read it and all that it references.
+--
+-- Tables:    subject_versions, schema_references (read), and as sql_may_read_subject().
+--
+-- A schema is readable through any subject that has it. Soft-deleted versions count, because records still use them.
+CREATE OR REPLACE FUNCTION pgcursus_internal.sql_may_read_schema(_schema_id int)
+RETURNS boolean
+LANGUAGE plpgsql STABLE
+AS $$
+DECLARE
+  _has_references boolean;
+BEGIN
+  SELECT EXISTS (SELECT FROM schema_references r WHERE r.schema_id = _schema_id) INTO _has_references
+    FROM subject_versions v
+   WHERE v.schema_id = _schema_id AND sql_may_read_subject(v.subject)
+   LIMIT 1;
+  IF _has_references IS NOT TRUE THEN
+    RETURN FOUND;
+  END IF;
+  RETURN NOT EXISTS (
+    WITH RECURSIVE used (schema_id) AS (
+      SELECT _schema_id
+       UNION
+      SELECT v.schema_id FROM used u JOIN schema_references r USING (schema_id) JOIN subject_versions v USING (subject, version))
+    SELECT FROM used u
+     WHERE u.schema_id <> _schema_id
+       AND (SELECT true FROM subject_versions v
+             WHERE v.schema_id = u.schema_id AND sql_may_read_subject(v.subject)
+             LIMIT 1) IS NULL);
+END
+$$;

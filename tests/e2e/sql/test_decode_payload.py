@@ -1,0 +1,303 @@
+"""decode_payload() on schemas registered through a broker, compared with Apache Avro and protobuf for Python."""
+
+import base64
+import decimal
+import functools
+import itertools
+import json
+import random
+
+import psycopg
+import pytest
+from google.protobuf import json_format
+
+import generated_avro
+import generated_protobuf
+from harness import sql, wait_until
+from registry_client import Registry
+
+MALFORMED, UNKNOWN_SCHEMA, OVER_LIMIT = "22P03", "42704", "54000"
+loads = functools.partial(json.loads, parse_float=decimal.Decimal)
+
+
+def varint(number):
+    number &= 2**64 - 1
+    return bytes([number]) if number < 128 else bytes([number & 127 | 128]) + varint(number >> 7)
+
+
+def long(*numbers):
+    return b"".join(varint(number << 1 ^ number >> 63) for number in numbers)
+
+
+def field(number, value):
+    """Encodes an integer or length-delimited Protobuf field."""
+    if isinstance(value, int):
+        return varint(number << 3) + varint(value)
+    return varint(number << 3 | 2) + varint(len(value)) + value
+
+
+def record(name, **fields):
+    return {"type": "record", "name": name, "fields": [{"name": key, "type": kind} for key, kind in fields.items()]}
+
+
+class Decoder:
+    def __init__(self, broker, connection, prefix):
+        self.registry, self.connection = Registry(broker), connection
+        self.subjects = (f"{prefix}-{number}" for number in itertools.count())
+
+    def register(self, schema, kind="AVRO", references=None):
+        """Registers a schema under the new subject `self.subject`, and returns its wire-format prefix."""
+        self.subject = next(self.subjects)
+        status, response = self.registry.register(
+            self.subject,
+            schema if kind == "PROTOBUF" else json.dumps(schema),
+            schemaType=kind,
+            references=[
+                {"name": name, "subject": subject, "version": 1} for name, subject in (references or {}).items()
+            ],
+        )
+        assert status == 200, response
+        return b"\0" + response["id"].to_bytes(4, "big")
+
+    def first_message(self, text):
+        return self.register(text, "PROTOBUF") + b"\0"
+
+    def decode(self, payload):
+        return loads(self.connection.execute("SELECT pgcursus.decode_payload(%s, true)::text", [payload]).fetchone()[0])
+
+    def error(self, payload):
+        """Returns the SQLSTATE of a payload, which must give NULL by default."""
+        assert self.connection.execute("SELECT pgcursus.decode_payload(%s) IS NULL", [payload]).fetchone()[0]
+        with pytest.raises(psycopg.Error, match="could not decode payload") as raised:
+            self.decode(payload)
+        return raised.value.sqlstate
+
+    def survive_damage(self, rng, prefix, data):
+        for _ in range(3):
+            at = rng.randrange(len(data) + 1)
+            damaged = prefix + data[:at] + rng.randbytes(rng.randrange(3)) + data[at + rng.randrange(3) :]
+            self.connection.execute("SELECT pgcursus.decode_payload(%s)", [damaged])
+
+
+@pytest.fixture
+def decoder(broker, shared, new_name):
+    """Decodes in a read-only session whose settings change how PostgreSQL prints values."""
+    with psycopg.connect(shared.dsn, autocommit=True) as connection:
+        connection.execute(
+            "SET default_transaction_read_only = on; SET extra_float_digits = -3; SET TimeZone = 'Asia/Tokyo';"
+            "SET DateStyle = German; SET bytea_output = escape; SET standard_conforming_strings = off"
+        )
+        yield Decoder(broker, connection, new_name())
+
+
+SEEDS = [range(4), pytest.param(range(4, 60), marks=pytest.mark.slow)]
+
+
+@pytest.mark.parametrize("seeds", SEEDS)
+def test_generated_avro_matches_apache_avro(decoder, seeds):
+    for seed in seeds:
+        rng = random.Random(seed)
+        text, cases = generated_avro.cases(rng, 5)
+        prefix = decoder.register(json.loads(text))
+        for data, expected in cases:
+            assert decoder.decode(prefix + data) == expected, seed
+            decoder.survive_damage(rng, prefix, data)
+
+
+@pytest.mark.parametrize("seeds", SEEDS)
+def test_generated_protobuf_matches_the_python_library(decoder, tmp_path, seeds):
+    for seed in seeds:
+        rng = random.Random(seed)
+        files = generated_protobuf.files(rng)
+        find_class, descriptor = generated_protobuf.compile_files(tmp_path, files)
+        decoder.register(files["lib.proto"], "PROTOBUF")
+        serialized = base64.b64encode(descriptor.SerializeToString()).decode()
+        prefix = decoder.register(
+            serialized if seed % 2 else files["main.proto"], "PROTOBUF", {"lib.proto": decoder.subject}
+        )
+        for name, indexes in ("main.First", long(0)), ("main.Second.Inner", long(2, 1, 2)):
+            message_class = find_class(name)
+            for merged in 0, 1, 1, 2, 3:
+                data = b"".join(
+                    generated_protobuf.fill(rng, message_class()).SerializeToString() for _ in range(merged)
+                )
+                expected = generated_protobuf.expected(message_class.FromString(data))
+                assert decoder.decode(prefix + indexes + data) == expected, seed
+                decoder.survive_damage(rng, prefix, indexes + data)
+
+
+def test_avro_logical_types(decoder):
+    for base, logical, data, expected in [
+        ("long", "timestamp-millis", long(-1), "1969-12-31T23:59:59.999Z"),
+        ("long", "timestamp-nanos", long(-(2**63)), "1677-09-21T00:12:43.145224192Z"),
+        ("long", "local-timestamp-micros", long(10**6), "1970-01-01T00:00:01"),
+        ("long", "timestamp-millis", long(2**63 - 1), 2**63 - 1),
+        ("int", "date", long(-(2**31)), -(2**31)),
+        ("int", "time-millis", long(86400000), 86400000),
+        ("int", "timestamp-millis", long(5), 5),
+        ("bytes", "decimal", long(1) + b"a", "YQ=="),  # no precision
+        (16, "uuid", bytes(range(16)), "00010203-0405-0607-0809-0a0b0c0d0e0f"),
+        (12, "duration", b"\1\0\0\0\2\0\0\0\xff\xff\xff\xff", {"months": 1, "days": 2, "milliseconds": 2**32 - 1}),
+    ]:
+        schema = {"type": base} if isinstance(base, str) else {"type": "fixed", "name": "F", "size": base}
+        assert decoder.decode(decoder.register(schema | {"logicalType": logical}) + data) == expected
+
+
+def test_avro_references_and_sized_blocks(decoder):
+    decoder.register(record("a.Point", x="int"))
+    prefix = decoder.register({"type": "array", "items": "a.Point"}, references={"a.Point": decoder.subject})
+    assert decoder.decode(prefix + long(-2, 2, 7, 8, 1, 9, 0)) == [{"x": 7}, {"x": 8}, {"x": 9}]
+    assert decoder.error(prefix + long(-2, 3, 7, 8, 0)) == MALFORMED
+
+
+def test_malformed_avro_is_rejected(decoder):
+    prefix = decoder.register(record("R", a=["null", "int"], b="string", c="boolean"))
+    good = long(1, 300, 1) + b"x\1"
+    assert decoder.decode(prefix + good) == {"a": 300, "b": "x", "c": True}
+    wrong = [
+        good + b"\0",
+        long(2, 0, 0),
+        long(-1, 0, 0),
+        long(1, 2**31, 0, 0),
+        long(0, -1, 0),
+        long(0, 2**62),
+        b"\x80" * 11,
+    ]
+    for data in [good[:length] for length in range(len(good))] + wrong + [long(0, 1) + b"\xff\0", long(0, 0, 1)]:
+        assert decoder.error(prefix + data) == MALFORMED, data
+    assert [decoder.error(payload) for payload in (b"", b"{}", b"\1\0\0\0\1\0")] == [MALFORMED] * 3
+    assert decoder.error(b"\0\xff\xff\xff\xff") == UNKNOWN_SCHEMA
+
+
+def test_counts_and_nesting_are_limited(decoder):
+    nulls = decoder.register({"type": "array", "items": "null"})
+    assert decoder.decode(nulls + long(3, 0)) == [None] * 3
+    assert decoder.error(nulls + long(2**62, 0)) == decoder.error(nulls + long(-(2**63), 0, 0)) == OVER_LIMIT
+    assert decoder.error(decoder.register(record("Endless", next="Endless"))) == OVER_LIMIT
+    long_names = decoder.register({"type": "array", "items": record("R", **{"n" * 500_000: "null"})})
+    assert decoder.error(long_names + long(50_000, 0)) == OVER_LIMIT
+
+    prefix = decoder.first_message("message M { optional M m = 1; }")
+    nested = functools.reduce(lambda inner, _: field(1, inner), range(99), b"")
+    assert str(decoder.decode(prefix + nested)).count("m") == 99
+    assert decoder.error(prefix + field(1, nested)) == decoder.error(prefix + b"\x13" * 5000) == OVER_LIMIT
+    assert decoder.error(decoder.register({}, "JSON") + b"[" * 10**6) == OVER_LIMIT
+
+
+@pytest.mark.slow
+def test_values_without_bytes_are_limited(decoder):
+    doubling = record("R0")
+    for level in range(1, 25):
+        doubling = record(f"R{level}", a=doubling, b=f"R{level - 1}")
+    assert decoder.error(decoder.register(doubling)) == OVER_LIMIT
+    fields = "".join(f"optional int32 f{number} = {number};" for number in range(2, 5000))
+    assert (
+        decoder.error(decoder.first_message(f"message M {{ repeated M m = 1; {fields} }}") + field(1, b"") * 5000)
+        == OVER_LIMIT
+    )
+
+
+def test_protobuf_wire_rules(decoder):
+    prefix = decoder.first_message(
+        """enum E { option allow_alias = true; A = 1; ALIAS = 1; B = 2; }
+           message M { repeated E e = 1; map<string, M> m = 2; optional int32 i = 3; extensions 9; }
+           extend M { optional string note = 9; }"""
+    )
+    empty = {"e": [], "m": {}, "i": 0}
+    unknown = field(7, 1) + field(8, b"x") + b"\x33\x18\x05\x34" + field(3, b"wrong wire type")
+    assert decoder.decode(prefix + unknown) == empty
+    assert decoder.decode(prefix + field(1, 2) + field(1, b"\1\7\2") + field(1, 7)) == empty | {"e": ["B", "A", "B"]}
+    assert decoder.decode(prefix + field(2, b"") + field(9, b"x")) == empty | {"m": {"": empty}, "[note]": "x"}
+    for data in (
+        b"\x18",
+        b"\0\0",
+        b"\x1f",
+        b"\x12\5a",
+        b"\x34",
+        b"\x33\x3c",
+        b"\x33",
+        field(1, b"\x80"),
+        field(2, b"\x18") + b"\x18\1",
+    ):
+        assert decoder.error(prefix + data) == MALFORMED, data
+    for indexes in long(1, 1), long(1, -1), long(-1), long(2**40), b"":
+        assert decoder.error(prefix[:-1] + indexes) == MALFORMED
+    open_enum = decoder.first_message('syntax = "proto3"; enum E { A = 0; } message M { E e = 1; }')
+    assert decoder.decode(open_enum + field(1, -7)) == {"e": -7}
+
+
+def test_well_known_types_have_their_json_form(decoder, tmp_path):
+    imports = "".join(
+        f'import "google/protobuf/{name}.proto";'
+        for name in "any duration field_mask struct timestamp wrappers".split()
+    )
+    text = f"""syntax = "proto3"; package google.protobuf.test; {imports}
+        message M {{ repeated Timestamp t = 1; repeated Duration d = 2; Struct s = 3; Int32Value i = 4; BytesValue b = 5;
+                     FieldMask f = 6; repeated Any a = 7; }}
+        message Other {{ string name = 1; }}"""
+    find_class, _ = generated_protobuf.compile_files(tmp_path, {"known.proto": text})
+    expected = {
+        "t": ["0001-01-01T00:00:00Z", "9999-12-31T23:59:59.999999999Z", "1969-12-31T23:59:59.500Z"],
+        "d": ["0s", "-0.000001s", "315576000000.100s"],
+        "s": {"a": [1.5, None, "x", True, {"b": {}}, []]},
+        "i": 0,
+        "b": "YQ==",
+        "f": "a.b,c",
+        "a": [
+            {"@type": "x/google.protobuf.test.Other", "name": "n"},
+            {"@type": "x/google.protobuf.Duration", "value": "1s"},
+            {},
+        ],
+    }
+    message = find_class("google.protobuf.test.M")()
+    json_format.ParseDict(expected, message, descriptor_pool=message.DESCRIPTOR.file.pool)
+    message.a.add(type_url="x/Unknown", value=b"a")
+    expected["a"].append({"@type": "x/Unknown", "value": "YQ=="})
+    assert decoder.decode(decoder.first_message(text) + message.SerializeToString()) == expected
+
+    prefix = decoder.first_message(
+        'import "confluent/type/decimal.proto"; message M { optional confluent.type.Decimal d = 1; }'
+    )
+    assert decoder.decode(prefix + field(1, field(1, b"\xff\0") + field(3, 2))) == {"d": decimal.Decimal("-2.56")}
+    imitation = decoder.first_message("package google.protobuf; message Timestamp { optional string seconds = 1; }")
+    assert decoder.decode(imitation) == {"seconds": ""}
+
+
+def test_json_schema_payloads(decoder):
+    prefix = decoder.register({"type": "object"}, "JSON")
+    assert decoder.decode(prefix + rb'{"a": "\u0000 \\u0000", "b": 18446744073709551617}') == {
+        "a": "\ufffd \\u0000",
+        "b": 2**64 + 1,
+    }
+    assert decoder.error(prefix + b"{") == decoder.error(prefix + b'"\xff"') == MALFORMED
+
+
+def test_a_role_needs_access_to_the_schema_and_its_references(database, start_broker, request):
+    decoder = Decoder(start_broker(database), psycopg.connect(database, autocommit=True), "subject")
+    request.addfinalizer(decoder.connection.close)
+    inner = decoder.register(record("Secret", hidden="int"))
+    secret = decoder.subject
+    outer = decoder.register(record("Outer", secret="Secret"), references={"Secret": secret})
+    unrelated = decoder.register(record("Unrelated", a="int"))
+    assert decoder.registry.request("DELETE", f"/subjects/{decoder.subject}")[0] == 200
+    decoder.connection.execute("SET ROLE pgcursus_reader")
+    assert decoder.decode(outer + long(1)) == {"secret": {"hidden": 1}}
+    sql(
+        database,
+        f"""SELECT pgcursus.add_acl_entries(
+              '{{topic}}', '{{_schema_{secret}}}', '{{literal}}', '{{User:alice}}', '{{*}}', '{{all}}', '{{allow}}')""",
+    )
+    assert decoder.error(inner + long(1)) == decoder.error(outer + long(1)) == UNKNOWN_SCHEMA
+    assert decoder.decode(unrelated + long(1)) == {"a": 1}
+
+
+@pytest.mark.slow
+def test_a_standby_decodes_imported_schemas_without_a_broker(pair, start_broker):
+    dsn = pair.create_database()
+    broker = start_broker(dsn)
+    registry = Registry(broker)
+    assert registry.request("PUT", "/mode", {"mode": "IMPORT"})[0] == 200
+    assert registry.register("imported", '"long"', id=258, version=1)[0] == 200
+    broker.stop()
+    standby = psycopg.conninfo.make_conninfo(dsn, target_session_attrs="standby")
+    wait_until(lambda: sql(standby, r"SELECT pgcursus.decode_payload('\x000000010254')") == [["42"]])
