@@ -21,7 +21,8 @@ from fleet import Fleet
 from harness import SLOWNESS, SqlSession, metric_of, status_of, wait_until
 from oauth_issuer import AUDIENCE, ISSUER, Issuer, Key
 
-USERS = json.dumps([{"principal": name, "password": "secret", "permissions": ["*"]} for name in ("boss", "ann")])
+NAMES = "boss", "ann", "ANONYMOUS"
+USERS = json.dumps([{"principal": name, "password": "secret", "permissions": ["*"]} for name in NAMES])
 LOGIN = {"enable_sasl": True, "sasl_users": USERS}
 ANY_PORT = "127.0.0.1:0"
 LOCK_SESSIONS = "BEGIN; LOCK pgcursus_internal.console_sessions"
