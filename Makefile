@@ -21,6 +21,8 @@ TEST_PACKAGES := haproxy pgbouncer kcat python3-hypothesis python3-psycopg pytho
                  python3-avro python3-protobuf protobuf-compiler libprotobuf-dev
 # A browser for the console's tests, and the fonts of the pictures in docs/.
 CONSOLE_PACKAGES := chromium chromium-driver python3-selenium fonts-inter fonts-jetbrains-mono
+# For the programs in tests/support/java. A JDK or a Maven from elsewhere is used if it is on the path.
+JAVA_PACKAGES = $(if $(shell command -v javac),,default-jdk-headless) $(if $(shell command -v mvn),,maven)
 LINT_PACKAGES := clang-format clang-tidy clang shellcheck yamllint black flake8 haproxy jq python3-yaml
 BENCH_PACKAGES := librdkafka-dev
 FUZZ_PACKAGES := clang libclang-rt-14-dev
@@ -212,6 +214,10 @@ deps-test:
 deps-console:
 	@tools/install-packages $(CONSOLE_PACKAGES)
 
+.PHONY: deps-java
+deps-java:
+	@tools/install-packages $(JAVA_PACKAGES)
+
 .PHONY: deps-bench
 deps-bench:
 	@tools/install-packages $(BENCH_PACKAGES)
@@ -230,7 +236,7 @@ run: deps ## a private PostgreSQL under .run/ and one broker on 127.0.0.1:9000, 
 	@tools/run
 
 .PHONY: unit
-unit: $(UNIT_PROGRAMS) $(BUILD)/pgcursus-bench ## build the unit tests and the programs that only tests run
+unit: $(UNIT_PROGRAMS) $(BUILD)/pgcursus-bench $(BUILD)/list-operations ## build the unit tests and the programs that only tests run
 
 # tests/README.md describes the suites. TESTS="NAME ..." runs other suites, or single tests.
 CHECK_SUITES := unit sql smoke
@@ -251,7 +257,7 @@ test: deps deps-test ## unit, SQL and end-to-end tests, and the combined fault c
 	$(call run-tests,$(TEST_SUITES))
 
 .PHONY: test-full
-test-full: deps deps-test deps-console ## the long suites that `make test` leaves out
+test-full: deps deps-test deps-console deps-java ## the long suites that `make test` leaves out
 	$(call run-tests,$(FULL_SUITES))
 
 # Debian's Python, when another one comes first on the path and lacks the packages.

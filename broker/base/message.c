@@ -429,10 +429,8 @@ static void message_write_value(const struct writing *writing, const struct mess
       buffer_append_u8(out, (uint8_t)message_number(field->type, address));
       break;
     case MESSAGE_INT16:
-      if (field->is_error && *writing->error == 0) *writing->error = *(const int16_t *)address;
-      buffer_append_u16(out, (uint16_t)message_number(field->type, address));
-      break;
     case MESSAGE_UINT16:
+      if (field->is_error && *writing->error == 0) *writing->error = *(const int16_t *)address;
       buffer_append_u16(out, (uint16_t)message_number(field->type, address));
       break;
     case MESSAGE_INT32:

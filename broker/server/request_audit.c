@@ -3,6 +3,7 @@
 #include <string.h>
 
 #include "auth/audit.h"
+#include "auth/users.h"
 #include "db/control.h"
 #include "server/request.h"
 
@@ -47,7 +48,10 @@ void audit_login(const struct front_end *front_end, const struct identity *ident
 void audit_denial(const struct request *request, const char *operation, const char *object_type,
                   struct slice name) {
   struct audit_event event = audit_event_of(request->front_end, request->identity);
-  event.outcome = AUDIT_DENIED;
+  /* Clients without credentials must not use up the rate limit for the denials of principals. */
+  bool lacks_login =
+      event.principal.length == 0 && users_must_log_in(request->front_end->services.users);
+  event.outcome = lacks_login ? AUDIT_UNAUTHENTICATED : AUDIT_DENIED;
   event.operation = slice_text(operation);
   event.object_type = audit_text(object_type);
   event.object_name = name;

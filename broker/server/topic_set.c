@@ -208,11 +208,14 @@ static void topic_set_on_created(struct request *request, const struct control_r
 /* Creates the topics one at a time, since PostgreSQL would serialize them anyway. */
 static void topic_set_create_next(struct topic_set *set) {
   for (; set->pending < set->count && !set->request->exceeded; set->pending++) {
-    const struct topic_set_item *item = &set->items[set->pending];
+    struct topic_set_item *item = &set->items[set->pending];
     bool can_create = item->error == set->errors->unknown && !item->id &&
                       memchr(item->name.data, '=', item->name.length) == NULL;
-    if (!can_create || !access_may_on(set->request, OPERATION_CREATE_TOPIC, ON_TOPIC, item->name))
+    if (!can_create) continue;
+    if (!access_may_on(set->request, OPERATION_CREATE_TOPIC, ON_TOPIC, item->name)) {
+      item->error = set->errors->denied;
       continue;
+    }
     struct slice none = slice_text("{}");
     create_topic(set->request, item->name, 0, 0, none, none, false, topic_set_on_created);
     return;

@@ -52,8 +52,8 @@ void topic_set_begin(struct topic_set *set, struct request *request,
 /* Resolves all items. `on_done` is called once, possibly before this returns. */
 void topic_set_find(struct topic_set *set);
 
-/* Auto-creates the missing topics, if the client is authorized. The request's `state` must point to
- * the set. `on_done` is called as above. */
+/* Auto-creates the missing topics, and gives the error `denied` to those that the client may not
+ * create. The request's `state` must point to the set. `on_done` is called as above. */
 void topic_set_create_missing(struct topic_set *set, void (*on_done)(struct request *request));
 
 /* Marks items that repeat an earlier topic. Without this, a small request that names a topic many

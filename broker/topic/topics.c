@@ -86,7 +86,7 @@ CONTROL_STATEMENT(
     topic_list,
     .base.sql =
         "SELECT topic, auth_policy, read_acl, log_id, partition_count, revision,"
-        " pgcursus_internal.leader_epochs(log_id) FROM pgcursus_internal.list_topics()",
+        " write_acl, pgcursus_internal.leader_epochs(log_id) FROM pgcursus_internal.list_topics()",
     .is_read_only = true);
 static CONTROL_STATEMENT(topic_definitions,
                          .base.sql =
@@ -146,6 +146,7 @@ struct topic *topic_from_list_row(const PGresult *rows, int row) {
   topic->name = copy_text(rows, row, TOPIC_LIST_NAME);
   topic->auth_policy = copy_text(rows, row, TOPIC_LIST_AUTH_POLICY);
   topic->read_acl = copy_text(rows, row, TOPIC_LIST_READ_ACL);
+  topic->write_acl = copy_text(rows, row, TOPIC_LIST_WRITE_ACL);
   topic->log_id = db_get_int8(rows, row, TOPIC_LIST_LOG_ID);
   topic->partition_count = db_get_int4(rows, row, TOPIC_LIST_PARTITION_COUNT);
   topic->revision = db_get_int8(rows, row, TOPIC_LIST_REVISION);

@@ -23,6 +23,7 @@ RESPONSE_LAYOUTS = {
     "describe_client_quota": "describe_client_quotas",
     "delete_acls": "describe_acls",
     "expire_delegation_token": "renew_delegation_token",
+    "get_schema_by_version": "get_schema_by_id",
     "kv_get": "kv_entry",
     "kv_put": "kv_entry",
     "kv_delete": "kv_entry",
@@ -72,6 +73,10 @@ MESSAGES["request", "describe_client_quota"] = ("0702", MESSAGES["data", "quota_
 MESSAGES["request", "expire_delegation_token"] = ("0C02", MESSAGES["request", "renew_delegation_token"][1])
 MESSAGES["request", "delete_acls"] = ("0802", MESSAGES["request", "describe_acls"][1])
 MESSAGES["request", "share_group_join"] = ("0F04", MESSAGES["request", "share_group_heartbeat"][1])
+PLUGIN_MESSAGES = """search_plugins get_plugin install_plugin uninstall_plugin list_installed_plugins
+    get_plugin_dependencies upload_plugin push_plugin_notification pull_plugin""".split()
+MESSAGES |= {("request", name): (f"0D{number:02X}", []) for number, name in enumerate(PLUGIN_MESSAGES)}
+RESPONSE_LAYOUTS |= dict.fromkeys(PLUGIN_MESSAGES, "plugins")
 
 
 class Rejected(Exception):

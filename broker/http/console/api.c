@@ -250,6 +250,8 @@ static void on_checked(struct request *request, const struct access_result *resu
       break;
     case ACCESS_UNAUTHENTICATED:
     case ACCESS_UNKNOWN_USER:
+      audit_denial(&call->request, call->exchange->method, "path",
+                   slice_text(call->exchange->path));
       api_reject(call, MHD_HTTP_UNAUTHORIZED, "login_required", "Authentication required.");
       break;
     case ACCESS_NOT_PERMITTED:

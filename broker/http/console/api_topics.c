@@ -5,6 +5,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "admin/topic_admin.h"
+#include "admin/topic_definitions.h"
 #include "auth/acls.h"
 #include "base/clock.h"
 #include "base/text.h"
@@ -252,19 +254,22 @@ static void query_groups(struct api_call *call, struct db_value hidden) {
       on_groups);
 }
 
-static void on_stats_for_groups(struct stats_wait *wait, const struct stats_results *results) {
-  struct api_call *call = ((struct topic_list *)wait)->call;
-  struct buffer hidden = {0};
-  if (results == NULL) {
-    reject_without_stats(call);
+/* Uses the current topics, because the stats lack recent topics and policy changes. */
+static void on_topics_for_groups(struct request *request, const struct control_result *result) {
+  struct api_call *call = (struct api_call *)request;
+  if (result->status != CONTROL_OK) {
+    api_reject_result(call, result);
     return;
   }
-  for (size_t i = 0; i < results->topic_count; i++) {
-    if (may_see(call, &results->topics[i])) continue;
+  struct listed_topics topics = topic_definitions_listed(request, result, NULL, slice_of(NULL, 0));
+  struct buffer hidden = {0};
+  for (unsigned i = 0; i < topics.count; i++) {
+    if (access_allows_topic(request, topics.items[i])) continue;
     if (hidden.length) buffer_append_u8(&hidden, ',');
-    buffer_append_text(&hidden, results->topics[i].topic);
+    buffer_append_text(&hidden, topics.items[i]->name);
   }
-  const char *copy = arena_copy_text(&call->request.arena, buffer_slice(&hidden));
+  listed_topics_release(topics);
+  const char *copy = arena_copy_text(&request->arena, buffer_slice(&hidden));
   buffer_release(&hidden);
   query_groups(call, db_text(slice_text(copy)));
 }
@@ -272,12 +277,9 @@ static void on_stats_for_groups(struct stats_wait *wait, const struct stats_resu
 void api_list_groups(struct api_call *call) {
   if (api_sees_all(call)) {
     query_groups(call, DB_NULL);
-    return;
+  } else {
+    topic_admin_list(&call->request, on_topics_for_groups);
   }
-  struct topic_list *list = arena_allocate_zeroed(&call->request.arena, sizeof *list);
-  list->call = call;
-  list->wait.on_done = on_stats_for_groups;
-  stats_wait(call->request.front_end->services.stats, &list->wait, call->console->changed_us);
 }
 
 /* ------------------------------------------------------------------ changes */

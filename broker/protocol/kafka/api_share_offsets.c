@@ -56,17 +56,25 @@ static void describe_group(struct kafka_call *call, struct share_offsets offsets
   bool is_all = request->topics.count < 0;
   KAFKA_ARRAY(call, group->topics, describe_share_group_offsets_response_groups_topics,
               is_all ? offsets.topic_count : request->topics.count);
-  for (int32_t i = 0; i < group->topics.count; i++) {
-    if (is_all) {
-      describe_topic(call, offsets.topics[i], &group->topics.items[i]);
-      continue;
-    }
+  group->topics.count = 0;
+  for (int32_t i = 0; is_all && i < offsets.topic_count; i++) {
+    if (!access_allows(&call->request, ON_TOPIC, offsets.topics[i].name)) continue;
+    describe_topic(call, offsets.topics[i], &group->topics.items[group->topics.count++]);
+  }
+  for (int32_t i = 0; i < request->topics.count; i++) {
     const struct describe_share_group_offsets_request_groups_topics *wanted =
         &request->topics.items[i];
+    offsets_topic *out = &group->topics.items[group->topics.count++];
+    bool is_allowed = access_allows(&call->request, ON_TOPIC, wanted->topic_name);
+    struct share_offsets visible = offsets;
+    if (!is_allowed) visible.topic_count = 0;
     describe_topic(call,
-                   share_offsets_select(&call->request, offsets, wanted->topic_name,
+                   share_offsets_select(&call->request, visible, wanted->topic_name,
                                         wanted->partitions.items, wanted->partitions.count),
-                   &group->topics.items[i]);
+                   out);
+    for (int32_t p = 0; !is_allowed && p < out->partitions.count; p++) {
+      out->partitions.items[p].error_code = KAFKA_TOPIC_AUTHORIZATION_FAILED;
+    }
   }
 }
 

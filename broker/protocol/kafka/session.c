@@ -117,7 +117,7 @@ static void kafka_read_message(struct kafka_call *call) {
 }
 
 /* Returns the reason to reject the request, or NULL. */
-static const char *kafka_check_call(const struct kafka_call *call) {
+static const char *kafka_check_call(struct kafka_call *call) {
   int16_t key = call->api->key;
   bool is_login = key == SASL_HANDSHAKE || key == SASL_AUTHENTICATE;
   if (!is_login && client_session_has_expired(call->request.client)) {
@@ -127,9 +127,8 @@ static const char *kafka_check_call(const struct kafka_call *call) {
   if (brokers_own_number(&call->request) == 0 || !access_is_known(call->request.front_end)) {
     return "broker has not loaded the cluster state yet";
   }
-  return !is_login && client_is_unauthenticated(call->request.client)
-             ? "request before authentication"
-             : NULL;
+  call->request.is_denied = !is_login && client_is_unauthenticated(call->request.client);
+  return call->request.is_denied ? "request before authentication" : NULL;
 }
 
 static void kafka_begin(struct client *base) {

@@ -160,11 +160,14 @@ static void lag_on_rows(struct request *base, const struct control_result *resul
   const struct group_lag *group = groups.items;
   response->state = group->state;
   response->member_count = group->member_count;
-  response->partition_count = group->partition_count;
-  response->total_lag = group->lag;
   SRWV_ARRAY(call, response->topics, get_group_lag_response_topics, group->topic_count);
+  response->topics.count = 0;
   for (int32_t i = 0; i < group->topic_count; i++) {
-    lag_encode_topic(call, &group->topics[i], &response->topics.items[i]);
+    const struct topic_lag *topic = &group->topics[i];
+    if (!access_allows(base, ON_TOPIC, topic->name)) continue;
+    lag_encode_topic(call, topic, &response->topics.items[response->topics.count++]);
+    response->partition_count += topic->partition_count;
+    response->total_lag += topic->lag;
   }
   srwv_respond(call);
 }

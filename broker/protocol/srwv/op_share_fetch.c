@@ -241,6 +241,7 @@ static void fetch_build(struct srwv_call *call, struct buffer *out) {
       struct srwv_share_fetch_response_topics_partitions *row = &topic->partitions.items[j];
       row->partition = part->partition;
       row->error_code = (int16_t)part->error;
+      if (call->item_error == SRWV_NONE) call->item_error = part->error;
       row->high_watermark = NOT_KNOWN;
       if (part->ranges == NULL) continue;
       fetch_append(call, part->ranges, share->base.ranges + share->base.range_count, row,

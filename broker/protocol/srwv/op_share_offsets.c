@@ -59,17 +59,27 @@ static void describe_on_rows(struct request *base, const struct control_result *
   bool is_all = request->topics.count <= 0;
   offsets_topic *topics =
       offsets_begin(call, request->group_id, is_all ? offsets.topic_count : request->topics.count);
+  int32_t count = 0;
   for (int32_t i = 0; is_all && i < offsets.topic_count; i++) {
-    describe_topic(call, offsets.topics[i], &topics[i]);
+    if (!access_allows(base, ON_TOPIC, offsets.topics[i].name)) continue;
+    describe_topic(call, offsets.topics[i], &topics[count++]);
   }
   for (int32_t i = 0; i < request->topics.count; i++) {
     const struct srwv_describe_share_group_offsets_request_topics *wanted =
         &request->topics.items[i];
+    offsets_topic *out = &topics[count++];
+    bool is_allowed = access_allows(base, ON_TOPIC, wanted->topic);
+    struct share_offsets visible = offsets;
+    if (!is_allowed) visible.topic_count = 0;
     describe_topic(call,
-                   share_offsets_select(base, offsets, wanted->topic, wanted->partitions.items,
+                   share_offsets_select(base, visible, wanted->topic, wanted->partitions.items,
                                         wanted->partitions.count),
-                   &topics[i]);
+                   out);
+    for (int32_t p = 0; !is_allowed && p < out->partitions.count; p++) {
+      out->partitions.items[p].error_code = SRWV_AUTHORIZATION_FAILED;
+    }
   }
+  ((offsets_response *)call->response)->groups.items->topics.count = count;
   srwv_respond(call);
 }
 
@@ -149,6 +159,12 @@ void srwv_handle_alter_share_group_offsets(struct srwv_call *call) {
 
 /* ------------------------------------------------------------------ DeleteShareGroupOffsets */
 
+/* A topic that has been deleted may still be removed from the group. */
+static bool delete_is_rejected(const struct topic_set_item *item) {
+  return item->error != SRWV_NONE && item->error != SRWV_TOPIC_NOT_FOUND &&
+         item->error != SRWV_INVALID_REQUEST;
+}
+
 static void delete_on_done(struct request *base, const struct control_result *result) {
   struct srwv_call *call = (struct srwv_call *)base;
   const struct srwv_delete_share_group_offsets_request *request = call->body;
@@ -162,21 +178,35 @@ static void delete_on_done(struct request *base, const struct control_result *re
   for (int32_t i = 0; i < request->topics.count; i++) {
     response->results.items[i].topic = request->topics.items[i];
     response->results.items[i].error_code =
-        (int16_t)offsets_error(share_offsets_altered(result, i));
+        (int16_t)(delete_is_rejected(&call->topics.items[i])
+                      ? (enum srwv_error)call->topics.items[i].error
+                      : offsets_error(share_offsets_altered(result, i)));
   }
   srwv_respond(call);
+}
+
+static void delete_on_topics(struct request *base) {
+  struct srwv_call *call = (struct srwv_call *)base;
+  const struct srwv_delete_share_group_offsets_request *request = call->body;
+  struct share_offset_changes changes = {0};
+  for (int32_t i = 0; i < request->topics.count; i++) {
+    struct slice name = request->topics.items[i];
+    bool is_valid = srwv_topic_name_is_valid(name) && !delete_is_rejected(&call->topics.items[i]);
+    share_offset_changes_remove(&changes, is_valid ? name : slice_text(""));
+  }
+  share_offsets_alter(base, request->group_id, &changes, delete_on_done);
 }
 
 static void delete_on_checked(struct request *base, const struct access_result *result) {
   struct srwv_call *call = (struct srwv_call *)base;
   const struct srwv_delete_share_group_offsets_request *request = call->body;
   if (srwv_view_is_denied(call, result)) return;
-  struct share_offset_changes changes = {0};
+  srwv_begin_topics(call, request->topics.count);
   for (int32_t i = 0; i < request->topics.count; i++) {
-    bool is_valid = srwv_topic_name_is_valid(request->topics.items[i]);
-    share_offset_changes_remove(&changes, is_valid ? request->topics.items[i] : slice_text(""));
+    call->topics.items[i].name = request->topics.items[i];
   }
-  share_offsets_alter(base, request->group_id, &changes, delete_on_done);
+  call->topics.on_done = delete_on_topics;
+  topic_set_find(&call->topics);
 }
 
 void srwv_handle_delete_share_group_offsets(struct srwv_call *call) {

@@ -267,7 +267,15 @@ static void add_partitions_begin(struct request *base) {
   const struct txn_producer session = {request->transactional_id, request->producer_id,
                                        request->producer_epoch};
   txn_check_partitions(call);
-  txn_producer_begin(base, &session, add_partitions_on_begun);
+  unsigned denied = 0;
+  for (unsigned i = 0; i < call->topics.count; i++) {
+    denied += call->topics.items[i].error == SRWV_AUTHORIZATION_FAILED;
+  }
+  if (denied > 0 && denied == call->topics.count) {
+    srwv_respond(call);
+  } else {
+    txn_producer_begin(base, &session, add_partitions_on_begun);
+  }
 }
 
 /* Auto-creates missing topics, as Produce would. */

@@ -285,8 +285,12 @@ static void srwv_on_built(struct worker_job *job) {
   }
   struct request_kind *kind = call->opcode ? &kinds[call->opcode - srwv_opcodes] : &unknown;
   if (call->opcode) kind->name = call->opcode->counted_as;
-  if (call->request.outcome == NULL) call->request.outcome = srwv_outcome(call->error);
-  call->request.is_denied = call->error == SRWV_AUTHORIZATION_FAILED;
+  enum srwv_error error = call->error ? call->error : call->item_error;
+  if (call->request.outcome == NULL) call->request.outcome = srwv_outcome(error);
+  /* A failed Authenticate has been recorded as a login. */
+  call->request.is_denied =
+      error == SRWV_AUTHORIZATION_FAILED || error == SRWV_GROUP_AUTHORIZATION_FAILED ||
+      (error == SRWV_AUTHENTICATION_FAILED && call->request.operation != OPERATION_PUBLIC);
   request_count(&call->request, kind);
   request_finish(&call->request);
 }
@@ -314,7 +318,8 @@ void srwv_respond_built(struct srwv_call *call, size_t bytes,
 }
 
 static void srwv_build_response(struct srwv_call *call, struct buffer *out) {
-  message_encode(call->opcode->response, 0, call->response, out);
+  call->item_error =
+      (enum srwv_error)message_encode(call->opcode->response, 0, call->response, out);
 }
 
 /* Returns the response's error code field, which is always its first, or NULL if it has none. */

@@ -74,6 +74,7 @@ struct srwv_call {
   const void *body;           /* decoded according to opcode->request */
   void *response;             /* per opcode->response, initially zero */
   enum srwv_error error;
+  enum srwv_error item_error;  /* the first error code in the encoded response */
   struct txn_producer session; /* the binding at arrival, if any */
   bool may_begin;              /* the transaction had not begun when the request arrived */
   struct topic_set topics;     /* looked up for this request */

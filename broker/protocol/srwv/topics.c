@@ -60,13 +60,6 @@ void srwv_create_missing(struct srwv_call *call, void (*on_done)(struct request 
     on_done(&call->request);
     return;
   }
-  for (unsigned i = 0; i < call->topics.count; i++) {
-    struct topic_set_item *item = &call->topics.items[i];
-    if (item->error == SRWV_TOPIC_NOT_FOUND &&
-        !access_may_on(&call->request, OPERATION_CREATE_TOPIC, ON_TOPIC, item->name)) {
-      item->error = SRWV_AUTHORIZATION_FAILED;
-    }
-  }
   call->request.state = &call->topics;
   topic_set_create_missing(&call->topics, on_done);
 }

@@ -3,7 +3,7 @@
 -- Arguments: as publish(), with key and payload as bytes.
 -- Returns:   the record's id in outbox_records.
 -- Errors:    as publish().
--- Tables:    topic_definitions, acl_entries, outbox_relay_idle (read), outbox_records (written).
+-- Tables:    topic_definitions, acl_entries, cluster_settings, outbox_relay_idle (read), outbox_records (written).
 --
 -- Applications call it once per record, and each statement costs as much as the insert, so it has as few as possible.
 CREATE OR REPLACE FUNCTION pgcursus_internal.enqueue_record(
@@ -24,7 +24,8 @@ BEGIN
   -- Fast path for topics without access control. publishable_topic() checks the others and raises the error.
   SELECT t.log_id, t.partitioner, t.partition_count INTO _log_id, _partitioner, _partitions
     FROM topic_definitions t
-   WHERE t.name = _topic AND t.auth_policy = 'open' AND NOT t.aggregate_replay AND NOT EXISTS (SELECT FROM acl_entries);
+   WHERE t.name = _topic AND t.auth_policy = 'open' AND NOT t.aggregate_replay
+     AND NOT EXISTS (SELECT FROM acl_entries) AND NOT (SELECT s.requires_acls FROM cluster_settings s);
   IF NOT FOUND OR _partition < 0 OR _partition >= _partitions THEN
     SELECT t.log_id, t.partitioner, t.partition_count INTO _log_id, _partitioner, _partitions
       FROM publishable_topic(_topic, _partition, sql_role()) t;

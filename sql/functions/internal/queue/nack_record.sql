@@ -34,7 +34,8 @@ BEGIN
   INSERT INTO nack_retries AS n (log_id, partition, record_offset, count, expires_at)
   VALUES (_log_id, _partition, _offset, 0, _now + interval '5 minutes')
       ON CONFLICT (log_id, partition, record_offset)
-      DO UPDATE SET count = CASE WHEN n.expires_at < _now THEN 0 ELSE n.count END, expires_at = excluded.expires_at
+      DO UPDATE SET count = CASE WHEN n.expires_at < _now THEN 0 ELSE n.count END,
+                    expires_at = CASE WHEN n.expires_at < _now OR n.is_routed THEN excluded.expires_at ELSE n.expires_at END
   RETURNING n.is_routed, n.count + 1 INTO is_routed, retry_count;
   PERFORM expire_nack_retries();
   IF is_routed THEN
@@ -57,7 +58,7 @@ BEGIN
     retry_count := 0;
   END IF;
   UPDATE nack_retries n
-     SET count = retry_count, is_routed = nack_record.is_routed
+     SET count = retry_count, is_routed = nack_record.is_routed, expires_at = _now + interval '5 minutes'
    WHERE n.log_id = _log_id AND n.partition = _partition AND n.record_offset = _offset;
 END
 $$;

@@ -1,0 +1,156 @@
+"""Runs every public SQL function on a topic, bucket or object store against the broker's table of rights.
+
+Each trial creates its role and ACL entries in a transaction that is rolled back. A denial is an error, which also
+undoes the statement, so it changes nothing and leaves no row in the audit log (docs/operations/audit.md).
+"""
+
+import itertools
+
+import psycopg
+import pytest
+
+import rights_table
+from fleet import Fleet
+from rights_table import Entry
+
+pytestmark = pytest.mark.slow
+
+SECRET = "classified"
+RECEIPT = "current_setting('test.receipt')"
+UPLOAD = "pgcursus.object_begin('open', 'o')"
+
+# function: (operation, arguments). "NAME" is replaced by the name of the topic, bucket or store.
+CALLS = {
+    "read": ("fetch", "'NAME', 0"),
+    "read_text": ("fetch", "'NAME', 0"),
+    "read_json": ("fetch", "'NAME', 0"),
+    "records": ("fetch", "'NAME'"),
+    "offset_at": ("fetch", "'NAME', 0, now()"),
+    "listen": ("fetch", "'NAME'"),
+    "read_stream": ("fetch", "'NAME-events', 'k'"),
+    "consume": ("consume", "'new', 'NAME'"),
+    "project": ("consume", "'new', 'NAME', 'public.ignore'"),
+    "take": ("consume", "'new', 'NAME'"),
+    "acknowledge": ("consume", RECEIPT),
+    "release": ("consume", RECEIPT),
+    "reject": ("consume", RECEIPT),
+    "extend": ("consume", f"'1 minute', {RECEIPT}"),
+    "commit_offset": ("commit_offsets", "'new', 'NAME', 0, 1"),
+    "publish": ("produce", "'NAME', 'k'::text, 'v'::text"),
+    "publish_now": ("produce", "'NAME', 'k'::text, 'v'::text"),
+    "publish_batch": ("produce", "'NAME', '{k}'::text[], '{v}'::text[]"),
+    "publish_batch_now": ("produce", "'NAME', '{k}'::text[], '{v}'::text[]"),
+    "append_stream": ("produce", "'NAME-events', 'new'::text, 1, 'type', 'v'::text"),
+    "outbox": ("produce", "'public.source', 'NAME'"),
+    "kv_get": ("read_bucket", "'NAME', 'k'"),
+    "kv_history": ("read_bucket", "'NAME', 'k'"),
+    "kv_changes": ("read_bucket", "'NAME'"),
+    "kv_listen": ("read_bucket", "'NAME'"),
+    "kv_put": ("write_bucket", "'NAME', 'k', 'v'::text"),
+    "kv_delete": ("write_bucket", "'NAME', 'k'"),
+    "kv_purge": ("write_bucket", "'NAME', 'k'"),
+    "object_get": ("read_store", "'NAME', 'o'"),
+    "object_parts": ("read_store", "'NAME', 'o'"),
+    "object_put": ("write_store", "'NAME', 'o', 'v'"),
+    "object_begin": ("write_store", "'NAME', 'o'"),
+    "object_append": ("write_store", "current_setting('test.upload')::bigint, 'v'"),
+    "object_finish": ("write_store", "current_setting('test.upload')::bigint"),
+    "object_delete": ("write_store", "'NAME', 'o'"),
+}
+# In SQL, only the owner role and explicit grants allow these; no ACL does.
+ADMINISTRATIVE_CALLS = {
+    "create_topic": "'open-new'",
+    "reset_offset": "'workers', 'open', 0, 'earliest'",
+    "create_bucket": "'open-new'",
+    "delete_bucket": "'open'",
+    "create_object_store": "'open-new'",
+}
+WITHOUT_CASE = {"remove_outbox"}  # drops triggers of the caller's table, and does not access the topic
+
+
+@pytest.fixture(scope="module")
+def connection(cluster, scratch):
+    fleet, dsn = Fleet(scratch), cluster.create_database()
+    policies = {"open": {}, "closed": dict(auth_policy="acl", read_acl="role:reads,p", write_acl="role:writes,p")}
+    with fleet.start(dsn).client() as client:
+        for name, policy in policies.items():
+            client.call("CREATE", topic=name, partitions=1)
+            client.call("CREATE", topic=f"{name}-events", partitions=1, event_sourcing=True)
+            client.publish(name, f'"{SECRET}"')
+            event = dict(key="k", version=1, message=SECRET, event_id="e", producerId="p", seqNum=1)
+            client.call("APPEND_STREAM", topic=f"{name}-events", **event)
+            for topic in (name, f"{name}-events"):
+                client.call("CREATE", topic=topic, **policy)
+    fleet.stop()
+    with psycopg.connect(dsn, autocommit=True) as connection:
+        connection.execute(
+            f"""CREATE FUNCTION public.ignore(pgcursus.log_record) RETURNS int LANGUAGE sql RETURN 0;
+                CREATE TABLE public.source (id int PRIMARY KEY);
+                SELECT pgcursus.create_bucket('open'), pgcursus.create_object_store('open');
+                SELECT pgcursus.kv_put('open', 'k', '{SECRET}'::text), pgcursus.object_put('open', 'o', '{SECRET}')"""
+        )
+        yield connection
+
+
+def attempt(connection, call, name="open", role="tester", is_member=True, requires_acls=False, entries=()):
+    """Makes the call as a new role. Returns whether it was allowed; any error but a denial is raised."""
+    with connection.transaction(force_rollback=True):
+        [[owner]] = connection.execute("SELECT nspowner::regrole::text FROM pg_namespace WHERE nspname = 'pgcursus'")
+        groups = ", ".join(owner.removesuffix("owner") + kind for kind in ("reader", "writer"))
+        connection.execute(f"CREATE ROLE {role}" + (f" IN ROLE {groups}" if is_member else ""))
+        connection.execute(f"ALTER TABLE public.source OWNER TO {role}")
+        if RECEIPT in call:
+            connection.execute(f"SELECT set_config('test.receipt', receipt, true) FROM pgcursus.take('q', '{name}')")
+        if "test.upload" in call:
+            connection.execute(f"SELECT set_config('test.upload', {UPLOAD}::text, true)")
+        if requires_acls:
+            connection.execute(
+                "UPDATE pgcursus_internal.cluster_settings SET requires_authentication = true, requires_acls = true"
+            )
+        rights_table.add_entries(connection, [(f"role:{role}", entry) for entry in entries])
+        connection.execute(f"SET LOCAL ROLE {role}")
+        try:
+            connection.execute("SELECT * FROM pgcursus." + call.replace("NAME", name))
+        except psycopg.errors.InsufficientPrivilege as error:
+            assert SECRET not in str(error)
+            return False
+        return True
+
+
+def test_every_public_function_on_a_topic_has_a_case(connection):
+    functions = connection.execute(
+        "SELECT proname FROM pg_proc WHERE pronamespace = 'pgcursus'::regnamespace"
+        " AND proargnames[1:pronargs] && '{topic,receipts,bucket,store,upload}'"
+    )
+    assert {name for [name] in functions} == {*CALLS, *ADMINISTRATIVE_CALLS, *WITHOUT_CASE}
+
+
+@pytest.mark.parametrize("function", CALLS)
+def test_a_function_needs_exactly_the_right_in_the_table(connection, function):
+    operation, arguments = CALLS[function]
+    call = f"{function}({arguments})"
+    # SQL has no ACLs for groups.
+    [right] = (right for right in rights_table.operations()[operation]["rights"] if right["acl_resource"] == "topic")
+    prefix, needed = right["acl_name_prefix"], right["acl_operation"]
+    literal = Entry("topic", prefix + ("open-events" if "-events" in call else "open"), "literal", needed)
+    prefixed = Entry("topic", prefix + "op", "prefixed", needed)
+    others = [literal._replace(operation=other) for other in rights_table.other_acl_operations(needed)]
+
+    assert not attempt(connection, call, is_member=False, entries=[literal])
+    assert attempt(connection, call)
+    for entries in ([], [prefixed._replace(name=prefix + "other")]):
+        assert not attempt(connection, call, requires_acls=True, entries=entries)
+    for entry in (literal, prefixed):
+        assert attempt(connection, call, requires_acls=True, entries=[entry])
+    denied = [literal._replace(operation="all"), prefixed._replace(permission="deny")]
+    for entries, requires_acls in itertools.product((others, denied), (False, True)):
+        assert not attempt(connection, call, requires_acls=requires_acls, entries=entries)
+    if right["resource"] == "topic":
+        for role in ("reads", "writes", "tester"):
+            assert attempt(connection, call, "closed", role) == (role == right["policy"] + "s"), role
+
+
+@pytest.mark.parametrize("function", ADMINISTRATIVE_CALLS)
+def test_no_acl_grants_an_administrative_function(connection, function):
+    entries = [Entry(resource, "*", "literal", "all") for resource in ("topic", "group", "cluster")]
+    assert not attempt(connection, f"{function}({ADMINISTRATIVE_CALLS[function]})", entries=entries)
