@@ -324,7 +324,8 @@ static void open_control(struct broker_process *broker) {
   broker->parts.quotas = quotas_open(broker->parts.loop, broker->parts.control);
   quotas_set_default_request_rate(broker->parts.quotas, config->max_requests_per_second);
   quotas_read(broker->parts.quotas);
-  broker_limits_store(&broker->limits, broker->parts.loop, broker->parts.control, config);
+  broker_limits_store(&broker->limits, broker->parts.loop, broker->parts.control, config,
+                      broker->parts.broker_id);
   broker->epoch_cache = (struct table_cache){.loop = broker->parts.loop,
                                              .control = broker->parts.control,
                                              .statement = &current_log_epoch,
@@ -624,6 +625,7 @@ void broker_close(struct broker_process *broker) {
   if (broker->listen) listen_close(broker->listen);
   if (broker->parts.heartbeats) heartbeats_close(broker->parts.heartbeats);
   if (broker->parts.control) control_close(broker->parts.control);
+  broker_limits_release(&broker->limits);
   audit_close();
   bucket_watch_close(broker->parts.bucket_watch);
   stats_close(broker->parts.stats);

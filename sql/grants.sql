@@ -91,7 +91,7 @@ WITH wanted (role, privilege, kind, names) AS (VALUES
 
 -- The audit log. No role is granted the view, or a function that could erase recent events.
 ('pgcursus_broker', 'EXECUTE', 'FUNCTION', '
-  pgcursus_internal.begin_audited_change, pgcursus_internal.end_audited_change, pgcursus_internal.record_audit_events,
+  pgcursus_internal.set_client, pgcursus_internal.client_audit_events, pgcursus_internal.record_audit_events,
   pgcursus_internal.expire_audit_events, pgcursus_internal.remove_offsets
 '),
 ('pgcursus_writer', 'EXECUTE', 'FUNCTION', 'pgcursus_internal.audit_outbox'),

@@ -26,7 +26,7 @@ static CONTROL_STATEMENT(record_audit_events,
                          .base.types = {DB_TEXT}, .isolation = CONTROL_READ_COMMITTED,
                          .skips_standby = true);
 
-/* Also the leading columns of end_audited_change(). */
+/* Also the leading columns of client_audit_events(). */
 enum field { PRINCIPAL, ADDRESS, PROTOCOL, OPERATION, OBJECT_TYPE, OBJECT_NAME, DETAIL, FIELDS };
 enum { CHANGE_OUTCOME = FIELDS };
 

@@ -46,7 +46,7 @@ void audit_open(struct ev_loop *loop, struct control *control);
 /* Copies the event. Does nothing unless the log is open. */
 void audit_record(const struct audit_event *event);
 
-/* Writes a log line for each row of end_audited_change(), after its transaction has committed. */
+/* Writes a log line for each row of client_audit_events(), after its transaction has committed. */
 void audit_report_changes(const PGresult *rows);
 
 /* For shutdown: ends the interval and starts writing. Returns true once nothing is left or a write

@@ -1,14 +1,15 @@
 #include "auth/broker_limits.h"
 
-#include <stdio.h>
-
 #include "base/metrics.h"
 #include "base/report.h"
+#include "base/text.h"
 #include "config/config.h"
 #include "db/error_code.h"
 
 static CONTROL_STATEMENT(store_broker_limits,
-                         .base.sql = "SELECT pgcursus_internal.store_broker_limits($1::jsonb)",
+                         .base.sql =
+                             "SELECT pgcursus_internal.store_broker_limits(s ->> 0, s -> 1) "
+                             "FROM CAST($1::text AS jsonb) s",
                          .base.types = {DB_TEXT}, .isolation = CONTROL_READ_COMMITTED,
                          .is_repeatable = true, .skips_standby = true);
 
@@ -18,26 +19,35 @@ static void on_stored(struct table_cache *table, const PGresult *rows) {
 }
 
 void broker_limits_store(struct broker_limits *limits, struct ev_loop *loop,
-                         struct control *control, const struct config *config) {
-  snprintf(limits->json, sizeof limits->json,
-           "{\"max_topics\":%lld,\"max_partitions\":%lld,\"max_groups_per_principal\":%lld,"
-           "\"max_group_members\":%lld,\"max_transactional_ids_per_principal\":%lld,"
-           "\"max_subjects_per_principal\":%lld,\"max_topics_per_principal\":%lld}",
-           (long long)config->max_topics, (long long)config->max_partitions,
-           (long long)config->max_groups_per_principal, (long long)config->max_group_members,
-           (long long)config->max_transactional_ids_per_principal,
-           (long long)config->max_subjects_per_principal,
-           (long long)config->max_topics_per_principal);
+                         struct control *control, const struct config *config,
+                         const char *broker_id) {
+  buffer_append_u8(&limits->json, '[');
+  text_append_json_string(&limits->json, slice_text(broker_id));
+  buffer_append_format(
+      &limits->json,
+      ",{\"max_topics\":%lld,\"max_partitions\":%lld,\"max_groups_per_principal\":%lld,"
+      "\"max_group_members\":%lld,\"max_transactional_ids_per_principal\":%lld,"
+      "\"max_subjects_per_principal\":%lld,\"max_topics_per_principal\":%lld,"
+      "\"max_subject_versions\":%lld}]",
+      (long long)config->max_topics, (long long)config->max_partitions,
+      (long long)config->max_groups_per_principal, (long long)config->max_group_members,
+      (long long)config->max_transactional_ids_per_principal,
+      (long long)config->max_subjects_per_principal, (long long)config->max_topics_per_principal,
+      (long long)config->max_subject_versions);
   limits->table = (struct table_cache){.loop = loop,
                                        .control = control,
                                        .statement = &store_broker_limits,
-                                       .value = db_text(slice_text(limits->json)),
+                                       .value = db_text(buffer_slice(&limits->json)),
                                        .on_read = on_stored};
   table_cache_set_listening(&limits->table, true); /* runs the statement once, without polling */
 }
 
 void broker_limits_stop(struct broker_limits *limits) {
   if (limits->table.loop) table_cache_stop(&limits->table);
+}
+
+void broker_limits_release(struct broker_limits *limits) {
+  buffer_release(&limits->json);
 }
 
 void broker_limits_count(const char *limit) {

@@ -6,6 +6,7 @@
 #include <stdbool.h>
 
 #include "auth/table_cache.h"
+#include "base/buffer.h"
 
 struct arena;
 struct config;
@@ -14,15 +15,19 @@ struct config;
 struct broker_limits {
   struct table_cache table; /* first */
   bool is_settled;          /* the first attempt to store them has ended */
-  char json[512];
+  struct buffer json;       /* the broker's ID and its limits */
 };
 
 /* Stores the limits of `config` in PostgreSQL, retrying until that succeeds. */
 void broker_limits_store(struct broker_limits *limits, struct ev_loop *loop,
-                         struct control *control, const struct config *config);
+                         struct control *control, const struct config *config,
+                         const char *broker_id);
 
 /* Stops retrying. Call it before closing `control`. */
 void broker_limits_stop(struct broker_limits *limits);
+
+/* Call it after closing `control`. */
+void broker_limits_release(struct broker_limits *limits);
 
 /* Counts and logs the result of a call if a limit rejected it. Some protocols have no field for the
  * message. */

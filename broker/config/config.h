@@ -238,6 +238,7 @@ struct config {
   int64_t max_group_members;
   int64_t max_transactional_ids_per_principal;
   int64_t max_subjects_per_principal;
+  int64_t max_subject_versions;
   int64_t max_topics_per_principal;
   int64_t max_requests_per_second;
 

@@ -259,6 +259,9 @@ const struct config_setting config_settings[] = {
            "principal. 0 means no limit."),
     NUMBER(NULL, max_subjects_per_principal, "10000", 0, INT_MAX,
            "Maximum number of schema subjects that one principal has created. 0 means no limit."),
+    NUMBER(NULL, max_subject_versions, "10000", 0, INT_MAX,
+           "Maximum number of versions of a schema subject, including soft-deleted ones. 0 means "
+           "no limit."),
     NUMBER(NULL, max_topics_per_principal, "5000", 0, INT_MAX,
            "Maximum number of topics that one principal has created. 0 means no limit."),
     NUMBER(NULL, max_requests_per_second, "0", 0, INT_MAX,

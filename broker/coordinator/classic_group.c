@@ -224,16 +224,30 @@ void classic_join_add_protocol(struct classic_join *join, struct slice protocol,
 
 void classic_join_set_topics(struct request *request, struct classic_join *join,
                              struct name_list topics, bool (*is_valid)(struct slice name)) {
-  /* Adding a topic that the member may not read could lock the other members out of the group. */
-  struct name_list readable = name_list_create(&request->arena, (int32_t)topics.count);
+  join->subscription = name_list_create(&request->arena, (int32_t)topics.count);
   for (size_t i = 0; i < topics.count; i++) {
-    struct slice name = topics.items[i];
-    const struct topic *topic = topics_find(request->front_end->services.topics, name);
-    if (topic ? access_allows_topic(request, topic) : access_allows(request, ON_TOPIC, name)) {
-      readable.items[readable.count++] = name;
-    }
+    if (is_valid(topics.items[i]))
+      join->subscription.items[join->subscription.count++] = topics.items[i];
   }
-  join->topics = rows_text_array(request, &readable, is_valid).bytes;
+  join->has_subscription = true;
+}
+
+static void join_on_filtered(struct request *request, const struct control_result *result) {
+  struct classic_join *join = request->state;
+  if (result->status != CONTROL_OK) {
+    join_end(request, classic_status_of_failure(result));
+    return;
+  }
+  if (request->client == NULL) { /* it has disconnected, and nothing would cancel its wait */
+    join_end(request, CLASSIC_CANCELLED);
+    return;
+  }
+  if (join->has_subscription)
+    join->topics = rows_text_array(request, &join->subscription, NULL).bytes;
+  join->base.request = request;
+  join->base.query = join_query;
+  join->base.cancel = join_cancel;
+  parked_begin((struct parked *)join);
 }
 
 void classic_group_join(struct request *request, struct classic_join *join) {
@@ -241,11 +255,9 @@ void classic_group_join(struct request *request, struct classic_join *join) {
                             slice_of(NULL, 0)); /* initializes empty arrays */
   join->names = db_array_keep(&join->protocol_names, &request->arena);
   join->metadata = db_array_keep(&join->protocol_metadata, &request->arena);
-  join->base.request = request;
-  join->base.query = join_query;
-  join->base.cancel = join_cancel;
   request->state = join;
-  parked_begin((struct parked *)join);
+  /* Adding a topic that the member may not read would lock the other members out of the group. */
+  access_filter_topics(request, &join->subscription, join_on_filtered);
 }
 
 /* ------------------------------------------------------------------ SyncGroup */

@@ -71,6 +71,8 @@ struct classic_join {
   classic_done *on_done;
   /* private to classic_group.c */
   struct slice names, metadata, topics;
+  struct name_list subscription;
+  bool has_subscription;
 };
 
 void classic_join_add_protocol(struct classic_join *join, struct slice protocol,

@@ -19,17 +19,12 @@ CONTROL_STATEMENT(control_barrier, .base.sql = "SELECT", .isolation = CONTROL_RE
                   .is_repeatable = true);
 static CONTROL_STATEMENT(begin_durable_change,
                          .base.sql = "SELECT pgcursus_internal.begin_durable_change()");
-static CONTROL_STATEMENT(begin_audited_change,
-                         .base.sql = "SELECT pgcursus_internal.begin_audited_change($1, $2, $3)",
-                         .base.types = {DB_TEXT, DB_TEXT, DB_TEXT});
-static CONTROL_STATEMENT(end_audited_change,
-                         .base.sql = "SELECT * FROM pgcursus_internal.end_audited_change()");
-static CONTROL_STATEMENT(
-    set_client_principal,
-    .base.sql = "SELECT set_config('pgcursus.principal', coalesce($1, ''), true)",
-    .base.types = {DB_TEXT});
+static CONTROL_STATEMENT(set_client, .base.sql = "SELECT pgcursus_internal.set_client($1,$2,$3,$4)",
+                         .base.types = {DB_TEXT, DB_TEXT, DB_TEXT, DB_TEXT});
+static CONTROL_STATEMENT(client_audit_events,
+                         .base.sql = "SELECT * FROM pgcursus_internal.client_audit_events()");
 
-#define BATCH_CALLS_MAX (4 * CONTROL_BATCH_MAX + 2)
+#define BATCH_CALLS_MAX (3 * CONTROL_BATCH_MAX + 2)
 
 /* The calls in one transaction, usually just one. Calls that declare their locks can share a batch,
  * because all locks are then acquired up front in the global lock order. */
@@ -41,7 +36,7 @@ struct control_batch {
   unsigned count;
   struct control_call *members[CONTROL_BATCH_MAX];
   /* The members' calls, optionally preceded by begin_durable_change and the lock statement. A call
-   * with a client is enclosed in begin_audited_change and end_audited_change. */
+   * with a client follows set_client and, if it is audited, precedes client_audit_events. */
   struct db_call calls[BATCH_CALLS_MAX];
   PGresult **results[BATCH_CALLS_MAX]; /* where each call's rows are kept, or NULL */
   unsigned call_count;
@@ -207,14 +202,18 @@ static bool control_send_batch(void *owner, struct db_connection *connection) {
   }
   if (batch->is_durable) control_add_call(batch, &begin_durable_change, NULL, NULL);
   if (batch->count > 1) control_encode_locks(batch);
-  bool has_principal = false; /* once set, it must be replaced for every later call */
+  static const struct db_parameter no_client[CONTROL_CLIENT_FIELDS];
+  const struct db_parameter *client = NULL; /* of the previous call */
   for (unsigned i = 0; i < batch->count; i++) {
     struct control_call *call = batch->members[i];
-    has_principal = has_principal || call->principal.data;
-    if (has_principal) control_add_call(batch, &set_client_principal, &call->principal, NULL);
-    if (call->client) control_add_call(batch, &begin_audited_change, call->client, NULL);
+    if (call->client || client) {
+      control_add_call(batch, &set_client, call->client ? call->client : no_client, NULL);
+    }
+    client = call->client;
     control_add_call(batch, call->statement, call->parameters, &call->rows);
-    if (call->client) control_add_call(batch, &end_audited_change, NULL, &call->audit_rows);
+    if (client && call->statement->audit.object_type) {
+      control_add_call(batch, &client_audit_events, NULL, &call->audit_rows);
+    }
   }
   db_connection_send(connection, &batch->sent, batch->calls, batch->call_count);
   return true;

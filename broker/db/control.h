@@ -98,7 +98,16 @@ struct control_result {
   PGresult *rows;             /* CONTROL_OK only */
   const char *code;           /* CONTROL_REJECTED: the error code; otherwise a message */
   const char *detail;         /* CONTROL_REJECTED: a JSON object of fields, or empty */
-  const PGresult *audit_rows; /* CONTROL_OK with a `client`: from end_audited_change() */
+  const PGresult *audit_rows; /* CONTROL_OK, if audited: from client_audit_events() */
+};
+
+/* The arguments of the SQL function set_client(). */
+enum control_client_field {
+  CONTROL_CLIENT_PRINCIPAL,
+  CONTROL_CLIENT_USER,
+  CONTROL_CLIENT_ADDRESS,
+  CONTROL_CLIENT_PROTOCOL,
+  CONTROL_CLIENT_FIELDS
 };
 
 /* Embedded in the caller's struct. Parameter data must stay valid until `on_done`, which is called
@@ -109,14 +118,13 @@ struct control_call {
   int64_t deadline_us; /* monotonic */
   void (*on_done)(struct control_call *call, const struct control_result *result);
   bool keeps_rows; /* on CONTROL_OK the caller owns the rows and must PQclear() them */
-  /* The three arguments of begin_audited_change(). NULL: changes are attributed to the broker. */
+  /* Indexed by enum control_client_field. The client is named in the audit log, and its limits
+   * apply. NULL: the broker's own work. */
   const struct db_parameter *client;
   /* If the rows need more memory than this, they are discarded as they arrive. The result is then
    * CONTROL_FAILED, or CONTROL_UNKNOWN unless the statement is read-only. 0: no limit. */
   size_t max_result_bytes;
   bool is_too_large; /* set by control.c in that case */
-  /* The value of client_principal() in SQL, whose limits apply. NULL data: none. */
-  struct db_parameter principal;
   /* Initially false. Set by control.c, or by a caller that resubmits the call to continue its
    * work. */
   bool maybe_done; /* some of the work may have committed */

@@ -283,6 +283,13 @@ bool access_allows_topic(const struct request *request, const struct topic *topi
   return access_may_on_topic(request, request->operation, topic);
 }
 
+bool access_shows_configs(const struct request *request, struct slice topic) {
+  const struct actor actor = access_actor(request);
+  return actor.kind != ACTOR_RESTRICTED ||
+         authorizer_decide(&actor, OPERATION_DESCRIBE_TOPIC_CONFIGS, ON_TOPIC, topic, NULL) ==
+             VERDICT_ALLOW;
+}
+
 bool access_may_read(const struct services *services, const struct identity *identity,
                      const struct topic *topic) {
   const struct actor actor = authorizer_find_actor(services->users, services->acls, identity);
@@ -340,6 +347,63 @@ enum access_outcome access_check_group(const struct request *request, struct sli
     return ACCESS_GROUP_DENIED;
   }
   return ACCESS_GRANTED;
+}
+
+/* ------------------------------------------------------------------ subscriptions */
+
+struct access_filter {
+  struct name_list *topics;
+  request_callback on_done;
+  void *state; /* the request's previous state */
+};
+
+/* Judges a topic by its ACLs and by the cached definition. */
+static enum verdict access_decide_by_name(const struct request *request, struct slice name) {
+  const struct topic *topic = topics_find(request->front_end->services.topics, name);
+  return access_decide(request, request->operation, ON_TOPIC, name, topic);
+}
+
+/* `closed` holds the rows of `closed_topics`, and may be NULL if no topic needs them. */
+static void access_keep_allowed(const struct request *request, struct name_list *topics,
+                                const PGresult *closed) {
+  size_t kept = 0;
+  for (size_t i = 0; i < topics->count; i++) {
+    struct slice name = topics->items[i];
+    struct topic topic;
+    enum verdict verdict = access_decide_by_name(request, name);
+    if (verdict == VERDICT_ASK_TOPIC && closed &&
+        access_read_policy(closed, access_seek_policy(closed, name), name, &topic)) {
+      verdict = access_decide(request, request->operation, ON_TOPIC, name, &topic);
+    }
+    if (verdict != VERDICT_DENY) topics->items[kept++] = name;
+  }
+  topics->count = kept;
+}
+
+static void access_on_filter_loaded(struct request *request, const struct control_result *result) {
+  const struct access_filter *filter = request->state;
+  request->state = filter->state;
+  if (result->status == CONTROL_OK) access_keep_allowed(request, filter->topics, result->rows);
+  filter->on_done(request, result);
+}
+
+void access_filter_topics(struct request *request, struct name_list *topics,
+                          request_callback on_done) {
+  bool needs_policies = false;
+  if (access_actor(request).kind == ACTOR_USER) {
+    for (size_t i = 0; i < topics->count && !needs_policies; i++) {
+      needs_policies = access_decide_by_name(request, topics->items[i]) == VERDICT_ASK_TOPIC;
+    }
+  }
+  if (!needs_policies) {
+    access_keep_allowed(request, topics, NULL);
+    on_done(request, &(struct control_result){.status = CONTROL_OK, .code = "", .detail = ""});
+    return;
+  }
+  struct access_filter *filter = arena_allocate(&request->arena, sizeof *filter);
+  *filter = (struct access_filter){.topics = topics, .on_done = on_done, .state = request->state};
+  request->state = filter;
+  request_query(request, &closed_topics, NULL, access_on_filter_loaded);
 }
 
 /* ------------------------------------------------------------------ names of a claim */

@@ -103,6 +103,17 @@ bool access_may_on(const struct request *request, enum operation operation, enum
 bool access_may_on_topic(const struct request *request, enum operation operation,
                          const struct topic *topic);
 
+/* Whether a description of the topic may include its configs and its policy. CRS2's topic.read
+ * covers them, but a restricted principal needs DescribeConfigs, as in Kafka. */
+bool access_shows_configs(const struct request *request, struct slice topic);
+
+/* Removes the topics on which the request may not perform its operation, whether or not they are
+ * cached. `on_done` is called once, possibly before this returns, with the request's `state`
+ * restored. The list is unchanged unless the result is CONTROL_OK. */
+void access_filter_topics(struct request *request, struct name_list *topics,
+                          void (*on_done)(struct request *request,
+                                          const struct control_result *result));
+
 /* Loads what access_check_group() needs for these groups (NULL: all), if anything. `on_done` is
  * called once, possibly before this returns. */
 void access_load_groups(struct request *request, const struct name_list *groups,

@@ -124,7 +124,11 @@ static void request_on_result(struct control_call *call, const struct control_re
   struct request *request = query->request;
   struct control_result result = *given;
   query_set_rows(query, result.rows);
-  if (call->client) audit_end_change(request, call, &result);
+  if (call->statement->audit.object_type) audit_end_change(request, call, &result);
+  if (!call->statement->is_read_only &&
+      (result.status == CONTROL_OK || result.status == CONTROL_UNKNOWN)) {
+    request->may_have_changed = true;
+  }
   if (call->is_too_large) request_exceed(request, call->max_result_bytes);
   /* The outcome of a change is reported even if memory is short. */
   if (call->statement->is_read_only && request_is_over_limit(request)) {
@@ -138,6 +142,23 @@ static void request_on_result(struct control_call *call, const struct control_re
   } else {
     query->on_done(request, &result);
   }
+}
+
+/* The names are copied, because a later login or a reload of the users may free them. */
+static const struct db_parameter *request_describe_client(struct request *request) {
+  const char *principal = request->identity->principal, *user = access_user(request);
+  const char *protocol = request->front_end->protocol->name;
+  const char *const fields[CONTROL_CLIENT_FIELDS] = {
+      [CONTROL_CLIENT_PRINCIPAL] = principal ? principal : AUDIT_ANONYMOUS,
+      [CONTROL_CLIENT_USER] = user ? user : "",
+      [CONTROL_CLIENT_ADDRESS] = request->identity->address,
+      [CONTROL_CLIENT_PROTOCOL] = protocol ? protocol : ""};
+  struct db_parameter *client =
+      arena_allocate(&request->arena, CONTROL_CLIENT_FIELDS * sizeof *client);
+  for (unsigned i = 0; i < CONTROL_CLIENT_FIELDS; i++) {
+    client[i] = db_bytes(slice_text(arena_copy_text(&request->arena, slice_text(fields[i]))));
+  }
+  return client;
 }
 
 void request_query(struct request *request, const struct control_statement *statement,
@@ -163,12 +184,9 @@ void request_query(struct request *request, const struct control_statement *stat
   query->request = request;
   query->on_done = on_done;
   LL_PREPEND(request->queries, query);
-  const char *principal = statement->is_read_only ? NULL : access_user(request);
-  if (principal) { /* copied, because the users may be reloaded */
-    query->call.principal =
-        db_bytes(slice_text(arena_copy_text(&request->arena, slice_text(principal))));
+  if (statement->audit.object_type || (!statement->is_read_only && access_user(request))) {
+    query->call.client = request_describe_client(request);
   }
-  if (statement->audit.object_type) audit_begin_change(request, &query->call);
   control_submit(request->front_end->services.control, &query->call, values);
 }
 

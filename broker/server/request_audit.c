@@ -7,9 +7,6 @@
 #include "db/control.h"
 #include "server/request.h"
 
-/* Kafka's name for a client that has not authenticated. */
-#define ANONYMOUS "ANONYMOUS"
-
 #define REFUSALS_MAX 64u /* per request */
 
 /* An element of request->refusals. */
@@ -92,17 +89,6 @@ void audit_end_request(const struct request *request, const char *operation) {
   }
 }
 
-void audit_begin_change(struct request *request, struct control_call *call) {
-  const struct audit_event event = audit_event_of(request->front_end, request->identity);
-  struct db_parameter *client = arena_allocate(&request->arena, 3 * sizeof *client);
-  /* Copied, because a later login may release the identity. */
-  struct slice principal = event.principal.length ? event.principal : slice_text(ANONYMOUS);
-  client[0] = db_bytes(slice_text(arena_copy_text(&request->arena, principal)));
-  client[1] = db_bytes(slice_text(arena_copy_text(&request->arena, event.address)));
-  client[2] = db_bytes(event.protocol);
-  call->client = client;
-}
-
 void audit_end_change(const struct request *request, const struct control_call *call,
                       const struct control_result *result) {
   const struct control_audit *audit = &call->statement->audit;
@@ -113,7 +99,7 @@ void audit_end_change(const struct request *request, const struct control_call *
   /* The registry repeats a registration that lost a race, so the client never sees that error. */
   if (audit->operation == NULL || strcmp(result->code, "subject_changed") == 0) return;
   struct audit_event event = audit_event_of(request->front_end, request->identity);
-  if (event.principal.length == 0) event.principal = slice_text(ANONYMOUS);
+  if (event.principal.length == 0) event.principal = slice_text(AUDIT_ANONYMOUS);
   bool is_rejected = result->status == CONTROL_REJECTED || result->status == CONTROL_FAILED;
   event.outcome = is_rejected ? AUDIT_REJECTED : AUDIT_FAILED;
   event.operation = slice_text(audit->operation);

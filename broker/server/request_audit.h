@@ -33,9 +33,10 @@ void audit_note_refusal(const struct request *request, const char *object_type, 
  * `is_denied` is always recorded, even if no check has noted an object. */
 void audit_end_request(const struct request *request, const char *operation);
 
-/* For request_query(), if the statement has `audit`: the first attributes the call to the request's
- * client, and the second reports the result. */
-void audit_begin_change(struct request *request, struct control_call *call);
+/* Kafka's name for a client that has not authenticated. */
+#define AUDIT_ANONYMOUS "ANONYMOUS"
+
+/* For request_query(): reports the result of a statement that has `audit`. */
 void audit_end_change(const struct request *request, const struct control_call *call,
                       const struct control_result *result);
 

@@ -89,14 +89,22 @@ void request_exceed(struct request *request, size_t room) {
 
 const char *request_limit_message(const struct request *request) {
   assert(request->exceeded);
+  if (request->may_have_changed) {
+    return request->exceeded == REQUEST_OVER_CEILING
+               ? "the request needs more memory than max_request_memory_bytes allows; the change "
+                 "may have been made"
+               : "the request needs more memory than is left of request_memory_bytes; the change "
+                 "may have been made";
+  }
   return request->exceeded == REQUEST_OVER_CEILING
              ? "the request needs more memory than max_request_memory_bytes allows"
              : "the request needs more memory than is left of request_memory_bytes";
 }
 
 struct control_result request_limit_result(const struct request *request) {
+  enum control_status status = request->may_have_changed                   ? CONTROL_UNKNOWN
+                               : request->exceeded == REQUEST_OVER_CEILING ? CONTROL_FAILED
+                                                                           : CONTROL_EXHAUSTED;
   return (struct control_result){
-      .status = request->exceeded == REQUEST_OVER_CEILING ? CONTROL_FAILED : CONTROL_EXHAUSTED,
-      .code = request_limit_message(request),
-      .detail = ""};
+      .status = status, .code = request_limit_message(request), .detail = ""};
 }

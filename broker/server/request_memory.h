@@ -43,7 +43,8 @@ bool request_budget_is_overdrawn(const struct request *request);
 /* The error message for a marked request; static text. */
 const char *request_limit_message(const struct request *request);
 
-/* The same error as the result of a query. */
+/* The same error as the result of a query: CONTROL_UNKNOWN if an earlier step of the request may
+ * have committed a change. */
 struct control_result request_limit_result(const struct request *request);
 
 #endif

@@ -26,7 +26,7 @@ export function open(view) {
         may('admin') && h('button', { class: 'danger', onclick: () => deleteTopic(topic, records) }, 'Delete'),
       ], { href: '/console/topics', text: 'Topics' }),
       tiles([
-        ['Records', number(records), topic.cleanup_policy.includes('compact') && 'upper bound'],
+        ['Records', number(records), topic.cleanup_policy?.includes('compact') && 'upper bound'],
         ['Last append', newest ? ago(newest) : 'none yet'],
         ['Max consumer lag', topic.groups.length ? number(lag) : '–', topic.groups.length ? `across ${plural(topic.groups.length, 'group')}` : 'no consumer groups'],
         held > 0 && ['Not yet readable', number(held), 'past the last stable offset'],
@@ -44,10 +44,10 @@ export function open(view) {
           }))) : h('p', { class: 'inside muted' }, 'No consumer group reads this topic.')),
           h('p', { class: 'gap' }),
           card('Settings', null, facts([
-            ['Retention', topic.cleanup_policy === 'compact' ? 'latest record per key' : retention(topic.retention_ms, topic.retention_bytes)],
-            ['Cleanup policy', topic.cleanup_policy],
+            ['Retention', !topic.cleanup_policy ? 'hidden' : topic.cleanup_policy === 'compact' ? 'latest record per key' : retention(topic.retention_ms, topic.retention_bytes)],
+            ['Cleanup policy', topic.cleanup_policy ?? 'hidden'],
             ['Partitioner', topic.partitioner === 'round_robin' ? 'round robin' : 'key hash'],
-            ['Access policy', policies[topic.auth_policy]],
+            ['Access policy', policies[topic.auth_policy] ?? 'hidden'],
             topic.event_sourcing && ['Event streams', 'yes'],
             ['Min in-sync replicas', topic.min_in_sync_replicas || 'broker default'],
           ])))));

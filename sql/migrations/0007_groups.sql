@@ -5,6 +5,9 @@
 -- with that name is never used.
 CREATE SEQUENCE pgcursus_internal.group_ids AS bigint;
 
+-- Its last value is at least the registration epoch of every tombstone that has been deleted.
+CREATE SEQUENCE pgcursus_internal.forgotten_group_epoch AS bigint MINVALUE 0 START 0;
+
 -- Consumer groups and share groups; see the view groups.
 CREATE TABLE pgcursus_internal.group_definitions (
   -- Group name.
@@ -13,7 +16,7 @@ CREATE TABLE pgcursus_internal.group_definitions (
   group_id           bigint      NOT NULL UNIQUE,
   -- Counts the registrations of this name. Never decreases.
   registration_epoch bigint      NOT NULL CHECK (registration_epoch >= 1),
-  -- False: a tombstone that keeps registration_epoch.
+  -- False: a tombstone that keeps registration_epoch; see trim_group_tombstones().
   registered         boolean     NOT NULL,
   -- topic, topics, pattern: the broker assigns the partitions of that subscription. members: a
   -- classic group, whose leader assigns them. queue: a share group.
@@ -50,6 +53,8 @@ CREATE TABLE pgcursus_internal.group_definitions (
   -- The principal whose quota it counts against; see charge_principal(). NULL: none.
   created_by         text        COLLATE "C"
 ) WITH (fillfactor = 50);
+CREATE INDEX group_definitions_tombstones ON pgcursus_internal.group_definitions (group_id)
+ WHERE NOT registered;
 CREATE INDEX group_definitions_created_by ON pgcursus_internal.group_definitions (created_by)
  WHERE created_by IS NOT NULL AND registered;
 

@@ -271,8 +271,12 @@ CREATE TABLE pgcursus_internal.subject_settings (
   -- Incremented by any change that can affect a compatibility check.
   revision      bigint NOT NULL DEFAULT 0,
   -- The principal whose quota it counts against; see charge_subject(). '': none. NULL: not in use.
-  created_by    text   COLLATE "C"
+  created_by    text   COLLATE "C",
+  -- When the subject lost its last version or setting. NULL: in use.
+  released_at   timestamptz
 );
+CREATE INDEX subject_settings_released ON pgcursus_internal.subject_settings (released_at)
+ WHERE released_at IS NOT NULL;
 CREATE INDEX subject_settings_created_by ON pgcursus_internal.subject_settings (created_by)
  WHERE created_by IS NOT NULL;
 INSERT INTO pgcursus_internal.subject_settings (subject, compatibility, mode)

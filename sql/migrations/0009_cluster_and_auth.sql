@@ -178,8 +178,15 @@ CREATE TABLE pgcursus_internal.client_quotas (
                                           max_subjects, max_topics) = 0)
 );
 
--- The broker settings of the same names, from the broker that started last, in one row. They are
--- stored so that all brokers and SQL sessions apply the same limits.
+-- The limits in each broker's settings; see store_broker_limits().
+CREATE TABLE pgcursus_internal.configured_limits (
+  broker_id text        COLLATE "C" PRIMARY KEY,             -- As in broker_registrations.
+  limits    jsonb       NOT NULL,                            -- An object with the columns of broker_limits.
+  stored_at timestamptz NOT NULL DEFAULT clock_timestamp()   -- When the broker started.
+);
+
+-- The broker settings of the same names, in one row: the strictest values in configured_limits. They
+-- are stored so that all brokers and SQL sessions apply the same limits.
 CREATE TABLE pgcursus_internal.broker_limits (
   -- Limits the table to one row.
   is_only                             boolean PRIMARY KEY DEFAULT true CHECK (is_only),
@@ -189,6 +196,7 @@ CREATE TABLE pgcursus_internal.broker_limits (
   max_group_members                   bigint  NOT NULL DEFAULT 10000,   -- 0: no limit.
   max_transactional_ids_per_principal bigint  NOT NULL DEFAULT 10000,   -- 0: no limit.
   max_subjects_per_principal          bigint  NOT NULL DEFAULT 10000,   -- 0: no limit.
+  max_subject_versions                bigint  NOT NULL DEFAULT 10000,   -- 0: no limit.
   max_topics_per_principal            bigint  NOT NULL DEFAULT 5000     -- 0: no limit.
 );
 INSERT INTO pgcursus_internal.broker_limits DEFAULT VALUES;

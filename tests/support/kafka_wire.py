@@ -113,7 +113,9 @@ def encode_field(field, version, flexible, value):
         return encode_value(field, version, flexible, value)
     if value is None:
         return length(None, flexible)
-    return length(len(value), flexible) + b"".join(encode_value(field, version, flexible, item) for item in value)
+    distinct = {id(item): item for item in value}  # an element that is repeated is encoded once
+    encoded = {key: encode_value(field, version, flexible, item) for key, item in distinct.items()}
+    return length(len(value), flexible) + b"".join(encoded[id(item)] for item in value)
 
 
 def encode_fields(fields, version, flexible, values):

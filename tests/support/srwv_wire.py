@@ -118,7 +118,8 @@ def encode(fields, values):
             out += encode_value(field, value)
             continue
         out += struct.pack(">h" if field.count == "[16]" else ">i", len(value))
-        out += b"".join(encode_value(field, item) for item in value)
+        encoded = {key: encode_value(field, item) for key, item in {id(item): item for item in value}.items()}
+        out += b"".join(encoded[id(item)] for item in value)  # an element that is repeated is encoded once
     return out
 
 

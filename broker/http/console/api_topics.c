@@ -28,6 +28,9 @@ static CONTROL_STATEMENT(
     .base.sql = "SELECT topic, oldest_at, newest_at FROM pgcursus_internal.topic_ages($1)",
     .base.types = {DB_TEXT}, .isolation = CONTROL_SNAPSHOT, .is_read_only = true);
 
+static CONTROL_STATEMENT(show_topic, .base.sql = "SELECT * FROM pgcursus_internal.show_topic($1)",
+                         .base.types = {DB_TEXT}, .isolation = CONTROL_SNAPSHOT,
+                         .is_read_only = true);
 static CONTROL_STATEMENT(show_groups,
                          .base.sql = "SELECT * FROM pgcursus_internal.show_groups($1,$2,$3)",
                          .base.types = {DB_TEXT, DB_TEXT, DB_INT4}, .isolation = CONTROL_SNAPSHOT,
@@ -133,7 +136,8 @@ static void append_time(struct buffer *out, const char *name, const PGresult *ag
   }
 }
 
-static void append_topic(struct buffer *out, const struct listed *row, const PGresult *ages) {
+static void append_topic(struct buffer *out, const struct listed *row, const PGresult *ages,
+                         bool shows_configs) {
   const struct stats_topic *topic = row->topic;
   int age = 0;
   while (age < PQntuples(ages) && !slice_equals_text(db_get_bytes(ages, age, 0), topic->topic))
@@ -144,13 +148,15 @@ static void append_topic(struct buffer *out, const struct listed *row, const PGr
                        topic->partitions, (long long)topic->records, (long long)topic->bytes);
   buffer_append_text(out, "\"records_per_second\":");
   json_append_number(out, topic->records_per_second);
-  buffer_append_format(out, ",\"groups\":%u,\"lag\":%lld,\"cleanup_policy\":", row->readers,
-                       (long long)row->lag);
-  text_append_json_string(out, slice_text(topic->cleanup_policy));
-  buffer_append_text(out, ",\"retention_ms\":");
-  json_append_number(out, topic->retention_ms);
-  buffer_append_text(out, ",\"retention_bytes\":");
-  json_append_number(out, topic->retention_bytes);
+  buffer_append_format(out, ",\"groups\":%u,\"lag\":%lld", row->readers, (long long)row->lag);
+  if (shows_configs) {
+    buffer_append_text(out, ",\"cleanup_policy\":");
+    text_append_json_string(out, slice_text(topic->cleanup_policy));
+    buffer_append_text(out, ",\"retention_ms\":");
+    json_append_number(out, topic->retention_ms);
+    buffer_append_text(out, ",\"retention_bytes\":");
+    json_append_number(out, topic->retention_bytes);
+  }
   append_time(out, "oldest_at", ages, age, 1);
   append_time(out, "newest_at", ages, age, 2);
   buffer_append_u8(out, '}');
@@ -164,7 +170,8 @@ static void respond_list(struct request *request, const struct control_result *r
   buffer_append_text(body, "{\"topics\":[");
   for (size_t i = list->from; i < list->to; i++) {
     if (i > list->from) buffer_append_u8(body, ',');
-    append_topic(body, &list->rows[i], result->rows);
+    append_topic(body, &list->rows[i], result->rows,
+                 access_shows_configs(request, slice_text(list->rows[i].topic->topic)));
   }
   buffer_append_format(body, "],\"total\":%zu,\"age_seconds\":%.0f,\"is_current\":%s}", list->count,
                        (double)(clock_monotonic_us() - list->taken_us) / 1e6,
@@ -221,6 +228,65 @@ void api_list_topics(struct api_call *call) {
   call->request.state = list;
   history_watch(call->console->history);
   stats_wait(call->request.front_end->services.stats, &list->wait, call->console->changed_us);
+}
+
+/* ------------------------------------------------------------------ one topic */
+
+static void hide_groups(const struct request *request, struct json_object *topic) {
+  struct json_object *groups = json_object_object_get(topic, "groups");
+  struct json_object *visible = json_object_new_array();
+  for (size_t i = 0; i < json_object_array_length(groups); i++) {
+    struct json_object *group = json_object_array_get_idx(groups, i);
+    const char *name = json_object_get_string(json_object_object_get(group, "group"));
+    if (access_may_on(request, OPERATION_LIST_GROUPS, ON_GROUP, slice_text(name))) {
+      json_object_array_add(visible, json_object_get(group));
+    }
+  }
+  json_object_object_add(topic, "groups", visible);
+}
+
+static void hide_configs(struct json_object *topic) {
+  static const char *const configs[] = {
+      "aggregate_replay", "min_in_sync_replicas", "cleanup_policy", "retention_ms",
+      "retention_bytes",  "auth_policy",          "read_acl",       "write_acl"};
+  for (size_t i = 0; i < sizeof configs / sizeof *configs; i++)
+    json_object_object_del(topic, configs[i]);
+}
+
+static void on_topic_shown(struct request *request, const struct control_result *result) {
+  struct api_call *call = (struct api_call *)request;
+  struct slice name = api_text(call, "topic");
+  if (result->status != CONTROL_OK) {
+    api_reject_result(call, result);
+    return;
+  }
+  if (PQntuples(result->rows) == 0) {
+    api_reject(call, MHD_HTTP_NOT_FOUND, "not_found", "The topic \"%.*s\" does not exist.",
+               SLICE_PRINT(name));
+    return;
+  }
+  struct buffer text = {0};
+  json_append_row(&text, result->rows, 0);
+  buffer_append_u8(&text, 0);
+  struct json_object *topic = json_tokener_parse((const char *)text.data);
+  buffer_release(&text);
+  if (topic == NULL) {
+    api_reject(call, MHD_HTTP_INTERNAL_SERVER_ERROR, "failed",
+               "Could not describe the topic \"%.*s\".", SLICE_PRINT(name));
+    return;
+  }
+  if (!api_sees_all(call)) hide_groups(request, topic);
+  if (!access_shows_configs(request, name)) hide_configs(topic);
+  buffer_append_text(&call->reply.body,
+                     json_object_to_json_string_ext(
+                         topic, JSON_C_TO_STRING_PLAIN | JSON_C_TO_STRING_NOSLASHESCAPE));
+  json_object_put(topic);
+  api_respond(call);
+}
+
+void api_show_topic(struct api_call *call) {
+  request_query(&call->request, &show_topic, DB_VALUES(db_text(api_text(call, "topic"))),
+                on_topic_shown);
 }
 
 /* ------------------------------------------------------------------ groups */

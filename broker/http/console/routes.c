@@ -4,9 +4,6 @@
 #include "http/console/handlers.h"
 #include "http/console/login.h"
 
-static CONTROL_STATEMENT(show_topic, .base.sql = "SELECT * FROM pgcursus_internal.show_topic($1)",
-                         .base.types = {DB_TEXT}, .isolation = CONTROL_SNAPSHOT,
-                         .is_read_only = true);
 static CONTROL_STATEMENT(
     show_records,
     .base.sql = "SELECT * FROM pgcursus_internal.show_records($1,$2,$3,$4,$5,$6,$7,$8,$9)",
@@ -93,7 +90,10 @@ static const struct api_route api_routes[] = {
      {OPERATION_INSPECT_TOPIC},
      "Describes a topic, its partitions and its consumer groups.",
      {REQUIRED("topic", "Topic name")},
-     .statement = &show_topic},
+     .handle = api_show_topic,
+     .response =
+         "The topic's definition, `partition_details`, and the `groups` that the client may list. "
+         "A restricted principal gets the configs and the policy only with DescribeConfigs."},
     {"PATCH",
      "/topics/{topic}",
      {OPERATION_ALTER_TOPIC_CONFIGS, OPERATION_ADD_PARTITIONS, OPERATION_SET_TOPIC_POLICY},

@@ -111,6 +111,7 @@ static bool auth_claim_topics(struct call *call, struct access_claim *claim) {
   if (claim->topic_count == 0 && call->request.operation == OPERATION_CONSUME)
     claim->pattern = call->concerned_topic;
   struct slice group = call_field(call, "group");
+  if (command->handle == handle_consume) group = consume_group(group);
   if (field_is_identifier(group)) claim->group = group;
   return !command->selects_topics || auth_claim_selection(call, claim);
 }

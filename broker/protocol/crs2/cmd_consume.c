@@ -12,8 +12,6 @@
 
 #define MAX_PATTERN_BYTES 256
 
-#define DEFAULT_GROUP "default-group"
-
 struct consume {
   struct reading reading; /* first */
   struct fetcher_position rest;
@@ -111,12 +109,15 @@ static void consume_on_found(struct reading *reading) {
 
 /* ------------------------------------------------------------------ request */
 
+struct slice consume_group(struct slice given) {
+  return given.length && !slice_equals_text(given, "-") ? given : slice_text("default-group");
+}
+
 void handle_consume(struct call *call) {
   const struct arguments *given = &call->arguments;
   struct consume *consume = reading_create(call, sizeof *consume, consume_on_found);
   struct reading *reading = &consume->reading;
-  bool has_group = given->group.length && !slice_equals_text(given->group, "-");
-  reading->group = has_group ? given->group : slice_text(DEFAULT_GROUP);
+  reading->group = consume_group(given->group);
   reading->is_pattern = memchr(given->topic.data, '*', given->topic.length) != NULL ||
                         memchr(given->topic.data, '?', given->topic.length) != NULL;
   if (reading->is_pattern && given->topic.length > MAX_PATTERN_BYTES) {

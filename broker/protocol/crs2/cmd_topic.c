@@ -26,6 +26,7 @@ struct description {
   struct topic *topic;
   struct partition_states partitions;
   struct registration_list registrations;
+  bool shows_configs;
 };
 
 static void release_description(struct call *call) {
@@ -43,7 +44,9 @@ static struct description *take_description(struct call *call,
   }
   struct description *description = arena_allocate(&call->request.arena, sizeof *description);
   *description = (struct description){
-      .topic = topic, .partitions = topic_definitions_partitions(&call->request, result)};
+      .topic = topic,
+      .partitions = topic_definitions_partitions(&call->request, result),
+      .shows_configs = access_shows_configs(&call->request, call->arguments.topic)};
   if (call->request.config->enabled_distribution) {
     description->registrations =
         broker_registry_list(call_crs2(call)->base.services.broker_registry, call->request.endpoint,
@@ -91,8 +94,12 @@ static void add_flag(struct json_object *object, const char *name, bool flag) {
 }
 
 /* Keys that are zero, empty, unset or false are omitted. */
-static struct json_object *policy_json(const struct topic *topic) {
+static struct json_object *policy_json(const struct topic *topic, bool shows_configs) {
   struct json_object *policy = json_object_new_object();
+  if (!shows_configs) { /* a producer needs the partitioner */
+    json_add_text(policy, "partitioner", topic->partitioner);
+    return policy;
+  }
   if (topic->retention_hours) json_add_number(policy, "retention_hours", topic->retention_hours);
   if (topic->retention_bytes) json_add_number(policy, "retention_bytes", topic->retention_bytes);
   json_add_text(policy, "cleanup_policy", topic->cleanup_policy);
@@ -109,7 +116,7 @@ static struct json_object *policy_json(const struct topic *topic) {
   return policy;
 }
 
-static struct json_object *definition_json(const struct topic *topic) {
+static struct json_object *definition_json(const struct topic *topic, bool shows_configs) {
   struct json_object *definition = json_object_new_object();
   json_add_text(definition, "name", topic->name);
   json_add_number(definition, "revision", topic->revision);
@@ -117,7 +124,7 @@ static struct json_object *definition_json(const struct topic *topic) {
   json_add_number(definition, "replication_factor", topic->replication_factor);
   add_flag(definition, "idempotent", topic->idempotent);
   add_flag(definition, "event_sourcing", topic->event_sourcing);
-  json_object_object_add(definition, "policy", policy_json(topic));
+  json_object_object_add(definition, "policy", policy_json(topic, shows_configs));
   return definition;
 }
 
@@ -136,7 +143,8 @@ static void build_describe(struct call *call, struct buffer *out) {
   struct json_object *response = json_object_new_object();
   json_add_text(response, "status", "OK");
   json_add_text(response, "topic", topic->name);
-  json_object_object_add(response, "definition", definition_json(topic));
+  json_object_object_add(response, "definition",
+                         definition_json(topic, description->shows_configs));
   struct buffer replicas = {0};
   const struct registration_list alone = {
       1, &(struct broker_registration){.id = call_crs2(call)->base.services.broker_id,
@@ -188,15 +196,20 @@ static void build_metadata(struct call *call, struct buffer *out) {
     int64_t epoch = has_epochs ? state->leader_epoch : 0;
     buffer_append_format(out, "%s%lld", i ? "," : "", (long long)epoch);
   }
-  buffer_append_format(
-      out,
-      " revision=%lld replication_factor=%d idempotent=%s event_sourcing=%s cleanup_policy=%s "
-      "partitioner=%s auth_policy=%s read_acl=%s write_acl=%s retention_hours=%lld "
-      "retention_bytes=%lld lifecycle_epoch=%lld",
-      (long long)topic->revision, topic->replication_factor, flag_text(topic->idempotent),
-      flag_text(topic->event_sourcing), topic->cleanup_policy, topic->partitioner,
-      topic->auth_policy, topic->read_acl, topic->write_acl, (long long)topic->retention_hours,
-      (long long)topic->retention_bytes, (long long)topic->lifecycle_epoch);
+  buffer_append_format(out, " revision=%lld replication_factor=%d idempotent=%s event_sourcing=%s",
+                       (long long)topic->revision, topic->replication_factor,
+                       flag_text(topic->idempotent), flag_text(topic->event_sourcing));
+  if (description->shows_configs) {
+    buffer_append_format(
+        out,
+        " cleanup_policy=%s partitioner=%s auth_policy=%s read_acl=%s write_acl=%s "
+        "retention_hours=%lld retention_bytes=%lld",
+        topic->cleanup_policy, topic->partitioner, topic->auth_policy, topic->read_acl,
+        topic->write_acl, (long long)topic->retention_hours, (long long)topic->retention_bytes);
+  } else {
+    buffer_append_format(out, " partitioner=%s", topic->partitioner);
+  }
+  buffer_append_format(out, " lifecycle_epoch=%lld", (long long)topic->lifecycle_epoch);
 }
 
 static void respond_metadata(struct call *call, const struct control_result *result) {

@@ -6,6 +6,8 @@
 #include "db/control.h"
 
 struct buffer;
+#include "base/slice.h"
+
 struct call;
 struct field_error;
 struct registration_list;
@@ -34,6 +36,8 @@ bool publish_acks_are_none(struct slice acks, bool is_batch);
 
 /* cmd_consume.c */
 void handle_consume(struct call *call);
+/* The group whose offsets CONSUME uses, for a value of its field `group`. */
+struct slice consume_group(struct slice given);
 
 /* cmd_browse.c */
 void handle_browse_messages(struct call *call);

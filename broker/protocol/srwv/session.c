@@ -268,8 +268,9 @@ static void srwv_run_build(struct worker_job *job) {
 /* Replaces the response with an Error frame, because the request has exceeded a memory limit. */
 static void srwv_use_limit_error(struct srwv_call *call) {
   buffer_release(&call->request.output);
-  call->error =
-      call->request.exceeded == REQUEST_OVER_CEILING ? SRWV_MESSAGE_TOO_LARGE : SRWV_TIMEOUT;
+  /* Timeout is the only error that leaves the outcome open. */
+  bool has_failed = request_limit_result(&call->request).status == CONTROL_FAILED;
+  call->error = has_failed ? SRWV_MESSAGE_TOO_LARGE : SRWV_TIMEOUT;
   call->error_text = request_limit_message(&call->request);
   call->response_opcode = SRWV_OPCODE_ERROR;
   call->build = srwv_build_error;

@@ -56,12 +56,13 @@ SELECT is(regexp_replace(pg_temp.events(), ' token-[0-9a-f-]+', '', 'g'),
 -- Attribution.
 GRANT EXECUTE ON FUNCTION pgcursus.create_object_store TO pgcursus_writer;
 SET LOCAL ROLE pgcursus_broker;
-SELECT pgcursus_internal.begin_audited_change('alice', '10.0.0.1', 'kafka');
+SELECT pgcursus_internal.set_client('alice', 'alice', '10.0.0.1', 'kafka');
 SELECT pgcursus.create_object_store('by-client');
 SET LOCAL ROLE pgcursus_writer;
 SELECT pgcursus.create_object_store('forged');
 SET LOCAL ROLE pgcursus_broker;
-SELECT string_agg(e.object_name, ' ') AS reported FROM pgcursus_internal.end_audited_change() e \gset
+SELECT string_agg(e.object_name, ' ') AS reported FROM pgcursus_internal.client_audit_events() e \gset
+SELECT pgcursus_internal.set_client(NULL, NULL, NULL, NULL);
 SELECT pgcursus.create_object_store('by-broker');
 RESET ROLE;
 SELECT is((SELECT array_agg(a.principal || ' ' || a.protocol ORDER BY a.event_id) FROM audit_log a),

@@ -24,12 +24,11 @@ DATA_PLANE = set(
     register_group relay_held_records relay_outbox_records remove_objects remove_old_logs retain_logs save_snapshot
     share_member_acknowledge share_member_acquire share_member_heartbeat share_member_release sync_group
     terminate_stalled_sessions transaction_status trim_buckets trim_offset_commits unregister_broker
-    store_broker_limits
 """.split()
 )
 
-# A data-plane call reaches audit() through these only in rare cases. The event is attributed to the database role.
-SIDE_EFFECTS = {"dead_letter_topic", "end_overdue", "require_acls", "require_authentication"}
+# A data-plane call reaches audit() through these only in rare cases. The broker does not log the event.
+SIDE_EFFECTS = {"dead_letter_topic", "end_overdue", "require_acls", "require_authentication", "store_broker_limits"}
 
 functions = json.loads(
     psql(

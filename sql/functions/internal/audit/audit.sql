@@ -4,8 +4,7 @@
 --            _outcome  'rejected' if the function declines the change without raising an error.
 -- Tables:    audit_events (written).
 --
--- Any role can change a setting, so the client that begin_audited_change() named is believed only if the role may call
--- that function. Otherwise the change is attributed to the role.
+-- The change is attributed to current_client(), or else to the role.
 CREATE OR REPLACE FUNCTION pgcursus_internal.audit(
   _operation text, _object_type text, _object_name text, _details jsonb DEFAULT '{}', _outcome text DEFAULT 'ok')
 RETURNS void
@@ -13,13 +12,10 @@ LANGUAGE plpgsql VOLATILE
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
 DECLARE
-  _client jsonb;
+  _client CONSTANT jsonb := current_client();
   _event  audit_events;
   _lines  text;
 BEGIN
-  IF has_function_privilege(sql_role(), 'pgcursus_internal.begin_audited_change(text, text, text)', 'EXECUTE') THEN
-    _client := nullif(current_setting('pgcursus.audit_client', true), '')::jsonb;
-  END IF;
   _event.occurred_at := clock_timestamp();
   _event.principal := coalesce(_client ->> 'principal', 'role:' || sql_role());
   _event.address := CASE WHEN _client IS NULL THEN host(inet_client_addr()) ELSE _client ->> 'address' END;
@@ -43,7 +39,7 @@ BEGIN
     INSERT INTO audit_events VALUES (_event.*);
   END IF;
 
-  -- The events are collected for end_audited_change() in a setting, which a rollback to a savepoint also resets.
+  -- The events are collected for client_audit_events() in a setting, which a rollback to a savepoint also resets.
   -- Reading them back from the table would make concurrent SERIALIZABLE transactions conflict.
   IF _client IS NULL THEN
     RETURN;

@@ -5,7 +5,7 @@
 --            transaction_offsets (read).
 --
 -- Other group types are registered explicitly and never expire. Locked groups, and groups with offsets pending in an
--- open transaction, are skipped.
+-- open transaction, are skipped. It also limits the number of rows that deleted groups leave behind.
 CREATE OR REPLACE FUNCTION pgcursus_internal.expire_groups(_retention_ms bigint, OUT done bigint, OUT more boolean)
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
@@ -39,6 +39,7 @@ BEGIN
     PERFORM retire_group(_group.name);
     done := done + 1;
   END LOOP;
-  more := done = _limit;
+  more := trim_group_tombstones(10000);
+  more := more OR done = _limit;
 END
 $$;

@@ -23,7 +23,8 @@ BEGIN
   IF _current.name IS NULL THEN
     INSERT INTO group_definitions AS g (name, group_id, registration_epoch, registered, selector,
                                         selector_text, topics, partition_counts, created_by)
-    VALUES (_group, nextval('group_ids'), 1, true, _selector, _selector_text, _topics, _counts, _owner)
+    VALUES (_group, nextval('group_ids'), (SELECT f.last_value + 1 FROM forgotten_group_epoch f), true, _selector,
+            _selector_text, _topics, _counts, _owner)
     RETURNING g.* INTO STRICT _stored;
   ELSE
     UPDATE group_definitions g

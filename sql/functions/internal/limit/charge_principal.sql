@@ -2,7 +2,7 @@
 --
 -- Arguments: _limit  max_groups, max_transactional_ids, max_subjects or max_topics;
 --            _object  the new object, for the message.
--- Returns:   the value for the object's column created_by: client_principal().
+-- Returns:   the value for the object's column created_by: the user of current_client().
 -- Errors:    PC001 limit_exceeded {limit, maximum, reason}; serialization_failure.
 -- Tables:    limit_locks (written), group_definitions, producers, srwv_transactions, subject_settings,
 --            topic_definitions (read), and as principal_limit().
@@ -16,7 +16,7 @@ SET enable_seqscan = off  -- avoids serialization conflicts with other principal
 SET jit = off  -- the cost of a disabled scan would trigger JIT
 AS $$
 DECLARE
-  _principal CONSTANT text := client_principal();
+  _principal CONSTANT text := current_client() ->> 'user';
   _maximum   CONSTANT bigint := CASE WHEN _principal IS NOT NULL THEN principal_limit(_principal, _limit) END;
   _used      bigint;
 BEGIN

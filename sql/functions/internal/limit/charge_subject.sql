@@ -4,7 +4,8 @@
 -- Tables:    subject_settings (written), subject_versions (read), and as charge_principal().
 --
 -- A subject is in use while it has settings or versions, including soft-deleted ones. The caller holds the registry's
--- lock and has made its change.
+-- lock and has made its change. The rows of the 10,000 subjects that were released last stay, with their last version
+-- numbers.
 CREATE OR REPLACE FUNCTION pgcursus_internal.charge_subject(_subject text)
 RETURNS void
 LANGUAGE plpgsql VOLATILE
@@ -19,9 +20,14 @@ BEGIN
     INTO _is_used, _created_by
     FROM subject_settings s
    WHERE s.subject = _subject AND s.subject <> '';
-  IF _is_used <> (_created_by IS NOT NULL) THEN
-    _created_by := CASE WHEN _is_used THEN coalesce(charge_principal('max_subjects', format('subject "%s"', _subject)), '') END;
-    UPDATE subject_settings s SET created_by = _created_by WHERE s.subject = _subject;
+  IF NOT _is_used THEN
+    UPDATE subject_settings s SET created_by = NULL, released_at = clock_timestamp() WHERE s.subject = _subject;
+    DELETE FROM subject_settings s
+     WHERE s.subject = ANY (ARRAY(SELECT o.subject FROM subject_settings o WHERE o.released_at IS NOT NULL
+                                   ORDER BY o.released_at DESC OFFSET 10000));
+  ELSIF _is_used AND _created_by IS NULL THEN
+    _created_by := coalesce(charge_principal('max_subjects', format('subject "%s"', _subject)), '');
+    UPDATE subject_settings s SET created_by = _created_by, released_at = NULL WHERE s.subject = _subject;
   END IF;
 END
 $$;

@@ -10,7 +10,7 @@ SET enable_seqscan = off  -- avoids serialization conflicts with other groups
 SET jit = off  -- the cost of a disabled scan would trigger JIT
 AS $$
 DECLARE
-  _maximum CONSTANT bigint := principal_limit(client_principal(), 'max_group_members');
+  _maximum CONSTANT bigint := principal_limit(current_client() ->> 'user', 'max_group_members');
 BEGIN
   IF (SELECT count(*) FROM group_members m WHERE m.group_id = _group.group_id) >= _maximum THEN
     PERFORM raise_error('group_full', jsonb_build_object(

@@ -1,22 +1,41 @@
--- store_broker_limits: records the limits in a starting broker's settings, for the whole cluster.
+-- store_broker_limits: records a starting broker's limits, and applies the strictest ones of all running brokers.
 --
 -- Arguments: _limits  an object with the columns of broker_limits.
--- Tables:    broker_limits (written).
+-- Tables:    broker_limits, configured_limits (written), broker_registrations (read).
 --
--- It does not wait for the standbys, so that a broker can start while one is missing.
-CREATE OR REPLACE FUNCTION pgcursus_internal.store_broker_limits(_limits jsonb)
+-- A misconfigured broker therefore cannot lift the limits of the others. A broker that has not registered yet counts as
+-- running for a minute. The call does not wait for the standbys, so that a broker can start while one is missing.
+CREATE OR REPLACE FUNCTION pgcursus_internal.store_broker_limits(_broker_id text, _limits jsonb)
 RETURNS void
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
+DECLARE
+  _current   broker_limits;
+  _strictest jsonb;
+  _changed   jsonb;
 BEGIN
   PERFORM set_config('synchronous_commit', 'local', true);
-  UPDATE broker_limits l
-     SET (max_topics, max_partitions, max_groups_per_principal, max_group_members, max_transactional_ids_per_principal,
-          max_subjects_per_principal, max_topics_per_principal) =
-         (SELECT n.max_topics, n.max_partitions, n.max_groups_per_principal, n.max_group_members,
-                 n.max_transactional_ids_per_principal, n.max_subjects_per_principal, n.max_topics_per_principal
-            FROM jsonb_populate_record(l, _limits) n)
-   WHERE NOT to_jsonb(l) @> _limits;
+  SELECT l.* INTO _current FROM broker_limits l FOR UPDATE;
+  DELETE FROM configured_limits c
+   WHERE c.broker_id = _broker_id
+      OR NOT coalesce((SELECT n.lock_key = ANY (live_broker_keys()) FROM broker_registrations n WHERE n.broker_id = c.broker_id),
+                      c.stored_at > clock_timestamp() - interval '1 minute');
+  INSERT INTO configured_limits (broker_id, limits) VALUES (_broker_id, _limits);
+  SELECT jsonb_object_agg(s.key, s.value) INTO _strictest
+    FROM (SELECT e.key, coalesce(min(nullif(e.value::bigint, 0)), 0) AS value
+            FROM configured_limits c, jsonb_each(c.limits) e
+           GROUP BY e.key) s;
+  _changed := changed_fields(to_jsonb(_current), to_jsonb(jsonb_populate_record(_current, _strictest)));
+  IF _changed <> '{}' THEN
+    UPDATE broker_limits l
+       SET (max_topics, max_partitions, max_groups_per_principal, max_group_members, max_transactional_ids_per_principal,
+            max_subjects_per_principal, max_subject_versions, max_topics_per_principal) =
+           (SELECT n.max_topics, n.max_partitions, n.max_groups_per_principal, n.max_group_members,
+                   n.max_transactional_ids_per_principal, n.max_subjects_per_principal, n.max_subject_versions,
+                   n.max_topics_per_principal
+              FROM jsonb_populate_record(l, _changed) n);
+    PERFORM audit('set_limits', 'cluster', _broker_id, _changed);
+  END IF;
 END
 $$;

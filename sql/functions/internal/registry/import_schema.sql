@@ -2,7 +2,7 @@
 --
 -- Arguments: _version  NULL: the next; the others are as in register_schema().
 -- Errors:    PC001 mode_forbids {subject, mode} unless the mode is IMPORT; number_taken {subject, schema_id, version}
---            if the ID or version belongs to another schema; as charge_subject().
+--            if the ID or version belongs to another schema; as check_subject_size() and charge_subject().
 -- Tables:    subject_settings, schema_texts, schema_references, subject_versions (written).
 --
 -- Compatibility is not checked, because existing records must remain readable.
@@ -30,6 +30,9 @@ BEGIN
   INSERT INTO subject_versions (subject, version, schema_id)
   VALUES (_subject, import_schema.version, _schema_id)
       ON CONFLICT ON CONSTRAINT subject_versions_pkey DO NOTHING;
+  IF FOUND THEN
+    PERFORM check_subject_size(_subject);
+  END IF;
   UPDATE subject_settings s
      SET last_number = greatest(s.last_number, CASE s.subject WHEN '' THEN _schema_id ELSE import_schema.version END),
          revision = s.revision + 1

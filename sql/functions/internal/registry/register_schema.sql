@@ -5,7 +5,7 @@
 --            _names, _subjects, _versions  the references, as parallel arrays;
 --            _description  the type description for decode_payload(); NULL for a JSON Schema.
 -- Errors:    PC001 subject_changed {subject}: repeat the compatibility check; mode_forbids {subject, mode};
---            reference_not_found {name, subject, version}; as charge_subject().
+--            reference_not_found {name, subject, version}; as check_subject_size() and charge_subject().
 -- Tables:    subject_settings, schema_texts, schema_references, subject_versions (written).
 CREATE OR REPLACE FUNCTION pgcursus_internal.register_schema(
   _subject text, _revision bigint, _schema_type text, _schema_text text, _fingerprint bytea,
@@ -49,6 +49,7 @@ BEGIN
   RETURNING s.last_number INTO version;
   INSERT INTO subject_versions (subject, version, schema_id)
   VALUES (_subject, register_schema.version, register_schema.schema_id);
+  PERFORM check_subject_size(_subject);
   PERFORM charge_subject(_subject);
   SELECT t.guid INTO guid FROM schema_texts t WHERE t.schema_id = register_schema.schema_id;
   PERFORM audit('register_schema', 'subject', _subject, jsonb_build_object('schema_id', schema_id, 'version', version));

@@ -1,15 +1,15 @@
--- end_audited_change: ends the attribution of begin_audited_change() and returns its events, for the broker's log.
+-- client_audit_events: returns the audit events since set_client(), for the broker's log.
 --
 -- Returns:   the events in order. Beyond 256 KiB, one row with the operation "omitted" counts the rest, which are in
 --            the audit log nevertheless.
-CREATE OR REPLACE FUNCTION pgcursus_internal.end_audited_change()
+CREATE OR REPLACE FUNCTION pgcursus_internal.client_audit_events()
 RETURNS TABLE (principal text, address text, protocol text, operation text, object_type text, object_name text,
                details text, outcome text)
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
 DECLARE
-  _client  CONSTANT jsonb := current_setting('pgcursus.audit_client')::jsonb;
+  _client  CONSTANT jsonb := current_client();
   _omitted CONSTANT bigint := current_setting('pgcursus.audit_omitted')::bigint;
 BEGIN
   RETURN QUERY
@@ -21,6 +21,5 @@ BEGIN
     RETURN QUERY SELECT _client ->> 'principal', _client ->> 'address', _client ->> 'protocol', 'omitted', NULL, NULL,
                         jsonb_build_object('events', _omitted)::text, 'ok';
   END IF;
-  PERFORM set_config('pgcursus.audit_client', '', true);
 END
 $$;
