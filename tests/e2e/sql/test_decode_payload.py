@@ -226,6 +226,13 @@ def test_protobuf_wire_rules(decoder):
     assert decoder.decode(open_enum + field(1, -7)) == {"e": -7}
 
 
+def test_a_nested_message_keeps_its_index_between_maps(decoder, tmp_path):
+    text = "message M { map<int32, int32> a = 9; message Inner { optional int32 x = 1; } map<int32, int32> b = 1; }"
+    _, descriptor = generated_protobuf.compile_files(tmp_path, {"maps.proto": text})
+    prefix = decoder.register(base64.b64encode(descriptor.SerializeToString()).decode(), "PROTOBUF")
+    assert decoder.decode(prefix + long(2, 0, 1) + field(1, 5)) == {"x": 5}
+
+
 def test_well_known_types_have_their_json_form(decoder, tmp_path):
     imports = "".join(
         f'import "google/protobuf/{name}.proto";'

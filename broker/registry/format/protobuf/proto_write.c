@@ -262,12 +262,30 @@ static void write_oneof(struct writer *writer, const struct proto_oneof *oneof) 
   end_block(writer);
 }
 
-/* Sorted by number, with each oneof at its first field. Field order is insignificant, and not all
- * tools preserve it. */
-static void write_fields(struct writer *writer, const struct proto_message *message,
-                         uint32_t *next_message) {
+/* Whether sorting the fields by number would move a map or group past a nested message, and so
+ * change that message's index. */
+static bool sorting_moves_messages(const struct proto_message *message) {
+  uint32_t next = 0, last_written = 0;
   for (uint32_t i = 0; i < message->fields.count; i++) {
     const struct proto_field *field = message->by_number[i];
+    if (!field->is_owner || field->oneof) continue;
+    uint32_t index = ((const struct proto_message *)field->type)->index;
+    if (index < last_written) return true;
+    for (; next < index; next++)
+      if (!((const struct proto_message *)message->messages.items[next])->is_owned)
+        last_written = next;
+  }
+  return false;
+}
+
+/* Sorted by number where possible, with each oneof at its first field. Field order is otherwise
+ * insignificant, and not all tools preserve it. */
+static void write_fields(struct writer *writer, const struct proto_message *message,
+                         uint32_t *next_message) {
+  bool keeps_order = sorting_moves_messages(message);
+  for (uint32_t i = 0; i < message->fields.count; i++) {
+    const struct proto_field *field =
+        keeps_order ? message->fields.items[i] : message->by_number[i];
     const struct proto_oneof *oneof =
         field->oneof && !field->is_proto3_optional ? message->oneofs.items[field->oneof - 1] : NULL;
     if (field->is_owner)
