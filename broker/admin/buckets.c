@@ -19,7 +19,8 @@ static CONTROL_STATEMENT(
     .base.sql =
         "SELECT has_bucket, revision, created_at, value"
         "  FROM pgcursus_internal.find_entries(ARRAY[$1], ARRAY[$2], 2147483647)",
-    .base.types = {DB_TEXT, DB_BYTEA}, .isolation = CONTROL_SNAPSHOT, .is_read_only = true);
+    .base.types = {DB_TEXT, DB_BYTEA}, .isolation = CONTROL_SNAPSHOT, .is_read_only = true,
+    .returns_values = true);
 enum entry_column { ENTRY_HAS_BUCKET, ENTRY_REVISION, ENTRY_CREATED_AT, ENTRY_VALUE };
 
 static CONTROL_STATEMENT(
@@ -33,13 +34,13 @@ static CONTROL_STATEMENT(
 /* Exclusive, so that concurrent listings of a large bucket cannot occupy all connections. */
 static CONTROL_STATEMENT(list_keys, .base.sql = "SELECT * FROM pgcursus_internal.list_keys($1, $2)",
                          .base.types = {DB_TEXT, DB_INT8}, .isolation = CONTROL_SNAPSHOT,
-                         .is_read_only = true, .is_exclusive = true);
+                         .is_read_only = true, .returns_values = true, .is_exclusive = true);
 static CONTROL_STATEMENT(entries_of_key,
                          .base.sql =
                              "SELECT revision, created_at, operation, value FROM "
                              "pgcursus_internal.entries_of_key($1, $2, $3)",
                          .base.types = {DB_TEXT, DB_BYTEA, DB_INT8}, .isolation = CONTROL_SNAPSHOT,
-                         .is_read_only = true);
+                         .is_read_only = true, .returns_values = true);
 enum history_column { HISTORY_REVISION, HISTORY_CREATED_AT, HISTORY_OPERATION, HISTORY_VALUE };
 
 static CONTROL_STATEMENT(watch_start, .base.sql = "SELECT * FROM pgcursus_internal.watch_start($1)",

@@ -60,7 +60,8 @@ int32_t event_stream_saved_partition(const struct event_stream *stream,
 static CONTROL_STATEMENT(
     read_snapshot,
     .base.sql = "SELECT version, payload FROM pgcursus_internal.read_snapshot($1,$2)",
-    .base.types = {DB_INT8, DB_BYTEA}, .isolation = CONTROL_SNAPSHOT, .is_read_only = true);
+    .base.types = {DB_INT8, DB_BYTEA}, .isolation = CONTROL_SNAPSHOT, .is_read_only = true,
+    .returns_values = true);
 enum snapshot_column { SNAPSHOT_VERSION, SNAPSHOT_PAYLOAD };
 
 void event_stream_read_snapshot(struct request *request, const struct event_stream *stream,
@@ -93,7 +94,7 @@ static CONTROL_STATEMENT(
                 ", range_count, sequences, offsets, event_ids, event_types,"
                 " payloads FROM pgcursus_internal.aggregate_range($1,$2,$3,$4,$5,$6,$7)",
     .base.types = {DB_INT8, DB_INT4, DB_BYTEA, DB_INT8, DB_INT8, DB_INT8, DB_INT8},
-    .isolation = CONTROL_SNAPSHOT, .is_read_only = true);
+    .isolation = CONTROL_SNAPSHOT, .is_read_only = true, .returns_values = true);
 enum proof_column {
   PROOF_EARLIEST_SEQUENCE,
   PROOF_LATEST_SEQUENCE,

@@ -52,6 +52,9 @@ struct control_statement {
    * second run changes nothing and returns the same result). */
   bool is_read_only;
   bool is_repeatable;
+  /* The result holds clients' keys, values or records, up to the size of a frame. A request may use
+   * that much in addition to max_request_memory_bytes, so that it can read what was stored. */
+  bool returns_values;
   /* The statement may write, but acknowledges nothing that must survive a failover (a heartbeat, a
    * lease). It must run while a standby is missing, so it should lower synchronous_commit
    * itself. */

@@ -174,6 +174,7 @@ void request_query(struct request *request, const struct control_statement *stat
     deferred_schedule(&rejected->deferred);
     return;
   }
+  if (statement->returns_values) request->reads_values = true;
   struct query *query = arena_allocate_zeroed(&request->arena, sizeof *query);
   query->call = (struct control_call){.statement = statement,
                                       .deadline_us = request->deadline_us,

@@ -12,6 +12,9 @@
 /* A request may use this much even if the budget is overdrawn, so that small ones are served. */
 #define GUARANTEED_BYTES ((size_t)64 << 10)
 
+/* The largest frame of any protocol. */
+#define VALUES_BYTES ((size_t)100 << 20)
+
 static size_t remaining(size_t limit, size_t used) {
   return limit > used ? limit - used : 0;
 }
@@ -29,7 +32,8 @@ void request_measure(struct request *request) {
 }
 
 static size_t request_ceiling(const struct request *request) {
-  return request->config->max_request_memory_bytes + request->charged;
+  return request->config->max_request_memory_bytes + request->charged +
+         (request->reads_values ? VALUES_BYTES : 0);
 }
 
 /* Large frames can exhaust the budget in normal operation, so requests may overdraw it. A

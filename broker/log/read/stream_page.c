@@ -12,7 +12,7 @@ CONTROL_STATEMENT(
         " event_ids, payload_digests FROM "
         "pgcursus_internal.read_stream_page($1,$2,$3,$4,$5,$6,$7,$8)",
     .base.types = {DB_INT8, DB_BYTEA, DB_INT8, DB_INT8, DB_BOOL, DB_INT8, DB_INT8, DB_INT4},
-    .isolation = CONTROL_SNAPSHOT, .is_read_only = true);
+    .isolation = CONTROL_SNAPSHOT, .is_read_only = true, .returns_values = true);
 
 enum stream_page_column {
   STREAM_PAGE_HEAD_VERSION,

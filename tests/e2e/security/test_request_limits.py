@@ -178,6 +178,25 @@ def test_records_do_not_count_against_the_ceiling(small):
         assert client.call("obj_get_object", store="store", name="o")["data"] == data
 
 
+def test_a_stored_value_above_the_ceiling_can_be_read(small):
+    data = b"v" * (CEILING * 5 // 4)
+    with srwv_wire.Client(small.listen) as client:
+        client.call("kv_create_bucket", name="bucket", max_history=1, max_value_bytes=len(data))
+        client.call("kv_put", bucket="bucket", key="k", value=data)
+        assert len(client.call("kv_get", bucket="bucket", key="k")["value"]) == len(data)
+        assert len(client.call("kv_history", bucket="bucket", key="k")["entries"][0]["value"]) == len(data)
+
+
+@pytest.mark.slow
+def test_the_default_limits_allow_the_largest_value(guarded):
+    data = b"v" * 104_791_600
+    with srwv_wire.Client(guarded.listen) as client:
+        client.call("authenticate", principal="root", token="root-token")
+        client.call("kv_create_bucket", name="bucket", max_history=1, max_value_bytes=len(data))
+        client.call("kv_put", bucket="bucket", key="k", value=data)
+        assert len(client.call("kv_get", bucket="bucket", key="k")["value"]) == len(data)
+
+
 def test_many_requests_below_the_ceiling_share_the_budget(small):
     with contextlib.ExitStack() as stack, growth_below(small, 6 * BUDGET):
         clients = [stack.enter_context(kafka(small)) for _ in range(60)]

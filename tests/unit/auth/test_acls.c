@@ -1,0 +1,57 @@
+/* ACL entries that name a host, for a client whose address is unknown. */
+#include "auth/acls.h"
+
+#include <string.h>
+
+#include "auth/table_cache.h"
+#include "unit.h"
+
+static void ignore_change(void *owner) {
+  (void)owner;
+}
+
+/* Loads entries for reading, each given as topic, host and permission. */
+static struct acls *load(const char *const entries[][3], int count) {
+  struct acls *acls = acls_open(&(struct acls_options){.on_change = ignore_change});
+  PGresAttDesc columns[8];
+  for (int i = 0; i < 8; i++) columns[i] = (PGresAttDesc){.name = (char *)"column", .format = 1};
+  PGresult *rows = PQmakeEmptyPGresult(NULL, PGRES_TUPLES_OK);
+  assert_true(PQsetResultAttrs(rows, 8, columns));
+  for (int row = 0; row < count; row++) {
+    const char *const values[] = {"topic",         entries[row][0], "literal",       "User:ann",
+                                  entries[row][1], "read",          entries[row][2], ""};
+    for (int i = 0; i < 8; i++) {
+      assert_true(PQsetvalue(rows, row, i, (char *)values[i], (int)strlen(values[i])));
+    }
+  }
+  struct table_cache *cache = (struct table_cache *)acls;
+  cache->on_read(cache, rows);
+  PQclear(rows);
+  return acls;
+}
+
+static enum acl_verdict read_from(const struct acls *acls, const char *topic, const char *address) {
+  return acls_evaluate(acls, ACL_TOPIC, slice_text(topic), ACL_READ, "ann", slice_text(address));
+}
+
+static void without_an_address_a_host_never_allows_and_always_denies(void **state) {
+  (void)state;
+  const char *const entries[][3] = {{"local", "10.0.0.1", "allow"},
+                                    {"banned", "*", "allow"},
+                                    {"banned", "10.0.0.1", "deny"},
+                                    {"open", "*", "allow"}};
+  struct acls *acls = load(entries, 4);
+  assert_int_equal(read_from(acls, "local", "10.0.0.1"), ACL_ALLOWS);
+  assert_int_equal(read_from(acls, "local", ""), ACL_DENIES);
+  assert_int_equal(read_from(acls, "banned", "10.0.0.2"), ACL_ALLOWS);
+  assert_int_equal(read_from(acls, "banned", ""), ACL_DENIES);
+  assert_int_equal(read_from(acls, "open", ""), ACL_ALLOWS);
+  acls_close(acls);
+}
+
+int main(void) {
+  const struct CMUnitTest tests[] = {
+      cmocka_unit_test(without_an_address_a_host_never_allows_and_always_denies),
+  };
+  return cmocka_run_group_tests(tests, NULL, NULL);
+}
