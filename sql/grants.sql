@@ -131,9 +131,12 @@ WITH wanted (role, privilege, kind, names) AS (VALUES
 -- Share groups.
 ('pgcursus_broker', 'EXECUTE', 'FUNCTION', '
   pgcursus_internal.share_member_heartbeat, pgcursus_internal.share_member_acquire, pgcursus_internal.share_member_acknowledge, pgcursus_internal.describe_share_groups,
-  pgcursus_internal.queue_offsets, pgcursus_internal.alter_queue_offsets, pgcursus_internal.nack_record, pgcursus_internal.set_queue_start, pgcursus_internal.queue_settings_of,
-  pgcursus_internal.share_member_release
+  pgcursus_internal.queue_offsets, pgcursus_internal.alter_queue_offsets, pgcursus_internal.nack_record, pgcursus_internal.set_queue_configs, pgcursus_internal.list_queue_configs,
+  pgcursus_internal.share_member_release, pgcursus_internal.fetch_redriven_records
 '),
+('pgcursus_reader', 'SELECT', 'TABLE', 'pgcursus.dead_letters, pgcursus.queue_configs'),
+('pgcursus_reader', 'EXECUTE', 'FUNCTION', 'pgcursus_internal.show_queue_configs'),
+('pgcursus_writer', 'EXECUTE', 'FUNCTION', 'pgcursus.configure_queue, pgcursus.retry, pgcursus.redrive'),
 
 -- The console. The broker authorizes the client.
 ('pgcursus_broker', 'EXECUTE', 'FUNCTION', '

@@ -88,15 +88,17 @@ void config_overrides_set(struct request *request, struct slice topic, struct sl
                 on_done);
 }
 
-static CONTROL_STATEMENT(
-    queue_settings,
-    .base.sql = "SELECT group_name, from_end FROM pgcursus_internal.queue_settings_of($1)",
-    .base.types = {DB_TEXT_ARRAY}, .is_read_only = true);
-enum queue_setting_column { QUEUE_NAME, QUEUE_FROM_END };
+static CONTROL_STATEMENT(queue_settings,
+                         .base.sql =
+                             "SELECT group_name, name, value, type, is_default FROM "
+                             "pgcursus_internal.list_queue_configs($1)",
+                         .base.types = {DB_TEXT_ARRAY}, .is_read_only = true);
+enum queue_setting_column { QUEUE_GROUP, QUEUE_NAME, QUEUE_VALUE, QUEUE_TYPE, QUEUE_IS_DEFAULT };
 
-static CONTROL_STATEMENT(queue_set, .base.sql = "SELECT pgcursus_internal.set_queue_start($1, $2)",
-                         .base.types = {DB_TEXT, DB_BOOL}, .is_repeatable = true,
-                         .is_exclusive = true, .audit = {"alter_group_configs", "group", 1});
+static CONTROL_STATEMENT(
+    queue_set, .base.sql = "SELECT pgcursus_internal.set_queue_configs($1, $2::jsonb, $3, $4)",
+    .base.types = {DB_TEXT, DB_TEXT, DB_BOOL, DB_BOOL}, .is_repeatable = true, .is_exclusive = true,
+    .audit = {"alter_group_configs", "group", 1});
 
 void config_overrides_list_groups(struct request *request, struct name_list groups,
                                   request_callback on_done) {
@@ -104,18 +106,37 @@ void config_overrides_list_groups(struct request *request, struct name_list grou
                 DB_VALUES(rows_text_array(request, &groups, classic_name_is_valid)), on_done);
 }
 
-enum group_start config_overrides_group_start(const struct control_result *result,
-                                              struct slice group) {
-  struct db_rows found = db_find_rows(result->rows, QUEUE_NAME, group);
-  if (found.first == found.end) return GROUP_START_DEFAULT;
-  return db_get_bool(result->rows, found.first, QUEUE_FROM_END) ? GROUP_START_LATEST
-                                                                : GROUP_START_EARLIEST;
+struct group_configs config_overrides_of_group(struct request *request,
+                                               const struct control_result *result,
+                                               struct slice group) {
+  const PGresult *rows = result->rows;
+  struct db_rows found = db_find_rows(rows, QUEUE_GROUP, group);
+  struct group_configs configs = {
+      .items = arena_allocate(&request->arena,
+                              (size_t)(found.end - found.first + 1) * sizeof *configs.items)};
+  for (int row = found.first; row < found.end; row++) {
+    struct slice type = db_get_bytes(rows, row, QUEUE_TYPE);
+    configs.items[configs.count++] = (struct group_config){
+        .name = arena_copy_text(&request->arena, db_get_bytes(rows, row, QUEUE_NAME)),
+        .value = slice_text(arena_copy_text(&request->arena, db_get_bytes(rows, row, QUEUE_VALUE))),
+        .type = slice_equals_text(type, "int")    ? TOPIC_CONFIG_INT
+                : slice_equals_text(type, "long") ? TOPIC_CONFIG_LONG
+                                                  : TOPIC_CONFIG_STRING,
+        .is_default = db_get_bool(rows, row, QUEUE_IS_DEFAULT)};
+  }
+  return configs;
 }
 
-void config_overrides_set_group_start(struct request *request, struct slice group,
-                                      enum group_start start, request_callback on_done) {
-  request_query(request, &queue_set,
-                DB_VALUES(db_text(group),
-                          db_number_if(start != GROUP_START_DEFAULT, start == GROUP_START_LATEST)),
-                on_done);
+void config_overrides_set_group(struct request *request, struct slice group, struct slice configs,
+                                bool replaces, bool validate_only, request_callback on_done) {
+  request_query(
+      request, &queue_set,
+      DB_VALUES(db_text(group), db_text(configs), db_number(replaces), db_number(validate_only)),
+      on_done);
+}
+
+const char *config_overrides_group_error(struct request *request,
+                                         const struct control_result *result) {
+  if (db_is_null(result->rows, 0, 0)) return NULL;
+  return arena_copy_text(&request->arena, db_get_bytes(result->rows, 0, 0));
 }

@@ -4,6 +4,7 @@
 
 #include "server/name_list.h"
 #include "server/request.h"
+#include "topic/topic_configs.h"
 
 struct config_override {
   struct slice name, value;
@@ -37,18 +38,34 @@ void config_overrides_set(struct request *request, struct slice topic, struct sl
                           struct slice others, bool replaces, bool validate_only,
                           request_callback on_done);
 
-/* A share group's share.auto.offset.reset (KIP-932). */
-enum group_start { GROUP_START_DEFAULT, GROUP_START_LATEST, GROUP_START_EARLIEST };
+/* A share group's config (KIP-932). list_queue_configs.sql defines the names and defaults. */
+struct group_config {
+  const char *name;
+  struct slice value;
+  enum topic_config_type type;
+  bool is_default;
+};
 
-/* Reads share.auto.offset.reset for each group. config_overrides_group_start() returns the value
- * for one of them. */
+struct group_configs {
+  struct group_config *items;
+  size_t count;
+};
+
+/* Reads the configs of each group. config_overrides_of_group() returns those of one of them from a
+ * CONTROL_OK result, in the request's arena. */
 void config_overrides_list_groups(struct request *request, struct name_list groups,
                                   request_callback on_done);
-enum group_start config_overrides_group_start(const struct control_result *result,
-                                              struct slice group);
+struct group_configs config_overrides_of_group(struct request *request,
+                                               const struct control_result *result,
+                                               struct slice group);
 
-/* GROUP_START_DEFAULT removes the override. */
-void config_overrides_set_group_start(struct request *request, struct slice group,
-                                      enum group_start start, request_callback on_done);
+/* `configs` is a JSON object, in which null restores a default. With `replaces`, omitted configs
+ * revert to their defaults. Pass a CONTROL_OK result to config_overrides_group_error(). */
+void config_overrides_set_group(struct request *request, struct slice group, struct slice configs,
+                                bool replaces, bool validate_only, request_callback on_done);
+
+/* Why the configs were rejected, in the request's arena; NULL if they were valid. */
+const char *config_overrides_group_error(struct request *request,
+                                         const struct control_result *result);
 
 #endif

@@ -23,12 +23,12 @@
 /* The pause after a collection, as a multiple of its duration. */
 #define PAUSE_FACTOR 20
 
-static CONTROL_STATEMENT(stats_groups,
-                         .base.sql =
-                             "SELECT \"group\", topic, partition, lag, waits_seconds, total"
-                             " FROM pgcursus_internal.group_lag_stats($1)",
-                         .base.types = {DB_INT4}, .isolation = CONTROL_SNAPSHOT,
-                         .is_read_only = true);
+static CONTROL_STATEMENT(
+    stats_groups,
+    .base.sql =
+        "SELECT \"group\", topic, partition, lag, waits_seconds, total, held_seconds"
+        " FROM pgcursus_internal.group_lag_stats($1)",
+    .base.types = {DB_INT4}, .isolation = CONTROL_SNAPSHOT, .is_read_only = true);
 static CONTROL_STATEMENT(stats_topics,
                          .base.sql =
                              "SELECT topic, partitions, records, bytes, appended, record_bytes,"
@@ -72,7 +72,8 @@ static void read_groups(struct stats *stats, const PGresult *rows) {
                                        .topic = PQgetvalue(rows, row, 1),
                                        .partition = db_get_int4(rows, row, 2),
                                        .lag = db_get_int8(rows, row, 3),
-                                       .waits_seconds = db_get_float8(rows, row, 4)};
+                                       .waits_seconds = db_get_float8(rows, row, 4),
+                                       .held_seconds = db_get_float8(rows, row, 6)};
   }
   stats->results.groups = groups;
   stats->results.group_count = (size_t)count;
@@ -256,6 +257,20 @@ static void write_groups(const struct stats_results *results, struct buffer *out
   }
 }
 
+static void write_holds(const struct stats_results *results, struct buffer *out) {
+  static const char held[] = "pgcursus_queue_hold_seconds";
+  char partition[12];
+  metrics_append_gauge(out, held,
+                       "How long a queue's unsettled jobs have held back retention or compaction.");
+  for (size_t i = 0; i < results->group_count; i++) {
+    const struct stats_group *row = &results->groups[i];
+    if (row->held_seconds <= 0) continue;
+    snprintf(partition, sizeof partition, "%d", row->partition);
+    metrics_append_sample(out, held, row->held_seconds, "group", row->group, "topic", row->topic,
+                          "partition", partition, NULL);
+  }
+}
+
 static int compare_sizes(const void *a, const void *b) {
   int64_t size = (*(const struct stats_topic *const *)a)->bytes;
   int64_t other = (*(const struct stats_topic *const *)b)->bytes;
@@ -292,6 +307,7 @@ void stats_write_metrics(struct stats *stats, struct buffer *out) {
   if (results == NULL) return;
   const struct stats_server *server = &results->server;
   write_groups(results, out);
+  write_holds(results, out);
   size_t limit = (size_t)stats->limit;
   write_topics(results, limit, out);
   size_t topics_omitted = results->topic_count > limit ? results->topic_count - limit : 0;

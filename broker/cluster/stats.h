@@ -19,6 +19,7 @@ struct stats_group {
   int32_t partition;
   int64_t lag;          /* records, upper bound */
   double waits_seconds; /* age of the oldest unconsumed record; 0: none */
+  double held_seconds;  /* how long a queue has held back retention or compaction; 0: it does not */
 };
 
 struct stats_topic {

@@ -26,11 +26,11 @@
 static CONTROL_STATEMENT(
     acquire_statement,
     .base.sql =
-        "SELECT log_id, partition, delivery_count, first_offset, last_offset, wait_ms FROM "
-        "pgcursus_internal.share_member_acquire($1, $2, $3, $4, $5, $6, $7, $8, $9) ORDER BY 1, 2, "
-        "4",
-    .base.types = {DB_TEXT, DB_TEXT, DB_INT8_ARRAY, DB_INT4_ARRAY, DB_INT4, DB_INT8, DB_INT8,
-                   DB_BOOL, DB_INT4},
+        "SELECT log_id, partition, delivery_count, first_offset, last_offset, wait_ms, is_redriven,"
+        " lease_ms::int FROM pgcursus_internal.share_member_acquire($1, $2, $3, $4, $5, $6, $7, $8)"
+        " ORDER BY 1, 2, 4",
+    .base.types = {DB_TEXT, DB_TEXT, DB_INT8_ARRAY, DB_INT4_ARRAY, DB_INT4, DB_INT8, DB_BOOL,
+                   DB_INT4},
     .isolation = CONTROL_READ_COMMITTED, .is_repeatable = true, .is_exclusive = true,
     .skips_standby = true);
 enum acquire_column {
@@ -40,17 +40,40 @@ enum acquire_column {
   ACQUIRE_FIRST,
   ACQUIRE_LAST,
   ACQUIRE_WAIT_MS,
+  ACQUIRE_IS_REDRIVEN,
+  ACQUIRE_LEASE_MS,
+};
+
+static CONTROL_STATEMENT(
+    redriven_statement,
+    .base.sql =
+        "SELECT record_count, end_offset, offset_deltas, payloads, keys, timestamps,"
+        " NULL, NULL, NULL, event_types, schema_versions, aggregate_versions, metadata,"
+        " event_ids, payload_digests, headers"
+        " FROM pgcursus_internal.fetch_redriven_records($1, $2, $3, $4, $5)",
+    .base.types = {DB_TEXT, DB_INT8, DB_INT4, DB_INT8, DB_INT8},
+    .isolation = CONTROL_READ_COMMITTED, .is_read_only = true);
+enum redriven_column {
+  REDRIVEN_RECORD_COUNT,
+  REDRIVEN_END_OFFSET,
+  REDRIVEN_OFFSET_DELTAS,
+  REDRIVEN_FIRST_ARRAY, /* the columns of enum column follow, in that order */
 };
 
 static CONTROL_STATEMENT(
     acknowledge_statement,
     .base.sql =
-        "SELECT log_id, partition, is_settled FROM "
-        "pgcursus_internal.share_member_acknowledge($1, $2, $3, $4, $5, $6, $7, $8)",
+        "SELECT log_id, partition, is_settled, lease_ms::int FROM "
+        "pgcursus_internal.share_member_acknowledge($1, $2, $3, $4, $5, $6, $7)",
     .base.types = {DB_TEXT, DB_TEXT, DB_INT8_ARRAY, DB_INT4_ARRAY, DB_INT8_ARRAY, DB_INT8_ARRAY,
-                   DB_TEXT_ARRAY, DB_INT8},
+                   DB_TEXT_ARRAY},
     .isolation = CONTROL_READ_COMMITTED);
-enum acknowledge_column { ACKNOWLEDGE_LOG, ACKNOWLEDGE_PARTITION, ACKNOWLEDGE_IS_APPLIED };
+enum acknowledge_column {
+  ACKNOWLEDGE_LOG,
+  ACKNOWLEDGE_PARTITION,
+  ACKNOWLEDGE_IS_APPLIED,
+  ACKNOWLEDGE_LEASE_MS
+};
 
 static CONTROL_STATEMENT(
     release_statement, .base.sql = "SELECT pgcursus_internal.share_member_release($1, $2, $3, $4)",
@@ -161,6 +184,35 @@ static void acquire_on_read(struct read_request *read, const struct read_result 
   acquire_read(acquire);
 }
 
+static void acquire_on_redriven(struct request *request, const struct control_result *result) {
+  struct share_acquire *acquire = request->state;
+  if (result->status != CONTROL_OK) {
+    acquire_finish(acquire, result);
+    return;
+  }
+  const PGresult *rows = result->rows;
+  struct share_range *range = &acquire->ranges[acquire->current++];
+  if (PQntuples(rows) > 0) {
+    struct log_batch source = {
+        .log_id = range->log_id,
+        .partition = range->partition,
+        .base_offset = range->first_offset,
+        .last_offset = range->last_offset,
+        .record_count = (uint32_t)db_get_int4(rows, 0, REDRIVEN_RECORD_COUNT),
+        .kind = BATCH_DATA,
+        .appended_at = clock_wall_us(),
+        .offset_deltas = db_get_bytes(rows, 0, REDRIVEN_OFFSET_DELTAS)};
+    for (int i = 0; i < COLUMN_COUNT; i++) {
+      source.columns[i] = db_get_bytes(rows, 0, REDRIVEN_FIRST_ARRAY + i);
+    }
+    struct log_batch *batch = log_batch_copy(&source);
+    if (batch) visible_add(&range->records, batch, range->first_offset, true);
+    log_batch_release(batch);
+    range->end_offset = db_get_int8(rows, 0, REDRIVEN_END_OFFSET);
+  }
+  acquire_read(acquire);
+}
+
 static void acquire_read(struct share_acquire *acquire) {
   if (acquire->current == acquire->range_count) {
     acquire_end_reading(acquire,
@@ -168,6 +220,14 @@ static void acquire_read(struct share_acquire *acquire) {
     return;
   }
   const struct share_range *range = &acquire->ranges[acquire->current];
+  if (range->is_redriven) {
+    request_query(acquire->base.request, &redriven_statement,
+                  DB_VALUES(db_text(acquire->base.group), db_number(range->log_id),
+                            db_number(range->partition), db_number(range->first_offset),
+                            db_number(range->last_offset)),
+                  acquire_on_redriven);
+    return;
+  }
   int64_t offset =
       acquire->read.offset > range->first_offset ? acquire->read.offset : range->first_offset;
   acquire->read = (struct read_request){.log_id = range->log_id,
@@ -211,7 +271,7 @@ static void acquire_undo(struct share_acquire *acquire) {
   do { /* there is at least one range */
     const struct share_range *range = &acquire->ranges[--acquire->range_count];
     share_acks_add(&acks, range->log_id, range->partition, range->first_offset, range->last_offset,
-                   SHARE_ACK_RELEASE);
+                   SHARE_ACK_UNDO);
   } while (acquire->range_count > 0);
   share_acknowledge(acquire->base.request, &acks, acquire_on_released);
 }
@@ -222,6 +282,8 @@ static void acquire_on_result(struct request *request, const struct control_resu
   bool is_early = result->status == CONTROL_REJECTED && acquire->may_join_late;
   bool is_empty = result->status == CONTROL_OK && db_is_null(rows, 0, ACQUIRE_PARTITION);
   int64_t left_ms = (acquire->until_us - clock_monotonic_us()) / 1000;
+  if (result->status == CONTROL_OK)
+    acquire->lock_duration_ms = db_get_int4(rows, 0, ACQUIRE_LEASE_MS);
   if ((is_empty || is_early) && left_ms > 0) {
     int64_t wait_ms = is_early || db_is_null(rows, 0, ACQUIRE_WAIT_MS)
                           ? MAX_WAIT_MS
@@ -245,6 +307,7 @@ static void acquire_on_result(struct request *request, const struct control_resu
         (struct share_range){.log_id = db_get_int8(rows, row, ACQUIRE_LOG),
                              .partition = db_get_int4(rows, row, ACQUIRE_PARTITION),
                              .delivery_count = db_get_int4(rows, row, ACQUIRE_DELIVERY_COUNT),
+                             .is_redriven = db_get_bool(rows, row, ACQUIRE_IS_REDRIVEN),
                              .first_offset = db_get_int8(rows, row, ACQUIRE_FIRST),
                              .last_offset = db_get_int8(rows, row, ACQUIRE_LAST)};
   }
@@ -273,8 +336,7 @@ static void acquire_query(struct request *request) {
       request, &acquire_statement,
       DB_VALUES(db_text(acquire->base.group), db_text(acquire->worker), db_text(acquire->logs),
                 db_text(acquire->partitions), db_number(acquire->max_records), db_number(room),
-                db_number(SHARE_LOCK_DURATION_MS), db_number(acquire->from_end),
-                db_number(LOCK_WAIT_MS)),
+                db_number(acquire->from_end), db_number(LOCK_WAIT_MS)),
       acquire_on_result);
 }
 
@@ -299,20 +361,20 @@ void share_acquire_release(struct share_acquire *acquire) {
 
 /* ------------------------------------------------------------------ acknowledging */
 
+static void share_acks_begin(struct share_acks *acks) {
+  db_array_begin(&acks->logs, DB_INT8);
+  db_array_begin(&acks->partitions, DB_INT4);
+  db_array_begin(&acks->firsts, DB_INT8);
+  db_array_begin(&acks->lasts, DB_INT8);
+  db_array_begin(&acks->outcomes, DB_TEXT);
+}
+
 void share_acks_add(struct share_acks *acks, int64_t log_id, int32_t partition,
                     int64_t first_offset, int64_t last_offset, enum share_ack_type outcome) {
-  static const char *const words[SHARE_ACK_TYPES] = {[SHARE_ACK_GAP] = "skip",
-                                                     [SHARE_ACK_ACCEPT] = "accept",
-                                                     [SHARE_ACK_RELEASE] = "release",
-                                                     [SHARE_ACK_REJECT] = "reject",
-                                                     [SHARE_ACK_RENEW] = "extend"};
-  if (acks->logs.count == 0) {
-    db_array_begin(&acks->logs, DB_INT8);
-    db_array_begin(&acks->partitions, DB_INT4);
-    db_array_begin(&acks->firsts, DB_INT8);
-    db_array_begin(&acks->lasts, DB_INT8);
-    db_array_begin(&acks->outcomes, DB_TEXT);
-  }
+  static const char *const words[SHARE_ACK_TYPES] = {
+      [SHARE_ACK_GAP] = "skip",      [SHARE_ACK_ACCEPT] = "accept", [SHARE_ACK_RELEASE] = "fail",
+      [SHARE_ACK_REJECT] = "reject", [SHARE_ACK_RENEW] = "extend",  [SHARE_ACK_UNDO] = "undo"};
+  if (acks->logs.count == 0) share_acks_begin(acks);
   db_array_add_int8(&acks->logs, log_id);
   db_array_add_int4(&acks->partitions, partition);
   db_array_add_int8(&acks->firsts, first_offset);
@@ -324,14 +386,15 @@ void share_acknowledge(struct request *request, struct share_acks *acks,
                        void (*on_done)(struct request *request,
                                        const struct control_result *result)) {
   struct arena *arena = &request->arena;
-  request_query(
-      request, &acknowledge_statement,
-      DB_VALUES(
-          db_text(acks->group), db_text(acks->worker), db_text(db_array_keep(&acks->logs, arena)),
-          db_text(db_array_keep(&acks->partitions, arena)),
-          db_text(db_array_keep(&acks->firsts, arena)), db_text(db_array_keep(&acks->lasts, arena)),
-          db_text(db_array_keep(&acks->outcomes, arena)), db_number(SHARE_LOCK_DURATION_MS)),
-      on_done);
+  if (acks->logs.count == 0) share_acks_begin(acks);
+  request_query(request, &acknowledge_statement,
+                DB_VALUES(db_text(acks->group), db_text(acks->worker),
+                          db_text(db_array_keep(&acks->logs, arena)),
+                          db_text(db_array_keep(&acks->partitions, arena)),
+                          db_text(db_array_keep(&acks->firsts, arena)),
+                          db_text(db_array_keep(&acks->lasts, arena)),
+                          db_text(db_array_keep(&acks->outcomes, arena))),
+                on_done);
 }
 
 void share_release_all(struct request *request, struct slice group, struct slice worker,
@@ -362,4 +425,8 @@ bool share_was_acknowledged(const struct control_result *result, int64_t log_id,
     }
   }
   return false;
+}
+
+int32_t share_lock_duration_ms(const struct control_result *result) {
+  return db_get_int4(result->rows, 0, ACKNOWLEDGE_LEASE_MS);
 }

@@ -19,7 +19,7 @@
 struct request;
 struct topic;
 
-/* Default acquisition lock duration. */
+/* The acquisition lock duration that responses report if the group's could not be read. */
 #define SHARE_LOCK_DURATION_MS 30000
 
 /* ---- acquiring records ---- */
@@ -39,6 +39,7 @@ struct share_range {
   int64_t log_id;
   int32_t partition;
   int32_t delivery_count; /* 1 on first delivery */
+  bool is_redriven;       /* dead letters that were returned to the group; not read from the log */
   int64_t first_offset, last_offset;
   int64_t end_offset;     /* the partition's, when last read */
   struct visible records; /* may extend beyond last_offset */
@@ -63,6 +64,7 @@ struct share_acquire {
    * is empty. */
   struct share_range *ranges;
   unsigned range_count;
+  int32_t lock_duration_ms; /* the group's; unchanged if the query failed */
 
   /* private to share_group.c */
   struct slice logs, partitions;
@@ -80,9 +82,10 @@ void share_acquire_release(struct share_acquire *acquire);
 enum share_ack_type {
   SHARE_ACK_GAP,     /* no record at this offset */
   SHARE_ACK_ACCEPT,  /* processed */
-  SHARE_ACK_RELEASE, /* available for redelivery */
+  SHARE_ACK_RELEASE, /* failed: available for redelivery after the group's backoff */
   SHARE_ACK_REJECT,  /* unprocessable: dead-letter it */
   SHARE_ACK_RENEW,   /* extend the acquisition lock (KIP-1222) */
+  SHARE_ACK_UNDO,    /* never sent to the consumer: available for redelivery at once */
   SHARE_ACK_TYPES
 };
 
@@ -95,7 +98,8 @@ struct share_acks {
 void share_acks_add(struct share_acks *acks, int64_t log_id, int32_t partition,
                     int64_t first_offset, int64_t last_offset, enum share_ack_type outcome);
 
-/* Sends and clears the acknowledgements. Pass a CONTROL_OK result to share_was_acknowledged(). */
+/* Sends and clears the acknowledgements, of which there may be none. Pass a CONTROL_OK result to
+ * share_was_acknowledged() and share_lock_duration_ms(). */
 void share_acknowledge(struct request *request, struct share_acks *acks,
                        void (*on_done)(struct request *request,
                                        const struct control_result *result));
@@ -109,5 +113,8 @@ void share_release_all(struct request *request, struct slice group, struct slice
 /* False if the member no longer held one of the records that it acknowledged in this partition. In
  * that case none of the partition's acknowledgements were applied. */
 bool share_was_acknowledged(const struct control_result *result, int64_t log_id, int32_t partition);
+
+/* The group's share.record.lock.duration.ms. */
+int32_t share_lock_duration_ms(const struct control_result *result);
 
 #endif

@@ -57,6 +57,8 @@ CREATE INDEX group_definitions_tombstones ON pgcursus_internal.group_definitions
  WHERE NOT registered;
 CREATE INDEX group_definitions_created_by ON pgcursus_internal.group_definitions (created_by)
  WHERE created_by IS NOT NULL AND registered;
+CREATE INDEX group_definitions_queues ON pgcursus_internal.group_definitions (name)
+ WHERE registered AND selector = 'queue';
 
 -- Group members and their assignments. A broker-side assignment is a range of the group's
 -- partitions, so a rebalance writes one row per member. Only the key is indexed and pages have free
@@ -220,22 +222,80 @@ CREATE TABLE pgcursus_internal.queue_deliveries (
   partition      int            NOT NULL,     -- Partition number.
   group_id       bigint         NOT NULL,     -- See group_definitions.
   first_offset   bigint         NOT NULL,     -- Start of the range.
-  delivery_count int            NOT NULL CHECK (delivery_count >= 1),  -- Delivery attempts so far.
+  delivery_count int            NOT NULL CHECK (delivery_count >= 0),  -- Delivery attempts so far.
   leased_until   timestamptz,                 -- When the lease expires. NULL: available.
   holder         text           COLLATE "C",  -- The last consumer. NULL: released.
   offsets        int8multirange NOT NULL CHECK (NOT isempty(offsets)),  -- Unacknowledged offsets.
+  -- The end of the backoff, if leased_until is NULL.
+  available_at   timestamptz    NOT NULL DEFAULT '-infinity',
+  -- Size of the last delivery. Repeated failures halve it; see redelivery_limit().
+  batch_size     bigint         NOT NULL DEFAULT 1,
+  -- The last permitted attempt contained only this record, so a failure is its own.
+  is_isolated    boolean        NOT NULL DEFAULT false,
+  -- The records are waiting for the dead-letter topic to be created.
+  is_rejected    boolean        NOT NULL DEFAULT false,
+  -- The records are in redriven_records.
+  is_redriven    boolean        NOT NULL DEFAULT false,
+  last_error     text,                        -- The last error that a worker reported.
   PRIMARY KEY (log_id, partition, group_id, first_offset)
 ) WITH (fillfactor = 70, vacuum_truncate = off, autovacuum_vacuum_scale_factor = 0,
         autovacuum_vacuum_threshold = 5000, autovacuum_vacuum_cost_delay = 0,
         autovacuum_vacuum_insert_threshold = -1);
 CREATE INDEX queue_deliveries_waiting
-    ON pgcursus_internal.queue_deliveries (log_id, partition, group_id, first_offset)
+    ON pgcursus_internal.queue_deliveries (log_id, partition, group_id, available_at, first_offset)
  WHERE leased_until IS NULL;
 
--- Share group configs, which may be set before the group exists; see set_queue_start().
+-- Share group configs, which may be set before the group exists; see set_queue_configs(). NULL: the
+-- default, from queue_policy().
 CREATE TABLE pgcursus_internal.queue_settings (
-  group_name text    COLLATE "C" NOT NULL PRIMARY KEY,  -- Group name.
-  from_end   boolean NOT NULL                           -- share.auto.offset.reset is latest.
+  group_name     text    COLLATE "C" NOT NULL PRIMARY KEY,  -- Group name.
+  from_end       boolean,                                   -- share.auto.offset.reset is latest.
+  max_attempts   int     CHECK (max_attempts >= 1),         -- share.delivery.count.limit.
+  lease_ms       bigint  CHECK (lease_ms >= 1),             -- share.record.lock.duration.ms.
+  backoff_ms     bigint  CHECK (backoff_ms >= 0),           -- share.retry.backoff.ms.
+  max_backoff_ms bigint  CHECK (max_backoff_ms >= 0),       -- share.retry.backoff.max.ms.
+  max_hold_ms    bigint  CHECK (max_hold_ms >= 0)           -- share.retention.hold.max.ms.
+);
+
+-- Queues whose unsettled jobs are holding back the cleanup of a partition; see hold_for_queues().
+CREATE TABLE pgcursus_internal.queue_holds (
+  log_id     bigint      NOT NULL,  -- Log ID.
+  partition  int         NOT NULL,  -- Partition number.
+  group_id   bigint      NOT NULL,  -- See group_definitions.
+  cleanup    text        NOT NULL CHECK (cleanup IN ('retention', 'compaction')),  -- What is held.
+  held_since timestamptz NOT NULL,  -- When the hold began.
+  PRIMARY KEY (log_id, partition, group_id, cleanup)
+);
+
+-- Dead letters that redrive() has returned to a queue, until they are settled. They are delivered
+-- from here under their original offsets, because the log may no longer have them, and appending
+-- them again would deliver them to every group.
+CREATE TABLE pgcursus_internal.redriven_records (
+  log_id            bigint NOT NULL,  -- Log ID of the source topic.
+  partition         int    NOT NULL,  -- Source partition.
+  group_id          bigint NOT NULL,  -- See group_definitions.
+  record_offset     bigint NOT NULL,  -- Source offset.
+  letter_offset     bigint NOT NULL,  -- Offset in the dead-letter topic.
+  unix_ms           bigint NOT NULL,  -- Record timestamp in Unix milliseconds.
+  byte_count        int    NOT NULL,  -- Size of the payload and key.
+  key               bytea,            -- Record key.
+  payload           bytea,            -- Record value.
+  event_type        text,             -- Event type.
+  metadata          text,             -- Event metadata.
+  headers           bytea,            -- Encoded as in record_batches.
+  schema_version    bigint,           -- Event schema version.
+  aggregate_version bigint,           -- Version within the event stream.
+  event_id          text,             -- Event ID.
+  payload_digest    text,             -- Payload digest.
+  PRIMARY KEY (log_id, partition, group_id, record_offset)
+);
+
+-- The part of a dead-letter topic that redrive() has processed for a group.
+CREATE TABLE pgcursus_internal.redrive_progress (
+  log_id     bigint         NOT NULL,              -- Log ID of the dead-letter topic.
+  group_name text           COLLATE "C" NOT NULL,  -- Group name, as dead letters record it.
+  offsets    int8multirange NOT NULL,              -- Redriven, or not this group's dead letters.
+  PRIMARY KEY (log_id, group_name)
 );
 
 -- Negative acknowledgements from clients that do not use a share group; see nack_record().
@@ -264,7 +324,7 @@ CREATE TYPE pgcursus.queued_record AS (
   headers     jsonb,
   -- Delivery count, starting at 1.
   delivery    int,
-  -- Identifies this delivery to acknowledge(), release(), reject() and extend().
+  -- Identifies this delivery to acknowledge(), retry(), release(), reject() and extend().
   receipt     text
 );
 

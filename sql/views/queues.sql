@@ -4,9 +4,11 @@
 --   group              queue name
 --   topic              topic name
 --   partition          partition number, from 0
---   waiting            number of available records: new, released, or with an expired lease
+--   waiting            number of available records: new, released, redriven, or with an expired lease
 --   taken              number of leased records
 --   next_lease_expiry  earliest expiry of those leases
+--   delayed            number of records that are waiting for their next attempt
+--   held_since         since when unsettled records have held back retention or compaction; NULL if they do not
 CREATE OR REPLACE VIEW pgcursus.queues AS
 SELECT g.name AS "group",
        t.name AS topic,
@@ -18,14 +20,20 @@ SELECT g.name AS "group",
                                ORDER BY q.version DESC
                                LIMIT 1), p.earliest_offset), 0) + coalesce(d.waiting, 0) AS waiting,
        coalesce(d.taken, 0) AS taken,
-       d.next_lease_expiry
+       d.next_lease_expiry,
+       coalesce(d.delayed, 0) AS delayed,
+       (SELECT min(h.held_since)
+          FROM pgcursus_internal.queue_holds h
+         WHERE h.log_id = p.log_id AND h.partition = p.partition AND h.group_id = g.group_id) AS held_since
   FROM pgcursus_internal.group_definitions g
   JOIN pgcursus_internal.topic_definitions t ON t.name = ANY (g.topics)
   JOIN pgcursus_internal.partition_states p ON p.log_id = t.log_id
+ CROSS JOIN clock_timestamp() AS c (now)  -- one reading, so that each record is counted once
  CROSS JOIN LATERAL (
-    SELECT sum(upper(o) - lower(o)) FILTER (WHERE x.leased_until > clock_timestamp()) AS taken,
-           sum(upper(o) - lower(o)) FILTER (WHERE (x.leased_until > clock_timestamp()) IS NOT TRUE) AS waiting,
-           min(x.leased_until) FILTER (WHERE x.leased_until > clock_timestamp()) AS next_lease_expiry
+    SELECT sum(upper(o) - lower(o)) FILTER (WHERE x.leased_until > c.now) AS taken,
+           sum(upper(o) - lower(o)) FILTER (WHERE greatest(x.leased_until, x.available_at) <= c.now) AS waiting,
+           sum(upper(o) - lower(o)) FILTER (WHERE x.available_at > c.now) AS delayed,
+           min(x.leased_until) FILTER (WHERE x.leased_until > c.now) AS next_lease_expiry
       FROM pgcursus_internal.queue_deliveries x
      CROSS JOIN LATERAL unnest(x.offsets) AS o
      WHERE x.log_id = p.log_id AND x.partition = p.partition AND x.group_id = g.group_id) d

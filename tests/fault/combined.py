@@ -43,6 +43,8 @@ REQUIRED_COVERAGE = [
     "storage tables truncated",
     "audits with compacted records",
     "audits with expired records",
+    "jobs retried",
+    "jobs redriven",
 ]
 
 
@@ -73,15 +75,16 @@ def take_audit(cluster):
             for topic, number, start, end in session.execute(workloads.BOUNDS)
             if topic in TOPICS
         }
-        dead_letters = set()
+        letters = session.execute('SELECT payload FROM pgcursus.dead_letters WHERE "group" = %s', [rules.PLAIN_QUEUE])
+        dead_letters = {value_of(payload) for [payload] in letters}
         for topic, number, offset, payload in session.execute(
             """SELECT topic, partition, "offset", payload FROM pgcursus.records
                     WHERE NOT is_control AND coalesce(transaction_state, 'committed') = 'committed'""",
             binary=True,
         ):
             if topic == f"{QUEUE}.dlq":
-                dead_letters.add(value_of(payload))
-            elif offset in logs[topic, number].records:
+                continue
+            if offset in logs[topic, number].records:
                 raise Violation(f"two records are stored at offset {offset} of {topic, number}")
             else:
                 logs[topic, number].records[offset] = value_of(payload)
@@ -158,7 +161,9 @@ class Round:
         with self.cluster.connect() as session:
             for what, query in {
                 "outbox records": "SELECT count(*) FROM pgcursus_internal.outbox_records HAVING count(*) > 0",
-                "jobs": "SELECT partition, waiting, taken FROM pgcursus.queues WHERE waiting + taken > 0",
+                "jobs": f"""SELECT "group", waiting + taken + delayed FROM pgcursus.queues WHERE waiting + taken + delayed > 0
+                             UNION ALL SELECT topic, 1 FROM pgcursus_internal.outbox_records
+                             UNION ALL SELECT error, 1 FROM pgcursus.dead_letters WHERE "group" = '{rules.RETRYING_QUEUE}'""",
                 "lag": f"""SELECT "group", partition, lag FROM pgcursus.group_lag
                             WHERE "group" IN ('transformers', '{rules.EXACTLY_ONCE_GROUP}') AND lag > 0""",
                 "open transactions": "SELECT topic, partition FROM pgcursus.partitions WHERE stable_offset < end_offset",
@@ -287,6 +292,7 @@ class Run:
                     f"topic {name} is created",
                     lambda: not self.cluster.query(exists, [name]) and client.error_code("create_topic", **fields),
                 )
+        workloads.configure_queues(self.cluster)
         self.cluster.query("SELECT pgcursus.create_bucket(%s)", [BUCKET])
         self.cluster.query(
             "SELECT pgcursus.kv_put(%s, key, 'initial') FROM unnest(%s::text[]) key", [BUCKET, list(KEYS)]

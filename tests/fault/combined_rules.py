@@ -1,4 +1,4 @@
-"""The invariants of combined.py (C1 to C16). Each is a function that raises AssertionError, with the evidence, for a history.
+"""The invariants of combined.py (C1 to C17). Each is a function that raises AssertionError, with the evidence, for a history.
 
 A history covers one round. The outcome of an operation is "OK", "failed" (it certainly had no effect) or None (unknown).
 A partition is (topic, number). A value identifies a payload, and no two writes have the same one.
@@ -9,7 +9,8 @@ A partition is (topic, number). A value identifies a payload, and no two writes 
     BOUNDS      source ("ListOffsets", or "view" for the primary's own log), bounds {partition: (log start, end)}
     TRIM        partition, offset: DeleteRecords
     SET, GET    register, value: a key of the bucket, or the committed offset of a group
-    TAKE, ACK   jobs, as in queue_rules.py
+    TAKE, ACK   jobs, as in queue_rules.py; queue (None, or RETRYING_QUEUE, whose dead letters are redriven)
+    RETRY       jobs, and the least `delay` in seconds before their next attempt
     EPOCHS      epochs {partition: leader epoch}, and ends {partition: end offset of the previously observed epoch}
     OUTAGE      from its beginning to its end the synchronous standby confirmed nothing
     FAILOVER, RESTORE, and other faults
@@ -28,10 +29,11 @@ import math
 import typing
 
 import queue_rules
-from history import Latest, by
+from history import History, Latest, by
 
 INPUT, OUTPUT, QUEUE = "events", "results", "jobs"
 EXACTLY_ONCE_GROUP = "sql-workers"
+PLAIN_QUEUE, RETRYING_QUEUE = "queue-workers", "retrying-workers"
 
 
 class Log(typing.NamedTuple):
@@ -314,6 +316,7 @@ def check_transactions(history):
 
 def check_queue(history):
     """C16: each job is acknowledged once or is a dead letter, and a worker that lost its lease is told (W1 to W4)"""
+    history = History(o for o in history.operations if o.queue is None)
     queue_rules.check_acknowledged_once(history)
     queue_rules.check_no_redelivery_after_acknowledgement(history)
     queue_rules.check_late_acknowledgements_are_rejected(history)
@@ -324,6 +327,19 @@ def check_queue(history):
         if write.partition[0] == QUEUE and write.value not in dead_letters
     }
     queue_rules.check_nothing_is_lost(history, jobs, dead_letters=0)
+
+
+def check_retries(history):
+    """C17: a retried job waits for its backoff, and with redrive() every job is acknowledged exactly once"""
+    own = History(o for o in history.operations if o.queue == RETRYING_QUEUE)
+    queue_rules.check_acknowledged_once(own)
+    queue_rules.check_no_redelivery_after_acknowledgement(own)
+    jobs = {(write.partition[1], write.offset) for write in must_survive(history) if write.partition[0] == QUEUE}
+    queue_rules.check_nothing_is_lost(own, jobs, dead_letters=0)
+    takes = queue_rules.pairs_by_record(own.of("TAKE"), lambda take, _: take)
+    for retry in own.of("RETRY"):
+        for take in (take for job in retry.jobs for take in takes[job] if take.began > retry.ended):
+            assert take.ended >= retry.began + retry.delay, f"{take} came too early after {retry}"
 
 
 ALWAYS = [
@@ -345,4 +361,5 @@ AFTER_DRAIN = [
     check_every_group_gets_everything,
     check_transactions,
     check_queue,
+    check_retries,
 ]

@@ -18,7 +18,7 @@ import crs2client as crs2
 import kafka_wire
 import psycopg
 import srwv_wire
-from combined_rules import EXACTLY_ONCE_GROUP, INPUT, OUTPUT, QUEUE
+from combined_rules import EXACTLY_ONCE_GROUP, INPUT, OUTPUT, PLAIN_QUEUE, QUEUE, RETRYING_QUEUE
 from history import Operation
 from world import LOST
 
@@ -32,7 +32,7 @@ class Topic(typing.NamedTuple):
 TOPICS = {
     INPUT: Topic(3),  # written by every kind of producer, read by every kind of consumer
     OUTPUT: Topic(4),  # written by transactions
-    QUEUE: Topic(2),
+    QUEUE: Topic(2, retention=1),  # only the queues' holds keep its jobs
     "state": Topic(1, is_compacted=True),
     "brief": Topic(4, retention=1),
     "lasting": Topic(1, retention=20),
@@ -467,7 +467,7 @@ class QueueWorker(Sql):
         take = self.begin("TAKE")
         rows = self.execute(
             'SELECT partition, "offset", delivery, receipt FROM pgcursus.take(%s, %s, 20, %s::interval)',
-            "queue-workers",
+            PLAIN_QUEUE,
             QUEUE,
             f"{self.LEASE} s",
         )
@@ -488,6 +488,54 @@ class QueueWorker(Sql):
                 return dict(outcome="failed")
 
         self.perform(self.begin("ACK", jobs=jobs, change=self.new_label()), request)
+
+
+class RetryingWorker(Sql):
+    """Fails some jobs with retry() or reject(), and sometimes redrives the dead letters."""
+
+    pause, MAX_ATTEMPTS, BACKOFF = 0.05, 4, 0.3
+
+    def step(self):
+        if self.random.random() < 0.2:
+            [[count]] = self.execute("SELECT pgcursus.redrive(%s, %s)", RETRYING_QUEUE, QUEUE)
+            self.round.coverage["jobs redriven"] += count
+        take = self.begin("TAKE", queue=RETRYING_QUEUE)
+        rows = self.execute(
+            'SELECT partition, "offset", delivery, receipt FROM pgcursus.take(%s, %s, 20)', RETRYING_QUEUE, QUEUE
+        )
+        if not rows:
+            return
+        self.record(take, jobs={row[:2]: row[2] for row in rows})
+        luck = self.random.random()
+        if luck < 0.3:
+            row = rows.pop(self.random.randrange(len(rows)))
+            if luck < 0.1:
+                self.settle("REJECT", "reject(VARIADIC %s::text[])", [row])
+            else:
+                # After the last attempt the job is a dead letter, which may be redriven at once.
+                delay = self.BACKOFF * 2 ** (row[2] - 1) if row[2] < self.MAX_ATTEMPTS else 0
+                self.settle("RETRY", "retry((%s::text[])[1], error => 'failed')", [row], delay=delay)
+                self.round.coverage["jobs retried"] += 1
+        if rows:
+            self.settle("ACK", "acknowledge(VARIADIC %s::text[])", rows)
+
+    def settle(self, kind, call, rows, **facts):
+        def request():
+            try:
+                self.execute(f"SELECT pgcursus.{call}", [row[3] for row in rows])
+            except psycopg.errors.ObjectNotInPrerequisiteState:  # the lease has ended
+                return dict(outcome="failed")
+
+        jobs = {row[:2]: row[2] for row in rows}
+        self.perform(self.begin(kind, queue=RETRYING_QUEUE, jobs=jobs, change=self.new_label(), **facts), request)
+
+
+def configure_queues(cluster):
+    cluster.query("SELECT pgcursus.configure_queue(%s, topic => %s)", [PLAIN_QUEUE, QUEUE])
+    cluster.query(
+        "SELECT pgcursus.configure_queue(%s, %s::int, '2 s', %s::interval, topic => %s)",
+        [RETRYING_QUEUE, RetryingWorker.MAX_ATTEMPTS, f"{RetryingWorker.BACKOFF} s", QUEUE],
+    )
 
 
 # ---- key-value --------------------------------------------------------------------------------------
@@ -653,6 +701,8 @@ def consumers(round):
         SqlConsumer(round, "consume-2"),
         QueueWorker(round, "take-1"),
         QueueWorker(round, "take-2"),
+        RetryingWorker(round, "retry-1"),
+        RetryingWorker(round, "retry-2"),
         Crs2Browser(round, "crs2-browser"),
         SrwvBrowser(round, "srwv-browser"),
         SqlBrowser(round, "sql-browser"),

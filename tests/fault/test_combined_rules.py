@@ -60,6 +60,11 @@ def faultless_story():
     tell("TAKE", "second take", jobs={(0, 0): 2})
     tell("ACK", "late ack", outcome="failed", jobs={(0, 0): 1}, change="ack 1")
     tell("ACK", "ack", jobs={(0, 0): 2}, change="ack 2")
+    retrying = dict(queue=rules.RETRYING_QUEUE)
+    tell("TAKE", jobs={(0, 0): 1, (0, 1): 1}, **retrying)
+    tell("RETRY", "retry", jobs={(0, 1): 1}, delay=0, **retrying)
+    tell("TAKE", jobs={(0, 1): 2}, **retrying)
+    tell("ACK", "ack after retry", jobs={(0, 0): 1, (0, 1): 2}, **retrying)
     tell("PROBE", "probe")
 
     tell("OUTAGE", at=30, until=40)
@@ -213,6 +218,11 @@ DOCTORED = {
         "a job comes back": tell("TAKE", jobs={(0, 0): 3}),
         "a late worker succeeds": both(change("late ack", outcome="OK"), change("ack", outcome="failed")),
         "a job is lost": change("audit", dead_letters=set()),
+    },
+    rules.check_retries: {
+        "a backoff is cut short": change("retry", delay=60),
+        "a job is redriven twice": tell("ACK", jobs={(0, 1): 1}, queue=rules.RETRYING_QUEUE),
+        "a dead letter is never redriven": change("ack after retry", jobs={(0, 0): 1}),
     },
 }
 

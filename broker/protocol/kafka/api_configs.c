@@ -130,11 +130,6 @@ static void describe_broker(struct kafka_call *call,
 
 /* ------------------------------------------------------------------ groups */
 
-/* Selects where a share group starts in a partition that it has not consumed yet (KIP-932). */
-#define START_OF_GROUP "share.auto.offset.reset"
-#define LATEST "latest"
-#define EARLIEST "earliest"
-
 static enum kafka_error check_group(const struct kafka_call *call, enum operation operation,
                                     struct slice group) {
   if (!access_may_on(&call->request, operation, ON_GROUP, group))
@@ -151,13 +146,17 @@ static void describe_group(struct kafka_call *call, const struct control_result 
   if (!result->error_code && settings->status != CONTROL_OK) {
     result->error_code = (int16_t)kafka_topic_failure(call, settings, &reason);
   }
-  if (result->error_code || !is_wanted(resource, START_OF_GROUP)) return;
-  enum group_start start = config_overrides_group_start(settings, resource->resource_name);
-  KAFKA_ARRAY(call, result->configs, describe_configs_response_results_configs, 1);
+  if (result->error_code) return;
+  struct group_configs configs =
+      config_overrides_of_group(&call->request, settings, resource->resource_name);
+  KAFKA_ARRAY(call, result->configs, describe_configs_response_results_configs, configs.count);
   result->configs.count = 0;
-  add_config(call, result, START_OF_GROUP,
-             slice_text(start == GROUP_START_EARLIEST ? EARLIEST : LATEST), TOPIC_CONFIG_STRING,
-             start == GROUP_START_DEFAULT ? KAFKA_SOURCE_DEFAULT : KAFKA_SOURCE_GROUP);
+  for (size_t i = 0; i < configs.count; i++) {
+    const struct group_config *config = &configs.items[i];
+    if (!is_wanted(resource, config->name)) continue;
+    add_config(call, result, config->name, config->value, config->type,
+               config->is_default ? KAFKA_SOURCE_DEFAULT : KAFKA_SOURCE_GROUP);
+  }
 }
 
 /* ------------------------------------------------------------------ DescribeConfigs */
@@ -375,47 +374,57 @@ static void alter_on_group_done(struct request *request, const struct control_re
   const char *reason;
   if (result->status != CONTROL_OK) {
     row->error_code = (int16_t)kafka_topic_failure(call, result, &reason);
-    row->error_message = slice_text(reason);
+  } else {
+    reason = config_overrides_group_error(request, result);
+    if (reason) row->error_code = KAFKA_INVALID_CONFIG;
   }
+  if (row->error_code) row->error_message = slice_text(reason);
   changes_continue(&call->request);
+}
+
+/* Adds a change to the members of a JSON object. set_queue_configs() checks the name and value. */
+static enum kafka_error alter_add_group_config(
+    struct kafka_call *call,
+    const struct incremental_alter_configs_request_resources_configs *change,
+    struct buffer *members, const char **reason) {
+  bool resets = change->config_operation == ALTER_RESET;
+  if (!kafka_text_is_valid(change->name) ||
+      (!resets && (change->config_operation != ALTER_SET || change->value.data == NULL ||
+                   !kafka_text_is_valid(change->value)))) {
+    *reason = arena_format(
+        &call->request.arena,
+        "invalid change of group config \"%.*s\": expected SET with a value, or DELETE",
+        SLICE_PRINT(change->name));
+    return KAFKA_INVALID_CONFIG;
+  }
+  const struct topic_config config = {.name = arena_copy_text(&call->request.arena, change->name)};
+  topic_config_append(&config, resets ? slice_of(NULL, 0) : change->value, members, members);
+  return KAFKA_NONE;
 }
 
 static bool alter_begin_group(struct kafka_call *call,
                               const struct incremental_alter_configs_request_resources *resource,
                               struct incremental_alter_configs_response_responses *row) {
   const struct alter_call *alter = call->request.state;
-  enum group_start start = GROUP_START_DEFAULT;
   enum kafka_error error =
       check_group(call, OPERATION_ALTER_GROUP_CONFIGS, resource->resource_name);
-  row->error_message =
-      slice_text(error == KAFKA_INVALID_GROUP_ID ? "invalid group ID"
-                                                 : "permission denied: altering configs requires "
-                                                   "the admin permission or an AlterConfigs ACL");
+  const char *reason = error == KAFKA_INVALID_GROUP_ID
+                           ? "invalid group ID"
+                           : "permission denied: altering configs requires "
+                             "the admin permission or an AlterConfigs ACL";
+  struct buffer members = {0};
   for (int32_t i = 0; i < resource->configs.count && !error; i++) {
-    const struct incremental_alter_configs_request_resources_configs *change =
-        &resource->configs.items[i];
-    bool resets = change->config_operation == ALTER_RESET;
-    if (!slice_equals_text(change->name, START_OF_GROUP) ||
-        change->config_operation > ALTER_RESET ||
-        (!resets && !slice_equals_text(change->value, LATEST) &&
-         !slice_equals_text(change->value, EARLIEST))) {
-      error = KAFKA_INVALID_CONFIG;
-      row->error_message = slice_text(arena_format(
-          &call->request.arena,
-          "cannot set group config \"%.*s\" to \"%.*s\": only %s=%s or %s is supported",
-          SLICE_PRINT(change->name), SLICE_PRINT(change->value), START_OF_GROUP, LATEST, EARLIEST));
-    }
-    start = slice_equals_text(change->value, LATEST) ? GROUP_START_LATEST : GROUP_START_EARLIEST;
-    if (resets) start = GROUP_START_DEFAULT;
+    error = alter_add_group_config(call, &resource->configs.items[i], &members, &reason);
   }
-  row->error_code = (int16_t)error;
-  if (error) return false;
-  row->error_message = slice_of(NULL, 0);
-  if (alter->request->validate_only || (resource->configs.count == 0 && !alter->replaces)) {
+  struct slice configs = topic_config_end(&members, &call->request.arena);
+  if (error) {
+    row->error_code = (int16_t)error;
+    row->error_message = slice_text(reason);
     return false;
   }
-  config_overrides_set_group_start(&call->request, resource->resource_name, start,
-                                   alter_on_group_done);
+  if (resource->configs.count == 0 && !alter->replaces) return false;
+  config_overrides_set_group(&call->request, resource->resource_name, configs, alter->replaces,
+                             alter->request->validate_only, alter_on_group_done);
   return true;
 }
 

@@ -49,6 +49,7 @@ struct share_call {
   struct share_acquire base; /* first */
   int32_t epoch;
   bool may_renew;
+  bool acquires;            /* records are acquired after acknowledging */
   struct share_part *parts; /* sorted, without duplicates */
   unsigned part_count;
   struct topic_set set;
@@ -128,6 +129,8 @@ static void share_release(struct kafka_call *call) {
 static void share_on_acknowledged(struct request *request, const struct control_result *result) {
   struct kafka_call *call = (struct kafka_call *)request;
   struct share_call *share = call->request.state;
+  if (result && result->status == CONTROL_OK)
+    share->base.lock_duration_ms = share_lock_duration_ms(result);
   for (unsigned i = 0; i < share->part_count && result; i++) {
     struct share_part *part = &share->parts[i];
     if (part->acks == NULL || part->ack_error) continue;
@@ -165,7 +168,8 @@ static void share_on_topics(struct request *request) {
       acks_add_batch(&all_acks, part, &part->acks->acknowledgement_batches.items[k]);
     }
   }
-  if (all_acks.logs.count == 0) {
+  /* Either query also returns the acquisition lock duration, which every response contains. */
+  if (all_acks.logs.count == 0 && share->acquires) {
     share_on_acknowledged(request, NULL);
   } else {
     share_acknowledge(request, &all_acks, share_on_acknowledged);
@@ -236,6 +240,7 @@ static void share_begin(struct kafka_call *call, const struct share_call *reques
   struct kafka_client *client = (struct kafka_client *)call->request.client;
   struct share_call *share = arena_allocate_zeroed(&call->request.arena, sizeof *share);
   *share = *requested;
+  share->base.lock_duration_ms = SHARE_LOCK_DURATION_MS;
   call->request.state = share;
   call->on_free = share_free;
   share_merge_parts(share, &call->request.arena, client->share->partitions, partition_count, topics,
@@ -281,7 +286,7 @@ static void acknowledge_respond(struct kafka_call *call) {
   struct share_call *share = call->request.state;
   for (unsigned i = 0; i < share->part_count; i++) share->parts[i].is_read = false;
   share_keep_reported(share);
-  response->acquisition_lock_timeout_ms = SHARE_LOCK_DURATION_MS;
+  response->acquisition_lock_timeout_ms = share->base.lock_duration_ms;
   KAFKA_ARRAY(call, response->responses, share_acknowledge_response_responses, share->part_count);
   response->responses.count = 0;
   for (unsigned first = 0, count; first < share->part_count; first += count) {
@@ -349,7 +354,7 @@ static void fetch_rows(struct kafka_call *call) {
   struct share_call *share = call->request.state;
   size_t bytes = 0;
   share_keep_reported(share);
-  response->acquisition_lock_timeout_ms = SHARE_LOCK_DURATION_MS;
+  response->acquisition_lock_timeout_ms = share->base.lock_duration_ms;
   KAFKA_ARRAY(call, response->responses, share_fetch_response_responses, share->part_count);
   response->responses.count = 0;
   for (unsigned first = 0, count; first < share->part_count; first += count) {
@@ -432,8 +437,7 @@ static void fetch_on_acquired(struct request *request, const struct control_resu
 static void fetch_acquire(struct kafka_call *call) {
   const struct share_fetch_request *request = call->body;
   struct share_call *share = call->request.state;
-  if (request->max_records <= 0 || share->epoch == SHARE_SESSION_ENDS ||
-      call->request.client == NULL) {
+  if (!share->acquires || call->request.client == NULL) {
     fetch_rows(call);
     return;
   }
@@ -516,6 +520,8 @@ void kafka_handle_share_fetch(struct kafka_call *call) {
                                    .base.worker = request->member_id,
                                    .epoch = request->share_session_epoch,
                                    .may_renew = request->is_renew_ack,
+                                   .acquires = request->max_records > 0 &&
+                                               request->share_session_epoch != SHARE_SESSION_ENDS,
                                    .then = fetch_acquire},
               client->share->partition_count, request->topics.items, request->topics.count);
 }

@@ -102,7 +102,7 @@ def test_each_record_of_a_range_is_acknowledged_individually(first, second, topi
         and [r["value"] for r in second.fetch(f"{topic}.dlq")["records"]] == [b"3"],
         what="the dead letter",
     )
-    assert second.fetch(f"{topic}.dlq")["records"][0]["headers"] == [("delivery-count", b"1")]
+    assert ("__dlq.errors.delivery.count", b"1") in second.fetch(f"{topic}.dlq")["records"][0]["headers"]
 
 
 def test_a_share_group_is_described_and_its_offsets_are_reset(broker, first, second, topic, new_name):

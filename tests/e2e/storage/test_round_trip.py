@@ -539,10 +539,22 @@ def test_records_round_trip_through_share_fetches_and_dead_letters(broker, secon
         f"""SELECT floor(extract(epoch FROM appended_at) * 1000) FROM pgcursus.records
                                     WHERE topic = '{topic}' ORDER BY "offset" """,
     )
+    failure = dict(group=group, topic=log.topic, message="rejected by the worker", partition=0, **{"delivery.count": 1})
     letters = [
         dataclasses.replace(
-            r, timestamp=r.time, headers=r.headers + [("delivery-count", b"1")], appended_ms=int(appended_ms)
+            r,
+            timestamp=r.time,
+            headers=r.headers
+            + [(f"__dlq.errors.{k}", str(v).encode()) for k, v in dict(failure, offset=offset).items()],
+            appended_ms=int(appended_ms),
         )
-        for (_, r), [appended_ms] in zip(sorted(log.records.items()), appended)
+        for (offset, r), [appended_ms] in zip(sorted(log.records.items()), appended)
     ]
     check(broker, topic, dict(enumerate(letters)))
+
+    sql(broker.dsn, f"SELECT pgcursus.redrive('{group}', '{log.topic}')")
+    member = Member(second_broker, group, log.topic).heartbeat()
+    member.begin(wait_ms=30000, max_records=1000)
+    [part] = member.connection.finish()["responses"][0]["partitions"]
+    member.connection.close()
+    assert dict(from_kafka(part["records"])) == for_kafka(log.records)

@@ -121,7 +121,7 @@ with Session() as first, Session() as second, Session() as observer:
         second.send(f"SELECT acknowledge(('{jobs}'::text[])[{2 + (name == 'given_back')}])")
         ok(wait_until_blocked(observer, second), f"one_job_is_done_while_others_are_{name}")
         first.run("COMMIT")
-        equal(second.response(), "", f"and_stays_its_workers_when_they_were_{name}")
+        equal(second.response(), "1", f"and_stays_its_workers_when_they_were_{name}")
 
     # The group's offset is reset while a worker acknowledges a record and acquires the next.
     first.run("SELECT receipt AS job FROM pgcursus.take('moved', 't') \\gset\n")
@@ -145,7 +145,7 @@ with Session() as first, Session() as second, Session() as observer:
     second.run("SET lock_timeout = '1 s'")
     equal(second.run(create_topic("new")).count("ERROR"), 0, "a_dead_letter_does_not_block_topic_creation")
     group, log, place = first.run("SELECT array_to_string((string_to_array(:'job', '-'))[:3], ' ')").split()
-    ask = f"SELECT max(wait_ms) FROM take_records({group}, '{{{log}}}', '{{{place}}}', 'w', 9999, 1 << 30, 3600000, false, 0)"
+    ask = f"SELECT max(wait_ms) FROM take_records({group}, '{{{log}}}', '{{{place}}}', 'w', 9999, 1 << 30, 3600000, false, 0, 5)"
     equal(second.run(ask), "", "others_get_the_rest")
     second.run(ask)
     ok(int(second.run(ask)) > 100, "and_do_not_keep_polling_for_its_lease_expiry")

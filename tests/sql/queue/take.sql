@@ -2,6 +2,7 @@
 BEGIN;
 \ir ../helpers.sql
 SELECT no_plan();
+SET client_min_messages = error;
 SELECT pg_temp.create_topic(t, 1) FROM unnest('{t,other,u}'::text[]) t \g /dev/null
 SELECT log_id AS log FROM topic_definition('t') \gset
 SELECT pg_temp.append('t', ARRAY[p]) FROM unnest('{a,b,c}'::text[]) p \g /dev/null
@@ -62,9 +63,9 @@ SELECT is(pg_temp.got('ann', 9), NULL, 'nothing_is_left');
 SELECT pg_temp.expire(), pg_temp.got('x', 1), pg_temp.expire(), pg_temp.got('x', 1), pg_temp.expire() \g /dev/null
 SELECT is(pg_temp.got('x', 1), '5:f:3', 'the_delivery_limit_is_five');
 SELECT reject(VARIADIC pg_temp.receipts('eve', 6)) \g /dev/null
-SELECT is((SELECT string_agg(convert_from(s.payload, 'UTF8') || headers_of(s.headers)::text, ' ' ORDER BY s.id)
+SELECT is((SELECT string_agg(convert_from(s.payload, 'UTF8') || (headers_of(s.headers) ->> '__dlq.errors.delivery.count'), ' ' ORDER BY s.id)
              FROM outbox_records s JOIN topic_definitions t USING (log_id) WHERE t.name = 't.dlq'),
-          'c{"delivery-count": "5"} g{"delivery-count": "1"}', 'exhausted_and_rejected_records_are_dead_lettered');
+          'c5 g1', 'exhausted_and_rejected_records_are_dead_lettered');
 SELECT is((SELECT (partition_count, retention_hours)::text FROM topic_definition('t.dlq')), '(1,168)', 'to_an_automatically_created_topic');
 SELECT create_topic('closed', 1, '{"auth_policy": "acl", "read_acl": ["ann"], "write_acl": ["bob"]}'::jsonb),
        add_acl_entries('{topic}', '{closed}', '{literal}', '{User:eve}', '{*}', '{read}', '{deny}') \g /dev/null
@@ -77,6 +78,7 @@ SELECT pg_temp.create_topic(rpad('', 248, 'l') || n, 1) FROM generate_series(1, 
 SELECT is(count(DISTINCT dead_letter_topic(t.log_id, '.dlq')), 2::bigint, 'no_two_topics_share_one')
   FROM topic_definitions t WHERE t.name ~ '^l*[12]$';
 SELECT pg_temp.expire() \g /dev/null
+SELECT acknowledge(VARIADIC array_agg(t.receipt)) FROM take('g', 't', 9) t \g /dev/null
 SELECT acknowledge(VARIADIC array_agg(t.receipt)) FROM take('g', 't', 9) t \g /dev/null
 SELECT is(pg_temp.left_over(), NULL, 'a_queue_that_is_done_has_no_rows');
 SELECT is((SELECT lag FROM group_lag WHERE topic = 't'), 0::bigint, 'a_queue_that_is_done_has_no_lag');
@@ -115,7 +117,7 @@ SELECT is(pg_temp.got('ann', 9, 'h', 'other', _bytes => 1), '6:g:1', 'a_part_of_
 -- More records than one call dead-letters. The caller still receives a record.
 SELECT pg_temp.append('other', array_agg(n::text)) FROM generate_series(1, 1500) n \g /dev/null
 SELECT take('many', 'other', 9999), pg_temp.expire() \g /dev/null
-UPDATE queue_deliveries SET delivery_count = 5 WHERE upper(offsets) > 1000;
+UPDATE queue_deliveries SET (delivery_count, is_rejected) = (5, true) WHERE upper(offsets) > 1000;
 SELECT pg_temp.append('other', '{new}') \g /dev/null
 SELECT is(pg_temp.got('ann', 1, 'many', 'other'), '1508:new:1', 'dead_lettered_records_do_not_block_delivery');
 SELECT is((SELECT count(*) FROM outbox_records JOIN topic_definitions t USING (log_id) WHERE t.name = 'other.dlq'), 1000::bigint,

@@ -1,7 +1,7 @@
 -- acknowledge: marks queue records as processed.
 --
 -- Arguments: receipts  returned by take(), as separate arguments or a VARIADIC array.
--- Returns:   nothing. The acknowledgement takes effect when the caller commits.
+-- Returns:   the number of receipts. The acknowledgement takes effect when the caller commits.
 -- Example:   SELECT pgcursus.acknowledge($1);
 -- Errors:    object_not_in_prerequisite_state if a record was already acknowledged, or its lease expired and another
 --            worker polled the queue; invalid_parameter_value for an invalid receipt; insufficient_privilege if the
@@ -10,9 +10,11 @@
 --
 -- On an error no record is acknowledged, and the worker's other writes in the transaction are rolled back.
 CREATE OR REPLACE FUNCTION pgcursus.acknowledge(VARIADIC receipts text[])
-RETURNS void
-LANGUAGE sql VOLATILE SECURITY DEFINER
+RETURNS int
+LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
-  SELECT acknowledge_receipts(receipts, 'accept', NULL)
+BEGIN
+  RETURN acknowledge_receipts(receipts, 'accept', NULL, NULL);
+END
 $$;

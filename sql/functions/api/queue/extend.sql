@@ -2,14 +2,16 @@
 --
 -- Arguments: lease     the new duration, counted from now; a lease is never shortened;
 --            receipts  as in acknowledge().
--- Returns:   nothing.
+-- Returns:   the number of receipts.
 -- Example:   SELECT pgcursus.extend('5 minutes', $1);
 -- Errors:    as acknowledge(); invalid_parameter_value for an invalid lease.
 -- Tables:    queue_deliveries (written).
 CREATE OR REPLACE FUNCTION pgcursus.extend(lease interval, VARIADIC receipts text[])
-RETURNS void
-LANGUAGE sql VOLATILE SECURITY DEFINER
+RETURNS int
+LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
-  SELECT acknowledge_receipts(receipts, 'extend', lease_ms(lease))
+BEGIN
+  RETURN acknowledge_receipts(receipts, 'extend', lease_ms(lease), NULL);
+END
 $$;

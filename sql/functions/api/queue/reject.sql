@@ -1,14 +1,17 @@
 -- reject: moves queue records that cannot be processed to the dead-letter topic.
 --
--- Arguments: receipts  as acknowledge().
--- Returns:   nothing. The records are copied to the topic TOPIC.dlq and are not delivered again.
--- Example:   SELECT pgcursus.reject($1);
+-- Arguments: receipts  as acknowledge(). The form reject(receipt, reason) takes one receipt and an error text for
+--              the dead letter.
+-- Returns:   the number of receipts. The records are copied to the topic TOPIC.dlq and are not delivered again.
+-- Example:   SELECT pgcursus.reject($1, reason => 'no such address');
 -- Errors:    as acknowledge().
 -- Tables:    queue_deliveries, outbox_records (written).
 CREATE OR REPLACE FUNCTION pgcursus.reject(VARIADIC receipts text[])
-RETURNS void
-LANGUAGE sql VOLATILE SECURITY DEFINER
+RETURNS int
+LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
-  SELECT acknowledge_receipts(receipts, 'reject', NULL)
+BEGIN
+  RETURN acknowledge_receipts(receipts, 'reject', NULL, NULL);
+END
 $$;

@@ -1,14 +1,18 @@
 -- release: returns queue records for immediate redelivery to any worker.
 --
 -- Arguments: receipts  as acknowledge().
--- Returns:   nothing.
+-- Returns:   the number of receipts.
 -- Example:   SELECT pgcursus.release($1);
 -- Errors:    as acknowledge().
 -- Tables:    queue_deliveries (written).
+--
+-- The delivery counts as an attempt. After a failure, use retry(), which waits and records the error.
 CREATE OR REPLACE FUNCTION pgcursus.release(VARIADIC receipts text[])
-RETURNS void
-LANGUAGE sql VOLATILE SECURITY DEFINER
+RETURNS int
+LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
-  SELECT acknowledge_receipts(receipts, 'release', NULL)
+BEGIN
+  RETURN acknowledge_receipts(receipts, 'release', NULL, NULL);
+END
 $$;

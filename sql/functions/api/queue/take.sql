@@ -3,10 +3,11 @@
 -- Arguments: "group"      the queue's name; an unknown group becomes a queue that starts at the earliest offset;
 --            topic;
 --            max_records  the maximum number of records;
---            lease        the time after which unacknowledged records are delivered again;
+--            lease        the time after which unacknowledged records are delivered again; NULL: the queue's lease,
+--              30 seconds unless configure_queue() has changed it;
 --            max_bytes    the approximate maximum size of keys and payloads; the first record is always returned.
--- Returns:   committed records, each with its delivery count and a receipt for acknowledge(), release(), reject() and
---            extend(); no rows if all records are acknowledged or leased.
+-- Returns:   committed records, each with its delivery count and a receipt for acknowledge(), retry(), release(),
+--            reject() and extend(); no rows if all records are acknowledged, leased or waiting for a retry.
 -- Example:   SELECT "offset", payload, receipt FROM pgcursus.take('mailers', 'mails', 10);
 -- Errors:    as consume(); also invalid_parameter_value if the group is not a queue.
 -- Tables:    queue_positions, queue_deliveries (written), group_definitions (written when the group is new),
@@ -16,9 +17,10 @@
 -- commits, other workers wait briefly for the partition and then skip it. For work done inside the transaction,
 -- consume() is simpler and exactly-once.
 --
--- A record that is delivered five times without an acknowledgement goes to the dead-letter topic TOPIC.dlq.
+-- Records that keep failing are delivered in smaller batches and finally alone, so a short result does not mean that
+-- the queue is empty. After the queue's max_attempts, a record goes to the dead-letter topic TOPIC.dlq.
 CREATE OR REPLACE FUNCTION pgcursus.take(
-  "group" text, topic text, max_records int DEFAULT 1, lease interval DEFAULT '30 seconds',
+  "group" text, topic text, max_records int DEFAULT 1, lease interval DEFAULT NULL,
   max_bytes bigint DEFAULT 16777216)
 RETURNS SETOF pgcursus.queued_record
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
@@ -33,7 +35,6 @@ AS $$
 DECLARE
   _timeout_ms CONSTANT int := 500;
   _topic      topic_definitions := worker_topic(take.topic);
-  _lease_ms   bigint := lease_ms(take.lease);
   _holder     text := replace(gen_random_uuid()::text, '-', '');
   _group_id   bigint;
   _taken      record;
@@ -51,12 +52,31 @@ BEGIN
   END IF;
   FOR _taken IN
     SELECT t.*
-      FROM take_records(_group_id,
-                        ARRAY(SELECT _topic.log_id FROM generate_series(1, _topic.partition_count)),
+      FROM queue_policy(take."group") p,
+           take_records(_group_id,
+                        array_fill(_topic.log_id, ARRAY[_topic.partition_count]),
                         ARRAY(SELECT generate_series(0, _topic.partition_count - 1)),
-                        _holder, take.max_records, take.max_bytes, _lease_ms, false, _timeout_ms) t
+                        _holder, take.max_records, take.max_bytes,
+                        CASE WHEN take.lease IS NULL THEN p.lease_ms ELSE lease_ms(take.lease) END,
+                        p.from_end IS TRUE, _timeout_ms, p.max_attempts) t
      WHERE t.partition IS NOT NULL
   LOOP
+    IF _taken.is_redriven THEN
+      RETURN QUERY
+      SELECT _topic.name, r.partition, r.record_offset, r.key, r.payload,
+             CASE WHEN r.unix_ms BETWEEN -62135596800000 AND 253402300799999 AND r.unix_ms <> -1  -- as in record_rows
+                  THEN timestamptz 'epoch' + r.unix_ms / 1000 * interval '1 second' + r.unix_ms % 1000 * interval '1 millisecond'
+                  ELSE now() END,
+             r.event_type, r.metadata,
+             other_headers(r.headers, r.event_type, r.schema_version, r.aggregate_version, r.metadata), _taken.delivery_count,
+             concat_ws('-', _group_id, _topic.log_id, r.partition, r.record_offset, _holder)
+        FROM redriven_records r
+       WHERE r.log_id = _taken.log_id AND r.partition = _taken.partition AND r.group_id = _group_id
+         AND r.record_offset >= lower(_taken.offsets) AND r.record_offset < upper(_taken.offsets)
+         AND _taken.offsets @> r.record_offset
+       ORDER BY r.record_offset;
+      CONTINUE;
+    END IF;
     RETURN QUERY
     SELECT _topic.name, r.partition, r."offset", r.key, r.payload, r."timestamp", r.event_type, r.metadata, r.headers,
            _taken.delivery_count,

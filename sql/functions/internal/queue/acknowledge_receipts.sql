@@ -1,10 +1,12 @@
 -- acknowledge_receipts: applies an outcome of acknowledge_records() to receipts from take().
 --
+-- Returns:   the number of receipts.
 -- Errors:    invalid_parameter_value for an invalid receipt; insufficient_privilege if the role may not read the topic;
 --            object_not_in_prerequisite_state if the caller no longer holds a record.
 -- Tables:    topic_definitions, group_definitions (read), and as acknowledge_records().
-CREATE OR REPLACE FUNCTION pgcursus_internal.acknowledge_receipts(_receipts text[], _outcome text, _lease_ms bigint)
-RETURNS void
+CREATE OR REPLACE FUNCTION pgcursus_internal.acknowledge_receipts(
+  _receipts text[], _outcome text, _duration_ms bigint, _error text)
+RETURNS int
 LANGUAGE plpgsql VOLATILE
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
@@ -33,8 +35,8 @@ BEGIN
     IF _topic IS NOT NULL THEN
       PERFORM readable_topic(_topic, NULL);
       IF acknowledge_records(_batch.group_id, _batch.log_id, _batch.partition, _batch.holder, _batch.offsets, _batch.offsets,
-                        array_fill(_outcome, ARRAY[_batch.records]), _lease_ms) THEN
-        IF _outcome = 'release' THEN  -- wake waiting share consumers
+                        array_fill(_outcome, ARRAY[_batch.records]), _duration_ms, _error) THEN
+        IF _outcome IN ('release', 'retry') THEN  -- wake waiting share consumers
           PERFORM notify_brokers('control', 'group ' || _group);
         END IF;
         CONTINUE;
@@ -46,5 +48,6 @@ BEGIN
                                                                     array_to_string(_batch.offsets[:10], ', ')),
       HINT = 'The record was already acknowledged or its lease expired. Roll back the work done for it.';
   END LOOP;
+  RETURN coalesce(cardinality(_receipts), 0);
 END
 $$;

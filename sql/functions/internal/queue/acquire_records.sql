@@ -3,16 +3,18 @@
 -- Arguments: _holder    the worker;
 --            _max_count, _max_bytes  as in visible_offsets();
 --            _until     the end of the lease;
---            _from_end  on the queue's first use of the partition, start at the log end instead of the log start.
--- Returns:   one row per set of offsets, with its delivery count, including this delivery, and approximate size.
+--            _from_end  on the queue's first use of the partition, start at the log end instead of the log start;
+--            _max_attempts  of the queue; _taken  the number of records that the delivery has from other partitions.
+-- Returns:   one row per set of offsets, with its delivery count, including this delivery, and approximate size;
+--            is_redriven  the records are in redriven_records; room  how many more the delivery may contain.
 -- Errors:    as dead_letter_records().
 -- Tables:    queue_positions, queue_deliveries (written), partition_states, record_batches, transaction_states (read).
 --
 -- The caller holds lock_queue() and the partition's consumer_lock_key().
 CREATE OR REPLACE FUNCTION pgcursus_internal.acquire_records(
   _group_id bigint, _log_id bigint, _partition int, _holder text, _max_count bigint, _max_bytes bigint, _until timestamptz,
-  _from_end boolean)
-RETURNS TABLE (offsets int8multirange, delivery_count int, byte_count bigint)
+  _from_end boolean, _max_attempts int, _taken bigint)
+RETURNS TABLE (offsets int8multirange, delivery_count int, is_redriven boolean, byte_count bigint, room bigint)
 LANGUAGE plpgsql VOLATILE
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
@@ -24,6 +26,7 @@ DECLARE
   _earliest bigint;
   _end      bigint;
   _seen     record;
+  _count    bigint;
 BEGIN
   SELECT q.* INTO _old FROM queue_position(_group_id, _log_id, _partition) q;
   SELECT t.earliest_offset, t.committed_limit INTO _earliest, _end FROM partition_tail(_log_id, _partition) t;
@@ -49,10 +52,14 @@ BEGIN
      WHERE d.log_id = _log_id AND d.partition = _partition AND d.group_id = _group_id;
   END IF;
 
-  FOR offsets, delivery_count, byte_count IN
-    SELECT a.* FROM reacquire_records(_group_id, _log_id, _partition, _holder, _max_count, _max_bytes, _until) a
+  FOR offsets, delivery_count, is_redriven, byte_count, room IN
+    SELECT a.*
+      FROM reacquire_records(_group_id, _log_id, _partition, _holder, _max_count, _max_bytes, _until, _max_attempts, _taken) a
+     WHERE EXISTS (SELECT FROM queue_deliveries d  -- usually saves the call
+                    WHERE d.log_id = _log_id AND d.partition = _partition AND d.group_id = _group_id
+                      AND d.leased_until IS NULL AND d.available_at <= _now)
   LOOP
-    _max_count := _max_count - count_offsets(offsets);
+    _max_count := room;
     _max_bytes := _max_bytes - byte_count;
     _new.next_expiry := least(_new.next_expiry, _until);
     RETURN NEXT;
@@ -64,12 +71,15 @@ BEGIN
     _new.next_offset := _seen.next_offset;
     IF NOT isempty(_seen.offsets) THEN
       _new.next_expiry := least(_new.next_expiry, _until);
+      _count := count_offsets(_seen.offsets);
       INSERT INTO queue_deliveries (
-        log_id, partition, group_id, first_offset, delivery_count, leased_until, holder, offsets)
-      VALUES (_log_id, _partition, _group_id, lower(_seen.offsets), 1, _until, _holder, _seen.offsets);
+        log_id, partition, group_id, first_offset, delivery_count, leased_until, holder, offsets, batch_size)
+      VALUES (_log_id, _partition, _group_id, lower(_seen.offsets), 1, _until, _holder, _seen.offsets, _count);
       offsets := _seen.offsets;
       delivery_count := 1;
+      is_redriven := false;
       byte_count := _seen.byte_count;
+      room := _max_count - _count;
       RETURN NEXT;
     END IF;
   END IF;

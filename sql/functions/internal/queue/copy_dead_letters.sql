@@ -1,7 +1,9 @@
 -- copy_dead_letters: copies records that still exist to the dead-letter topic, in the caller's transaction.
 --
 -- Arguments: _suffix   as in dead_letter_topic();
---            _headers  additional headers, encoded by header_block().
+--            _headers  additional headers, encoded by header_block();
+--            _offset_header  the name of a header for each record's offset, or NULL;
+--            _redriven_to    a group ID: copy from its redriven_records instead of the log.
 -- Errors:    as dead_letter_topic() and check_log_not_removed().
 -- Tables:    record_batches, partition_states, outbox_relay_idle (read), outbox_records (written), and as
 --            dead_letter_topic() and append().
@@ -10,7 +12,8 @@
 -- for the dead-letter partition. A broker that commits immediately (pgcursus.ends_soon) appends them directly if the
 -- partition is free, so that its client can read them at once.
 CREATE OR REPLACE FUNCTION pgcursus_internal.copy_dead_letters(
-  _log_id bigint, _partition int, _offsets int8multirange, _suffix text, _headers bytea)
+  _log_id bigint, _partition int, _offsets int8multirange, _suffix text, _headers bytea,
+  _offset_header text DEFAULT NULL, _redriven_to bigint DEFAULT NULL)
 RETURNS void
 LANGUAGE plpgsql VOLATILE
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
@@ -30,34 +33,24 @@ BEGIN
     RETURN;  -- the source topic was deleted, or the records are dead letters already
   END IF;
   IF _name IS NULL THEN  -- the dead-letter topic was truncated or deleted concurrently
-    PERFORM copy_dead_letters(_log_id, _partition, _offsets, _suffix, _headers);
+    PERFORM copy_dead_letters(_log_id, _partition, _offsets, _suffix, _headers, _offset_header, _redriven_to);
     RETURN;
   END IF;
   PERFORM check_log_not_removed(_target, _name);
   FOR _letter IN
-    SELECT r.key, r.payload, r.event_type, r.metadata, join_headers(r.headers, _headers) AS headers,
-           r.schema_version, r.aggregate_version, r.event_id, r.payload_digest,
-           coalesce(octet_length(r.payload), 0) + coalesce(octet_length(r.key), 0) AS byte_count,
-           record_time(r.unix_ms, append_time(b.appended_at, r.delay)) AS unix_ms
-      FROM record_batches b
-     CROSS JOIN LATERAL (
-        SELECT generate_series(1, b.record_count) AS n, unnest(b.payloads) AS payload, unnest(b.keys) AS key,
-               unnest(b.timestamps) AS unix_ms, unnest(b.offset_deltas) AS offset_delta, unnest(b.append_delays) AS delay,
-               unnest(b.event_types) AS event_type, unnest(b.metadata) AS metadata, unnest(b.headers) AS headers,
-               unnest(b.schema_versions) AS schema_version, unnest(b.aggregate_versions) AS aggregate_version,
-               unnest(b.event_ids) AS event_id, unnest(b.payload_digests) AS payload_digest) r
-     WHERE b.log_id = _log_id AND b.partition = _partition AND b.kind = 0
-       AND b.base_offset < upper(_offsets)
-       AND b.base_offset >= (SELECT p.earliest_offset FROM partition_states p WHERE p.log_id = _log_id AND p.partition = _partition)
-       AND b.base_offset >= coalesce((SELECT f.base_offset
-                                        FROM record_batches f
-                                       WHERE f.log_id = _log_id AND f.partition = _partition
-                                         AND f.base_offset <= lower(_offsets)
-                                       ORDER BY f.base_offset DESC
-                                       LIMIT 1), 0)
-       AND _offsets @> b.base_offset + coalesce(r.offset_delta, r.n - 1)
-     ORDER BY b.base_offset, r.n
+    SELECT r.* FROM stored_records(_log_id, _partition, _offsets) r WHERE _redriven_to IS NULL
+     UNION ALL
+    SELECT r.record_offset, r.unix_ms, r.byte_count, r.key, r.payload, r.event_type, r.metadata, r.headers,
+           r.schema_version, r.aggregate_version, r.event_id, r.payload_digest
+      FROM redriven_records r
+     WHERE r.log_id = _log_id AND r.partition = _partition AND r.group_id = _redriven_to
+       AND r.record_offset >= lower(_offsets) AND r.record_offset < upper(_offsets) AND _offsets @> r.record_offset
+     ORDER BY 1
   LOOP
+    _letter.headers := join_headers(_letter.headers, _headers);
+    IF _offset_header IS NOT NULL THEN
+      _letter.headers := join_headers(_letter.headers, header_block(jsonb_build_object(_offset_header, _letter.record_offset)));
+    END IF;
     IF _is_now THEN
       _result := append(
         _target, NULL, 0, 1, _letter.byte_count, false, false, 1, false, NULL, NULL, NULL, NULL, ARRAY[_letter.payload],

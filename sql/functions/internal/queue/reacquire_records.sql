@@ -1,22 +1,28 @@
--- reacquire_records: leases released and expired records to a worker. Arguments and result are those of acquire_records().
+-- reacquire_records: leases released, expired and redriven records to a worker. Arguments and result are those of
+-- acquire_records().
 --
 -- Errors:    as dead_letter_records().
--- Tables:    queue_deliveries (written), and as visible_offsets() and dead_letter_records().
+-- Tables:    queue_deliveries (written), and as visible_offsets(), redriven_offsets() and dead_letter_records().
 --
--- Records that were delivered five times are dead-lettered instead, a limited number per call, so that they cannot
--- stall the queue. Records removed by retention or compaction are dropped.
+-- Records whose last attempt has failed are dead-lettered instead, a limited number per call, so that they cannot stall
+-- the queue. If that attempt was shared with other records, each gets one more on its own. Records that an
+-- administrator has deleted are dropped.
 CREATE OR REPLACE FUNCTION pgcursus_internal.reacquire_records(
-  _group_id bigint, _log_id bigint, _partition int, _holder text, _max_count bigint, _max_bytes bigint, _until timestamptz)
-RETURNS TABLE (offsets int8multirange, delivery_count int, byte_count bigint)
+  _group_id bigint, _log_id bigint, _partition int, _holder text, _max_count bigint, _max_bytes bigint, _until timestamptz,
+  _max_attempts int, _taken bigint)
+RETURNS TABLE (offsets int8multirange, delivery_count int, is_redriven boolean, byte_count bigint, room bigint)
 LANGUAGE plpgsql VOLATILE
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
 #variable_conflict use_column
 DECLARE
+  _now                timestamptz := clock_timestamp();
   _dead_letter_budget bigint := 1000::bigint;  -- dead-letter limits per call
   _dead_letter_bytes  bigint := 16777216::bigint;
   _is_exhausted       boolean;
   _can_dead_letter    boolean;
+  _limit              bigint;
+  _count              bigint;
   _row                queue_deliveries;
   _rest               int8multirange;
   _seen               record;
@@ -25,47 +31,72 @@ BEGIN
     SELECT d.*
       FROM queue_deliveries d
      WHERE d.log_id = _log_id AND d.partition = _partition AND d.group_id = _group_id AND d.leased_until IS NULL
-     ORDER BY d.first_offset
+       AND d.available_at <= _now
+     ORDER BY d.available_at, d.first_offset
        FOR UPDATE SKIP LOCKED
   LOOP
     EXIT WHEN _max_count <= 0 OR _max_bytes <= 0;
-    _is_exhausted := _row.delivery_count >= max_deliveries();
-    CONTINUE WHEN _is_exhausted AND (_dead_letter_budget <= 0 OR _dead_letter_bytes <= 0);
+    _is_exhausted := _row.is_rejected OR (_row.is_isolated AND _row.delivery_count >= _max_attempts);
     IF _is_exhausted THEN
+      CONTINUE WHEN _dead_letter_budget <= 0 OR _dead_letter_bytes <= 0;
       _can_dead_letter := coalesce(_can_dead_letter, can_dead_letter(_log_id));
       CONTINUE WHEN NOT _can_dead_letter;
+      _count := _dead_letter_budget;
+    ELSE
+      _limit := redelivery_limit(_row.delivery_count, _row.batch_size, _max_attempts);
+      EXIT WHEN _limit <= _taken;  -- the row comes first in a later delivery
+      _count := least(_max_count, _limit - _taken);
     END IF;
     _rest := _row.offsets;
     LOOP
-      SELECT v.offsets * _rest AS offsets, v.next_offset, v.byte_count INTO _seen
-        FROM visible_offsets(_log_id, _partition, lower(_rest), upper(_rest),
-                             CASE WHEN _is_exhausted THEN _dead_letter_budget ELSE _max_count END,
-                             CASE WHEN _is_exhausted THEN _dead_letter_bytes ELSE _max_bytes END) v;
+      IF _row.is_redriven THEN
+        SELECT v.offsets * _rest AS offsets, v.next_offset, v.byte_count INTO _seen
+          FROM redriven_offsets(_group_id, _log_id, _partition, lower(_rest), upper(_rest), _count,
+                                CASE WHEN _is_exhausted THEN _dead_letter_bytes ELSE _max_bytes END) v;
+      ELSE
+        SELECT v.offsets * _rest AS offsets, v.next_offset, v.byte_count INTO _seen
+          FROM visible_offsets(_log_id, _partition, lower(_rest), upper(_rest), _count,
+                               CASE WHEN _is_exhausted THEN _dead_letter_bytes ELSE _max_bytes END) v;
+      END IF;
       _rest := CASE WHEN _seen.next_offset < upper(_rest) AND _seen.next_offset > lower(_rest)
                     THEN _rest * int8multirange(int8range(_seen.next_offset, NULL)) ELSE '{}' END;
       EXIT WHEN NOT isempty(_seen.offsets) OR isempty(_rest);
     END LOOP;
+    IF _row.offsets <> _seen.offsets + _rest THEN
+      RAISE WARNING 'dropped % jobs of queue "%" that were deleted from partition % of topic "%"',
+        count_offsets(_row.offsets - _seen.offsets - _rest),
+        (SELECT g.name FROM group_definitions g WHERE g.group_id = _group_id), _partition, topic_of_log(_log_id);
+    END IF;
     DELETE FROM queue_deliveries d
      WHERE d.log_id = _log_id AND d.partition = _partition AND d.group_id = _group_id
        AND d.first_offset = _row.first_offset;
-    INSERT INTO queue_deliveries (
-      log_id, partition, group_id, first_offset, delivery_count, leased_until, holder, offsets)
-    SELECT _log_id, _partition, _group_id, lower(n.offsets), n.delivery_count, n.leased_until, n.holder, n.offsets
-      FROM (VALUES (_row.delivery_count + 1, _until, _holder, _seen.offsets),
-                   (_row.delivery_count, NULL, _row.holder, _rest)) AS n (delivery_count, leased_until, holder, offsets)
-     WHERE NOT isempty(n.offsets) AND NOT (_is_exhausted AND n.leased_until IS NOT NULL);
+    IF NOT isempty(_rest) THEN
+      _row.offsets := _rest;
+      _row.first_offset := lower(_rest);
+      INSERT INTO queue_deliveries VALUES (_row.*);
+    END IF;
     CONTINUE WHEN isempty(_seen.offsets);
+    _count := count_offsets(_seen.offsets);
     IF _is_exhausted THEN
-      PERFORM dead_letter_records(_log_id, _partition, _seen.offsets, _row.delivery_count);
-      _dead_letter_budget := _dead_letter_budget - count_offsets(_seen.offsets);
+      PERFORM dead_letter_records(_row, _seen.offsets, coalesce(
+        _row.last_error, CASE WHEN _row.holder IS NULL THEN 'released by the worker' ELSE 'lease expired' END));
+      _dead_letter_budget := _dead_letter_budget - _count;
       _dead_letter_bytes := _dead_letter_bytes - _seen.byte_count;
       CONTINUE;
     END IF;
     offsets := _seen.offsets;
     delivery_count := _row.delivery_count + 1;
+    is_redriven := _row.is_redriven;
     byte_count := _seen.byte_count;
-    _max_count := _max_count - count_offsets(offsets);
+    INSERT INTO queue_deliveries (
+      log_id, partition, group_id, first_offset, delivery_count, leased_until, holder, offsets, batch_size, is_redriven,
+      last_error)
+    VALUES (_log_id, _partition, _group_id, lower(_seen.offsets), _row.delivery_count + 1, _until, _holder, _seen.offsets,
+            coalesce(_limit, greatest(_row.batch_size, _count)), _row.is_redriven, _row.last_error);
+    _max_count := least(_max_count, _limit - _taken) - _count;
     _max_bytes := _max_bytes - byte_count;
+    _taken := _taken + _count;
+    room := _max_count;
     RETURN NEXT;
   END LOOP;
 END

@@ -1,7 +1,7 @@
 -- reset_queue_partition: sets a queue's start offset in a partition and discards its deliveries.
 --
 -- Arguments: _offset  NULL deletes the partition's state.
--- Tables:    queue_positions, queue_deliveries (written).
+-- Tables:    queue_positions, queue_deliveries, redriven_records, queue_holds (written).
 --
 -- The caller holds lock_group().
 CREATE OR REPLACE FUNCTION pgcursus_internal.reset_queue_partition(_group_id bigint, _log_id bigint, _partition int, _offset bigint)
@@ -13,6 +13,8 @@ DECLARE
   _version bigint := (SELECT q.version FROM queue_position(_group_id, _log_id, _partition) q);
 BEGIN
   DELETE FROM queue_deliveries d WHERE d.log_id = _log_id AND d.partition = _partition AND d.group_id = _group_id;
+  DELETE FROM redriven_records r WHERE r.log_id = _log_id AND r.partition = _partition AND r.group_id = _group_id;
+  DELETE FROM queue_holds h WHERE h.log_id = _log_id AND h.partition = _partition AND h.group_id = _group_id;
   DELETE FROM queue_positions q WHERE q.log_id = _log_id AND q.partition = _partition AND q.group_id = _group_id;
   IF _offset IS NOT NULL THEN
     PERFORM store_queue_position(

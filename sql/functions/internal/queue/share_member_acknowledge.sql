@@ -1,13 +1,13 @@
 -- share_member_acknowledge: applies a share consumer's acknowledgements, even if it has left the group.
 --
 -- Arguments: _log_ids, _partitions, _firsts, _lasts, _outcomes  parallel arrays, as in acknowledge_records().
--- Returns:   one row per partition, in order, with the result of acknowledge_records().
+-- Returns:   one row per partition, in order, with the result of acknowledge_records() and the queue's lease. For empty
+--            arrays, one row with only the lease.
 -- Errors:    PC001 group_not_found {group}; and as acknowledge_records().
 -- Tables:    group_definitions (read), and as acknowledge_records().
 CREATE OR REPLACE FUNCTION pgcursus_internal.share_member_acknowledge(
-  _group text, _member text, _log_ids bigint[], _partitions int[], _firsts bigint[], _lasts bigint[], _outcomes text[],
-  _lease_ms bigint)
-RETURNS TABLE (log_id bigint, partition int, is_settled boolean)
+  _group text, _member text, _log_ids bigint[], _partitions int[], _firsts bigint[], _lasts bigint[], _outcomes text[])
+RETURNS TABLE (log_id bigint, partition int, is_settled boolean, lease_ms bigint)
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
@@ -16,6 +16,11 @@ DECLARE
   _group_id bigint;
   _batch    record;
 BEGIN
+  SELECT p.lease_ms INTO lease_ms FROM queue_policy(_group) p;
+  IF cardinality(_log_ids) = 0 THEN
+    RETURN NEXT;
+    RETURN;
+  END IF;
   PERFORM pg_advisory_xact_lock_shared(group_lock_key(_group));
   SELECT g.group_id INTO _group_id
     FROM group_definitions g
@@ -34,10 +39,10 @@ BEGIN
     log_id := _batch.log_id;
     partition := _batch.partition;
     is_settled := acknowledge_records(_group_id, log_id, partition, _member, _batch.firsts, _batch.lasts, _batch.outcomes,
-                                 _lease_ms);
+                                      lease_ms, NULL);
     RETURN NEXT;
   END LOOP;
-  IF 'release' = ANY (_outcomes) THEN
+  IF _outcomes && '{fail,undo}' THEN
     PERFORM notify_brokers('control', 'group ' || _group);  -- wake waiting consumers
   END IF;
 END

@@ -1,16 +1,17 @@
 -- share_member_acquire: leases records from several partitions to a share consumer.
 --
--- Arguments: as in take_records(); set_queue_start() overrides _from_end.
--- Returns:   one row per offset range, unordered; otherwise as take_records().
+-- Arguments: as in take_records(); share.auto.offset.reset overrides _from_end.
+-- Returns:   one row per offset range, unordered, with the queue's lease in lease_ms; otherwise as take_records().
 -- Errors:    PC001 group_not_found {group}, member_not_found {group, member}; serialization_failure.
 -- Tables:    group_members, queue_settings (read), and as lock_queue() and take_records().
 --
 -- The commit is asynchronous. If a crash loses the lease, the records are redelivered and the acknowledgement fails.
 CREATE OR REPLACE FUNCTION pgcursus_internal.share_member_acquire(
-  _group text, _member text, _log_ids bigint[], _partitions int[], _max_count int, _max_bytes bigint, _lease_ms bigint,
+  _group text, _member text, _log_ids bigint[], _partitions int[], _max_count int, _max_bytes bigint,
   _from_end boolean, _timeout_ms int)
 RETURNS TABLE (
-  log_id bigint, partition int, first_offset bigint, last_offset bigint, delivery_count int, wait_ms bigint)
+  log_id bigint, partition int, first_offset bigint, last_offset bigint, delivery_count int, is_redriven boolean,
+  wait_ms bigint, lease_ms bigint)
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
@@ -30,10 +31,10 @@ BEGIN
   PERFORM set_config('synchronous_commit', 'off', true);
   _group_id := lock_queue(_group, ARRAY(SELECT t.name FROM topic_definitions t WHERE t.log_id = ANY (_log_ids)));
   RETURN QUERY
-  SELECT t.log_id, t.partition, lower(r.r), upper(r.r) - 1, t.delivery_count, t.wait_ms
-    FROM take_records(_group_id, _log_ids, _partitions, _member, _max_count, _max_bytes, _lease_ms,
-                      coalesce((SELECT s.from_end FROM queue_settings s WHERE s.group_name = _group), _from_end),
-                      _timeout_ms) t
+  SELECT t.log_id, t.partition, lower(r.r), upper(r.r) - 1, t.delivery_count, t.is_redriven, t.wait_ms, p.lease_ms
+    FROM queue_policy(_group) p
+   CROSS JOIN LATERAL take_records(_group_id, _log_ids, _partitions, _member, _max_count, _max_bytes, p.lease_ms,
+                                   coalesce(p.from_end, _from_end), _timeout_ms, p.max_attempts) t
     LEFT JOIN LATERAL unnest(t.offsets) AS r (r) ON true;
 END
 $$;

@@ -4,7 +4,7 @@
 --            _timeout_ms  how long to wait for a locked partition if no other has records;
 --            _lease_ms    the duration of the lease; the remaining arguments are as in acquire_records().
 -- Returns:   the rows of acquire_records() with their partition. Without records, one row with only wait_ms: the time until a
---            lease expires or a lock may be free; NULL if only an append can make records available.
+--            lease or backoff ends or a lock may be free; NULL if only an append can make records available.
 -- Errors:    as acquire_records().
 -- Tables:    as acquire_records().
 --
@@ -12,8 +12,8 @@
 -- order to reduce contention.
 CREATE OR REPLACE FUNCTION pgcursus_internal.take_records(
   _group_id bigint, _log_ids bigint[], _partitions int[], _holder text, _max_count bigint, _max_bytes bigint,
-  _lease_ms bigint, _from_end boolean, _timeout_ms int)
-RETURNS TABLE (log_id bigint, partition int, offsets int8multirange, delivery_count int, wait_ms bigint)
+  _lease_ms bigint, _from_end boolean, _timeout_ms int, _max_attempts int)
+RETURNS TABLE (log_id bigint, partition int, offsets int8multirange, delivery_count int, is_redriven boolean, wait_ms bigint)
 LANGUAGE plpgsql VOLATILE
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 SET plan_cache_mode = force_generic_plan
@@ -26,21 +26,29 @@ DECLARE
   _until           timestamptz := _now + _lease_ms * interval '1 millisecond';
   _partition_state record;
   _busy            int;  -- array index of a partition that another worker has locked
-  _taken           boolean := false;
+  _taken           bigint := 0::bigint;
   _bytes           bigint;
+  _room            bigint;
+  _last            int8multirange;  -- the offsets and delivery count of the last result row
+  _attempt         int;
   _next            timestamptz := timestamptz 'infinity';
 BEGIN
   _max_bytes := least(greatest(_max_bytes, 1), 1099511627776);  -- prevents overflow
   FOR _partition_state IN
-    SELECT w.ordinal::int AS ordinal, w.log_id, w.partition, p.next_expiry,
+    SELECT w.ordinal::int AS ordinal, w.log_id, w.partition,
+           least(p.next_expiry, CASE WHEN r.available_at > _now THEN r.available_at END) AS next_expiry,
            p.version IS NULL OR p.next_expiry <= _now
              OR p.next_offset < (SELECT e.high_watermark FROM partition_tail(w.log_id, w.partition) e)
-             OR EXISTS (SELECT FROM queue_deliveries d
-                         WHERE d.log_id = w.log_id AND d.partition = w.partition AND d.group_id = _group_id
-                           AND d.leased_until IS NULL) AS has_records
+             OR (r.available_at <= _now) IS TRUE AS has_records
       FROM unnest(_log_ids, _partitions) WITH ORDINALITY AS w (log_id, partition, ordinal)
       JOIN topic_definitions t ON t.log_id = w.log_id AND w.partition BETWEEN 0 AND t.partition_count - 1
       LEFT JOIN LATERAL queue_position(_group_id, w.log_id, w.partition) p ON true
+      LEFT JOIN LATERAL (SELECT d.available_at
+                           FROM queue_deliveries d
+                          WHERE d.log_id = w.log_id AND d.partition = w.partition AND d.group_id = _group_id
+                            AND d.leased_until IS NULL
+                          ORDER BY d.available_at
+                          LIMIT 1) r ON true
      ORDER BY random()
   LOOP
     EXIT WHEN _max_count <= 0 OR _max_bytes <= 0;
@@ -50,39 +58,48 @@ BEGIN
       _busy := _partition_state.ordinal;
       CONTINUE;
     END IF;
-    log_id := _partition_state.log_id;
-    partition := _partition_state.partition;
-    FOR offsets, delivery_count, _bytes IN
-      SELECT h.* FROM acquire_records(_group_id, log_id, partition, _holder, _max_count, _max_bytes, _until, _from_end) h
+    FOR offsets, delivery_count, is_redriven, _bytes, _room IN
+      SELECT h.* FROM acquire_records(_group_id, _partition_state.log_id, _partition_state.partition, _holder, _max_count,
+                                      _max_bytes, _until, _from_end, _max_attempts, _taken) h
     LOOP
-      _max_count := _max_count - count_offsets(offsets);
+      log_id := _partition_state.log_id;
+      partition := _partition_state.partition;
+      _taken := _taken + count_offsets(offsets);
+      _max_count := _room;
       _max_bytes := _max_bytes - _bytes;
-      _taken := true;
+      _last := offsets;
+      _attempt := delivery_count;
       RETURN NEXT;
     END LOOP;
   END LOOP;
-  IF _taken THEN
-    RETURN;
-  END IF;
 
-  IF _busy IS NOT NULL AND await_queue_lock(_group_id, _log_ids[_busy], _partitions[_busy], _timeout_ms) THEN
+  IF _taken = 0 AND _busy IS NOT NULL AND await_queue_lock(_group_id, _log_ids[_busy], _partitions[_busy], _timeout_ms) THEN
     log_id := _log_ids[_busy];
     partition := _partitions[_busy];
-    FOR offsets, delivery_count IN
-      SELECT h.offsets, h.delivery_count
-        FROM acquire_records(_group_id, log_id, partition, _holder, _max_count, _max_bytes, _until, _from_end) h
+    FOR offsets, delivery_count, is_redriven IN
+      SELECT h.offsets, h.delivery_count, h.is_redriven
+        FROM acquire_records(_group_id, log_id, partition, _holder, _max_count, _max_bytes, _until, _from_end,
+                             _max_attempts, 0) h
     LOOP
-      _taken := true;
+      _taken := _taken + count_offsets(offsets);
+      _last := offsets;
+      _attempt := delivery_count;
       RETURN NEXT;
     END LOOP;
-    IF _taken THEN
-      RETURN;
-    END IF;
+  END IF;
+  IF _taken = 1 AND _attempt >= _max_attempts THEN
+    UPDATE queue_deliveries d SET is_isolated = true
+     WHERE d.log_id = take_records.log_id AND d.partition = take_records.partition AND d.group_id = _group_id
+       AND d.first_offset = lower(_last);
+  END IF;
+  IF _taken > 0 THEN
+    RETURN;
   END IF;
   log_id := NULL;
   partition := NULL;
   offsets := NULL;
   delivery_count := NULL;
+  is_redriven := NULL;
   wait_ms := CASE WHEN _busy IS NOT NULL THEN 10::bigint
                   WHEN _next < 'infinity'
                   THEN greatest(ceil(extract(epoch FROM _next - clock_timestamp()) * 1000), 0)::bigint + 1

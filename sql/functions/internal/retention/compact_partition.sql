@@ -10,7 +10,8 @@
 -- The phases are: roll segments, index their keys, and run a pass if enough can be removed. Rows below the log start
 -- offset are left to retention. Indexing stops at the last stable offset, and at the high watermark: a failover may
 -- lose later records after consumers have skipped the ones that they replaced. Both indexing and the pass stop at
--- segments younger than min.compaction.lag.ms, since the lag may have been raised after indexing.
+-- segments younger than min.compaction.lag.ms, since the lag may have been raised after indexing. The pass pauses
+-- at a segment with a queue's unsettled job.
 CREATE OR REPLACE FUNCTION pgcursus_internal.compact_partition(
   _topic pgcursus_internal.topic_definitions, _partition int, _dirty_ratio double precision, _segment_bytes bigint, _roll_ms bigint,
   OUT is_finished boolean, OUT done bigint, OUT records bigint, OUT bytes bigint)
@@ -25,6 +26,8 @@ DECLARE
   _stable           bigint;
   _earliest         bigint;
   _step             record;
+  _end              bigint;
+  _hold             record;
 BEGIN
   is_finished := true;
   done := 0;
@@ -76,6 +79,13 @@ BEGIN
     _cleaner.pass_end := NULL;
     _cleaner.pass_deleted_since := NULL;
   ELSIF _cleaner.pass_end IS NOT NULL THEN
+    _end := least((segment_at(_log_id, _partition, _cleaner.pass_offset)).end_offset, _cleaner.pass_end);
+    _hold := hold_for_queues(_log_id, _partition, 'compaction', _end, _end < _cleaner.pass_end);
+    IF _hold.settled_end < _end THEN
+      is_finished := NOT _hold.more;
+      PERFORM store_cleaner_state(_cleaner);
+      RETURN;
+    END IF;
     _step := compact_batches(_cleaner, _now - _delete_retention);
     _cleaner := _step.cleaner;
     done := _step.done;

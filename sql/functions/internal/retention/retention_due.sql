@@ -6,8 +6,8 @@
 --            appended_at  the last row's append time; NULL if there is no row or no topic;
 --            planned      the partition's times in retention_schedule.
 -- Errors:    none.
--- Tables:    partition_states, topic_definitions, record_batches, cleaner_states, log_segments, retention_schedule
---            (read).
+-- Tables:    partition_states, topic_definitions, record_batches, cleaner_states, log_segments, retention_schedule,
+--            queue_holds (read).
 --
 -- Starting a query costs far more than checking a partition, so this function has no SET clause and PostgreSQL inlines
 -- it.
@@ -20,6 +20,7 @@ AS $$
                     OR l.last_offset >= u.measured_offset
                     OR (u.removed_offset < p.earliest_offset AND (l.base_offset > u.removed_offset OR l.record_count > 0))
                     OR (u.active_since IS NOT NULL AND u.last_appended_at > _now)
+                    OR EXISTS (SELECT FROM pgcursus_internal.queue_holds h WHERE h.log_id = _log_id AND h.partition = _partition)
                     OR (oldest.byte_count IS NOT NULL
                         AND (pgcursus_internal.exceeds_size_limit(u.closed_bytes + u.active_bytes, oldest.byte_count,
                                                          r.size_limit, r.size_is_floor)

@@ -10,6 +10,9 @@
 --
 -- It never passes the last stable offset, because ending a transaction relies on its records. A split segment's size is
 -- prorated by offsets, which is accurate enough for scheduling retention and compaction.
+--
+-- Unlike retention, it also deletes unsettled jobs, because administrators use it to erase data and to free space. It
+-- counts them in a warning and in the audit log.
 CREATE OR REPLACE FUNCTION pgcursus_internal.trim_partition(
   _log_id bigint, _partition int, _offset bigint, OUT earliest_offset bigint, OUT is_beyond boolean)
 LANGUAGE plpgsql VOLATILE
@@ -22,6 +25,7 @@ DECLARE
   _segment log_segments;
   _batch   record;
   _share   numeric;
+  _jobs    jsonb;
 BEGIN
   SELECT p.earliest_offset INTO earliest_offset
     FROM partition_states p
@@ -39,6 +43,7 @@ BEGIN
     RETURN;
   END IF;
 
+  _jobs := count_unsettled_jobs(_log_id, _partition, _to);
   _cleaner := (lock_cleaner_state(_log_id, _partition)).cleaner;
   SELECT b.base_offset, b.last_offset INTO _batch
     FROM record_batches b
@@ -91,9 +96,14 @@ BEGIN
     _cleaner.active_base := _to;
   END IF;
   earliest_offset := _to;
+  IF _jobs IS NOT NULL THEN
+    RAISE WARNING 'deleting the records of partition % of topic "%" before offset % removes unsettled jobs: %',
+      _partition, topic_of_log(_log_id), _to, _jobs;
+  END IF;
   PERFORM store_cleaner_state(advance_log_start(_cleaner, _to));
   PERFORM schedule_retention(_log_id, _partition);
-  PERFORM audit('delete_records', 'topic', t.name, jsonb_build_object('partition', _partition, 'before_offset', _to))
+  PERFORM audit('delete_records', 'topic', t.name,
+                jsonb_strip_nulls(jsonb_build_object('partition', _partition, 'before_offset', _to, 'unsettled_jobs', _jobs)))
      FROM topic_definitions t WHERE t.log_id = _log_id;
 END
 $$;

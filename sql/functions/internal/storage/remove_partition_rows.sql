@@ -4,8 +4,8 @@
 -- Returns:   rows deleted, up to about 500 per table; 0 when finished.
 -- Errors:    none.
 -- Tables:    producer_states, latest_keys, latest_producers, log_segments, cleaner_states, queue_positions,
---            queue_deliveries, nack_retries, stable_offset_floors, retention_schedule, log_epoch_ends, high_watermarks
---              (written).
+--            queue_deliveries, nack_retries, stable_offset_floors, retention_schedule, log_epoch_ends, high_watermarks,
+--            queue_holds, redriven_records, redrive_progress (written).
 CREATE OR REPLACE FUNCTION pgcursus_internal.remove_partition_rows(_log_id bigint, _partition int)
 RETURNS bigint
 LANGUAGE sql VOLATILE
@@ -85,6 +85,23 @@ AS $$
                                              ORDER BY s.group_id, s.first_offset
                                              LIMIT 500)
     RETURNING 1
+  ), holds AS (
+    DELETE FROM queue_holds h
+     WHERE h.log_id = _log_id AND h.partition = _partition
+    RETURNING 1
+  ), redriven AS (
+    DELETE FROM redriven_records r
+     WHERE r.log_id = _log_id AND r.partition = _partition
+       AND (r.group_id, r.record_offset) IN (SELECT s.group_id, s.record_offset
+                                               FROM redriven_records s
+                                              WHERE s.log_id = _log_id AND s.partition = _partition
+                                              ORDER BY s.group_id, s.record_offset
+                                              LIMIT 500)
+    RETURNING 1
+  ), redrives AS (
+    DELETE FROM redrive_progress p
+     WHERE p.log_id = _log_id AND _partition = 0
+    RETURNING 1
   ), nacks AS (
     DELETE FROM nack_retries n
      WHERE n.log_id = _log_id AND n.partition = _partition
@@ -99,4 +116,5 @@ AS $$
          + (SELECT count(*) FROM segments) + (SELECT count(*) FROM cleaner) + (SELECT count(*) FROM positions)
          + (SELECT count(*) FROM deliveries) + (SELECT count(*) FROM nacks) + (SELECT count(*) FROM floors)
          + (SELECT count(*) FROM schedule) + (SELECT count(*) FROM epoch_ends) + (SELECT count(*) FROM watermarks)
+         + (SELECT count(*) FROM holds) + (SELECT count(*) FROM redriven) + (SELECT count(*) FROM redrives)
 $$;

@@ -1,0 +1,44 @@
+-- insert_redriven_deliveries: makes redriven records available to a queue, at offsets where it has no job.
+--
+-- Tables:    queue_deliveries (written).
+--
+-- No row may start within the range of another, so rows that span one of the offsets are split first. The caller holds
+-- the partition's consumer_lock_key().
+CREATE OR REPLACE FUNCTION pgcursus_internal.insert_redriven_deliveries(
+  _group_id bigint, _log_id bigint, _partition int, _offsets int8multirange)
+RETURNS void
+LANGUAGE plpgsql VOLATILE
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+AS $$
+DECLARE
+  _first bigint;
+  _row   queue_deliveries;
+  _range int8range;
+BEGIN
+  LOOP  -- repeated, because a concurrent acknowledgement may replace a row by others
+    FOR _first IN
+      SELECT d.first_offset
+        FROM queue_deliveries d
+       WHERE d.log_id = _log_id AND d.partition = _partition AND d.group_id = _group_id
+         AND d.first_offset < upper(_offsets) AND int8range(d.first_offset, upper(d.offsets)) && _offsets
+         AND d.first_offset >= coalesce((SELECT max(f.first_offset)
+                                           FROM queue_deliveries f
+                                          WHERE f.log_id = _log_id AND f.partition = _partition
+                                            AND f.group_id = _group_id AND f.first_offset <= lower(_offsets)), 0)
+       ORDER BY d.first_offset
+    LOOP
+      DELETE FROM queue_deliveries d
+       WHERE d.log_id = _log_id AND d.partition = _partition AND d.group_id = _group_id AND d.first_offset = _first
+      RETURNING d.* INTO _row;
+      FOREACH _range IN ARRAY ARRAY(SELECT unnest(_row.offsets)) LOOP
+        _row.offsets := int8multirange(_range);
+        _row.first_offset := lower(_range);
+        INSERT INTO queue_deliveries VALUES (_row.*);
+      END LOOP;
+    END LOOP;
+    EXIT WHEN NOT FOUND;
+  END LOOP;
+  INSERT INTO queue_deliveries (log_id, partition, group_id, first_offset, delivery_count, offsets, is_redriven)
+  SELECT _log_id, _partition, _group_id, lower(u.r), 0, int8multirange(u.r), true FROM unnest(_offsets) AS u (r);
+END
+$$;

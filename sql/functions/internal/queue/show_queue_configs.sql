@@ -1,0 +1,15 @@
+-- show_queue_configs: returns the rows of the view queue_configs.
+--
+-- Tables:    group_definitions, queue_settings (read).
+CREATE OR REPLACE FUNCTION pgcursus_internal.show_queue_configs()
+RETURNS TABLE ("group" text, max_attempts int, lease interval, backoff interval, max_backoff interval, max_hold interval)
+LANGUAGE sql STABLE SECURITY DEFINER
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+AS $$
+  SELECT n.name, p.max_attempts, p.lease_ms * interval '1 millisecond', p.backoff_ms * interval '1 millisecond',
+         justify_hours(p.max_backoff_ms * interval '1 millisecond'), justify_hours(p.max_hold_ms * interval '1 millisecond')
+    FROM (SELECT g.name FROM group_definitions g WHERE g.registered AND g.selector = 'queue'
+           UNION
+          SELECT s.group_name FROM queue_settings s) n
+   CROSS JOIN LATERAL queue_policy(n.name) p
+$$;

@@ -1,0 +1,11 @@
+-- queue_configs: the retry policy of each work queue that exists or has been configured; see configure_queue().
+--
+-- Columns:
+--   group         queue name
+--   max_attempts  number of deliveries after which a job is dead-lettered
+--   lease         default lease
+--   backoff       delay after the first failure; NULL if not set: 1 second for retry(), none for share consumers
+--   max_backoff   cap on the delay
+--   max_hold      how long unsettled jobs hold back retention before they are dead-lettered
+CREATE OR REPLACE VIEW pgcursus.queue_configs AS
+SELECT c.* FROM pgcursus_internal.show_queue_configs() c;
