@@ -34,6 +34,9 @@ CALLS = {
     "acknowledge": ("consume", RECEIPT),
     "release": ("consume", RECEIPT),
     "reject": ("consume", RECEIPT),
+    "retry": ("consume", RECEIPT),
+    "redrive": ("consume", "'q', 'NAME'"),
+    "configure_queue": ("consume", "'new', topic => 'NAME'"),
     "extend": ("consume", f"'1 minute', {RECEIPT}"),
     "commit_offset": ("commit_offsets", "'new', 'NAME', 0, 1"),
     "publish": ("produce", "'NAME', 'k'::text, 'v'::text"),
@@ -99,7 +102,7 @@ def attempt(connection, call, name="open", role="tester", is_member=True, requir
         groups = ", ".join(owner.removesuffix("owner") + kind for kind in ("reader", "writer"))
         connection.execute(f"CREATE ROLE {role}" + (f" IN ROLE {groups}" if is_member else ""))
         connection.execute(f"ALTER TABLE public.source OWNER TO {role}")
-        if RECEIPT in call:
+        if RECEIPT in call or call.startswith("redrive"):
             connection.execute(f"SELECT set_config('test.receipt', receipt, true) FROM pgcursus.take('q', '{name}')")
         if "test.upload" in call:
             connection.execute(f"SELECT set_config('test.upload', {UPLOAD}::text, true)")

@@ -3,6 +3,7 @@ BEGIN;
 \ir ../helpers.sql
 \ir ../retention_helpers.sql
 SELECT no_plan();
+SET client_min_messages = error;
 
 UPDATE storage_tables SET opened_at = clock_timestamp() WHERE state = 'newest';
 SELECT pg_temp.make('t'), (SELECT count(*) FROM pg_temp.create_topic('e', 1, _event_sourcing => true)) \g /dev/null
@@ -12,6 +13,8 @@ SELECT release(t.receipt) FROM take('released', 't') t \g /dev/null
 SELECT t.receipt FROM take('rejected', 't') t \gset
 SELECT pg_temp.alter(t, '{"retention_ms": 60000}') FROM unnest('{t,e}'::text[]) t \g /dev/null
 SELECT pg_temp.let_pass('2 minutes'), pg_temp.retain(), publish_now('t', 'k', 'kept') \g /dev/null
+-- Only DeleteRecords removes the queues' unsettled jobs.
+SELECT trim_partition(t.log_id, 0, 3), pg_temp.retain() FROM topic_definition('t') t \g /dev/null
 SELECT is((SELECT count(*) FROM record_batches b WHERE b.payloads = '{expired}'), 4::bigint, 'the_rows_are_still_stored');
 
 SELECT is((SELECT array_agg(r."offset") FROM records r), '{3}', 'the_view_records_omits_expired_records');
