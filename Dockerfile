@@ -22,6 +22,7 @@ RUN apt-get update && apt-get install -y --no-install-recommends \
     && rm -rf /var/lib/apt/lists/* \
     && useradd --system --no-create-home --shell /usr/sbin/nologin pgcursus
 COPY --from=build /src/build/pgcursusd /src/build/pgcursus /usr/local/bin/
+COPY --from=build /src/build/pgcursus.sql /usr/local/share/pgcursus/
 USER pgcursus
 ENV PGCURSUS_LISTEN=*:9000 PGCURSUS_HTTP=*:9080
 EXPOSE 9000 9080

@@ -94,7 +94,7 @@ UNIT_PROGRAMS   := $(patsubst tests/unit/%.c,$(BUILD)/tests/%,$(UNIT_SOURCES))
 $(BUILD)/tests/library/test_memory: private OWN_LDFLAGS += -Wl,--wrap=malloc,--wrap=calloc,--wrap=realloc
 
 .PHONY: build
-build: $(BUILD)/pgcursusd $(BUILD)/pgcursus $(BUILD)/libpgcursus.a ## the broker, the CLI and the client library
+build: $(BUILD)/pgcursusd $(BUILD)/pgcursus $(BUILD)/libpgcursus.a $(BUILD)/pgcursus.sql ## the broker, the CLI, the client library and the schema
 
 define compile
 	$(call say,CC,$<)mkdir -p $(@D)
@@ -111,7 +111,16 @@ $(BUILD)/obj/library/%.o: %.c
 # The programs that print their version.
 $(call object,broker/main.c client/cli/main.c bench/load/main.c): OWN_CFLAGS += -DPGCURSUS_VERSION='"$(VERSION)"'
 
-$(BUILD)/gen/sql_files.c: tools/embed-sql tools/embed-files tools/sql-comments $(SQL_FILES) $(shell find sql -type d)
+SCHEMA_SOURCES := tools/schema-script tools/sql-comments broker/db/session_settings.h $(SQL_FILES) $(shell find sql -type d)
+
+.PHONY: schema
+schema: $(BUILD)/pgcursus.sql ## the schema as one SQL file, build/pgcursus.sql; needs no compiler
+
+$(BUILD)/pgcursus.sql: $(SCHEMA_SOURCES)
+	$(call say,SQL,$@)mkdir -p $(@D)
+	$(Q)tools/schema-script sql > $@.tmp && mv $@.tmp $@
+
+$(BUILD)/gen/sql_files.c: tools/embed-sql tools/embed-files $(SCHEMA_SOURCES)
 	$(call say,SQL,$@)mkdir -p $(@D)
 	$(Q)tools/embed-sql sql > $@.tmp && mv $@.tmp $@
 
@@ -327,10 +336,11 @@ $(MANUAL): tools/manual-page client/lib/pgcursus.h $(BUILD)/pgcursusd $(BUILD)/p
 installable: build $(BUILD)/$(SHARED_LIBRARY) $(MANUAL)
 
 .PHONY: install
-install: installable ## programs, library, manual and completion, below PREFIX (/usr/local) in DESTDIR
+install: installable ## programs, library, schema, manual and completion, below PREFIX (/usr/local) in DESTDIR
 	$(Q)install -D -m 755 -t $(DESTDIR)$(BINDIR) $(BUILD)/pgcursusd $(BUILD)/pgcursus
 	$(Q)install -D -m 644 -t $(DESTDIR)$(INCLUDEDIR) client/lib/pgcursus.h
 	$(Q)install -D -m 644 -t $(DESTDIR)$(LIBDIR) $(BUILD)/libpgcursus.a $(BUILD)/$(SHARED_LIBRARY)
+	$(Q)install -D -m 644 -t $(DESTDIR)$(DATADIR)/pgcursus $(BUILD)/pgcursus.sql
 	$(Q)ln -sf $(SHARED_LIBRARY) $(DESTDIR)$(LIBDIR)/libpgcursus.so
 	$(Q)sed 's|@INCLUDEDIR@|$(INCLUDEDIR)|; s|@LIBDIR@|$(LIBDIR)|; s|@LIBS@|$(CLIENT_LIBS)|; s|@VERSION@|$(VERSION)|' \
 	  client/lib/libpgcursus.pc.in | install -D -m 644 /dev/stdin $(DESTDIR)$(LIBDIR)/pkgconfig/libpgcursus.pc
@@ -344,7 +354,7 @@ uninstall: ## remove the files of `make install`
 	$(Q)rm -f $(addprefix $(DESTDIR)$(BINDIR)/,pgcursusd pgcursus) $(DESTDIR)$(INCLUDEDIR)/pgcursus.h \
 	  $(addprefix $(DESTDIR)$(LIBDIR)/,libpgcursus.a libpgcursus.so $(SHARED_LIBRARY) pkgconfig/libpgcursus.pc) \
 	  $(foreach page,$(MANUAL),$(DESTDIR)$(MANDIR)/man$(subst .,,$(suffix $(page)))/$(notdir $(page))) \
-	  $(addprefix $(DESTDIR)$(DATADIR)/,$(COMPLETION))
+	  $(addprefix $(DESTDIR)$(DATADIR)/,$(COMPLETION) pgcursus/pgcursus.sql)
 
 .PHONY: clean
 clean: ## remove what was built (never .run/)

@@ -12,8 +12,8 @@
 #include "base/service.h"
 #include "broker.h"
 #include "config/config.h"
+#include "db/embedded_sql.h"
 #include "db/migrate.h"
-#include "db/schema_script.h"
 #include "security.h"
 #include "status.h"
 
@@ -99,7 +99,7 @@ static int migrate(struct config *config) {
 }
 
 static int print_schema(struct config *config) {
-  schema_script_print(stdout);
+  fputs(embedded_script.text, stdout);
   config_free(config);
   if (fflush(stdout) == 0 && !ferror(stdout)) return EXIT_SUCCESS;
   perror("pgcursusd: writing the SQL");

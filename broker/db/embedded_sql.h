@@ -21,4 +21,7 @@ extern const size_t embedded_view_count;
 
 extern const struct embedded_file embedded_grants;
 
+/* All of the above as one script, for `pgcursusd migrate --print`; see tools/schema-script. */
+extern const struct embedded_file embedded_script;
+
 #endif

@@ -5,7 +5,7 @@
 #define PGCURSUS_DB_SESSION_SETTINGS_H
 
 /* The settings that change the meaning of SQL text or of values converted to text, as
- * X(name, value). The script of `migrate --print` sets these too. */
+ * X(name, value). tools/schema-script reads these lines. */
 #define SESSION_SYNTAX_SETTINGS(X)       \
   X("search_path", "pg_catalog")         \
   X("client_encoding", "UTF8")           \

@@ -27,5 +27,6 @@ def test_uninstall_removes_every_installed_file(tmp_path):
     assert {"usr/local/bin/pgcursusd", "usr/local/include/pgcursus.h", "usr/local/share/man/man1/pgcursus.1"} <= files(
         tmp_path
     )
+    assert "usr/local/share/pgcursus/pgcursus.sql" in files(tmp_path)
     make("uninstall", DESTDIR=tmp_path)
     assert files(tmp_path) == set()
