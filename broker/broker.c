@@ -33,6 +33,7 @@
 #include "db/database.h"
 #include "db/health.h"
 #include "db/listen.h"
+#include "db/pool.h"
 #include "db/primary.h"
 #include "descriptors.h"
 #include "endpoints.h"
@@ -55,10 +56,6 @@
 #include "topic/topics.h"
 
 #define CONNECT_THREADS_MAX 32u
-/* PostgreSQL connections that no setting controls: one each for LISTEN, NOTIFY, broker
- * registration, housekeeping, the outbox, high watermarks and the probe for a new primary, three
- * for groups and two for key-value buckets. */
-#define FIXED_CONNECTIONS 12u
 /* Logins and schemas have their own thread pools, so that a flood of either delays nothing else. */
 #define LOGIN_THREADS 1u
 #define SCHEMA_THREADS 1u
@@ -198,6 +195,7 @@ static const struct notification_handler notification_handlers[] = {
 
 static void on_notify(void *owner, const char *kind, const char *payload) {
   struct broker_process *broker = owner;
+  broker->health.is_idle = false;
   if (strcmp(kind, NOTIFY_APPEND) == 0) notifier_receive(broker->parts.notifier, payload);
   if (strcmp(kind, NOTIFY_CONTROL) != 0) return;
   notification_dispatch(notification_handlers, broker, payload);
@@ -250,18 +248,11 @@ static bool may_read(void *owner, const struct identity *identity, const struct 
 
 /* ------------------------------------------------------------------ opening */
 
-/* The total number of PostgreSQL connections. */
-static unsigned count_connections(const struct config *config) {
-  return 2 * config->append_connections + config->append_lock_wait_connections +
-         config->read_connections + config->control_connections + config->transaction_connections +
-         config->stream_connections + FIXED_CONNECTIONS;
-}
-
 /* Reserves descriptors for HTTP and PostgreSQL, and returns the limit for clients. */
 static unsigned share_descriptors(struct broker_process *broker) {
   const struct config *config = broker->parts.config;
   unsigned reserved =
-      count_connections(config) + status_count_descriptors(config) + OTHER_DESCRIPTORS;
+      config->max_database_connections + status_count_descriptors(config) + OTHER_DESCRIPTORS;
   unsigned max = config->max_client_connections;
   descriptors_raise_limit();
   unsigned limit = descriptors_for_clients(reserved, max);
@@ -344,7 +335,7 @@ static void open_broker_registry(struct broker_process *broker) {
       .database = &broker->database,
       .broker_id = broker->parts.broker_id,
       .endpoints = broker->parts.endpoints,
-      .sessions = count_connections(broker->parts.config),
+      .sessions = broker->parts.config->max_database_connections,
   };
   broker->parts.broker_registry = broker_registry_open(&options);
 }
@@ -443,10 +434,10 @@ static bool open_workers(struct broker_process *broker) {
   struct database *database = &broker->database;
   unsigned busy = 2 * config->append_connections + config->append_lock_wait_connections +
                   config->read_connections + config->control_connections;
-  unsigned sessions = count_connections(config);
+  unsigned sessions = config->max_database_connections;
   database->connect_workers = worker_pool_start(
       broker->parts.loop, sessions < CONNECT_THREADS_MAX ? sessions : CONNECT_THREADS_MAX);
-  database->bulk_workers = worker_pool_start(broker->parts.loop, busy);
+  database->bulk_workers = worker_pool_start(broker->parts.loop, busy < sessions ? busy : sessions);
   broker->parts.workers = worker_pool_start(broker->parts.loop, config->worker_threads);
   broker->login_workers = worker_pool_start(broker->parts.loop, LOGIN_THREADS);
   broker->parts.schema_workers = worker_pool_start(broker->parts.loop, SCHEMA_THREADS);
@@ -526,6 +517,8 @@ struct broker_process *broker_open(struct ev_loop *loop, struct config *config) 
   broker->parts.broker_id = status_choose_id(broker->status);
   snprintf(broker->application_name, sizeof broker->application_name, "pgcursus %s",
            broker->parts.broker_id);
+  broker->database.pool = db_pool_open(&broker->database, config->max_database_connections,
+                                       config->database_idle_timeout_ms);
   open_control(broker);
   open_broker_registry(broker);
   open_log(broker);
@@ -595,6 +588,7 @@ void broker_drain(struct broker_process *broker) {
  * callers left when it closes. */
 void broker_close(struct broker_process *broker) {
   broker->health.stopping = true;
+  if (broker->database.pool) db_pool_stop(broker->database.pool);
   ev_timer_stop(broker->parts.loop, &broker->timer);
   ev_timer_stop(broker->parts.loop, &broker->drain_timer);
   if (broker->listener) listener_close(broker->listener);
@@ -630,6 +624,7 @@ void broker_close(struct broker_process *broker) {
   bucket_watch_close(broker->parts.bucket_watch);
   stats_close(broker->parts.stats);
   status_close(broker->status);
+  if (broker->database.pool) db_pool_close(broker->database.pool);
   primary_free(broker->database.primary);
   oauth_close(broker->parts.oauth);
   users_close(broker->parts.users);

@@ -253,7 +253,8 @@ void status_report_wait(struct status *status) {
   report_event(
       REPORT_WARN,
       "still starting: some PostgreSQL connections timed out or were rejected; a connection pooler "
-      "must allow all of them (PgBouncer: default_pool_size)",
+      "must allow at least 4, and should allow max_database_connections (PgBouncer: "
+      "default_pool_size)",
       "ready", sessions, "reason", db_health_text(health), NULL);
 }
 

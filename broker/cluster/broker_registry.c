@@ -1,6 +1,6 @@
-/* Owns the connection that holds the registration lock, and also uses it to terminate the backends
- * of frozen brokers. The cached broker list may be stale, so correctness must never depend on
- * it. */
+/* Owns the connection that holds the registration lock (its session also serves db/listen.c), and
+ * also uses it to terminate the backends of frozen brokers. The cached broker list may be stale, so
+ * correctness must never depend on it. */
 #include "cluster/broker_registry.h"
 
 #include <ev.h>
@@ -15,13 +15,17 @@
 #include "base/report.h"
 #include "db/control.h"
 #include "db/database.h"
+#include "db/health.h"
 #include "net/endpoint.h"
 
 #define REFRESH_SECONDS 2.0
+#define IDLE_REFRESH_TICKS 4u /* an idle broker uses only every fourth tick */
 #define RESPONSE_TIMEOUT_MS 5000
 #define TRUST_US 10000000 /* an older list is treated as unknown */
-/* Warn when the brokers need this percentage of PostgreSQL's connections. */
+/* Warn when this percentage of PostgreSQL's connections is in use or permitted to the brokers, and
+ * again once it has been below the second. */
 #define WARN_CONNECTIONS_PERCENT 80
+#define REARM_CONNECTIONS_PERCENT 70
 
 /* The idle timeout deregisters a frozen or partitioned broker. Brokers register again after a
  * failover, so registration does not wait for a standby. */
@@ -30,7 +34,7 @@ static const char *const setup[] = {"SET statement_timeout = '5s'", "SET lock_ti
                                     "SET synchronous_commit = local", NULL};
 
 /* The columns that STATEMENT_LIST has after those of registration_list_read(). */
-enum { CONNECTIONS_COLUMN = 5, NUMBER_COLUMN, CLUSTER_COLUMN, LISTENER_COLUMN };
+enum { CONNECTIONS_COLUMN = 5, NUMBER_COLUMN, CLUSTER_COLUMN, LISTENER_COLUMN, IN_USE_COLUMN };
 
 CONTROL_STATEMENT(
     broker_registry_query,
@@ -51,6 +55,7 @@ static const struct db_statement statements[] = {
                         " - current_setting('superuser_reserved_connections')::int"
                         ", pgcursus_internal.broker_number(l.value, l.key, listeners)"
                         ", pgcursus_internal.cluster_id(), l.key"
+                        ", (SELECT sum(numbackends)::int FROM pg_stat_database WHERE datid <> 0)"
                         " FROM pgcursus_internal.registered_brokers(), jsonb_each_text(listeners) l"
                         " ORDER BY broker_id COLLATE \"C\", l.value <> address, l.key",
                         {0}},
@@ -80,6 +85,7 @@ struct broker_registry {
   bool has_failed;   /* a statement failed, for example on a full disk */
   bool is_duplicate; /* a duplicate broker id has been logged */
   ev_timer timer;
+  unsigned ticks;
   /* One entry per broker and listener, ordered by broker, with its first listener first. */
   struct registration_list list;
   struct arena arena; /* of the list */
@@ -87,6 +93,7 @@ struct broker_registry {
   int32_t *own_numbers; /* by position in options.endpoints */
   struct cluster_identity cluster;
   unsigned warned_count; /* the highest broker count warned about */
+  bool has_warned_of_use;
 };
 
 /* ------------------------------------------------------------------ the list */
@@ -175,8 +182,23 @@ bool broker_registry_has_others(const struct broker_registry *registry) {
   return false;
 }
 
-/* Exhausting max_connections would also lock out the operator's psql. */
-static void warn_of_connection_usage(struct broker_registry *registry, int connections) {
+/* Exhausting max_connections would also lock out the operator's psql. This counts every client,
+ * including applications and brokers that are not registered. */
+static void warn_of_connection_use(struct broker_registry *registry, int in_use, int connections) {
+  if (in_use * 100 < connections * REARM_CONNECTIONS_PERCENT) registry->has_warned_of_use = false;
+  if (registry->has_warned_of_use || in_use * 100 < connections * WARN_CONNECTIONS_PERCENT) return;
+  registry->has_warned_of_use = true;
+  char counts[2][16];
+  snprintf(counts[0], sizeof counts[0], "%d", in_use);
+  snprintf(counts[1], sizeof counts[1], "%d", connections);
+  report_event(REPORT_WARN,
+               "most of PostgreSQL's connections are in use, so further clients may be rejected; "
+               "raise max_connections, or lower max_database_connections",
+               "in_use", counts[0], "connections", counts[1], NULL);
+}
+
+/* Assumes that all brokers have this broker's limit. */
+static void warn_of_connection_limits(struct broker_registry *registry, int connections) {
   unsigned alive = 0;
   for (size_t i = 0; i < registry->list.count; i++) {
     alive += registry->list.entries[i].is_alive && entry_matches(&registry->list, i, NULL);
@@ -191,8 +213,8 @@ static void warn_of_connection_usage(struct broker_registry *registry, int conne
   snprintf(counts[1], sizeof counts[1], "%u", needed);
   snprintf(counts[2], sizeof counts[2], "%d", connections);
   report_event(REPORT_WARN,
-               "the brokers use most of PostgreSQL's connections, so other clients may be "
-               "rejected; raise max_connections, or lower append_connections and read_connections",
+               "under load the brokers may take most of PostgreSQL's connections; "
+               "raise max_connections, or lower max_database_connections",
                "brokers", counts[0], "sessions", counts[1], "connections", counts[2], NULL);
 }
 
@@ -222,8 +244,11 @@ static void take_list(struct broker_registry *registry, const PGresult *rows) {
   }
   registry->list = list;
   registry->read_at_us = clock_monotonic_us();
-  if (registry->list.count)
-    warn_of_connection_usage(registry, db_get_int4(rows, 0, CONNECTIONS_COLUMN));
+  if (registry->list.count) {
+    int connections = db_get_int4(rows, 0, CONNECTIONS_COLUMN);
+    warn_of_connection_limits(registry, connections);
+    warn_of_connection_use(registry, db_get_int4(rows, 0, IN_USE_COLUMN), connections);
+  }
   /* This broker's registration may have been removed while it appeared to be dead. */
   const struct broker_registration *own = placement_find(
       registry->list.entries, registry->list.count, slice_text(registry->options.broker_id));
@@ -308,6 +333,8 @@ static void broker_registry_on_tick(struct ev_loop *loop, ev_timer *timer, int e
   struct broker_registry *registry = timer->data;
   (void)loop;
   (void)events;
+  bool is_idle = registry->is_registered && db_health_is_idle(registry->options.database->health);
+  if (++registry->ticks % IDLE_REFRESH_TICKS != 0 && is_idle) return;
   if (db_connection_in_flight(registry->connection) == 0)
     registry->sent_statement = STATEMENT_LIST; /* allows a failed registration to be retried */
   registry->is_dirty = true;
@@ -346,6 +373,7 @@ struct broker_registry *broker_registry_open(const struct broker_registry_option
   registry->batch.on_done = broker_registry_on_done;
   const struct db_connection_options connection_options = {
       .database = options->database,
+      .workload = DB_WORKLOAD_PRESENCE,
       .setup = setup,
       .statements = statements,
       .statement_count = sizeof statements / sizeof *statements,

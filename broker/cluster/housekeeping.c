@@ -11,6 +11,7 @@
 #include "base/report.h"
 #include "db/connection.h"
 #include "db/database.h"
+#include "db/health.h"
 #include "db/values.h"
 
 /* The advisory lock in the two-integer key space; docs/internals/locking.md lists the keys. */
@@ -18,6 +19,8 @@
 
 #define LOCK_INTERVAL_US 1000000 /* bounds the failover time */
 #define PING_INTERVAL_US 3000000 /* well below idle_session_timeout */
+#define IDLE_LOCK_INTERVAL_US 3000000
+#define IDLE_LATE_FACTOR 12 /* multiplies the interval of a task that may be late */
 #define RESPONSE_TIMEOUT_MS 15000
 #define PAUSE_FACTOR 3 /* steps take at most a quarter of the time */
 #define PAUSE_MIN_US 5000
@@ -35,7 +38,7 @@ enum { STATEMENT_LOCK, STATEMENT_PING, STATEMENT_SERIALIZABLE, STATEMENT_TASKS }
 
 static const struct db_statement fixed_statements[STATEMENT_TASKS] = {
     {"housekeeping_lock", LOCK_SQL, {0}},
-    {"housekeeping_ping", "SELECT 1", {0}},
+    {"housekeeping_ping", "SELECT pgcursus_internal.dormant_housekeeping_tasks()", {0}},
     /* Applies only to the current transaction. */
     {"housekeeping_serializable", "SET transaction_isolation = 'serializable'", {0}},
 };
@@ -43,6 +46,8 @@ static const struct db_statement fixed_statements[STATEMENT_TASKS] = {
 struct task_state {
   const struct housekeeping_task *task;
   int64_t due_us;
+  int64_t idle_due_us; /* applies instead while the broker is idle */
+  bool is_dormant;     /* according to the last ping */
   struct metric_series *steps, *rows, *errors, *seconds;
   struct metric_series *records, *bytes; /* NULL unless `counts_removed` */
 };
@@ -61,6 +66,7 @@ struct housekeeping {
   bool was_reported_lost;
   bool closing;
   int64_t sent_us; /* time of the last statement */
+  int64_t pinged_us;
   int64_t pause_until_us;
   ev_timer timer;
   struct db_call calls[2];
@@ -149,13 +155,25 @@ static void wait_until(struct housekeeping *housekeeping, int64_t when_us, int64
   ev_timer_start(housekeeping->options.database->loop, &housekeeping->timer);
 }
 
+static int64_t due_us(const struct housekeeping *housekeeping, const struct task_state *state) {
+  if (!db_health_is_idle(housekeeping->options.database->health)) return state->due_us;
+  return state->is_dormant ? INT64_MAX : state->idle_due_us;
+}
+
 static struct task_state *most_overdue(struct housekeeping *housekeeping) {
   struct task_state *first = NULL;
   for (unsigned i = 0; i < housekeeping->options.task_count; i++) {
     struct task_state *state = &housekeeping->tasks[i];
-    if (first == NULL || state->due_us < first->due_us) first = state;
+    if (first == NULL || due_us(housekeeping, state) < due_us(housekeeping, first)) first = state;
   }
   return first;
+}
+
+static void send_ping(struct housekeeping *housekeeping, int64_t now_us) {
+  housekeeping->pinged_us = now_us;
+  for (unsigned i = 0; i < housekeeping->options.task_count; i++)
+    housekeeping->tasks[i].is_dormant = false;
+  housekeeping_send_statement(housekeeping, PINGING, STATEMENT_PING);
 }
 
 /* Derives the next action from the state alone, so it is safe to call at any time. */
@@ -165,22 +183,28 @@ static void housekeeping_proceed(struct housekeeping *housekeeping) {
     return;
   }
   int64_t now = clock_monotonic_us();
+  const struct db_health *health = housekeeping->options.database->health;
   if (!housekeeping->holds_lock) {
-    if (now >= housekeeping->sent_us + LOCK_INTERVAL_US) {
+    int64_t lock_us = housekeeping->sent_us +
+                      (db_health_is_idle(health) ? IDLE_LOCK_INTERVAL_US : LOCK_INTERVAL_US);
+    if (now >= lock_us) {
       housekeeping_send_statement(housekeeping, LOCKING, STATEMENT_LOCK);
     } else {
-      wait_until(housekeeping, housekeeping->sent_us + LOCK_INTERVAL_US, now);
+      wait_until(housekeeping, lock_us, now);
     }
     return;
   }
   struct task_state *state = most_overdue(housekeeping);
-  int64_t ping_us = housekeeping->sent_us + PING_INTERVAL_US;
-  int64_t step_us = state ? state->due_us : INT64_MAX;
+  /* While the broker is idle, the ping also refreshes the dormant tasks, so steps do not replace
+   * it. */
+  int64_t ping_us = PING_INTERVAL_US +
+                    (db_health_is_idle(health) ? housekeeping->pinged_us : housekeeping->sent_us);
+  int64_t step_us = state ? due_us(housekeeping, state) : INT64_MAX;
   if (step_us < housekeeping->pause_until_us) step_us = housekeeping->pause_until_us;
   if (step_us <= now) {
     start_step(housekeeping, state);
   } else if (ping_us <= now) {
-    housekeeping_send_statement(housekeeping, PINGING, STATEMENT_PING);
+    send_ping(housekeeping, now);
   } else {
     wait_until(housekeeping, step_us < ping_us ? step_us : ping_us, now);
   }
@@ -198,15 +222,25 @@ static void become_leader(struct housekeeping *housekeeping) {
   int64_t now = clock_monotonic_us();
   housekeeping->pause_until_us = now;
   for (unsigned i = 0; i < housekeeping->options.task_count; i++)
-    housekeeping->tasks[i].due_us = now;
+    housekeeping->tasks[i].due_us = housekeeping->tasks[i].idle_due_us = now;
   report_event(REPORT_INFO, "this broker is now the housekeeping leader", NULL);
 }
 
 /* ------------------------------------------------------------------ results */
 
+static void note_dormant_tasks(struct housekeeping *housekeeping, const PGresult *names) {
+  for (int row = 0; row < PQntuples(names); row++) {
+    for (unsigned i = 0; i < housekeeping->options.task_count; i++) {
+      struct task_state *state = &housekeeping->tasks[i];
+      if (strcmp(state->task->name, PQgetvalue(names, row, 0)) == 0) state->is_dormant = true;
+    }
+  }
+}
+
 static void housekeeping_on_result(struct db_batch *batch, unsigned call, const PGresult *result) {
   struct housekeeping *housekeeping = (struct housekeeping *)batch;
   (void)call;
+  if (housekeeping->activity == PINGING) note_dormant_tasks(housekeeping, result);
   if (PQntuples(result) != 1) return;
   if (housekeeping->activity == LOCKING) {
     housekeeping->got_lock = db_get_bool(result, 0, 0);
@@ -261,6 +295,10 @@ static void finish_step(struct housekeeping *housekeeping, enum db_outcome outco
      * first. */
     state->due_us = now + (housekeeping->is_more ? pause_us : interval_us(housekeeping, state));
   }
+  bool is_late = state->task->may_be_late && outcome == DB_COMMITTED && !housekeeping->is_more &&
+                 housekeeping->rows_done == 0;
+  state->idle_due_us =
+      is_late ? now + IDLE_LATE_FACTOR * interval_us(housekeeping, state) : state->due_us;
   PQclear(housekeeping->rows);
   housekeeping->rows = NULL;
   housekeeping->pause_until_us = now + pause_us;
@@ -294,7 +332,7 @@ static void housekeeping_on_state(struct db_connection *connection, void *owner,
   housekeeping->got_lock = false;
   metric_set(housekeeping->active, 0);
   if (!ready) return;
-  housekeeping->sent_us = clock_monotonic_us() - LOCK_INTERVAL_US;
+  housekeeping->sent_us = clock_monotonic_us() - IDLE_LOCK_INTERVAL_US;
   housekeeping_proceed(housekeeping);
 }
 
@@ -362,6 +400,7 @@ struct housekeeping *housekeeping_open(const struct housekeeping_options *option
   housekeeping->timer.data = housekeeping;
   const struct db_connection_options connection_options = {
       .database = options->database,
+      .workload = DB_WORKLOAD_DEDICATED,
       .setup = setup,
       .statements = housekeeping->statements,
       .statement_count = STATEMENT_TASKS + options->task_count,

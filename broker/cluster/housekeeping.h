@@ -17,6 +17,10 @@
  * The row gives the task's name (a metric label), the statement, the setting that holds its
  * interval in milliseconds, and the settings passed as $1, $2, ...
  *
+ * An idle broker (db/health.h) tries the lock every three seconds, and skips the tasks that
+ * dormant_housekeeping_tasks() lists. A new task with a short interval belongs there, or sets
+ * `may_be_late`.
+ *
  * A task runs when the broker becomes leader, and then one interval after it last ran out of work.
  * Each step is followed by a pause of several times its duration, which bounds the load on
  * PostgreSQL. Metrics by task: pgcursus_housekeeping_{steps,rows,errors}_total, for some tasks
@@ -48,8 +52,9 @@ struct housekeeping_task {
   const char *statement;
   struct housekeeping_setting interval; /* an int64_t, milliseconds */
   struct housekeeping_setting parameters[HOUSEKEEPING_MAX_PARAMETERS]; /* $1, $2, ... */
-  bool is_serializable;                       /* concurrent functions rely on SERIALIZABLE */
-  bool counts_removed;                        /* the statement has all four columns */
+  bool is_serializable; /* concurrent functions rely on SERIALIZABLE */
+  bool may_be_late;     /* only frees space, so an idle broker runs it less often */
+  bool counts_removed;  /* the statement has all four columns */
   void (*on_committed)(const PGresult *rows); /* gets the result of each step; may be NULL */
 };
 

@@ -205,6 +205,8 @@ struct config {
   unsigned worker_threads;
 
   /* Database */
+  unsigned max_database_connections;
+  int64_t database_idle_timeout_ms;
   unsigned append_connections;
   unsigned append_lock_wait_connections;
   size_t append_batch_max_bytes;

@@ -201,22 +201,32 @@ const struct config_setting config_settings[] = {
            "Number of threads that compress and decompress large batches."),
 
     NUMBER(
-        "Database connections", append_connections, "4", 1, 64,
-        "Number of connections that append records. The same number is opened again for acks=all."),
+        "Database connections", max_database_connections, "20", 8, 1000,
+        "Maximum number of PostgreSQL connections of this broker, for all purposes. They open on "
+        "demand. The other *_connections settings limit one kind of work within this total."),
+    NUMBER(NULL, database_idle_timeout_ms, "20000", 100, MAX_MS,
+           "Period after which PostgreSQL connections that were hardly used are closed, down to "
+           "four, and a broker without requests makes its periodic checks less often."),
+    NUMBER(NULL, append_connections, "4", 1, 64,
+           "Maximum number of connections that append with acks=all, and likewise of those that "
+           "append with acks=0 or 1."),
     NUMBER(NULL, append_lock_wait_connections, "4", 2, 64,
-           "Number of connections for appends to partitions that another transaction has locked."),
+           "Maximum number of connections for appends to partitions that another transaction has "
+           "locked."),
     NUMBER(NULL, append_batch_max_bytes, "4194304", 1, GIB,
            "Maximum size of an append batch (the produce requests that commit together)."),
     NUMBER(NULL, append_batch_max_requests, "512", 1, 65536,
            "Maximum number of produce requests in an append batch."),
     NUMBER(NULL, append_lock_timeout_ms, "2000", 1, INT_MAX,
            "Maximum time that a transaction commit or abort waits for a lock."),
-    NUMBER(NULL, read_connections, "2", 1, 64, "Number of connections that fetch records."),
+    NUMBER(NULL, read_connections, "2", 1, 64, "Maximum number of connections that fetch records."),
     NUMBER(NULL, transaction_connections, "4", 1, 64,
-           "Number of connections that begin and end transactions and delete or truncate topics."),
-    NUMBER(NULL, stream_connections, "2", 1, 64, "Number of connections that read event streams."),
+           "Maximum number of connections that begin and end transactions and delete or truncate "
+           "topics."),
+    NUMBER(NULL, stream_connections, "2", 1, 64,
+           "Maximum number of connections that read event streams."),
     NUMBER(NULL, control_connections, "2", 1, 64,
-           "Number of connections for all other requests (the control plane)."),
+           "Maximum number of connections for all other requests (the control plane)."),
     NUMBER(NULL, database_connect_timeout_ms, "5000", 1, INT_MAX,
            "Timeout of one connection attempt. All hosts in the DSN are tried in parallel."),
     NUMBER(NULL, database_retry_max_ms, "500", 1, INT_MAX,

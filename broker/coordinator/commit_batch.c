@@ -255,6 +255,7 @@ struct offset_commits *offset_commits_open(const struct database *database) {
       &(struct db_queue_options){.database = database,
                                  .statements = statements,
                                  .statement_count = sizeof statements / sizeof *statements,
+                                 .workload = DB_WORKLOAD_DURABLE,
                                  .connections = 1,
                                  .depth = 1,
                                  .send = offset_commits_send_batch,

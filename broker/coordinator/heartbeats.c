@@ -171,8 +171,15 @@ static void collect_heartbeats(struct heartbeats *heartbeats) {
   }
 }
 
+static bool has_heartbeats(const struct heartbeats *heartbeats) {
+  const struct member *member = heartbeats->members;
+  while (member && !member->has_heartbeat) member = member->hh.next;
+  return member != NULL;
+}
+
 static void write_heartbeats(struct heartbeats *heartbeats) {
-  if (!db_connection_is_free(heartbeats->connection)) return;
+  if (db_connection_in_flight(heartbeats->connection) > 0) return;
+  if (has_heartbeats(heartbeats) && !db_connection_acquire(heartbeats->connection)) return;
   collect_heartbeats(heartbeats);
   if (heartbeats->in_flight_count == 0) return;
   heartbeats->parameters[0] = db_array_parameter(&heartbeats->group_ids);
@@ -224,7 +231,7 @@ static void heartbeats_on_state(struct db_connection *connection, void *owner, b
   struct heartbeats *heartbeats = owner;
   (void)connection;
   (void)reason;
-  if (ready) write_heartbeats(heartbeats); /* flush the backlog after reconnecting */
+  if (ready) write_heartbeats(heartbeats);
 }
 
 /* ------------------------------------------------------------------ lifecycle */
@@ -246,7 +253,6 @@ struct heartbeats *heartbeats_open(const struct heartbeats_options *options) {
       &(struct db_connection_options){.database = options->database,
                                       .statements = statements,
                                       .statement_count = sizeof statements / sizeof *statements,
-                                      .is_needed = true,
                                       .on_state = heartbeats_on_state,
                                       .owner = heartbeats});
   ev_timer_init(&heartbeats->timer, heartbeats_on_timer, WRITE_SECONDS, WRITE_SECONDS);

@@ -65,21 +65,28 @@ static int query_backend_pid(PGconn *pg, const struct db_wait_limit *wait_limit)
   return pid;
 }
 
-/* Each statement begins with a comment by which other brokers recognize the session in
- * pg_stat_activity (sql/functions/internal/cluster/broker_sessions.sql). */
-static bool prepare_all(const struct db_connect *connect, PGconn *pg,
+char *db_tag_statement(const struct db_connect *connect, const char *sql) {
+  return memory_format("/* broker %016" PRIx64 " pid %d */ %s", connect->database->incarnation,
+                       connect->process, sql);
+}
+
+bool db_send_prepare(const struct db_connect *connect, PGconn *pg,
+                     const struct db_statement *statement) {
+  int parameters = 0;
+  while (statement->types[parameters]) parameters++;
+  char *sql = db_tag_statement(connect, statement->sql);
+  bool is_sent = PQsendPrepare(pg, statement->name, sql, parameters, statement->types) == 1;
+  free(sql);
+  return is_sent;
+}
+
+static bool prepare_all(struct db_connect *connect, PGconn *pg,
                         const struct db_wait_limit *wait_limit) {
-  int pid = query_backend_pid(pg, wait_limit);
-  bool is_prepared = pid != 0;
+  connect->process = query_backend_pid(pg, wait_limit);
+  bool is_prepared = connect->process != 0;
   for (unsigned i = 0; i < connect->statement_count && is_prepared; i++) {
-    const struct db_statement *statement = &connect->statements[i];
-    int parameters = 0;
-    while (statement->types[parameters]) parameters++;
-    char *sql = memory_format("/* broker %016" PRIx64 " pid %d */ %s",
-                              connect->database->incarnation, pid, statement->sql);
-    is_prepared = PQsendPrepare(pg, statement->name, sql, parameters, statement->types) == 1 &&
-                  finish_statement(pg, wait_limit);
-    free(sql);
+    is_prepared =
+        db_send_prepare(connect, pg, &connect->statements[i]) && finish_statement(pg, wait_limit);
   }
   return is_prepared;
 }
@@ -191,29 +198,35 @@ static const char keep_payloads_out_of_log[] =
  * table is still tiny, and must stay efficient as the table grows. A bitmap scan would fetch every
  * old version of a row when only the last index entry is needed. contact_since keeps a broker that
  * has just reconnected from expiring group members
- * (sql/functions/internal/group/member_expiry_cutoff.sql). */
-static bool run_common_setup(PGconn *pg, int64_t statement_timeout_ms,
+ * (sql/functions/internal/group/member_expiry_cutoff.sql). session_settings_switch_sql() restores
+ * synchronous_commit from its copy. */
+static bool run_common_setup(const struct db_connect *connect, PGconn *pg,
                              const struct db_wait_limit *wait_limit) {
-  char sql[640];
-  snprintf(sql, sizeof sql,
-           "SELECT set_config('statement_timeout', '%lld', false),"
-           " set_config('jit', 'off', false), set_config('enable_seqscan', 'off', false),"
-           " set_config('enable_bitmapscan', 'off', false),"
-           " set_config('enable_indexscan', 'on', false),"
-           " set_config('plan_cache_mode', 'force_generic_plan', false),"
-           " set_config('pgcursus.contact_since', clock_timestamp()::text, false)",
-           (long long)statement_timeout_ms);
+  int64_t contact_us =
+      connect->contact_since_us ? clock_monotonic_us() - connect->contact_since_us : 0;
+  char sql[768];
+  snprintf(
+      sql, sizeof sql,
+      "SELECT set_config('statement_timeout', '%lld', false),"
+      " set_config('jit', 'off', false), set_config('enable_seqscan', 'off', false),"
+      " set_config('enable_bitmapscan', 'off', false),"
+      " set_config('enable_indexscan', 'on', false),"
+      " set_config('plan_cache_mode', 'force_generic_plan', false),"
+      " set_config('pgcursus.contact_since', "
+      " (clock_timestamp() - interval '%lld ms')::text, false),"
+      " set_config('pgcursus.synchronous_commit', current_setting('synchronous_commit'), false)",
+      (long long)connect->database->statement_timeout_ms, (long long)(contact_us / 1000));
   return run_sql(pg, sql, wait_limit);
 }
 
-static bool set_up(const struct db_connect *connect, PGconn *pg, int lost_process) {
+static bool set_up(struct db_connect *connect, PGconn *pg, int lost_process) {
   if (PQsetnonblocking(pg, 1) != 0) return false;
   const struct db_wait_limit wait_limit = {
       .deadline_us = clock_monotonic_us() + connect->database->connect_timeout_ms * 1000,
       .pool = connect->database->connect_workers};
   if (!run_sql(pg, keep_payloads_out_of_log, &wait_limit)) return false;
   if (!end_abandoned_wait(pg, lost_process, &wait_limit)) return false;
-  if (!run_common_setup(pg, connect->database->statement_timeout_ms, &wait_limit)) return false;
+  if (!run_common_setup(connect, pg, &wait_limit)) return false;
   if (!run_sql(pg, "SELECT pgcursus_internal.check_log_epoch()", &wait_limit)) return false;
   for (const char *const *sql = connect->setup; sql && *sql; sql++) {
     if (!run_sql(pg, *sql, &wait_limit)) return false;

@@ -17,13 +17,15 @@ struct db_connect {
   const char *const *setup;
   const struct db_statement *statements;
   unsigned statement_count;
-  PGconn *lost; /* previous connection, closed first; may be NULL */
+  int64_t contact_since_us; /* see struct db_health; 0: from now on */
+  PGconn *lost;             /* previous connection, closed first; may be NULL */
   /* Called on the loop. Exactly one of `pg` (in pipeline mode, non-blocking, owned by the callee)
    * and `error` (one line, to be freed) is set. */
   void (*done)(struct db_connect *connect);
   void *owner;
   PGconn *pg;
   char *error;
+  int process; /* backend PID */
   struct db_server_identity server;
 };
 
@@ -39,6 +41,15 @@ PGconn *db_connect_blocking(const char *conninfo, const char *application_name, 
 
 /* Returns an allocated copy of a libpq message with white space collapsed into single spaces. */
 char *db_one_line(const char *text) __attribute__((returns_nonnull, warn_unused_result));
+
+/* Returns `sql` behind the comment by which other brokers recognize the session in pg_stat_activity
+ * (sql/functions/internal/cluster/broker_sessions.sql). The caller frees it. */
+char *db_tag_statement(const struct db_connect *connect, const char *sql)
+    __attribute__((returns_nonnull, warn_unused_result));
+
+/* Sends the command that prepares a statement. Returns false if the connection is broken. */
+bool db_send_prepare(const struct db_connect *connect, PGconn *pg,
+                     const struct db_statement *statement) __attribute__((warn_unused_result));
 
 /* Queues one call in pipeline mode. Returns false if the connection is broken. */
 bool db_send_call(PGconn *pg, const struct db_statement *statements, const struct db_call *call)

@@ -1,4 +1,5 @@
-/* An asynchronous PostgreSQL connection in libpq's pipeline mode that reconnects automatically.
+/* A module's asynchronous connection to PostgreSQL. It is a logical connection: db/pool.h lends it
+ * a session, in libpq's pipeline mode, and replaces sessions that are lost.
  *
  * Work is sent in batches: prepared statements with binary parameters followed by one Sync, so each
  * batch is one transaction. Several batches may be in flight, and they complete in order.
@@ -16,6 +17,7 @@
 
 struct database;
 struct db_connection;
+struct db_sender;
 
 #define DB_MAX_PARAMETERS 31
 
@@ -31,7 +33,8 @@ struct db_parameter {
   int length;
 };
 
-/* One execution of a statement; the parameters must stay valid until the batch is done. */
+/* One execution of a statement; the call and its parameters must stay valid until the batch is
+ * done. */
 struct db_call {
   unsigned statement; /* index into the connection's statements */
   const struct db_parameter *parameters;
@@ -65,7 +68,8 @@ struct db_batch {
   /* Set to receive each row as a result of its own, before the call's final result, so that libpq
    * never holds a whole result. Requires results_on_worker, and no other batch in flight. */
   bool wants_single_rows;
-  /* private to db/connection.c and db/batch.c */
+  /* private to db/session.c and db/batch.c */
+  const struct db_sender *sender;
   struct db_batch *next;
   unsigned call_count;
   unsigned completed;
@@ -75,30 +79,44 @@ struct db_batch {
   char *failure_text;
 };
 
+/* Decides which session a connection gets. The first five share the pool's sessions, one
+ * transaction at a time, and are told apart by what may block them (see db/pool.h). */
+enum db_workload {
+  DB_WORKLOAD_PROMPT,       /* waits neither for a standby nor long for a lock */
+  DB_WORKLOAD_DURABLE,      /* may wait for a synchronous standby */
+  DB_WORKLOAD_CONTROL,      /* may also wait for locks */
+  DB_WORKLOAD_TRANSACTIONS, /* likewise, for other locks */
+  DB_WORKLOAD_OPTIONAL,     /* waits long for locks; the owner can do without a session */
+  DB_WORKLOAD_DEDICATED,    /* keeps a session of its own, for a session-level lock */
+  DB_WORKLOAD_PRESENCE,     /* keeps one session together with all others of this workload */
+};
+
 struct db_connection_options {
-  const struct database *database; /* stop its bulk workers before closing */
-  const char *const *setup;        /* extra setup SQL, NULL-terminated; may be NULL */
+  const struct database *database; /* stop its pool and workers before closing */
+  enum db_workload workload;
+  /* Extra setup SQL, NULL-terminated; may be NULL. For shared sessions, only the statements that
+   * session_settings_switch_sql() accepts. */
+  const char *const *setup;
   const struct db_statement *statements;
   unsigned statement_count;
-  /* The connection is considered dead if a batch gets no response for this long. 0 selects the
+  /* The session is considered dead if a batch gets no response for this long. 0 selects the
    * statement timeout plus a grace period. */
   int64_t response_timeout_ms;
-  bool is_needed; /* the broker is ready only while this connection is */
-  /* Called when the connection becomes ready, is lost or fails to connect; `reason` explains the
-   * last two. May be NULL. */
+  /* Called when the connection gets a session, loses one that it keeps, or cannot get one because
+   * PostgreSQL is unavailable; `reason` explains the last two. A shared session must be used during
+   * the call, or it goes to the next connection. May be NULL. */
   void (*on_state)(struct db_connection *connection, void *owner, bool ready, const char *reason);
   void (*on_notify)(void *owner, const char *channel, const char *payload); /* may be NULL */
   void *owner;
 };
 
-/* Starts connecting. `setup` and the `statements` array are copied, but not the statements'
- * strings. All uncopied strings must outlive the connect workers, which may still run after the
- * connection is closed. */
+/* `setup` and the `statements` array are copied, but not the statements' SQL. Connections that keep
+ * a session must be opened before the event loop runs. */
 struct db_connection *db_connection_open(const struct db_connection_options *options)
     __attribute__((returns_nonnull, warn_unused_result));
 
 enum db_connection_state {
-  DB_CONNECTING, /* first attempt since startup or a loss; worth waiting for */
+  DB_CONNECTING, /* has no session at the moment; worth waiting for */
   DB_READY,
   DB_BULK, /* lent to a worker thread for a large batch or result */
   DB_DOWN, /* an attempt failed; retrying */
@@ -106,7 +124,15 @@ enum db_connection_state {
 };
 enum db_connection_state db_connection_state(const struct db_connection *connection);
 
-/* True when a batch can be sent now (ready and not lent to a worker). */
+/* Call before new work. Returns true if a batch can be sent now. Otherwise the connection queues
+ * for a session, and `on_state` is called when it is its turn. */
+bool db_connection_acquire(struct db_connection *connection) __attribute__((warn_unused_result));
+
+/* True if the connection's workload already has all the sessions that it may block. */
+bool db_connection_is_limited(const struct db_connection *connection);
+
+/* True if the connection has a session that accepts a batch. In `on_done` that is the session of
+ * the finished batch, so a follow-up that needs the same session checks only this. */
 bool db_connection_can_send(const struct db_connection *connection);
 
 unsigned db_connection_in_flight(const struct db_connection *connection);
@@ -120,8 +146,11 @@ static inline bool db_connection_is_free(const struct db_connection *connection)
 void db_connection_send(struct db_connection *connection, struct db_batch *batch,
                         const struct db_call *calls, unsigned count);
 
-/* Closes the connection and reports batches in flight as DB_UNKNOWN. It is freed immediately, or
- * when a worker returns it. */
+/* Call when the primary does not respond. Searches for a new one with a further session, unless an
+ * attempt is already in progress or all permitted sessions are busy. */
+void db_connection_probe(struct db_connection *connection);
+
+/* Closes the connection at shutdown and reports batches in flight as DB_UNKNOWN. */
 void db_connection_close(struct db_connection *connection);
 
 #endif

@@ -339,7 +339,9 @@ static struct control_pool *control_choose_pool(struct control *control,
   unsigned changes = 0;
   const struct control_batch *batch;
   DL_FOREACH(pool->running, batch) changes += batch->is_durable;
-  return changes == pool->connections && readers->connections > 0 ? readers : pool;
+  bool is_occupied =
+      changes == pool->connections || (changes > 0 && db_queue_is_limited(pool->queue));
+  return is_occupied && readers->connections > 0 ? readers : pool;
 }
 
 void control_submit(struct control *control, struct control_call *call,
@@ -359,27 +361,31 @@ static void control_open_pool(struct control_pool *pool, const struct control_op
   char lock_timeout[64];
   snprintf(lock_timeout, sizeof lock_timeout, "SET lock_timeout = %lld",
            (long long)options->lock_timeout_ms);
-  const char *const setup[CONTROL_ISOLATIONS] = {
-      [CONTROL_SERIALIZABLE] = "SET default_transaction_isolation = 'serializable'",
-      [CONTROL_READ_COMMITTED] = lock_timeout,
-      [CONTROL_SNAPSHOT] =
-          "SET SESSION CHARACTERISTICS AS TRANSACTION ISOLATION LEVEL REPEATABLE "
-          "READ, READ ONLY"};
+  const char *const setup[CONTROL_ISOLATIONS][3] = {
+      [CONTROL_SERIALIZABLE] = {"SET default_transaction_isolation = 'serializable'"},
+      [CONTROL_READ_COMMITTED] = {lock_timeout},
+      [CONTROL_SNAPSHOT] = {"SET default_transaction_isolation = 'repeatable read'",
+                            "SET default_transaction_read_only = on"}};
+  static const enum db_workload workloads[CONTROL_ISOLATIONS] = {
+      [CONTROL_SERIALIZABLE] = DB_WORKLOAD_CONTROL,
+      [CONTROL_READ_COMMITTED] = DB_WORKLOAD_TRANSACTIONS,
+      [CONTROL_SNAPSHOT] = DB_WORKLOAD_PROMPT};
   pool->connections = options->connections[isolation];
   pool->retries_total = metric_with(
       metric_counter("pgcursus_control_retries_total",
                      "Control-plane transactions retried after a conflict.", NULL, NULL),
       NULL, NULL);
-  pool->queue = db_queue_open(
-      &(struct db_queue_options){.database = options->database,
-                                 .statements = prepared,
-                                 .statement_count = count,
-                                 .setup = (const char *const[]){setup[isolation], NULL},
-                                 .connections = options->connections[isolation],
-                                 .depth = 1,
-                                 .send = control_send_batch,
-                                 .end = control_on_end,
-                                 .owner = pool});
+  pool->queue =
+      db_queue_open(&(struct db_queue_options){.database = options->database,
+                                               .statements = prepared,
+                                               .statement_count = count,
+                                               .setup = setup[isolation],
+                                               .workload = workloads[isolation],
+                                               .connections = options->connections[isolation],
+                                               .depth = 1,
+                                               .send = control_send_batch,
+                                               .end = control_on_end,
+                                               .owner = pool});
 }
 
 struct control *control_open(const struct control_options *options) {

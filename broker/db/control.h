@@ -75,8 +75,8 @@ struct control_statement {
  *
  *   static CONTROL_STATEMENT(list_groups, .base.sql = "...", .is_read_only = true);
  *
- * The linker collects all statements into one array, which every control connection prepares. Names
- * must therefore be unique. */
+ * The linker collects all statements into one array, so names must be unique. A session prepares a
+ * statement when it first runs it. */
 #define CONTROL_STATEMENT(symbol, ...)                  \
   const struct control_statement symbol __attribute__(( \
       section("control_statements"), aligned(8))) = {.base.name = #symbol, __VA_ARGS__}

@@ -6,6 +6,7 @@
 #include <stdint.h>
 
 struct db_health;
+struct db_pool;
 struct ev_loop;
 struct primary;
 struct worker_pool;
@@ -19,6 +20,7 @@ struct database {
   uint64_t incarnation; /* random; distinguishes processes with the same broker ID */
   struct db_health *health;
   struct primary *primary;
+  struct db_pool *pool;
   int64_t connect_timeout_ms;
   int64_t retry_max_ms; /* maximum backoff between connection attempts */
   int64_t statement_timeout_ms;

@@ -14,6 +14,10 @@ bool db_health_is_ready(const struct db_health *health) {
   return health->expected > 0 && health->ready == health->expected;
 }
 
+bool db_health_is_idle(const struct db_health *health) {
+  return health->is_idle && db_health_is_ready(health);
+}
+
 const char *db_health_text(const struct db_health *health) {
   if (db_health_is_ready(health)) return "ok";
   return health->reason[0] ? health->reason : "connecting";

@@ -10,6 +10,9 @@ struct db_health {
   unsigned ready;
   bool was_ready;  /* as last logged */
   int64_t lost_us; /* time of the last transition to not ready */
+  /* Since when no shared session has been lost; 0 until the next one is established. */
+  int64_t contact_since_us;
+  bool is_idle; /* set by db/pool.c; any sign of activity clears it */
   bool stopping;
   /* Optional. Called whenever a connection is lost, because the next one may reach a new primary
    * that lacks unreplicated commits. */
@@ -26,6 +29,10 @@ void db_health_report(struct db_health *health, bool was_ready, bool is_ready, c
 
 /* True if every required connection is ready. */
 bool db_health_is_ready(const struct db_health *health);
+
+/* True if PostgreSQL is available and neither clients nor notifications give the broker work. Its
+ * periodic checks are then less frequent. */
+bool db_health_is_idle(const struct db_health *health);
 
 /* Returns "ok" or a description of the problem. */
 const char *db_health_text(const struct db_health *health);

@@ -15,13 +15,14 @@
 #include "db/connection.h"
 #include "db/database.h"
 #include "db/health.h"
-#include "db/primary.h"
 #include "db/values.h"
 
 /* After one tick without a response, the broker probes for a new primary. A connection that drops
  * packets is abandoned within PING_TICKS plus RESPONSE_TIMEOUT_MS. */
 #define TICK_SECONDS 0.5
 #define PING_TICKS 2u
+#define IDLE_PING_TICKS \
+  4u /* below the six seconds after which other brokers consider this one frozen */
 #define RESPONSE_TIMEOUT_MS 2500
 
 enum { LISTEN, PING, STATEMENT_COUNT };
@@ -102,9 +103,10 @@ static void listen_on_timer(struct ev_loop *loop, ev_timer *timer, int events) {
   struct listen *listen = timer->data;
   (void)loop;
   (void)events;
+  bool is_idle = listen->is_active && db_health_is_idle(listen->options.database->health);
   if (listen->is_connected && db_connection_in_flight(listen->connection) > 0) {
-    primary_probe(listen->options.database->primary);
-  } else if (++listen->ticks % PING_TICKS == 0) {
+    db_connection_probe(listen->connection);
+  } else if (++listen->ticks % (is_idle ? IDLE_PING_TICKS : PING_TICKS) == 0) {
     listen_ping(listen);
   }
 }
@@ -141,6 +143,7 @@ struct listen *listen_open(const struct listen_options *options) {
   db_health_add_connection(options->database->health);
   const struct db_connection_options connection_options = {
       .database = options->database,
+      .workload = DB_WORKLOAD_PRESENCE,
       .statements = statements,
       .statement_count = STATEMENT_COUNT,
       .response_timeout_ms = RESPONSE_TIMEOUT_MS,

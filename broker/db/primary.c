@@ -7,13 +7,11 @@
 
 #include "base/memory.h"
 #include "base/report.h"
-#include "db/connect.h"
+#include "base/worker.h"
 #include "db/database.h"
 
 struct primary {
-  struct db_connect probe; /* first, so the callback can cast it */
   const struct database *database;
-  bool is_probing;
   struct db_server_identity reported; /* as last reported to the observers */
   struct primary_observer *observers;
   pthread_mutex_t lock; /* protects all fields below */
@@ -90,19 +88,4 @@ void primary_notify_observers(struct primary *primary) {
   report_event(REPORT_WARN, "failover detected; closing connections to the former primary", NULL);
   struct primary_observer *observer, *next;
   DL_FOREACH_SAFE(primary->observers, observer, next) observer->on_change(observer);
-}
-
-static void probe_done(struct db_connect *probe) {
-  struct primary *primary = (struct primary *)probe;
-  primary->is_probing = false;
-  PQfinish(probe->pg);
-  free(probe->error);
-  primary_notify_observers(primary);
-}
-
-void primary_probe(struct primary *primary) {
-  if (primary->is_probing) return;
-  primary->is_probing = true;
-  primary->probe = (struct db_connect){.database = primary->database, .done = probe_done};
-  db_connect_start(&primary->probe);
 }

@@ -54,8 +54,4 @@ bool primary_is(struct primary *primary, struct db_server_identity server);
 /* Call after a connection is admitted. Notifies the observers if the primary has changed. */
 void primary_notify_observers(struct primary *primary);
 
-/* Call when the primary does not respond. Opens a separate connection to search for a new primary,
- * unless a probe is already running. */
-void primary_probe(struct primary *primary);
-
 #endif

@@ -106,14 +106,23 @@ void db_queue_submit(struct db_queue *queue, struct db_queue_item *item, int64_t
 /* ------------------------------------------------------------------ sending */
 
 struct db_connection *db_queue_connection(const struct db_queue *queue) {
-  struct db_connection *best = NULL;
+  struct db_connection *best = NULL, *spare = NULL; /* with and without a session */
   for (unsigned i = 0; i < queue->options.connections; i++) {
     struct db_connection *connection = queue->connections[i];
     unsigned in_flight = db_connection_in_flight(connection);
-    if (!db_connection_can_send(connection) || in_flight >= queue->options.depth) continue;
-    if (best == NULL || in_flight < db_connection_in_flight(best)) best = connection;
+    if (!db_connection_can_send(connection)) {
+      if (spare == NULL && in_flight == 0) spare = connection;
+    } else if (in_flight < (best ? db_connection_in_flight(best) : queue->options.depth)) {
+      best = connection;
+    }
   }
-  return best;
+  bool is_best_free = best && db_connection_in_flight(best) == 0;
+  if (!is_best_free && spare && db_connection_acquire(spare)) return spare;
+  return best && db_connection_acquire(best) ? best : NULL;
+}
+
+bool db_queue_is_limited(const struct db_queue *queue) {
+  return db_connection_is_limited(queue->connections[0]);
 }
 
 static bool db_queue_is_down(const struct db_queue *queue) {
@@ -128,7 +137,7 @@ void db_queue_dispatch(struct db_queue *queue) {
   if (queue->is_closing || queue->items == NULL) return;
   queue->now_us = clock_monotonic_us();
   struct db_connection *connection;
-  while (queue->items && (connection = db_queue_connection(queue)) != NULL) {
+  while (db_queue_next(queue, NULL) && (connection = db_queue_connection(queue)) != NULL) {
     if (!queue->options.send(queue->options.owner, connection)) break;
   }
   if (db_queue_is_down(queue)) {
@@ -160,9 +169,10 @@ static void db_queue_on_timer(struct ev_loop *loop, ev_timer *timer, int events)
 
 static void db_queue_on_state(struct db_connection *connection, void *owner, bool ready,
                               const char *reason) {
+  const struct db_queue *queue = owner;
   (void)connection;
-  (void)ready;
   (void)reason;
+  if (ready && queue->options.on_ready) queue->options.on_ready(queue->options.owner);
   db_queue_dispatch(owner);
 }
 
@@ -177,7 +187,7 @@ struct db_queue *db_queue_open(const struct db_queue_options *options) {
       .setup = options->setup,
       .statements = options->statements,
       .statement_count = options->statement_count,
-      .is_needed = true,
+      .workload = options->workload,
       .on_state = db_queue_on_state,
       .owner = queue,
   };

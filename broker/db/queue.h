@@ -36,6 +36,7 @@ struct db_queue_options {
   const struct db_statement *statements;
   unsigned statement_count;
   const char *const *setup; /* see struct db_connection_options */
+  enum db_workload workload;
   unsigned connections;
   unsigned depth; /* maximum batches in flight per connection */
   /* Called when items are queued and `connection` can accept a batch. Takes items off the queue and
@@ -43,10 +44,11 @@ struct db_queue_options {
   bool (*send)(void *owner, struct db_connection *connection);
   /* Called when an item fails without being sent (again). */
   void (*end)(void *owner, struct db_queue_item *item, enum db_queue_end end, const char *reason);
+  /* Optional. Called when db_queue_connection() may succeed after it has returned NULL. */
+  void (*on_ready)(void *owner);
   void *owner;
 };
 
-/* Starts connecting. The broker is ready only while all of these connections are. */
 struct db_queue *db_queue_open(const struct db_queue_options *options)
     __attribute__((returns_nonnull, warn_unused_result));
 
@@ -68,7 +70,10 @@ void db_queue_retry(struct db_queue *queue, struct db_queue_item *item);
 /* Sends as many batches as possible. The owner calls it after handling a batch's response. */
 void db_queue_dispatch(struct db_queue *queue);
 
-/* Returns the available connection with the fewest batches in flight, or NULL. */
+/* True if blocked transactions of the queue's workload may keep it from getting a session. */
+bool db_queue_is_limited(const struct db_queue *queue);
+
+/* Acquires the connection with the fewest batches in flight. Returns NULL if none is available. */
 struct db_connection *db_queue_connection(const struct db_queue *queue);
 
 /* Closes the connections, reporting batches in flight as DB_UNKNOWN, then fails all queued

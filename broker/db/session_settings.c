@@ -1,5 +1,11 @@
 #include "db/session_settings.h"
 
+#include <assert.h>
+#include <stdio.h>
+#include <string.h>
+
+#include "base/memory.h"
+
 #define SET(name, value) "SET " name " = " value ";"
 
 /* clang-format off */
@@ -46,3 +52,37 @@ const char session_settings_sql[] =
     "  END IF;"
     "END $$";
 /* clang-format on */
+
+char *session_settings_switch_sql(const char *const *setup, long long statement_timeout_ms) {
+  struct {
+    const char *name;
+    char value[64]; /* an SQL expression; NULL selects the server's value */
+  } settings[] = {
+      {"statement_timeout", ""},
+      {"lock_timeout", "0"},
+      {"idle_session_timeout", "0"},
+      {"default_transaction_isolation", "'read committed'"},
+      {"default_transaction_read_only", "NULL"},
+      {"synchronous_commit", "current_setting('pgcursus.synchronous_commit')"},
+      {"pgcursus.busy_partition", "''"},
+  };
+  const size_t count = sizeof settings / sizeof *settings;
+  snprintf(settings[0].value, sizeof settings[0].value, "%lld", statement_timeout_ms);
+  for (; setup && *setup; setup++) {
+    char name[64] = "", value[48] = "";
+    if (sscanf(*setup, "SET %63s = '%47[^']'", name, value) != 2) {
+      (void)sscanf(*setup, "SET %63s = %47s", name, value);
+    }
+    size_t i = 0;
+    while (i < count && strcmp(settings[i].name, name) != 0) i++;
+    assert(i < count && *value); /* any other setting would leak to the session's next user */
+    snprintf(settings[i].value, sizeof settings[i].value, "'%s'", value);
+  }
+  char sql[1024] = "SELECT pg_advisory_unlock_all()";
+  for (size_t i = 0; i < count; i++) {
+    size_t used = strlen(sql);
+    snprintf(sql + used, sizeof sql - used, ", set_config('%s', %s::text, false)", settings[i].name,
+             settings[i].value);
+  }
+  return memory_copy_text(sql);
+}

@@ -34,4 +34,10 @@
  * RESET these settings later, since that restores the database's default; use SET or SET LOCAL. */
 extern const char session_settings_sql[];
 
+/* Returns one statement that gives a shared session the settings in `setup`, and undoes those of
+ * its previous user. `setup` is NULL or a NULL-terminated list of "SET name = value", for the names
+ * in session_settings.c. The caller frees the result. */
+char *session_settings_switch_sql(const char *const *setup, long long statement_timeout_ms)
+    __attribute__((returns_nonnull, warn_unused_result));
+
 #endif

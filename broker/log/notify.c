@@ -63,7 +63,7 @@ struct notifier {
 };
 
 static bool can_send(const struct notifier *notifier) {
-  return db_connection_can_send(notifier->connection) &&
+  return db_connection_state(notifier->connection) != DB_DOWN &&
          notifier->options.has_listeners(notifier->options.owner);
 }
 
@@ -139,7 +139,7 @@ static void notifier_proceed(struct notifier *notifier) {
   }
   int64_t wait_us = notifier->sent_at_us + INTERVAL_US - clock_monotonic_us();
   if (wait_us <= 0) {
-    notifier_send_payloads(notifier);
+    if (db_connection_acquire(notifier->connection)) notifier_send_payloads(notifier);
   } else if (!ev_is_active(&notifier->timer)) {
     ev_timer_set(&notifier->timer, (double)wait_us / 1e6, 0.);
     ev_timer_start(notifier->options.database->loop, &notifier->timer);
@@ -154,6 +154,14 @@ static void notifier_on_timer(struct ev_loop *loop, ev_timer *timer, int events)
   (void)loop;
   (void)events;
   notifier_proceed(timer->data);
+}
+
+static void notifier_on_state(struct db_connection *connection, void *owner, bool ready,
+                              const char *reason) {
+  (void)connection;
+  (void)ready;
+  (void)reason;
+  notifier_proceed(owner);
 }
 
 static void notifier_on_done(struct db_batch *batch, enum db_outcome outcome,
@@ -233,10 +241,13 @@ struct notifier *notifier_open(const struct notifier_options *options) {
   notifier->timer.data = notifier;
   const struct db_connection_options connection_options = {
       .database = options->database,
+      .workload = DB_WORKLOAD_DURABLE, /* a waiting commit can hold the lock of NOTIFY */
       .setup = setup,
       .statements = statements,
       .statement_count = 1,
       .response_timeout_ms = RESPONSE_TIMEOUT_MS,
+      .on_state = notifier_on_state,
+      .owner = notifier,
   };
   notifier->connection = db_connection_open(&connection_options);
   return notifier;

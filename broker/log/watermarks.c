@@ -76,15 +76,21 @@ static void watermarks_take_reported(struct watermarks *watermarks) {
   }
 }
 
-static void watermarks_on_pause_end(struct ev_loop *loop, ev_timer *timer, int events) {
-  struct watermarks *watermarks = timer->data;
-  (void)loop;
-  (void)events;
-  if (watermarks->reported == NULL || !db_connection_is_free(watermarks->connection)) return;
+static void watermarks_begin_round(struct watermarks *watermarks) {
+  if (watermarks->reported == NULL || db_connection_in_flight(watermarks->connection) > 0 ||
+      !db_connection_acquire(watermarks->connection)) {
+    return;
+  }
   watermarks_take_reported(watermarks);
   watermarks->parameters[LOG_IDS] = db_array_parameter(&watermarks->log_ids);
   watermarks->parameters[PARTITIONS] = db_array_parameter(&watermarks->partitions);
   watermarks_send(watermarks, STATEMENT_AWAIT);
+}
+
+static void watermarks_on_pause_end(struct ev_loop *loop, ev_timer *timer, int events) {
+  (void)loop;
+  (void)events;
+  watermarks_begin_round(timer->data);
 }
 
 static void watermarks_schedule(struct watermarks *watermarks, double seconds) {
@@ -127,7 +133,7 @@ static void watermarks_on_state(struct db_connection *connection, void *owner, b
                                 const char *reason) {
   (void)connection;
   (void)reason;
-  if (ready) watermarks_schedule(owner, 0.);
+  if (ready) watermarks_begin_round(owner);
 }
 
 void watermarks_advance(struct watermarks *watermarks, int64_t log_id, int32_t partition) {
@@ -144,6 +150,7 @@ void watermarks_advance(struct watermarks *watermarks, int64_t log_id, int32_t p
   }
   const struct db_connection_options options = {
       .database = watermarks->database,
+      .workload = DB_WORKLOAD_DURABLE,
       .statements = statements,
       .statement_count = STATEMENT_COUNT,
       .response_timeout_ms = RESPONSE_TIMEOUT_MS,

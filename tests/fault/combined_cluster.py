@@ -37,6 +37,8 @@ SETTINGS = dict(
     consumer_session_timeout_ms=6000,
     consumer_heartbeat_check_ms=500,
 )
+# The first broker has the smallest pool, and keeps closing and opening connections.
+FEW_CONNECTIONS = dict(max_database_connections=8, database_idle_timeout_ms=500)
 
 
 class Cluster:
@@ -73,6 +75,7 @@ class Cluster:
             advertise=self.proxies[index].address,
             broker_id=f"broker-{index}",
             **SETTINGS,
+            **(FEW_CONNECTIONS if index == 0 else {}),
         )
 
     def start_brokers(self):

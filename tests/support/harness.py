@@ -215,6 +215,8 @@ class Broker:
         self.dsn, self.log_path = dsn, pathlib.Path(log_path)
         command = [BROKER, "--database", dsn]
         defaults = {"http": "127.0.0.1:0", "log_format": "json"}
+        if limit := os.environ.get("PGCURSUS_TEST_DATABASE_CONNECTIONS"):
+            defaults["max_database_connections"] = limit
         if "listeners" not in settings:
             defaults["listen"] = "127.0.0.1:0"
         for name, value in (defaults | settings).items():

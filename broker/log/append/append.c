@@ -254,7 +254,7 @@ static void append_send_batch(struct append_connection *conn) {
   return_queues(conn);
   if (conn->queues.head == NULL) return;
   if (conn->not_before_us && clock_monotonic_us() < conn->not_before_us) return;
-  if (!db_connection_can_send(conn->connection)) {
+  if (!db_connection_acquire(conn->connection)) {
     if (db_connection_state(conn->connection) == DB_DOWN) {
       fail_connection(conn, APPEND_UNAVAILABLE, "PostgreSQL is not available");
     }
@@ -390,7 +390,7 @@ static void prepare_setup(struct append *append) {
 }
 
 void append_open_connection(struct append *append, struct append_connection *conn,
-                            enum append_connection_kind kind) {
+                            enum append_connection_kind kind, enum db_workload workload) {
   const struct append_options *options = &append->options;
   conn->append = append;
   conn->waits_for_replicas = kind == APPEND_CONNECTION_REPLICATED;
@@ -401,7 +401,7 @@ void append_open_connection(struct append *append, struct append_connection *con
       .setup = append->setup[kind],
       .statements = append_statements,
       .statement_count = APPEND_STATEMENT_COUNT,
-      .is_needed = true,
+      .workload = workload,
       .on_state = append_on_connection_state,
       .owner = conn,
   };
@@ -421,9 +421,10 @@ struct append *append_open(const struct append_options *options) {
       memory_allocate_zeroed(append->connection_count, sizeof *append->connections);
   for (unsigned i = 0; i < append->connection_count; i++) {
     append->connections[i].resume = append_send_batch;
-    append_open_connection(
-        append, &append->connections[i],
-        i < options->connections ? APPEND_CONNECTION_LOCAL : APPEND_CONNECTION_REPLICATED);
+    bool is_local = i < options->connections;
+    append_open_connection(append, &append->connections[i],
+                           is_local ? APPEND_CONNECTION_LOCAL : APPEND_CONNECTION_REPLICATED,
+                           is_local ? DB_WORKLOAD_PROMPT : DB_WORKLOAD_DURABLE);
   }
   append->busy = append_busy_open(append);
   return append;

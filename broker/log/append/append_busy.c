@@ -60,6 +60,8 @@ struct append_busy {
   unsigned waiter_count;
 };
 
+static void set_timer(struct poller *poller);
+
 bool append_busy_has(const struct append_busy *busy, const struct order_list *list) {
   if (list == &busy->wait_list) return true;
   for (unsigned i = 0; i < busy->waiter_count; i++) {
@@ -110,13 +112,17 @@ static void waiter_resume(struct append_connection *conn) {
   struct append_busy *busy = waiter->busy;
   if (conn->append->closing || waiter->is_waiting) return;
   release_queues(waiter);
-  if (!db_connection_can_send(conn->connection)) return;
-  if (waiter->may_hold_lock) {
+  if (waiter->may_hold_lock && db_connection_can_send(conn->connection)) {
     send_wait(waiter, STATEMENT_RELEASE_PARTITIONS);
     return;
   }
+  waiter->may_hold_lock = false; /* a lock ends with its session */
   struct order_queue *queue = busy->wait_list.head;
   if (queue == NULL) return;
+  if (!db_connection_acquire(conn->connection)) {
+    if (!ev_is_active(&busy->poller.timer)) set_timer(&busy->poller);
+    return;
+  }
   order_move(queue, &conn->queues);
   assert(queue->head != NULL);
   waiter->was_free = false;
@@ -225,15 +231,14 @@ static void set_timer(struct poller *poller) {
   ev_timer_again(loop, &poller->timer);
 }
 
-static void append_busy_on_timer(struct ev_loop *loop, ev_timer *timer, int events) {
-  struct poller *poller = timer->data;
+static void poller_resume(struct append_connection *conn) {
+  struct poller *poller = (struct poller *)conn;
   struct append_busy *busy = poller->busy;
   struct order_queue *queue;
-  (void)loop;
-  (void)events;
   if (poller->conn.in_flight) return;
   set_timer(poller);
-  if (!db_connection_can_send(poller->conn.connection)) {
+  if (busy->wait_list.head == NULL) return;
+  if (!db_connection_acquire(poller->conn.connection)) {
     /* If PostgreSQL is down, the normal connections fail the items. */
     bool is_down = db_connection_state(poller->conn.connection) == DB_DOWN;
     while (is_down && busy->wait_list.head) send_home(busy->append, busy->wait_list.head);
@@ -279,8 +284,10 @@ static void append_busy_on_poll_done(struct db_batch *transaction, enum db_outco
   poller->conn.in_flight = false;
 }
 
-static void poller_resume(struct append_connection *conn) {
-  (void)conn; /* driven by the timer */
+static void append_busy_on_timer(struct ev_loop *loop, ev_timer *timer, int events) {
+  (void)loop;
+  (void)events;
+  poller_resume(timer->data);
 }
 
 /* ------------------------------------------------------------------ the wait list */
@@ -308,7 +315,7 @@ struct append_busy *append_busy_open(struct append *append) {
   poller->conn.resume = poller_resume;
   ev_timer_init(&poller->timer, append_busy_on_timer, 0., FAST_POLL_INTERVAL);
   poller->timer.data = poller;
-  append_open_connection(append, &poller->conn, APPEND_CONNECTION_LOCK_WAIT);
+  append_open_connection(append, &poller->conn, APPEND_CONNECTION_LOCK_WAIT, DB_WORKLOAD_PROMPT);
   poller->conn.transaction.on_result = append_busy_on_poll_result;
   poller->conn.transaction.on_done = append_busy_on_poll_done;
   busy->waiter_count = append->options.lock_wait_connections - 1;
@@ -320,7 +327,8 @@ struct append_busy *append_busy_open(struct append *append) {
     waiter->wait.on_done = append_busy_on_wait_done;
     waiter->conn.resume = waiter_resume;
     waiter->conn.queues.keeps_empty = true;
-    append_open_connection(append, &waiter->conn, APPEND_CONNECTION_LOCK_WAIT);
+    append_open_connection(append, &waiter->conn, APPEND_CONNECTION_LOCK_WAIT,
+                           DB_WORKLOAD_OPTIONAL);
     waiter->conn.transaction.on_done = append_busy_on_batch_done;
   }
   return busy;

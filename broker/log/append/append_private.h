@@ -61,7 +61,7 @@ struct append {
 
 /* Opens an append connection of the given kind. */
 void append_open_connection(struct append *append, struct append_connection *conn,
-                            enum append_connection_kind kind);
+                            enum append_connection_kind kind, enum db_workload workload);
 
 /* The connection that normally serves a queue. */
 struct append_connection *append_home(struct append *append, const struct order_key *key);

@@ -14,6 +14,7 @@
 #include "base/report.h"
 #include "db/connection.h"
 #include "db/database.h"
+#include "db/health.h"
 #include "db/values.h"
 #include "log/notification.h"
 #include "log/notify.h"
@@ -25,6 +26,9 @@
 #define HELD_PAUSE_US 20000      /* retry delay of RELAY_HELD; equals its lock wait */
 #define CHECK_INTERVAL_US 1000000
 #define CHECK_COST_FACTOR 100 /* minimum check interval, as a multiple of its duration */
+/* While the whole broker is idle. The first is below idle_session_timeout. */
+#define BROKER_IDLE_INTERVAL_US 3000000
+#define BROKER_IDLE_CHECK_INTERVAL_US 15000000
 #define ERROR_PAUSE_US 1000000
 #define RESPONSE_TIMEOUT_MS 15000
 #define MAX_PARTITIONS 256 /* per result; limited by the SQL function */
@@ -109,6 +113,10 @@ struct outbox {
 
 /* ------------------------------------------------------------------ scheduling */
 
+static bool is_broker_idle(const struct outbox *outbox) {
+  return db_health_is_idle(outbox->options.database->health);
+}
+
 static void outbox_send(struct outbox *outbox, enum statement statement) {
   outbox->is_busy = true;
   outbox->sent_us = clock_monotonic_us();
@@ -175,6 +183,9 @@ void outbox_wake(struct outbox *outbox) {
   if (!outbox->has_lock) return;
   int64_t now = clock_monotonic_us();
   outbox->was_notified = true;
+  if (outbox->check_us > now + CHECK_INTERVAL_US && outbox->delay_us == 0) {
+    outbox->check_us = now + CHECK_INTERVAL_US; /* the broker is no longer idle */
+  }
   /* Switch notifications off if the relay is polling anyway, or if they arrive too often. */
   if (!outbox->is_idle || now < outbox->notified_us + BUSY_US) outbox->must_wake_up = true;
   outbox->notified_us = now;
@@ -288,7 +299,8 @@ static void outbox_report_drops(struct outbox *outbox) {
  * so that other writers can lock the partitions. */
 static int64_t outbox_next_poll(const struct outbox *outbox, int64_t now) {
   if (outbox->found_more) return now;
-  if (outbox->is_idle) return now + IDLE_INTERVAL_US;
+  if (outbox->is_idle)
+    return now + (is_broker_idle(outbox) ? BROKER_IDLE_INTERVAL_US : IDLE_INTERVAL_US);
   int64_t interval_us = outbox->options.interval_ms * 1000;
   int64_t due = outbox->sent_us + interval_us;
   return due > now + interval_us / 4 ? due : now + interval_us / 4;
@@ -317,7 +329,7 @@ static void outbox_note_records(struct outbox *outbox, int64_t now) {
 static void outbox_note_result(struct outbox *outbox, int64_t now) {
   switch (outbox->call.statement) {
     case TAKE_LOCK:
-      outbox->poll_us = now + LOCK_INTERVAL_US;
+      outbox->poll_us = now + (is_broker_idle(outbox) ? BROKER_IDLE_INTERVAL_US : LOCK_INTERVAL_US);
       if (outbox->found_true) outbox_take_over(outbox, now);
       break;
     case WAKE_UP:
@@ -343,7 +355,10 @@ static void outbox_on_done(struct db_batch *batch, enum db_outcome outcome,
   outbox->is_busy = false;
   if (outbox->call.statement == CHECK) {
     int64_t pause_us = (now - outbox->sent_us) * CHECK_COST_FACTOR;
-    outbox->check_us = now + (pause_us > CHECK_INTERVAL_US ? pause_us : CHECK_INTERVAL_US);
+    bool is_empty = outcome == DB_COMMITTED && outbox->is_idle && outbox->delay_us == 0;
+    int64_t interval_us =
+        is_empty && is_broker_idle(outbox) ? BROKER_IDLE_CHECK_INTERVAL_US : CHECK_INTERVAL_US;
+    outbox->check_us = now + (pause_us > interval_us ? pause_us : interval_us);
   }
   if (outcome == DB_COMMITTED) {
     outbox_note_result(outbox, now);
@@ -403,6 +418,7 @@ struct outbox *outbox_open(const struct outbox_options *options) {
   outbox->timer.data = outbox;
   outbox->connection = db_connection_open(
       &(struct db_connection_options){.database = options->database,
+                                      .workload = DB_WORKLOAD_DEDICATED,
                                       .setup = setup,
                                       .statements = statements,
                                       .statement_count = sizeof statements / sizeof *statements,

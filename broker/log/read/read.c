@@ -59,6 +59,7 @@ struct poll {
   struct db_parameter parameters[2];
   struct db_call call;
   bool in_flight;
+  bool is_due;
 };
 
 struct read_pool {
@@ -484,16 +485,16 @@ static void read_on_poll_done(struct db_batch *batch, enum db_outcome outcome,
   (void)outcome;
   (void)failure;
   poll->in_flight = false;
+  db_queue_dispatch(poll->pool->queue);
 }
 
-static void read_on_poll(struct ev_loop *loop, ev_timer *timer, int events) {
-  struct read_pool *pool = timer->data;
+static void read_send_poll(void *owner) {
+  struct read_pool *pool = owner;
   struct poll *poll = &pool->poll;
-  (void)loop;
-  (void)events;
-  size_t count = wake_partition_count(pool->options.wake);
+  if (!poll->is_due || poll->in_flight || wake_partition_count(pool->options.wake) == 0) return;
   struct db_connection *connection = db_queue_connection(pool->queue);
-  if (count == 0 || poll->in_flight || connection == NULL) return;
+  if (connection == NULL) return;
+  poll->is_due = false;
   db_array_begin(&poll->logs, DB_INT8);
   db_array_begin(&poll->partitions, DB_INT4);
   wake_each_partition(pool->options.wake, add_partition, poll);
@@ -502,6 +503,14 @@ static void read_on_poll(struct ev_loop *loop, ev_timer *timer, int events) {
   poll->call = (struct db_call){.statement = STATEMENT_ENDS, .parameters = poll->parameters};
   poll->in_flight = true;
   db_connection_send(connection, &poll->batch, &poll->call, 1);
+}
+
+static void read_on_poll(struct ev_loop *loop, ev_timer *timer, int events) {
+  struct read_pool *pool = timer->data;
+  (void)loop;
+  (void)events;
+  pool->poll.is_due = wake_partition_count(pool->options.wake) > 0;
+  read_send_poll(pool);
 }
 
 /* ------------------------------------------------------------------ lifecycle */
@@ -534,6 +543,7 @@ struct read_pool *read_pool_open(const struct read_options *options) {
                                                          .depth = QUERIES_PER_CONNECTION,
                                                          .send = send_query,
                                                          .end = end_query,
+                                                         .on_ready = read_send_poll,
                                                          .owner = pool});
   return pool;
 }

@@ -109,7 +109,7 @@ def test_top_and_cluster_report_brokers_topics_and_lock_holders(shell, broker, s
     seen = json.loads(shell(*options, "top", "--once", "--interval-ms", "100")[1])
     assert {"topic": topic, "partitions": 1, "published": 1, "rate": 0} in seen["topics"]
     assert any(
-        target["address"] == broker.listen and target["alive"] and target["db_connections"] > 5
+        target["address"] == broker.listen and target["alive"] and target["db_connections"] >= 4
         for target in seen["brokers"]
     )
     with SqlSession(shared.dsn) as session:

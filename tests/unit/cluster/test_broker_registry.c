@@ -7,13 +7,15 @@
 #include "net/endpoint.h"
 #include "unit.h"
 
+static int in_use = 10; /* connections of all clients */
+
 static void commit(PGresult *rows) {
   db_fixture_commit(first_connection, &rows, 1);
 }
 
 /* Four brokers, of which the first `alive` are alive. PostgreSQL allows 97 connections. */
 static PGresult *list(unsigned alive) {
-  PGresult *rows = db_fixture_result(9);
+  PGresult *rows = db_fixture_result(10);
   for (int i = 0; i < 4; i++) {
     const char id[] = {'n', (char)('0' + i), '\0'};
     db_fixture_set_bytes(rows, i, 0, slice_text(id));
@@ -24,6 +26,7 @@ static PGresult *list(unsigned alive) {
     db_fixture_set_int4(rows, i, 5, 97);
     db_fixture_set_int4(rows, i, 6, 1);
     db_fixture_set_bytes(rows, i, 8, slice_text("default"));
+    db_fixture_set_int4(rows, i, 9, in_use);
   }
   return rows;
 }
@@ -52,6 +55,13 @@ static void a_warning_is_logged_when_brokers_near_max_connections(void **state) 
   assert_string_equal(logged_with(registry, 3), ""); /* logged only once */
   assert_string_equal(logged_with(registry, 2), "");
   assert_non_null(strstr(logged_with(registry, 4), "brokers=4 sessions=104 connections=97"));
+  in_use = 96; /* by clients that are not registered brokers */
+  assert_non_null(strstr(logged_with(registry, 1), "in_use=96 connections=97"));
+  assert_string_equal(logged_with(registry, 1), "");
+  in_use = 10;
+  assert_string_equal(logged_with(registry, 1), "");
+  in_use = 78;
+  assert_non_null(strstr(logged_with(registry, 1), "in_use=78 connections=97"));
   broker_registry_close(registry);
   db_fixture_end();
 }

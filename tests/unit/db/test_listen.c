@@ -10,13 +10,7 @@
 
 static struct listen *listener;
 static unsigned changes;
-static unsigned probes;
 static bool listening;
-
-void primary_probe(struct primary *primary) {
-  (void)primary;
-  probes++;
-}
 
 static void on_change(void *owner, bool is_listening) {
   (void)owner;
@@ -34,7 +28,7 @@ static int set_up(void **state) {
   (void)state;
   report_set_level(REPORT_ERROR);
   db_fixture_begin();
-  changes = probes = 0;
+  changes = db_fixture_probes = 0;
   listening = false;
   listener = listen_open(&(struct listen_options){
       .database = &database, .on_notify = on_notify, .on_change = on_change});
@@ -113,13 +107,13 @@ static void a_stalled_health_check_probes_for_a_new_primary(void **state) {
   db_fixture_make_ready(first_connection);
   commit(77);
   wait_for_check();
-  assert_int_equal(probes, 0);
-  run_until(probes);
+  assert_int_equal(db_fixture_probes, 0);
+  run_until(db_fixture_probes);
   assert_int_equal(first_connection->in_flight, 1); /* the check is still pending */
   assert_true(listening);
   commit(77);
   wait_for_check();
-  assert_int_equal(probes, 1);
+  assert_int_equal(db_fixture_probes, 1);
 }
 
 int main(void) {

@@ -1,9 +1,8 @@
-/* Tracking of the primary across failovers. The probe connection is mocked. */
+/* Tracking of the primary across failovers. */
 #include <ev.h>
 
 #include "base/report.h"
 #include "base/worker.h"
-#include "db/connect.h"
 #include "db/database.h"
 #include "db/primary.h"
 #include "unit.h"
@@ -13,13 +12,6 @@ static struct database database;
 static struct primary *primary;
 static struct primary_observer observer;
 static unsigned changes;
-static struct db_connect *probe;
-static unsigned probes;
-
-void db_connect_start(struct db_connect *connect) {
-  probe = connect;
-  probes++;
-}
 
 static void on_change(struct primary_observer *one) {
   assert_ptr_equal(one, &observer);
@@ -34,7 +26,7 @@ static int set_up(void **state) {
   primary = primary_create(&database);
   observer = (struct primary_observer){.on_change = on_change};
   primary_add_observer(primary, &observer);
-  changes = probes = 0;
+  changes = 0;
   return 0;
 }
 
@@ -114,23 +106,6 @@ static void an_unidentified_server_cannot_replace_a_known_primary(void **state) 
   assert_host("a");
 }
 
-static void one_probe_runs_at_a_time_and_reports_a_failover(void **state) {
-  (void)state;
-  assert_true(primary_admit(primary, server(7, 1), "a"));
-  primary_notify_observers(primary);
-  primary_probe(primary);
-  primary_probe(primary);
-  assert_int_equal(probes, 1);
-  assert_ptr_equal(probe->database, &database);
-  assert_true(primary_admit(primary, server(7, 2), "b")); /* on the worker thread */
-  probe->done(probe);
-  assert_int_equal(changes, 1);
-  primary_probe(primary);
-  assert_int_equal(probes, 2);
-  probe->done(probe); /* found the same primary */
-  assert_int_equal(changes, 1);
-}
-
 int main(void) {
   const struct CMUnitTest tests[] = {
       cmocka_unit_test_setup_teardown(the_first_primary_is_not_a_failover, set_up, tear_down),
@@ -139,8 +114,6 @@ int main(void) {
       cmocka_unit_test_setup_teardown(timelines_are_not_compared_across_system_identifiers, set_up,
                                       tear_down),
       cmocka_unit_test_setup_teardown(an_unidentified_server_cannot_replace_a_known_primary, set_up,
-                                      tear_down),
-      cmocka_unit_test_setup_teardown(one_probe_runs_at_a_time_and_reports_a_failover, set_up,
                                       tear_down),
   };
   return cmocka_run_group_tests(tests, NULL, NULL);

@@ -207,15 +207,6 @@ static void closing_fails_queued_and_in_flight_items(void **state) {
   }
 }
 
-static void the_broker_is_ready_while_all_connections_are(void **state) {
-  (void)state;
-  assert_true(db_health_is_ready(&health));
-  db_fixture_lose(db_fixture[1]);
-  assert_false(db_health_is_ready(&health));
-  db_fixture_make_ready(db_fixture[1]);
-  assert_true(db_health_is_ready(&health));
-}
-
 int main(void) {
 #define TEST(name) cmocka_unit_test_setup_teardown(name, open_all, close_all)
   const struct CMUnitTest tests[] = {
@@ -228,7 +219,6 @@ int main(void) {
       TEST(an_item_times_out_during_its_backoff),
       TEST(items_wait_until_every_connection_is_down),
       TEST(closing_fails_queued_and_in_flight_items),
-      TEST(the_broker_is_ready_while_all_connections_are),
   };
   return cmocka_run_group_tests(tests, NULL, NULL);
 }

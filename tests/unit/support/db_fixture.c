@@ -8,6 +8,7 @@
 
 struct db_connection *db_fixture[DB_FIXTURE_CONNECTIONS];
 unsigned db_fixture_count;
+unsigned db_fixture_probes;
 struct ev_loop *loop;
 struct db_health health;
 struct database database;
@@ -19,7 +20,6 @@ struct db_connection *db_connection_open(const struct db_connection_options *opt
   struct db_connection *connection = memory_allocate_zeroed(1, sizeof *connection);
   connection->options = *options;
   connection->state = DB_CONNECTING;
-  if (options->is_needed) db_health_add_connection(options->database->health);
   assert_true(db_fixture_count < DB_FIXTURE_CONNECTIONS);
   if (db_fixture_count == 0) first_connection = connection;
   db_fixture[db_fixture_count++] = connection;
@@ -32,6 +32,20 @@ enum db_connection_state db_connection_state(const struct db_connection *connect
 
 bool db_connection_can_send(const struct db_connection *connection) {
   return connection->state == DB_READY;
+}
+
+bool db_connection_acquire(struct db_connection *connection) {
+  return db_connection_can_send(connection);
+}
+
+bool db_connection_is_limited(const struct db_connection *connection) {
+  (void)connection;
+  return false;
+}
+
+void db_connection_probe(struct db_connection *connection) {
+  (void)connection;
+  db_fixture_probes++;
 }
 
 unsigned db_connection_in_flight(const struct db_connection *connection) {
@@ -56,10 +70,6 @@ static struct sent take_oldest(struct db_connection *connection) {
 
 static void report(struct db_connection *connection, bool ready, const char *reason) {
   const struct db_connection_options *options = &connection->options;
-  if (options->is_needed) {
-    db_health_report(options->database->health, connection->was_ready, ready, reason);
-  }
-  connection->was_ready = ready;
   if (options->on_state) options->on_state(connection, options->owner, ready, reason);
 }
 

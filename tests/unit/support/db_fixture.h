@@ -27,7 +27,6 @@ struct sent {
 struct db_connection {
   struct db_connection_options options;
   enum db_connection_state state;
-  bool was_ready;
   struct sent sent[DB_FIXTURE_DEPTH]; /* in flight, oldest first */
   unsigned in_flight;
   unsigned batches; /* sent so far */
@@ -36,6 +35,7 @@ struct db_connection {
 /* Open connections, in the order they were opened. Closing one moves the last into its slot. */
 extern struct db_connection *db_fixture[DB_FIXTURE_CONNECTIONS];
 extern unsigned db_fixture_count;
+extern unsigned db_fixture_probes; /* calls of db_connection_probe() */
 
 /* Valid from db_fixture_begin() to db_fixture_end(). `first_connection` is the first one opened. */
 extern struct ev_loop *loop;

@@ -1,0 +1,32 @@
+-- dormant_housekeeping_tasks: lists the frequent housekeeping tasks that have nothing to watch. An idle broker calls it
+-- every three seconds instead of running those tasks.
+--
+-- Arguments: none.
+-- Returns:   names of tasks in broker/log/housekeeping_tasks.c.
+-- Errors:    none.
+-- Tables:    pg_locks, high_watermarks, kv_cleaner_states, group_members, transaction_states (read).
+CREATE OR REPLACE FUNCTION pgcursus_internal.dormant_housekeeping_tasks()
+RETURNS SETOF text
+LANGUAGE plpgsql VOLATILE SECURITY DEFINER ROWS 5
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+AS $$
+BEGIN
+  IF NOT EXISTS (SELECT FROM pg_locks l
+                  WHERE l.locktype = 'advisory' AND l.classid = 1885823845 AND l.objsubid = 2
+                    AND l.database = (SELECT d.oid FROM pg_database d WHERE d.datname = current_database())) THEN
+    RETURN NEXT 'sql_listeners'::text;
+  END IF;
+  IF current_setting('synchronous_standby_names') = '' AND NOT EXISTS (SELECT FROM high_watermarks) THEN
+    RETURN NEXT 'high_watermarks'::text;
+  END IF;
+  IF NOT EXISTS (SELECT FROM kv_cleaner_states u WHERE u.expires_at <= now() + interval '5 seconds') THEN
+    RETURN NEXT 'expired_kv_entries'::text;
+  END IF;
+  IF NOT EXISTS (SELECT FROM group_members) THEN
+    RETURN NEXT 'expired_members'::text;
+  END IF;
+  IF NOT EXISTS (SELECT FROM transaction_states t WHERE t.state IN ('open', 'prepare_commit', 'prepare_abort')) THEN
+    RETURN NEXT 'timed_out_transactions'::text;
+  END IF;
+END
+$$;
