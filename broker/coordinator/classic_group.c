@@ -59,7 +59,7 @@ static CONTROL_STATEMENT(classic_heartbeat,
                              "pgcursus_internal.classic_group_record_heartbeat($1, $2, $3, $4)",
                          .base.types = {DB_TEXT, DB_TEXT, DB_TEXT, DB_INT8},
                          .isolation = CONTROL_READ_COMMITTED, .is_repeatable = true,
-                         .skips_standby = true);
+                         .skips_standby = true, .is_urgent = true);
 enum heartbeat_column { HEARTBEAT_STATUS, HEARTBEAT_GROUP_ID, HEARTBEAT_GENERATION };
 static CONTROL_STATEMENT(
     classic_leave, .base.sql = "SELECT pgcursus_internal.classic_group_remove_members($1, $2, $3)",

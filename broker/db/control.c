@@ -48,14 +48,18 @@ struct control_batch {
 };
 
 struct control_pool {
+  struct control_pool *bypass; /* see control_on_backlog(); may be NULL */
   struct db_queue *queue;
   unsigned connections;
   struct control_batch *running; /* utlist */
   struct metric_series *retries_total;
 };
 
+/* The pool after those of the isolation levels is the bypass of CONTROL_READ_COMMITTED. */
+enum { URGENT_POOL = CONTROL_ISOLATIONS, POOL_COUNT };
+
 struct control {
-  struct control_pool pools[CONTROL_ISOLATIONS];
+  struct control_pool pools[POOL_COUNT];
 };
 
 static void control_finish_call(struct control_call *call, enum control_status status,
@@ -327,22 +331,31 @@ static void control_on_end(void *owner, struct db_queue_item *queued, enum db_qu
                       NULL);
 }
 
-/* ------------------------------------------------------------------ public interface */
-
-/* A connected but unresponsive standby blocks commits. When writes occupy all SERIALIZABLE
- * connections, reads use the read-only pool so that metadata is still served. */
-static struct control_pool *control_choose_pool(struct control *control,
-                                                const struct control_statement *statement) {
-  struct control_pool *pool = &control->pools[statement->isolation];
-  struct control_pool *readers = &control->pools[CONTROL_SNAPSHOT];
-  if (statement->isolation != CONTROL_SERIALIZABLE || !statement->is_read_only) return pool;
+/* A connected but unresponsive standby blocks commits. When changes occupy all the sessions that a
+ * pool can get, the calls that need no standby move to its bypass, so that metadata and heartbeats
+ * are still served. */
+static void control_on_backlog(void *owner) {
+  struct control_pool *pool = owner;
   unsigned changes = 0;
   const struct control_batch *batch;
   DL_FOREACH(pool->running, batch) changes += batch->is_durable;
   bool is_occupied =
       changes == pool->connections || (changes > 0 && db_queue_is_limited(pool->queue));
-  return is_occupied && readers->connections > 0 ? readers : pool;
+  if (!is_occupied || pool->bypass == NULL) return;
+  for (struct db_queue_item *queued = db_queue_next(pool->queue, NULL), *next; queued;
+       queued = next) {
+    const struct control_statement *statement = ((struct control_call *)queued)->statement;
+    next = db_queue_next(pool->queue, queued);
+    if (statement->isolation == CONTROL_SERIALIZABLE ? statement->is_read_only
+                                                     : statement->is_urgent) {
+      db_queue_take(pool->queue, queued);
+      db_queue_submit(pool->bypass->queue, queued, queued->deadline_us);
+    }
+  }
+  db_queue_dispatch(pool->bypass->queue);
 }
+
+/* ------------------------------------------------------------------ public interface */
 
 void control_submit(struct control *control, struct control_call *call,
                     const struct db_value *values) {
@@ -351,41 +364,43 @@ void control_submit(struct control *control, struct control_call *call,
   }
   call->rows = call->audit_rows = NULL;
   call->is_too_large = false;
-  db_queue_submit(control_choose_pool(control, call->statement)->queue, &call->queued,
+  db_queue_submit(control->pools[call->statement->isolation].queue, &call->queued,
                   call->deadline_us);
 }
 
 static void control_open_pool(struct control_pool *pool, const struct control_options *options,
-                              enum control_isolation isolation, const struct db_statement *prepared,
-                              unsigned count) {
+                              unsigned index, const struct db_statement *prepared, unsigned count) {
   char lock_timeout[64];
   snprintf(lock_timeout, sizeof lock_timeout, "SET lock_timeout = %lld",
            (long long)options->lock_timeout_ms);
-  const char *const setup[CONTROL_ISOLATIONS][3] = {
+  const char *const setup[POOL_COUNT][3] = {
       [CONTROL_SERIALIZABLE] = {"SET default_transaction_isolation = 'serializable'"},
       [CONTROL_READ_COMMITTED] = {lock_timeout},
       [CONTROL_SNAPSHOT] = {"SET default_transaction_isolation = 'repeatable read'",
-                            "SET default_transaction_read_only = on"}};
-  static const enum db_workload workloads[CONTROL_ISOLATIONS] = {
+                            "SET default_transaction_read_only = on"},
+      [URGENT_POOL] = {"SET lock_timeout = 50"}};
+  static const enum db_workload workloads[POOL_COUNT] = {
       [CONTROL_SERIALIZABLE] = DB_WORKLOAD_CONTROL,
       [CONTROL_READ_COMMITTED] = DB_WORKLOAD_TRANSACTIONS,
-      [CONTROL_SNAPSHOT] = DB_WORKLOAD_PROMPT};
-  pool->connections = options->connections[isolation];
+      [CONTROL_SNAPSHOT] = DB_WORKLOAD_PROMPT,
+      [URGENT_POOL] = DB_WORKLOAD_PROMPT};
+  pool->connections = index == URGENT_POOL ? options->connections[CONTROL_READ_COMMITTED] > 0
+                                           : options->connections[index];
   pool->retries_total = metric_with(
       metric_counter("pgcursus_control_retries_total",
                      "Control-plane transactions retried after a conflict.", NULL, NULL),
       NULL, NULL);
-  pool->queue =
-      db_queue_open(&(struct db_queue_options){.database = options->database,
-                                               .statements = prepared,
-                                               .statement_count = count,
-                                               .setup = setup[isolation],
-                                               .workload = workloads[isolation],
-                                               .connections = options->connections[isolation],
-                                               .depth = 1,
-                                               .send = control_send_batch,
-                                               .end = control_on_end,
-                                               .owner = pool});
+  pool->queue = db_queue_open(&(struct db_queue_options){.database = options->database,
+                                                         .statements = prepared,
+                                                         .statement_count = count,
+                                                         .setup = setup[index],
+                                                         .workload = workloads[index],
+                                                         .connections = pool->connections,
+                                                         .depth = 1,
+                                                         .send = control_send_batch,
+                                                         .end = control_on_end,
+                                                         .on_backlog = control_on_backlog,
+                                                         .owner = pool});
 }
 
 struct control *control_open(const struct control_options *options) {
@@ -395,14 +410,18 @@ struct control *control_open(const struct control_options *options) {
   for (unsigned i = 0; i < count; i++) {
     prepared[i] = *(const struct db_statement *)&first_statement[i];
   }
-  for (unsigned i = 0; i < CONTROL_ISOLATIONS; i++) {
+  for (unsigned i = 0; i < POOL_COUNT; i++) {
     control_open_pool(&control->pools[i], options, i, prepared, count);
   }
   free(prepared);
+  if (options->connections[CONTROL_SNAPSHOT] > 0) {
+    control->pools[CONTROL_SERIALIZABLE].bypass = &control->pools[CONTROL_SNAPSHOT];
+  }
+  control->pools[CONTROL_READ_COMMITTED].bypass = &control->pools[URGENT_POOL];
   return control;
 }
 
 void control_close(struct control *control) {
-  for (unsigned i = 0; i < CONTROL_ISOLATIONS; i++) db_queue_close(control->pools[i].queue);
+  for (unsigned i = 0; i < POOL_COUNT; i++) db_queue_close(control->pools[i].queue);
   free(control);
 }

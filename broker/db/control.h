@@ -59,6 +59,9 @@ struct control_statement {
    * lease). It must run while a standby is missing, so it should lower synchronous_commit
    * itself. */
   bool skips_standby;
+  /* At READ COMMITTED: the statement never waits for a standby, and must not wait behind changes
+   * that do. It may then run with a short lock timeout. */
+  bool is_urgent;
   /* Calls with the same first parameter are serialized on this broker, since they would conflict
    * anyway. */
   bool is_exclusive;

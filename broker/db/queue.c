@@ -143,6 +143,7 @@ void db_queue_dispatch(struct db_queue *queue) {
   if (db_queue_is_down(queue)) {
     db_queue_end_items(queue, INT64_MAX, DB_QUEUE_UNAVAILABLE, "PostgreSQL is not available");
   }
+  if (queue->items && queue->options.on_backlog) queue->options.on_backlog(queue->options.owner);
   if (queue->items) db_queue_arm_timer(queue, SWEEP_US);
 }
 

@@ -46,6 +46,8 @@ struct db_queue_options {
   void (*end)(void *owner, struct db_queue_item *item, enum db_queue_end end, const char *reason);
   /* Optional. Called when db_queue_connection() may succeed after it has returned NULL. */
   void (*on_ready)(void *owner);
+  /* Optional. Called when items are left that no connection accepts. It may take them. */
+  void (*on_backlog)(void *owner);
   void *owner;
 };
 

@@ -16,8 +16,9 @@
 /* The pause between two rounds. Each round costs PostgreSQL a WAL flush. */
 #define PAUSE_SECONDS 0.002
 
-/* The connection waits for a standby practically indefinitely, since it blocks nothing else.
- * Cancelling the second transaction would expose a high watermark that a failover could lose. */
+/* The connection waits for a standby practically indefinitely, since the pool limits what it can
+ * block. Cancelling the second transaction would expose a high watermark that a failover could
+ * lose. */
 #define RESPONSE_TIMEOUT_MS ((int64_t)24 * 3600 * 1000)
 
 enum { STATEMENT_AWAIT, STATEMENT_ADVANCE, STATEMENT_COUNT };
@@ -49,7 +50,7 @@ struct watermarks {
   struct db_batch batch; /* first */
   const struct database *database;
   struct notifier *notifier;
-  struct db_connection *connection; /* NULL until the first report */
+  struct db_connection *connection;
   struct reported *reported;
   struct db_array log_ids, partitions; /* of the round in progress */
   struct buffer replicated[ARRAY_COUNT];
@@ -144,20 +145,7 @@ void watermarks_advance(struct watermarks *watermarks, int64_t log_id, int32_t p
   reported = memory_allocate_zeroed(1, sizeof *reported);
   reported->key = key;
   HASH_ADD(hh, watermarks->reported, key, sizeof key, reported);
-  if (watermarks->connection) {
-    watermarks_schedule(watermarks, 0.);
-    return;
-  }
-  const struct db_connection_options options = {
-      .database = watermarks->database,
-      .workload = DB_WORKLOAD_DURABLE,
-      .statements = statements,
-      .statement_count = STATEMENT_COUNT,
-      .response_timeout_ms = RESPONSE_TIMEOUT_MS,
-      .on_state = watermarks_on_state,
-      .owner = watermarks,
-  };
-  watermarks->connection = db_connection_open(&options);
+  watermarks_schedule(watermarks, 0.);
 }
 
 struct watermarks *watermarks_open(const struct database *database, struct notifier *notifier) {
@@ -168,11 +156,21 @@ struct watermarks *watermarks_open(const struct database *database, struct notif
   watermarks->batch.on_done = watermarks_on_done;
   ev_timer_init(&watermarks->pause, watermarks_on_pause_end, 0., 0.);
   watermarks->pause.data = watermarks;
+  const struct db_connection_options options = {
+      .database = database,
+      .workload = DB_WORKLOAD_DURABLE,
+      .statements = statements,
+      .statement_count = STATEMENT_COUNT,
+      .response_timeout_ms = RESPONSE_TIMEOUT_MS,
+      .on_state = watermarks_on_state,
+      .owner = watermarks,
+  };
+  watermarks->connection = db_connection_open(&options);
   return watermarks;
 }
 
 void watermarks_close(struct watermarks *watermarks) {
-  if (watermarks->connection) db_connection_close(watermarks->connection);
+  db_connection_close(watermarks->connection);
   ev_timer_stop(watermarks->database->loop, &watermarks->pause);
   watermarks_take_reported(watermarks);
   db_array_release(&watermarks->log_ids);

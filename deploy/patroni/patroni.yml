@@ -29,7 +29,7 @@ bootstrap:
       use_pg_rewind: true
       use_slots: true
       parameters:
-        # 33 per broker with the default settings, plus some for administrators and standbys.
+        # Up to 20 per broker with the default settings, plus some for administrators and standbys.
         max_connections: 200
         shared_buffers: 4GB
         max_wal_size: 8GB
