@@ -19,11 +19,13 @@
  * changed a session's settings this often. Periodic checks that coincide stay below both. */
 #define WINDOW_US 1000000
 #define GROW_WAIT_US 20000
+#define IDLE_GROW_WAIT_US 250000 /* while the broker is idle, when statistics may be what waits */
 #define GROW_SWITCHES 50u
 
 /* Below these rates of transactions per second, a session closes and the broker counts as idle. */
 #define SESSION_IDLE_RATE 10.
 #define BROKER_IDLE_RATE 1.
+#define BACKGROUND_USES 6 /* per idle period, for statistics; not counted */
 
 #define RETRY_FIRST_MS 50
 #define REJECTED_RETRY_MAX_MS 10000 /* while the broker has the sessions that readiness needs */
@@ -259,12 +261,15 @@ static void renew_window(struct db_pool *pool, int64_t now_us) {
   pool->switches = 0;
 }
 
+static bool is_in_demand(const struct db_pool *pool) {
+  return pool->uses >= BACKGROUND_USES + BROKER_IDLE_RATE * pool->idle_timer.repeat;
+}
+
 static void count_use(struct db_pool *pool, struct db_slot *slot) {
   slot->uses++;
   slot->used_us = clock_monotonic_us();
-  if (++pool->uses >= BROKER_IDLE_RATE * pool->idle_timer.repeat) {
-    pool->database->health->is_idle = false;
-  }
+  pool->uses++;
+  if (is_in_demand(pool)) pool->database->health->is_idle = false;
   if (db_session_has_settings(slot->session, &slot->borrower->sender)) return;
   renew_window(pool, slot->used_us);
   if (++pool->switches == GROW_SWITCHES) pool_schedule(pool);
@@ -335,16 +340,17 @@ static void grow(struct db_pool *pool, unsigned wanted) {
 static void consider_growing(struct db_pool *pool) {
   int64_t now_us = clock_monotonic_us();
   unsigned starved = count_starved(pool);
+  int64_t wait_us = db_health_is_idle(pool->database->health) ? IDLE_GROW_WAIT_US : GROW_WAIT_US;
   renew_window(pool, now_us);
   if (pool->starved_since_us) pool->starved_us += now_us - pool->starved_since_us;
   pool->starved_since_us = starved ? now_us : 0;
   ev_timer_stop(pool->database->loop, &pool->grow_timer);
-  if (pool->starved_us >= GROW_WAIT_US || pool->switches >= GROW_SWITCHES) {
+  if (pool->starved_us >= wait_us || pool->switches >= GROW_SWITCHES) {
     grow(pool, starved ? starved : 1);
     pool->starved_us = 0;
     pool->switches = 0;
   } else if (starved) {
-    ev_timer_set(&pool->grow_timer, (double)(GROW_WAIT_US - pool->starved_us) / 1e6, 0.);
+    ev_timer_set(&pool->grow_timer, (double)(wait_us - pool->starved_us) / 1e6, 0.);
     ev_timer_start(pool->database->loop, &pool->grow_timer);
   }
 }
@@ -360,8 +366,7 @@ static void pool_on_idle_timer(struct ev_loop *loop, ev_timer *timer, int events
   struct db_slot *slot, *next;
   (void)loop;
   (void)events;
-  bool is_idle = pool->uses < BROKER_IDLE_RATE * timer->repeat && pool->queue == NULL;
-  pool->database->health->is_idle = is_idle;
+  pool->database->health->is_idle = !is_in_demand(pool) && pool->queue == NULL;
   pool->uses = 0;
   if (!pool->has_failed) pool->was_reported = false;
   pool->has_failed = false;
