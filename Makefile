@@ -19,6 +19,8 @@ PACKAGES := build-essential pkg-config libev-dev libpq-dev libssl-dev zlib1g-dev
             python3 python3-pytest python3-pytest-xdist util-linux procps git curl
 TEST_PACKAGES := haproxy pgbouncer kcat python3-hypothesis python3-psycopg python3-venv \
                  python3-avro python3-protobuf protobuf-compiler libprotobuf-dev
+# For the tests of the REST API and its guide.
+TEST_PACKAGES += python3-jsonschema python3-yaml openapi-specification jq
 # A browser for the console's tests, and the fonts of the pictures in docs/.
 CONSOLE_PACKAGES := chromium chromium-driver python3-selenium fonts-inter fonts-jetbrains-mono
 # For the programs in tests/support/java. A JDK or a Maven from elsewhere is used if it is on the path.
@@ -85,7 +87,7 @@ PAGE_FILES     := index.html $(addprefix assets/,icon.svg main.js style.css them
 MESSAGES       := $(patsubst broker/protocol/%/wire/messages.tsv,%_messages.h,$(wildcard broker/protocol/*/wire/messages.tsv))
 
 object = $(patsubst %.c,$(BUILD)/obj/%.o,$(1))
-BROKER_OBJECTS  := $(call object,$(BROKER_SOURCES)) $(BUILD)/obj/gen/sql_files.o $(BUILD)/obj/gen/pages.o $(MESSAGES:%.h=$(BUILD)/obj/gen/%.o)
+BROKER_OBJECTS  := $(call object,$(BROKER_SOURCES)) $(BUILD)/obj/gen/sql_files.o $(BUILD)/obj/gen/pages.o $(BUILD)/obj/gen/openapi.o $(MESSAGES:%.h=$(BUILD)/obj/gen/%.o)
 LIBRARY_OBJECTS := $(patsubst %.c,$(BUILD)/obj/library/%.o,$(LIBRARY_SOURCES))
 CLI_OBJECTS     := $(call object,$(CLI_SOURCES)) $(BUILD)/obj/gen/command_fields.o
 UNIT_PROGRAMS   := $(patsubst tests/unit/%.c,$(BUILD)/tests/%,$(UNIT_SOURCES))
@@ -136,6 +138,12 @@ $(BUILD)/gen/pages.c: tools/embed-files $(addprefix $(BUILD)/console/,$(PAGE_FIL
 	$(Q)(echo '#include "http/console/pages.h"'; echo 'const struct embedded_file embedded_pages[] = {'; \
 	  cd $(BUILD)/console && "$(CURDIR)"/tools/embed-files $(PAGE_FILES); echo '};'; \
 	  echo 'const size_t embedded_page_count = sizeof embedded_pages / sizeof *embedded_pages;') > $@.tmp
+	$(Q)mv $@.tmp $@
+
+$(BUILD)/gen/openapi.c: broker/http/rest/openapi.yaml tools/embed-files
+	$(call say,GEN,$@)mkdir -p $(@D)
+	$(Q)(echo '#include "base/embedded_file.h"'; echo 'const struct embedded_file embedded_openapi ='; \
+	  tools/embed-files $< | sed '$$s/,$$/;/') > $@.tmp
 	$(Q)mv $@.tmp $@
 
 # A protocol's message structs and their wire layouts. They are generated before anything is compiled.

@@ -200,6 +200,7 @@ static void on_notify(void *owner, const char *kind, const char *payload) {
   if (strcmp(kind, NOTIFY_CONTROL) != 0) return;
   notification_dispatch(notification_handlers, broker, payload);
   front_ends_notify(&broker->front_ends, payload);
+  status_notify(broker->status, payload);
 }
 
 /* A lost connection may mean a failover, in which records written with acks=0 or 1 can be lost and
@@ -236,10 +237,13 @@ static void on_users_change(void *owner) {
   struct broker_process *broker = owner;
   limit_logins(broker);
   front_ends_check_users(&broker->front_ends);
+  status_check_users(broker->status);
 }
 
 static void on_acls_change(void *owner) {
-  front_ends_check_users(&((struct broker_process *)owner)->front_ends);
+  struct broker_process *broker = owner;
+  front_ends_check_users(&broker->front_ends);
+  status_check_users(broker->status);
 }
 
 static bool may_read(void *owner, const struct identity *identity, const struct topic *topic) {

@@ -154,6 +154,7 @@ static struct http_server *status_open_port(struct status *status, const char *h
       .host = host,
       .port = port,
       .serves = serves,
+      .max_long_polls = status->options.parts->config->rest_max_waiting_requests,
       .budget = status->options.parts->budget,
       .tls = status->tls,
       .protects_status = status->options.parts->config->require_metrics_auth,
@@ -173,7 +174,8 @@ bool status_open_ports(struct status *status, char **reason) {
     if (!status->tls) return false;
   }
   if (config->require_metrics_auth ||
-      (host && (config->enable_console || config->enable_schema_registry))) {
+      (host &&
+       (config->enable_console || config->enable_schema_registry || config->enable_rest_api))) {
     status->console = console_open(&(struct console_options){.parts = status->options.parts,
                                                              .health = status->options.health,
                                                              .listener = status->options.listener});
@@ -181,7 +183,8 @@ bool status_open_ports(struct status *status, char **reason) {
   if (host) {
     unsigned serves = HTTP_HEALTH | (config->enable_exporter ? HTTP_METRICS : 0) |
                       (config->enable_console ? HTTP_CONSOLE : 0) |
-                      (config->enable_schema_registry ? HTTP_SCHEMAS : 0);
+                      (config->enable_schema_registry ? HTTP_SCHEMAS : 0) |
+                      (config->enable_rest_api ? HTTP_REST : 0);
     status->http = status_open_port(status, host, config->http.port, serves, reason);
     if (!status->http) return false;
   }
@@ -260,7 +263,9 @@ void status_report_wait(struct status *status) {
 
 unsigned status_count_descriptors(const struct config *config) {
   unsigned ports = config->exporter_port ? 2 : 1;
-  return ports * HTTP_CONNECTIONS_MAX * (config->http_use_tls ? HTTP_TLS_DESCRIPTORS : 1);
+  unsigned long_polls = config->enable_rest_api ? config->rest_max_waiting_requests : 0;
+  return (ports * HTTP_CONNECTIONS_MAX + long_polls) *
+         (config->http_use_tls ? HTTP_TLS_DESCRIPTORS : 1);
 }
 
 void status_reload_tls(struct status *status) {
@@ -269,6 +274,15 @@ void status_reload_tls(struct status *status) {
 
 void status_set_stopping(struct status *status) {
   status->phase = STATUS_STOPPING;
+  if (status->console) console_drain(status->console);
+}
+
+void status_notify(struct status *status, const char *text) {
+  if (status->console) console_notify(status->console, text);
+}
+
+void status_check_users(struct status *status) {
+  if (status->console) console_check_users(status->console);
 }
 
 bool status_is_idle(const struct status *status) {

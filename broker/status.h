@@ -44,6 +44,10 @@ unsigned status_count_descriptors(const struct config *config);
 void status_reload_tls(struct status *status);
 
 void status_set_stopping(struct status *status);
+
+/* Pass a control notification, or a change of users or ACLs, on to waiting HTTP requests. */
+void status_notify(struct status *status, const char *text);
+void status_check_users(struct status *status);
 /* True if no HTTP request is in progress. */
 bool status_is_idle(const struct status *status);
 void status_set_connections_max(struct status *status, unsigned maximum);

@@ -87,6 +87,7 @@ static void print_requests(enum operation operation, bool is_json) {
     print_request(&listing, "srwv", srwv_opcodes[i].name, srwv_opcodes[i].operations);
   }
   print_routes(&listing, "console", &console_api);
+  print_routes(&listing, "rest", &rest_api);
   print_routes(&listing, "registry", &registry_api);
   print_routes(&listing, "status", &status_api);
 }

@@ -145,6 +145,8 @@ struct config {
   int64_t exporter_port; /* 0 = /metrics is on the http port, else a second HTTP listener there */
   bool enable_console;
   bool enable_schema_registry;
+  bool enable_rest_api;
+  unsigned rest_max_waiting_requests;
   char *console_url; /* "" = local access only */
   int64_t metrics_max_series;
   bool http_use_tls;

@@ -85,12 +85,17 @@ const struct config_setting config_settings[] = {
     ROW(NULL, http_tls_key_path, CONFIG_TEXT, CONFIG_RELOADABLE, "",
         "PEM file with the private key of --http-tls-cert-path."),
     TEXT(NULL, http_allowed_hosts, "",
-         "Comma-separated DNS names under which the schema registry is served without TLS and "
+         "Comma-separated DNS names under which the schema registry and the REST API are served "
+         "without TLS and "
          "authentication. * allows all."),
     BOOLEAN(NULL, require_metrics_auth, "false",
             "Require a user with the permission topic.read for /metrics and /health."),
     BOOLEAN(NULL, enable_schema_registry, "true",
             "Serve the schema registry API on the HTTP listener."),
+    BOOLEAN(NULL, enable_rest_api, "true",
+            "Serve the REST API for producing and consuming on the HTTP listener."),
+    NUMBER(NULL, rest_max_waiting_requests, "256", 2, 2048,
+           "Maximum number of REST requests that wait for records. One principal may use half."),
     BOOLEAN(NULL, enable_exporter, "true", "Serve Prometheus metrics at /metrics."),
     NUMBER(NULL, exporter_port, "0", 0, 65535,
            "Separate port for /metrics. 0 serves it on the HTTP listener only."),

@@ -33,6 +33,18 @@ static CONTROL_STATEMENT(
                    DB_INT4},
     .isolation = CONTROL_READ_COMMITTED, .is_repeatable = true, .is_exclusive = true,
     .skips_standby = true);
+/* The same with one more parameter and column. */
+static CONTROL_STATEMENT(
+    worker_acquire_statement,
+    .base.sql =
+        "SELECT log_id, partition, delivery_count, first_offset, last_offset, wait_ms, is_redriven,"
+        " lease_ms::int, group_id"
+        " FROM pgcursus_internal.queue_worker_acquire($1, $2, $3, $4, $5, $6, $7, $8, $9)"
+        " ORDER BY 1, 2, 4",
+    .base.types = {DB_TEXT, DB_TEXT, DB_INT8_ARRAY, DB_INT4_ARRAY, DB_INT4, DB_INT8, DB_BOOL,
+                   DB_INT4, DB_INT8},
+    .isolation = CONTROL_READ_COMMITTED, .is_repeatable = true, .is_exclusive = true,
+    .skips_standby = true);
 enum acquire_column {
   ACQUIRE_LOG,
   ACQUIRE_PARTITION,
@@ -42,6 +54,7 @@ enum acquire_column {
   ACQUIRE_WAIT_MS,
   ACQUIRE_IS_REDRIVEN,
   ACQUIRE_LEASE_MS,
+  ACQUIRE_GROUP_ID, /* only from worker_acquire_statement */
 };
 
 static CONTROL_STATEMENT(
@@ -136,6 +149,7 @@ static void acquire_end_wait(struct share_acquire *acquire) {
 
 static void acquire_cancel(struct request *request) {
   struct share_acquire *acquire = request->state;
+  request->waited_us = clock_monotonic_us() - request->started_us;
   acquire_end_wait(acquire);
   acquire_finish(acquire, &(struct control_result){.status = CONTROL_OK, .code = "", .detail = ""});
 }
@@ -255,6 +269,7 @@ static void acquire_on_released(struct request *request, const struct control_re
  * full. */
 static bool acquire_may_read(const struct share_acquire *acquire) {
   const struct request *request = acquire->base.request;
+  if (acquire->has_waited && !access_allows(request, ON_GROUP, acquire->base.group)) return false;
   for (unsigned i = 0; i < acquire->source_count && acquire->has_waited; i++) {
     const struct topic *topic = acquire->sources[i].topic;
     if (i > 0 && topic == acquire->sources[i - 1].topic) continue;
@@ -298,6 +313,7 @@ static void acquire_on_result(struct request *request, const struct control_resu
     acquire_finish(acquire, result);
     return;
   }
+  if (acquire->has_no_member) acquire->group_id = db_get_int8(rows, 0, ACQUIRE_GROUP_ID);
   acquire->range_count = (unsigned)PQntuples(rows);
   acquire->ranges =
       arena_allocate_zeroed(&request->arena, acquire->range_count * sizeof *acquire->ranges);
@@ -326,6 +342,7 @@ static void acquire_query(struct request *request) {
   int64_t room = (int64_t)(memory_budget_free(request->front_end->services.budget) / 4);
   if (room < MIN_BYTES) room = MIN_BYTES;
   if (room > acquire->max_bytes) room = acquire->max_bytes;
+  if (acquire->has_waited) request->waited_us = clock_monotonic_us() - request->started_us;
   acquire_watch(acquire);
   if (left_ms > 0 && acquire_find_similar(acquire, true)) {
     acquire->has_waited = true;
@@ -333,10 +350,11 @@ static void acquire_query(struct request *request) {
     return;
   }
   request_query(
-      request, &acquire_statement,
+      request, acquire->has_no_member ? &worker_acquire_statement : &acquire_statement,
       DB_VALUES(db_text(acquire->base.group), db_text(acquire->worker), db_text(acquire->logs),
                 db_text(acquire->partitions), db_number(acquire->max_records), db_number(room),
-                db_number(acquire->from_end), db_number(LOCK_WAIT_MS)),
+                db_number(acquire->from_end), db_number(LOCK_WAIT_MS),
+                db_number(acquire->lease_ms)),
       acquire_on_result);
 }
 

@@ -57,6 +57,8 @@ struct share_acquire {
   int64_t wait_ms;    /* maximum wait for records; 0: none */
   bool from_end;      /* start at the end of a partition that is new to the group */
   bool may_join_late; /* wait up to wait_ms before rejecting an unknown member */
+  bool has_no_member; /* see coordinator/queue_worker.h */
+  int64_t lease_ms;   /* with has_no_member; 0: the group's */
   /* A successful result may have no ranges. */
   void (*on_done)(struct request *request, const struct control_result *result);
 
@@ -65,6 +67,7 @@ struct share_acquire {
   struct share_range *ranges;
   unsigned range_count;
   int32_t lock_duration_ms; /* the group's; unchanged if the query failed */
+  int64_t group_id;         /* only with has_no_member */
 
   /* private to share_group.c */
   struct slice logs, partitions;

@@ -30,6 +30,9 @@ enum db_error_code {
   DB_ERROR_GROUP_IN_USE,      /* it has members */
   DB_ERROR_GROUP_REBALANCING, /* a rebalance is in progress */
   DB_ERROR_GROUP_EPOCH_MISMATCH,
+  DB_ERROR_NOT_A_QUEUE,
+  DB_ERROR_INVALID_RECEIPT,
+  DB_ERROR_LEASE_LOST,
   DB_ERROR_INVALID_SUBSCRIPTION,
   DB_ERROR_TOPIC_NEEDED, /* the request must name the group's topic */
   DB_ERROR_TOPIC_NOT_ASSIGNED_TO_GROUP,

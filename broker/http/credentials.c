@@ -1,27 +1,21 @@
 #include "http/credentials.h"
 
-#include <openssl/evp.h>
 #include <stdlib.h>
 #include <string.h>
 #include <strings.h>
 
+#include "base/base64.h"
 #include "base/text.h"
 
 #define HEX_DIGITS "0123456789abcdef"
-#define BASE64_DIGITS "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/"
 
 bool credentials_decode_basic(const char *header, struct arena *arena, struct slice *user,
                               struct slice *password) {
   if (strncasecmp(header, "Basic ", 6) != 0) return false;
   struct slice encoded = text_trim(slice_text(header + 6));
-  if (encoded.length == 0 || encoded.length % 4) return false;
-  size_t digits = strspn((const char *)encoded.data, BASE64_DIGITS);
-  size_t padding = strspn((const char *)encoded.data + digits, "=");
-  if (digits + padding != encoded.length || padding > 2) return false;
-  size_t length = encoded.length / 4 * 3 - padding;
-  char *text = arena_allocate(arena, length + padding + 1);
-  if (EVP_DecodeBlock((uint8_t *)text, encoded.data, (int)encoded.length) < 0) return false;
-  text[length] = '\0';
+  size_t length;
+  char *text = base64_decode(encoded, arena, &length);
+  if (text == NULL) return false;
   char *colon = strchr(text, ':');
   if (colon == NULL || strlen(text) != length) return false;
   *colon = '\0';

@@ -39,6 +39,29 @@ const char *exchange_query(const struct exchange *exchange, const char *name) {
   return MHD_lookup_connection_value(exchange->connection, MHD_GET_ARGUMENT_KIND, name);
 }
 
+struct query_search {
+  bool (*is_known)(const void *owner, const char *name);
+  const void *owner;
+  const char *found;
+};
+
+static enum MHD_Result on_query_name(void *context, enum MHD_ValueKind kind, const char *name,
+                                     const char *value) {
+  struct query_search *search = context;
+  (void)kind;
+  (void)value;
+  if (*name && !search->is_known(search->owner, name)) search->found = name;
+  return search->found ? MHD_NO : MHD_YES;
+}
+
+const char *exchange_find_unknown_query(const struct exchange *exchange,
+                                        bool (*is_known)(const void *owner, const char *name),
+                                        const void *owner) {
+  struct query_search search = {.is_known = is_known, .owner = owner};
+  MHD_get_connection_values(exchange->connection, MHD_GET_ARGUMENT_KIND, on_query_name, &search);
+  return search.found;
+}
+
 bool exchange_credentials(const struct exchange *exchange, struct arena *arena, struct slice *user,
                           struct slice *password) {
   const char *header = exchange_header(exchange, MHD_HTTP_HEADER_AUTHORIZATION);
@@ -114,6 +137,11 @@ bool exchange_admit(struct exchange *exchange, struct slice user) {
   set_activity(exchange, SLOT_WORKING);
   exchange->slot->login = login;
   return true;
+}
+
+void exchange_begin_long_poll(struct exchange *exchange) {
+  assert(exchange->slot->activity == SLOT_WORKING);
+  set_activity(exchange, SLOT_POLLING);
 }
 
 /* May respond to `exchange` itself. */
@@ -254,7 +282,8 @@ static void dispatch(struct exchange *exchange,
 /* Suspends the connection if the handler has neither responded nor asked for the body. */
 static bool suspend_for_handler(struct exchange *exchange) {
   if (exchange->status || exchange->on_body) return false;
-  if (exchange->slot->activity != SLOT_WORKING) take_login_slot(exchange);
+  enum slot_activity activity = exchange->slot->activity;
+  if (activity != SLOT_WORKING && activity != SLOT_POLLING) take_login_slot(exchange);
   if (exchange->status) return false;
   exchange->is_suspended = exchange->is_waiting = true;
   exchange->port->waiting++;

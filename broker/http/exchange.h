@@ -79,6 +79,11 @@ const char *exchange_query(const struct exchange *exchange, const char *name);
 bool exchange_credentials(const struct exchange *exchange, struct arena *arena, struct slice *user,
                           struct slice *password);
 
+/* The first name in the query string for which `is_known` is false, or NULL. */
+const char *exchange_find_unknown_query(const struct exchange *exchange,
+                                        bool (*is_known)(const void *owner, const char *name),
+                                        const void *owner);
+
 /* The connection's socket, which stays open until the response is sent; -1 if unknown. */
 int exchange_socket(const struct exchange *exchange);
 
@@ -93,6 +98,9 @@ bool exchange_may_query(const struct exchange *exchange);
  * none is free. Call it again once the body is complete. */
 bool exchange_admit(struct exchange *exchange, struct slice user)
     __attribute__((warn_unused_result));
+
+/* Moves an admitted request to the slots of long polls. The caller enforces their limit. */
+void exchange_begin_long_poll(struct exchange *exchange);
 
 /* Collects at most `limit` bytes in `body`. `on_body` is called with one final state, possibly
  * before this returns, and must respond unless the body is complete. */

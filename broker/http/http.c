@@ -190,7 +190,8 @@ static enum MHD_Result send_response(struct MHD_Connection *connection, struct r
 /* "/" is the console's entry point for browsers, and a health check for other clients. */
 static bool is_for_console(const struct http_server *server, const struct exchange *exchange,
                            handler_function *found) {
-  if (found == respond_not_found) return server->options.serves & (HTTP_CONSOLE | HTTP_SCHEMAS);
+  if (found == respond_not_found)
+    return server->options.serves & (HTTP_CONSOLE | HTTP_SCHEMAS | HTTP_REST);
   if (!(server->options.serves & HTTP_CONSOLE)) return false;
   const char *accepted = exchange_header(exchange, MHD_HTTP_HEADER_ACCEPT);
   return strcmp(exchange->path, "/") == 0 && accepted && strstr(accepted, "text/html");
@@ -361,7 +362,8 @@ static void evict(struct http_client *client) {
 static void on_accept(void *owner, int fd, const struct sockaddr_storage *address,
                       socklen_t length) {
   struct http_server *server = owner;
-  if (server->client_count >= HTTP_CONNECTIONS_MAX) {
+  if (server->client_count >=
+      HTTP_CONNECTIONS_MAX + slots_count(server->port.slots, SLOT_POLLING)) {
     struct slot *idle = slots_choose_connection(server->port.slots);
     if (idle == NULL) { /* requests that cannot be displaced have exceeded their slots */
       close(fd);
@@ -401,7 +403,8 @@ static bool start_daemon(struct http_server *server) {
       MHD_USE_EPOLL | MHD_USE_NO_LISTEN_SOCKET | MHD_ALLOW_SUSPEND_RESUME, 0, NULL, NULL,
       on_request, server, MHD_OPTION_URI_LOG_CALLBACK, on_begin, server,
       MHD_OPTION_NOTIFY_COMPLETED, on_end, server, MHD_OPTION_NOTIFY_CONNECTION, on_connection,
-      server, MHD_OPTION_CONNECTION_LIMIT, (unsigned)HTTP_CONNECTIONS_MAX + CLOSING_MAX,
+      server, MHD_OPTION_CONNECTION_LIMIT,
+      HTTP_CONNECTIONS_MAX + CLOSING_MAX + server->options.max_long_polls,
       MHD_OPTION_CONNECTION_TIMEOUT, (unsigned)CONNECTION_TIMEOUT_SECONDS,
       MHD_OPTION_CONNECTION_MEMORY_LIMIT, (size_t)CONNECTION_MEMORY, MHD_OPTION_END);
   if (!server->daemon) return false;

@@ -30,19 +30,21 @@ enum {
   HTTP_METRICS = 1u << 1, /* /metrics */
   HTTP_CONSOLE = 1u << 2, /* console pages and API; requires HTTP_HEALTH */
   HTTP_SCHEMAS = 1u << 3, /* schema registry; requires HTTP_HEALTH */
+  HTTP_REST = 1u << 4,    /* REST API; requires HTTP_HEALTH */
 };
 
 struct http_options {
   const char *host;
   const char *port;
   unsigned serves;
+  unsigned max_long_polls;      /* connections in addition to HTTP_CONNECTIONS_MAX */
   struct memory_budget *budget; /* charged for responses until they have been sent */
   struct tls_server *tls;       /* if set, only /live and /ready are also served without TLS */
   bool protects_status; /* /health, / and /metrics go to `on_exchange`, and /ready has no details */
   /* Fills at most `capacity` checks and returns how many there are. All "ok" means ready. */
   unsigned (*readiness)(void *context, struct http_check *checks, unsigned capacity);
   void (*write_metrics)(void *context, struct buffer *out);
-  /* Handles HTTP_CONSOLE and HTTP_SCHEMAS requests (http/exchange.h). */
+  /* Handles HTTP_CONSOLE, HTTP_SCHEMAS and HTTP_REST requests (http/exchange.h). */
   void (*on_exchange)(void *context, struct exchange *exchange);
   void *context;
 };

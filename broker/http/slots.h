@@ -1,7 +1,8 @@
 /* The connections of an HTTP port, and the choice of which one gives way at a limit.
  *
  * Each activity has its own limit, so unauthenticated clients never occupy the slots of users. The
- * limits add up to less than the connection limit, which leaves connections for health checks. */
+ * limits add up to less than the connection limit, which leaves connections for health checks.
+ * Long polls do not count towards that limit. */
 #ifndef PGCURSUS_HTTP_SLOTS_H
 #define PGCURSUS_HTTP_SLOTS_H
 
@@ -17,9 +18,10 @@ enum slot_activity {
   SLOT_LOGIN,   /* an unauthenticated request waits for the broker */
   SLOT_UPLOAD,  /* the body of an authorized request is arriving */
   SLOT_WORKING, /* a user's request is being processed */
+  SLOT_POLLING, /* a user's request waits for records; limited by http/rest/long_poll.c */
 };
 
-/* The limit for each activity except SLOT_IDLE. */
+/* The limit for each activity except SLOT_IDLE and SLOT_POLLING. */
 enum { SLOTS_PER_ACTIVITY = 32 };
 
 /* Embedded in the connection. */

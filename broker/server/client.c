@@ -338,6 +338,7 @@ int32_t client_charge_quota(struct client *client, enum quota_direction directio
                           : identity->address);
   int64_t wait_ms =
       quotas_charge(front_end->services.quotas, direction, principal, client_id, bytes);
+  if (client->peer) return (int32_t)wait_ms; /* detached */
   ev_tstamp wait = (double)wait_ms / 1e3;
   if (wait_ms == 0 || (client->is_throttled &&
                        ev_timer_remaining(front_end->services.loop, &client->release) >= wait)) {

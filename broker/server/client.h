@@ -111,7 +111,7 @@ void client_end_take_over(struct client *client, struct buffer *bytes, int64_t g
                           const char *reason);
 
 /* Charges bytes to the client's quota and returns the throttle time in milliseconds. While it is
- * throttled, no request starts and PUSH_DRAINED is deferred. */
+ * throttled, no request starts and PUSH_DRAINED is deferred. A detached client is only charged. */
 int32_t client_charge_quota(struct client *client, enum quota_direction direction,
                             struct slice client_id, size_t bytes);
 

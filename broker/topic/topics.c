@@ -8,6 +8,7 @@
 
 #include "base/clock.h"
 #include "base/deferred.h"
+#include "base/hash.h"
 #include "base/memory.h"
 #include "base/text.h"
 #include "db/array.h"
@@ -331,6 +332,12 @@ static void drop_entry(struct topics *topics, struct slice name) {
 void topics_set_listening(struct topics *topics, bool listening) {
   topics->listening = listening;
   topics_forget_all(topics); /* notifications may have been missed */
+}
+
+int32_t topic_partition_of_key(const struct topic *topic, struct slice key) {
+  uint32_t count = (uint32_t)topic->partition_count;
+  if (topic->partitions_by_murmur2 && key.data) return (int32_t)(hash_murmur2(key) % count);
+  return topic->partitions_by_key && key.length ? (int32_t)(hash_fnv1a64(key) % count) : -1;
 }
 
 int32_t topics_next_partition(struct topics *topics, const struct topic *topic) {

@@ -161,6 +161,10 @@ struct topic_load {
 void topics_load(struct topics *topics, struct topic_load *load, struct slice name);
 void topics_load_log(struct topics *topics, struct topic_load *load, int64_t log_id);
 
+/* The partition that the topic's partitioner selects for a key, as in choose_partition.sql; -1 if
+ * it leaves the choice to the caller. */
+int32_t topic_partition_of_key(const struct topic *topic, struct slice key);
+
 /* The topic's next round-robin partition on this broker, starting at 0. */
 int32_t topics_next_partition(struct topics *topics, const struct topic *topic);
 

@@ -25,12 +25,13 @@ export function publishRecord(topic, partitions, onDone) {
     ],
     async act(form) {
       const headers = readHeaders(form.headers.value);
-      const placed = await post(`/topics/${part(topic)}/records`, {
-        payload: form.payload.value,
+      const record = {
+        value_text: form.payload.value,
         ...(form.key.value && { key: form.key.value }),
         ...(form.partition.value && { partition: Number(form.partition.value) }),
         ...(Object.keys(headers).length && { headers }),
-      });
+      };
+      const [placed] = (await post(`/topics/${part(topic)}/records`, { records: [record] })).records;
       tell(`Published to partition ${placed.partition} at offset ${placed.offset}.`);
       onDone();
     },

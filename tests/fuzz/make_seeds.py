@@ -134,6 +134,10 @@ def proxy_header_seeds(_vectors):
 def http_seeds(_):
     yield "body", rb'{"schema":"\"int\u00e9\"","references":[{"version":-1.5e3}],"a":true,"b":null}'
     yield "containers", b'{"x":[' + b"{}," * 1990 + b"[]]}"
+    records = rb'{"key":"k\ud83d\ude00","value":{"n":[-1.5e3,true]},"partition":1,"timestamp":9223372036854775807},'
+    records += rb'{"key_base64":"/w==","value_text":"\u0000","headers":{"a":null,"b":{"base64":"AA=="},'
+    records += rb'"cursus-event-type":"t"}},{"key_json":[],"value_base64":""},{"value":null}'
+    yield "records", b'{"records":[' + records + b"]}"
     yield "basic", b"Basic " + base64.b64encode(b"ann:secret")
     yield "cookie", b"616e6e." + b"0f" * 32
 

@@ -44,6 +44,7 @@ def _http_adder(protocol, prefix=""):
 
 kafka, crs2, srwv = map(_adder, ("kafka", "crs2", "srwv"))
 console, registry, status = _http_adder("console", "/api/v1"), _http_adder("registry"), _http_adder("status")
+rest = _http_adder("rest", "/api/v1")
 
 TOPIC, NEW_TOPIC, TOPIC_ID, GROUP = "{topic}", "{new_topic}", "{topic_id}", "{group}"
 SHARE_GROUP, TRANSACTIONAL_ID, SUBJECT = "{share_group}", "{transactional_id}", "{subject}"
@@ -363,9 +364,18 @@ console("PATCH /topics/{topic}", dict(retention_ms=86400000))
 console("PATCH /topics/{topic}", dict(partitions=2), operation="add_partitions", also=["alter_topic_configs"])
 console("PATCH /topics/{topic}", dict(auth_policy="deny_write"), operation="set_topic_policy")
 console("GET /topics/{topic}/records", shows=SECRET)
-console("POST /topics/{topic}/records", dict(payload="m"))
+console("POST /topics/{topic}/records", dict(records=[{"value": 1}]))
 console("GET /groups", path="/groups?search={prefix}", shows=GROUP, uses=[TOPIC])
 console("POST /groups/{group}/offsets", dict(topic=TOPIC, target="latest"))
+
+rest("GET /openapi.yaml")
+rest("POST /topics/{topic}/records", dict(records=[{"value": 1}]))
+rest("GET /topics/{topic}/partitions/{partition}/records", path="/topics/{topic}/partitions/0/records", shows=SECRET)
+route, path = "POST /topics/{topic}/queues/{group}/", "/topics/{topic}/queues/{share_group}/"
+rest(route + "take", path=path + "take", shows=SECRET)
+for verb in ("acknowledge", "release", "reject", "retry"):
+    rest(route + verb, dict(receipts=["{receipt}"]), path=path + verb)
+rest(route + "extend", dict(receipts=["{receipt}"], lease_ms=900000), path=path + "extend")
 
 for path in """/subjects/{subject}/versions /subjects/{subject}/versions/{version} /schemas/types /config /mode /contexts
         /subjects/{subject}/versions/{version}/schema /subjects/{subject}/versions/{version}/referencedby""".split():

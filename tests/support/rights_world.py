@@ -170,6 +170,12 @@ class World:
         return self.share_member
 
     @functools.cached_property
+    def receipt(self):
+        """A receipt for the first record."""
+        path = f"/api/v1/topics/{self.topic}/queues/{self.share_group}/take"
+        return self.root.registry.request("POST", path, {"lease_ms": 600000})[1]["records"][0]["receipt"]
+
+    @functools.cached_property
     def _producer(self):
         name = self.name_of("transactional_id")
         return self.root.kafka("init_producer_id", 1, transactional_id=name, transaction_timeout_ms=600000)

@@ -21,7 +21,22 @@
 
 /* ------------------------------------------------------------------ responses */
 
+/* The outcome label of pgcursus_requests_total. */
+static const char *outcome_of(unsigned status) {
+  if (status < MHD_HTTP_BAD_REQUEST) return NULL;
+  if (status < MHD_HTTP_INTERNAL_SERVER_ERROR) return "rejected";
+  return status == MHD_HTTP_SERVICE_UNAVAILABLE ? "availability" : "internal";
+}
+
+static void count(struct api_call *call) {
+  struct request *request = &call->request;
+  if (request->outcome == NULL) request->outcome = outcome_of(call->reply.status);
+  buffer_cut(request->refusals, 0); /* api_reject() has audited a denial by its path */
+  request_count(request, call->route->kind);
+}
+
 static void finish(struct api_call *call) {
+  if (call->route && call->route->kind) count(call);
   struct exchange *exchange = call->exchange;
   struct exchange_response reply = call->reply;
   exchange_add_header(&reply, MHD_HTTP_HEADER_CACHE_CONTROL, "no-store");
@@ -62,6 +77,11 @@ void api_reject(struct api_call *call, unsigned status, const char *error, const
   finish(call);
 }
 
+void api_set_retry_after(struct api_call *call, int32_t wait_ms) {
+  exchange_add_header(&call->reply, MHD_HTTP_HEADER_RETRY_AFTER,
+                      arena_format(&call->request.arena, "%d", (wait_ms + 999) / 1000));
+}
+
 /* HTTP statuses and messages for core errors. {name} is replaced by that field of the error. */
 static const struct {
   enum db_error_code code;
@@ -81,6 +101,12 @@ static const struct {
     {DB_ERROR_GROUP_NOT_FOUND, 404, "Group \"{group}\" does not exist."},
     {DB_ERROR_GROUP_IN_USE, 409, "Group \"{group}\" has active members."},
     {DB_ERROR_OFFSETS_REJECTED, 400, "{reason}."},
+    {DB_ERROR_NOT_A_QUEUE, 409, "Group \"{group}\" is a consumer group, not a work queue."},
+    {DB_ERROR_INVALID_RECEIPT, 400,
+     "\"{receipt}\" is not a receipt of group \"{group}\" and topic \"{topic}\"."},
+    {DB_ERROR_LEASE_LOST, 409,
+     "A lease is no longer held (partition {partition}, offset {offsets}): the record was already "
+     "settled, or its lease expired. No receipt was applied."},
     {DB_ERROR_LIMIT_EXCEEDED, 403, "{reason}."},
     {DB_ERROR_SUBJECT_NOT_FOUND, 404, "Subject \"{subject}\" not found."},
     {DB_ERROR_VERSION_NOT_FOUND, 404, "Version {version} of subject \"{subject}\" not found."},
@@ -286,8 +312,7 @@ static void check_rate(struct api_call *call) {
     check_rights(call);
     return;
   }
-  exchange_add_header(&call->reply, MHD_HTTP_HEADER_RETRY_AFTER,
-                      arena_format(&call->request.arena, "%d", (wait_ms + 999) / 1000));
+  api_set_retry_after(call, wait_ms);
   api_reject(call, MHD_HTTP_TOO_MANY_REQUESTS, "request_rate_exceeded",
              "The request rate limit is exceeded. Retry in %d ms.", wait_ms);
 }
@@ -318,7 +343,7 @@ static const char *member_text(const struct api_call *call, const char *name) {
 
 /* Returns NULL, or the validation error. */
 static const char *read_value(const struct api_parameter *parameter, Oid type, const char *text,
-                              struct db_value *value) {
+                              struct arena *arena, struct db_value *value) {
   *value = db_text(slice_text(text));
   if (text == NULL) {
     if (parameter->has_default) *value = db_number(parameter->otherwise);
@@ -335,9 +360,13 @@ static const char *read_value(const struct api_parameter *parameter, Oid type, c
   errno = 0;
   value->number = strtoll(text, &end, 10);
   if (errno || end == text || *end) return "must be a number";
-  bool is_outside = parameter->maximum &&
-                    (value->number < parameter->minimum || value->number > parameter->maximum);
-  return is_outside ? "is out of range" : NULL;
+  if (!parameter->maximum ||
+      (value->number >= parameter->minimum && value->number <= parameter->maximum)) {
+    return NULL;
+  }
+  return arena_format(arena, "is out of range: %lld is not between %lld and %lld",
+                      (long long)value->number, (long long)parameter->minimum,
+                      (long long)parameter->maximum);
 }
 
 /* Looks for each parameter in the path, then the body, then the query string. Until the
@@ -351,7 +380,7 @@ static bool read_parameters(struct api_call *call) {
     if (!text && call->body) text = member_text(call, parameter->name);
     if (!text) text = exchange_query(call->exchange, parameter->name);
     Oid type = route->statement ? route->statement->base.types[i] : parameter->type;
-    const char *problem = read_value(parameter, type, text, &call->values[i]);
+    const char *problem = read_value(parameter, type, text, &call->request.arena, &call->values[i]);
     if (problem) {
       api_reject(call, MHD_HTTP_BAD_REQUEST, "invalid_parameter", "%s %s.", parameter->name,
                  problem);
@@ -410,6 +439,16 @@ static const struct api_route *find_route(const struct api *api, const struct ex
   return NULL;
 }
 
+enum api_match api_match(const struct api *api, const struct exchange *exchange) {
+  struct arena arena = {0};
+  char *values[API_MAX_PARAMETERS];
+  bool is_known;
+  const struct api_route *route = find_route(api, exchange, &arena, values, &is_known);
+  arena_release(&arena);
+  if (route) return API_ROUTE;
+  return is_known ? API_OTHER_METHOD : API_NO_PATH;
+}
+
 static void api_free_call(struct request *request) {
   struct api_call *call = (struct api_call *)request;
   if (call->on_free) call->on_free(call);
@@ -431,7 +470,33 @@ static bool names_object_late(const struct api_call *call) {
   return false;
 }
 
+/* Whether the route takes a parameter of this name from the body or the query string. */
+static bool takes_parameter(const void *owner, const char *name) {
+  const struct api_call *call = owner;
+  const struct api_parameter *parameters = call->route->parameters;
+  for (unsigned i = 0; i < API_MAX_PARAMETERS && parameters[i].name; i++) {
+    if (strcmp(parameters[i].name, name) == 0) return call->path_values[i] == NULL;
+  }
+  return false;
+}
+
+static const char *find_unknown_parameter(const struct api_call *call) {
+  if (call->body) {
+    json_object_object_foreach(call->body, name, value) {
+      (void)value;
+      if (!takes_parameter(call, name)) return name;
+    }
+  }
+  return exchange_find_unknown_query(call->exchange, takes_parameter, call);
+}
+
 static void on_body(struct api_call *call) {
+  const char *unknown = call->api->rejects_unknown_parameters ? find_unknown_parameter(call) : NULL;
+  if (unknown) {
+    api_reject(call, MHD_HTTP_BAD_REQUEST, "invalid_parameter", "Unknown parameter \"%s\".",
+               unknown);
+    return;
+  }
   if (!read_parameters(call)) return;
   if (names_object_late(call)) {
     check_rights(call);

@@ -1,7 +1,7 @@
-/* JSON over HTTP: the console's API under /api/v1, and the Confluent-compatible schema registry
- * API.
+/* JSON over HTTP: the console's API and the REST API under /api/v1, and the Confluent-compatible
+ * schema registry API.
  *
- * Each endpoint is a row in console/routes.c or registry_api/routes.c with its path,
+ * Each endpoint is a row in console/routes.c, rest/routes.c or registry_api/routes.c with its path,
  * operations, parameters, and either an SQL statement or a handler. Dispatch, validation and the
  * reference pages are all derived from that row. A call embeds a request (server/request.h), so
  * authorization and database queries work as in the other protocols. */
@@ -49,6 +49,10 @@ struct api_route {
   bool is_silent;
   void (*handle)(struct api_call *call);
   const char *response; /* describes the response on the reference page */
+  /* Replaces the JSON parser, so `body` stays NULL and the exchange keeps its text. It may run on a
+   * worker thread and use the request's arena. Returns NULL, or why the body is invalid. */
+  const char *(*decode)(struct api_call *call, struct slice body);
+  struct request_kind *kind; /* if set, requests are counted in the metrics */
 };
 
 /* `routes` ends with a row whose path is NULL. */
@@ -56,11 +60,13 @@ struct api {
   const char *path; /* prefix of all routes */
   const struct api_route *routes;
   const char *content_type;
+  bool rejects_unknown_parameters;
   /* Writes the body of an error response. */
   void (*write_error)(struct api_call *call, unsigned status, const char *error, struct slice text);
 };
 extern const struct api console_api;  /* console/routes.c */
 extern const struct api registry_api; /* registry_api/routes.c */
+extern const struct api rest_api;     /* rest/routes.c */
 extern const struct api status_api;   /* console/status_routes.c */
 
 struct api_call {
@@ -86,6 +92,11 @@ struct api_call {
 /* Whether the path's first segment matches one of the API's routes. */
 bool api_has(const struct api *api, const char *path);
 
+enum api_match { API_NO_PATH, API_OTHER_METHOD, API_ROUTE };
+
+/* How well a request for a path below the API's matches its routes. */
+enum api_match api_match(const struct api *api, const struct exchange *exchange);
+
 /* Handles a request for such a path. The caller has checked the client's origin. */
 void api_handle(struct console *console, const struct api *api, struct exchange *exchange);
 
@@ -109,6 +120,8 @@ void api_reject(struct api_call *call, unsigned status, const char *error, const
     __attribute__((format(printf, 4, 5)));
 /* Sends the error for any result other than CONTROL_OK. */
 void api_reject_result(struct api_call *call, const struct control_result *result);
+
+void api_set_retry_after(struct api_call *call, int32_t wait_ms);
 
 /* The authenticated user, or NULL. */
 static inline const char *api_principal(const struct api_call *call) {

@@ -27,12 +27,14 @@ bool api_admit(struct api_call *call) {
 
 static void parse(struct worker_job *job) {
   struct api_call *call = (struct api_call *)request_of_job(job);
-  call->body_problem = json_body_parse(buffer_slice(&call->exchange->body), &call->body);
+  struct slice text = buffer_slice(&call->exchange->body);
+  call->body_problem =
+      call->route->decode ? call->route->decode(call, text) : json_body_parse(text, &call->body);
 }
 
 static void on_parsed(struct worker_job *job) {
   struct api_call *call = (struct api_call *)request_of_job(job);
-  buffer_release(&call->exchange->body);
+  if (!call->route->decode) buffer_release(&call->exchange->body);
   if (call->body_problem) {
     api_reject(call, MHD_HTTP_BAD_REQUEST, "invalid_body", "%s", call->body_problem);
   } else if (worker_pool_is_stopping(call->request.front_end->services.workers)) {
@@ -47,7 +49,8 @@ static void begin_parse(struct api_call *call) {
   struct request *request = &call->request;
   const struct buffer *text = &call->exchange->body;
   size_t tree_bytes = 0;
-  const char *problem = json_body_measure(buffer_slice(text), &tree_bytes);
+  const char *problem =
+      call->route->decode ? NULL : json_body_measure(buffer_slice(text), &tree_bytes);
   bool is_small = text->length <= PUBLIC_BODY_MAX;
   if (problem) {
     api_reject(call, MHD_HTTP_BAD_REQUEST, "invalid_body", "%s", problem);
@@ -82,7 +85,7 @@ static void on_body(void *owner, enum exchange_body state) {
       break;
     case EXCHANGE_BODY_COMPLETE:
       if (!api_admit(call)) break;
-      if (call->exchange->body.length) {
+      if (call->exchange->body.length || call->route->decode) {
         begin_parse(call);
       } else {
         call->on_body(call);

@@ -13,11 +13,13 @@
 #include "auth/users.h"
 #include "base/memory.h"
 #include "base/text.h"
+#include "coordinator/park.h"
 #include "http/console/api.h"
 #include "http/console/console_private.h"
 #include "http/console/history.h"
 #include "http/console/pages.h"
 #include "http/exchange.h"
+#include "http/rest/long_poll.h"
 #include "net/budget.h"
 
 /* ------------------------------------------------------------------ origin checks */
@@ -164,10 +166,11 @@ static void send_to_pages(struct exchange *exchange) {
   exchange_respond(exchange, &response);
 }
 
-/* Schema registry clients may connect from any host, like other broker clients. Browser requests
- * get the console's origin checks. A page's own GET requests have no Origin, so without TLS or a
- * login only the host name reveals DNS rebinding. */
-static void serve_registry(struct console *console, struct exchange *exchange) {
+/* Clients of the schema registry and the REST API may connect from any host, like other broker
+ * clients. Browser requests get the console's origin checks. A page's own GET requests have no
+ * Origin, so without TLS or a login only the host name reveals DNS rebinding. */
+static void serve_clients(struct console *console, const struct api *api,
+                          struct exchange *exchange) {
   const struct config *config = console->front_end.services.config;
   bool is_from_page = exchange_header(exchange, MHD_HTTP_HEADER_ORIGIN);
   if (is_cross_site(console, exchange) || (is_from_page && check_origin(console, exchange))) {
@@ -181,8 +184,15 @@ static void serve_registry(struct console *console, struct exchange *exchange) {
            "The name in the Host header is unknown. Add it to http_allowed_hosts, or set "
            "enable_sasl.");
   } else {
-    api_handle(console, &registry_api, exchange);
+    api_handle(console, api, exchange);
   }
+}
+
+/* The REST API and the console's API have the same prefix. */
+static bool is_for_rest_api(const struct config *config, const struct exchange *exchange) {
+  if (!config->enable_rest_api || !begins_with(exchange->path, API_PATH "/")) return false;
+  enum api_match match = api_match(&rest_api, exchange);
+  return match == API_ROUTE || !config->enable_console || match > api_match(&console_api, exchange);
 }
 
 void console_handle(struct console *console, struct exchange *exchange) {
@@ -194,7 +204,11 @@ void console_handle(struct console *console, struct exchange *exchange) {
     return;
   }
   if (parts->config->enable_schema_registry && api_has(&registry_api, path)) {
-    serve_registry(console, exchange);
+    serve_clients(console, &registry_api, exchange);
+    return;
+  }
+  if (is_for_rest_api(parts->config, exchange)) {
+    serve_clients(console, &rest_api, exchange);
     return;
   }
   if (!parts->config->enable_console) {
@@ -231,9 +245,25 @@ struct console *console_open(const struct console_options *options) {
   console->options = *options;
   console->front_end.protocol = &api_protocol;
   console->account = memory_account_open(options->parts->budget);
+  long_polls_register_metrics();
   console->pages = pages_open();
   console->history = history_open(options);
   return console;
+}
+
+void console_notify(struct console *console, const char *text) {
+  static const struct notification_handler handlers[] = {{"group ", parked_on_notification},
+                                                         {NULL, NULL}};
+  notification_dispatch(handlers, &console->front_end, text);
+}
+
+void console_check_users(struct console *console) {
+  long_polls_check_rights(console->long_polls);
+}
+
+void console_drain(struct console *console) {
+  console->front_end.is_draining = true;
+  long_polls_stop(console->long_polls);
 }
 
 void console_close(struct console *console) {

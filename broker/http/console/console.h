@@ -23,6 +23,11 @@ struct console *console_open(const struct console_options *options)
 /* Responds now or asynchronously. */
 void console_handle(struct console *console, struct exchange *exchange);
 
+/* These do for waiting HTTP requests what their namesakes in server/front_end.h do. */
+void console_notify(struct console *console, const char *text);
+void console_check_users(struct console *console);
+void console_drain(struct console *console);
+
 /* No request may be pending, so close the services first. Accepts NULL. */
 void console_close(struct console *console);
 

@@ -10,6 +10,7 @@
 #include "server/front_end.h"
 
 struct history;
+struct long_poll;
 struct memory_account;
 struct pages;
 
@@ -19,7 +20,8 @@ struct console {
   struct memory_account *account;
   struct pages *pages;
   struct history *history;
-  int64_t changed_us; /* last topic change through this console */
+  struct long_poll *long_polls; /* of the REST API */
+  int64_t changed_us;           /* last topic change through this console */
   /* Cached status of the PostgreSQL server, as JSON. */
   struct buffer server;
   int64_t server_us; /* time of that query */

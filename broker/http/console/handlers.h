@@ -11,7 +11,6 @@ void api_list_groups(struct api_call *call);
 void api_create_topic(struct api_call *call);
 void api_change_topic(struct api_call *call);
 void api_delete_topic(struct api_call *call);
-void api_publish_record(struct api_call *call); /* api_publish.c */
-void api_show_history(struct api_call *call);   /* api_overview.c */
+void api_show_history(struct api_call *call); /* api_overview.c */
 
 #endif

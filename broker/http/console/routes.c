@@ -3,6 +3,7 @@
 #include "http/console/api.h"
 #include "http/console/handlers.h"
 #include "http/console/login.h"
+#include "http/rest/rest.h"
 
 static CONTROL_STATEMENT(
     show_records,
@@ -134,12 +135,12 @@ static const struct api_route api_routes[] = {
     {"POST",
      "/topics/{topic}/records",
      {OPERATION_PRODUCE},
-     "Publishes a record.",
-     {REQUIRED("topic", "Topic name"), OPTIONAL("payload", "String"), OPTIONAL("key", "String"),
-      OPTIONAL("partition", "Target partition; chosen by the broker if omitted", .type = DB_INT8),
-      OPTIONAL("headers", "Object with string values")},
-     .handle = api_publish_record,
-     .response = "`partition` and `offset`."},
+     "Publishes a batch of records, as in the [REST API](../guides/rest.md), even if that is "
+     "disabled.",
+     {REQUIRED("topic", "Topic name")},
+     .decode = rest_decode_records,
+     .handle = rest_produce,
+     .response = "`records`, each with `partition` and `offset`."},
 
     {"GET",
      "/groups",

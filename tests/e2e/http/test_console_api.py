@@ -101,7 +101,7 @@ def test_records_are_paginated_across_partitions(api, make_topic):
     for n in range(23):
         status, response = api.post(
             f"/topics/{topic}/records",
-            {"payload": json.dumps({"n": n}), "key": "odd" if n % 2 else "even", "partition": n * n % 3},
+            {"records": [{"value": {"n": n}, "key": "odd" if n % 2 else "even", "partition": n * n % 3}]},
         )
         assert status == 200, response
         sent.append(n)

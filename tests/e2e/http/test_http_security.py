@@ -145,7 +145,7 @@ def test_tls_and_protected_metrics(start_broker, database, tmp_path):
     response = send(broker, "POST", "/api/v1/session", login, tls=tls, Host="broker.example.com")
     assert response.status == 200 and "; Secure" in response.getheader("Set-Cookie")
     assert send(broker, "POST", "/api/v1/topics", b'{"topic":"large"}', "boss", tls).status == 204
-    record = json.dumps({"payload": "x" * 900_000})
+    record = json.dumps({"records": [{"value_text": "x" * 900_000}]})
     assert send(broker, "POST", "/api/v1/topics/large/records", record, "boss", tls).status == 200
     page = send(broker, "GET", "/api/v1/topics/large/records?limit=1&characters=1000000", user="boss", tls=tls)
     assert "x" * 900_000 in page.text

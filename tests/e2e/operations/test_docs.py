@@ -104,6 +104,7 @@ def cells(text):
         "guides/schemas.md",
         "guides/key-value.md",
         "guides/queues.md",
+        "guides/rest.md",
         "guides/transactions.md",
     ],
 )

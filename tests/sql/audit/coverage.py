@@ -22,6 +22,7 @@ DATA_PLANE = set(
     kv_put leave_group maintain_storage_tables nack_record object_append object_begin object_delete object_finish
     object_put put_object put_value record_audit_events record_heartbeats register_broker register_configured_group
     register_group relay_held_records relay_outbox_records remove_objects remove_old_logs retain_logs save_snapshot
+    queue_worker_acquire queue_worker_settle
     share_member_acknowledge share_member_acquire share_member_heartbeat share_member_release sync_group
     terminate_stalled_sessions transaction_status trim_buckets trim_offset_commits unregister_broker
 """.split()

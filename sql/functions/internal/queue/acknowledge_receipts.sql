@@ -15,15 +15,7 @@ DECLARE
   _group text;
   _topic text;
 BEGIN
-  FOR _batch IN
-    SELECT p.part[1]::bigint AS group_id, p.part[2]::bigint AS log_id, p.part[3]::int AS partition, p.part[5] AS holder,
-           array_agg(p.part[4]::bigint) AS offsets, count(*)::int AS records, min(p.receipt) AS receipt
-      FROM (SELECT CASE WHEN r.receipt ~ '^[0-9]{1,18}-[0-9]{1,18}-[0-9]{1,9}-[0-9]{1,18}-[0-9a-f]+$'
-                        THEN string_to_array(r.receipt, '-') END AS part, r.receipt
-              FROM unnest(_receipts) AS r (receipt)) p
-     GROUP BY 1, 2, 3, 4
-     ORDER BY 2, 3, 1, 4
-  LOOP
+  FOR _batch IN SELECT b.* FROM receipt_batches(_receipts) b LOOP
     IF _batch.holder IS NULL THEN
       RAISE EXCEPTION USING ERRCODE = 'invalid_parameter_value',
         MESSAGE = 'invalid receipt: ' || coalesce('"' || left(_batch.receipt, 100) || '"', 'NULL'),

@@ -1,0 +1,45 @@
+/* Validates JSON text (RFC 8259) and walks it in place. Pure functions.
+ *
+ * Record values must be stored and returned byte for byte. json-c cannot do that: it clamps large
+ * integers, drops duplicate names and does not report where a value starts. */
+#ifndef PGCURSUS_HTTP_REST_JSON_SCAN_H
+#define PGCURSUS_HTTP_REST_JSON_SCAN_H
+
+#include <stdbool.h>
+#include <stdint.h>
+
+#include "base/arena.h"
+#include "base/slice.h"
+
+enum { JSON_SCAN_MAX_DEPTH = 64 };
+
+/* The text that remains to be scanned. */
+struct json_scan {
+  const uint8_t *at, *end;
+};
+
+/* Whether the text is one value in UTF-8, without unpaired surrogates, and nested at most
+ * JSON_SCAN_MAX_DEPTH deep. Otherwise `*position` is the approximate byte offset of the error. */
+bool json_scan_is_valid(struct slice text, size_t *position) __attribute__((warn_unused_result));
+
+/* The functions below take a valid value without surrounding white space. Its first byte gives its
+ * type. */
+
+static inline bool json_scan_is_null(struct slice value) {
+  return value.data[0] == 'n';
+}
+
+/* Starts the iteration over an object or an array. */
+struct json_scan json_scan_open(struct slice container);
+
+/* Return false after the last element or member. `name` is still quoted. */
+bool json_scan_next_element(struct json_scan *array, struct slice *value);
+bool json_scan_next_member(struct json_scan *object, struct slice *name, struct slice *value);
+
+/* The contents of a string, in `arena` if it has escapes. `data` is never NULL. */
+struct slice json_scan_string(struct slice value, struct arena *arena);
+
+/* False unless the value is an integer from 0 to INT64_MAX, without fraction or exponent. */
+bool json_scan_natural(struct slice value, int64_t *number) __attribute__((warn_unused_result));
+
+#endif

@@ -1,0 +1,42 @@
+-- queue_worker_acquire: leases records to a broker's client that is not a group member, as take() does for SQL.
+--
+-- Arguments: as in share_member_acquire(); _holder is random, and becomes part of the receipts;
+--            _lease_ms  0: the queue's lease.
+-- Returns:   as share_member_acquire(), with the group ID for the receipts.
+-- Errors:    PC001 not_a_queue {group}; and as lock_queue() and take_records().
+-- Tables:    topic_definitions, queue_settings (read), and as lock_queue() and take_records().
+--
+-- The commit is asynchronous. If a crash loses the lease, the records are redelivered and the acknowledgement fails.
+CREATE OR REPLACE FUNCTION pgcursus_internal.queue_worker_acquire(
+  _group text, _holder text, _log_ids bigint[], _partitions int[], _max_count int, _max_bytes bigint, _from_end boolean,
+  _timeout_ms int, _lease_ms bigint)
+RETURNS TABLE (
+  log_id bigint, partition int, first_offset bigint, last_offset bigint, delivery_count int, is_redriven boolean,
+  wait_ms bigint, lease_ms bigint, group_id bigint)
+LANGUAGE plpgsql VOLATILE SECURITY DEFINER
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+AS $$
+DECLARE
+  _topics   CONSTANT text[] := ARRAY(SELECT t.name FROM topic_definitions t WHERE t.log_id = ANY (_log_ids));
+  _group_id bigint;
+BEGIN
+  IF _topics = '{}' THEN  -- deleted or truncated during the wait
+    SELECT p.lease_ms INTO lease_ms FROM queue_policy(_group) p;
+    RETURN NEXT;
+    RETURN;
+  END IF;
+  PERFORM set_config('synchronous_commit', 'off', true);
+  _group_id := lock_queue(_group, _topics);
+  IF _group_id IS NULL THEN
+    PERFORM raise_error('not_a_queue', jsonb_build_object('group', _group));
+  END IF;
+  RETURN QUERY
+  SELECT t.log_id, t.partition, lower(r.r), upper(r.r) - 1, t.delivery_count, t.is_redriven, t.wait_ms, p.lease_ms,
+         _group_id
+    FROM queue_policy(_group) p
+   CROSS JOIN LATERAL take_records(_group_id, _log_ids, _partitions, _holder, _max_count, _max_bytes,
+                                   coalesce(nullif(_lease_ms, 0), p.lease_ms), coalesce(p.from_end, _from_end),
+                                   _timeout_ms, p.max_attempts) t
+    LEFT JOIN LATERAL unnest(t.offsets) AS r (r) ON true;
+END
+$$;
