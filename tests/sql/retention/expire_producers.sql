@@ -30,7 +30,6 @@ SELECT is((SELECT string_agg(DISTINCT s.producer_id, ' ' ORDER BY s.producer_id)
           'orders1 pgcursus-cli-mine1 producer x1 producer-11', 'a_named_producer_does_not_expire');
 
 INSERT INTO producer_states SELECT 3, 0, 'producer ' || n, 1, 1, 1, '-infinity' FROM generate_series(1, 1200) n;
-ANALYZE producer_states;  -- a plan for an almost empty table would take quadratic time
 DO $$
 BEGIN
   FOR _step IN 1 .. 100 LOOP

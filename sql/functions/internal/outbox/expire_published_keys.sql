@@ -25,12 +25,11 @@ BEGIN
   PERFORM set_config('synchronous_commit', 'off', true);
   WITH removed AS (
     DELETE FROM published_keys k
-     USING (SELECT o.log_id, o.idempotency_key
-              FROM published_keys o
-             WHERE o.published_at >= _from AND o.published_at < _before
-             ORDER BY o.published_at
-             LIMIT _limit) o
-     WHERE k.log_id = o.log_id AND k.idempotency_key = o.idempotency_key
+     WHERE k.ctid = ANY (ARRAY(SELECT o.ctid  -- not a join; see expire_producers()
+                                 FROM published_keys o
+                                WHERE o.published_at >= _from AND o.published_at < _before
+                                ORDER BY o.published_at
+                                LIMIT _limit))
     RETURNING k.published_at
   )
   SELECT count(*), max(r.published_at) INTO done, _last FROM removed r;

@@ -36,17 +36,18 @@ BEGIN
      LIMIT 1;
     more := FOUND;
     EXIT WHEN NOT more;
+    -- A join could rescan the subquery for each row if the statistics show an empty table.
     DELETE FROM producer_states d
-     USING (SELECT s.producer_id
-              FROM (VALUES ('producer ', 'producer!'), ('pgcursus-cli-', 'pgcursus-cli.')) AS r (low, high)
-             CROSS JOIN LATERAL (
-                   SELECT p.producer_id
-                     FROM producer_states p
-                    WHERE p.log_id = _pass.log_id AND p.partition = _pass.partition
-                      AND p.producer_id > r.low AND p.producer_id < r.high AND p.kept_at < _before
-                      AND p.producer_id ~ '^(producer [0-9]+|pgcursus-cli-[0-9a-f]{16})$') s
-             LIMIT _limit) o
-     WHERE d.log_id = _pass.log_id AND d.partition = _pass.partition AND d.producer_id = o.producer_id
+     WHERE d.ctid = ANY (ARRAY(
+             SELECT s.ctid
+               FROM (VALUES ('producer ', 'producer!'), ('pgcursus-cli-', 'pgcursus-cli.')) AS r (low, high)
+              CROSS JOIN LATERAL (
+                    SELECT p.ctid
+                      FROM producer_states p
+                     WHERE p.log_id = _pass.log_id AND p.partition = _pass.partition
+                       AND p.producer_id > r.low AND p.producer_id < r.high AND p.kept_at < _before
+                       AND p.producer_id ~ '^(producer [0-9]+|pgcursus-cli-[0-9a-f]{16})$') s
+              LIMIT _limit))
        AND d.kept_at < _before;
     GET DIAGNOSTICS _removed = ROW_COUNT;
     done := done + _removed;

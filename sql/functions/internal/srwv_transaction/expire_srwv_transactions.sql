@@ -11,6 +11,7 @@
 CREATE OR REPLACE FUNCTION pgcursus_internal.expire_srwv_transactions(OUT done bigint, OUT more boolean)
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+SET enable_seqscan = off
 AS $$
 DECLARE
   _limit     CONSTANT int := 1000;
@@ -36,10 +37,10 @@ BEGIN
                   ORDER BY t.deadline
                   LIMIT _limit);
   DELETE FROM srwv_transaction_writes w
-   WHERE (w.transaction_id, w.number) IN (SELECT o.transaction_id, o.number
-                                            FROM srwv_transaction_writes o
-                                           WHERE o.transaction_id = ANY (_over)
-                                           LIMIT _limit);
+   WHERE w.ctid = ANY (ARRAY(SELECT o.ctid  -- not a join; see expire_producers()
+                               FROM srwv_transaction_writes o
+                              WHERE o.transaction_id = ANY (_over)
+                              LIMIT _limit));
   GET DIAGNOSTICS done = ROW_COUNT;
   more := done = _limit;
   IF NOT more THEN
