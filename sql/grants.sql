@@ -46,7 +46,7 @@ WITH wanted (role, privilege, kind, names) AS (VALUES
 '),
 
 ('pgcursus_broker', 'EXECUTE', 'FUNCTION', '
-  pgcursus_internal.update_topic, pgcursus_internal.delete_topic, pgcursus_internal.truncate_topic
+  pgcursus_internal.store_topic_defaults, pgcursus_internal.update_topic, pgcursus_internal.delete_topic, pgcursus_internal.truncate_topic
 '),
 
 ('pgcursus_broker', 'EXECUTE', 'FUNCTION', '

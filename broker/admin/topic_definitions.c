@@ -41,7 +41,8 @@ void topic_definitions_create(struct request *request, struct slice name,
                 optional_list(request, settings->write_acl),
                 db_number(config->default_replication_factor),
                 db_text(slice_text(config->log_cleanup_policy)), db_number(config->max_topics),
-                db_number(config->max_partitions_per_topic), db_number(config->max_partitions)),
+                db_number(config->max_partitions_per_topic), db_number(config->max_partitions),
+                db_number(settings->default_partitions), db_text(settings->default_partitioner)),
       on_done);
 }
 

@@ -19,6 +19,9 @@ struct topic_settings {
   int64_t idempotent, event_sourcing, aggregate_replay; /* booleans */
   struct slice cleanup_policy, partitioner, auth_policy;
   struct slice read_acl, write_acl; /* comma-separated */
+  /* Required: the defaults of a new topic, which depend on the protocol. */
+  int64_t default_partitions;
+  struct slice default_partitioner;
 };
 
 /* Creates the topic, or applies the settings to an existing one. */

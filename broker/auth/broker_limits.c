@@ -8,7 +8,8 @@
 
 static CONTROL_STATEMENT(store_broker_limits,
                          .base.sql =
-                             "SELECT pgcursus_internal.store_broker_limits(s ->> 0, s -> 1) "
+                             "SELECT pgcursus_internal.store_broker_limits(s ->> 0, s -> 1), "
+                             "pgcursus_internal.store_topic_defaults(s -> 2) "
                              "FROM CAST($1::text AS jsonb) s",
                          .base.types = {DB_TEXT}, .isolation = CONTROL_READ_COMMITTED,
                          .is_repeatable = true, .skips_standby = true);
@@ -28,12 +29,17 @@ void broker_limits_store(struct broker_limits *limits, struct ev_loop *loop,
       ",{\"max_topics\":%lld,\"max_partitions\":%lld,\"max_groups_per_principal\":%lld,"
       "\"max_group_members\":%lld,\"max_transactional_ids_per_principal\":%lld,"
       "\"max_subjects_per_principal\":%lld,\"max_topics_per_principal\":%lld,"
-      "\"max_subject_versions\":%lld}]",
+      "\"max_subject_versions\":%lld}",
       (long long)config->max_topics, (long long)config->max_partitions,
       (long long)config->max_groups_per_principal, (long long)config->max_group_members,
       (long long)config->max_transactional_ids_per_principal,
       (long long)config->max_subjects_per_principal, (long long)config->max_topics_per_principal,
       (long long)config->max_subject_versions);
+  buffer_append_format(
+      &limits->json,
+      ",{\"partitions\":%lld,\"replication_factor\":%lld,\"cleanup_policy\":\"%s\"}]",
+      (long long)config->default_partitions, (long long)config->default_replication_factor,
+      config->log_cleanup_policy);
   limits->table = (struct table_cache){.loop = loop,
                                        .control = control,
                                        .statement = &store_broker_limits,

@@ -249,7 +249,7 @@ const struct config_setting config_settings[] = {
     BOOLEAN(NULL, auto_create_topics, "true",
             "Create an unknown topic when a Kafka or Surgewave client requests it."),
     NUMBER(NULL, default_partitions, "1", 1, INT_MAX,
-           "Number of partitions of an automatically created topic."),
+           "Number of partitions of a topic that is created without one, except by CRS2's CREATE."),
     CHOICE(srwv_compression, "on-demand", srwv_compression_names,
            "Compression of SRWV responses: off, on-demand (after the client sends a compressed "
            "request) or always."),

@@ -206,6 +206,11 @@ enum pgcursus_result pgcursus_publish_batch(struct pgcursus *client,
   return result == PGCURSUS_OK ? finish_publish(client, ack) : result;
 }
 
+int32_t pgcursus_murmur2_partition(struct pgcursus_bytes key, int32_t partition_count) {
+  if (partition_count <= 1) return 0;
+  return (int32_t)(hash_murmur2(client_slice(key)) % (uint32_t)partition_count);
+}
+
 int32_t pgcursus_partition_of_key(struct pgcursus_bytes key, int32_t partition_count) {
   if (partition_count <= 1) return 0;
   return (int32_t)(hash_fnv1a64(client_slice(key)) % (uint64_t)partition_count);

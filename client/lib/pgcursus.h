@@ -288,7 +288,11 @@ enum pgcursus_result pgcursus_read_batch(struct pgcursus *client,
                                          const struct pgcursus_reply *reply,
                                          struct pgcursus_batch *batch) PGCURSUS_MUST_CHECK;
 
-/* The partition a keyed record belongs to: FNV-1a 64 of the key modulo the partition count. */
+/* The partition of a key in a topic whose METADATA has partitioner=murmur2: the one that Kafka's
+ * Java producer chooses. */
+int32_t pgcursus_murmur2_partition(struct pgcursus_bytes key, int32_t partition_count);
+
+/* The same for partitioner=hash_key: FNV-1a 64 of the key modulo the partition count. */
 int32_t pgcursus_partition_of_key(struct pgcursus_bytes key, int32_t partition_count);
 
 /* The value of `name` in a response of the form "OK name=value ...", or empty if it is absent. */

@@ -47,7 +47,7 @@ const checks = [
   {
     // Lock holders are already listed above.
     found: (all) => all.sessions.filter((row) => !all.holders.some((holder) => holder.pid === row.pid)), isMild: true,
-    okText: 'No SQL transaction is older than 10 seconds',
+    okText: 'No other SQL transaction is older than 10 seconds',
     title: (rows) => `${plural(rows.length, 'long-running SQL transaction')}`,
     why: 'Disk space of rows deleted since the transaction began cannot be reclaimed until it ends.',
     item: (row) => session(row, [h('strong', null, describe(row)), ` began ${since(row.since)} ago.`], `Let it finish if it is a backup or a report. ${ending}`),

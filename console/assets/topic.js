@@ -46,7 +46,7 @@ export function open(view) {
           card('Settings', null, facts([
             ['Retention', !topic.cleanup_policy ? 'hidden' : topic.cleanup_policy === 'compact' ? 'latest record per key' : retention(topic.retention_ms, topic.retention_bytes)],
             ['Cleanup policy', topic.cleanup_policy ?? 'hidden'],
-            ['Partitioner', topic.partitioner === 'round_robin' ? 'round robin' : 'key hash'],
+            ['Partitioner', topic.partitioner ?? 'hidden'],
             ['Access policy', policies[topic.auth_policy] ?? 'hidden'],
             topic.event_sourcing && ['Event streams', 'yes'],
             ['Min in-sync replicas', topic.min_in_sync_replicas || 'broker default'],

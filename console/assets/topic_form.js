@@ -21,7 +21,7 @@ const lists = (text) => text.split(/[\s,]+/).filter(Boolean);
 function settings(topic) {
   return [
     h('div', { class: 'row' },
-      field('Partitions', h('input', { name: 'partitions', type: 'number', min: topic?.partitions || 1, max: 1024, required: true, value: topic?.partitions || 4 }),
+      field('Partitions', h('input', { name: 'partitions', type: 'number', min: topic?.partitions || 1, max: 1024, required: !!topic, placeholder: 'broker default', value: topic?.partitions ?? '' }),
         topic ? 'Can only be increased' : 'Limits the active consumers per group'),
       field('Cleanup policy', select({ name: 'cleanup_policy' }, [['delete', 'delete'], ['compact', 'compact'], ['delete,compact', 'delete and compact']],
         topic?.cleanup_policy || 'delete'))),
@@ -29,13 +29,16 @@ function settings(topic) {
       field('Retention time', select({ name: 'retention_ms' }, ageChoices(topic?.retention_ms ?? null), topic?.retention_ms ?? '')),
       field('Retention size (MiB)', h('input', { name: 'retention_mib', type: 'number', min: 1, placeholder: 'unlimited', value: topic?.retention_bytes > 0 ? Math.round(topic.retention_bytes / 1048576) : '' }),
         'Per partition; the oldest records are deleted first')),
+    field('Partitioner', select({ name: 'partitioner' }, [['murmur2', 'murmur2 (as Kafka)'], ['hash_key', 'hash_key (FNV-1a)'], ['round_robin', 'round_robin']],
+      topic?.partitioner || 'murmur2'), 'Maps keys to partitions for SQL, HTTP and CRS2 producers'),
   ];
 }
 
 function read(form) {
   const mib = form.retention_mib.value;
   return {
-    partitions: Number(form.partitions.value),
+    partitions: form.partitions.value === '' ? null : Number(form.partitions.value),
+    partitioner: form.partitioner.value,
     cleanup_policy: form.cleanup_policy.value,
     retention_ms: form.retention_ms.value === '' ? null : Number(form.retention_ms.value),
     retention_bytes: mib === '' ? null : Number(mib) * 1048576,

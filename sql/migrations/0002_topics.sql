@@ -104,6 +104,16 @@ CREATE INDEX topic_definitions_compacted ON pgcursus_internal.topic_definitions 
 -- For wake_listeners(): listen() holds an advisory lock on the hash of the topic name.
 CREATE INDEX topic_definitions_listened ON pgcursus_internal.topic_definitions (hashtext(name));
 
+-- The defaults for topics that are created or altered in SQL: the settings of the broker that
+-- started last; see store_topic_defaults().
+CREATE TABLE pgcursus_internal.topic_defaults (
+  id                 boolean PRIMARY KEY DEFAULT true CHECK (id),  -- Limits the table to one row.
+  partitions         int     NOT NULL DEFAULT 1,                   -- default_partitions.
+  replication_factor int     NOT NULL DEFAULT 3,                   -- default_replication_factor.
+  cleanup_policy     text    NOT NULL DEFAULT 'delete'             -- log_cleanup_policy.
+);
+INSERT INTO pgcursus_internal.topic_defaults DEFAULT VALUES;
+
 -- Topic configs that have no column in topic_definitions; see topic_configs().
 CREATE TABLE pgcursus_internal.topic_configs (
   -- The topic.

@@ -86,7 +86,7 @@ def test_create_a_topic_publish_browse_and_delete(browser, start_broker, databas
     browser.click("Create")  # the browser's form validation rejects the name
     browser.fill("Name", "steps")
     browser.click("Create")
-    browser.see("4 partitions", "No consumer group reads this topic")
+    browser.see("1 partition", "No consumer group reads this topic")
     browser.click("Publish a record")
     browser.fill("Payload", '{"step": {"number": 1}}')
     browser.fill("Key", "k")

@@ -20,8 +20,9 @@
 #include "topic/topics.h"
 
 static CONTROL_STATEMENT(
-    save_topic, .base.sql = "SELECT pgcursus_internal.save_topic($1,$2,$3::jsonb,$4,$5,$6,$7,$8)",
-    .base.types = {DB_TEXT, DB_BOOL, DB_TEXT, DB_INT4, DB_TEXT, DB_INT8, DB_INT8, DB_INT8},
+    save_topic,
+    .base.sql = "SELECT pgcursus_internal.save_topic($1,$2,$3::jsonb,$4,$5,$6,$7,$8,$9)",
+    .base.types = {DB_TEXT, DB_BOOL, DB_TEXT, DB_INT4, DB_TEXT, DB_INT8, DB_INT8, DB_INT8, DB_INT4},
     .audit = {"alter_topic", "topic", 1});
 static CONTROL_STATEMENT(
     topic_ages,
@@ -400,7 +401,8 @@ static void save(struct api_call *call, bool is_new) {
       DB_VALUES(db_text(api_text(call, "topic")), db_number(is_new), db_text(settings),
                 db_number(config->default_replication_factor),
                 db_text(slice_text(config->log_cleanup_policy)), db_number(config->max_topics),
-                db_number(config->max_partitions_per_topic), db_number(config->max_partitions)),
+                db_number(config->max_partitions_per_topic), db_number(config->max_partitions),
+                db_number(config->default_partitions)),
       on_topic_changed);
 }
 

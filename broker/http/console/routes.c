@@ -30,13 +30,11 @@ static CONTROL_STATEMENT(show_blockers,
 #define OPTIONAL(title, text, ...) \
   { .name = title, .help = text, __VA_ARGS__ }
 
-#define TOPIC_SETTINGS                                                                      \
-  "The body may also contain `partitions`, `cleanup_policy` (`delete`, `compact` or "       \
-  "`delete,compact`), `retention_ms` (-1: unlimited), `retention_bytes` (per partition), "  \
-  "`min_in_sync_replicas`, `segment_ms`, `segment_bytes`, `segment_jitter_ms`, "            \
-  "`min_compaction_lag_ms`, `max_compaction_lag_ms`, `min_cleanable_dirty_ratio`, "         \
-  "`delete_retention_ms`, `auth_policy`, and the lists `read_acl` and `write_acl`. `null` " \
-  "selects the broker default."
+#define TOPIC_SETTINGS                                                                       \
+  "The body may also contain `partitions`, Kafka topic configs such as `retention.ms`, "     \
+  "`partitioner` (`murmur2`, `hash_key` or `round_robin`), `auth_policy`, and the lists "    \
+  "`read_acl` and `write_acl`, as in the SQL function `create_topic()`. `null` selects the " \
+  "default."
 
 static const struct api_route api_routes[] = {
     {"GET",

@@ -57,7 +57,8 @@ static void aggregate_take_topic(struct aggregate *aggregate, const struct topic
               FIELD_SLICE("topic", call->arguments.topic));
     return;
   }
-  uint64_t hash = hash_fnv1a64(call->arguments.key);
+  struct slice key = call->arguments.key;
+  uint64_t hash = topic->partitions_by_murmur2 ? hash_murmur2(key) : hash_fnv1a64(key);
   int32_t partition = (int32_t)(hash % (uint64_t)topic->partition_count);
   if (wanted != ABSENT && wanted != partition) {
     call->is_rejected = true;

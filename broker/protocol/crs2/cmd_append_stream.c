@@ -38,7 +38,7 @@ static bool respond_append(struct publish *publish, const struct append_result *
 /* ------------------------------------------------------------------ topic checks */
 
 static void partition_by_key(struct publish *publish, const struct topic *topic) {
-  publish->produce.item.partition = (int32_t)(publish->key_hash % (uint64_t)topic->partition_count);
+  publish->produce.item.partition = publish_partition_by_key(publish, topic);
 }
 
 /* The request's fields may be freed once the row is built. If the reloaded topic definition needs

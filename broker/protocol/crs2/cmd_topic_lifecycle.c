@@ -28,6 +28,9 @@ static request_callback after_change(struct call *call,
 
 /* ------------------------------------------------------------------ CREATE */
 
+/* The default in the specification (part 1, section 2.1). */
+#define SPECIFIED_PARTITIONS 4
+
 static void respond_create(struct call *call, const struct control_result *result) {
   struct topic *topic = topic_definitions_topic(result);
   int64_t effective = topic_effective_min_in_sync(
@@ -71,7 +74,13 @@ void handle_create(struct call *call) {
                                     .partitioner = given->partitioner,
                                     .auth_policy = given->auth_policy,
                                     .read_acl = given->read_acl,
-                                    .write_acl = given->write_acl};
+                                    .write_acl = given->write_acl,
+                                    .default_partitions = SPECIFIED_PARTITIONS,
+                                    .default_partitioner = slice_text("hash_key")};
+  if (given->broker_defaults) { /* an extension: the defaults of the other protocols */
+    settings.default_partitions = call->request.config->default_partitions;
+    settings.default_partitioner = slice_text("murmur2");
+  }
   topic_definitions_create(&call->request, given->topic, &settings,
                            after_change(call, respond_create));
 }

@@ -9,7 +9,6 @@
 #include "base/arena.h"
 #include "base/clock.h"
 #include "base/crc32c.h"
-#include "base/hash.h"
 #include "base/memory.h"
 #include "bench/filler.h"
 #include "protocol/crs2/wire/batch.h"
@@ -58,11 +57,15 @@ bool load_read_payload(struct slice payload, uint32_t *producer, uint64_t *seque
 }
 
 /* Generates a key that hashes to the partition. */
-static void make_key(char *key, int32_t partition, int64_t partitions, uint32_t *counter) {
+static void make_key(char *key, int32_t partition, const struct bench_options *options,
+                     uint32_t *counter) {
+  struct pgcursus_bytes bytes = {(const uint8_t *)key, KEY_LENGTH};
+  int32_t count = (int32_t)options->partitions;
   do {
     snprintf(key, KEY_LENGTH + 1, "k%08" PRIu32, (*counter)++ % 100000000u);
-  } while (partitions > 1 &&
-           hash_fnv1a64(slice_of(key, KEY_LENGTH)) % (uint64_t)partitions != (uint64_t)partition);
+  } while (count > 1 &&
+           partition != (options->uses_murmur2 ? pgcursus_murmur2_partition(bytes, count)
+                                               : pgcursus_partition_of_key(bytes, count)));
 }
 
 /* ---- templates ------------------------------------------------------------------------------- */
@@ -86,7 +89,7 @@ static const char *build_single(const struct load *load, int32_t partition,
   };
   struct request_fields request = {.field_count = 4, .fields = fields};
   if (options->keyed) {
-    make_key(key, partition, options->partitions, &counter);
+    make_key(key, partition, options, &counter);
     fields[request.field_count++] = (struct request_field){slice_text("key"), slice_text(key)};
   }
   if (options->idempotent) {
@@ -158,7 +161,7 @@ static const char *build_batch(const struct load *load, int32_t partition,
     batch.records[i].payload = slice_of(messages + i * size, size);
     if (options->keyed) {
       char *key = keys + i * (KEY_LENGTH + 1);
-      make_key(key, partition, options->partitions, &counter);
+      make_key(key, partition, options, &counter);
       batch.records[i].key = slice_of(key, KEY_LENGTH);
     }
     if (options->idempotent) {

@@ -64,11 +64,12 @@ static int create_topic(struct bench *bench) {
   snprintf(partitions, sizeof partitions, "%" PRId64, bench->options.partitions);
   const struct cli_field fields[] = {
       {"topic", bench->options.topic},
-      {"partitions", bench->options.partitions > 0 ? partitions : NULL},
+      {"partitions", bench->options.partitions > 0 ? partitions : "4"},
+      {"broker_defaults", "true"},
       {"event_sourcing", bench->options.event_sourcing ? "true" : NULL},
   };
   struct pgcursus_reply reply;
-  return cli_request(bench->cli, "CREATE", fields, 3, &reply);
+  return cli_request(bench->cli, "CREATE", fields, sizeof fields / sizeof *fields, &reply);
 }
 
 int bench_prepare_topic(struct bench *bench, bool create) {
@@ -84,6 +85,9 @@ int bench_prepare_topic(struct bench *bench, bool create) {
   }
   if (status == EXIT_DONE && error) status = cli_report(bench->cli->client, PGCURSUS_REJECTED);
   if (status != EXIT_DONE) return status;
+  struct pgcursus_bytes partitioner = pgcursus_ok_field(reply.payload, "partitioner");
+  bench->options.uses_murmur2 =
+      slice_equals_text(slice_of(partitioner.data, partitioner.length), "murmur2");
   bench->options.partitions = cli_read_partition_count(&reply);
   return bench->options.partitions > 0 ? EXIT_DONE
                                        : cli_error("METADATA response has no partition count");

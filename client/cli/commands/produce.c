@@ -42,7 +42,9 @@ struct producer {
   int32_t partition_count;
   int32_t round_robin;
   bool knows_partition; /* the client knows the partition, so it can batch */
-  bool partitions_by_key, is_compacted;
+  bool is_compacted;
+  /* The topic's partitioner. NULL: round robin. */
+  int32_t (*partition_of_key)(struct pgcursus_bytes key, int32_t partition_count);
   char own_id[64];      /* unique to this run */
   int64_t linger_until; /* when to send partial batches; 0: there are none */
   int64_t started_at, progress_at;
@@ -66,9 +68,9 @@ static void split_line(const struct produce_options *options, struct slice line,
 static struct partition_state *choose_partition(struct producer *producer, struct slice key) {
   if (producer->partition_count == 1) return &producer->partitions[0];
   int32_t index = producer->round_robin;
-  if (key.length > 0 && producer->partitions_by_key) {
-    index = pgcursus_partition_of_key((struct pgcursus_bytes){key.data, key.length},
-                                      producer->partition_count);
+  if (key.length > 0 && producer->partition_of_key) {
+    index = producer->partition_of_key((struct pgcursus_bytes){key.data, key.length},
+                                       producer->partition_count);
   } else {
     producer->round_robin = (producer->round_robin + 1) % producer->partition_count;
   }
@@ -201,7 +203,11 @@ static int look_up_topic(struct producer *producer) {
     if (can_do_without && strcmp(error->class_name, "authorization") == 0) return EXIT_DONE;
     return cli_report(producer->cli->client, PGCURSUS_REJECTED);
   }
-  producer->partitions_by_key = has_word(&reply, "partitioner", "hash_key");
+  if (has_word(&reply, "partitioner", "murmur2")) {
+    producer->partition_of_key = pgcursus_murmur2_partition;
+  } else if (has_word(&reply, "partitioner", "hash_key")) {
+    producer->partition_of_key = pgcursus_partition_of_key;
+  }
   producer->is_compacted = has_word(&reply, "cleanup_policy", "compact");
   if (producer->knows_partition) return EXIT_DONE;
   producer->partition_count = cli_read_partition_count(&reply);

@@ -25,7 +25,8 @@ struct topic_fields {
 static void list_topic_options(struct topic_fields *fields, struct option_spec *options) {
   const struct option_spec list[TOPIC_OPTIONS] = {
       {'p', "partitions", "N", OPTION_TEXT, &fields->partitions, 0, 0,
-       "Number of partitions; can only be increased later. Default for a new topic: 4."},
+       "Number of partitions; can only be increased later. Default for a new topic: the "
+       "broker's default_partitions (1)."},
       {0, "replication-factor", "N", OPTION_TEXT, &fields->replication_factor, 0, 0,
        "Informational only; cannot be changed later."},
       {0, "min-in-sync-replicas", "N", OPTION_TEXT, &fields->min_in_sync_replicas, 0, 0,
@@ -43,7 +44,7 @@ static void list_topic_options(struct topic_fields *fields, struct option_spec *
       {0, "retention-bytes", "N", OPTION_TEXT, &fields->retention_bytes, 0, 0,
        "Delete the oldest records of a partition above this size; 0 = the broker's default."},
       {0, "partitioner", "NAME", OPTION_TEXT, &fields->partitioner, 0, 0,
-       "hash_key (default) or round_robin."},
+       "murmur2 (default; as Kafka's Java producer), hash_key (FNV-1a) or round_robin."},
       {0, "auth-policy", "POLICY", OPTION_TEXT, &fields->auth_policy, 0, 0,
        "open (default), deny_write, deny_read or acl."},
       {0, "read-acl", "LIST", OPTION_TEXT, &fields->read_acl, 0, 0,
@@ -72,6 +73,7 @@ static int request_create(struct cli *cli, const char *topic, const struct topic
       {"auth_policy", values->auth_policy},
       {"read_acl", values->read_acl},
       {"write_acl", values->write_acl},
+      {"broker_defaults", "true"},
   };
   return cli_request(cli, "CREATE", fields, sizeof fields / sizeof *fields, reply);
 }
@@ -95,7 +97,7 @@ static const struct table_column definition_columns[] = {
 
 /* True for a default value, which print_definition() omits. */
 static bool is_default(const char *value) {
-  static const char *const usual[] = {"delete", "0", "hash_key", "false", "open", ""};
+  static const char *const usual[] = {"delete", "0", "murmur2", "false", "open", ""};
   for (size_t i = 0; value && i < sizeof usual / sizeof *usual; i++) {
     if (strcmp(value, usual[i]) == 0) return true;
   }

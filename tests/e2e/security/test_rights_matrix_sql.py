@@ -63,6 +63,8 @@ CALLS = {
 # In SQL, only the owner role and explicit grants allow these; no ACL does.
 ADMINISTRATIVE_CALLS = {
     "create_topic": "'open-new'",
+    "alter_topic": "'open', 9",
+    "drop_topic": "'open'",
     "reset_offset": "'workers', 'open', 0, 'earliest'",
     "create_bucket": "'open-new'",
     "delete_bucket": "'open'",

@@ -24,7 +24,7 @@ DATA_PLANE = set(
     register_group relay_held_records relay_outbox_records remove_objects remove_old_logs retain_logs save_snapshot
     queue_worker_acquire queue_worker_settle
     share_member_acknowledge share_member_acquire share_member_heartbeat share_member_release sync_group
-    terminate_stalled_sessions transaction_status trim_buckets trim_offset_commits unregister_broker
+    store_topic_defaults terminate_stalled_sessions transaction_status trim_buckets trim_offset_commits unregister_broker
 """.split()
 )
 

@@ -47,7 +47,8 @@ BEGIN
    WHERE v.log_id = _topic.log_id AND v.stream_key = short_key(_key)
    ORDER BY v.version DESC
    LIMIT 1;
-  _partition := coalesce(_partition, partition_of_key(_key, _topic.partition_count));
+  _partition := coalesce(_partition, CASE _topic.partitioner WHEN 'murmur2' THEN (murmur2(_key) % _topic.partition_count)::int
+                                                             ELSE partition_of_key(_key, _topic.partition_count) END);
   PERFORM check_snapshot(_topic.log_id, _partition);
   _result := append_events(
     _topic.log_id, _topic.revision, _partition, _bytes, false, 1, ARRAY[_key],

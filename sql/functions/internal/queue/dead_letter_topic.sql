@@ -29,7 +29,7 @@ BEGIN
   INSERT INTO topic_definitions AS t (
     name, log_id, partition_count, replication_factor, idempotent, event_sourcing, aggregate_replay, cleanup_policy,
     retention_hours, retention_bytes, partitioner, auth_policy, read_acl, write_acl, created_by)
-  VALUES (_name, nextval('log_ids'), 1, _topic.replication_factor, false, false, false, 'delete', 168, 0, 'hash_key',
+  VALUES (_name, nextval('log_ids'), 1, _topic.replication_factor, false, false, false, 'delete', 168, 0, 'murmur2',
           _topic.auth_policy, _topic.read_acl, _topic.write_acl, charge_principal('max_topics', format('topic "%s"', _name)))
       ON CONFLICT DO NOTHING
   RETURNING t.log_id INTO _found;

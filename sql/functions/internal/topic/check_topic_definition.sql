@@ -4,7 +4,7 @@
 --            _given_minimum  the request's min_in_sync_replicas, or NULL.
 -- Returns:   nothing.
 -- Errors:    PC001, in this order: invalid_min_in_sync_replicas, topic_rejected (from check_no_leftovers(), fewer
---            partitions, a changed immutable field, more partitions with aggregate_replay), invalid_topic_policy
+--            partitions, a changed immutable field, a new key mapping with aggregate_replay), invalid_topic_policy
 --            (negative retention, compaction of an event-sourced topic), topic_rejected (aggregate_replay without
 --            event_sourcing and idempotent).
 -- Tables:    as check_no_leftovers().
@@ -42,6 +42,8 @@ BEGIN
       format('%s cannot be changed after creation', _changed)
     WHEN _current.aggregate_replay AND _wanted.partition_count <> _current.partition_count THEN
       'partitions of an aggregate_replay topic cannot be changed'
+    WHEN _current.aggregate_replay AND (_wanted.partitioner = 'murmur2') <> (_current.partitioner = 'murmur2') THEN
+      'the partitioner of an aggregate_replay topic cannot be changed to or from murmur2'
   END;
   IF _reason IS NOT NULL THEN
     PERFORM raise_error('topic_rejected',

@@ -3,7 +3,8 @@
 -- Arguments: _topic ... _write_acl  the request, with each field already validated. NULL keeps the current value or
 --              takes the default. _cleanup_policy is canonical; an empty list clears an ACL;
 --            _default_replication_factor, _default_cleanup_policy  the broker's defaults;
---            _max_topics, _max_partitions_per_topic, _max_partitions  the broker's limits.
+--            _max_topics, _max_partitions_per_topic, _max_partitions  the broker's limits;
+--            _default_partitions, _default_partitioner  for a new topic.
 -- Returns:   as topic_definition().
 -- Errors:    PC001 as check_topic_definition() and check_topic_limits(); serialization_failure above READ COMMITTED if
 --            another session has just created the topic: retry.
@@ -18,7 +19,8 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.upsert_topic(
   _cleanup_policy text, _retention_hours bigint, _retention_bytes bigint, _partitioner text,
   _auth_policy text, _read_acl text[], _write_acl text[],
   _default_replication_factor int, _default_cleanup_policy text, _max_topics bigint,
-  _max_partitions_per_topic bigint, _max_partitions bigint)
+  _max_partitions_per_topic bigint, _max_partitions bigint,
+  _default_partitions int DEFAULT 4, _default_partitioner text DEFAULT 'hash_key')
 RETURNS TABLE (
   topic text, log_id bigint, partition_count int, replication_factor int, idempotent boolean,
   event_sourcing boolean, aggregate_replay boolean, min_in_sync_replicas int, cleanup_policy text,
@@ -44,7 +46,7 @@ BEGIN
 
   _wanted := _current;
   _wanted.name := _topic;
-  _wanted.partition_count := coalesce(_partitions, _current.partition_count, 4);
+  _wanted.partition_count := coalesce(_partitions, _current.partition_count, _default_partitions);
   _wanted.replication_factor :=
     coalesce(_replication_factor, _current.replication_factor, _default_replication_factor);
   _wanted.idempotent := coalesce(_idempotent, _current.idempotent, false);
@@ -60,7 +62,7 @@ BEGIN
   _wanted.retention_ms := CASE WHEN _retention_hours IS NULL THEN _current.retention_ms END;
   _wanted.retention_bytes := coalesce(_retention_bytes, _current.retention_bytes, 0);
   _wanted.retention_bytes_is_floor := _retention_bytes IS NULL AND _current.retention_bytes_is_floor;
-  _wanted.partitioner := coalesce(_partitioner, _current.partitioner, 'hash_key');
+  _wanted.partitioner := coalesce(_partitioner, _current.partitioner, _default_partitioner);
   _wanted.auth_policy := coalesce(_auth_policy, _current.auth_policy, 'open');
   _wanted.read_acl := coalesce(_read_acl, _current.read_acl, '{}');
   _wanted.write_acl := coalesce(_write_acl, _current.write_acl, '{}');

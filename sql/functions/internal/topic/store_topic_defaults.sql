@@ -1,0 +1,16 @@
+-- store_topic_defaults: records a starting broker's defaults for new topics, so that the SQL API uses them too.
+--
+-- Arguments: _defaults  an object with the columns of topic_defaults.
+-- Tables:    topic_defaults (written).
+CREATE OR REPLACE FUNCTION pgcursus_internal.store_topic_defaults(_defaults jsonb)
+RETURNS void
+LANGUAGE plpgsql VOLATILE SECURITY DEFINER
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+AS $$
+BEGIN
+  UPDATE topic_defaults d
+     SET (partitions, replication_factor, cleanup_policy) = (n.partitions, n.replication_factor, n.cleanup_policy)
+    FROM jsonb_populate_record(NULL::topic_defaults, _defaults) n
+   WHERE (d.partitions, d.replication_factor, d.cleanup_policy) <> (n.partitions, n.replication_factor, n.cleanup_policy);
+END
+$$;
