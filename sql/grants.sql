@@ -181,6 +181,10 @@ WITH wanted (role, privilege, kind, names) AS (VALUES
   pgcursus_internal.relay_outbox_records, pgcursus_internal.relay_held_records, pgcursus_internal.set_relay_idle, pgcursus_internal.check_outbox_delay
 '),
 ('pgcursus_broker', 'EXECUTE', 'PROCEDURE', 'pgcursus.drain_outbox'),
+-- Delayed delivery.
+('pgcursus_broker', 'EXECUTE', 'FUNCTION', 'pgcursus_internal.deliver_due_records'),
+('pgcursus_reader', 'SELECT', 'TABLE', 'pgcursus.delayed'),
+('pgcursus_writer', 'EXECUTE', 'FUNCTION', 'pgcursus.cancel_delayed'),
 -- Broker startup.
 ('pgcursus_broker', 'EXECUTE', 'FUNCTION', 'pgcursus_internal.raise_sequences'),
 

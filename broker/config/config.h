@@ -199,6 +199,7 @@ struct config {
   int64_t sql_listen_interval_ms;
   int64_t high_watermark_check_interval_ms;
   int64_t outbox_poll_interval_ms;
+  int64_t max_delayed_records_per_topic;
 
   /* Memory and threads */
   size_t request_memory_bytes;

@@ -25,6 +25,7 @@ struct columns *columns_create(void) {
 void columns_free(struct columns *columns) {
   if (columns == NULL) return;
   for (int i = 0; i < COLUMN_COUNT; i++) buffer_release(&columns->arrays[i]);
+  buffer_release(&columns->deliver_times);
   buffer_release(&columns->producer_id);
   free(columns);
 }
@@ -68,12 +69,16 @@ static bool is_used(const struct columns *columns, enum column column) {
   return columns->arrays[column].length != 0;
 }
 
-/* Starts a column that the first `count` records did not have. */
-static struct buffer *begin_column(struct columns *columns, enum column column, uint32_t count) {
-  struct buffer *array = &columns->arrays[column];
+/* Starts an array with `count` NULL elements. */
+static struct buffer *begin_array(struct buffer *array, uint32_t count) {
   memset(buffer_extend(array, DB_ARRAY_HEADER_SIZE), 0, DB_ARRAY_HEADER_SIZE);
   if (count) memset(buffer_extend(array, (size_t)count * 4), 0xFF, (size_t)count * 4);
   return array;
+}
+
+/* Starts a column that the first `count` records did not have. */
+static struct buffer *begin_column(struct columns *columns, enum column column, uint32_t count) {
+  return begin_array(&columns->arrays[column], count);
 }
 
 /* A slice without data is NULL. */
@@ -173,6 +178,15 @@ void columns_drop_timestamps(struct columns *columns) {
   columns->lacks_timestamp = true;
 }
 
+static void add_deliver_time(struct columns *columns, int64_t deliver_at) {
+  struct buffer *array = &columns->deliver_times;
+  if (deliver_at > 0) {
+    add_number(array->length ? array : begin_array(array, columns->record_count), deliver_at);
+  } else if (array->length) {
+    add_null(array);
+  }
+}
+
 void columns_add(struct columns *columns, const struct log_record *record) {
   if (columns->record_count == 0 && !is_used(columns, COLUMN_PAYLOADS)) {
     begin_column(columns, COLUMN_PAYLOADS, 0);
@@ -191,6 +205,7 @@ void columns_add(struct columns *columns, const struct log_record *record) {
   add_optional_bytes(columns, COLUMN_EVENT_IDS, record->event_id);
   add_optional_bytes(columns, COLUMN_PAYLOAD_DIGESTS, record->payload_digest);
   add_optional_bytes(columns, COLUMN_HEADERS, record->headers);
+  add_deliver_time(columns, record->deliver_at);
   add_producer(columns, record->producer_id, record->producer_epoch);
   add_sequence(columns, record->sequence);
   columns->record_count++;
@@ -313,20 +328,24 @@ void columns_merge(struct columns *columns, const struct columns *other) {
 
 /* ------------------------------------------------------------------ finishing */
 
+static void finish_array(struct buffer *array, uint32_t element_type, uint32_t count) {
+  if (array->length == 0) return;
+  buffer_patch_u32(array, 0, 1); /* one dimension */
+  buffer_patch_u32(array, 4, 1); /* may contain NULL; always safe to set */
+  buffer_patch_u32(array, 8, element_type);
+  buffer_patch_u32(array, 12, count);
+  buffer_patch_u32(array, 16, 1); /* lower bound */
+}
+
 void columns_finish(struct columns *columns) {
   for (int i = 0; i < COLUMN_COUNT; i++) {
-    struct buffer *array = &columns->arrays[i];
-    if (array->length == 0) continue;
-    buffer_patch_u32(array, 0, 1); /* one dimension */
-    buffer_patch_u32(array, 4, 1); /* may contain NULL; always safe to set */
-    buffer_patch_u32(array, 8, column_types[i]);
-    buffer_patch_u32(array, 12, columns->record_count);
-    buffer_patch_u32(array, 16, 1); /* lower bound */
+    finish_array(&columns->arrays[i], column_types[i], columns->record_count);
   }
+  finish_array(&columns->deliver_times, DB_INT8, columns->record_count);
 }
 
 size_t columns_memory(const struct columns *columns) {
-  size_t total = sizeof *columns + columns->producer_id.capacity;
+  size_t total = sizeof *columns + columns->producer_id.capacity + columns->deliver_times.capacity;
   for (int i = 0; i < COLUMN_COUNT; i++) total += columns->arrays[i].capacity;
   return total;
 }

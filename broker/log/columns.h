@@ -47,8 +47,9 @@ struct columns {
   int64_t max_timestamp;              /* maximum of COLUMN_TIMESTAMPS, unless `lacks_timestamp` */
   bool lacks_timestamp;               /* some record has none and uses the append time */
   struct buffer arrays[COLUMN_COUNT]; /* empty: the column is NULL */
-  struct buffer producer_id;          /* of every record, unless COLUMN_PRODUCER_IDS is used */
-  int64_t producer_epoch;             /* likewise */
+  struct buffer deliver_times; /* like `arrays`, but not stored; such a row cannot be merged */
+  struct buffer producer_id;   /* of every record, unless COLUMN_PRODUCER_IDS is used */
+  int64_t producer_epoch;      /* likewise */
   int64_t first_sequence;
   int64_t last_sequence;
   enum sequence_form sequence_form;

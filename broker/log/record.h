@@ -7,6 +7,10 @@
 
 #include "base/slice.h"
 
+/* The header that delays a record (docs/guides/delayed-delivery.md). */
+#define DELIVER_AT_HEADER "cursus-deliver-at"
+#define DELIVER_AT_INVALID (-1)
+
 /* The slices are borrowed. Payload and key are null if `data` is NULL, and may otherwise be empty.
  * For all other fields, empty or 0 means absent. Text fields (producer_id, event_type, metadata)
  * are UTF-8 without NUL. */
@@ -26,6 +30,7 @@ struct log_record {
   struct slice event_id;
   struct slice payload_digest;
   struct slice headers; /* a whole block of at least one header: see log/headers.h */
+  int64_t deliver_at;   /* Unix milliseconds, or DELIVER_AT_INVALID; only used when producing */
 };
 
 /* The variable-length bytes of a record, excluding the producer id, which is usually stored once

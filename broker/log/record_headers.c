@@ -22,9 +22,22 @@ static int64_t read_number(struct slice text, uint64_t max) {
   return (int64_t)value;
 }
 
+/* 9999-12-31T23:59:59.999Z */
+#define MAX_DELIVER_AT 253402300799999u
+
+static int64_t read_delivery_time(struct slice text) {
+  if (slice_equals_text(text, "0")) return 1; /* 0 would mean that there is no header */
+  int64_t deliver_at = read_number(text, MAX_DELIVER_AT);
+  return deliver_at ? deliver_at : DELIVER_AT_INVALID;
+}
+
 void record_header_to_field(struct slice key, struct slice value, struct log_record *record) {
   static const char prefix[] = "cursus-";
   if (key.length < sizeof prefix || memcmp(key.data, prefix, sizeof prefix - 1) != 0) return;
+  if (slice_equals_text(key, DELIVER_AT_HEADER)) {
+    record->deliver_at = read_delivery_time(value);
+    return;
+  }
   if (value.length == 0 || !text_is_utf8(value) || memchr(value.data, 0, value.length)) return;
   if (slice_equals_text(key, "cursus-event-type")) {
     record->event_type = value;

@@ -16,7 +16,7 @@ bool record_header_next(struct cursor *block, struct slice *key, struct slice *v
 
 /* Sets the field of `record` that a cursus-* header names, if the value is valid for that field.
  * The field points into `value`. Call it for each header in order, so that the last valid one
- * wins. */
+ * wins. For DELIVER_AT_HEADER the last one wins, and an invalid value sets DELIVER_AT_INVALID. */
 void record_header_to_field(struct slice key, struct slice value, struct log_record *record);
 
 /* True when the header only repeats a field of `record`. */

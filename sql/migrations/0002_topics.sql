@@ -157,12 +157,12 @@ CREATE TABLE pgcursus_internal.removed_logs (
   removed_at      timestamptz NOT NULL DEFAULT clock_timestamp(),
   -- Progress: the kind of rows being deleted.
   stage           text        NOT NULL DEFAULT 'records'
-                              CHECK (stage IN ('records', 'versions', 'snapshots', 'states')),
+                              CHECK (stage IN ('records', 'versions', 'snapshots', 'delayed', 'states')),
   -- Number of partitions.
   partition_count int         NOT NULL CHECK (partition_count >= 0),
   -- Progress: partition.
   partition       int         NOT NULL DEFAULT 0,
-  -- Progress: offset or stream version.
+  -- Progress: offset, stream version or ID of a delayed record.
   position        bigint      NOT NULL DEFAULT 0,
   -- Progress: stream key.
   stream_key      bytea       NOT NULL DEFAULT ''

@@ -127,16 +127,19 @@ CREATE MATERIALIZED VIEW pgcursus_internal.disk_reserve WITH (fillfactor = 10, a
 SELECT ''::char(420) AS filler FROM generate_series(1, 256);
 
 -- The last sequence number of each idempotent producer whose batches retention or compaction has
--- removed. While the batches exist, the index record_batches_producer has this state.
+-- removed. While the batches exist, the index record_batches_producer has this state. Batches with
+-- delayed records are not in that index and store their sequence numbers here; see delay_records().
 CREATE TABLE pgcursus_internal.producer_states (
   log_id         bigint      NOT NULL,              -- Log ID.
   partition      int         NOT NULL,              -- Partition number.
   producer_id    text        COLLATE "C" NOT NULL,  -- Producer ID.
   producer_epoch bigint      NOT NULL,              -- Producer epoch.
   last_sequence  bigint      NOT NULL,              -- Sequence number of its last record.
-  last_offset    bigint      NOT NULL,              -- Offset of its last record.
+  last_offset    bigint      NOT NULL,              -- Offset of its last record. -1: delayed.
   -- When its last record was removed. Expiry of the state counts from here.
   kept_at        timestamptz NOT NULL DEFAULT now(),
+  -- Where its first batch with delayed records began. All later sequence numbers were received.
+  first_delayed_sequence bigint,
   PRIMARY KEY (log_id, partition, producer_id)
 );
 
@@ -204,6 +207,8 @@ CREATE TYPE pgcursus_internal.append_status AS ENUM (
   -- Event streams.
   'stream_reserved', 'other_partition', 'version_conflict', 'version_taken', 'event_id_taken',
   'original_removed',
+  -- Delayed delivery.
+  'too_many_delayed',
   -- Locks that the session does not wait for.
   'partition_locked', 'transaction_locked'
 );

@@ -106,3 +106,50 @@ CREATE TYPE pgcursus_internal.relay_result AS (
   duplicate_count int,      -- Records dropped by idempotency key, in a row without a partition.
   append_status   pgcursus_internal.append_status  -- Why append() rejected the held records, or NULL.
 );
+
+-- Delayed delivery (docs/guides/delayed-delivery.md): records that are not due yet. The relay moves
+-- them to the outbox in deliver_due_records(). Other publishes never touch this table.
+CREATE TABLE pgcursus_internal.delayed_records (
+  -- From the sequence of outbox_records, so that publish() returns one series of numbers.
+  id                bigint      PRIMARY KEY DEFAULT nextval('pgcursus_internal.outbox_records_id_seq'),
+  deliver_at        timestamptz NOT NULL,     -- When it is due.
+  xid               xid8        NOT NULL DEFAULT pg_current_xact_id(),  -- The publishing transaction.
+  staged_at         timestamptz NOT NULL DEFAULT statement_timestamp(),  -- When it was published.
+  log_id            bigint      NOT NULL,     -- Log ID.
+  partition         int         NOT NULL,     -- Partition number.
+  byte_count        int         NOT NULL,     -- Size of the record.
+  created_at        bigint,                   -- Record timestamp in Unix milliseconds.
+  topic             text        COLLATE "C" NOT NULL,  -- As in outbox_records.
+  key               bytea,                    -- Record key.
+  payload           bytea,                    -- Record value. NULL: a tombstone.
+  event_type        text,                     -- Event type.
+  metadata          text,                     -- Event metadata.
+  headers           bytea,                    -- Encoded as in record_batches.
+  idempotency_key   text        COLLATE "C",  -- Checked when the record is due.
+  schema_version    bigint,                   -- Event schema version.
+  aggregate_version bigint,                   -- Version within an event stream.
+  event_id          text,                     -- Event ID.
+  payload_digest    text                      -- Payload digest.
+) WITH (vacuum_truncate = off, autovacuum_vacuum_scale_factor = 0.02, autovacuum_vacuum_threshold = 10000);
+CREATE INDEX delayed_records_due ON pgcursus_internal.delayed_records (deliver_at, id);
+CREATE INDEX delayed_records_log ON pgcursus_internal.delayed_records (log_id, id);
+CREATE INDEX delayed_records_idempotency_key ON pgcursus_internal.delayed_records (log_id, idempotency_key)
+ WHERE idempotency_key IS NOT NULL;
+
+-- Changes in the number of a log's delayed records. Publishers must not wait for each other on a
+-- counter, so they insert here, and the relay adds the rows to delayed_counts.
+CREATE TABLE pgcursus_internal.delayed_count_changes (
+  id     bigint GENERATED ALWAYS AS IDENTITY PRIMARY KEY,  -- Insertion order.
+  log_id bigint NOT NULL,                                  -- Log ID.
+  change int    NOT NULL                                   -- Negative for removed records.
+) WITH (vacuum_truncate = off, autovacuum_vacuum_scale_factor = 0, autovacuum_vacuum_threshold = 10000,
+        autovacuum_vacuum_cost_delay = 0);
+
+-- The number of delayed records of each log, apart from delayed_count_changes. Rows are inserted and
+-- deleted, never updated, so an old snapshot does not slow down the lookup.
+CREATE TABLE pgcursus_internal.delayed_counts (
+  log_id       bigint NOT NULL,  -- Log ID.
+  version      bigint NOT NULL,  -- The greatest is current.
+  record_count bigint NOT NULL,  -- Number of records.
+  PRIMARY KEY (log_id, version)
+);

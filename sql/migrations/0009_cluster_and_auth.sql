@@ -193,6 +193,7 @@ CREATE TABLE pgcursus_internal.broker_limits (
   max_topics                          bigint  NOT NULL DEFAULT 10000,   -- For dead-letter topics.
   max_partitions                      bigint  NOT NULL DEFAULT 100000,  -- For dead-letter topics.
   max_groups_per_principal            bigint  NOT NULL DEFAULT 10000,   -- 0: no limit.
+  max_delayed_records_per_topic       bigint  NOT NULL DEFAULT 10000000,  -- 0: no limit.
   max_group_members                   bigint  NOT NULL DEFAULT 10000,   -- 0: no limit.
   max_transactional_ids_per_principal bigint  NOT NULL DEFAULT 10000,   -- 0: no limit.
   max_subjects_per_principal          bigint  NOT NULL DEFAULT 10000,   -- 0: no limit.

@@ -24,6 +24,7 @@ import traceback
 
 from combined_cluster import STORAGE_TABLE_BYTES, TIMEOUT, Cluster
 
+import combined_delay
 import combined_rules as rules
 import combined_workloads as workloads
 import kafka_clients
@@ -90,7 +91,8 @@ def take_audit(cluster):
                 logs[topic, number].records[offset] = value_of(payload)
         registers = {tuple(register): offset for *register, offset in session.execute(workloads.COMMITTED_OFFSETS)}
         registers.update(session.execute("SELECT key, value_text FROM pgcursus.kv").fetchall())
-    return Operation("AUDIT", logs=logs, registers=registers, dead_letters=dead_letters)
+        append_times = combined_delay.append_times(session)
+    return Operation("AUDIT", append_times=append_times, logs=logs, registers=registers, dead_letters=dead_letters)
 
 
 class Round:
@@ -160,6 +162,7 @@ class Round:
         self.drained = time.monotonic()
         with self.cluster.connect() as session:
             for what, query in {
+                "delayed records": "SELECT count(*) FROM pgcursus.delayed HAVING count(*) > 0",
                 "outbox records": "SELECT count(*) FROM pgcursus_internal.outbox_records HAVING count(*) > 0",
                 "jobs": f"""SELECT "group", waiting + taken + delayed FROM pgcursus.queues WHERE waiting + taken + delayed > 0
                              UNION ALL SELECT topic, 1 FROM pgcursus_internal.outbox_records
@@ -235,7 +238,7 @@ class Run:
         self.cluster = Cluster(folder, options.brokers)
         self.rounds, self.round = 0, None
         self.audits, self.carried = [], []  # the initial state of the next round
-        self.modules = [workloads]  # each has producers() and consumers()
+        self.modules = [workloads, combined_delay]  # each has producers() and consumers()
 
     def report(self, text):
         print(f"{time.monotonic() - self.began:6.1f} s  {text}", flush=True)
@@ -326,6 +329,7 @@ class Run:
         self.coverage["operations"] += len(history.operations)
         self.coverage["unknown outcomes"] += sum(operation.outcome is None for operation in history.operations)
         self.coverage["records acknowledged"] += len(history.of("WRITE"))
+        self.coverage["delayed records cancelled"] += len(history.of("CANCEL"))
         self.coverage["transactions committed"] += len(history.of("TRANSACTION"))
         self.report(f"round {self.rounds}: {len(history.operations)} operations, no violation")
 

@@ -1,9 +1,10 @@
-"""The invariants of combined.py (C1 to C17). Each is a function that raises AssertionError, with the evidence, for a history.
+"""The invariants of combined.py (C1 to C18). Each is a function that raises AssertionError, with the evidence, for a history.
 
 A history covers one round. The outcome of an operation is "OK", "failed" (it certainly had no effect) or None (unknown).
 A partition is (topic, number). A value identifies a payload, and no two writes have the same one.
 
     WRITE       client, partition, serial, value, record_key, offset (None: not reported), acks ("all" or "1")
+    CANCEL      value of a WRITE that has a deliver_at (Unix ms); OK: cancelled, failed: too late
     TRANSACTION values; OK: committed, failed: aborted. The value of an output is "LABEL<INPUT VALUE@INPUT OFFSET"
     READ        client, group (None: no group), partition, start (None: not known), seen [(offset, value)]
     BOUNDS      source ("ListOffsets", or "view" for the primary's own log), bounds {partition: (log start, end)}
@@ -17,7 +18,8 @@ A partition is (topic, number). A value identifies a payload, and no two writes 
     PROBE       a write through another broker while one is frozen
     ERROR       a response that no fault explains
     BASELINE, AUDIT   the state before and after the round: logs {partition: Log}, registers {register: value},
-                dead_letters {value}, groups {group: topic}, and the time by which the groups had `drained` their topics
+                dead_letters {value}, append_times {value: Unix ms} of delayed records,
+                groups {group: topic}, and the time by which the groups had `drained` their topics
 
 A WRITE or SET that `may_repeat` may have been resent by the client library, so it may take effect twice, or late.
 An operation with a `change` must reach the standby before it is acknowledged. Attempts at the same change share its value.
@@ -32,6 +34,7 @@ import queue_rules
 from history import History, Latest, by
 
 INPUT, OUTPUT, QUEUE = "events", "results", "jobs"
+DELAYED = "reminders"
 EXACTLY_ONCE_GROUP = "sql-workers"
 PLAIN_QUEUE, RETRYING_QUEUE = "queue-workers", "retrying-workers"
 
@@ -59,9 +62,11 @@ def offsets_by_value(log):
 
 
 def must_survive(history):
-    """The acknowledged writes, except those with acks=1 that a failover may have taken back."""
+    """The acknowledged writes, except those with acks=1 that a failover may have taken back, and cancelled ones."""
     last_failover = max((failover.ended for failover in history.of("FAILOVER")), default=-math.inf)
-    return [write for write in history.of("WRITE") if write.acks == "all" or write.began > last_failover]
+    cancelled = {cancel.value for cancel in history.of("CANCEL", outcome=None) if cancel.outcome != "failed"}
+    writes = [write for write in history.of("WRITE") if write.value not in cancelled]
+    return [write for write in writes if write.acks == "all" or write.began > last_failover]
 
 
 # ---- invariants that hold at every moment -----------------------------------------------------------
@@ -262,7 +267,7 @@ def check_no_duplicates(history):
 def check_order(history):
     """C13: a producer's records are stored in order, and a consumer gets them in order and without gaps"""
     logs = audit(history).logs
-    for partition, writes in by("partition", history.of("WRITE")).items():
+    for partition, writes in by("partition", [write for write in history.of("WRITE") if not write.deliver_at]).items():
         stored = offsets_by_value(logs[partition])
         for own in by("client", [write for write in writes if write.value in stored and not write.may_repeat]).values():
             own.sort(key=lambda write: write.serial)
@@ -342,6 +347,17 @@ def check_retries(history):
             assert take.ended >= retry.began + retry.delay, f"{take} came too early after {retry}"
 
 
+def check_delays(history):
+    """C18: a delayed record does not enter the log before its time, nor at all if it was cancelled"""
+    append_times = audit(history).append_times
+    for cancel in history.of("CANCEL"):
+        assert cancel.value not in append_times, f"the log has the record of {cancel}"
+    for write in history.of("WRITE", outcome=None):
+        if write.deliver_at:
+            at = append_times.get(write.value, math.inf)
+            assert at >= write.deliver_at, f"{write}\nentered the log at {at}"
+
+
 ALWAYS = [
     check_no_unexpected_errors,
     check_end_offsets,
@@ -362,4 +378,5 @@ AFTER_DRAIN = [
     check_transactions,
     check_queue,
     check_retries,
+    check_delays,
 ]

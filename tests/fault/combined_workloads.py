@@ -18,7 +18,7 @@ import crs2client as crs2
 import kafka_wire
 import psycopg
 import srwv_wire
-from combined_rules import EXACTLY_ONCE_GROUP, INPUT, OUTPUT, PLAIN_QUEUE, QUEUE, RETRYING_QUEUE
+from combined_rules import DELAYED, EXACTLY_ONCE_GROUP, INPUT, OUTPUT, PLAIN_QUEUE, QUEUE, RETRYING_QUEUE
 from history import Operation
 from world import LOST
 
@@ -33,6 +33,7 @@ TOPICS = {
     INPUT: Topic(3),  # written by every kind of producer, read by every kind of consumer
     OUTPUT: Topic(4),  # written by transactions
     QUEUE: Topic(2, retention=1),  # only the queues' holds keep its jobs
+    DELAYED: Topic(2),
     "state": Topic(1, is_compacted=True),
     "brief": Topic(4, retention=1),
     "lasting": Topic(1, retention=20),
@@ -278,13 +279,12 @@ class IdempotentCrs2Producer(Crs2, Producer):
         super().__init__(*arguments, **options)
         self.sequences = dict.fromkeys(self.partitions, 0)
 
+    def fields(self, write):
+        return {"key": write.record_key} if write.record_key else {}
+
     def send(self, write, payload):
         self.sequences[write.partition] += 1
-        fields = dict(
-            isIdempotent=True,
-            seqNum=self.sequences[write.partition],
-            **({"key": write.record_key} if write.record_key else {}),
-        )
+        fields = dict(isIdempotent=True, seqNum=self.sequences[write.partition], **self.fields(write))
         while True:
             try:
                 self.connection = self.connection or self.connect()

@@ -42,6 +42,8 @@ def faultless_story():
     tell("EPOCHS", epochs={IN: 5}, ends={IN: 2})
     write("a", IN, 2)
     write("published", IN, None, client="publisher")
+    write("cancelled", IN, None, client="delayer", deliver_at=2000)
+    tell("CANCEL", "cancel", value="cancelled")
     write("job", JOBS, 0)
     write("poison", JOBS, 1)
     write("first of k", STATE, 0, record_key="k")
@@ -95,6 +97,7 @@ def faultless_story():
         "AUDIT",
         "audit",
         dead_letters={"poison"},
+        append_times={"published": 1000},
         groups=groups,
         drained=story.now,
         logs={
@@ -212,6 +215,10 @@ DOCTORED = {
         "an aborted one is stored": store(OUT, {0: "t1<a"}),
         "an input has two outputs": both(store(OUT, {0: "t1<a"}), change("aborted", outcome="OK")),
         "an input has no output": both(store(OUT, {5: None}), change("transaction", values=["t2<a"])),
+    },
+    rules.check_delays: {
+        "a record is early": change("published", deliver_at=1001),
+        "a cancelled record is delivered": change("audit", append_times={"cancelled": 2000}),
     },
     rules.check_queue: {
         "a record is acknowledged twice": change("late ack", outcome="OK"),

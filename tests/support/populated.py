@@ -119,6 +119,7 @@ def populate(broker):
             """SELECT pgcursus.publish('plain', 'k', 'by SQL', 0, headers => '{"trace": "4f1"}',
                                                  idempotency_key => 'once')""",
         )
+        sql(broker.dsn, "SELECT pgcursus.publish('plain', payload => 'delayed', deliver_at => '3000-01-01')")
         for number in range(1, 10):
             client.publish("numbered", PAYLOAD, acks="all", isIdempotent=True, seqNum=number)
             client.publish("latest", PAYLOAD, key=f"k{number % 2}")
@@ -196,7 +197,7 @@ def populate(broker):
         " scram_sha256, scram_sha512, principal, principal, NULL, '{}', 0) FROM pgcursus_internal.users;"
         "SELECT pgcursus_internal.begin_console_session(sha256('s'), 'billing', 3600)",
     )
-    transient = {"stream_claims", "removed_logs", "outbox_records", "outbox_key_states"}
+    transient = {"stream_claims", "removed_logs", "outbox_records", "outbox_key_states", "delayed_count_changes"}
     after_replication_events = {"high_watermarks", "log_epoch_ends"}
     wait_until(lambda: empty_tables(broker.dsn) <= transient | after_replication_events, what="rows in every table")
     broker.kill()
@@ -204,6 +205,7 @@ def populate(broker):
         broker.dsn,
         "SELECT pgcursus_internal.delete_topic('gone', false); SELECT pgcursus.publish('plain', 'k', 'staged', 1)",
     )
+    sql(broker.dsn, "SELECT pgcursus.publish('plain', payload => 'uncounted', deliver_at => '3000-01-01')")
 
 
 def empty_tables(dsn):

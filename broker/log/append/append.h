@@ -60,6 +60,7 @@ enum append_status {
   APPEND_VERSION_TAKEN,        /* identified event: another event has its version */
   APPEND_EVENT_ID_TAKEN,       /* identified event: another event has its id */
   APPEND_ORIGINAL_GONE,        /* identified event: the event at its version was removed */
+  APPEND_TOO_MANY_DELAYED,     /* expected is max_delayed_records_per_topic */
   APPEND_UNAVAILABLE,          /* not appended; retriable */
   APPEND_UNKNOWN,              /* connection lost; may have been appended */
   APPEND_TIMED_OUT,            /* not appended; the deadline passed in the queue */
@@ -75,15 +76,23 @@ enum append_transaction_state {
   TRANSACTION_ABORTED,
 };
 
+#define APPEND_NO_OFFSET (-1)
+
 struct append_result {
   enum append_status status;
-  int64_t last_offset;
+  int64_t last_offset; /* APPEND_NO_OFFSET if any record of the item was delayed */
   int64_t appended_at; /* Unix microseconds; 0: not appended by this attempt */
   int32_t partition;   /* may differ from the item's for a transactional duplicate */
   int64_t current;
   int64_t expected;
   const char *reason; /* human-readable; never NULL; valid during the callback */
 };
+
+/* The offset of the first of an item's `count` records, or APPEND_NO_OFFSET. */
+static inline int64_t append_base_offset(const struct append_result *result, int32_t count) {
+  return result->last_offset == APPEND_NO_OFFSET ? APPEND_NO_OFFSET
+                                                 : result->last_offset - count + 1;
+}
 
 /* The transaction of a single-record item. The producer is taken from the record. */
 struct append_transaction {

@@ -18,8 +18,8 @@ const struct db_statement append_statements[APPEND_STATEMENT_COUNT] = {
                 "appended_at, current_value, expected_value FROM "
                 "pgcursus_internal.append($1,$2,$3,$4,$5,$6,$7,$8,$9,$10,$11,$12,$13,$14,"
                 "$15,$16,$17,$18,$19,$20,$21,$22,$23,$24,$25,"
-                "_headers => $26, _max_timestamp => $27, _whole => $28)",
-         .types = {APPEND_TYPES}},
+                "_headers => $26, _max_timestamp => $27, _whole => $28, _deliver_times => $29)",
+         .types = {APPEND_TYPES, DB_INT8_ARRAY}},
     [STATEMENT_NOTE_STANDBYS] = {.name = "begin_durable_appends",
                                  .sql = "SELECT pgcursus_internal.begin_durable_appends()"},
     [STATEMENT_APPEND_TRANSACTIONAL] =
@@ -104,6 +104,7 @@ static bool may_merge(struct append_item *const *row, unsigned count,
   if (append_item_is_event(first) || append_item_is_event(item)) {
     return append_event_may_merge(row, count, item, bytes);
   }
+  if (first->rows->deliver_times.length || item->rows->deliver_times.length) return false;
   return !first->rows->idempotent && !item->rows->idempotent && item->row_count == 1 &&
          item->log_id == first->log_id && item->partition == first->partition &&
          item->revision == first->revision &&
@@ -183,6 +184,9 @@ static void encode_row(struct append_row *row, const struct append_item *item,
   if (item->session.length) {
     *p++ = db_bytes(item->session);
     *p++ = db_bool(s++, item->may_begin);
+  } else {
+    const struct buffer *times = &columns->deliver_times;
+    *p++ = times->length ? db_bytes(buffer_slice(times)) : db_null();
   }
 }
 
@@ -282,6 +286,7 @@ static const struct {
     {"version_conflict", APPEND_VERSION_CONFLICT},
     {"partition_locked", APPEND_BUSY},
     {"transaction_locked", APPEND_ENDING},
+    {"too_many_delayed", APPEND_TOO_MANY_DELAYED},
     {"version_taken", APPEND_VERSION_TAKEN},
     {"event_id_taken", APPEND_EVENT_ID_TAKEN},
     {"original_removed", APPEND_ORIGINAL_GONE},

@@ -120,22 +120,26 @@ static void publish_row(struct append_connection *conn, const struct append_row 
     tail_cache_insert(append->options.cache, stored, row->base_offset);
     log_batch_release(stored);
   }
-  notify_end_offset(append->options.notifier, item->log_id, item->partition, row->last_offset + 1);
+  int64_t end_offset = row->last_offset == APPEND_NO_OFFSET ? row->base_offset + row->appended_count
+                                                            : row->last_offset + 1;
+  notify_end_offset(append->options.notifier, item->log_id, item->partition, end_offset);
 }
 
 /* Combines the results of an item's rows. The last offset is that of the last appended record or,
  * if all were duplicates, of the last record's original. */
 static struct append_result result_of_rows(const struct append_row *rows, unsigned count) {
   const struct append_row *row = &rows[count - 1];
+  bool has_delayed = false;
   for (unsigned i = count; i-- > 0;) {
     if (!rows[i].has_result) {
       return (struct append_result){.status = APPEND_FAILED,
                                     .reason = "the append function returned no result"};
     }
     if (row->status != APPEND_OK && rows[i].status == APPEND_OK) row = &rows[i];
+    has_delayed = has_delayed || rows[i].last_offset == APPEND_NO_OFFSET;
   }
   return (struct append_result){.status = row->status,
-                                .last_offset = row->last_offset,
+                                .last_offset = has_delayed ? APPEND_NO_OFFSET : row->last_offset,
                                 .appended_at = row->status == APPEND_OK ? row->appended_at : 0,
                                 .current = row->current,
                                 .expected = row->expected,

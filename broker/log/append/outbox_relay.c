@@ -29,6 +29,7 @@
 /* While the whole broker is idle. The first is below idle_session_timeout. */
 #define BROKER_IDLE_INTERVAL_US 3000000
 #define BROKER_IDLE_CHECK_INTERVAL_US 15000000
+#define DELIVER_INTERVAL_US 100000 /* how often a polling relay checks for new delayed records */
 #define ERROR_PAUSE_US 1000000
 #define RESPONSE_TIMEOUT_MS 15000
 #define MAX_PARTITIONS 256 /* per result; limited by the SQL function */
@@ -37,7 +38,7 @@
 static const char *const setup[] = {"SET statement_timeout = '10s'",
                                     "SET idle_session_timeout = '5s'", NULL};
 
-enum statement { TAKE_LOCK, RELAY, RELAY_HELD, CHECK, GO_IDLE, WAKE_UP };
+enum statement { TAKE_LOCK, RELAY, RELAY_HELD, DELIVER, CHECK, GO_IDLE, WAKE_UP };
 
 #define COLUMNS                                                                        \
   "log_id, partition, end_offset, record_count, is_held, more, topic, dropped_count, " \
@@ -64,6 +65,11 @@ static const struct db_statement statements[] = {
     [RELAY_HELD] = {"outbox_drain_held",
                     "SELECT " COLUMNS " FROM pgcursus_internal.relay_held_records($1, $2)",
                     {DB_INT8, DB_INT4}},
+    /* The commit need not wait for the WAL: RELAY's does, before any consumer sees the records. */
+    [DELIVER] = {"outbox_deliver",
+                 "SELECT record_count, wait_us, set_config('synchronous_commit', 'off', true) FROM "
+                 "pgcursus_internal.deliver_due_records()",
+                 {0}},
     [CHECK] = {"outbox_check",
                "SELECT delay_us, was_missed FROM pgcursus_internal.check_outbox_delay()",
                {0}},
@@ -96,6 +102,8 @@ struct outbox {
   int64_t pause_us;               /* nothing is sent before this time */
   int64_t sent_us;                /* when the latest statement was sent */
   int64_t poll_us, held_us;       /* when RELAY and RELAY_HELD are due */
+  int64_t deliver_us;             /* when DELIVER is due */
+  bool has_backlog;               /* the last poll left records in the outbox */
   int64_t notified_us, record_us; /* time of the last notification and record */
   int64_t check_us;               /* due time of the oldest-record check */
   int64_t oldest_us;              /* when that record was published; the check time if none */
@@ -106,7 +114,7 @@ struct outbox {
   unsigned end_count;
   struct rejection rejections[MAX_PARTITIONS];
   unsigned rejection_count;
-  int64_t record_count, duplicate_count, delay_us;
+  int64_t record_count, duplicate_count, delay_us, wait_us;
   bool found_any, found_held, found_more, found_true;
   struct metric_series *active, *records, *delay, *dropped, *duplicates;
 };
@@ -123,7 +131,11 @@ static void outbox_send(struct outbox *outbox, enum statement statement) {
   outbox->end_count = outbox->rejection_count = 0;
   outbox->record_count = outbox->duplicate_count = 0;
   outbox->found_any = outbox->found_held = outbox->found_more = outbox->found_true = false;
-  if (statement == RELAY) outbox->was_notified = false;
+  if (statement == RELAY) {
+    /* The notification may be for a delayed record. */
+    if (outbox->was_notified && outbox->is_idle) outbox->deliver_us = outbox->sent_us;
+    outbox->was_notified = false;
+  }
   outbox->parameters[0] = db_int8(&outbox->scalars[0], outbox->held_log_id);
   outbox->parameters[1] = db_int4(&outbox->scalars[1], outbox->held_partition);
   outbox->call = (struct db_call){.statement = statement, .parameters = outbox->parameters};
@@ -140,6 +152,9 @@ static bool outbox_choose(const struct outbox *outbox, int64_t now, enum stateme
     *statement = WAKE_UP;
   } else if (now >= outbox->check_us) {
     *statement = CHECK;
+  } else if (now >= outbox->deliver_us && (outbox->call.statement != DELIVER ||
+                                           (now < outbox->poll_us && !outbox->was_notified))) {
+    *statement = DELIVER; /* takes turns with RELAY, so that neither starves the other */
   } else if (outbox->was_notified || now >= outbox->poll_us) {
     *statement = RELAY;
   } else if (outbox->has_held && now >= outbox->held_us) {
@@ -165,6 +180,7 @@ static void outbox_proceed(struct outbox *outbox) {
     }
     due = outbox->poll_us;
     if (outbox->has_lock && outbox->has_held && outbox->held_us < due) due = outbox->held_us;
+    if (outbox->has_lock && outbox->deliver_us < due) due = outbox->deliver_us;
     if (outbox->has_lock && outbox->check_us < due) due = outbox->check_us;
   }
   struct ev_loop *loop = outbox->options.database->loop;
@@ -215,6 +231,11 @@ static void outbox_on_result(struct db_batch *batch, unsigned call, const PGresu
     outbox->found_true = db_get_bool(result, 0, 1);
     return;
   }
+  if (outbox->call.statement == DELIVER) {
+    outbox->record_count = db_get_int4(result, 0, 0);
+    outbox->wait_us = db_get_int8(result, 0, 1);
+    return;
+  }
   if (outbox->call.statement != RELAY && outbox->call.statement != RELAY_HELD) {
     outbox->found_true = rows == 1 && db_get_bool(result, 0, 0);
     return;
@@ -242,6 +263,7 @@ static void outbox_take_over(struct outbox *outbox, int64_t now) {
   outbox->has_lock = true;
   outbox->is_idle = false;
   outbox->must_wake_up = true;
+  outbox->deliver_us = now;
   outbox->has_held = true; /* unknown, so assume that there are some */
   outbox->held_us = outbox->poll_us = outbox->record_us = outbox->check_us = outbox->oldest_us =
       now;
@@ -318,12 +340,22 @@ static void outbox_note_records(struct outbox *outbox, int64_t now) {
   if (outbox->found_any) outbox->record_us = now;
   if (was_poll) {
     outbox->poll_us = outbox_next_poll(outbox, now);
+    outbox->has_backlog = outbox->found_more;
     if (outbox->found_held && !outbox->has_held) outbox->held_us = now;
     outbox->has_held |= outbox->found_held;
   } else {
     outbox->has_held = outbox->found_any;
     outbox->held_us = outbox->found_held ? now + HELD_PAUSE_US : now;
   }
+}
+
+/* An idle relay is notified of new delayed records, whereas a polling one has to check. Due records
+ * are added slowly to an outbox that has a backlog. */
+static void outbox_note_delivery(struct outbox *outbox, int64_t now) {
+  bool uses_interval =
+      outbox->has_backlog || (!outbox->is_idle && outbox->wait_us > DELIVER_INTERVAL_US);
+  outbox->deliver_us = now + (uses_interval ? DELIVER_INTERVAL_US : outbox->wait_us);
+  if (outbox->record_count > 0) outbox->poll_us = now;
 }
 
 static void outbox_note_result(struct outbox *outbox, int64_t now) {
@@ -334,14 +366,18 @@ static void outbox_note_result(struct outbox *outbox, int64_t now) {
       break;
     case WAKE_UP:
       outbox->must_wake_up = outbox->is_idle = false;
-      outbox->record_us = outbox->poll_us = now;
+      outbox->record_us = outbox->poll_us = outbox->deliver_us = now;
+      break;
+    case DELIVER:
+      outbox_note_delivery(outbox, now);
       break;
     case CHECK:
       outbox_note_check(outbox, now);
       break;
     case GO_IDLE:
       outbox->is_idle = outbox->found_true;
-      outbox->record_us = now; /* on failure, retry after another idle period */
+      outbox->deliver_us = now; /* see set_relay_idle.sql */
+      outbox->record_us = now;  /* on failure, retry after another idle period */
       break;
     default:
       outbox_note_records(outbox, now);
@@ -364,6 +400,7 @@ static void outbox_on_done(struct db_batch *batch, enum db_outcome outcome,
     outbox_note_result(outbox, now);
   } else {
     outbox->pause_us = now + ERROR_PAUSE_US;
+    if (outbox->call.statement == DELIVER) outbox->deliver_us = outbox->pause_us + ERROR_PAUSE_US;
     if (outbox->has_lock) outbox_show_delay(outbox, now);
     if (outcome == DB_ROLLED_BACK && !outbox->is_closing) {
       report_event(REPORT_ERROR,

@@ -8,6 +8,8 @@
  * commits. After a second without records the relay goes idle. publish() then notifies, and
  * outbox_wake() resumes polling.
  *
+ * The relay also moves delayed records into the outbox. PostgreSQL tells it when the next is due.
+ *
  * Once a second the relay also reads the oldest record in the outbox, for the delay metric and to
  * detect records that it has missed. */
 #ifndef PGCURSUS_LOG_APPEND_OUTBOX_RELAY_H

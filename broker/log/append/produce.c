@@ -4,6 +4,7 @@
 #include <stddef.h>
 
 #include "base/arena.h"
+#include "base/clock.h"
 
 /* Runs the protocol's checks and records the topic revision that they used. */
 static enum produce_verdict produce_check_topic(struct produce *produce,
@@ -90,6 +91,17 @@ void produce_submit(struct produce *produce) {
 
 /* ------------------------------------------------------------------ error messages */
 
+const char *produce_check_delay(const struct log_record *record, bool may_delay) {
+  if (record->deliver_at == DELIVER_AT_INVALID) {
+    return "invalid " DELIVER_AT_HEADER ": expected a Unix time in milliseconds, as decimal digits";
+  }
+  if (record->deliver_at && !may_delay && record->deliver_at > clock_wall_us() / 1000) {
+    return DELIVER_AT_HEADER
+        " is in the future, but a record of a transaction or an event stream cannot be delayed";
+  }
+  return NULL;
+}
+
 static const char *describe_not_open(int64_t state) {
   switch (state) {
     case TRANSACTION_PREPARE_COMMIT:
@@ -141,6 +153,11 @@ const char *produce_describe(const struct append_item *item, const struct append
       return arena_format(
           arena, "duplicate sequence number %" PRId64 ": the original offset is no longer known",
           row->first_sequence - shift);
+    case APPEND_TOO_MANY_DELAYED:
+      return arena_format(arena,
+                          "topic \"%.*s\" has reached the limit of %" PRId64
+                          " delayed records (max_delayed_records_per_topic)",
+                          SLICE_PRINT(item->topic), result->expected);
     case APPEND_NO_PARTITION:
       return arena_format(arena, "partition %d of topic \"%.*s\" does not exist",
                           (int)item->partition, SLICE_PRINT(item->topic));

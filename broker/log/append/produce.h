@@ -43,6 +43,10 @@ struct produce {
 
 void produce_submit(struct produce *produce);
 
+/* Validates the record's delivery time. Returns NULL, or a constant error message. `may_delay` is
+ * false for transactions and events, whose append functions ignore the time. Thread-safe. */
+const char *produce_check_delay(const struct log_record *record, bool may_delay);
+
 /* The error message for a failed append. Call it from the item's `on_done`; the text is valid
  * during that callback, and may be allocated in `arena`. */
 const char *produce_describe(const struct append_item *item, const struct append_result *result,

@@ -9,6 +9,7 @@
 #include "net/endpoint.h"
 #include "protocol/crs2/commands.h"
 #include "protocol/crs2/crs2.h"
+#include "protocol/crs2/delay.h"
 #include "protocol/crs2/fields.h"
 #include "protocol/crs2/handlers.h"
 #include "protocol/crs2/publish.h"
@@ -201,6 +202,13 @@ bool publish_take_record(struct publish *publish) {
                                         .aggregate_version = given->version,
                                         .metadata = given->metadata,
                                         .event_id = given->event_id};
+  delay_read_metadata(&publish->record);
+  const char *reason = produce_check_delay(&publish->record, call->command->id == COMMAND_PUBLISH);
+  if (reason) {
+    call->is_rejected = true;
+    call_fail(call, "invalid_metadata", FIELD_TEXT("reason", reason));
+    return false;
+  }
   if (publish_fits_frame(&publish->record)) return true;
   call->is_rejected = true;
   call_fail(call, "broker_error", FIELD_TEXT("reason", publish_too_large));

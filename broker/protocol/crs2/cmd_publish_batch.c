@@ -5,6 +5,7 @@
 
 #include "protocol/crs2/commands.h"
 #include "protocol/crs2/crs2.h"
+#include "protocol/crs2/delay.h"
 #include "protocol/crs2/fields.h"
 #include "protocol/crs2/handlers.h"
 #include "protocol/crs2/publish.h"
@@ -79,6 +80,9 @@ static const char *convert_record(struct publish *publish, const struct record *
                              .metadata = record->metadata,
                              .event_id = record->event_id,
                              .payload_digest = record->payload_digest};
+  delay_read_metadata(out);
+  const char *reason = produce_check_delay(out, true);
+  if (reason) return batch_reject(publish, "invalid_metadata", reason);
   if (publish_fits_frame(out)) return NULL;
   return batch_reject(publish, "broker_error", publish_too_large);
 }

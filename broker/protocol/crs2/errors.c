@@ -260,6 +260,8 @@ static const struct {
     {APPEND_ORIGINAL_UNKNOWN, COMMAND_APPEND_STREAM,
      "|reason=the producer has used sequence {sequence} for another event"},
     {APPEND_ORIGINAL_UNKNOWN, 0, "|reason=a duplicate whose original offset is no longer known"},
+    {APPEND_TOO_MANY_DELAYED, 0,
+     "|reason=the topic has reached the limit of {expected} delayed records"},
     /* events */
     {APPEND_VERSION_CONFLICT, COMMAND_APPEND_STREAM, "version_conflict|current|expected={version}"},
     {APPEND_VERSION_CONFLICT, 0, "stream_version_conflict|current|expected={version}"},

@@ -44,7 +44,8 @@ static inline struct slice publish_keep(struct call *call, struct slice text) {
   return slice_of(arena_copy_text(&call->request.arena, text), text.length);
 }
 
-/* Builds the record from the arguments. If it is too large, responds and returns false. */
+/* Builds the record from the arguments. If it is invalid or too large, responds and returns false.
+ */
 bool publish_take_record(struct publish *publish) __attribute__((warn_unused_result));
 
 /* Applies the topic's partitioner to the key. */

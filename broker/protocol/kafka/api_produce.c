@@ -152,6 +152,8 @@ static enum kafka_error produce_error(const struct kafka_call *call, enum append
     case APPEND_UNAVAILABLE:
       return call->version < KNOWS_STORAGE_ERROR ? KAFKA_NOT_LEADER_OR_FOLLOWER
                                                  : KAFKA_STORAGE_ERROR;
+    case APPEND_TOO_MANY_DELAYED:
+      return KAFKA_POLICY_VIOLATION;
     case APPEND_UNKNOWN:
     case APPEND_TIMED_OUT:
       return KAFKA_REQUEST_TIMED_OUT;
@@ -166,7 +168,7 @@ static void produce_on_appended(struct append_item *item, const struct append_re
   if (error) {
     produce_fail(part, error, produce_describe(item, result, &part->of->call->request.arena));
   } else {
-    part->row->base_offset = result->last_offset - part->batch.record_count + 1;
+    part->row->base_offset = append_base_offset(result, part->batch.record_count);
     if (part->is_stamped && result->appended_at) {
       part->row->log_append_time_ms = result->appended_at / 1000;
     }
@@ -270,6 +272,9 @@ static void produce_validate_record(struct produced *part, int32_t index,
     text = "the decompressed record is larger than max.decompressed.message.bytes";
     field = "size";
     value = (int64_t)encoded_bytes;
+  } else if (record->deliver_at) {
+    text = produce_check_delay(record, part->base.item.session.length == 0);
+    if (text) error = KAFKA_INVALID_RECORD;
   }
   if (error == KAFKA_NONE) return;
   if (part->build_error == KAFKA_NONE) {

@@ -13,7 +13,7 @@
 struct produced {
   struct produce base; /* first */
   struct srwv_call *call;
-  bool is_malformed;
+  const char *build_error; /* why the records are invalid, or NULL */
 };
 
 /* ------------------------------------------------------------------ responses */
@@ -52,6 +52,8 @@ static enum srwv_error produce_error(enum append_status status) {
       return SRWV_TOPIC_NOT_FOUND;
     case APPEND_NO_PARTITION:
       return SRWV_PARTITION_NOT_FOUND;
+    case APPEND_TOO_MANY_DELAYED:
+      return SRWV_INVALID_REQUEST;
     case APPEND_TIMED_OUT:
       return SRWV_TIMEOUT;
     case APPEND_FENCED:
@@ -71,7 +73,7 @@ static void produce_on_appended(struct append_item *item, const struct append_re
   struct srwv_call *call = ((struct produced *)item)->call;
   const struct srwv_produce_request *request = call->body;
   enum srwv_error error = produce_error(result->status);
-  int64_t base_offset = result->last_offset - request->record_count + 1;
+  int64_t base_offset = append_base_offset(result, request->record_count);
   if (result->status == APPEND_UNAVAILABLE || result->status == APPEND_UNKNOWN ||
       result->status == APPEND_TOO_FEW_REPLICAS) {
     call->request.outcome = "availability";
@@ -145,8 +147,12 @@ static void produce_build(struct produce *produce) {
   snprintf(producer, sizeof producer, "%lld", (long long)produced->call->session.producer);
   for (int32_t i = 0; i < request->record_count; i++) {
     if (!srwv_record_read(&cursor, &record)) {
-      produced->is_malformed = true;
+      produced->build_error = "the payload is too short for its records";
       return;
+    }
+    if (record.deliver_at) {
+      produced->build_error = produce_check_delay(&record, produced->base.item.session.length == 0);
+      if (produced->build_error) return;
     }
     if (produced->base.item.session.length) {
       record.producer_id = slice_text(producer);
@@ -161,8 +167,8 @@ static void produce_build(struct produce *produce) {
 static bool produce_on_built(struct produce *produce) {
   struct produced *produced = (struct produced *)produce;
   struct srwv_call *call = produced->call;
-  if (produced->is_malformed) {
-    produce_fail(call, SRWV_INVALID_REQUEST, "the payload is too short for its records");
+  if (produced->build_error) {
+    produce_fail(call, SRWV_INVALID_REQUEST, produced->build_error);
     return false;
   }
   request_set_charge(&call->request, call->request.charged + produced->base.item.bytes);

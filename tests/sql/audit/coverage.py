@@ -9,6 +9,7 @@ from sessions import ROOT, equal, finish, psql
 # administrator would look for its calls in the audit log.
 DATA_PLANE = set(
     """
+    deliver_due_records
     abort_overdue_transactions abort_srwv_transaction add_crs2_transaction_offsets add_srwv_transaction_write
     add_transaction_offsets advance_high_watermarks append append_events append_in_transaction append_to_object
     append_transactional begin_console_session begin_next_transaction begin_object begin_srwv_transaction

@@ -1,10 +1,10 @@
--- drain_outbox: relays all published records to the log when no broker is running. CALL it by hand or from cron.
+-- drain_outbox: relays all published records that are due to the log when no broker is running. CALL it by hand or from cron.
 --
 -- Arguments: none.
 -- Returns:   nothing. It commits after each step to keep locks short, and warns about dropped or rejected records.
 -- Example:   CALL pgcursus.drain_outbox();
 -- Errors:    invalid_transaction_termination if called inside a transaction block; as relay_outbox_records().
--- Tables:    as relay_outbox_records() and relay_held_records().
+-- Tables:    as deliver_due_records(), relay_outbox_records() and relay_held_records().
 CREATE OR REPLACE PROCEDURE pgcursus.drain_outbox()
 LANGUAGE plpgsql
 AS $$
@@ -16,6 +16,11 @@ DECLARE
   _first_busy pgcursus_internal.relay_result;  -- the first partition that stayed held
 BEGIN
   PERFORM pgcursus_internal.check_outbox_delay();
+  PERFORM set_config('pgcursus.delivery_position', '', false);  -- start with a rescan
+  COMMIT;
+  WHILE (pgcursus_internal.deliver_due_records()).record_count > 0 LOOP
+    COMMIT;
+  END LOOP;
   COMMIT;
   LOOP
     IF _more THEN

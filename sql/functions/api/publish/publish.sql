@@ -8,13 +8,15 @@
 --            event_type, metadata, created_at  optional record attributes;
 --            headers      an optional JSON object; a value is text, null, or {"base64": "..."} for bytes;
 --            idempotency_key  optional; later records with the same idempotency key are dropped for the duration of the
---              broker setting idempotency_key_ttl_ms.
--- Returns:   a sequence number that increases with each call. It is not an offset.
+--              broker setting idempotency_key_ttl_ms;
+--            deliver_at   optional; the record enters the log at this time. Until then the view delayed lists it.
+-- Returns:   a sequence number that increases with each call. It is not an offset. cancel_delayed() takes it.
 -- Example:   SELECT pgcursus.publish('orders', key => 'order-7', payload => '{"id": 7}');
 -- Errors:    undefined_object for an unknown topic; invalid_parameter_value for an unknown partition, invalid headers
 --            or an oversized record; insufficient_privilege if the role may not write to the topic;
 --            feature_not_supported for an aggregate_replay topic; serialization_failure above READ COMMITTED if the
---            topic was truncated or deleted after the transaction's snapshot.
+--            topic was truncated or deleted after the transaction's snapshot; invalid_parameter_value for an infinite
+--            deliver_at; configuration_limit_exceeded if the topic has max_delayed_records_per_topic delayed records.
 -- Tables:    as enqueue_record().
 --
 -- It neither blocks nor waits for other publishers, however long the transaction runs. A transaction's records keep
@@ -26,12 +28,12 @@
 CREATE OR REPLACE FUNCTION pgcursus.publish(
   topic text, key anycompatible DEFAULT NULL::text, payload anyelement DEFAULT NULL::text, partition int DEFAULT NULL,
   event_type text DEFAULT NULL, metadata text DEFAULT NULL, created_at timestamptz DEFAULT NULL, headers jsonb DEFAULT NULL,
-  idempotency_key text DEFAULT NULL)
+  idempotency_key text DEFAULT NULL, deliver_at timestamptz DEFAULT NULL)
 RETURNS bigint
 LANGUAGE plpgsql VOLATILE
 AS $$
 BEGIN
   RETURN pgcursus_internal.enqueue_record(topic, pgcursus_internal.bytes_of(key), pgcursus_internal.bytes_of(payload), partition, event_type, metadata,
-                               created_at, headers, idempotency_key);
+                               created_at, headers, idempotency_key, deliver_at);
 END
 $$;

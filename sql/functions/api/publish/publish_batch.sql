@@ -3,7 +3,7 @@
 -- Arguments: topic;
 --            keys, payloads  arrays of any type, converted as in publish(); keys may be NULL;
 --            partition       for all records; NULL: chosen by the topic's partitioner;
---            the others      optional arrays of the arguments of publish(), one element per record.
+--            the others      optional arrays of the arguments of publish() except deliver_at, one element per record.
 -- Returns:   the number of records.
 -- Example:   SELECT pgcursus.publish_batch('orders', keys => array_agg(o.id), payloads => array_agg(to_jsonb(o)))
 --              FROM orders o;

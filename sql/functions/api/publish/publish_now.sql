@@ -1,6 +1,6 @@
 -- publish_now: appends one record directly to the log in the caller's transaction.
 --
--- Arguments: as publish(), without idempotency_key.
+-- Arguments: as publish(), without idempotency_key and deliver_at.
 -- Returns:   the record's offset, which is final when the caller commits. After a rollback the offset is reused.
 -- Example:   SELECT pgcursus.publish_now('orders', key => 'order-7', payload => '{"id": 7}');
 -- Errors:    as publish(); serialization_failure above READ COMMITTED after a concurrent append: retry the transaction.

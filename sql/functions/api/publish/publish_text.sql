@@ -2,12 +2,12 @@
 CREATE OR REPLACE FUNCTION pgcursus.publish(
   topic text, key anycompatible DEFAULT NULL::text, payload text DEFAULT NULL, partition int DEFAULT NULL,
   event_type text DEFAULT NULL, metadata text DEFAULT NULL, created_at timestamptz DEFAULT NULL, headers jsonb DEFAULT NULL,
-  idempotency_key text DEFAULT NULL)
+  idempotency_key text DEFAULT NULL, deliver_at timestamptz DEFAULT NULL)
 RETURNS bigint
 LANGUAGE plpgsql VOLATILE
 AS $$
 BEGIN
   RETURN pgcursus_internal.enqueue_record(topic, pgcursus_internal.bytes_of(key), pgcursus_internal.bytes_of(payload), partition, event_type, metadata,
-                               created_at, headers, idempotency_key);
+                               created_at, headers, idempotency_key, deliver_at);
 END
 $$;

@@ -30,10 +30,10 @@ BEGIN
   IF _changed <> '{}' THEN
     UPDATE broker_limits l
        SET (max_topics, max_partitions, max_groups_per_principal, max_group_members, max_transactional_ids_per_principal,
-            max_subjects_per_principal, max_subject_versions, max_topics_per_principal) =
+            max_delayed_records_per_topic, max_subjects_per_principal, max_subject_versions, max_topics_per_principal) =
            (SELECT n.max_topics, n.max_partitions, n.max_groups_per_principal, n.max_group_members,
-                   n.max_transactional_ids_per_principal, n.max_subjects_per_principal, n.max_subject_versions,
-                   n.max_topics_per_principal
+                   n.max_transactional_ids_per_principal, n.max_delayed_records_per_topic, n.max_subjects_per_principal,
+                   n.max_subject_versions, n.max_topics_per_principal
               FROM jsonb_populate_record(l, _changed) n);
     PERFORM audit('set_limits', 'cluster', _broker_id, _changed);
   END IF;

@@ -10,6 +10,7 @@
 --            _strict         raise instead of returning an error status, for a client batch that spans several rows;
 --            _whole          use Kafka's sequence rules, see check_batch_sequence();
 --            _max_timestamp  the maximum of _timestamps if none is NULL; NULL: compute it;
+--            _deliver_times  per record, NULL or the time in Unix milliseconds before which it must not enter the log;
 --            the rest        the values for the columns of record_batches with the same names.
 -- Returns:   status, the first of these that applies:
 --              partition_locked      this session does not wait for the lock (lock_partition());
@@ -21,10 +22,11 @@
 --              sequence_gap          current_value was received instead of expected_value;
 --              wrong_first_sequence  likewise, for the first sequence of an epoch;
 --              original_unknown      a duplicate whose original offset is no longer known;
---              duplicate             last_offset is the original offset of the last record;
+--              duplicate             last_offset is the original offset of the last record, or -1 if it had none;
+--              too_many_delayed      expected_value is max_delayed_records_per_topic;
 --              appended              base_offset, last_offset, appended_count, appended_at; current_value is the
 --                                    session's log epoch, and expected_value is 1 if the records are above the high
---                                    watermark.
+--                                    watermark. last_offset is -1 if a record was delayed (delay_records()).
 -- Errors:    PC002 if _strict, for any status but appended, duplicate and partition_locked: MESSAGE = status,
 --            DETAIL = JSON {"current", "expected"};
 --            invalid_parameter_value if _payloads does not have _record_count elements, or the log or partition is
@@ -35,7 +37,7 @@
 --
 -- At READ COMMITTED each statement of a VOLATILE function takes a new snapshot, so statements after the partition lock
 -- see the commit of its previous holder. The lock is held until the commit is visible, so offsets are dense and become
--- visible in order. No row is updated or locked.
+-- visible in order. No row is updated or locked, except by delay_records().
 CREATE OR REPLACE FUNCTION pgcursus_internal.append(
   _log_id bigint, _revision bigint, _partition int, _record_count int, _byte_count int,
   _idempotent boolean, _require_isr boolean, _min_insync int, _strict boolean,
@@ -44,7 +46,8 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.append(
   _producer_ids text[], _producer_epochs bigint[], _event_types text[],
   _schema_versions bigint[], _aggregate_versions bigint[], _metadata text[],
   _event_ids text[], _payload_digests text[], _transaction_id bigint DEFAULT NULL,
-  _headers bytea[] DEFAULT NULL, _whole boolean DEFAULT false, _max_timestamp bigint DEFAULT NULL)
+  _headers bytea[] DEFAULT NULL, _whole boolean DEFAULT false, _max_timestamp bigint DEFAULT NULL,
+  _deliver_times bigint[] DEFAULT NULL)
 RETURNS pgcursus_internal.append_result
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
@@ -69,6 +72,7 @@ DECLARE
   _earliest_offset  bigint;
   _is_stamped       boolean;
   _first_epoch      int;
+  _delayed_count    int;
   -- Set by check_log_epoch() on a broker's connection; NULL on any other.
   _log_epoch        CONSTANT int := nullif(current_setting('pgcursus.log_epoch', true), '')::int;
 BEGIN
@@ -121,7 +125,9 @@ BEGIN
      WHERE b.log_id = _log_id AND b.partition = _partition AND b.producer_id = _producer_id AND b.idempotent
      ORDER BY b.producer_epoch DESC, b.last_sequence DESC
      LIMIT 1;
-    IF NOT FOUND THEN
+    -- Batches with delayed records advance the sequence in producer_states only.
+    IF NOT FOUND OR _known_sequence <> _first_sequence - 1 OR _known_epoch <> _producer_epoch
+       OR _deliver_times IS NOT NULL THEN
       SELECT s.producer_epoch, s.last_sequence INTO _known_epoch, _known_sequence
         FROM ((SELECT b.producer_epoch, b.last_sequence
                  FROM record_batches b
@@ -183,11 +189,24 @@ BEGIN
           _event_ids := keep_elements(_event_ids, _keep);
           _payload_digests := keep_elements(_payload_digests, _keep);
           _headers := keep_elements(_headers, _keep);
+          _deliver_times := keep_elements(_deliver_times, _keep);
           _max_timestamp := NULL;
           _record_count := _appended_count;
           _byte_count := byte_count_of(_payloads, _keys);
         END IF;
       END IF;
+    END IF;
+  END IF;
+
+  IF _deliver_times IS NOT NULL AND _status = 'appended' THEN
+    SELECT array_agg(d.deliver_time ORDER BY d.ordinal), count(d.deliver_time)::int
+      INTO _deliver_times, _delayed_count
+      FROM (SELECT u.ordinal, CASE WHEN u.deliver_time > (SELECT extract(epoch FROM clock_timestamp()) * 1000)
+                                   THEN u.deliver_time END AS deliver_time
+              FROM unnest(_deliver_times) WITH ORDINALITY AS u (deliver_time, ordinal)) d;
+    IF _delayed_count > 0 THEN
+      _expected_value := exceeded_delay_limit(_log_id, _delayed_count);
+      _status := CASE WHEN _expected_value IS NULL THEN 'appended' ELSE 'too_many_delayed' END::append_status;
     END IF;
   END IF;
 
@@ -201,6 +220,12 @@ BEGIN
 
   IF to_regclass('pgcursus_internal.disk_reserve') IS NULL THEN
     PERFORM fail_disk_full();
+  END IF;
+  IF _delayed_count > 0 THEN
+    RETURN delay_records(
+      _log_id, _revision, _partition, _deliver_times, CASE WHEN _idempotent THEN _producer_id END, _producer_epoch,
+      _first_sequence, _last_sequence, _payloads, _keys, _timestamps, _event_types, _schema_versions, _aggregate_versions,
+      _metadata, _event_ids, _payload_digests, _headers);
   END IF;
   IF _base_offset < _earliest_offset THEN
     PERFORM fail_below_log_start(_log_id, _partition, _base_offset, _earliest_offset);

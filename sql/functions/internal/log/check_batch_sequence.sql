@@ -11,7 +11,8 @@
 --
 -- Sequences are compared modulo 2^31: a batch counts as earlier or later than expected, whichever is nearer. An earlier
 -- batch is a duplicate only if it is found in the log or in producer_states: an unknown producer may start at any
--- sequence, so earlier ones may never have been stored.
+-- sequence, so earlier ones may never have been stored. Batches with delayed records are not in the log as they were
+-- sent, so any batch from the first of those on is a duplicate, with last_offset -1.
 CREATE OR REPLACE FUNCTION pgcursus_internal.check_batch_sequence(
   _log_id bigint, _partition int, _producer_id text, _producer_epoch bigint, _known_sequence bigint,
   _first_sequence bigint, _record_count int,
@@ -44,6 +45,12 @@ BEGIN
                AND p.producer_epoch = _producer_epoch AND p.last_sequence = _last) s
      WHERE s.first_sequence <= _first
      LIMIT 1;
+    IF last_offset IS NULL AND _last <= _known_sequence THEN
+      SELECT -1::bigint INTO last_offset
+        FROM producer_states p
+       WHERE p.log_id = _log_id AND p.partition = _partition AND p.producer_id = _producer_id
+         AND p.producer_epoch = _producer_epoch AND p.first_delayed_sequence <= _first;
+    END IF;
   END IF;
   IF last_offset IS NOT NULL THEN
     status := 'duplicate';

@@ -1,14 +1,14 @@
 -- enqueue_record: inserts a record into the outbox. The relay appends it after the transaction has committed.
 --
 -- Arguments: as publish(), with key and payload as bytes.
--- Returns:   the record's id in outbox_records.
+-- Returns:   the record's id in outbox_records, or in delayed_records if _deliver_at is in the future.
 -- Errors:    as publish().
--- Tables:    topic_definitions, acl_entries, cluster_settings, outbox_relay_idle (read), outbox_records (written).
+-- Tables:    topic_definitions, acl_entries, cluster_settings, outbox_relay_idle (read), outbox_records or delayed_records (written).
 --
 -- Applications call it once per record, and each statement costs as much as the insert, so it has as few as possible.
 CREATE OR REPLACE FUNCTION pgcursus_internal.enqueue_record(
   _topic text, _key bytea, _payload bytea, _partition int, _event_type text, _metadata text,
-  _created_at timestamptz, _headers jsonb, _idempotency_key text)
+  _created_at timestamptz, _headers jsonb, _idempotency_key text, _deliver_at timestamptz DEFAULT NULL)
 RETURNS bigint
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
@@ -20,6 +20,7 @@ DECLARE
   _block       bytea;
   _bytes       int;
   _id          bigint;
+  _limit       bigint;
 BEGIN
   -- Fast path for topics without access control. publishable_topic() checks the others and raises the error.
   SELECT t.log_id, t.partitioner, t.partition_count INTO _log_id, _partitioner, _partitions
@@ -47,6 +48,23 @@ BEGIN
       MESSAGE = 'idempotency_key must not be longer than 255 bytes';
   END IF;
   _partition := choose_partition(_partitioner, _partitions, _partition, _key);
+  IF is_delayed(_deliver_at) THEN
+    _limit := exceeded_delay_limit(_log_id, 1);
+    IF _limit IS NOT NULL THEN
+      RAISE EXCEPTION USING ERRCODE = 'configuration_limit_exceeded',
+        MESSAGE = format('topic "%s" has reached the limit of %s delayed records', _topic, _limit),
+        HINT = 'Cancel delayed records, or raise the broker setting max_delayed_records_per_topic.';
+    END IF;
+    INSERT INTO delayed_records (
+      deliver_at, log_id, partition, byte_count, created_at, key, payload, event_type, metadata, headers, idempotency_key,
+      topic)
+    VALUES (
+      _deliver_at, _log_id, _partition, _bytes, floor(extract(epoch FROM _created_at) * 1000)::bigint, _key, _payload,
+      _event_type, _metadata, _block, _idempotency_key, _topic)
+    RETURNING id INTO _id;
+    PERFORM count_delayed_records(_log_id, 1);
+    RETURN _id;
+  END IF;
   INSERT INTO outbox_records (
     xid, log_id, partition, byte_count, created_at, key, payload, event_type, metadata, headers, idempotency_key, topic)
   VALUES (

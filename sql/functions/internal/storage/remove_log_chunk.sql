@@ -40,6 +40,13 @@ BEGIN
     SELECT c.removed, c.next_key INTO removed, next.stream_key
       FROM remove_stream_snapshots(_log.log_id, _log.stream_key) c;
     IF removed = 0 THEN
+      next.stage := 'delayed';
+      next.position := 0;
+    END IF;
+
+  WHEN 'delayed' THEN
+    SELECT c.removed, c.last_id INTO removed, next.position FROM remove_delayed_records(_log.log_id, _log.position) c;
+    IF removed = 0 THEN
       next.stage := 'states';
       next.partition := 0;
     END IF;

@@ -1,0 +1,29 @@
+-- delayed: the records that wait for their delivery time, in the topics that the role may read.
+--
+-- Columns:
+--   topic            topic name
+--   id               identifies the record in cancel_delayed(); orders records with the same deliver_at
+--   deliver_at       when the record is due
+--   published_at     when it was published
+--   partition        the partition that it will enter
+--   key              record key
+--   payload          record value; NULL for a tombstone
+--   event_type       event type
+--   metadata         event metadata
+--   headers          record headers, as in the view records
+--   idempotency_key  as passed to publish()
+CREATE OR REPLACE VIEW pgcursus.delayed WITH (security_barrier) AS
+SELECT t.name AS topic,
+       d.id,
+       d.deliver_at,
+       d.staged_at AS published_at,
+       d.partition,
+       d.key,
+       d.payload,
+       d.event_type,
+       d.metadata,
+       pgcursus_internal.other_headers(d.headers, d.event_type, d.schema_version, d.aggregate_version, d.metadata) AS headers,
+       d.idempotency_key
+  FROM pgcursus_internal.topic_definitions t
+  JOIN pgcursus_internal.delayed_records d ON d.log_id = t.log_id
+ WHERE pgcursus_internal.sql_may_read(t.name, t.auth_policy, t.read_acl);
