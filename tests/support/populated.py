@@ -151,18 +151,12 @@ def populate(broker):
             "SELECT pgcursus.create_bucket('settings'); SELECT pgcursus.kv_put('settings', 'colour', 'red');"
             " SELECT pgcursus.create_object_store('backups'); SELECT pgcursus.object_put('backups', 'notes', 'milk')",
         )
-        sql(
-            broker.dsn,
-            """
-            SELECT pgcursus.take('workers', 'numbered', 1, '1 h'), pgcursus.configure_queue('workers', max_attempts => 3);
-            -- The state that redrive() and a blocked retention leave, without the topics and the wait that they need.
-            INSERT INTO pgcursus_internal.redriven_records (log_id, partition, group_id, record_offset, letter_offset, unix_ms, byte_count, payload)
-            SELECT log_id, partition, group_id, first_offset, 0, 0, 3, 'job' FROM pgcursus_internal.queue_deliveries;
-            UPDATE pgcursus_internal.queue_deliveries SET is_redriven = true;
-            INSERT INTO pgcursus_internal.redrive_progress SELECT log_id, 'workers', '{[0,1)}' FROM pgcursus_internal.queue_deliveries;
-            INSERT INTO pgcursus_internal.queue_holds
-            SELECT log_id, partition, group_id, 'retention', now() FROM pgcursus_internal.queue_deliveries""",
-        )
+        client.call("CREATE", topic="jobs", partitions=1, retention_bytes=300)
+        sql(broker.dsn, "SELECT pgcursus.configure_queue('workers', max_hold => '3650 days', topic => 'jobs')")
+        for _ in range(8):  # the queue holds back retention
+            client.publish("jobs", PAYLOAD)
+        sql(broker.dsn, "SELECT pgcursus.reject(receipt) FROM pgcursus.take('workers', 'jobs', 2, '1 h') LIMIT 1")
+        wait_until(lambda: sql(broker.dsn, "SELECT pgcursus.redrive('workers', 'jobs')") == [["1"]], what="the redrive")
         client.call("JOIN_GROUP", topic="plain", group="readers", member="m")
         client.call("COMMIT_OFFSET", partition=0, offset=2, **membership_of(broker.dsn, "readers"))
         for name, topic, result in (

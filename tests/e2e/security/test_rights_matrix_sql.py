@@ -125,7 +125,7 @@ def attempt(connection, call, name="open", role="tester", is_member=True, requir
 def test_every_public_function_on_a_topic_has_a_case(connection):
     functions = connection.execute(
         "SELECT proname FROM pg_proc WHERE pronamespace = 'pgcursus'::regnamespace"
-        " AND proargnames[1:pronargs] && '{topic,receipts,bucket,store,upload}'"
+        " AND proargnames[1:pronargs] && '{topic,receipt,receipts,bucket,store,upload}'"
     )
     assert {name for [name] in functions} == {*CALLS, *ADMINISTRATIVE_CALLS, *WITHOUT_CASE}
 
