@@ -124,11 +124,11 @@ def test_records_are_paginated_across_partitions(api, make_topic):
     assert numbers(api.get(path, at="earliest", backwards="false", partition=1, limit=3)) == [1, 2, 4]
     assert numbers(api.get(path, at="1 hour ago", backwards="false", limit=1)) == [0]
     assert numbers(api.get(path, cursor=newest, backwards="false")) == []
-    api.post(path, {"payload": '{"n": 99}'})
+    api.post(path, {"records": [{"value": {"n": 99}}]})
     assert numbers(api.get(path, cursor=newest, backwards="false")) == [99]
     assert api.request("GET", f"/api/v1{path}?at=yesteryear")[0] == 400
-    assert api.post(path, {"payload": "cut\0off"})[0] == api.post(path, {"headers": ["none"]})[0] == 400
-    api.post(path, {"payload": "x" * 40000})
+    assert api.post(path, {"records": [{"value": 1, "headers": ["none"]}]})[0] == 400
+    api.post(path, {"records": [{"value_text": "x" * 40000}]})
     assert [len(api.get(path, limit=limit, characters=1 << 24)["records"][0]["payload"]) for limit in (1, 500)] == [
         40000,
         (1 << 24) // 500,

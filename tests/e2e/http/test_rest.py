@@ -6,6 +6,7 @@ import pathlib
 import re
 import socket
 import ssl
+import time
 
 import jsonschema
 import pytest
@@ -154,6 +155,17 @@ def test_a_read_waits_for_a_record(broker, rest, other, topic):
     other.produce(topic, {"value": 1})
     assert values(call.finish()) == [1]
     assert rest.read(topic, offset=1, wait_ms=20).records == []
+
+
+def test_a_delayed_record_has_no_offset_and_wakes_a_worker_when_due(rest, topic):
+    def delayed(value, deliver_at):
+        return {"value": value, "headers": {"cursus-deliver-at": str(deliver_at)}}
+
+    now = int(time.time() * 1000)
+    assert rest.produce(topic, delayed(1, now + 3600_000)).records == [dict(status="stored", partition=0, offset=-1)]
+    assert rest.produce(topic, delayed(2, "soon")).error == (400, "invalid_record")
+    rest.produce(topic, delayed(3, now + 400))
+    assert values(rest.take(topic, topic, wait_ms=FOREVER, max_records=9)) == [3]
 
 
 @pytest.mark.slow
