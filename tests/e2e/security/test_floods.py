@@ -191,7 +191,7 @@ def test_the_registry_accepts_the_advertised_name_of_a_listener(start_broker, da
 def test_an_unread_response_is_charged_to_the_memory_budget(start_broker, database):
     broker = start_broker(database)
     assert Api(broker).post("/topics", {"topic": "large"})[0] == 204
-    assert Api(broker).post("/topics/large/records", {"payload": "x" * 900_000})[0] == 200
+    assert Api(broker).post("/topics/large/records", {"records": [{"value_text": "x" * 900_000}]})[0] == 200
     request = head("GET", "/api/v1/topics/large/records?limit=1&characters=1000000")
     with connect(broker.http, request, is_slow=True) as sock:
         assert sock.recv(12) == b"HTTP/1.1 200"
