@@ -340,7 +340,10 @@ components:
         properties:
           status: {type: string, enum: [stored, failed, unknown]}
           partition: {type: integer, format: int32}
-          offset: {type: integer, format: int64}
+          offset:
+            type: integer
+            format: int64
+            description: -1 if the header `cursus-deliver-at` delayed one of the request's records for this partition.
 
     Record:
       type: object

@@ -63,7 +63,8 @@ static void append_results(struct buffer *out, const struct batch *batch) {
     if (i) buffer_append_u8(out, ',');
     if (part && part->state == PART_STORED) {
       buffer_append_format(out, "{\"status\":\"stored\",\"partition\":%d,\"offset\":%" PRId64 "}",
-                           part->produce.item.partition, part->next_offset++);
+                           part->produce.item.partition, part->next_offset);
+      if (part->next_offset != APPEND_NO_OFFSET) part->next_offset++;
     } else {
       buffer_append_format(out, "{\"status\":\"%s\"}",
                            part && part->state == PART_UNKNOWN ? "unknown" : "failed");
@@ -136,13 +137,16 @@ static void on_appended(struct append_item *item, const struct append_result *re
   struct arena *arena = &batch->call->request.arena;
   if (result->status == APPEND_OK) {
     part->state = PART_STORED;
-    part->next_offset = result->last_offset - part->count + 1;
+    part->next_offset = append_base_offset(result, (int32_t)part->count);
   } else {
     part->state = result->status == APPEND_UNKNOWN ? PART_UNKNOWN : PART_FAILED;
     if (part->state == PART_UNKNOWN) batch->failure.status = 0;
-    note_failure(batch, (struct failure){MHD_HTTP_SERVICE_UNAVAILABLE, "not_stored",
-                                         arena_format(arena, "Partition %d: %s.", item->partition,
-                                                      produce_describe(item, result, arena))});
+    bool is_full = result->status == APPEND_TOO_MANY_DELAYED;
+    note_failure(batch,
+                 (struct failure){is_full ? MHD_HTTP_FORBIDDEN : MHD_HTTP_SERVICE_UNAVAILABLE,
+                                  is_full ? "limit_exceeded" : "not_stored",
+                                  arena_format(arena, "Partition %d: %s.", item->partition,
+                                               produce_describe(item, result, arena))});
   }
   end_part(batch);
 }
@@ -230,6 +234,9 @@ static const char *check_record(const struct log_record *record, const struct to
                                 int64_t now_ms) {
   if (record->key.data == NULL && strstr(topic->cleanup_policy, "compact")) {
     return "has no key, which a compacted topic requires";
+  }
+  if (record->deliver_at == DELIVER_AT_INVALID) {
+    return "has a header " DELIVER_AT_HEADER " that is not a Unix time in milliseconds";
   }
   if (!record->has_timestamp || topic->stamps_on_append) return NULL;
   if (record->timestamp - now_ms > topic->max_ahead_ms) {
