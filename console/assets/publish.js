@@ -32,7 +32,8 @@ export function publishRecord(topic, partitions, onDone) {
         ...(Object.keys(headers).length && { headers }),
       };
       const [placed] = (await post(`/topics/${part(topic)}/records`, { records: [record] })).records;
-      tell(`Published to partition ${placed.partition} at offset ${placed.offset}.`);
+      const where = placed.offset < 0 ? "with a delay" : `at offset ${placed.offset}`;
+      tell(`Published to partition ${placed.partition} ${where}.`);
       onDone();
     },
   });

@@ -12,6 +12,7 @@ import srwv_wire
 from crs2client import BrokerError
 from harness import sql, wait_until
 from kafka_wire import sized, varint
+from rest_client import Rest
 
 HEADER = "cursus-deliver-at"
 FAR = "32503680000000"  # the year 3000
@@ -125,6 +126,14 @@ def test_an_invalid_time_rejects_the_whole_batch(broker, client, first, kafka, t
     with pytest.raises(BrokerError, match="invalid_metadata"):
         client.publish(topic, "a", metadata=json.dumps({HEADER: value}))
     assert log(broker.dsn, topic) == delayed(broker.dsn, topic) == []
+
+
+def test_the_rest_api_delays_records(broker, topic):
+    rest = Rest(broker)
+    response = rest.produce(topic, {"value_text": "a"}, {"value_text": "b", "headers": {HEADER: FAR}})
+    assert [record["offset"] for record in response.records] == [-1, -1]
+    assert rest.produce(topic, {"value_text": "c", "headers": {HEADER: "soon"}}).status == 400
+    assert (log(broker.dsn, topic), delayed(broker.dsn, topic)) == (["a"], ["b"])
 
 
 def test_a_transaction_accepts_only_a_time_that_has_passed(broker, kafka, topic):
