@@ -25,6 +25,8 @@ TEST_PACKAGES += python3-jsonschema python3-yaml openapi-specification jq
 CONSOLE_PACKAGES := chromium chromium-driver python3-selenium fonts-inter fonts-jetbrains-mono
 # For the programs in tests/support/java. A JDK or a Maven from elsewhere is used if it is on the path.
 JAVA_PACKAGES = $(if $(shell command -v javac),,default-jdk-headless) $(if $(shell command -v mvn),,maven)
+# For the programs in examples/. A Node.js from elsewhere is used if it is on the path.
+EXAMPLE_PACKAGES = python3-django python3-psycopg2 python3-pytest-django $(if $(shell command -v npm),,nodejs npm)
 LINT_PACKAGES := clang-format clang-tidy clang shellcheck yamllint black flake8 haproxy jq python3-yaml
 BENCH_PACKAGES := librdkafka-dev
 FUZZ_PACKAGES := clang libclang-rt-14-dev
@@ -235,6 +237,10 @@ deps-console:
 deps-java:
 	@tools/install-packages $(JAVA_PACKAGES)
 
+.PHONY: deps-examples
+deps-examples:
+	@tools/install-packages $(EXAMPLE_PACKAGES)
+
 .PHONY: deps-bench
 deps-bench:
 	@tools/install-packages $(BENCH_PACKAGES)
@@ -274,7 +280,7 @@ test: deps deps-test ## unit, SQL and end-to-end tests, and the combined fault c
 	$(call run-tests,$(TEST_SUITES))
 
 .PHONY: test-full
-test-full: deps deps-test deps-console deps-java ## the long suites that `make test` leaves out
+test-full: deps deps-test deps-console deps-java deps-examples ## the long suites that `make test` leaves out
 	$(call run-tests,$(FULL_SUITES))
 
 # Debian's Python, when another one comes first on the path and lacks the packages.

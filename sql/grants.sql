@@ -176,6 +176,9 @@ WITH wanted (role, privilege, kind, names) AS (VALUES
   pgcursus.object_put, pgcursus.object_begin, pgcursus.object_append, pgcursus.object_finish, pgcursus.object_delete
 '),
 
+-- Testing applications. The last two work only after the owner has called set_test_database().
+('pgcursus_writer', 'EXECUTE', 'FUNCTION', 'pgcursus.pending_records, pgcursus.relay_outbox, pgcursus.reset_topics'),
+
 -- The outbox relay.
 ('pgcursus_broker', 'EXECUTE', 'FUNCTION', '
   pgcursus_internal.relay_outbox_records, pgcursus_internal.relay_held_records, pgcursus_internal.set_relay_idle, pgcursus_internal.check_outbox_delay

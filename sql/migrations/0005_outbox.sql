@@ -93,6 +93,28 @@ CREATE UNLOGGED TABLE pgcursus_internal.outbox_key_states (
         autovacuum_vacuum_threshold = 10000, autovacuum_vacuum_cost_delay = 0,
         autovacuum_vacuum_insert_threshold = -1, fillfactor = 80);
 
+-- A record, as pending_records() returns it.
+CREATE TYPE pgcursus.pending_record AS (
+  topic           text,
+  -- The number that publish() returned.
+  id              bigint,
+  partition       int,
+  key             bytea,
+  payload         bytea,
+  -- As passed to publish() in created_at. NULL: the record will get its append time.
+  "timestamp"     timestamptz,
+  event_type      text,
+  metadata        text,
+  headers         jsonb,
+  idempotency_key text,
+  -- When a delayed record is due. NULL: the record is not delayed.
+  deliver_at      timestamptz,
+  -- The payload as text; NULL if it is not UTF-8 text.
+  payload_text    text,
+  -- The payload as jsonb; NULL if it is not valid JSON.
+  payload_json    jsonb
+);
+
 -- The result of relaying the outbox records of one partition.
 CREATE TYPE pgcursus_internal.relay_result AS (
   log_id          bigint,

@@ -24,6 +24,8 @@ CREATE TABLE pgcursus_internal.cluster_settings (
   salt_secret             uuid    NOT NULL DEFAULT gen_random_uuid(),
   -- How long audit events are kept; see set_audit_retention().
   audit_retention         interval NOT NULL DEFAULT '90 days',
+  -- Equal to test_database_mark() in a test database; see set_test_database().
+  test_mark               text,
   -- Whether client quotas apply; see set_quota_config().
   enforces_quotas         boolean NOT NULL DEFAULT true
 );

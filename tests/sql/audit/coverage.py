@@ -26,11 +26,13 @@ DATA_PLANE = set(
     queue_worker_acquire queue_worker_settle
     share_member_acknowledge share_member_acquire share_member_heartbeat share_member_release sync_group
     store_topic_defaults terminate_stalled_sessions transaction_status trim_buckets trim_offset_commits unregister_broker
+    relay_outbox
 """.split()
 )
 
 # A data-plane call reaches audit() through these only in rare cases. The broker does not log the event.
 SIDE_EFFECTS = {"dead_letter_topic", "end_overdue", "require_acls", "require_authentication", "store_broker_limits"}
+SIDE_EFFECTS |= {"check_test_database"}  # its hint names an audited function
 
 functions = json.loads(
     psql(

@@ -62,21 +62,7 @@ BEGIN
   END IF;
 
   IF record_count > 0 THEN
-    WITH due AS (
-      DELETE FROM delayed_records r WHERE r.id = ANY (_ids) RETURNING r.*
-    ), moved AS (
-      INSERT INTO outbox_records (
-        xid, log_id, partition, topic, byte_count, created_at, key, payload, event_type, metadata, headers, idempotency_key,
-        schema_version, aggregate_version, event_id, payload_digest)
-      SELECT pg_current_xact_id(), d.log_id, d.partition, d.topic, d.byte_count, d.created_at, d.key, d.payload,
-             d.event_type, d.metadata, d.headers, d.idempotency_key, d.schema_version, d.aggregate_version, d.event_id,
-             d.payload_digest
-        FROM due d
-       ORDER BY d.deliver_at, d.id
-    ), counted AS (
-      INSERT INTO delayed_count_changes (log_id, change) SELECT d.log_id, -count(*) FROM due d GROUP BY d.log_id
-    )
-    SELECT d.deliver_at, d.id INTO _after_at, _after_id FROM due d ORDER BY d.deliver_at DESC, d.id DESC LIMIT 1;
+    SELECT m.last_deliver_at, m.last_id INTO _after_at, _after_id FROM move_delayed_records(_ids) m;
   END IF;
 
   IF record_count = _max_records OR record_count < _found_count THEN

@@ -1,0 +1,39 @@
+-- relay_outbox: in a test database, moves published records to the log within the caller's transaction.
+--
+-- Arguments: due_by  also delivers the delayed records that are due by this time; NULL: now; 'infinity': all.
+-- Returns:   the number of records appended, which excludes those with a duplicate idempotency key.
+-- Example:   SELECT pgcursus.relay_outbox();
+-- Errors:    as check_test_database(); object_not_in_prerequisite_state if a partition rejects the records.
+-- Tables:    outbox_records, delayed_records (written), and as append_outbox_records().
+--
+-- It relays the records of the current transaction and all committed ones. read(), consume() and take() can then return
+-- them in the same transaction, and a rollback undoes everything. The partitions stay locked until the transaction
+-- ends, which is why production databases do not allow it. There, use drain_outbox().
+--
+-- A broker may be running: each record is still appended once and in order, but the broker may append some of them.
+CREATE OR REPLACE FUNCTION pgcursus.relay_outbox(due_by timestamptz DEFAULT NULL)
+RETURNS bigint
+LANGUAGE plpgsql VOLATILE SECURITY DEFINER
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+AS $$
+DECLARE
+  _due_by CONSTANT timestamptz := coalesce(due_by, clock_timestamp());
+  _count  bigint := 0::bigint;
+  _result relay_result;
+BEGIN
+  PERFORM check_test_database('relay_outbox');
+  PERFORM move_delayed_records(ARRAY(
+    SELECT d.id FROM delayed_records d WHERE d.deliver_at <= _due_by ORDER BY d.deliver_at, d.id FOR UPDATE));
+  FOR _result IN SELECT * FROM append_outbox_records(lock_outbox_records()) LOOP
+    IF _result.is_held THEN
+      RAISE EXCEPTION USING ERRCODE = 'object_not_in_prerequisite_state',
+        MESSAGE = format('could not append to partition %s of topic "%s": append() returned status %s',
+                         _result.partition, _result.topic, _result.append_status);
+    ELSIF _result.dropped_count > 0 THEN
+      RAISE WARNING 'dropped % published records: topic "%" was truncated or deleted', _result.dropped_count, _result.topic;
+    END IF;
+    _count := _count + _result.record_count;
+  END LOOP;
+  RETURN _count;
+END
+$$;

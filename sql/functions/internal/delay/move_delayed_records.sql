@@ -1,0 +1,28 @@
+-- move_delayed_records: moves delayed records to the outbox, in the order of their due times.
+--
+-- Arguments: _ids  the records, which the caller has locked.
+-- Returns:   last_deliver_at, last_id  the position of the last record moved; NULL if there was none.
+-- Errors:    none.
+-- Tables:    delayed_records, outbox_records, delayed_count_changes (written).
+CREATE OR REPLACE FUNCTION pgcursus_internal.move_delayed_records(
+  _ids bigint[], OUT last_deliver_at timestamptz, OUT last_id bigint)
+LANGUAGE plpgsql VOLATILE
+AS $$
+BEGIN
+  WITH due AS (
+    DELETE FROM delayed_records r WHERE r.id = ANY (_ids) RETURNING r.*
+  ), moved AS (
+    INSERT INTO outbox_records (
+      xid, log_id, partition, topic, byte_count, created_at, key, payload, event_type, metadata, headers, idempotency_key,
+      schema_version, aggregate_version, event_id, payload_digest)
+    SELECT pg_current_xact_id(), d.log_id, d.partition, d.topic, d.byte_count, d.created_at, d.key, d.payload,
+           d.event_type, d.metadata, d.headers, d.idempotency_key, d.schema_version, d.aggregate_version, d.event_id,
+           d.payload_digest
+      FROM due d
+     ORDER BY d.deliver_at, d.id
+  ), counted AS (
+    INSERT INTO delayed_count_changes (log_id, change) SELECT d.log_id, -count(*) FROM due d GROUP BY d.log_id
+  )
+  SELECT d.deliver_at, d.id INTO last_deliver_at, last_id FROM due d ORDER BY d.deliver_at DESC, d.id DESC LIMIT 1;
+END
+$$;
