@@ -206,7 +206,7 @@ def test_event_streams_and_the_cli_follow_the_partitioner(connection, client, cl
         if number % 2:
             client.call("APPEND_STREAM", topic=name, key=key, version=1, message="crs2")
         else:
-            connection.execute("SELECT pgcursus.append_stream(%s::text, %s::text, 0, 'e', 'sql'::text)", [name, key])
+            connection.execute("SELECT pgcursus.append_stream(%s::text, %s::text, 1, 'e', 'sql'::text)", [name, key])
         assert "version=1" in str(client.call("STREAM_VERSION", topic=name, key=key))
     assert cli("produce", name, "-K", ":", data="".join(f"{key}:cli\n" for key in KEYS).encode())[0] == 0
     assert {len(partitions) for partitions in partitions_of_keys(connection, name, 2)} == {1}
