@@ -29,6 +29,7 @@
 
 #define FIRST_WAIT_REPORT_US 6000000 /* just over the default connect timeout */
 #define WAIT_REPORT_US 60000000
+#define HEALTH_AGE_US 5000000 /* /health refreshes older statistics */
 #define BROKERS_PER_PORT_MAX 1000u
 
 struct status {
@@ -58,6 +59,12 @@ static unsigned status_check(void *context, struct http_check *checks, unsigned 
                           .state = db_health_text(health),
                           .is_tolerated = clock_monotonic_us() - health->lost_us < grace_us};
   return 2;
+}
+
+static const char *status_storage_problem(void *context) {
+  const struct status *status = context;
+  const struct stats_results *stats = stats_latest(status->options.parts->stats, HEALTH_AGE_US);
+  return stats && stats->storage.state != STORAGE_OK ? stats->storage.summary : NULL;
 }
 
 /* Updates Prometheus's standard process metrics. */
@@ -159,6 +166,7 @@ static struct http_server *status_open_port(struct status *status, const char *h
       .tls = status->tls,
       .protects_status = status->options.parts->config->require_metrics_auth,
       .readiness = status_check,
+      .storage_problem = status_storage_problem,
       .write_metrics = status_write_metrics,
       .on_exchange = status_on_exchange,
       .context = status,

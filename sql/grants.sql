@@ -102,7 +102,7 @@ WITH wanted (role, privilege, kind, names) AS (VALUES
 '),
 
 -- Limits.
-('pgcursus_broker', 'EXECUTE', 'FUNCTION', 'pgcursus_internal.store_broker_limits'),
+('pgcursus_broker', 'EXECUTE', 'FUNCTION', 'pgcursus_internal.store_broker_limits, pgcursus_internal.storage_status'),
 
 -- Transactions that must wait for the synchronous standbys.
 ('pgcursus_broker', 'EXECUTE', 'FUNCTION', 'pgcursus_internal.begin_durable_change, pgcursus_internal.begin_durable_appends'),

@@ -98,6 +98,13 @@ BEGIN
     END;
   END IF;
 
+  -- pg_dump locks every table that it dumps, which needs the privilege to read it.
+  SELECT pg_get_userbyid(d.datdba) INTO _role FROM pg_database d WHERE d.datname = current_database();
+  IF NOT pg_has_role(_role, _owner.rolname, 'USAGE') AND NOT pg_has_role(_role, 'pg_read_all_data', 'USAGE') THEN
+    RAISE NOTICE 'role "%" owns the database but may not read the tables of pgcursus: its pg_dump needs --exclude-schema=''pgcursus*''', _role
+      USING HINT = 'See "Dumps by the application''s role" in docs/operations/backup.md.';
+  END IF;
+
   -- IF NOT EXISTS would require CREATE on the database even if the schema exists.
   FOREACH _schema IN ARRAY ARRAY['pgcursus', 'pgcursus_internal'] LOOP
     IF to_regnamespace(_schema) IS NULL THEN

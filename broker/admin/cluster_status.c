@@ -4,9 +4,11 @@
 #include "net/endpoint.h"
 
 static CONTROL_STATEMENT(
-    cluster_state, .base.sql = "SELECT wal_position, leader FROM pgcursus_internal.cluster_state()",
+    cluster_state,
+    .base.sql = "SELECT wal_position, leader, " STORAGE_STATUS_COLUMNS
+                " FROM pgcursus_internal.cluster_state(), pgcursus_internal.storage_status()",
     .is_read_only = true);
-enum cluster_state_column { CLUSTER_WAL_POSITION, CLUSTER_LEADER };
+enum cluster_state_column { CLUSTER_WAL_POSITION, CLUSTER_LEADER, CLUSTER_STORAGE };
 
 static CONTROL_STATEMENT(cluster_partitions,
                          .base.sql =
@@ -40,7 +42,8 @@ void cluster_status_read_progress(struct request *request, request_callback on_d
 
 struct cluster_progress cluster_status_progress(const struct control_result *result) {
   return (struct cluster_progress){db_get_int8(result->rows, 0, CLUSTER_WAL_POSITION),
-                                   db_get_bytes(result->rows, 0, CLUSTER_LEADER)};
+                                   db_get_bytes(result->rows, 0, CLUSTER_LEADER),
+                                   storage_status_read(result->rows, CLUSTER_STORAGE)};
 }
 
 void cluster_status_read_brokers(struct request *request, request_callback on_done) {

@@ -7,11 +7,13 @@
 
 #include "base/slice.h"
 #include "cluster/broker_registry.h"
+#include "cluster/storage_status.h"
 #include "server/request.h"
 
 struct cluster_progress {
   int64_t wal_position;
   struct slice leader; /* ID of the housekeeping leader; empty if unknown */
+  struct storage_status storage;
 };
 
 void cluster_status_read_progress(struct request *request, request_callback on_done);

@@ -39,7 +39,8 @@ static CONTROL_STATEMENT(
     stats_server,
     .base.sql =
         "SELECT connections, connections_maximum, database_bytes,"
-        " standby_delay_seconds, slot_bytes FROM pgcursus_internal.postgresql_stats()",
+        " standby_delay_seconds, slot_bytes, " STORAGE_STATUS_COLUMNS
+        " FROM pgcursus_internal.postgresql_stats(), pgcursus_internal.storage_status()",
     .isolation = CONTROL_SNAPSHOT, .is_read_only = true);
 
 enum stats_query { GROUPS, TOPICS, SERVER, QUERY_COUNT };
@@ -129,6 +130,7 @@ static void read_server(struct stats *stats, const PGresult *rows) {
                                                 .database_bytes = db_get_int8(rows, 0, 2),
                                                 .standby_delay_seconds = db_get_float8(rows, 0, 3),
                                                 .slot_bytes = db_get_int8(rows, 0, 4)};
+  stats->results.storage = storage_status_read(rows, 5);
 }
 
 static void clear_rows(PGresult *pending[static QUERY_COUNT]) {
@@ -302,6 +304,17 @@ static void write_gauge(struct buffer *out, const char *name, double value, cons
   metrics_append_sample(out, name, value, NULL);
 }
 
+static void write_storage(const struct storage_status *storage, struct buffer *out) {
+  write_gauge(out, "pgcursus_storage_bytes", (double)storage->used_bytes,
+              "Space that counts against max_storage_bytes.");
+  write_gauge(out, "pgcursus_storage_file_bytes", (double)storage->file_bytes,
+              "Size of the installation's tables on disk, including reusable space.");
+  write_gauge(out, "pgcursus_storage_max_bytes", (double)storage->limit_bytes,
+              "The max_storage_bytes that applies to the cluster. 0 means no limit.");
+  write_gauge(out, "pgcursus_disk_full", storage->state == STORAGE_DISK_FULL,
+              "1 while the disk of the database is full.");
+}
+
 void stats_write_metrics(struct stats *stats, struct buffer *out) {
   const struct stats_results *results = stats_latest(stats, METRICS_AGE_US);
   if (results == NULL) return;
@@ -310,6 +323,7 @@ void stats_write_metrics(struct stats *stats, struct buffer *out) {
   write_holds(results, out);
   size_t limit = (size_t)stats->limit;
   write_topics(results, limit, out);
+  write_storage(&results->storage, out);
   size_t topics_omitted = results->topic_count > limit ? results->topic_count - limit : 0;
   write_gauge(out, "pgcursus_metrics_omitted_series",
               (double)(results->group_total - results->group_count + topics_omitted),

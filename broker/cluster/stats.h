@@ -9,6 +9,8 @@
 #include <stddef.h>
 #include <stdint.h>
 
+#include "cluster/storage_status.h"
+
 struct buffer;
 struct control;
 struct stats;
@@ -50,6 +52,7 @@ struct stats_results {
   const struct stats_topic *topics;
   size_t topic_count;
   struct stats_server server;
+  struct storage_status storage;
 };
 
 /* `limit` bounds the group partitions collected (highest lag first) and the topics that get metrics

@@ -337,6 +337,9 @@ const struct config_setting config_settings[] = {
     NUMBER(NULL, log_segment_roll_ms, "604800000", 1, MAX_MS, "Age at which a segment is closed."),
     NUMBER(NULL, storage_table_bytes, "268435456", 1, INT64_MAX,
            "Minimum size of the current storage table before appends rotate to the next one."),
+    NUMBER(NULL, max_storage_bytes, "0", 0, INT64_MAX,
+           "Size of the installation's tables above which publishes are rejected. The lowest value "
+           "of all brokers applies. 0 means no limit."),
     NUMBER(NULL, removal_check_interval_ms, "5000", 1, MAX_MS,
            "Interval between checks for records of deleted or truncated topics and for storage "
            "tables to truncate."),

@@ -116,7 +116,13 @@ static void respond_health(struct http_server *server, struct response *response
   bool ready;
   unsigned count = read_checks(server, checks, &ready);
   if (ready) {
-    buffer_append_text(&response->body, "OK");
+    const struct http_options *options = &server->options;
+    const char *problem =
+        options->storage_problem ? options->storage_problem(options->context) : NULL;
+    if (problem)
+      buffer_append_format(&response->body, "storage: %s\n", problem);
+    else
+      buffer_append_text(&response->body, "OK");
     return;
   }
   response->status = MHD_HTTP_SERVICE_UNAVAILABLE;

@@ -43,6 +43,9 @@ struct http_options {
   bool protects_status; /* /health, / and /metrics go to `on_exchange`, and /ready has no details */
   /* Fills at most `capacity` checks and returns how many there are. All "ok" means ready. */
   unsigned (*readiness)(void *context, struct http_check *checks, unsigned capacity);
+  /* Optional. A storage problem for /health to show, or NULL. It does not affect readiness, because
+   * another broker would do no better and consumers must keep their connections. */
+  const char *(*storage_problem)(void *context);
   void (*write_metrics)(void *context, struct buffer *out);
   /* Handles HTTP_CONSOLE, HTTP_SCHEMAS and HTTP_REST requests (http/exchange.h). */
   void (*on_exchange)(void *context, struct exchange *exchange);

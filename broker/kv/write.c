@@ -209,6 +209,14 @@ static void bucket_group_committed(struct bucket_changes *changes, struct bucket
   }
 }
 
+static bool bucket_group_has_put(const struct bucket_changes *changes,
+                                 const struct bucket_group *group) {
+  for (unsigned i = 0; i < group->count; i++) {
+    if (changes->changes[group->first + i]->operation == BUCKET_PUT) return true;
+  }
+  return false;
+}
+
 /* The transaction was rolled back. The changes of the bucket that caused the error fail, and the
  * others are resent. */
 static void bucket_group_rolled_back(struct bucket_changes *changes, unsigned index,
@@ -219,9 +227,17 @@ static void bucket_group_rolled_back(struct bucket_changes *changes, unsigned in
     return;
   }
   bool is_cause = failure->call == index || failure->call >= changes->group_count;
+  /* check_storage_limit() rejects puts. Deletes that shared their transaction must succeed. */
+  bool is_over_limit = strcmp(failure->sqlstate, "53400") == 0 &&
+                       failure->call < changes->group_count &&
+                       bucket_group_has_put(changes, &changes->groups[failure->call]);
   for (unsigned i = 0; i < group->count; i++) {
     struct bucket_change *change = changes->changes[group->first + i];
-    if (db_fault_is_retriable(failure->fault)) {
+    if (is_over_limit && is_cause && change->operation == BUCKET_PUT) {
+      bucket_change_complete(change, CONTROL_EXHAUSTED, failure->message);
+    } else if (is_over_limit) {
+      db_queue_requeue(changes->queue, &change->queued);
+    } else if (db_fault_is_retriable(failure->fault)) {
       bucket_change_complete(change, CONTROL_UNAVAILABLE, failure->message);
     } else if (is_cause) {
       bucket_change_complete(change, CONTROL_FAILED, failure->message);

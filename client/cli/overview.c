@@ -61,6 +61,10 @@ static int query_brokers(struct cli *cli, struct overview *overview) {
   overview->taken_at = clock_monotonic_us();
   take_brokers(overview, group_array(cluster, "brokers"));
   take_topics(overview, group_array(cluster, "partitions"));
+  if (json_object_object_get_ex(cluster, "storage", NULL)) {
+    overview->storage = memory_copy_text(group_text(cluster, "storage"));
+    overview->has_storage_problem = strcmp(group_text(cluster, "storage_state"), "ok") != 0;
+  }
   json_object_put(cluster);
   return EXIT_DONE;
 }
@@ -190,6 +194,7 @@ void overview_release(struct overview *overview) {
   free(overview->topics);
   free(overview->groups);
   free(overview->holders);
+  free(overview->storage);
   *overview = (struct overview){0};
 }
 

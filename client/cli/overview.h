@@ -40,6 +40,8 @@ struct overview {
   size_t broker_count, topic_count, group_count, holder_count;
   size_t more_groups;
   bool has_database;
+  char *storage; /* the broker's summary of disk usage; NULL: unknown */
+  bool has_storage_problem;
   int64_t connections, max_connections; /* server-wide; 0: unknown */
 };
 

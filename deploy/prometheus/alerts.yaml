@@ -118,6 +118,26 @@ groups:
         annotations:
           summary: "A standby of PostgreSQL is more than a minute behind"
 
+      - alert: PgcursusStorageNearLimit
+        expr: max(pgcursus_storage_bytes) > 0.8 * (max(pgcursus_storage_max_bytes) > 0)
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "More than 80 % of max_storage_bytes is in use"
+
+      - alert: PgcursusStorageLimit
+        expr: max(pgcursus_storage_bytes) > (max(pgcursus_storage_max_bytes) > 0)
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "max_storage_bytes is exceeded, and publishes are rejected"
+
+      - alert: PgcursusDiskFull
+        expr: max(max_over_time(pgcursus_disk_full[5m])) == 1
+        labels: {severity: critical}
+        annotations:
+          summary: "The disk of PostgreSQL is full"
+
       - alert: PgcursusReplicationSlot
         expr: max(pgcursus_replication_slot_bytes) > 10e9
         for: 10m

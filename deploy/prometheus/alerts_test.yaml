@@ -133,3 +133,34 @@ tests:
           - exp_labels: {severity: critical}
             exp_annotations:
               summary: "No broker can be scraped"
+  - interval: 1m
+    input_series:
+      - {series: 'pgcursus_storage_bytes{instance="a"}', values: "50x9 90x9 110x9 10x9 500x19"}
+      - {series: 'pgcursus_storage_max_bytes{instance="a"}', values: "100x39 0x19"}
+      - {series: 'pgcursus_disk_full{instance="a"}', values: "0x39 1 0x18"}
+    alert_rule_test:
+      - {eval_time: 9m, alertname: PgcursusStorageNearLimit, exp_alerts: []}
+      - eval_time: 17m
+        alertname: PgcursusStorageNearLimit
+        exp_alerts:
+          - exp_labels: {severity: warning}
+            exp_annotations:
+              summary: "More than 80 % of max_storage_bytes is in use"
+      - {eval_time: 19m, alertname: PgcursusStorageLimit, exp_alerts: []}
+      - eval_time: 22m
+        alertname: PgcursusStorageLimit
+        exp_alerts:
+          - exp_labels: {severity: critical}
+            exp_annotations:
+              summary: "max_storage_bytes is exceeded, and publishes are rejected"
+      - {eval_time: 39m, alertname: PgcursusDiskFull, exp_alerts: []}
+      - eval_time: 42m
+        alertname: PgcursusDiskFull
+        exp_alerts:
+          - exp_labels: {severity: critical}
+            exp_annotations:
+              summary: "The disk of PostgreSQL is full"
+      # From 40m on there is no limit.
+      - {eval_time: 55m, alertname: PgcursusStorageNearLimit, exp_alerts: []}
+      - {eval_time: 55m, alertname: PgcursusStorageLimit, exp_alerts: []}
+      - {eval_time: 55m, alertname: PgcursusDiskFull, exp_alerts: []}

@@ -126,6 +126,13 @@ CREATE VIEW pgcursus_internal.newest_batches AS SELECT * FROM pgcursus_internal.
 CREATE MATERIALIZED VIEW pgcursus_internal.disk_reserve WITH (fillfactor = 10, autovacuum_enabled = off) AS
 SELECT ''::char(420) AS filler FROM generate_series(1, 256);
 
+-- The bytes that count against max_storage_bytes, or 0 without a limit; see measure_storage().
+CREATE SEQUENCE pgcursus_internal.storage_used MINVALUE 0;
+
+-- The value of storage_used while it exceeds max_storage_bytes, otherwise 0. Every publish reads it.
+-- A sequence needs no query, ignores snapshots, and can be set on a full disk.
+CREATE SEQUENCE pgcursus_internal.storage_over_limit MINVALUE 0;
+
 -- The last sequence number of each idempotent producer whose batches retention or compaction has
 -- removed. While the batches exist, the index record_batches_producer has this state. Batches with
 -- delayed records are not in that index and store their sequence numbers here; see delay_records().
@@ -200,6 +207,8 @@ CREATE TYPE pgcursus_internal.append_status AS ENUM (
   'appended', 'duplicate',
   -- The topic or its replicas.
   'stale_topic', 'no_partition', 'too_few_replicas', 'standby_missing',
+  -- max_storage_bytes.
+  'storage_limit',
   -- Idempotent producers.
   'stale_epoch', 'sequence_gap', 'wrong_first_sequence', 'original_unknown',
   -- Transactions.

@@ -199,6 +199,7 @@ CREATE TABLE pgcursus_internal.broker_limits (
   max_group_members                   bigint  NOT NULL DEFAULT 10000,   -- 0: no limit.
   max_transactional_ids_per_principal bigint  NOT NULL DEFAULT 10000,   -- 0: no limit.
   max_subjects_per_principal          bigint  NOT NULL DEFAULT 10000,   -- 0: no limit.
+  max_storage_bytes                   bigint  NOT NULL DEFAULT 0,       -- 0: no limit.
   max_subject_versions                bigint  NOT NULL DEFAULT 10000,   -- 0: no limit.
   max_topics_per_principal            bigint  NOT NULL DEFAULT 5000     -- 0: no limit.
 );

@@ -47,8 +47,9 @@ struct history {
   const struct services *parts;
   ev_timer timer;
   int64_t watched_us;
-  int64_t taken_us; /* stats time of the last point */
-  uint64_t count;   /* total points added */
+  double out_of_space_count; /* appends rejected for lack of space, at the last point */
+  int64_t taken_us;          /* stats time of the last point */
+  uint64_t count;            /* total points added */
   int64_t times_ms[POINTS];
   double values[SERIES_COUNT][POINTS];
   double delivered[2]; /* record and byte counters at the last point */
@@ -138,9 +139,14 @@ static void add_point(struct history *history, const struct stats_results *resul
 
 /* Requests fresh stats if they are stale, and adds a point if they have changed. */
 static void sample(struct history *history) {
+  /* The storage warnings must be current by the time that a rejected user opens the console. */
+  double out_of_space_count = metrics_sum("pgcursus_appends_out_of_space_total");
+  bool is_wanted = is_watched(history) || out_of_space_count > history->out_of_space_count;
   const struct stats_results *results =
-      stats_latest(history->parts->stats, is_watched(history) ? WATCHED_AGE_US : IDLE_AGE_US);
-  if (results && results->taken_us != history->taken_us) add_point(history, results);
+      stats_latest(history->parts->stats, is_wanted ? WATCHED_AGE_US : IDLE_AGE_US);
+  if (results == NULL || results->taken_us == history->taken_us) return;
+  add_point(history, results);
+  history->out_of_space_count = out_of_space_count;
 }
 
 static void on_tick(struct ev_loop *loop, ev_timer *timer, int events) {

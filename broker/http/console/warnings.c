@@ -13,6 +13,7 @@
 #include "base/text.h"
 #include "cluster/broker_registry.h"
 #include "cluster/stats.h"
+#include "config/config.h"
 #include "db/health.h"
 #include "http/console/console_private.h"
 #include "log/append/append.h"
@@ -41,6 +42,30 @@ static bool database_is_unavailable(struct situation *at) {
   const struct db_health *health = at->console->options.health;
   find(at, "%s", db_health_text(health));
   return !db_health_is_ready(health);
+}
+
+static bool storage_is(struct situation *at, enum storage_state state) {
+  if (at->stats) find(at, "%s", at->stats->storage.summary);
+  return at->stats && at->stats->storage.state == state;
+}
+
+static bool disk_is_full(struct situation *at) {
+  return storage_is(at, STORAGE_DISK_FULL);
+}
+
+static bool storage_is_over_limit(struct situation *at) {
+  return storage_is(at, STORAGE_OVER_LIMIT);
+}
+
+static bool storage_is_near_limit(struct situation *at) {
+  return storage_is(at, STORAGE_NEAR_LIMIT);
+}
+
+static bool storage_limits_differ(struct situation *at) {
+  if (at->stats == NULL) return false;
+  long long own = at->parts->config->max_storage_bytes, shared = at->stats->storage.limit_bytes;
+  find(at, "%lld on this broker, but %lld", own, shared);
+  return own != shared;
 }
 
 static bool standby_is_missing(struct situation *at) {
@@ -133,12 +158,23 @@ static const struct {
     {database_is_unavailable, true, "PostgreSQL cannot be reached: {}.",
      "Clients receive retriable errors, and the broker reconnects automatically. Check that the "
      "server is running and accepts this broker's connections."},
+    {disk_is_full, true, "Storage: {}.",
+     "Writes fail, including those of applications. Enlarge the volume, or delete topics or "
+     "records."},
+    {storage_is_over_limit, true, "Storage: {}.",
+     "Delete topics, records, buckets or objects, shorten retention, or raise max_storage_bytes. "
+     "Publishing resumes automatically."},
     {standby_is_missing, true,
      "Publishes with acks=all are waiting for a missing synchronous standby.",
      "Restore the standby, or remove it from synchronous_standby_names at the cost of durability."},
     {outbox_is_delayed, true,
      "Records from publish() have been waiting in the outbox for {} seconds.",
      "A session may be holding the partition lock. See the Diagnostics page."},
+    {storage_is_near_limit, false, "Storage: {}.",
+     "Publishes are rejected at the limit. Shorten retention, or raise max_storage_bytes."},
+    {storage_limits_differ, false, "max_storage_bytes is {} applies to the cluster.",
+     "The lowest value of the running brokers is chosen whenever a broker starts. Give all brokers "
+     "the same value and restart them."},
     {group_is_behind, false, "{}.",
      "Check that its consumers are running. Add consumers, up to one per partition, or speed them "
      "up."},

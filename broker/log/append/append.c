@@ -65,6 +65,7 @@ void append_complete(struct append *append, struct append_item *item,
   /* These statuses always lead to a retry. */
   assert(result->status != APPEND_BUSY && result->status != APPEND_HELD_BACK &&
          result->status != APPEND_OTHER_PARTITION);
+  if (result->status == APPEND_STORAGE_LIMIT) metric_add(append->out_of_space_total, 1);
   struct append_result known = *result;
   if (item->maybe_appended && !append_is_certain(known.status)) {
     known.status = APPEND_UNKNOWN;
@@ -362,6 +363,11 @@ static void register_metrics(struct append *append) {
       metric_with(metric_counter("pgcursus_bytes_appended_total",
                                  "Payload and key bytes appended by this broker.", NULL, NULL),
                   NULL, NULL);
+  append->out_of_space_total = metric_with(
+      metric_counter("pgcursus_appends_out_of_space_total",
+                     "Publishes that were rejected because of max_storage_bytes or a full disk.",
+                     NULL, NULL),
+      NULL, NULL);
   append->retries_total =
       metric_with(metric_counter("pgcursus_append_retries_total",
                                  "Appends retried after a failed transaction or a lost connection.",

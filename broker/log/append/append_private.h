@@ -54,7 +54,7 @@ struct append {
   struct metric_series *batch_records;
   struct metric_series *batch_items;
   struct metric_series *records_total, *bytes_total;
-  struct metric_series *retries_total;
+  struct metric_series *out_of_space_total, *retries_total;
 };
 
 /* ---- append.c ---- */

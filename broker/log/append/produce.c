@@ -134,6 +134,11 @@ const char *produce_describe(const struct append_item *item, const struct append
                           row->producer_epoch,
                           row->producer_epoch < result->current ? "is older than" : "is not",
                           result->current);
+    case APPEND_STORAGE_LIMIT:
+      return arena_format(arena,
+                          "storage limit exceeded: %" PRId64
+                          " bytes are in use, and max_storage_bytes is %" PRId64,
+                          result->current, result->expected);
     case APPEND_OVERDUE:
       return "the transaction timed out and was aborted";
     case APPEND_NO_TRANSACTION:

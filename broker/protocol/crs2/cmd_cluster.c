@@ -114,6 +114,11 @@ static struct json_object *summary_json(const struct call *call) {
   json_add_number(status, "leaderless_partitions", alive ? 0 : partitions);
   json_add_number(status, "under_replicated_partitions",
                   alive < cluster->registrations.count ? partitions : 0);
+  const struct storage_status *storage = &cluster->progress.storage;
+  if (storage->limit_bytes > 0 || storage->state != STORAGE_OK) { /* not in the specification */
+    json_add_text(status, "storage_state", storage->state_name);
+    json_add_text(status, "storage", storage->summary);
+  }
   struct json_object *brokers = json_object_new_array();
   for (size_t i = 0; i < cluster->registrations.count; i++) {
     json_object_array_add(brokers, broker_json(&cluster->registrations.entries[i]));

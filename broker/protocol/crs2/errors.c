@@ -248,6 +248,9 @@ static const struct {
 } appends[] = {
     {APPEND_NO_PARTITION, 0, "partition_not_found|partition"},
     {APPEND_TOO_FEW_REPLICAS, 0, "insufficient_in_sync_replicas|current|required={expected}"},
+    {APPEND_STORAGE_LIMIT, 0,
+     "|reason=storage limit exceeded: {current} bytes are in use, and max_storage_bytes is "
+     "{expected}"},
     {APPEND_STALE_EPOCH, 0, "stale_producer_epoch|producer|current|got={epoch}"},
     {APPEND_SEQUENCE_GAP, COMMAND_APPEND_STREAM,
      "|reason=the producer's next sequence is {expected}, got {current}"},

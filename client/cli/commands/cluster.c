@@ -27,6 +27,12 @@ static int count_problems(const struct cli *cli, const struct overview *overview
     (void)cli_error("PostgreSQL is close to max_connections: %" PRId64 " of %" PRId64 " are in use",
                     overview->connections, overview->max_connections);
   }
+  if (overview->has_storage_problem) {
+    problems++;
+    (void)cli_error("storage: %s", overview->storage);
+  } else if (overview->storage) {
+    cli_notice(cli, "storage: %s", overview->storage);
+  }
   if (problems == 0) {
     cli_notice(
         cli, "no problems found%s",

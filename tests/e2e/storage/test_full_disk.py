@@ -5,9 +5,12 @@ import os
 import shutil
 import subprocess
 import threading
+import urllib.request
 
 import pytest
 
+import cli_command
+from api_client import Api
 from crs2client import Batch, BrokerError, Record
 from harness import SqlSession, dsn_with, sql, wait_until
 
@@ -117,4 +120,20 @@ def test_removing_records_frees_a_full_disk(small_database, start_broker, scratc
         == [[str(2 << 20)]],
         what="a new reserve",
     )
+    broker.kill()
+
+
+@pytest.mark.slow
+def test_a_full_disk_shows_in_health_console_metrics_and_cli(small_database, start_broker):
+    broker = start_broker(small_database)
+    with broker.client() as client:
+        client.call("CREATE", topic="large", partitions=1)
+        while publish(client, "large", 100000):
+            pass
+    text = "the disk of PostgreSQL is full"
+    wait_until(lambda: text in str(Api(broker).get("/overview")["warnings"]), 60, 0.2, what="the console's warning")
+    assert text in urllib.request.urlopen(f"http://{broker.http}/health").read().decode()
+    assert broker.metric("pgcursus_disk_full") == 1
+    status, _, errors = cli_command.run(broker, "cluster")
+    assert status == 1 and text in errors
     broker.kill()

@@ -20,6 +20,9 @@ BEGIN
   PERFORM check_record_size(
     coalesce(octet_length(_payload), 0) + coalesce(octet_length(_key), 0) + coalesce(octet_length(_event_type), 0)
     + coalesce(octet_length(_metadata), 0) + coalesce(octet_length(_block), 0));
+  IF pg_sequence_last_value('storage_over_limit') > 0 THEN
+    PERFORM check_storage_limit();
+  END IF;
   PERFORM FROM batch_storage_guard;
   LOOP
     _found := publishable_topic(_topic, _partition, sql_role());

@@ -66,6 +66,8 @@ BEGIN
   ELSIF _result.event_statuses[1] = 'duplicate' THEN
     PERFORM force_synchronous_commit();
     RETURN _result.event_values[1];
+  ELSIF _result.status = 'storage_limit' THEN
+    PERFORM check_storage_limit();
   END IF;
   PERFORM fail_append_stream(_result, _expected_version, _topic.name);
 END

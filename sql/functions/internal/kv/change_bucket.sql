@@ -6,7 +6,7 @@
 -- Returns:   status  applied (a value larger than max_value_bytes is skipped and gets no revision); no_bucket; or busy
 --              if the lock wait timed out;
 --            first_revision, created_at  the revision of the first change, and the time of all of them.
--- Errors:    as lock_bucket().
+-- Errors:    as lock_bucket(); for a put, as check_storage_limit().
 -- Tables:    kv_buckets (read), kv_entries (read, written).
 --
 -- A broker batches its clients' writes into one call. It runs at READ COMMITTED, so statements after the lock see the
@@ -38,6 +38,9 @@ BEGIN
    WHERE b.bucket_id = _bucket_id;
   IF _max_bytes IS NULL THEN  -- deleted concurrently
     RETURN ROW('no_bucket', NULL, NULL, NULL, NULL)::kv_change;
+  END IF;
+  IF pg_sequence_last_value('storage_over_limit') > 0 AND 0 = ANY (_operations) THEN
+    PERFORM check_storage_limit();
   END IF;
   INSERT INTO kv_entries (bucket_id, revision, created_at, operation, key, whole_key, value)
   SELECT _bucket_id, _last + row_number() OVER (ORDER BY c.ordinal), _created_at, c.operation, short_key(c.key),

@@ -26,12 +26,18 @@ BEGIN
     FROM (SELECT e.key, coalesce(min(nullif(e.value::bigint, 0)), 0) AS value
             FROM configured_limits c, jsonb_each(c.limits) e
            GROUP BY e.key) s;
+  IF (SELECT count(DISTINCT c.limits -> 'max_storage_bytes') FROM configured_limits c) > 1 THEN
+    RAISE WARNING 'brokers have different values of max_storage_bytes: this one has %, and % applies to all',
+      _limits -> 'max_storage_bytes', _strictest -> 'max_storage_bytes';
+  END IF;
   _changed := changed_fields(to_jsonb(_current), to_jsonb(jsonb_populate_record(_current, _strictest)));
   IF _changed <> '{}' THEN
     UPDATE broker_limits l
-       SET (max_topics, max_partitions, max_groups_per_principal, max_group_members, max_transactional_ids_per_principal,
+       SET (max_storage_bytes,
+            max_topics, max_partitions, max_groups_per_principal, max_group_members, max_transactional_ids_per_principal,
             max_delayed_records_per_topic, max_subjects_per_principal, max_subject_versions, max_topics_per_principal) =
-           (SELECT n.max_topics, n.max_partitions, n.max_groups_per_principal, n.max_group_members,
+           (SELECT n.max_storage_bytes,
+                   n.max_topics, n.max_partitions, n.max_groups_per_principal, n.max_group_members,
                    n.max_transactional_ids_per_principal, n.max_delayed_records_per_topic, n.max_subjects_per_principal,
                    n.max_subject_versions, n.max_topics_per_principal
               FROM jsonb_populate_record(l, _changed) n);

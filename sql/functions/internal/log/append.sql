@@ -24,6 +24,7 @@
 --              original_unknown      a duplicate whose original offset is no longer known;
 --              duplicate             last_offset is the original offset of the last record, or -1 if it had none;
 --              too_many_delayed      expected_value is max_delayed_records_per_topic;
+--              storage_limit         current_value bytes are in use, and max_storage_bytes is expected_value;
 --              appended              base_offset, last_offset, appended_count, appended_at; current_value is the
 --                                    session's log epoch, and expected_value is 1 if the records are above the high
 --                                    watermark. last_offset is -1 if a record was delayed (delay_records()).
@@ -210,6 +211,11 @@ BEGIN
     END IF;
   END IF;
 
+  -- Callers without a revision move records that were accepted earlier, or have called check_storage_limit().
+  IF pg_sequence_last_value('storage_over_limit') > 0 AND _revision IS NOT NULL AND _status = 'appended' THEN
+    _status := 'storage_limit';
+    SELECT pg_sequence_last_value('storage_used'), l.max_storage_bytes INTO _current_value, _expected_value FROM broker_limits l;
+  END IF;
   IF _status <> 'appended' THEN
     IF _strict AND _status <> 'duplicate' THEN
       RAISE EXCEPTION USING ERRCODE = 'PC002', MESSAGE = _status::text,

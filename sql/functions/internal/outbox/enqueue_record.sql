@@ -34,6 +34,9 @@ BEGIN
   IF current_setting('transaction_isolation') <> 'read committed' THEN
     PERFORM check_log_not_removed(_log_id, _topic);
   END IF;
+  IF pg_sequence_last_value('storage_over_limit') > 0 THEN
+    PERFORM check_storage_limit();
+  END IF;
   IF _headers IS NOT NULL THEN
     _block := header_block(_headers);
   END IF;

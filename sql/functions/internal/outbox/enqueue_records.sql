@@ -23,6 +23,7 @@ BEGIN
     RAISE EXCEPTION USING ERRCODE = 'invalid_parameter_value',
       MESSAGE = format('each array must be null or have the same length as payloads (%s)', _count);
   END IF;
+  PERFORM check_storage_limit();
   PERFORM check_log_not_removed(_found.log_id, _found.name);
   WITH staged AS (
     INSERT INTO outbox_records (

@@ -41,6 +41,10 @@ BEGIN
   END IF;
   _topic := outbox_topic(TG_RELID, TG_ARGV[0]);
   PERFORM check_log_not_removed(_topic.log_id, _topic.name);
+  -- A rejection fails the application's own statement, so triggers are stopped later than other publishers.
+  IF pg_sequence_last_value('storage_over_limit') > 0 THEN
+    PERFORM check_storage_limit(_percent => 125);
+  END IF;
   FOREACH _change SLICE 1 IN ARRAY _changes LOOP
     _old_key := column_bytes(_change[2]);
     _new_key := column_bytes(_change[4]);

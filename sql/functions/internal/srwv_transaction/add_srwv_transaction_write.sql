@@ -26,6 +26,7 @@ BEGIN
   IF state = 'open' AND (writes >= _max_writes OR _byte_total > _max_bytes) THEN
     state := 'full';
   ELSIF state = 'open' THEN
+    PERFORM check_storage_limit();
     writes := writes + 1;
     INSERT INTO srwv_transaction_writes (transaction_id, number, log_id, partition, byte_total, key, payload)
     VALUES (_transaction_id, writes, _log_id, _partition, _byte_total, _key, _payload);

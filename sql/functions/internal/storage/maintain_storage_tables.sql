@@ -12,6 +12,7 @@
 -- state is saved. It is then released, and truncated once no older snapshot exists, because TRUNCATE is not MVCC-safe.
 --
 -- Each rotation also triggers a retention pass, so disk usage stays near the retention limits at any write rate.
+-- Each step also enforces max_storage_bytes; see measure_storage().
 --
 -- A step that fails on a full disk releases the disk reserve and is repeated; see free_disk_space(). A move that is too
 -- large for the reserve is postponed instead.
@@ -25,6 +26,7 @@ AS $$
 DECLARE
   _storage       storage_tables;
   _is_large_move boolean;
+  _limit         CONSTANT bigint := (SELECT l.max_storage_bytes FROM broker_limits l);
 BEGIN
   done := 0;
   records := 0;
@@ -35,6 +37,10 @@ BEGIN
     RETURN;
   END IF;
   PERFORM set_config('synchronous_commit', 'off', true);
+  PERFORM measure_storage(_limit);
+  IF _limit > 0 THEN  -- space returns one table at a time, so all eight must fit into the limit
+    _table_bytes := least(_table_bytes, greatest(_limit / 8, 1048576));
+  END IF;
   BEGIN
     IF rotate_storage_table(_table_bytes) THEN
       -- Appends wait for this transaction, so it truncates only tables that are overdue.
@@ -52,7 +58,7 @@ BEGIN
      ORDER BY CASE WHEN s.state = 'moving' THEN s.needed_bytes END NULLS FIRST, s.due_at
      LIMIT 1;
     IF NOT FOUND THEN
-      more := free_disk_space();
+      more := CASE WHEN free_disk_space() THEN true ELSE reclaim_storage() END;
       RETURN;
     END IF;
     IF _storage.state = 'closed' AND _storage.needed_bytes IS NULL THEN

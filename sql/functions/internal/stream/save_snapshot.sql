@@ -30,6 +30,7 @@ BEGIN
                    jsonb_build_object('version', _version, 'current', _current));
   END IF;
 
+  PERFORM check_storage_limit();
   INSERT INTO stream_snapshots AS s (log_id, stream_key, version, payload)
   VALUES (_log_id, short_key(_key), _version, _payload)
       ON CONFLICT (log_id, stream_key) DO UPDATE

@@ -158,6 +158,9 @@ BEGIN
     _expected := _known.minimum::bigint;
   ELSIF current_setting('pgcursus.standby_is_missing', true) = 'on' THEN
     _status := 'standby_missing';
+  ELSIF pg_sequence_last_value('storage_over_limit') > 0 THEN
+    _status := 'storage_limit';
+    SELECT pg_sequence_last_value('storage_used'), l.max_storage_bytes INTO _current, _expected FROM broker_limits l;
   ELSE
     _status := 'appended';
   END IF;

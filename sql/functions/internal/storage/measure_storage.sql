@@ -1,0 +1,45 @@
+-- measure_storage: measures the space in use, and starts or stops the rejection of publishes.
+--
+-- Arguments: _limit  max_storage_bytes; 0: none.
+-- Errors:    a warning when the limit is exceeded and when usage is back under it, which brokers write to their log.
+-- Tables:    storage_used, storage_over_limit (written), and as sample_table().
+--
+-- Storage tables count with their file size, so the limit also holds while an old snapshot prevents their truncation;
+-- reclaim_storage() shrinks them. The other tables do not shrink when rows are deleted, but reuse the space, so they
+-- count with their live rows. Those are sampled only when the files are close to the limit. Measuring takes at most a
+-- twentieth of the time.
+CREATE OR REPLACE FUNCTION pgcursus_internal.measure_storage(_limit bigint)
+RETURNS void
+LANGUAGE plpgsql VOLATILE
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+AS $$
+DECLARE
+  _small_table CONSTANT bigint := 262144::bigint;
+  _now         CONSTANT timestamptz := clock_timestamp();
+  _next_at     CONSTANT timestamptz := nullif(current_setting('pgcursus.measure_storage_at', true), '')::timestamptz;
+  _was_over    CONSTANT bigint := coalesce(pg_sequence_last_value('storage_over_limit'), 0);
+  _used        bigint := 0::bigint;
+  _over        bigint;
+BEGIN
+  IF _limit > 0 THEN
+    IF _next_at BETWEEN _now AND _now + interval '1 minute' THEN  -- if it is later, the clock was set back
+      RETURN;
+    END IF;
+    SELECT sum(CASE WHEN f.is_rotated OR f.bytes <= _small_table OR f.total < 0.8 * _limit THEN f.bytes
+                    ELSE least(f.bytes, (sample_table(f.relation, 1024)).all_bytes) END)::bigint
+      INTO _used
+      FROM (SELECT z.*, sum(z.bytes) OVER () AS total FROM table_file_sizes() z) f;
+    PERFORM set_config('pgcursus.measure_storage_at', (_now + (clock_timestamp() - _now) * 20)::text, false);
+  END IF;
+  _over := CASE WHEN _used > _limit THEN _used ELSE 0 END;
+  -- An idle installation writes no WAL.
+  IF _used <> coalesce(pg_sequence_last_value('storage_used'), 0) OR _over <> _was_over THEN
+    PERFORM setval('storage_used', _used), setval('storage_over_limit', _over);
+  END IF;
+  IF _over > 0 AND _was_over = 0 THEN
+    RAISE WARNING 'rejecting publishes: % bytes are in use, and max_storage_bytes is %', _used, _limit;
+  ELSIF _over = 0 AND _was_over > 0 THEN
+    RAISE WARNING 'accepting publishes again: max_storage_bytes is no longer exceeded';
+  END IF;
+END
+$$;

@@ -1,0 +1,182 @@
+"""max_storage_bytes. See docs/operations/storage-limit.md."""
+
+import os
+import re
+import urllib.request
+
+import pytest
+
+import cli_command
+import kafka_wire
+import srwv_wire
+from api_client import Api
+from crs2client import Batch, BrokerError, Record
+from harness import SLOWNESS, SqlSession, sql, status_of, wait_until
+
+LIMIT = 12 << 20
+MESSAGE = rf"storage limit exceeded: \d+ bytes are in use, and max_storage_bytes is {LIMIT}"
+SETTINGS = dict(max_storage_bytes=LIMIT, removal_check_interval_ms=50)
+POLICY_VIOLATION = 44
+RANDOM_100_KB = "(SELECT string_agg(sha256(uuid_send(gen_random_uuid())), '') FROM generate_series(1, 3200))"
+
+
+def publish(client, topic, size=10):
+    """Returns False if the limit rejects the record."""
+    try:
+        client.publish_batch(Batch(topic, records=[Record(os.urandom(size))]))
+        return True
+    except BrokerError as error:
+        assert re.search(MESSAGE, str(error))
+        return False
+
+
+def is_rejecting(database):
+    return sql(database, "SELECT state FROM pgcursus_internal.storage_status()") == [["over_limit"]]
+
+
+def wait_for(condition, what):
+    wait_until(condition, 60 * SLOWNESS, 0.1, what=what)
+
+
+def health(broker):
+    return urllib.request.urlopen(f"http://{broker.http}/health").read().decode()
+
+
+def exceed_with_an_object(database, hundreds_of_kb):
+    """One transaction, so that the limit cannot reject a part of it."""
+    sql(
+        database,
+        "SELECT pgcursus.create_object_store('ballast');"
+        "SELECT pgcursus.object_put('ballast', 'o', (SELECT string_agg(r, '')"
+        f"  FROM (SELECT {RANDOM_100_KB} AS r) s, generate_series(1, {hundreds_of_kb})))",
+    )
+    wait_for(lambda: is_rejecting(database), "the limit")
+
+
+def test_the_limit_rejects_new_data_and_nothing_else(database, start_broker):
+    broker = start_broker(database, **SETTINGS)
+    with broker.client() as client, srwv_wire.Client(broker.listen) as srwv, SqlSession(database) as application:
+        for topic in "t", "jobs", "rows":
+            client.call("CREATE", topic=topic, partitions=1)
+        client.call("CREATE", topic="events", partitions=1, event_sourcing="true")
+        sql(
+            database,
+            "CREATE TABLE orders (id int PRIMARY KEY); SELECT pgcursus.outbox('orders', 'rows');"
+            "SELECT pgcursus.create_bucket('b'); SELECT pgcursus.kv_put('b', k, 'v') FROM unnest('{x,y}'::text[]) k;"
+            "SELECT pgcursus.publish_now('jobs', payload => 'job') FROM generate_series(1, 2)",
+        )
+        producer = client.call("INIT_PRODUCER_ID", transactional_id="open").ok_fields
+        session = dict(transactional_id="open", producerId=producer["producerId"], epoch=producer["epoch"])
+        client.call("BEGIN_TXN", **session)
+        client.call("TXN_PUBLISH", topic="t", partition=0, message="transaction", seqNum=1, **session)
+        buffered = srwv.call("cross_topic_txn_begin", timeout_seconds=900)["transaction_id"]
+        srwv.call("cross_topic_txn_add_write", transaction_id=buffered, topic="t", value=b"buffered")
+        kafka = kafka_wire.Client(broker.listen)
+        records = [dict(value=b"idempotent")]
+        idempotent = kafka_wire.encode_batch(records, producer_id=7, producer_epoch=0, base_sequence=0)
+        assert kafka.produce_batch("t", idempotent)["error_code"] == 0
+        application.run("BEGIN; SELECT pgcursus.publish('t', payload => 'outbox')")
+
+        exceed_with_an_object(database, 120)
+
+        assert not publish(client, "t")
+        response = kafka.produce_batch("t", kafka_wire.encode_batch(records))
+        assert response["error_code"] == POLICY_VIOLATION and re.search(MESSAGE, response["error_message"])
+        assert re.search(MESSAGE, str(Api(broker).post("/topics/t/records", {"payload": "x"})))
+        with pytest.raises(BrokerError, match=MESSAGE):
+            client.call("TXN_PUBLISH", topic="t", partition=0, message="x", seqNum=2, **session)
+        with pytest.raises(BrokerError, match=MESSAGE):
+            client.call("APPEND_STREAM", topic="events", key="k", version=1, message="x")
+        for name, fields in {
+            "produce": dict(topic="t", records=[(None, b"x")]),
+            "kv_put": dict(bucket="b", key="k", value=b"x"),
+            "cross_topic_txn_add_write": dict(transaction_id=buffered, topic="t", value=b"x"),
+        }.items():
+            with pytest.raises(Exception, match=MESSAGE):
+                srwv.call(name, **fields)
+        for call in (
+            "publish('t', payload => 'x')",
+            "publish('t', payload => 'x', deliver_at => now() + interval '1 day')",
+            "publish_now('t', payload => 'x')",
+            "publish_batch('t', ARRAY['k'], ARRAY['x'])",
+            "publish_batch_now('t', ARRAY['k'], ARRAY['x'])",
+            "append_stream('events', 'k', 1, 'x')",
+            "kv_put('b', 'k', 'x')",
+            "object_put('ballast', 'p', 'x')",
+        ):
+            with pytest.raises(RuntimeError, match=MESSAGE):
+                sql(database, f"SELECT pgcursus.{call}")
+
+        # Everything that was accepted before reaches the log, and a retry is still recognized.
+        assert kafka.produce_batch("t", idempotent)["error_code"] == 0
+        kafka.close()
+        client.call("END_TXN", result="commit", **session)
+        srwv.call("cross_topic_txn_commit", transaction_id=buffered)
+        application.run("COMMIT")
+        sql(database, "INSERT INTO orders VALUES (1)")
+        accepted = {b"transaction", b"idempotent", b"buffered", b"outbox"}
+        wait_for(lambda: {r.payload for r in client.consume_all("t")} >= accepted, "the relay")
+        wait_for(lambda: len(client.consume_all("rows")) == 1, "the trigger's record")
+        sql(
+            database,
+            "SELECT pgcursus.acknowledge(receipt) FROM pgcursus.take('workers', 'jobs', 1);"
+            "SELECT pgcursus.reject(receipt) FROM pgcursus.take('workers', 'jobs', 1);"
+            "SELECT count(*) FROM pgcursus.consume('readers', 't'); SELECT pgcursus.kv_delete('b', 'x')",
+        )
+        wait_for(lambda: len(client.consume_all("jobs.dlq")) == 1, "the dead letter")
+        puts = [srwv.begin("kv_put", bucket="b", key="k", value=b"x") for _ in range(20)]
+        assert srwv.call("kv_delete", bucket="b", key="y")["revision"] == 4  # it shares a transaction with the puts
+        for put in puts:
+            with pytest.raises(Exception, match=MESSAGE):
+                srwv.finish(put)
+
+        status, _, errors = cli_command.run(broker, "cluster")
+        assert status == 1 and "publishes are rejected" in errors
+        wait_for(lambda: "publishes are rejected" in health(broker), "/health")
+        assert "publishes are rejected" in str(Api(broker).get("/overview")["warnings"])
+        assert broker.metric("pgcursus_storage_bytes") > broker.metric("pgcursus_storage_max_bytes") == LIMIT
+        assert status_of(broker, "/ready") == status_of(broker, "/health") == 200
+
+        sql(database, "SELECT pgcursus.object_delete('ballast', 'o')")
+        sql(database, "UPDATE pgcursus_internal.object_versions SET touched_at = now() - interval '1 day'")
+        wait_for(lambda: publish(client, "t"), "publishing to resume")
+
+
+@pytest.mark.slow
+def test_triggers_are_rejected_a_quarter_above_the_limit(database, start_broker):
+    start_broker(database, **SETTINGS)
+    sql(database, "SELECT pgcursus.create_topic('t'); CREATE TABLE o (id int); SELECT pgcursus.outbox('o', 't')")
+    exceed_with_an_object(database, 200)
+    with pytest.raises(RuntimeError, match=MESSAGE):
+        sql(database, "INSERT INTO o VALUES (1)")
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("kept_per_deleted", [0, 2])
+def test_publishing_resumes_after_a_topic_is_deleted(database, start_broker, kept_per_deleted):
+    broker = start_broker(database, **SETTINGS)
+    with broker.client() as client:
+        for topic in "kept", "deleted":
+            client.call("CREATE", topic=topic, partitions=1)
+        kept = 0
+        while publish(client, "deleted", 10000):
+            kept += sum(publish(client, "kept", 10000) for _ in range(kept_per_deleted))
+        sql(database, "SELECT pgcursus_internal.delete_topic('deleted', false)")
+        wait_for(lambda: publish(client, "kept"), "publishing to resume")
+        assert [r.offset for r in client.consume_all("kept")] == list(range(kept + 1))
+
+
+@pytest.mark.slow
+def test_the_lowest_limit_applies_and_a_difference_is_reported(database, start_broker):
+    strict = start_broker(database, **SETTINGS)
+    lenient = start_broker(database, removal_check_interval_ms=50)
+    assert "different values of max_storage_bytes" in lenient.log_text()
+    text = f"max_storage_bytes is 0 on this broker, but {LIMIT} applies"
+    wait_for(lambda: text in str(Api(lenient).get("/overview")["warnings"]), "the warning")
+    exceed_with_an_object(database, 120)
+    with lenient.client() as client:
+        client.call("CREATE", topic="t", partitions=1)
+        assert not publish(client, "t")
+    strict.stop()
+    with start_broker(database, removal_check_interval_ms=50).client() as client:
+        wait_for(lambda: publish(client, "t"), "the limit to be lifted")
