@@ -50,6 +50,10 @@ def test_the_application_role_dumps_and_restores_its_own_data(make_cluster, star
     assert " pgcursus_internal " not in succeed("pg_restore", "-l", dump)
     succeed("pg_dumpall", "--roles-only", "--no-role-passwords", "-d", shop)
 
+    sql(administrator, "GRANT pg_read_all_data TO shop")
+    succeed("pg_dump", "-f", scratch / "complete.sql", shop)
+    sql(administrator, "REVOKE pg_read_all_data FROM shop")
+
     administrator, shop = create_shop(cluster, "with_pgcursus")
     start_broker(administrator)
     sql(administrator, "SELECT pgcursus.create_topic('orders')")

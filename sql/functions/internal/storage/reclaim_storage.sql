@@ -13,23 +13,21 @@ LANGUAGE plpgsql VOLATILE
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
 DECLARE
-  _min_gain    CONSTANT bigint := 262144::bigint;
-  _is_retained CONSTANT text := 'EXISTS (SELECT FROM topic_definitions d JOIN partition_states p USING (log_id)'
-    ' WHERE p.log_id = t.log_id AND p.partition = t.partition AND p.earliest_offset <= t.last_offset)';
-  _storage     record;
+  _min_gain CONSTANT bigint := 262144::bigint;
+  _storage  record;
 BEGIN
   IF coalesce(pg_sequence_last_value('storage_over_limit'), 0) = 0
      OR EXISTS (SELECT FROM storage_tables s WHERE s.state IN ('moving', 'expired', 'released')) THEN
     RETURN false;
   END IF;
-  SELECT s.table_number, s.state, m.matching_bytes INTO _storage
+  SELECT s.table_number, s.state, m.retained_bytes INTO _storage
     FROM storage_tables s
    CROSS JOIN LATERAL storage_table_size(s.table_number) AS z (bytes)
-   CROSS JOIN LATERAL sample_table(format('record_batches_%s', s.table_number)::regclass, 256, _is_retained) m
+   CROSS JOIN LATERAL sample_table(format('record_batches_%s', s.table_number)::regclass, 256, _has_batches => true) m
    WHERE (s.state = 'closed' OR s.state = 'newest' AND EXISTS (SELECT FROM storage_tables e WHERE e.state = 'empty'))
-     AND z.bytes - m.matching_bytes >= _min_gain
-     AND (m.matching_bytes < m.all_bytes / 16 * 15 OR m.matching_bytes < z.bytes / 4 * 3)
-   ORDER BY z.bytes - m.matching_bytes DESC
+     AND z.bytes - m.retained_bytes >= _min_gain
+     AND (m.retained_bytes < m.all_bytes / 16 * 15 OR m.retained_bytes < z.bytes / 4 * 3)
+   ORDER BY z.bytes - m.retained_bytes DESC
    LIMIT 1;
   IF NOT FOUND THEN
     RETURN false;
@@ -38,7 +36,7 @@ BEGIN
   END IF;
   UPDATE storage_tables s
      SET (state, due_at, needed_bytes, scanned_bytes, log_id, partition) =
-         ('moving', clock_timestamp(), _storage.matching_bytes, 0, 0, -1)
+         ('moving', clock_timestamp(), _storage.retained_bytes, 0, 0, -1)
    WHERE s.table_number = _storage.table_number;
   RETURN true;
 END

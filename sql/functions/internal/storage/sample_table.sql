@@ -1,32 +1,39 @@
 -- sample_table: estimates the space that the visible rows of a table need, with their index entries and TOAST values.
 --
 -- Arguments: _table  without its children; _pages  how many heap pages to read. A smaller table is read completely;
---            _filter  an SQL condition on the row t.
--- Returns:   all_bytes  for all rows; matching_bytes  for those that satisfy _filter.
+--            _has_batches  whether it has the columns of record_batches.
+-- Returns:   all_bytes  for all rows; retained_bytes  likewise, but without batches of removed logs or below the log
+--            start offset.
 -- Errors:    none.
--- Tables:    _table (read).
+-- Tables:    _table, topic_definitions, partition_states (read).
 --
 -- pg_column_size() does not fetch TOAST values. The seed is fixed, so that an unchanged table gives the same result.
 CREATE OR REPLACE FUNCTION pgcursus_internal.sample_table(
-  _table regclass, _pages int, _filter text DEFAULT 'true', OUT all_bytes bigint, OUT matching_bytes bigint)
+  _table regclass, _pages int, _has_batches boolean DEFAULT false, OUT all_bytes bigint, OUT retained_bytes bigint)
 LANGUAGE plpgsql VOLATILE
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
 DECLARE
-  _tuple_bytes CONSTANT int := 36;
-  _index_bytes CONSTANT int := 48;
-  _share       CONSTANT float8 :=
-    least(1, _pages * current_setting('block_size')::float8 / greatest(pg_relation_size(_table), 1));
-  _row_bytes   text;
+  -- The tuple header and line pointer, and an entry in each index.
+  _overhead CONSTANT bigint := 36 + 48 * (SELECT count(*) FROM pg_index i WHERE i.indrelid = _table);
+  _share    CONSTANT float8 := least(1, _pages * current_setting('block_size')::float8 / greatest(pg_relation_size(_table), 1));
 BEGIN
-  SELECT format('%s::bigint + %s', _tuple_bytes + _index_bytes * (SELECT count(*) FROM pg_index i WHERE i.indrelid = _table),
-                string_agg(format('coalesce(pg_column_size(t.%I), 0)', a.attname), ' + '))
-    INTO _row_bytes
-    FROM pg_attribute a
-   WHERE a.attrelid = _table AND a.attnum > 0 AND NOT a.attisdropped;
-  EXECUTE format('SELECT (coalesce(sum(%1$s), 0) / $1)::bigint, (coalesce(sum(%1$s) FILTER (WHERE %2$s), 0) / $1)::bigint'
-                 '  FROM ONLY %3$s t TABLESAMPLE SYSTEM (100 * $1) REPEATABLE (0)', _row_bytes, _filter, _table)
-    INTO all_bytes, matching_bytes
-    USING _share;
+  EXECUTE (
+    SELECT format($sql$
+             SELECT (coalesce(sum(r.bytes), 0) / $1)::bigint,
+                    (coalesce(sum(r.bytes) FILTER (WHERE r.is_retained), 0) / $1)::bigint
+               FROM (SELECT $2 + %s AS bytes, %s AS is_retained
+                       FROM ONLY %s t TABLESAMPLE SYSTEM (100 * $1) REPEATABLE (0)) r$sql$,
+             string_agg(format('coalesce(pg_column_size(t.%I), 0)', a.attname), ' + '),
+             CASE WHEN _has_batches THEN 'EXISTS (
+               SELECT FROM topic_definitions d JOIN partition_states p USING (log_id)
+                WHERE p.log_id = t.log_id AND p.partition = t.partition AND p.earliest_offset <= t.last_offset)'
+             ELSE 'true' END,
+             a.attrelid::regclass)
+      FROM pg_attribute a
+     WHERE a.attrelid = _table AND a.attnum > 0 AND NOT a.attisdropped
+     GROUP BY a.attrelid)
+    INTO all_bytes, retained_bytes
+    USING _share, _overhead;
 END
 $$;
