@@ -90,10 +90,10 @@ def test_the_limit_rejects_new_data_and_nothing_else(database, start_broker):
         for name, fields in {
             "produce": dict(topic="t", records=[(None, b"x")]),
             "kv_put": dict(bucket="b", key="k", value=b"x"),
-            "cross_topic_txn_add_write": dict(transaction_id=buffered, topic="t", value=b"x"),
         }.items():
-            with pytest.raises(Exception, match=MESSAGE):
+            with pytest.raises(srwv_wire.Rejected, match=MESSAGE):
                 srwv.call(name, **fields)
+        assert srwv.error_code("cross_topic_txn_add_write", transaction_id=buffered, topic="t", value=b"x")
         for call in (
             "publish('t', payload => 'x')",
             # DELAY "publish('t', payload => 'x', deliver_at => now() + interval '1 day')",
@@ -127,7 +127,7 @@ def test_the_limit_rejects_new_data_and_nothing_else(database, start_broker):
         puts = [srwv.begin("kv_put", bucket="b", key="k", value=b"x") for _ in range(20)]
         assert srwv.call("kv_delete", bucket="b", key="y")["revision"] == 4  # it shares a transaction with the puts
         for put in puts:
-            with pytest.raises(Exception, match=MESSAGE):
+            with pytest.raises(srwv_wire.Rejected, match=MESSAGE):
                 srwv.finish(put)
 
         status, _, errors = cli_command.run(broker, "cluster")

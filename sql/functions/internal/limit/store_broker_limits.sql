@@ -41,6 +41,9 @@ BEGIN
                    n.max_transactional_ids_per_principal, n.max_delayed_records_per_topic, n.max_subjects_per_principal,
                    n.max_subject_versions, n.max_topics_per_principal
               FROM jsonb_populate_record(l, _changed) n);
+    PERFORM setval('storage_over_limit', 0)  -- a raised limit applies at once, a lowered one at the next measurement
+       FROM broker_limits l
+      WHERE l.max_storage_bytes = 0 OR l.max_storage_bytes >= pg_sequence_last_value('storage_used');
     PERFORM audit('set_limits', 'cluster', _broker_id, _changed);
   END IF;
 END

@@ -18,6 +18,7 @@ DECLARE
   _overhead CONSTANT bigint := 36 + 48 * (SELECT count(*) FROM pg_index i WHERE i.indrelid = _table);
   _share    CONSTANT float8 := least(1, _pages * current_setting('block_size')::float8 / greatest(pg_relation_size(_table), 1));
 BEGIN
+  PERFORM 'PRAGMA:disable:security_warnings';  -- plpgsql_check cannot see that the column names are quoted
   EXECUTE (
     SELECT format($sql$
              SELECT (coalesce(sum(r.bytes), 0) / $1)::bigint,
