@@ -82,7 +82,7 @@ def test_the_limit_rejects_new_data_and_nothing_else(database, start_broker):
         assert not publish(client, "t")
         response = kafka.produce_batch("t", kafka_wire.encode_batch(records))
         assert response["error_code"] == POLICY_VIOLATION and re.search(MESSAGE, response["error_message"])
-        assert re.search(MESSAGE, str(Api(broker).post("/topics/t/records", {"payload": "x"})))
+        assert re.search(MESSAGE, str(Api(broker).post("/topics/t/records", {"records": [{"value": "x"}]})))
         with pytest.raises(BrokerError, match=MESSAGE):
             client.call("TXN_PUBLISH", topic="t", partition=0, message="x", seqNum=2, **session)
         with pytest.raises(BrokerError, match=MESSAGE):
@@ -96,11 +96,11 @@ def test_the_limit_rejects_new_data_and_nothing_else(database, start_broker):
         assert srwv.error_code("cross_topic_txn_add_write", transaction_id=buffered, topic="t", value=b"x")
         for call in (
             "publish('t', payload => 'x')",
-            # DELAY "publish('t', payload => 'x', deliver_at => now() + interval '1 day')",
+            "publish('t', payload => 'x', deliver_at => now() + interval '1 day')",
             "publish_now('t', payload => 'x')",
             "publish_batch('t', ARRAY['k'], ARRAY['x'])",
             "publish_batch_now('t', ARRAY['k'], ARRAY['x'])",
-            "append_stream('events', 'k', 1, 'x')",
+            "append_stream('events', 'k', expected_version => 1, payload => 'x')",
             "kv_put('b', 'k', 'x')",
             "object_put('ballast', 'p', 'x')",
         ):
