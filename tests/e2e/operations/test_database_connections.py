@@ -107,7 +107,10 @@ def test_a_missing_standby_leaves_connections_for_other_work(start_broker, pair,
             for number in range(4):
                 pool.submit(attempt, broker, "CREATE", topic=f"new{number}")
             publish(broker, "fast", 1, "1")
-            wait_until(lambda: count_backends(dsn, "wait_event = 'SyncRep'"), what="a wait for the standby")
+            if way == "silent":
+                wait_until(lambda: count_backends(dsn, "wait_event = 'SyncRep'") >= 3, what="waits for the standby")
+            else:
+                wait_until(lambda: "a synchronous standby is missing" in broker.log_text(), what="the warning")
             written = broker.metric("pgcursus_heartbeats_written_total")
 
             def other_work_continues():
