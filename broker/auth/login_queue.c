@@ -6,6 +6,7 @@
 #include <utlist.h>
 
 #include "base/memory.h"
+#include "base/subnet.h"
 
 /* Bounds the memory used by a flood from many addresses. The counts are reset at this size, and
  * whenever the queue is empty. */
@@ -38,7 +39,7 @@ static void append(struct cost_key *key, struct slice text) {
 
 static struct cost_key key_of(const struct login_ticket *ticket, bool with_principal) {
   struct cost_key key = {.length = 0};
-  append(&key, ticket->address);
+  append(&key, ticket->source);
   if (with_principal) {
     append(&key, slice_text(" "));
     append(&key, ticket->principal);
@@ -80,6 +81,7 @@ static void charge(struct login_queue *queue, const struct cost_key *key) {
 }
 
 void login_queue_add(struct login_queue *queue, struct login_ticket *ticket) {
+  ticket->source = subnet_of_host(ticket->address, ticket->network);
   DL_APPEND(queue->waiting, ticket);
 }
 

@@ -1,9 +1,11 @@
 /* Fair queue for logins that need a password hash, which takes several milliseconds on a single
  * thread. The address with the fewest logins served so far goes first. Principals at the same
  * address are ordered the same way. A password-guessing attack therefore delays only its own
- * address. */
+ * address. An IPv6 /64 counts as one address. */
 #ifndef PGCURSUS_AUTH_LOGIN_QUEUE_H
 #define PGCURSUS_AUTH_LOGIN_QUEUE_H
+
+#include <netinet/in.h>
 
 #include "base/slice.h"
 
@@ -13,6 +15,8 @@ struct login_queue;
 struct login_ticket {
   struct slice address, principal;
   /* private to auth/login_queue.c */
+  struct slice source; /* `address`, or `network` for IPv6 */
+  char network[INET6_ADDRSTRLEN];
   struct login_ticket *prev, *next;
 };
 

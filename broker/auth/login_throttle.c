@@ -5,6 +5,7 @@
 
 #include "base/memory.h"
 #include "base/password_hash.h"
+#include "base/subnet.h"
 
 #define SLOTS 4096u
 
@@ -35,7 +36,8 @@ static uint64_t hash_of(const struct login_throttle *throttle, struct slice text
 
 struct login_origin login_throttle_origin(const struct login_throttle *throttle,
                                           struct slice address, struct slice principal) {
-  struct login_origin origin = {.address = hash_of(throttle, address),
+  char network[INET6_ADDRSTRLEN];
+  struct login_origin origin = {.address = hash_of(throttle, subnet_of_host(address, network)),
                                 .principal = hash_of(throttle, principal)};
   origin.pair = origin.address * 3 + origin.principal;
   return origin;

@@ -32,6 +32,7 @@ struct login_throttle *login_throttle_create(void)
     __attribute__((returns_nonnull, warn_unused_result));
 void login_throttle_free(struct login_throttle *throttle); /* accepts NULL */
 
+/* An IPv6 /64 counts as one address. */
 struct login_origin login_throttle_origin(const struct login_throttle *throttle,
                                           struct slice address, struct slice principal);
 

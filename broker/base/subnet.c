@@ -42,3 +42,14 @@ bool subnet_contains(const struct subnet *subnet, const struct sockaddr_storage 
   }
   return true;
 }
+
+struct slice subnet_of_host(struct slice address, char storage[INET6_ADDRSTRLEN]) {
+  struct in6_addr parsed;
+  if (address.length == 0 || address.length >= INET6_ADDRSTRLEN) return address;
+  memcpy(storage, address.data, address.length);
+  storage[address.length] = '\0';
+  storage[strcspn(storage, "%")] = '\0'; /* the zone of a link-local address */
+  if (inet_pton(AF_INET6, storage, &parsed) != 1 || IN6_IS_ADDR_V4MAPPED(&parsed)) return address;
+  memset(parsed.s6_addr + 8, 0, 8);
+  return slice_text(inet_ntop(AF_INET6, &parsed, storage, INET6_ADDRSTRLEN));
+}

@@ -2,6 +2,7 @@
 #ifndef PGCURSUS_BASE_SUBNET_H
 #define PGCURSUS_BASE_SUBNET_H
 
+#include <netinet/in.h>
 #include <stdbool.h>
 #include <stdint.h>
 #include <sys/socket.h>
@@ -20,5 +21,10 @@ bool subnet_parse(struct slice text, struct subnet *subnet) __attribute__((warn_
 
 /* An IPv4 range contains no IPv6 address, and vice versa. */
 bool subnet_contains(const struct subnet *subnet, const struct sockaddr_storage *address);
+
+/* The key by which to limit a host: the /64 of an IPv6 address, in which one host can use any
+ * address, written to `storage`. Other text, including an IPv4-mapped address, is returned as is.
+ */
+struct slice subnet_of_host(struct slice address, char storage[INET6_ADDRSTRLEN]);
 
 #endif

@@ -51,6 +51,19 @@ static void the_least_served_address_and_user_go_first(void **state) {
   login_queue_free(NULL);
 }
 
+static void the_addresses_of_an_ipv6_network_share_a_turn(void **state) {
+  (void)state;
+  ticket_count = 0;
+  struct login_queue *queue = login_queue_create();
+  add(queue, "2001:db8:0:1::1", "a");
+  add(queue, "2001:db8:0:1:ffff::2", "a");
+  add(queue, "2001:db8:0:2::1", "a");
+  assert_string_equal(next(queue), "2001:db8:0:1::1 a");
+  assert_string_equal(next(queue), "2001:db8:0:2::1 a");
+  assert_string_equal(next(queue), "2001:db8:0:1:ffff::2 a");
+  login_queue_free(queue);
+}
+
 /* Counts the lines of `log` that contain `text`. */
 static unsigned count_lines(FILE *log, const char *text) {
   char line[1000];
@@ -92,6 +105,7 @@ static void repeated_failures_are_summarized_in_one_line(void **state) {
 int main(void) {
   const struct CMUnitTest tests[] = {
       cmocka_unit_test(the_least_served_address_and_user_go_first),
+      cmocka_unit_test(the_addresses_of_an_ipv6_network_share_a_turn),
       cmocka_unit_test(repeated_failures_are_summarized_in_one_line),
   };
   return cmocka_run_group_tests(tests, NULL, NULL);

@@ -52,11 +52,29 @@ static void a_known_pair_is_throttled_only_by_its_own_failures(void **state) {
   login_throttle_free(throttle);
 }
 
+static bool share_failures(const char *first, const char *second) {
+  struct login_throttle *throttle = login_throttle_create();
+  struct login_origin one = login_throttle_origin(throttle, slice_text(first), slice_text("a"));
+  struct login_origin other = login_throttle_origin(throttle, slice_text(second), slice_text("a"));
+  login_throttle_free(throttle);
+  return one.address == other.address;
+}
+
+static void the_addresses_of_an_ipv6_network_share_their_failures(void **state) {
+  (void)state;
+  assert_true(share_failures("2001:db8:0:1::1", "2001:db8:0:1:ffff::2"));
+  assert_true(share_failures("fe80::1%eth0", "fe80::2%eth0"));
+  assert_false(share_failures("2001:db8:0:1::1", "2001:db8:0:2::1"));
+  assert_false(share_failures("10.0.0.1", "10.0.0.2"));
+  assert_false(share_failures("::ffff:10.0.0.1", "::ffff:10.0.0.2"));
+}
+
 int main(void) {
   const struct CMUnitTest tests[] = {
       cmocka_unit_test(failures_throttle_their_address_and_their_principal),
       cmocka_unit_test(one_failure_is_forgotten_per_interval),
       cmocka_unit_test(a_known_pair_is_throttled_only_by_its_own_failures),
+      cmocka_unit_test(the_addresses_of_an_ipv6_network_share_their_failures),
   };
   return cmocka_run_group_tests(tests, NULL, NULL);
 }
