@@ -281,7 +281,8 @@ const struct config_setting config_settings[] = {
            "Maximum number of versions of a schema subject, including soft-deleted ones. 0 means "
            "no limit."),
     NUMBER(NULL, max_topics_per_principal, "5000", 0, INT_MAX,
-           "Maximum number of topics that one principal has created. 0 means no limit."),
+           "Maximum number of topics, buckets and object stores that one principal has created. "
+           "0 means no limit."),
     NUMBER(NULL, max_requests_per_second, "0", 0, INT_MAX,
            "Maximum rate of requests from one principal to this broker. 0 means no limit."),
 

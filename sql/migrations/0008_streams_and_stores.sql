@@ -114,8 +114,12 @@ CREATE TABLE pgcursus_internal.kv_buckets (
   -- Time to live of entries. NULL: unlimited.
   ttl             interval,
   -- Creation time.
-  created_at      timestamptz NOT NULL DEFAULT clock_timestamp()
+  created_at      timestamptz NOT NULL DEFAULT clock_timestamp(),
+  -- The principal whose quota it counts against; see charge_principal(). NULL: none.
+  created_by      text        COLLATE "C"
 );
+CREATE INDEX kv_buckets_created_by ON pgcursus_internal.kv_buckets (created_by)
+ WHERE created_by IS NOT NULL;
 
 -- The change log of each bucket. The latest entry of a key is its current state. Writers only
 -- insert; housekeeping deletes superseded entries.
@@ -164,8 +168,12 @@ CREATE TYPE pgcursus_internal.kv_change AS (
 CREATE TABLE pgcursus_internal.object_stores (
   name       text        COLLATE "C" NOT NULL PRIMARY KEY,     -- Store name.
   store_id   bigint      GENERATED ALWAYS AS IDENTITY UNIQUE,  -- Store ID.
-  created_at timestamptz NOT NULL DEFAULT clock_timestamp()    -- Creation time.
+  created_at timestamptz NOT NULL DEFAULT clock_timestamp(),   -- Creation time.
+  -- The principal whose quota it counts against; see charge_principal(). NULL: none.
+  created_by text        COLLATE "C"
 );
+CREATE INDEX object_stores_created_by ON pgcursus_internal.object_stores (created_by)
+ WHERE created_by IS NOT NULL;
 
 -- Versions of objects; see the view objects. An upload writes chunks under a new object_id, and its
 -- last step replaces the current version. Readers see one complete version, and no transaction

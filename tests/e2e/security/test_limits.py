@@ -1,4 +1,4 @@
-"""Limits per principal (docs/operations/security.md), and the rights and limits of Nack."""
+"""Limits per principal (docs/operations/quotas.md), and the rights and limits of Nack."""
 
 import base64
 import concurrent.futures
@@ -178,6 +178,19 @@ def test_topics_count_however_they_are_created(user, topic, new_name):
         user.srwv.call("nack", topic=topic, offset=0)
     user.crs2.call("DELETE", topic=topic)
     user.crs2.call("CREATE", topic=new_name(), partitions=1)
+
+
+def test_buckets_and_object_stores_count_as_topics(user, new_name):
+    bucket, store = new_name(), new_name()
+    user.set_quota(max_topics=2)
+    user.srwv.call("kv_create_bucket", name=bucket)
+    user.srwv.call("obj_create_store", store=store)
+    for request, field in ("kv_create_bucket", "name"), ("obj_create_store", "store"), ("create_topic", "name"):
+        with pytest.raises(srwv_wire.Rejected, match="max_topics"):
+            user.srwv.call(request, **{field: new_name()}, **({"partitions": 1} if request == "create_topic" else {}))
+    user.srwv.call("obj_create_store", store=store)  # it exists, so nothing is created
+    user.srwv.call("kv_delete_bucket", name=bucket)
+    user.srwv.call("kv_create_bucket", name=new_name())
 
 
 def test_requests_above_the_rate_are_throttled_or_rejected(user, connect):

@@ -7,8 +7,8 @@
 --            if_not_exists    do nothing if the bucket exists.
 -- Returns:   nothing.
 -- Example:   SELECT pgcursus.create_bucket('sessions', ttl => interval '1 hour');
--- Errors:    bucket_exists; bucket_rejected, with a reason.
--- Tables:    kv_buckets, kv_cleaner_states (written).
+-- Errors:    bucket_exists; bucket_rejected, with a reason; limit_exceeded, for a client of a broker.
+-- Tables:    kv_buckets, kv_cleaner_states (written), and as charge_principal().
 --
 -- For administrators, who may grant it to other roles.
 CREATE OR REPLACE FUNCTION pgcursus.create_bucket(
@@ -21,6 +21,7 @@ AS $$
 DECLARE
   _bucket_id  bigint;
   _expires_at timestamptz;
+  _creator    text;
 BEGIN
   PERFORM force_synchronous_commit();
   IF octet_length(create_bucket.bucket) NOT BETWEEN 1 AND 1000 OR create_bucket.bucket IS NULL THEN
@@ -36,6 +37,8 @@ BEGIN
       ON CONFLICT DO NOTHING
   RETURNING bucket_id, clock_timestamp() + kv_buckets.ttl INTO _bucket_id, _expires_at;
   IF _bucket_id IS NOT NULL THEN
+    _creator := charge_principal('max_topics', format('bucket "%s"', create_bucket.bucket));
+    UPDATE kv_buckets b SET created_by = _creator WHERE b.bucket_id = _bucket_id;
     INSERT INTO kv_cleaner_states (bucket_id, expires_at) VALUES (_bucket_id, _expires_at);
     PERFORM audit('create_bucket', 'bucket', create_bucket.bucket, jsonb_build_object(
       'max_history', create_bucket.max_history, 'max_value_bytes', create_bucket.max_value_bytes, 'ttl', create_bucket.ttl));

@@ -1,11 +1,12 @@
--- charge_principal: checks that the client may create one more object. Call it just before storing the object.
+-- charge_principal: checks that the client may create one more object. Call it just before setting its created_by.
 --
--- Arguments: _limit  max_groups, max_transactional_ids, max_subjects or max_topics;
+-- Arguments: _limit  max_groups, max_transactional_ids, max_subjects, or max_topics, which includes buckets and object
+--              stores;
 --            _object  the new object, for the message.
 -- Returns:   the value for the object's column created_by: the user of current_client().
 -- Errors:    PC001 limit_exceeded {limit, maximum, reason}; serialization_failure.
 -- Tables:    limit_locks (written), group_definitions, producers, srwv_transactions, subject_settings,
---            topic_definitions (read), and as principal_limit().
+--            topic_definitions, kv_buckets, object_stores (read), and as principal_limit().
 --
 -- The objects themselves are counted, so deleting or expiring one releases it.
 CREATE OR REPLACE FUNCTION pgcursus_internal.charge_principal(_limit text, _object text)
@@ -36,7 +37,9 @@ BEGIN
     WHEN 'max_subjects' THEN
       _used := (SELECT count(*) FROM subject_settings s WHERE s.created_by = _principal);
     WHEN 'max_topics' THEN
-      _used := (SELECT count(*) FROM topic_definitions t WHERE t.created_by = _principal);
+      _used := (SELECT count(*) FROM topic_definitions t WHERE t.created_by = _principal)
+               + (SELECT count(*) FROM kv_buckets b WHERE b.created_by = _principal)
+               + (SELECT count(*) FROM object_stores s WHERE s.created_by = _principal);
   END CASE;
   IF _used >= _maximum THEN
     PERFORM raise_error('limit_exceeded', jsonb_build_object(
