@@ -16,6 +16,9 @@ struct stream_claim {
   struct control *control;
   const char *topic, *group;
   int32_t partition;
+  /* Monotonic; when the stream began. Unless its claim is stored, only claims made since then
+   * supersede it. */
+  int64_t since_us;
   /* Called after each query, even a failed one. It may free the stream unless `is_querying`. */
   void (*on_done)(struct stream_claim *claim, bool is_superseded);
   bool is_querying;

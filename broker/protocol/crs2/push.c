@@ -329,6 +329,7 @@ static void push_claim(struct push *push) {
                                       .topic = push->topic,
                                       .group = push->group,
                                       .partition = push->source.partition,
+                                      .since_us = push->begun_at_us,
                                       .on_done = push_on_claim};
   if (broker_registry_has_others(services->broker_registry)) {
     stream_claim_take(&push->claim);

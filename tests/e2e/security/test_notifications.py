@@ -44,3 +44,19 @@ def test_forged_notifications_neither_close_a_stream_nor_hide_records(shared, br
                 other.publish(topic, message)
             assert stream.payloads(1) == [message.encode()]
     assert [record.payload for record in client.consume(topic).records] == [b"a", b"b", b"c", b"d"]
+
+
+def test_only_a_later_claim_closes_the_stream_of_a_lone_broker(start_broker, database):
+    broker, claim = start_broker(database), "SELECT pgcursus_internal.claim_stream('t', 0, 'g')"
+    with broker.client() as client:
+        client.call("CREATE", topic="t", partitions=1)
+        client.publish("t", "a")
+        [[stale]] = sql(database, claim)
+        with Stream(broker, "t", group="g") as stream:
+            assert stream.payloads(1) == [b"a"]
+            sql(database, f"SELECT pgcursus_internal.notify_brokers('control', 'stream {int(stale) + 1} 0 t g')")
+            for message in "bcd":
+                sql(database, f"SELECT pgcursus.publish('t', 'k', '{message}')")
+                assert stream.payloads(1) == [message.encode()]
+            sql(database, claim)  # as a broker that has just started would
+            assert stream.end()["reason"] == "removed"
