@@ -18,16 +18,22 @@ function ageChoices(ms) {
 
 const lists = (text) => text.split(/[\s,]+/).filter(Boolean);
 
+function partitions(topic) {
+  return field('Partitions', h('input', { name: 'partitions', type: 'number', min: topic?.partitions || 1, max: 1024, required: true, value: topic?.partitions || 4 }),
+    topic ? 'Can only be increased' : 'Limits the active consumers per group');
+}
+
+const mebibytes = (bytes) => (bytes > 0 ? Math.ceil(bytes / 1048576) : '');
+
 function settings(topic) {
   return [
     h('div', { class: 'row' },
-      field('Partitions', h('input', { name: 'partitions', type: 'number', min: topic?.partitions || 1, max: 1024, required: !!topic, placeholder: 'broker default', value: topic?.partitions ?? '' }),
-        topic ? 'Can only be increased' : 'Limits the active consumers per group'),
+      partitions(topic),
       field('Cleanup policy', select({ name: 'cleanup_policy' }, [['delete', 'delete'], ['compact', 'compact'], ['delete,compact', 'delete and compact']],
         topic?.cleanup_policy || 'delete'))),
     h('div', { class: 'row' },
       field('Retention time', select({ name: 'retention_ms' }, ageChoices(topic?.retention_ms ?? null), topic?.retention_ms ?? '')),
-      field('Retention size (MiB)', h('input', { name: 'retention_mib', type: 'number', min: 1, placeholder: 'unlimited', value: topic?.retention_bytes > 0 ? Math.round(topic.retention_bytes / 1048576) : '' }),
+      field('Retention size (MiB)', h('input', { name: 'retention_mib', type: 'number', min: 1, placeholder: 'unlimited', value: mebibytes(topic?.retention_bytes) }),
         'Per partition; the oldest records are deleted first')),
     field('Partitioner', select({ name: 'partitioner' }, [['murmur2', 'murmur2 (as Kafka)'], ['hash_key', 'hash_key (FNV-1a)'], ['round_robin', 'round_robin']],
       topic?.partitioner || 'murmur2'), 'Maps keys to partitions for SQL, HTTP and CRS2 producers'),
@@ -63,11 +69,22 @@ export function createTopic() {
   });
 }
 
+// The settings that differ from what the form showed. The others are not sent, because the form rounds the retention size.
+function changes(form, topic) {
+  const entered = form.cleanup_policy ? {
+    ...read(form), auth_policy: form.auth_policy.value,
+    ...(form.read_acl && { read_acl: lists(form.read_acl.value), write_acl: lists(form.write_acl.value) }),
+  } : { partitions: Number(form.partitions.value) };
+  const shown = { ...topic, retention_bytes: mebibytes(topic.retention_bytes) * 1048576 || null };
+  return Object.fromEntries(Object.entries(entered).filter(([name, value]) => JSON.stringify(value) !== JSON.stringify(shown[name])));
+}
+
 export function changeTopic(topic, onDone) {
   dialog({
     title: `Edit ${topic.topic}`,
     button: 'Save',
     render: (state, change) => {
+      if (!topic.cleanup_policy) return [partitions(topic), h('p', { class: 'muted' }, 'The other settings are hidden: they need DescribeConfigs on this topic.')];
       const policy = state.policy || topic.auth_policy;
       return [
         settings(topic),
@@ -80,10 +97,7 @@ export function changeTopic(topic, onDone) {
       ];
     },
     async act(form) {
-      await request('PATCH', `/topics/${part(topic.topic)}`, { body: {
-        ...read(form), auth_policy: form.auth_policy.value,
-        ...(form.read_acl && { read_acl: lists(form.read_acl.value), write_acl: lists(form.write_acl.value) }),
-      } });
+      await request('PATCH', `/topics/${part(topic.topic)}`, { body: changes(form, topic) });
       tell('Saved.');
       onDone();
     },

@@ -10,6 +10,7 @@ import pytest
 pytest.importorskip("selenium")
 
 from browser import Browser  # noqa: E402
+from credentials import credential  # noqa: E402
 from harness import SqlSession, sql, wait_until  # noqa: E402
 
 USERS = json.dumps([{"principal": "boss", "token": "secret", "permissions": ["*"]}])
@@ -173,6 +174,39 @@ def test_login_is_required_when_authentication_is_enabled(browser, start_broker,
     assert "pgcursus=" not in browser.run("return document.cookie")
     browser.click("Log out")
     browser.see("Password")
+
+
+def test_editing_a_topic_keeps_the_configs_that_are_unchanged_or_hidden(browser, start_broker, database):
+    broker = start_broker(database, enable_sasl=True)
+    sql(
+        database,
+        f"""SELECT pgcursus.set_user('ann', '{{*}}', '{credential("secret")}', NULL, true);
+            SELECT pgcursus.create_topic('t', 1, '{{"retention_ms": 5000, "retention_bytes": 1500000}}');
+            SELECT pgcursus.add_acl_entries('{{topic}}', '{{t}}', '{{literal}}', '{{User:ann}}', '{{*}}', ARRAY[o], '{{allow}}')
+              FROM unnest('{{alter,alter_configs}}'::text[]) o""",
+    )
+
+    def save(partitions):
+        browser.fill("Partitions", str(partitions))
+        browser.click("Save")
+        browser.see(f"{partitions} partitions")
+        assert sql(database, "SELECT retention_ms, retention_bytes FROM pgcursus.topics") == [["5000", "1500000"]]
+
+    browser.open(broker, "topics/t")
+    browser.fill("User", "ann")
+    browser.fill("Password", "secret\n")
+    browser.click("Edit")
+    save(2)
+    # An administrator who is restricted while the page is open still has the button. AlterConfigs would show the configs.
+    sql(
+        database,
+        """SELECT pgcursus.add_acl_entries('{topic}', '{t}', '{literal}', '{User:ann}', '{*}', '{describe_configs}', '{deny}');
+           SELECT pgcursus.set_user('ann', '{}', NULL, NULL, true)""",
+    )
+    browser.see("hidden")
+    browser.click("Edit")
+    browser.see("The other settings are hidden")
+    save(3)
 
 
 def test_a_postgresql_outage_shows_a_warning_and_cached_data(browser, make_cluster, start_broker):
