@@ -65,7 +65,11 @@ static void offset_commits_complete(struct offset_commit *item, enum control_sta
                                     const char *code, const char *detail) {
   /* After an attempt with an unknown outcome, a failure does not prove that nothing was
    * committed. */
-  if (item->maybe_committed && status != CONTROL_OK) status = CONTROL_UNKNOWN;
+  if (item->maybe_committed && status != CONTROL_OK) {
+    status = CONTROL_UNKNOWN;
+    code = CONTROL_RESPONSE_LOST;
+    detail = "";
+  }
   const struct control_result result = {.status = status, .code = code, .detail = detail};
   offset_commit_release(item);
   item->on_done(item, &result);

@@ -66,7 +66,7 @@ static void control_finish_call(struct control_call *call, enum control_status s
                                 const char *code, const char *detail) {
   if (call->maybe_done && status != CONTROL_OK) {
     status = CONTROL_UNKNOWN;
-    code = "the response from PostgreSQL was lost; the change may have been made";
+    code = CONTROL_RESPONSE_LOST;
     detail = NULL;
   }
   PGresult *rows = call->rows, *audit_rows = call->audit_rows;

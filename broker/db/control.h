@@ -98,6 +98,10 @@ enum control_status {
   CONTROL_FAILED,      /* non-retriable error */
 };
 
+/* The usual message of CONTROL_UNKNOWN. Every other one also says that a change may have been made.
+ */
+#define CONTROL_RESPONSE_LOST "the response from PostgreSQL was lost; the change may have been made"
+
 /* Valid during the callback. */
 struct control_result {
   enum control_status status;

@@ -109,7 +109,7 @@ bool transaction_take_step(struct control_call *call, struct control_result *res
   bool is_unknown = call->maybe_done && (call->statement == &transaction_stage_offsets ||
                                          call->statement == &transaction_add_offsets);
   result->status = is_unknown ? CONTROL_UNKNOWN : CONTROL_REJECTED;
-  result->code = PQgetvalue(rows, 0, TRANSACTION_ERROR);
-  result->detail = PQgetvalue(rows, 0, TRANSACTION_ERROR_FIELDS);
+  result->code = is_unknown ? CONTROL_RESPONSE_LOST : PQgetvalue(rows, 0, TRANSACTION_ERROR);
+  result->detail = is_unknown ? "" : PQgetvalue(rows, 0, TRANSACTION_ERROR_FIELDS);
   return false;
 }

@@ -129,7 +129,10 @@ static void request_on_result(struct control_call *call, const struct control_re
       (result.status == CONTROL_OK || result.status == CONTROL_UNKNOWN)) {
     request->may_have_changed = true;
   }
-  if (call->is_too_large) request_exceed(request, call->max_result_bytes);
+  if (call->is_too_large) {
+    request_exceed(request, call->max_result_bytes);
+    if (result.status == CONTROL_UNKNOWN) result.code = request_limit_message(request);
+  }
   /* The outcome of a change is reported even if memory is short. */
   if (call->statement->is_read_only && request_is_over_limit(request)) {
     query_set_rows(query, NULL);

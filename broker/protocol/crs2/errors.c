@@ -213,9 +213,6 @@ static const char *error_of_failure(const struct call *call, enum control_status
 
 static void fail_control(struct call *call, const char *error, enum control_status status,
                          const char *reason) {
-  if (status == CONTROL_UNKNOWN) {
-    reason = "the connection to PostgreSQL was lost; the change may have been made";
-  }
   const struct values values = {
       .list = {FIELD_TEXT("command", call->command->name),
                FIELD_SLICE("topic", call->arguments.topic),
