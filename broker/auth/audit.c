@@ -11,6 +11,7 @@
 #include "base/memory.h"
 #include "base/metrics.h"
 #include "base/report.h"
+#include "base/subnet.h"
 #include "base/text.h"
 #include "db/control.h"
 
@@ -180,8 +181,9 @@ static void audit_suppress(struct interval *interval, unsigned long count) {
 static bool audit_admit(struct interval *interval, const struct audit_event *event) {
   if (HASH_COUNT(interval->events) >= AUDIT_MAX_PER_OUTCOME || !audit_has_room()) return false;
   bool is_verified = event->outcome != AUDIT_UNAUTHENTICATED && event->principal.length > 0;
-  char text[FIELD_MAX + 1];
-  size_t length = audit_put_field(text, is_verified ? event->principal : event->address);
+  char text[FIELD_MAX + 1], network[INET6_ADDRSTRLEN];
+  size_t length = audit_put_field(
+      text, is_verified ? event->principal : subnet_of_host(event->address, network));
   struct tally *source = tally_find(interval->sources, slice_of(text, length));
   if (source == NULL) source = tally_add(&interval->sources, slice_of(text, length));
   return source->count++ < AUDIT_MAX_PER_SOURCE;
@@ -205,6 +207,10 @@ void audit_record(const struct audit_event *event) {
   } else {
     audit_suppress(interval, 1);
   }
+}
+
+void audit_count(enum audit_outcome outcome, unsigned count) {
+  if (audit.loop) audit_suppress(&audit.intervals[outcome], count);
 }
 
 static void audit_end_interval(void) {

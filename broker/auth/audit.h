@@ -21,7 +21,7 @@ struct ev_loop;
 
 /* Limits on distinct events per interval. Each outcome has its own, so that a flood of failed
  * logins cannot hide a denial. The source is the principal or, if there is none that has been
- * verified, the address. */
+ * verified, the IPv4 address or IPv6 /64. */
 #define AUDIT_MAX_PER_OUTCOME 500u
 #define AUDIT_MAX_PER_SOURCE 100u
 
@@ -45,6 +45,9 @@ void audit_open(struct ev_loop *loop, struct control *control);
 
 /* Copies the event. Does nothing unless the log is open. */
 void audit_record(const struct audit_event *event);
+
+/* Counts events that the caller could not keep as suppressed. */
+void audit_count(enum audit_outcome outcome, unsigned count);
 
 /* Writes a log line for each row of client_audit_events(), after its transaction has committed. */
 void audit_report_changes(const PGresult *rows);

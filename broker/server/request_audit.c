@@ -7,12 +7,14 @@
 #include "db/control.h"
 #include "server/request.h"
 
-#define REFUSALS_MAX 64u /* per request */
+#define REFUSALS_MAX 64u /* named per request; the others are counted */
 
 /* An element of request->refusals. */
 struct refusal {
   const char *object_type;
   bool is_certain;
+  /* In a full list, each refusal replaces the last element. These count the replaced ones. */
+  unsigned replaced, replaced_certain;
   uint16_t length;
   uint8_t name[256]; /* truncated */
 };
@@ -42,13 +44,17 @@ void audit_login(const struct front_end *front_end, const struct identity *ident
   audit_record(&event);
 }
 
+/* Clients without credentials must not use up the rate limit for the denials of principals. */
+static enum audit_outcome audit_denial_outcome(const struct request *request) {
+  bool lacks_login = audit_text(request->identity->principal).length == 0 &&
+                     users_must_log_in(request->front_end->services.users);
+  return lacks_login ? AUDIT_UNAUTHENTICATED : AUDIT_DENIED;
+}
+
 void audit_denial(const struct request *request, const char *operation, const char *object_type,
                   struct slice name) {
   struct audit_event event = audit_event_of(request->front_end, request->identity);
-  /* Clients without credentials must not use up the rate limit for the denials of principals. */
-  bool lacks_login =
-      event.principal.length == 0 && users_must_log_in(request->front_end->services.users);
-  event.outcome = lacks_login ? AUDIT_UNAUTHENTICATED : AUDIT_DENIED;
+  event.outcome = audit_denial_outcome(request);
   event.operation = slice_text(operation);
   event.object_type = audit_text(object_type);
   event.object_name = name;
@@ -59,7 +65,6 @@ void audit_note_refusal(const struct request *request, const char *object_type, 
                         bool is_certain) {
   struct refusal refusal = {.object_type = object_type, .is_certain = is_certain};
   struct buffer *noted = request->refusals;
-  if (noted->length >= REFUSALS_MAX * sizeof refusal) return;
   refusal.length =
       (uint16_t)(name.length < sizeof refusal.name ? name.length : sizeof refusal.name);
   if (refusal.length) memcpy(refusal.name, name.data, refusal.length);
@@ -69,6 +74,12 @@ void audit_note_refusal(const struct request *request, const char *object_type, 
     if (last->object_type == object_type &&
         slice_equals(slice_of(last->name, last->length), slice_of(refusal.name, refusal.length))) {
       last->is_certain = last->is_certain || is_certain;
+      return;
+    }
+    if (noted->length == REFUSALS_MAX * sizeof refusal) {
+      refusal.replaced = last->replaced + 1;
+      refusal.replaced_certain = last->replaced_certain + last->is_certain;
+      *last = refusal;
       return;
     }
   }
@@ -83,6 +94,11 @@ void audit_end_request(const struct request *request, const char *operation) {
     if (request->outcome == NULL && !refusals[i].is_certain) continue;
     audit_denial(request, operation, refusals[i].object_type,
                  slice_of(refusals[i].name, refusals[i].length));
+  }
+  if (count == REFUSALS_MAX) {
+    const struct refusal *last = &refusals[count - 1];
+    audit_count(audit_denial_outcome(request),
+                request->outcome ? last->replaced : last->replaced_certain);
   }
   if (count == 0 && request->is_denied) {
     audit_denial(request, operation, NULL, slice_of(NULL, 0));
