@@ -175,6 +175,30 @@ void api_reject_result(struct api_call *call, const struct control_result *resul
   }
 }
 
+struct json_object *api_parse_row(struct api_call *call, const struct control_result *result,
+                                  const char *parameter) {
+  struct slice name = api_text(call, parameter);
+  if (result->status != CONTROL_OK) {
+    api_reject_result(call, result);
+    return NULL;
+  }
+  if (PQntuples(result->rows) == 0) {
+    api_reject(call, MHD_HTTP_NOT_FOUND, "not_found", "The %s \"%.*s\" does not exist.", parameter,
+               SLICE_PRINT(name));
+    return NULL;
+  }
+  struct buffer text = {0};
+  json_append_row(&text, result->rows, 0);
+  buffer_append_u8(&text, 0);
+  struct json_object *row = json_tokener_parse((const char *)text.data);
+  buffer_release(&text);
+  if (row == NULL) {
+    api_reject(call, MHD_HTTP_INTERNAL_SERVER_ERROR, "failed",
+               "Could not describe the %s \"%.*s\".", parameter, SLICE_PRINT(name));
+  }
+  return row;
+}
+
 static void respond_rows(struct request *request, const struct control_result *result) {
   struct api_call *call = (struct api_call *)request;
   const struct api_route *route = call->route;

@@ -132,4 +132,9 @@ static inline const char *api_principal(const struct api_call *call) {
  * disabled. */
 bool api_sees_all(const struct api_call *call);
 
+/* Returns the first row of a result as a JSON object, which the caller releases. If there is none,
+ * responds with an error about the object that `parameter` names, and returns NULL. */
+struct json_object *api_parse_row(struct api_call *call, const struct control_result *result,
+                                  const char *parameter);
+
 #endif

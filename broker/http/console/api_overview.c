@@ -207,9 +207,3 @@ void api_show_overview(struct api_call *call) {
     respond_overview(call);
   }
 }
-
-void api_show_history(struct api_call *call) {
-  history_watch(call->console->history);
-  history_append_group(call->console->history, &call->reply.body, api_text(call, "group"));
-  api_respond(call);
-}

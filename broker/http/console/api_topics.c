@@ -256,32 +256,11 @@ static void hide_configs(struct json_object *topic) {
 
 static void on_topic_shown(struct request *request, const struct control_result *result) {
   struct api_call *call = (struct api_call *)request;
-  struct slice name = api_text(call, "topic");
-  if (result->status != CONTROL_OK) {
-    api_reject_result(call, result);
-    return;
-  }
-  if (PQntuples(result->rows) == 0) {
-    api_reject(call, MHD_HTTP_NOT_FOUND, "not_found", "The topic \"%.*s\" does not exist.",
-               SLICE_PRINT(name));
-    return;
-  }
-  struct buffer text = {0};
-  json_append_row(&text, result->rows, 0);
-  buffer_append_u8(&text, 0);
-  struct json_object *topic = json_tokener_parse((const char *)text.data);
-  buffer_release(&text);
-  if (topic == NULL) {
-    api_reject(call, MHD_HTTP_INTERNAL_SERVER_ERROR, "failed",
-               "Could not describe the topic \"%.*s\".", SLICE_PRINT(name));
-    return;
-  }
+  struct json_object *topic = api_parse_row(call, result, "topic");
+  if (topic == NULL) return;
   if (!api_sees_all(call)) hide_groups(request, topic);
-  if (!access_shows_configs(request, name)) hide_configs(topic);
-  buffer_append_text(&call->reply.body,
-                     json_object_to_json_string_ext(
-                         topic, JSON_C_TO_STRING_PLAIN | JSON_C_TO_STRING_NOSLASHESCAPE));
-  json_object_put(topic);
+  if (!access_shows_configs(request, api_text(call, "topic"))) hide_configs(topic);
+  json_append_value(&call->reply.body, topic);
   api_respond(call);
 }
 

@@ -184,7 +184,9 @@ void history_append(const struct history *history, struct buffer *out, int64_t a
   buffer_append_text(out, "]}");
 }
 
-void history_append_group(const struct history *history, struct buffer *out, struct slice group) {
+void history_append_group(const struct history *history, struct buffer *out, struct slice group,
+                          bool (*shows)(const void *context, const char *topic),
+                          const void *context) {
   uint64_t first = first_point(history);
   buffer_append_text(out, "{\"times\":[");
   for (uint64_t i = first; i < history->count; i++) {
@@ -194,7 +196,7 @@ void history_append_group(const struct history *history, struct buffer *out, str
   buffer_append_text(out, "],\"partitions\":[");
   const char *separator = "";
   for (const struct track *track = history->tracks; track; track = track->hh.next) {
-    if (!slice_equals_text(group, track->group)) continue;
+    if (!slice_equals_text(group, track->group) || !shows(context, track->topic)) continue;
     buffer_append_format(out, "%s{\"topic\":", separator);
     text_append_json_string(out, slice_text(track->topic));
     buffer_append_format(out, ",\"partition\":%d,\"lag\":[", track->partition);

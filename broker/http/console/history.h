@@ -4,6 +4,7 @@
 #ifndef PGCURSUS_HTTP_CONSOLE_HISTORY_H
 #define PGCURSUS_HTTP_CONSOLE_HISTORY_H
 
+#include <stdbool.h>
 #include <stdint.h>
 
 #include "base/buffer.h"
@@ -22,7 +23,10 @@ void history_watch(struct history *history);
  * Unknown values are null. */
 void history_append(const struct history *history, struct buffer *out, int64_t after_ms);
 
-/* Appends the lag history of each partition that a group consumes. */
-void history_append_group(const struct history *history, struct buffer *out, struct slice group);
+/* Appends the lag history of each partition that a group consumes, for the topics that
+ * `shows` accepts. */
+void history_append_group(const struct history *history, struct buffer *out, struct slice group,
+                          bool (*shows)(const void *context, const char *topic),
+                          const void *context);
 
 #endif

@@ -10,9 +10,6 @@ static CONTROL_STATEMENT(
     .base.sql = "SELECT * FROM pgcursus_internal.show_records($1,$2,$3,$4,$5,$6,$7,$8,$9)",
     .base.types = {DB_TEXT, DB_INT4, DB_TEXT, DB_TEXT, DB_BOOL, DB_INT4, DB_TEXT, DB_TEXT, DB_INT4},
     .isolation = CONTROL_SNAPSHOT, .is_read_only = true);
-static CONTROL_STATEMENT(show_group, .base.sql = "SELECT * FROM pgcursus_internal.show_group($1)",
-                         .base.types = {DB_TEXT}, .isolation = CONTROL_SNAPSHOT,
-                         .is_read_only = true);
 static CONTROL_STATEMENT(
     reset_group_offsets,
     .base.sql = "SELECT * FROM pgcursus_internal.reset_group_offsets($1,$2,$3,$4,$5,$6)",
@@ -157,7 +154,9 @@ static const struct api_route api_routes[] = {
      {OPERATION_DESCRIBE_GROUP},
      "Describes a group, with its members and partitions.",
      {REQUIRED("group", "Group name")},
-     .statement = &show_group},
+     .handle = api_show_group,
+     .response = "The group, with `topics`, `partition_details` and `member_list`. Topics that the "
+                 "client may not describe are omitted."},
     {"GET",
      "/groups/{group}/history",
      {OPERATION_DESCRIBE_GROUP},

@@ -126,6 +126,21 @@ void srwv_handle_delete_group(struct srwv_call *call) {
 
 /* ------------------------------------------------------------------ GetGroupLag */
 
+/* Describe on a group does not cover the offsets of its topics. */
+static void lag_hide_topics(const struct request *request, struct group_lag *group) {
+  int32_t kept = 0;
+  for (int32_t i = 0; i < group->topic_count; i++) {
+    const struct topic_lag topic = group->topics[i];
+    if (access_allows(request, ON_TOPIC, topic.name)) {
+      group->topics[kept++] = topic;
+    } else {
+      group->partition_count -= topic.partition_count;
+      group->lag -= topic.lag;
+    }
+  }
+  group->topic_count = kept;
+}
+
 static void lag_encode_topic(struct srwv_call *call, const struct topic_lag *topic,
                              struct srwv_get_group_lag_response_topics *out) {
   out->topic = topic->name;
@@ -157,17 +172,15 @@ static void lag_on_rows(struct request *base, const struct control_result *resul
     srwv_fail(call, SRWV_GROUP_NOT_FOUND, "group does not exist");
     return;
   }
-  const struct group_lag *group = groups.items;
+  struct group_lag *group = groups.items;
+  lag_hide_topics(base, group);
   response->state = group->state;
   response->member_count = group->member_count;
+  response->partition_count = group->partition_count;
+  response->total_lag = group->lag;
   SRWV_ARRAY(call, response->topics, get_group_lag_response_topics, group->topic_count);
-  response->topics.count = 0;
   for (int32_t i = 0; i < group->topic_count; i++) {
-    const struct topic_lag *topic = &group->topics[i];
-    if (!access_allows(base, ON_TOPIC, topic->name)) continue;
-    lag_encode_topic(call, topic, &response->topics.items[response->topics.count++]);
-    response->partition_count += topic->partition_count;
-    response->total_lag += topic->lag;
+    lag_encode_topic(call, &group->topics[i], &response->topics.items[i]);
   }
   srwv_respond(call);
 }
@@ -221,7 +234,9 @@ static void summary_on_rows(struct request *request, const struct control_result
       srwv_fail(call, SRWV_COORDINATOR_NOT_AVAILABLE, "authorization is temporarily unavailable");
       return;
     }
-    if (outcome == ACCESS_GRANTED) summary_add(response, &groups.items[i]);
+    if (outcome != ACCESS_GRANTED) continue;
+    lag_hide_topics(request, &groups.items[i]);
+    summary_add(response, &groups.items[i]);
   }
   srwv_respond(call);
 }

@@ -120,6 +120,25 @@ def test_the_topic_page_omits_groups_that_the_client_may_not_list(broker, kafka,
         assert [row["group"].rpartition(".")[2] for row in page["groups"]] == expected
 
 
+def test_describe_on_a_group_shows_no_offsets_of_other_topics(broker, kafka, crs2, grant, topic, new_name, stack):
+    secret, group, console = new_name(), new_name(), http(broker, "app")
+    crs2("root").call("CREATE", topic=secret, partitions=1)
+    for name in topic, secret:
+        crs2("root").publish(name, "unread")
+        commit(kafka("root"), group, name)
+    grant("app", "describe", "topic", topic)
+    grant("app", "describe", "group", group)
+    srwv = stack.enter_context(srwv_wire.Client(broker.listen))
+    srwv.call("authenticate", principal="app", token="app")
+    paths = f"/api/v1/groups/{group}", f"/api/v1/groups/{group}/history"
+    wait_until(lambda: secret in str(http(broker, "root").request("GET", paths[1])[1]), what="a sample of the lag")
+    page, history = (console.request("GET", path)[1] for path in paths)
+    [summary] = [row for row in srwv.call("get_lag_summary")["groups"] if row["group_id"] == group]
+    shown = [[row["topic"] for row in rows] for rows in (page["partition_details"], history["partitions"])]
+    assert (shown, summary["partition_count"], summary["total_lag"]) == ([[topic], [topic]], 1, 1)
+    assert secret not in str(page)
+
+
 def test_subscribing_to_a_closed_topic_does_not_close_the_group(broker, kafka, topic, new_name):
     closed, group = new_name(), new_name()  # created in SQL, so that the broker has not cached it
     sql(broker.dsn, f"""SELECT pgcursus.create_topic('{closed}', 1, '{{"auth_policy": "deny_write"}}')""")
@@ -179,7 +198,9 @@ def test_a_change_whose_result_is_too_large_is_not_reported_as_failed(start_brok
     )
     with srwv_wire.Client(broker.listen) as client, pytest.raises(srwv_wire.Rejected, match="may have been made"):
         client.call("create_topic", name="made", partitions=1)
-    assert sql(database, "SELECT name FROM pgcursus_internal.topic_definitions") == [["made"]]
+    with broker.client() as client, pytest.raises(BrokerError, match="max_request_memory_bytes.*may have been made"):
+        client.call("CREATE", topic="made2", partitions=1)
+    assert sql(database, "SELECT name FROM pgcursus_internal.topic_definitions ORDER BY 1") == [["made"], ["made2"]]
 
 
 # ---- the audit log -------------------------------------------------------------------------------
@@ -212,6 +233,16 @@ def test_users_groups_schemas_and_fencing_are_recorded_with_their_client(broker,
         "root http delete_schema",
         "root kafka abort_transaction",
     ]
+
+
+def test_every_denial_of_a_large_request_is_recorded_or_counted(start_broker, database):
+    users = json.dumps([{"principal": "app", "token": "app", "permissions": []}])
+    broker = start_broker(database, enable_sasl=True, sasl_users=users)
+    with contextlib.closing(log_in(broker, "PLAIN", "app", "app")) as app:
+        app.call("metadata", 4, topics=[{"name": f"t{number}"} for number in range(90)])
+    broker.stop()  # ends the interval
+    totals = "SELECT operation = 'suppressed', sum(occurrences) FROM pgcursus.audit_log WHERE outcome = 'denied'"
+    assert sql(database, totals + " GROUP BY 1 ORDER BY 1") == [["f", "64"], ["t", "26"]]
 
 
 def test_the_command_line_is_recorded_as_its_database_role(broker, new_name):
