@@ -1,5 +1,5 @@
 -- Brokers, cluster-wide settings, users, ACLs and quotas
--- (docs/operations/cluster.md, docs/operations/security.md).
+-- (docs/operations/cluster.md, docs/operations/authentication.md).
 
 -- The cluster ID, from which topic IDs are also derived. A copy of the database keeps it; see
 -- cluster_id().

@@ -156,7 +156,7 @@ def test_the_import_script_copies_a_registry_and_may_be_repeated(start_broker, c
 
 def test_the_broker_works_after_the_hardening_in_the_security_guide(start_broker, database):
     start_broker(database).stop()
-    page = (DOCS / "operations/security.md").read_text()
+    page = "".join((DOCS / f"operations/{name}.md").read_text() for name in ("authentication", "authorization"))
     sql(
         database,
         re.search(r"(?s)DO \$\$.*?END \$\$;", page)[0]

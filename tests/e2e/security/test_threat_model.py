@@ -1,0 +1,145 @@
+"""docs/operations/threat-model.md names tests that exist, and its known gaps are still open.
+
+If a test_gap_* fails because the gap was closed, remove the gap from that page too.
+"""
+
+import base64
+import contextlib
+import json
+import re
+import struct
+
+import pytest
+
+from api_client import Api
+from credentials import log_in
+from fleet import Fleet
+from harness import ROOT, SqlSession, sql, wait_until
+
+PAGE = ROOT / "docs/operations/threat-model.md"
+GROUP_AUTHORIZATION_FAILED = 30
+USERS = {"root": ["*"], "ann": ["topic.read", "group"], "bob": ["topic.read", "group"], "app": []}
+
+
+# ---- the page ------------------------------------------------------------------------------------
+
+
+@pytest.fixture(scope="module")
+def known_tests():
+    """The names of all pytest and cmocka tests, and the paths of the SQL tests."""
+    names = {str(path.relative_to(ROOT)) for path in ROOT.glob("tests/sql/*/*")}
+    for files, pattern in ("e2e/*/test_*.py", r"(?m)^def (test_\w+)"), ("unit/*/*.c", r"cmocka_unit_test\(\s*(\w+)"):
+        for path in (ROOT / "tests").glob(files):
+            names.update(re.findall(pattern, path.read_text()))
+    return names
+
+
+def rows_without_tests(text, known_tests):
+    """Returns (first cell, unknown names) for each table row whose last cell is not a list of existing tests."""
+    tables = re.findall(r"(?m)^\|.*\n\|[-| ]+\n((?:\|.*\n)+)", text)
+    assert tables
+    found = []
+    for row in "".join(tables).splitlines():
+        cells = [cell.strip() for cell in row[1:-1].split("|")]
+        unknown = [name for name in cells[-1].split(", ") if name.strip("`") not in known_tests]
+        found += [(cells[0], unknown)] if unknown else []
+    return found
+
+
+def test_every_row_names_tests_that_exist(known_tests):
+    assert rows_without_tests(PAGE.read_text(), known_tests) == []
+
+
+def test_a_row_without_a_test_or_with_an_unknown_one_is_found():
+    table = "| attacker | tests |\n|---|---|\n| a | `test_a` |\n| b | |\n| c | `test_a`, `test_c` |\n"
+    assert rows_without_tests(table, {"test_a"}) == [("b", [""]), ("c", ["`test_c`"])]
+
+
+def test_the_security_pages_have_valid_links_and_test_names(known_tests):
+    pages = [PAGE.with_stem(name) for name in ("security", "threat-model", "authentication", "authorization", "quotas")]
+    for page in pages:
+        assert set(re.findall(r"`(test_\w+)`", page.read_text())) <= known_tests, page
+    written = [path for path in ROOT.glob("docs/**/*.md") if path.parent.name != "reference"]
+    for page in *written, *ROOT.glob("*.md"):
+        for name, anchor in re.findall(r"\]\(([\w./-]*)#([\w-]+)\)", page.read_text()):
+            target = (page.parent / name).resolve() if name else page
+            if page in pages or target in pages:
+                headings = re.findall(r"(?m)^#+ (.*)", target.read_text().lower())
+                assert anchor in [re.sub(r"[^\w -]", "", text).replace(" ", "-") for text in headings], (page, name)
+
+
+# ---- known gaps ----------------------------------------------------------------------------------
+
+
+@pytest.fixture(scope="module")
+def broker(cluster, scratch):
+    fleet, dsn = Fleet(scratch), cluster.create_database()
+    users = json.dumps([{"principal": name, "token": name, "permissions": rights} for name, rights in USERS.items()])
+    yield fleet.start(dsn, enable_sasl=True, sasl_users=users, group_initial_rebalance_delay_ms=0)
+    fleet.stop()
+
+
+@pytest.fixture
+def topic(broker, new_name):
+    """A topic that only ann may read, and only root may write."""
+    name = new_name()
+    with broker.client() as client:
+        client.call("AUTH", principal="root", token="root")
+        client.call("CREATE", topic=name, partitions=1, auth_policy="acl", read_acl="ann,root", write_acl="root")
+        client.publish(name, "x")
+        client.call("REGISTER_GROUP", topic=name, group=name)
+    return name
+
+
+def allow(broker, principal, operation, resource, name):
+    entry = resource, name, "literal", f"User:{principal}", "*", operation, "allow"
+    arrays = ", ".join(f"ARRAY['{value}']" for value in entry)
+    sql(broker.dsn, f"SELECT pgcursus.add_acl_entries({arrays})")
+
+
+def test_gap_a_worker_without_write_access_creates_dead_letters(broker, topic):
+    sql(broker.dsn, "CREATE ROLE gap_worker IN ROLE pgcursus_reader, pgcursus_writer")
+    allow(broker, "role:gap_worker", "read", "topic", topic)
+    with pytest.raises(RuntimeError, match="denies write access"):
+        sql(broker.dsn, f"SET ROLE gap_worker; SELECT pgcursus.publish('{topic}', 'k', 'v')")
+    sql(broker.dsn, f"SET ROLE gap_worker; SELECT pgcursus.reject(receipt) FROM pgcursus.take('jobs', '{topic}')")
+    copies = f"SELECT count(*) FROM pgcursus.records WHERE topic = '{topic}.dlq'"
+    wait_until(lambda: sql(broker.dsn, copies) == [["1"]], what="the dead letter")
+
+
+def test_gap_a_member_can_subscribe_its_group_to_a_topic_that_others_may_not_read(broker, topic, new_name):
+    group = new_name()
+
+    def join(user, *topics):
+        names = b"".join(struct.pack(">h", len(name)) + name.encode() for name in topics)
+        protocols = [{"name": "range", "metadata": (struct.pack(">hi", 0, len(topics)) + names + b"\xff" * 4).hex()}]
+        fields = dict(session_timeout_ms=60000, rebalance_timeout_ms=100, protocol_type="consumer", protocols=protocols)
+        with contextlib.closing(log_in(broker, "PLAIN", user, user)) as client:
+            return client.call("join_group", 3, group_id=group, **fields)["error_code"]
+
+    assert [join("bob"), join("ann", topic)] == [0, 0]
+    wait_until(lambda: join("bob") == GROUP_AUTHORIZATION_FAILED, what="the other member's rejection")
+
+
+def test_gap_describe_on_a_group_reveals_the_names_of_its_topics(broker, topic):
+    allow(broker, "app", "describe", "group", topic)
+    login = base64.b64encode(b"app:app").decode()
+    console = Api(broker, Authorization=f"Basic {login}")
+    wait_until(lambda: console.request("GET", f"/api/v1/groups/{topic}")[0] == 200, what="the ACL")
+    assert console.request("GET", f"/api/v1/topics/{topic}")[0] == 403
+    with broker.client() as client:
+        client.call("AUTH", principal="app", token="app")
+        assert json.loads(client.call("GROUP_STATUS", group=topic).text)["topic_name"] == topic
+
+
+def test_gap_metrics_name_all_topics_under_any_host_name(broker, topic):
+    anonymous = Api(broker, Host="evil.example.com")
+    wait_until(lambda: f'topic="{topic}"'.encode() in anonymous.request("GET", "/metrics")[1], what="the topic's name")
+
+
+def test_gap_any_role_can_take_the_advisory_locks(broker):
+    [[key]] = sql(broker.dsn, "CREATE ROLE gap_guest; SELECT pgcursus_internal.partition_lock_key(0, 0)")
+    with SqlSession(broker.dsn) as guest:
+        guest.run(f"SET ROLE gap_guest; SELECT pg_advisory_lock({key})")
+        with pytest.raises(RuntimeError, match="lock timeout"):
+            sql(broker.dsn, "SET lock_timeout = '50ms'; SELECT pgcursus.create_topic('blocked')")
