@@ -100,7 +100,7 @@ def test_the_limit_rejects_new_data_and_nothing_else(database, start_broker):
             "publish_now('t', payload => 'x')",
             "publish_batch('t', ARRAY['k'], ARRAY['x'])",
             "publish_batch_now('t', ARRAY['k'], ARRAY['x'])",
-            "append_stream('events', 'k', expected_version => 1, payload => 'x')",
+            "append_stream('events', 'k', 1, 'created', 'x')",
             "kv_put('b', 'k', 'x')",
             "object_put('ballast', 'p', 'x')",
         ):
