@@ -45,6 +45,7 @@ CALLS = {
     "publish_batch_now": ("produce", "'NAME', '{k}'::text[], '{v}'::text[]"),
     "append_stream": ("produce", "'NAME-events', 'new'::text, 1, 'type', 'v'::text"),
     "pending_records": ("produce", "'NAME'"),
+    "cancel_delayed": ("produce", "'NAME', id => 1"),
     "outbox": ("produce", "'public.source', 'NAME'"),
     "kv_get": ("read_bucket", "'NAME', 'k'"),
     "kv_history": ("read_bucket", "'NAME', 'k'"),

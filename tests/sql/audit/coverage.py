@@ -9,30 +9,29 @@ from sessions import ROOT, equal, finish, psql
 # administrator would look for its calls in the audit log.
 DATA_PLANE = set(
     """
-    deliver_due_records
-    abort_overdue_transactions abort_srwv_transaction add_crs2_transaction_offsets add_srwv_transaction_write
-    add_transaction_offsets advance_high_watermarks append append_events append_in_transaction append_to_object
-    append_transactional begin_console_session begin_next_transaction begin_object begin_srwv_transaction
-    begin_transaction broker_number change_bucket check_log_epoch check_outbox_delay claim_stream
-    classic_group_join_member classic_group_record_heartbeat classic_group_remove_members classic_group_sync_late
-    classic_group_sync_member clean_transactions commit_group_offsets commit_offsets commit_srwv_transaction
-    compact_logs delete_object drain_outbox end_console_session end_producer_transaction end_transaction
-    end_transaction_and_bump expire_audit_events expire_buckets expire_dead_brokers expire_delegation_tokens
-    expire_group_members expire_groups expire_producers expire_published_keys expire_srwv_transactions
-    expire_transactional_ids find_unreplicated finish_object hold_high_watermarks join_group kv_delete kv_purge
-    kv_put leave_group maintain_storage_tables nack_record object_append object_begin object_delete object_finish
-    object_put put_object put_value record_audit_events record_heartbeats register_broker register_configured_group
-    register_group relay_held_records relay_outbox_records remove_objects remove_old_logs retain_logs save_snapshot
-    queue_worker_acquire queue_worker_settle
-    share_member_acknowledge share_member_acquire share_member_heartbeat share_member_release sync_group
-    store_topic_defaults terminate_stalled_sessions transaction_status trim_buckets trim_offset_commits unregister_broker
-    relay_outbox
+    abort_overdue_transactions abort_srwv_transaction acknowledge add_crs2_transaction_offsets
+    add_srwv_transaction_write add_transaction_offsets advance_high_watermarks append append_batch_now append_events
+    append_in_transaction append_now append_stream append_to_object append_to_stream append_transactional
+    begin_console_session begin_next_transaction begin_object begin_srwv_transaction begin_transaction broker_number
+    cancel_delayed change_bucket check_log_epoch check_outbox_delay claim_stream classic_group_join_member
+    classic_group_record_heartbeat classic_group_remove_members classic_group_sync_late classic_group_sync_member
+    clean_transactions collect_rows commit_group_offsets commit_offset commit_offsets commit_srwv_transaction
+    compact_logs consume delete_object deliver_due_records drain_outbox end_console_session end_producer_transaction
+    end_transaction end_transaction_and_bump enqueue_record enqueue_record_batch expire_audit_events expire_buckets
+    expire_dead_brokers expire_delegation_tokens expire_group_members expire_groups expire_producers
+    expire_published_keys expire_srwv_transactions expire_transactional_ids extend find_unreplicated finish_object
+    hold_high_watermarks join_group kv_delete kv_purge kv_put leave_group maintain_storage_tables nack_record
+    object_append object_begin object_delete object_finish object_put publish publish_batch publish_batch_now
+    publish_now publish_rows put_object put_value queue_worker_acquire queue_worker_settle record_audit_events
+    record_heartbeats register_broker register_configured_group register_group reject relay_held_records
+    relay_outbox relay_outbox_records release remove_objects remove_old_logs retain_logs retry save_snapshot
+    share_member_acknowledge share_member_acquire share_member_heartbeat share_member_release store_topic_defaults
+    sync_group take terminate_stalled_sessions transaction_status trim_buckets trim_offset_commits unregister_broker
 """.split()
 )
 
 # A data-plane call reaches audit() through these only in rare cases. The broker does not log the event.
 SIDE_EFFECTS = {"dead_letter_topic", "end_overdue", "require_acls", "require_authentication", "store_broker_limits"}
-SIDE_EFFECTS |= {"check_test_database"}  # its hint names an audited function
 
 functions = json.loads(
     psql(
@@ -47,7 +46,8 @@ functions = json.loads(
 bodies = {}
 for function in functions:
     bodies[function["name"]] = bodies.get(function["name"], "") + function["body"]
-callees = {name: set(re.findall(r"(\w+)\(", body)) & set(bodies) for name, body in bodies.items()}
+# String literals are skipped, because error hints name functions.
+callees = {name: set(re.findall(r"'[^']*'|(\w+)\(", body)) & set(bodies) for name, body in bodies.items()}
 
 
 def callers_of(names, ignoring=frozenset()):
