@@ -137,6 +137,8 @@ def test_describe_on_a_group_shows_no_offsets_of_other_topics(broker, kafka, crs
     shown = [[row["topic"] for row in rows] for rows in (page["partition_details"], history["partitions"])]
     assert (shown, summary["partition_count"], summary["total_lag"]) == ([[topic], [topic]], 1, 1)
     assert secret not in str(page)
+    lag = srwv.call("get_group_lag", group_id=group)
+    assert ([row["topic"] for row in lag["topics"]], lag["partition_count"], lag["total_lag"]) == ([topic], 1, 1)
 
 
 def test_subscribing_to_a_closed_topic_does_not_close_the_group(broker, kafka, topic, new_name):
