@@ -275,6 +275,7 @@ CREATE TABLE pgcursus_internal.redriven_records (
   partition         int    NOT NULL,  -- Source partition.
   group_id          bigint NOT NULL,  -- See group_definitions.
   record_offset     bigint NOT NULL,  -- Source offset.
+  letter_log_id     bigint NOT NULL,  -- Log ID of the dead-letter topic.
   letter_offset     bigint NOT NULL,  -- Offset in the dead-letter topic.
   unix_ms           bigint NOT NULL,  -- Record timestamp in Unix milliseconds.
   byte_count        int    NOT NULL,  -- Size of the payload and key.

@@ -22,6 +22,8 @@ CREATE TABLE pgcursus_internal.cluster_settings (
   requires_acls           boolean NOT NULL DEFAULT false,
   -- Source of SCRAM salts for unknown users, which hides whether a user exists.
   salt_secret             uuid    NOT NULL DEFAULT gen_random_uuid(),
+  -- Key of dead_letter_signature().
+  dead_letter_secret      uuid    NOT NULL DEFAULT gen_random_uuid(),
   -- How long audit events are kept; see set_audit_retention().
   audit_retention         interval NOT NULL DEFAULT '90 days',
   -- Equal to test_database_mark() in a test database; see set_test_database().

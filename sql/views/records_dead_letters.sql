@@ -34,7 +34,7 @@ SELECT r.headers ->> '__dlq.errors.group' AS "group",
        r.event_type,
        r.metadata,
        nullif(r.headers - ARRAY['__dlq.errors.group', '__dlq.errors.topic', '__dlq.errors.partition', '__dlq.errors.offset',
-                                '__dlq.errors.delivery.count', '__dlq.errors.message'], '{}') AS headers,
+                                '__dlq.errors.delivery.count', '__dlq.errors.message', '__dlq.signature'], '{}') AS headers,
        t.name AS dead_letter_topic,
        r."offset" AS dead_letter_offset
   FROM pgcursus_internal.topic_definitions t

@@ -9,7 +9,8 @@
 --
 -- Each dead letter is returned once, even by concurrent calls, and even if the source topic no longer has the record.
 -- Workers receive no jobs of the topic until the caller commits. If the queue was rewound or the topic re-created, a
--- dead letter is left in place, with a warning, until the queue has settled its offset.
+-- dead letter is left in place, with a warning, until the queue has settled its offset. A record that a client has
+-- written to the dead-letter topic is never returned.
 CREATE OR REPLACE FUNCTION pgcursus.redrive("group" text, topic text)
 RETURNS bigint
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
@@ -70,7 +71,8 @@ BEGIN
       ON CONFLICT (log_id, group_name) DO UPDATE SET offsets = excluded.offsets;
   IF NOT isempty(_skipped) THEN
     RAISE WARNING '% dead letters of group "%" remain in topic "%"', count_offsets(_skipped), _group.name, _letters.name
-      USING DETAIL = 'The queue has not settled their offsets since it was rewound or its topic was re-created.';
+      USING DETAIL = 'The queue has not settled their offsets since it was rewound or its topic was re-created, '
+                     'or a client has written them to the dead-letter topic.';
   END IF;
   IF _count > 0 THEN
     PERFORM audit('redrive', 'group', _group.name, jsonb_build_object('topic', _topic.name, 'records', _count));

@@ -28,12 +28,12 @@ BEGIN
    WHERE l.is_only;
   IF _limit = 0 THEN
     RETURN NULL;
-  ELSIF _room - coalesce(_uncounted, 0) < _window THEN
+  ELSIF _room - greatest(_uncounted, 0) < _window THEN  -- any role can set the variable, so it never makes room
     _latest := pg_sequence_last_value('delayed_count_changes_id_seq');
     -- One statement, because the relay moves the changes from one table to the other.
     SELECT _limit - _count - coalesce((
              SELECT c.record_count FROM delayed_counts c WHERE c.log_id = _log_id ORDER BY c.version DESC LIMIT 1), 0),
-           greatest(_uncounted, sum(d.change))
+           greatest(_uncounted, coalesce(sum(d.change), 0))
       INTO _room, _uncounted
       FROM delayed_count_changes d
      WHERE d.id > _latest - _window AND d.log_id = _log_id;

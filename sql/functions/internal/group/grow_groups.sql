@@ -1,9 +1,10 @@
 -- grow_groups: assigns the new partitions of a locked topic to the groups that consume it.
 --
 -- Errors:    serialization_failure.
--- Tables:    group_definitions, group_members (written).
+-- Tables:    group_definitions, group_members, queue_positions (written), topic_definitions (read).
 --
 -- Groups with members are rebalanced, except classic groups, whose members react to the metadata change themselves.
+-- A queue starts a new partition at offset 0. At the log end, it would skip the jobs that precede its next poll.
 CREATE OR REPLACE FUNCTION pgcursus_internal.grow_groups(_topic text, _partition_count int)
 RETURNS void
 LANGUAGE plpgsql VOLATILE
@@ -19,6 +20,12 @@ BEGIN
      ORDER BY g.name
   LOOP
     _current := lock_group(_name);
+    IF _current.selector = 'queue' THEN
+      PERFORM reset_queue_partition(_current.group_id, t.log_id, p.n, 0)
+         FROM topic_definitions t,
+              generate_series(_current.partition_counts[array_position(_current.topics, _topic)], _partition_count - 1) AS p (n)
+        WHERE t.name = _topic;
+    END IF;
     UPDATE group_definitions g
        SET partition_counts[array_position(g.topics, _topic)] = _partition_count
      WHERE g.name = _name;

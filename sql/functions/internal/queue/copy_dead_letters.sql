@@ -2,7 +2,7 @@
 --
 -- Arguments: _suffix   as in dead_letter_topic();
 --            _headers  additional headers, encoded by header_block();
---            _offset_header  the name of a header for each record's offset, or NULL;
+--            _is_redrivable  also add the headers with each record's offset and signature;
 --            _redriven_to    a group ID: copy from its redriven_records instead of the log.
 -- Errors:    as dead_letter_topic() and check_log_not_removed().
 -- Tables:    record_batches, partition_states, outbox_relay_idle (read), outbox_records (written), and as
@@ -13,7 +13,7 @@
 -- partition is free, so that its client can read them at once.
 CREATE OR REPLACE FUNCTION pgcursus_internal.copy_dead_letters(
   _log_id bigint, _partition int, _offsets int8multirange, _suffix text, _headers bytea,
-  _offset_header text DEFAULT NULL, _redriven_to bigint DEFAULT NULL)
+  _is_redrivable boolean DEFAULT false, _redriven_to bigint DEFAULT NULL)
 RETURNS void
 LANGUAGE plpgsql VOLATILE
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
@@ -33,7 +33,7 @@ BEGIN
     RETURN;  -- the source topic was deleted, or the records are dead letters already
   END IF;
   IF _name IS NULL THEN  -- the dead-letter topic was truncated or deleted concurrently
-    PERFORM copy_dead_letters(_log_id, _partition, _offsets, _suffix, _headers, _offset_header, _redriven_to);
+    PERFORM copy_dead_letters(_log_id, _partition, _offsets, _suffix, _headers, _is_redrivable, _redriven_to);
     RETURN;
   END IF;
   PERFORM check_log_not_removed(_target, _name);
@@ -48,8 +48,11 @@ BEGIN
      ORDER BY 1
   LOOP
     _letter.headers := join_headers(_letter.headers, _headers);
-    IF _offset_header IS NOT NULL THEN
-      _letter.headers := join_headers(_letter.headers, header_block(jsonb_build_object(_offset_header, _letter.record_offset)));
+    IF _is_redrivable THEN
+      _letter.headers := join_headers(_letter.headers, header_block(jsonb_build_object('__dlq.errors.offset', _letter.record_offset)));
+      _letter.headers := join_headers(_letter.headers, dead_letter_signature(
+        _letter.key, _letter.payload, _letter.event_type, _letter.metadata, _letter.headers, _letter.schema_version,
+        _letter.aggregate_version, _letter.event_id, _letter.payload_digest));
     END IF;
     IF _is_now THEN
       _result := append(

@@ -4,7 +4,8 @@
 -- Errors:    as dead_letter_topic().
 -- Tables:    group_definitions (read), redriven_records (written), and as copy_dead_letters().
 --
--- The six headers have the names of KIP-1191. They follow the record's own, and original_headers() removes them.
+-- The six headers have the names of KIP-1191. They follow the record's own and precede dead_letter_signature().
+-- redrive_records() removes all seven.
 CREATE OR REPLACE FUNCTION pgcursus_internal.dead_letter_records(
   _row pgcursus_internal.queue_deliveries, _offsets int8multirange, _error text)
 RETURNS void
@@ -20,7 +21,7 @@ BEGIN
       '__dlq.errors.group', (SELECT g.name FROM group_definitions g WHERE g.group_id = _row.group_id),
       '__dlq.errors.delivery.count', _row.delivery_count,
       '__dlq.errors.message', _error)),
-    '__dlq.errors.offset', CASE WHEN _row.is_redriven THEN _row.group_id END);
+    true, CASE WHEN _row.is_redriven THEN _row.group_id END);
   IF _row.is_redriven THEN
     PERFORM forget_redriven_records(_row, _offsets);
   END IF;

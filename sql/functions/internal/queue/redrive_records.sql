@@ -1,7 +1,8 @@
 -- redrive_records: returns a queue's dead letters among some offsets of a dead-letter topic to that queue.
 --
 -- Arguments: _group, _topic  the queue and the source topic; _letters_log_id, _offsets  where to look.
--- Returns:   redriven  their number; skipped  the offsets of this queue's dead letters that cannot be returned now.
+-- Returns:   redriven  their number; skipped  the offsets of this queue's dead letters that cannot be returned now,
+--            or that have no valid signature.
 -- Tables:    redriven_records (written), queue_positions, partition_states (read), and as stored_records() and
 --            insert_redriven_deliveries().
 --
@@ -20,20 +21,23 @@ BEGIN
   skipped := '{}';
   FOR _part IN
     WITH letters AS MATERIALIZED (
-      SELECT r.*,
+      SELECT r.*, drop_last_headers(r.headers, 1) AS signed_headers,
              substring(h ->> '__dlq.errors.partition' FROM '^[0-9]{1,9}$')::int AS source_partition,
              substring(h ->> '__dlq.errors.offset' FROM '^[0-9]{1,18}$')::bigint AS source_offset
         FROM stored_records(_letters_log_id, 0, _offsets) r, headers_of(r.headers) h
        WHERE h ->> '__dlq.errors.group' = _group.name AND h ->> '__dlq.errors.topic' = _topic.name
     ), copies AS (
       INSERT INTO redriven_records AS c
-      SELECT _topic.log_id, l.source_partition, _group.group_id, l.source_offset, l.record_offset, l.unix_ms, l.byte_count,
-             l.key, l.payload, l.event_type, l.metadata, original_headers(l.headers), l.schema_version,
-             l.aggregate_version, l.event_id, l.payload_digest
+      SELECT _topic.log_id, l.source_partition, _group.group_id, l.source_offset, _letters_log_id, l.record_offset,
+             l.unix_ms, l.byte_count, l.key, l.payload, l.event_type, l.metadata, drop_last_headers(l.headers, 7),
+             l.schema_version, l.aggregate_version, l.event_id, l.payload_digest
         FROM letters l
         JOIN partition_states p ON p.log_id = _topic.log_id AND p.partition = l.source_partition
         LEFT JOIN LATERAL queue_position(_group.group_id, p.log_id, p.partition) q ON true
        WHERE l.source_offset < greatest(q.next_offset, p.earliest_offset)
+         AND l.headers = join_headers(l.signed_headers, dead_letter_signature(
+               l.key, l.payload, l.event_type, l.metadata, l.signed_headers, l.schema_version, l.aggregate_version,
+               l.event_id, l.payload_digest))
          AND (SELECT d.offsets @> l.source_offset
                 FROM queue_deliveries d
                WHERE d.log_id = p.log_id AND d.partition = p.partition AND d.group_id = _group.group_id

@@ -1,9 +1,11 @@
 -- reset_queue_partition: sets a queue's start offset in a partition and discards its deliveries.
 --
 -- Arguments: _offset  NULL deletes the partition's state.
--- Tables:    queue_positions, queue_deliveries, redriven_records, queue_holds (written).
+-- Tables:    queue_positions, queue_deliveries, redriven_records, redrive_progress, queue_holds (written),
+--            group_definitions (read).
 --
--- The caller holds lock_group().
+-- Unsettled redriven jobs become dead letters again, because the log may no longer have them. The caller holds
+-- lock_group().
 CREATE OR REPLACE FUNCTION pgcursus_internal.reset_queue_partition(_group_id bigint, _log_id bigint, _partition int, _offset bigint)
 RETURNS void
 LANGUAGE plpgsql VOLATILE
@@ -13,7 +15,15 @@ DECLARE
   _version bigint := (SELECT q.version FROM queue_position(_group_id, _log_id, _partition) q);
 BEGIN
   DELETE FROM queue_deliveries d WHERE d.log_id = _log_id AND d.partition = _partition AND d.group_id = _group_id;
-  DELETE FROM redriven_records r WHERE r.log_id = _log_id AND r.partition = _partition AND r.group_id = _group_id;
+  WITH discarded AS (
+    DELETE FROM redriven_records r WHERE r.log_id = _log_id AND r.partition = _partition AND r.group_id = _group_id
+    RETURNING r.letter_log_id, r.letter_offset
+  )
+  UPDATE redrive_progress p SET offsets = p.offsets - l.offsets
+    FROM (SELECT d.letter_log_id, range_agg(int8range(d.letter_offset, d.letter_offset + 1)) AS offsets
+            FROM discarded d
+           GROUP BY d.letter_log_id) l
+   WHERE p.log_id = l.letter_log_id AND p.group_name = (SELECT g.name FROM group_definitions g WHERE g.group_id = _group_id);
   DELETE FROM queue_holds h WHERE h.log_id = _log_id AND h.partition = _partition AND h.group_id = _group_id;
   DELETE FROM queue_positions q WHERE q.log_id = _log_id AND q.partition = _partition AND q.group_id = _group_id;
   IF _offset IS NOT NULL THEN

@@ -9,7 +9,8 @@
 -- Tables:    as acquire_records().
 --
 -- The caller holds lock_queue(), which also keeps the topics' logs from being replaced. Partitions are tried in random
--- order to reduce contention.
+-- order to reduce contention. The first call sets the queue's position in all of them, even if it needs no more records:
+-- a worker with another _from_end could otherwise skip the backlog of the remaining ones.
 CREATE OR REPLACE FUNCTION pgcursus_internal.take_records(
   _group_id bigint, _log_ids bigint[], _partitions int[], _holder text, _max_count bigint, _max_bytes bigint,
   _lease_ms bigint, _from_end boolean, _timeout_ms int, _max_attempts int)
@@ -35,7 +36,7 @@ DECLARE
 BEGIN
   _max_bytes := least(greatest(_max_bytes, 1), 1099511627776);  -- prevents overflow
   FOR _partition_state IN
-    SELECT w.ordinal::int AS ordinal, w.log_id, w.partition,
+    SELECT w.ordinal::int AS ordinal, w.log_id, w.partition, p.version IS NULL AS is_new,
            least(p.next_expiry, CASE WHEN r.available_at > _now THEN r.available_at END) AS next_expiry,
            p.version IS NULL OR p.next_expiry <= _now
              OR p.next_offset < (SELECT e.high_watermark FROM partition_tail(w.log_id, w.partition) e)
@@ -51,7 +52,7 @@ BEGIN
                           LIMIT 1) r ON true
      ORDER BY random()
   LOOP
-    EXIT WHEN _max_count <= 0 OR _max_bytes <= 0;
+    CONTINUE WHEN (_max_count <= 0 OR _max_bytes <= 0) AND NOT _partition_state.is_new;
     _next := least(_next, _partition_state.next_expiry);
     CONTINUE WHEN NOT _partition_state.has_records;
     IF NOT pg_try_advisory_xact_lock(consumer_lock_key(_group_id, _partition_state.log_id, _partition_state.partition)) THEN

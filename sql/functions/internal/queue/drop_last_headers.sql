@@ -1,12 +1,12 @@
--- original_headers: removes the headers that dead_letter_records() has added from a header block.
+-- drop_last_headers: removes the last _dropped headers from a header block.
 --
 -- Returns:   the other headers, byte for byte; NULL if there are none.
-CREATE OR REPLACE FUNCTION pgcursus_internal.original_headers(_block bytea)
+CREATE OR REPLACE FUNCTION pgcursus_internal.drop_last_headers(_block bytea, _dropped int)
 RETURNS bytea
 LANGUAGE plpgsql IMMUTABLE STRICT PARALLEL SAFE
 AS $$
 DECLARE
-  _count CONSTANT int := ('x' || encode(substr(_block, 1, 4), 'hex'))::bit(32)::int - 6;
+  _count CONSTANT int := ('x' || encode(substr(_block, 1, 4), 'hex'))::bit(32)::int - _dropped;
   _at    int := 5;
 BEGIN
   IF _count <= 0 THEN

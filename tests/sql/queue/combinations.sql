@@ -1,0 +1,69 @@
+-- Queues combined with forged dead letters, offset resets, added partitions and workers of several protocols.
+BEGIN;
+\ir ../helpers.sql
+SELECT no_plan();
+SET client_min_messages = error;
+CREATE FUNCTION pg_temp.relay() RETURNS void LANGUAGE sql AS
+  'SELECT FROM append_outbox_records(ARRAY(SELECT id FROM outbox_records))';
+CREATE FUNCTION pg_temp.work(_group text, _topic text) RETURNS text LANGUAGE sql AS $$
+  SELECT string_agg(text_of(t.payload), ' ' ORDER BY t.payload) FROM take(_group, _topic, 99) t, acknowledge(t.receipt)
+$$;
+-- A fetch of a Kafka share consumer, which starts at the log end by default. Returns the number of jobs.
+CREATE FUNCTION pg_temp.share_fetch(_group text, _topic text) RETURNS bigint LANGUAGE sql AS $$
+  SELECT FROM share_member_heartbeat(_group, 'm', 0, ARRAY[_topic], NULL, '', '', 60000);
+  SELECT coalesce(sum(a.last_offset - a.first_offset + 1), 0)
+    FROM topic_definition(_topic) t,
+         share_member_acquire(_group, 'm', array_fill(t.log_id, ARRAY[t.partition_count]),
+                              ARRAY(SELECT generate_series(0, t.partition_count - 1)), 99, 9999, true, 0) a
+$$;
+
+-- A role may write to the dead-letter topic, but not to the source.
+SELECT create_topic('t') \g /dev/null
+SELECT publish_now('t', payload => p) FROM unnest('{a,b}'::text[]) p \g /dev/null
+SELECT CASE "offset" WHEN 0 THEN reject(receipt) ELSE acknowledge(receipt) END FROM take('g', 't', 2) \g /dev/null
+SELECT pg_temp.relay(), alter_topic('t', settings => '{"auth_policy": "deny_write"}') \g /dev/null
+SELECT is(redrive('g', 't'), 1::bigint, 'a_dead_letter_is_redriven');
+SELECT is(pg_temp.work('g', 't'), 'a', 'and_delivered');
+SELECT publish_now('t.dlq', payload => 'forged', headers => '{"__dlq.errors.group": "g", "__dlq.errors.topic": "t",
+                                                               "__dlq.errors.partition": "0", "__dlq.errors.offset": "1"}') \g /dev/null
+SELECT is((redrive('g', 't'), pg_temp.work('g', 't'))::text, '(0,)', 'a_forged_dead_letter_is_not_redriven');
+SELECT a.status
+  FROM topic_definition('t.dlq') t, stored_records(t.log_id, 0, '{[0,1)}') r,
+       append(t.log_id, NULL, 0, 1, 7, false, false, 1, true, NULL, NULL, NULL, NULL, '{changed}', NULL, NULL, NULL, NULL,
+              NULL, NULL, NULL, NULL, NULL, NULL, NULL, _headers => ARRAY[r.headers]) AS a \g /dev/null
+SELECT is((redrive('g', 't'), pg_temp.work('g', 't'))::text, '(0,)', 'nor_is_another_payload_with_genuine_headers');
+
+-- The dead letter is the only other copy of a redriven job.
+SELECT create_topic('r') \g /dev/null
+SELECT publish_now('r', payload => p) FROM unnest('{a,b,c}'::text[]) p \g /dev/null
+SELECT reject(receipt) FROM take('h', 'r', 3) \g /dev/null
+SELECT pg_temp.relay(), trim_partition(log_id, 0, -1) FROM topic_definition('r') \g /dev/null
+SELECT redrive('h', 'r') \g /dev/null
+SELECT acknowledge(receipt) FROM take('h', 'r') \g /dev/null
+SELECT reset_offset('h', 'r', NULL, 'earliest') \g /dev/null
+SELECT is((SELECT string_agg(text_of(payload), ' ') FROM dead_letters WHERE topic = 'r'), 'b c',
+          'an_offset_reset_turns_unsettled_redriven_jobs_into_dead_letters_again');
+SELECT is(redrive('h', 'r'), 2::bigint, 'they_can_be_redriven_again');
+SELECT remove_group('h'), configure_queue('h', topic => 'r') \g /dev/null
+SELECT is((redrive('h', 'r'), pg_temp.work('h', 'r'))::text, '(2,"b c")', 'also_after_the_group_was_deleted');
+
+-- A queue that starts at the log end must do so only once.
+SELECT create_topic('p') \g /dev/null
+SELECT publish_now('p', payload => 'old') \g /dev/null
+SELECT is(pg_temp.share_fetch('k', 'p'), 0::bigint, 'a_new_share_group_starts_at_the_end');
+SELECT alter_topic('p', partitions => 3) \g /dev/null
+SELECT publish_now('p', payload => 'new', partition => n) FROM generate_series(0, 2) n \g /dev/null
+SELECT is(pg_temp.share_fetch('k', 'p'), 3::bigint, 'the_first_jobs_of_added_partitions_are_not_skipped');
+SELECT take('mixed', 'p') \g /dev/null
+SELECT is(pg_temp.share_fetch('mixed', 'p'), 3::bigint, 'a_share_consumer_does_not_skip_the_backlog_of_sql_workers');
+SELECT configure_queue('early', topic => 'p') \g /dev/null
+SELECT is(pg_temp.share_fetch('early', 'p'), 4::bigint, 'nor_the_jobs_of_a_queue_that_configure_queue_has_subscribed');
+
+-- Any role can set the variable in which a transaction counts its delayed records.
+UPDATE broker_limits SET max_delayed_records_per_topic = 1;
+SELECT publish('p', payload => 'x', deliver_at => now() + interval '1 day'), update_delayed_counts() \g /dev/null
+SELECT set_config('pgcursus.delayed_counts', jsonb_build_object(log_id, -1000000)::text, true) FROM topic_definition('p') \g /dev/null
+SELECT throws_ok($$SELECT publish('p', payload => 'y', deliver_at => now() + interval '1 day')$$, '53400', NULL,
+                 'a_publisher_cannot_lift_the_limit_on_delayed_records');
+SELECT * FROM finish();
+ROLLBACK;
