@@ -311,7 +311,9 @@ def test_a_disconnect_ends_a_wait_over_tls(start_broker, database, tmp_path):
     )
     sql(database, "SELECT pgcursus.create_topic('t', 1)")
     call = rest.begin_take("t", "g", wait_ms=FOREVER)
-    wait_until(lambda: sql(database, "SELECT count(*) FROM pgcursus_internal.group_definitions") == [["1"]], what="the queue")
+    wait_until(
+        lambda: sql(database, "SELECT count(*) FROM pgcursus_internal.group_definitions") == [["1"]], what="the queue"
+    )
     assert rest.take("t", "g", wait_ms=1).status == 429
     call.connection.close()
     wait_until(lambda: rest.take("t", "g", wait_ms=1).status == 200, what="a free slot")

@@ -1,4 +1,5 @@
 /* The pure parts of the load generator: histogram, prepared requests and batch scanner. */
+#include "base/hash.h"
 #include "cli/bench/histogram.c"
 #include "cli/bench/load.c"
 #include "cli/bench/scan.c"
