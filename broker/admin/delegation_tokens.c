@@ -49,7 +49,7 @@ enum { DIGEST_PREFIX_LENGTH = sizeof DIGEST_PREFIX - 1 };
 static struct slice listed_hmac(struct arena *arena, struct slice digest) {
   uint8_t *bytes = arena_allocate(arena, DIGEST_PREFIX_LENGTH + digest.length);
   memcpy(bytes, DIGEST_PREFIX, DIGEST_PREFIX_LENGTH);
-  memcpy(bytes + DIGEST_PREFIX_LENGTH, digest.data, digest.length);
+  if (digest.data) memcpy(bytes + DIGEST_PREFIX_LENGTH, digest.data, digest.length);
   return slice_of(bytes, DIGEST_PREFIX_LENGTH + digest.length);
 }
 

@@ -102,7 +102,8 @@ groups:
         expr: max by (group, topic) (pgcursus_queue_hold_seconds) > 3600
         labels: {severity: warning}
         annotations:
-          summary: "Unsettled jobs of queue {{ $labels.group }} have held back the cleanup of {{ $labels.topic }} for an hour"
+          summary: >-
+            Unsettled jobs of queue {{ $labels.group }} have held back the cleanup of {{ $labels.topic }} for an hour
 
       - alert: PgcursusPostgresqlConnections
         expr: max(pgcursus_postgresql_connections) > 0.9 * max(pgcursus_postgresql_connections_max)

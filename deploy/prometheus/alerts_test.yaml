@@ -26,7 +26,8 @@ tests:
       - {series: 'pgcursus_group_lag_seconds{instance="a", group="bills", topic="orders"}', values: "900+15x20 _x60"}
       - {series: 'pgcursus_group_lag_seconds{instance="b", group="bills", topic="orders"}', values: "_x21 1215+15x59"}
       - {series: 'pgcursus_group_lag_seconds{instance="a", group="mails", topic="orders"}', values: "3x80"}
-      - {series: 'pgcursus_queue_hold_seconds{instance="a", group="mails", topic="orders", partition="0"}', values: "3500+15x40"}
+      - series: 'pgcursus_queue_hold_seconds{instance="a", group="mails", topic="orders", partition="0"}'
+        values: "3500+15x40"
       - {series: 'pgcursus_postgresql_connections{instance="a"}', values: "70x20 90x20"}
       - {series: 'pgcursus_postgresql_connections_max{instance="a"}', values: "97x40"}
       - {series: 'pgcursus_standby_delay_seconds{instance="a"}', values: "0x10 90x30"}

@@ -21,7 +21,8 @@ advertise: ""
 auth:
   # Whether clients must authenticate. Without it, every client is an administrator.
   enabled: true
-  # A secret whose key users.yaml is a list for the setting sasl_users. Empty: the chart generates one with the user admin.
+  # A secret whose key users.yaml is a list for the setting sasl_users.
+  # Empty: the chart generates one with the user admin.
   # Supply one if a tool renders the chart without cluster access (helm template, Argo CD): each rendering would
   # generate a new password.
   existingSecret: ""
@@ -35,7 +36,8 @@ networkPolicy:
   httpFrom:
     - podSelector: {}
 
-# Any setting by its name; see docs/reference/settings.md. This becomes a ConfigMap, so database and sasl_users are rejected.
+# Any setting by its name; see docs/reference/settings.md.
+# This becomes a ConfigMap, so database and sasl_users are rejected.
 config:
   log_format: json
   min_insync_replicas: 1
