@@ -146,6 +146,7 @@ struct config {
   bool enable_console;
   bool enable_schema_registry;
   bool enable_rest_api;
+  bool rest_allow_any_client;
   unsigned rest_max_waiting_requests;
   char *console_url; /* "" = local access only */
   int64_t metrics_max_series;

@@ -94,6 +94,9 @@ const struct config_setting config_settings[] = {
             "Serve the schema registry API on the HTTP listener."),
     BOOLEAN(NULL, enable_rest_api, "true",
             "Serve the REST API for producing and consuming on the HTTP listener."),
+    BOOLEAN(NULL, rest_allow_any_client, "false",
+            "Serve the REST API even to clients that no listener would accept, because of its "
+            "address, TLS or client certificates."),
     NUMBER(NULL, rest_max_waiting_requests, "256", 2, 2048,
            "Maximum number of REST requests that wait for records. One principal may use half."),
     BOOLEAN(NULL, enable_exporter, "true", "Serve Prometheus metrics at /metrics."),

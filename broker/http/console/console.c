@@ -19,6 +19,7 @@
 #include "http/console/history.h"
 #include "http/console/pages.h"
 #include "http/exchange.h"
+#include "http/rest/exposure.h"
 #include "http/rest/long_poll.h"
 #include "net/budget.h"
 
@@ -188,6 +189,18 @@ static void serve_clients(struct console *console, const struct api *api,
   }
 }
 
+static bool is_console_route(const struct config *config, const struct exchange *exchange) {
+  return config->enable_console && api_match(&console_api, exchange) == API_ROUTE;
+}
+
+/* Returns NULL, or the reason why the REST API does not serve this client. */
+static const char *check_exposure(const struct services *parts, const struct exchange *exchange) {
+  const char *url = parts->config->console_url;
+  bool by_tls_proxy = is_https(url) && came_by_url(exchange, url);
+  return rest_check_exposure(parts, exchange->is_local && !came_by_proxy(exchange) && !by_tls_proxy,
+                             exchange->is_encrypted || by_tls_proxy);
+}
+
 /* The REST API and the console's API have the same prefix. */
 static bool is_for_rest_api(const struct config *config, const struct exchange *exchange) {
   if (!config->enable_rest_api || !begins_with(exchange->path, API_PATH "/")) return false;
@@ -208,8 +221,15 @@ void console_handle(struct console *console, struct exchange *exchange) {
     return;
   }
   if (is_for_rest_api(parts->config, exchange)) {
-    serve_clients(console, &rest_api, exchange);
-    return;
+    const char *denial = check_exposure(parts, exchange);
+    if (denial == NULL) {
+      serve_clients(console, &rest_api, exchange);
+      return;
+    }
+    if (!is_console_route(parts->config, exchange) || check_origin(console, exchange)) {
+      reject(exchange, MHD_HTTP_FORBIDDEN, denial);
+      return;
+    }
   }
   if (!parts->config->enable_console) {
     reject(exchange, MHD_HTTP_NOT_FOUND, "not found; try /live, /ready or /health");

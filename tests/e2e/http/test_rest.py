@@ -279,7 +279,7 @@ def test_waiting_requests_have_their_own_slots(broker, rest, shared, topic):
 
 
 def test_the_api_is_independent_of_the_console_and_ends_waits_on_shutdown(start_broker, database):
-    broker = start_broker(database, enable_console=False, enable_schema_registry=False)
+    broker = start_broker(database, rest_allow_any_client=True, enable_console=False, enable_schema_registry=False)
     sql(database, "SELECT pgcursus.create_topic('t', 1)")
     assert Api(broker).request("GET", "/api/v1/topics")[0] == 404
     for headers in {"Host": "evil.example"}, {"Origin": "http://evil.example"}, {"Content_Type": "text/plain"}:
