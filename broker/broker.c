@@ -602,11 +602,12 @@ void broker_close(struct broker_process *broker) {
   if (broker->epoch_cache.loop) table_cache_stop(&broker->epoch_cache);
   broker_limits_stop(&broker->limits);
   if (broker->configured_groups) configured_groups_stop(broker->configured_groups);
+  /* First, because a large result may start a job of another pool for an HTTP request. */
+  if (broker->database.bulk_workers) worker_pool_stop(broker->database.bulk_workers);
   oauth_stop(broker->parts.oauth);
   if (broker->login_workers) worker_pool_stop(broker->login_workers);
   if (broker->parts.schema_workers) worker_pool_stop(broker->parts.schema_workers);
   if (broker->parts.workers) worker_pool_stop(broker->parts.workers);
-  if (broker->database.bulk_workers) worker_pool_stop(broker->database.bulk_workers);
   /* Connecting threads read data owned by the components below. */
   if (broker->database.connect_workers) worker_pool_stop(broker->database.connect_workers);
   if (broker->parts.append) append_close(broker->parts.append);

@@ -567,6 +567,10 @@ void api_handle(struct console *console, const struct api *api, struct exchange 
   if (call->route == NULL) {
     api_reject(call, is_known ? MHD_HTTP_METHOD_NOT_ALLOWED : MHD_HTTP_NOT_FOUND, "no_such_request",
                "Unknown endpoint: %s %s.", exchange->method, exchange->path);
+  } else if (console->front_end.is_draining && !exchange->is_status) {
+    /* The broker waits until no request is in progress, which busy clients would prevent. */
+    exchange_add_header(&call->reply, MHD_HTTP_HEADER_CONNECTION, "close");
+    api_reject(call, MHD_HTTP_SERVICE_UNAVAILABLE, "busy", "The broker is stopping.");
   } else {
     login_identify(call, on_identified);
   }

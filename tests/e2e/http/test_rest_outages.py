@@ -1,0 +1,127 @@
+"""The REST API while the broker stops or a synchronous standby is missing."""
+
+import concurrent.futures
+import contextlib
+import http.client
+import select
+
+import pytest
+
+from harness import sql, wait_until
+from rest_client import Rest
+
+pytestmark = pytest.mark.slow
+
+
+@contextlib.contextmanager
+def load(broker, request, threads=8):
+    """Repeats a request until the broker has exited. Yields the statuses so far; None means no response."""
+    statuses = []
+
+    def repeat():
+        connection = http.client.HTTPConnection(broker.http, timeout=60)
+        while broker.process.poll() is None:
+            try:
+                connection.request(*request, headers={"Content-Type": "application/json"})
+                response = connection.getresponse()
+                response.read()
+                statuses.append(response.status)
+            except (OSError, http.client.HTTPException):
+                statuses.append(None)
+                return
+
+    with concurrent.futures.ThreadPoolExecutor(threads) as pool:
+        futures = [pool.submit(repeat) for _ in range(threads)]
+        try:
+            wait_until(lambda: statuses.count(200) > 2 * threads, what="the load")
+            yield statuses
+        finally:
+            broker.kill()
+        for future in futures:
+            future.result()
+
+
+def test_busy_producers_do_not_keep_a_stopping_broker_running(start_broker, database):
+    broker = start_broker(database, drain_timeout_ms=8000)
+    sql(database, "SELECT pgcursus.create_topic('t', 1)")
+    # Slow appends ensure that some request is always in progress.
+    body = "BEGIN PERFORM pg_sleep(0.05); RETURN NEW; END"
+    sql(database, f"CREATE FUNCTION slow() RETURNS trigger LANGUAGE plpgsql AS '{body}'")
+    tables = "SELECT c.oid::regclass FROM pg_class c JOIN pg_attribute ON attrelid = c.oid"
+    for [table] in sql(database, f"{tables} WHERE attname = 'payloads' AND relkind = 'r'"):
+        sql(database, f"CREATE TRIGGER slow BEFORE INSERT ON {table} FOR EACH ROW EXECUTE FUNCTION slow()")
+    with load(broker, ("POST", "/api/v1/topics/t/records", '{"records": [{"value": 1}]}')) as statuses:
+        broker.stop()
+    assert "drain timeout" not in broker.log_text()
+    assert set(statuses) <= {200, 503, None}
+    assert sql(database, "SELECT count(*) FROM pgcursus.records") == [[str(statuses.count(200))]]
+
+
+def test_the_drain_timeout_may_interrupt_large_reads(start_broker, database):
+    for attempt in range(6):
+        broker = start_broker(database, drain_timeout_ms=1, tail_cache_bytes=0)
+        if attempt == 0:
+            sql(database, "SELECT pgcursus.create_topic('t', 1)")
+            assert Rest(broker).produce("t", *[{"value_text": "x" * 9000}] * 100).status == 200
+        with load(broker, ("GET", "/api/v1/topics/t/partitions/0/records?format=base64")):
+            broker.stop()  # fails if the broker crashes
+
+
+def test_the_drain_timeout_ends_requests_that_postgresql_does_not_answer(start_broker, make_cluster):
+    cluster = make_cluster()
+    dsn = cluster.create_database()
+    broker = start_broker(dsn, drain_timeout_ms=200, max_database_connections=8, tail_cache_bytes=0)
+    rest = Rest(broker)
+    sql(dsn, "SELECT pgcursus.create_topic('t', 2)")
+    rest.produce("t", {"value": 1, "partition": 0})
+    [job] = rest.take("t", "g").records
+    calls = [rest.begin_take("t", "g", wait_ms=60000) for _ in range(3)]
+    wait_until(lambda: broker.metric("pgcursus_rest_waiting_requests") == 3, what="the waits")
+    cluster.freeze()
+    try:
+        for topic in "t", "uncached":
+            records = [{"value": "x" * 9000, "partition": partition} for partition in (0, 1)]
+            calls += [
+                rest.begin("POST", f"/topics/{topic}/records", {"records": records}),
+                rest.begin("POST", f"/topics/{topic}/queues/g/release", {"receipts": [job["receipt"]]}),
+                rest.begin_read(topic, wait_ms=60000),
+                *(rest.begin_take(topic, "g", wait_ms=wait_ms) for wait_ms in (0, 60000, 60000)),
+            ]
+        wait_until(lambda: broker.metric("pgcursus_rest_waiting_requests") == 6, what="the further waits")
+        broker.stop()  # fails if the broker crashes or leaks
+    finally:
+        cluster.thaw()
+        for call in calls:
+            call.connection.close()
+
+
+@pytest.mark.parametrize("way", ["silent", "stopped"])
+def test_responses_wait_for_the_standby_on_sessions_that_others_have_used(start_broker, pair, way):
+    dsn = pair.primary.create_database()
+    broker = start_broker(dsn, max_database_connections=8)
+    rest = Rest(broker)
+    for topic in "jobs", "plain", "delayed", "fast":
+        sql(dsn, f"SELECT pgcursus.create_topic('{topic}', 1)")
+    rest.produce("jobs", {"value": 1})
+    [job] = rest.take("jobs", "g", lease_ms=600_000).records
+    with broker.client() as client, contextlib.ExitStack() as outage:
+        client.publish("fast", "x", 0, acks="all")
+        if way == "silent":
+            outage.enter_context(pair.standby.stopped_receiver())
+        else:
+            pair.standby.stop()
+            outage.callback(pair.standby.start)
+        calls = []
+        for path, body in [
+            ("/topics/plain/records", {"records": [{"value": 1}]}),
+            ("/topics/delayed/records", {"records": [{"value": 1, "headers": {"cursus-deliver-at": str(2**42)}}]}),
+            ("/topics/jobs/queues/g/acknowledge", {"receipts": [job["receipt"]]}),
+        ]:
+            client.publish("fast", "x", 0, acks="1")  # leaves a session with synchronous_commit = local
+            calls.append(rest.begin("POST", path, body))
+        for _ in range(50):
+            client.publish("fast", "x", 0, acks="1")
+        responded, _, _ = select.select([call.connection.sock for call in calls], [], [], 1)
+        early = [call for call in calls if call.connection.sock in responded]
+        assert all(call.finish().status >= 500 for call in early)
+    assert all(call.finish().status < 300 for call in calls if call not in early)
