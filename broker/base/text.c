@@ -94,6 +94,7 @@ static void append_json_ascii(struct buffer *out, uint8_t byte) {
 }
 
 void text_append_json_string(struct buffer *out, struct slice bytes) {
+  if (buffer_is_full(out)) return;
   buffer_reserve(out, bytes.length + 2);
   buffer_append_u8(out, '"');
   while (bytes.length) {

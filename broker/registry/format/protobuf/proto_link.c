@@ -252,6 +252,12 @@ static bool link_enums(const struct linker *linker, const struct proto_list *enu
     if (type->values.count == 0 || type->values.count > MAX_ENUM_VALUES)
       return schema_error(linker->source, "enum \"%.*s\" has no values, or more than %d",
                           SLICE_PRINT(type->base.full_name), MAX_ENUM_VALUES);
+    /* Each field of the type repeats a value's name as its default. */
+    for (uint32_t j = 0; j < type->values.count; j++) {
+      if (((const struct proto_value *)type->values.items[j])->name.length > PROTO_MAX_NAME)
+        return schema_error(linker->source, "enum \"%.*s\" has a name longer than %d bytes",
+                            SLICE_PRINT(type->base.full_name), PROTO_MAX_NAME);
+    }
   }
   return true;
 }
