@@ -37,7 +37,7 @@ struct waiter {
   struct append_lock lock;
   bool is_waiting;
   bool was_free;      /* the partition was unlocked when the wait began */
-  bool may_hold_lock; /* the transaction that should release it failed */
+  bool may_hold_lock; /* a wait has ended, and no transaction has released the lock since */
 };
 
 /* The connection that polls the wait list. */
@@ -197,13 +197,11 @@ static void append_busy_on_wait_done(struct db_batch *transaction, enum db_outco
   bool was_release = waiter->may_hold_lock;
   assert(waiter->is_waiting);
   waiter->is_waiting = false;
-  waiter->may_hold_lock = false;
-  if (outcome == DB_COMMITTED && !was_release) {
-    waiter->may_hold_lock = true;
-    if (db_connection_can_send(waiter->conn.connection)) {
-      send_batch(waiter);
-      return;
-    }
+  /* A session-level lock survives a rollback, and may be granted just as the wait times out. */
+  waiter->may_hold_lock = !was_release;
+  if (outcome == DB_COMMITTED && !was_release && db_connection_can_send(waiter->conn.connection)) {
+    send_batch(waiter);
+    return;
   }
   if (outcome == DB_ROLLED_BACK) log_failed_wait(waiter, failure);
   waiter_resume(&waiter->conn);
