@@ -48,7 +48,7 @@ static void add_group(PGresult *rows, int row, const char *group, int partition,
 }
 
 static void respond_to_all(int lag) {
-  PGresult *groups = db_fixture_result(6), *topics = db_fixture_result(11);
+  PGresult *groups = db_fixture_result(7), *topics = db_fixture_result(11);
   add_group(groups, 0, "bills", 0, 1, 0.5);
   add_group(groups, 1, "bills", 1, lag, 90);
   add_group(groups, 2, "mails", 0, 0, 0);
@@ -59,10 +59,11 @@ static void respond_to_all(int lag) {
     db_fixture_set_int8(topics, i, 3, i ? 64000 : 10);
     db_fixture_set_int8(topics, i, 4, appended);
   }
-  PGresult *server = db_fixture_result(5);
+  PGresult *server = db_fixture_result(10);
   db_fixture_set_int4(server, 0, 0, 30);
   db_fixture_set_int4(server, 0, 1, 97);
   db_fixture_set_int8(server, 0, 2, 1 << 20);
+  db_fixture_set_int8(server, 0, 5, 4096);
   respond(groups);
   respond(topics);
   respond(server);
@@ -104,6 +105,7 @@ static void lag_is_exported_by_partition_and_its_age_by_topic(void **state) {
   assert_null(strstr(text, "ideas")); /* the smallest of three */
   assert_non_null(strstr(text, "pgcursus_metrics_omitted_series 5\n"));
   assert_non_null(strstr(text, "pgcursus_postgresql_connections 30\n"));
+  assert_non_null(strstr(text, "pgcursus_storage_bytes 4096\n"));
   free(text);
 }
 
