@@ -3,6 +3,7 @@
  * A key that an entry omits is inherited from the top-level settings, which are parsed earlier. An
  * empty list stands for one listener that inherits everything. Functions that return `char *`
  * return NULL or an allocated error message. */
+#include <assert.h>
 #include <errno.h>
 #include <json-c/json.h>
 #include <stdlib.h>
@@ -159,6 +160,7 @@ static char *read_listener(const struct config *config, struct json_object *item
   if (!json_object_object_get_ex(item, "client_certificates", NULL)) {
     listener->client_certificates = default_certificate_mode(config, listener);
   }
+  assert(listener->name); /* inherit() set it */
   size_t length = strspn(listener->name, NAME_CHARACTERS);
   if (length == 0 || length > NAME_MAX_LENGTH || listener->name[length]) {
     return invalid("name", listener->name, "1 to 64 letters, digits, underscores or hyphens");

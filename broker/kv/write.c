@@ -235,11 +235,9 @@ static void bucket_group_rolled_back(struct bucket_changes *changes, unsigned in
     struct bucket_change *change = changes->changes[group->first + i];
     if (is_over_limit && is_cause && change->operation == BUCKET_PUT) {
       bucket_change_complete(change, CONTROL_EXHAUSTED, failure->message);
-    } else if (is_over_limit) {
-      db_queue_requeue(changes->queue, &change->queued);
-    } else if (db_fault_is_retriable(failure->fault)) {
+    } else if (!is_over_limit && db_fault_is_retriable(failure->fault)) {
       bucket_change_complete(change, CONTROL_UNAVAILABLE, failure->message);
-    } else if (is_cause) {
+    } else if (!is_over_limit && is_cause) {
       bucket_change_complete(change, CONTROL_FAILED, failure->message);
     } else {
       db_queue_requeue(changes->queue, &change->queued);

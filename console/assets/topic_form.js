@@ -19,7 +19,8 @@ function ageChoices(ms) {
 const lists = (text) => text.split(/[\s,]+/).filter(Boolean);
 
 function partitions(topic) {
-  return field('Partitions', h('input', { name: 'partitions', type: 'number', min: topic?.partitions || 1, max: 1024, required: true, value: topic?.partitions || 4 }),
+  return field('Partitions', h('input', { name: 'partitions', type: 'number', min: topic?.partitions || 1, max: 1024, required: Boolean(topic),
+    placeholder: 'broker default', value: topic?.partitions ?? '' }),
     topic ? 'Can only be increased' : 'Limits the active consumers per group');
 }
 
