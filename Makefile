@@ -263,7 +263,7 @@ unit: $(UNIT_PROGRAMS) $(BUILD)/pgcursus-bench $(BUILD)/list-operations ## build
 
 # tests/README.md describes the suites. TESTS="NAME ..." runs other suites, or single tests.
 CHECK_SUITES := unit sql smoke
-TEST_SUITES  := unit sql e2e fault-combined
+TEST_SUITES  := unit sql e2e clients fault-combined
 FULL_SUITES  := e2e-slow model fault-groups fault-queues fault-transactions console
 
 define run-tests

@@ -28,6 +28,7 @@ def install():
     packages = str(folder / "lib" / version / "site-packages")
     if packages not in sys.path:
         sys.path.insert(0, packages)  # Debian's packages may be too old
+        sys.modules.pop("typing_extensions", None)  # a pytest plugin may have loaded Debian's
     return packages
 
 

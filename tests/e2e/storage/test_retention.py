@@ -232,6 +232,17 @@ def test_every_broker_serves_the_compacted_log(brokers, new_name):
         )
 
 
+def read_retained(client, topic, partition):
+    """Returns a partition's offsets and all its records, or None if retention overtook the read."""
+    bounds = offsets(client, topic, partition)
+    try:
+        return bounds, client.consume_all(topic, partition, bounds["earliest"])
+    except BrokerError as error:
+        if error.code != "OFFSET_OUT_OF_RANGE" or offsets(client, topic, partition) == bounds:
+            raise
+        return None
+
+
 def test_retention_loses_no_retained_record_when_the_leader_is_killed(brokers, new_name):
     topic = new_name()
     with brokers[0].client() as client:
@@ -258,20 +269,9 @@ def test_retention_loses_no_retained_record_when_the_leader_is_killed(brokers, n
         load.stop()
         assert not load.wrong, load.wrong[:3]
         for partition in range(2):
-            # Wait for retention to finish, so that it does not race with the reads.
-            wait_until(
-                lambda: sql(
-                    other.dsn,
-                    "SELECT count(*) FROM pgcursus_internal.cleaner_states u JOIN pgcursus_internal.partition_states p"
-                    " USING (log_id, partition) WHERE u.closed_bytes + u.active_bytes > 2000"
-                    " AND u.closed_bytes > 0",
-                )
-                == [["0"]],
-                60 * harness.SLOWNESS,
-                what="the end of retention",
+            bounds, records = wait_until(
+                lambda: read_retained(client, topic, partition), 60 * harness.SLOWNESS, what="the end of retention"
             )
-            bounds = offsets(client, topic, partition)
-            records = client.consume_all(topic, partition, bounds["earliest"])
             assert [r.offset for r in records] == list(range(bounds["earliest"], bounds["latest"]))
             stored = {r.payload: r.offset for r in records}
             for name, (acked_partition, offset) in load.acked.items():
