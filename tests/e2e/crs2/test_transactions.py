@@ -963,7 +963,7 @@ def test_a_commit_whose_result_is_lost_is_reported_as_unknown(start_broker, data
             client.call("CREATE", topic="t", partitions=1)
             txn = Txn(client, "x").begin()
             txn.publish("t", "m")
-            proxy.drop_response_to(b"\0transaction_end\0")  # matches the execution, not the PREPARE
+            proxy.drop_response_to(b"_transaction_end\0\0")  # matches the Bind message, not Parse
             client.send("END_TXN", txn.session | {"result": "commit"})
             assert proxy.triggered.wait(10 * harness.SLOWNESS)
             state = "SELECT state FROM pgcursus_internal.transaction_states"
