@@ -278,7 +278,7 @@ components:
         |---|---|
         | 400 | `invalid_body`, `invalid_parameter`, `invalid_record`, `invalid_receipt`, `topic_rejected` |
         | 401 | `login_required`, `login_failed` |
-        | 403 | `not_permitted`, `topic_access_denied`, `limit_exceeded`, `not_here` (address, TLS, origin, host or content type) |
+        | 403 | `not_permitted`, `topic_access_denied`, `limit_exceeded`, `not_here` (address, TLS, origin, ...) |
         | 404 | `topic_not_found`, `partition_not_found` |
         | 405 | `no_such_request` |
         | 409 | `lease_lost`, `not_a_queue`, `offset_out_of_range`, `log_truncated` |
