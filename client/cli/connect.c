@@ -60,20 +60,22 @@ static const struct pgcursus_tls *tls_of(const struct cli *cli) {
 
 /* ---- diagnosing failures --------------------------------------------------------------------- */
 
-/* Probes whether the port speaks HTTP. */
+/* Probes whether the port speaks HTTP. The client port also responds to an HTTP request, with a
+ * status line of its own (server/sniff.c). */
 static bool speaks_http(const struct pgcursus_options *options) {
   const struct addrinfo hints = {.ai_socktype = SOCK_STREAM};
   struct addrinfo *address = NULL;
   if (getaddrinfo(options->host, options->port, &hints, &address) != 0) return false;
   static const char request[] = "GET /live HTTP/1.0\r\n\r\n";
-  char response[5] = "";
+  static const char client_port[] = "HTTP/1.1 400 Wrong port";
+  char response[sizeof client_port] = "";
   int fd = socket(address->ai_family, SOCK_STREAM | SOCK_CLOEXEC, 0);
   struct pollfd entry = {.fd = fd, .events = POLLIN};
   bool is_http = fd >= 0 && connect(fd, address->ai_addr, address->ai_addrlen) == 0 &&
                  write(fd, request, sizeof request - 1) == sizeof request - 1 &&
                  poll(&entry, 1, HINT_TIMEOUT_MS) == 1 &&
-                 read(fd, response, sizeof response) == sizeof response &&
-                 memcmp(response, "HTTP/", sizeof response) == 0;
+                 read(fd, response, sizeof response - 1) > 0 &&
+                 strncmp(response, "HTTP/", 5) == 0 && strcmp(response, client_port) != 0;
   if (fd >= 0) close(fd);
   freeaddrinfo(address);
   return is_http;

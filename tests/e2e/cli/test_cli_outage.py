@@ -1,7 +1,9 @@
 """The CLI during a rolling restart: commands keep running, and no record is lost or duplicated."""
 
 import json
+import signal
 import subprocess
+import time
 
 import pytest
 
@@ -50,3 +52,13 @@ def test_a_rolling_restart_loses_and_duplicates_no_records(balanced, haproxy, st
     report = json.loads(checked.stdout)
     assert (checked.returncode, report["wrong"], report["offset_gaps"]) == (0, 0, 0), checked.stderr
     assert report["records"] >= reports[0]["records"]
+
+
+def test_a_broker_that_is_slow_to_respond_is_not_mistaken_for_an_http_port(start_broker, database, start):
+    broker = start_broker(database)
+    broker.process.send_signal(signal.SIGSTOP)
+    command = start(broker.listen, "topic", "list")
+    time.sleep(4)  # longer than the first connection attempt
+    broker.process.send_signal(signal.SIGCONT)
+    status, errors = command.end(terminate=False)
+    assert status == 0, errors
