@@ -54,7 +54,7 @@ def post_headers(path, user, more=""):
 
 def test_a_body_is_read_only_after_authorization(start_broker, database):
     broker = start_broker(database, enable_sasl=True, sasl_users=USERS)
-    for user, status in (None, 401), ("nobody", 401), ("reader", 403), ("boss", 400):
+    for user, status in (None, 401), ("unknown", 401), ("reader", 403), ("boss", 400):
         assert send(broker, "POST", "/api/v1/topics", CONTAINERS, user).status == status
         headers = post_headers("/api/v1/topics", user, "Content-Length: 9\r\nExpect: 100-continue\r\n")
         with begin(broker, headers) as client:
@@ -75,7 +75,7 @@ def test_unauthenticated_and_slow_clients_do_not_lock_out_users(start_broker, da
         for text in (
             "GET /subj",
             post_headers("/api/v1/session", None, "Content-Length: 100\r\n") + "{",
-            post_headers("/subjects/x", "nobody", "Content-Length: 2\r\n") + "{}",
+            post_headers("/subjects/x", "unknown", "Content-Length: 2\r\n") + "{}",
         ):
             for _ in range(150):
                 stack.enter_context(begin(broker, text))
