@@ -26,7 +26,7 @@ class Process:
         self.log_path = pathlib.Path(log_path)
         with open(self.log_path, "wb") as log:
             self.process = subprocess.Popen(
-                command, stdin=subprocess.DEVNULL, stdout=log, stderr=log, preexec_fn=harness._die_with_parent, **more
+                command, stdin=subprocess.DEVNULL, stdout=log, stderr=log, preexec_fn=harness.die_with_parent, **more
             )
 
     def log_text(self):

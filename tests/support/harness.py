@@ -62,7 +62,8 @@ def wait_until(condition, within=10.0 * SLOWNESS, every=0.02, what="condition"):
         time.sleep(every)
 
 
-def _die_with_parent():
+def die_with_parent():
+    """A preexec_fn that makes the kernel kill the child process when its parent exits."""
     ctypes.CDLL(None).prctl(1, signal.SIGKILL)
 
 
@@ -114,7 +115,7 @@ class SqlSession:
             stderr=subprocess.STDOUT,
             text=True,
             bufsize=1,
-            preexec_fn=_die_with_parent,
+            preexec_fn=die_with_parent,
             start_new_session=True,
         )
 
@@ -224,7 +225,7 @@ class Broker:
         environment = os.environ | {"UBSAN_OPTIONS": "print_stacktrace=1", "ASAN_OPTIONS": "detect_leaks=1"}
 
         def prepare():
-            _die_with_parent()
+            die_with_parent()
             if descriptors:
                 resource.setrlimit(resource.RLIMIT_NOFILE, (descriptors, descriptors))
 

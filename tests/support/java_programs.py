@@ -1,4 +1,4 @@
-"""Builds and runs the programs in java/, which use Apache Kafka's own libraries. Requires a JDK (17 or later) and Maven."""
+"""Runs Apache Kafka's tools, and the programs in java/ that use its libraries. Requires Maven and JDK 17 or later."""
 
 import fcntl
 import hashlib
@@ -10,43 +10,45 @@ import subprocess
 import harness
 
 SOURCES = pathlib.Path(__file__).with_name("java")
-OUTPUT = harness.BUILD / "java"
+LIBRARIES = harness.BUILD / "java-libraries"
+CLASSES = harness.BUILD / "java-classes"
+# For short runs: these options halve the CPU time of a start.
+QUICK_START = ("-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-Xmx512m")
 
 
-def _check(command, timeout):
-    done = subprocess.run(command, capture_output=True, text=True, timeout=timeout)
-    assert done.returncode == 0, f"{command[0]} failed:\n{done.stdout[-4000:]}{done.stderr[-4000:]}"
+def _update(output, inputs, arguments, timeout):
+    """Runs the command that fills the folder `output`, unless it has already run with the same input files."""
+    stamp = output / hashlib.sha256(b"".join(file.read_bytes() for file in inputs)).hexdigest()
+    with open(f"{output}.lock", "w") as lock:
+        fcntl.flock(lock, fcntl.LOCK_EX)  # test files run in parallel
+        if stamp.exists():
+            return
+        shutil.rmtree(output, ignore_errors=True)
+        done = subprocess.run(arguments, capture_output=True, text=True, timeout=timeout)
+        assert done.returncode == 0, f"{arguments[0]} failed:\n{done.stdout[-4000:]}{done.stderr[-4000:]}"
+        stamp.touch()
 
 
 def build():
     """Downloads the libraries and compiles the programs, unless they are up to date. Returns the class path."""
     assert shutil.which("javac") and shutil.which("mvn"), "a JDK and Maven are required: run `make deps-java`"
     pom, programs = SOURCES / "pom.xml", sorted(SOURCES.glob("*.java"))
-    digest = hashlib.sha256(b"".join(file.read_bytes() for file in [pom, *programs])).hexdigest()
-    class_path = f"{OUTPUT}{os.pathsep}{OUTPUT}/lib/*"
-    with open(f"{OUTPUT}.lock", "w") as lock:
-        fcntl.flock(lock, fcntl.LOCK_EX)  # test files run in parallel
-        if not (OUTPUT / digest).exists():
-            shutil.rmtree(OUTPUT, ignore_errors=True)
-            _check(
-                ["mvn", "-B", "-q", "-f", pom, "dependency:copy-dependencies", f"-DoutputDirectory={OUTPUT}/lib"], 900
-            )
-            _check(["javac", "-cp", class_path, "-d", OUTPUT, *programs], 60 * harness.SLOWNESS)
-            (OUTPUT / digest).touch()
+    class_path = f"{CLASSES}{os.pathsep}{LIBRARIES}/*"
+    download = ["mvn", "-B", "-q", "-f", pom, "dependency:copy-dependencies", f"-DoutputDirectory={LIBRARIES}"]
+    _update(LIBRARIES, [pom], download, 900)
+    compile_all = ["javac", "-proc:none", "-cp", class_path, "-d", CLASSES, *programs]
+    _update(CLASSES, [pom, *programs], compile_all, 60 * harness.SLOWNESS)
     return class_path
 
 
-def run(program, *arguments):
+def command(main_class, *arguments, options=QUICK_START):
+    """Returns the command line of a program in java/, or of a tool such as org.apache.kafka.tools.TopicCommand."""
+    logging = "-Dorg.slf4j.simpleLogger.defaultLogLevel=warn"
+    return ["java", logging, *options, "-cp", build(), main_class, *map(str, arguments)]
+
+
+def run(main_class, *arguments):
     """Runs a program to its end and returns the CompletedProcess. The libraries' warnings are in `stderr`."""
-    options = [
-        "-XX:TieredStopAtLevel=1",
-        "-XX:+UseSerialGC",
-        "-Xmx256m",
-        "-Dorg.slf4j.simpleLogger.defaultLogLevel=warn",
-    ]
     return subprocess.run(
-        ["java", *options, "-cp", build(), program, *map(str, arguments)],
-        capture_output=True,
-        text=True,
-        timeout=30 * harness.SLOWNESS,
+        command(main_class, *arguments), capture_output=True, text=True, timeout=30 * harness.SLOWNESS
     )

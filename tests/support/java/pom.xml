@@ -1,14 +1,27 @@
-<!-- The libraries of the Java programs in this folder. java_programs.py resolves them and compiles the programs. -->
+<!-- Apache Kafka's broker and tools, and the libraries of the programs in this folder. java_programs.py resolves them. -->
 <project>
   <modelVersion>4.0.0</modelVersion>
   <groupId>pgcursus</groupId>
   <artifactId>test-programs</artifactId>
   <version>0</version>
+  <properties>
+    <kafka.version>4.4.0</kafka.version>
+  </properties>
   <dependencies>
     <dependency>
       <groupId>org.apache.kafka</groupId>
+      <artifactId>kafka_2.13</artifactId>
+      <version>${kafka.version}</version>
+    </dependency>
+    <dependency>
+      <groupId>org.apache.kafka</groupId>
       <artifactId>kafka-streams</artifactId>
-      <version>4.1.1</version>
+      <version>${kafka.version}</version>
+    </dependency>
+    <dependency>
+      <groupId>org.apache.kafka</groupId>
+      <artifactId>kafka-tools</artifactId>
+      <version>${kafka.version}</version>
     </dependency>
     <dependency>
       <groupId>org.slf4j</groupId>
