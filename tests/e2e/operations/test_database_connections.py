@@ -108,7 +108,9 @@ def test_a_missing_standby_leaves_connections_for_other_work(start_broker, pair,
                 pool.submit(attempt, broker, "CREATE", topic=f"new{number}")
             publish(broker, "fast", 1, "1")
             if way == "silent":
-                wait_until(lambda: count_backends(dsn, "wait_event = 'SyncRep'") >= 3, what="waits for the standby")
+                # If a second CREATE gets the unreserved connection, it waits for the first one's lock instead.
+                is_blocked = "wait_event IN ('SyncRep', 'advisory')"
+                wait_until(lambda: count_backends(dsn, is_blocked) >= 3, what="blocked connections")
             else:
                 wait_until(lambda: "a synchronous standby is missing" in broker.log_text(), what="the warning")
             written = broker.metric("pgcursus_heartbeats_written_total")
