@@ -131,7 +131,7 @@ WITH wanted (role, privilege, kind, names) AS (VALUES
 -- Share groups.
 ('pgcursus_broker', 'EXECUTE', 'FUNCTION', '
   pgcursus_internal.share_member_heartbeat, pgcursus_internal.share_member_acquire, pgcursus_internal.share_member_acknowledge, pgcursus_internal.describe_share_groups,
-  pgcursus_internal.queue_offsets, pgcursus_internal.alter_queue_offsets, pgcursus_internal.nack_record, pgcursus_internal.set_queue_configs, pgcursus_internal.list_queue_configs,
+  pgcursus_internal.queue_offsets, pgcursus_internal.alter_queue_offsets, pgcursus_internal.nack_record, pgcursus_internal.set_group_configs, pgcursus_internal.list_group_configs,
   pgcursus_internal.share_member_release, pgcursus_internal.fetch_redriven_records,
   pgcursus_internal.queue_worker_acquire, pgcursus_internal.queue_worker_settle
 '),

@@ -88,41 +88,54 @@ void config_overrides_set(struct request *request, struct slice topic, struct sl
                 on_done);
 }
 
-static CONTROL_STATEMENT(queue_settings,
+static CONTROL_STATEMENT(group_configs_list,
                          .base.sql =
                              "SELECT group_name, name, value, type, is_default FROM "
-                             "pgcursus_internal.list_queue_configs($1)",
+                             "pgcursus_internal.list_group_configs($1)",
                          .base.types = {DB_TEXT_ARRAY}, .is_read_only = true);
-enum queue_setting_column { QUEUE_GROUP, QUEUE_NAME, QUEUE_VALUE, QUEUE_TYPE, QUEUE_IS_DEFAULT };
+enum group_config_column {
+  GROUP_CONFIG_GROUP,
+  GROUP_CONFIG_NAME,
+  GROUP_CONFIG_VALUE,
+  GROUP_CONFIG_TYPE,
+  GROUP_CONFIG_IS_DEFAULT
+};
 
 static CONTROL_STATEMENT(
-    queue_set, .base.sql = "SELECT pgcursus_internal.set_queue_configs($1, $2::jsonb, $3, $4)",
+    group_configs_set,
+    .base.sql = "SELECT pgcursus_internal.set_group_configs($1, $2::jsonb, $3, $4)",
     .base.types = {DB_TEXT, DB_TEXT, DB_BOOL, DB_BOOL}, .is_repeatable = true, .is_exclusive = true,
     .audit = {"alter_group_configs", "group", 1});
 
 void config_overrides_list_groups(struct request *request, struct name_list groups,
                                   request_callback on_done) {
-  request_query(request, &queue_settings,
+  request_query(request, &group_configs_list,
                 DB_VALUES(rows_text_array(request, &groups, classic_name_is_valid)), on_done);
+}
+
+static enum topic_config_type group_config_type(struct slice name) {
+  if (slice_equals_text(name, "boolean")) return TOPIC_CONFIG_BOOLEAN;
+  if (slice_equals_text(name, "int")) return TOPIC_CONFIG_INT;
+  if (slice_equals_text(name, "long")) return TOPIC_CONFIG_LONG;
+  return slice_equals_text(name, "list") ? TOPIC_CONFIG_LIST : TOPIC_CONFIG_STRING;
 }
 
 struct group_configs config_overrides_of_group(struct request *request,
                                                const struct control_result *result,
                                                struct slice group) {
   const PGresult *rows = result->rows;
-  struct db_rows found = db_find_rows(rows, QUEUE_GROUP, group);
+  struct db_rows found = db_find_rows(rows, GROUP_CONFIG_GROUP, group);
   struct group_configs configs = {
       .items = arena_allocate(&request->arena,
                               (size_t)(found.end - found.first + 1) * sizeof *configs.items)};
   for (int row = found.first; row < found.end; row++) {
-    struct slice type = db_get_bytes(rows, row, QUEUE_TYPE);
+    struct slice type = db_get_bytes(rows, row, GROUP_CONFIG_TYPE);
     configs.items[configs.count++] = (struct group_config){
-        .name = arena_copy_text(&request->arena, db_get_bytes(rows, row, QUEUE_NAME)),
-        .value = slice_text(arena_copy_text(&request->arena, db_get_bytes(rows, row, QUEUE_VALUE))),
-        .type = slice_equals_text(type, "int")    ? TOPIC_CONFIG_INT
-                : slice_equals_text(type, "long") ? TOPIC_CONFIG_LONG
-                                                  : TOPIC_CONFIG_STRING,
-        .is_default = db_get_bool(rows, row, QUEUE_IS_DEFAULT)};
+        .name = arena_copy_text(&request->arena, db_get_bytes(rows, row, GROUP_CONFIG_NAME)),
+        .value = slice_text(
+            arena_copy_text(&request->arena, db_get_bytes(rows, row, GROUP_CONFIG_VALUE))),
+        .type = group_config_type(type),
+        .is_default = db_get_bool(rows, row, GROUP_CONFIG_IS_DEFAULT)};
   }
   return configs;
 }
@@ -130,7 +143,7 @@ struct group_configs config_overrides_of_group(struct request *request,
 void config_overrides_set_group(struct request *request, struct slice group, struct slice configs,
                                 bool replaces, bool validate_only, request_callback on_done) {
   request_query(
-      request, &queue_set,
+      request, &group_configs_set,
       DB_VALUES(db_text(group), db_text(configs), db_number(replaces), db_number(validate_only)),
       on_done);
 }

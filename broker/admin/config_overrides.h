@@ -38,7 +38,7 @@ void config_overrides_set(struct request *request, struct slice topic, struct sl
                           struct slice others, bool replaces, bool validate_only,
                           request_callback on_done);
 
-/* A share group's config (KIP-932). list_queue_configs.sql defines the names and defaults. */
+/* A share group's config (KIP-932). list_group_configs.sql defines the names and defaults. */
 struct group_config {
   const char *name;
   struct slice value;

@@ -245,16 +245,25 @@ CREATE INDEX queue_deliveries_waiting
     ON pgcursus_internal.queue_deliveries (log_id, partition, group_id, available_at, first_offset)
  WHERE leased_until IS NULL;
 
--- Share group configs, which may be set before the group exists; see set_queue_configs(). NULL: the
--- default, from queue_policy().
-CREATE TABLE pgcursus_internal.queue_settings (
-  group_name     text    COLLATE "C" NOT NULL PRIMARY KEY,  -- Group name.
-  from_end       boolean,                                   -- share.auto.offset.reset is latest.
-  max_attempts   int     CHECK (max_attempts >= 1),         -- share.delivery.count.limit.
-  lease_ms       bigint  CHECK (lease_ms >= 1),             -- share.record.lock.duration.ms.
-  backoff_ms     bigint  CHECK (backoff_ms >= 0),           -- share.retry.backoff.ms.
-  max_backoff_ms bigint  CHECK (max_backoff_ms >= 0),       -- share.retry.backoff.max.ms.
-  max_hold_ms    bigint  CHECK (max_hold_ms >= 0)           -- share.retention.hold.max.ms.
+-- Group configs, which may be set before the group exists; see set_group_configs().
+CREATE TABLE pgcursus_internal.group_configs (
+  group_name text  COLLATE "C" NOT NULL PRIMARY KEY,  -- Group name.
+  -- The configs that are set, as an object of strings; see group_config_rules().
+  configs    jsonb NOT NULL CHECK (jsonb_typeof(configs) = 'object')
+);
+
+-- The configs that govern the deliveries of a queue, parsed; see queue_policy().
+CREATE TYPE pgcursus_internal.queue_settings AS (
+  from_end          boolean,   -- share.auto.offset.reset is latest.
+  from_age          interval,  -- The duration of share.auto.offset.reset=by_duration.
+  max_attempts      int,       -- share.delivery.count.limit.
+  lease_ms          bigint,    -- share.record.lock.duration.ms.
+  backoff_ms        bigint,    -- share.retry.backoff.ms.
+  max_backoff_ms    bigint,    -- share.retry.backoff.max.ms.
+  max_hold_ms       bigint,    -- share.retention.hold.max.ms.
+  max_leased        int,       -- share.partition.max.record.locks.
+  may_renew         boolean,   -- share.renew.acknowledge.enable.
+  reads_uncommitted boolean    -- share.isolation.level is read_uncommitted.
 );
 
 -- Queues whose unsettled jobs are holding back the cleanup of a partition; see hold_for_queues().

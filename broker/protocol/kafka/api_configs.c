@@ -382,7 +382,7 @@ static void alter_on_group_done(struct request *request, const struct control_re
   changes_continue(&call->request);
 }
 
-/* Adds a change to the members of a JSON object. set_queue_configs() checks the name and value. */
+/* Adds a change to the members of a JSON object. set_group_configs() checks the name and value. */
 static enum kafka_error alter_add_group_config(
     struct kafka_call *call,
     const struct incremental_alter_configs_request_resources_configs *change,

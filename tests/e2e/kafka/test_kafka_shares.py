@@ -133,10 +133,10 @@ def test_share_auto_offset_reset_sets_the_start_offset(admin, broker, topic, new
         [found] = admin.call("describe_configs", 4, resources=[{"resource_type": GROUP, "resource_name": group}])[
             "results"
         ]
-        return [(config["name"], config["value"], config["config_source"]) for config in found["configs"][:1]]
+        return [(c["name"], c["value"], c["config_source"]) for c in found["configs"] if "offset.reset" in c["name"]]
 
     assert described() == [("share.auto.offset.reset", "latest", 5)]
-    assert [set_start(admin, group, value) for value in ("latest", "by_duration:PT1H")] == [0, 40]
+    assert [set_start(admin, group, value) for value in ("latest", "by_duration:1H")] == [0, 40]
     assert described() == [("share.auto.offset.reset", "latest", 8)]
     ann = Member(broker, group, topic).heartbeat()
     assert ann.fetch() == []

@@ -12,7 +12,7 @@
 -- Example:   SELECT pgcursus.configure_queue('mailers', max_attempts => 10, backoff => '5 seconds');
 -- Errors:    invalid_parameter_value for a value out of range, or if the group is not a queue; insufficient_privilege
 --            unless the role may read all topics of the queue; undefined_object for an unknown topic.
--- Tables:    queue_settings, group_definitions, queue_positions (written).
+-- Tables:    group_configs, group_definitions, queue_positions (written).
 --
 -- The settings are also the share group's Kafka configs, and the view queue_configs shows them. They apply to all
 -- topics of the queue, from the next delivery or failure on.
@@ -40,7 +40,7 @@ BEGIN
     RAISE EXCEPTION USING ERRCODE = 'invalid_parameter_value',
       MESSAGE = format('group "%s" is not a work queue', configure_queue."group");
   END IF;
-  _reason := set_queue_configs(configure_queue."group", jsonb_strip_nulls(jsonb_build_object(
+  _reason := set_group_configs(configure_queue."group", jsonb_strip_nulls(jsonb_build_object(
     'share.delivery.count.limit', max_attempts,
     'share.record.lock.duration.ms', round(extract(epoch FROM lease) * 1000),
     'share.retry.backoff.ms', round(extract(epoch FROM backoff) * 1000),

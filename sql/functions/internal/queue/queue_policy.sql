@@ -1,16 +1,29 @@
 -- queue_policy: returns a queue's settings with their defaults, as one row, even if the queue does not exist.
 --
--- Returns:   the columns of queue_settings. from_end and backoff_ms are NULL unless they are set, because their
---            defaults differ between SQL workers and share consumers.
--- Tables:    queue_settings (read).
+-- Returns:   from_end and backoff_ms are NULL unless they are set, because their defaults differ between SQL workers and
+--            share consumers. from_age and max_leased are NULL if they do not apply.
+-- Tables:    group_configs (read).
 --
 -- There is no SET clause, so that it can be inlined.
 CREATE OR REPLACE FUNCTION pgcursus_internal.queue_policy(_group text)
 RETURNS SETOF pgcursus_internal.queue_settings
 LANGUAGE sql STABLE ROWS 1
 AS $$
-  SELECT _group, s.from_end, coalesce(s.max_attempts, 5), coalesce(s.lease_ms, 30000), s.backoff_ms,
-         coalesce(s.max_backoff_ms, greatest(s.backoff_ms, 3600000)), coalesce(s.max_hold_ms, 604800000)
+  SELECT btrim(c.configs ->> 'share.auto.offset.reset') ILIKE 'latest',
+         upper(nullif(split_part(btrim(c.configs ->> 'share.auto.offset.reset'), ':', 2), ''))::interval,
+         coalesce(c.configs ->> 'share.delivery.count.limit',
+                  pgcursus_internal.group_config_default('share.delivery.count.limit'))::int,
+         coalesce(c.configs ->> 'share.record.lock.duration.ms',
+                  pgcursus_internal.group_config_default('share.record.lock.duration.ms'))::bigint,
+         (c.configs ->> 'share.retry.backoff.ms')::bigint,
+         coalesce((c.configs ->> 'share.retry.backoff.max.ms')::bigint,
+                  greatest((c.configs ->> 'share.retry.backoff.ms')::bigint,
+                           pgcursus_internal.group_config_default('share.retry.backoff.max.ms')::bigint)),
+         coalesce(c.configs ->> 'share.retention.hold.max.ms',
+                  pgcursus_internal.group_config_default('share.retention.hold.max.ms'))::bigint,
+         (c.configs ->> 'share.partition.max.record.locks')::int,
+         (c.configs ->> 'share.renew.acknowledge.enable')::boolean IS NOT FALSE,
+         (btrim(c.configs ->> 'share.isolation.level') ILIKE 'read_uncommitted') IS TRUE
     FROM (SELECT) one
-    LEFT JOIN pgcursus_internal.queue_settings s ON s.group_name = _group
+    LEFT JOIN pgcursus_internal.group_configs c ON c.group_name = _group
 $$;

@@ -4,7 +4,7 @@
 --            _lease_ms  0: the queue's lease.
 -- Returns:   as share_member_acquire(), with the group ID for the receipts.
 -- Errors:    PC001 not_a_queue {group}; and as lock_queue() and take_records().
--- Tables:    topic_definitions, queue_settings (read), and as lock_queue() and take_records().
+-- Tables:    topic_definitions, group_configs (read), and as lock_queue() and take_records().
 --
 -- The commit is asynchronous. If a crash loses the lease, the records are redelivered and the acknowledgement fails.
 CREATE OR REPLACE FUNCTION pgcursus_internal.queue_worker_acquire(

@@ -3,7 +3,7 @@
 -- Arguments: as in take_records(); share.auto.offset.reset overrides _from_end.
 -- Returns:   one row per offset range, unordered, with the queue's lease in lease_ms; otherwise as take_records().
 -- Errors:    PC001 group_not_found {group}, member_not_found {group, member}; serialization_failure.
--- Tables:    group_members, queue_settings (read), and as lock_queue() and take_records().
+-- Tables:    group_members, group_configs (read), and as lock_queue() and take_records().
 --
 -- The commit is asynchronous. If a crash loses the lease, the records are redelivered and the acknowledgement fails.
 CREATE OR REPLACE FUNCTION pgcursus_internal.share_member_acquire(

@@ -1,6 +1,6 @@
 -- show_queue_configs: returns the rows of the view queue_configs.
 --
--- Tables:    group_definitions, queue_settings (read).
+-- Tables:    group_definitions, group_configs (read).
 CREATE OR REPLACE FUNCTION pgcursus_internal.show_queue_configs()
 RETURNS TABLE ("group" text, max_attempts int, lease interval, backoff interval, max_backoff interval, max_hold interval)
 LANGUAGE sql STABLE SECURITY DEFINER
@@ -10,6 +10,8 @@ AS $$
          justify_hours(p.max_backoff_ms * interval '1 millisecond'), justify_hours(p.max_hold_ms * interval '1 millisecond')
     FROM (SELECT g.name FROM group_definitions g WHERE g.registered AND g.selector = 'queue'
            UNION
-          SELECT s.group_name FROM queue_settings s) n
+          SELECT c.group_name
+            FROM group_configs c
+           WHERE EXISTS (SELECT FROM jsonb_object_keys(c.configs) AS k (name) WHERE k.name LIKE 'share.%')) n
    CROSS JOIN LATERAL queue_policy(n.name) p
 $$;

@@ -7,7 +7,7 @@
 --              fail     a share consumer's RELEASE: after the queue's backoff, or at once if none is configured;
 --              undo     at once. The worker never received the record, so it is not dead-lettered for this delivery.
 -- Errors:    as dead_letter_records().
--- Tables:    queue_deliveries (written), group_definitions, queue_settings (read), and as dead_letter_records().
+-- Tables:    queue_deliveries (written), group_definitions, group_configs (read), and as dead_letter_records().
 --
 -- A record that is returned from its last attempt is dead-lettered, unless it may have failed because of another.
 CREATE OR REPLACE FUNCTION pgcursus_internal.split_delivery(
@@ -52,7 +52,7 @@ BEGIN
     IF _run.outcome = 'extend' THEN
       _new.leased_until := greatest(_row.leased_until, _now + _duration_ms * interval '1 millisecond');
     ELSIF _run.outcome <> 'keep' THEN
-      IF _policy.group_name IS NULL THEN
+      IF _policy.max_attempts IS NULL THEN
         SELECT p.* INTO _policy FROM group_definitions g, queue_policy(g.name) p WHERE g.group_id = _row.group_id;
       END IF;
       _new.leased_until := NULL;

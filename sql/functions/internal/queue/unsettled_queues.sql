@@ -1,7 +1,7 @@
 -- unsettled_queues: returns the queues that have unsettled jobs below an offset of a partition, in the log.
 --
 -- Returns:   first_offset  of the first such job; next_offset  where the queue's undelivered jobs begin.
--- Tables:    group_definitions, queue_settings, queue_positions, queue_deliveries, partition_states (read), and as
+-- Tables:    group_definitions, group_configs, queue_positions, queue_deliveries, partition_states (read), and as
 --            visible_offsets().
 --
 -- A queue that has not polled the partition yet needs all of it, unless it is configured to start at the end. Redriven
