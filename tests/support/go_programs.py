@@ -1,0 +1,41 @@
+"""Builds programs from pinned Go modules into build/go-programs. Requires Go."""
+
+import fcntl
+import json
+import shutil
+import subprocess
+
+import harness
+
+PROGRAMS = harness.BUILD / "go-programs"
+
+
+def _go(*arguments, directory):
+    done = subprocess.run(["go", *arguments], cwd=directory, capture_output=True, text=True, timeout=1800)
+    assert done.returncode == 0, f"go {arguments[0]} failed:\n{done.stdout[-4000:]}{done.stderr[-4000:]}"
+    return done.stdout
+
+
+def _build(command, module, version, package, name):
+    program = PROGRAMS / f"{module}@{version}" / name
+    program.parent.mkdir(parents=True, exist_ok=True)
+    with open(f"{program}.lock", "w") as lock:
+        fcntl.flock(lock, fcntl.LOCK_EX)  # test files run in parallel
+        if not program.exists():
+            assert shutil.which("go"), "Go is required"
+            # Inside the module, its own go.mod and go.sum pin the dependencies.
+            source = json.loads(_go("mod", "download", "-json", f"{module}@{version}", directory=PROGRAMS))["Dir"]
+            unfinished = program.with_name(f"{name}.partial")
+            _go(*command, "-o", unfinished, f"./{package}", directory=source)
+            unfinished.rename(program)
+    return program
+
+
+def install(module, version, package=""):
+    """Returns the path of the program in `package`, a folder of the module. It is built only once."""
+    return _build(["build"], module, version, package, (package or module).rpartition("/")[2])
+
+
+def install_tests(module, version, package):
+    """Like install(), for the program that runs the package's tests."""
+    return _build(["test", "-c"], module, version, package, f"{package.rpartition('/')[2]}.test")
