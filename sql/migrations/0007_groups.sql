@@ -48,6 +48,15 @@ CREATE TABLE pgcursus_internal.group_definitions (
   phase              text        CHECK (phase IN ('joining', 'syncing', 'stable')),
   -- When the phase times out.
   phase_deadline     timestamptz,
+  -- With selector members: the protocol by which the broker assigns partitions (KIP-848) or tasks
+  -- (KIP-1071). generation is then the group epoch, and protocol the assignor. NULL: a classic group.
+  group_type         text        CHECK (group_type IN ('consumer', 'streams')),
+  -- With group_type: the group epoch for which the target assignment was computed.
+  assignment_epoch   bigint,
+  -- With group_type: the topic names that the target assignment covers, including missing topics.
+  subscribed_topics  text[]      COLLATE "C",
+  -- With group_type: topic_metadata_hash() of subscribed_topics at that time.
+  metadata_hash      bigint,
   -- When the last member left.
   emptied_at         timestamptz,
   -- The principal whose quota it counts against; see charge_principal(). NULL: none.
@@ -97,12 +106,45 @@ CREATE TABLE pgcursus_internal.group_members (
   has_synced           boolean     NOT NULL DEFAULT false,
   -- When it joined.
   joined_at            timestamptz NOT NULL DEFAULT now(),
-  -- Share groups: subscribed topics.
+  -- Subscribed topic names.
   topics               text[]      COLLATE "C",
-  -- Share groups: the client's rack.
+  -- The client's rack.
   rack_id              text,
+  -- The member epoch (KIP-848); -2 while a static member is away. NULL: the group's generation.
+  member_epoch         bigint,
+  -- The member epoch before that, which a member still sends if a response was lost.
+  previous_epoch       bigint,
+  -- When the member was told to revoke partitions or to rejoin. Starts its rebalance timeout.
+  rebalancing_since    timestamptz,
+  -- The server-side assignor that the member prefers.
+  server_assignor      text,
+  -- The subscribed regular expression.
+  topic_regex          text,
+  -- The topics that match topic_regex and that the member may read.
+  regex_topics         text[]      COLLATE "C",
+  -- The broker's version of topics and ACLs when it resolved regex_topics.
+  regex_version        bigint,
   PRIMARY KEY (group_id, member_id)
 ) WITH (fillfactor = 50);
+
+-- The target and current assignment of groups that have a group_type; see
+-- docs/internals/groups.md. A partition is one row, so it cannot have two owners.
+CREATE TABLE pgcursus_internal.group_assignments (
+  group_id    bigint  NOT NULL,                -- See group_definitions.
+  source_id   bigint  NOT NULL,                -- Log ID. Streams groups: the subtopology's number.
+  partition   int     NOT NULL,                -- Partition number.
+  target      text    COLLATE "C",             -- The member that the assignor has chosen.
+  owner       text    COLLATE "C",             -- The member that may be consuming it.
+  owner_epoch bigint,                          -- The owner's epoch when it received it (KIP-1251).
+  is_revoking boolean NOT NULL DEFAULT false,  -- The owner has been told to revoke it.
+  PRIMARY KEY (group_id, source_id, partition),
+  FOREIGN KEY (group_id, target) REFERENCES pgcursus_internal.group_members
+    ON UPDATE CASCADE ON DELETE SET NULL (target),
+  FOREIGN KEY (group_id, owner) REFERENCES pgcursus_internal.group_members
+    ON UPDATE CASCADE ON DELETE SET NULL (owner)
+);
+CREATE INDEX group_assignments_target ON pgcursus_internal.group_assignments (group_id, target);
+CREATE INDEX group_assignments_owner ON pgcursus_internal.group_assignments (group_id, owner);
 
 -- The latest heartbeat of each member. It has a rising key and is separate from group_members,
 -- which every offset commit reads.

@@ -21,8 +21,8 @@ BEGIN
     RETURN NULL;
   END IF;
   UPDATE group_definitions g
-     SET (selector, selector_text, member_format, protocol_type, protocol, leader_id, phase, phase_deadline) =
-         ('members', '', _format, NULL, NULL, NULL, NULL, NULL)
+     SET (selector, selector_text, member_format, protocol_type, protocol, leader_id, phase, phase_deadline, group_type) =
+         ('members', '', _format, NULL, NULL, NULL, NULL, NULL, NULL)
    WHERE g.name = _group
   RETURNING g.* INTO STRICT _current;
   RETURN _current;

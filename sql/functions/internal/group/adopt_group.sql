@@ -13,14 +13,15 @@ AS $$
 BEGIN
   IF EXISTS (SELECT FROM group_members m WHERE m.group_id = _group.group_id) THEN
     PERFORM raise_error('no_member_id', jsonb_build_object('reason', format(
-      'group %s has active members that use the classic group protocol', _group.name)));
+      'group %s has active members that use the %s group protocol', _group.name, coalesce(_group.group_type, 'classic'))));
   END IF;
   UPDATE group_definitions g
      SET selector = _selector, selector_text = _selector_text, topics = _topics,
          partition_counts = (SELECT array_agg(t.partition_count ORDER BY t.name)
                                FROM topic_definitions t
                               WHERE t.name = ANY (_topics)),
-         member_format = NULL, protocol_type = NULL, protocol = NULL, leader_id = NULL, emptied_at = NULL
+         member_format = NULL, protocol_type = NULL, protocol = NULL, leader_id = NULL, emptied_at = NULL,
+         group_type = NULL
    WHERE g.name = _group.name
   RETURNING g.* INTO STRICT _group;
   RETURN _group;

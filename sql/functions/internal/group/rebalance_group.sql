@@ -1,7 +1,7 @@
 -- rebalance_group: starts a new generation of a locked group, assigns its partitions and notifies the brokers.
 --
 -- Returns:   the new generation. For a classic group it starts the join phase and returns the current generation.
--- Tables:    group_definitions, group_members (written).
+-- Tables:    group_definitions, group_members (written), and as bump_group_epoch().
 --
 -- Range assignment: with n partitions and m members, both sorted, each member gets n/m consecutive partitions and the
 -- first n mod m members one more.
@@ -11,11 +11,15 @@ LANGUAGE plpgsql VOLATILE
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
 DECLARE
+  _g          group_definitions;
   _group_id   bigint;
   _generation bigint;
   _partitions bigint;
 BEGIN
-  IF EXISTS (SELECT FROM group_definitions g WHERE g.name = _group AND g.selector = 'members') THEN
+  SELECT g.* INTO _g FROM group_definitions g WHERE g.name = _group;
+  IF _g.group_type IS NOT NULL THEN
+    RETURN (bump_group_epoch(_g)).generation;
+  ELSIF _g.selector = 'members' THEN
     RETURN begin_rebalance(_group);
   END IF;
   UPDATE group_definitions g
