@@ -114,6 +114,7 @@ WITH wanted (role, privilege, kind, names) AS (VALUES
 
 -- Schema registry. The broker authorizes the client.
 ('pgcursus_broker', 'EXECUTE', 'FUNCTION', '
+  pgcursus_internal.reserve_schema_id,
   pgcursus_internal.register_schema, pgcursus_internal.import_schema, pgcursus_internal.referenced_schemas, pgcursus_internal.schemas_to_compare, pgcursus_internal.find_schema,
   pgcursus_internal.schema_of_id, pgcursus_internal.schema_id_of_guid, pgcursus_internal.list_schemas, pgcursus_internal.list_subjects,
   pgcursus_internal.list_subject_versions, pgcursus_internal.list_schema_referrers,

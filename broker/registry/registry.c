@@ -1,7 +1,10 @@
 /* Registration runs in steps: load references, parse, search for an identical version, check
  * compatibility, and store. Each step is a query or a worker job. A concurrent change to the
  * subject restarts the compatibility check. A schema is reported as registered only after
- * PostgreSQL has confirmed it. */
+ * PostgreSQL has confirmed it.
+ *
+ * Other registries hold schemas that these parsers reject. An import stores such a schema as opaque
+ * text, which can be fetched and looked up, but not compared or used by decode_payload(). */
 #include "registry/registry.h"
 
 #include <ctype.h>
@@ -13,6 +16,7 @@
 #include <strings.h>
 
 #include "base/arena.h"
+#include "base/report.h"
 #include "base/text.h"
 #include "db/array.h"
 #include "db/error_code.h"
@@ -64,26 +68,38 @@ CONTROL_STATEMENT(set_subject_settings,
                   .base.types = {DB_TEXT, DB_TEXT}, .isolation = CONTROL_READ_COMMITTED,
                   .audit = {"alter_subject_settings", "subject", 1});
 
+static CONTROL_STATEMENT(
+    find_identical_schema,
+    .base.sql = "SELECT * FROM pgcursus_internal.find_schema($1,NULL,$2,$3,$4::jsonb)",
+    .base.types = {DB_TEXT, DB_BYTEA, DB_BOOL, DB_TEXT}, .isolation = CONTROL_SNAPSHOT,
+    .is_read_only = true);
 /* A successful lookup acknowledges a registration, so it must wait for the standbys and is not
  * marked as read-only. */
-static CONTROL_STATEMENT(find_registered_schema,
-                         .base.sql = "SELECT * FROM pgcursus_internal.find_schema($1,$2,$3,$4)",
-                         .base.types = {DB_TEXT, DB_INT4, DB_BYTEA, DB_BOOL},
-                         .isolation = CONTROL_READ_COMMITTED, .is_repeatable = true);
+static CONTROL_STATEMENT(
+    find_registered_schema,
+    .base.sql = "SELECT * FROM pgcursus_internal.find_schema($1,NULL,$2,$3,$4::jsonb)",
+    .base.types = {DB_TEXT, DB_BYTEA, DB_BOOL, DB_TEXT}, .isolation = CONTROL_READ_COMMITTED,
+    .is_repeatable = true);
 static CONTROL_STATEMENT(
     register_schema,
     .base.sql =
-        "SELECT * FROM pgcursus_internal.register_schema($1,$2,$3,$4,$5,$6,$7,$8,$9::jsonb)",
+        "SELECT * FROM "
+        "pgcursus_internal.register_schema($1,$2,$3,$4,$5,$6,$7,$8,$9::jsonb,$10::jsonb)",
     .base.types = {DB_TEXT, DB_INT8, DB_TEXT, DB_TEXT, DB_BYTEA, DB_TEXT_ARRAY, DB_TEXT_ARRAY,
-                   DB_INT4_ARRAY, DB_TEXT},
+                   DB_INT4_ARRAY, DB_TEXT, DB_TEXT},
     .isolation = CONTROL_READ_COMMITTED, .is_repeatable = true,
     .audit = {"register_schema", "subject", 1});
+static CONTROL_STATEMENT(reserve_schema_id,
+                         .base.sql = "SELECT pgcursus_internal.reserve_schema_id($1,$2)",
+                         .base.types = {DB_TEXT, DB_INT4}, .isolation = CONTROL_READ_COMMITTED,
+                         .is_repeatable = true, .audit = {"reserve_schema_id", "subject", 1});
 static CONTROL_STATEMENT(
     import_schema,
     .base.sql =
-        "SELECT * FROM pgcursus_internal.import_schema($1,$2,$3,$4,$5,$6,$7,$8,$9,$10::jsonb)",
+        "SELECT * FROM "
+        "pgcursus_internal.import_schema($1,$2,$3,$4,$5,$6,$7,$8,$9,$10::jsonb,$11::jsonb,$12,$13)",
     .base.types = {DB_TEXT, DB_INT4, DB_INT4, DB_TEXT, DB_TEXT, DB_BYTEA, DB_TEXT_ARRAY,
-                   DB_TEXT_ARRAY, DB_INT4_ARRAY, DB_TEXT},
+                   DB_TEXT_ARRAY, DB_INT4_ARRAY, DB_TEXT, DB_TEXT, DB_TEXT, DB_BOOL},
     .isolation = CONTROL_READ_COMMITTED, .is_repeatable = true,
     .audit = {"import_schema", "subject", 1});
 enum registered_column { REGISTERED_ID, REGISTERED_VERSION, REGISTERED_GUID };
@@ -269,6 +285,10 @@ static bool registry_is_readable(const struct registry_draft *draft) {
          memchr(draft->text.data, '}', draft->text.length);
 }
 
+static struct db_value registry_contract(const struct registry_draft *draft) {
+  return db_text(draft->contract.length ? draft->contract : slice_text("{}"));
+}
+
 static void registry_store(struct request *request) {
   const struct registry_draft *draft = request->state;
   const struct reference_arrays refers_to = registry_encode_references(request);
@@ -280,16 +300,24 @@ static void registry_store(struct request *request) {
                   versions = db_text(refers_to.versions);
   struct db_value description = draft->description.length ? db_text(draft->description) : DB_NULL;
   if (draft->schema_id) {
-    request_query(request, &import_schema,
-                  DB_VALUES(db_text(draft->subject), db_number(draft->schema_id),
-                            db_number_if(draft->version != 0, draft->version), type, text,
-                            fingerprint, names, subjects, versions, description),
-                  registry_on_registered);
+    if (draft->schema == NULL) {
+      report_event(REPORT_WARN, "importing a schema as opaque text", "schema_id",
+                   arena_format(&request->arena, "%d", draft->schema_id), "reason",
+                   (const char *)draft->reason.data, NULL);
+    }
+    request_query(
+        request, &import_schema,
+        DB_VALUES(db_text(draft->subject), db_number(draft->schema_id),
+                  db_number_if(draft->version != 0, draft->version), type, text, fingerprint, names,
+                  subjects, versions, description, registry_contract(draft), db_text(draft->guid),
+                  db_number(draft->is_deleted)),
+        registry_on_registered);
   } else {
-    request_query(request, &register_schema,
-                  DB_VALUES(db_text(draft->subject), db_number(draft->revision), type, text,
-                            fingerprint, names, subjects, versions, description),
-                  registry_on_registered);
+    request_query(
+        request, &register_schema,
+        DB_VALUES(db_text(draft->subject), db_number(draft->revision), type, text, fingerprint,
+                  names, subjects, versions, description, registry_contract(draft)),
+        registry_on_registered);
   }
 }
 
@@ -339,7 +367,7 @@ static void registry_run_compare(struct worker_job *job) {
                          compatibility);
     struct schema *earlier = registry_parse_earlier(rows, row, &arena, problem, sizeof problem);
     if (earlier == NULL) {
-      buffer_append_format(&reasons, "this version can no longer be parsed: %s\n", problem);
+      buffer_append_format(&reasons, "this version cannot be parsed: %s\n", problem);
     }
     if (earlier == NULL ||
         !registry_fits(draft->schema, earlier, compatibility, &request->cancellation, &reasons)) {
@@ -410,6 +438,8 @@ static void registry_on_found(struct request *request, const struct control_resu
                                            .version = db_get_int4(result->rows, 0, SCHEMA_VERSION),
                                            .guid = db_get_bytes(result->rows, 0, SCHEMA_GUID),
                                            .result = result});
+  } else if (draft->schema == NULL && result->status == CONTROL_REJECTED) {
+    registry_reject(request, REGISTRY_INVALID, draft->reason);
   } else if (draft->is_new && result->status == CONTROL_REJECTED) { /* not registered yet */
     registry_begin_to_compare(request);
   } else {
@@ -419,10 +449,10 @@ static void registry_on_found(struct request *request, const struct control_resu
 
 static void registry_find_identical(struct request *request) {
   const struct registry_draft *draft = request->state;
-  request_query(request, draft->is_new ? &find_registered_schema : &find_schema,
-                DB_VALUES(db_text(draft->subject), DB_NULL,
+  request_query(request, draft->is_new ? &find_registered_schema : &find_identical_schema,
+                DB_VALUES(db_text(draft->subject),
                           db_text(slice_of(draft->fingerprint, sizeof draft->fingerprint)),
-                          db_number(draft->with_deleted)),
+                          db_number(draft->with_deleted), registry_contract(draft)),
                 registry_on_found);
 }
 
@@ -485,8 +515,11 @@ static void registry_run_parse(struct worker_job *job) {
     snprintf(problem, sizeof problem, "the normalized schema is longer than %zu bytes",
              MAX_WRITTEN_BYTES);
   }
-  if (draft->schema == NULL)
-    draft->reason = slice_text(arena_copy_text(&request->arena, slice_text(problem)));
+  if (draft->schema) return;
+  draft->reason = slice_text(arena_copy_text(&request->arena, slice_text(problem)));
+  draft->description = slice_of(NULL, 0);
+  draft->normal_form = draft->text;
+  registry_take_fingerprint(draft);
 }
 
 static void registry_on_parsed(struct worker_job *job) {
@@ -494,7 +527,7 @@ static void registry_on_parsed(struct worker_job *job) {
   struct registry_draft *draft = request->state;
   if (draft->schema) request->held += schema_memory(draft->schema);
   if (registry_end_if_interrupted(request)) return;
-  if (draft->schema) {
+  if (draft->schema || (draft->may_be_opaque && draft->text.length <= SCHEMA_MAX_BYTES)) {
     draft->on_parsed(request);
   } else {
     registry_reject(request, REGISTRY_INVALID, draft->reason);
@@ -517,9 +550,13 @@ static void registry_on_imports(struct request *request, const struct control_re
   }
 }
 
+#define MAX_CONTRACT_BYTES (64 << 10)
+
 /* Checks made before parsing. Returns NULL or the error. */
 static const char *registry_precheck(struct request *request, const struct registry_draft *draft) {
   if (!registry_is_storable(draft->text)) return "the schema is not valid UTF-8 text";
+  if (draft->contract.length > MAX_CONTRACT_BYTES)
+    return "metadata and rules are longer than 64 KiB";
   if (draft->reference_count > SCHEMA_MAX_IMPORTS) return "the schema has too many references";
   for (size_t i = 0; i < draft->reference_count && !draft->is_serialized; i++) {
     if (!access_may_on(request, OPERATION_DESCRIBE_SUBJECT, ON_SUBJECT,
@@ -550,12 +587,28 @@ static void registry_begin(struct request *request, struct registry_draft *draft
 
 /* ------------------------------------------------------------------ entry points */
 
+static void registry_on_reserved(struct request *request, const struct control_result *result) {
+  if (result->status == CONTROL_OK) {
+    registry_begin(request, request->state, registry_store);
+  } else {
+    registry_fail(request, result);
+  }
+}
+
 void registry_register(struct request *request, struct registry_draft *draft) {
-  draft->is_new = true;
-  registry_begin(request, draft, draft->schema_id ? registry_store : registry_find_identical);
+  draft->is_new = draft->may_be_opaque = true;
+  if (draft->schema_id) {
+    request->state = draft;
+    request_query(request, &reserve_schema_id,
+                  DB_VALUES(db_text(draft->subject), db_number(draft->schema_id)),
+                  registry_on_reserved);
+  } else {
+    registry_begin(request, draft, registry_find_identical);
+  }
 }
 
 void registry_find(struct request *request, struct registry_draft *draft) {
+  draft->may_be_opaque = true;
   registry_begin(request, draft, registry_find_identical);
 }
 

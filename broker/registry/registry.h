@@ -53,13 +53,18 @@ struct registry_draft {
   size_t reference_count;
   void (*on_done)(struct request *request, const struct registry_result *result);
   bool keeps_normal_form; /* store the normalized text */
-  bool with_deleted;      /* for registry_find() */
-  int32_t version;        /* for registry_compare(), and for imports */
-  int32_t schema_id;      /* see registry_register(); 0: none */
+  /* A JSON object with the members metadata and ruleSet, or empty. They are stored for serializers
+   * and not interpreted. */
+  struct slice contract;
+  struct slice guid; /* for imports, in lower case; NULL data: computed */
+  bool is_deleted;   /* for imports: the version is soft-deleted */
+  bool with_deleted; /* for registry_find() */
+  int32_t version;   /* for registry_compare(), and for imports */
+  int32_t schema_id; /* see registry_register(); 0: none */
 
   /* private to registry.c */
   void (*on_parsed)(struct request *request);
-  struct schema *schema;
+  struct schema *schema; /* NULL if the text cannot be parsed */
   struct slice normal_form;
   struct slice description; /* see schema_write_description() */
   struct slice serialized;
@@ -69,6 +74,7 @@ struct registry_draft {
   struct slice reason;     /* NULL data: no error */
   int64_t revision;
   bool is_new;        /* called through registry_register() */
+  bool may_be_opaque; /* continue with the text if it cannot be parsed */
   bool is_serialized; /* called through registry_serialize() */
 };
 
@@ -79,7 +85,8 @@ bool registry_read_references(struct request *request, struct json_object *list,
 
 /* Registers the schema as the subject's next version, or returns the existing ID and version. With
  * `schema_id`, imports it under that ID as `version` (0: the next), without a compatibility
- * check. */
+ * check. An import also stores a schema that cannot be parsed, and reserves the ID even if it
+ * fails. */
 void registry_register(struct request *request, struct registry_draft *draft);
 
 /* Finds the subject's version with the same normalized schema. */
@@ -118,6 +125,7 @@ enum schema_column {
   SCHEMA_TEXT,
   SCHEMA_REFERS_TO, /* a JSON array of {name, subject, version}, or NULL */
   SCHEMA_GUID,      /* identifies the schema in record headers */
+  SCHEMA_CONTRACT,  /* a JSON object; see struct registry_draft */
   SCHEMA_SUBJECT,   /* list_schemas only */
 };
 enum schema_of_id_column {
@@ -129,6 +137,7 @@ enum schema_of_id_column {
   BY_ID_MAX_ID,
   BY_ID_ID,
   BY_ID_GUID,
+  BY_ID_CONTRACT,
 };
 enum subject_settings_column {
   SETTINGS_COMPATIBILITY,

@@ -223,8 +223,11 @@ CREATE TABLE pgcursus_internal.schema_texts (
   fingerprint   bytea       NOT NULL,
   -- The text as first registered.
   schema_text   text        NOT NULL,
-  -- The types of the schema and its references, compiled by the broker for decode_payload(). NULL for a JSON Schema.
+  -- The types of the schema and its references, compiled by the broker for decode_payload(). NULL for a JSON Schema,
+  -- and for an imported schema that the broker cannot parse.
   description   jsonb,
+  -- The members metadata and ruleSet, which serializers interpret. Part of the schema's identity.
+  contract      jsonb       NOT NULL DEFAULT '{}',
   -- Registration time.
   registered_at timestamptz NOT NULL DEFAULT now(),
   -- A hash that is the same in every registry. Newer serializers send it in a record header.

@@ -378,6 +378,7 @@ for verb in ("acknowledge", "release", "reject", "retry"):
 rest(route + "extend", dict(receipts=["{receipt}"], lease_ms=900000), path=path + "extend")
 
 for path in """/subjects/{subject}/versions /subjects/{subject}/versions/{version} /schemas/types /config /mode /contexts
+        /v1/metadata/id
         /subjects/{subject}/versions/{version}/schema /subjects/{subject}/versions/{version}/referencedby""".split():
     registry(f"GET {path}")
 registry("GET /associations/resources/{namespace}/{resource}", path="/associations/resources/a/b")

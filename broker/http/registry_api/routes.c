@@ -89,11 +89,12 @@ static void write_error(struct api_call *call, unsigned status, const char *erro
 #define PAGE                                        \
   NUMBER("offset", "Number of results to skip", 0), \
       NUMBER("limit", "Maximum number of results (-1: all)", -1)
-#define SCHEMA                                                                     \
-  {.name = "schema", .help = "Schema text"},                                       \
-      {.name = "schemaType", .help = "`AVRO` (default), `JSON` or `PROTOBUF`"},    \
-      {.name = "references",                                                       \
-       .help = "Schema references: objects with `name`, `subject` and `version`"}, \
+#define SCHEMA                                                                             \
+  {.name = "schema", .help = "Schema text"},                                               \
+      {.name = "schemaType", .help = "`AVRO` (default), `JSON` or `PROTOBUF`"},            \
+      {.name = "references",                                                               \
+       .help = "Schema references: objects with `name`, `subject` and `version`"},         \
+      {.name = "metadata", .help = "An object with `tags`, `properties` and `sensitive`"}, \
       FLAG("normalize", "Normalize the schema")
 
 static const struct api_route routes[] = {
@@ -128,8 +129,12 @@ static const struct api_route routes[] = {
      "/subjects/{subject}/versions",
      {OPERATION_REGISTER_SCHEMA, OPERATION_DESCRIBE_SUBJECT},
      "Registers a schema as the next version, or returns its ID if it is already registered.",
-     {SUBJECT, SCHEMA, NUMBER("id", "Schema ID to assign, in IMPORT mode", 0),
-      NUMBER("version", "Version to assign, in IMPORT mode", 0)},
+     {SUBJECT,
+      SCHEMA,
+      NUMBER("id", "Schema ID to assign, in IMPORT mode", -1),
+      NUMBER("version", "Version to assign, in IMPORT mode", -1),
+      {.name = "guid", .help = "GUID to assign, in IMPORT mode"},
+      FLAG("deleted", "Store the version as soft-deleted, in IMPORT mode")},
      .handle = schemas_register_version},
     {"GET",
      "/subjects/{subject}/versions/{version}",
@@ -295,6 +300,11 @@ static const struct api_route routes[] = {
      {OPERATION_CONNECT},
      "Lists contexts. Only the default context exists.",
      .handle = schemas_show_contexts},
+    {"GET",
+     "/v1/metadata/id",
+     {OPERATION_CONNECT},
+     "Returns the cluster ID.",
+     .handle = schemas_show_cluster_id},
     {"GET",
      "/associations/resources/{namespace}/{resource}",
      {OPERATION_CONNECT},

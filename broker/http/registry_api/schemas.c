@@ -1,6 +1,7 @@
 /* Schema registry handlers for subjects, schemas and IDs. */
 #include "http/registry_api/schemas.h"
 
+#include <ctype.h>
 #include <json-c/json.h>
 #include <stdlib.h>
 #include <string.h>
@@ -9,6 +10,7 @@
 #include "db/array.h"
 #include "http/json.h"
 #include "server/access.h"
+#include "server/brokers.h"
 
 /* ------------------------------------------------------------------ request parsing */
 
@@ -51,25 +53,45 @@ static const char *find_given(const struct api_call *call, const char *const nam
   return NULL;
 }
 
+/* Collects the members metadata and ruleSet in one object. Returns false if one is invalid. */
+static bool read_contract(struct api_call *call, struct slice *contract) {
+  static const char *const names[] = {"metadata", "ruleSet"};
+  struct json_object *members = json_object_new_object();
+  bool is_valid = true;
+  for (size_t i = 0; i < sizeof names / sizeof *names; i++) {
+    struct json_object *value = json_object_object_get(call->body, names[i]);
+    if (value == NULL) continue;
+    is_valid &= json_object_is_type(value, json_type_object);
+    json_object_object_add(members, names[i], json_object_get(value));
+  }
+  const char *text = json_object_to_json_string_ext(members, JSON_C_TO_STRING_PLAIN);
+  is_valid &= text_is_utf8(slice_text(text)) && !strstr(text, "\\u0000");
+  *contract = slice_text(arena_copy_text(&call->request.arena, slice_text(text)));
+  json_object_put(members);
+  return is_valid;
+}
+
 /* Parses the schema in the request. Sends an error and returns NULL if the request is invalid. */
 static struct registry_draft *read_draft(struct api_call *call,
                                          void (*on_done)(struct request *,
                                                          const struct registry_result *)) {
-  static const char *const contracts[] = {
-      "metadata", "ruleSet", "ruleset", "schemaTagsToAdd", "schemaTagsToRemove", NULL};
+  static const char *const unsupported[] = {"ruleset", "schemaTagsToAdd", "schemaTagsToRemove",
+                                            NULL};
   struct registry_draft *draft = arena_allocate_zeroed(&call->request.arena, sizeof *draft);
   struct slice type = api_text(call, "schemaType");
   struct json_object *references = json_object_object_get(call->body, "references");
-  const char *given = find_given(call, contracts);
+  const char *given = find_given(call, unsupported);
   draft->subject = api_text(call, "subject");
   draft->text = api_text(call, "schema");
   draft->keeps_normal_form = api_number(call, "normalize") != 0;
-  draft->with_deleted = api_number(call, "deleted") != 0;
   draft->on_done = on_done;
   if (draft->text.length == 0) {
     api_reject(call, 422, "invalid_schema", "The request body contains no schema.");
   } else if (given) {
     api_reject(call, 422, "invalid_schema", "Field \"%s\" is not supported.", given);
+  } else if (!read_contract(call, &draft->contract)) {
+    api_reject(call, 422, "invalid_schema",
+               "metadata and ruleSet must be objects of UTF-8 text without NUL.");
   } else if (type.length && !schema_type_find(type, &draft->type)) {
     api_reject(call, 422, "invalid_schema", "schemaType must be AVRO, JSON or PROTOBUF.");
   } else if (!registry_read_references(&call->request, references, &draft->references,
@@ -200,6 +222,13 @@ static void respond_schema_in_format(struct api_call *call, struct slice type, s
   registry_serialize(&call->request, &schema->draft);
 }
 
+/* Appends the members of a JSON object, followed by a comma. */
+static void append_contract(struct buffer *out, struct slice object) {
+  if (object.length <= 2) return;
+  buffer_append_slice(out, slice_of(object.data + 1, object.length - 2));
+  buffer_append_u8(out, ',');
+}
+
 /* Opens an object and appends the members that identify the version. */
 static void append_version(struct buffer *out, struct slice subject, const PGresult *rows,
                            int row) {
@@ -208,6 +237,7 @@ static void append_version(struct buffer *out, struct slice subject, const PGres
   buffer_append_format(out, ",\"version\":%d,\"id\":%d,\"guid\":\"%.*s\",",
                        db_get_int4(rows, row, SCHEMA_VERSION), db_get_int4(rows, row, SCHEMA_ID),
                        SLICE_PRINT(db_get_bytes(rows, row, SCHEMA_GUID)));
+  append_contract(out, db_get_bytes(rows, row, SCHEMA_CONTRACT));
 }
 
 static void respond_version(struct api_call *call, const PGresult *rows) {
@@ -393,16 +423,45 @@ static void on_registered(struct request *request, const struct registry_result 
   api_respond(call);
 }
 
-/* In IMPORT mode, the client supplies the ID and version from the source registry. */
+/* Reads the optional GUID in lower case. Returns false if it is not a UUID. */
+static bool read_guid(struct api_call *call, struct slice *guid) {
+  static const char shape[] = "xxxxxxxx-xxxx-xxxx-xxxx-xxxxxxxxxxxx";
+  struct slice given = api_text(call, "guid");
+  if (given.data == NULL) return true;
+  if (given.length != strlen(shape)) return false;
+  char *text = arena_copy_text(&call->request.arena, given);
+  for (size_t i = 0; i < given.length; i++) {
+    if (shape[i] == '-' ? text[i] != '-' : !isxdigit(given.data[i])) return false;
+    text[i] = (char)tolower(given.data[i]);
+  }
+  *guid = slice_text(text);
+  return true;
+}
+
+/* Clients send -1 or 0 for "none". */
+static int32_t read_optional_number(const struct api_call *call, const char *name) {
+  int64_t number = api_number(call, name);
+  return number > 0 ? (int32_t)number : 0;
+}
+
+/* In IMPORT mode, the client supplies the ID, version and GUID from the source registry. */
 void schemas_register_version(struct api_call *call) {
   if (!schemas_check_subject(call)) return;
   struct registry_draft *draft = read_draft(call, on_registered);
   if (draft == NULL) return;
-  draft->schema_id = (int32_t)api_number(call, "id");
-  draft->version = (int32_t)api_number(call, "version");
-  if (draft->version && !draft->schema_id) {
+  draft->schema_id = read_optional_number(call, "id");
+  draft->version = read_optional_number(call, "version");
+  draft->is_deleted = api_number(call, "deleted") != 0;
+  if (!read_guid(call, &draft->guid)) {
+    api_reject(call, 422, "invalid_schema", "Invalid guid \"%.*s\": expected a UUID.",
+               SLICE_PRINT(api_text(call, "guid")));
+  } else if (!draft->schema_id && draft->version) {
     api_reject(call, 422, "invalid_version",
                "A version can be specified only together with an id.");
+  } else if (!draft->schema_id &&
+             (draft->is_deleted || json_object_object_get(call->body, "ruleSet"))) {
+    api_reject(call, 422, "invalid_schema",
+               "ruleSet and deleted can be specified only together with an id, in IMPORT mode.");
   } else {
     registry_register(&call->request, draft);
   }
@@ -420,7 +479,9 @@ static void on_found(struct request *request, const struct registry_result *resu
 void schemas_find_version(struct api_call *call) {
   if (!schemas_check_subject(call)) return;
   struct registry_draft *draft = read_draft(call, on_found);
-  if (draft) registry_find(&call->request, draft);
+  if (draft == NULL) return;
+  draft->with_deleted = api_number(call, "deleted") != 0;
+  registry_find(&call->request, draft);
 }
 
 /* With `verbose`, the response lists the reasons, and an invalid schema is reported among them
@@ -517,6 +578,7 @@ static void on_schema(struct request *request, const struct control_result *resu
   }
   buffer_append_format(out, "\"guid\":\"%.*s\",",
                        SLICE_PRINT(db_get_bytes(result->rows, 0, BY_ID_GUID)));
+  append_contract(out, db_get_bytes(result->rows, 0, BY_ID_CONTRACT));
   respond_schema_in_format(call, db_get_bytes(result->rows, 0, BY_ID_TYPE),
                            db_get_bytes(result->rows, 0, BY_ID_TEXT),
                            db_get_bytes(result->rows, 0, BY_ID_REFERS_TO));
@@ -598,6 +660,15 @@ void schemas_show_types(struct api_call *call) {
 
 void schemas_show_contexts(struct api_call *call) {
   respond_text(call, slice_text("[\".\"]"));
+}
+
+void schemas_show_cluster_id(struct api_call *call) {
+  buffer_append_format(
+      &call->reply.body,
+      "{\"id\":\"\",\"scope\":{\"path\":[],\"clusters\":{\"kafka-cluster\":\"%.*s\","
+      "\"schema-registry-cluster\":\"schema-registry\"}}}",
+      SLICE_PRINT(brokers_cluster_id(&call->request)));
+  api_respond(call);
 }
 
 void schemas_show_associations(struct api_call *call) {

@@ -33,6 +33,7 @@ void schemas_show_guid_ids(struct api_call *call);
 void schemas_compare_with_all(struct api_call *call);
 void schemas_compare_with_version(struct api_call *call);
 void schemas_show_contexts(struct api_call *call);
+void schemas_show_cluster_id(struct api_call *call);
 void schemas_show_associations(struct api_call *call);
 
 /* settings.c */

@@ -220,6 +220,55 @@ def test_imported_schemas_keep_their_ids(registry, new_name, start_broker, datab
     assert (new["id"], new["version"]) == (max(s["id"] for s in old) + 1, 3)
 
 
+def test_an_import_keeps_what_other_registries_hold(start_broker, database):
+    registry = Registry(start_broker(database))
+    assert registry.request("PUT", "/mode", {"mode": "IMPORT"})[0] == 200
+    rules = {"domainRules": [{"name": "encrypt", "kind": "TRANSFORM", "type": "ENCRYPT", "tags": ["PII"]}]}
+    held = [
+        {"schema": record(a=("string", None)), "metadata": {}},
+        {"schema": record(a="int"), "metadata": {"properties": {"owner": "ann"}}, "ruleSet": rules},
+        {"schema": record(**{"a-b": "int"})},
+        {"schema": '/* comment */ "int"'},
+        {"schema": 'edition = "2023"; message M { int32 a = 1; }', "schemaType": "PROTOBUF"},
+    ]
+    for number, schema in enumerate(held, 100):
+        schema["guid"] = str(uuid.uuid4())
+        version = schema | {"subject": f"s{number}", "id": number, "version": 3}
+        for _ in range(2):
+            assert registry.request("POST", f"/subjects/s{number}/versions", version)[0] == 200
+        assert registry.get(f"/subjects/s{number}/versions/3") == version
+        assert registry.get(f"/schemas/ids/{number}") == registry.get(f"/schemas/guids/{schema['guid']}") == schema
+    assert registry.register("other", '"long"', id=105, guid=held[0]["guid"])[1]["error_code"] == 42207
+    assert registry.register("gone", '"long"', id=106, deleted=True)[0] == 200
+    assert "gone" in set(registry.get("/subjects?deleted=true")) - set(registry.get("/subjects"))
+    missing = [{"name": "R", "subject": "missing", "version": 1}]
+    assert registry.register("rejected", '"R"', id=200, references=missing)[0] == 422
+
+    assert registry.request("DELETE", "/mode")[0] == 200
+    for number, schema in enumerate(held, 100):  # as a producer does at its start
+        found = registry.register(f"s{number}", schema["schema"], schemaType=schema.get("schemaType"))
+        assert found[1]["id"] == number
+    assert registry.register("new", held[2]["schema"])[0] == 422
+    assert registry.register("new", '"string"', id=300)[1]["error_code"] == 42205
+    assert registry.register("new", '"string"', id=-1, version=-1)[1]["id"] == 201
+
+
+def test_metadata_is_part_of_a_schema_and_is_inherited(registry, new_name):
+    subject, metadata = new_name(), {"properties": {"owner": "ann"}}
+    plain = registry.register(subject, record(a="int"))[1]
+    owned = registry.register(subject, record(a="int"), metadata=metadata)[1]
+    assert owned["version"] == 2 and owned["id"] != plain["id"] and owned["guid"] != plain["guid"]
+    assert registry.register(subject, record(a="int"))[1] == owned
+    registry.register(subject, record(a="long"))
+    assert registry.get(f"/subjects/{subject}/versions/3")["metadata"] == metadata
+    for invalid in "text", {"a": "\0"}, {"a": "x" * 70000}:
+        assert registry.register(subject, record(a="long"), metadata=invalid)[0] in (400, 422)
+
+
+def test_the_registry_reports_the_cluster_id(registry):
+    assert len(registry.get("/v1/metadata/id")["scope"]["clusters"]["kafka-cluster"]) >= 22
+
+
 def test_a_verbose_compatibility_check_gives_reasons(registry, new_name):
     subject = new_name()
     query = f"/compatibility/subjects/{subject}/versions"

@@ -65,7 +65,7 @@ struct avro_field {
   const struct avro_type *type;
   const struct slice *aliases;
   size_t alias_count;
-  bool has_default;
+  bool has_default, is_default_valid;
   const char *order; /* NULL: ascending, the default */
   struct json_object *definition;
 };

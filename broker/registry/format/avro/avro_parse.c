@@ -66,28 +66,25 @@ static const struct avro_type *find_primitive(struct slice name) {
   return NULL;
 }
 
-/* Matches [A-Za-z_][A-Za-z0-9_]*. */
+/* Matches [A-Za-z_][A-Za-z0-9_]*. Avro for Java also accepts letters outside ASCII. */
 static bool is_name(struct slice name) {
   for (size_t i = 0; i < name.length; i++) {
     uint8_t byte = name.data[i], letter = (uint8_t)(byte | 0x20);
-    bool is_letter = byte == '_' || (letter >= 'a' && letter <= 'z');
+    bool is_letter = byte == '_' || byte >= 0x80 || (letter >= 'a' && letter <= 'z');
     if (!is_letter && (i == 0 || byte < '0' || byte > '9')) return false;
   }
   return name.length > 0;
 }
 
-/* A field alias may be any string. */
+/* An alias may be any string. */
 static bool is_text(struct slice name) {
   return name.data != NULL;
 }
 
+/* Like Avro for Java up to 1.11, this does not restrict the namespace, which often contains a host
+ * name with hyphens. */
 static bool is_full_name(struct slice name) {
-  struct slice part = {0};
-  bool ends_with_dot = name.length && name.data[name.length - 1] == '.';
-  if (name.length == 0 || ends_with_dot) return false;
-  while (text_take_item(&name, '.', &part))
-    if (!is_name(part)) return false;
-  return true;
+  return is_name(schema_simple_name(name)) && !memchr(name.data, 0, name.length);
 }
 
 static struct slice join_name(struct parser *parser, struct slice space, struct slice name) {
@@ -188,7 +185,7 @@ static bool define_type(struct parser *parser, struct avro_type *type, struct sl
   if (HASH_COUNT(parser->named) >= MAX_NAMED_TYPES)
     return parse_error(parser, "the schema has more than %d named types", MAX_NAMED_TYPES);
 
-  if (!parse_names(parser, json_member(type->definition, "aliases"), is_full_name, &aliases,
+  if (!parse_names(parser, json_member(type->definition, "aliases"), is_text, &aliases,
                    &type->alias_count))
     return parse_error(parser, "the aliases of \"%.*s\" must be an array of names",
                        SLICE_PRINT(type->name));
@@ -262,8 +259,10 @@ static bool parse_field(struct parser *parser, struct json_object *value, struct
   if (!field->type) return false;
   struct json_object *other = NULL;
   field->has_default = json_object_object_get_ex(value, "default", &other);
-  if (!field->has_default || avro_is_value(field->type, other, &parser->default_steps)) return true;
-  return parse_error(parser, "invalid default for type %s%.*s", AVRO_PRINT(field->type));
+  /* Other registries accept an invalid default, but a reader cannot use it. */
+  field->is_default_valid =
+      field->has_default && avro_is_value(field->type, other, &parser->default_steps);
+  return true;
 }
 
 static bool parse_record(struct parser *parser, struct avro_type *type) {

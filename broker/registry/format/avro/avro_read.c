@@ -38,9 +38,10 @@ static bool field_fits(struct comparison *comparison, const struct avro_field *f
     if (other) source = other;
   }
   if (source) return types_fit(comparison, field->type, source->type);
-  return field->has_default ||
+  return field->is_default_valid ||
          comparison_mismatch(comparison,
-                             "the reader's field has no default, and the writer has no such field");
+                             "the reader's field has %s default, and the writer has no such field",
+                             field->has_default ? "an invalid" : "no");
 }
 
 static bool records_fit(struct comparison *comparison, const void *reader_type,

@@ -6,11 +6,12 @@
 CREATE OR REPLACE FUNCTION pgcursus_internal.list_schemas(
   _subjects text[], _with_deleted boolean, _only_latest boolean, _offset int, _limit int)
 RETURNS TABLE (
-  schema_id int, version int, schema_type text, schema_text text, refers_to text, guid text, subject text)
+  schema_id int, version int, schema_type text, schema_text text, refers_to text, guid text, contract text, subject text)
 LANGUAGE sql STABLE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
-  SELECT c.schema_id, c.version, t.schema_type, t.schema_text, references_of(c.schema_id)::text, t.guid, c.subject
+  SELECT c.schema_id, c.version, t.schema_type, t.schema_text, references_of(c.schema_id)::text, t.guid, t.contract::text,
+         c.subject
     FROM (
       SELECT p.*, sum(octet_length(t.schema_text)) OVER (ORDER BY p.subject, p.version) - octet_length(t.schema_text) AS bytes_before
         FROM (

@@ -3,13 +3,14 @@
 -- Arguments: _revision     the revision returned by schemas_to_compare() for the compatibility check;
 --            _fingerprint  a hash of the normalized schema and its references;
 --            _names, _subjects, _versions  the references, as parallel arrays;
---            _description  the type description for decode_payload(); NULL for a JSON Schema.
+--            _description  the type description for decode_payload(); NULL for a JSON Schema;
+--            _contract     as in schema_texts. Absent members match any version, and are inherited from the latest.
 -- Errors:    PC001 subject_changed {subject}: repeat the compatibility check; mode_forbids {subject, mode};
 --            reference_not_found {name, subject, version}; as check_subject_size() and charge_subject().
 -- Tables:    subject_settings, schema_texts, schema_references, subject_versions (written).
 CREATE OR REPLACE FUNCTION pgcursus_internal.register_schema(
   _subject text, _revision bigint, _schema_type text, _schema_text text, _fingerprint bytea,
-  _names text[], _subjects text[], _versions int[], _description jsonb DEFAULT NULL,
+  _names text[], _subjects text[], _versions int[], _description jsonb DEFAULT NULL, _contract jsonb DEFAULT '{}',
   OUT schema_id int, OUT version int, OUT guid text)
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
@@ -22,8 +23,8 @@ BEGIN
   SELECT v.schema_id, v.version, t.guid INTO schema_id, version, guid
     FROM subject_versions v
     JOIN schema_texts t USING (schema_id)
-   WHERE v.subject = _subject AND NOT v.is_deleted AND t.fingerprint = _fingerprint
-   ORDER BY v.version DESC  -- only imports create duplicates
+   WHERE v.subject = _subject AND NOT v.is_deleted AND t.fingerprint = _fingerprint AND t.contract || _contract = t.contract
+   ORDER BY v.version DESC
    LIMIT 1;
   IF FOUND THEN
     RETURN;
@@ -39,11 +40,18 @@ BEGIN
     PERFORM raise_error('subject_changed', jsonb_build_object('subject', _subject));
   END IF;
 
-  SELECT min(t.schema_id) INTO schema_id FROM schema_texts t WHERE t.fingerprint = _fingerprint;
+  _contract := coalesce((SELECT t.contract
+                           FROM subject_versions v
+                           JOIN schema_texts t USING (schema_id)
+                          WHERE v.subject = _subject AND NOT v.is_deleted
+                          ORDER BY v.version DESC
+                          LIMIT 1), '{}') || _contract;
+  SELECT min(t.schema_id) INTO schema_id FROM schema_texts t WHERE t.fingerprint = _fingerprint AND t.contract = _contract;
   IF schema_id IS NULL THEN
     UPDATE subject_settings s SET last_number = s.last_number + 1 WHERE s.subject = ''
     RETURNING s.last_number INTO schema_id;
-    PERFORM store_schema_text(schema_id, _schema_type, _schema_text, _fingerprint, _names, _subjects, _versions, _description);
+    PERFORM store_schema_text(schema_id, _schema_type, _schema_text, _fingerprint, _names, _subjects, _versions, _description,
+                              _contract, NULL);
   END IF;
   UPDATE subject_settings s SET last_number = s.last_number + 1, revision = s.revision + 1 WHERE s.subject = _subject
   RETURNING s.last_number INTO version;

@@ -7,14 +7,14 @@
 CREATE OR REPLACE FUNCTION pgcursus_internal.schema_of_id(_schema_id int, _with_deleted boolean)
 RETURNS TABLE (
   schema_type text, schema_text text, refers_to text, subjects text[], versions int[], last_schema_id int, schema_id int,
-  guid text)
+  guid text, contract text)
 LANGUAGE plpgsql STABLE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
 BEGIN
   RETURN QUERY
     SELECT t.schema_type, t.schema_text, references_of(t.schema_id)::text, v.subjects, v.versions, s.last_number,
-           t.schema_id, t.guid
+           t.schema_id, t.guid, t.contract::text
       FROM schema_texts t
      CROSS JOIN subject_settings s
      CROSS JOIN LATERAL (
