@@ -395,6 +395,24 @@ void fetcher_next(struct fetcher *fetcher) {
   }
 }
 
+/* The predecessor is registered for wake-ups, so it has missed no append. */
+static void fetcher_inherit(struct fetcher_source *source) {
+  const struct fetcher_source *old = source->predecessor;
+  source->predecessor = NULL;
+  if (old == NULL || old->waiter.partition == NULL) return;
+  assert(old->status == FETCHER_OK && old->next_offset == source->offset);
+  source->earliest_offset = old->earliest_offset;
+  source->end_offset = old->end_offset;
+  source->stable_offset = old->stable_offset;
+  source->known_end = old->known_end;
+  source->was_read = old->was_read;
+  source->was_inside = old->was_inside;
+  source->is_behind = old->is_behind;
+  source->was_woken = old->was_woken;
+  source->must_query = old->must_query;
+  fetcher_watch(source);
+}
+
 void fetcher_begin(struct fetcher *fetcher, struct identity *identity) {
   fetcher->identity = identity_retain(identity);
   ev_timer_init(&fetcher->timer, fetcher_on_timer, 0., 0.);
@@ -405,6 +423,7 @@ void fetcher_begin(struct fetcher *fetcher, struct identity *identity) {
     source->next_offset = source->offset;
     source->is_resolved = source->offset != FETCHER_FROM_LATEST;
     source->is_behind = true;
+    fetcher_inherit(source);
   }
   fetcher_next(fetcher);
 }
@@ -433,6 +452,21 @@ void fetcher_count_delivered(const struct visible *visible, int64_t end_offset) 
     metric_add(records_total, share * batch->record_count);
     metric_add(bytes_total, share * (double)bytes);
   }
+}
+
+void fetcher_truncate(struct fetcher_source *source, unsigned count) {
+  struct fetcher *fetcher = source->fetcher;
+  const struct visible before = source->visible;
+  if (count >= before.part_count) return;
+  /* The removed batches show that the log extends this far. */
+  if (source->known_end < source->next_offset) source->known_end = source->next_offset;
+  if (fetcher->below_stable && source->stable_offset < source->next_offset)
+    source->stable_offset = source->next_offset;
+  source->next_offset = before.parts[count].from_offset;
+  source->is_behind = true;
+  visible_truncate(&source->visible, count);
+  fetcher->records -= before.records - source->visible.records;
+  fetcher->bytes -= before.bytes - source->visible.bytes;
 }
 
 void fetcher_advance(struct fetcher *fetcher, struct fetcher_position rest) {

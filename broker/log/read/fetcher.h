@@ -65,6 +65,9 @@ struct fetcher_source {
   size_t max_bytes; /* stored bytes per fetch, exceeded by a first batch; 0: unlimited */
   enum fetcher_epoch_rule epoch_rule;
   int32_t leader_epoch; /* the epoch in which `offset` is valid; the fetcher raises it */
+  /* Optional: an idle fetcher's source that has reached `offset` of the same partition. Its
+   * knowledge of the log saves a query. It is not used after fetcher_begin(). */
+  const struct fetcher_source *predecessor;
 
   /* Valid in on_ready(): */
   enum fetcher_status status;
@@ -146,6 +149,10 @@ struct fetcher_position {
   unsigned source;
   int64_t offset;
 };
+
+/* Removes a source's batches after the first `count` from the result, for example because they do
+ * not fit into the response. The next fetch reads them again. */
+void fetcher_truncate(struct fetcher_source *source, unsigned count);
 
 /* Marks everything before `rest` as delivered, and releases the result's batches. */
 void fetcher_advance(struct fetcher *fetcher, struct fetcher_position rest);

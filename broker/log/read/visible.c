@@ -33,6 +33,15 @@ void visible_add(struct visible *visible, struct log_batch *batch, int64_t from_
   visible->bytes += batch->memory;
 }
 
+void visible_truncate(struct visible *visible, unsigned count) {
+  while (visible->part_count > count) {
+    const struct visible_part *part = &visible->parts[--visible->part_count];
+    visible->records -= visible_count_from(part->batch, part->from_offset);
+    visible->bytes -= part->batch->memory;
+    log_batch_release(part->batch);
+  }
+}
+
 void visible_release(struct visible *visible) {
   for (unsigned i = 0; i < visible->part_count; i++) log_batch_release(visible->parts[i].batch);
   free(visible->parts);

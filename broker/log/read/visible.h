@@ -26,6 +26,9 @@ struct visible {
 void visible_add(struct visible *visible, struct log_batch *batch, int64_t from_offset,
                  bool only_committed);
 
+/* Keeps only the first `count` parts. */
+void visible_truncate(struct visible *visible, unsigned count);
+
 void visible_release(struct visible *visible);
 
 /* Walks the records one by one; `records.batch` is the one that the last record came from. */

@@ -1,4 +1,5 @@
-/* Fetch, with topic IDs (KIP-516), leader epoch validation (KIP-320) and read_committed (KIP-98).
+/* Fetch, with topic IDs (KIP-516), leader epoch validation (KIP-320), read_committed (KIP-98),
+ * size limits (KIP-74) and sessions (KIP-227; see fetch_session.h).
  * The response is delayed until min_bytes are available or max_wait_ms has elapsed.
  *
  * An idle consumer repeats the same request twice a second, so the fetcher of the last request is
@@ -13,6 +14,7 @@
 #include "log/read/fetcher.h"
 #include "log/read/tail_cache.h"
 #include "protocol/kafka/apis.h"
+#include "protocol/kafka/fetch_session.h"
 #include "protocol/kafka/kafka.h"
 #include "protocol/kafka/topics.h"
 #include "protocol/kafka/wire/record_batch.h"
@@ -184,21 +186,46 @@ static void fetch_keep(struct kafka_call *call, struct kafka_fetcher *fetcher) {
   }
 }
 
+static void fetch_respond(struct kafka_call *call) {
+  const struct fetch_request *request = call->body;
+  const struct kafka_client *client = (struct kafka_client *)call->request.client;
+  if (client && request->session_id) fetch_session_filter(client->session, call->response);
+  kafka_respond(call);
+}
+
+/* Drops the source's batches that exceed its limit or that of the response, which has `bytes` of
+ * records so far. Only the first batch of a response may exceed them (KIP-74). Returns the size of
+ * the remaining batches. */
+static size_t fetch_apply_limits(struct fetcher_source *source, const struct slice *pieces,
+                                 size_t bytes, size_t max_bytes) {
+  size_t size = 0;
+  unsigned count = 0;
+  for (; count < source->visible.part_count; count++) {
+    size_t grown = size + pieces[count].length;
+    if (bytes + size > 0 && (grown > source->max_bytes || bytes + grown > max_bytes)) break;
+    size = grown;
+  }
+  fetcher_truncate(source, count);
+  return size;
+}
+
 static void fetch_rows(struct kafka_call *call) {
   struct fetch_call *fetch = call->request.state;
   struct fetch_response *response = call->response;
   struct kafka_fetcher *fetcher = fetch->fetcher;
   const struct slice *pieces = fetch->pieces;
   size_t bytes = 0;
-  for (unsigned i = 0; i < fetch->batch_count; i++) bytes += pieces[i].length;
   for (unsigned i = 0; i < fetch->row_count; i++) {
-    fetch_fill(call, &fetcher->partitions[i], pieces, fetch->rows[i]);
-    pieces += fetcher->partitions[i].visible.part_count;
+    struct fetcher_source *source = &fetcher->partitions[i];
+    unsigned piece_count = source->visible.part_count;
+    bytes += fetch_apply_limits(source, pieces, bytes, fetcher->base.max_bytes);
+    fetch_fill(call, source, pieces, fetch->rows[i]);
+    pieces += piece_count;
   }
   response->throttle_time_ms = request_charge_quota(&call->request, QUOTA_FETCHED, bytes);
   buffer_reserve(&call->request.output, bytes + RESPONSE_OVERHEAD);
   fetch_keep(call, fetcher);
-  kafka_respond(call);
+  fetch_respond(call);
 }
 
 /* ------------------------------------------------------------------ encoding */
@@ -274,24 +301,45 @@ static void fetch_on_cancel(struct request *request) {
 
 /* ------------------------------------------------------------------ delayed fetch */
 
-/* Whether the cached fetcher has the same partitions, offsets and epochs as the request. */
+/* Whether a cached source is at the wanted partition, offset and epoch. */
+static bool source_continues(const struct fetcher_source *source,
+                             const struct fetcher_source *wanted) {
+  return source->topic->log_id == wanted->topic->log_id && source->partition == wanted->partition &&
+         source->next_offset == wanted->offset && source->epoch_rule == wanted->epoch_rule &&
+         source->leader_epoch == wanted->leader_epoch;
+}
+
 static bool cached_fetcher_matches(const struct kafka_fetcher *fetcher,
-                                   const struct fetcher_source *wanted, unsigned count,
-                                   bool below_stable) {
-  if (fetcher == NULL || fetcher->partition_count != count ||
-      fetcher->base.below_stable != below_stable) {
-    return false;
-  }
+                                   const struct fetcher_source *wanted, unsigned count) {
+  if (fetcher->partition_count != count) return false;
   for (unsigned i = 0; i < count; i++) {
-    const struct fetcher_source *source = &fetcher->partitions[i];
-    if (source->topic->log_id != wanted[i].topic->log_id ||
-        source->partition != wanted[i].partition || source->next_offset != wanted[i].offset ||
-        source->epoch_rule != wanted[i].epoch_rule ||
-        source->leader_epoch != wanted[i].leader_epoch) {
-      return false;
-    }
+    if (!source_continues(&fetcher->partitions[i], &wanted[i])) return false;
   }
   return true;
+}
+
+/* Orders pointers to sources by log and partition. */
+static int source_compare(const void *left, const void *right) {
+  const struct fetcher_source *one = *(struct fetcher_source *const *)left;
+  const struct fetcher_source *other = *(struct fetcher_source *const *)right;
+  if (one->topic->log_id != other->topic->log_id)
+    return one->topic->log_id < other->topic->log_id ? -1 : 1;
+  return (one->partition > other->partition) - (one->partition < other->partition);
+}
+
+/* Sets the predecessors of a new fetcher's sources. The order of the partitions changes whenever
+ * one has had records, and that must not cost a query for each of the others. */
+static void cached_fetcher_link(const struct kafka_fetcher *cached, struct kafka_fetcher *fetcher,
+                                struct arena *arena) {
+  size_t count = cached->partition_count, size = sizeof(struct fetcher_source *);
+  struct fetcher_source **sorted = arena_allocate(arena, count * size);
+  for (size_t i = 0; i < count; i++) sorted[i] = &cached->partitions[i];
+  qsort(sorted, count, size, source_compare);
+  for (unsigned i = 0; i < fetcher->partition_count; i++) {
+    struct fetcher_source *source = &fetcher->partitions[i];
+    struct fetcher_source **found = bsearch(&source, sorted, count, size, source_compare);
+    if (found && source_continues(*found, source)) source->predecessor = *found;
+  }
 }
 
 static struct kafka_fetcher *cached_fetcher_create(struct kafka_call *call,
@@ -326,17 +374,19 @@ static void fetch_read(struct kafka_call *call, const struct fetcher_source *wan
     if (until_us > call->request.deadline_us) until_us = call->request.deadline_us;
   }
   /* A request that does not wait needs the current state, which a cached fetcher may lag behind. */
-  bool resumes =
-      until_us != 0 && cached_fetcher_matches(client->fetcher, wanted, count, below_stable);
-  if (!resumes) kafka_end_fetcher(client);
-  struct kafka_fetcher *fetcher =
-      resumes ? client->fetcher : cached_fetcher_create(call, wanted, count, below_stable);
+  if (client->fetcher && (until_us == 0 || client->fetcher->base.below_stable != below_stable)) {
+    kafka_end_fetcher(client);
+  }
+  struct kafka_fetcher *cached = client->fetcher;
   client->fetcher = NULL;
+  bool resumes = cached && cached_fetcher_matches(cached, wanted, count);
+  struct kafka_fetcher *fetcher =
+      resumes ? cached : cached_fetcher_create(call, wanted, count, below_stable);
+  for (unsigned i = 0; i < count; i++) fetcher->partitions[i].max_bytes = wanted[i].max_bytes;
   fetch->fetcher = fetcher;
   fetcher->call = call;
-  fetcher->base.max_bytes = request->max_bytes < MAX_BYTES && request->max_bytes > 0
-                                ? (size_t)request->max_bytes
-                                : MAX_BYTES;
+  fetcher->base.max_bytes =
+      request->max_bytes < MAX_BYTES ? (size_t)greater(request->max_bytes, 1) : MAX_BYTES;
   fetcher->base.min_bytes = request->min_bytes > 0 ? (size_t)request->min_bytes : 0;
   fetcher->base.deadline_us = call->request.deadline_us;
   fetcher->base.until_us = until_us;
@@ -344,7 +394,9 @@ static void fetch_read(struct kafka_call *call, const struct fetcher_source *wan
   if (resumes) {
     fetcher_next((struct fetcher *)fetcher);
   } else {
+    if (cached) cached_fetcher_link(cached, fetcher, &call->request.arena);
     fetcher_begin((struct fetcher *)fetcher, call->request.identity);
+    cached_fetcher_free(cached);
   }
 }
 
@@ -424,11 +476,12 @@ static void fetch_on_topics(struct request *base) {
     KAFKA_ARRAY(call, out->partitions, fetch_response_responses_partitions,
                 topic->partitions.count);
     out->partitions.count = 0;
-    const int32_t *last = fetch_find_last(call, &fetch->set.items[t], topic);
+    const int32_t *last =
+        request->session_id ? NULL : fetch_find_last(call, &fetch->set.items[t], topic);
     for (int32_t p = 0; p < topic->partitions.count; p++) {
       const struct fetch_request_topics_partitions *partition = &topic->partitions.items[p];
       enum kafka_error error = fetch_check(call, &fetch->set.items[t], partition);
-      if (error == KAFKA_NONE && last[partition->partition] != p) continue;
+      if (error == KAFKA_NONE && last && last[partition->partition] != p) continue;
       struct fetch_response_responses_partitions *row =
           &out->partitions.items[out->partitions.count++];
       row->partition_index = partition->partition;
@@ -443,19 +496,21 @@ static void fetch_on_topics(struct request *base) {
   }
   fetch->row_count = count;
   if (count == 0) {
-    kafka_respond(call);
+    fetch_respond(call);
   } else {
     fetch_read(call, wanted, count, may_wait);
   }
 }
 
 void kafka_handle_fetch(struct kafka_call *call) {
-  const struct fetch_request *request = call->body;
+  struct kafka_client *client = (struct kafka_client *)call->request.client;
+  struct fetch_request *request = arena_allocate(&call->request.arena, sizeof *request);
   struct fetch_response *response = call->response;
-  /* Incremental fetch sessions (KIP-227) are not supported, because the next request may go to
-   * another broker. This error makes clients fall back to full fetch requests. */
-  if (request->session_epoch > 0) {
-    response->error_code = KAFKA_FETCH_SESSION_ID_NOT_FOUND;
+  *request = *(const struct fetch_request *)call->body;
+  call->body = request;
+  response->error_code = (int16_t)fetch_session_apply(
+      &client->session, request, call->version >= NAMES_BY_ID, &call->request.arena);
+  if (response->error_code) {
     kafka_respond(call);
     return;
   }

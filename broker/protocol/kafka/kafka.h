@@ -41,6 +41,7 @@ struct kafka_client {
   int16_t api_key, api_version;
   uint32_t length;               /* remaining bytes of that request */
   struct kafka_fetcher *fetcher; /* see api_fetch.c */
+  struct fetch_session *session; /* or NULL; see fetch_session.h */
   struct share_session *share;   /* or NULL; see share_session.h */
   int64_t expects_gaps_until_us; /* monotonic; see api_produce.c */
   struct kafka_login *login;     /* see api_sasl.c */

@@ -7,6 +7,7 @@
 #include "coordinator/park.h"
 #include "net/connection.h"
 #include "protocol/kafka/fetch.h"
+#include "protocol/kafka/fetch_session.h"
 #include "protocol/kafka/kafka.h"
 #include "protocol/kafka/login.h"
 #include "server/access.h"
@@ -271,6 +272,7 @@ static void kafka_free_request(struct request *request) {
 
 static void kafka_free_client(struct client *client) {
   kafka_end_fetcher((struct kafka_client *)client);
+  fetch_session_close(&((struct kafka_client *)client)->session);
   kafka_end_share_session((struct kafka_client *)client);
   kafka_login_end((struct kafka_client *)client);
 }
