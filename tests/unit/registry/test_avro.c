@@ -4,6 +4,8 @@
 
 #define RECORD(fields) "{'type':'record','name':'R','fields':[" fields "]}"
 #define FIELD(type) RECORD("{'name':'f','type':" type "}")
+#define DECIMAL(precision, scale) \
+  "{'type':'bytes','logicalType':'decimal','precision':" precision ",'scale':" scale "}"
 #define ENUM(symbols) "{'type':'enum','name':'E','symbols':[" symbols "]}"
 
 static void compatibility_follows_the_resolution_rules(void **state) {
@@ -40,6 +42,13 @@ static void compatibility_follows_the_resolution_rules(void **state) {
        RECORD("{'name':'f','type':{'type':'record','name':'S','fields':[{'name':'a','type':'int'},"
               "{'name':'b','type':'int','default':1}]},'default':{'a':1}}"),
        RECORD(""), NULL},
+      {"a logical type may be added", "{'type':'long','logicalType':'timestamp-millis'}", "'long'",
+       NULL},
+      {"a logical type must not change", "{'type':'long','logicalType':'timestamp-millis'}",
+       "{'type':'long','logicalType':'timestamp-micros'}", "timestamp-micros cannot be read as"},
+      {"a decimal may get more digits", DECIMAL("9", "2"), DECIMAL("8", "2"), NULL},
+      {"a decimal must not lose digits", DECIMAL("8", "2"), DECIMAL("9", "2"), "lower precision"},
+      {"a decimal keeps its scale", DECIMAL("9", "3"), DECIMAL("9", "2"), "another scale"},
       {"null is a default", RECORD("{'name':'f','type':['null','int'],'default':null}"), RECORD(""),
        NULL},
       {"a field may be removed", RECORD(""), FIELD("'int'"), NULL},

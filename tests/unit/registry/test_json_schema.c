@@ -5,6 +5,7 @@
 #define OBJECT(properties) "{'type':'object','properties':{" properties "}}"
 #define CLOSED(properties) \
   "{'type':'object','additionalProperties':false,'properties':{" properties "}}"
+#define TAGGED(tag) "{'type':'object','required':['t'],'properties':{'t':{'const':" tag "}}}"
 #define MODERN(rest) "{'$schema':'https://json-schema.org/draft/2020-12/schema'," rest "}"
 
 #define RECURSIVE(type)                                                                \
@@ -72,9 +73,25 @@ static void compatibility_follows_the_resolution_rules(void **state) {
        "{'properties':{'a':{'type':'string','default':''}},'required':['a']}",
        OBJECT("'a':{'type':'string'}"), NULL},
       {"a property may become optional", OBJECT("'a':{'type':'string'}"),
-       "{'properties':{'a':{'type':'string'}},'required':['a']}", NULL},
+       "{'type':'object','properties':{'a':{'type':'string'}},'required':['a']}", NULL},
       {"dependencies must not grow", "{'dependencies':{'a':['b','c']}}",
        "{'dependencies':{'a':['b']}}", "requires c together with a"},
+
+      {"a pattern's schema must fit", "{'patternProperties':{'^a':{'type':'integer'}}}",
+       "{'patternProperties':{'^a':{'type':'string'}}}", "#/patternProperties/^a: "},
+      {"an unlisted property must not become required", "{'type':'object','required':['a']}",
+       OBJECT(""), "requires a"},
+      {"a type must not be added to its keywords", OBJECT(""), "{'properties':{}}", "has no type"},
+      {"a format must not be added", "{'type':'string','format':'email'}", "{'type':'string'}",
+       "format"},
+      {"a keyword of a later draft must not change", "{'prefixItems':[{'type':'null'}]}",
+       "{'prefixItems':[{}]}", "prefixItems has changed"},
+      {"a tagged choice may be added", "{'oneOf':[" TAGGED("1") "," TAGGED("2") "]}",
+       "{'oneOf':[" TAGGED("1") "]}", NULL},
+      {"an overlapping choice must not be added", "{'oneOf':[" TAGGED("1") "," OBJECT("") "]}",
+       "{'oneOf':[" TAGGED("1") "]}", "may match both"},
+      {"large limits are exact", "{'maximum':9007199254740992}", "{'maximum':9007199254740993}",
+       "maximum"},
 
       {"items must fit", "{'type':'array','items':{'type':'string'}}",
        "{'type':'array','items':{'type':'number'}}", "#/items: "},

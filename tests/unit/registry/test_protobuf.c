@@ -2,6 +2,9 @@
 #include "schema_fixture.h"
 #include "unit.h"
 
+#define EXTENDED(type) \
+  "syntax='proto2'; message M { extensions 5 to 9; } extend M { optional " type " e = 5; }"
+
 #define PROTO3 "syntax='proto3';"
 #define MESSAGE(fields) PROTO3 "message M {" fields "}"
 #define OLD_MESSAGE(fields) "message M {" fields "}"
@@ -61,6 +64,11 @@ static void compatibility_follows_the_resolution_rules(void **state) {
       {"a message that is recursive", MESSAGE("M m=1; int32 a=2;"), MESSAGE("M m=1;"), NULL},
       {"the package must not change", PROTO3 "package a; message M {}",
        PROTO3 "package b; message M {}", "the writer's package is \"b\", the reader's \"a\""},
+      {"an extension keeps its type", EXTENDED("string"), EXTENDED("int32"),
+       "e: the writer's type"},
+      {"an extension may change like a field", EXTENDED("int64"), EXTENDED("int32"), NULL},
+      {"a field keeps its type as an extension", EXTENDED("string"),
+       "syntax='proto2'; message M { optional int32 e = 5; }", "e: the writer's type"},
   };
   check_reading(SCHEMA_PROTOBUF, cases, COUNT(cases));
 }

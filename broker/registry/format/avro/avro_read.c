@@ -2,6 +2,7 @@
  * the writer's type be read as the reader's type? As in other registries, namespaces are ignored
  * because the encoded data does not contain them. */
 #include "registry/format/avro/avro.h"
+#include "registry/format/json_text.h"
 
 static bool types_fit(struct comparison *comparison, const struct avro_type *reader,
                       const struct avro_type *writer);
@@ -132,11 +133,34 @@ static bool items_fit(struct comparison *comparison, const struct avro_type *rea
   return fits;
 }
 
+static int64_t attribute_of(const struct avro_type *type, const char *name) {
+  return json_object_get_int64(json_member(type->definition, name));
+}
+
+/* A reader with another logical type would misread the value, for example by a factor of 1,000.
+ * Adding or removing a logical type is allowed. */
+static bool logical_types_fit(struct comparison *comparison, const struct avro_type *reader,
+                              const struct avro_type *writer) {
+  struct slice read = json_string_of(json_member(reader->definition, "logicalType"));
+  struct slice written = json_string_of(json_member(writer->definition, "logicalType"));
+  if (!read.data || !written.data) return true;
+  if (!slice_equals(read, written))
+    return comparison_mismatch(comparison, "the writer's logical type %.*s cannot be read as %.*s",
+                               SLICE_PRINT(written), SLICE_PRINT(read));
+  if (!slice_equals_text(read, "decimal") ||
+      (attribute_of(reader, "scale") == attribute_of(writer, "scale") &&
+       attribute_of(reader, "precision") >= attribute_of(writer, "precision")))
+    return true;
+  return comparison_mismatch(comparison,
+                             "the reader's decimal has another scale or a lower precision");
+}
+
 static bool types_fit(struct comparison *comparison, const struct avro_type *reader,
                       const struct avro_type *writer) {
   if (!comparison_step(comparison)) return false;
   if (writer->kind == AVRO_UNION) return writer_union_fits(comparison, reader, writer);
   if (reader->kind == AVRO_UNION) return reader_union_fits(comparison, reader, writer);
+  if (!logical_types_fit(comparison, reader, writer)) return false;
   if (reader->kind != writer->kind) {
     if (promotions[writer->kind] & 1u << reader->kind) return true;
     return comparison_mismatch(comparison, "the writer's %s%.*s cannot be read as %s%.*s",

@@ -96,6 +96,9 @@ static void add_addresses(struct json_library *library, struct json_location loc
     location.resource = resource;
     add_address(library, resource->uri, location);
   }
+  if (json_member(location.value, "$dynamicAnchor") ||
+      json_member(location.value, "$recursiveAnchor"))
+    library->dynamic_anchors++;
   for (size_t i = 0; i < 2; i++) {
     struct slice anchor = json_string_of(json_member(location.value, anchors[i]));
     if (anchor.length)

@@ -24,6 +24,7 @@ struct json_library {
   struct schema *schema;
   const struct schema_source *source;
   struct json_address *addresses; /* keyed by URI or URI#anchor */
+  unsigned dynamic_anchors;       /* the number of $dynamicAnchor and $recursiveAnchor keywords */
 };
 
 /* Parses the main document. Records an error and returns false if it is not JSON. */

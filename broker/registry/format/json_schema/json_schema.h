@@ -6,6 +6,7 @@
 #include <json-c/json.h>
 
 #include "base/regex.h"
+#include "registry/format/json_schema/json_reference.h"
 #include "registry/format/name_index.h"
 #include "registry/format/schema_private.h"
 
@@ -22,6 +23,7 @@ enum json_kind {
   JSON_CONST,
   JSON_NOT,
   JSON_CONDITION,
+  JSON_META_SCHEMA,
   JSON_ALL_OF,
   JSON_ANY_OF,
   JSON_ONE_OF,
@@ -44,16 +46,19 @@ struct json_parts {
 
 struct json_schema {
   enum json_kind kind;
-  bool is_integer;                 /* the type is "integer" */
-  bool is_implied;                 /* synthesized from several keywords or types */
+  bool is_integer;         /* the type is "integer" */
+  bool is_implied;         /* synthesized from several keywords or types */
+  bool allows_other_types; /* `type` is absent, so values of other types are valid */
+  enum json_draft draft;
   struct json_object *source;      /* holds limits and other scalar keywords */
-  const struct json_schema *inner; /* `not` operand, $ref target, or array items */
-  struct json_parts parts;         /* subschemas, properties, or prefix items */
+  const struct json_schema *inner; /* `not`, `if`, `contains`, `propertyNames` or the $ref target */
+  struct json_parts parts;         /* subschemas, properties, prefix items, or `then` and `else` */
   struct json_parts patterns;      /* patternProperties */
   struct json_parts dependencies;  /* dependent schemas */
   struct name_index required;
-  struct name_index values; /* enum values, serialized */
-  /* Schemas for additional and unevaluated properties or items. NULL allows anything. */
+  struct name_index values; /* enum or const values, serialized */
+  /* The schema for other properties or items; NULL allows anything. It is in `unevaluated` instead
+   * if sibling keywords such as allOf can exempt some of them. */
   const struct json_schema *additional, *unevaluated;
 };
 
@@ -61,7 +66,19 @@ struct json_schema_text {
   struct schema base;
   struct json_object *value;
   const struct json_schema *top;
+  bool has_dynamic_scope; /* the target of a dynamic reference depends on the path to it */
 };
+
+/* Follows references to their target. */
+static inline const struct json_schema *json_schema_follow(const struct json_schema *schema) {
+  /* The limit ends a cycle. */
+  for (int i = 0; schema->kind == JSON_REFERENCE && i < 100; i++) schema = schema->inner;
+  return schema;
+}
+
+/* Whether no value is valid under both schemas. False if that cannot be shown. */
+bool json_schemas_are_disjoint(struct comparison *comparison, const struct json_schema *a,
+                               const struct json_schema *b);
 
 bool json_schema_reads(struct comparison *comparison);
 

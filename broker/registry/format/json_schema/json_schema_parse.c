@@ -4,6 +4,7 @@
 #include <stdio.h>
 #include <uthash.h>
 
+#include "registry/format/json_schema/json_keywords.h"
 #include "registry/format/json_schema/json_reference.h"
 #include "registry/format/json_schema/json_schema.h"
 #include "registry/format/json_text.h"
@@ -25,54 +26,12 @@ struct parser {
   struct arena *arena;
   struct parsed *parsed;
   struct pending *pending;
+  bool has_dynamic_reference;
   struct buffer path; /* from the document or $ref root, for messages */
 };
 
 static const struct json_schema anything = {.kind = JSON_ANYTHING},
                                 nothing = {.kind = JSON_NOTHING};
-
-/* Keywords, with the instance type they apply to and the required type of their value. */
-static const struct keyword {
-  const char *name;
-  enum json_kind subject; /* JSON_ANYTHING: any instance */
-  enum json_type type;    /* json_type_null: not checked here */
-  enum json_draft since;
-} keywords[] = {
-    {"minimum", JSON_NUMBER, json_type_double, JSON_DRAFT_4},
-    {"maximum", JSON_NUMBER, json_type_double, JSON_DRAFT_4},
-    {"exclusiveMinimum", JSON_NUMBER, json_type_double, JSON_DRAFT_6},
-    {"exclusiveMaximum", JSON_NUMBER, json_type_double, JSON_DRAFT_6},
-    {"multipleOf", JSON_NUMBER, json_type_double, JSON_DRAFT_4},
-    {"minLength", JSON_STRING, json_type_int, JSON_DRAFT_4},
-    {"maxLength", JSON_STRING, json_type_int, JSON_DRAFT_4},
-    {"pattern", JSON_STRING, json_type_string, JSON_DRAFT_4},
-    {"format", JSON_STRING, json_type_string, JSON_DRAFT_4},
-    {"items", JSON_ARRAY, json_type_null, JSON_DRAFT_4},
-    {"additionalItems", JSON_ARRAY, json_type_null, JSON_DRAFT_4},
-    {"prefixItems", JSON_ARRAY, json_type_array, JSON_DRAFT_2020},
-    {"unevaluatedItems", JSON_ARRAY, json_type_null, JSON_DRAFT_2019},
-    {"contains", JSON_ARRAY, json_type_null, JSON_DRAFT_6},
-    {"minContains", JSON_ARRAY, json_type_int, JSON_DRAFT_2019},
-    {"maxContains", JSON_ARRAY, json_type_int, JSON_DRAFT_2019},
-    {"minItems", JSON_ARRAY, json_type_int, JSON_DRAFT_4},
-    {"maxItems", JSON_ARRAY, json_type_int, JSON_DRAFT_4},
-    {"uniqueItems", JSON_ARRAY, json_type_boolean, JSON_DRAFT_4},
-    {"properties", JSON_OBJECT, json_type_object, JSON_DRAFT_4},
-    {"patternProperties", JSON_OBJECT, json_type_object, JSON_DRAFT_4},
-    {"additionalProperties", JSON_OBJECT, json_type_null, JSON_DRAFT_4},
-    {"unevaluatedProperties", JSON_OBJECT, json_type_null, JSON_DRAFT_2019},
-    {"propertyNames", JSON_OBJECT, json_type_null, JSON_DRAFT_6},
-    {"required", JSON_OBJECT, json_type_array, JSON_DRAFT_4},
-    {"dependencies", JSON_OBJECT, json_type_object, JSON_DRAFT_4},
-    {"dependentRequired", JSON_OBJECT, json_type_object, JSON_DRAFT_2019},
-    {"dependentSchemas", JSON_OBJECT, json_type_object, JSON_DRAFT_2019},
-    {"minProperties", JSON_OBJECT, json_type_int, JSON_DRAFT_4},
-    {"maxProperties", JSON_OBJECT, json_type_int, JSON_DRAFT_4},
-    {"allOf", JSON_ANYTHING, json_type_array, JSON_DRAFT_4},
-    {"anyOf", JSON_ANYTHING, json_type_array, JSON_DRAFT_4},
-    {"oneOf", JSON_ANYTHING, json_type_array, JSON_DRAFT_4},
-    {"enum", JSON_ANYTHING, json_type_array, JSON_DRAFT_4},
-};
 
 static void *parse_error(struct parser *parser, const char *format, ...)
     __attribute__((format(printf, 2, 3)));
@@ -106,10 +65,11 @@ static const struct json_schema *parse_below(struct parser *parser, struct json_
 }
 
 static struct json_schema *new_node(struct parser *parser, enum json_kind kind,
-                                    struct json_object *source) {
+                                    struct json_location location) {
   struct json_schema *node = arena_allocate_zeroed(parser->arena, sizeof *node);
   node->kind = kind;
-  node->source = source;
+  node->source = location.value;
+  node->draft = location.resource->draft;
   return node;
 }
 
@@ -190,39 +150,55 @@ static bool parse_patterns(struct parser *parser, struct json_parts *patterns) {
   return true;
 }
 
+/* Whether the schema has a keyword that can evaluate properties or items in a subschema. */
+static bool has_applicator(struct json_object *schema) {
+  static const char *const names[] = {"allOf",   "anyOf",       "oneOf",         "if",
+                                      "$ref",    "$dynamicRef", "$recursiveRef", "dependentSchemas",
+                                      "contains"};
+  for (size_t i = 0; i < sizeof names / sizeof *names; i++)
+    if (json_member(schema, names[i])) return true;
+  return false;
+}
+
+/* Parses the schema for other properties or items. The keyword `additional` leaves nothing to the
+ * keyword `unevaluated`. */
+static bool parse_rest(struct parser *parser, struct json_location location, const char *additional,
+                       const char *unevaluated, struct json_schema *node) {
+  if (json_object_object_get_ex(location.value, additional, NULL) || node->draft < JSON_DRAFT_2019)
+    return parse_one(parser, location, additional, &node->additional);
+  return parse_one(parser, location, unevaluated,
+                   has_applicator(location.value) ? &node->unevaluated : &node->additional);
+}
+
 static bool parse_object(struct parser *parser, struct json_location location,
                          struct json_schema *node) {
-  bool is_modern = location.resource->draft >= JSON_DRAFT_2019;
+  bool is_modern = node->draft >= JSON_DRAFT_2019;
   return parse_members(parser, location, "properties", &node->parts) &&
          parse_members(parser, location, "patternProperties", &node->patterns) &&
          parse_patterns(parser, &node->patterns) &&
          parse_members(parser, location, is_modern ? "dependentSchemas" : "dependencies",
                        &node->dependencies) &&
          parse_names(parser, json_member(location.value, "required"), &node->required) &&
-         parse_one(parser, location, "additionalProperties", &node->additional) &&
-         (!is_modern || parse_one(parser, location, "unevaluatedProperties", &node->unevaluated));
+         (node->draft < JSON_DRAFT_6 ||
+          parse_one(parser, location, "propertyNames", &node->inner)) &&
+         parse_rest(parser, location, "additionalProperties", "unevaluatedProperties", node);
 }
 
 /* Before 2020-12, tuples use items and additionalItems instead of prefixItems and items. */
 static bool parse_array(struct parser *parser, struct json_location location,
                         struct json_schema *node) {
-  bool has_prefix = location.resource->draft >= JSON_DRAFT_2020;
-  struct json_object *items = json_member(location.value, "items");
-  if (!parse_list(parser, location, has_prefix ? "prefixItems" : "items", &node->parts))
-    return false;
-  if (!json_object_is_type(items, json_type_array) &&
-      !parse_one(parser, location, "items",
-                 has_prefix && node->parts.count ? &node->additional : &node->inner))
-    return false;
-  return (has_prefix || parse_one(parser, location, "additionalItems", &node->additional)) &&
-         (location.resource->draft < JSON_DRAFT_2019 ||
-          parse_one(parser, location, "unevaluatedItems", &node->unevaluated));
+  bool is_old_tuple = json_object_is_type(json_member(location.value, "items"), json_type_array);
+  bool has_prefix = node->draft >= JSON_DRAFT_2020 && !is_old_tuple;
+  return parse_list(parser, location, has_prefix ? "prefixItems" : "items", &node->parts) &&
+         (node->draft < JSON_DRAFT_6 || parse_one(parser, location, "contains", &node->inner)) &&
+         parse_rest(parser, location, is_old_tuple ? "additionalItems" : "items",
+                    "unevaluatedItems", node);
 }
 
 /* Parses the constraints for one instance type. */
-static const struct json_schema *parse_type(struct parser *parser, struct json_location location,
-                                            enum json_kind kind, bool is_integer) {
-  struct json_schema *node = new_node(parser, kind, location.value);
+static struct json_schema *parse_type(struct parser *parser, struct json_location location,
+                                      enum json_kind kind, bool is_integer) {
+  struct json_schema *node = new_node(parser, kind, location);
   node->is_integer = is_integer;
   if (kind == JSON_OBJECT && !parse_object(parser, location, node)) return NULL;
   if (kind == JSON_ARRAY && !parse_array(parser, location, node)) return NULL;
@@ -243,16 +219,25 @@ static bool add(struct statements *statements, const struct json_schema *schema)
 
 /* Combines constraints into an allOf or anyOf node, unless there are fewer than two. */
 static const struct json_schema *join(struct parser *parser, enum json_kind kind,
-                                      struct json_object *source,
+                                      struct json_location location,
                                       const struct statements *statements) {
   if (statements->count == 0) return &anything;
   if (statements->count == 1) return statements->items[0].schema;
-  struct json_schema *node = new_node(parser, kind, source);
+  struct json_schema *node = new_node(parser, kind, location);
   node->is_implied = true;
   node->parts = new_parts(parser, statements->count);
   node->parts.count = statements->count;
   memcpy(node->parts.items, statements->items, statements->count * sizeof *statements->items);
   return node;
+}
+
+static bool lists_number(struct json_object *schema) {
+  struct json_object *types = json_member(schema, "type");
+  for (size_t i = 0;
+       json_object_is_type(types, json_type_array) && i < json_object_array_length(types); i++)
+    if (slice_equals_text(json_string_of(json_object_array_get_idx(types, i)), "number"))
+      return true;
+  return false;
 }
 
 static bool add_type(struct parser *parser, struct json_location location, struct json_object *name,
@@ -267,9 +252,9 @@ static bool add_type(struct parser *parser, struct json_location location, struc
   for (size_t i = 0; i < sizeof types / sizeof *types; i++) {
     if (!slice_equals_text(wanted, types[i].name)) continue;
     if (statements->types & 1u << types[i].kind) return true;
+    bool is_integer = slice_equals_text(wanted, "integer") && !lists_number(location.value);
     statements->types |= 1u << types[i].kind;
-    return add(statements,
-               parse_type(parser, location, types[i].kind, slice_equals_text(wanted, "integer")));
+    return add(statements, parse_type(parser, location, types[i].kind, is_integer));
   }
   return parse_error(parser, "unknown type \"%.*s\"", SLICE_PRINT(wanted));
 }
@@ -286,7 +271,7 @@ static bool add_types(struct parser *parser, struct json_location location,
     if (!add_type(parser, location, json_object_array_get_idx(types, i), &alternatives))
       return false;
   statements->types |= alternatives.types;
-  return add(statements, join(parser, JSON_ANY_OF, location.value, &alternatives));
+  return add(statements, join(parser, JSON_ANY_OF, location, &alternatives));
 }
 
 static bool has_type(struct json_object *value, enum json_type type) {
@@ -294,33 +279,29 @@ static bool has_type(struct json_object *value, enum json_type type) {
          (type == json_type_double && json_object_is_type(value, json_type_int));
 }
 
-/* Whether the keyword is present and defined in the schema's draft. */
-static bool has_keyword(struct json_location location, const struct keyword *keyword,
-                        struct json_object **value) {
-  return location.resource->draft >= keyword->since &&
-         json_object_object_get_ex(location.value, keyword->name, value);
-}
-
 static bool check_keywords(struct parser *parser, struct json_location location) {
-  for (size_t i = 0; i < sizeof keywords / sizeof *keywords; i++) {
+  for (const struct json_keyword *keyword = json_keywords; keyword->name; keyword++) {
     struct json_object *value = NULL;
-    if (has_keyword(location, &keywords[i], &value) && !has_type(value, keywords[i].type))
-      return parse_error(parser, "\"%s\" has a value of the wrong type", keywords[i].name);
+    if (location.resource->draft >= keyword->since &&
+        json_object_object_get_ex(location.value, keyword->name, &value) &&
+        !has_type(value, keyword->type))
+      return parse_error(parser, "\"%s\" has a value of the wrong type", keyword->name);
   }
   return true;
 }
 
-/* Keywords for a type that `type` does not name still apply to instances of that type. */
+/* Without `type`, the keywords of each type still apply to instances of that type. */
 static bool add_other_types(struct parser *parser, struct json_location location,
                             struct statements *statements) {
-  for (size_t i = 0; i < sizeof keywords / sizeof *keywords; i++) {
-    struct json_object *value = NULL;
-    enum json_kind subject = keywords[i].subject;
-    if (subject == JSON_ANYTHING || statements->types & 1u << subject ||
-        !has_keyword(location, &keywords[i], &value))
+  if (statements->types) return true;
+  for (const struct json_keyword *keyword = json_keywords; keyword->name; keyword++) {
+    if (keyword->subject == JSON_ANYTHING || statements->types & 1u << keyword->subject ||
+        !json_member(location.value, keyword->name))
       continue;
-    statements->types |= 1u << subject;
-    if (!add(statements, parse_type(parser, location, subject, false))) return false;
+    statements->types |= 1u << keyword->subject;
+    struct json_schema *node = parse_type(parser, location, keyword->subject, false);
+    if (!add(statements, node)) return false;
+    node->allows_other_types = true;
   }
   return true;
 }
@@ -361,33 +342,55 @@ static bool add_alternatives(struct parser *parser, struct json_location locatio
   } lists[] = {{"allOf", JSON_ALL_OF}, {"anyOf", JSON_ANY_OF}, {"oneOf", JSON_ONE_OF}};
   for (size_t i = 0; i < sizeof lists / sizeof *lists; i++) {
     if (!json_member(location.value, lists[i].keyword)) continue;
-    struct json_schema *node = new_node(parser, lists[i].kind, location.value);
+    struct json_schema *node = new_node(parser, lists[i].kind, location);
     if (!parse_list(parser, location, lists[i].keyword, &node->parts)) return false;
-    drop_duplicates(json_member(location.value, lists[i].keyword), &node->parts);
+    /* A value that matches a repeated oneOf subschema is invalid, so those must stay. */
+    if (node->kind != JSON_ONE_OF)
+      drop_duplicates(json_member(location.value, lists[i].keyword), &node->parts);
     (void)add(statements, node);
   }
   return true;
 }
 
-static bool add_values(struct parser *parser, struct json_location location,
+static void add_values(struct parser *parser, struct json_location location,
                        struct statements *statements) {
-  struct json_object *values = json_member(location.value, "enum"), *excluded = NULL;
+  struct json_object *values = json_member(location.value, "enum"), *constant = NULL;
   if (values) {
-    struct json_schema *node = new_node(parser, JSON_ENUM, location.value);
+    struct json_schema *node = new_node(parser, JSON_ENUM, location);
     (void)index_values(parser->arena, values, &node->values);
     (void)add(statements, node);
   }
-  if (json_object_object_get_ex(location.value, "const", NULL))
-    (void)add(statements, new_node(parser, JSON_CONST, location.value));
-  if (json_member(location.value, "if"))
-    (void)add(statements, new_node(parser, JSON_CONDITION, location.value));
+  if (json_object_object_get_ex(location.value, "const", &constant)) {
+    struct json_schema *node = new_node(parser, JSON_CONST, location);
+    values = json_object_new_array();
+    json_object_array_add(values, json_object_get(constant));
+    (void)index_values(parser->arena, values, &node->values);
+    json_object_put(values);
+    (void)add(statements, node);
+  }
+}
+
+/* not, and if with then or else. */
+static bool add_logic(struct parser *parser, struct json_location location,
+                      struct statements *statements) {
+  if (json_member(location.value, "if") &&
+      (json_member(location.value, "then") || json_member(location.value, "else"))) {
+    struct json_schema *node = new_node(parser, JSON_CONDITION, location);
+    node->parts = new_parts(parser, 2);
+    if (!parse_one(parser, location, "if", &node->inner) ||
+        !parse_one(parser, location, "then", &node->parts.items[0].schema) ||
+        !parse_one(parser, location, "else", &node->parts.items[1].schema))
+      return false;
+    (void)add(statements, node);
+  }
+  struct json_object *excluded = NULL;
   if (!json_object_object_get_ex(location.value, "not", &excluded)) return true;
-  struct json_schema *node = new_node(parser, JSON_NOT, location.value);
+  struct json_schema *node = new_node(parser, JSON_NOT, location);
   node->inner = parse_below(parser, location, "not", slice_of(NULL, 0), excluded);
   return node->inner && add(statements, node);
 }
 
-/* References to the standard meta-schemas are ignored; they do not describe records. */
+/* The standard meta-schemas are not loaded, and are compared by name. */
 static bool is_meta_schema(struct slice reference) {
   static const char host[] = "://json-schema.org/";
   return reference.length && memmem(reference.data, reference.length, host, sizeof host - 1);
@@ -397,12 +400,18 @@ static bool add_reference(struct parser *parser, struct json_location location,
                           struct statements *statements) {
   static const char *const keywords_of_references[] = {"$ref", "$dynamicRef", "$recursiveRef"};
   for (size_t i = 0; i < 3; i++) {
-    struct slice reference = json_string_of(json_member(location.value, keywords_of_references[i]));
-    if (!reference.data || is_meta_schema(reference)) continue;
+    struct json_object *text = json_member(location.value, keywords_of_references[i]);
+    struct slice reference = json_string_of(text);
+    if (!reference.data) continue;
+    if (is_meta_schema(reference)) {
+      (void)add(statements, new_node(parser, JSON_META_SCHEMA, location));
+      continue;
+    }
     struct pending *pending = arena_allocate(parser->arena, sizeof *pending);
-    *pending =
-        (struct pending){parser->pending, new_node(parser, JSON_REFERENCE, location.value), {0}};
+    *pending = (struct pending){parser->pending, new_node(parser, JSON_REFERENCE, location), {0}};
     if (!json_resolve(&parser->library, location, reference, &pending->target)) return false;
+    json_object_set_userdata(text, pending->target.value, NULL);
+    parser->has_dynamic_reference |= i > 0;
     parser->pending = pending;
     (void)add(statements, pending->reference);
   }
@@ -416,12 +425,13 @@ static const struct json_schema *parse_statements(struct parser *parser,
   /* Up to draft 7, keywords beside $ref are ignored. */
   if (statements.count && location.resource->draft < JSON_DRAFT_2019)
     return statements.items[0].schema;
-  if (!check_keywords(parser, location) || !add_values(parser, location, &statements) ||
-      !add_types(parser, location, &statements) ||
+  if (!check_keywords(parser, location)) return NULL;
+  add_values(parser, location, &statements);
+  if (!add_logic(parser, location, &statements) || !add_types(parser, location, &statements) ||
       !add_other_types(parser, location, &statements) ||
       !add_alternatives(parser, location, &statements))
     return NULL;
-  return join(parser, JSON_ALL_OF, location.value, &statements);
+  return join(parser, JSON_ALL_OF, location, &statements);
 }
 
 static const struct json_schema *parse_location(struct parser *parser,
@@ -462,6 +472,7 @@ static bool parse_text(struct schema *schema, const struct schema_source *source
     text->value = top.value;
     text->top = parse_location(&parser, top);
     is_parsed = text->top && parse_references(&parser);
+    text->has_dynamic_scope = parser.has_dynamic_reference && parser.library.dynamic_anchors > 1;
   }
   HASH_CLEAR(hh, parser.parsed);
   json_library_close(&parser.library);

@@ -197,6 +197,43 @@ static bool messages_fit(struct comparison *comparison, const void *reader_messa
   return definitions_fit(comparison, reader->base.full_name, &writer->messages) && fits;
 }
 
+/* The field or extension with which a schema reads a number of the message `extended`, or NULL. */
+static const struct proto_field *find_field(struct comparison *comparison,
+                                            const struct schema *base,
+                                            const struct proto_type *extended, int32_t number) {
+  const struct proto_schema *schema = (const struct proto_schema *)base;
+  const struct proto_type *type = name_index_find(&schema->types, extended->full_name);
+  if (!type || type->is_enum) return NULL;
+  const struct proto_field *field = find_number((const struct proto_message *)type, number);
+  for (uint32_t i = 0; !field && i < schema->extensions.count && comparison_step(comparison); i++) {
+    const struct proto_field *extension = schema->extensions.items[i];
+    if (extension->extended == type && extension->number == number) field = extension;
+  }
+  return field;
+}
+
+/* An extension is encoded like a field, so its number must keep a compatible type. Options extend
+ * the descriptor messages, and do not appear in records. */
+static bool extensions_fit(struct comparison *comparison, const struct schema *schema) {
+  const struct proto_list *extensions = &((const struct proto_schema *)schema)->extensions;
+  bool fits = true;
+  for (uint32_t i = 0; i < extensions->count; i++) {
+    const struct proto_field *extension = extensions->items[i];
+    if (!extension->extended ||
+        slice_equals_text(extension->extended->file->package, "google.protobuf"))
+      continue;
+    const struct proto_field *read =
+        find_field(comparison, comparison->reader, extension->extended, extension->number);
+    const struct proto_field *written =
+        find_field(comparison, comparison->writer, extension->extended, extension->number);
+    if (!read || !written || (schema == comparison->reader && written->extended)) continue;
+    size_t mark = comparison_enter(comparison, "", extension->full_name);
+    fits &= types_fit(comparison, read, written) && labels_fit(comparison, read, written);
+    comparison_leave(comparison, mark);
+  }
+  return fits;
+}
+
 bool proto_reads(struct comparison *comparison) {
   const struct proto_file *reader = ((const struct proto_schema *)comparison->reader)->file;
   const struct proto_file *writer = ((const struct proto_schema *)comparison->writer)->file;
@@ -204,5 +241,7 @@ bool proto_reads(struct comparison *comparison) {
       slice_equals(reader->package, writer->package) ||
       comparison_mismatch(comparison, "the writer's package is \"%.*s\", the reader's \"%.*s\"",
                           SLICE_PRINT(writer->package), SLICE_PRINT(reader->package));
+  fits &= extensions_fit(comparison, comparison->writer);
+  fits &= extensions_fit(comparison, comparison->reader);
   return definitions_fit(comparison, reader->package, &writer->messages) && fits;
 }
