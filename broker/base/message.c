@@ -3,6 +3,7 @@
 
 #include <limits.h>
 
+#include "base/storable_text.h"
 #include "base/text.h"
 
 /* The common layout of all generated array types. */
@@ -160,6 +161,7 @@ struct reading {
   struct arena *arena;
   int version;
   bool is_flexible;
+  bool escapes_strings;
   int32_t elements_left; /* remaining budget of array elements */
 };
 
@@ -221,7 +223,9 @@ static void message_read_value(struct reading *reading, const struct message_fie
     case MESSAGE_RECORDS:
       length = message_read_length(reading, field->type == MESSAGE_STRING);
       if (length >= 0) {
-        *(struct slice *)address = cursor_take(cursor, (size_t)length);
+        struct slice bytes = cursor_take(cursor, (size_t)length);
+        bool escapes = field->type == MESSAGE_STRING && reading->escapes_strings;
+        *(struct slice *)address = escapes ? storable_text_of(bytes, reading->arena) : bytes;
       } else if (!message_has_version(field->nullable, reading->version)) {
         cursor->failed = true;
       }
@@ -352,6 +356,7 @@ bool message_decode(const struct message_layout *layout, int version, struct cur
                             .arena = arena,
                             .version = version,
                             .is_flexible = message_is_flexible(layout, version),
+                            .escapes_strings = layout->escapes_strings,
                             .elements_left = MESSAGE_MAX_ELEMENTS};
   memset(message, 0, layout->size);
   message_set_defaults(layout, message);
@@ -372,6 +377,7 @@ struct writing {
   struct buffer *out;
   int version;
   bool is_flexible;
+  bool escapes_strings;
   int16_t *error; /* first nonzero error code */
 };
 
@@ -388,28 +394,23 @@ static void message_write_length(const struct writing *writing, bool is_short, i
   }
 }
 
-/* Replaces each byte that is not part of a UTF-8 character with "?", which keeps the length. */
-static void message_append_utf8(struct buffer *out, struct slice text) {
-  while (text.length > 0) {
-    size_t length = text_utf8_length(text);
-    struct slice character = length ? slice_of(text.data, length) : slice_text("?");
-    buffer_append_slice(out, character);
-    text = slice_of(text.data + character.length, text.length - character.length);
-  }
-}
-
 /* Null is written as empty if the field is not nullable in this version. */
 static void message_write_bytes(const struct writing *writing, const struct message_field *field,
                                 struct slice bytes) {
   bool is_null = bytes.data == NULL && message_has_version(field->nullable, writing->version);
-  if (field->type == MESSAGE_STRING && bytes.length > INT16_MAX) bytes.length = INT16_MAX;
+  struct buffer scratch = {0};
+  if (field->type == MESSAGE_STRING) {
+    if (writing->escapes_strings) bytes = storable_text_restore(bytes, &scratch);
+    bytes = text_truncate(bytes, INT16_MAX);
+  }
   message_write_length(writing, field->type == MESSAGE_STRING,
                        is_null ? -1 : (int32_t)bytes.length);
   if (field->is_error_message) {
-    message_append_utf8(writing->out, bytes);
+    text_append_utf8(writing->out, bytes);
   } else {
     buffer_append_slice(writing->out, bytes);
   }
+  buffer_release(&scratch);
 }
 
 static void message_write_pieces(const struct writing *writing,
@@ -510,7 +511,8 @@ static void message_write_tags(const struct writing *writing, const struct messa
         continue;
       }
       struct buffer value = {.limit = writing->out->limit};
-      const struct writing inner = {&value, writing->version, writing->is_flexible, writing->error};
+      struct writing inner = *writing;
+      inner.out = &value;
       message_write_field(&inner, field, address);
       message_append_uvarint(writing->out, (uint32_t)field->tag);
       message_append_uvarint(writing->out, (uint32_t)value.length);
@@ -534,7 +536,8 @@ static void message_write_members(const struct writing *writing,
 int16_t message_encode(const struct message_layout *layout, int version, const void *message,
                        struct buffer *out) {
   int16_t error = 0;
-  const struct writing writing = {out, version, message_is_flexible(layout, version), &error};
+  const struct writing writing = {out, version, message_is_flexible(layout, version),
+                                  layout->escapes_strings, &error};
   message_write_members(&writing, layout, message);
   return error;
 }

@@ -79,6 +79,7 @@ struct message_layout {
   unsigned field_count;
   size_t size; /* of the C struct */
   struct message_versions versions;
+  bool escapes_strings;  /* in the structs, strings have the form of base/storable_text.h */
   int8_t first_flexible; /* first version with compact lengths and tagged fields (KIP-482) */
 };
 
@@ -99,8 +100,8 @@ void *message_allocate(struct arena *arena, const struct message_layout *layout,
 #define MESSAGE_MAX_ELEMENTS 100000
 
 /* Decodes a body into `message`, a struct of the given layout. Strings and bytes point into the
- * input; arrays are allocated in the arena. Trailing input is left unread. Returns false if the
- * body is malformed or has too many elements. */
+ * input; arrays and escaped strings are allocated in the arena. Trailing input is left unread.
+ * Returns false if the body is malformed or has too many elements. */
 bool message_decode(const struct message_layout *layout, int version, struct cursor *body,
                     struct arena *arena, void *message) __attribute__((warn_unused_result));
 

@@ -42,6 +42,22 @@ bool text_is_utf8(struct slice bytes) {
   return true;
 }
 
+void text_append_utf8(struct buffer *out, struct slice bytes) {
+  while (bytes.length > 0) {
+    size_t length = text_utf8_length(bytes);
+    struct slice character = length ? slice_of(bytes.data, length) : slice_text("?");
+    buffer_append_slice(out, character);
+    bytes = slice_of(bytes.data + character.length, bytes.length - character.length);
+  }
+}
+
+struct slice text_truncate(struct slice bytes, size_t max_length) {
+  if (bytes.length <= max_length) return bytes;
+  bytes.length = max_length;
+  while (bytes.length > 0 && (bytes.data[bytes.length] & 0xC0) == 0x80) bytes.length--;
+  return bytes;
+}
+
 bool text_is_space(uint8_t byte) {
   return byte == ' ' || (byte >= '\t' && byte <= '\r');
 }

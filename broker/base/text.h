@@ -15,6 +15,13 @@ size_t text_utf8_length(struct slice bytes);
 /* True when all of it is valid UTF-8 (NUL bytes are valid UTF-8). */
 bool text_is_utf8(struct slice bytes);
 
+/* Appends the bytes, with "?" for each that is not part of a UTF-8 character. The length is the
+ * same. */
+void text_append_utf8(struct buffer *out, struct slice bytes);
+
+/* The first `max_length` bytes at most, without splitting a UTF-8 character. */
+struct slice text_truncate(struct slice bytes, size_t max_length);
+
 /* True for space, tab, newline, carriage return, vertical tab and form feed. */
 bool text_is_space(uint8_t byte);
 

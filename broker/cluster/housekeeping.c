@@ -26,6 +26,7 @@
 #define PAUSE_MIN_US 5000
 #define PAUSE_MAX_US 1000000
 #define CONFLICT_PAUSE_US 200000
+#define MIN_DUE_US 250000 /* also for overdue work that a step had to skip */
 #define ERROR_PAUSE_US 1000000
 
 /* A step gives up quickly on a lock, because producers may be waiting for the locks that it holds.
@@ -76,6 +77,7 @@ struct housekeeping {
   int64_t rows_done, records_removed, bytes_removed; /* counted once the step commits */
   PGresult *rows;                                    /* likewise, for on_committed */
   bool is_more;
+  int64_t next_step_us; /* the delay if no work remains */
   bool got_lock;
   struct metric_series *active;
 };
@@ -142,6 +144,7 @@ static void start_step(struct housekeeping *housekeeping, struct task_state *sta
   housekeeping->running = state;
   housekeeping->rows_done = housekeeping->records_removed = housekeeping->bytes_removed = 0;
   housekeeping->is_more = false;
+  housekeeping->next_step_us = interval_us(housekeeping, state);
   housekeeping_send_statement(housekeeping, STEPPING,
                               STATEMENT_TASKS + (unsigned)(state - housekeeping->tasks));
 }
@@ -247,6 +250,11 @@ static void housekeeping_on_result(struct db_batch *batch, unsigned call, const 
   } else if (housekeeping->activity == STEPPING) {
     housekeeping->rows_done = db_get_int8(result, 0, 0);
     housekeeping->is_more = db_get_bool(result, 0, 1);
+    if (housekeeping->running->task->reports_due && !db_is_null(result, 0, 2)) {
+      int64_t due = db_get_int8(result, 0, 2) * 1000;
+      if (due < MIN_DUE_US) due = MIN_DUE_US;
+      if (due < housekeeping->next_step_us) housekeeping->next_step_us = due;
+    }
     if (housekeeping->running->task->on_committed) {
       PQclear(housekeeping->rows);
       housekeeping->rows = PQcopyResult(result, PG_COPYRES_TUPLES);
@@ -293,7 +301,7 @@ static void finish_step(struct housekeeping *housekeeping, enum db_outcome outco
     if (housekeeping->rows) state->task->on_committed(housekeeping->rows);
     /* If work remains, the task is due again after the pause. Tasks that are due earlier run
      * first. */
-    state->due_us = now + (housekeeping->is_more ? pause_us : interval_us(housekeeping, state));
+    state->due_us = now + (housekeeping->is_more ? pause_us : housekeeping->next_step_us);
   }
   bool is_late = state->task->may_be_late && outcome == DB_COMMITTED && !housekeeping->is_more &&
                  housekeeping->rows_done == 0;

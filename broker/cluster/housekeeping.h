@@ -21,7 +21,8 @@
  * dormant_housekeeping_tasks() lists. A new task with a short interval belongs there, or sets
  * `may_be_late`.
  *
- * A task runs when the broker becomes leader, and then one interval after it last ran out of work.
+ * A task runs when the broker becomes leader, and then one interval after it last ran out of work,
+ * or earlier if it `reports_due`.
  * Each step is followed by a pause of several times its duration, which bounds the load on
  * PostgreSQL. Metrics by task: pgcursus_housekeeping_{steps,rows,errors}_total, for some tasks
  * {records,bytes}_total, and the histogram pgcursus_housekeeping_step_seconds. */
@@ -55,6 +56,7 @@ struct housekeeping_task {
   bool is_serializable; /* concurrent functions rely on SERIALIZABLE */
   bool may_be_late;     /* only frees space, so an idle broker runs it less often */
   bool counts_removed;  /* the statement has all four columns */
+  bool reports_due;     /* a third column has the milliseconds until more work is due, or NULL */
   void (*on_committed)(const PGresult *rows); /* gets the result of each step; may be NULL */
 };
 

@@ -319,7 +319,7 @@ void classic_group_sync(struct request *request, struct classic_sync *sync) {
 
 struct classic_heartbeat {
   uint64_t changes; /* heartbeats_changes() before the query */
-  struct slice group, member;
+  struct slice group, member, instance;
   void (*on_done)(struct request *request, enum classic_status status);
 };
 
@@ -332,7 +332,7 @@ static void heartbeat_on_result(struct request *request, const struct control_re
   enum classic_status status = classic_status_of(db_get_bytes(result->rows, 0, HEARTBEAT_STATUS));
   if (status == CLASSIC_OK) {
     heartbeats_learn(request->front_end->services.heartbeats, heartbeat->changes, heartbeat->group,
-                     heartbeat->member, slice_of(NULL, 0),
+                     heartbeat->member, heartbeat->instance,
                      db_get_int8(result->rows, 0, HEARTBEAT_GROUP_ID),
                      db_get_int8(result->rows, 0, HEARTBEAT_GENERATION));
   }
@@ -344,12 +344,13 @@ void classic_group_heartbeat(struct request *request, struct slice group, struct
                              void (*on_done)(struct request *request, enum classic_status status)) {
   struct heartbeats *heartbeats = request->front_end->services.heartbeats;
   int64_t current;
-  if (heartbeats_accept(heartbeats, group, member, slice_of(NULL, 0), &generation, &current)) {
+  if (heartbeats_accept(heartbeats, group, member, instance, &generation, &current)) {
     on_done(request, CLASSIC_OK);
     return;
   }
   struct classic_heartbeat *heartbeat = arena_allocate(&request->arena, sizeof *heartbeat);
-  *heartbeat = (struct classic_heartbeat){heartbeats_changes(heartbeats), group, member, on_done};
+  *heartbeat =
+      (struct classic_heartbeat){heartbeats_changes(heartbeats), group, member, instance, on_done};
   request->state = heartbeat;
   request_query(
       request, &classic_heartbeat,
@@ -431,5 +432,6 @@ struct slice classic_new_member_id(struct request *request, struct slice name) {
     if (i == 4 || i == 6 || i == 8 || i == 10) *at++ = '-';
     at += sprintf(at, "%02x", generated.bytes[i]);
   }
+  if (name.length + sizeof uuid > NAME_LENGTH) name = slice_text("member");
   return slice_text(arena_format(&request->arena, "%.*s-%s", SLICE_PRINT(name), uuid));
 }

@@ -13,13 +13,13 @@
 #include "db/connection.h"
 #include "db/database.h"
 
-#define WRITE_SECONDS 1.0 /* member_expiry_cutoff() in SQL allows for twice this delay */
+#define WRITE_SECONDS 1.0 /* member_expiry_delay() in SQL allows for this */
 
 struct member {
   char *key; /* group, NUL, member */
   size_t key_length;
   size_t group_length;
-  char *topic; /* as confirmed; empty if none was named */
+  char *detail; /* as confirmed */
   int64_t group_id;
   int64_t generation;
   bool is_confirmed;  /* the cached generation is valid */
@@ -73,7 +73,7 @@ static struct member *find_member(struct heartbeats *heartbeats, struct slice gr
 
 static void free_member(struct member *member) {
   free(member->key);
-  free(member->topic);
+  free(member->detail);
   free(member);
 }
 
@@ -83,10 +83,10 @@ static void remove_member(struct heartbeats *heartbeats, struct member *member) 
 }
 
 bool heartbeats_accept(struct heartbeats *heartbeats, struct slice group, struct slice member,
-                       struct slice topic, const int64_t *claimed, int64_t *generation) {
+                       struct slice detail, const int64_t *claimed, int64_t *generation) {
   if (!heartbeats->is_listening) return false;
   struct member *found = find_member(heartbeats, group, member);
-  if (found == NULL || !found->is_confirmed || !slice_equals_text(topic, found->topic))
+  if (found == NULL || !found->is_confirmed || !slice_equals_text(detail, found->detail))
     return false;
   if (claimed && *claimed != found->generation) return false; /* PostgreSQL decides */
   *generation = found->generation;
@@ -110,13 +110,13 @@ static struct member *add_member(struct heartbeats *heartbeats, struct slice gro
 }
 
 void heartbeats_learn(struct heartbeats *heartbeats, uint64_t changes, struct slice group,
-                      struct slice member, struct slice topic, int64_t group_id,
+                      struct slice member, struct slice detail, int64_t group_id,
                       int64_t generation) {
   if (changes != heartbeats->changes || !heartbeats->is_listening) return;
   struct member *known = find_member(heartbeats, group, member);
   if (known == NULL) known = add_member(heartbeats, group, member);
-  free(known->topic);
-  known->topic = memory_copy_slice(topic);
+  free(known->detail);
+  known->detail = memory_copy_slice(detail);
   known->group_id = group_id;
   known->generation = generation;
   known->is_confirmed = true;

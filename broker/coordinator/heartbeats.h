@@ -24,21 +24,22 @@ struct heartbeats *heartbeats_open(const struct heartbeats_options *options)
     __attribute__((returns_nonnull, warn_unused_result));
 void heartbeats_close(struct heartbeats *heartbeats);
 
-/* Tries to accept a heartbeat from the cache. `topic` (may be empty) and `claimed` (may be NULL)
- * are the topic and generation that the member sent. On success, records the heartbeat and sets
+/* Tries to accept a heartbeat from the cache. `detail` (may be empty) is the topic or the instance
+ * ID that the member sent, and `claimed` (may be NULL) its generation. On success, records the
+ * heartbeat and sets
  * `*generation`. If it returns false, the caller must query PostgreSQL. */
 bool heartbeats_accept(struct heartbeats *heartbeats, struct slice group, struct slice member,
-                       struct slice topic, const int64_t *claimed, int64_t *generation)
+                       struct slice detail, const int64_t *claimed, int64_t *generation)
     __attribute__((warn_unused_result));
 
 /* The invalidation counter. Read it before the query and pass it to heartbeats_learn(), which
  * discards results that raced with a change. */
 uint64_t heartbeats_changes(const struct heartbeats *heartbeats);
 
-/* Caches a member after PostgreSQL has confirmed its topic and generation and recorded its
+/* Caches a member after PostgreSQL has confirmed its detail and generation and recorded its
  * heartbeat. */
 void heartbeats_learn(struct heartbeats *heartbeats, uint64_t changes, struct slice group,
-                      struct slice member, struct slice topic, int64_t group_id,
+                      struct slice member, struct slice detail, int64_t group_id,
                       int64_t generation);
 
 /* Invalidates a group. Heartbeats that were already accepted are still written. */

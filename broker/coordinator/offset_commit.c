@@ -13,9 +13,9 @@ static CONTROL_STATEMENT(
     commit_statement,
     .base.sql =
         "SELECT status, error_code FROM "
-        "pgcursus_internal.commit_group_offsets($1, $2, $3, $4, $5, $6, $7, $8, $9)",
+        "pgcursus_internal.commit_group_offsets($1, $2, $3, $4, $5, $6, $7, $8, $9, $10)",
     .base.types = {DB_TEXT, DB_TEXT, DB_INT8, DB_BOOL, DB_INT8_ARRAY, DB_INT4_ARRAY, DB_INT8_ARRAY,
-                   DB_INT4_ARRAY, DB_TEXT_ARRAY},
+                   DB_INT4_ARRAY, DB_TEXT_ARRAY, DB_TEXT},
     .isolation = CONTROL_READ_COMMITTED, .is_repeatable = true);
 enum commit_column { COMMIT_STATUS, COMMIT_ERROR };
 
@@ -25,6 +25,7 @@ static enum classic_status status_of_error(struct slice code) {
     enum classic_status status;
   } words[] = {{"group_not_found", CLASSIC_UNKNOWN_GROUP},
                {"member_not_found", CLASSIC_UNKNOWN_MEMBER},
+               {"instance_fenced", CLASSIC_FENCED},
                {"wrong_generation", CLASSIC_ILLEGAL_GENERATION},
                {"group_rebalancing", CLASSIC_REBALANCING}};
   for (size_t i = 0; i < sizeof words / sizeof *words; i++) {
@@ -57,11 +58,11 @@ static void commit_query(struct request *request) {
   const struct group_offsets *commit = request->state;
   request_query(
       request, &commit_statement,
-      DB_VALUES(db_text(commit->base.group),
-                commit->member.length ? db_text(commit->member) : DB_NULL,
-                db_number_if(commit->generation >= 0, commit->generation),
-                db_number(commit->is_forced), db_text(commit->log_ids), db_text(commit->partitions),
-                db_text(commit->offsets), db_text(commit->epochs), db_text(commit->metadata)),
+      DB_VALUES(
+          db_text(commit->base.group), commit->member.length ? db_text(commit->member) : DB_NULL,
+          db_number_if(commit->generation >= 0, commit->generation), db_number(commit->is_forced),
+          db_text(commit->log_ids), db_text(commit->partitions), db_text(commit->offsets),
+          db_text(commit->epochs), db_text(commit->metadata), db_text(commit->instance)),
       commit_on_done);
 }
 
@@ -102,7 +103,7 @@ static void commit_note_heartbeat(const struct request *request,
                                   const struct group_offsets *commit) {
   int64_t generation = commit->generation, current;
   bool is_noted = heartbeats_accept(request->front_end->services.heartbeats, commit->base.group,
-                                    commit->member, slice_of(NULL, 0), &generation, &current);
+                                    commit->member, commit->instance, &generation, &current);
   (void)is_noted;
 }
 

@@ -15,10 +15,11 @@
  * For a transactional commit the caller also sets `base.query` to its own function, which must call
  * parked_end() and send the response. */
 struct group_offsets {
-  struct parked base;  /* first */
-  struct slice member; /* empty: a non-member; the group must then be empty */
-  int64_t generation;  /* negative: not checked */
-  bool is_forced;      /* skip the membership check */
+  struct parked base;    /* first */
+  struct slice member;   /* empty: a non-member; the group must then be empty */
+  struct slice instance; /* group.instance.id of a static member (KIP-345), or null */
+  int64_t generation;    /* negative: not checked */
+  bool is_forced;        /* skip the membership check */
   void (*on_done)(struct request *request, enum classic_status status);
   /* PostgreSQL arrays of equal length, set before `query` is called. */
   struct slice log_ids, partitions, offsets, epochs, metadata;

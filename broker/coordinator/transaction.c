@@ -33,7 +33,7 @@ void txn_producer_begin(struct request *request, const struct txn_producer *iden
                 on_done);
 }
 
-/* Membership is checked only if the client sends a member id or a generation (KIP-447). */
+/* Membership is checked only if the client sends a member, instance or generation (KIP-447). */
 void txn_producer_add_offsets(struct request *request, const struct txn_producer *identity,
                               bool may_begin, const struct group_offsets *commit,
                               txn_producer_done *on_done) {
@@ -44,10 +44,11 @@ void txn_producer_add_offsets(struct request *request, const struct txn_producer
                 db_number(identity->epoch), db_number(may_begin), db_text(commit->base.group),
                 is_member ? db_text(commit->member) : DB_NULL,
                 db_number_if(commit->generation >= 0, commit->generation),
-                db_number(!is_member && commit->generation < 0), db_text(commit->log_ids),
-                db_text(commit->partitions), db_text(commit->offsets), db_text(commit->epochs),
-                db_text(commit->metadata), db_number(TRANSACTION_MAX_OFFSETS),
-                db_number(TRANSACTION_MARKER_BATCH)),
+                db_number(!is_member && !commit->instance.data && commit->generation < 0),
+                db_text(commit->log_ids), db_text(commit->partitions), db_text(commit->offsets),
+                db_text(commit->epochs), db_text(commit->metadata),
+                db_number(TRANSACTION_MAX_OFFSETS), db_number(TRANSACTION_MARKER_BATCH),
+                db_text(commit->instance)),
       on_done);
 }
 

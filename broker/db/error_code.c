@@ -26,6 +26,7 @@ static const char *const code_names[DB_ERROR_COUNT] = {
     [DB_ERROR_INVALID_SUBSCRIPTION] = "invalid_subscription",
     [DB_ERROR_TOPIC_NEEDED] = "topic_needed",
     [DB_ERROR_TOPIC_NOT_ASSIGNED_TO_GROUP] = "topic_not_assigned_to_group",
+    [DB_ERROR_INSTANCE_FENCED] = "instance_fenced",
     [DB_ERROR_MEMBER_NOT_FOUND] = "member_not_found",
     [DB_ERROR_NO_MEMBER_ID] = "no_member_id",
     [DB_ERROR_WRONG_GENERATION] = "wrong_generation",

@@ -36,6 +36,7 @@ enum db_error_code {
   DB_ERROR_INVALID_SUBSCRIPTION,
   DB_ERROR_TOPIC_NEEDED, /* the request must name the group's topic */
   DB_ERROR_TOPIC_NOT_ASSIGNED_TO_GROUP,
+  DB_ERROR_INSTANCE_FENCED, /* another member has the instance ID */
   DB_ERROR_MEMBER_NOT_FOUND,
   DB_ERROR_NO_MEMBER_ID, /* wrong kind of group, or no free member ID */
   DB_ERROR_WRONG_GENERATION,

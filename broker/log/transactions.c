@@ -48,10 +48,10 @@ CONTROL_STATEMENT(transaction_begin_next,
                   .isolation = CONTROL_READ_COMMITTED, .is_repeatable = true, LOCKS(1));
 CONTROL_STATEMENT(transaction_add_offsets,
                   .base.sql = SELECT_RESULT
-                  "add_transaction_offsets($1,$2,$3,$4,$5,$6,$7,$8,$9,$10,$11,$12,$13,$14,$15)",
+                  "add_transaction_offsets($1,$2,$3,$4,$5,$6,$7,$8,$9,$10,$11,$12,$13,$14,$15,$16)",
                   .base.types = {DB_TEXT, DB_INT8, DB_INT8, DB_BOOL, DB_TEXT, DB_TEXT, DB_INT8,
                                  DB_BOOL, DB_INT8_ARRAY, DB_INT4_ARRAY, DB_INT8_ARRAY,
-                                 DB_INT4_ARRAY, DB_TEXT_ARRAY, DB_INT8, DB_INT4},
+                                 DB_INT4_ARRAY, DB_TEXT_ARRAY, DB_INT8, DB_INT4, DB_TEXT},
                   .isolation = CONTROL_READ_COMMITTED, .is_repeatable = true, LOCKS(1, 0, 5));
 CONTROL_STATEMENT(transaction_end_producer,
                   .base.sql = SELECT_RESULT "end_producer_transaction($1,$2,$3,$4,$5,$6)",

@@ -1,5 +1,6 @@
 /* OffsetCommit, TxnOffsetCommit (KIP-98, KIP-447) and OffsetFetch. Committed offsets are shared by
  * all protocols; each has an optional metadata string. */
+#include "base/storable_text.h"
 #include "coordinator/committed_offsets.h"
 #include "coordinator/offset_commit.h"
 #include "coordinator/transaction.h"
@@ -106,8 +107,9 @@ static enum kafka_error commit_add(struct commit_call *commit, const struct topi
   if (row->partition_index < 0 || row->partition_index >= topic->topic->partition_count) {
     return KAFKA_UNKNOWN_TOPIC_OR_PARTITION;
   }
-  if (row->committed_metadata.length > MAX_METADATA) return KAFKA_OFFSET_METADATA_TOO_LARGE;
-  if (!kafka_text_is_storable(row->committed_metadata)) return KAFKA_INVALID_REQUEST;
+  if (storable_text_length(row->committed_metadata) > MAX_METADATA) {
+    return KAFKA_OFFSET_METADATA_TOO_LARGE;
+  }
   group_offsets_add((struct group_offsets *)commit, topic->topic->log_id, row->partition_index,
                     row->committed_offset, row->committed_leader_epoch, row->committed_metadata);
   return KAFKA_NONE;
@@ -138,6 +140,7 @@ static void commit_begin(struct kafka_call *call, bool by_id,
   call->on_free = commit_free;
   commit->base.base.group = request->group_id;
   commit->base.member = request->member_id;
+  commit->base.instance = request->group_instance_id;
   commit->base.generation = request->generation_id_or_member_epoch;
   commit->base.on_done = commit_on_done;
   commit->txn_request = txn_request;

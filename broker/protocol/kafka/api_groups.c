@@ -112,13 +112,7 @@ static enum kafka_error join_check(const struct kafka_call *call) {
       request->session_timeout_ms > MAX_SESSION_MS) {
     return KAFKA_INVALID_SESSION_TIMEOUT;
   }
-  if (!kafka_text_is_valid(request->protocol_type)) return KAFKA_INCONSISTENT_GROUP_PROTOCOL;
-  for (int32_t i = 0; i < request->protocols.count; i++) {
-    if (!kafka_text_is_valid(request->protocols.items[i].name)) {
-      return KAFKA_INCONSISTENT_GROUP_PROTOCOL;
-    }
-  }
-  return kafka_text_is_valid(call->request.client_id) ? KAFKA_NONE : KAFKA_INVALID_REQUEST;
+  return KAFKA_NONE;
 }
 
 static void join_on_loaded(struct request *base) {
@@ -188,10 +182,6 @@ void kafka_handle_sync_group(struct kafka_call *call) {
   const struct sync_group_request *request = call->body;
   enum kafka_error error =
       group_check(call, request->group_id, request->member_id, request->group_instance_id);
-  if (error == KAFKA_NONE && (!kafka_text_is_valid(request->protocol_type) ||
-                              !kafka_text_is_valid(request->protocol_name))) {
-    error = KAFKA_INCONSISTENT_GROUP_PROTOCOL;
-  }
   if (error) {
     sync_reject(call, error);
     return;

@@ -142,13 +142,11 @@ static void heartbeat_query(struct request *base) {
 }
 
 /* Returns NULL, or the error message for an ID that is invalid. */
-static const char *heartbeat_check_id(struct kafka_call *call, const char *name, struct slice id,
-                                      bool is_required) {
+static const char *heartbeat_check_id(struct kafka_call *call, const char *name, struct slice id) {
   struct arena *arena = &call->request.arena;
-  if (is_required && id.length == 0) return arena_format(arena, "%s must not be empty", name);
+  if (id.length == 0) return arena_format(arena, "%s must not be empty", name);
   if (kafka_text_is_valid(id)) return NULL;
-  return arena_format(arena,
-                      "invalid %s \"%.*s\": expected at most 1000 bytes of UTF-8 without NUL", name,
+  return arena_format(arena, "invalid %s \"%.*s\": expected at most 1000 bytes", name,
                       SLICE_PRINT(heartbeat_quote(id)));
 }
 
@@ -157,10 +155,8 @@ static const char *heartbeat_check_fields(struct kafka_call *call) {
   const struct share_group_heartbeat_request *request = call->body;
   struct arena *arena = &call->request.arena;
   int32_t count = request->subscribed_topic_names.count;
-  const char *reason = heartbeat_check_id(call, "group ID", request->group_id, true);
-  if (!reason) reason = heartbeat_check_id(call, "member ID", request->member_id, true);
-  if (!reason) reason = heartbeat_check_id(call, "rack ID", request->rack_id, false);
-  if (!reason) reason = heartbeat_check_id(call, "client ID", call->request.client_id, false);
+  const char *reason = heartbeat_check_id(call, "group ID", request->group_id);
+  if (!reason) reason = heartbeat_check_id(call, "member ID", request->member_id);
   if (reason) return reason;
   if (request->member_epoch < SHARE_LEAVE_EPOCH) {
     return arena_format(arena, "invalid member epoch %d: expected at least %d",

@@ -49,6 +49,8 @@ enum kafka_error kafka_transaction_error(const struct kafka_call *call,
     case DB_ERROR_GROUP_NOT_FOUND:
     case DB_ERROR_WRONG_GENERATION:
       return KAFKA_ILLEGAL_GENERATION;
+    case DB_ERROR_INSTANCE_FENCED:
+      return KAFKA_FENCED_INSTANCE_ID;
     case DB_ERROR_MEMBER_NOT_FOUND:
       return KAFKA_UNKNOWN_MEMBER_ID;
     case DB_ERROR_LIMIT_EXCEEDED:

@@ -3,6 +3,7 @@
  * response for it. */
 #include "base/metrics.h"
 #include "base/report.h"
+#include "base/storable_text.h"
 #include "base/text.h"
 #include "coordinator/park.h"
 #include "net/connection.h"
@@ -97,7 +98,10 @@ static const char *kafka_read(struct kafka_call *call) {
   struct cursor cursor = cursor_over(buffer_slice(&call->bytes));
   call->correlation_id = (int32_t)cursor_u32(&cursor);
   int16_t length = (int16_t)cursor_u16(&cursor);
-  if (length >= 0) call->request.client_id = cursor_take(&cursor, (size_t)length);
+  if (length >= 0) {
+    call->request.client_id =
+        storable_text_of(cursor_take(&cursor, (size_t)length), &call->request.arena);
+  }
   bool is_known = kafka_api_has_version(call->api, call->version);
   void *body = message_allocate(&call->request.arena, call->api->request, 1);
   call->body = body;

@@ -15,7 +15,8 @@ AS $$
                          WHERE m.group_id = _g.group_id AND m.instance_id = _instance AND m.member_id <> _member)
              THEN 'fenced_instance'
            WHEN NOT EXISTS (SELECT FROM group_members m
-                             WHERE m.group_id = _g.group_id AND m.member_id = _member) THEN 'unknown_member'
+                             WHERE m.group_id = _g.group_id AND m.member_id = _member
+                               AND (_instance IS NULL OR m.instance_id = _instance)) THEN 'unknown_member'
            WHEN _g.generation <> _generation THEN 'wrong_generation'
          END
 $$;

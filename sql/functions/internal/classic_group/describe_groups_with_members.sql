@@ -18,7 +18,7 @@ AS $$
          g.member_format, m.member_id, m.instance_id, m.client_id, m.client_host,
          m.protocol_metadata[array_position(m.protocols, g.protocol)], m.assignment, held.topics, held.partitions
     FROM group_definitions g
-    LEFT JOIN group_members m ON m.group_id = g.group_id AND _groups IS NOT NULL
+    LEFT JOIN LATERAL (SELECT l.* FROM live_members(g.group_id) l WHERE _groups IS NOT NULL) m ON true
     LEFT JOIN LATERAL (
       SELECT array_agg(p.topic ORDER BY p.topic, p.partition) AS topics,
              array_agg(p.partition ORDER BY p.topic, p.partition) AS partitions

@@ -1,14 +1,15 @@
 -- expire_group_members: housekeeping step that removes members whose session has timed out.
 --
 -- Arguments: _session_timeout_ms  the default for members without their own.
--- Returns:   done  the number of groups that lost members; more  whether work may remain.
+-- Returns:   done  the number of groups that lost members; more  whether work may remain;
+--            due_ms  the time until the next member would expire; NULL: none.
 -- Errors:    serialization_failure above READ COMMITTED.
 -- Tables:    group_members, group_definitions (written), member_heartbeats (read).
 --
 -- Each group is rechecked under its lock and rebalanced once, so concurrent calls are safe. A locked group is skipped
 -- until the next call. A queue is processed without its advisory lock, which some worker nearly always holds.
 CREATE OR REPLACE FUNCTION pgcursus_internal.expire_group_members(_session_timeout_ms bigint)
-RETURNS TABLE (done bigint, more boolean)
+RETURNS TABLE (done bigint, more boolean, due_ms bigint)
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER ROWS 1
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
@@ -36,6 +37,11 @@ BEGIN
     EXIT WHEN done = _limit;
   END LOOP;
   more := done = _limit;
+  SELECT ceil(1000 * extract(epoch FROM
+           min(last_heartbeat_time(m) + member_expiry_delay(coalesce(m.session_timeout_ms, _session_timeout_ms)))
+           - clock_timestamp()))::bigint
+    INTO due_ms
+    FROM group_members m;
   RETURN NEXT;
 END
 $$;

@@ -6,7 +6,7 @@ RETURNS text
 LANGUAGE sql STABLE
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
-  SELECT CASE WHEN NOT EXISTS (SELECT FROM group_members m WHERE m.group_id = _g.group_id) THEN 'empty'
+  SELECT CASE WHEN NOT EXISTS (SELECT FROM live_members(_g.group_id)) THEN 'empty'
               WHEN _g.group_type IS NULL THEN coalesce(_g.phase, 'stable')
               WHEN _g.assignment_epoch < _g.generation THEN 'assigning'
               WHEN EXISTS (SELECT FROM group_members m WHERE m.group_id = _g.group_id AND NOT is_member_reconciled(_g, m))

@@ -2,8 +2,6 @@
 --
 -- Returns:   NULL while the broker's connection is younger than the timeout (pgcursus.contact_since), because
 --            heartbeats may have been lost.
---
--- Two seconds of grace are added: brokers write heartbeats up to a second late, and lose the last ones when they fail.
 CREATE OR REPLACE FUNCTION pgcursus_internal.member_expiry_cutoff(_session_timeout_ms bigint)
 RETURNS timestamptz
 LANGUAGE plpgsql VOLATILE
@@ -16,6 +14,6 @@ BEGIN
      > clock_timestamp() - _timeout THEN
     RETURN NULL;
   END IF;
-  RETURN clock_timestamp() - _timeout - interval '2 s';
+  RETURN clock_timestamp() - member_expiry_delay(_session_timeout_ms);
 END
 $$;

@@ -2,7 +2,7 @@
 --
 -- Tables:    group_members (written), member_heartbeats (read).
 --
--- The caller rebalances. _session_timeout_ms is the default for members without their own.
+-- The caller rebalances. _session_timeout_ms is the default for members without their own; NULL: they stay.
 CREATE OR REPLACE FUNCTION pgcursus_internal.remove_expired_members(_group_id bigint, _session_timeout_ms bigint)
 RETURNS bigint
 LANGUAGE plpgsql VOLATILE

@@ -6,7 +6,7 @@
 --
 -- It takes the group's advisory lock in shared mode, so the result stays valid until the transaction ends.
 CREATE OR REPLACE FUNCTION pgcursus_internal.check_group_offsets(
-  _group text, _member text, _generation bigint, _force boolean, _log_ids bigint[], _partitions int[],
+  _group text, _member text, _generation bigint, _force boolean, _log_ids bigint[], _partitions int[], _instance text,
   OUT status pgcursus_internal.commit_status, OUT error_code text, OUT fields text,
   OUT unknown int[], OUT group_id bigint, OUT phase text)
 LANGUAGE plpgsql VOLATILE
@@ -16,6 +16,7 @@ DECLARE
   _current     group_definitions;
   _has_members boolean;
   _is_member   boolean;
+  _owner       text;  -- the member that has the instance ID
   _topics      text[];
 BEGIN
   status := 'busy';
@@ -23,14 +24,16 @@ BEGIN
     RETURN;
   END IF;
   SELECT g.* INTO _current FROM group_definitions g WHERE g.name = _group AND g.registered;
-  SELECT count(*) > 0, coalesce(bool_or(m.member_id = _member), false)
-    INTO _has_members, _is_member
+  SELECT count(*) > 0, coalesce(bool_or(m.member_id = _member), false), min(m.member_id) FILTER (WHERE m.instance_id = _instance)
+    INTO _has_members, _is_member, _owner
     FROM group_members m
    WHERE m.group_id = _current.group_id;
   error_code := CASE
     WHEN _current.selector = 'queue' THEN 'group_not_found'  -- a queue has no committed offsets
     WHEN _force THEN NULL
     WHEN _current.group_id IS NULL AND (_member IS NOT NULL OR _generation IS NOT NULL) THEN 'group_not_found'
+    WHEN _current.selector = 'members' AND _owner <> coalesce(_member, '') THEN 'instance_fenced'
+    WHEN _current.selector = 'members' AND _has_members AND _instance IS NOT NULL AND _owner IS NULL THEN 'member_not_found'
     WHEN CASE WHEN _member IS NULL THEN _has_members ELSE NOT _is_member END THEN 'member_not_found'
     WHEN _generation <> _current.generation THEN 'wrong_generation' END;
   IF error_code IS NOT NULL THEN

@@ -5,8 +5,9 @@
 --            _generation  checked unless NULL;
 --            _force       skip the membership checks;
 --            _log_ids, _partitions, _offsets, _leader_epochs, _metadata  parallel arrays of distinct partitions; a
---              negative offset deletes the committed offset.
--- Returns:   status   committed; rejected (group_not_found, member_not_found, wrong_generation or
+--              negative offset deletes the committed offset;
+--            _instance    the instance ID of a static member, which must still be its own (KIP-345).
+-- Returns:   status   committed; rejected (group_not_found, instance_fenced, member_not_found, wrong_generation or
 --            group_rebalancing, in that order); busy: the group is locked, retry;
 --            unknown  the 1-based array indexes of partitions that do not exist.
 -- Tables:    as check_group_offsets() and store_group_offsets().
@@ -14,13 +15,13 @@
 -- Like commit_offsets(), it runs at READ COMMITTED and never waits for a group.
 CREATE OR REPLACE FUNCTION pgcursus_internal.commit_group_offsets(
   _group text, _member text, _generation bigint, _force boolean, _log_ids bigint[], _partitions int[],
-  _offsets bigint[], _leader_epochs int[], _metadata text[],
+  _offsets bigint[], _leader_epochs int[], _metadata text[], _instance text DEFAULT NULL,
   OUT status pgcursus_internal.commit_status, OUT error_code text, OUT fields text, OUT unknown int[])
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
 DECLARE
-  _checked record := check_group_offsets(_group, _member, _generation, _force, _log_ids, _partitions);
+  _checked record := check_group_offsets(_group, _member, _generation, _force, _log_ids, _partitions, _instance);
 BEGIN
   status := _checked.status;
   error_code := _checked.error_code;

@@ -19,7 +19,7 @@ BEGIN
   _g := lock_group(_group);
   IF _g.registered IS NOT TRUE OR _g.selector <> 'queue' THEN
     PERFORM raise_error('group_not_found', jsonb_build_object('group', _group));
-  ELSIF EXISTS (SELECT FROM group_members m WHERE m.group_id = _g.group_id) THEN
+  ELSIF is_group_occupied(_g) THEN
     PERFORM raise_error('group_in_use', jsonb_build_object('group', _group));
   END IF;
   FOR _request IN

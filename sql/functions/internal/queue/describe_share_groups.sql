@@ -9,7 +9,7 @@ SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
   SELECT g.name, m.member_id, m.rack_id, m.client_id, m.client_host, m.topics, g.generation
     FROM group_definitions g
-    LEFT JOIN group_members m USING (group_id)
+    LEFT JOIN LATERAL live_members(g.group_id) m ON true
    WHERE g.registered AND g.selector = 'queue' AND g.name = ANY (_groups)
    ORDER BY g.name, m.member_id
 $$;

@@ -2,7 +2,7 @@
 --
 -- Arguments: _transactional_id, _producer, _epoch  as in check_producer_epoch();
 --            _may_begin  whether to begin a transaction if none is open;
---            _group ... _metadata  as in commit_group_offsets();
+--            _group ... _metadata, _instance  as in commit_group_offsets();
 --            _max_offsets, _batch  as in add_crs2_transaction_offsets().
 -- Returns:   offsets  the number added; more, while a timed-out transaction is being aborted; or an error: those of
 --            commit_group_offsets() except group_rebalancing, transaction_timed_out {transactional_id}, offsets_rejected
@@ -14,7 +14,7 @@
 CREATE OR REPLACE FUNCTION pgcursus_internal.add_transaction_offsets(
   _transactional_id text, _producer bigint, _epoch bigint, _may_begin boolean, _group text, _member text,
   _generation bigint, _force boolean, _log_ids bigint[], _partitions int[], _offsets bigint[], _leader_epochs int[],
-  _metadata text[], _max_offsets bigint, _batch int)
+  _metadata text[], _max_offsets bigint, _batch int, _instance text DEFAULT NULL)
 RETURNS pgcursus_internal.transaction_result
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
@@ -48,7 +48,7 @@ BEGIN
     RETURN _result;
   END IF;
 
-  _checked := check_group_offsets(_group, _member, _generation, _force, _log_ids, _partitions);
+  _checked := check_group_offsets(_group, _member, _generation, _force, _log_ids, _partitions, _instance);
   IF _checked.status = 'busy' THEN
     RAISE EXCEPTION USING ERRCODE = 'lock_not_available', MESSAGE = format('group %s is being changed', _group);
   ELSIF _checked.status = 'rejected' THEN

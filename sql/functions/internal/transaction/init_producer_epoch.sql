@@ -7,7 +7,8 @@
 -- Errors:    as init_producer_id(); PC001 producer_fenced, producer_not_found as check_producer_epoch().
 -- Tables:    producers (written), and as init_producer_id().
 --
--- A retry with the same producer id and epoch gets the same result (KIP-360).
+-- A retry with the same producer id and epoch gets the same result (KIP-360). An unknown or expired transactional id
+-- starts afresh, whatever producer id and epoch come with it.
 CREATE OR REPLACE FUNCTION pgcursus_internal.init_producer_epoch(
   _transactional_id text, _producer bigint, _epoch bigint, _timeout_ms int, _max_ids bigint, _batch int)
 RETURNS pgcursus_internal.transaction_result
@@ -19,7 +20,7 @@ DECLARE
   _result       transaction_result;
 BEGIN
   PERFORM pg_advisory_xact_lock(transaction_lock_key(_transactional_id));
-  IF _epoch IS NOT NULL THEN
+  IF _epoch IS NOT NULL AND EXISTS (SELECT FROM current_producer(_transactional_id) p WHERE NOT p.expired) THEN
     SELECT p.* INTO _producer_row FROM find_epoch_bump(_transactional_id, _producer, _epoch) p;
     IF NOT FOUND THEN
       _producer_row := check_producer_epoch(_transactional_id, _producer, _epoch);
