@@ -53,7 +53,7 @@ WITH wanted (role, privilege, kind, names) AS (VALUES
   pgcursus_internal.classic_group_join_member, pgcursus_internal.classic_group_sync_member, pgcursus_internal.classic_group_sync_late, pgcursus_internal.classic_group_record_heartbeat, pgcursus_internal.classic_group_remove_members,
   pgcursus_internal.describe_groups_with_members, pgcursus_internal.group_generation, pgcursus_internal.list_group_offsets,
   pgcursus_internal.find_offsets, pgcursus_internal.create_topic_with_configs, pgcursus_internal.add_partitions, pgcursus_internal.find_topics, pgcursus_internal.record_rules,
-  pgcursus_internal.preferred_leaders
+  pgcursus_internal.preferred_leaders, pgcursus_internal.replica_assignments
 '),
 
 ('pgcursus_broker', 'EXECUTE', 'FUNCTION', '
@@ -77,6 +77,7 @@ WITH wanted (role, privilege, kind, names) AS (VALUES
 -- Configs, ACLs, quotas, offsets and transactions for Kafka and SRWV.
 ('pgcursus_broker', 'EXECUTE', 'FUNCTION', '
   pgcursus_internal.set_topic_configs, pgcursus_internal.topic_configs, pgcursus_internal.broker_number, pgcursus_internal.cluster_id,
+  pgcursus_internal.assign_replicas, pgcursus_internal.metadata_position, pgcursus_internal.groups_with_configs,
   pgcursus.list_acl_entries, pgcursus.add_acl_entries, pgcursus.remove_acl_entries,
   pgcursus_internal.list_client_quotas, pgcursus.set_client_quota, pgcursus_internal.quota_config, pgcursus.set_quota_config,
   pgcursus_internal.commit_group_offsets, pgcursus_internal.fetch_group_offsets, pgcursus_internal.remove_group,

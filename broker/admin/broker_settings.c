@@ -97,6 +97,7 @@ const char *broker_settings_topic_default(struct request *request,
     if (strcmp(config->name, inherited[i].name) != 0) continue;
     return arena_format(&request->arena, "%lld", (long long)inherited[i].value);
   }
+  if (strcmp(config->name, "cleanup.policy") == 0) return broker->log_cleanup_policy;
   if (strcmp(config->name, "min.cleanable.dirty.ratio") != 0) return config->initial;
   return arena_format(&request->arena, "%g", broker->log_min_cleanable_dirty_ratio);
 }

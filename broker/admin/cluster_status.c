@@ -93,3 +93,18 @@ struct partition_election cluster_status_election(const struct control_result *r
       .leader_epoch = db_get_int8(rows, 0, ELECTION_LEADER_EPOCH),
       .changed = db_get_bool(rows, 0, ELECTION_CHANGED)};
 }
+
+static CONTROL_STATEMENT(
+    metadata_position,
+    .base.sql = "SELECT epoch, wal_bytes FROM pgcursus_internal.metadata_position()",
+    .is_read_only = true);
+enum metadata_position_column { POSITION_EPOCH, POSITION_WAL_BYTES };
+
+void cluster_status_read_position(struct request *request, request_callback on_done) {
+  request_query(request, &metadata_position, NULL, on_done);
+}
+
+struct cluster_position cluster_status_position(const struct control_result *result) {
+  return (struct cluster_position){.epoch = db_get_int4(result->rows, 0, POSITION_EPOCH),
+                                   .wal_bytes = db_get_int8(result->rows, 0, POSITION_WAL_BYTES)};
+}

@@ -19,6 +19,14 @@ struct cluster_progress {
 void cluster_status_read_progress(struct request *request, request_callback on_done);
 struct cluster_progress cluster_status_progress(const struct control_result *result);
 
+struct cluster_position {
+  int32_t epoch;     /* incremented by a failover of PostgreSQL */
+  int64_t wal_bytes; /* the primary's flushed WAL position */
+};
+
+void cluster_status_read_position(struct request *request, request_callback on_done);
+struct cluster_position cluster_status_position(const struct control_result *result);
+
 /* All registered brokers. Unlike broker_registry_list(), this is never stale. */
 void cluster_status_read_brokers(struct request *request, request_callback on_done);
 struct registration_list cluster_status_brokers(struct request *request,

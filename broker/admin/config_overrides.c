@@ -8,9 +8,10 @@
 static CONTROL_STATEMENT(
     topic_configs_read,
     .base.sql =
-        "SELECT t.topic, s.name, s.value FROM pgcursus_internal.topic_configs($1) t "
+        "SELECT t.topic, s.name, s.value, t.cleanup_policy FROM "
+        "pgcursus_internal.topic_configs($1) t "
         "LEFT JOIN LATERAL (SELECT * FROM (VALUES "
-        "('cleanup.policy', nullif(t.cleanup_policy, 'delete')), "
+        "('cleanup.policy', t.cleanup_policy_as_set), "
         "('retention.ms', coalesce(t.retention_ms, "
         "nullif(least(t.retention_hours, 2562047788015), 0) * 3600000)::text), "
         "('retention.bytes', CASE WHEN t.retention_bytes <> 0 "
@@ -26,14 +27,15 @@ static CONTROL_STATEMENT(
         "('min.insync.replicas', t.min_in_sync_replicas::text), "
         "('max.message.bytes', t.max_batch_bytes::text), "
         "('message.timestamp.type', "
-        "CASE WHEN t.stamps_on_append THEN 'LogAppendTime' END), "
+        "CASE WHEN t.stamps_on_append THEN 'LogAppendTime' "
+        "WHEN t.timestamp_type_is_set THEN 'CreateTime' END), "
         "('message.timestamp.after.max.ms', t.max_ahead_ms::text), "
         "('delete.retention.ms', t.delete_retention_ms::text)) AS v (name, value) "
         "WHERE v.value IS NOT NULL "
         "UNION ALL SELECT * FROM jsonb_each_text(t.configs)) s ON true "
         "ORDER BY t.topic COLLATE \"C\"",
     .base.types = {DB_TEXT_ARRAY}, .isolation = CONTROL_SNAPSHOT, .is_read_only = true);
-enum topic_configs_column { SETTING_TOPIC, SETTING_NAME, SETTING_VALUE };
+enum topic_configs_column { SETTING_TOPIC, SETTING_NAME, SETTING_VALUE, SETTING_CLEANUP_POLICY };
 static CONTROL_STATEMENT(
     topic_configs_set,
     .base.sql = "SELECT pgcursus_internal.set_topic_configs($1, $2::jsonb, $3::jsonb, $4, $5, $6)",
@@ -56,7 +58,10 @@ struct config_overrides config_overrides_listed(struct request *request,
   for (int row = 0; row < PQntuples(rows); row++) {
     struct slice topic = db_get_bytes(rows, row, SETTING_TOPIC);
     if (row == 0 || !slice_equals(topic, list.items[list.count - 1].topic)) {
-      list.items[list.count++] = (struct topic_overrides){.topic = topic, .items = next};
+      list.items[list.count++] = (struct topic_overrides){
+          .topic = topic,
+          .items = next,
+          .cleanup_policy = db_get_bytes(rows, row, SETTING_CLEANUP_POLICY)};
     }
     if (db_is_null(rows, row, SETTING_NAME)) continue;
     *next++ = (struct config_override){db_get_bytes(rows, row, SETTING_NAME),
@@ -106,6 +111,14 @@ static CONTROL_STATEMENT(
     .base.sql = "SELECT pgcursus_internal.set_group_configs($1, $2::jsonb, $3, $4)",
     .base.types = {DB_TEXT, DB_TEXT, DB_BOOL, DB_BOOL}, .is_repeatable = true, .is_exclusive = true,
     .audit = {"alter_group_configs", "group", 1});
+
+static CONTROL_STATEMENT(groups_with_configs,
+                         .base.sql = "SELECT pgcursus_internal.groups_with_configs()",
+                         .is_read_only = true);
+
+void config_overrides_name_groups(struct request *request, request_callback on_done) {
+  request_query(request, &groups_with_configs, NULL, on_done);
+}
 
 void config_overrides_list_groups(struct request *request, struct name_list groups,
                                   request_callback on_done) {

@@ -13,6 +13,8 @@ struct topic_overrides {
   struct slice topic; /* first */
   struct config_override *items;
   size_t count;
+  /* The policy in effect. If it is inherited, it is the broker's default when it was last reset. */
+  struct slice cleanup_policy;
 };
 struct config_overrides {
   struct topic_overrides *items;
@@ -50,6 +52,9 @@ struct group_configs {
   struct group_config *items;
   size_t count;
 };
+
+/* Lists the groups that set any config. Decode the result with rows_to_names(). */
+void config_overrides_name_groups(struct request *request, request_callback on_done);
 
 /* Reads the configs of each group. config_overrides_of_group() returns those of one of them from a
  * CONTROL_OK result, in the request's arena. */

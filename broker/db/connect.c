@@ -9,6 +9,7 @@
 
 #include "base/clock.h"
 #include "base/memory.h"
+#include "base/report.h"
 #include "base/text.h"
 #include "db/database.h"
 #include "db/hosts.h"
@@ -234,9 +235,13 @@ static bool set_up(struct db_connect *connect, PGconn *pg, int lost_process) {
   return prepare_all(connect, pg, &wait_limit) && PQenterPipelineMode(pg) == 1;
 }
 
-static void ignore_notice(void *argument, const PGresult *result) {
+/* Logs the warnings that the schema's functions address to the operator. */
+static void log_warning(void *argument, const PGresult *result) {
   (void)argument;
-  (void)result;
+  const char *state = PQresultErrorField(result, PG_DIAG_SQLSTATE);
+  if (state == NULL || strcmp(state, "01PC1") != 0) return;
+  report_event(REPORT_WARN, "a setting cannot take full effect", "reason",
+               PQresultErrorField(result, PG_DIAG_MESSAGE_PRIMARY), NULL);
 }
 
 static void run_connect(struct worker_job *job) {
@@ -259,7 +264,7 @@ static void run_connect(struct worker_job *job) {
       connect_to_any(&hosts, &wait_limit, database->primary, &connect->server, &connect->error);
   db_hosts_release(&hosts);
   if (pg == NULL) return;
-  PQsetNoticeReceiver(pg, ignore_notice, NULL);
+  PQsetNoticeReceiver(pg, log_warning, NULL);
   if (set_up(connect, pg, lost_process)) {
     connect->pg = pg;
     return;

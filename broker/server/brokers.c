@@ -65,6 +65,11 @@ static const struct broker *brokers_choose(const struct broker_list *brokers,
 
 const struct broker *brokers_leader(const struct broker_list *brokers, const struct topic *topic,
                                     int32_t partition) {
+  const struct replica_list assigned = topic_assigned_replicas(topic, partition);
+  for (int32_t i = 0; i < assigned.count; i++) {
+    const struct broker *broker = brokers_find(brokers, assigned.ids[i]);
+    if (broker) return broker;
+  }
   const struct registration_list *registrations = &brokers->registrations;
   return brokers_choose(brokers, placement_leader(registrations->entries, registrations->count,
                                                   slice_text(topic->name), partition,
@@ -77,20 +82,102 @@ const struct broker *brokers_coordinator(const struct broker_list *brokers, stru
                         placement_choose(registrations->entries, registrations->count, key));
 }
 
-int32_t brokers_list_replicas(struct request *request, const struct broker_list *brokers,
-                              const struct broker *leader, int32_t replication_factor,
-                              int32_t **numbers) {
-  unsigned count = brokers->count;
-  if (replication_factor > 0 && (unsigned)replication_factor < count) {
-    count = (unsigned)replication_factor;
-  }
-  *numbers = arena_allocate(&request->arena, count * sizeof **numbers);
-  for (unsigned i = 0; i < count; i++) {
-    size_t index = (size_t)(leader - brokers->all) + i;
-    (*numbers)[i] = brokers->all[index % brokers->count].number;
-  }
-  return (int32_t)count;
+bool brokers_own_coordinates(const struct broker_list *brokers, struct slice key) {
+  return brokers_coordinator(brokers, key) == brokers->own;
 }
+
+bool brokers_own_leads(const struct broker_list *brokers, const struct topic *topic,
+                       int32_t partition) {
+  return brokers_leader(brokers, topic, partition) == brokers->own;
+}
+
+/* ------------------------------------------------------------------ replicas */
+
+static bool ids_contain(const int32_t *ids, int32_t count, int32_t id) {
+  for (int32_t i = 0; i < count; i++) {
+    if (ids[i] == id) return true;
+  }
+  return false;
+}
+
+static bool is_virtual(int32_t id) {
+  return id > VIRTUAL_REPLICA_BASE && id <= VIRTUAL_REPLICA_BASE + TOPIC_MAX_REPLICAS;
+}
+
+static void replicas_add(struct replica_list *list, int32_t wanted, int32_t id) {
+  if (list->count < wanted && !ids_contain(list->ids, list->count, id))
+    list->ids[list->count++] = id;
+}
+
+struct replica_list brokers_replicas(const struct broker_list *brokers, const struct topic *topic,
+                                     int32_t partition) {
+  const struct broker *leader = brokers_leader(brokers, topic, partition);
+  struct replica_list list = topic_assigned_replicas(topic, partition);
+  if (list.count > 0) {
+    /* If all assigned brokers are down, another one stands in, so the partition stays available. */
+    if (!ids_contain(list.ids, list.count, leader->number)) list.ids[0] = leader->number;
+    return list;
+  }
+  int32_t wanted = topic->replication_factor < TOPIC_MAX_REPLICAS ? topic->replication_factor
+                                                                  : TOPIC_MAX_REPLICAS;
+  for (size_t i = 0; i < brokers->count; i++) {
+    size_t index = (size_t)(leader - brokers->all) + i;
+    replicas_add(&list, wanted, brokers->all[index % brokers->count].number);
+  }
+  for (size_t i = 0; i < brokers->registrations.count; i++) { /* adds the failed brokers */
+    replicas_add(&list, wanted, brokers->registrations.entries[i].number);
+  }
+  while (list.count < wanted) replicas_add(&list, wanted, VIRTUAL_REPLICA_BASE + list.count + 1);
+  return list;
+}
+
+struct partition_placement brokers_place(struct request *request, const struct broker_list *brokers,
+                                         const struct topic *topic, int32_t partition) {
+  const struct replica_list list = brokers_replicas(brokers, topic, partition);
+  size_t count = (size_t)list.count;
+  int32_t *ids = arena_allocate(&request->arena, 3 * count * sizeof *ids);
+  struct partition_placement placement = {
+      .leader = brokers_leader(brokers, topic, partition)->number,
+      .replicas = {ids, list.count},
+      .in_sync = {ids + count, 0},
+      .offline = {ids + 2 * count, 0}};
+  for (size_t i = 0; i < count; i++) {
+    ids[i] = list.ids[i];
+    bool is_in_sync = is_virtual(ids[i]) || brokers_find(brokers, ids[i]);
+    struct broker_ids *group = is_in_sync ? &placement.in_sync : &placement.offline;
+    group->items[group->count++] = ids[i];
+  }
+  return placement;
+}
+
+static bool is_registered(const struct broker_list *brokers, int32_t number) {
+  for (size_t i = 0; i < brokers->registrations.count; i++) {
+    if (brokers->registrations.entries[i].number == number) return true;
+  }
+  return number == brokers->own->number;
+}
+
+const char *brokers_check_replicas(struct request *request, const struct broker_list *brokers,
+                                   struct broker_ids wanted, const struct replica_list *current) {
+  if (wanted.count < 1 || wanted.count > TOPIC_MAX_REPLICAS) {
+    return arena_format(&request->arena, "invalid assignment of %d replicas: expected 1 to %d",
+                        wanted.count, TOPIC_MAX_REPLICAS);
+  }
+  for (int32_t i = 0; i < wanted.count; i++) {
+    int32_t id = wanted.items[i];
+    if (ids_contain(wanted.items, i, id)) {
+      return arena_format(&request->arena, "the assignment names broker %d more than once", id);
+    }
+    bool is_current = current && ids_contain(current->ids, current->count, id);
+    if (id < 1 || !(is_current || is_virtual(id) || is_registered(brokers, id))) {
+      return arena_format(&request->arena,
+                          "the assignment names broker %d, which is not registered", id);
+    }
+  }
+  return NULL;
+}
+
+/* ------------------------------------------------------------------ ids */
 
 struct slice brokers_cluster_id(const struct request *request) {
   return slice_text(broker_registry_cluster(request->front_end->services.broker_registry)->text);

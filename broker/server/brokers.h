@@ -38,12 +38,40 @@ const struct broker *brokers_leader(const struct broker_list *brokers, const str
                                     int32_t partition);
 const struct broker *brokers_coordinator(const struct broker_list *brokers, struct slice key);
 
-/* The replica list to report for a partition: `replication_factor` brokers, or all if there are
- * fewer, starting with the leader. Stores the ids in the request's arena and returns their
- * number. */
-int32_t brokers_list_replicas(struct request *request, const struct broker_list *brokers,
-                              const struct broker *leader, int32_t replication_factor,
-                              int32_t **numbers);
+/* Whether this broker reports the group, transactional id or partition in a list that clients
+ * collect from all brokers. Exactly one advertised address does. */
+bool brokers_own_coordinates(const struct broker_list *brokers, struct slice key);
+bool brokers_own_leads(const struct broker_list *brokers, const struct topic *topic,
+                       int32_t partition);
+
+/* PostgreSQL replicates, so a replication factor may exceed the number of brokers. Ids above this
+ * one fill a replica list in that case. They name no broker, and always count as in sync. */
+#define VIRTUAL_REPLICA_BASE 1000000
+
+/* A partition's replicas: those assigned to it, or else as many as the topic's replication factor,
+ * starting with the leader. Their number does not depend on which brokers are alive. */
+struct replica_list brokers_replicas(const struct broker_list *brokers, const struct topic *topic,
+                                     int32_t partition);
+
+struct broker_ids {
+  int32_t *items; /* in the request's arena */
+  int32_t count;
+};
+
+struct partition_placement {
+  int32_t leader;
+  struct broker_ids replicas, in_sync, offline;
+};
+
+/* brokers_leader() and brokers_replicas(), with the replicas divided by their state. */
+struct partition_placement brokers_place(struct request *request, const struct broker_list *brokers,
+                                         const struct topic *topic, int32_t partition);
+
+/* Validates an assignment from a client. It may name registered brokers, virtual replicas, and the
+ * partition's `current` replicas (may be NULL). Returns NULL, or a message in the request's arena.
+ */
+const char *brokers_check_replicas(struct request *request, const struct broker_list *brokers,
+                                   struct broker_ids wanted, const struct replica_list *current);
 
 /* The cluster id as text. */
 struct slice brokers_cluster_id(const struct request *request);

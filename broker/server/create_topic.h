@@ -10,10 +10,16 @@
 struct control_result;
 struct request;
 
-/* Creates a topic. Counts below 1 select the broker's defaults. `columns` and `configs` are JSON
- * objects (topic/topic_configs.h). The result has the columns of enum topic_column. */
-void create_topic(struct request *request, struct slice name, int32_t partitions,
-                  int32_t replication_factor, struct slice columns, struct slice configs,
-                  bool is_trial, void (*on_done)(struct request *, const struct control_result *));
+struct new_topic {
+  struct slice name;
+  int32_t partitions, replication_factor; /* below 1: the broker's default */
+  /* JSON objects, or null slices. See topic/topic_configs.h and admin/topic_admin.h. */
+  struct slice columns, configs, assignments;
+  bool validate_only;
+};
+
+/* Creates a topic. The result has the columns of enum topic_column. */
+void create_topic(struct request *request, const struct new_topic *topic,
+                  void (*on_done)(struct request *, const struct control_result *));
 
 #endif

@@ -216,8 +216,7 @@ static void topic_set_create_next(struct topic_set *set) {
       item->error = set->errors->denied;
       continue;
     }
-    struct slice none = slice_text("{}");
-    create_topic(set->request, item->name, 0, 0, none, none, false, topic_set_on_created);
+    create_topic(set->request, &(struct new_topic){.name = item->name}, topic_set_on_created);
     return;
   }
   set->on_done(set->request);

@@ -21,58 +21,79 @@
  * docs/guides/kafka.md has the same table. */
 const struct topic_config topic_configs[] = {
     ENFORCED("cleanup.policy", LIST, "delete", .choices = "delete,compact",
-             .column = "cleanup_policy"),
-    ENFORCED("retention.ms", LONG, "604800000", .min = -1, .column = "retention_ms"),
-    ENFORCED("retention.bytes", LONG, "-1", .min = -1, .column = "retention_bytes"),
-    ENFORCED("segment.ms", LONG, "604800000", .min = 1, .column = "segment_ms"),
+             .column = "cleanup_policy", .synonym = "log.cleanup.policy"),
+    ENFORCED("retention.ms", LONG, "604800000", .min = -1, .column = "retention_ms",
+             .synonym = "log.retention.ms", .synonym_lacks_default = true),
+    ENFORCED("retention.bytes", LONG, "-1", .min = -1, .column = "retention_bytes",
+             .synonym = "log.retention.bytes"),
+    ENFORCED("segment.ms", LONG, "604800000", .min = 1, .column = "segment_ms",
+             .synonym = "log.roll.ms", .synonym_lacks_default = true),
     ENFORCED("segment.jitter.ms", LONG, "0", .column = "segment_jitter_ms"),
     /* The minimum is that of Kafka 3. */
-    ENFORCED("segment.bytes", INT, "1073741824", .min = 14, .column = "segment_bytes"),
-    ENFORCED("min.compaction.lag.ms", LONG, "0", .column = "min_compaction_lag_ms"),
+    ENFORCED("segment.bytes", INT, "1073741824", .min = 14, .column = "segment_bytes",
+             .synonym = "log.segment.bytes"),
+    ENFORCED("min.compaction.lag.ms", LONG, "0", .column = "min_compaction_lag_ms",
+             .synonym = "log.cleaner.min.compaction.lag.ms"),
     ENFORCED("max.compaction.lag.ms", LONG, LONG_MAX_TEXT, .min = 1,
-             .column = "max_compaction_lag_ms"),
-    ENFORCED("min.cleanable.dirty.ratio", DOUBLE, "0.5", .column = "min_cleanable_dirty_ratio"),
-    ENFORCED("delete.retention.ms", LONG, "86400000", .column = "delete_retention_ms"),
-    ENFORCED("min.insync.replicas", INT, "1", .min = 1, .column = "min_in_sync_replicas"),
-    ENFORCED("max.message.bytes", INT, "1048588", .column = "max_batch_bytes"),
+             .column = "max_compaction_lag_ms", .synonym = "log.cleaner.max.compaction.lag.ms"),
+    ENFORCED("min.cleanable.dirty.ratio", DOUBLE, "0.5", .column = "min_cleanable_dirty_ratio",
+             .synonym = "log.cleaner.min.cleanable.ratio"),
+    ENFORCED("delete.retention.ms", LONG, "86400000", .column = "delete_retention_ms",
+             .synonym = "log.cleaner.delete.retention.ms"),
+    ENFORCED("min.insync.replicas", INT, "1", .min = 1, .column = "min_in_sync_replicas",
+             .synonym = "min.insync.replicas"),
+    ENFORCED("max.message.bytes", INT, "1048588", .column = "max_batch_bytes",
+             .synonym = "message.max.bytes"),
     ENFORCED("max.decompressed.message.bytes", INT, "2147483639", .min = 1,
-             .column = "max_record_bytes"),
+             .column = "max_record_bytes", .synonym = "max.decompressed.message.bytes"),
     ENFORCED("message.timestamp.type", STRING, "CreateTime", .choices = "CreateTime,LogAppendTime",
-             .column = "stamps_on_append"),
-    ENFORCED("message.timestamp.after.max.ms", LONG, "3600000", .column = "max_ahead_ms"),
-    ENFORCED("message.timestamp.before.max.ms", LONG, LONG_MAX_TEXT, .column = "max_behind_ms"),
+             .column = "stamps_on_append", .synonym = "log.message.timestamp.type"),
+    ENFORCED("message.timestamp.after.max.ms", LONG, "3600000", .column = "max_ahead_ms",
+             .synonym = "log.message.timestamp.after.max.ms"),
+    ENFORCED("message.timestamp.before.max.ms", LONG, LONG_MAX_TEXT, .column = "max_behind_ms",
+             .synonym = "log.message.timestamp.before.max.ms"),
 
     DEFAULT_ONLY("remote.storage.enable", BOOLEAN, "false",
                  .hint = "tiered storage is not supported"),
     DEFAULT_ONLY("errors.deadletterqueue.group.enable", BOOLEAN, "false",
                  .hint = "share groups always write dead letters to TOPIC.dlq"),
     DEFAULT_ONLY("message.timestamp.difference.max.ms", LONG, LONG_MAX_TEXT,
-                 .hint = "use message.timestamp.before.max.ms and message.timestamp.after.max.ms"),
+                 .hint = "use message.timestamp.before.max.ms and message.timestamp.after.max.ms",
+                 .is_obsolete = true),
 
     /* Every append is flushed before it is acknowledged, which satisfies any value. */
-    STORAGE_ONLY("flush.messages", LONG, LONG_MAX_TEXT, .min = 1),
+    STORAGE_ONLY("flush.messages", LONG, LONG_MAX_TEXT, .min = 1,
+                 .synonym = "log.flush.interval.messages"),
     STORAGE_ONLY("flush.ms", LONG, LONG_MAX_TEXT),
     /* PostgreSQL decides how records are stored. */
     STORAGE_ONLY("compression.type", STRING, "producer",
-                 .choices = "producer,uncompressed,gzip,snappy,lz4,zstd"),
-    STORAGE_ONLY("compression.gzip.level", INT, "-1", .min = -1, .max = 9),
-    STORAGE_ONLY("compression.lz4.level", INT, "9", .min = 1, .max = 17),
-    STORAGE_ONLY("compression.zstd.level", INT, "3", .min = -131072, .max = 22),
-    STORAGE_ONLY("segment.index.bytes", INT, "10485760", .min = 4),
-    STORAGE_ONLY("index.interval.bytes", INT, "4096"),
-    STORAGE_ONLY("file.delete.delay.ms", LONG, "60000"),
-    STORAGE_ONLY("preallocate", BOOLEAN, "false"),
-    STORAGE_ONLY("message.format.version", STRING, ""),
-    STORAGE_ONLY("message.downconversion.enable", BOOLEAN, "true"),
+                 .choices = "producer,uncompressed,gzip,snappy,lz4,zstd",
+                 .synonym = "compression.type"),
+    STORAGE_ONLY("compression.gzip.level", INT, "-1", .min = -1, .max = 9,
+                 .synonym = "compression.gzip.level"),
+    STORAGE_ONLY("compression.lz4.level", INT, "9", .min = 1, .max = 17,
+                 .synonym = "compression.lz4.level"),
+    STORAGE_ONLY("compression.zstd.level", INT, "3", .min = -131072, .max = 22,
+                 .synonym = "compression.zstd.level"),
+    STORAGE_ONLY("segment.index.bytes", INT, "10485760", .min = 4,
+                 .synonym = "log.index.size.max.bytes"),
+    STORAGE_ONLY("index.interval.bytes", INT, "4096", .synonym = "log.index.interval.bytes"),
+    STORAGE_ONLY("file.delete.delay.ms", LONG, "60000", .synonym = "log.segment.delete.delay.ms"),
+    STORAGE_ONLY("preallocate", BOOLEAN, "false", .synonym = "log.preallocate"),
+    STORAGE_ONLY("message.format.version", STRING, "", .is_obsolete = true),
+    STORAGE_ONLY("message.downconversion.enable", BOOLEAN, "true", .is_obsolete = true),
     /* PostgreSQL handles replication and failover. */
-    STORAGE_ONLY("unclean.leader.election.enable", BOOLEAN, "false"),
+    STORAGE_ONLY("unclean.leader.election.enable", BOOLEAN, "false",
+                 .synonym = "unclean.leader.election.enable"),
     STORAGE_ONLY("leader.replication.throttled.replicas", LIST, ""),
     STORAGE_ONLY("follower.replication.throttled.replicas", LIST, ""),
     /* Kafka, too, ignores these without remote.storage.enable (KIP-405). */
-    STORAGE_ONLY("local.retention.ms", LONG, "-2", .min = -2),
-    STORAGE_ONLY("local.retention.bytes", LONG, "-2", .min = -2),
-    STORAGE_ONLY("remote.copy.lag.ms", LONG, "0", .min = -1),
-    STORAGE_ONLY("remote.copy.lag.bytes", LONG, "-1", .min = -1),
+    STORAGE_ONLY("local.retention.ms", LONG, "-2", .min = -2, .synonym = "log.local.retention.ms"),
+    STORAGE_ONLY("local.retention.bytes", LONG, "-2", .min = -2,
+                 .synonym = "log.local.retention.bytes"),
+    STORAGE_ONLY("remote.copy.lag.ms", LONG, "0", .min = -1, .synonym = "log.remote.copy.lag.ms"),
+    STORAGE_ONLY("remote.copy.lag.bytes", LONG, "-1", .min = -1,
+                 .synonym = "log.remote.copy.lag.bytes"),
     STORAGE_ONLY("remote.log.copy.disable", BOOLEAN, "false"),
     STORAGE_ONLY("remote.log.delete.on.disable", BOOLEAN, "false"),
 };
@@ -112,8 +133,10 @@ static const char *check_integer(const struct topic_config *config, const char *
   char *end;
   errno = 0;
   long long number = strtoll(text, &end, 10);
-  if (end > text && *end == '\0' && errno == 0 && number >= config->min && number <= max)
-    return NULL;
+  if (end > text && *end == '\0' && errno == 0 && number >= config->min && number <= max) {
+    bool is_gzip_level = strcmp(config->name, "compression.gzip.level") == 0;
+    return is_gzip_level && number == 0 ? "-1 or an integer between 1 and 9" : NULL;
+  }
   return arena_format(arena, "an integer between %lld and %lld", (long long)config->min,
                       (long long)max);
 }
@@ -126,6 +149,24 @@ static const char *check_ratio(const char *text) {
   return is_decimal && errno == 0 && number >= 0 && number <= 1 ? NULL : "a number between 0 and 1";
 }
 
+static bool is_number(struct slice text) {
+  for (size_t i = 0; i < text.length; i++) {
+    if (text.data[i] < '0' || text.data[i] > '9') return false;
+  }
+  return text.length > 0;
+}
+
+static const char *check_throttled_replicas(struct slice list) {
+  struct slice item, partition;
+  if (slice_equals_text(list, "*")) return NULL;
+  while (text_take_item(&list, ',', &item)) {
+    item = text_trim(item);
+    if (text_take_item(&item, ':', &partition) && !(is_number(partition) && is_number(item)))
+      return "* or a list of PARTITION:BROKER";
+  }
+  return NULL;
+}
+
 static const char *check_type(const struct topic_config *config, const char *text,
                               struct arena *arena) {
   switch (config->type) {
@@ -136,7 +177,8 @@ static const char *check_type(const struct topic_config *config, const char *tex
       if (!config->choices || is_among(slice_text(text), slice_text(config->choices))) return NULL;
       return arena_format(arena, "one of %s", config->choices);
     case TOPIC_CONFIG_LIST:
-      if (!config->choices || are_among(slice_text(text), slice_text(config->choices))) return NULL;
+      if (!config->choices) return check_throttled_replicas(slice_text(text));
+      if (are_among(slice_text(text), slice_text(config->choices))) return NULL;
       return arena_format(arena, "one or more of %s", config->choices);
     case TOPIC_CONFIG_DOUBLE:
       return check_ratio(text);
@@ -171,13 +213,13 @@ const char *topic_config_check(const struct topic_config *config, struct slice v
 }
 
 static void append_member(struct buffer *object, const char *name, struct slice value,
-                          bool is_number) {
+                          bool is_integer) {
   buffer_append_u8(object, object->length ? ',' : '{');
   text_append_json_string(object, slice_text(name));
   buffer_append_u8(object, ':');
   if (value.data == NULL) {
     buffer_append_text(object, "null");
-  } else if (is_number) { /* JSON allows neither "+7" nor "007" */
+  } else if (is_integer) { /* JSON allows neither "+7" nor "007" */
     char text[MAX_NUMBER_LENGTH + 1];
     snprintf(text, sizeof text, "%.*s", SLICE_PRINT(value));
     buffer_append_format(object, "%lld", strtoll(text, NULL, 10));
@@ -197,11 +239,7 @@ void topic_config_append(const struct topic_config *config, struct slice value,
     return;
   }
   value = text_trim(value);
-  if (config->type == TOPIC_CONFIG_LIST) { /* normalizes cleanup.policy */
-    bool deletes = is_among(slice_text("delete"), value);
-    bool compacts = is_among(slice_text("compact"), value);
-    value = slice_text(!compacts ? "delete" : deletes ? "delete,compact" : "compact");
-  } else if (config->type == TOPIC_CONFIG_STRING) { /* stored as a boolean; the default is false */
+  if (config->type == TOPIC_CONFIG_STRING) { /* stored as a boolean; the default is false */
     value = slice_text(slice_equals_text(value, config->initial) ? "0" : "1");
   }
   append_member(columns, config->column, value,
@@ -218,9 +256,27 @@ struct slice topic_config_end(struct buffer *members, struct arena *arena) {
 static void append_items(struct buffer *out, struct slice items, struct slice others) {
   struct slice item;
   while (text_take_item(&items, ',', &item)) {
-    if (is_among(item, others)) continue;
+    item = text_trim(item);
+    if (is_among(item, others) || is_among(item, buffer_slice(out))) continue;
     if (out->length) buffer_append_u8(out, ',');
     buffer_append_slice(out, item);
+  }
+}
+
+struct slice topic_config_normalize(const struct topic_config *config, struct slice value,
+                                    struct arena *arena) {
+  value = text_trim(value);
+  const char *text = arena_copy_text(arena, value);
+  switch (config->type) {
+    case TOPIC_CONFIG_BOOLEAN:
+      return slice_text(strcasecmp(text, "true") == 0 ? "true" : "false");
+    case TOPIC_CONFIG_INT:
+    case TOPIC_CONFIG_LONG:
+      return slice_text(arena_format(arena, "%lld", strtoll(text, NULL, 10)));
+    case TOPIC_CONFIG_LIST:
+      return topic_config_edit_list(value, slice_text(""), false, arena);
+    default:
+      return slice_text(text);
   }
 }
 

@@ -34,7 +34,10 @@ struct topic_config {
   const char *choices; /* allowed values, comma-separated; NULL: any */
   int64_t min, max;    /* integer range; max 0: the type's maximum */
   const char *column;  /* ENFORCED: its name for set_topic_configs() */
-  const char *hint;    /* DEFAULT_ONLY: why other values are rejected */
+  const char *synonym; /* the broker config that supplies the default (KIP-226); may be NULL */
+  bool synonym_lacks_default; /* Kafka lists the synonym only if the broker sets it */
+  bool is_obsolete;           /* removed in Kafka 4, and described only if it is set */
+  const char *hint;           /* DEFAULT_ONLY: why other values are rejected */
 };
 
 extern const struct topic_config topic_configs[];
@@ -47,6 +50,11 @@ const struct topic_config *topic_config_find(struct slice name);
  * config and the value. */
 const char *topic_config_check(const struct topic_config *config, struct slice value,
                                struct arena *arena);
+
+/* A valid value as Kafka describes it: without white space, signs, leading zeros or repeated items,
+ * and with booleans in lower case. */
+struct slice topic_config_normalize(const struct topic_config *config, struct slice value,
+                                    struct arena *arena);
 
 /* Adds a config to one of the two JSON objects that set_topic_configs() takes. A value without data
  * becomes null, which restores the default. */

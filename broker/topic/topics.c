@@ -76,8 +76,8 @@ CONTROL_STATEMENT(topic_delete, .base.sql = "SELECT pgcursus_internal.delete_top
                   .base.types = {DB_TEXT, DB_BOOL}, .isolation = CONTROL_READ_COMMITTED,
                   .audit = {"delete_topic", "topic", 1});
 CONTROL_STATEMENT(topic_add_partitions,
-                  .base.sql = "SELECT pgcursus_internal.add_partitions($1,$2,$3,$4,$5)",
-                  .base.types = {DB_TEXT, DB_INT4, DB_BOOL, DB_INT8, DB_INT8},
+                  .base.sql = "SELECT pgcursus_internal.add_partitions($1,$2,$3,$4,$5,$6::jsonb)",
+                  .base.types = {DB_TEXT, DB_INT4, DB_BOOL, DB_INT8, DB_INT8, DB_TEXT},
                   .audit = {"add_partitions", "topic", 1});
 CONTROL_STATEMENT(topic_describe,
                   .base.sql = "SELECT " TOPIC_DESCRIBE_COLUMNS
@@ -87,7 +87,9 @@ CONTROL_STATEMENT(
     topic_list,
     .base.sql =
         "SELECT topic, auth_policy, read_acl, log_id, partition_count, revision,"
-        " write_acl, pgcursus_internal.leader_epochs(log_id) FROM pgcursus_internal.list_topics()",
+        " write_acl, pgcursus_internal.leader_epochs(log_id), replication_factor,"
+        " pgcursus_internal.preferred_leaders(log_id),"
+        " pgcursus_internal.replica_assignments(log_id) FROM pgcursus_internal.list_topics()",
     .is_read_only = true);
 static CONTROL_STATEMENT(topic_definitions,
                          .base.sql =
@@ -135,6 +137,7 @@ struct topic *topic_from_row(const PGresult *rows, int row) {
   topic->max_record_bytes = (int32_t)db_array_next_int8(&rules);
   buffer_append_slice(&topic->preferred, db_get_bytes(rows, row, TOPIC_PREFERRED_BROKERS));
   buffer_append_slice(&topic->leader_epochs, db_get_bytes(rows, row, TOPIC_LEADER_EPOCHS));
+  buffer_append_slice(&topic->assignments, db_get_bytes(rows, row, TOPIC_ASSIGNMENTS));
   topic->partitions_by_murmur2 = strcmp(topic->partitioner, "murmur2") == 0;
   topic->partitions_by_key =
       topic->partitions_by_murmur2 || strcmp(topic->partitioner, "hash_key") == 0;
@@ -152,6 +155,9 @@ struct topic *topic_from_list_row(const PGresult *rows, int row) {
   topic->partition_count = db_get_int4(rows, row, TOPIC_LIST_PARTITION_COUNT);
   topic->revision = db_get_int8(rows, row, TOPIC_LIST_REVISION);
   buffer_append_slice(&topic->leader_epochs, db_get_bytes(rows, row, TOPIC_LIST_LEADER_EPOCHS));
+  topic->replication_factor = db_get_int4(rows, row, TOPIC_LIST_REPLICATION_FACTOR);
+  buffer_append_slice(&topic->preferred, db_get_bytes(rows, row, TOPIC_LIST_PREFERRED_BROKERS));
+  buffer_append_slice(&topic->assignments, db_get_bytes(rows, row, TOPIC_LIST_ASSIGNMENTS));
   return topic;
 }
 
@@ -170,6 +176,7 @@ void topic_release(struct topic *topic) {
   free(topic->write_acl);
   buffer_release(&topic->preferred);
   buffer_release(&topic->leader_epochs);
+  buffer_release(&topic->assignments);
   free(topic);
 }
 
@@ -188,6 +195,21 @@ int32_t topic_leader_epoch(const struct topic *topic, int32_t partition) {
   if (partition < 0 || (uint32_t)partition >= count) return 0;
   cursor_take(&epochs, (size_t)partition * 8); /* a length and a value for each element */
   return db_array_next_int4(&epochs);
+}
+
+struct replica_list topic_assigned_replicas(const struct topic *topic, int32_t partition) {
+  struct replica_list list = {0};
+  struct cursor ids;
+  uint32_t count = db_array_open(&ids, buffer_slice(&topic->assignments));
+  if (count == 0 || partition < 0) return list;
+  size_t width = (size_t)db_array_next_int4(&ids);
+  if ((size_t)partition * width >= count - 1) return list;
+  cursor_take(&ids, (size_t)partition * width * 8); /* a length and a value for each element */
+  for (size_t i = 0; i < width && i < TOPIC_MAX_REPLICAS; i++) {
+    int32_t id = db_array_next_int4(&ids);
+    if (id != 0) list.ids[list.count++] = id;
+  }
+  return list;
 }
 
 /* ------------------------------------------------------------------ policy */

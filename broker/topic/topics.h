@@ -26,12 +26,12 @@ extern const struct control_statement topic_create, topic_alter, topic_truncate,
 #define TOPIC_COLUMNS                                                                     \
   TOPIC_BASE_COLUMNS                                                                      \
   "pgcursus_internal.record_rules(log_id), pgcursus_internal.preferred_leaders(log_id), " \
-  "pgcursus_internal.leader_epochs(log_id)"
+  "pgcursus_internal.leader_epochs(log_id), pgcursus_internal.replica_assignments(log_id)"
 /* Omits the arrays, which would be repeated for every partition. Such a topic must not be
  * cached. */
-#define TOPIC_DESCRIBE_COLUMNS                                               \
-  TOPIC_BASE_COLUMNS                                                         \
-  "NULL, NULL, NULL, partition, leader_epoch, earliest_offset, end_offset, " \
+#define TOPIC_DESCRIBE_COLUMNS                                                     \
+  TOPIC_BASE_COLUMNS                                                               \
+  "NULL, NULL, NULL, NULL, partition, leader_epoch, earliest_offset, end_offset, " \
   "preferred_broker, high_watermark"
 
 enum topic_column {
@@ -55,6 +55,7 @@ enum topic_column {
   TOPIC_RULES, /* see record_rules.sql */
   TOPIC_PREFERRED_BROKERS,
   TOPIC_LEADER_EPOCHS,
+  TOPIC_ASSIGNMENTS,
   TOPIC_PARTITION, /* from here: topic_describe only, one row per partition */
   TOPIC_LEADER_EPOCH,
   TOPIC_EARLIEST_OFFSET,
@@ -72,6 +73,9 @@ enum topic_list_column {
   TOPIC_LIST_REVISION,
   TOPIC_LIST_WRITE_ACL,
   TOPIC_LIST_LEADER_EPOCHS,
+  TOPIC_LIST_REPLICATION_FACTOR,
+  TOPIC_LIST_PREFERRED_BROKERS,
+  TOPIC_LIST_ASSIGNMENTS,
 };
 
 enum topic_operation { TOPIC_READ_ACCESS, TOPIC_WRITE_ACCESS };
@@ -102,6 +106,7 @@ struct topic {
   bool stamps_on_append;       /* LogAppendTime (KIP-32) */
   struct buffer preferred;     /* text array, see preferred_leaders.sql; empty: none */
   struct buffer leader_epochs; /* an int4 array, by partition */
+  struct buffer assignments;   /* int4 array, see replica_assignments.sql; empty: none */
   bool partitions_by_key;      /* partitioner hash_key or murmur2 */
   bool partitions_by_murmur2;
 };
@@ -120,6 +125,17 @@ struct slice topic_preferred_broker(const struct topic *topic, int32_t partition
 
 /* The partition's leader epoch (KIP-101); 0 for a partition that the topic does not have. */
 int32_t topic_leader_epoch(const struct topic *topic, int32_t partition);
+
+/* The longest replica list that clients can assign, and that they are shown. */
+#define TOPIC_MAX_REPLICAS 32
+
+struct replica_list {
+  int32_t count;
+  int32_t ids[TOPIC_MAX_REPLICAS]; /* numeric broker ids, the preferred leader first */
+};
+
+/* The replicas that a client has assigned to the partition; empty if there is no assignment. */
+struct replica_list topic_assigned_replicas(const struct topic *topic, int32_t partition);
 
 /* Whether the policy lets `principal` (NULL: anonymous) read or write. */
 bool topic_policy_allows(const char *auth_policy, const char *acl, enum topic_operation operation,

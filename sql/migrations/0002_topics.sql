@@ -29,8 +29,7 @@ CREATE TABLE pgcursus_internal.topic_definitions (
   -- Whether events can be replayed by aggregate.
   aggregate_replay          boolean     NOT NULL,
   -- min.insync.replicas.
-  min_in_sync_replicas      int
-    CHECK (min_in_sync_replicas BETWEEN 1 AND replication_factor),
+  min_in_sync_replicas      int         CHECK (min_in_sync_replicas >= 1),
   -- cleanup.policy.
   cleanup_policy            text        NOT NULL
     CHECK (cleanup_policy IN ('delete', 'compact', 'delete,compact')),
@@ -89,6 +88,10 @@ CREATE TABLE pgcursus_internal.topic_definitions (
   uses_configs              boolean     NOT NULL DEFAULT false,
   -- The principal whose quota it counts against; see charge_principal(). NULL: none.
   created_by                text        COLLATE "C",
+  -- cleanup.policy as the client wrote it. NULL: cleanup_policy came from the broker's default.
+  cleanup_policy_as_set     text,
+  -- message.timestamp.type was set, even if to its default.
+  timestamp_type_is_set     boolean     NOT NULL DEFAULT false,
   CHECK (NOT aggregate_replay OR (event_sourcing AND idempotent)),
   CHECK (NOT event_sourcing OR cleanup_policy = 'delete')
 );
@@ -124,6 +127,22 @@ CREATE TABLE pgcursus_internal.topic_configs (
   value    text   NOT NULL,
   PRIMARY KEY (topic_id, key)
 );
+
+-- The replicas that a Kafka client has assigned to a partition; see assign_replicas(). They decide
+-- where clients connect, not where records are stored.
+CREATE TABLE pgcursus_internal.partition_replicas (
+  -- The topic.
+  topic_id  bigint NOT NULL REFERENCES pgcursus_internal.topic_definitions ON DELETE CASCADE,
+  -- Partition number.
+  partition int    NOT NULL CHECK (partition BETWEEN 0 AND 65535),
+  -- Numeric broker IDs, the preferred leader first.
+  replicas  int[]  NOT NULL CHECK (cardinality(replicas) >= 1 AND 0 < ALL (replicas)),
+  PRIMARY KEY (topic_id, partition)
+);
+
+-- 1 once a synchronous standby has been seen; see has_synchronous_standbys(). A sequence can be set
+-- without locks or conflicts.
+CREATE SEQUENCE pgcursus_internal.synchronous_standby_seen MINVALUE 0 MAXVALUE 1;
 
 -- Partitions; see the view partitions. Administration and retention write these rows, appends never
 -- do.

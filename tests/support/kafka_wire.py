@@ -4,6 +4,7 @@ The code is independent of the broker's, so that the two do not share bugs. As i
 and UUIDs are hex strings, and a records field is a list of batches.
 """
 
+import contextlib
 import pathlib
 import socket
 import struct
@@ -340,3 +341,19 @@ class Client:
         data = [{"name": topic, "partition_data": [{"index": partition, "records": batch}]}]
         response = self.call("produce", version, acks=acks, timeout_ms=timeout_ms, topic_data=data, **fields)
         return response["responses"][0]["partition_responses"][0]
+
+
+def call_every_broker(address, api, version, **fields):
+    """The responses of all brokers by ID, for the APIs whose results clients add up, such as ListGroups."""
+    with contextlib.closing(Client(address)) as client:
+        brokers = client.call("metadata", 12, topics=[])["brokers"]
+    responses = {}
+    for broker in brokers:
+        with contextlib.closing(Client(f"{broker['host']}:{broker['port']}")) as client:
+            responses[broker["node_id"]] = client.call(api, version, **fields)
+    return responses
+
+
+def collect(address, api, version, array, **fields):
+    """The concatenation of `array` in the responses of all brokers."""
+    return [row for response in call_every_broker(address, api, version, **fields).values() for row in response[array]]

@@ -140,6 +140,7 @@ def populate(broker):
             broker.dsn,
             """
             SELECT pgcursus_internal.set_topic_configs('plain', '{}', '{"color": "red"}', 'delete', false, false),
+                   pgcursus_internal.assign_replicas('plain', '{"0": [1]}'),
                    pgcursus.add_acl_entries('{topic}', '{plain}', '{literal}', '{User:billing}', '{*}', '{read}', '{allow}'),
                    pgcursus.set_client_quota('billing', '', '{"producer_byte_rate": 1000000}'),
                    pgcursus_internal.broker_number('broker:9000'),

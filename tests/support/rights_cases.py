@@ -88,6 +88,14 @@ kafka("DeleteTopics", dict(topics=[{"name": TOPIC}]))
 kafka("DeleteTopics", dict(topics=[{"topic_id": TOPIC_ID}]))
 kafka("DeleteRecords", dict(topics=[{"name": TOPIC, "partitions": [{"offset": 1}]}]))
 kafka("CreatePartitions", dict(topics=[{"name": TOPIC, "count": 2, "assignments": None}]))
+kafka("DescribeTopicPartitions", dict(topics=[{"name": TOPIC}]))
+kafka("DescribeTopicPartitions", dict(topics=[]), shows=TOPIC)
+kafka("AlterPartitionReassignments", dict(topics=[{"name": TOPIC, "partitions": [{"replicas": [1000001]}]}]))
+kafka("ListPartitionReassignments")
+kafka("ElectLeaders", dict(topic_partitions=[{"topic": TOPIC, "partitions": [0]}]), ends_with=84)  # not needed
+kafka("AlterReplicaLogDirs", dict(dirs=[{"path": "/postgresql", "topics": [{"name": TOPIC, "partitions": [0]}]}]))
+kafka("DescribeQuorum", dict(topics=[{"topic_name": "__cluster_metadata", "partitions": [{}]}]))
+kafka("ListConfigResources")
 for kind, number, name, config, error in (
     ("topic", 2, TOPIC, {"name": "retention.ms", "value": "86400000"}, None),
     ("group", 32, SHARE_GROUP, {"name": "share.auto.offset.reset", "value": "earliest"}, None),

@@ -8,19 +8,12 @@
 #include "db/control.h"
 #include "protocol/kafka/apis.h"
 #include "protocol/kafka/changes.h"
+#include "protocol/kafka/configs.h"
 #include "protocol/kafka/kafka.h"
 #include "protocol/kafka/rights.h"
 #include "protocol/kafka/topics.h"
 #include "server/brokers.h"
 #include "topic/topic_configs.h"
-
-enum resource_type {
-  RESOURCE_TOPIC = 2,
-  RESOURCE_BROKER = 4,
-  RESOURCE_LOGGERS = 8,
-  RESOURCE_CLIENT_METRICS = 16,
-  RESOURCE_GROUP = 32,
-};
 
 /* An empty key list selects all configs. */
 static bool is_wanted(const struct describe_configs_request_resources *resource, const char *name) {
@@ -54,9 +47,42 @@ static void add_config(struct kafka_call *call, struct describe_configs_response
 
 /* ------------------------------------------------------------------ topics */
 
-/* The value for a topic that does not override the config. */
-static struct slice initial_value(struct kafka_call *call, const struct topic_config *config) {
-  return slice_text(broker_settings_topic_default(&call->request, config));
+/* Lists the config's values in order of precedence (KIP-226). */
+static void list_synonyms(struct kafka_call *call, const struct topic_config *config,
+                          const struct topic_overrides *set,
+                          struct describe_configs_response_results_configs *row) {
+  KAFKA_ARRAY(call, row->synonyms, describe_configs_response_results_configs_synonyms, 3);
+  struct describe_configs_response_results_configs_synonyms *next = row->synonyms.items;
+  bool is_set = row->config_source == KAFKA_SOURCE_TOPIC;
+  if (is_set) {
+    *next++ = (struct describe_configs_response_results_configs_synonyms){
+        .name = row->name, .value = row->value, .source = KAFKA_SOURCE_TOPIC};
+  }
+  const struct kafka_config_value inherited = kafka_topic_config(call, config, is_set ? NULL : set);
+  if (config->synonym && inherited.source == KAFKA_SOURCE_BROKER) {
+    *next++ = (struct describe_configs_response_results_configs_synonyms){
+        .name = slice_text(config->synonym),
+        .value = inherited.value,
+        .source = KAFKA_SOURCE_BROKER};
+  }
+  if (config->synonym && !config->synonym_lacks_default) {
+    *next++ = (struct describe_configs_response_results_configs_synonyms){
+        .name = slice_text(config->synonym),
+        .value = slice_text(config->initial),
+        .source = KAFKA_SOURCE_DEFAULT};
+  }
+  row->synonyms.count = (int32_t)(next - row->synonyms.items);
+}
+
+static const char *document_effect(struct kafka_call *call, const struct topic_config *config) {
+  switch (config->effect) {
+    case TOPIC_CONFIG_ENFORCED:
+      return "Enforced. The guide to Kafka clients has the details.";
+    case TOPIC_CONFIG_DEFAULT_ONLY:
+      return arena_format(&call->request.arena, "Only the default is accepted: %s.", config->hint);
+    default:
+      return "Stored without effect, because PostgreSQL stores and replicates the records.";
+  }
 }
 
 /* Appends the overrides that Kafka does not define. Other protocols can set configs of any name. */
@@ -75,6 +101,7 @@ static void describe_unknown(struct kafka_call *call, const struct topic_overrid
 static void describe_topic(struct kafka_call *call, struct config_overrides overrides,
                            const struct describe_configs_request_resources *resource,
                            struct describe_configs_response_results *result) {
+  const struct describe_configs_request *request = call->body;
   const struct topic_overrides *set = config_overrides_find(overrides, resource->resource_name);
   if (set == NULL) {
     result->error_code = KAFKA_UNKNOWN_TOPIC_OR_PARTITION;
@@ -86,33 +113,40 @@ static void describe_topic(struct kafka_call *call, struct config_overrides over
   for (unsigned i = 0; i < topic_config_count; i++) {
     const struct topic_config *config = &topic_configs[i];
     if (!is_wanted(resource, config->name)) continue;
-    struct slice value = topic_overrides_get(set, config->name);
-    if (value.data) {
-      add_config(call, result, config->name, value, config->type, KAFKA_SOURCE_TOPIC);
-    } else {
-      value = initial_value(call, config);
-      add_config(
-          call, result, config->name, value, config->type,
-          slice_equals_text(value, config->initial) ? KAFKA_SOURCE_DEFAULT : KAFKA_SOURCE_BROKER);
-    }
+    const struct kafka_config_value found = kafka_topic_config(call, config, set);
+    if (found.value.data == NULL) continue;
+    add_config(call, result, config->name, found.value, config->type, found.source);
+    struct describe_configs_response_results_configs *row =
+        &result->configs.items[result->configs.count - 1];
+    if (request->include_synonyms) list_synonyms(call, config, set, row);
+    row->documentation = request->include_documentation ? slice_text(document_effect(call, config))
+                                                        : slice_of(NULL, 0);
   }
   describe_unknown(call, set, resource, result);
 }
 
 /* ------------------------------------------------------------------ brokers */
 
+/* A broker resource is named by this broker's id, or is unnamed for the cluster-wide defaults.
+ * Returns NULL, or the reason for INVALID_REQUEST. */
+static const char *check_broker_name(struct kafka_call *call, struct slice name) {
+  char own[16];
+  snprintf(own, sizeof own, "%d", (int)brokers_own_number(&call->request));
+  if (name.length == 0 || slice_equals_text(name, own)) return NULL;
+  return arena_format(&call->request.arena, "cannot access configs of broker \"%.*s\" on broker %s",
+                      SLICE_PRINT(name), own);
+}
+
 static void describe_broker(struct kafka_call *call,
                             const struct describe_configs_request_resources *resource,
                             struct describe_configs_response_results *result) {
-  char own[16];
-  snprintf(own, sizeof own, "%d", (int)brokers_own_number(&call->request));
-  if (resource->resource_name.length && !slice_equals_text(resource->resource_name, own)) {
+  const char *reason = check_broker_name(call, resource->resource_name);
+  if (reason) {
     result->error_code = KAFKA_INVALID_REQUEST;
-    result->error_message = slice_text(arena_format(
-        &call->request.arena, "cannot describe configs of broker \"%.*s\" on broker %s",
-        SLICE_PRINT(resource->resource_name), own));
+    result->error_message = slice_text(reason);
     return;
   }
+  if (resource->resource_name.length == 0) return; /* there are no dynamic defaults */
   struct broker_setting *settings;
   unsigned count = broker_settings_list(&call->request, &settings);
   KAFKA_ARRAY(call, result->configs, describe_configs_response_results_configs, count);
@@ -285,8 +319,7 @@ static struct slice alter_edit(struct kafka_call *call, struct slice topic,
                                bool removes) {
   const struct alter_call *alter = call->request.state;
   struct slice list =
-      topic_overrides_get(config_overrides_find(alter->settings, topic), config->name);
-  if (list.data == NULL) list = initial_value(call, config);
+      kafka_topic_config(call, config, config_overrides_find(alter->settings, topic)).value;
   return topic_config_edit_list(list, items, removes, &call->request.arena);
 }
 
@@ -307,11 +340,6 @@ static enum kafka_error alter_add(
     topic_config_append(&unknown, value, columns, others);
     return KAFKA_NONE;
   }
-  if (!resets && value.data == NULL) {
-    *reason =
-        arena_format(&call->request.arena, "missing value for topic config \"%s\"", config->name);
-    return KAFKA_INVALID_REQUEST;
-  }
   if (change->config_operation > ALTER_RESET) {
     *reason = arena_format(&call->request.arena, "topic config \"%s\" is not a list", config->name);
     if (config->type != TOPIC_CONFIG_LIST) return KAFKA_INVALID_CONFIG;
@@ -321,6 +349,43 @@ static enum kafka_error alter_add(
   if (*reason) return KAFKA_INVALID_CONFIG;
   topic_config_append(config, value, columns, others);
   return KAFKA_NONE;
+}
+
+/* Checks the form of the changes. Returns NULL, or the reason for INVALID_REQUEST. */
+static const char *alter_check_changes(
+    struct kafka_call *call, const struct incremental_alter_configs_request_resources *resource) {
+  for (int32_t i = 0; i < resource->configs.count; i++) {
+    const struct incremental_alter_configs_request_resources_configs *change =
+        &resource->configs.items[i];
+    if (change->config_operation < ALTER_SET || change->config_operation > ALTER_SUBTRACT) {
+      return arena_format(&call->request.arena, "invalid operation %d for config \"%.*s\"",
+                          change->config_operation, SLICE_PRINT(change->name));
+    }
+    if (change->config_operation != ALTER_RESET && change->value.data == NULL) {
+      return arena_format(&call->request.arena, "missing value for config \"%.*s\"",
+                          SLICE_PRINT(change->name));
+    }
+  }
+  return NULL;
+}
+
+/* No broker config is dynamic. As in Kafka, deleting one succeeds, since it is not overridden.
+ * Returns NULL, or the reason for INVALID_REQUEST. */
+static const char *alter_check_broker(
+    struct kafka_call *call, const struct incremental_alter_configs_request_resources *resource) {
+  if (resource->resource_type != RESOURCE_BROKER) {
+    return arena_format(&call->request.arena, "configs of resource type %d cannot be altered",
+                        resource->resource_type);
+  }
+  const char *reason = check_broker_name(call, resource->resource_name);
+  for (int32_t i = 0; i < resource->configs.count && !reason; i++) {
+    if (resource->configs.items[i].config_operation == ALTER_RESET) continue;
+    reason = arena_format(
+        &call->request.arena,
+        "cannot update broker config \"%.*s\" dynamically: broker configs are set at startup",
+        SLICE_PRINT(resource->configs.items[i].name));
+  }
+  return reason;
 }
 
 static enum kafka_error alter_check(
@@ -333,8 +398,10 @@ static enum kafka_error alter_check(
                : !access_may(&call->request, OPERATION_ALTER_CLUSTER_CONFIGS)) {
     return is_topic ? KAFKA_TOPIC_AUTHORIZATION_FAILED : KAFKA_CLUSTER_AUTHORIZATION_FAILED;
   }
-  *reason = "only topic and group configs can be altered; broker configs are set at startup";
-  if (!is_topic) return KAFKA_INVALID_REQUEST;
+  *reason = alter_check_changes(call, resource);
+  if (*reason == NULL && !is_topic) *reason = alter_check_broker(call, resource);
+  if (*reason) return KAFKA_INVALID_REQUEST;
+  if (!is_topic) return KAFKA_NONE;
   if (!topic_name_is_valid(resource->resource_name)) {
     *reason = kafka_invalid_topic_name(call, resource->resource_name);
     return KAFKA_INVALID_TOPIC;
@@ -436,10 +503,10 @@ static bool alter_begin(struct kafka_call *call, int32_t index) {
   struct incremental_alter_configs_response_responses *row =
       &alter->response->responses.items[index];
   const char *reason;
-  row->resource_type = resource->resource_type;
-  row->resource_name = resource->resource_name;
+  if (row->error_code) return false;
   if (resource->resource_type == RESOURCE_GROUP) return alter_begin_group(call, resource, row);
   enum kafka_error error = alter_check(call, resource, &reason);
+  if (!error && resource->resource_type != RESOURCE_TOPIC) return false;
   struct buffer columns = {0}, others = {0};
   for (int32_t i = 0; error == KAFKA_NONE && i < resource->configs.count; i++) {
     error = alter_add(call, resource->resource_name, &resource->configs.items[i], &columns, &others,
@@ -474,6 +541,33 @@ static void alter_on_settings(struct request *request, const struct control_resu
   alter_respond(call);
 }
 
+static int compare_resources(const void *a, const void *b) {
+  const struct incremental_alter_configs_response_responses *left = *(void *const *)a,
+                                                            *right = *(void *const *)b;
+  int order = left->resource_type - right->resource_type;
+  return order ? order : slice_compare(left->resource_name, right->resource_name);
+}
+
+/* Names the resource of each result, and rejects those that occur more than once. */
+static void alter_name_results(struct kafka_call *call, const struct alter_call *alter) {
+  if (alter->base.count <= 0) return;
+  size_t count = (size_t)alter->base.count;
+  struct incremental_alter_configs_response_responses **rows =
+      arena_allocate(&call->request.arena, count * sizeof(void *));
+  for (size_t i = 0; i < count; i++) {
+    rows[i] = &alter->response->responses.items[i];
+    rows[i]->resource_type = alter->request->resources.items[i].resource_type;
+    rows[i]->resource_name = alter->request->resources.items[i].resource_name;
+  }
+  qsort(rows, count, sizeof(void *), compare_resources);
+  for (size_t i = 1; i < count; i++) {
+    if (compare_resources(&rows[i - 1], &rows[i]) != 0) continue;
+    rows[i - 1]->error_code = rows[i]->error_code = KAFKA_INVALID_REQUEST;
+    rows[i - 1]->error_message = rows[i]->error_message =
+        slice_text("the request names this resource more than once");
+  }
+}
+
 static struct alter_call *alter_create(struct kafka_call *call,
                                        const struct incremental_alter_configs_request *request,
                                        struct incremental_alter_configs_response *response) {
@@ -484,6 +578,7 @@ static struct alter_call *alter_create(struct kafka_call *call,
   alter->response = response;
   KAFKA_ARRAY(call, response->responses, incremental_alter_configs_response_responses,
               request->resources.count);
+  alter_name_results(call, alter);
   return alter;
 }
 

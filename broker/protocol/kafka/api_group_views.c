@@ -7,6 +7,7 @@
 #include "protocol/kafka/group_error.h"
 #include "protocol/kafka/kafka.h"
 #include "protocol/kafka/rights.h"
+#include "server/brokers.h"
 
 /* ------------------------------------------------------------------ ListGroups */
 
@@ -24,6 +25,7 @@ static bool list_passes(const struct slice *filters, int32_t count, struct slice
   return count <= 0;
 }
 
+/* Clients ask every broker and add up the lists, so each lists only the groups it coordinates. */
 static void list_on_rows(struct request *base, const struct control_result *result) {
   struct kafka_call *call = (struct kafka_call *)base;
   const struct list_groups_request *request = call->body;
@@ -34,6 +36,7 @@ static void list_on_rows(struct request *base, const struct control_result *resu
     return;
   }
   struct group_views groups = group_views_decode(base, result);
+  const struct broker_list *brokers = brokers_list(base);
   int32_t count = 0;
   KAFKA_ARRAY(call, response->groups, list_groups_response_groups, groups.count);
   for (int32_t i = 0; i < groups.count; i++) {
@@ -44,6 +47,7 @@ static void list_on_rows(struct request *base, const struct control_result *resu
     struct slice type = slice_text(is_share ? "share" : "classic");
     if (!list_passes(request->states_filter.items, request->states_filter.count, view->state) ||
         !list_passes(request->types_filter.items, request->types_filter.count, type) ||
+        !brokers_own_coordinates(brokers, view->name) ||
         !access_allows(&call->request, ON_GROUP, view->name)) {
       continue;
     }

@@ -1,10 +1,12 @@
-/* DeleteRecords (KIP-107) and DescribeLogDirs (KIP-113). */
+/* DeleteRecords (KIP-107), and DescribeLogDirs and AlterReplicaLogDirs (KIP-113). */
 #include "admin/partition_logs.h"
+#include "admin/topic_admin.h"
 #include "db/control.h"
 #include "protocol/kafka/apis.h"
 #include "protocol/kafka/kafka.h"
 #include "protocol/kafka/rights.h"
 #include "protocol/kafka/topics.h"
+#include "server/brokers.h"
 #include "topic/topics.h"
 
 /* ------------------------------------------------------------------ DeleteRecords */
@@ -15,10 +17,6 @@ struct trim_call {
   struct delete_records_response_topics_partitions **rows; /* one per query */
   unsigned count;
 };
-
-static void trim_free(struct kafka_call *call) {
-  topic_set_release(call->request.state);
-}
 
 static void trim_on_done(struct request *request, const struct control_result *result) {
   struct kafka_call *call = (struct kafka_call *)request;
@@ -83,9 +81,7 @@ static void trim_on_topics(struct request *base) {
 void kafka_handle_delete_records(struct kafka_call *call) {
   const struct delete_records_request *request = call->body;
   struct delete_records_response *response = call->response;
-  struct trim_call *trim = arena_allocate_zeroed(&call->request.arena, sizeof *trim);
-  call->request.state = trim;
-  call->on_free = trim_free;
+  struct trim_call *trim = kafka_topics_create(call, sizeof *trim);
   kafka_topics_begin(&trim->set, call, request->topics.count);
   trim->set.on_done = trim_on_topics;
   trim->set.error_if_unavailable = KAFKA_REQUEST_TIMED_OUT;
@@ -105,69 +101,84 @@ void kafka_handle_delete_records(struct kafka_call *call) {
 
 /* ------------------------------------------------------------------ DescribeLogDirs */
 
-static void sizes_add(const struct topic_size *size, int32_t index,
-                      struct describe_log_dirs_response_results_topics *topic) {
-  struct describe_log_dirs_response_results_topics_partitions *partition =
-      &topic->partitions.items[topic->partitions.count++];
-  partition->partition_index = index;
-  partition->partition_size = size->bytes[index];
+/* Every broker reports PostgreSQL as its only log directory. Tools accept only absolute paths. */
+#define LOG_DIRECTORY "/postgresql"
+
+/* Lists the partitions that this broker leads, so that sizes add up over brokers. If `wanted` is
+ * given, only those among its partitions. */
+static void sizes_add(struct kafka_call *call, const struct broker_list *brokers,
+                      const struct topic *topic, const struct topic_size *size,
+                      const struct describe_log_dirs_request_topics *wanted,
+                      struct describe_log_dirs_response_results *directory) {
+  struct describe_log_dirs_response_results_topics *row =
+      &directory->topics.items[directory->topics.count];
+  int32_t count = wanted ? wanted->partitions.count : size->partition_count;
+  row->name = size->topic;
+  KAFKA_ARRAY(call, row->partitions, describe_log_dirs_response_results_topics_partitions, count);
+  row->partitions.count = 0;
+  for (int32_t i = 0; i < count; i++) {
+    int32_t index = wanted ? wanted->partitions.items[i] : i;
+    if (index < 0 || index >= size->partition_count || !brokers_own_leads(brokers, topic, index))
+      continue;
+    struct describe_log_dirs_response_results_topics_partitions *partition =
+        &row->partitions.items[row->partitions.count++];
+    partition->partition_index = index;
+    partition->partition_size = size->bytes[index];
+  }
+  if (row->partitions.count > 0) directory->topics.count++;
 }
 
-/* Lists all partitions of all topics. */
-static void sizes_list_all(struct kafka_call *call, struct topic_sizes sizes,
-                           struct describe_log_dirs_response_results *directory) {
-  KAFKA_ARRAY(call, directory->topics, describe_log_dirs_response_results_topics, sizes.count);
-  for (size_t t = 0; t < sizes.count; t++) {
-    const struct topic_size *size = &sizes.items[t];
-    struct describe_log_dirs_response_results_topics *topic = &directory->topics.items[t];
-    topic->name = size->topic;
-    KAFKA_ARRAY(call, topic->partitions, describe_log_dirs_response_results_topics_partitions,
-                size->partition_count);
-    topic->partitions.count = 0;
-    for (int32_t p = 0; p < size->partition_count; p++) sizes_add(size, p, topic);
-  }
-}
-
-/* Lists the requested partitions that exist. */
-static void sizes_list_wanted(struct kafka_call *call, struct topic_sizes sizes,
-                              struct describe_log_dirs_response_results *directory) {
-  const struct describe_log_dirs_request *request = call->body;
-  KAFKA_ARRAY(call, directory->topics, describe_log_dirs_response_results_topics,
-              request->topics.count);
-  for (int32_t t = 0; t < request->topics.count; t++) {
-    const struct describe_log_dirs_request_topics *wanted = &request->topics.items[t];
-    struct describe_log_dirs_response_results_topics *topic = &directory->topics.items[t];
-    const struct topic_size *size = topic_sizes_find(sizes, wanted->topic);
-    topic->name = wanted->topic;
-    KAFKA_ARRAY(call, topic->partitions, describe_log_dirs_response_results_topics_partitions,
-                wanted->partitions.count);
-    topic->partitions.count = 0;
-    for (int32_t p = 0; p < wanted->partitions.count; p++) {
-      int32_t partition = wanted->partitions.items[p];
-      if (size && partition >= 0 && partition < size->partition_count)
-        sizes_add(size, partition, topic);
-    }
-  }
+static void sizes_fail(struct kafka_call *call) {
+  ((struct describe_log_dirs_response *)call->response)->results.items->error_code =
+      KAFKA_STORAGE_ERROR;
+  kafka_respond(call);
 }
 
 static void sizes_on_rows(struct request *base, const struct control_result *result) {
   struct kafka_call *call = (struct kafka_call *)base;
   const struct describe_log_dirs_request *request = call->body;
   struct describe_log_dirs_response *response = call->response;
-  KAFKA_ARRAY(call, response->results, describe_log_dirs_response_results, 1);
   struct describe_log_dirs_response_results *directory = response->results.items;
-  directory->log_dir = slice_text("postgresql");
+  const struct topic_set *set = base->state;
   if (result->status != CONTROL_OK) {
-    directory->error_code = KAFKA_STORAGE_ERROR;
-  } else if (request->topics.count < 0) {
-    sizes_list_all(call, partition_logs_measured(base, result), directory);
-  } else {
-    sizes_list_wanted(call, partition_logs_measured(base, result), directory);
+    sizes_fail(call);
+    return;
+  }
+  const struct topic_sizes sizes = partition_logs_measured(base, result);
+  const struct broker_list *brokers = brokers_list(base);
+  KAFKA_ARRAY(call, directory->topics, describe_log_dirs_response_results_topics, set->count);
+  directory->topics.count = 0;
+  for (unsigned t = 0; t < set->count && !request_is_over_limit(base); t++) {
+    const struct topic_size *size = topic_sizes_find(sizes, set->items[t].name);
+    if (size == NULL || set->items[t].topic == NULL) continue;
+    sizes_add(call, brokers, set->items[t].topic, size,
+              request->topics.count < 0 ? NULL : &request->topics.items[t], directory);
   }
   kafka_respond(call);
 }
 
-/* Every broker reports PostgreSQL as its only log directory. */
+static void sizes_on_found(struct request *request) {
+  const struct topic_set *set = request->state;
+  struct name_list names = name_list_create(&request->arena, (int32_t)set->count);
+  for (unsigned i = 0; i < set->count; i++) {
+    if (set->items[i].error == set->error_if_unavailable) {
+      sizes_fail((struct kafka_call *)request);
+      return;
+    }
+    if (set->items[i].topic) names.items[names.count++] = set->items[i].name;
+  }
+  partition_logs_measure(request, &names, sizes_on_rows);
+}
+
+static void sizes_on_list(struct request *request, const struct control_result *result) {
+  if (result->status != CONTROL_OK) {
+    sizes_fail((struct kafka_call *)request);
+    return;
+  }
+  kafka_topics_from_list(request->state, (struct kafka_call *)request, result);
+  partition_logs_measure(request, NULL, sizes_on_rows);
+}
+
 void kafka_handle_describe_log_dirs(struct kafka_call *call) {
   const struct describe_log_dirs_request *request = call->body;
   struct describe_log_dirs_response *response = call->response;
@@ -176,8 +187,60 @@ void kafka_handle_describe_log_dirs(struct kafka_call *call) {
     kafka_respond(call);
     return;
   }
-  struct name_list names = name_list_create(&call->request.arena, request->topics.count);
-  for (int32_t i = 0; i < request->topics.count; i++)
-    names.items[names.count++] = request->topics.items[i].topic;
-  partition_logs_measure(&call->request, request->topics.count < 0 ? NULL : &names, sizes_on_rows);
+  KAFKA_ARRAY(call, response->results, describe_log_dirs_response_results, 1);
+  response->results.items->log_dir = slice_text(LOG_DIRECTORY);
+  struct topic_set *set = kafka_topics_create(call, sizeof *set);
+  if (request->topics.count < 0) {
+    topic_admin_list(&call->request, sizes_on_list);
+    return;
+  }
+  kafka_topics_begin(set, call, request->topics.count);
+  for (unsigned i = 0; i < set->count; i++) set->items[i].name = request->topics.items[i].topic;
+  set->on_done = sizes_on_found;
+  topic_set_find(set);
+}
+
+/* ------------------------------------------------------------------ AlterReplicaLogDirs */
+
+/* A move to the only directory succeeds, because every partition is there already. */
+static void move_on_topics(struct request *base) {
+  struct kafka_call *call = (struct kafka_call *)base;
+  struct alter_replica_log_dirs_response *response = call->response;
+  const struct topic_set *set = base->state;
+  for (unsigned t = 0; t < set->count; t++) {
+    for (int32_t p = 0; p < response->results.items[t].partitions.count; p++) {
+      struct alter_replica_log_dirs_response_results_partitions *row =
+          &response->results.items[t].partitions.items[p];
+      row->error_code = (int16_t)kafka_partition_error(&set->items[t], row->partition_index);
+    }
+  }
+  kafka_respond(call);
+}
+
+void kafka_handle_alter_replica_log_dirs(struct kafka_call *call) {
+  const struct alter_replica_log_dirs_request *request = call->body;
+  struct alter_replica_log_dirs_response *response = call->response;
+  int32_t count = 0;
+  for (int32_t d = 0; d < request->dirs.count; d++) count += request->dirs.items[d].topics.count;
+  struct topic_set *set = kafka_topics_create(call, sizeof *set);
+  kafka_topics_begin(set, call, count);
+  KAFKA_ARRAY(call, response->results, alter_replica_log_dirs_response_results, count);
+  struct alter_replica_log_dirs_response_results *row = response->results.items;
+  struct topic_set_item *item = set->items;
+  for (int32_t d = 0; d < request->dirs.count; d++) {
+    const struct alter_replica_log_dirs_request_dirs *directory = &request->dirs.items[d];
+    for (int32_t t = 0; t < directory->topics.count; t++, row++, item++) {
+      const struct alter_replica_log_dirs_request_dirs_topics *topic = &directory->topics.items[t];
+      row->topic_name = item->name = topic->name;
+      if (!slice_equals_text(directory->path, LOG_DIRECTORY)) item->error = KAFKA_LOG_DIR_NOT_FOUND;
+      if (!kafka_permits(call)) item->error = KAFKA_CLUSTER_AUTHORIZATION_FAILED;
+      KAFKA_ARRAY(call, row->partitions, alter_replica_log_dirs_response_results_partitions,
+                  topic->partitions.count);
+      for (int32_t p = 0; p < topic->partitions.count; p++)
+        row->partitions.items[p].partition_index = topic->partitions.items[p];
+    }
+  }
+  set->error_if_unavailable = KAFKA_STORAGE_ERROR;
+  set->on_done = move_on_topics;
+  topic_set_find(set);
 }

@@ -1,9 +1,6 @@
 /* Metadata (topic IDs: KIP-516), DescribeCluster (KIP-700) and FindCoordinator (batched lookups:
  * KIP-699). */
-#include <stdlib.h>
-
 #include "admin/topic_admin.h"
-#include "admin/topic_definitions.h"
 #include "protocol/kafka/apis.h"
 #include "protocol/kafka/kafka.h"
 #include "protocol/kafka/rights.h"
@@ -30,14 +27,12 @@ static void metadata_describe(struct kafka_call *call, const struct broker_list 
   for (int32_t i = 0; i < topic->partition_count; i++) {
     struct metadata_response_topics_partitions *partition = &row->partitions.items[i];
     partition->partition_index = i;
-    const struct broker *leader = brokers_leader(cluster, topic, i);
-    partition->leader_id = leader->number;
+    const struct partition_placement placement = brokers_place(&call->request, cluster, topic, i);
+    partition->leader_id = placement.leader;
     partition->leader_epoch = topic_leader_epoch(topic, i);
-    partition->replica_nodes.count =
-        brokers_list_replicas(&call->request, cluster, leader, topic->replication_factor,
-                              &partition->replica_nodes.items);
-    partition->isr_nodes.items = partition->replica_nodes.items;
-    partition->isr_nodes.count = partition->replica_nodes.count;
+    KAFKA_SHARE_ARRAY(partition->replica_nodes, placement.replicas);
+    KAFKA_SHARE_ARRAY(partition->isr_nodes, placement.in_sync);
+    KAFKA_SHARE_ARRAY(partition->offline_replicas, placement.offline);
   }
   if (request->include_topic_authorized_operations) {
     row->topic_authorized_operations = kafka_topic_operations(call, topic);
@@ -87,26 +82,7 @@ static void metadata_on_list(struct request *request, const struct control_resul
     kafka_disconnect(call, "could not list topics");
     return;
   }
-  struct listed_topics topics = topic_definitions_listed(request, result, NULL, slice_of(NULL, 0));
-  kafka_topics_begin(&metadata->set, call, (int32_t)topics.count);
-  for (size_t i = 0; i < topics.count; i++) {
-    struct topic_set_item *item = &metadata->set.items[i];
-    item->topic = topics.items[i];
-    /* Prefer the cached definition, which also has the elected leaders. */
-    struct topic *known =
-        topics_find_log(call->request.front_end->services.topics, item->topic->log_id);
-    if (known && known->revision == item->topic->revision &&
-        slice_equals(buffer_slice(&known->leader_epochs),
-                     buffer_slice(&item->topic->leader_epochs))) {
-      topic_release(item->topic);
-      item->topic = topic_retain(known);
-    }
-    item->name = slice_text(item->topic->name);
-    item->error = access_allows_topic(&call->request, item->topic)
-                      ? KAFKA_NONE
-                      : KAFKA_TOPIC_AUTHORIZATION_FAILED;
-  }
-  free(topics.items);
+  kafka_topics_from_list(&metadata->set, call, result);
   metadata_respond(&call->request);
 }
 

@@ -6,6 +6,7 @@
 #include "admin/topic_definitions.h"
 #include "protocol/kafka/apis.h"
 #include "protocol/kafka/changes.h"
+#include "protocol/kafka/configs.h"
 #include "protocol/kafka/kafka.h"
 #include "protocol/kafka/rights.h"
 #include "protocol/kafka/topics.h"
@@ -21,9 +22,10 @@ struct wanted_topic {
 };
 
 struct topic_changes {
-  struct changes base;         /* first */
-  struct topic_set set;        /* DeleteTopics only */
-  struct wanted_topic *wanted; /* CreateTopics only: one per result */
+  struct changes base;               /* first */
+  const struct broker_list *brokers; /* except for DeleteTopics */
+  struct topic_set set;              /* DeleteTopics only */
+  struct wanted_topic *wanted;       /* CreateTopics only: one per result */
 };
 
 /* Records the result of a change to an existing topic, and starts the next change. */
@@ -46,6 +48,7 @@ static bool create_reject(struct create_topics_response_topics *row, enum kafka_
   row->error_code = (int16_t)error;
   row->error_message = slice_text(reason);
   row->configs.count = -1;
+  row->topic_config_error_code = KAFKA_NONE;
   return false;
 }
 
@@ -72,18 +75,44 @@ static void create_on_done(struct request *request, const struct control_result 
   changes_continue(&call->request);
 }
 
-/* Assignments must cover partitions 0 to n - 1. Their broker IDs are ignored. */
-static bool create_takes_assignments(struct kafka_call *call,
-                                     const struct create_topics_request_topics *topic) {
+/* Returns NULL, or the reason for INVALID_REPLICA_ASSIGNMENT. */
+static const char *create_check_assignments(struct kafka_call *call,
+                                            const struct create_topics_request_topics *topic) {
+  const struct topic_changes *changes = call->request.state;
   int32_t count = topic->assignments.count;
-  if (count <= 0) return true;
+  if (count <= 0) return NULL;
   bool *is_named = arena_allocate_zeroed(&call->request.arena, (size_t)count);
   for (int32_t i = 0; i < count; i++) {
-    int32_t partition = topic->assignments.items[i].partition_index;
-    if (partition < 0 || partition >= count || is_named[partition]) return false;
+    const struct create_topics_request_topics_assignments *item = &topic->assignments.items[i];
+    int32_t partition = item->partition_index;
+    if (partition < 0 || partition >= count || is_named[partition])
+      return "assignments must number the partitions consecutively from 0";
     is_named[partition] = true;
+    const char *reason = brokers_check_replicas(
+        &call->request, changes->brokers,
+        (struct broker_ids){item->broker_ids.items, item->broker_ids.count}, NULL);
+    if (reason) return reason;
+    if (item->broker_ids.count != topic->assignments.items->broker_ids.count)
+      return "all partitions must have the same number of replicas";
   }
-  return true;
+  return NULL;
+}
+
+/* Returns NULL, or the reason for INVALID_CONFIG. */
+static const char *create_check_configs(struct kafka_call *call,
+                                        const struct create_topics_request_topics *topic) {
+  struct arena *arena = &call->request.arena;
+  const char *reason = NULL;
+  for (int32_t i = 0; i < topic->configs.count && !reason; i++) {
+    struct slice name = topic->configs.items[i].name, value = topic->configs.items[i].value;
+    const struct topic_config *config = topic_config_find(name);
+    if (config == NULL)
+      return arena_format(arena, "unrecognized topic config \"%.*s\"", SLICE_PRINT(name));
+    reason = value.data
+                 ? topic_config_check(config, value, arena)
+                 : arena_format(arena, "missing value for topic config \"%s\"", config->name);
+  }
+  return reason;
 }
 
 static int compare_wanted(const void *a, const void *b) {
@@ -140,33 +169,76 @@ static enum kafka_error create_check(struct kafka_call *call, const struct wante
   if (is_assigned && (topic->num_partitions != -1 || topic->replication_factor != -1)) {
     return KAFKA_INVALID_REQUEST;
   }
-  *reason = "assignments must number the partitions consecutively from 0";
-  if (!create_takes_assignments(call, topic)) return KAFKA_INVALID_REPLICA_ASSIGNMENT;
+  *reason = create_check_assignments(call, topic);
+  if (*reason) return KAFKA_INVALID_REPLICA_ASSIGNMENT;
   if (topic->num_partitions == 0 || topic->num_partitions < -1) {
     *reason = arena_format(&call->request.arena,
                            "invalid number of partitions %d: expected a positive number or -1",
                            topic->num_partitions);
     return KAFKA_INVALID_PARTITIONS;
   }
-  if (topic->replication_factor == 0 || topic->replication_factor < -1) {
-    *reason = arena_format(&call->request.arena,
-                           "invalid replication factor %d: expected a positive number or -1",
-                           topic->replication_factor);
+  if (topic->replication_factor == 0 || topic->replication_factor < -1 ||
+      topic->replication_factor > TOPIC_MAX_REPLICAS) {
+    *reason =
+        arena_format(&call->request.arena, "invalid replication factor %d: expected 1 to %d, or -1",
+                     topic->replication_factor, TOPIC_MAX_REPLICAS);
     return KAFKA_INVALID_REPLICATION_FACTOR;
   }
-  for (int32_t i = 0; i < topic->configs.count; i++) {
-    struct slice name = topic->configs.items[i].name, value = topic->configs.items[i].value;
-    const struct topic_config *config = topic_config_find(name);
-    if (config == NULL) {
-      *reason = arena_format(&call->request.arena, "unrecognized topic config \"%.*s\"",
-                             SLICE_PRINT(name));
-    } else {
-      *reason = value.data ? topic_config_check(config, value, &call->request.arena) : NULL;
-    }
-    if (*reason) return KAFKA_INVALID_CONFIG;
+  *reason = create_check_configs(call, topic);
+  return *reason ? KAFKA_INVALID_CONFIG : KAFKA_NONE;
+}
+
+/* Reports all configs that the topic will have (KIP-525). */
+static void create_list_configs(struct kafka_call *call,
+                                const struct create_topics_request_topics *topic,
+                                struct create_topics_response_topics *row) {
+  if (!access_may_on(&call->request, OPERATION_DESCRIBE_TOPIC_CONFIGS, ON_TOPIC, topic->name)) {
+    row->topic_config_error_code = KAFKA_TOPIC_AUTHORIZATION_FAILED;
+    return;
   }
-  *reason = NULL;
-  return KAFKA_NONE;
+  struct topic_overrides set = {.count =
+                                    topic->configs.count > 0 ? (size_t)topic->configs.count : 0};
+  set.items = arena_allocate(&call->request.arena, set.count * sizeof *set.items);
+  for (size_t i = 0; i < set.count; i++) { /* reversed, because the last value of a name wins */
+    set.items[set.count - 1 - i] =
+        (struct config_override){topic->configs.items[i].name, topic->configs.items[i].value};
+  }
+  KAFKA_ARRAY(call, row->configs, create_topics_response_topics_configs, topic_config_count);
+  row->configs.count = 0;
+  for (unsigned i = 0; i < topic_config_count; i++) {
+    const struct kafka_config_value found = kafka_topic_config(call, &topic_configs[i], &set);
+    if (found.value.data == NULL) continue;
+    row->configs.items[row->configs.count++] =
+        (struct create_topics_response_topics_configs){.name = slice_text(topic_configs[i].name),
+                                                       .value = found.value,
+                                                       .config_source = (int8_t)found.source};
+  }
+}
+
+static struct new_topic create_define(struct kafka_call *call,
+                                      const struct create_topics_request_topics *topic) {
+  struct arena *arena = &call->request.arena;
+  struct buffer columns = {0}, others = {0}, assignments = {0};
+  for (int32_t i = 0; i < topic->configs.count; i++) {
+    const struct create_topics_request_topics_configs *config = &topic->configs.items[i];
+    topic_config_append(topic_config_find(config->name), config->value, &columns, &others);
+  }
+  struct new_topic definition = {.name = topic->name,
+                                 .partitions = topic->num_partitions,
+                                 .replication_factor = topic->replication_factor,
+                                 .columns = topic_config_end(&columns, arena),
+                                 .configs = topic_config_end(&others, arena)};
+  if (topic->assignments.count <= 0) return definition;
+  for (int32_t i = 0; i < topic->assignments.count; i++) {
+    const struct create_topics_request_topics_assignments *item = &topic->assignments.items[i];
+    topic_admin_append_assignment(
+        &assignments, item->partition_index,
+        (struct broker_ids){item->broker_ids.items, item->broker_ids.count});
+  }
+  definition.partitions = topic->assignments.count;
+  definition.replication_factor = topic->assignments.items->broker_ids.count;
+  definition.assignments = topic_config_end(&assignments, arena);
+  return definition;
 }
 
 static bool create_begin(struct kafka_call *call, int32_t index) {
@@ -179,27 +251,17 @@ static bool create_begin(struct kafka_call *call, int32_t index) {
   enum kafka_error error = create_check(call, wanted, &reason);
   row->name = topic->name;
   if (error) return create_reject(row, error, reason);
-  struct buffer columns = {0}, others = {0};
-  KAFKA_ARRAY(call, row->configs, create_topics_response_topics_configs, topic->configs.count);
-  for (int32_t i = 0; i < topic->configs.count; i++) {
-    const struct create_topics_request_topics_configs *config = &topic->configs.items[i];
-    row->configs.items[i].name = config->name;
-    row->configs.items[i].value = config->value;
-    row->configs.items[i].config_source = KAFKA_SOURCE_TOPIC;
-    topic_config_append(topic_config_find(config->name), config->value, &columns, &others);
-  }
-  int32_t partitions =
-      topic->assignments.count > 0 ? topic->assignments.count : topic->num_partitions;
-  create_topic(&call->request, topic->name, partitions, topic->replication_factor,
-               topic_config_end(&columns, &call->request.arena),
-               topic_config_end(&others, &call->request.arena), request->validate_only,
-               create_on_done);
+  if (call->version >= 5) create_list_configs(call, topic, row);
+  struct new_topic definition = create_define(call, topic);
+  definition.validate_only = request->validate_only;
+  create_topic(&call->request, &definition, create_on_done);
   return true;
 }
 
 void kafka_handle_create_topics(struct kafka_call *call) {
   struct create_topics_response *response = call->response;
   struct topic_changes *changes = changes_create(call, sizeof *changes, 0, create_begin);
+  changes->brokers = brokers_list(&call->request);
   create_list_wanted(call, changes);
   KAFKA_ARRAY(call, response->topics, create_topics_response_topics, changes->base.count);
   changes_continue(&call->request);
@@ -268,6 +330,26 @@ static void partitions_on_done(struct request *request, const struct control_res
   changes_finish_one(call, row->name, result, &row->error_code, &row->error_message);
 }
 
+/* Validates the replicas of the new partitions and encodes them. add_partitions() checks their
+ * numbers. Returns NULL, or the reason for INVALID_REPLICA_ASSIGNMENT. */
+static const char *partitions_assign(struct kafka_call *call,
+                                     const struct create_partitions_request_topics *topic,
+                                     struct slice *assignments) {
+  const struct topic_changes *changes = call->request.state;
+  struct buffer members = {0};
+  const char *reason = NULL;
+  int32_t first =
+      topic->count > topic->assignments.count ? topic->count - topic->assignments.count : 0;
+  for (int32_t i = 0; i < topic->assignments.count && !reason; i++) {
+    const struct broker_ids replicas = {topic->assignments.items[i].broker_ids.items,
+                                        topic->assignments.items[i].broker_ids.count};
+    reason = brokers_check_replicas(&call->request, changes->brokers, replicas, NULL);
+    topic_admin_append_assignment(&members, first + i, replicas);
+  }
+  *assignments = topic_config_end(&members, &call->request.arena);
+  return reason;
+}
+
 static bool partitions_begin(struct kafka_call *call, int32_t index) {
   const struct create_partitions_request *request = call->body;
   struct create_partitions_response *response = call->response;
@@ -280,8 +362,16 @@ static bool partitions_begin(struct kafka_call *call, int32_t index) {
     row->error_code = KAFKA_INVALID_TOPIC;
   }
   if (row->error_code) return false;
-  topic_admin_add_partitions(&call->request, topic->name, topic->count, request->validate_only,
-                             partitions_on_done);
+  struct slice assignments = slice_of(NULL, 0);
+  const char *reason =
+      topic->assignments.count > 0 ? partitions_assign(call, topic, &assignments) : NULL;
+  if (reason) {
+    row->error_code = KAFKA_INVALID_REPLICA_ASSIGNMENT;
+    row->error_message = slice_text(reason);
+    return false;
+  }
+  topic_admin_add_partitions(&call->request, topic->name, topic->count, assignments,
+                             request->validate_only, partitions_on_done);
   return true;
 }
 
@@ -289,6 +379,8 @@ void kafka_handle_create_partitions(struct kafka_call *call) {
   const struct create_partitions_request *request = call->body;
   struct create_partitions_response *response = call->response;
   KAFKA_ARRAY(call, response->results, create_partitions_response_results, request->topics.count);
-  changes_create(call, sizeof(struct topic_changes), request->topics.count, partitions_begin);
+  struct topic_changes *changes =
+      changes_create(call, sizeof *changes, request->topics.count, partitions_begin);
+  changes->brokers = brokers_list(&call->request);
   changes_continue(&call->request);
 }

@@ -9,6 +9,7 @@
 #include "protocol/kafka/rights.h"
 #include "protocol/kafka/topics.h"
 #include "protocol/kafka/transaction_error.h"
+#include "server/brokers.h"
 
 /* ------------------------------------------------------------------ ListTransactions */
 
@@ -41,6 +42,7 @@ static void list_on_matched(struct worker_job *job) {
   kafka_respond((struct kafka_call *)request_of_job(job));
 }
 
+/* Clients ask every broker and add up the lists, so each lists only the IDs it coordinates. */
 static void list_on_rows(struct request *base, const struct control_result *result) {
   struct kafka_call *call = (struct kafka_call *)base;
   struct list_transactions_response *response = call->response;
@@ -53,9 +55,12 @@ static void list_on_rows(struct request *base, const struct control_result *resu
   KAFKA_ARRAY(call, response->transaction_states, list_transactions_response_transaction_states,
               listings.count);
   response->transaction_states.count = 0;
+  const struct broker_list *brokers = brokers_list(base);
   for (size_t i = 0; i < listings.count; i++) {
     const struct txn_listing *txn = &listings.items[i];
-    if (!access_allows(&call->request, ON_TRANSACTIONAL_ID, txn->id)) continue;
+    if (!brokers_own_coordinates(brokers, txn->id) ||
+        !access_allows(&call->request, ON_TRANSACTIONAL_ID, txn->id))
+      continue;
     struct list_transactions_response_transaction_states *out =
         &response->transaction_states.items[response->transaction_states.count++];
     out->transactional_id = txn->id;

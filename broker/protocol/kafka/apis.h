@@ -50,6 +50,20 @@ void kafka_handle_metadata(struct kafka_call *call);
 void kafka_handle_describe_cluster(struct kafka_call *call);
 void kafka_handle_find_coordinator(struct kafka_call *call);
 
+/* api_topic_partitions.c */
+void kafka_handle_describe_topic_partitions(struct kafka_call *call);
+
+/* api_replicas.c */
+void kafka_handle_alter_partition_reassignments(struct kafka_call *call);
+void kafka_handle_list_partition_reassignments(struct kafka_call *call);
+void kafka_handle_elect_leaders(struct kafka_call *call);
+
+/* api_quorum.c */
+void kafka_handle_describe_quorum(struct kafka_call *call);
+
+/* api_config_resources.c */
+void kafka_handle_list_config_resources(struct kafka_call *call);
+
 /* api_groups.c */
 void kafka_handle_join_group(struct kafka_call *call);
 void kafka_handle_sync_group(struct kafka_call *call);
@@ -86,6 +100,7 @@ void kafka_handle_incremental_alter_configs(struct kafka_call *call);
 /* api_logs.c */
 void kafka_handle_delete_records(struct kafka_call *call);
 void kafka_handle_describe_log_dirs(struct kafka_call *call);
+void kafka_handle_alter_replica_log_dirs(struct kafka_call *call);
 
 /* api_group_admin.c */
 void kafka_handle_delete_groups(struct kafka_call *call);

@@ -76,6 +76,10 @@ void kafka_disconnect(struct kafka_call *call, const char *reason);
   ((array).count = (int32_t)(number),             \
    (array).items = message_allocate(&(call)->request.arena, &element##_layout, (int32_t)(number)))
 
+/* Makes a message array refer to the elements of another array. */
+#define KAFKA_SHARE_ARRAY(array, other) \
+  ((array).items = (other).items, (array).count = (other).count)
+
 /* ConfigSource values of DescribeConfigs. */
 enum kafka_config_source {
   KAFKA_SOURCE_TOPIC = 1,

@@ -1,5 +1,8 @@
 #include "protocol/kafka/topics.h"
 
+#include <stdlib.h>
+
+#include "admin/topic_definitions.h"
 #include "db/error_code.h"
 #include "protocol/kafka/kafka.h"
 
@@ -20,12 +23,18 @@ enum kafka_error kafka_topic_failure(struct kafka_call *call, const struct contr
       *reason = "topic does not exist";
       return KAFKA_UNKNOWN_TOPIC_OR_PARTITION;
     case DB_ERROR_TOPIC_REJECTED:
-      return KAFKA_INVALID_PARTITIONS;
+      return slice_equals_text(db_error_field(&db_error, "field"), "assignments")
+                 ? KAFKA_INVALID_REPLICA_ASSIGNMENT
+                 : KAFKA_INVALID_PARTITIONS;
     case DB_ERROR_LIMIT_EXCEEDED:
     case DB_ERROR_TOPIC_IN_USE:
       return KAFKA_POLICY_VIOLATION;
-    case DB_ERROR_INVALID_TOPIC_POLICY:
     case DB_ERROR_INVALID_MIN_IN_SYNC_REPLICAS:
+      *reason =
+          "min.insync.replicas of a topic created through CRS2 must not exceed its replication "
+          "factor";
+      return KAFKA_INVALID_CONFIG;
+    case DB_ERROR_INVALID_TOPIC_POLICY:
       return KAFKA_INVALID_CONFIG;
     default:
       return KAFKA_UNKNOWN_SERVER_ERROR;
@@ -52,4 +61,35 @@ void kafka_topics_begin(struct topic_set *set, struct kafka_call *call, int32_t 
                                                  .unavailable = KAFKA_LEADER_NOT_AVAILABLE,
                                                  .of_creation = kafka_creation_error};
   topic_set_begin(set, &call->request, &errors, count);
+}
+
+void kafka_topics_from_list(struct topic_set *set, struct kafka_call *call,
+                            const struct control_result *result) {
+  struct listed_topics topics =
+      topic_definitions_listed(&call->request, result, NULL, slice_of(NULL, 0));
+  kafka_topics_begin(set, call, (int32_t)topics.count);
+  for (size_t i = 0; i < topics.count; i++) {
+    struct topic_set_item *item = &set->items[i];
+    item->topic = topics.items[i];
+    item->name = slice_text(item->topic->name);
+    if (!access_allows_topic(&call->request, item->topic))
+      item->error = KAFKA_TOPIC_AUTHORIZATION_FAILED;
+  }
+  free(topics.items);
+}
+
+static void kafka_topics_free(struct kafka_call *call) {
+  topic_set_release(call->request.state);
+}
+
+void *kafka_topics_create(struct kafka_call *call, size_t size) {
+  call->request.state = arena_allocate_zeroed(&call->request.arena, size);
+  call->on_free = kafka_topics_free;
+  return call->request.state;
+}
+
+enum kafka_error kafka_partition_error(const struct topic_set_item *item, int32_t partition) {
+  if (item->error && item->error != KAFKA_INVALID_TOPIC) return (enum kafka_error)item->error;
+  bool exists = !item->error && partition >= 0 && partition < item->topic->partition_count;
+  return exists ? KAFKA_NONE : KAFKA_UNKNOWN_TOPIC_OR_PARTITION;
 }

@@ -8,8 +8,21 @@
 struct control_result;
 struct kafka_call;
 
+/* Allocates the call's state: `size` zeroed bytes that start with a struct topic_set, which is
+ * released with the call. */
+void *kafka_topics_create(struct kafka_call *call, size_t size) __attribute__((returns_nonnull));
+
 /* Calls topic_set_begin() with Kafka's error codes. */
 void kafka_topics_begin(struct topic_set *set, struct kafka_call *call, int32_t count);
+
+/* Fills the set from a successful result of topic_admin_list(), sorted by name. A topic on which
+ * the request may not perform its operation has an error. */
+void kafka_topics_from_list(struct topic_set *set, struct kafka_call *call,
+                            const struct control_result *result);
+
+/* The error for a partition in an administrative request, where an invalid topic name counts as
+ * unknown. */
+enum kafka_error kafka_partition_error(const struct topic_set_item *item, int32_t partition);
 
 /* Maps a rejected or failed topic change to an error code. `*reason` receives a message for the
  * client, valid for the lifetime of the call. */

@@ -37,13 +37,22 @@ void srwv_handle_create_topic(struct srwv_call *call) {
               request->partitions);
     return;
   }
+  if (request->replication_factor > TOPIC_MAX_REPLICAS) {
+    srwv_fail(call, SRWV_INVALID_REQUEST, "invalid replication factor %d: expected at most %d",
+              request->replication_factor, TOPIC_MAX_REPLICAS);
+    return;
+  }
   for (int32_t i = 0; i < request->configs.count; i++) {
     srwv_configs_add(call, &configs, request->configs.items[i].key,
                      request->configs.items[i].value);
   }
   if (!srwv_configs_end(call, &configs)) return;
-  create_topic(&call->request, request->name, request->partitions, request->replication_factor,
-               configs.columns, configs.others, false, topic_on_changed);
+  const struct new_topic topic = {.name = request->name,
+                                  .partitions = request->partitions,
+                                  .replication_factor = request->replication_factor,
+                                  .columns = configs.columns,
+                                  .configs = configs.others};
+  create_topic(&call->request, &topic, topic_on_changed);
 }
 
 /* ------------------------------------------------------------------ DeleteTopic */
@@ -101,17 +110,17 @@ static void describe_on_bounds(struct request *request, const struct control_res
   response->replication_factor = (int16_t)topic->replication_factor;
   SRWV_ARRAY(call, response->partitions, describe_topic_response_partitions,
              topic->partition_count);
-  for (int32_t i = 0; i < topic->partition_count; i++) {
+  for (int32_t i = 0; i < topic->partition_count && !request_is_over_limit(request); i++) {
     struct srwv_describe_topic_response_partitions *row = &response->partitions.items[i];
-    const struct broker *leader = brokers_leader(brokers, topic, i);
+    const struct partition_placement placement = brokers_place(request, brokers, topic, i);
     const struct log_offsets log = partition_logs_offsets(result, (size_t)i);
     row->partition = i;
-    row->leader = leader->number;
+    row->leader = placement.leader;
     row->leader_epoch = log.leader_epoch;
-    row->replicas.count = brokers_list_replicas(request, brokers, leader, topic->replication_factor,
-                                                &row->replicas.items);
-    row->isr.items = row->replicas.items;
-    row->isr.count = row->replicas.count;
+    row->replicas.items = placement.replicas.items;
+    row->replicas.count = placement.replicas.count;
+    row->isr.items = placement.in_sync.items;
+    row->isr.count = placement.in_sync.count;
     row->high_watermark = log.last_stable_offset;
     row->log_start_offset = log.log_start_offset;
   }
@@ -137,7 +146,7 @@ void srwv_handle_describe_topic(struct srwv_call *call) {
 static void partitions_on_topic(struct srwv_call *call, struct topic *topic) {
   const struct srwv_create_partitions_request *request = call->body;
   topic_admin_add_partitions(&call->request, slice_text(topic->name), request->total_partitions,
-                             false, delete_on_done);
+                             slice_of(NULL, 0), false, delete_on_done);
 }
 
 void srwv_handle_create_partitions(struct srwv_call *call) {

@@ -199,11 +199,9 @@ def test_an_open_transaction_is_listed_and_described(broker, topic):
     numbers = {name: session[name] for name in ("producer_id", "producer_epoch")}
     batch = dict(records=[[None, "a"], [None, "b"]], base_sequence=0, attributes=16, **numbers)
     client.produce_batch(topic, batch, version=12, transactional_id=topic)
-    listed = client.call(
-        "list_transactions", 2, state_filters=["Ongoing", "Odd"], duration_filter=0, transactional_id_pattern=topic
-    )
-    assert listed["unknown_state_filters"] == ["Odd"]
-    assert listed["transaction_states"] == [
+    filters = dict(state_filters=["Ongoing", "Odd"], duration_filter=0, transactional_id_pattern=topic)
+    assert client.call("list_transactions", 2, **filters)["unknown_state_filters"] == ["Odd"]
+    assert kafka_wire.collect(broker.listen, "list_transactions", 2, "transaction_states", **filters) == [
         {"transactional_id": topic, "producer_id": numbers["producer_id"], "transaction_state": "Ongoing"}
     ]
     assert client.call("list_transactions", 2, transactional_id_pattern="(")["error_code"] == 128

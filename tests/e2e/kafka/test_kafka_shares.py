@@ -87,7 +87,7 @@ def test_a_removed_members_share_fetch_completes_when_it_rejoins(admin, broker, 
     assert ann.finish() == [(0, 0, 1, "a")]
 
 
-def test_a_share_group_is_described_and_its_offsets_are_reset(admin, second_broker, topic, group):
+def test_a_share_group_is_described_and_its_offsets_are_reset(admin, broker, second_broker, topic, group):
     ann = Member(second_broker, group, topic).heartbeat()
     produce(admin, topic, "a", "b", "c")
     assert len(ann.fetch()) == 3 and ann.acknowledge((0, 1, 1, [ACCEPT])) == [0]
@@ -109,7 +109,7 @@ def test_a_share_group_is_described_and_its_offsets_are_reset(admin, second_brok
         return response["error_code"], [found["partitions"][0]["error_code"] for found in response["responses"]]
 
     assert start_offsets() == [(0, 2)]
-    listed = admin.call("list_groups", 5, types_filter=["share"])["groups"]
+    listed = kafka_wire.collect(broker.listen, "list_groups", 5, "groups", types_filter=["share"])
     assert {(found["group_type"], found["protocol_type"]) for found in listed} == {("share", "share")}
     assert group in [found["group_id"] for found in listed]
     [seen, none] = admin.call("share_group_describe", 1, group_ids=[group, "unknown_group"])["groups"]

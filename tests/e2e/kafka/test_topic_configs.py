@@ -96,7 +96,7 @@ def test_each_config_is_either_rejected_or_described_as_set(kafka, new_name):
     accepted = {name: value for name, value in KAFKA_CONFIGS.items() if documented_classes()[name] != "default only"}
     assert kafka.create(topic, accepted)[0] == 0
     assert kafka.describe(topic, SET_ON_TOPIC) == accepted
-    assert kafka.describe(topic).keys() == KAFKA_CONFIGS.keys()
+    assert KAFKA_CONFIGS.keys() - kafka.describe(topic).keys() == {"message.timestamp.difference.max.ms"}
     for name in KAFKA_CONFIGS.keys() - accepted.keys():
         for code, message in (
             kafka.create(new_name(), {name: KAFKA_CONFIGS[name]}),
@@ -214,3 +214,71 @@ def test_validation_errors_name_the_object(kafka):
 def test_error_messages_are_valid_utf8(kafka, name, ending):
     error, message = kafka.alter("any", {name: "1"})
     assert error == INVALID_CONFIG and message.endswith(ending)
+
+
+@pytest.mark.parametrize(
+    "name, value, described",
+    [
+        ("cleanup.policy", "delete", "delete"),
+        ("cleanup.policy", "compact,delete", "compact,delete"),
+        ("cleanup.policy", " compact , delete,compact", "compact,delete"),
+        ("message.timestamp.type", "CreateTime", "CreateTime"),
+        ("retention.bytes", "-1", "-1"),
+        ("flush.ms", " +007 ", "7"),
+        ("preallocate", "TRUE", "true"),
+        ("min.insync.replicas", "5", "5"),
+    ],
+)
+def test_a_config_reads_back_as_set_through_kafka_or_sql(kafka, broker, first, new_name, name, value, described):
+    topic, from_sql = new_name(), new_name()
+    assert kafka.create(topic, {name: value})[0] == 0
+    sql(broker.dsn, f"""SELECT pgcursus.create_topic('{from_sql}', 1, '{{"{name}": "{value}"}}')""")
+    assert kafka.describe(topic, SET_ON_TOPIC) == kafka.describe(from_sql, SET_ON_TOPIC) == {name: described}
+    assert [row["key"] for row in first.call("describe_config", topic=topic)["configs"]] == [name]
+    assert kafka.alter(topic, {name: None})[0] == 0
+    assert kafka.describe(topic, SET_ON_TOPIC) == {}
+
+
+def test_a_cleanup_policy_from_crs2_replaces_the_one_from_kafka(kafka, client, new_name):
+    topic = new_name()
+    kafka.create(topic, {"cleanup.policy": "compact,delete"})
+    client.call("CREATE", topic=topic, cleanup_policy="delete,compact")
+    assert kafka.describe(topic, SET_ON_TOPIC) == {"cleanup.policy": "compact,delete"}
+    client.call("CREATE", topic=topic, cleanup_policy="delete")
+    assert kafka.describe(topic, SET_ON_TOPIC) == {"cleanup.policy": "delete"}
+
+
+def test_inherited_configs_have_their_source_and_synonyms(database, start_broker):
+    with contextlib.closing(Kafka(start_broker(database, log_cleanup_policy="compact").listen)) as kafka:
+        topics = [
+            {"name": "t", "num_partitions": 1, "replication_factor": 1, "configs": kafka.listed({"segment.ms": "5"})}
+        ]
+        created = kafka.call("create_topics", 7, topics=topics)["topics"][0]["configs"]
+        resources = [{"resource_type": 2, "resource_name": "t"}]
+        described = kafka.call("describe_configs", 4, resources=resources, include_synonyms=True)["results"][0][
+            "configs"
+        ]
+    assert len(created) == 37 and created == [{key: row[key] for key in created[0]} for row in described]
+    synonyms = {row["name"]: [tuple(synonym.values()) for synonym in row["synonyms"]] for row in described}
+    assert synonyms["cleanup.policy"] == [("log.cleanup.policy", "compact", 4), ("log.cleanup.policy", "delete", 5)]
+    assert synonyms["segment.ms"] == [("segment.ms", "5", 1)]
+    assert synonyms["max.message.bytes"] == [("message.max.bytes", "1048588", 5)]
+    assert [row["name"] for row in described if row["config_source"] == SET_ON_TOPIC] == ["segment.ms"]
+
+
+def test_alterations_are_validated_as_in_kafka(kafka, broker, topic):
+    def alter(kind, name, config, value, operation=0, times=1):
+        change = {"name": config, "value": value, "config_operation": operation}
+        resources = [{"resource_type": kind, "resource_name": name, "configs": [change]}] * times
+        responses = kafka.call("incremental_alter_configs", 1, resources=resources)["responses"]
+        assert {(row["resource_type"], row["resource_name"]) for row in responses} == {(kind, name)}
+        return [row["error_code"] for row in responses]
+
+    assert alter(2, topic, "cleanup.policy", "compact", 7) == alter(2, topic, "retention.ms", "1", -1) == [42]
+    assert alter(2, topic, "retention.ms", "1", times=2) == [42, 42]
+    for name, value in [("compression.gzip.level", "0"), ("leader.replication.throttled.replicas", "*,0:1")]:
+        assert alter(2, topic, name, value) == [INVALID_CONFIG]
+    assert kafka.create(topic + "-null", {"retention.ms": None})[0] == INVALID_CONFIG
+    assert kafka.describe(topic, SET_ON_TOPIC) == {}
+    assert alter(4, "", "log.retention.ms", "1") == alter(4, "999", "log.retention.ms", None, 1) == [42]
+    assert alter(4, "", "leader.replication.throttled.rate", None, 1) == [0]

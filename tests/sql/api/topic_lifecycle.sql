@@ -26,7 +26,6 @@ SELECT throws_ok(format('SELECT alter_topic(''t'', %s, %L)', partitions, setting
                (4, '{"partitions": 9}', 'partitions is an argument, not a setting'),
                (4, '{"retention.ms": 1, "retention_ms": 2}', 'duplicate topic config "retention.ms"'),
                (4, '{"flush.ms": [1]}', 'invalid value for topic config "flush.ms": expected a string, number or boolean, not an array'),
-               (4, '{"min.insync.replicas": 4}', 'min.insync.replicas (4) must not be greater than the replication factor (3)'),
                (4, '{"partitioner": "x"}', 'invalid value "x" for topic setting "partitioner": expected one of murmur2, hash_key, round_robin'),
                (4, '{"read_acl": ["a,b"]}', 'invalid value ["a,b"] for topic setting "read_acl": expected an array of names without commas'),
                (4, '{"read_acl": [null]}', 'invalid value [null] for topic setting "read_acl": expected an array of names without commas'),

@@ -75,8 +75,9 @@ uri = migrated("older")
 psql(create_topic("t"), uri)
 psql(
     "CREATE OR REPLACE FUNCTION pgcursus_internal.list_topics() RETURNS TABLE (topic text, auth_policy text, read_acl text,"
-    " log_id bigint, partition_count int, revision bigint, write_acl text) LANGUAGE sql AS"
-    " $$ SELECT 'old', '', '', 1::bigint, 1, 1::bigint, '' $$;"
+    " log_id bigint, partition_count int, revision bigint, write_acl text, replication_factor int)"
+    " LANGUAGE sql AS"
+    " $$ SELECT 'old', '', '', 1::bigint, 1, 1::bigint, '', 1 $$;"
     "UPDATE pgcursus_internal.schema_files SET checksum = 'old' WHERE name LIKE '%/list_topics.sql';"
     "INSERT INTO pgcursus_internal.schema_files VALUES ('functions/topic/gone.sql', 'x')",
     uri,

@@ -5,7 +5,7 @@
 -- Returns:   one row. The epoch is incremented only if the leader changes.
 -- Errors:    PC001 partition_not_found {topic, partition}; leader_election_rejected {topic, partition, broker, reason}
 --            if the broker is unknown or not alive, or the epoch has changed.
--- Tables:    topic_definitions, broker_registrations (read), partition_states (written).
+-- Tables:    topic_definitions, broker_registrations (read), partition_states, partition_replicas (written).
 CREATE OR REPLACE FUNCTION pgcursus_internal.elect_leader(
   _topic text, _partition int, _broker text, _leader text, _leader_epoch bigint)
 RETURNS TABLE (previous_leader text, leader text, leader_epoch bigint, changed boolean)
@@ -49,7 +49,9 @@ BEGIN
   UPDATE partition_states p
      SET preferred_broker = _broker, leader_epoch = p.leader_epoch + changed::int
    WHERE p.log_id = _state.log_id AND p.partition = _partition;
-  IF changed THEN
+  DELETE FROM partition_replicas r USING topic_definitions t  -- its order would override the election
+   WHERE t.name = _topic AND r.topic_id = t.topic_id AND r.partition = _partition;
+  IF changed OR FOUND THEN
     PERFORM audit('elect_leader', 'topic', _topic, jsonb_build_object('partition', _partition, 'leader', _broker));
     PERFORM notify_brokers('control', 'topic ' || _topic);
   END IF;

@@ -94,7 +94,10 @@ BEGIN
     RETURN ROW('partition_locked', NULL, NULL, 0, NULL, NULL, NULL)::append_result;
   END IF;
 
-  SELECT t.revision, t.partition_count, t.replication_factor, coalesce(t.min_in_sync_replicas, _min_insync),
+  SELECT t.revision, t.partition_count, t.replication_factor,
+         CASE WHEN t.uses_configs AND t.min_in_sync_replicas > 1
+              THEN required_replicas(t.min_in_sync_replicas, t.replication_factor)
+              ELSE coalesce(t.min_in_sync_replicas, _min_insync) END,
          t.stamps_on_append
     INTO _current_revision, _partitions, _replicas, _minimum, _is_stamped
     FROM topic_definitions t

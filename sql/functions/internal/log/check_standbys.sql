@@ -4,7 +4,7 @@
 -- Returns:   nothing. Sets pgcursus.standby_is_missing to 'on' for the transaction if fewer standbys are streaming than
 --            synchronous_standby_names requires. Does nothing if the owner lacks pg_read_all_stats.
 -- Errors:    none.
--- Tables:    none.
+-- Tables:    synchronous_standby_seen (read, written).
 --
 -- It runs once per append batch. With a check per row, a producer's second record could be appended after its first was
 -- rejected.
@@ -24,6 +24,8 @@ BEGIN
   _needed := coalesce(substring(_names FROM E'^\\s*(?:(?:[Ff][Ii][Rr][Ss][Tt]|[Aa][Nn][Yy])\\s+)?(\\d+)\\s*\\(')::int, 1);
   IF in_sync_replicas() - 1 < _needed THEN
     PERFORM set_config('pgcursus.standby_is_missing', 'on', true);
+  ELSIF pg_sequence_last_value('synchronous_standby_seen') IS DISTINCT FROM 1 THEN
+    PERFORM setval('synchronous_standby_seen', 1);
   END IF;
 END
 $$;

@@ -2,6 +2,7 @@
 --
 -- Arguments: _topic, _partitions; _replication_factor  NULL: the broker's default;
 --            _columns, _configs  as in set_topic_configs(); _validate_only  check the request but change nothing;
+--            _assignments  as in assign_replicas(), or NULL;
 --            the remaining arguments are as in upsert_topic().
 -- Returns:   as topic_definition().
 -- Errors:    PC001 topic_exists {topic}, and as upsert_topic() and set_topic_configs().
@@ -9,7 +10,7 @@
 CREATE OR REPLACE FUNCTION pgcursus_internal.create_topic_with_configs(
   _topic text, _partitions int, _replication_factor int, _columns jsonb, _configs jsonb, _validate_only boolean,
   _default_replication_factor int, _default_cleanup_policy text, _max_topics bigint,
-  _max_partitions_per_topic bigint, _max_partitions bigint)
+  _max_partitions_per_topic bigint, _max_partitions bigint, _assignments jsonb DEFAULT NULL)
 RETURNS TABLE (
   topic text, log_id bigint, partition_count int, replication_factor int, idempotent boolean,
   event_sourcing boolean, aggregate_replay boolean, min_in_sync_replicas int, cleanup_policy text,
@@ -29,6 +30,9 @@ BEGIN
                               _max_partitions_per_topic, _max_partitions);
     UPDATE topic_definitions t SET uses_configs = true WHERE t.name = _topic;
     PERFORM set_topic_configs(_topic, _columns, _configs, _default_cleanup_policy, false, false);
+    IF _assignments IS NOT NULL THEN
+      PERFORM assign_replicas(_topic, _assignments);
+    END IF;
     RETURN QUERY SELECT d.* FROM topic_definition(_topic) d;
     IF _validate_only THEN
       RAISE EXCEPTION USING ERRCODE = 'PC003';  -- rolls back the block but keeps the result

@@ -2,7 +2,7 @@
 --
 -- Arguments: _topic;
 --            _columns  an object with any of these fields:
---              cleanup_policy        null: _default_cleanup_policy;
+--              cleanup_policy        a comma-separated list in any order; null: _default_cleanup_policy;
 --              retention_ms          null: broker default; -1: unlimited. Replaces retention_hours;
 --              retention_bytes       null: broker default; -1: unlimited; 0: nothing is kept;
 --              stamps_on_append      null: false;
@@ -51,7 +51,16 @@ BEGIN
     _columns := _defaults || _columns;
   END IF;
   _wanted := jsonb_populate_record(_current, _columns);
+  IF _columns ? 'cleanup_policy' THEN
+    _wanted.cleanup_policy_as_set := _wanted.cleanup_policy;
+    SELECT string_agg(DISTINCT btrim(i.item, E' \t\n\x0b\f\r'), ',' ORDER BY btrim(i.item, E' \t\n\x0b\f\r') DESC)
+      INTO _wanted.cleanup_policy
+      FROM string_to_table(_wanted.cleanup_policy, ',') AS i (item);
+  END IF;
   _wanted.cleanup_policy := coalesce(_wanted.cleanup_policy, _default_cleanup_policy);
+  IF _columns ? 'stamps_on_append' THEN
+    _wanted.timestamp_type_is_set := _wanted.stamps_on_append IS NOT NULL;
+  END IF;
   IF _columns ? 'retention_bytes' THEN
     _wanted.retention_bytes_is_floor := _wanted.retention_bytes IS NOT NULL;
   END IF;
@@ -61,7 +70,10 @@ BEGIN
     _wanted.retention_hours := 0;
   END IF;
 
-  IF _wanted.min_in_sync_replicas NOT BETWEEN 1 AND _wanted.replication_factor THEN
+  -- Kafka accepts a minimum above the replication factor (see required_replicas()), and CRS2 does not.
+  IF _wanted.min_in_sync_replicas < 1
+     OR (_wanted.min_in_sync_replicas > _wanted.replication_factor AND NOT _wanted.uses_configs
+         AND _wanted.min_in_sync_replicas IS DISTINCT FROM _current.min_in_sync_replicas) THEN
     PERFORM raise_error('invalid_min_in_sync_replicas', jsonb_build_object(
       'value', _wanted.min_in_sync_replicas, 'replication_factor', _wanted.replication_factor));
   END IF;
@@ -105,6 +117,9 @@ BEGIN
   SELECT _current.topic_id, c.key, c.value FROM jsonb_each_text(_configs) AS c (key, value)
       ON CONFLICT DO NOTHING;
   PERFORM store_topic_definition(_wanted, false);
+  IF _wanted.min_in_sync_replicas IS DISTINCT FROM _current.min_in_sync_replicas THEN
+    PERFORM warn_of_unmet_minimum(_wanted);
+  END IF;
   PERFORM audit('alter_topic_configs', 'topic', _topic,
                 changed_fields(to_jsonb(_current), to_jsonb(_wanted)) || changed_fields(_kept, _configs));
   PERFORM notify_brokers('control', 'topic ' || _topic);

@@ -30,13 +30,14 @@ BEGIN
             retention_ms, retention_bytes, max_batch_bytes, stamps_on_append, max_ahead_ms, delete_retention_ms,
             retention_bytes_is_floor, max_behind_ms, max_record_bytes, segment_ms, segment_bytes, segment_jitter_ms,
             min_compaction_lag_ms, max_compaction_lag_ms, min_cleanable_dirty_ratio,
-            partitioner, auth_policy, read_acl, write_acl, revision) =
+            cleanup_policy_as_set, timestamp_type_is_set, partitioner, auth_policy, read_acl, write_acl, revision) =
            (_wanted.partition_count, _wanted.min_in_sync_replicas, _wanted.cleanup_policy,
             _wanted.retention_hours, _wanted.retention_ms, _wanted.retention_bytes, _wanted.max_batch_bytes,
             _wanted.stamps_on_append, _wanted.max_ahead_ms, _wanted.delete_retention_ms,
             _wanted.retention_bytes_is_floor, _wanted.max_behind_ms, _wanted.max_record_bytes, _wanted.segment_ms,
             _wanted.segment_bytes, _wanted.segment_jitter_ms, _wanted.min_compaction_lag_ms,
             _wanted.max_compaction_lag_ms, _wanted.min_cleanable_dirty_ratio,
+            _wanted.cleanup_policy_as_set, _wanted.timestamp_type_is_set,
             _wanted.partitioner, _wanted.auth_policy, _wanted.read_acl, _wanted.write_acl, t.revision + 1)
      WHERE t.topic_id = _wanted.topic_id
     RETURNING t.* INTO STRICT _stored;
@@ -47,13 +48,13 @@ BEGIN
   INSERT INTO topic_definitions AS t (
     name, log_id, partition_count, replication_factor, idempotent, event_sourcing,
     aggregate_replay, min_in_sync_replicas, cleanup_policy, retention_hours, retention_bytes,
-    partitioner, auth_policy, read_acl, write_acl, created_by)
+    partitioner, auth_policy, read_acl, write_acl, cleanup_policy_as_set, created_by)
   VALUES (
     _wanted.name, nextval('log_ids'), _wanted.partition_count, _wanted.replication_factor,
     _wanted.idempotent, _wanted.event_sourcing, _wanted.aggregate_replay,
     _wanted.min_in_sync_replicas, _wanted.cleanup_policy, _wanted.retention_hours,
     _wanted.retention_bytes, _wanted.partitioner, _wanted.auth_policy, _wanted.read_acl,
-    _wanted.write_acl, charge_principal('max_topics', format('topic "%s"', _wanted.name)))
+    _wanted.write_acl, _wanted.cleanup_policy_as_set, charge_principal('max_topics', format('topic "%s"', _wanted.name)))
   RETURNING t.* INTO STRICT _stored;
   RETURN _stored;
 EXCEPTION WHEN unique_violation THEN

@@ -29,8 +29,12 @@ BEGIN
       _is_valid := _rule.choices IS NULL OR _value = ANY (_rule.choices);
       _expected := 'one of ' || array_to_string(_rule.choices, ',');
     WHEN 'list' THEN
-      _is_valid := _rule.choices IS NULL OR (_value <> '' AND _items <@ _rule.choices);
+      _is_valid := _value <> '' AND _items <@ _rule.choices;
       _expected := 'one or more of ' || array_to_string(_rule.choices, ',');
+      IF _rule.choices IS NULL THEN  -- throttled replicas
+        _is_valid := _value = '*' OR NOT EXISTS (SELECT FROM unnest(_items) AS i (item) WHERE i.item !~ '^([0-9]+:[0-9]+)?$');
+        _expected := '* or a list of PARTITION:BROKER';
+      END IF;
     WHEN 'ratio' THEN
       _is_valid := substring(left(_value, 31) FROM '^[+-]?(?:[0-9]+[.]?[0-9]*|[.][0-9]+)(?:[eE][+-]?0*[0-9]{1,3})?$')::numeric
                    BETWEEN 0 AND 1;
@@ -39,6 +43,10 @@ BEGIN
       _maximum := coalesce(_rule.maximum, CASE _rule.type WHEN 'int' THEN 2147483647 ELSE 9223372036854775807 END);
       _is_valid := substring(left(_value, 31) FROM '^[+-]?[0-9]+$')::numeric BETWEEN _rule.minimum AND _maximum;
       _expected := format('an integer between %s and %s', _rule.minimum, _maximum);
+      IF _name = 'compression.gzip.level' AND _value ~ '^[+-]?0+$' THEN
+        _is_valid := false;
+        _expected := '-1 or an integer between 1 and 9';
+      END IF;
   END CASE;
 
   _reason := CASE
@@ -57,7 +65,7 @@ BEGIN
   IF _rule.column_name IS NULL THEN
     RETURN to_jsonb(_given);
   ELSIF _name = 'cleanup.policy' THEN
-    RETURN to_jsonb(CASE WHEN _items @> _rule.choices THEN 'delete,compact' ELSE _items[1] END);
+    RETURN to_jsonb(_value);
   ELSIF _name = 'message.timestamp.type' THEN
     RETURN to_jsonb(_value = 'LogAppendTime');
   END IF;

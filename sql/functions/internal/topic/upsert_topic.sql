@@ -58,6 +58,9 @@ BEGIN
     _current.min_in_sync_replicas);
   _wanted.cleanup_policy :=
     coalesce(_cleanup_policy, _current.cleanup_policy, _default_cleanup_policy);
+  IF _cleanup_policy IS NOT NULL AND _cleanup_policy IS DISTINCT FROM _current.cleanup_policy THEN
+    _wanted.cleanup_policy_as_set := _cleanup_policy;
+  END IF;
   _wanted.retention_hours := coalesce(_retention_hours, _current.retention_hours, 0);
   _wanted.retention_ms := CASE WHEN _retention_hours IS NULL THEN _current.retention_ms END;
   _wanted.retention_bytes := coalesce(_retention_bytes, _current.retention_bytes, 0);

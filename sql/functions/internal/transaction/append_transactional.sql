@@ -73,8 +73,10 @@ BEGIN
   SELECT p.producer_id, p.producer_epoch, t.transaction_id, t.state, t.deadline,
          r.partition AS request_partition, r.record_offset AS request_offset, l.sequence, l.byte_total,
          d.revision, d.partition_count, d.replication_factor,
-         coalesce(d.min_in_sync_replicas, _min_insync) AS minimum, e.end_offset, e.peak_timestamp, e.appended_at,
-         e.earliest_offset
+         CASE WHEN d.uses_configs AND d.min_in_sync_replicas > 1
+              THEN required_replicas(d.min_in_sync_replicas, d.replication_factor)
+              ELSE coalesce(d.min_in_sync_replicas, _min_insync) END AS minimum,
+         e.end_offset, e.peak_timestamp, e.appended_at, e.earliest_offset
     INTO _known
     FROM current_producer(_transactional_id) p
     LEFT JOIN transaction_states t

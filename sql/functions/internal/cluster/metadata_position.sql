@@ -1,0 +1,9 @@
+-- metadata_position: the counterpart of the position of Kafka's metadata log, for DescribeQuorum.
+--
+-- Returns:   epoch  the log epoch, which a failover increments; wal_bytes  the primary's flushed WAL position.
+CREATE OR REPLACE FUNCTION pgcursus_internal.metadata_position(OUT epoch int, OUT wal_bytes bigint)
+LANGUAGE sql VOLATILE SECURITY DEFINER
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+AS $$
+  SELECT log_epoch(), (pg_current_wal_flush_lsn() - '0/0')::bigint
+$$;

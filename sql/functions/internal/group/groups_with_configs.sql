@@ -1,0 +1,10 @@
+-- groups_with_configs: the names of the groups that set any config, sorted.
+--
+-- Tables:    group_configs (read).
+CREATE OR REPLACE FUNCTION pgcursus_internal.groups_with_configs()
+RETURNS SETOF text
+LANGUAGE sql STABLE SECURITY DEFINER
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+AS $$
+  SELECT c.group_name FROM group_configs c WHERE c.configs <> '{}' ORDER BY c.group_name
+$$;
