@@ -36,7 +36,9 @@ def leaves(value, key=None):
 
 
 def error_codes(body):
-    return {value for key, value in leaves(body) if key and key.endswith("error_code") and value}
+    """Omits topic_config_error_code, with which a successful CreateTopics withholds the configs (KIP-525)."""
+    codes = ((key, value) for key, value in leaves(body) if key and key.endswith("error_code"))
+    return {value for key, value in codes if value and key != "topic_config_error_code"}
 
 
 def snake_case(name):
