@@ -264,7 +264,7 @@ unit: $(UNIT_PROGRAMS) $(BUILD)/pgcursus-bench $(BUILD)/list-operations ## build
 # tests/README.md describes the suites. TESTS="NAME ..." runs other suites, or single tests.
 CHECK_SUITES := unit sql smoke
 TEST_SUITES  := unit sql e2e clients fault-combined
-FULL_SUITES  := e2e-slow model fault-groups fault-queues fault-transactions console third-party
+FULL_SUITES  := e2e-slow differential model fault-groups fault-queues fault-transactions console third-party
 
 define run-tests
 	+@$(MAKE) --no-print-directory installable unit

@@ -193,7 +193,7 @@ static void join_on_result(struct request *request, const struct control_result 
 
 static void join_query(struct request *request) {
   const struct classic_join *join = request->state;
-  const char *host = arena_format(&request->arena, "/%s", client_peer(request->client));
+  const char *host = arena_format(&request->arena, "/%s", request->identity->address);
   request_query(
       request, &classic_join,
       DB_VALUES(db_text(join->base.group), db_text(not_null(join->member)), db_text(join->new_id),

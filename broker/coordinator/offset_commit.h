@@ -18,7 +18,7 @@ struct group_offsets {
   struct parked base;    /* first */
   struct slice member;   /* empty: a non-member; the group must then be empty */
   struct slice instance; /* group.instance.id of a static member (KIP-345), or null */
-  int64_t generation;    /* negative: not checked */
+  int64_t generation;    /* negative: none, for a non-member */
   bool is_forced;        /* skip the membership check */
   void (*on_done)(struct request *request, enum classic_status status);
   /* PostgreSQL arrays of equal length, set before `query` is called. */

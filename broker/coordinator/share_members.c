@@ -19,12 +19,13 @@ enum heartbeat_column { HEARTBEAT_STATUS, HEARTBEAT_EPOCH, HEARTBEAT_TOPICS };
 
 void share_heartbeat(struct request *request, const struct share_heartbeat *heartbeat,
                      request_callback on_done) {
-  const char *host = arena_format(&request->arena, "%s", client_peer(request->client));
+  const char *host = arena_format(&request->arena, "/%s", request->identity->address);
   const struct name_list topics = {heartbeat->topics, (size_t)heartbeat->topic_count};
   request_query(
       request, &heartbeat_statement,
       DB_VALUES(db_text(heartbeat->group), db_text(heartbeat->member), db_number(heartbeat->epoch),
-                rows_text_array(request, heartbeat->topic_count < 0 ? NULL : &topics, NULL),
+                rows_text_array(request, heartbeat->topic_count < 0 ? NULL : &topics,
+                                classic_name_is_valid),
                 db_text(heartbeat->rack_id), db_text(heartbeat->client_id),
                 db_text(slice_text(host)), db_number(SHARE_SESSION_TIMEOUT_MS)),
       on_done);

@@ -80,8 +80,8 @@ struct share_topic_offsets share_offsets_select(struct request *request,
 static CONTROL_STATEMENT(
     alter_share_offsets,
     .base.sql =
-        "SELECT ordinal, error_code FROM pgcursus_internal.alter_queue_offsets($1, $2, $3, $4)",
-    .base.types = {DB_TEXT, DB_TEXT_ARRAY, DB_INT4_ARRAY, DB_INT8_ARRAY},
+        "SELECT ordinal, error_code FROM pgcursus_internal.alter_queue_offsets($1, $2, $3, $4, $5)",
+    .base.types = {DB_TEXT, DB_TEXT_ARRAY, DB_INT4_ARRAY, DB_INT8_ARRAY, DB_BOOL},
     .isolation = CONTROL_READ_COMMITTED, .is_repeatable = true, .is_exclusive = true,
     .audit = {"reset_offset", "group", 1});
 enum alter_column { ALTER_INDEX, ALTER_ERROR };
@@ -115,7 +115,8 @@ void share_offsets_alter(struct request *request, struct slice group,
   request_query(request, &alter_share_offsets,
                 DB_VALUES(db_text(group), db_text(db_array_keep(&changes->topics, arena)),
                           db_text(db_array_keep(&changes->partitions, arena)),
-                          db_text(db_array_keep(&changes->offsets, arena))),
+                          db_text(db_array_keep(&changes->offsets, arena)),
+                          db_number(changes->creates_group)),
                 on_done);
 }
 

@@ -58,6 +58,7 @@ struct share_topic_offsets share_offsets_select(struct request *request,
  * PostgreSQL text. A change with an empty name has no effect and just occupies an index. */
 struct share_offset_changes {
   struct db_array topics, partitions, offsets;
+  bool creates_group; /* if it does not exist */
 };
 
 /* Sets a start offset, and adds the topic to the group if necessary. */

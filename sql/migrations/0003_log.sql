@@ -225,13 +225,14 @@ CREATE TYPE pgcursus_internal.append_status AS ENUM (
 -- The result of append(), whose header describes the fields. A named type saves PostgreSQL from
 -- deriving the result columns on every call.
 CREATE TYPE pgcursus_internal.append_result AS (
-  status         pgcursus_internal.append_status,
-  base_offset    bigint,
-  last_offset    bigint,
-  appended_count int,
-  appended_at    timestamptz,
-  current_value  bigint,
-  expected_value bigint
+  status          pgcursus_internal.append_status,
+  base_offset     bigint,
+  last_offset     bigint,
+  appended_count  int,
+  appended_at     timestamptz,
+  current_value   bigint,
+  expected_value  bigint,
+  earliest_offset bigint
 );
 
 -- A record, as read() and consume() return it and handlers of project() receive it.

@@ -24,6 +24,8 @@ CREATE TABLE pgcursus_internal.producers (
   session_epoch    bigint,
   -- The previous session_epoch, if the request that bumped the epoch supplied it (KIP-360).
   previous_epoch   bigint,
+  -- 'committed' or 'aborted', if the end of a transaction bumped the epoch (KIP-890).
+  ended_as         text,
   -- Transaction timeout.
   timeout_ms       int,
   -- An epoch bump that takes several commits is in progress, and session_epoch is invalid. Only the

@@ -182,7 +182,7 @@ def decode_value(field, version, flexible, reader):
     data = reader.take(size)
     if field.kind == "records":
         return decode_batches(data)
-    return data.decode() if field.kind == "string" else data.hex()
+    return data.decode(errors="surrogateescape") if field.kind == "string" else data.hex()
 
 
 def decode_field(field, version, flexible, reader):

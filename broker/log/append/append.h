@@ -81,9 +81,10 @@ enum append_transaction_state {
 
 struct append_result {
   enum append_status status;
-  int64_t last_offset; /* APPEND_NO_OFFSET if any record of the item was delayed */
-  int64_t appended_at; /* Unix microseconds; 0: not appended by this attempt */
-  int32_t partition;   /* may differ from the item's for a transactional duplicate */
+  int64_t last_offset;     /* APPEND_NO_OFFSET if any record of the item was delayed */
+  int64_t appended_at;     /* Unix microseconds; 0: not appended by this attempt */
+  int64_t earliest_offset; /* the log start offset, if `appended_at` is set; -1: unknown */
+  int32_t partition;       /* may differ from the item's for a transactional duplicate */
   int64_t current;
   int64_t expected;
   const char *reason; /* human-readable; never NULL; valid during the callback */

@@ -15,7 +15,7 @@ const struct db_statement append_statements[APPEND_STATEMENT_COUNT] = {
     [STATEMENT_APPEND] =
         {.name = "append",
          .sql = "SELECT status, base_offset, last_offset, appended_count, "
-                "appended_at, current_value, expected_value FROM "
+                "appended_at, current_value, expected_value, earliest_offset FROM "
                 "pgcursus_internal.append($1,$2,$3,$4,$5,$6,$7,$8,$9,$10,$11,$12,$13,$14,"
                 "$15,$16,$17,$18,$19,$20,$21,$22,$23,$24,$25,"
                 "_headers => $26, _max_timestamp => $27, _whole => $28, _deliver_times => $29)",
@@ -25,7 +25,7 @@ const struct db_statement append_statements[APPEND_STATEMENT_COUNT] = {
     [STATEMENT_APPEND_TRANSACTIONAL] =
         {.name = "append_transactional",
          .sql = "SELECT status, base_offset, last_offset, appended_count, appended_at, "
-                "current_value, expected_value FROM "
+                "current_value, expected_value, earliest_offset FROM "
                 "pgcursus_internal.append_transactional($1,$2,$3,$4,$5,"
                 "$6,$7,$8,$9,$10,$11,$12,$13,$14,$15)",
          .types = {DB_INT8, DB_INT8, DB_INT4, DB_INT4, DB_TEXT, DB_TEXT, DB_INT8, DB_INT4, DB_INT8,
@@ -34,7 +34,7 @@ const struct db_statement append_statements[APPEND_STATEMENT_COUNT] = {
     [STATEMENT_APPEND_IN_TRANSACTION] =
         {.name = "append_in_transaction",
          .sql = "SELECT status, base_offset, last_offset, appended_count, appended_at, "
-                "current_value, expected_value FROM "
+                "current_value, expected_value, earliest_offset FROM "
                 "pgcursus_internal.append_in_transaction($29,$30,$1,$2,"
                 "$3,$4,$5,$6,$7,$8,$9,$10,$11,$12,$13,$14,$15,$16,$17,$18,$19,$20,$21,$22,$23,$24,"
                 "$25,$26,$27,$28)",
@@ -320,6 +320,9 @@ void append_batch_read_result(struct append_batch *batch, unsigned call, const P
   row->expected = db_get_int8(result, 0, 6);
   if (append_item_is_event(batch->items[row->first_item])) {
     row->has_result = append_event_read_results(row, result);
+    row->earliest_offset = -1;
+  } else {
+    row->earliest_offset = db_is_null(result, 0, 7) ? -1 : db_get_int8(result, 0, 7);
   }
 }
 

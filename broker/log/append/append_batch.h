@@ -49,6 +49,7 @@ struct append_row {
   int64_t last_offset;
   int32_t appended_count;
   int64_t appended_at;
+  int64_t earliest_offset; /* -1: unknown */
   int64_t current;
   int64_t expected;
   struct event_result *event_results; /* one per item; NULL: `status` applies to all */

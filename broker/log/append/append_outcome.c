@@ -141,6 +141,7 @@ static struct append_result result_of_rows(const struct append_row *rows, unsign
   return (struct append_result){.status = row->status,
                                 .last_offset = has_delayed ? APPEND_NO_OFFSET : row->last_offset,
                                 .appended_at = row->status == APPEND_OK ? row->appended_at : 0,
+                                .earliest_offset = row->earliest_offset,
                                 .current = row->current,
                                 .expected = row->expected,
                                 .reason = ""};

@@ -171,6 +171,10 @@ static void commit_begin(struct kafka_call *call, bool by_id,
         kafka_text_is_valid(txn_request->transactional_id))) {
     error = KAFKA_TRANSACTIONAL_ID_AUTHORIZATION_FAILED;
   }
+  if (txn_request && error == KAFKA_NONE) {
+    if (request->group_id.length == 0) error = KAFKA_INVALID_GROUP_ID;
+    if (txn_request->transactional_id.length == 0) error = KAFKA_INVALID_REQUEST;
+  }
   if (error) {
     commit_respond(call, error);
   } else {
@@ -278,10 +282,16 @@ static void fetch_offsets_take_all(struct request *base) {
     topic->topic_id = brokers_topic_id(base, found->log_id);
     KAFKA_ARRAY(call, topic->partitions, offset_fetch_response_groups_topics_partitions,
                 found->partition_count);
+    topic->partitions.count = 0;
     for (int32_t p = 0; p < found->partition_count; p++) {
-      fetch_offsets_clear(&topic->partitions.items[p], found->partitions[p].partition);
-      fetch_offsets_fill(call, &found->partitions[p], &topic->partitions.items[p]);
+      struct offset_fetch_response_groups_topics_partitions *row =
+          &topic->partitions.items[topic->partitions.count];
+      fetch_offsets_clear(row, found->partitions[p].partition);
+      fetch_offsets_fill(call, &found->partitions[p], row);
+      if (row->committed_offset >= 0 || row->error_code)
+        topic->partitions.count++; /* else it is only pending */
     }
+    if (topic->partitions.count == 0) out->topics.count--;
   }
   fetch_offsets_end_group(call);
 }

@@ -205,6 +205,10 @@ static bool credential_begin(struct kafka_call *call, int32_t index) {
   int mechanism = upsertion < 0 ? request->deletions.items[mention->index].mechanism
                                 : request->upsertions.items[upsertion].mechanism;
   enum password_algorithm algorithm = mechanism == SCRAM_SHA512 ? PASSWORD_SHA512 : PASSWORD_SHA256;
+  if (upsertion < 0 && !kafka_text_is_valid(mention->name)) {
+    return credential_fail(call, KAFKA_RESOURCE_NOT_FOUND,
+                           "the user does not exist in the database");
+  }
   if (mention->name.length == 0 || !kafka_text_is_valid(mention->name)) {
     return credential_fail(call, KAFKA_UNACCEPTABLE_CREDENTIAL,
                            "invalid user name: expected 1 to 249 bytes of UTF-8");

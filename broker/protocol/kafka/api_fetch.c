@@ -102,7 +102,8 @@ static enum kafka_error fetch_error(const struct kafka_call *call, enum fetcher_
 static void fetch_fail(struct fetch_response_responses_partitions *row, enum kafka_error error) {
   row->error_code = (int16_t)error;
   row->high_watermark = row->last_stable_offset = row->log_start_offset = -1;
-  row->aborted_transactions.count = -1;
+  bool is_unknown = error == KAFKA_UNKNOWN_TOPIC_OR_PARTITION || error == KAFKA_UNKNOWN_TOPIC_ID;
+  row->aborted_transactions.count = is_unknown ? 0 : -1; /* as in Kafka */
 }
 
 #define ABORTED_DEDUP_WINDOW 32
@@ -158,9 +159,13 @@ static void fetch_fill(struct kafka_call *call, const struct fetcher_source *sou
    * at least the fetch offset plus one, so that the client does not assume end of partition. */
   int64_t min_end = source->next_offset + !source->was_read;
   row->high_watermark = greater(fetcher_known_end(source), min_end);
-  row->last_stable_offset = source->end_offset ? greater(source->stable_offset, source->next_offset)
-                                               : row->high_watermark;
-  row->log_start_offset = source->end_offset ? source->earliest_offset : -1;
+  /* A read that the cache served has no bounds. An empty log cannot have been read from there. */
+  bool has_bounds = source->end_offset > 0 || (source->was_read && source->next_offset == 0);
+  bool is_all_stable = request->isolation_level != 0 || source->stable_offset == source->end_offset;
+  row->last_stable_offset = !has_bounds     ? row->high_watermark
+                            : is_all_stable ? greater(source->stable_offset, source->next_offset)
+                                            : source->stable_offset;
+  row->log_start_offset = has_bounds ? source->earliest_offset : -1;
   if (request->isolation_level == 0) {
     row->aborted_transactions.count = -1;
   } else {
@@ -407,14 +412,15 @@ static enum kafka_error fetch_check(const struct kafka_call *call,
                                     const struct fetch_request_topics_partitions *wanted) {
   const struct fetch_request *request = call->body;
   if (request->replica_id >= 0 || request->replica_state.replica_id >= 0) {
-    return KAFKA_INVALID_REQUEST; /* replica fetches are not supported */
+    return KAFKA_NOT_LEADER_OR_FOLLOWER; /* no broker is a follower */
   }
   if (topic->error) return topic->error;
   if (wanted->partition < 0 || wanted->partition >= topic->topic->partition_count) {
     return KAFKA_UNKNOWN_TOPIC_OR_PARTITION;
   }
-  enum kafka_error error = kafka_check_leader_epoch(
-      wanted->current_leader_epoch, topic_leader_epoch(topic->topic, wanted->partition));
+  enum kafka_error error =
+      kafka_check_leader_epoch((int32_t)greater(wanted->current_leader_epoch, -1),
+                               topic_leader_epoch(topic->topic, wanted->partition));
   return error == KAFKA_NONE && wanted->fetch_offset < 0 ? KAFKA_OFFSET_OUT_OF_RANGE : error;
 }
 

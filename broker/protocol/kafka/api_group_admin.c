@@ -6,6 +6,7 @@
 #include "protocol/kafka/changes.h"
 #include "protocol/kafka/group_error.h"
 #include "protocol/kafka/kafka.h"
+#include "protocol/kafka/repeats.h"
 #include "protocol/kafka/rights.h"
 #include "protocol/kafka/topics.h"
 
@@ -53,11 +54,9 @@ static void remove_on_checked(struct request *request, const struct access_resul
 }
 
 static bool remove_begin(struct kafka_call *call, int32_t index) {
-  const struct delete_groups_request *request = call->body;
   struct delete_groups_response *response = call->response;
-  struct slice group = request->groups_names.items[index];
   struct delete_groups_response_results *row = &response->results.items[index];
-  row->group_id = group;
+  struct slice group = row->group_id;
   row->error_code = (int16_t)admin_check_group(call, group);
   if (row->error_code) return false;
   const struct access_claim claim = {.group = group};
@@ -68,8 +67,17 @@ static bool remove_begin(struct kafka_call *call, int32_t index) {
 void kafka_handle_delete_groups(struct kafka_call *call) {
   const struct delete_groups_request *request = call->body;
   struct delete_groups_response *response = call->response;
-  KAFKA_ARRAY(call, response->results, delete_groups_response_results, request->groups_names.count);
-  changes_create(call, sizeof(struct changes), request->groups_names.count, remove_begin);
+  const struct slice *names = request->groups_names.items;
+  size_t count = (size_t)request->groups_names.count;
+  const enum repeat *repeats =
+      kafka_find_repeats(&call->request.arena, names, count, sizeof *names, kafka_compare_names);
+  KAFKA_ARRAY(call, response->results, delete_groups_response_results, count);
+  response->results.count = 0;
+  for (size_t i = 0; i < count; i++) {
+    if (repeats[i] != REPEAT_LATER)
+      response->results.items[response->results.count++].group_id = names[i];
+  }
+  changes_create(call, sizeof(struct changes), response->results.count, remove_begin);
   changes_continue(&call->request);
 }
 
@@ -177,6 +185,7 @@ void kafka_handle_offset_delete(struct kafka_call *call) {
   call->request.state = set;
   call->on_free = offset_delete_free;
   enum kafka_error error = admin_check_group(call, request->group_id);
+  if (error == KAFKA_NONE && request->group_id.length == 0) error = KAFKA_INVALID_GROUP_ID;
   if (error) {
     offset_delete_reject(call, error);
     return;

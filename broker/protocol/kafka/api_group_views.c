@@ -129,11 +129,10 @@ static void describe_group(struct kafka_call *call, const struct group_view *vie
     out->group_instance_id = member->instance_id;
     out->client_id = member->client_id;
     out->client_host = member->client_host;
-    if (!is_stable) continue;
     if (view->member_format.data == NULL) {
-      out->member_assignment = describe_assignment(call, member);
+      if (is_stable) out->member_assignment = describe_assignment(call, member);
     } else if (slice_equals_text(view->member_format, "classic")) { /* skip non-Kafka formats */
-      out->member_metadata = member->metadata;
+      if (is_stable) out->member_metadata = member->metadata;
       out->member_assignment = member->assignment;
     }
   }

@@ -182,6 +182,11 @@ void kafka_handle_sync_group(struct kafka_call *call) {
   const struct sync_group_request *request = call->body;
   enum kafka_error error =
       group_check(call, request->group_id, request->member_id, request->group_instance_id);
+  /* Since v5 (KIP-559), the protocol is mandatory. */
+  if (error == KAFKA_NONE && call->version >= 5 &&
+      !(request->protocol_type.data && request->protocol_name.data)) {
+    error = KAFKA_INCONSISTENT_GROUP_PROTOCOL;
+  }
   if (error) {
     sync_reject(call, error);
     return;
@@ -261,7 +266,9 @@ static void leave_on_loaded(struct request *base) {
   for (int32_t i = 0; i < request->members.count && error == KAFKA_NONE; i++) {
     members[i].id = request->members.items[i].member_id;
     members[i].instance = request->members.items[i].group_instance_id;
-    error = group_check(call, request->group_id, members[i].id, members[i].instance);
+    if (!kafka_text_is_valid(members[i].id) || !kafka_text_is_valid(members[i].instance)) {
+      members[i] = (struct classic_member){.id = slice_text("")}; /* matches no member */
+    }
   }
   if (error) {
     response->error_code = (int16_t)error;

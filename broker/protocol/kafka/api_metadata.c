@@ -116,11 +116,14 @@ void kafka_handle_metadata(struct kafka_call *call) {
     return;
   }
   kafka_topics_begin(&metadata->set, call, count);
+  kafka_topics_validate_names(&metadata->set);
   for (int32_t i = 0; i < count; i++) {
     const struct metadata_request_topics *topic = &request->topics.items[i];
     struct topic_set_item *item = &metadata->set.items[i];
+    static const struct message_uuid none;
     item->name = topic->name;
-    if (topic->name.data) continue;
+    if (topic->name.data && memcmp(&topic->topic_id, &none, sizeof none) == 0) continue;
+    if (call->version >= NAMES_BY_ID) item->name = slice_of(NULL, 0); /* the ID takes precedence */
     item->id = &topic->topic_id;
     if (call->version < NAMES_BY_ID) item->error = KAFKA_INVALID_REQUEST;
   }
@@ -129,13 +132,16 @@ void kafka_handle_metadata(struct kafka_call *call) {
 
 /* ------------------------------------------------------------------ DescribeCluster */
 
+enum endpoint_type { ENDPOINT_BROKER = 1, ENDPOINT_CONTROLLER }; /* KIP-919 */
+
 void kafka_handle_describe_cluster(struct kafka_call *call) {
   const struct describe_cluster_request *request = call->body;
   struct describe_cluster_response *response = call->response;
   const struct broker_list *cluster = brokers_list(&call->request);
-  response->endpoint_type = request->endpoint_type;
-  if (request->endpoint_type != 1) {
-    response->error_code = KAFKA_MISMATCHED_ENDPOINT_TYPE;
+  if (request->endpoint_type != ENDPOINT_BROKER) {
+    response->error_code = request->endpoint_type == ENDPOINT_CONTROLLER
+                               ? KAFKA_MISMATCHED_ENDPOINT_TYPE
+                               : KAFKA_UNSUPPORTED_ENDPOINT_TYPE;
     response->error_message = slice_text(arena_format(
         &call->request.arena, "unsupported endpoint type %d: this is a broker endpoint",
         request->endpoint_type));

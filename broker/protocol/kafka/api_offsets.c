@@ -4,6 +4,7 @@
 #include "db/control.h"
 #include "protocol/kafka/apis.h"
 #include "protocol/kafka/kafka.h"
+#include "protocol/kafka/repeats.h"
 #include "protocol/kafka/topics.h"
 #include "topic/topics.h"
 
@@ -116,6 +117,7 @@ static void list_offsets_on_found(struct request *request, const struct control_
     int64_t wanted = row->timestamp; /* both stashed by list_offsets_on_topics() */
     int32_t requested_epoch = row->leader_epoch;
     row->timestamp = row->leader_epoch = -1;
+    if (row->error_code) continue;
     if (result->status == CONTROL_OK) {
       list_offsets_fill(call, partition_logs_offsets(result, i), wanted, requested_epoch, row);
     } else {
@@ -123,6 +125,22 @@ static void list_offsets_on_found(struct request *request, const struct control_
     }
   }
   kafka_respond(call);
+}
+
+static int list_offsets_compare(const void *left, const void *right) {
+  const struct partition_query *one = left, *other = right;
+  if (one->log_id != other->log_id) return one->log_id < other->log_id ? -1 : 1;
+  return (one->partition > other->partition) - (one->partition < other->partition);
+}
+
+/* Clients look results up by partition, so a request must not name one twice. */
+static void list_offsets_reject_repeated(struct offsets_call *offsets, struct arena *arena) {
+  const enum repeat *repeats = kafka_find_repeats(arena, offsets->queries, offsets->count,
+                                                  sizeof *offsets->queries, list_offsets_compare);
+  for (unsigned i = 0; i < offsets->count; i++) {
+    struct list_offsets_response_topics_partitions *row = offsets->rows[i];
+    if (repeats[i]) row->error_code = KAFKA_INVALID_REQUEST;
+  }
 }
 
 static void list_offsets_on_topics(struct request *base) {
@@ -157,6 +175,7 @@ static void list_offsets_on_topics(struct request *base) {
   if (offsets->count == 0) {
     kafka_respond(call);
   } else {
+    list_offsets_reject_repeated(offsets, &base->arena);
     partition_logs_find_offsets(base, offsets->queries, offsets->count, list_offsets_on_found);
   }
 }

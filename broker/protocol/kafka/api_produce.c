@@ -170,6 +170,7 @@ static void produce_on_appended(struct append_item *item, const struct append_re
     produce_fail(part, error, produce_describe(item, result, &part->of->call->request.arena));
   } else {
     part->row->base_offset = append_base_offset(result, part->batch.record_count);
+    if (result->appended_at) part->row->log_start_offset = result->earliest_offset;
     if (part->is_stamped && result->appended_at) {
       part->row->log_append_time_ms = result->appended_at / 1000;
     }
@@ -432,10 +433,6 @@ static bool produce_is_large(struct produced *part) {
   return error == KAFKA_MESSAGE_TOO_LARGE;
 }
 
-/* Limits the topic name in an error message. The message is repeated for each partition, so a long
- * name would inflate the response. */
-#define MAX_ECHOED_NAME 255
-
 /* Returns the message for a topic whose lookup ended with an error. */
 static const char *produce_lookup_reason(struct kafka_call *call,
                                          const struct topic_set_item *topic) {
@@ -443,10 +440,6 @@ static const char *produce_lookup_reason(struct kafka_call *call,
     case KAFKA_UNKNOWN_TOPIC_OR_PARTITION:
     case KAFKA_UNKNOWN_TOPIC_ID:
       return "topic does not exist";
-    case KAFKA_INVALID_TOPIC:
-      return kafka_invalid_topic_name(
-          call, slice_of(topic->name.data, topic->name.length < MAX_ECHOED_NAME ? topic->name.length
-                                                                                : MAX_ECHOED_NAME));
     case KAFKA_TOPIC_AUTHORIZATION_FAILED:
       return arena_format(&call->request.arena, "permission denied to write to topic \"%.*s\"",
                           SLICE_PRINT(topic->name));

@@ -8,6 +8,7 @@
 #include "protocol/kafka/apis.h"
 #include "protocol/kafka/changes.h"
 #include "protocol/kafka/kafka.h"
+#include "protocol/kafka/repeats.h"
 #include "protocol/kafka/rights.h"
 
 enum quota_part { PART_USER, PART_CLIENT_ID, QUOTA_NAMES };
@@ -96,18 +97,59 @@ static void quotas_on_rows(struct request *base, const struct control_result *re
   kafka_respond(call);
 }
 
+/* Validates the components of the filter. Sets `*reason` if it returns an error. */
+static enum kafka_error quotas_check_filter(struct kafka_call *call, const char **reason) {
+  static const char *const types[] = {"user", "client-id", "ip"};
+  enum { TYPE_IP = QUOTA_NAMES, TYPES };
+  const struct describe_client_quotas_request *request = call->body;
+  struct arena *arena = &call->request.arena;
+  bool is_seen[TYPES] = {0};
+  for (int32_t i = 0; i < request->components.count; i++) {
+    const struct describe_client_quotas_request_components *wanted = &request->components.items[i];
+    int type = index_of(wanted->entity_type, types, TYPES);
+    if (type == TYPES) {
+      *reason = arena_format(arena, "unsupported quota entity type \"%.*s\"",
+                             SLICE_PRINT(wanted->entity_type));
+      return wanted->entity_type.length ? KAFKA_UNSUPPORTED_VERSION : KAFKA_INVALID_REQUEST;
+    }
+    if (is_seen[type] || (i > 0 && (type == TYPE_IP || is_seen[TYPE_IP]))) {
+      *reason = arena_format(arena, "quota entity type \"%s\" conflicts with an earlier component",
+                             types[type]);
+      return KAFKA_INVALID_REQUEST;
+    }
+    if (wanted->match_type < MATCH_NAME || wanted->match_type > MATCH_ANY ||
+        (wanted->match_type == MATCH_NAME) != (wanted->match.data != NULL)) {
+      *reason =
+          arena_format(arena, "invalid match type %d: expected 0 with a name, or 1 or 2 without",
+                       wanted->match_type);
+      return KAFKA_INVALID_REQUEST;
+    }
+    is_seen[type] = true;
+  }
+  return KAFKA_NONE;
+}
+
 void kafka_handle_describe_client_quotas(struct kafka_call *call) {
   struct describe_client_quotas_response *response = call->response;
-  if (kafka_permits(call)) {
+  const char *reason = "permission denied to describe quotas";
+  enum kafka_error error =
+      kafka_permits(call) ? quotas_check_filter(call, &reason) : KAFKA_CLUSTER_AUTHORIZATION_FAILED;
+  if (error == KAFKA_NONE) {
     client_quotas_list(&call->request, quotas_on_rows);
     return;
   }
-  response->error_code = KAFKA_CLUSTER_AUTHORIZATION_FAILED;
+  response->error_code = (int16_t)error;
+  response->error_message = slice_text(reason);
   response->entries.count = -1;
   kafka_respond(call);
 }
 
 /* ------------------------------------------------------------------ AlterClientQuotas */
+
+struct quota_changes {
+  struct changes base;        /* first */
+  const enum repeat *repeats; /* one per entry */
+};
 
 static const char *quota_read_names(struct kafka_call *call,
                                     const struct alter_client_quotas_request_entries *entry,
@@ -119,9 +161,6 @@ static const char *quota_read_names(struct kafka_call *call,
     if (part >= QUOTA_NAMES)
       return arena_format(&call->request.arena,
                           "unsupported quota entity type \"%.*s\": expected user or client-id",
-                          SLICE_PRINT(entity->entity_type));
-    if (names[part].length > 0)
-      return arena_format(&call->request.arena, "duplicate quota entity type \"%.*s\"",
                           SLICE_PRINT(entity->entity_type));
     names[part] = entity->entity_name.data ? entity->entity_name : slice_text(DEFAULT_NAME);
     if (names[part].length == 0 || !kafka_text_is_valid(names[part]) ||
@@ -137,6 +176,7 @@ static const char *quota_read_names(struct kafka_call *call,
 static const char *quota_read_rates(struct kafka_call *call,
                                     const struct alter_client_quotas_request_entries *entry,
                                     bool has_client_id, struct quota_rates *rates) {
+  bool is_seen[QUOTA_KEYS] = {0};
   for (int32_t i = 0; i < entry->ops.count; i++) {
     const struct alter_client_quotas_request_entries_ops *change = &entry->ops.items[i];
     int key = index_of(change->key, quota_key_names, QUOTA_KEYS);
@@ -148,18 +188,23 @@ static const char *quota_read_rates(struct kafka_call *call,
                           "max_transactional_ids, max_subjects or max_topics",
                           SLICE_PRINT(change->key));
     }
+    if (is_seen[key]) {
+      return arena_format(&call->request.arena, "duplicate quota \"%s\"", quota_key_names[key]);
+    }
+    is_seen[key] = true;
     if (is_count && has_client_id) {
       return arena_format(&call->request.arena, "quota \"%s\" applies to users, not to client IDs",
                           quota_key_names[key]);
     }
     if (change->remove) {
       rates->values[key] = QUOTA_UNLIMITED;
-    } else if ((is_count ? change->value >= 0 : change->value > 0) && change->value < 9e18) {
-      rates->values[key] = (int64_t)ceil(change->value);
+    } else if ((is_count ? change->value >= 0 : change->value > 0) && change->value < 9e18 &&
+               change->value == floor(change->value)) {
+      rates->values[key] = (int64_t)change->value;
     } else {
       return arena_format(&call->request.arena, "invalid value %g for quota \"%s\": expected %s",
                           change->value, quota_key_names[key],
-                          is_count ? "a count of 0 or more" : "a positive rate");
+                          is_count ? "a count of 0 or more" : "a positive integer");
     }
   }
   return NULL;
@@ -200,6 +245,10 @@ static bool quota_begin(struct kafka_call *call, int32_t index) {
   struct slice names[QUOTA_NAMES];
   struct quota_rates rates = quota_rates_unchanged();
   const char *reason = quota_read_names(call, entry, names);
+  if (reason == NULL &&
+      ((struct quota_changes *)call->request.state)->repeats[index] == REPEAT_LATER) {
+    reason = "the request names this quota entity more than once";
+  }
   if (reason == NULL)
     reason = quota_read_rates(call, entry, names[PART_CLIENT_ID].length > 0, &rates);
   if (reason) quota_reject(row, KAFKA_INVALID_REQUEST, reason);
@@ -210,11 +259,34 @@ static bool quota_begin(struct kafka_call *call, int32_t index) {
   return true;
 }
 
+static int quota_compare_entities(const void *left, const void *right) {
+  const struct client_quota *one = left, *other = right;
+  int order = slice_compare(one->user, other->user);
+  return order ? order : slice_compare(one->client_id, other->client_id);
+}
+
+static const enum repeat *quota_find_repeats(struct kafka_call *call) {
+  const struct alter_client_quotas_request *request = call->body;
+  size_t count = (size_t)request->entries.count;
+  struct client_quota *entities =
+      arena_allocate_zeroed(&call->request.arena, count * sizeof *entities);
+  for (size_t i = 0; i < count && !request_is_over_limit(&call->request); i++) {
+    struct slice names[QUOTA_NAMES];
+    if (quota_read_names(call, &request->entries.items[i], names)) continue;
+    entities[i] =
+        (struct client_quota){.user = names[PART_USER], .client_id = names[PART_CLIENT_ID]};
+  }
+  return kafka_find_repeats(&call->request.arena, entities, count, sizeof *entities,
+                            quota_compare_entities);
+}
+
 void kafka_handle_alter_client_quotas(struct kafka_call *call) {
   const struct alter_client_quotas_request *request = call->body;
   struct alter_client_quotas_response *response = call->response;
   KAFKA_ARRAY(call, response->entries, alter_client_quotas_response_entries,
               request->entries.count);
-  changes_create(call, sizeof(struct changes), request->entries.count, quota_begin);
+  struct quota_changes *changes =
+      changes_create(call, sizeof *changes, request->entries.count, quota_begin);
+  changes->repeats = quota_find_repeats(call);
   changes_continue(&call->request);
 }

@@ -106,10 +106,10 @@ void kafka_handle_sasl_handshake(struct kafka_call *call) {
   struct sasl_handshake_response *response = call->response;
   struct kafka_client *client = (struct kafka_client *)call->request.client;
   response->error_code = KAFKA_UNSUPPORTED_SASL_MECHANISM;
-  if (!sasl_may_begin(call, request->mechanism)) {
+  if (!users_must_log_in(call->request.front_end->services.users) ||
+      !sasl_may_begin(call, request->mechanism)) {
     response->error_code = KAFKA_ILLEGAL_SASL_STATE;
-  } else if (users_must_log_in(
-                 call->request.front_end->services.users)) { /* else no mechanisms are offered */
+  } else {
     struct slice *mechanisms =
         arena_allocate(&call->request.arena, LOGIN_MECHANISMS * sizeof *mechanisms);
     int32_t count = call->request.front_end->services.oauth ? LOGIN_MECHANISMS : LOGIN_OAUTHBEARER;

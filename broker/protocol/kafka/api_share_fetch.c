@@ -503,6 +503,11 @@ void kafka_handle_share_fetch(struct kafka_call *call) {
   struct share_fetch_response *response = call->response;
   struct kafka_client *client = (struct kafka_client *)call->request.client;
   enum kafka_error error = kafka_check_share_member(call, request->group_id, request->member_id);
+  /* A request that renews locks must not wait for records (KIP-1222). */
+  if (!error && request->is_renew_ack &&
+      (request->max_bytes || request->min_bytes || request->max_records || request->max_wait_ms)) {
+    error = KAFKA_INVALID_REQUEST;
+  }
   if (!error) {
     error = share_session_advance(&client->share, request->group_id, request->member_id,
                                   request->share_session_epoch);

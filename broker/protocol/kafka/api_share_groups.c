@@ -42,9 +42,15 @@ static struct slice heartbeat_quote(struct slice text) {
 }
 
 static void heartbeat_respond(struct kafka_call *call, enum kafka_error error, const char *reason) {
+  const struct share_group_heartbeat_request *request = call->body;
   struct share_group_heartbeat_response *response = call->response;
   response->error_code = (int16_t)error;
-  if (error) response->error_message = slice_text(reason);
+  if (error) {
+    response->error_message = slice_text(reason);
+  } else {
+    response->member_id = request->member_id;
+    if (request->member_epoch == SHARE_LEAVE_EPOCH) response->member_epoch = SHARE_LEAVE_EPOCH;
+  }
   kafka_respond(call);
 }
 
@@ -113,7 +119,6 @@ static void heartbeat_on_result(struct request *base, const struct control_resul
   }
   struct share_membership member = share_heartbeat_decode(base, result);
   bool is_leaving = request->member_epoch == SHARE_LEAVE_EPOCH;
-  if (is_leaving) response->member_epoch = SHARE_LEAVE_EPOCH;
   if (is_leaving || member.status != CLASSIC_OK) {
     heartbeat_respond(call, heartbeat_error(member.status),
                       arena_copy_text(&call->request.arena, member.reason));
@@ -157,12 +162,14 @@ static const char *heartbeat_check_fields(struct kafka_call *call) {
   int32_t count = request->subscribed_topic_names.count;
   const char *reason = heartbeat_check_id(call, "group ID", request->group_id);
   if (!reason) reason = heartbeat_check_id(call, "member ID", request->member_id);
+  if (!reason && request->rack_id.data && request->rack_id.length == 0)
+    reason = "rack ID must not be empty";
   if (reason) return reason;
   if (request->member_epoch < SHARE_LEAVE_EPOCH) {
     return arena_format(arena, "invalid member epoch %d: expected at least %d",
                         request->member_epoch, SHARE_LEAVE_EPOCH);
   }
-  if (request->member_epoch == 0 && count < 0) {
+  if (request->member_epoch == 0 && count <= 0) {
     return "subscribed topic names are required when joining with member epoch 0";
   }
   if (count > call->request.config->max_topics) {
@@ -180,23 +187,14 @@ static enum kafka_error heartbeat_check(struct kafka_call *call, const char **re
     return KAFKA_GROUP_AUTHORIZATION_FAILED;
   }
   *reason = heartbeat_check_fields(call);
-  if (*reason) return KAFKA_INVALID_REQUEST;
-  for (int32_t i = 0; i < request->subscribed_topic_names.count; i++) {
-    struct slice name = request->subscribed_topic_names.items[i];
-    if (topic_name_is_valid(name)) continue;
-    *reason = kafka_invalid_topic_name(call, heartbeat_quote(name));
-    return KAFKA_INVALID_TOPIC;
-  }
-  return KAFKA_NONE;
+  return *reason ? KAFKA_INVALID_REQUEST : KAFKA_NONE;
 }
 
 void kafka_handle_share_group_heartbeat(struct kafka_call *call) {
   const struct share_group_heartbeat_request *request = call->body;
-  struct share_group_heartbeat_response *response = call->response;
   share_group_begin(call);
   const char *reason;
   enum kafka_error error = heartbeat_check(call, &reason);
-  response->member_id = request->member_id;
   if (error) {
     heartbeat_respond(call, error, reason);
   } else if (request->member_epoch == SHARE_LEAVE_EPOCH ||
@@ -250,7 +248,6 @@ static void describe_on_topics(struct request *request) {
       group->error_message =
           slice_text(arena_format(&call->request.arena, "share group \"%.*s\" does not exist",
                                   SLICE_PRINT(group->group_id)));
-      group->group_state = slice_text("Dead");
       continue;
     }
     group->group_state = view.state;

@@ -1,11 +1,10 @@
 /* DescribeShareGroupOffsets, AlterShareGroupOffsets and DeleteShareGroupOffsets (KIP-932). */
-#include <stdlib.h>
-
 #include "coordinator/share_offsets.h"
 #include "protocol/kafka/apis.h"
 #include "protocol/kafka/changes.h"
 #include "protocol/kafka/group_error.h"
 #include "protocol/kafka/kafka.h"
+#include "protocol/kafka/repeats.h"
 #include "protocol/kafka/rights.h"
 #include "protocol/kafka/topics.h"
 #include "server/brokers.h"
@@ -31,6 +30,16 @@ typedef struct describe_share_group_offsets_response_groups offsets_group;
 typedef struct describe_share_group_offsets_response_groups_topics offsets_topic;
 typedef struct describe_share_group_offsets_response_groups_topics_partitions offsets_partition;
 
+struct describe_call {
+  struct changes groups; /* first */
+  struct topic_set set;  /* the topics that the request names for the current group */
+};
+
+static void describe_free(struct kafka_call *call) {
+  topic_set_release(&((struct describe_call *)call->request.state)->set);
+}
+
+/* As in Kafka, a topic or partition that the group does not know just has no start offset. */
 static void describe_topic(struct kafka_call *call, struct share_topic_offsets topic,
                            offsets_topic *out) {
   out->topic_name = topic.name;
@@ -41,7 +50,7 @@ static void describe_topic(struct kafka_call *call, struct share_topic_offsets t
     const struct share_partition_offset *partition = &topic.partitions[i];
     offsets_partition *row = &out->partitions.items[i];
     row->partition_index = partition->partition;
-    row->error_code = (int16_t)offsets_error(partition->status);
+    if (partition->status == SHARE_OFFSET_FAILED) row->error_code = KAFKA_UNKNOWN_SERVER_ERROR;
     row->start_offset = partition->start_offset;
     if (partition->start_offset == SHARE_NO_START) continue;
     row->leader_epoch = partition->leader_epoch;
@@ -72,6 +81,8 @@ static void describe_group(struct kafka_call *call, struct share_offsets offsets
                    share_offsets_select(&call->request, visible, wanted->topic_name,
                                         wanted->partitions.items, wanted->partitions.count),
                    out);
+    const struct topic *topic = ((struct describe_call *)call->request.state)->set.items[i].topic;
+    if (is_allowed && topic) out->topic_id = brokers_topic_id(&call->request, topic->log_id);
     for (int32_t p = 0; !is_allowed && p < out->partitions.count; p++) {
       out->partitions.items[p].error_code = KAFKA_TOPIC_AUTHORIZATION_FAILED;
     }
@@ -86,10 +97,35 @@ static void describe_on_rows(struct request *base, const struct control_result *
   const struct describe_share_group_offsets_request_groups *requested =
       &request->groups.items[groups->next];
   offsets_group *group = &response->groups.items[groups->next++];
-  group->error_code = (int16_t)kafka_group_admin_error(result);
-  if (!group->error_code)
+  enum kafka_error error = kafka_group_admin_error(result);
+  if (error == KAFKA_NONE) {
     describe_group(call, share_offsets_decode(base, result), requested, group);
+  } else if (error == KAFKA_GROUP_ID_NOT_FOUND) {
+    describe_group(call, (struct share_offsets){0}, requested, group);
+  } else {
+    group->error_code = (int16_t)error;
+  }
   changes_continue(base);
+}
+
+static void describe_on_topics(struct request *base) {
+  const struct describe_share_group_offsets_request *request = ((struct kafka_call *)base)->body;
+  const struct changes *groups = base->state;
+  share_offsets_describe(base, request->groups.items[groups->next].group_id, describe_on_rows);
+}
+
+static void describe_find_topics(struct kafka_call *call) {
+  const struct describe_share_group_offsets_request *request = call->body;
+  struct describe_call *describe = call->request.state;
+  const struct describe_share_group_offsets_request_groups *group =
+      &request->groups.items[describe->groups.next];
+  topic_set_release(&describe->set);
+  kafka_topics_begin(&describe->set, call, group->topics.count);
+  describe->set.on_done = describe_on_topics;
+  for (int32_t i = 0; i < group->topics.count; i++) {
+    describe->set.items[i].name = group->topics.items[i].topic_name;
+  }
+  topic_set_find(&describe->set);
 }
 
 static void describe_on_checked(struct request *base, const struct access_result *result) {
@@ -98,7 +134,7 @@ static void describe_on_checked(struct request *base, const struct access_result
   struct changes *groups = call->request.state;
   offsets_group *group = &response->groups.items[groups->next];
   if (result->outcome == ACCESS_GRANTED) {
-    share_offsets_describe(base, group->group_id, describe_on_rows);
+    describe_find_topics(call);
     return;
   }
   groups->next++;
@@ -118,22 +154,15 @@ static bool describe_begin(struct kafka_call *call, int32_t index) {
   return true;
 }
 
-static int compare_groups(const void *a, const void *b) {
-  const offsets_group *first = *(offsets_group *const *)a, *second = *(offsets_group *const *)b;
-  return slice_compare(first->group_id, second->group_id);
-}
-
 /* Rejects duplicate groups to bound the response size: each may have thousands of partitions. */
 static void describe_reject_repeated(struct kafka_call *call) {
   struct describe_share_group_offsets_response *response = call->response;
+  offsets_group *groups = response->groups.items;
   size_t count = (size_t)response->groups.count;
-  offsets_group **groups = arena_allocate(&call->request.arena, (count + 1) * sizeof *groups);
-  for (size_t i = 0; i < count; i++) groups[i] = &response->groups.items[i];
-  qsort(groups, count, sizeof *groups, compare_groups);
-  for (size_t i = 1; i < count; i++) {
-    if (slice_equals(groups[i]->group_id, groups[i - 1]->group_id)) {
-      groups[i]->error_code = KAFKA_INVALID_REQUEST;
-    }
+  const enum repeat *repeats =
+      kafka_find_repeats(&call->request.arena, groups, count, sizeof *groups, kafka_compare_names);
+  for (size_t i = 0; i < count; i++) {
+    if (repeats[i] == REPEAT_LATER) groups[i].error_code = KAFKA_INVALID_REQUEST;
   }
 }
 
@@ -146,7 +175,8 @@ void kafka_handle_describe_share_group_offsets(struct kafka_call *call) {
     response->groups.items[i].group_id = request->groups.items[i].group_id;
   }
   describe_reject_repeated(call);
-  changes_create(call, sizeof(struct changes), request->groups.count, describe_begin);
+  changes_create(call, sizeof(struct describe_call), request->groups.count, describe_begin);
+  call->on_free = describe_free;
   changes_continue(&call->request);
 }
 
@@ -192,7 +222,7 @@ static void alter_on_topics(struct request *base) {
   const struct alter_share_group_offsets_request *request = call->body;
   struct alter_share_group_offsets_response *response = call->response;
   const struct topic_set *set = call->request.state;
-  struct share_offset_changes changes = {0};
+  struct share_offset_changes changes = {.creates_group = true};
   for (int32_t t = 0; t < request->topics.count; t++) {
     const struct alter_share_group_offsets_request_topics *requested = &request->topics.items[t];
     struct alter_share_group_offsets_response_responses *topic = &response->responses.items[t];

@@ -1,6 +1,5 @@
 /* CreateTopics and DeleteTopics (KIP-4), and CreatePartitions (KIP-195). Topics are processed
  * sequentially, and each succeeds or fails independently. */
-#include <stdlib.h>
 
 #include "admin/topic_admin.h"
 #include "admin/topic_definitions.h"
@@ -8,6 +7,7 @@
 #include "protocol/kafka/changes.h"
 #include "protocol/kafka/configs.h"
 #include "protocol/kafka/kafka.h"
+#include "protocol/kafka/repeats.h"
 #include "protocol/kafka/rights.h"
 #include "protocol/kafka/topics.h"
 #include "server/brokers.h"
@@ -16,7 +16,6 @@
 
 /* A topic of a CreateTopics request. */
 struct wanted_topic {
-  struct slice name;
   int32_t index; /* in the request */
   bool is_named_twice;
 };
@@ -25,7 +24,7 @@ struct topic_changes {
   struct changes base;               /* first */
   const struct broker_list *brokers; /* except for DeleteTopics */
   struct topic_set set;              /* DeleteTopics only */
-  struct wanted_topic *wanted;       /* CreateTopics only: one per result */
+  struct wanted_topic *wanted;       /* except for DeleteTopics; one per result */
 };
 
 /* Records the result of a change to an existing topic, and starts the next change. */
@@ -115,37 +114,18 @@ static const char *create_check_configs(struct kafka_call *call,
   return reason;
 }
 
-static int compare_wanted(const void *a, const void *b) {
-  const struct wanted_topic *left = a, *right = b;
-  int order = slice_compare(left->name, right->name);
-  return order ? order : (left->index > right->index) - (left->index < right->index);
-}
-
-static int compare_indexes(const void *a, const void *b) {
-  const struct wanted_topic *left = a, *right = b;
-  return (left->index > right->index) - (left->index < right->index);
-}
-
-/* Lists the request's topics in order, without duplicates. */
-static void create_list_wanted(struct kafka_call *call, struct topic_changes *changes) {
-  const struct create_topics_request *request = call->body;
-  int32_t count = request->topics.count > 0 ? request->topics.count : 0;
-  struct wanted_topic *wanted =
-      arena_allocate_zeroed(&call->request.arena, (size_t)count * sizeof *changes->wanted);
+/* Lists the request's topics in order, without duplicates. Each starts with its name. */
+static void changes_list_wanted(struct kafka_call *call, struct topic_changes *changes,
+                                const void *topics, int32_t count, size_t size) {
+  struct arena *arena = &call->request.arena;
+  const enum repeat *repeats =
+      kafka_find_repeats(arena, topics, (size_t)count, size, kafka_compare_names);
+  changes->wanted = arena_allocate(arena, (size_t)count * sizeof *changes->wanted);
   for (int32_t i = 0; i < count; i++) {
-    wanted[i] = (struct wanted_topic){.name = request->topics.items[i].name, .index = i};
+    if (repeats[i] == REPEAT_LATER) continue;
+    changes->wanted[changes->base.count++] =
+        (struct wanted_topic){.index = i, .is_named_twice = repeats[i] == REPEAT_FIRST};
   }
-  if (count > 0) qsort(wanted, (size_t)count, sizeof *wanted, compare_wanted);
-  for (int32_t i = 0; i < count; i++) {
-    if (changes->base.count > 0 &&
-        slice_equals(wanted[changes->base.count - 1].name, wanted[i].name)) {
-      wanted[changes->base.count - 1].is_named_twice = true;
-    } else {
-      wanted[changes->base.count++] = wanted[i];
-    }
-  }
-  if (count > 0) qsort(wanted, (size_t)changes->base.count, sizeof *wanted, compare_indexes);
-  changes->wanted = wanted;
 }
 
 static enum kafka_error create_check(struct kafka_call *call, const struct wanted_topic *wanted,
@@ -259,10 +239,12 @@ static bool create_begin(struct kafka_call *call, int32_t index) {
 }
 
 void kafka_handle_create_topics(struct kafka_call *call) {
+  const struct create_topics_request *request = call->body;
   struct create_topics_response *response = call->response;
   struct topic_changes *changes = changes_create(call, sizeof *changes, 0, create_begin);
   changes->brokers = brokers_list(&call->request);
-  create_list_wanted(call, changes);
+  changes_list_wanted(call, changes, request->topics.items, request->topics.count,
+                      sizeof *request->topics.items);
   KAFKA_ARRAY(call, response->topics, create_topics_response_topics, changes->base.count);
   changes_continue(&call->request);
 }
@@ -282,7 +264,7 @@ static bool delete_begin(struct kafka_call *call, int32_t index) {
   struct delete_topics_response_responses *row = &response->responses.items[index];
   const struct topic_set_item *item =
       &((struct topic_changes *)call->request.state)->set.items[index];
-  row->name = item->topic || !item->id ? item->name : slice_of(NULL, 0);
+  row->name = item->name;
   if (item->id) row->topic_id = *item->id;
   row->error_code = (int16_t)item->error;
   if (item->error) return false;
@@ -293,6 +275,24 @@ static bool delete_begin(struct kafka_call *call, int32_t index) {
 
 static void changes_free(struct kafka_call *call) {
   topic_set_release(&((struct topic_changes *)call->request.state)->set);
+}
+
+static int delete_compare(const void *left, const void *right) {
+  const struct topic_set_item *one = left, *other = right;
+  if (one->id && other->id) return memcmp(one->id, other->id, sizeof *one->id);
+  return one->id || other->id ? (one->id ? 1 : -1) : slice_compare(one->name, other->name);
+}
+
+/* A topic that is named twice is not deleted, and has one result. */
+static void delete_reject_repeated(struct topic_set *set, struct arena *arena) {
+  const enum repeat *repeats =
+      kafka_find_repeats(arena, set->items, set->count, sizeof *set->items, delete_compare);
+  unsigned count = 0;
+  for (unsigned i = 0; i < set->count; i++) {
+    if (repeats[i] == REPEAT_FIRST) set->items[i].error = KAFKA_INVALID_REQUEST;
+    if (repeats[i] != REPEAT_LATER) set->items[count++] = set->items[i];
+  }
+  set->count = count;
 }
 
 /* Topic IDs are accepted since v6 (KIP-516). */
@@ -317,6 +317,8 @@ void kafka_handle_delete_topics(struct kafka_call *call) {
     if (has_id) item->id = id;
     if (has_id == (item->name.data != NULL)) item->error = KAFKA_INVALID_REQUEST;
   }
+  delete_reject_repeated(&changes->set, &call->request.arena);
+  response->responses.count = changes->base.count = (int32_t)changes->set.count;
   topic_set_find(&changes->set);
 }
 
@@ -353,13 +355,17 @@ static const char *partitions_assign(struct kafka_call *call,
 static bool partitions_begin(struct kafka_call *call, int32_t index) {
   const struct create_partitions_request *request = call->body;
   struct create_partitions_response *response = call->response;
-  const struct create_partitions_request_topics *topic = &request->topics.items[index];
+  const struct wanted_topic *wanted = &((struct topic_changes *)call->request.state)->wanted[index];
+  const struct create_partitions_request_topics *topic = &request->topics.items[wanted->index];
   struct create_partitions_response_results *row = &response->results.items[index];
   row->name = topic->name;
   if (!access_allows(&call->request, ON_TOPIC, topic->name)) {
     row->error_code = KAFKA_TOPIC_AUTHORIZATION_FAILED;
+  } else if (wanted->is_named_twice) {
+    row->error_code = KAFKA_INVALID_REQUEST;
+    row->error_message = slice_text("the request names this topic more than once");
   } else if (!topic_name_is_valid(topic->name)) {
-    row->error_code = KAFKA_INVALID_TOPIC;
+    row->error_code = KAFKA_UNKNOWN_TOPIC_OR_PARTITION;
   }
   if (row->error_code) return false;
   struct slice assignments = slice_of(NULL, 0);
@@ -378,9 +384,10 @@ static bool partitions_begin(struct kafka_call *call, int32_t index) {
 void kafka_handle_create_partitions(struct kafka_call *call) {
   const struct create_partitions_request *request = call->body;
   struct create_partitions_response *response = call->response;
-  KAFKA_ARRAY(call, response->results, create_partitions_response_results, request->topics.count);
-  struct topic_changes *changes =
-      changes_create(call, sizeof *changes, request->topics.count, partitions_begin);
+  struct topic_changes *changes = changes_create(call, sizeof *changes, 0, partitions_begin);
+  changes_list_wanted(call, changes, request->topics.items, request->topics.count,
+                      sizeof *request->topics.items);
+  KAFKA_ARRAY(call, response->results, create_partitions_response_results, changes->base.count);
   changes->brokers = brokers_list(&call->request);
   changes_continue(&call->request);
 }

@@ -189,6 +189,8 @@ void kafka_handle_describe_transactions(struct kafka_call *call) {
     if (!access_allows(&call->request, ON_TRANSACTIONAL_ID, id)) {
       response->transaction_states.items[i].error_code =
           KAFKA_TRANSACTIONAL_ID_AUTHORIZATION_FAILED;
+    } else if (id.length == 0) {
+      response->transaction_states.items[i].error_code = KAFKA_INVALID_REQUEST;
     } else {
       ids.items[ids.count++] = id;
     }
@@ -269,6 +271,7 @@ void kafka_handle_describe_producers(struct kafka_call *call) {
   call->request.state = producers;
   call->on_free = producers_free;
   kafka_topics_begin(&producers->set, call, request->topics.count);
+  kafka_topics_validate_names(&producers->set);
   producers->set.on_done = producers_on_topics;
   KAFKA_ARRAY(call, response->topics, describe_producers_response_topics, request->topics.count);
   for (int32_t t = 0; t < request->topics.count; t++) {

@@ -14,6 +14,10 @@ enum { INIT_PRODUCER_ID = 22, END_TXN = 26, TXN_OFFSET_COMMIT = 28 }; /* API key
 
 /* Since EndTxn v5 (KIP-890), ending a transaction bumps the producer epoch. */
 #define BUMPS_EPOCH 5
+/* The first versions of TxnOffsetCommit that support TRANSACTION_ABORTABLE and GROUP_ID_NOT_FOUND.
+ */
+#define KNOWS_ABORTABLE 4
+#define KNOWS_GROUP_NOT_FOUND 6
 
 /* ------------------------------------------------------------------ errors */
 
@@ -44,9 +48,13 @@ enum kafka_error kafka_transaction_error(const struct kafka_call *call,
     case DB_ERROR_TRANSACTION_NOT_BEGUN:
     case DB_ERROR_TRANSACTION_ALREADY_COMMITTED:
     case DB_ERROR_COMMIT_REJECTED:
-    case DB_ERROR_OFFSETS_REJECTED:
       return KAFKA_INVALID_TXN_STATE;
+    case DB_ERROR_OFFSETS_REJECTED:
+      return call->version >= KNOWS_ABORTABLE ? KAFKA_TRANSACTION_ABORTABLE
+                                              : KAFKA_INVALID_TXN_STATE;
     case DB_ERROR_GROUP_NOT_FOUND:
+      return call->version >= KNOWS_GROUP_NOT_FOUND ? KAFKA_GROUP_ID_NOT_FOUND
+                                                    : KAFKA_ILLEGAL_GENERATION;
     case DB_ERROR_WRONG_GENERATION:
       return KAFKA_ILLEGAL_GENERATION;
     case DB_ERROR_INSTANCE_FENCED:

@@ -53,14 +53,21 @@ static int kafka_creation_error(struct request *request, const struct control_re
   return kafka_topic_failure((struct kafka_call *)request, result, &reason);
 }
 
+#define LOOKUP_ERRORS(of_invalid_name)                                                \
+  {                                                                                   \
+    .invalid_name = (of_invalid_name), .unknown = KAFKA_UNKNOWN_TOPIC_OR_PARTITION,   \
+    .unknown_id = KAFKA_UNKNOWN_TOPIC_ID, .denied = KAFKA_TOPIC_AUTHORIZATION_FAILED, \
+    .unavailable = KAFKA_LEADER_NOT_AVAILABLE, .of_creation = kafka_creation_error    \
+  }
+
 void kafka_topics_begin(struct topic_set *set, struct kafka_call *call, int32_t count) {
-  static const struct topic_set_errors errors = {.invalid_name = KAFKA_INVALID_TOPIC,
-                                                 .unknown = KAFKA_UNKNOWN_TOPIC_OR_PARTITION,
-                                                 .unknown_id = KAFKA_UNKNOWN_TOPIC_ID,
-                                                 .denied = KAFKA_TOPIC_AUTHORIZATION_FAILED,
-                                                 .unavailable = KAFKA_LEADER_NOT_AVAILABLE,
-                                                 .of_creation = kafka_creation_error};
+  static const struct topic_set_errors errors = LOOKUP_ERRORS(KAFKA_UNKNOWN_TOPIC_OR_PARTITION);
   topic_set_begin(set, &call->request, &errors, count);
+}
+
+void kafka_topics_validate_names(struct topic_set *set) {
+  static const struct topic_set_errors errors = LOOKUP_ERRORS(KAFKA_INVALID_TOPIC);
+  set->errors = &errors;
 }
 
 void kafka_topics_from_list(struct topic_set *set, struct kafka_call *call,
@@ -89,7 +96,7 @@ void *kafka_topics_create(struct kafka_call *call, size_t size) {
 }
 
 enum kafka_error kafka_partition_error(const struct topic_set_item *item, int32_t partition) {
-  if (item->error && item->error != KAFKA_INVALID_TOPIC) return (enum kafka_error)item->error;
-  bool exists = !item->error && partition >= 0 && partition < item->topic->partition_count;
+  if (item->error) return (enum kafka_error)item->error;
+  bool exists = partition >= 0 && partition < item->topic->partition_count;
   return exists ? KAFKA_NONE : KAFKA_UNKNOWN_TOPIC_OR_PARTITION;
 }

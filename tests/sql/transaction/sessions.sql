@@ -69,7 +69,8 @@ SELECT (SELECT log_id FROM topic_definition('t')) AS t, (SELECT log_id FROM topi
 CREATE FUNCTION pg_temp.add_offsets(_group text, _logs bigint[], _offsets bigint[], _member text DEFAULT NULL, _max bigint DEFAULT 10,
                               _epoch bigint DEFAULT 0, _may_begin boolean DEFAULT false)
 RETURNS text LANGUAGE sql AS $$
-  SELECT pg_temp.said(add_transaction_offsets('tx', pg_temp.number(), _epoch, _may_begin, _group, _member, NULL, false, _logs, array_fill(0, ARRAY[cardinality(_logs)]),
+  SELECT pg_temp.said(add_transaction_offsets('tx', pg_temp.number(), _epoch, _may_begin, _group, _member,
+                                      CASE WHEN _member IS NOT NULL THEN 1 END, false, _logs, array_fill(0, ARRAY[cardinality(_logs)]),
                                       _offsets, NULL, array_fill('m'::text, ARRAY[cardinality(_logs)]), _max, 200))
 $$;
 CREATE FUNCTION pg_temp.positions(_group text) RETURNS text LANGUAGE sql AS $$

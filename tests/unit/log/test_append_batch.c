@@ -130,7 +130,7 @@ static void result_indexes_skip_the_leading_call(void **state) {
   add(1, 0, plain("a"))->transaction = &first_transaction;
   add(1, 0, plain("b"))->transaction = &first_transaction;
   append_batch_encode(&current_batch, NULL, true, 1);
-  PGresult *result = db_fixture_result(7);
+  PGresult *result = db_fixture_result(8);
   db_fixture_set_bytes(result, 0, 0, slice_text("fenced"));
   db_fixture_set_int8(result, 0, 5, 3);
   append_batch_read_result(&current_batch, 0, result);
@@ -287,7 +287,7 @@ static void a_batch_for_a_locked_partition_starts_by_taking_over_the_lock(void *
 /* ---- results ---- */
 
 static PGresult *result_row(const char *status, int64_t base_offset) {
-  PGresult *result = db_fixture_result(7);
+  PGresult *result = db_fixture_result(8);
   db_fixture_set_bytes(result, 0, 0, slice_text(status));
   db_fixture_set_int8(result, 0, 1, base_offset);
   db_fixture_set_int8(result, 0, 2, base_offset + 4);
@@ -333,7 +333,7 @@ static void invalid_results_are_ignored(void **state) {
   PGresult *result = result_row("appended", 0);
   append_batch_read_result(&current_batch, 1, result); /* no such call */
   PQclear(result);
-  result = db_fixture_result(7); /* no row */
+  result = db_fixture_result(8); /* no row */
   append_batch_read_result(&current_batch, 0, result);
   PQclear(result);
   assert_false(current_batch.rows[0].has_result);

@@ -77,7 +77,7 @@ enum kafka_error record_batch_open(struct slice bytes, int produce_version, size
   if (bytes.length > BATCH_MAGIC_AT && bytes.data[BATCH_MAGIC_AT] != BATCH_MAGIC) {
     *reason = arena_format(arena, "unsupported message format v%d: expected v2",
                            bytes.data[BATCH_MAGIC_AT]);
-    return KAFKA_INVALID_RECORD;
+    return bytes.data[BATCH_MAGIC_AT] < BATCH_MAGIC ? KAFKA_INVALID_RECORD : KAFKA_CORRUPT_MESSAGE;
   }
   if (bytes.length < RECORD_BATCH_HEADER_SIZE) {
     *reason = arena_format(arena, "batch of %zu bytes is shorter than its header", bytes.length);

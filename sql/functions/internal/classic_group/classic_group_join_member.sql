@@ -45,7 +45,7 @@ BEGIN
     RETURN _result;
   END IF;
   _g := classic_group_register(_g, _group, _format);
-  IF _g.name IS NULL OR NOT classic_group_supports_protocols(_g, _member, _instance, _type, _protocols) THEN
+  IF _g.name IS NULL OR NOT classic_group_supports_protocols(_g, _type, _protocols) THEN
     _result.status := 'inconsistent';
     RETURN _result;
   END IF;

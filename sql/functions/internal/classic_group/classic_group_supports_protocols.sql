@@ -1,8 +1,10 @@
--- classic_group_supports_protocols: tests whether a member shares a protocol with all other members of a locked group.
+-- classic_group_supports_protocols: tests whether all members of a locked group support one of these protocols.
 --
 -- Tables:    group_members (read).
+--
+-- As in Kafka, a member that joins again is also compared with its own earlier protocols.
 CREATE OR REPLACE FUNCTION pgcursus_internal.classic_group_supports_protocols(
-  _g pgcursus_internal.group_definitions, _member text, _instance text, _type text, _protocols text[])
+  _g pgcursus_internal.group_definitions, _type text, _protocols text[])
 RETURNS boolean
 LANGUAGE plpgsql STABLE
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
@@ -14,8 +16,7 @@ BEGIN
   FOR _known IN
     SELECT m.protocols
       FROM group_members m
-     WHERE m.group_id = _g.group_id AND m.protocols IS NOT NULL AND m.member_id <> _member
-       AND (_instance IS NULL OR m.instance_id IS DISTINCT FROM _instance)
+     WHERE m.group_id = _g.group_id AND m.protocols IS NOT NULL
   LOOP
     IF _g.protocol_type IS DISTINCT FROM _type THEN
       RETURN false;

@@ -21,7 +21,7 @@ DECLARE
   _topic  CONSTANT text := (SELECT t.name FROM topic_definitions t WHERE t.log_id = _log_id);
   _is_due CONSTANT boolean[] := ARRAY(SELECT d IS NULL FROM unnest(_deliver_times) d);
   _count  int;
-  _result append_result := ROW('appended', NULL, NULL, 0, clock_timestamp(), NULL, NULL)::append_result;
+  _result append_result := ROW('appended', NULL, NULL, 0, clock_timestamp(), NULL, NULL, NULL)::append_result;
 BEGIN
   INSERT INTO delayed_records (
     deliver_at, log_id, partition, topic, byte_count, created_at, key, payload, event_type, metadata, headers,

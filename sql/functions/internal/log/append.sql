@@ -28,6 +28,7 @@
 --              appended              base_offset, last_offset, appended_count, appended_at; current_value is the
 --                                    session's log epoch, and expected_value is 1 if the records are above the high
 --                                    watermark. last_offset is -1 if a record was delayed (delay_records()).
+--                                    earliest_offset is the log start offset, or NULL if all records were delayed.
 -- Errors:    PC002 if _strict, for any status but appended, duplicate and partition_locked: MESSAGE = status,
 --            DETAIL = JSON {"current", "expected"};
 --            invalid_parameter_value if _payloads does not have _record_count elements, or the log or partition is
@@ -91,7 +92,7 @@ BEGIN
       RAISE EXCEPTION USING ERRCODE = 'invalid_parameter_value',
         MESSAGE = 'log and partition must not be null';
     END IF;
-    RETURN ROW('partition_locked', NULL, NULL, 0, NULL, NULL, NULL)::append_result;
+    RETURN ROW('partition_locked', NULL, NULL, 0, NULL, NULL, NULL, NULL)::append_result;
   END IF;
 
   SELECT t.revision, t.partition_count, t.replication_factor,
@@ -224,7 +225,7 @@ BEGIN
       RAISE EXCEPTION USING ERRCODE = 'PC002', MESSAGE = _status::text,
         DETAIL = jsonb_build_object('current', _current_value, 'expected', _expected_value)::text;
     END IF;
-    RETURN ROW(_status, NULL, _last_offset, 0, NULL, _current_value, _expected_value)::append_result;
+    RETURN ROW(_status, NULL, _last_offset, 0, NULL, _current_value, _expected_value, NULL)::append_result;
   END IF;
 
   IF to_regclass('pgcursus_internal.disk_reserve') IS NULL THEN
@@ -273,6 +274,6 @@ BEGIN
     _aggregate_versions, _metadata, _event_ids, _payload_digests, _transaction_id, _headers,
     _max_timestamp, greatest(_peak_timestamp, _max_timestamp));
   RETURN ROW('appended', _base_offset, _last_offset, _record_count, _appended_at,
-             greatest(_log_epoch, _first_epoch), _expected_value)::append_result;
+             greatest(_log_epoch, _first_epoch), _expected_value, _earliest_offset)::append_result;
 END
 $$;

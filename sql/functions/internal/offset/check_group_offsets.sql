@@ -30,12 +30,12 @@ BEGIN
    WHERE m.group_id = _current.group_id;
   error_code := CASE
     WHEN _current.selector = 'queue' THEN 'group_not_found'  -- a queue has no committed offsets
-    WHEN _force THEN NULL
-    WHEN _current.group_id IS NULL AND (_member IS NOT NULL OR _generation IS NOT NULL) THEN 'group_not_found'
+    WHEN _force OR (_generation IS NULL AND NOT _has_members) THEN NULL
+    WHEN _current.group_id IS NULL THEN 'group_not_found'
     WHEN _current.selector = 'members' AND _owner <> coalesce(_member, '') THEN 'instance_fenced'
     WHEN _current.selector = 'members' AND _has_members AND _instance IS NOT NULL AND _owner IS NULL THEN 'member_not_found'
-    WHEN CASE WHEN _member IS NULL THEN _has_members ELSE NOT _is_member END THEN 'member_not_found'
-    WHEN _generation <> _current.generation THEN 'wrong_generation' END;
+    WHEN NOT _is_member THEN 'member_not_found'
+    WHEN _generation IS DISTINCT FROM _current.generation THEN 'wrong_generation' END;
   IF error_code IS NOT NULL THEN
     status := 'rejected';
     fields := jsonb_strip_nulls(jsonb_build_object(

@@ -2,10 +2,10 @@
 --
 -- Arguments: _group       created if it is unknown;
 --            _member      NULL for a non-member; the group must then be empty;
---            _generation  checked unless NULL;
+--            _generation  the member's generation. If it is NULL, an empty group accepts any _member;
 --            _force       skip the membership checks;
---            _log_ids, _partitions, _offsets, _leader_epochs, _metadata  parallel arrays of distinct partitions; a
---              negative offset deletes the committed offset;
+--            _log_ids, _partitions, _offsets, _leader_epochs, _metadata  parallel arrays. The last entry of a
+--              partition counts, and a negative offset deletes the committed offset;
 --            _instance    the instance ID of a static member, which must still be its own (KIP-345).
 -- Returns:   status   committed; rejected (group_not_found, instance_fenced, member_not_found, wrong_generation or
 --            group_rebalancing, in that order); busy: the group is locked, retry;

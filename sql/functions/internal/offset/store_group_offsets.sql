@@ -26,8 +26,10 @@ BEGIN
   END IF;
   INSERT INTO offset_commits AS o (group_id, log_id, partition, next_offset, leader_epoch, metadata)
   SELECT _group_id, p.log_id, p.partition, p.next_offset, p.leader_epoch, p.metadata
-    FROM unnest(_log_ids, _partitions, _offsets, _leader_epochs, _metadata)
-           AS p (log_id, partition, next_offset, leader_epoch, metadata)
+    FROM (SELECT DISTINCT ON (u.log_id, u.partition) u.*
+            FROM unnest(_log_ids, _partitions, _offsets, _leader_epochs, _metadata) WITH ORDINALITY
+                   AS u (log_id, partition, next_offset, leader_epoch, metadata, ordinal)
+           ORDER BY u.log_id, u.partition, u.ordinal DESC) p
     JOIN topic_definitions t ON t.log_id = p.log_id AND p.partition BETWEEN 0 AND t.partition_count - 1
    WHERE p.next_offset >= 0
    ORDER BY p.log_id, p.partition

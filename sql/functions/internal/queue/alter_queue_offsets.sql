@@ -1,12 +1,14 @@
 -- alter_queue_offsets: sets or deletes the start offsets of a queue without members.
 --
--- Arguments: _topics, _partitions, _offsets  parallel arrays; a NULL partition removes the topic from the queue.
+-- Arguments: _topics, _partitions, _offsets  parallel arrays; a NULL partition removes the topic from the queue;
+--            _may_create  whether to create the queue if there is no group of this name.
 -- Returns:   the 1-based index of each failed element, with topic_not_found, partition_not_found or
 --            offset_out_of_range.
 -- Errors:    PC001 group_not_found {group}, group_in_use {group} while it has workers; serialization_failure: try
 --            again.
 -- Tables:    group_definitions, queue_positions, queue_deliveries (written), group_members, partition_states (read).
-CREATE OR REPLACE FUNCTION pgcursus_internal.alter_queue_offsets(_group text, _topics text[], _partitions int[], _offsets bigint[])
+CREATE OR REPLACE FUNCTION pgcursus_internal.alter_queue_offsets(
+  _group text, _topics text[], _partitions int[], _offsets bigint[], _may_create boolean)
 RETURNS TABLE (ordinal int, error_code text)
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
@@ -17,6 +19,9 @@ DECLARE
 BEGIN
   PERFORM FROM topic_definitions t WHERE t.name = ANY (_topics) ORDER BY t.name FOR SHARE;
   _g := lock_group(_group);
+  IF _may_create AND _g.registered IS NOT TRUE THEN
+    _g := ensure_queue(_group, '{}');
+  END IF;
   IF _g.registered IS NOT TRUE OR _g.selector <> 'queue' THEN
     PERFORM raise_error('group_not_found', jsonb_build_object('group', _group));
   ELSIF is_group_occupied(_g) THEN

@@ -58,10 +58,12 @@ BEGIN
   END IF;
   INSERT INTO transaction_offsets AS o (
     transaction_id, log_id, partition, group_id, next_offset, leader_epoch, metadata)
-  SELECT _transaction.transaction_id, p.log_id, p.partition, _checked.group_id, p.next_offset, p.leader_epoch, p.metadata
+  SELECT DISTINCT ON (p.log_id, p.partition)
+         _transaction.transaction_id, p.log_id, p.partition, _checked.group_id, p.next_offset, p.leader_epoch, p.metadata
     FROM unnest(_log_ids, _partitions, _offsets, _leader_epochs, _metadata) WITH ORDINALITY
            AS p (log_id, partition, next_offset, leader_epoch, metadata, ordinal)
    WHERE (p.ordinal <> ALL (_checked.unknown)) IS NOT FALSE
+   ORDER BY p.log_id, p.partition, p.ordinal DESC
       ON CONFLICT (transaction_id, log_id, partition, group_id)
       DO UPDATE SET next_offset = excluded.next_offset, leader_epoch = excluded.leader_epoch,
                     metadata = excluded.metadata;

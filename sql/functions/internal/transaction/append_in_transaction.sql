@@ -37,7 +37,7 @@ DECLARE
      WHERE t.timed_out OR t.state NOT IN ('committed', 'aborted'));
 BEGIN
   IF NOT lock_transaction(_transactional_id, _log_id, _partition, _begins) THEN
-    RETURN ROW('transaction_locked', NULL, NULL, 0, NULL, NULL, NULL)::append_result;
+    RETURN ROW('transaction_locked', NULL, NULL, 0, NULL, NULL, NULL, NULL)::append_result;
   END IF;
   SELECT p.producer_id, coalesce(p.session_epoch, p.producer_epoch) AS epoch, p.fenced, t.transaction_id, t.state,
          t.timed_out OR (t.state = 'open' AND t.deadline <= clock_timestamp()) AS is_late

@@ -63,10 +63,10 @@ BEGIN
     -- As in lock_partition(): later records for this partition are skipped too.
     PERFORM set_config('pgcursus.busy_partition',
                        partition_lock_key(_log_id, _partition)::text, true);
-    RETURN ROW('transaction_locked', NULL, NULL, 0, NULL, NULL, NULL)::append_result;
+    RETURN ROW('transaction_locked', NULL, NULL, 0, NULL, NULL, NULL, NULL)::append_result;
   END IF;
   IF NOT lock_partition(_log_id, _partition) THEN
-    RETURN ROW('partition_locked', NULL, NULL, 0, NULL, NULL, NULL)::append_result;
+    RETURN ROW('partition_locked', NULL, NULL, 0, NULL, NULL, NULL, NULL)::append_result;
   END IF;
 
   -- This runs once per record, so it reads everything in one query instead of calling append().
@@ -115,14 +115,14 @@ BEGIN
   END IF;
   IF _status IS NOT NULL THEN
     RETURN ROW(_status, NULL, CASE WHEN _status = 'duplicate' THEN _offset END, 0, NULL, _current,
-               NULL)::append_result;
+               NULL, NULL)::append_result;
   END IF;
 
   IF _aggregate_versions IS NOT NULL THEN
     SELECT e.status, e.value INTO _status, _current
       FROM check_reservation(_log_id, _partition, _keys[1], _aggregate_versions[1]) e;
     IF _status <> 'appended' THEN
-      RETURN ROW(_status, NULL, NULL, 0, NULL, _current, NULL)::append_result;
+      RETURN ROW(_status, NULL, NULL, 0, NULL, _current, NULL, NULL)::append_result;
     END IF;
   END IF;
   _sequence := coalesce(_known.sequence, 0) + 1;
@@ -167,7 +167,7 @@ BEGIN
     _status := 'appended';
   END IF;
   IF _status <> 'appended' THEN
-    RETURN ROW(_status, NULL, NULL, 0, NULL, _current, _expected)::append_result;
+    RETURN ROW(_status, NULL, NULL, 0, NULL, _current, _expected, NULL)::append_result;
   END IF;
 
   IF to_regclass('pgcursus_internal.disk_reserve') IS NULL THEN
@@ -217,6 +217,6 @@ BEGIN
     INSERT INTO transaction_partitions (transaction_id, log_id, partition, first_offset, transactional_id)
     VALUES (_known.transaction_id, _log_id, _partition, _offset, _transactional_id);
   END IF;
-  RETURN ROW('appended', _offset, _offset, 1, _appended_at, NULL, NULL)::append_result;
+  RETURN ROW('appended', _offset, _offset, 1, _appended_at, NULL, NULL, NULL)::append_result;
 END
 $$;

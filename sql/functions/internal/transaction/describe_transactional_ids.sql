@@ -5,7 +5,7 @@
 -- Returns:   one row per known ID, unordered:
 --            producer, epoch, state  as in list_transactional_ids();
 --            timeout_ms  the transaction timeout; NULL: the broker's default;
---            begun_at  the start of the current transaction, or NULL;
+--            begun_at  the start of the latest transaction, or NULL;
 --            topics, partitions  the unresolved partitions of that transaction.
 -- Errors:    none.
 -- Tables:    producers, transaction_states, transaction_partitions, topic_definitions (read).
@@ -18,9 +18,13 @@ SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
   SELECT p.transactional_id, producer_number(p.producer_id, coalesce(p.session_epoch, p.producer_epoch)),
          coalesce(p.session_epoch, p.producer_epoch) % 32768,
-         coalesce(t.state, 'empty'), p.timeout_ms, t.begun_at, x.topics, x.partitions
+         coalesce(t.state, p.ended_as, 'empty'), p.timeout_ms, coalesce(t.begun_at, e.begun_at, CASE WHEN p.ended_as IS NOT NULL THEN p.changed_at END),
+         x.topics, x.partitions
     FROM producers p
     LEFT JOIN transaction_states t USING (transactional_id, producer_epoch)
+    LEFT JOIN transaction_states e  -- the transaction whose end bumped the epoch
+      ON p.ended_as IS NOT NULL AND e.transactional_id = p.transactional_id
+     AND e.producer_epoch = p.producer_epoch - 1 AND e.session_epoch = p.previous_epoch
     LEFT JOIN LATERAL (
            SELECT array_agg(d.name ORDER BY d.name, q.partition) AS topics,
                   array_agg(q.partition ORDER BY d.name, q.partition) AS partitions

@@ -19,14 +19,11 @@ DECLARE
   _result       transaction_result;
 BEGIN
   PERFORM pg_advisory_xact_lock(transaction_lock_key(_transactional_id));
-  SELECT p.* INTO _producer_row FROM find_epoch_bump(_transactional_id, _producer, _epoch) p;
+  SELECT p.* INTO _producer_row FROM find_epoch_bump(_transactional_id, _producer, _epoch) p
+   WHERE p.fenced OR p.ended_as IS NOT NULL;
   IF FOUND AND NOT _producer_row.fenced THEN
-    SELECT t.state INTO _result.state
-      FROM transaction_states t
-     WHERE t.transactional_id = _transactional_id AND t.producer_epoch = _producer_row.producer_epoch - 1
-       AND t.session_epoch = _producer_row.previous_epoch;
     _result.more := false;
-    _result.state := coalesce(_result.state, 'aborted');
+    _result.state := _producer_row.ended_as;
     IF _commit <> (_result.state = 'committed') THEN
       _result.error_code := CASE WHEN _commit THEN 'transaction_aborted' ELSE 'transaction_already_committed' END;
       _result.error_fields := jsonb_build_object('transactional_id', _transactional_id)::text;
@@ -50,6 +47,7 @@ BEGIN
     END IF;
     UPDATE producers p
        SET previous_epoch = coalesce(p.session_epoch, p.producer_epoch), fenced = false,
+           ended_as = CASE WHEN _commit THEN 'committed' ELSE 'aborted' END,
            session_epoch = next_session_epoch(coalesce(p.session_epoch, p.producer_epoch)),
            producer_epoch = p.producer_epoch + 1, changed_at = clock_timestamp()
      WHERE p.transactional_id = _transactional_id

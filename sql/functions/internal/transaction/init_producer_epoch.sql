@@ -25,6 +25,10 @@ BEGIN
     IF NOT FOUND THEN
       _producer_row := check_producer_epoch(_transactional_id, _producer, _epoch);
     ELSIF NOT _producer_row.fenced THEN
+      UPDATE producers p
+         SET ended_as = NULL
+       WHERE p.transactional_id = _transactional_id AND p.producer_epoch = _producer_row.producer_epoch
+         AND p.ended_as IS NOT NULL;
       _result.more := false;
       _result.producer_id := producer_number(_producer_row.producer_id, _producer_row.session_epoch)::text;
       _result.producer_epoch := _producer_row.session_epoch % 32768;

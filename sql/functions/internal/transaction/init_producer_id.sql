@@ -67,7 +67,7 @@ BEGIN
   ELSE
     UPDATE producers p
        SET producer_epoch = _producer_row.producer_epoch, session_epoch = _producer_row.session_epoch, previous_epoch = NULL,
-           timeout_ms = NULL, changed_at = clock_timestamp(), expired = false, fenced = false,
+           ended_as = NULL, timeout_ms = NULL, changed_at = clock_timestamp(), expired = false, fenced = false,
            created_by = _producer_row.created_by
      WHERE p.transactional_id = _transactional_id AND p.producer_epoch = _producer_row.producer_epoch - 1;
   END IF;

@@ -3,7 +3,8 @@
 -- Arguments: the filters, each of which may be NULL:
 --            _states  the transaction states; _producers  the producer IDs, as producer_number() computes them;
 --            _least_age_ms  the minimum age of an unfinished transaction.
--- Returns:   producer, epoch  as check_producer_epoch(); state  as in transaction_states, or empty if none has begun.
+-- Returns:   producer, epoch  as check_producer_epoch(); state  as in transaction_states, or empty if none has begun
+--            since the producer was initialized.
 -- Errors:    none.
 -- Tables:    producers, transaction_states (read).
 CREATE OR REPLACE FUNCTION pgcursus_internal.list_transactional_ids(
@@ -15,11 +16,11 @@ AS $$
 BEGIN
   RETURN QUERY
   SELECT p.transactional_id, producer_number(p.producer_id, coalesce(p.session_epoch, p.producer_epoch)),
-         coalesce(t.state, 'empty'), coalesce(p.session_epoch, p.producer_epoch) % 32768
+         coalesce(t.state, p.ended_as, 'empty'), coalesce(p.session_epoch, p.producer_epoch) % 32768
     FROM producers p
     LEFT JOIN transaction_states t USING (transactional_id, producer_epoch)
    WHERE NOT p.expired
-     AND (_states IS NULL OR coalesce(t.state, 'empty') IN (SELECT unnest(_states)))
+     AND (_states IS NULL OR coalesce(t.state, p.ended_as, 'empty') IN (SELECT unnest(_states)))
      AND (_producers IS NULL
           OR producer_number(p.producer_id, coalesce(p.session_epoch, p.producer_epoch)) IN (SELECT unnest(_producers)))
      AND (_least_age_ms IS NULL

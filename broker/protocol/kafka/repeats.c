@@ -1,0 +1,42 @@
+#include "protocol/kafka/repeats.h"
+
+#include <stdlib.h>
+
+#include "base/slice.h"
+
+struct elements {
+  const char *items;
+  size_t size;
+  int (*compare)(const void *, const void *);
+};
+
+static int compare_elements(const struct elements *elements, size_t one, size_t other) {
+  return elements->compare(elements->items + one * elements->size,
+                           elements->items + other * elements->size);
+}
+
+/* Orders indexes by their elements, and equal elements by index. */
+static int compare_indexes(const void *left, const void *right, void *elements) {
+  size_t one = *(const size_t *)left, other = *(const size_t *)right;
+  int order = compare_elements(elements, one, other);
+  return order ? order : (one > other) - (one < other);
+}
+
+const enum repeat *kafka_find_repeats(struct arena *arena, const void *items, size_t count,
+                                      size_t size, int (*compare)(const void *, const void *)) {
+  struct elements elements = {items, size, compare};
+  enum repeat *repeats = arena_allocate_zeroed(arena, (count + 1) * sizeof *repeats);
+  size_t *sorted = arena_allocate(arena, (count + 1) * sizeof *sorted);
+  for (size_t i = 0; i < count; i++) sorted[i] = i;
+  qsort_r(sorted, count, sizeof *sorted, compare_indexes, &elements);
+  for (size_t i = 1; i < count; i++) {
+    if (compare_elements(&elements, sorted[i - 1], sorted[i]) != 0) continue;
+    if (repeats[sorted[i - 1]] == REPEAT_NONE) repeats[sorted[i - 1]] = REPEAT_FIRST;
+    repeats[sorted[i]] = REPEAT_LATER;
+  }
+  return repeats;
+}
+
+int kafka_compare_names(const void *left, const void *right) {
+  return slice_compare(*(const struct slice *)left, *(const struct slice *)right);
+}
