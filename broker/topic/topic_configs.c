@@ -257,10 +257,23 @@ static void append_items(struct buffer *out, struct slice items, struct slice ot
   struct slice item;
   while (text_take_item(&items, ',', &item)) {
     item = text_trim(item);
-    if (is_among(item, others) || is_among(item, buffer_slice(out))) continue;
+    if (is_among(item, others)) continue;
     if (out->length) buffer_append_u8(out, ',');
     buffer_append_slice(out, item);
   }
+}
+
+/* Repeated items are removed only from a list of choices, where that takes linear time. */
+static struct slice normalize_list(const struct topic_config *config, struct slice list,
+                                   struct arena *arena) {
+  struct buffer out = {0};
+  struct slice item;
+  while (text_take_item(&list, ',', &item)) {
+    append_items(&out, item, config->choices ? buffer_slice(&out) : slice_of(NULL, 0));
+  }
+  struct slice normalized = slice_text(arena_copy_text(arena, buffer_slice(&out)));
+  buffer_release(&out);
+  return normalized;
 }
 
 struct slice topic_config_normalize(const struct topic_config *config, struct slice value,
@@ -274,7 +287,7 @@ struct slice topic_config_normalize(const struct topic_config *config, struct sl
     case TOPIC_CONFIG_LONG:
       return slice_text(arena_format(arena, "%lld", strtoll(text, NULL, 10)));
     case TOPIC_CONFIG_LIST:
-      return topic_config_edit_list(value, slice_text(""), false, arena);
+      return normalize_list(config, value, arena);
     default:
       return slice_text(text);
   }

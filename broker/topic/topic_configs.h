@@ -51,8 +51,8 @@ const struct topic_config *topic_config_find(struct slice name);
 const char *topic_config_check(const struct topic_config *config, struct slice value,
                                struct arena *arena);
 
-/* A valid value as Kafka describes it: without white space, signs, leading zeros or repeated items,
- * and with booleans in lower case. */
+/* A valid value as Kafka describes it: without white space, plus signs, leading zeros or repeated
+ * choices, and with booleans in lower case. */
 struct slice topic_config_normalize(const struct topic_config *config, struct slice value,
                                     struct arena *arena);
 

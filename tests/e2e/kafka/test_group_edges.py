@@ -79,15 +79,16 @@ def test_commit_metadata_is_read_back(kafka, topic, text):
     assert found["partitions"][0]["metadata"] == text
 
 
-def test_ids_may_contain_nul(kafka, topic):
+def test_ids_may_contain_nul(kafka, broker, topic):
     name = f"{topic}\0x"
     member = join(kafka, name, instance="i\0", protocol="p\0" + "q" * 2000)
     assert commit(kafka, topic, member) == 0
     assert [found["group_instance_id"] for found in describe(kafka, name)["members"]] == ["i\0"]
     assert describe(kafka, topic)["members"] == []
-    assert name in [group["group_id"] for group in kafka.call("list_groups", 4)["groups"]]
+    assert name in [group["group_id"] for group in kafka_wire.collect(broker.listen, "list_groups", 4, "groups")]
     assert init(kafka, name)["error_code"] == 0
-    assert name in [found["transactional_id"] for found in kafka.call("list_transactions", 0)["transaction_states"]]
+    listed = kafka_wire.collect(broker.listen, "list_transactions", 0, "transaction_states")
+    assert name in [found["transactional_id"] for found in listed]
 
 
 def test_a_long_instance_id_gets_a_usable_member_id(kafka, topic):

@@ -114,7 +114,10 @@ PRODUCTS = {
     "describe_groups": (0, {"groups": ["big"] * 2000}),
     "offset_fetch": (1, {"group_id": "big", "topics": [{"name": "big", "partition_indexes": [0] * 30000}]}),
     "describe_transactions": (0, {"transactional_ids": ["big"] * 20000}),
-    "describe_configs": (1, {"resources": [{"resource_type": 4, "configuration_keys": None}] * 20000}),
+    "describe_configs": (
+        1,
+        {"resources": [{"resource_type": 2, "resource_name": "big", "configuration_keys": None}] * 20000},
+    ),
 }
 
 

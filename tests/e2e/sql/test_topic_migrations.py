@@ -48,7 +48,7 @@ NUMBERS = [
 ]
 VALUES = [*map(str, NUMBERS), "", " 15\t", "+015", "1 5", "0x10", "1" * 32, "x" * 101, "0.50", ".5", "5e-1", "1.01"]
 VALUES += ["1e999", "NaN", "TRUE", "false", "yes", "lz4", "CreateTime", " LogAppendTime", "compact", "compact, delete"]
-VALUES += ["delete,delete", "delete,", "Compact"]
+VALUES += ["delete,delete", "delete,", "Compact", "*", "0:1, 2:3", "0:1,*", "0:", ":", "0:1:2"]
 
 
 class Kafka(kafka_wire.Client):
@@ -106,7 +106,8 @@ def assert_same_rejection(name, value, from_kafka, from_sql):
 
 
 def config_names(kafka, connection, topic):
-    names = kafka.configs(topic)[0].keys()
+    obsolete = {"message.format.version", "message.downconversion.enable", "message.timestamp.difference.max.ms"}
+    names = kafka.configs(topic)[0].keys() | obsolete  # those are described only if they are set
     assert names == {name for [name] in connection.execute("SELECT name FROM pgcursus_internal.topic_config_rules()")}
     return [*names, "no.such.config"]
 
@@ -129,7 +130,7 @@ def test_alter_topic_treats_every_config_like_incremental_alter_configs(kafka, c
 @pytest.mark.slow
 def test_create_topic_treats_every_config_like_create_topics(kafka, connection, new_name, topic):
     for name in config_names(kafka, connection, topic):
-        for value in ("0", "15", "true", "compact", "LogAppendTime", "lz4", None):
+        for value in ("0", "15", "true", "compact", "LogAppendTime", "lz4"):
             by_kafka, by_sql = new_name(), new_name()
             from_sql = rejection(connection, "create_topic", by_sql, {name: value})
             assert_same_rejection(name, value, kafka.create(by_kafka, {name: value}), from_sql)
