@@ -1,13 +1,13 @@
 #include "admin/delegation_tokens.h"
 
-#include <assert.h>
-#include <stdio.h>
 #include <string.h>
 
 #include "admin/scram_credentials.h"
 #include "auth/users.h"
+#include "base/base64.h"
 #include "coordinator/classic_group.h"
 #include "db/array.h"
+#include "server/access.h"
 #include "server/front_end.h"
 #include "server/rows.h"
 
@@ -21,9 +21,12 @@ static CONTROL_STATEMENT(
     .audit = {"create_delegation_token", "delegation_token", 1});
 enum created_column { CREATED_OUTCOME, CREATED_ISSUED_MS, CREATED_EXPIRES_MS, CREATED_MAX_MS };
 static CONTROL_STATEMENT(change_delegation_token,
-                         .base.sql = "SELECT pgcursus_internal.change_delegation_token($1, $2, $3)",
+                         .base.sql =
+                             "SELECT pgcursus_internal.change_delegation_token($1, $2, $3), "
+                             "pgcursus_internal.delegation_token_state($1)",
                          .base.types = {DB_BYTEA, DB_TEXT, DB_INT8},
                          .audit = {"renew_delegation_token", "delegation_token", 0});
+enum changed_column { CHANGED_EXPIRES_MS, CHANGED_STATE };
 static CONTROL_STATEMENT(
     list_delegation_tokens,
     .base.sql =
@@ -63,6 +66,29 @@ static struct slice digest_of(struct arena *arena, struct slice hmac) {
   return slice_of(digest, password_sum(PASSWORD_SHA256, hmac, digest));
 }
 
+struct slice delegation_tokens_user(struct request *request) {
+  return slice_text(arena_copy_text(&request->arena, slice_text(access_user(request))));
+}
+
+enum delegation_token_access delegation_tokens_check(struct request *request) {
+  const struct users *users = request->front_end->services.users;
+  struct slice user = slice_text(access_user(request));
+  if (!users_must_log_in(users)) return DELEGATION_TOKENS_DISABLED;
+  if (user.length == 0 || identity_is_external(request->identity) ||
+      !slice_equals_text(user, request->identity->principal)) {
+    return DELEGATION_TOKENS_NEED_PASSWORD;
+  }
+  return users_password_has_changed(users, request->identity) ? DELEGATION_TOKENS_OLD_PASSWORD
+                                                              : DELEGATION_TOKENS_ALLOWED;
+}
+
+bool delegation_tokens_may_own(struct request *request, struct slice name) {
+  const struct users *users = request->front_end->services.users;
+  unsigned permissions;
+  if (!users_find(users, name, &permissions)) return false;
+  return slice_equals_text(name, users_acting_for(users, arena_copy_text(&request->arena, name)));
+}
+
 struct creation {
   struct delegation_token token;
   int64_t max_lifetime_ms;
@@ -70,21 +96,24 @@ struct creation {
   struct credential credentials[PASSWORD_ALGORITHMS];
 };
 
-/* The password is the secret in hexadecimal. It is random, so the minimum of iterations suffices.
- */
+/* The password is random, so the minimum of iterations suffices. */
 static void create_derive(struct worker_job *job) {
   struct creation *creation = request_of_job(job)->state;
-  char password[2 * DELEGATION_TOKEN_HMAC_SIZE + 1];
-  for (size_t i = 0; i < DELEGATION_TOKEN_HMAC_SIZE; i++) {
-    snprintf(password + 2 * i, 3, "%02x", creation->token.hmac.data[i]);
+  struct slice hmac = creation->token.hmac;
+  struct buffer password = {0};
+  if (creation->token.encoding == DELEGATION_TOKEN_BASE64) {
+    base64_append(&password, hmac);
+  } else {
+    for (size_t i = 0; i < hmac.length; i++) buffer_append_format(&password, "%02x", hmac.data[i]);
   }
   for (int algorithm = 0; algorithm < PASSWORD_ALGORITHMS; algorithm++) {
     struct credential *credential = &creation->credentials[algorithm];
     credential->algorithm = (enum password_algorithm)algorithm;
     credential->salt = credential_random_salt(CREDENTIAL_MIN_ITERATIONS);
-    credential_derive(credential, slice_text(password));
+    credential_derive(credential, buffer_slice(&password));
   }
-  explicit_bzero(password, sizeof password);
+  explicit_bzero(password.data, password.length);
+  buffer_release(&password);
 }
 
 /* PostgreSQL compares the fingerprint again, because this broker may not have heard of a change. */
@@ -108,9 +137,12 @@ static void create_store(struct worker_job *job) {
                 creation->on_done);
 }
 
-void delegation_tokens_create(struct request *request, const struct delegation_token *token,
+void delegation_tokens_create(struct request *request, struct delegation_token *token,
                               int64_t max_lifetime_ms, request_callback on_done) {
-  assert(token->hmac.length == DELEGATION_TOKEN_HMAC_SIZE);
+  uint8_t *hmac = arena_allocate(&request->arena, DELEGATION_TOKEN_HMAC_SIZE);
+  random_bytes(hmac, DELEGATION_TOKEN_HMAC_SIZE);
+  token->hmac = slice_of(hmac, DELEGATION_TOKEN_HMAC_SIZE);
+  token->id = classic_new_member_id(request, slice_text("token"));
   struct creation *creation = arena_allocate(&request->arena, sizeof *creation);
   *creation =
       (struct creation){.token = *token, .max_lifetime_ms = max_lifetime_ms, .on_done = on_done};
@@ -127,7 +159,7 @@ enum delegation_token_outcome delegation_tokens_created(const struct control_res
   token->issued_ms = db_get_int8(result->rows, 0, CREATED_ISSUED_MS);
   token->expires_ms = db_get_int8(result->rows, 0, CREATED_EXPIRES_MS);
   token->max_ms = db_get_int8(result->rows, 0, CREATED_MAX_MS);
-  return DELEGATION_TOKEN_CREATED;
+  return DELEGATION_TOKEN_DONE;
 }
 
 void delegation_tokens_change(struct request *request, struct slice hmac, struct slice scope,
@@ -138,9 +170,16 @@ void delegation_tokens_change(struct request *request, struct slice hmac, struct
       on_done);
 }
 
-bool delegation_tokens_changed(const struct control_result *result, int64_t *expires_ms) {
-  *expires_ms = db_get_int8(result->rows, 0, ONLY_COLUMN);
-  return !db_is_null(result->rows, 0, ONLY_COLUMN);
+enum delegation_token_outcome delegation_tokens_changed(const struct control_result *result,
+                                                        int64_t *expires_ms) {
+  if (!db_is_null(result->rows, 0, CHANGED_EXPIRES_MS)) {
+    *expires_ms = db_get_int8(result->rows, 0, CHANGED_EXPIRES_MS);
+    return DELEGATION_TOKEN_DONE;
+  }
+  if (db_is_null(result->rows, 0, CHANGED_STATE)) return DELEGATION_TOKEN_NOT_FOUND;
+  return slice_equals_text(db_get_bytes(result->rows, 0, CHANGED_STATE), "expired")
+             ? DELEGATION_TOKEN_EXPIRED
+             : DELEGATION_TOKEN_OUT_OF_SCOPE;
 }
 
 void delegation_tokens_list(struct request *request, struct slice scope,

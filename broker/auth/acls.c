@@ -34,6 +34,7 @@ const char *const acl_resource_words[ACL_RESOURCES] = {
     [ACL_CLUSTER] = "cluster",
     [ACL_TRANSACTIONAL_ID] = "transactional_id",
     [ACL_DELEGATION_TOKEN] = "delegation_token",
+    [ACL_USER] = "user",
 };
 const char *const acl_operation_words[ACL_OPERATIONS] = {
     [ACL_ALL] = "all",
@@ -47,6 +48,8 @@ const char *const acl_operation_words[ACL_OPERATIONS] = {
     [ACL_DESCRIBE_CONFIGS] = "describe_configs",
     [ACL_ALTER_CONFIGS] = "alter_configs",
     [ACL_IDEMPOTENT_WRITE] = "idempotent_write",
+    [ACL_CREATE_TOKENS] = "create_tokens",
+    [ACL_DESCRIBE_TOKENS] = "describe_tokens",
 };
 
 struct acl_entry {

@@ -21,6 +21,7 @@ enum acl_resource {
   ACL_CLUSTER,
   ACL_TRANSACTIONAL_ID,
   ACL_DELEGATION_TOKEN,
+  ACL_USER, /* named User:NAME (KIP-373) */
   ACL_RESOURCES
 };
 
@@ -36,6 +37,8 @@ enum acl_operation {
   ACL_DESCRIBE_CONFIGS, /* implied by an ALLOW of AlterConfigs */
   ACL_ALTER_CONFIGS,
   ACL_IDEMPOTENT_WRITE,
+  ACL_CREATE_TOKENS,
+  ACL_DESCRIBE_TOKENS,
   ACL_OPERATIONS,
   ACL_NONE /* for a right that no entry can grant */
 };

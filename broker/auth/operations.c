@@ -10,6 +10,8 @@ const struct resource_naming resource_namings[RESOURCE_KINDS] = {
     [ON_BUCKET] = {"bucket", ACL_TOPIC, "_kv_"},
     [ON_STORE] = {"store", ACL_TOPIC, "_obj_"},
     [ON_SUBJECT] = {"subject", ACL_TOPIC, "_schema_"},
+    [ON_USER] = {"user", ACL_USER, "User:"},
+    [ON_TOKEN] = {"delegation_token", ACL_DELEGATION_TOKEN, ""},
 };
 
 #define ADMIN CONFIG_PERMISSION_ADMIN
@@ -27,6 +29,8 @@ const struct resource_naming resource_namings[RESOURCE_KINDS] = {
 #define BUCKET(needed, ...) [ON_BUCKET] = {.permissions = needed, .acl = ACL_##__VA_ARGS__}
 #define STORE(needed, ...) [ON_STORE] = {.permissions = needed, .acl = ACL_##__VA_ARGS__}
 #define SUBJECT(needed, ...) [ON_SUBJECT] = {.permissions = needed, .acl = ACL_##__VA_ARGS__}
+#define USER(needed, ...) [ON_USER] = {.permissions = needed, .acl = ACL_##__VA_ARGS__}
+#define TOKEN(needed, ...) [ON_TOKEN] = {.permissions = needed, .acl = ACL_##__VA_ARGS__}
 
 const struct operation_rights operations[OPERATIONS] = {
     [OPERATION_PUBLIC] = {.name = "public",
@@ -177,6 +181,16 @@ const struct operation_rights operations[OPERATIONS] = {
          "Changes a subject's mode. IMPORT assigns schema IDs, which all subjects share.",
          {SUBJECT(ADMIN, NONE)}},
 
+    [OPERATION_CREATE_USER_TOKENS] = {"create_user_tokens",
+                                      "Creates a delegation token that acts for another user.",
+                                      {USER(ADMIN, CREATE_TOKENS)}},
+    [OPERATION_DESCRIBE_USER_TOKENS] = {"describe_user_tokens",
+                                        "Lists the delegation tokens of another user.",
+                                        {USER(ADMIN, DESCRIBE_TOKENS)}},
+    [OPERATION_DESCRIBE_TOKEN] = {"describe_token",
+                                  "Reads one delegation token of another user.",
+                                  {TOKEN(ADMIN, DESCRIBE)}},
+
     [OPERATION_SHOW_OVERVIEW] = {"show_overview",
                                  "Reads the totals and the throughput of the cluster.",
                                  {CLUSTER(READ, DESCRIBE)}},
@@ -186,7 +200,7 @@ const struct operation_rights operations[OPERATIONS] = {
          {CLUSTER(ADMIN, DESCRIBE)}},
     [OPERATION_ALTER_CLUSTER] =
         {"alter_cluster",
-         "Changes ACLs, credentials, replicas or leaders, or compacts or verifies logs.",
+"Changes ACLs, credentials, replicas or leaders, aborts transactions, or compacts or " "verifies logs.",
          {CLUSTER(ADMIN, ALTER)}},
     [OPERATION_DESCRIBE_CLUSTER_CONFIGS] = {"describe_cluster_configs",
                                             "Reads broker configs or quotas.",

@@ -65,6 +65,34 @@ void txn_producer_end(struct request *request, const struct txn_producer *identi
                 on_done);
 }
 
+static CONTROL_STATEMENT(
+    find_partition_transaction,
+    .base.sql = "SELECT * FROM pgcursus_internal.find_partition_transaction($1,$2,$3)",
+    .base.types = {DB_INT8, DB_INT4, DB_INT8}, .isolation = CONTROL_SNAPSHOT, .is_read_only = true);
+enum found_column { FOUND_TRANSACTIONAL_ID, FOUND_ID, FOUND_EPOCH };
+
+void txn_find_in_partition(struct request *request, int64_t producer, int64_t log_id,
+                           int32_t partition, txn_producer_done *on_done) {
+  request_query(request, &find_partition_transaction,
+                DB_VALUES(db_number(log_id), db_number(partition), db_number(producer)), on_done);
+}
+
+bool txn_read_found(const struct control_result *result, struct txn_in_partition *found) {
+  if (PQntuples(result->rows) == 0) return false;
+  *found = (struct txn_in_partition){db_get_bytes(result->rows, 0, FOUND_TRANSACTIONAL_ID),
+                                     db_get_int8(result->rows, 0, FOUND_ID),
+                                     db_get_int8(result->rows, 0, FOUND_EPOCH)};
+  return true;
+}
+
+void txn_abort_for_operator(struct request *request, const struct txn_in_partition *found,
+                            txn_producer_done *on_done) {
+  request_query(request, &transaction_abort_for_operator,
+                DB_VALUES(db_text(found->transactional_id), db_number(found->id),
+                          db_number(TRANSACTION_MARKER_BATCH)),
+                on_done);
+}
+
 int64_t producer_new_id(void) {
   int64_t number;
   return getrandom(&number, sizeof number, 0) == sizeof number ? number & (INT64_MAX >> 1) : -1;

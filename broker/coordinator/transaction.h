@@ -44,6 +44,21 @@ void txn_producer_add_offsets(struct request *request, const struct txn_producer
 void txn_producer_end(struct request *request, const struct txn_producer *identity, bool commit,
                       bool bumps_epoch, txn_producer_done *on_done);
 
+/* A transaction that is unresolved in a partition. */
+struct txn_in_partition {
+  struct slice transactional_id;
+  int64_t id, epoch;
+};
+
+/* Finds a producer's transaction in a partition. txn_read_found() returns false if it has none. */
+void txn_find_in_partition(struct request *request, int64_t producer, int64_t log_id,
+                           int32_t partition, txn_producer_done *on_done);
+bool txn_read_found(const struct control_result *result, struct txn_in_partition *found);
+
+/* Aborts it in all partitions. The producer learns of this as it does of a timeout. */
+void txn_abort_for_operator(struct request *request, const struct txn_in_partition *found,
+                            txn_producer_done *on_done);
+
 /* Generates a random id for an idempotent producer; -1 on failure. */
 int64_t producer_new_id(void);
 

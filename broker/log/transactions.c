@@ -61,13 +61,18 @@ CONTROL_STATEMENT(transaction_end_and_bump,
                   .base.sql = SELECT_RESULT "end_transaction_and_bump($1,$2,$3,$4,$5,$6)",
                   .base.types = {DB_TEXT, DB_INT8, DB_INT8, DB_BOOL, DB_TEXT, DB_INT4},
                   .isolation = CONTROL_READ_COMMITTED, .is_repeatable = true, LOCKS(1, 1));
+CONTROL_STATEMENT(transaction_abort_for_operator,
+                  .base.sql = SELECT_RESULT "abort_for_operator($1,$2,$3)",
+                  .base.types = {DB_TEXT, DB_INT8, DB_INT4}, .isolation = CONTROL_READ_COMMITTED,
+                  .is_repeatable = true, LOCKS(1, 1),
+                  .audit = {"abort_transaction", "transactional_id", 1});
 
 static struct metric_series *forced_aborts(const char *reason) {
   static struct metric *counter;
   if (counter == NULL) {
     counter = metric_counter("pgcursus_transactions_force_aborted_total",
-                             "Transactions whose records were discarded by a timeout or by a new "
-                             "InitProducerId.",
+                             "Transactions whose records were discarded by a timeout, a new "
+                             "InitProducerId or an operator.",
                              "reason", NULL);
   }
   return metric_with(counter, reason, NULL);
@@ -76,6 +81,7 @@ static struct metric_series *forced_aborts(const char *reason) {
 void transaction_register_metrics(void) {
   forced_aborts("timeout");
   forced_aborts("init_producer_id");
+  forced_aborts("operator");
 }
 
 void transaction_report_abort(const PGresult *rows) {

@@ -21,7 +21,8 @@ extern const struct control_statement transaction_init_producer, transaction_beg
 
 /* For producers that may run several transactions per epoch (coordinator/transaction.h). */
 extern const struct control_statement transaction_init_epoch, transaction_begin_next,
-    transaction_add_offsets, transaction_end_producer, transaction_end_and_bump;
+    transaction_add_offsets, transaction_end_producer, transaction_end_and_bump,
+    transaction_abort_for_operator;
 
 enum transaction_column {
   TRANSACTION_ERROR,

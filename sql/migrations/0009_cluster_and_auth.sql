@@ -92,8 +92,8 @@ CREATE TABLE pgcursus_internal.users (
 CREATE TABLE pgcursus_internal.delegation_tokens (
   -- Token ID, used as the user name.
   token_id   text        COLLATE "C" PRIMARY KEY CHECK (token_id ~ '^token-[0-9a-f-]{36}$'),
-  -- SHA-256 of the secret, which is not stored. It identifies the token in renewals.
-  hmac_digest  bytea     NOT NULL UNIQUE CHECK (octet_length(hmac_digest) = 32),
+  -- SHA-256 of the secret, which is not stored. It identifies the token in renewals. NULL: revoked.
+  hmac_digest  bytea     UNIQUE CHECK (octet_length(hmac_digest) = 32),
   -- The secret's credential for SCRAM-SHA-256 and plaintext logins.
   scram_sha256 pgcursus_internal.scram_credential NOT NULL,
   -- The secret's credential for SCRAM-SHA-512.
@@ -131,7 +131,7 @@ CREATE TABLE pgcursus_internal.acl_entries (
   -- Resource type.
   resource_type text NOT NULL
                      CHECK (resource_type IN ('topic', 'group', 'cluster', 'transactional_id',
-                                              'delegation_token')),
+                                              'delegation_token', 'user')),
   -- Resource name or prefix. *: any.
   resource_name text COLLATE "C" NOT NULL CHECK (octet_length(resource_name) BETWEEN 1 AND 1000),
   -- How the name is matched (KIP-290).
@@ -144,7 +144,8 @@ CREATE TABLE pgcursus_internal.acl_entries (
   operation     text NOT NULL
                      CHECK (operation IN ('all', 'read', 'write', 'create', 'delete', 'alter',
                                           'describe', 'cluster_action', 'describe_configs',
-                                          'alter_configs', 'idempotent_write')),
+                                          'alter_configs', 'idempotent_write', 'create_tokens',
+                                          'describe_tokens')),
   -- Permission type.
   permission    text NOT NULL CHECK (permission IN ('allow', 'deny')),
   PRIMARY KEY (resource_type, resource_name, pattern_type, principal, host, operation, permission)

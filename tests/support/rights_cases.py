@@ -133,6 +133,8 @@ topics = [{"name": TOPIC, "partitions": [{"committed_offset": 1}]}]
 kafka("TxnOffsetCommit", OPEN_PRODUCER | dict(version=3, group_id=GROUP, topics=topics))
 kafka("EndTxn", OPEN_PRODUCER | dict(version=3, committed=True))
 kafka("DescribeTransactions", dict(transactional_ids=[TRANSACTIONAL_ID]))
+markers = [{"topics": [{"name": TOPIC, "partition_indexes": [0]}]}]
+kafka("WriteTxnMarkers", dict(markers=markers))
 kafka("ListTransactions", shows=TRANSACTIONAL_ID)
 
 kafka("ShareGroupHeartbeat", dict(group_id=SHARE_GROUP, member_id="m", subscribed_topic_names=[TOPIC]))
@@ -162,6 +164,10 @@ kafka("AlterClientQuotas", dict(entries=[{"entity": entity, "ops": [{"key": "pro
 kafka("DescribeUserScramCredentials", dict(users=[{"name": "root"}]))
 user = dict(name="{prefix}", mechanism=1, iterations=4096, salt="00" * 16, salted_password="00" * 32)
 kafka("AlterUserScramCredentials", dict(upsertions=[user]))
+kafka("CreateDelegationToken")
+kafka("DescribeDelegationToken")
+for api in ("RenewDelegationToken", "ExpireDelegationToken"):
+    kafka(api, ends_with=62)  # DELEGATION_TOKEN_NOT_FOUND
 
 # ---- CRS2 ----------------------------------------------------------------------------------------
 

@@ -24,6 +24,15 @@ void kafka_handle_alter_client_quotas(struct kafka_call *call);
 void kafka_handle_describe_user_scram_credentials(struct kafka_call *call);
 void kafka_handle_alter_user_scram_credentials(struct kafka_call *call);
 
+/* api_tokens.c */
+void kafka_handle_create_delegation_token(struct kafka_call *call);
+void kafka_handle_renew_delegation_token(struct kafka_call *call);
+void kafka_handle_expire_delegation_token(struct kafka_call *call);
+void kafka_handle_describe_delegation_token(struct kafka_call *call);
+
+/* api_markers.c */
+void kafka_handle_write_txn_markers(struct kafka_call *call);
+
 /* api_produce.c */
 void kafka_handle_produce(struct kafka_call *call);
 

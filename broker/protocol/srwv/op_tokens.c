@@ -2,53 +2,37 @@
  * owner for a limited time, over any protocol. */
 #include "admin/delegation_tokens.h"
 #include "auth/users.h"
-#include "base/password_hash.h"
 #include "coordinator/classic_group.h"
 #include "db/control.h"
 #include "protocol/srwv/handlers.h"
 #include "protocol/srwv/srwv.h"
 
-#define DAY_MS INT64_C(86400000)
-#define MAX_RENEWERS 10     /* per token; bounds the describe response */
 #define KIND_OF_USER "User" /* the only principal type */
-
-/* Copies the user name, since users may be reloaded during a query. Empty after a disconnect. */
-static struct slice tokens_user(struct srwv_call *call) {
-  return slice_text(arena_copy_text(&call->request.arena, slice_text(access_user(&call->request))));
-}
 
 static void tokens_fail_password_changed(struct srwv_call *call) {
   srwv_fail(call, SRWV_AUTHORIZATION_FAILED,
             "the password has changed since this connection authenticated; authenticate again");
 }
 
-/* A client that authenticated with a token, or with a password that has been replaced, must not
- * obtain a token, which would outlive its credential. Nor must ANONYMOUS, whose token would be
- * valid on every listener. */
+/* Sends an error and returns false if the client may not manage tokens. */
 static bool tokens_are_open(struct srwv_call *call) {
-  struct slice user = tokens_user(call);
-  if (!users_must_log_in(call->request.front_end->services.users)) {
+  enum delegation_token_access access = delegation_tokens_check(&call->request);
+  if (access == DELEGATION_TOKENS_DISABLED) {
     srwv_fail(call, SRWV_SECURITY_DISABLED,
               "delegation tokens are unavailable because authentication is disabled");
-    return false;
-  }
-  if (user.length == 0 || identity_is_external(call->request.identity) ||
-      !slice_equals_text(user, call->request.identity->principal)) {
+  } else if (access == DELEGATION_TOKENS_NEED_PASSWORD) {
     srwv_fail(call, SRWV_AUTHORIZATION_FAILED,
               "managing delegation tokens requires password authentication");
-    return false;
-  }
-  if (users_password_has_changed(call->request.front_end->services.users, call->request.identity)) {
+  } else if (access == DELEGATION_TOKENS_OLD_PASSWORD) {
     tokens_fail_password_changed(call);
-    return false;
   }
-  return true;
+  return access == DELEGATION_TOKENS_ALLOWED;
 }
 
 /* Returns the user whose tokens are accessible, or a null slice (all tokens) for administrators. */
 static struct slice tokens_scope(struct srwv_call *call) {
   bool is_admin = access_may(&call->request, OPERATION_ADMINISTER);
-  return is_admin ? slice_of(NULL, 0) : tokens_user(call);
+  return is_admin ? slice_of(NULL, 0) : delegation_tokens_user(&call->request);
 }
 
 /* Responds once this broker has loaded the changed token. */
@@ -63,9 +47,9 @@ static void create_on_row(struct request *request, const struct control_result *
   struct srwv_call *call = (struct srwv_call *)request;
   struct srwv_create_delegation_token_response *response = call->response;
   struct delegation_token token;
-  enum delegation_token_outcome outcome = DELEGATION_TOKEN_CREATED;
+  enum delegation_token_outcome outcome = DELEGATION_TOKEN_DONE;
   if (result->status == CONTROL_OK) outcome = delegation_tokens_created(result, &token);
-  if (result->status == CONTROL_OK && outcome == DELEGATION_TOKEN_CREATED) {
+  if (result->status == CONTROL_OK && outcome == DELEGATION_TOKEN_DONE) {
     response->issue_ms = token.issued_ms;
     response->expiry_ms = token.expires_ms;
     response->max_ms = token.max_ms;
@@ -94,17 +78,16 @@ static bool create_read_renewers(struct srwv_call *call, struct name_list *renew
     }
     renewers->items[renewers->count++] = name;
   }
-  return renewers->count <= MAX_RENEWERS;
+  return renewers->count <= DELEGATION_TOKEN_MAX_RENEWERS;
 }
 
 void srwv_handle_create_delegation_token(struct srwv_call *call) {
   const struct srwv_create_delegation_token_request *request = call->body;
   struct srwv_create_delegation_token_response *response = call->response;
   if (!tokens_are_open(call)) return;
-  struct slice requester = tokens_user(call);
+  struct slice requester = delegation_tokens_user(&call->request);
   struct slice owner = request->owner_name.length ? request->owner_name : requester;
   struct name_list renewers;
-  unsigned permissions;
   if (!slice_equals(owner, requester) && !access_may(&call->request, OPERATION_ADMINISTER)) {
     srwv_fail(call, SRWV_AUTHORIZATION_FAILED,
               "permission denied to create a token for another user");
@@ -112,25 +95,22 @@ void srwv_handle_create_delegation_token(struct srwv_call *call) {
   }
   bool is_user =
       request->owner_type.length == 0 || slice_equals_text(request->owner_type, KIND_OF_USER);
-  if (!is_user || !users_find(call->request.front_end->services.users, owner, &permissions) ||
+  if (!is_user || !delegation_tokens_may_own(&call->request, owner) ||
       !create_read_renewers(call, &renewers)) {
     srwv_fail(call, SRWV_INVALID_REQUEST,
               "owner and renewers must be users, with at most 10 renewers");
     return;
   }
-  uint8_t *hmac = arena_allocate(&call->request.arena, DELEGATION_TOKEN_HMAC_SIZE);
-  random_bytes(hmac, DELEGATION_TOKEN_HMAC_SIZE);
   response->owner_type = response->requester_type = slice_text(KIND_OF_USER);
   response->owner_name = owner;
   response->requester_name = requester;
-  response->token_id = classic_new_member_id(&call->request, slice_text("token"));
-  response->hmac = slice_of(hmac, DELEGATION_TOKEN_HMAC_SIZE);
-  const struct delegation_token token = {.id = response->token_id,
-                                         .hmac = response->hmac,
-                                         .owner = owner,
-                                         .requester = requester,
-                                         .renewers = renewers};
+  struct delegation_token token = {.owner = owner,
+                                   .requester = requester,
+                                   .renewers = renewers,
+                                   .encoding = DELEGATION_TOKEN_HEX};
   delegation_tokens_create(&call->request, &token, request->max_lifetime_ms, create_on_row);
+  response->token_id = token.id;
+  response->hmac = token.hmac;
 }
 
 /* ------------------------------------------------------------------ renewing and expiring */
@@ -140,7 +120,7 @@ static void change_on_row(struct request *request, const struct control_result *
   struct srwv_renew_delegation_token_response *response = call->response;
   if (result->status != CONTROL_OK) {
     srwv_fail_with(call, result);
-  } else if (!delegation_tokens_changed(result, &response->expiry_ms)) {
+  } else if (delegation_tokens_changed(result, &response->expiry_ms) != DELEGATION_TOKEN_DONE) {
     srwv_fail(call, SRWV_INVALID_REQUEST, "delegation token does not exist or is not accessible");
   } else {
     token_respond(call);
@@ -156,7 +136,7 @@ static void change_query(struct srwv_call *call, int64_t period_ms) {
 
 void srwv_handle_renew_delegation_token(struct srwv_call *call) {
   const struct srwv_renew_delegation_token_request *request = call->body;
-  change_query(call, request->period_ms > 0 ? request->period_ms : DAY_MS);
+  change_query(call, request->period_ms > 0 ? request->period_ms : DELEGATION_TOKEN_RENEWAL_MS);
 }
 
 void srwv_handle_expire_delegation_token(struct srwv_call *call) {

@@ -34,6 +34,10 @@ WITHOUT_CASE = {
     # These always perform one of their other operations too.
     ("srwv", "InitProducerId", "connect"),
     ("srwv", "SetCompatibilityConfig", "connect"),
+    # These concern a second user: see test_kafka_tokens.py.
+    ("kafka", "CreateDelegationToken", "create_user_tokens"),
+    ("kafka", "DescribeDelegationToken", "describe_user_tokens"),
+    ("kafka", "DescribeDelegationToken", "describe_token"),
     # A reference concerns a second subject: see test_a_reference_needs_describe_on_its_subject.
     ("registry", "POST /subjects/{subject}/versions", "describe_subject"),
 }

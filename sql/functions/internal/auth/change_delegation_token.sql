@@ -1,7 +1,7 @@
 -- change_delegation_token: renews or expires a delegation token (KIP-48).
 --
 -- Arguments: _hmac_digest  identifies the token;
---            _requester  must be the owner or a renewer; NULL: an administrator;
+--            _requester  must be the owner, the requester or a renewer; NULL: an administrator;
 --            _period_ms  the new validity from now, capped by the maximum lifetime; 0 or less expires it immediately.
 -- Returns:   the expiry time in Unix milliseconds; NULL if the requester has no such token.
 -- Tables:    delegation_tokens (written).
@@ -15,9 +15,10 @@ DECLARE
   _token_id   text;
 BEGIN
   UPDATE delegation_tokens d
-     SET expires_at = least(d.ends_at, now() + greatest(0, least(_period_ms, 604800000)) * interval '1 millisecond')
+     SET expires_at = least(d.ends_at, now() + greatest(0, least(_period_ms, 604800000)) * interval '1 millisecond'),
+         hmac_digest = CASE WHEN _period_ms > 0 THEN d.hmac_digest END
    WHERE d.hmac_digest = _hmac_digest AND d.expires_at > now()
-     AND (_requester IS NULL OR _requester = d.owner OR _requester = ANY (d.renewers))
+     AND (_requester IS NULL OR _requester IN (d.owner, d.requester) OR _requester = ANY (d.renewers))
   RETURNING d.token_id, d.expires_at INTO _token_id, _expires_at;
   IF FOUND THEN
     PERFORM notify_brokers('control', 'users');

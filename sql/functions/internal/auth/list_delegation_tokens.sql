@@ -1,4 +1,4 @@
--- list_delegation_tokens: lists the unexpired delegation tokens that a user owns or may renew.
+-- list_delegation_tokens: lists the unexpired delegation tokens that a user owns, has created or may renew.
 --
 -- Arguments: _requester  the user who makes the request; NULL: an administrator, who sees all tokens;
 --            _owners     list only the tokens of these owners; NULL: all owners.
@@ -13,7 +13,7 @@ AS $$
   SELECT d.token_id, d.hmac_digest, d.owner, d.requester, d.renewers, unix_ms(d.issued_at), unix_ms(d.expires_at),
          unix_ms(d.ends_at)
     FROM delegation_tokens d
-   WHERE d.expires_at > now() AND (_requester IS NULL OR _requester = d.owner OR _requester = ANY (d.renewers))
+   WHERE d.expires_at > now() AND (_requester IS NULL OR _requester IN (d.owner, d.requester) OR _requester = ANY (d.renewers))
      AND (_owners IS NULL OR d.owner = ANY (_owners))
    ORDER BY d.issued_at, d.token_id
 $$;

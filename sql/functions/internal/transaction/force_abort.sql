@@ -1,7 +1,7 @@
 -- force_abort: aborts an open transaction on the broker's initiative.
 --
 -- Arguments: _transaction, _batch  as decide_transaction();
---            _reason  timeout, or init_producer_id.
+--            _reason  timeout, init_producer_id or operator.
 -- Returns:   as decide_transaction(). If the transaction has records, also aborted_id and abort_reason, which the
 --            broker logs and counts.
 -- Errors:    none of its own.
