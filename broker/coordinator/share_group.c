@@ -4,9 +4,11 @@
 #include "coordinator/share_group.h"
 
 #include <stddef.h>
+#include <stdlib.h>
 #include <utlist.h>
 
 #include "base/clock.h"
+#include "base/memory.h"
 #include "log/read/fetcher.h"
 #include "net/budget.h"
 #include "server/access.h"
@@ -21,6 +23,9 @@
 
 /* Maximum wait for a partition that other consumers are acquiring from. */
 #define LOCK_WAIT_MS 50
+
+/* Bounds the queued releases of closed connections while PostgreSQL is unavailable. */
+#define ABANDON_TIMEOUT_US 2000000
 
 /* Safe to retry: records acquired by a lost attempt are redelivered when their lock expires. */
 static CONTROL_STATEMENT(
@@ -91,7 +96,8 @@ enum acknowledge_column {
 static CONTROL_STATEMENT(
     release_statement, .base.sql = "SELECT pgcursus_internal.share_member_release($1, $2, $3, $4)",
     .base.types = {DB_TEXT, DB_TEXT, DB_INT8_ARRAY, DB_INT4_ARRAY},
-    .isolation = CONTROL_READ_COMMITTED, .is_repeatable = true);
+    .isolation = CONTROL_READ_COMMITTED, .is_repeatable = true, .is_exclusive = true,
+    .skips_standby = true);
 
 /* ------------------------------------------------------------------ waiting */
 
@@ -158,15 +164,79 @@ static void acquire_cancel(struct request *request) {
 
 static void acquire_read(struct share_acquire *acquire);
 
-/* Drops the ranges whose records were removed meanwhile. */
-static void acquire_end_reading(struct share_acquire *acquire,
-                                const struct control_result *result) {
+/* If returning records has failed, their acquisition locks expire. */
+static void acquire_on_released(struct request *request, const struct control_result *result) {
+  (void)result;
+  acquire_finish(request->state,
+                 &(struct control_result){.status = CONTROL_OK, .code = "", .detail = ""});
+}
+
+/* Returns the offset of the range's first record that does not fit in `room`, or one beyond the
+ * range. Adds the size of the others to `*bytes`. If that is 0, the first record always fits. */
+static int64_t acquire_measure(const struct share_acquire *acquire, const struct share_range *range,
+                               int64_t room, int64_t *bytes) {
+  struct visible_iterator iterator;
+  struct log_record record;
+  const struct log_batch *batch = NULL;
+  visible_iterator_begin(&iterator, &range->records);
+  while (visible_iterator_next(&iterator, &record) && record.offset <= range->last_offset) {
+    int64_t size = (int64_t)(record.key.length + record.payload.length); /* a lower bound */
+    if (size <= room) size = (int64_t)acquire->measure(acquire, &record);
+    if (iterator.records.batch != batch) size += (int64_t)acquire->batch_overhead;
+    if (size > room && *bytes > 0) return record.offset;
+    batch = iterator.records.batch;
+    room -= size;
+    *bytes += size;
+  }
+  return range->last_offset + 1;
+}
+
+/* The bytes that the response may have after the range's partition, given those before it. */
+static int64_t acquire_limit(const struct share_acquire *acquire, const struct share_range *range,
+                             int64_t bytes) {
+  const struct share_source *source = acquire->sources;
+  while (source->topic->log_id != range->log_id || source->partition != range->partition) source++;
+  bool is_tighter = source->max_bytes > 0 && bytes + source->max_bytes < acquire->max_bytes;
+  return is_tighter ? bytes + source->max_bytes : acquire->max_bytes;
+}
+
+/* Ends the range before `end`. False if no records remain, which releases it. */
+static bool range_truncate(struct share_range *range, int64_t end) {
+  unsigned parts = end > range->first_offset ? range->records.part_count : 0;
+  while (parts > 0 && range->records.parts[parts - 1].batch->base_offset >= end) parts--;
+  range->last_offset = end - 1;
+  visible_truncate(&range->records, parts);
+  if (parts == 0) visible_release(&range->records);
+  return parts > 0;
+}
+
+/* SQL can only estimate the size of the records, so those that exceed the limit are returned to the
+ * group. Ranges whose records were removed meanwhile are dropped. */
+static void acquire_end_reading(struct share_acquire *acquire) {
+  struct share_acks excess = {.group = acquire->base.group, .worker = acquire->worker};
+  struct share_range last = {0};
+  int64_t bytes = 0, limit = 0;
   unsigned kept = 0;
   for (unsigned i = 0; i < acquire->range_count; i++) {
-    if (acquire->ranges[i].records.records > 0) acquire->ranges[kept++] = acquire->ranges[i];
+    struct share_range range = acquire->ranges[i];
+    if (range.log_id != last.log_id || range.partition != last.partition) {
+      limit = acquire_limit(acquire, &range, bytes);
+    }
+    last = range;
+    int64_t end = acquire_measure(acquire, &range, limit - bytes, &bytes);
+    if (end <= range.last_offset) {
+      share_acks_add(&excess, range.log_id, range.partition, end, range.last_offset,
+                     SHARE_ACK_UNDO);
+      limit = 0; /* later records of the partition must not overtake these */
+    }
+    if (range_truncate(&range, end)) acquire->ranges[kept++] = range;
   }
   acquire->range_count = kept;
-  acquire_finish(acquire, result);
+  if (excess.logs.count > 0) {
+    share_acknowledge(acquire->base.request, &excess, acquire_on_released);
+  } else {
+    acquire_on_released(acquire->base.request, NULL);
+  }
 }
 
 static void acquire_on_read(struct read_request *read, const struct read_result *result) {
@@ -183,11 +253,13 @@ static void acquire_on_read(struct read_request *read, const struct read_result 
     return;
   }
   int64_t next = read->offset;
-  range->end_offset = result->bounds_known ? result->stable_offset : range->last_offset + 1;
+  range->end_offset = range->last_offset + 1;
+  if (result->bounds_known && result->stable_offset > range->end_offset)
+    range->end_offset = result->stable_offset;
   for (unsigned i = 0; i < result->batch_count; i++) {
     struct log_batch *batch = result->batches[i];
     if (batch->last_offset < next || batch->base_offset > range->last_offset) continue;
-    visible_add(&range->records, batch, next, true);
+    visible_add(&range->records, batch, next, false); /* SQL has applied the isolation level */
     next = batch->last_offset + 1;
   }
   read->offset = next;
@@ -229,8 +301,7 @@ static void acquire_on_redriven(struct request *request, const struct control_re
 
 static void acquire_read(struct share_acquire *acquire) {
   if (acquire->current == acquire->range_count) {
-    acquire_end_reading(acquire,
-                        &(struct control_result){.status = CONTROL_OK, .code = "", .detail = ""});
+    acquire_end_reading(acquire);
     return;
   }
   const struct share_range *range = &acquire->ranges[acquire->current];
@@ -249,7 +320,6 @@ static void acquire_read(struct share_acquire *acquire) {
                                         .offset = offset,
                                         .max_records = range->last_offset - offset + 1,
                                         .max_bytes = INT64_MAX,
-                                        .committed = true,
                                         .known_end = range->last_offset + 1,
                                         .deadline_us = acquire->base.request->deadline_us,
                                         .on_done = acquire_on_read};
@@ -257,12 +327,6 @@ static void acquire_read(struct share_acquire *acquire) {
 }
 
 /* ------------------------------------------------------------------ acquiring */
-
-static void acquire_on_released(struct request *request, const struct control_result *result) {
-  (void)result;
-  acquire_finish(request->state,
-                 &(struct control_result){.status = CONTROL_OK, .code = "", .detail = ""});
-}
 
 /* Rechecks read access, which may have been revoked during the wait. A topic that is no longer
  * cached counts as denied: the consumer gets an empty response, and its next request is checked in
@@ -424,6 +488,36 @@ void share_release_all(struct request *request, struct slice group, struct slice
   request_query(request, &release_statement,
                 DB_VALUES(db_text(group), db_text(worker), db_text(logs), db_text(partitions)),
                 on_done);
+}
+
+struct abandoned {
+  struct control_call call; /* first */
+  struct arena arena;
+};
+
+static void abandoned_on_done(struct control_call *call, const struct control_result *result) {
+  (void)result;
+  arena_release(&((struct abandoned *)call)->arena);
+  free(call);
+}
+
+void share_release_abandoned(struct front_end *front_end, struct slice group, struct slice worker,
+                             struct partition_list *list) {
+  struct abandoned *abandoned = memory_allocate_zeroed(1, sizeof *abandoned);
+  struct arena *arena = &abandoned->arena;
+  struct slice logs, partitions;
+  partition_list_keep(list, arena, &logs, &partitions);
+  if (front_end->is_draining) {
+    abandoned_on_done(&abandoned->call, NULL);
+    return;
+  }
+  abandoned->call = (struct control_call){.statement = &release_statement,
+                                          .deadline_us = clock_monotonic_us() + ABANDON_TIMEOUT_US,
+                                          .on_done = abandoned_on_done};
+  control_submit(front_end->services.control, &abandoned->call,
+                 DB_VALUES(db_text(slice_text(arena_copy_text(arena, group))),
+                           db_text(slice_text(arena_copy_text(arena, worker))), db_text(logs),
+                           db_text(partitions)));
 }
 
 bool share_was_acknowledged(const struct control_result *result, int64_t log_id,

@@ -16,6 +16,7 @@
 #include "log/read/visible.h"
 #include "log/wake.h"
 
+struct front_end;
 struct request;
 struct topic;
 
@@ -28,6 +29,7 @@ struct topic;
 struct share_source {
   const struct topic *topic; /* must outlive the request */
   int32_t partition;
+  int64_t max_bytes; /* like that of share_acquire, for this partition; 0 or less: no limit */
   /* private to share_group.c */
   struct share_acquire *acquire;
   struct wake_waiter waiter;
@@ -53,7 +55,10 @@ struct share_acquire {
   struct share_source *sources;
   unsigned source_count;
   int64_t max_records;
-  int64_t max_bytes;  /* soft limit; allows at least one record */
+  int64_t max_bytes; /* of the encoded records; the first record may exceed it */
+  /* An upper bound of a record's encoded size, and the bytes that each stored batch adds. */
+  size_t (*measure)(const struct share_acquire *acquire, const struct log_record *record);
+  size_t batch_overhead;
   int64_t wait_ms;    /* maximum wait for records; 0: none */
   bool from_end;      /* start at the end of a partition that is new to the group */
   bool may_join_late; /* wait up to wait_ms before rejecting an unknown member */
@@ -113,8 +118,13 @@ void share_release_all(struct request *request, struct slice group, struct slice
                        void (*on_done)(struct request *request,
                                        const struct control_result *result));
 
-/* False if the member no longer held one of the records that it acknowledged in this partition. In
- * that case none of the partition's acknowledgements were applied. */
+/* Like share_release_all(), for a member whose connection has closed. If it fails, or the broker is
+ * shutting down, the acquisition locks just expire. */
+void share_release_abandoned(struct front_end *front_end, struct slice group, struct slice worker,
+                             struct partition_list *list);
+
+/* False if the member no longer held one of the records that it acknowledged in this partition, or
+ * may not renew it. In that case none of the partition's acknowledgements were applied. */
 bool share_was_acknowledged(const struct control_result *result, int64_t log_id, int32_t partition);
 
 /* The group's share.record.lock.duration.ms. */

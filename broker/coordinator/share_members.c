@@ -10,12 +10,12 @@
 static CONTROL_STATEMENT(
     heartbeat_statement,
     .base.sql =
-        "SELECT status, epoch, topics FROM "
+        "SELECT status, epoch, topics, heartbeat_ms FROM "
         "pgcursus_internal.share_member_heartbeat($1, $2, $3, $4, $5, $6, $7, $8)",
-    .base.types = {DB_TEXT, DB_TEXT, DB_INT8, DB_TEXT_ARRAY, DB_TEXT, DB_TEXT, DB_TEXT, DB_INT4},
+    .base.types = {DB_TEXT, DB_TEXT, DB_INT8, DB_TEXT_ARRAY, DB_TEXT, DB_TEXT, DB_TEXT, DB_BOOL},
     .isolation = CONTROL_READ_COMMITTED, .is_repeatable = true, .is_exclusive = true,
     .skips_standby = true);
-enum heartbeat_column { HEARTBEAT_STATUS, HEARTBEAT_EPOCH, HEARTBEAT_TOPICS };
+enum heartbeat_column { HEARTBEAT_STATUS, HEARTBEAT_EPOCH, HEARTBEAT_TOPICS, HEARTBEAT_INTERVAL };
 
 void share_heartbeat(struct request *request, const struct share_heartbeat *heartbeat,
                      request_callback on_done) {
@@ -27,7 +27,7 @@ void share_heartbeat(struct request *request, const struct share_heartbeat *hear
                 rows_text_array(request, heartbeat->topic_count < 0 ? NULL : &topics,
                                 classic_name_is_valid),
                 db_text(heartbeat->rack_id), db_text(heartbeat->client_id),
-                db_text(slice_text(host)), db_number(SHARE_SESSION_TIMEOUT_MS)),
+                db_text(slice_text(host)), db_number(!heartbeat->has_share_session)),
       on_done);
 }
 
@@ -46,11 +46,15 @@ struct share_membership share_heartbeat_decode(struct request *request,
   uint32_t count = db_array_open(&cursor, db_get_bytes(result->rows, 0, HEARTBEAT_TOPICS));
   struct slice *topics = arena_allocate(&request->arena, count * sizeof *topics);
   for (uint32_t i = 0; i < count; i++) topics[i] = db_array_next(&cursor);
-  return (struct share_membership){.status = heartbeat_status(reason),
-                                   .reason = reason,
-                                   .epoch = db_get_int8(result->rows, 0, HEARTBEAT_EPOCH),
-                                   .topics = topics,
-                                   .topic_count = (int32_t)count};
+  return (struct share_membership){
+      .status = heartbeat_status(reason),
+      .reason = reason,
+      .epoch = db_get_int8(result->rows, 0, HEARTBEAT_EPOCH),
+      .heartbeat_interval_ms = db_is_null(result->rows, 0, HEARTBEAT_INTERVAL)
+                                   ? 0
+                                   : db_get_int4(result->rows, 0, HEARTBEAT_INTERVAL),
+      .topics = topics,
+      .topic_count = (int32_t)count};
 }
 
 int32_t share_assign_partitions(struct request *request, const struct topic *topic,

@@ -16,8 +16,6 @@
 
 struct topic;
 
-#define SHARE_HEARTBEAT_INTERVAL_MS 5000
-#define SHARE_SESSION_TIMEOUT_MS 45000
 #define SHARE_LEAVE_EPOCH (-1)
 
 /* A heartbeat, which also joins or leaves the group. Strings must be valid PostgreSQL text. */
@@ -27,12 +25,14 @@ struct share_heartbeat {
   struct slice *topics; /* the subscription */
   int32_t topic_count;  /* negative: unchanged */
   struct slice rack_id, client_id;
+  bool has_share_session; /* that session holds the acquired records, so leaving keeps them */
 };
 
 struct share_membership {
   enum classic_status status; /* CLASSIC_ILLEGAL_GENERATION: wrong member epoch */
   struct slice reason;        /* the SQL name of the status; empty for CLASSIC_OK */
   int64_t epoch;
+  int32_t heartbeat_interval_ms;
   struct slice *topics; /* the subscription, without duplicates */
   int32_t topic_count;
 };

@@ -154,6 +154,13 @@ void topic_set_find(struct topic_set *set) {
   topic_set_finish_one(set);
 }
 
+bool topic_set_is_unavailable(const struct topic_set *set) {
+  for (unsigned i = 0; i < set->count; i++) {
+    if (set->items[i].error == set->error_if_unavailable) return true;
+  }
+  return false;
+}
+
 /* Orders by log id, then by position in the request. */
 static int topic_set_compare(const void *left, const void *right) {
   const struct topic_set_item *one = *(struct topic_set_item *const *)left;

@@ -60,6 +60,9 @@ void topic_set_create_missing(struct topic_set *set, void (*on_done)(struct requ
  * times could produce a huge response. */
 void topic_set_note_repeated(struct topic_set *set);
 
+/* Whether a lookup has failed, so that it is unknown whether the topic exists. */
+bool topic_set_is_unavailable(const struct topic_set *set);
+
 void topic_set_release(struct topic_set *set);
 
 bool topic_name_is_valid(struct slice name);

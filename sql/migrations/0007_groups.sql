@@ -279,6 +279,8 @@ CREATE TABLE pgcursus_internal.queue_deliveries (
   -- The records are in redriven_records.
   is_redriven    boolean        NOT NULL DEFAULT false,
   last_error     text,                        -- The last error that a worker reported.
+  -- The records were acquired at read_uncommitted, so their transaction may be open or aborted.
+  is_uncommitted boolean        NOT NULL DEFAULT false,
   PRIMARY KEY (log_id, partition, group_id, first_offset)
 ) WITH (fillfactor = 70, vacuum_truncate = off, autovacuum_vacuum_scale_factor = 0,
         autovacuum_vacuum_threshold = 5000, autovacuum_vacuum_cost_delay = 0,

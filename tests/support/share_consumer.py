@@ -33,7 +33,7 @@ class Member:
             subscribed_topic_names=[self.topic] if joins else None,
         )
         assert (response["error_code"], response["assignment"] is None) == (0, leaves)
-        self.member_epoch = response["member_epoch"]
+        self.member_epoch, self.heartbeat_interval_ms = response["member_epoch"], response["heartbeat_interval_ms"]
         if not leaves:
             [self.assigned] = response["assignment"]["topic_partitions"]
         return self
@@ -117,15 +117,13 @@ class Member:
 
 
 def set_start(admin, group, value):
+    return set_config(admin, group, "share.auto.offset.reset", value)
+
+
+def set_config(admin, group, name, value):
     response = admin.call(
         "incremental_alter_configs",
         1,
-        resources=[
-            {
-                "resource_type": GROUP,
-                "resource_name": group,
-                "configs": [{"name": "share.auto.offset.reset", "value": value}],
-            }
-        ],
+        resources=[{"resource_type": GROUP, "resource_name": group, "configs": [{"name": name, "value": value}]}],
     )
     return response["responses"][0]["error_code"]

@@ -392,7 +392,7 @@ components:
       minimum: 1
       maximum: 4194304
       default: 1048576
-      description: The approximate limit on the stored size of the records. The first record is always returned.
+      description: The limit on the size of the records in the response, as JSON. The first record is always returned.
 
     WaitMs:
       type: integer

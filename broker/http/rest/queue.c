@@ -25,6 +25,9 @@ static bool check_group(struct api_call *call) {
 
 /* ------------------------------------------------------------------ taking */
 
+/* Bounds what write_records() adds to a record, and the digits that measure_record() omits. */
+#define DELIVERY_JSON_BYTES 192u
+
 struct take {
   struct share_acquire acquire; /* first */
   struct topic *topic;          /* a reference */
@@ -55,6 +58,14 @@ static void write_records(struct worker_job *job) {
     }
   }
   buffer_append_text(out, "]}");
+}
+
+static size_t measure_record(const struct share_acquire *acquire, const struct log_record *record) {
+  struct buffer json = {0};
+  record_json_append(&json, record, 0, 0, ((const struct take *)acquire)->format);
+  size_t size = json.length + DELIVERY_JSON_BYTES;
+  buffer_release(&json);
+  return size;
 }
 
 static void on_acquired(struct request *request, const struct control_result *result) {
@@ -91,6 +102,7 @@ static void take_from_topic(struct api_call *call, struct topic *topic) {
   acquire->max_bytes = api_number(call, "max_bytes");
   acquire->lease_ms = api_number(call, "lease_ms");
   acquire->wait_ms = long_poll_begin(&take->poll, call);
+  acquire->measure = measure_record;
   acquire->on_done = on_acquired;
   queue_worker_take(&call->request, acquire, topic);
 }

@@ -24,20 +24,22 @@ static void write_records(struct worker_job *job) {
   struct buffer *out = &call->reply.body;
   struct visible_iterator iterator;
   struct log_record record;
-  size_t bytes = 0;
   reading->next_offset = source->next_offset;
   buffer_append_text(out, "{\"records\":[");
+  size_t start = out->length;
   visible_iterator_begin(&iterator, &source->visible);
   for (int64_t count = 0; visible_iterator_next(&iterator, &record); count++) {
-    bytes += log_record_bytes(&record);
-    if (count == reading->fetcher.max_records || (count && bytes > reading->fetcher.max_bytes)) {
-      reading->next_offset = record.offset;
-      break;
-    }
+    size_t before = out->length;
     buffer_append_text(out, count ? ",{" : "{");
     record_json_append(out, &record, source->partition, iterator.records.batch->appended_at,
                        reading->format);
     buffer_append_u8(out, '}');
+    if (count == reading->fetcher.max_records ||
+        (count > 0 && out->length - start > reading->fetcher.max_bytes)) {
+      buffer_cut(out, before);
+      reading->next_offset = record.offset;
+      break;
+    }
   }
   buffer_append_format(out,
                        "],\"next_offset\":%" PRId64

@@ -46,7 +46,8 @@ struct share_part {
 };
 
 struct share_call {
-  struct share_acquire base; /* first */
+  struct share_acquire base;     /* first */
+  struct share_session *session; /* taken from the connection until the request ends */
   int32_t epoch;
   bool may_renew;
   bool acquires;            /* records are acquired after acknowledging */
@@ -56,8 +57,29 @@ struct share_call {
   void (*then)(struct kafka_call *call); /* called after acknowledging */
 };
 
+/* Ends a session whose connection has closed. */
+static void share_abandon(struct front_end *front_end, struct share_session *session) {
+  if (session == NULL) return;
+  struct partition_list list = {0};
+  for (unsigned i = 0; i < session->partition_count; i++) {
+    partition_list_add(&list, session->partitions[i].log_id, session->partitions[i].partition);
+  }
+  share_release_abandoned(front_end, slice_text(session->group), slice_text(session->member),
+                          &list);
+  share_session_free(session);
+}
+
+/* If the client has disconnected, its records are released only now, after its acknowledgements. */
 static void share_free(struct kafka_call *call) {
   struct share_call *share = call->request.state;
+  struct kafka_client *client = (struct kafka_client *)call->request.client;
+  if (share->epoch == SHARE_SESSION_ENDS) {
+    share_session_free(share->session);
+  } else if (client) {
+    client->share = share->session;
+  } else {
+    share_abandon(call->request.front_end, share->session);
+  }
   for (unsigned i = 0; i < share->part_count; i++) buffer_release(&share->parts[i].records);
   share_acquire_release((struct share_acquire *)share);
   topic_set_release(&share->set);
@@ -245,12 +267,13 @@ static void share_begin(struct kafka_call *call, const struct share_call *reques
   call->on_free = share_free;
   share_merge_parts(share, &call->request.arena, client->share->partitions, partition_count, topics,
                     topic_count);
-  if (share->epoch == SHARE_SESSION_ENDS) kafka_end_share_session(client);
+  share->session = client->share;
+  client->share = NULL;
   share_find_topics(call);
 }
 
 void kafka_end_share_session(struct kafka_client *client) {
-  share_session_free(client->share);
+  share_abandon(client->base.front_end, client->share);
   client->share = NULL;
 }
 
@@ -433,6 +456,11 @@ static void fetch_on_acquired(struct request *request, const struct control_resu
   }
 }
 
+static size_t fetch_measure(const struct share_acquire *acquire, const struct log_record *record) {
+  (void)acquire;
+  return record_batch_measure_record(record);
+}
+
 /* Acquires records, after the acknowledgements have been applied. */
 static void fetch_acquire(struct kafka_call *call) {
   const struct share_fetch_request *request = call->body;
@@ -455,6 +483,8 @@ static void fetch_acquire(struct kafka_call *call) {
   share->base.wait_ms = request->max_wait_ms < call->request.config->client_request_timeout_ms
                             ? request->max_wait_ms
                             : call->request.config->client_request_timeout_ms;
+  share->base.measure = fetch_measure;
+  share->base.batch_overhead = RECORD_BATCH_HEADER_SIZE;
   share->base.from_end = true;
   share->base.may_join_late = true; /* its next heartbeat tells it to rejoin */
   share->base.on_done = fetch_on_acquired;
@@ -483,7 +513,8 @@ static enum kafka_error fetch_change_session(struct kafka_call *call) {
         return KAFKA_INVALID_REQUEST; /* a new session has no acquired records */
       }
       added[added_count++] = (struct share_session_partition){
-          topic->topic_id, topic->partitions.items[k].partition_index};
+          topic->topic_id, topic->partitions.items[k].partition_index,
+          brokers_log_of_id(&call->request, &topic->topic_id)};
     }
   }
   struct share_session_partition *removed = added + added_count;
@@ -491,8 +522,8 @@ static enum kafka_error fetch_change_session(struct kafka_call *call) {
     const struct share_fetch_request_forgotten_topics_data *topic =
         &request->forgotten_topics_data.items[i];
     for (int32_t k = 0; k < topic->partitions.count; k++) {
-      removed[removed_count++] =
-          (struct share_session_partition){topic->topic_id, topic->partitions.items[k]};
+      removed[removed_count++] = (struct share_session_partition){
+          .topic_id = topic->topic_id, .partition = topic->partitions.items[k]};
     }
   }
   return share_session_change(client->share, added, added_count, removed, removed_count);

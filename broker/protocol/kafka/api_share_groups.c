@@ -60,9 +60,14 @@ static enum kafka_error heartbeat_error(enum classic_status status) {
   return kafka_group_error(status);
 }
 
-/* Responds with an error and returns false if the client may not read one of the topics. */
+/* Responds with an error and returns false unless the client may read all of the topics. */
 static bool heartbeat_may_read(struct kafka_call *call) {
   const struct topic_set *set = &((struct share_group_call *)call->request.state)->set;
+  if (topic_set_is_unavailable(set)) {
+    heartbeat_respond(call, KAFKA_COORDINATOR_NOT_AVAILABLE,
+                      "could not look up the subscribed topics");
+    return false;
+  }
   for (unsigned i = 0; i < set->count; i++) {
     if (set->items[i].error != KAFKA_TOPIC_AUTHORIZATION_FAILED) continue;
     heartbeat_respond(call, KAFKA_TOPIC_AUTHORIZATION_FAILED,
@@ -125,7 +130,7 @@ static void heartbeat_on_result(struct request *base, const struct control_resul
     return;
   }
   response->member_epoch = (int32_t)member.epoch;
-  response->heartbeat_interval_ms = SHARE_HEARTBEAT_INTERVAL_MS;
+  response->heartbeat_interval_ms = member.heartbeat_interval_ms;
   heartbeat_find_topics(call, member.topics, member.topic_count, heartbeat_on_topics);
 }
 
@@ -142,6 +147,7 @@ static void heartbeat_query(struct request *base) {
       .topics = request->subscribed_topic_names.items,
       .topic_count = is_leaving ? -1 : request->subscribed_topic_names.count,
       .rack_id = request->rack_id,
+      .has_share_session = true,
       .client_id = call->request.client_id.data ? call->request.client_id : slice_text("")};
   share_heartbeat(base, &heartbeat, heartbeat_on_result);
 }
@@ -238,9 +244,12 @@ static void describe_member(struct kafka_call *call, const struct share_member_v
 static void describe_on_topics(struct request *request) {
   struct kafka_call *call = (struct kafka_call *)request;
   struct share_group_describe_response *response = call->response;
-  struct share_group_views *groups = ((struct share_group_call *)call->request.state)->groups;
+  const struct share_group_call *own = call->request.state;
+  struct share_group_views *groups = own->groups;
+  bool is_unavailable = topic_set_is_unavailable(&own->set);
   for (int32_t i = 0; i < response->groups.count; i++) {
     struct share_group_describe_response_groups *group = &response->groups.items[i];
+    if (!group->error_code && is_unavailable) group->error_code = KAFKA_COORDINATOR_NOT_AVAILABLE;
     if (group->error_code) continue;
     struct share_group_view view;
     if (!share_groups_take(groups, group->group_id, &view)) {

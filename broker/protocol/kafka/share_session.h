@@ -1,5 +1,6 @@
 /* Share sessions (KIP-932): the partitions that a member fetches on one connection, so that
- * requests list only changes. After SHARE_SESSION_NOT_FOUND the client opens a new session. */
+ * requests list only changes. After SHARE_SESSION_NOT_FOUND the client opens a new session. The
+ * session holds the acquired records: they are released when it or its connection is closed. */
 #ifndef PGCURSUS_PROTOCOL_KAFKA_SHARE_SESSION_H
 #define PGCURSUS_PROTOCOL_KAFKA_SHARE_SESSION_H
 
@@ -18,6 +19,7 @@
 struct share_session_partition {
   struct message_uuid topic_id;
   int32_t partition;
+  int64_t log_id; /* of topic_id; 0 if there is none */
 };
 
 int share_session_partition_compare(const void *a, const void *b);

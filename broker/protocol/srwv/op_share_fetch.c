@@ -27,6 +27,7 @@ _Static_assert(sizeof(share_ack_batch) ==
 
 /* One partition of a request. */
 struct share_part {
+  int32_t max_bytes;         /* ShareFetch only */
   const struct topic *topic; /* NULL: not found, see `error` */
   int32_t partition;
   enum srwv_error error;
@@ -273,6 +274,11 @@ static void fetch_on_acquired(struct request *base, const struct control_result 
   srwv_respond_built(call, bytes, fetch_build);
 }
 
+static size_t fetch_measure(const struct share_acquire *acquire, const struct log_record *record) {
+  (void)acquire;
+  return srwv_record_size(record);
+}
+
 static void fetch_on_acknowledged(struct request *base, const struct control_result *result) {
   struct srwv_call *call = (struct srwv_call *)base;
   const struct srwv_share_fetch_request *request = call->body;
@@ -283,8 +289,8 @@ static void fetch_on_acknowledged(struct request *base, const struct control_res
   for (unsigned i = 0; i < share->part_count; i++) {
     const struct share_part *part = &share->parts[i];
     if (part->error) continue;
-    share->base.sources[share->base.source_count++] =
-        (struct share_source){.topic = part->topic, .partition = part->partition};
+    share->base.sources[share->base.source_count++] = (struct share_source){
+        .topic = part->topic, .partition = part->partition, .max_bytes = part->max_bytes};
   }
   bool has_errors = share->base.source_count < share->part_count;
   share->base.base.group = request->group_id;
@@ -293,6 +299,7 @@ static void fetch_on_acknowledged(struct request *base, const struct control_res
   share->base.max_bytes = request->max_bytes <= 0          ? DEFAULT_BYTES
                           : request->max_bytes > MAX_BYTES ? MAX_BYTES
                                                            : request->max_bytes;
+  share->base.measure = fetch_measure;
   /* Errors are reported without waiting. */
   share->base.wait_ms = request->max_wait_ms > 0 && !has_errors ? request->max_wait_ms : 0;
   share->base.on_done = fetch_on_acquired;
@@ -317,6 +324,7 @@ static void fetch_on_topics(struct request *base) {
       share->parts[share->part_count++] =
           share_part_of(&call->topics.items[i], requested->partition,
                         requested->acknowledgements.items, requested->acknowledgements.count);
+      share->parts[share->part_count - 1].max_bytes = requested->max_bytes;
     }
   }
   share_apply_acks(call, share, request->group_id, request->member_id, fetch_on_acknowledged);

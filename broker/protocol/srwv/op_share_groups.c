@@ -40,10 +40,19 @@ static void heartbeat_respond(struct srwv_call *call, enum srwv_error error) {
   srwv_respond(call);
 }
 
+/* Fails the request if a topic could not be looked up, which would make it seem not to exist. */
+static bool share_check_topics(struct srwv_call *call) {
+  if (!topic_set_is_unavailable(&call->topics)) return true;
+  call->request.outcome = "availability";
+  srwv_fail(call, call->topics.error_if_unavailable, "could not look up the subscribed topics");
+  return false;
+}
+
 /* Unauthorized topics and topics that do not exist yet are omitted from the assignment. */
 static void heartbeat_on_topics(struct request *request) {
   struct srwv_call *call = (struct srwv_call *)request;
   struct srwv_share_group_heartbeat_response *response = call->response;
+  if (!share_check_topics(call)) return;
   SHARE_ASSIGN(call, response->assignment, share_group_heartbeat_response_assignment, 0,
                call->topics.count);
   heartbeat_respond(call, SRWV_NONE);
@@ -63,7 +72,7 @@ static void heartbeat_on_result(struct request *request, const struct control_re
     return;
   }
   response->member_epoch = (int32_t)member.epoch;
-  response->heartbeat_interval_ms = SHARE_HEARTBEAT_INTERVAL_MS;
+  response->heartbeat_interval_ms = member.heartbeat_interval_ms;
   share_find_topics(call, member.topics, member.topic_count, heartbeat_on_topics);
 }
 
@@ -72,6 +81,7 @@ static void heartbeat_query(struct request *base) {
   struct srwv_call *call = (struct srwv_call *)base;
   const struct srwv_share_group_heartbeat_request *request = call->body;
   struct srwv_share_group_heartbeat_response *response = call->response;
+  if (!share_check_topics(call)) return;
   for (int32_t i = 0; i < request->topics.count; i++) {
     if (call->topics.items[i].error == SRWV_AUTHORIZATION_FAILED) {
       heartbeat_respond(call, SRWV_AUTHORIZATION_FAILED);
@@ -164,6 +174,7 @@ static void describe_on_topics(struct request *base) {
   const struct srwv_share_group_describe_request *request = call->body;
   struct srwv_share_group_describe_response *response = call->response;
   struct share_group_views *groups = call->request.state;
+  if (!share_check_topics(call)) return;
   SRWV_ARRAY(call, response->groups, share_group_describe_response_groups,
              request->group_ids.count);
   for (int32_t i = 0; i < response->groups.count; i++) {

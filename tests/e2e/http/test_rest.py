@@ -389,3 +389,11 @@ def test_byte_quotas_reject_requests_but_not_acknowledgements(secured):
     assert bob.settle("acknowledge", "metered", "bobs", job).status == 204
     assert secured.root.produce("metered", large).status == 200
     assert secured.broker.metric('pgcursus_requests_total{command="HTTP take",outcome="rejected"}') >= 1
+
+
+def test_max_bytes_limits_the_json_of_the_records(rest, client, topic, new_name):
+    for _ in range(30):
+        client.publish(topic, b"x", 0, "p", "1")
+    for response in rest.read(topic, max_bytes=1000), rest.take(topic, new_name(), max_bytes=1000, max_records=30):
+        records = response.body["records"]
+        assert len(records) > 1 and len(json.dumps(records, separators=(",", ":"))) <= 1002

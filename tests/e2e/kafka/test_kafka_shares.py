@@ -7,7 +7,7 @@ import pytest
 
 import kafka_wire
 from harness import sql, wait_until
-from share_consumer import ACCEPT, GROUP, REJECT, RELEASE, RENEW, Member, set_start
+from share_consumer import ACCEPT, GROUP, REJECT, RELEASE, RENEW, Member, set_config, set_start
 
 
 @pytest.fixture
@@ -49,7 +49,10 @@ def test_a_record_is_acquired_by_one_member_until_it_is_acknowledged(admin, brok
     assert ann.acknowledge((0, 3, 3, [ACCEPT]), ends=True) == [0]
     assert bob.fetch() == [(1, 0, 2, "f")], "closing a share session releases its records"
     bob.heartbeat(leaves=True)
-    assert ann.fetch() == [(0, 1, 3, "b"), (1, 0, 3, "f")], "leaving the group releases the records"
+    assert ann.fetch() == [], "leaving the group keeps the records"
+    assert bob.acknowledge((0, 1, 1, [ACCEPT])) == [0]
+    bob.connection.close()
+    assert ann.fetch(wait_ms=20000) == [(1, 0, 3, "f")], "closing the connection releases them"
 
 
 def test_share_fetch_delivers_compressed_and_only_committed_records(admin, broker, topic, group):
@@ -142,3 +145,64 @@ def test_share_auto_offset_reset_sets_the_start_offset(admin, broker, topic, new
     assert ann.fetch() == []
     produce(admin, topic, "new")
     wait_until(lambda: ann.fetch() == [(0, 1, 1, "new")], what="the new record")
+
+
+def test_share_fetch_keeps_within_max_bytes(admin, broker, topic, group):
+    produce(admin, topic, *"x" * 60)  # the encoded records are much larger than their values
+    ann, jobs = Member(broker, group, topic).heartbeat(), []
+    while found := ann.fetch(max_bytes=200):
+        assert 61 + 8 * len(found) <= 200
+        jobs += found
+    assert jobs == [(0, offset, 1, "x") for offset in range(60)], "records that did not fit were not delivered"
+
+
+def test_a_group_starts_by_duration(admin, broker, topic, new_name):
+    group, now_ms = new_name(), int(time.time() * 1000)
+    assert set_start(admin, group, "by_duration:PT1H") == 0
+    for value, age_ms in ("old", 7200000), ("new", 600000):
+        produce(admin, topic, value, base_timestamp=now_ms - age_ms, max_timestamp=now_ms - age_ms)
+    assert Member(broker, group, topic).heartbeat().fetch() == [(0, 1, 1, "new")]
+
+
+def test_record_locks_are_limited_per_partition(admin, broker, make_topic, group):
+    topic = make_topic(2)
+    assert set_config(admin, group, "share.partition.max.record.locks", "2") == 0
+    for partition in 0, 1:
+        produce(admin, topic, *"abcd", partition=partition)
+    ann, bob = Member(broker, group, topic).heartbeat(), Member(broker, group, topic).heartbeat()
+    assert [job[:2] for job in ann.fetch(max_records=4)] == [(0, 0), (0, 1), (1, 0), (1, 1)]
+    assert bob.fetch() == []
+    bob.begin(wait_ms=20000)
+    assert ann.acknowledge((1, 0, 0, [ACCEPT])) == [0]
+    assert bob.finish() == [(1, 2, 1, "c")]
+
+
+def test_renewal_can_be_disabled(admin, broker, topic, group):
+    assert set_config(admin, group, "share.renew.acknowledge.enable", "false") == 0
+    produce(admin, topic, "a")
+    ann = Member(broker, group, topic).heartbeat()
+    assert len(ann.fetch()) == 1
+    assert ann.acknowledge((0, 0, 0, [RENEW]), is_renew_ack=True) == [121]
+    assert ann.acknowledge((0, 0, 0, [ACCEPT])) == [0]
+
+
+def test_read_uncommitted_delivers_open_and_aborted_transactions(admin, broker, topic, group):
+    assert set_config(admin, group, "share.isolation.level", "read_uncommitted") == 0
+    session = admin.call("init_producer_id", 4, transactional_id=topic, transaction_timeout_ms=600000)
+    session = {name: session[name] for name in ("producer_id", "producer_epoch")}
+    batch = dict(records=[[None, "open"]], base_sequence=0, attributes=16, **session)
+    assert admin.produce_batch(topic, batch, version=12, transactional_id=topic)["error_code"] == 0
+    ann = Member(broker, group, topic).heartbeat()
+    assert ann.fetch() == [(0, 0, 1, "open")]
+    assert admin.call("end_txn", 3, transactional_id=topic, committed=False, **session)["error_code"] == 0
+    assert ann.fetch(acknowledgements=[(0, 0, 0, [RELEASE])]) == [(0, 0, 2, "open")]
+
+
+def test_heartbeat_interval_and_session_timeout_follow_the_configs(admin, broker, topic, group):
+    ann = Member(broker, group, topic).heartbeat()
+    assert set_config(admin, group, "share.session.timeout.ms", "1000") == 40, "not above the heartbeat interval"
+    assert set_config(admin, group, "share.heartbeat.interval.ms", "300") == 0
+    assert set_config(admin, group, "share.session.timeout.ms", "1000") == 0
+    assert ann.heartbeat().heartbeat_interval_ms == 300
+    members = f"SELECT count(*) FROM pgcursus_internal.group_members WHERE member_id = '{ann.id}'"
+    wait_until(lambda: sql(broker.dsn, members) == [["0"]], within=40, what="the member to expire")

@@ -23,7 +23,7 @@ $$"""
 GROUP, MEMBER = psql("SELECT group_id, member_id FROM pgcursus_internal.group_members").split("|")
 CALLS = {
     "a_heartbeat": f"record_heartbeats('{{{GROUP}}}', '{{{MEMBER}}}')",
-    "a_workers_heartbeat": "share_member_heartbeat('q', 'w', 1, NULL, NULL, NULL, NULL, 600000)",
+    "a_workers_heartbeat": "share_member_heartbeat('q', 'w', 1, NULL, NULL, NULL, NULL, false)",
     "a_transaction": "end_transaction('tx', s.producer_id, s.producer_epoch, true, NULL, 200) FROM begin_one('tx', 600000) s",
     "a_commit": f"commit_offsets('g', 't', '{MEMBER}', 1, NULL, '{{0}}', ARRAY[partition_end(t.log_id, 0)]) FROM topic_definitions t",
 }
@@ -54,7 +54,7 @@ def pages_after(session, rounds):
 with Session() as holder, Session() as broker, Session() as other:
     broker.run(
         "SET enable_seqscan = off; SET enable_bitmapscan = off; SET plan_cache_mode = force_generic_plan;"
-        " SELECT share_member_heartbeat('q', 'w', 0, '{t}', NULL, NULL, NULL, 600000)"
+        " SELECT share_member_heartbeat('q', 'w', 0, '{t}', NULL, NULL, NULL, false)"
     )
     holder.run("BEGIN ISOLATION LEVEL REPEATABLE READ; SELECT FROM topic_definitions")
     early, late = pages_after(broker, 500), pages_after(broker, 2500)

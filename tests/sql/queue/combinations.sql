@@ -10,7 +10,7 @@ CREATE FUNCTION pg_temp.work(_group text, _topic text) RETURNS text LANGUAGE sql
 $$;
 -- A fetch of a Kafka share consumer, which starts at the log end by default. Returns the number of jobs.
 CREATE FUNCTION pg_temp.share_fetch(_group text, _topic text) RETURNS bigint LANGUAGE sql AS $$
-  SELECT FROM share_member_heartbeat(_group, 'm', 0, ARRAY[_topic], NULL, '', '', 60000);
+  SELECT FROM share_member_heartbeat(_group, 'm', 0, ARRAY[_topic], NULL, '', '', false);
   SELECT coalesce(sum(a.last_offset - a.first_offset + 1), 0)
     FROM topic_definition(_topic) t,
          share_member_acquire(_group, 'm', array_fill(t.log_id, ARRAY[t.partition_count]),

@@ -242,26 +242,39 @@ static uint8_t *put_headers(uint8_t *at, struct slice stored, uint32_t count) {
   return at;
 }
 
+/* Returns the encoded size of the record's key, value and headers. */
+static size_t measure_content(const struct log_record *record, const struct record_own_headers *own,
+                              uint32_t *header_count) {
+  size_t bytes = bytes_size(record->key) + bytes_size(record->payload);
+  *header_count = record->headers.length ? measure_headers(record->headers, &bytes) : 0;
+  for (unsigned i = 0; i < own->count; i++) {
+    bytes += bytes_size(slice_text(own->items[i].key)) + bytes_size(own->items[i].value);
+  }
+  return bytes + varint_size((int64_t)*header_count + own->count);
+}
+
+size_t record_batch_measure_record(const struct log_record *record) {
+  struct record_own_headers own;
+  uint32_t header_count;
+  record_headers_of_fields(record, &own);
+  size_t length = 1 + varint_size(INT64_MAX) + varint_size(INT32_MAX) +
+                  measure_content(record, &own, &header_count);
+  return varint_size((int64_t)length) + length;
+}
+
 static void append_record(const struct log_record *record, int64_t timestamp_delta,
                           int64_t offset_delta, struct buffer *out) {
   struct record_own_headers own;
   record_headers_of_fields(record, &own);
-  size_t header_bytes = 0;
-  uint32_t header_count =
-      record->headers.length ? measure_headers(record->headers, &header_bytes) : 0;
-  for (unsigned i = 0; i < own.count; i++) {
-    header_bytes += bytes_size(slice_text(own.items[i].key)) + bytes_size(own.items[i].value);
-  }
-  int64_t all_headers = (int64_t)header_count + own.count;
+  uint32_t header_count;
   size_t length = 1 + varint_size(timestamp_delta) + varint_size(offset_delta) +
-                  bytes_size(record->key) + bytes_size(record->payload) + varint_size(all_headers) +
-                  header_bytes;
+                  measure_content(record, &own, &header_count);
   uint8_t *start = buffer_extend(out, varint_size((int64_t)length) + length);
   uint8_t *at = put_varint(start, (int64_t)length);
   *at++ = 0;
   at = put_varint(put_varint(at, timestamp_delta), offset_delta);
   at = put_bytes(put_bytes(at, record->key), record->payload);
-  at = put_varint(at, all_headers);
+  at = put_varint(at, (int64_t)header_count + own.count);
   at = put_headers(at, record->headers, header_count);
   for (unsigned i = 0; i < own.count; i++) {
     at = put_bytes(put_bytes(at, slice_text(own.items[i].key)), own.items[i].value);

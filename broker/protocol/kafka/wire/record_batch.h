@@ -69,6 +69,9 @@ bool record_batch_next(struct record_batch_reader *reader, struct log_record *re
 /* Whether exactly record_count records were read and no bytes remain. */
 bool record_batch_is_read(const struct record_batch_reader *reader);
 
+/* An upper bound of the bytes that a record adds to an encoded batch. */
+size_t record_batch_measure_record(const struct log_record *record);
+
 /* Encodes a stored batch and appends it to `out`. */
 void record_batch_encode(const struct log_batch *batch, struct buffer *out);
 

@@ -65,20 +65,25 @@ static uint8_t *put_start(uint8_t *at, const struct log_record *record, int64_t 
 /* Offset, timestamp, key length and value length. */
 #define RECORD_FIXED_SIZE 24u
 
-static size_t headers_size(const struct log_record *record, const struct record_own_headers *own) {
-  size_t size = record->headers.length ? record->headers.length : 4;
+static size_t record_size(const struct log_record *record, const struct record_own_headers *own) {
+  size_t size = RECORD_FIXED_SIZE + record->key.length + record->payload.length +
+                (record->headers.length ? record->headers.length : 4);
   for (unsigned i = 0; i < own->count; i++) {
     size += 8 + strlen(own->items[i].key) + own->items[i].value.length;
   }
   return size;
 }
 
+size_t srwv_record_size(const struct log_record *record) {
+  struct record_own_headers own;
+  record_headers_of_fields(record, &own);
+  return record_size(record, &own);
+}
+
 void srwv_record_append(const struct log_record *record, int64_t appended_ms, struct buffer *out) {
   struct record_own_headers own;
   record_headers_of_fields(record, &own);
-  size_t size =
-      RECORD_FIXED_SIZE + record->key.length + record->payload.length + headers_size(record, &own);
-  uint8_t *at = put_start(buffer_extend(out, size), record, appended_ms);
+  uint8_t *at = put_start(buffer_extend(out, record_size(record, &own)), record, appended_ms);
   at = put_bytes(at, record->payload);
   uint32_t count = 0;
   if (record->headers.length) {

@@ -17,6 +17,9 @@ bool srwv_record_read(struct cursor *cursor, struct log_record *record)
 /* Appends a record in Fetch format. `appended_ms` is used if the record has no timestamp. */
 void srwv_record_append(const struct log_record *record, int64_t appended_ms, struct buffer *out);
 
+/* The number of bytes that srwv_record_append() appends. */
+size_t srwv_record_size(const struct log_record *record);
+
 /* Appends a record in push format: without headers, and with an empty value for a tombstone. */
 void srwv_record_append_pushed(const struct log_record *record, int64_t appended_ms,
                                struct buffer *out);

@@ -56,7 +56,7 @@ BEGIN
             take_records(lock_queue(configure_queue."group", ARRAY[_topic.name]),
                          array_fill(_topic.log_id, ARRAY[_topic.partition_count]),
                          ARRAY(SELECT generate_series(0, _topic.partition_count - 1)),
-                         '', 0, 0, p.lease_ms, p.from_end IS TRUE, 0, p.max_attempts);
+                         '', 0, 0, p.lease_ms, false, 0, p);
   END IF;
   RETURN configure_queue."group";
 END

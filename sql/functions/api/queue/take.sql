@@ -58,7 +58,7 @@ BEGIN
                         ARRAY(SELECT generate_series(0, _topic.partition_count - 1)),
                         _holder, take.max_records, take.max_bytes,
                         CASE WHEN take.lease IS NULL THEN p.lease_ms ELSE lease_ms(take.lease) END,
-                        p.from_end IS TRUE, _timeout_ms, p.max_attempts) t
+                        false, _timeout_ms, p) t
      WHERE t.partition IS NOT NULL
   LOOP
     IF _taken.is_redriven THEN

@@ -35,8 +35,7 @@ BEGIN
          _group_id
     FROM queue_policy(_group) p
    CROSS JOIN LATERAL take_records(_group_id, _log_ids, _partitions, _holder, _max_count, _max_bytes,
-                                   coalesce(nullif(_lease_ms, 0), p.lease_ms), coalesce(p.from_end, _from_end),
-                                   _timeout_ms, p.max_attempts) t
+                                   coalesce(nullif(_lease_ms, 0), p.lease_ms), _from_end, _timeout_ms, p) t
     LEFT JOIN LATERAL unnest(t.offsets) AS r (r) ON true;
 END
 $$;

@@ -56,7 +56,7 @@ BEGIN
       ELSE
         SELECT v.offsets * _rest AS offsets, v.next_offset, v.byte_count INTO _seen
           FROM visible_offsets(_log_id, _partition, lower(_rest), upper(_rest), _count,
-                               CASE WHEN _is_exhausted THEN _dead_letter_bytes ELSE _max_bytes END) v;
+                               CASE WHEN _is_exhausted THEN _dead_letter_bytes ELSE _max_bytes END, _row.is_uncommitted) v;
       END IF;
       _rest := CASE WHEN _seen.next_offset < upper(_rest) AND _seen.next_offset > lower(_rest)
                     THEN _rest * int8multirange(int8range(_seen.next_offset, NULL)) ELSE '{}' END;
@@ -90,9 +90,10 @@ BEGIN
     byte_count := _seen.byte_count;
     INSERT INTO queue_deliveries (
       log_id, partition, group_id, first_offset, delivery_count, leased_until, holder, offsets, batch_size, is_redriven,
-      last_error)
+      last_error, is_uncommitted)
     VALUES (_log_id, _partition, _group_id, lower(_seen.offsets), _row.delivery_count + 1, _until, _holder, _seen.offsets,
-            coalesce(_limit, greatest(_row.batch_size, _count)), _row.is_redriven, _row.last_error);
+            coalesce(_limit, greatest(_row.batch_size, _count)), _row.is_redriven, _row.last_error,
+            _row.is_uncommitted);
     _max_count := least(_max_count, _limit - _taken) - _count;
     _max_bytes := _max_bytes - byte_count;
     _taken := _taken + _count;

@@ -2,7 +2,7 @@
 --
 -- Arguments: _log_ids, _partitions, _firsts, _lasts, _outcomes  parallel arrays, as in acknowledge_records().
 -- Returns:   one row per partition, in order, with the result of acknowledge_records() and the queue's lease. For empty
---            arrays, one row with only the lease.
+--            arrays, one row with only the lease. is_settled is also false for a renewal that the group has disabled.
 -- Errors:    PC001 group_not_found {group}; and as acknowledge_records().
 -- Tables:    group_definitions (read), and as acknowledge_records().
 CREATE OR REPLACE FUNCTION pgcursus_internal.share_member_acknowledge(
@@ -13,10 +13,11 @@ SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
 #variable_conflict use_column
 DECLARE
-  _group_id bigint;
-  _batch    record;
+  _group_id  bigint;
+  _batch     record;
+  _may_renew boolean;
 BEGIN
-  SELECT p.lease_ms INTO lease_ms FROM queue_policy(_group) p;
+  SELECT p.lease_ms, p.may_renew INTO lease_ms, _may_renew FROM queue_policy(_group) p;
   IF cardinality(_log_ids) = 0 THEN
     RETURN NEXT;
     RETURN;
@@ -38,8 +39,11 @@ BEGIN
   LOOP
     log_id := _batch.log_id;
     partition := _batch.partition;
-    is_settled := acknowledge_records(_group_id, log_id, partition, _member, _batch.firsts, _batch.lasts, _batch.outcomes,
-                                      lease_ms, NULL);
+    is_settled := _may_renew OR 'extend' <> ALL (_batch.outcomes);
+    IF is_settled THEN
+      is_settled := acknowledge_records(_group_id, log_id, partition, _member, _batch.firsts, _batch.lasts, _batch.outcomes,
+                                        lease_ms, NULL);
+    END IF;
     RETURN NEXT;
   END LOOP;
   IF _outcomes && '{fail,undo}' THEN

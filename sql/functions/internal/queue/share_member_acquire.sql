@@ -34,7 +34,7 @@ BEGIN
   SELECT t.log_id, t.partition, lower(r.r), upper(r.r) - 1, t.delivery_count, t.is_redriven, t.wait_ms, p.lease_ms
     FROM queue_policy(_group) p
    CROSS JOIN LATERAL take_records(_group_id, _log_ids, _partitions, _member, _max_count, _max_bytes, p.lease_ms,
-                                   coalesce(p.from_end, _from_end), _timeout_ms, p.max_attempts) t
+                                   _from_end, _timeout_ms, p) t
     LEFT JOIN LATERAL unnest(t.offsets) AS r (r) ON true;
 END
 $$;

@@ -8,6 +8,7 @@ LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
 BEGIN
+  PERFORM set_config('synchronous_commit', 'off', true);  -- if it is lost, the leases expire
   PERFORM pg_advisory_xact_lock_shared(group_lock_key(_group));
   UPDATE queue_deliveries d SET (leased_until, holder) = (NULL, NULL)
     FROM group_definitions g, unnest(_log_ids, _partitions) AS p (log_id, partition)

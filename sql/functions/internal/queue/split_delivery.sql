@@ -5,7 +5,7 @@
 --              release  at once;
 --              retry    after _duration_ms, or else the queue's backoff. The worker blames the record itself;
 --              fail     a share consumer's RELEASE: after the queue's backoff, or at once if none is configured;
---              undo     at once. The worker never received the record, so it is not dead-lettered for this delivery.
+--              undo     at once. The worker never received the record, so the delivery does not count.
 -- Errors:    as dead_letter_records().
 -- Tables:    queue_deliveries (written), group_definitions, group_configs (read), and as dead_letter_records().
 --
@@ -60,6 +60,7 @@ BEGIN
       _new.last_error := coalesce(left(_error, 4000), CASE _run.outcome WHEN 'reject' THEN 'rejected by the worker' END,
                                   _row.last_error);
       _new.is_isolated := false;
+      _new.delivery_count := _row.delivery_count - (_run.outcome = 'undo')::int;
       _new.is_rejected := _run.outcome = 'reject'
                           OR (_row.delivery_count >= _policy.max_attempts
                               AND (_run.outcome = 'retry' OR (_row.is_isolated AND _run.outcome <> 'undo')));

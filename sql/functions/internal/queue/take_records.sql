@@ -13,7 +13,7 @@
 -- a worker with another _from_end could otherwise skip the backlog of the remaining ones.
 CREATE OR REPLACE FUNCTION pgcursus_internal.take_records(
   _group_id bigint, _log_ids bigint[], _partitions int[], _holder text, _max_count bigint, _max_bytes bigint,
-  _lease_ms bigint, _from_end boolean, _timeout_ms int, _max_attempts int)
+  _lease_ms bigint, _from_end boolean, _timeout_ms int, _policy pgcursus_internal.queue_settings)
 RETURNS TABLE (log_id bigint, partition int, offsets int8multirange, delivery_count int, is_redriven boolean, wait_ms bigint)
 LANGUAGE plpgsql VOLATILE
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
@@ -55,13 +55,16 @@ BEGIN
     CONTINUE WHEN (_max_count <= 0 OR _max_bytes <= 0) AND NOT _partition_state.is_new;
     _next := least(_next, _partition_state.next_expiry);
     CONTINUE WHEN NOT _partition_state.has_records;
+    IF _policy.max_leased IS NOT NULL THEN  -- an acknowledgement may make room, and sends no notification
+      _next := least(_next, _now + interval '100 ms');
+    END IF;
     IF NOT pg_try_advisory_xact_lock(consumer_lock_key(_group_id, _partition_state.log_id, _partition_state.partition)) THEN
       _busy := _partition_state.ordinal;
       CONTINUE;
     END IF;
     FOR offsets, delivery_count, is_redriven, _bytes, _room IN
       SELECT h.* FROM acquire_records(_group_id, _partition_state.log_id, _partition_state.partition, _holder, _max_count,
-                                      _max_bytes, _until, _from_end, _max_attempts, _taken) h
+                                      _max_bytes, _until, _from_end, _policy, _taken) h
     LOOP
       log_id := _partition_state.log_id;
       partition := _partition_state.partition;
@@ -80,7 +83,7 @@ BEGIN
     FOR offsets, delivery_count, is_redriven IN
       SELECT h.offsets, h.delivery_count, h.is_redriven
         FROM acquire_records(_group_id, log_id, partition, _holder, _max_count, _max_bytes, _until, _from_end,
-                             _max_attempts, 0) h
+                             _policy, 0) h
     LOOP
       _taken := _taken + count_offsets(offsets);
       _last := offsets;
@@ -88,7 +91,7 @@ BEGIN
       RETURN NEXT;
     END LOOP;
   END IF;
-  IF _taken = 1 AND _attempt >= _max_attempts THEN
+  IF _taken = 1 AND _attempt >= _policy.max_attempts THEN
     UPDATE queue_deliveries d SET is_isolated = true
      WHERE d.log_id = take_records.log_id AND d.partition = take_records.partition AND d.group_id = _group_id
        AND d.first_offset = lower(_last);

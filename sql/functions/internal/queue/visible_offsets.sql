@@ -1,13 +1,15 @@
--- visible_offsets: returns the next offsets in [_from, _end) that are visible at read_committed.
+-- visible_offsets: returns the next offsets in [_from, _end) that a queue may deliver.
 --
 -- Arguments: _max_count, _max_bytes  limits on the result. _max_bytes is approximate, and the first record is always
---              included.
+--              included;
+--            _uncommitted  include the records of open and aborted transactions.
 -- Returns:   offsets      excludes control, aborted and removed records, and stops at an open transaction;
 --            next_offset  where the next scan starts;
 --            byte_count   estimated from each batch's average record size.
 -- Tables:    record_batches, partition_states, transaction_states (read); payloads are not read.
 CREATE OR REPLACE FUNCTION pgcursus_internal.visible_offsets(
   _log_id bigint, _partition int, _from bigint, _end bigint, _max_count bigint, _max_bytes bigint,
+  _uncommitted boolean DEFAULT false,
   OUT offsets int8multirange, OUT next_offset bigint, OUT byte_count bigint)
 LANGUAGE plpgsql STABLE
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
@@ -29,8 +31,8 @@ BEGIN
   byte_count := 0::bigint;
   FOR _batch IN
     SELECT b.base_offset, b.last_offset, b.record_count, b.byte_count,
-           b.kind = 0 AND b.record_count > 0 AND (b.transaction_id IS NULL OR x.state = 'committed') AS is_visible,
-           x.state NOT IN ('committed', 'aborted') AS is_open,
+           b.kind = 0 AND b.record_count > 0 AND (_uncommitted OR b.transaction_id IS NULL OR x.state = 'committed') AS is_visible,
+           NOT _uncommitted AND x.state NOT IN ('committed', 'aborted') AS is_open,
            CASE WHEN b.record_count <= b.last_offset - b.base_offset THEN b.offset_deltas END AS offset_deltas
       FROM record_batches b
       LEFT JOIN transaction_states x USING (transaction_id)
