@@ -66,6 +66,8 @@
 /* Descriptors other than client, HTTP and PostgreSQL sockets: event loop and thread internals,
  * files, and extra sockets for parallel connection attempts. */
 #define OTHER_DESCRIPTORS 64u
+/* The descriptors that a broker holds in any case, besides its PostgreSQL connections. */
+#define OWN_DESCRIPTORS 32u
 
 struct broker_process {
   struct services parts; /* first */
@@ -267,10 +269,14 @@ static unsigned share_descriptors(struct broker_process *broker) {
 static bool open_ports(struct broker_process *broker) {
   const struct config *config = broker->parts.config;
   char *reason = NULL;
+  unsigned descriptor_limit = share_descriptors(broker);
+  if (!descriptors_check(descriptor_limit, config->max_database_connections + OWN_DESCRIPTORS)) {
+    return false;
+  }
   const struct listener_options listener_options = {
       .max_connections = config->max_client_connections,
       .max_connections_per_address = config->max_connections_per_address,
-      .descriptor_limit = share_descriptors(broker),
+      .descriptor_limit = descriptor_limit,
       .write_timeout_ms = config->write_timeout_ms,
       .budget = broker->parts.budget,
       .proxy_timeout_ms = config->handshake_timeout_ms,

@@ -37,3 +37,15 @@ unsigned descriptors_for_clients(unsigned reserved, unsigned max_connections) {
                "clients", texts[3], NULL);
   return clients;
 }
+
+bool descriptors_check(unsigned bound, unsigned own) {
+  struct rlimit limit;
+  if (bound == 0 || bound > own || getrlimit(RLIMIT_NOFILE, &limit) != 0) return true;
+  char reason[160];
+  snprintf(reason, sizeof reason,
+           "the open file limit of %u is too low to serve any client; raise LimitNOFILE or "
+           "ulimit -n to at least %u",
+           (unsigned)limit.rlim_cur, 2 * (own + 1));
+  report_event(REPORT_ERROR, "cannot start", "reason", reason, NULL);
+  return false;
+}

@@ -2,7 +2,7 @@
 #ifndef PGCURSUS_DESCRIPTORS_H
 #define PGCURSUS_DESCRIPTORS_H
 
-#include <stddef.h>
+#include <stdbool.h>
 
 /* Raises the soft limit to the hard limit. */
 void descriptors_raise_limit(void);
@@ -10,5 +10,9 @@ void descriptors_raise_limit(void);
 /* Returns the bound that client descriptor numbers must stay below, so that `reserved` descriptors
  * remain for other uses; 0 if there is no limit. Warns if it is below `max_connections`. */
 unsigned descriptors_for_clients(unsigned reserved, unsigned max_connections);
+
+/* Logs an error and returns false if the broker's `own` descriptors would take all numbers below
+ * the `bound` from descriptors_for_clients(). */
+bool descriptors_check(unsigned bound, unsigned own);
 
 #endif

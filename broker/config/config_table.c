@@ -175,7 +175,8 @@ const struct config_setting config_settings[] = {
            "Maximum time to process a request, and to receive the rest of a partial frame."),
     NUMBER(NULL, handshake_timeout_ms, "10000", 1, MAX_MS,
            "Maximum time for a new connection to complete the handshake and, with enable_sasl, to "
-           "authenticate."),
+           "authenticate. Without enable_sasl, a connection that sends nothing is left to "
+           "client_idle_timeout_ms."),
     NUMBER(NULL, write_timeout_ms, "30000", 1, MAX_MS,
            "Close a connection whose client reads no pending output for this long."),
     NUMBER(NULL, max_stream_connections, "1000", 1, 1000000,

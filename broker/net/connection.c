@@ -109,7 +109,7 @@ static void on_socket_event(struct ev_loop *loop, ev_io *watcher, int revents) {
   bool reads = connection->is_reading && (revents & event_of_reading(connection));
   if (writes) connection_flush(connection);
   if (!reads || connection_is_closed(connection)) return;
-  if (connection->ops->is_handshaking(connection->transport_state)) {
+  if (connection_is_handshaking(connection)) {
     read_handshake(connection);
   } else {
     connection_read(connection);
@@ -197,6 +197,10 @@ void connection_attach(struct connection *connection, const struct connection_ha
   if (connection->state == CONNECTION_NEW) connection_move(connection, CONNECTION_OPEN);
   connection_deliver_soon(connection);
   connection_update_watcher(connection);
+}
+
+bool connection_is_handshaking(const struct connection *connection) {
+  return connection->ops->is_handshaking(connection->transport_state);
 }
 
 void connection_set_deadline(struct connection *connection, int64_t milliseconds) {

@@ -100,6 +100,9 @@ void connection_close_after_output(struct connection *connection, int64_t grace_
  * nothing, so callers further up the stack need no special handling. */
 void connection_close(struct connection *connection, const char *reason);
 
+/* True until the TLS handshake, if any, is complete. */
+bool connection_is_handshaking(const struct connection *connection);
+
 /* Sets the owner's deadline, in milliseconds from now; 0 clears it. Time spent waiting for the
  * memory budget does not count. */
 void connection_set_deadline(struct connection *connection, int64_t milliseconds);

@@ -35,9 +35,9 @@ void front_ends_open(struct front_ends *front_ends, const struct protocol *const
                                          .max_first_length = protocol->max_first_length};
     memcpy(signature->magic, protocol->magic, sizeof signature->magic);
   }
-  front_ends->sniff =
-      (struct sniff){.protocols = front_ends->signatures,
-                     .handshake_timeout_ms = services->config->handshake_timeout_ms};
+  front_ends->sniff = (struct sniff){.protocols = front_ends->signatures,
+                                     .handshake_timeout_ms = services->config->handshake_timeout_ms,
+                                     .idle_timeout_ms = services->config->client_idle_timeout_ms};
 }
 
 void front_ends_close(struct front_ends *front_ends) {
@@ -49,6 +49,7 @@ void front_ends_close(struct front_ends *front_ends) {
 void front_ends_set_config(struct front_ends *front_ends, struct config *config) {
   struct front_end *front_end;
   LL_FOREACH(front_ends->first, front_end) front_end->services.config = config;
+  front_ends->sniff.idle_timeout_ms = config->client_idle_timeout_ms;
 }
 
 void front_ends_notify(struct front_ends *front_ends, const char *text) {

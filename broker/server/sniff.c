@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "base/buffer.h"
+#include "base/cursor.h"
 #include "base/report.h"
 #include "net/connection.h"
 
@@ -79,17 +80,35 @@ static bool sniff_matches(const struct sniff_protocol *protocol, const uint8_t *
                                     : memcmp(first, protocol->magic, SNIFF_LENGTH) == 0;
 }
 
+/* Clients from before CRS2 also start with a length. It is followed by text, or by a 16-bit length
+ * and text, whereas a Kafka header has small numbers there. Returns how many bytes of input decide
+ * this; `*is_text` is valid if there are that many. */
+static size_t sniff_find_text(struct slice input, bool *is_text) {
+  enum { TEXT_AT = SNIFF_LENGTH + 2, TEXT_END = TEXT_AT + 4 };
+  struct cursor cursor = cursor_over(input);
+  uint32_t length = cursor_u32(&cursor);
+  *is_text = false;
+  if (length == 0) return SNIFF_LENGTH;
+  *is_text = cursor_u8(&cursor) >= 'A';
+  if (cursor.failed || *is_text || length < TEXT_END - SNIFF_LENGTH) return SNIFF_LENGTH + 1;
+  for (size_t i = TEXT_AT; i < TEXT_END; i++) {
+    if (i >= input.length || input.data[i] < ' ' || input.data[i] > '~') return i + 1;
+  }
+  *is_text = true;
+  return TEXT_END;
+}
+
 static void sniff_on_input(struct connection *connection, void *owner) {
-  static const uint8_t nothing[SNIFF_LENGTH];
   const struct sniff *sniff = owner;
   struct slice input = connection_input(connection);
   for (const struct sniff_protocol *protocol = sniff->protocols; protocol->accept; protocol++) {
     if (!sniff_matches(protocol, input.data)) continue;
-    /* Clients from before CRS2 also start with a length, but theirs is followed by a letter. */
-    if (protocol->max_first_length && memcmp(input.data, nothing, SNIFF_LENGTH) != 0) {
-      connection_want_input(connection, SNIFF_LENGTH + 1);
-      if (input.length == SNIFF_LENGTH) return;
-      if (input.data[SNIFF_LENGTH] >= 'A') continue;
+    if (protocol->max_first_length) {
+      bool is_text;
+      size_t needed = sniff_find_text(input, &is_text);
+      connection_want_input(connection, needed);
+      if (input.length < needed) return;
+      if (is_text) continue;
     }
     protocol->accept(connection, protocol->context);
     return;
@@ -102,11 +121,10 @@ static void sniff_on_end_of_input(struct connection *connection, void *owner) {
   connection_close(connection, "end of input before the handshake");
 }
 
-static void sniff_on_deadline(struct connection *connection, void *owner) {
-  (void)owner;
+static void sniff_time_out(struct connection *connection, const char *reason) {
   report_event(REPORT_INFO, "closing a connection", "peer", connection_peer(connection), "reason",
-               "handshake timed out", NULL);
-  connection_close(connection, "handshake timed out");
+               reason, NULL);
+  connection_close(connection, reason);
 }
 
 /* An unrecognized connection has no state to free. */
@@ -114,6 +132,33 @@ static void sniff_on_closed(struct connection *connection, void *owner, const ch
   (void)owner;
   report_event(REPORT_DEBUG, "connection closed", "peer", connection_peer(connection), "reason",
                reason, NULL);
+}
+
+static void silent_on_deadline(struct connection *connection, void *owner) {
+  (void)owner;
+  sniff_time_out(connection, "idle timeout");
+}
+
+/* A connection that has sent nothing during the handshake timeout starts anew with its first byte.
+ * Meanwhile the listener may evict it, or close it for not authenticating. */
+static void sniff_on_deadline(struct connection *connection, void *owner) {
+  static const struct connection_handler silent = {
+      .on_input = sniff_accept,
+      .on_end_of_input = sniff_on_end_of_input,
+      .on_deadline = silent_on_deadline,
+      .on_closed = sniff_on_closed,
+  };
+  const struct sniff *sniff = owner;
+  int64_t left_ms = sniff->idle_timeout_ms - sniff->handshake_timeout_ms;
+  if (connection_input(connection).length > 0 || connection_is_handshaking(connection)) {
+    sniff_time_out(connection, "handshake timed out");
+  } else if (sniff->idle_timeout_ms > 0 && left_ms <= 0) {
+    silent_on_deadline(connection, owner);
+  } else {
+    connection_want_input(connection, 1);
+    connection_attach(connection, &silent, owner);
+    connection_set_deadline(connection, left_ms > 0 ? left_ms : 0);
+  }
 }
 
 void sniff_accept(struct connection *connection, void *context) {

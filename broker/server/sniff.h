@@ -1,5 +1,5 @@
-/* Protocol detection. Peeks at the first four bytes of a connection (after TLS), or five if the
- * four are a length, and hands the connection to the matching protocol. No input is consumed.
+/* Protocol detection. Peeks at the first four bytes of a connection (after TLS), or a few more if
+ * the four are a length, and hands the connection to the matching protocol. No input is consumed.
  *
  * A connection that matches no protocol is rejected immediately. If it uses a known foreign
  * protocol, such as HTTP, the log names that protocol and the client gets an error that it can
@@ -26,6 +26,9 @@ struct sniff_protocol {
 struct sniff {
   const struct sniff_protocol *protocols; /* ends with a row without `accept` */
   int64_t handshake_timeout_ms;           /* from the accept to the end of a protocol's handshake */
+  /* Replaces that timeout while a connection has sent nothing, since Kafka clients may connect long
+   * before their first request. 0: none. */
+  int64_t idle_timeout_ms;
 };
 
 /* The listener's accept callback, with the struct sniff as context. */

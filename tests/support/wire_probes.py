@@ -12,11 +12,14 @@ PROBES = json.loads((pathlib.Path(__file__).resolve().parents[1] / "vectors" / "
 ]
 
 
-# A client of another protocol gets an error in that protocol before the connection closes.
-OTHER_PROTOCOL_RESPONSES = {
-    "handshake_http": rb"HTTP/1\.1 400 ",
-    "handshake_old_text_command": rb"\0\0\0.ERROR: UNSUPPORTED_PROTOCOL_VERSION ",
-}
+def foreign_outcome(data):
+    """Classifies the error that a client of another protocol gets before the connection closes."""
+    if found := re.match(rb"HTTP/1\.1 (\d+) ", data):
+        return f"http:{found[1].decode()}:close"
+    found = re.match(rb"ERROR: (\w+) ", data[4:])
+    if found and int.from_bytes(data[:4], "big") == len(data) - 4:
+        return f"text:{found[1].decode()}:close"
+    return f"{data!r}:close" if data else "close"
 
 
 def everything_from(client):
@@ -27,7 +30,7 @@ def everything_from(client):
 
 
 def outcome_of(broker, case):
-    """close | silent | ok:open | ok:close | error:CODE:open | error:CODE:close"""
+    """close | silent | ok:open | ok:close | error:CODE:open | error:CODE:close | text:CODE:close | http:STATUS:close"""
     with broker.client(handshake=False) as client:
         if case["stage"] == "request":
             client.negotiate([case.get("compression", 0)])
@@ -35,9 +38,8 @@ def outcome_of(broker, case):
         if case.get("half_close"):
             client.sock.shutdown(socket.SHUT_WR)
         client.sock.settimeout(case.get("timeout", 60.0))
-        if case["name"] in OTHER_PROTOCOL_RESPONSES:
-            assert re.match(OTHER_PROTOCOL_RESPONSES[case["name"]], everything_from(client), re.DOTALL)
-            return "close"
+        if case.get("foreign"):
+            return foreign_outcome(everything_from(client))
         try:
             frame = client.recv()
         except crs2.Closed:

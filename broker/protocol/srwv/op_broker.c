@@ -1,5 +1,7 @@
 /* ElectLeader, DescribeBrokerConfig and AlterBrokerConfig (SRWV specification, section 13), and the
  * unsupported plugin marketplace (section 24). */
+#include <string.h>
+
 #include "admin/broker_settings.h"
 #include "protocol/srwv/handlers.h"
 #include "protocol/srwv/srwv.h"
@@ -61,6 +63,10 @@ void srwv_handle_describe_broker_config(struct srwv_call *call) {
   response->configs.count = 0;
   for (unsigned i = 0; i < count; i++) {
     if (!config_is_wanted(request, settings[i].name)) continue;
+    /* Kafka's default does not apply to SRWV, which accepts what a frame holds (section 25.2). */
+    if (settings[i].is_default && strcmp(settings[i].name, "message.max.bytes") == 0) {
+      settings[i].value = arena_format(&call->request.arena, "%u", (unsigned)SRWV_MAX_PAYLOAD);
+    }
     bool is_secret = settings[i].value == NULL;
     response->configs.items[response->configs.count++] =
         (struct srwv_describe_broker_config_response_configs){

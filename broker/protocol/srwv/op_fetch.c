@@ -19,6 +19,11 @@
 /* Cached fetchers per connection. The least recently used one is evicted. */
 #define MAX_CACHED_FETCHERS 64u
 
+/* See fetch_wait_us(). */
+#define STALL_US 900000
+#define SHORT_WAIT_US 1000
+#define BUFFERED_US 30000000
+
 struct srwv_fetcher {
   struct fetcher base; /* first */
   struct fetcher_source source;
@@ -26,6 +31,7 @@ struct srwv_fetcher {
   int64_t from_offset;          /* no visible records from here to source.next_offset */
   int64_t end;                  /* high watermark when the response was started */
   struct fetcher_position rest; /* first record not in the response */
+  int64_t delivered_us;         /* time of the last response if it had records, else 0 */
   struct srwv_fetcher *prev, *next;
 };
 
@@ -73,6 +79,24 @@ static struct srwv_fetcher *cached_fetcher_take(struct srwv_client *client,
   if (cached->from_offset <= offset && offset <= cached->source.next_offset) return cached;
   cached_fetcher_free(cached);
   return NULL;
+}
+
+/* Whether the client has lately received records of a partition and has not fetched it since. */
+static bool has_buffered_records(const struct srwv_client *client) {
+  const struct srwv_fetcher *cached;
+  int64_t since_us = clock_monotonic_us() - BUFFERED_US;
+  DL_FOREACH(client->fetchers, cached) {
+    if (cached->delivered_us != 0 && cached->delivered_us > since_us) return true;
+  }
+  return false;
+}
+
+/* Before it returns a buffered record, Surgewave's consumer long-polls each idle partition that
+ * precedes the record's. Once a whole wait has passed like that, later ones are cut short. */
+static int64_t fetch_wait_us(const struct srwv_client *client, int32_t max_wait_ms) {
+  if (max_wait_ms <= 0) return 0;
+  bool is_short = client->polls_in_turn && has_buffered_records(client);
+  return is_short ? SHORT_WAIT_US : (int64_t)max_wait_ms * 1000;
 }
 
 /* ------------------------------------------------------------------ response */
@@ -127,6 +151,10 @@ static void fetch_on_ready(struct fetcher *fetcher) {
   struct srwv_call *call = cached->call;
   call->request.on_cancel = NULL;
   cached->end = srwv_high_watermark(&cached->source);
+  cached->delivered_us = fetcher->records > 0 ? clock_monotonic_us() : 0;
+  struct srwv_client *client = srwv_client_of(call);
+  bool has_stalled = fetcher->records == 0 && fetcher->waited_us >= STALL_US;
+  if (client && has_stalled && has_buffered_records(client)) client->polls_in_turn = true;
   if (cached->source.status == FETCHER_OK) {
     srwv_respond_built(call, cached->base.bytes, fetch_build);
   } else {
@@ -177,7 +205,7 @@ static void fetch_on_topic(struct srwv_call *call, struct topic *topic) {
                            : request->max_bytes > MAX_BYTES ? MAX_BYTES
                                                             : (size_t)request->max_bytes;
   /* The request timeout starts after the client's max_wait_ms. */
-  int64_t wait_us = request->max_wait_ms > 0 ? (int64_t)request->max_wait_ms * 1000 : 0;
+  int64_t wait_us = fetch_wait_us(client, request->max_wait_ms);
   cached->base.until_us = wait_us ? clock_monotonic_us() + wait_us : 0;
   call->request.deadline_us += wait_us;
   cached->base.deadline_us = call->request.deadline_us;

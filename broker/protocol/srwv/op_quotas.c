@@ -70,6 +70,10 @@ void srwv_handle_set_quota_config(struct srwv_call *call) {
   if (is_long || sent != NO_RATE) rates.values[QUOTA_PRODUCER_BYTE_RATE] = sent;
   if (is_long || fetched != NO_RATE) rates.values[QUOTA_CONSUMER_BYTE_RATE] = fetched;
   if (requests != NO_RATE) rates.values[QUOTA_REQUEST_RATE] = requests;
+  /* -1 leaves a rate unchanged, so the greatest rate is the way to remove one. */
+  for (int key = 0; key < QUOTA_KEYS; key++) {
+    if (rates.values[key] == INT64_MAX) rates.values[key] = QUOTA_UNLIMITED;
+  }
   client_quotas_set_defaults(&call->request, enabled, rates, config_on_set);
 }
 

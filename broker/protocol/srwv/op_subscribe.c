@@ -363,7 +363,11 @@ static void subscription_begin(struct srwv_call *call, const struct fetcher_sour
                                                                      : max_bytes),
                        .until_us = FETCHER_FOREVER,
                        .on_ready = subscription_on_ready};
-  subscription->credit = (int64_t)subscription->fetcher.max_bytes;
+  /* Surgewave's client grants credit only every 5 s, and would get one push in that time. A client
+   * that asks for small pushes wants to hold little, and starts with the credit for one. */
+  subscription->credit = subscription->fetcher.max_bytes < DEFAULT_BYTES
+                             ? (int64_t)subscription->fetcher.max_bytes
+                             : MAX_BYTES;
   ev_timer_init(&subscription->timer, subscription_on_timer, FIRST_PUSH_SECONDS, 0.);
   subscription->timer.data = subscription;
   ev_timer_start(call->request.front_end->services.loop, &subscription->timer);

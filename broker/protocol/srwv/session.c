@@ -5,6 +5,7 @@
 #include <stdio.h>
 
 #include "auth/table_cache.h"
+#include "base/text.h"
 #include "coordinator/park.h"
 #include "net/connection.h"
 #include "protocol/srwv/handlers.h"
@@ -239,8 +240,11 @@ static const char *srwv_outcome(enum srwv_error error) {
 }
 
 static void srwv_build_error(struct srwv_call *call, struct buffer *out) {
+  struct buffer text = {0}; /* the message may quote any bytes, or end inside a character */
+  text_append_utf8(&text, slice_text(call->error_text));
   message_encode(&srwv_error_response_layout, 0,
-                 &(struct srwv_error_response){.message = slice_text(call->error_text)}, out);
+                 &(struct srwv_error_response){.message = buffer_slice(&text)}, out);
+  buffer_release(&text);
 }
 
 static void srwv_run_build(struct worker_job *job) {

@@ -61,6 +61,7 @@ struct srwv_client {
   bool takes_compressed; /* the client has sent a compressed frame */
   struct srwv_binding binding;
   struct srwv_fetcher *fetchers;           /* cached; see op_fetch.c */
+  bool polls_in_turn;                      /* see op_fetch.c */
   struct srwv_subscription *subscriptions; /* see op_subscribe.c */
   struct srwv_watch *watches;              /* see op_kv_watch.c */
 };

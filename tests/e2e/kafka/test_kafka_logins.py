@@ -84,6 +84,8 @@ def test_srwv_and_kafka_share_quotas(brokers, new_name):
         assert client.call("get_quota_config") == {"error_code": 0, **rates, "enabled": False}
         assert client.call("list_client_quotas")["clients"] == []
         assert client.error_code("set_quota_config", **{**rates, "request_rate_limit": 0}, enabled=1) == 50
+        client.call("set_quota_config", **{**rates, "produce_rate_limit": 2**63 - 1}, enabled=-1)
+        assert client.call("get_quota_config")["produce_rate_limit"] == -1
         client.call("set_long_quota_config", enabled=True, producer_bytes_per_second=-1, consumer_bytes_per_second=-1)
         assert client.call("get_quota_config") == {"error_code": 0, **rates, "produce_rate_limit": -1, "enabled": True}
     kafka.call(

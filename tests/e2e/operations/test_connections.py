@@ -14,7 +14,7 @@ import pytest
 
 import crs2client as crs2
 from crs2client import Client
-from harness import COST, SANITIZED, SLOWNESS, SqlSession, sql, status_of, wait_until
+from harness import COST, SANITIZED, SLOWNESS, Broker, SqlSession, sql, status_of, wait_until
 
 HELLO = crs2.encode_frame(1, 46, 0, 0, crs2.negotiation_payload())
 HELP = crs2.encode_frame(3, 13, 0, 7, crs2.encode_request())
@@ -166,7 +166,8 @@ def wait_for_close(client, data, pace):
 def test_an_incomplete_handshake_times_out(short_timeouts, pace):
     start = time.monotonic()
     with short_timeouts.client(handshake=False) as client:
-        wait_for_close(client, HELLO, pace)
+        client.send_raw(HELLO[:1])
+        wait_for_close(client, HELLO[1:], pace)
         assert time.monotonic() - start > TIMEOUT - 0.1
 
 
@@ -183,9 +184,15 @@ def test_an_incomplete_request_times_out(short_timeouts, pace, arrived):
 
 
 def test_an_idle_connection_is_kept(short_timeouts):
-    with short_timeouts.client() as client:
+    with short_timeouts.client() as client, short_timeouts.client(handshake=False) as silent:
         time.sleep(2 * TIMEOUT)
-        assert client.is_open()
+        silent.negotiate([0])
+        assert client.is_open() and silent.is_open()
+
+
+def test_the_idle_timeout_closes_a_silent_connection(start_broker, database):
+    with start_broker(database, handshake_timeout_ms=100, client_idle_timeout_ms=300).client(handshake=False) as client:
+        assert client.is_closed()
 
 
 def test_the_idle_timeout_closes_a_connection(start_broker, database):
@@ -239,6 +246,15 @@ def test_unauthenticated_connections_cannot_lock_out_clients(start_broker, datab
             assert one.is_closed()
             one.close()
         assert client.call("LIST").status == crs2.OK
+
+
+def test_a_broker_without_descriptors_for_clients_does_not_start(database, tmp_path):
+    broker = Broker(database, tmp_path / "broker.log", wait=False, descriptors=64)
+    try:
+        assert broker.process.wait(120) == 1
+    finally:
+        broker.kill()
+    assert "the open file limit of 64 is too low" in broker.log_text()
 
 
 def test_closed_connections_leak_no_descriptors(broker):

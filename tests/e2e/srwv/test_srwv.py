@@ -424,7 +424,41 @@ def test_a_false_uncompressed_size_allocates_no_memory(broker, first):
         first.last += 1
         first.sent[first.last] = "ping"
         first.socket.sendall(struct.pack(">BBIHi", 1, 0, first.last, 2, len(payload)) + payload)
-        with pytest.raises(Rejected, match="2"):
+        with pytest.raises(Rejected, match="^9 " if claimed > 100 << 20 else "^2 "):
             first.finish(first.last)
     assert broker.resident_bytes() - before < 20 << 20
     assert first.error_code("fetch", topic="a b", max_wait_ms=60000) == 2
+
+
+# ---- habits of Surgewave's client ----------------------------------------------------------------
+
+
+def test_a_subscription_with_default_pushes_starts_with_more_credit(first, topic):
+    for _ in range(4):
+        first.call("produce", topic=topic, records=[(None, bytes(900000))])
+    first.call("subscribe", subscription_id="s", topic=topic, partitions=[{"partition": 0, "start_offset": -2}])
+    assert [len(first.push()["records"]) for _ in range(4)] == [1] * 4
+
+
+def test_idle_partitions_do_not_stall_buffered_records(first, make_topic):
+    topic = make_topic(2)
+    first.call("produce", topic=topic, partition=1, records=[(None, b"a")])
+    assert values(first.fetch(topic, partition=1, wait_ms=1000)) == [b"a"]
+    assert values(first.fetch(topic, wait_ms=3000)) == []
+    assert values(first.fetch(topic, wait_ms=600000)) == [], "returns before the client's socket times out"
+    assert values(first.fetch(topic, offset=1, partition=1, wait_ms=1)) == []
+    waiting = first.begin("fetch", topic=topic, max_wait_ms=600000)
+    first.call("produce", topic=topic, records=[(None, b"b")])
+    assert values(first.finish(waiting)) == [b"b"], "with the buffer drained, a fetch waits again"
+
+
+def test_an_error_message_is_valid_utf8(first):
+    for prefix in "", "x":  # one of them makes the truncation split a character
+        with pytest.raises(Rejected) as rejected:
+            first.call("subscribe", subscription_id="s", topic=prefix + "é" * 400)
+        assert "\ufffd" not in str(rejected.value)
+
+
+def test_the_broker_shows_the_size_limit_of_this_protocol(first):
+    [config] = first.call("describe_broker_config", broker_id=-1, keys=["message.max.bytes"])["configs"]
+    assert config["value"] == str(100 << 20)

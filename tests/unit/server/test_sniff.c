@@ -100,7 +100,6 @@ static void an_incomplete_magic_hits_the_handshake_timeout(void **state) {
   (void)state;
   char response[10];
   assert_int_equal(exchange("ON", 2, response, sizeof response), 0);
-  assert_int_equal(exchange("", 0, response, sizeof response), 0);
   assert_int_equal(fixture->accepted, 0);
 }
 

@@ -59,7 +59,10 @@ size_t srwv_plain_size(const uint8_t *body, size_t body_length) {
   if (body_length <= 4) return 0;
   struct cursor cursor = cursor_over(slice_of(body, 4));
   size_t size = cursor_u32(&cursor);
-  return size <= (body_length - 4) * LZ4_GREATEST_RATIO && size <= INT32_MAX ? size : 0;
+  return size <= INT32_MAX &&
+                 (size > SRWV_MAX_PAYLOAD || size <= (body_length - 4) * LZ4_GREATEST_RATIO)
+             ? size
+             : 0;
 }
 
 bool srwv_decompress(struct slice body, struct buffer *out) {

@@ -59,7 +59,8 @@ size_t srwv_frame_begin(struct buffer *out);
 void srwv_frame_finish(struct buffer *out, size_t start, const struct srwv_response_header *header,
                        bool compresses);
 
-/* Returns the decompressed size declared in the first four bytes, or 0 if it is implausible. */
+/* Returns the decompressed size declared in the first four bytes, or 0 if the block cannot reach
+ * it. A size above SRWV_MAX_PAYLOAD is returned as it is, and must be rejected. */
 size_t srwv_plain_size(const uint8_t *body, size_t body_length);
 
 /* Appends the decompressed payload. Returns false and appends nothing if it is corrupt. */

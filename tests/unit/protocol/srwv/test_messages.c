@@ -144,6 +144,9 @@ static void a_claimed_size_reserves_no_memory(void **state) {
   struct buffer out = {0};
   assert_int_equal(srwv_plain_size(bomb, sizeof bomb), 0);
   assert_false(srwv_decompress(slice_of(bomb, sizeof bomb), &out));
+  static const uint8_t too_large[] = {0x06, 0x50, 0, 0, 0x10, 'a', 1, 0, 0, 0};
+  assert_true(srwv_plain_size(too_large, sizeof too_large) > SRWV_MAX_PAYLOAD);
+  assert_false(srwv_decompress(slice_of(too_large, sizeof too_large), &out));
   assert_int_equal(out.capacity, 0);
 }
 
