@@ -106,6 +106,7 @@ static void on_topic(void *owner, const char *name) {
   struct broker_process *broker = owner;
   int64_t log_id = topics_forget(broker->parts.topics, slice_text(name));
   configured_groups_note_topic(broker->configured_groups, slice_text(name));
+  heartbeats_note_catalog_change(broker->parts.heartbeats);
   if (log_id) wake_signal_log(broker->parts.wake, log_id);
 }
 
@@ -238,12 +239,15 @@ static void limit_logins(struct broker_process *broker) {
 static void on_users_change(void *owner) {
   struct broker_process *broker = owner;
   limit_logins(broker);
+  /* The first call comes from users_open(). */
+  if (broker->parts.heartbeats) heartbeats_note_catalog_change(broker->parts.heartbeats);
   front_ends_check_users(&broker->front_ends);
   status_check_users(broker->status);
 }
 
 static void on_acls_change(void *owner) {
   struct broker_process *broker = owner;
+  heartbeats_note_catalog_change(broker->parts.heartbeats);
   front_ends_check_users(&broker->front_ends);
   status_check_users(broker->status);
 }

@@ -132,6 +132,11 @@ WITH wanted (role, privilege, kind, names) AS (VALUES
   pgcursus_internal.abort_srwv_transaction, pgcursus_internal.expire_srwv_transactions
 '),
 
+-- Consumer groups (KIP-848).
+('pgcursus_broker', 'EXECUTE', 'FUNCTION', '
+  pgcursus_internal.consumer_group_heartbeat, pgcursus_internal.describe_consumer_groups, pgcursus_internal.offset_fetch_error
+'),
+
 -- Share groups.
 ('pgcursus_broker', 'EXECUTE', 'FUNCTION', '
   pgcursus_internal.share_member_heartbeat, pgcursus_internal.share_member_acquire, pgcursus_internal.share_member_acknowledge, pgcursus_internal.describe_share_groups,

@@ -3,11 +3,13 @@
 #include "db/array.h"
 #include "server/rows.h"
 
-static struct slice group_state_name(struct slice state) {
+struct slice group_state_name(struct slice state) {
   static const char *const states[][2] = {{"empty", "Empty"},
                                           {"joining", "PreparingRebalance"},
                                           {"syncing", "CompletingRebalance"},
-                                          {"stable", "Stable"}};
+                                          {"assigning", "Assigning"},
+{"reconciling", "Reconciling"},
+{"stable", "Stable"}};
   for (size_t i = 0; i < sizeof states / sizeof *states; i++) {
     if (slice_equals_text(state, states[i][0])) return slice_text(states[i][1]);
   }
@@ -22,7 +24,7 @@ static CONTROL_STATEMENT(
     .base.sql =
         "SELECT name, state, protocol_type, protocol, member_format, member_id, "
         "instance_id, client_id, client_host, metadata, assignment, topics, "
-        "partitions, pgcursus_internal.group_generation(name) FROM "
+        "partitions, pgcursus_internal.group_generation(name), group_type, subscription FROM "
         "pgcursus_internal.describe_groups_with_members($1) "
         "ORDER BY name COLLATE \"C\", member_id",
     .base.types = {DB_TEXT_ARRAY}, .isolation = CONTROL_SNAPSHOT, .is_read_only = true);
@@ -41,6 +43,8 @@ enum view_column {
   VIEW_TOPICS,
   VIEW_PARTITIONS,
   VIEW_GENERATION,
+  VIEW_GROUP_TYPE,
+  VIEW_SUBSCRIPTION,
 };
 
 static CONTROL_STATEMENT(delete_empty_group,
@@ -69,6 +73,7 @@ static struct group_member_view member_decode(struct arena *arena, const PGresul
       .client_host = db_get_bytes(rows, row, VIEW_CLIENT_HOST),
       .metadata = db_get_bytes(rows, row, VIEW_METADATA),
       .assignment = db_get_bytes(rows, row, VIEW_ASSIGNMENT),
+      .subscription = rows_array_to_names(arena, db_get_bytes(rows, row, VIEW_SUBSCRIPTION)),
       .topics = arena_allocate(arena, count * sizeof *member.topics),
       .partitions = arena_allocate(arena, count * sizeof *member.partitions),
       .partition_count = count};
@@ -96,6 +101,7 @@ struct group_views group_views_decode(struct request *request,
                             .protocol_type = db_get_bytes(rows, row, VIEW_PROTOCOL_TYPE),
                             .protocol = db_get_bytes(rows, row, VIEW_PROTOCOL),
                             .member_format = db_get_bytes(rows, row, VIEW_FORMAT),
+                            .group_type = db_get_bytes(rows, row, VIEW_GROUP_TYPE),
                             .generation = db_get_int8(rows, row, VIEW_GENERATION),
                             .members = members,
                             .member_count = count};

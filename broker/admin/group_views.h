@@ -15,6 +15,7 @@
 struct group_member_view {
   struct slice id, instance_id, client_id, client_host;
   struct slice metadata, assignment; /* encoded in the group's member_format */
+  struct name_list subscription;     /* its topics, if known */
   /* The assignment, if the broker computed it: parallel arrays, sorted by topic and partition. */
   struct slice *topics;
   int32_t *partitions;
@@ -26,6 +27,7 @@ struct group_view {
   struct slice state; /* Kafka's name for it, such as "PreparingRebalance" */
   struct slice protocol_type, protocol;
   struct slice member_format; /* null: the broker assigns the partitions */
+  struct slice group_type;    /* "consumer" (KIP-848), "streams" (KIP-1071), or null */
   int64_t generation;
   struct group_member_view *members;
   int32_t member_count;
@@ -35,6 +37,9 @@ struct group_views {
   struct group_view *items; /* sorted by name */
   int32_t count;
 };
+
+/* Maps a result of the SQL function group_state() to Kafka's name for it. */
+struct slice group_state_name(struct slice state);
 
 /* Queries all groups, without their members. */
 void group_views_list(struct request *request, request_callback on_done);

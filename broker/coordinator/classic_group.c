@@ -330,7 +330,7 @@ static void heartbeat_on_result(struct request *request, const struct control_re
     return;
   }
   enum classic_status status = classic_status_of(db_get_bytes(result->rows, 0, HEARTBEAT_STATUS));
-  if (status == CLASSIC_OK) {
+  if (status == CLASSIC_OK && !db_is_null(result->rows, 0, HEARTBEAT_GENERATION)) {
     heartbeats_learn(request->front_end->services.heartbeats, heartbeat->changes, heartbeat->group,
                      heartbeat->member, heartbeat->instance,
                      db_get_int8(result->rows, 0, HEARTBEAT_GROUP_ID),

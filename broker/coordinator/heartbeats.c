@@ -6,6 +6,7 @@
 #include <string.h>
 #include <uthash.h>
 
+#include "base/clock.h"
 #include "base/memory.h"
 #include "base/metrics.h"
 #include "base/report.h"
@@ -22,6 +23,8 @@ struct member {
   char *detail; /* as confirmed */
   int64_t group_id;
   int64_t generation;
+  int64_t catalog_version; /* of a reconciled member */
+  int32_t interval_ms;     /* likewise */
   bool is_confirmed;  /* the cached generation is valid */
   bool has_heartbeat; /* since the last write */
   bool is_in_flight;  /* included in the write in flight */
@@ -36,6 +39,7 @@ struct heartbeats {
   struct member *members;
   bool is_listening;
   uint64_t changes;
+  int64_t catalog_version;
   struct member **in_flight;
   unsigned in_flight_count;
   struct db_array group_ids, member_ids;
@@ -123,6 +127,39 @@ void heartbeats_learn(struct heartbeats *heartbeats, uint64_t changes, struct sl
   known->idle_writes = 0;
 }
 
+bool heartbeats_accept_reconciled(struct heartbeats *heartbeats, struct slice group,
+                                  struct slice member, struct slice fingerprint, int64_t epoch,
+                                  int32_t *interval_ms) {
+  const struct member *found = find_member(heartbeats, group, member);
+  int64_t generation;
+  if (found == NULL || found->catalog_version != heartbeats->catalog_version ||
+      !heartbeats_accept(heartbeats, group, member, fingerprint, &epoch, &generation)) {
+    return false;
+  }
+  *interval_ms = found->interval_ms;
+  return true;
+}
+
+void heartbeats_learn_reconciled(struct heartbeats *heartbeats, uint64_t changes,
+                                 struct slice group, struct slice member, struct slice fingerprint,
+                                 int64_t group_id, int64_t epoch, int32_t interval_ms) {
+  if (changes != heartbeats->changes || !heartbeats->is_listening) return;
+  heartbeats_learn(heartbeats, changes, group, member, fingerprint, group_id, epoch);
+  struct member *known = find_member(heartbeats, group, member);
+  known->catalog_version = heartbeats->catalog_version;
+  known->interval_ms = interval_ms;
+}
+
+void heartbeats_note_catalog_change(struct heartbeats *heartbeats) {
+  heartbeats->changes++;
+  heartbeats->catalog_version++;
+}
+
+int64_t heartbeats_catalog_version(struct heartbeats *heartbeats) {
+  if (!heartbeats->is_listening) heartbeats_note_catalog_change(heartbeats);
+  return heartbeats->catalog_version;
+}
+
 void heartbeats_forget_group(struct heartbeats *heartbeats, struct slice group) {
   heartbeats->changes++;
   struct member *member, *next;
@@ -134,7 +171,7 @@ void heartbeats_forget_group(struct heartbeats *heartbeats, struct slice group) 
 
 void heartbeats_set_listening(struct heartbeats *heartbeats, bool listening) {
   heartbeats->is_listening = listening;
-  heartbeats->changes++;
+  heartbeats_note_catalog_change(heartbeats);
   struct member *member, *next;
   HASH_ITER(hh, heartbeats->members, member, next) member->is_confirmed = false;
 }
@@ -239,6 +276,7 @@ static void heartbeats_on_state(struct db_connection *connection, void *owner, b
 struct heartbeats *heartbeats_open(const struct heartbeats_options *options) {
   struct heartbeats *heartbeats = memory_allocate_zeroed(1, sizeof *heartbeats);
   heartbeats->options = *options;
+  heartbeats->catalog_version = clock_wall_us(); /* brokers start at different times */
   heartbeats->batch.on_result = heartbeats_on_result;
   heartbeats->batch.on_done = heartbeats_on_done;
   heartbeats->written_total =

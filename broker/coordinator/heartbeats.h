@@ -42,6 +42,22 @@ void heartbeats_learn(struct heartbeats *heartbeats, uint64_t changes, struct sl
                       struct slice member, struct slice detail, int64_t group_id,
                       int64_t generation);
 
+/* The same two functions for a reconciled member of a group with server-side assignment (KIP-848).
+ * `fingerprint` is non-empty text that stands for the other fields of its heartbeat. Such an entry
+ * also becomes invalid when the catalog version changes. */
+bool heartbeats_accept_reconciled(struct heartbeats *heartbeats, struct slice group,
+                                  struct slice member, struct slice fingerprint, int64_t epoch,
+                                  int32_t *interval_ms) __attribute__((warn_unused_result));
+void heartbeats_learn_reconciled(struct heartbeats *heartbeats, uint64_t changes,
+                                 struct slice group, struct slice member, struct slice fingerprint,
+                                 int64_t group_id, int64_t epoch, int32_t interval_ms);
+
+/* Records that a topic, a user or the ACLs may have changed. */
+void heartbeats_note_catalog_change(struct heartbeats *heartbeats);
+
+/* A number that stays the same only while there is no such change. It differs between brokers. */
+int64_t heartbeats_catalog_version(struct heartbeats *heartbeats);
+
 /* Invalidates a group. Heartbeats that were already accepted are still written. */
 void heartbeats_forget_group(struct heartbeats *heartbeats, struct slice group);
 

@@ -5,6 +5,7 @@
 #include "coordinator/heartbeats.h"
 #include "db/control.h"
 #include "server/request.h"
+#include "server/rows.h"
 
 /* Retry interval while the group is being modified. */
 #define RETRY_MS 10
@@ -13,9 +14,9 @@ static CONTROL_STATEMENT(
     commit_statement,
     .base.sql =
         "SELECT status, error_code FROM "
-        "pgcursus_internal.commit_group_offsets($1, $2, $3, $4, $5, $6, $7, $8, $9, $10)",
+        "pgcursus_internal.commit_group_offsets($1, $2, $3, $4, $5, $6, $7, $8, $9, $10, $11)",
     .base.types = {DB_TEXT, DB_TEXT, DB_INT8, DB_BOOL, DB_INT8_ARRAY, DB_INT4_ARRAY, DB_INT8_ARRAY,
-                   DB_INT4_ARRAY, DB_TEXT_ARRAY, DB_TEXT},
+                   DB_INT4_ARRAY, DB_TEXT_ARRAY, DB_TEXT, DB_BOOL},
     .isolation = CONTROL_READ_COMMITTED, .is_repeatable = true);
 enum commit_column { COMMIT_STATUS, COMMIT_ERROR };
 
@@ -27,6 +28,8 @@ static enum classic_status status_of_error(struct slice code) {
                {"member_not_found", CLASSIC_UNKNOWN_MEMBER},
                {"instance_fenced", CLASSIC_FENCED},
                {"wrong_generation", CLASSIC_ILLEGAL_GENERATION},
+               {"stale_member_epoch", CLASSIC_STALE_MEMBER_EPOCH},
+               {"member_epoch_needed", CLASSIC_MEMBER_EPOCH_NEEDED},
                {"group_rebalancing", CLASSIC_REBALANCING}};
   for (size_t i = 0; i < sizeof words / sizeof *words; i++) {
     if (slice_equals_text(code, words[i].word)) return words[i].status;
@@ -62,7 +65,7 @@ static void commit_query(struct request *request) {
           db_text(commit->base.group), commit->member.length ? db_text(commit->member) : DB_NULL,
           db_number_if(commit->generation >= 0, commit->generation), db_number(commit->is_forced),
           db_text(commit->log_ids), db_text(commit->partitions), db_text(commit->offsets),
-          db_text(commit->epochs), db_text(commit->metadata), db_text(commit->instance)),
+          db_text(commit->epochs), db_text(commit->metadata), db_text(commit->instance), db_number(!commit->predates_member_epochs)),
       commit_on_done);
 }
 
@@ -121,4 +124,21 @@ void group_offsets_commit(struct request *request, struct group_offsets *commit)
   commit->base.cancel = commit_cancel;
   request->state = commit;
   parked_begin((struct parked *)commit);
+}
+
+static CONTROL_STATEMENT(check_fetch_statement,
+                         .base.sql = "SELECT pgcursus_internal.offset_fetch_error($1, $2, $3)",
+                         .base.types = {DB_TEXT, DB_TEXT, DB_INT8}, .isolation = CONTROL_SNAPSHOT,
+                         .is_read_only = true);
+
+void group_offsets_check_fetch(struct request *request, struct slice group, struct slice member,
+                               int64_t epoch, request_callback on_done) {
+  request_query(request, &check_fetch_statement,
+                DB_VALUES(db_text(group), db_text(member), db_number(epoch)), on_done);
+}
+
+enum classic_status group_offsets_fetch_status(const struct control_result *result) {
+  if (result->status != CONTROL_OK) return classic_status_of_failure(result);
+  struct slice code = db_get_bytes(result->rows, 0, ONLY_COLUMN);
+  return code.data ? status_of_error(code) : CLASSIC_OK;
 }

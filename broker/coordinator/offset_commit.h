@@ -8,6 +8,7 @@
 
 #include "coordinator/classic_group.h"
 #include "db/array.h"
+#include "server/request.h"
 
 /* An OffsetCommit request. The caller allocates it zeroed in the request's arena and fills in
  * `base.group` and the public members. The request's `state` points to it until `on_done`.
@@ -20,6 +21,7 @@ struct group_offsets {
   struct slice instance; /* group.instance.id of a static member (KIP-345), or null */
   int64_t generation;    /* negative: none, for a non-member */
   bool is_forced;        /* skip the membership check */
+  bool predates_member_epochs; /* the request is too old for a member of a consumer group */
   void (*on_done)(struct request *request, enum classic_status status);
   /* PostgreSQL arrays of equal length, set before `query` is called. */
   struct slice log_ids, partitions, offsets, epochs, metadata;
@@ -34,5 +36,11 @@ void group_offsets_add(struct group_offsets *commit, int64_t log_id, int32_t par
                        int64_t next_offset, int32_t leader_epoch, struct slice metadata);
 
 void group_offsets_commit(struct request *request, struct group_offsets *commit);
+
+/* Validates the member ID and epoch with which a client fetches offsets (KIP-848). Only groups with
+ * server-side assignment check them. The second function decodes any result. */
+void group_offsets_check_fetch(struct request *request, struct slice group, struct slice member,
+                               int64_t epoch, request_callback on_done);
+enum classic_status group_offsets_fetch_status(const struct control_result *result);
 
 #endif

@@ -29,6 +29,7 @@ static const char *const code_names[DB_ERROR_COUNT] = {
     [DB_ERROR_INSTANCE_FENCED] = "instance_fenced",
     [DB_ERROR_MEMBER_NOT_FOUND] = "member_not_found",
     [DB_ERROR_NO_MEMBER_ID] = "no_member_id",
+    [DB_ERROR_STALE_MEMBER_EPOCH] = "stale_member_epoch",
     [DB_ERROR_WRONG_GENERATION] = "wrong_generation",
     [DB_ERROR_NOT_OWNER] = "not_owner",
     [DB_ERROR_OFFSET_REGRESSION] = "offset_regression",

@@ -20,6 +20,14 @@ struct name_list rows_to_names(struct request *request, const struct control_res
   return list;
 }
 
+struct name_list rows_array_to_names(struct arena *arena, struct slice array) {
+  struct cursor cursor;
+  uint32_t count = db_array_open(&cursor, array);
+  struct name_list names = name_list_create(arena, (int32_t)count + 1);
+  while (names.count < count) names.items[names.count++] = db_array_next(&cursor);
+  return names;
+}
+
 struct db_value rows_text_array(struct request *request, const struct name_list *names,
                                 bool (*is_valid)(struct slice name)) {
   if (names == NULL) return DB_NULL;

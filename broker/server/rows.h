@@ -27,6 +27,9 @@ static inline int64_t rows_unix_us(const PGresult *rows, int row, int column) {
 /* Decodes a result with a single text or bytea column. */
 struct name_list rows_to_names(struct request *request, const struct control_result *result);
 
+/* Decodes a text[] value. SQL NULL yields an empty list, whose `items` is not NULL. */
+struct name_list rows_array_to_names(struct arena *arena, struct slice array);
+
 /* Encodes a text[] parameter, or SQL NULL if `names` is NULL. If `is_valid` is given, names that
  * fail it are omitted, since no object can have them. */
 struct db_value rows_text_array(struct request *request, const struct name_list *names,

@@ -229,6 +229,21 @@ CREATE TYPE pgcursus_internal.classic_group_response AS (
   assignment       bytea
 );
 
+-- The result of consumer_group_heartbeat().
+CREATE TYPE pgcursus_internal.consumer_group_response AS (
+  status        text,
+  group_id      bigint,
+  epoch         bigint,    -- Member epoch.
+  interval_ms   int,       -- Heartbeat interval.
+  log_ids       bigint[],  -- With partitions: the member's assignment, sorted.
+  partitions    int[],
+  has_changed   boolean,   -- This heartbeat has changed the assignment.
+  differs       boolean,   -- The assignment is not what the member reported as owned.
+  is_reconciled boolean,   -- See is_member_reconciled().
+  regex         text,
+  all_topics    text[]
+);
+
 -- The result of reset_offset() for one partition.
 CREATE TYPE pgcursus.offset_reset AS (
   partition       int,

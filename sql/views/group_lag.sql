@@ -18,7 +18,7 @@ CREATE OR REPLACE VIEW pgcursus.group_lag AS
 SELECT g.name AS "group",
        x.topic,
        x.partition,
-       m.member_id AS member,
+       coalesce(m.member_id, a.owner) AS member,
        done.committed,
        p.earliest_offset,
        bounds.end_offset,
@@ -53,6 +53,8 @@ SELECT g.name AS "group",
   LEFT JOIN pgcursus_internal.group_members m
     ON m.group_id = g.group_id AND x.position >= m.first_position
    AND x.position < m.first_position + m.position_count
+  LEFT JOIN pgcursus_internal.group_assignments a
+    ON g.group_type = 'consumer' AND (a.group_id, a.source_id, a.partition) = (g.group_id, p.log_id, p.partition)
   LEFT JOIN LATERAL (
     (SELECT o.next_offset AS committed, o.committed_at
        FROM pgcursus_internal.offset_commits o

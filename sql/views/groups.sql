@@ -2,8 +2,8 @@
 --
 -- Columns:
 --   group               group name
---   state               Stable if it has members, otherwise Empty
---   generation          incremented by each rebalance
+--   state               Empty or Stable. Groups of type consumer or streams can also be Assigning or Reconciling
+--   generation          incremented by each rebalance; the group epoch of KIP-848
 --   members             number of members
 --   selector            subscription type: topic, topics, pattern, members (each member subscribes) or queue (workers
 --                       call take())
@@ -14,9 +14,16 @@
 --   registration_epoch  incremented when the name is registered again
 --   registered_at       time of registration
 --   group_id            internal ID of this registration
+--   type                the group protocol: classic, consumer (KIP-848), streams (KIP-1071), share or crs2
 CREATE OR REPLACE VIEW pgcursus.groups AS
 SELECT g.name AS "group",
-       CASE WHEN members.n > 0 THEN 'Stable' ELSE 'Empty' END AS state,
+       CASE WHEN members.n = 0 THEN 'Empty'
+            WHEN g.group_type IS NULL THEN 'Stable'
+            WHEN g.assignment_epoch < g.generation THEN 'Assigning'
+            WHEN members.lag_behind
+                 OR EXISTS (SELECT FROM pgcursus_internal.group_assignments a
+                             WHERE a.group_id = g.group_id AND a.owner IS DISTINCT FROM a.target) THEN 'Reconciling'
+            ELSE 'Stable' END AS state,
        g.generation,
        members.n AS members,
        g.selector,
@@ -26,8 +33,10 @@ SELECT g.name AS "group",
        g.last_rebalance,
        g.registration_epoch,
        g.registered_at,
-       g.group_id
+       g.group_id,
+       coalesce(g.group_type, CASE g.selector WHEN 'members' THEN 'classic' WHEN 'queue' THEN 'share' ELSE 'crs2' END) AS type
   FROM pgcursus_internal.group_definitions g
-  CROSS JOIN LATERAL (SELECT count(*) AS n FROM pgcursus_internal.group_members m
+  CROSS JOIN LATERAL (SELECT count(*) AS n, bool_or(m.member_epoch <> g.generation) AS lag_behind
+                        FROM pgcursus_internal.group_members m
                        WHERE m.group_id = g.group_id) members
  WHERE g.registered;

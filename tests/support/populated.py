@@ -176,6 +176,7 @@ def populate(broker):
         with srwv_wire.Client(broker.listen) as waiting:
             transaction = waiting.call("cross_topic_txn_begin", timeout_seconds=900)["transaction_id"]
             waiting.call("cross_topic_txn_add_write", transaction_id=transaction, topic="plain", value=b"waits")
+            waiting.call("consumer_group_heartbeat", group_id="assigned", subscribed_topics=["plain"])
             waiting.call("nack", topic="plain", partition=0, offset=0)
         for number in range(10, 16):  # retention now removes the transaction `removed`
             client.publish("numbered", PAYLOAD, acks="all", isIdempotent=True, seqNum=number)

@@ -137,6 +137,10 @@ markers = [{"topics": [{"name": TOPIC, "partition_indexes": [0]}]}]
 kafka("WriteTxnMarkers", dict(markers=markers))
 kafka("ListTransactions", shows=TRANSACTIONAL_ID)
 
+join = dict(group_id=GROUP, member_id="m", rebalance_timeout_ms=30000)
+kafka("ConsumerGroupHeartbeat", join | dict(subscribed_topic_names=[TOPIC], topic_partitions=[]))
+kafka("ConsumerGroupDescribe", dict(group_ids=["{consumer_group}"]))
+
 kafka("ShareGroupHeartbeat", dict(group_id=SHARE_GROUP, member_id="m", subscribed_topic_names=[TOPIC]))
 kafka("ShareGroupDescribe", dict(group_ids=[SHARE_GROUP]))
 fetch = dict(group_id=SHARE_GROUP, member_id="{share_member}", max_records=1, batch_size=1)
@@ -294,6 +298,9 @@ for opcode in ("Produce", "ProduceBatch"):
     srwv(opcode, dict(after=binding, topic=TOPIC, records=[(b"k", b"v")]), operation="produce_in_transaction")
 for opcode in ("CrossTopicTxnCommit", "CrossTopicTxnAbort"):
     srwv(opcode, dict(transaction_id="{cross_topic_transaction}"))
+
+srwv("ConsumerGroupHeartbeat", dict(group_id=GROUP, subscribed_topics=[TOPIC]))
+srwv("ConsumerGroupDescribe", dict(group_ids=["{consumer_group}"]), shows="uniform")
 
 for opcode in ("ShareGroupHeartbeat", "ShareGroupJoin"):
     srwv(opcode, dict(group_id=SHARE_GROUP, topics=[TOPIC]))

@@ -150,6 +150,12 @@ class World:
     crs2_generation = property(lambda self: self._crs2_joined["generation"])
 
     @functools.cached_property
+    def consumer_group(self):
+        """`group`, after a member has joined it with the consumer protocol."""
+        self.root.srwv("consumer_group_heartbeat", group_id=self.group, subscribed_topics=[self.topic])
+        return self.group
+
+    @functools.cached_property
     def share_group(self):
         joined = self.root.srwv("share_group_join", group_id=self.new_group, topics=[self.topic])
         self.root.srwv("share_group_leave", group_id=self.new_group, member_id=joined["member_id"])

@@ -86,6 +86,7 @@ static const char *const rejections[DB_ERROR_COUNT] = {
     [DB_ERROR_TOPIC_NOT_ASSIGNED_TO_GROUP] = "topic_not_assigned_to_group|expected|actual",
     [DB_ERROR_MEMBER_NOT_FOUND] = "member_not_found|member|group",
     [DB_ERROR_NO_MEMBER_ID] = "join_group_failed|reason",
+    [DB_ERROR_STALE_MEMBER_EPOCH] = "GEN_MISMATCH|current|requested|group|member",
     [DB_ERROR_WRONG_GENERATION] = "GEN_MISMATCH|current|requested|group|member",
     [DB_ERROR_NOT_OWNER] = "NOT_OWNER|partition|member|group|generation|topic",
     [DB_ERROR_OFFSET_REGRESSION] = "offset_regression|reason",

@@ -21,6 +21,8 @@
 /* Since TxnOffsetCommit v5 (KIP-890), clients skip AddOffsetsToTxn and the first offsets start the
  * transaction. */
 #define BEGINS_TRANSACTIONS 5
+/* The first version of OffsetCommit that members of a consumer group may use (KIP-848). */
+#define HAS_MEMBER_EPOCH 9
 
 static enum kafka_error commits_check_group(const struct kafka_call *call, struct slice group) {
   if (!access_allows(&call->request, ON_GROUP, group)) return KAFKA_GROUP_AUTHORIZATION_FAILED;
@@ -88,7 +90,12 @@ static void commit_on_done(struct request *request, enum classic_status status) 
 static void commit_on_txn_result(struct request *request, const struct control_result *result) {
   struct kafka_call *call = (struct kafka_call *)request;
   parked_end(call->request.state);
-  commit_respond(call, kafka_transaction_error(call, result));
+  enum kafka_error error = kafka_transaction_error(call, result);
+  /* Older versions do not know this error (KIP-1319). */
+  if (error == KAFKA_STALE_MEMBER_EPOCH && call->version < TXN_NAMES_BY_ID) {
+    error = KAFKA_ILLEGAL_GENERATION;
+  }
+  commit_respond(call, error);
 }
 
 static void commit_in_transaction(struct request *base) {
@@ -142,6 +149,7 @@ static void commit_begin(struct kafka_call *call, bool by_id,
   commit->base.member = request->member_id;
   commit->base.instance = request->group_instance_id;
   commit->base.generation = request->generation_id_or_member_epoch;
+  commit->base.predates_member_epochs = call->version < HAS_MEMBER_EPOCH;
   commit->base.on_done = commit_on_done;
   commit->txn_request = txn_request;
   if (txn_request) commit->base.base.query = commit_in_transaction;
@@ -367,8 +375,8 @@ static void fetch_offsets_list(struct kafka_call *call,
   }
 }
 
-static void fetch_offsets_on_topics(struct request *base) {
-  struct kafka_call *call = (struct kafka_call *)base;
+static void fetch_offsets_query(struct kafka_call *call) {
+  struct request *base = &call->request;
   struct fetch_offsets *fetch = call->request.state;
   const struct offset_fetch_request_groups *wanted = &fetch->wanted[fetch->group];
   struct offset_fetch_response_groups *out = &fetch->results[fetch->group];
@@ -385,6 +393,32 @@ static void fetch_offsets_on_topics(struct request *base) {
   }
   committed_offsets_fetch(base, wanted->group_id, wanted->topics.count < 0 ? NULL : &list,
                           fetch_offsets_on_result);
+}
+
+static void fetch_offsets_on_checked(struct request *base, const struct control_result *result) {
+  struct kafka_call *call = (struct kafka_call *)base;
+  struct fetch_offsets *fetch = base->state;
+  struct offset_fetch_response_groups *out = &fetch->results[fetch->group];
+  out->error_code = (int16_t)kafka_group_error(group_offsets_fetch_status(result));
+  if (out->error_code) {
+    out->topics.count = 0;
+    fetch_offsets_end_group(call);
+  } else {
+    fetch_offsets_query(call);
+  }
+}
+
+/* Since v9, a member of a consumer group sends its ID and epoch (KIP-848). */
+static void fetch_offsets_on_topics(struct request *base) {
+  const struct fetch_offsets *fetch = base->state;
+  const struct offset_fetch_request_groups *wanted = &fetch->wanted[fetch->group];
+  if (wanted->member_id.data == NULL && wanted->member_epoch < 0) {
+    fetch_offsets_query((struct kafka_call *)base);
+    return;
+  }
+  struct slice member = kafka_text_is_valid(wanted->member_id) ? wanted->member_id : slice_text("");
+  group_offsets_check_fetch(base, wanted->group_id, member, wanted->member_epoch,
+                            fetch_offsets_on_checked);
 }
 
 static void fetch_offsets_respond_old(struct kafka_call *call,

@@ -106,35 +106,29 @@ static void offset_delete_on_done(struct request *request, const struct control_
 }
 
 /* Marks the topics that a member subscribes to. Their offsets cannot be deleted. */
-static void offset_delete_mark_subscribed(struct kafka_call *call, struct slice subscription) {
-  struct topic_set *set = call->request.state;
-  struct consumer_protocol_subscription consumer = {0};
-  struct cursor cursor = cursor_over(subscription);
-  (void)cursor_u16(&cursor); /* version; later ones only append fields */
-  if (!message_decode(&consumer_protocol_subscription_layout, 0, &cursor, &call->request.arena,
-                      &consumer)) {
-    return;
-  }
+static void offset_delete_mark_subscribed(struct topic_set *set, struct name_list subscription) {
   for (unsigned i = 0; i < set->count; i++) {
     struct topic_set_item *item = &set->items[i];
-    for (int32_t t = 0; item->error == 0 && t < consumer.topics.count; t++) {
-      if (slice_equals(consumer.topics.items[t], item->name)) {
+    for (size_t t = 0; item->error == 0 && t < subscription.count; t++) {
+      if (slice_equals(subscription.items[t], item->name)) {
         item->error = KAFKA_GROUP_SUBSCRIBED_TO_TOPIC;
       }
     }
   }
 }
 
-/* Subscriptions can be decoded only for classic members with the "consumer" protocol type. */
+/* Subscriptions are known for server-side assignment, and for classic members with the "consumer"
+ * protocol type. */
 static enum kafka_error offset_delete_check_members(struct kafka_call *call,
                                                     struct group_views groups) {
   if (groups.count == 0) return KAFKA_GROUP_ID_NOT_FOUND;
   const struct group_view *group = groups.items;
-  bool is_consumer = slice_equals_text(group->member_format, "classic") &&
-                     slice_equals_text(group->protocol_type, "consumer");
-  if (group->member_count > 0 && !is_consumer) return KAFKA_NON_EMPTY_GROUP;
+  bool has_subscriptions =
+      group->group_type.data || (slice_equals_text(group->member_format, "classic") &&
+                                 slice_equals_text(group->protocol_type, "consumer"));
+  if (group->member_count > 0 && !has_subscriptions) return KAFKA_NON_EMPTY_GROUP;
   for (int32_t i = 0; i < group->member_count; i++) {
-    offset_delete_mark_subscribed(call, group->members[i].metadata);
+    offset_delete_mark_subscribed(call->request.state, group->members[i].subscription);
   }
   return KAFKA_NONE;
 }

@@ -44,7 +44,8 @@ static void list_on_rows(struct request *base, const struct control_result *resu
     /* A classic group may use any protocol type, even "share". */
     bool is_share =
         view->member_format.data == NULL && slice_equals_text(view->protocol_type, "share");
-    struct slice type = slice_text(is_share ? "share" : "classic");
+    struct slice type =
+ view->group_type.data ? view->group_type : slice_text(is_share ? "share" : "classic");
     if (!list_passes(request->states_filter.items, request->states_filter.count, view->state) ||
         !list_passes(request->types_filter.items, request->types_filter.count, type) ||
         !brokers_own_coordinates(brokers, view->name) ||
@@ -108,12 +109,13 @@ static struct slice describe_assignment(struct kafka_call *call,
 
 static void describe_group(struct kafka_call *call, const struct group_view *view,
                            struct describe_groups_response_groups *group) {
-  if (view == NULL) {
+  if (view == NULL || view->group_type.data) {
     group->group_state = slice_text("Dead");
     if (call->version >= 6) {
       group->error_code = KAFKA_GROUP_ID_NOT_FOUND;
       group->error_message = slice_text(arena_format(
-          &call->request.arena, "group \"%.*s\" does not exist", SLICE_PRINT(group->group_id)));
+          &call->request.arena, "group \"%.*s\" %s", SLICE_PRINT(group->group_id),
+ view ? "is not a classic group" : "does not exist"));
     }
     return;
   }

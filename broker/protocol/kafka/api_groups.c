@@ -20,6 +20,10 @@ enum kafka_error kafka_group_error(enum classic_status status) {
       return KAFKA_FENCED_INSTANCE_ID;
     case CLASSIC_ILLEGAL_GENERATION:
       return KAFKA_ILLEGAL_GENERATION;
+    case CLASSIC_STALE_MEMBER_EPOCH:
+      return KAFKA_STALE_MEMBER_EPOCH;
+    case CLASSIC_MEMBER_EPOCH_NEEDED:
+      return KAFKA_UNSUPPORTED_VERSION;
     case CLASSIC_INCONSISTENT_PROTOCOL:
       return KAFKA_INCONSISTENT_GROUP_PROTOCOL;
     case CLASSIC_REBALANCING:

@@ -59,6 +59,8 @@ enum kafka_error kafka_transaction_error(const struct kafka_call *call,
       return KAFKA_ILLEGAL_GENERATION;
     case DB_ERROR_INSTANCE_FENCED:
       return KAFKA_FENCED_INSTANCE_ID;
+    case DB_ERROR_STALE_MEMBER_EPOCH:
+      return KAFKA_STALE_MEMBER_EPOCH;
     case DB_ERROR_MEMBER_NOT_FOUND:
       return KAFKA_UNKNOWN_MEMBER_ID;
     case DB_ERROR_LIMIT_EXCEEDED:

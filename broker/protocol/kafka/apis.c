@@ -86,6 +86,8 @@ const struct kafka_api kafka_apis[] = {
     API(65, "DescribeTransactions", describe_transactions, REQUEST_ALONE,
         OPERATION_DESCRIBE_TRANSACTION),
     API(66, "ListTransactions", list_transactions, REQUEST_ALONE, OPERATION_DESCRIBE_TRANSACTION),
+    API(68, "ConsumerGroupHeartbeat", consumer_group_heartbeat, REQUEST_ALONE, OPERATION_JOIN_GROUP),
+    API(69, "ConsumerGroupDescribe", consumer_group_describe, REQUEST_ALONE, OPERATION_DESCRIBE_GROUP),
     API(74, "ListConfigResources", list_config_resources, REQUEST_ALONE,
         OPERATION_DESCRIBE_CLUSTER_CONFIGS),
     API(75, "DescribeTopicPartitions", describe_topic_partitions, REQUEST_ALONE,
@@ -154,20 +156,34 @@ static void list_api(struct api_versions_response_api_keys *row, const struct ka
   if (api->key == 0) row->min_version = 0;
 }
 
-/* Advertises transaction.version 2 (KIP-584, KIP-890): clients bump the epoch for each transaction
- * and skip AddPartitionsToTxn and AddOffsetsToTxn. Supported features are omitted before v4,
- * because older clients fail on a minimum version of 0. */
+/* The finalized feature levels (KIP-584). */
+static const struct {
+  const char *name;
+  int16_t level;
+} features[] = {
+    {"group.version", 1}, /* the consumer protocol (KIP-848) */
+    /* Clients bump the epoch for each transaction, and skip AddPartitionsToTxn and AddOffsetsToTxn
+     * (KIP-890). */
+    {"transaction.version", 2},
+};
+
+/* Supported features are omitted before v4, because older clients fail on a minimum version of
+ * 0. */
 static void list_features(struct kafka_call *call) {
   struct api_versions_response *response = call->response;
-  const struct slice name = slice_text("transaction.version");
+  const size_t count = sizeof features / sizeof *features;
   response->finalized_features_epoch = 1;
-  KAFKA_ARRAY(call, response->finalized_features, api_versions_response_finalized_features, 1);
-  *response->finalized_features.items = (struct api_versions_response_finalized_features){
-      .name = name, .min_version_level = 2, .max_version_level = 2};
-  if (call->version < 4) return;
-  KAFKA_ARRAY(call, response->supported_features, api_versions_response_supported_features, 1);
-  *response->supported_features.items =
-      (struct api_versions_response_supported_features){.name = name, .max_version = 2};
+  KAFKA_ARRAY(call, response->finalized_features, api_versions_response_finalized_features, count);
+  KAFKA_ARRAY(call, response->supported_features, api_versions_response_supported_features, count);
+  for (size_t i = 0; i < count; i++) {
+    const struct slice name = slice_text(features[i].name);
+    int16_t level = features[i].level;
+    response->finalized_features.items[i] = (struct api_versions_response_finalized_features){
+        .name = name, .min_version_level = level, .max_version_level = level};
+    response->supported_features.items[i] =
+        (struct api_versions_response_supported_features){.name = name, .max_version = level};
+  }
+  if (call->version < 4) response->supported_features.count = 0;
 }
 
 void kafka_handle_api_versions(struct kafka_call *call) {

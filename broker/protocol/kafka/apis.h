@@ -89,6 +89,8 @@ void kafka_handle_txn_offset_commit(struct kafka_call *call);
 void kafka_handle_offset_fetch(struct kafka_call *call);
 
 /* api_share_groups.c */
+void kafka_handle_consumer_group_heartbeat(struct kafka_call *call);
+void kafka_handle_consumer_group_describe(struct kafka_call *call);
 void kafka_handle_share_group_heartbeat(struct kafka_call *call);
 void kafka_handle_share_group_describe(struct kafka_call *call);
 

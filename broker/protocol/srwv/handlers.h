@@ -151,6 +151,10 @@ void srwv_handle_kv_watch(struct srwv_call *call);
 /* Ends the client's watch with this ID. Returns false if there is none. */
 bool srwv_end_watch(struct srwv_client *client, struct slice id);
 
+/* op_consumer_groups.c */
+void srwv_handle_consumer_group_heartbeat(struct srwv_call *call);
+void srwv_handle_consumer_group_describe(struct srwv_call *call);
+
 /* op_share_groups.c */
 void srwv_handle_share_group_heartbeat(struct srwv_call *call);
 void srwv_handle_share_group_join(struct srwv_call *call);

@@ -21,6 +21,8 @@ enum srwv_error srwv_group_error(enum classic_status status) {
     case CLASSIC_MEMBER_ID_REQUIRED:
       return SRWV_UNKNOWN_MEMBER_ID;
     case CLASSIC_ILLEGAL_GENERATION:
+    case CLASSIC_STALE_MEMBER_EPOCH:
+    case CLASSIC_MEMBER_EPOCH_NEEDED:
       return SRWV_ILLEGAL_GENERATION;
     case CLASSIC_INCONSISTENT_PROTOCOL:
       return SRWV_INCONSISTENT_GROUP_PROTOCOL;

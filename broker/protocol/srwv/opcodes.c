@@ -239,6 +239,11 @@ const struct srwv_opcode srwv_opcodes[] = {
     {SAME(0x0F08, "DeleteShareGroupOffsets", delete_share_group_offsets, SRWV_FOR_GROUPS,
           DELETE_OFFSETS, "deletes an empty share group's offsets for some topics")},
 
+    {SAME(0x1000, "ConsumerGroupHeartbeat", consumer_group_heartbeat, SRWV_FOR_GROUPS, JOIN_GROUP,
+          "joins, stays in or leaves a group whose partitions the broker assigns (KIP-848)")},
+    {SAME(0x1001, "ConsumerGroupDescribe", consumer_group_describe, SRWV_FOR_GROUPS, DESCRIBE_GROUP,
+          "describes such groups with their current and target assignments")},
+
     {SAME(0x1100, "GetTelemetrySubscriptions", get_telemetry_subscriptions, SRWV_FOR_USERS, CONNECT,
           "returns the client metrics that the broker requests")},
     {SAME(0x1101, "PushTelemetry", push_telemetry, SRWV_FOR_USERS, CONNECT,

@@ -17,7 +17,7 @@ BEGIN
    WHERE m.group_id = _g.group_id AND m.joined_generation = _g.generation + 1
    ORDER BY m.member_id IS NOT DISTINCT FROM _g.leader_id DESC, m.joined_at, m.member_id
    LIMIT 1;
-  UPDATE group_members m SET (assignment, has_synced) = (NULL, false) WHERE m.group_id = _g.group_id;
+  UPDATE group_members m SET (assignment, has_synced, member_epoch) = (NULL, false, NULL) WHERE m.group_id = _g.group_id;
   SELECT max(m.rebalance_timeout_ms) INTO _wait_ms FROM group_members m WHERE m.group_id = _g.group_id;
   UPDATE group_definitions g
      SET (generation, phase, phase_deadline, emptied_at, leader_id, protocol, last_rebalance) =

@@ -36,6 +36,11 @@ BEGIN
     _member := _new_member;
   END IF;
   _result.member_id := _member;
+  IF _g.group_type = 'consumer' AND _format = 'classic' AND _type = 'consumer' AND cardinality(_protocols) > 0
+     AND EXISTS (SELECT FROM group_members m WHERE m.group_id = _g.group_id) THEN
+    RETURN consumer_group_classic_join(_g, _member, _new_member, _instance, _client_id, _client_host, _session_ms,
+                                       _rebalance_ms, _protocols, _metadata, _topics, _needs_id);
+  END IF;
   IF _g.registered IS NOT TRUE AND _member <> '' THEN
     _result.status := 'unknown_member';
     RETURN _result;
@@ -89,9 +94,9 @@ BEGIN
   _has_changed := _m.protocols IS DISTINCT FROM _protocols OR _m.protocol_metadata IS DISTINCT FROM _metadata;
   UPDATE group_members m
      SET (member_id, client_id, client_host, session_timeout_ms, rebalance_timeout_ms, protocols, protocol_metadata,
-          last_heartbeat) =
+          topics, last_heartbeat) =
          (CASE WHEN _member = '' THEN _new_member ELSE _member END, _client_id, _client_host, _session_ms,
-          _rebalance_ms, _protocols, _metadata, clock_timestamp())
+          _rebalance_ms, _protocols, _metadata, _topics, clock_timestamp())
    WHERE m.group_id = _g.group_id AND m.member_id = _m.member_id
   RETURNING m.* INTO _m;
   IF _has_changed THEN

@@ -1,5 +1,6 @@
 -- classic_group_member_error: validates a member's identity and generation.
 --
+-- Arguments: _generation  NULL: any member is valid, even one that does not use the classic protocol.
 -- Returns:   NULL if valid; otherwise unknown_group, unknown_member, fenced_instance or wrong_generation.
 -- Tables:    group_members (read).
 CREATE OR REPLACE FUNCTION pgcursus_internal.classic_group_member_error(
@@ -14,9 +15,11 @@ AS $$
            WHEN EXISTS (SELECT FROM group_members m
                          WHERE m.group_id = _g.group_id AND m.instance_id = _instance AND m.member_id <> _member)
              THEN 'fenced_instance'
-           WHEN NOT EXISTS (SELECT FROM group_members m
-                             WHERE m.group_id = _g.group_id AND m.member_id = _member
-                               AND (_instance IS NULL OR m.instance_id = _instance)) THEN 'unknown_member'
-           WHEN _g.generation <> _generation THEN 'wrong_generation'
+           WHEN own.member_id IS NULL OR (_instance IS NOT NULL AND own.instance_id IS NULL) THEN 'unknown_member'
+           WHEN _generation IS NULL THEN NULL
+           WHEN _g.group_type IS NOT NULL AND own.protocols IS NULL THEN 'unknown_member'
+           WHEN coalesce(own.member_epoch, _g.generation) <> _generation THEN 'wrong_generation'
          END
+    FROM (SELECT) one
+    LEFT JOIN group_members own ON own.group_id = _g.group_id AND own.member_id = _member
 $$;

@@ -1,7 +1,8 @@
 -- classic_group_record_heartbeat: handles a Heartbeat from a classic group member.
 --
 -- Returns:   status  NULL on success; rebalancing if the member must rejoin (the heartbeat still counts); or as
---            classic_group_member_error().
+--            classic_group_member_error();
+--            generation  NULL if the result must not be cached, because the member is waiting for partitions.
 -- Tables:    group_definitions (read), group_members (locked), member_heartbeats (written).
 CREATE OR REPLACE FUNCTION pgcursus_internal.classic_group_record_heartbeat(
   _group text, _member text, _instance text, _generation bigint, OUT status text, OUT group_id bigint,
@@ -11,6 +12,7 @@ SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
 DECLARE
   _g group_definitions;
+  _m group_members;
 BEGIN
   PERFORM set_config('synchronous_commit', 'off', true);  -- a lost heartbeat is harmless: see member_expiry_cutoff()
   SELECT g.* INTO _g FROM group_definitions g WHERE g.name = _group;
@@ -18,11 +20,19 @@ BEGIN
   group_id := _g.group_id;
   generation := _g.generation;
   IF status IS NULL THEN
-    PERFORM FROM group_members m WHERE m.group_id = _g.group_id AND m.member_id = _member FOR NO KEY UPDATE;
+    SELECT m.* INTO _m FROM group_members m WHERE m.group_id = _g.group_id AND m.member_id = _member FOR NO KEY UPDATE;
     IF FOUND THEN
       PERFORM store_heartbeat(_g.group_id, _member);
     END IF;
-    status := CASE WHEN _g.phase = 'joining' THEN 'rebalancing' END;
+    IF _g.group_type IS NULL THEN
+      status := CASE WHEN _g.phase = 'joining' THEN 'rebalancing' END;
+    ELSE
+      -- The member's row lock excludes its own join, but the group may have changed while this call waited for it.
+      SELECT g.* INTO _g FROM group_definitions g WHERE g.name = _group;
+      status := CASE WHEN _g.group_type IS NULL THEN 'rebalancing'
+                     WHEN consumer_group_classic_must_rejoin(_g, _m) THEN 'rebalancing' END;
+      generation := CASE WHEN is_member_reconciled(_g, _m) THEN _g.generation END;
+    END IF;
   END IF;
 END
 $$;

@@ -15,7 +15,7 @@ DECLARE
 BEGIN
   FOR _index IN 1 .. cardinality(_members) LOOP
     _result := CASE WHEN _members[_index] = '' AND _g.selector = 'members' THEN NULL
-                    ELSE classic_group_member_error(_g, _members[_index], _instances[_index], _g.generation) END;
+                    ELSE classic_group_member_error(_g, _members[_index], _instances[_index], NULL) END;
     IF _result IS NULL THEN
       DELETE FROM group_members m
        WHERE m.group_id = _g.group_id
@@ -29,7 +29,9 @@ BEGIN
     END IF;
     _results := array_append(_results, _result);
   END LOOP;
-  IF _has_left THEN
+  IF _has_left AND _g.group_type IS NOT NULL THEN
+    PERFORM rebalance_group(_group);
+  ELSIF _has_left THEN
     IF _g.phase IN ('syncing', 'stable') AND EXISTS (SELECT FROM group_members m WHERE m.group_id = _g.group_id) THEN
       _g := classic_group_begin_join(_g, NULL);
     END IF;

@@ -18,7 +18,9 @@ DECLARE
 BEGIN
   _result.member_id := _member;
   _result.status := classic_group_member_error(_g, _member, _instance, _generation);
-  IF _result.status IS NULL AND (_type <> _g.protocol_type OR _protocol <> _g.protocol) THEN
+  IF _result.status IS NULL AND _g.group_type IS NOT NULL THEN
+    RETURN consumer_group_classic_sync(_g, _member, _type, _protocol);
+  ELSIF _result.status IS NULL AND (_type <> _g.protocol_type OR _protocol <> _g.protocol) THEN
     _result.status := 'inconsistent';
   END IF;
   IF _result.status IS NOT NULL THEN

@@ -21,7 +21,10 @@ AS $$
            WHERE l."group" = g."group"),
          (SELECT coalesce(json_agg(json_build_object(
                    'member', m.member_id, 'client', m.client_id, 'address', m.client_host,
-                   'last_heartbeat', last_heartbeat_time(m), 'partitions', m.position_count) ORDER BY m.member_id), '[]')
+                   'last_heartbeat', last_heartbeat_time(m),
+                   'partitions', m.position_count + (SELECT count(*) FROM group_assignments a
+                                                      WHERE a.group_id = m.group_id AND a.owner = m.member_id))
+                   ORDER BY m.member_id), '[]')
             FROM group_members m
            WHERE m.group_id = g.group_id)
     FROM groups g

@@ -12,6 +12,9 @@ RETURNS TABLE (name text, type text, initial text, min bigint, max bigint, patte
 LANGUAGE sql IMMUTABLE
 AS $$
   VALUES
+    ('consumer.assignment.interval.ms', 'int', '0', 0, 15000, NULL, NULL),
+    ('consumer.heartbeat.interval.ms', 'int', '5000', 100, 3600000, NULL, NULL),
+    ('consumer.session.timeout.ms', 'int', '45000', 1000, 3600000, NULL, NULL),
     ('share.assignment.interval.ms', 'int', '0', 0::bigint, 2147483647::bigint, NULL, NULL),
     ('share.auto.offset.reset', 'string', 'latest', NULL, NULL,
      'latest|earliest|by_duration:P(?=.)([0-9]{1,6}D)?(T(?=.)([0-9]{1,9}H)?([0-9]{1,9}M)?([0-9]{1,9}([.][0-9]{1,9})?S)?)?',

@@ -1,7 +1,7 @@
 -- rebalance_group: starts a new generation of a locked group, assigns its partitions and notifies the brokers.
 --
 -- Returns:   the new generation. For a classic group it starts the join phase and returns the current generation.
--- Tables:    group_definitions, group_members (written), and as bump_group_epoch().
+-- Tables:    group_definitions, group_members (written), and as bump_group_epoch() and consumer_group_downgrade().
 --
 -- Range assignment: with n partitions and m members, both sorted, each member gets n/m consecutive partitions and the
 -- first n mod m members one more.
@@ -17,7 +17,9 @@ DECLARE
   _partitions bigint;
 BEGIN
   SELECT g.* INTO _g FROM group_definitions g WHERE g.name = _group;
-  IF _g.group_type IS NOT NULL THEN
+  IF _g.group_type = 'consumer' AND consumer_group_downgrade(_g) THEN
+    RETURN begin_rebalance(_group);
+  ELSIF _g.group_type IS NOT NULL THEN
     RETURN (bump_group_epoch(_g)).generation;
   ELSIF _g.selector = 'members' THEN
     RETURN begin_rebalance(_group);

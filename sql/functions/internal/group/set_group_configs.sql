@@ -41,6 +41,7 @@ BEGIN
   IF _stored IS NOT NULL THEN
     INSERT INTO group_configs VALUES (_group, _stored);
   END IF;
+  PERFORM notify_brokers('control', 'group ' || _group);  -- brokers cache heartbeat intervals
   PERFORM audit('alter_group_configs', 'group', _group, _configs);
   RETURN NULL;
 END

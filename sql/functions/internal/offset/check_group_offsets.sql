@@ -1,14 +1,14 @@
 -- check_group_offsets: performs the checks of commit_group_offsets(), whose arguments and results it shares.
 --
--- Returns:   the results of commit_group_offsets(), the group's phase, and group_id, which is NULL if none of the
---            partitions exists.
+-- Returns:   the results of commit_group_offsets(), the group's phase, whether the member uses member epochs
+--            (KIP-848), and group_id, which is NULL if none of the partitions exists.
 -- Tables:    topic_definitions, group_definitions, group_members (read), and as add_group_topics().
 --
 -- It takes the group's advisory lock in shared mode, so the result stays valid until the transaction ends.
 CREATE OR REPLACE FUNCTION pgcursus_internal.check_group_offsets(
   _group text, _member text, _generation bigint, _force boolean, _log_ids bigint[], _partitions int[], _instance text,
   OUT status pgcursus_internal.commit_status, OUT error_code text, OUT fields text,
-  OUT unknown int[], OUT group_id bigint, OUT phase text)
+  OUT unknown int[], OUT group_id bigint, OUT phase text, OUT uses_member_epoch boolean)
 LANGUAGE plpgsql VOLATILE
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
@@ -17,6 +17,7 @@ DECLARE
   _has_members boolean;
   _is_member   boolean;
   _owner       text;  -- the member that has the instance ID
+  _epoch       bigint;
   _topics      text[];
 BEGIN
   status := 'busy';
@@ -24,8 +25,10 @@ BEGIN
     RETURN;
   END IF;
   SELECT g.* INTO _current FROM group_definitions g WHERE g.name = _group AND g.registered;
-  SELECT count(*) > 0, coalesce(bool_or(m.member_id = _member), false), min(m.member_id) FILTER (WHERE m.instance_id = _instance)
-    INTO _has_members, _is_member, _owner
+  SELECT count(*) > 0, coalesce(bool_or(m.member_id = _member), false), min(m.member_id) FILTER (WHERE m.instance_id = _instance),
+         max(m.member_epoch) FILTER (WHERE m.member_id = _member),
+         bool_or(m.member_id = _member AND m.protocols IS NULL AND _current.group_type IS NOT NULL)
+    INTO _has_members, _is_member, _owner, _epoch, uses_member_epoch
     FROM group_members m
    WHERE m.group_id = _current.group_id;
   error_code := CASE
@@ -35,7 +38,8 @@ BEGIN
     WHEN _current.selector = 'members' AND _owner <> coalesce(_member, '') THEN 'instance_fenced'
     WHEN _current.selector = 'members' AND _has_members AND _instance IS NOT NULL AND _owner IS NULL THEN 'member_not_found'
     WHEN NOT _is_member THEN 'member_not_found'
-    WHEN _generation IS DISTINCT FROM _current.generation THEN 'wrong_generation' END;
+    WHEN uses_member_epoch THEN member_epoch_error(_current, _member, _generation, _log_ids, _partitions)
+    WHEN _generation IS DISTINCT FROM coalesce(_epoch, _current.generation) THEN 'wrong_generation' END;
   IF error_code IS NOT NULL THEN
     status := 'rejected';
     fields := jsonb_strip_nulls(jsonb_build_object(

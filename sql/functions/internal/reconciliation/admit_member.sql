@@ -17,12 +17,14 @@ BEGIN
     VALUES (_g.group_id, _member, _instance, 0)
     RETURNING m.* INTO _m;
   ELSE
+    IF _m.member_id <> _member THEN
+      PERFORM notify_brokers('control', 'group ' || _g.name);  -- fences the old member ID
+    END IF;
     UPDATE group_members m
        SET (member_id, instance_id, member_epoch, last_heartbeat) =
            (_member, coalesce(_instance, m.instance_id), greatest(m.member_epoch, 0), clock_timestamp())
      WHERE m.group_id = _g.group_id AND m.member_id = _m.member_id
     RETURNING m.* INTO _m;
-    PERFORM notify_brokers('control', 'group ' || _g.name);  -- fences the old member ID
   END IF;
   RETURN _m;
 END

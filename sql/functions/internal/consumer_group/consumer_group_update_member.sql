@@ -1,0 +1,25 @@
+-- consumer_group_update_member: stores the changed fields of a member of a locked consumer group.
+--
+-- Arguments: _old, _new  the member's row before and after the request.
+-- Returns:   whether the group needs a new target assignment.
+-- Tables:    group_members (written).
+CREATE OR REPLACE FUNCTION pgcursus_internal.consumer_group_update_member(_old pgcursus_internal.group_members, _new pgcursus_internal.group_members)
+RETURNS boolean
+LANGUAGE plpgsql VOLATILE
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+AS $$
+BEGIN
+  _new.topics := ARRAY(SELECT DISTINCT n.topic COLLATE "C" FROM unnest(_new.topics) AS n (topic) ORDER BY 1);
+  IF _new IS DISTINCT FROM _old THEN
+    UPDATE group_members m
+       SET (client_id, client_host, rack_id, session_timeout_ms, rebalance_timeout_ms, server_assignor, topics,
+            topic_regex, regex_topics, regex_version, protocols, protocol_metadata) =
+           (_new.client_id, _new.client_host, _new.rack_id, _new.session_timeout_ms, _new.rebalance_timeout_ms,
+            _new.server_assignor, _new.topics, _new.topic_regex, _new.regex_topics, _new.regex_version, _new.protocols,
+            _new.protocol_metadata)
+     WHERE m.group_id = _old.group_id AND m.member_id = _old.member_id;
+  END IF;
+  RETURN (_new.topics, _new.topic_regex, _new.regex_topics, _new.server_assignor)
+         IS DISTINCT FROM (_old.topics, _old.topic_regex, _old.regex_topics, _old.server_assignor);
+END
+$$;
