@@ -1,6 +1,8 @@
 /* DescribeQuorum (KIP-595, KIP-836, KIP-853). PostgreSQL's WAL takes the place of the metadata log.
  * All live brokers read it through the same primary, so they appear as voters without lag, and the
  * broker that Metadata names as the controller as their leader. */
+#include <ctype.h>
+
 #include "admin/cluster_status.h"
 #include "base/clock.h"
 #include "net/endpoint.h"
@@ -8,6 +10,13 @@
 #include "protocol/kafka/kafka.h"
 #include "protocol/kafka/rights.h"
 #include "server/brokers.h"
+
+/* The Java client rejects a listener name that is not in upper case. */
+static struct slice quorum_listener_name(struct request *request) {
+  char *name = arena_format(&request->arena, "%s", request->endpoint->name);
+  for (char *at = name; *at; at++) *at = (char)toupper((unsigned char)*at);
+  return slice_text(name);
+}
 
 static void quorum_describe(struct kafka_call *call, struct cluster_position position,
                             struct describe_quorum_response_topics_partitions *row) {
@@ -32,7 +41,7 @@ static void quorum_describe(struct kafka_call *call, struct cluster_position pos
     node->node_id = broker->number;
     KAFKA_ARRAY(call, node->listeners, describe_quorum_response_nodes_listeners, 1);
     *node->listeners.items = (struct describe_quorum_response_nodes_listeners){
-        .name = slice_text(call->request.endpoint->name),
+        .name = quorum_listener_name(&call->request),
         .host = broker->host,
         .port = (uint16_t)broker->port};
   }

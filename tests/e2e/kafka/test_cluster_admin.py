@@ -251,6 +251,8 @@ def test_the_quorum_the_config_resources_and_the_log_directory(admin, new_name):
     before = quorum("__cluster_metadata")
     assert (before["leader_id"], [voter["replica_id"] for voter in before["current_voters"]]) == (1, [1, 2, 3])
     assert quorum(topic)["error_code"] == UNKNOWN_PARTITION
+    nodes = admin.call("describe_quorum", 2, topics=[{"topic_name": "__cluster_metadata", "partitions": [{}]}])["nodes"]
+    assert [node["listeners"][0]["name"] for node in nodes] == ["DEFAULT"] * 3
     change = {"name": "share.auto.offset.reset", "value": "earliest"}
     admin.call(
         "incremental_alter_configs", 1, resources=[{"resource_type": 32, "resource_name": "g", "configs": [change]}]
