@@ -14,7 +14,7 @@ endif
 # Everything the project needs on Debian 12.  `make deps` installs what is missing.
 PACKAGES := build-essential pkg-config libev-dev libpq-dev libssl-dev zlib1g-dev liblz4-dev libsnappy-dev libzstd-dev \
             libjson-c-dev libpcre2-dev uthash-dev libyaml-dev libmicrohttpd-dev libisal-dev esbuild libcmocka-dev \
-            libcjose-dev libcurl4-openssl-dev \
+            libcjose-dev libcurl4-openssl-dev librdkafka-dev \
             postgresql-15 postgresql-client-15 postgresql-15-pgtap postgresql-15-plpgsql-check libtap-parser-sourcehandler-pgtap-perl \
             python3 python3-pytest python3-pytest-xdist util-linux procps git curl
 TEST_PACKAGES := haproxy pgbouncer kcat python3-hypothesis python3-psycopg postgresql-15-cron python3-venv \
@@ -28,7 +28,6 @@ JAVA_PACKAGES = $(if $(shell command -v javac),,default-jdk-headless) $(if $(she
 # For the programs in examples/. A Node.js from elsewhere is used if it is on the path.
 EXAMPLE_PACKAGES = python3-django python3-psycopg2 python3-pytest-django $(if $(shell command -v npm),,nodejs npm)
 LINT_PACKAGES := clang-format clang-tidy clang shellcheck yamllint black flake8 haproxy jq python3-yaml
-BENCH_PACKAGES := librdkafka-dev
 FUZZ_PACKAGES := clang libclang-rt-14-dev
 
 # ---------------------------------------------------------------- flavours
@@ -196,9 +195,9 @@ $(BUILD)/pgcursusd-toy: $(call object,$(wildcard tests/toy/*.c)) $(BUILD)/obj/br
 
 # libbroker.a supplies the buffers and codecs that the client library does not export.
 $(BUILD)/pgcursus: $(CLI_OBJECTS) $(BUILD)/libpgcursus.a $(BUILD)/libbroker.a
-	$(call say,LD,$@)$(CC) $(ALL_LDFLAGS) $^ $(CLIENT_LIBS) -lpq -ljson-c -o $@
+	$(call say,LD,$@)$(CC) $(ALL_LDFLAGS) $^ $(CLIENT_LIBS) -lpq -ljson-c -lrdkafka -lcurl -o $@
 
-$(BUILD)/pgcursus-bench: $(call object,$(wildcard bench/load/*.c)) $(filter-out %/main.o,$(CLI_OBJECTS)) \
+$(BUILD)/pgcursus-bench: $(call object,$(wildcard bench/load/*.c)) $(filter-out %/main.o %/import.o $(BUILD)/obj/client/cli/import/%,$(CLI_OBJECTS)) \
                          $(BUILD)/libpgcursus.a $(BUILD)/libbroker.a
 	$(call say,LD,$@)$(CC) $(ALL_LDFLAGS) $^ $(CLIENT_LIBS) -lpq -ljson-c -o $@
 
@@ -240,10 +239,6 @@ deps-java:
 .PHONY: deps-examples
 deps-examples:
 	@tools/install-packages $(EXAMPLE_PACKAGES)
-
-.PHONY: deps-bench
-deps-bench:
-	@tools/install-packages $(BENCH_PACKAGES)
 
 .PHONY: deps-lint
 deps-lint:
@@ -302,7 +297,7 @@ asan: ## `make test` and `make test-full` under AddressSanitizer and UBSan
 	@$(MAKE) --no-print-directory SANITIZE=1 test-full TESTS="$(or $(TESTS),$(TEST_SUITES) $(FULL_SUITES))"
 
 .PHONY: bench
-bench: deps deps-bench ## the raw-SQL floor and the broker under the same load, as ratios
+bench: deps ## the raw-SQL floor and the broker under the same load, as ratios
 	@$(MAKE) --no-print-directory build $(BUILD)/pgcursus-bench $(BUILD)/pgcursus-floor $(BUILD)/kafka-load
 	@bench/run $(BENCH_OPTIONS)
 
@@ -323,7 +318,7 @@ fmt: deps-lint ## format the C and Python sources
 LISTERS := $(patsubst tools/list_%.c,$(BUILD)/list-%,$(wildcard tools/list_*.c))
 
 .PHONY: lint
-lint: deps deps-lint deps-bench ## formatting, static analysis, terminology, and generated pages
+lint: deps deps-lint ## formatting, static analysis, terminology, and generated pages
 	@$(MAKE) --no-print-directory $(LISTERS)
 	@tools/lint
 

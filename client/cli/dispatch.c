@@ -51,7 +51,7 @@ static void set_up(struct cli *cli) {
        "Skip certificate verification. For testing only: this allows man-in-the-middle attacks."},
       {0, "database", "DSN", OPTION_TEXT, &cli->database, 0, 0,
        "libpq connection string or URI of the brokers' database, for the administrative commands "
-       "user, group seek and group delete. Keep the password in ~/.pgpass. Default: "
+       "import, user, group seek and group delete. Keep the password in ~/.pgpass. Default: "
        "$PGCURSUS_DATABASE, or the PG* variables."},
   };
   memcpy(cli->common, common, sizeof common);

@@ -19,6 +19,7 @@ const struct cli_command cli_commands[] = {
     {"group", "offsets", "show a group's committed offsets and lag", cmd_group_offsets},
     {"group", "seek", "reset a group's committed offsets", cmd_group_seek},
     {"group", "delete", "delete groups and their offsets", cmd_group_delete},
+    {NULL, "import", "copy a Kafka cluster, keeping its offsets", cmd_import},
     {NULL, "top", "monitor brokers, topics and groups", cmd_top},
     {NULL, "cluster", "list the brokers and report problems", cmd_cluster},
     {"txn", "status", "show the state of a transaction", cmd_txn_status},

@@ -92,6 +92,8 @@ CREATE TABLE pgcursus_internal.topic_definitions (
   cleanup_policy_as_set     text,
   -- message.timestamp.type was set, even if to its default.
   timestamp_type_is_set     boolean     NOT NULL DEFAULT false,
+  -- Only `pgcursus import` may append, until its cut-over; see topic_imports.
+  is_importing              boolean     NOT NULL DEFAULT false,
   CHECK (NOT aggregate_replay OR (event_sourcing AND idempotent)),
   CHECK (NOT event_sourcing OR cleanup_policy = 'delete')
 );
@@ -165,6 +167,52 @@ CREATE TABLE pgcursus_internal.partition_states (
   -- 0.
   first_epoch     int    NOT NULL DEFAULT 0,
   PRIMARY KEY (log_id, partition)
+);
+
+-- The topics that `pgcursus import` has created (docs/guides/migrating-from-kafka.md).
+CREATE TABLE pgcursus_internal.topic_imports (
+  -- The topic.
+  topic_id        bigint PRIMARY KEY REFERENCES pgcursus_internal.topic_definitions ON DELETE CASCADE,
+  -- Cluster ID of the source.
+  source_cluster  text   NOT NULL,
+  -- The source's configs when they were last copied, by name.
+  source_configs  jsonb  NOT NULL DEFAULT '{}',
+  -- The reason for each of them that was rejected, by name.
+  dropped_configs jsonb  NOT NULL DEFAULT '{}'
+);
+
+-- What an import knows about each source partition. Its position is the log end offset, so that it
+-- commits with the records. The other columns reveal a source that was re-created or truncated.
+CREATE TABLE pgcursus_internal.partition_imports (
+  -- The topic.
+  topic_id       bigint NOT NULL REFERENCES pgcursus_internal.topic_imports ON DELETE CASCADE,
+  -- Partition number.
+  partition      int    NOT NULL,
+  -- The greatest log start offset of the source so far.
+  source_start   bigint NOT NULL DEFAULT 0,
+  -- Offset of the last imported record.
+  last_offset    bigint,
+  -- Hash of that record, computed by the client.
+  last_digest    bigint,
+  -- Log end offset at the cut-over.
+  cut_over_offset bigint,
+  PRIMARY KEY (topic_id, partition)
+) WITH (fillfactor = 50);
+
+-- The committed offsets that an import has last copied, until its cut-over; see
+-- import_group_offsets().
+CREATE TABLE pgcursus_internal.offset_imports (
+  -- The topic.
+  topic_id    bigint NOT NULL REFERENCES pgcursus_internal.topic_imports ON DELETE CASCADE,
+  -- Partition number.
+  partition   int    NOT NULL,
+  -- Group name.
+  group_name  text   COLLATE "C" NOT NULL,
+  -- The committed offset.
+  next_offset bigint NOT NULL,
+  -- Its metadata.
+  metadata    text,
+  PRIMARY KEY (topic_id, partition, group_name)
 );
 
 -- Logs of deleted or truncated topics, until housekeeping has deleted their rows. The progress

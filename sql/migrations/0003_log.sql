@@ -26,7 +26,7 @@ CREATE TABLE pgcursus_internal.record_batches (
   producer_epoch     bigint,                       -- Producer epoch.
   first_sequence     bigint,                       -- Sequence number of the first record.
   last_sequence      bigint,                       -- Sequence number of the last record.
-  -- See transaction_states. NULL: not transactional.
+  -- See transaction_states. NULL: not transactional, or a marker from skip_to_offset().
   transaction_id     bigint,
   producer_id        text        COLLATE "C",      -- Producer ID.
   -- Values. A NULL element is a tombstone.
@@ -206,7 +206,7 @@ CREATE SEQUENCE pgcursus_internal.commit_barrier;
 CREATE TYPE pgcursus_internal.append_status AS ENUM (
   'appended', 'duplicate',
   -- The topic or its replicas.
-  'stale_topic', 'no_partition', 'too_few_replicas', 'standby_missing',
+  'stale_topic', 'no_partition', 'importing', 'too_few_replicas', 'standby_missing',
   -- max_storage_bytes.
   'storage_limit',
   -- Idempotent producers.

@@ -133,6 +133,7 @@ class Log:
 logs = st.sampled_from(PARTITIONS)
 choices = st.integers(0, 63)
 trim_points = st.one_of(st.none(), choices)  # None: the end
+gap_sizes = st.sampled_from([0, 1, 5, 70000])
 segment_sizes = st.sampled_from([30, 1, HUGE])
 batches = st.lists(
     st.tuples(
@@ -248,6 +249,39 @@ class Storage(stateful.RuleBasedStateMachine):
     def append(self, name, several):
         for batch in several:
             self.store(self.logs[name], self.batch_arguments(self.logs[name], batch))
+
+    @stateful.rule(name=logs, batch=batches, gaps=st.lists(gap_sizes, min_size=3, max_size=3))
+    def append_at(self, name, batch, gaps):
+        """Appends as an import does, with a gap before each record."""
+        log = self.logs[name]
+        arguments = self.batch_arguments(log, batch)
+        timestamps = [timestamp or 51 for _, _, timestamp in batch]
+        offsets = [log.end + n + sum(gaps[: n + 1]) for n in range(len(batch))]
+        appended_at = self.row(
+            "SELECT append_at(%(log_id)s, %(partition)s, %(base)s, %(deltas)s::int[],"
+            " byte_count_of(%(payloads)s::bytea[], %(keys)s::bytea[]), %(greatest)s, false, %(payloads)s, %(keys)s,"
+            " %(timestamps)s::bigint[])",
+            **dict(arguments, timestamps=timestamps),
+            base=offsets[0],
+            deltas=[offset - offsets[0] for offset in offsets] if any(gaps[1:]) else None,
+            greatest=max(timestamps),
+        ).append_at
+        assert appended_at >= max([EPOCH + max(timestamps) * MILLISECOND] + [r.appended_at for r in log.records])
+        for offset, (key, _, _), payload, timestamp in zip(offsets, batch, arguments["payloads"], timestamps):
+            log.end = offset
+            log.add(key=key, payload=payload, timestamp=EPOCH + timestamp * MILLISECOND, appended_at=appended_at)
+        self.changed = [log]
+
+    @stateful.rule(name=logs, gap=gap_sizes, is_log_start=st.booleans())
+    def skip_to_offset(self, name, gap, is_log_start):
+        log = self.logs[name]
+        self.rows("SELECT skip_to_offset(%s, %s, %s, %s)", log.log_id, log.partition, log.end + gap, is_log_start)
+        if is_log_start and log.earliest == log.end:
+            log.earliest = log.end = log.end + gap
+        elif gap:
+            log.end += gap - 1
+            log.add(is_marker=True)
+        self.changed = [log]
 
     @stateful.rule(batch=batches)
     def append_everywhere_and_rotate(self, batch):

@@ -152,6 +152,12 @@ def populate(broker):
             "SELECT pgcursus.create_bucket('settings'); SELECT pgcursus.kv_put('settings', 'colour', 'red');"
             " SELECT pgcursus.create_object_store('backups'); SELECT pgcursus.object_put('backups', 'notes', 'milk')",
         )
+        sql(
+            broker.dsn,
+            """SET search_path = pgcursus_internal;
+               SELECT import_topic('imported', 'source', 1, 1, '{}');
+               SELECT import_group_offsets('moved', '[{"topic": "imported", "partition": 0, "next_offset": 0}]')""",
+        )
         client.call("CREATE", topic="jobs", partitions=1, retention_bytes=300)
         sql(broker.dsn, "SELECT pgcursus.configure_queue('workers', max_hold => '3650 days', topic => 'jobs')")
         for _ in range(8):  # the queue holds back retention

@@ -141,12 +141,13 @@ static void on_appended(struct append_item *item, const struct append_result *re
   } else {
     part->state = result->status == APPEND_UNKNOWN ? PART_UNKNOWN : PART_FAILED;
     if (part->state == PART_UNKNOWN) batch->failure.status = 0;
-    bool is_full = result->status == APPEND_TOO_MANY_DELAYED;
-    note_failure(batch,
-                 (struct failure){is_full ? MHD_HTTP_FORBIDDEN : MHD_HTTP_SERVICE_UNAVAILABLE,
-                                  is_full ? "limit_exceeded" : "not_stored",
-                                  arena_format(arena, "Partition %d: %s.", item->partition,
-                                               produce_describe(item, result, arena))});
+    const char *denial = result->status == APPEND_TOO_MANY_DELAYED ? "limit_exceeded"
+                         : result->status == APPEND_IMPORTING      ? "topic_access_denied"
+                                                                   : NULL;
+    note_failure(batch, (struct failure){denial ? MHD_HTTP_FORBIDDEN : MHD_HTTP_SERVICE_UNAVAILABLE,
+                                         denial ? denial : "not_stored",
+                                         arena_format(arena, "Partition %d: %s.", item->partition,
+                                                      produce_describe(item, result, arena))});
   }
   end_part(batch);
 }

@@ -61,6 +61,7 @@ enum append_status {
   APPEND_EVENT_ID_TAKEN,       /* identified event: another event has its id */
   APPEND_ORIGINAL_GONE,        /* identified event: the event at its version was removed */
   APPEND_TOO_MANY_DELAYED,     /* expected is max_delayed_records_per_topic */
+  APPEND_IMPORTING,            /* the topic is read-only until the cut-over of its import */
   APPEND_STORAGE_LIMIT,        /* current bytes are in use; expected is max_storage_bytes */
   APPEND_UNAVAILABLE,          /* not appended; retriable */
   APPEND_UNKNOWN,              /* connection lost; may have been appended */

@@ -281,6 +281,7 @@ static const struct {
     {"transaction_timed_out", APPEND_OVERDUE},
     {"content_differs", APPEND_CONFLICTING},
     {"over_capacity", APPEND_OVER_CAPACITY},
+    {"importing", APPEND_IMPORTING},
     {"storage_limit", APPEND_STORAGE_LIMIT},
     {"stream_reserved", APPEND_RESERVED},
     {"other_partition", APPEND_OTHER_PARTITION},

@@ -1,4 +1,5 @@
-/* The read statements, and decoding of their rows into batches. Private to log/read/read.c. */
+/* The read statements, and decoding of their rows into batches. Used by log/read/read.c, and by
+ * `pgcursus import --verify`. */
 #ifndef PGCURSUS_LOG_READ_ROW_DECODER_H
 #define PGCURSUS_LOG_READ_ROW_DECODER_H
 

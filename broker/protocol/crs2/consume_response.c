@@ -77,7 +77,7 @@ static int64_t add_source(struct batch_writer *writer, const struct fetcher *fet
     if (record.headers.length) wire.metadata = metadata_of(&record, json);
     uint8_t control[10];
     const struct log_batch *batch = iterator.records.batch;
-    if (batch->transaction_id) add_transaction(batch, &wire, control);
+    if (batch->transaction_id || batch->kind != BATCH_DATA) add_transaction(batch, &wire, control);
     if (batch_writer_add(writer, &wire) != NULL) return record.offset;
     size_t size = writer->out->length - writer->start;
     if (writer->count > 1 && size > fetcher->max_bytes) {

@@ -1,6 +1,6 @@
 -- topic_for_role: returns the definition of a topic to which a role may write.
 --
--- Errors:    as topic_with_partition(); insufficient_privilege unless role_may_write().
+-- Errors:    as topic_with_partition() and fail_importing(); insufficient_privilege unless role_may_write().
 -- Tables:    topic_definitions, acl_entries, cluster_settings (read).
 CREATE OR REPLACE FUNCTION pgcursus_internal.topic_for_role(_topic text, _partition int, _role name)
 RETURNS pgcursus_internal.topic_definitions
@@ -9,6 +9,9 @@ AS $$
 DECLARE
   _found topic_definitions := topic_with_partition(_topic, _partition);
 BEGIN
+  IF _found.is_importing THEN
+    PERFORM fail_importing(_found.name);
+  END IF;
   IF _found.auth_policy = 'open' AND NOT EXISTS (SELECT FROM acl_entries)
      AND NOT (SELECT s.requires_acls FROM cluster_settings s) THEN
     RETURN _found;  -- the common case; saves the ACL query

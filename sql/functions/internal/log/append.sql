@@ -16,6 +16,7 @@
 --              partition_locked      this session does not wait for the lock (lock_partition());
 --              stale_topic           the log or the revision is not current;
 --              no_partition;
+--              importing             the topic is read-only until the cut-over of its import;
 --              too_few_replicas      current_value are in sync, expected_value are required;
 --              standby_missing       a synchronous standby is unavailable (acks=all, check_standbys()): retry later;
 --              stale_epoch           current_value is the stored producer epoch;
@@ -73,6 +74,7 @@ DECLARE
   _last_at          timestamptz;
   _earliest_offset  bigint;
   _is_stamped       boolean;
+  _is_importing     boolean;
   _first_epoch      int;
   _delayed_count    int;
   -- Set by check_log_epoch() on a broker's connection; NULL on any other.
@@ -99,8 +101,8 @@ BEGIN
          CASE WHEN t.uses_configs AND t.min_in_sync_replicas > 1
               THEN required_replicas(t.min_in_sync_replicas, t.replication_factor)
               ELSE coalesce(t.min_in_sync_replicas, _min_insync) END,
-         t.stamps_on_append
-    INTO _current_revision, _partitions, _replicas, _minimum, _is_stamped
+         t.stamps_on_append, t.is_importing
+    INTO _current_revision, _partitions, _replicas, _minimum, _is_stamped, _is_importing
     FROM topic_definitions t
    WHERE t.log_id = _log_id;
   SELECT l.end_offset, l.peak_timestamp, l.appended_at, l.earliest_offset, l.first_epoch
@@ -111,6 +113,8 @@ BEGIN
     _status := 'stale_topic';
   ELSIF _partition < 0 OR _partition >= _partitions THEN
     _status := 'no_partition';
+  ELSIF _is_importing THEN
+    _status := 'importing';
   ELSIF _require_isr AND _minimum > 1 THEN
     _current_value := least(in_sync_replicas(), _replicas)::bigint;
     IF _current_value < _minimum THEN

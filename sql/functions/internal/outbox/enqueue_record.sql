@@ -25,7 +25,7 @@ BEGIN
   -- Fast path for topics without access control. publishable_topic() checks the others and raises the error.
   SELECT t.log_id, t.partitioner, t.partition_count INTO _log_id, _partitioner, _partitions
     FROM topic_definitions t
-   WHERE t.name = _topic AND t.auth_policy = 'open' AND NOT t.aggregate_replay
+   WHERE t.name = _topic AND t.auth_policy = 'open' AND NOT t.aggregate_replay AND NOT t.is_importing
      AND NOT EXISTS (SELECT FROM acl_entries) AND NOT (SELECT s.requires_acls FROM cluster_settings s);
   IF NOT FOUND OR _partition < 0 OR _partition >= _partitions THEN
     SELECT t.log_id, t.partitioner, t.partition_count INTO _log_id, _partitioner, _partitions

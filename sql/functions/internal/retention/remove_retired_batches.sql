@@ -52,7 +52,7 @@ BEGIN
    LIMIT 1;
   cleaner := unindex_latest(cleaner, cleaner.removed_offset, _to);
   SELECT array_agg(b.base_offset), count(*), sum(b.record_count), sum(b.byte_count),
-         array_agg(DISTINCT b.transaction_id) FILTER (WHERE b.kind <> 0)
+         array_agg(DISTINCT b.transaction_id) FILTER (WHERE b.kind <> 0 AND b.transaction_id IS NOT NULL)
     INTO _bases, done, records, bytes, _transaction_ids
     FROM record_batches b
    WHERE b.log_id = cleaner.log_id AND b.partition = cleaner.partition

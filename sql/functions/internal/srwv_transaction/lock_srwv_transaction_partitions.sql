@@ -26,9 +26,11 @@ BEGIN
   FOR _i IN 1 .. coalesce(cardinality(_partitions), 0) LOOP
     PERFORM pg_advisory_xact_lock(partition_lock_key(_log_ids[_i], _partitions[_i]));
   END LOOP;
-  RETURN (SELECT 'a topic was truncated or deleted after it was written to'
+  RETURN (SELECT CASE WHEN t.is_importing THEN format('topic "%s" is read-only until the cut-over of its import', t.name)
+                      ELSE 'a topic was truncated or deleted after it was written to' END
             FROM unnest(_log_ids) AS l (log_id)
-           WHERE NOT EXISTS (SELECT FROM topic_definitions t WHERE t.log_id = l.log_id)
+            LEFT JOIN topic_definitions t USING (log_id)
+           WHERE t.is_importing IS NOT FALSE
            LIMIT 1);
 END
 $$;

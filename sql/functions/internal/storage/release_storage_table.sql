@@ -45,7 +45,7 @@ BEGIN
        WHERE (excluded.producer_epoch, excluded.last_sequence) > (s.producer_epoch, s.last_sequence)
     ), transactions AS (
       INSERT INTO removable_transactions (transaction_id)
-      SELECT DISTINCT r.transaction_id FROM rows r WHERE r.kind <> 0
+      SELECT DISTINCT r.transaction_id FROM rows r WHERE r.kind <> 0 AND r.transaction_id IS NOT NULL
           ON CONFLICT DO NOTHING
     )
     SELECT count(*), coalesce(sum(r.record_count), 0), coalesce(sum(r.byte_count), 0) FROM rows r$sql$, _table)

@@ -72,7 +72,7 @@ BEGIN
   -- This runs once per record, so it reads everything in one query instead of calling append().
   SELECT p.producer_id, p.producer_epoch, t.transaction_id, t.state, t.deadline,
          r.partition AS request_partition, r.record_offset AS request_offset, l.sequence, l.byte_total,
-         d.revision, d.partition_count, d.replication_factor,
+         d.revision, d.partition_count, d.replication_factor, d.is_importing,
          CASE WHEN d.uses_configs AND d.min_in_sync_replicas > 1
               THEN required_replicas(d.min_in_sync_replicas, d.replication_factor)
               ELSE coalesce(d.min_in_sync_replicas, _min_insync) END AS minimum,
@@ -154,6 +154,8 @@ BEGIN
     _status := 'stale_topic';
   ELSIF _partition < 0 OR _partition >= _known.partition_count THEN
     _status := 'no_partition';
+  ELSIF _known.is_importing THEN
+    _status := 'importing';
   ELSIF _known.minimum > 1 AND least(in_sync_replicas(), _known.replication_factor) < _known.minimum THEN
     _status := 'too_few_replicas';
     _current := least(in_sync_replicas(), _known.replication_factor)::bigint;

@@ -1,0 +1,49 @@
+-- append_at: appends records that keep their original offsets and times. Offsets may be skipped before and between
+-- them, as after compaction.
+--
+-- Arguments: _log_id, _partition; _base_offset  the offset of the first record;
+--            _offset_deltas  one per record, increasing from 0; NULL: the offsets are consecutive;
+--            _max_timestamp  the maximum of _timestamps. It becomes the append time, so retention counts from it;
+--            _is_stamped     all records have the same timestamp, which is a log append time (LogAppendTime);
+--            the rest        the values for the columns of record_batches with the same names.
+-- Returns:   the row's append time.
+-- Errors:    invalid_parameter_value for an empty row or wrong deltas; as prepare_append_at().
+-- Tables:    newest_batches (written), and as prepare_append_at().
+--
+-- The topic's limits on sizes and timestamps do not apply, because the source has accepted the records.
+CREATE OR REPLACE FUNCTION pgcursus_internal.append_at(
+  _log_id bigint, _partition int, _base_offset bigint, _offset_deltas int[], _byte_count int, _max_timestamp bigint,
+  _is_stamped boolean, _payloads bytea[], _keys bytea[], _timestamps bigint[], _headers bytea[] DEFAULT NULL,
+  _event_types text[] DEFAULT NULL, _schema_versions bigint[] DEFAULT NULL, _aggregate_versions bigint[] DEFAULT NULL,
+  _metadata text[] DEFAULT NULL)
+RETURNS timestamptz
+LANGUAGE plpgsql VOLATILE
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+AS $$
+DECLARE
+  _count CONSTANT int := cardinality(_payloads);
+  -- A record without a timestamp (-1) counts as new. prepare_append_at() turns infinity into the current time.
+  _time  CONSTANT timestamptz := CASE WHEN _max_timestamp BETWEEN 0 AND unix_ms(clock_timestamp())
+                                      THEN timestamptz 'epoch' + _max_timestamp * interval '1 millisecond'
+                                      ELSE 'infinity' END;
+  _row   record;
+BEGIN
+  IF (_count > 0) IS NOT TRUE OR cardinality(_offset_deltas) <> _count OR _offset_deltas[1] <> 0
+     OR EXISTS (SELECT FROM unnest(_offset_deltas, _offset_deltas[2:]) AS d (delta, next) WHERE d.next <= d.delta) THEN
+    RAISE EXCEPTION USING ERRCODE = 'invalid_parameter_value',
+      MESSAGE = format('invalid offset deltas for %s records: expected one for each, increasing from 0', _count);
+  END IF;
+  _row := prepare_append_at(_log_id, _partition, _base_offset, _time);
+  INSERT INTO newest_batches (
+    log_id, partition, base_offset, last_offset, offset_deltas, appended_at, record_count, byte_count, kind, idempotent,
+    payloads, keys, timestamps, headers, event_types, schema_versions, aggregate_versions, metadata, max_timestamp,
+    peak_timestamp)
+  VALUES (
+    _log_id, _partition, _base_offset, _base_offset + coalesce(_offset_deltas[_count], _count - 1), _offset_deltas,
+    _row.appended_at, _count, _byte_count, 0, false, _payloads, _keys,
+    CASE WHEN NOT (_is_stamped AND _row.appended_at = _time) THEN _timestamps END,
+    _headers, _event_types, _schema_versions, _aggregate_versions, _metadata, _max_timestamp,
+    greatest(_row.peak_timestamp, _max_timestamp));
+  RETURN _row.appended_at;
+END
+$$;

@@ -1,0 +1,222 @@
+"""`pgcursus import`. Another pgcursus stands in for Kafka here; test_import_from_kafka.py uses the real one."""
+
+import contextlib
+import json
+import urllib.error
+import urllib.request
+
+import pytest
+
+import kafka_wire
+import srwv_wire
+from cli_process import start  # noqa: F401
+from crs2client import BrokerError
+from harness import free_port, sql, wait_until
+from importing import WAIT, Side, run_import
+from registry_client import Registry
+
+
+@pytest.fixture
+def source(broker):
+    return Side(broker.listen)
+
+
+@pytest.fixture
+def target(start_broker, database):
+    # Without polling, only the import's notification can wake a fetch.
+    return start_broker(database, wait_poll_interval_ms=60000)
+
+
+@pytest.fixture
+def name(source, new_name):
+    """A topic of the source."""
+    topic = new_name()
+    source.create(topic)
+    return topic
+
+
+@pytest.fixture
+def run(source, target, name):
+    def run(*options, status=0):
+        found, rows, errors = run_import(source.address, target, "--topics", name, "--no-acls", *options)
+        assert found == status, errors
+        return rows.get(name), errors
+
+    return run
+
+
+def test_consumers_of_every_protocol_read_across_gaps_to_the_end(source, target, name, run):
+    source.write(name, range(3))
+    source.trim(name, 2)
+    producer = source.producer(name)
+    for values, commits in (("ab", True), ("cd", False), ("e", True), ("fg", False)):
+        source.write_transaction(producer, name, values, commits)
+    source.commit(name, name, 4, "note")
+    assert run()[0]["records"] == 4
+
+    here, offsets = Side(target.listen), [2, 3, 4, 9]
+    assert here.bounds(name) == (2, 14) and here.committed(name) == {name: (4, "note")}
+    assert [record[0] for record in here.read(name, group=name)] == [4, 9]
+    assert here.committed(name)[name][0] == 14
+    with target.client() as client:
+        assert [record.offset for record in client.consume_all(name, offset=2)] == offsets
+        assert client.consume_all(name, offset=10, isolation="read_uncommitted")[0].transaction_marker == b"commit"
+    with srwv_wire.Client(target.listen) as client:
+        assert [record["offset"] for record in client.fetch(name, 2)["records"]] == offsets
+    taken = f"""SELECT "offset", pgcursus.acknowledge(receipt) FROM pgcursus.take('workers', '{name}', 100)"""
+    assert [int(offset) for offset, _ in sql(target.dsn, taken)] == offsets
+    assert sql(target.dsn, f"SELECT count(*) FROM pgcursus.consume('readers', '{name}', 100)") == [["4"]]
+    assert sql(target.dsn, "SELECT DISTINCT lag FROM pgcursus.group_lag") == [["0"]]
+
+
+def test_a_topic_is_read_only_for_every_protocol_until_the_cut_over(source, target, name, run):
+    source.write(name, range(3))
+    assert run()[0]["writable"] is False
+    with contextlib.closing(kafka_wire.Client(target.listen)) as client:
+        assert "read-only" in client.produce_batch(name, kafka_wire.encode_batch([("k", "v")]))["error_message"]
+    with target.client() as client:
+        with pytest.raises(BrokerError, match="read-only"):
+            client.publish(name, "x")
+        producer = client.call("INIT_PRODUCER_ID", transactional_id="t").ok_fields
+        session = dict(transactional_id="t", producerId=producer["producerId"], epoch=producer["epoch"])
+        client.call("BEGIN_TXN", **session)
+        with pytest.raises(BrokerError, match="read-only"):
+            client.call("TXN_PUBLISH", topic=name, partition=0, message="x", seqNum=1, **session)
+    with srwv_wire.Client(target.listen) as client:
+        assert client.error_code("produce", topic=name, records=[(None, b"x")])
+        transaction = client.call("cross_topic_txn_begin", timeout_seconds=900)["transaction_id"]
+        client.call("cross_topic_txn_add_write", transaction_id=transaction, topic=name, value=b"x")
+        assert "read-only" in str(client.call("cross_topic_txn_commit", transaction_id=transaction))
+    request = urllib.request.Request(
+        f"http://{target.http}/api/v1/topics/{name}/records",
+        b'{"records": [{"value": 1}]}',
+        {"Content-Type": "application/json"},
+    )
+    with pytest.raises(urllib.error.HTTPError, match="403"):
+        urllib.request.urlopen(request)
+
+    assert run("--cut-over")[0]["writable"] is True
+    assert Side(target.listen).write(name, ["new"]) == [3]
+    assert run("--verify")[0]["result"] == "equal"
+    source.write(name, ["late"])
+    assert run()[0]["records"] == 0
+    assert "no record at offset 3" in run("--verify", status=1)[1]
+
+
+def test_a_dry_run_measures_and_changes_nothing(source, target, name, run):
+    source.write(name, [dict(key="k", value="x" * 99)] * 5)
+    source.commit(name, name, 1)
+    row, _ = run("--dry-run")
+    assert (row["records"], row["bytes"]) == (5, 500)
+    assert sql(target.dsn, 'SELECT topic FROM pgcursus.topics UNION ALL SELECT "group" FROM pgcursus.groups') == []
+
+
+def test_an_existing_topic_is_not_written(source, target, name, run):
+    sql(target.dsn, f"SELECT pgcursus.create_topic('{name}')")
+    source.write(name, range(3))
+    for options in ([], ["--dry-run"], ["--cut-over"]):
+        assert "was not created by an import" in run(*options, status=1)[1]
+    assert run("--verify", status=1)[0]["result"] == "not imported"
+    assert sql(target.dsn, "SELECT count(*) FROM pgcursus.records") == [["0"]]
+
+
+@pytest.mark.parametrize(
+    "damage, problem",
+    [
+        ("UPDATE pgcursus_internal.record_batches SET payloads[2] = '7'", "not equal at offset 1"),
+        ("UPDATE pgcursus_internal.record_batches SET timestamps[3] = 5", "not equal at offset 2"),
+        ("SELECT pgcursus_internal.trim_partition(log_id, 0, 1) FROM pgcursus_internal.partition_states", "offset 0"),
+    ],
+)
+def test_verification_finds_a_difference(source, target, name, run, damage, problem):
+    source.write(name, range(3))
+    run()
+    sql(target.dsn, damage)
+    row, errors = run("--cut-over", "--verify", status=1)
+    assert problem in errors and row["source_hash"] != row["target_hash"]
+    assert run()[0]["writable"] is False
+
+
+@pytest.mark.parametrize("count", [2, 3, 5])
+def test_a_re_created_source_topic_is_detected(source, target, name, run, count):
+    source.write(name, range(3))
+    run()
+    source.delete(name)
+    source.create(name, retention_ms=3600000)
+    source.write(name, ["other"] * count)
+    assert "re-created or truncated" in run(status=1)[1]
+    here = Side(target.listen)
+    assert here.bounds(name) == (0, 3) and here.configs(name)["retention.ms"] != "3600000"
+
+
+def test_records_that_the_source_deleted_first_are_reported(source, target, name, run):
+    source.write(name, range(2))
+    run()
+    source.write(name, range(4))
+    source.trim(name, 5)
+    assert "offsets 2 to 4 of partition 0" in run("--quiet")[1]
+    assert [record[0] for record in Side(target.listen).read(name)] == [0, 1, 5]
+
+
+def test_an_open_transaction_prevents_the_cut_over_unless_it_is_forced(source, target, name, run):
+    producer = source.producer(name)
+    producer.begin_transaction()
+    source.write(name, ["open"], producer)
+    assert "Stop the producers" in run("--cut-over", status=1)[1]
+    assert run_import(f"127.0.0.1:{free_port()}", target, "--cut-over", "--force")[0] == 0
+    assert Side(target.listen).write(name, ["new"]) == [0]
+    producer.abort_transaction(WAIT)
+
+
+def test_two_followers_copy_each_record_once_and_stop_at_the_cut_over(source, target, name, run, start):  # noqa: F811
+    options = ("import", "--from", source.address, "--database", target.dsn, "--topics", name, "--follow")
+    followers = [start(target.listen, *options) for _ in range(2)]
+    for follower in followers:
+        wait_until(lambda: "caught up" in follower.errors.read_text(), WAIT, what="the first round")
+    with srwv_wire.Client(target.listen) as client:
+        waiting = client.begin("fetch", topic=name, offset=0, max_wait_ms=30000)
+        source.write(name, range(2000))
+        assert client.finish(waiting)["records"]
+    run("--cut-over")
+    assert [follower.end(terminate=False)[0] for follower in followers] == [0, 0]
+    assert Side(target.listen).read(name) == source.read(name)
+
+
+def test_schemas_keep_their_ids_references_deletions_and_levels(start_broker, cluster, target):
+    old = start_broker(cluster.create_database())
+    there, here = Registry(old), Registry(target)
+    part = json.dumps({"type": "record", "name": "Part", "fields": []})
+    whole = json.dumps({"type": "record", "name": "Whole", "fields": [{"name": "part", "type": "Part"}]})
+    there.request("PUT", "/mode", {"mode": "IMPORT"})
+    references = [{"name": "Part", "subject": "z/part", "version": 2}]
+    for subject, text, fields in (
+        ("z%2Fpart", part, dict(id=70, version=2)),
+        ("a-value", whole, dict(id=7, version=1, references=references)),
+        ("gone", 'syntax = "proto3"; message M { int32 a = 1; }', dict(id=90, version=1, schemaType="PROTOBUF")),
+    ):
+        assert there.register(subject, text, **fields)[0] == 200
+    there.request("DELETE", "/subjects/gone")
+    there.request("PUT", "/config", {"compatibility": "FULL"})
+    there.request("PUT", "/config/a-value", {"compatibility": "NONE"})
+
+    options = (old.listen, target, "--registry", f"http://{old.http}", "--target-registry", f"http://{target.http}")
+    assert run_import(*options, "--dry-run")[0] == 0 and here.get("/subjects?deleted=true") == []
+    assert run_import(*options, "--verify")[0] == 1
+    assert run_import(*options)[0] == 0 and here.get("/mode") == {"mode": "IMPORT"}
+    assert run_import(*options, "--cut-over", "--verify")[0] == 0
+    for path in ("/subjects", "/schemas?deleted=true", "/schemas/ids/7", "/config", "/config/a-value"):
+        assert here.get(path) == there.get(path)
+    assert here.register("new", '"long"')[1]["id"] == 91
+
+    assert there.register("other", '"int"', id=91, version=1)[0] == 200
+    status, _, errors = run_import(*options)
+    assert status == 1 and 'cannot import version 1 of subject "other" with ID 91' in errors
+
+
+def test_source_properties_come_from_a_file(broker, tmp_path):
+    (tmp_path / "wrong").write_text("# a comment\n\nsasl.jaas.config = secret\n")
+    status, _, errors = run_import(broker.listen, broker, "--source-config", tmp_path / "wrong")
+    assert status == 2 and 'invalid source property "sasl.jaas.config"' in errors and "secret" not in errors
+    (tmp_path / "tls").write_text("security.protocol=SSL\n")
+    status, _, errors = run_import(broker.listen, broker, "--source-config", tmp_path / "tls", "--timeout-ms", 500)
+    assert status == 2 and "cannot reach a broker at the source" in errors
