@@ -23,6 +23,7 @@
 #include "base/report.h"
 #include "base/worker.h"
 #include "cluster/broker_registry.h"
+#include "cluster/connector_runner.h"
 #include "cluster/housekeeping.h"
 #include "cluster/stats.h"
 #include "coordinator/commit_batch.h"
@@ -85,6 +86,7 @@ struct broker_process {
   int32_t log_epoch; /* as last read */
   struct housekeeping *housekeeping;
   struct outbox *outbox;
+  struct connector_runner *connectors;
   struct watermarks *watermarks;
   struct endpoints endpoints;
   struct listener *listener;
@@ -152,6 +154,11 @@ static void on_outbox(void *owner, const char *rest) {
   outbox_wake(((struct broker_process *)owner)->outbox);
 }
 
+static void on_connectors(void *owner, const char *rest) {
+  (void)rest;
+  connector_runner_wake(((struct broker_process *)owner)->connectors);
+}
+
 /* LOG PARTITION: the high watermark lags behind the log end offset. */
 static void on_unreplicated(void *owner, const char *text) {
   long long log_id;
@@ -191,6 +198,7 @@ static const struct notification_handler notification_handlers[] = {
     {"acls", on_acls},
     {"quotas", on_quotas},
     {"staged", on_outbox},
+    {"connectors", on_connectors},
     {"unreplicated ", on_unreplicated},
     {"epoch", on_epoch},
     {NULL, NULL},
@@ -224,6 +232,7 @@ static void on_listen_change(void *owner, bool listening) {
   table_cache_set_listening(&broker->epoch_cache, listening);
   if (!listening) return;
   /* Notifications may have been missed while not listening. */
+  connector_runner_wake(broker->connectors);
   configured_groups_note_topic(broker->configured_groups, slice_of(NULL, 0));
   wake_signal_log(broker->parts.wake, 0);
 }
@@ -539,6 +548,7 @@ struct broker_process *broker_open(struct ev_loop *loop, struct config *config) 
   open_groups(broker);
   open_buckets(broker);
   open_housekeeping(broker);
+  broker->connectors = connector_runner_open(&broker->database, broker->parts.broker_id);
   front_ends_open(&broker->front_ends, broker_protocols, &broker->parts);
   ev_timer_init(&broker->timer, on_startup_tick, 0.01, 0.01);
   broker->timer.data = broker;
@@ -632,6 +642,7 @@ void broker_close(struct broker_process *broker) {
   if (broker->reads) read_pool_close(broker->reads);
   if (broker->housekeeping) housekeeping_close(broker->housekeeping);
   if (broker->listen) listen_close(broker->listen);
+  if (broker->connectors) connector_runner_close(broker->connectors);
   if (broker->parts.heartbeats) heartbeats_close(broker->parts.heartbeats);
   if (broker->parts.control) control_close(broker->parts.control);
   broker_limits_release(&broker->limits);

@@ -104,6 +104,17 @@ WITH wanted (role, privilege, kind, names) AS (VALUES
   pgcursus_internal.claim_stream, pgcursus_internal.latest_stream_claim, pgcursus_internal.current_log_epoch
 '),
 
+-- Connectors. The owner of a table or function grants it to connectors; administrators manage them.
+('pgcursus_broker', 'EXECUTE', 'FUNCTION', '
+  pgcursus_internal.change_connector, pgcursus_internal.list_connectors, pgcursus_internal.claim_connector,
+  pgcursus_internal.run_connector_step, pgcursus_internal.terminate_overdue_connectors, pgcursus_internal.fail_overdue_connector
+'),
+('pgcursus_writer', 'EXECUTE', 'FUNCTION', '
+  pgcursus.grant_connector_source, pgcursus.revoke_connector_source, pgcursus.grant_connector_sink, pgcursus.revoke_connector_sink,
+  pgcursus_internal.set_connector_gateway, pgcursus_internal.begin_connector_grant, pgcursus_internal.connector_gateways,
+  pgcursus_internal.check_connector_step, pgcursus_internal.take_table_rows
+'),
+
 -- Limits.
 ('pgcursus_broker', 'EXECUTE', 'FUNCTION', 'pgcursus_internal.store_broker_limits, pgcursus_internal.storage_status'),
 

@@ -6,7 +6,6 @@
 #include "auth/users.h"
 #include "base/base64.h"
 #include "coordinator/classic_group.h"
-#include "db/array.h"
 #include "server/access.h"
 #include "server/front_end.h"
 #include "server/rows.h"
@@ -189,14 +188,6 @@ void delegation_tokens_list(struct request *request, struct slice scope,
                 on_done);
 }
 
-static struct name_list read_renewers(struct arena *arena, struct slice array) {
-  struct cursor cursor;
-  uint32_t count = db_array_open(&cursor, array);
-  struct name_list names = name_list_create(arena, (int32_t)count);
-  while (names.count < count) names.items[names.count++] = db_array_next(&cursor);
-  return names;
-}
-
 struct delegation_tokens delegation_tokens_listed(struct request *request,
                                                   const struct control_result *result) {
   const PGresult *rows = result->rows;
@@ -211,7 +202,7 @@ struct delegation_tokens delegation_tokens_listed(struct request *request,
         .issued_ms = db_get_int8(rows, row, TOKEN_ISSUED_MS),
         .expires_ms = db_get_int8(rows, row, TOKEN_EXPIRES_MS),
         .max_ms = db_get_int8(rows, row, TOKEN_MAX_MS),
-        .renewers = read_renewers(&request->arena, db_get_bytes(rows, row, TOKEN_RENEWERS))};
+        .renewers = rows_array_to_names(&request->arena, db_get_bytes(rows, row, TOKEN_RENEWERS))};
   }
   return list;
 }

@@ -209,6 +209,12 @@ const struct operation_rights operations[OPERATIONS] = {
         {"alter_cluster_configs",
          "Changes broker configs, quotas or the global compatibility level.",
          {CLUSTER(ADMIN, ALTER_CONFIGS)}},
+    [OPERATION_DESCRIBE_CONNECTORS] = {"describe_connectors",
+                                       "Reads the configs and the state of connectors.",
+                                       {CLUSTER(ADMIN, DESCRIBE_CONFIGS)}},
+    [OPERATION_ALTER_CONNECTORS] = {"alter_connectors",
+                                    "Creates, changes, pauses, restarts or deletes a connector.",
+                                    {CLUSTER(ADMIN, ALTER)}},
     [OPERATION_ADMINISTER] =
         {"administer",
          "Reads database diagnostics, sets the registry mode, or manages others' tokens.",

@@ -66,6 +66,9 @@ static const char *const code_names[DB_ERROR_COUNT] = {
     [DB_ERROR_STORE_NOT_FOUND] = "store_not_found",
     [DB_ERROR_OBJECT_NOT_FOUND] = "object_not_found",
     [DB_ERROR_OBJECT_REJECTED] = "object_rejected",
+    [DB_ERROR_CONNECTOR_NOT_FOUND] = "connector_not_found",
+    [DB_ERROR_CONNECTOR_EXISTS] = "connector_exists",
+    [DB_ERROR_CONNECTOR_REJECTED] = "connector_rejected",
     [DB_ERROR_LIMIT_EXCEEDED] = "limit_exceeded",
     [DB_ERROR_GROUP_FULL] = "group_full",
 };

@@ -81,6 +81,10 @@ enum db_error_code {
   DB_ERROR_STORE_NOT_FOUND,
   DB_ERROR_OBJECT_NOT_FOUND,
   DB_ERROR_OBJECT_REJECTED, /* invalid object or store name */
+  /* connectors */
+  DB_ERROR_CONNECTOR_NOT_FOUND,
+  DB_ERROR_CONNECTOR_EXISTS,
+  DB_ERROR_CONNECTOR_REJECTED, /* invalid name or configs, or a missing grant */
   /* limits per principal */
   DB_ERROR_LIMIT_EXCEEDED,
   DB_ERROR_GROUP_FULL,

@@ -1,4 +1,5 @@
 /* The housekeeping tasks. cluster/housekeeping.h explains how to add one. */
+#include "cluster/connector_runner.h"
 #include "cluster/housekeeping.h"
 #include "db/values.h"
 #include "log/transactions.h"
@@ -97,6 +98,11 @@ const struct housekeeping_task housekeeping_tasks[] = {
     {.name = "expired_audit_events",
      .statement = "SELECT done, more FROM pgcursus_internal.expire_audit_events()",
      .interval = SETTING(log_retention_check_interval_ms)},
+    {.name = "overdue_connectors",
+     .statement =
+         "SELECT done, more, connector FROM pgcursus_internal.terminate_overdue_connectors()",
+     .interval = SETTING(transaction_check_interval_ms),
+     .on_committed = connector_runner_report_overdue},
     {.name = "dead_brokers",
      .statement = "SELECT done, more FROM pgcursus_internal.expire_dead_brokers($1)",
      .interval = SETTING(removal_check_interval_ms),

@@ -85,6 +85,13 @@ void cli_hide_password(struct cli *cli);
 /* Connects and authenticates. On failure, reports the error, sets `*status` and returns NULL. */
 struct pgcursus *cli_connect(struct cli *cli, int *status) __attribute__((warn_unused_result));
 
+/* Opens a connection without a handshake, after cli_connect() has succeeded. Returns NULL with a
+ * message in `problem`. */
+struct pgcursus_transport *cli_open_transport(const struct cli *cli, char *problem, size_t size);
+
+/* Returns an allocated copy of the user's password, or reports an error and returns NULL. */
+char *cli_load_password(const struct cli *cli);
+
 /* A request field. Fields with a NULL value are omitted. */
 struct cli_field {
   const char *name;
@@ -211,6 +218,14 @@ int cmd_group_delete(struct cli *cli, int argc, char **argv);
 int cmd_txn_status(struct cli *cli, int argc, char **argv);
 int cmd_txn_list(struct cli *cli, int argc, char **argv);
 int cmd_txn_abort(struct cli *cli, int argc, char **argv);
+int cmd_connector_create(struct cli *cli, int argc, char **argv);
+int cmd_connector_alter(struct cli *cli, int argc, char **argv);
+int cmd_connector_describe(struct cli *cli, int argc, char **argv);
+int cmd_connector_list(struct cli *cli, int argc, char **argv);
+int cmd_connector_pause(struct cli *cli, int argc, char **argv);
+int cmd_connector_resume(struct cli *cli, int argc, char **argv);
+int cmd_connector_restart(struct cli *cli, int argc, char **argv);
+int cmd_connector_delete(struct cli *cli, int argc, char **argv);
 int cmd_user_add(struct cli *cli, int argc, char **argv);
 int cmd_user_remove(struct cli *cli, int argc, char **argv);
 int cmd_user_list(struct cli *cli, int argc, char **argv);

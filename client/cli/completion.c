@@ -6,6 +6,7 @@
 
 #include "base/text.h"
 #include "settings.h"
+#include "srwv_client.h"
 
 /* Short, because the user is waiting at the prompt. */
 #define LOOKUP_TIMEOUT_MS 1000
@@ -69,6 +70,19 @@ static void offer_names(struct cli *cli, const char *command, const char *list) 
   while (text_take_item(&rest, ',', &name)) offer(cli->completion, name);
 }
 
+static void offer_connectors(struct cli *cli) {
+  char problem[CLI_PROBLEM];
+  struct srwv_client client = {.cli = cli};
+  struct slice *names;
+  int32_t count;
+  cli->timeout_ms = LOOKUP_TIMEOUT_MS;
+  cli->connect_problem = problem;
+  (void)srwv_client_list_connectors(&client, &names, &count);
+  for (int32_t i = 0; i < count; i++) offer(cli->completion, names[i]);
+  cli->connect_problem = NULL;
+  srwv_client_close(&client);
+}
+
 static void offer_contexts(const struct cli *cli) {
   struct json_object *file = settings_load_file();
   if (!file) return;
@@ -83,6 +97,7 @@ static void offer_contexts(const struct cli *cli) {
 static void offer_for(struct cli *cli, struct slice placeholder) {
   if (slice_equals_text(placeholder, "TOPIC")) offer_names(cli, "LIST", "topics");
   if (slice_equals_text(placeholder, "GROUP")) offer_names(cli, "LIST_GROUPS", "groups");
+  if (slice_equals_text(placeholder, "CONNECTOR")) offer_connectors(cli);
   if (slice_equals_text(placeholder, "CONTEXT")) offer_contexts(cli);
 }
 

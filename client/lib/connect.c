@@ -21,6 +21,8 @@
 /* Exceeds the broker's request timeout (30 s, plus 5 s to resolve the outcome), so that the client
  * receives the broker's more informative error. */
 #define DEFAULT_TIMEOUT_MS 40000
+#define DEFAULT_HOST "127.0.0.1"
+#define DEFAULT_PORT "9000"
 
 const char *pgcursus_compression_name(enum pgcursus_compression compression) {
   return compression_name((enum compression)compression);
@@ -114,6 +116,14 @@ static struct pgcursus_transport *open_transport(const struct pgcursus_options *
   return transport;
 }
 
+struct pgcursus_transport *pgcursus_transport_connect(const struct pgcursus_options *options,
+                                                      char *problem, size_t size) {
+  int timeout_ms = options->timeout_ms == 0 ? DEFAULT_TIMEOUT_MS : options->timeout_ms;
+  return open_transport(options, options->host ? options->host : DEFAULT_HOST,
+                        options->port ? options->port : DEFAULT_PORT, client_deadline(timeout_ms),
+                        problem, size);
+}
+
 static enum pgcursus_result queue_negotiation(struct pgcursus *client,
                                               const struct pgcursus_options *options) {
   struct negotiation_request request = {
@@ -199,8 +209,8 @@ struct pgcursus *pgcursus_connect(const struct pgcursus_options *options, char *
                                   size_t size) {
   int timeout_ms = options->timeout_ms == 0 ? DEFAULT_TIMEOUT_MS : options->timeout_ms;
   int64_t deadline = client_deadline(timeout_ms);
-  const char *host = options->host ? options->host : "127.0.0.1";
-  const char *port = options->port ? options->port : "9000";
+  const char *host = options->host ? options->host : DEFAULT_HOST;
+  const char *port = options->port ? options->port : DEFAULT_PORT;
   struct pgcursus_transport *transport = options->transport;
   if (!transport) transport = open_transport(options, host, port, deadline, problem, size);
   if (!transport) return NULL;

@@ -103,6 +103,12 @@ struct pgcursus_options {
 struct pgcursus *pgcursus_connect(const struct pgcursus_options *options, char *problem,
                                   size_t size) PGCURSUS_MUST_CHECK;
 
+/* Opens the TCP or TLS connection that pgcursus_connect() would use, without the CRS2 handshake.
+ * Returns NULL with a message in `problem`. The caller closes it, or passes it as `transport`. */
+struct pgcursus_transport *pgcursus_transport_connect(const struct pgcursus_options *options,
+                                                      char *problem,
+                                                      size_t size) PGCURSUS_MUST_CHECK;
+
 /* Closes the connection immediately. The broker may still execute requests in flight. Accepts
  * NULL. */
 void pgcursus_close(struct pgcursus *client);

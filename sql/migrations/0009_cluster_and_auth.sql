@@ -236,3 +236,40 @@ CREATE TABLE pgcursus_internal.audit_events (
   database_user text        NOT NULL                                    -- Session user.
 );
 CREATE INDEX audit_events_occurred_at ON pgcursus_internal.audit_events (occurred_at);
+
+-- Connectors; see the view connectors.
+CREATE TABLE pgcursus_internal.connector_definitions (
+  name          text        PRIMARY KEY,                       -- Connector name.
+  config        jsonb       NOT NULL,                          -- The configs as they were given.
+  -- Whether brokers run it.
+  state         text        NOT NULL DEFAULT 'running' CHECK (state IN ('running', 'paused', 'failed')),
+  changed_at    timestamptz NOT NULL DEFAULT clock_timestamp(),  -- Last administrative change.
+  due_at        timestamptz NOT NULL DEFAULT clock_timestamp(),  -- Earliest time of the next step.
+  failure_count int         NOT NULL DEFAULT 0,                -- Consecutive failed steps.
+  error         text,                                          -- Error of the last step.
+  record_count  bigint      NOT NULL DEFAULT 0,                -- Records moved.
+  skipped_count bigint      NOT NULL DEFAULT 0,                -- Offsets removed before delivery.
+  broker        text,                                          -- Broker of the last step.
+  last_step_at  timestamptz                                    -- End of the last step.
+) WITH (fillfactor = 50);
+
+-- Identifies a transaction as a connector's step, which the step's user code can neither forge nor
+-- hide. The row is deleted before the commit.
+CREATE TABLE pgcursus_internal.connector_steps (
+  xid    xid8 PRIMARY KEY,  -- The transaction.
+  role   name NOT NULL,     -- Owner of the table or function; see sql_role().
+  object oid  NOT NULL      -- The table or function.
+);
+
+-- The configs of a connector, with defaults; see connector_settings().
+CREATE TYPE pgcursus_internal.connector_settings AS (
+  type             text,    -- 'source' or 'sink'.
+  object_name      text,    -- The table or function.
+  topics           text[],
+  key_column       text,
+  payload_column   text,
+  batch_size       int,
+  poll_interval_ms int,
+  timeout_ms       int,
+  retry_backoff_ms int
+);

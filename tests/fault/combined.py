@@ -24,6 +24,7 @@ import traceback
 
 from combined_cluster import STORAGE_TABLE_BYTES, TIMEOUT, Cluster
 
+import combined_connect
 import combined_delay
 import combined_rules as rules
 import combined_workloads as workloads
@@ -92,7 +93,15 @@ def take_audit(cluster):
         registers = {tuple(register): offset for *register, offset in session.execute(workloads.COMMITTED_OFFSETS)}
         registers.update(session.execute("SELECT key, value_text FROM pgcursus.kv").fetchall())
         append_times = combined_delay.append_times(session)
-    return Operation("AUDIT", append_times=append_times, logs=logs, registers=registers, dead_letters=dead_letters)
+        sink_rows = combined_connect.sink_rows(session)
+    return Operation(
+        "AUDIT",
+        append_times=append_times,
+        sink_rows=sink_rows,
+        logs=logs,
+        registers=registers,
+        dead_letters=dead_letters,
+    )
 
 
 class Round:
@@ -163,6 +172,7 @@ class Round:
         with self.cluster.connect() as session:
             for what, query in {
                 "delayed records": "SELECT count(*) FROM pgcursus.delayed HAVING count(*) > 0",
+                "connector records": combined_connect.BACKLOG,
                 "outbox records": "SELECT count(*) FROM pgcursus_internal.outbox_records HAVING count(*) > 0",
                 "jobs": f"""SELECT "group", waiting + taken + delayed FROM pgcursus.queues WHERE waiting + taken + delayed > 0
                              UNION ALL SELECT topic, 1 FROM pgcursus_internal.outbox_records
@@ -238,7 +248,7 @@ class Run:
         self.cluster = Cluster(folder, options.brokers)
         self.rounds, self.round = 0, None
         self.audits, self.carried = [], []  # the initial state of the next round
-        self.modules = [workloads, combined_delay]  # each has producers() and consumers()
+        self.modules = [workloads, combined_connect, combined_delay]  # each has producers() and consumers()
 
     def report(self, text):
         print(f"{time.monotonic() - self.began:6.1f} s  {text}", flush=True)
@@ -296,6 +306,7 @@ class Run:
                     lambda: not self.cluster.query(exists, [name]) and client.error_code("create_topic", **fields),
                 )
         workloads.configure_queues(self.cluster)
+        combined_connect.create(self.cluster)
         self.cluster.query("SELECT pgcursus.create_bucket(%s)", [BUCKET])
         self.cluster.query(
             "SELECT pgcursus.kv_put(%s, key, 'initial') FROM unnest(%s::text[]) key", [BUCKET, list(KEYS)]

@@ -1,4 +1,4 @@
-"""The invariants of combined.py (C1 to C18). Each is a function that raises AssertionError, with the evidence, for a history.
+"""The invariants of combined.py (C1 to C19). Each is a function that raises AssertionError, with the evidence, for a history.
 
 A history covers one round. The outcome of an operation is "OK", "failed" (it certainly had no effect) or None (unknown).
 A partition is (topic, number). A value identifies a payload, and no two writes have the same one.
@@ -19,6 +19,7 @@ A partition is (topic, number). A value identifies a payload, and no two writes 
     ERROR       a response that no fault explains
     BASELINE, AUDIT   the state before and after the round: logs {partition: Log}, registers {register: value},
                 dead_letters {value}, append_times {value: Unix ms} of delayed records,
+                sink_rows [(offset, value)] that the sink connector has stored,
                 groups {group: topic}, and the time by which the groups had `drained` their topics
 
 A WRITE or SET that `may_repeat` may have been resent by the client library, so it may take effect twice, or late.
@@ -27,6 +28,7 @@ An operation with a `change` must reach the standby before it is acknowledged. A
 
 import bisect
 import collections
+import itertools
 import math
 import typing
 
@@ -35,6 +37,7 @@ from history import History, Latest, by
 
 INPUT, OUTPUT, QUEUE = "events", "results", "jobs"
 DELAYED = "reminders"
+CONNECTED = "rows"  # between the source connector and the sink connector
 EXACTLY_ONCE_GROUP = "sql-workers"
 PLAIN_QUEUE, RETRYING_QUEUE = "queue-workers", "retrying-workers"
 
@@ -358,6 +361,18 @@ def check_delays(history):
             assert at >= write.deliver_at, f"{write}\nentered the log at {at}"
 
 
+def check_connectors(history):
+    """C19: the source connector publishes each row once, and the sink connector stores each record once, in order"""
+    records = sorted(audit(history).logs[CONNECTED, 0].records.items())
+    copies = collections.Counter(value for _, value in records)
+    for write in history.of("WRITE", outcome=None):
+        if write.partition == (CONNECTED, 0):
+            allowed = (1,) if write.outcome == "OK" else (0, 1)
+            assert copies[write.value] in allowed, f"{write}\nwas published {copies[write.value]} times"
+    for stored, record in itertools.zip_longest(audit(history).sink_rows, records):
+        assert stored == record, f"the sink has stored {stored} where the log has {record}"
+
+
 ALWAYS = [
     check_no_unexpected_errors,
     check_end_offsets,
@@ -379,4 +394,5 @@ AFTER_DRAIN = [
     check_queue,
     check_retries,
     check_delays,
+    check_connectors,
 ]

@@ -18,7 +18,7 @@ import crs2client as crs2
 import kafka_wire
 import psycopg
 import srwv_wire
-from combined_rules import DELAYED, EXACTLY_ONCE_GROUP, INPUT, OUTPUT, PLAIN_QUEUE, QUEUE, RETRYING_QUEUE
+from combined_rules import CONNECTED, DELAYED, EXACTLY_ONCE_GROUP, INPUT, OUTPUT, PLAIN_QUEUE, QUEUE, RETRYING_QUEUE
 from history import Operation
 from world import LOST
 
@@ -34,6 +34,7 @@ TOPICS = {
     OUTPUT: Topic(4),  # written by transactions
     QUEUE: Topic(2, retention=1),  # only the queues' holds keep its jobs
     DELAYED: Topic(2),
+    CONNECTED: Topic(1),
     "state": Topic(1, is_compacted=True),
     "brief": Topic(4, retention=1),
     "lasting": Topic(1, retention=20),

@@ -8,6 +8,7 @@ from test_rules import Story
 
 IN, OUT, JOBS, STATE, BRIEF = (INPUT, 0), (OUTPUT, 0), (QUEUE, 0), ("state", 0), ("brief", 0)
 OFFSET = ("readers", *IN)
+ROWS = (rules.CONNECTED, 0)
 
 
 def faultless_story():
@@ -31,13 +32,16 @@ def faultless_story():
 
     def bounds(name, source, end, brief=(0, 0)):
         tell(
-            "BOUNDS", name, source=source, bounds={IN: (0, end), OUT: (0, 9), JOBS: (0, 9), STATE: (0, 9), BRIEF: brief}
+            "BOUNDS",
+            name,
+            source=source,
+            bounds={IN: (0, end), OUT: (0, 9), JOBS: (0, 9), STATE: (0, 9), ROWS: (0, 9), BRIEF: brief},
         )
 
     def read(name, group, partition, start, seen):
         tell("READ", name, client="consumer", group=group, partition=partition, start=start, seen=seen)
 
-    empty = {partition: Log(0, 0, {}) for partition in (OUT, JOBS, STATE, BRIEF)}
+    empty = {partition: Log(0, 0, {}) for partition in (OUT, JOBS, STATE, BRIEF, ROWS)}
     tell("BASELINE", "baseline", logs={IN: Log(0, 2, {0: "older", 1: "old"}), **empty}, registers={"key": "initial"})
     tell("EPOCHS", epochs={IN: 5}, ends={IN: 2})
     write("a", IN, 2)
@@ -91,6 +95,7 @@ def faultless_story():
     outputs = {2: "t2<a", 3: "t3<published", 4: "t4<b", 5: "t5<c"}
     tell("TRANSACTION", "transaction", values=list(outputs.values()), change="t2")
     read("outputs", "auditors", OUT, 0, list(outputs.items()))
+    write("row", ROWS, None, client="inserter")
     tell("TRIM", "trim", partition=IN, offset=1)
     groups = {"readers": INPUT, EXACTLY_ONCE_GROUP: INPUT, "auditors": OUTPUT}
     tell(
@@ -98,11 +103,13 @@ def faultless_story():
         "audit",
         dead_letters={"poison"},
         append_times={"published": 1000},
+        sink_rows=[(0, "row")],
         groups=groups,
         drained=story.now,
         logs={
             IN: Log(1, 6, {1: "old", 2: "a", 3: "published", 4: "b", 5: "c"}),
             OUT: Log(0, 7, outputs),
+            ROWS: Log(0, 1, {0: "row"}),
             JOBS: Log(0, 2, {0: "job", 1: "poison"}),
             STATE: Log(0, 3, {1: "second of k", 2: "only of l"}, is_compacted=True),
             BRIEF: Log(1, 1, {}, retention=10),
@@ -219,6 +226,12 @@ DOCTORED = {
     rules.check_delays: {
         "a record is early": change("published", deliver_at=1001),
         "a cancelled record is delivered": change("audit", append_times={"cancelled": 2000}),
+    },
+    rules.check_connectors: {
+        "a row is lost": both(store(ROWS, {0: None}), change("audit", sink_rows=[])),
+        "a row is published twice": both(store(ROWS, {1: "row"}), change("audit", sink_rows=[(0, "row"), (1, "row")])),
+        "a record is not stored": change("audit", sink_rows=[]),
+        "a record is stored twice": change("audit", sink_rows=[(0, "row")] * 2),
     },
     rules.check_queue: {
         "a record is acknowledged twice": change("late ack", outcome="OK"),

@@ -199,6 +199,14 @@ def populate(broker):
         " scram_sha256, scram_sha512, principal, principal, NULL, '{}', 0) FROM pgcursus_internal.users;"
         "SELECT pgcursus_internal.begin_console_session(sha256('s'), 'billing', 3600)",
     )
+    sql(
+        broker.dsn,
+        """CREATE TABLE public.mails (id serial PRIMARY KEY, body text);
+           SELECT pgcursus.grant_connector_source('public.mails');
+           SELECT pgcursus.create_connector(
+             'mails', '{"connector.class": "pgcursus.OutboxSource", "table": "mails", "topic": "plain"}'),
+             pgcursus.pause_connector('mails')""",
+    )
     transient = {"stream_claims", "removed_logs", "outbox_records", "outbox_key_states", "delayed_count_changes"}
     after_replication_events = {"high_watermarks", "log_epoch_ends"}
     wait_until(lambda: empty_tables(broker.dsn) <= transient | after_replication_events, what="rows in every table")
@@ -221,7 +229,7 @@ def empty_tables(dsn):
         )
     ]
     rows = sql(dsn, "\n".join(f"SELECT '{name}', EXISTS (SELECT FROM pgcursus_internal.{name});" for name in names))
-    return {name for name, has_rows in rows if has_rows == "f"}
+    return {name for name, has_rows in rows if has_rows == "f"} - {"connector_steps"}  # never committed
 
 
 # ---- comparing -----------------------------------------------------------------------------------

@@ -233,9 +233,16 @@ srwv("Authenticate", dict(principal="root", token=PASSWORD))
 for opcode in """Ping ListBrokers GetClusterInfo GetSchemaTypes GetQuotaConfig ListClientQuotas DescribeClientQuotas
         ListPartitionReassignments TriggerLogCompaction DescribeDelegationTokens CrossTopicTxnBegin""".split():
     srwv(opcode)
-for opcode in """SearchPlugins GetPlugin InstallPlugin UninstallPlugin ListInstalledPlugins GetPluginDependencies
-        UploadPlugin PushPluginNotification PullPlugin""".split():
-    srwv(opcode, ends_with=90)  # plugins are not supported
+for opcode in "ListConnectors", "ListConnectorPlugins", "SearchPlugins", "ListInstalledPlugins":
+    srwv(opcode)
+for opcode in "GetPlugin", "GetPluginDependencies":
+    srwv(opcode, dict(package_id="pgcursus.FunctionSink"))
+for opcode in "InstallPlugin", "UninstallPlugin", "UploadPlugin", "PushPluginNotification", "PullPlugin":
+    srwv(opcode, ends_with=90)  # the broker loads no plugins
+srwv("CreateConnector", dict(name="none"), ends_with=83)
+for opcode in """GetConnector DeleteConnector GetConnectorConfig UpdateConnectorConfig GetConnectorStatus
+        RestartConnector PauseConnector ResumeConnector GetConnectorTasks RestartConnectorTask""".split():
+    srwv(opcode, dict(name="none"), ends_with=80)
 
 for opcode, fields, operation in (
     ("Produce", dict(records=[(b"k", b"v")]), "produce"),

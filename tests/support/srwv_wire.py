@@ -73,10 +73,24 @@ MESSAGES["request", "describe_client_quota"] = ("0702", MESSAGES["data", "quota_
 MESSAGES["request", "expire_delegation_token"] = ("0C02", MESSAGES["request", "renew_delegation_token"][1])
 MESSAGES["request", "delete_acls"] = ("0802", MESSAGES["request", "describe_acls"][1])
 MESSAGES["request", "share_group_join"] = ("0F04", MESSAGES["request", "share_group_heartbeat"][1])
-PLUGIN_MESSAGES = """search_plugins get_plugin install_plugin uninstall_plugin list_installed_plugins
-    get_plugin_dependencies upload_plugin push_plugin_notification pull_plugin""".split()
-MESSAGES |= {("request", name): (f"0D{number:02X}", []) for number, name in enumerate(PLUGIN_MESSAGES)}
-RESPONSE_LAYOUTS |= dict.fromkeys(PLUGIN_MESSAGES, "plugins")
+for number, name, request, response in (
+    ("0B03", "delete_connector", "get_connector", "connector_name"),
+    ("0B04", "get_connector_config", "get_connector", "get_connector_config"),
+    ("0B05", "update_connector_config", "create_connector", "connector_name"),
+    ("0B06", "get_connector_status", "get_connector", "get_connector_status"),
+    ("0B07", "restart_connector", "get_connector", "connector_name"),
+    ("0B08", "pause_connector", "get_connector", "connector_name"),
+    ("0B09", "resume_connector", "get_connector", "connector_name"),
+    ("0B0A", "get_connector_tasks", "get_connector", "get_connector_tasks"),
+    ("0D05", "get_plugin_dependencies", "get_plugin", "get_plugin_dependencies"),
+    ("0D02", "install_plugin", "plugins", "plugins"),
+    ("0D03", "uninstall_plugin", "plugins", "plugins"),
+    ("0D06", "upload_plugin", "plugins", "plugins"),
+    ("0D07", "push_plugin_notification", "plugins", "plugins"),
+    ("0D08", "pull_plugin", "plugins", "plugins"),
+):
+    MESSAGES["request", name] = (number, MESSAGES["request", request][1])
+    RESPONSE_LAYOUTS[name] = response
 
 
 class Rejected(Exception):
@@ -158,6 +172,8 @@ def decode_value(field, reader):
 def decode(fields, reader):
     found = {}
     for field in fields:
+        if field.optional and reader.at == len(reader.data):
+            break
         if field.marked and not reader.number("b"):
             found[field.name] = None
             continue

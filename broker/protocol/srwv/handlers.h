@@ -110,6 +110,27 @@ void srwv_handle_delete_acls(struct srwv_call *call);
 void srwv_handle_elect_leader(struct srwv_call *call);
 void srwv_handle_describe_broker_config(struct srwv_call *call);
 void srwv_handle_alter_broker_config(struct srwv_call *call);
+
+/* op_connect.c */
+void srwv_handle_list_connectors(struct srwv_call *call);
+void srwv_handle_get_connector(struct srwv_call *call);
+void srwv_handle_create_connector(struct srwv_call *call);
+void srwv_handle_delete_connector(struct srwv_call *call);
+void srwv_handle_get_connector_config(struct srwv_call *call);
+void srwv_handle_update_connector_config(struct srwv_call *call);
+void srwv_handle_get_connector_status(struct srwv_call *call);
+void srwv_handle_restart_connector(struct srwv_call *call);
+void srwv_handle_pause_connector(struct srwv_call *call);
+void srwv_handle_resume_connector(struct srwv_call *call);
+void srwv_handle_get_connector_tasks(struct srwv_call *call);
+void srwv_handle_restart_connector_task(struct srwv_call *call);
+
+/* op_plugins.c */
+void srwv_handle_list_connector_plugins(struct srwv_call *call);
+void srwv_handle_search_plugins(struct srwv_call *call);
+void srwv_handle_get_plugin(struct srwv_call *call);
+void srwv_handle_list_installed_plugins(struct srwv_call *call);
+void srwv_handle_get_plugin_dependencies(struct srwv_call *call);
 void srwv_handle_plugins(struct srwv_call *call);
 
 /* op_tokens.c */

@@ -1,5 +1,4 @@
-/* ElectLeader, DescribeBrokerConfig and AlterBrokerConfig (SRWV specification, section 13), and the
- * unsupported plugin marketplace (section 24). */
+/* ElectLeader, DescribeBrokerConfig and AlterBrokerConfig (SRWV specification, section 13). */
 #include <string.h>
 
 #include "admin/broker_settings.h"
@@ -82,12 +81,4 @@ void srwv_handle_describe_broker_config(struct srwv_call *call) {
 /* Broker configs are read-only, because a change would not survive a restart. */
 void srwv_handle_alter_broker_config(struct srwv_call *call) {
   srwv_fail(call, SRWV_INVALID_CONFIG, "broker configs are read-only; they are set at startup");
-}
-
-/* ------------------------------------------------------------------ plugin marketplace */
-
-/* An error is clearer than an empty catalogue, which would suggest that plugins are supported. */
-void srwv_handle_plugins(struct srwv_call *call) {
-  srwv_fail(call, SRWV_PLUGIN_MANAGER_DISABLED,
-            "plugins are not supported; extend the broker with SQL functions");
 }

@@ -16,11 +16,11 @@
 #define SAME(code, shown, messages, access_level, operation, text) \
   OPCODE(code, code, shown, messages, messages, access_level, operation, messages, text)
 
-/* The plugin marketplace is not supported. */
+/* For opcodes that would install, remove or transfer code. */
 #define PLUGINS(code, shown)                                                      \
   {                                                                               \
     OPCODE(code, code, shown, plugins, plugins, SRWV_FOR_USERS, CONNECT, plugins, \
-           "rejected: plugins are not supported")                                 \
+           "rejected: the broker loads no plugins")                               \
   }
 
 const struct srwv_opcode srwv_opcodes[] = {
@@ -183,6 +183,36 @@ const struct srwv_opcode srwv_opcodes[] = {
     {SAME(0x0A0A, "GetSchemaTypes", get_schema_types, SRWV_FOR_USERS, CONNECT,
           "lists the supported schema types")},
 
+    {SAME(0x0B00, "ListConnectors", list_connectors, SRWV_FOR_USERS, DESCRIBE_CONNECTORS,
+          "lists the connectors")},
+    {SAME(0x0B01, "GetConnector", get_connector, SRWV_FOR_USERS, DESCRIBE_CONNECTORS,
+          "returns a connector's configs, state and task")},
+    {SAME(0x0B02, "CreateConnector", create_connector, SRWV_FOR_USERS, ALTER_CONNECTORS,
+          "creates a table source or a function sink")},
+    {OPCODE(0x0B03, 0x0B03, "DeleteConnector", get_connector, connector_name, SRWV_FOR_USERS,
+            ALTER_CONNECTORS, delete_connector, "deletes a connector")},
+    {OPCODE(0x0B04, 0x0B04, "GetConnectorConfig", get_connector, get_connector_config,
+            SRWV_FOR_USERS, DESCRIBE_CONNECTORS, get_connector_config,
+            "returns a connector's configs")},
+    {OPCODE(0x0B05, 0x0B05, "UpdateConnectorConfig", create_connector, connector_name,
+            SRWV_FOR_USERS, ALTER_CONNECTORS, update_connector_config,
+            "replaces a connector's configs")},
+    {OPCODE(0x0B06, 0x0B06, "GetConnectorStatus", get_connector, get_connector_status,
+            SRWV_FOR_USERS, DESCRIBE_CONNECTORS, get_connector_status,
+            "returns a connector's state and last error")},
+    {OPCODE(0x0B07, 0x0B07, "RestartConnector", get_connector, connector_name, SRWV_FOR_USERS,
+            ALTER_CONNECTORS, restart_connector, "restarts a failed connector")},
+    {OPCODE(0x0B08, 0x0B08, "PauseConnector", get_connector, connector_name, SRWV_FOR_USERS,
+            ALTER_CONNECTORS, pause_connector, "pauses a connector")},
+    {OPCODE(0x0B09, 0x0B09, "ResumeConnector", get_connector, connector_name, SRWV_FOR_USERS,
+            ALTER_CONNECTORS, resume_connector, "resumes a connector")},
+    {OPCODE(0x0B0A, 0x0B0A, "GetConnectorTasks", get_connector, get_connector_tasks, SRWV_FOR_USERS,
+            DESCRIBE_CONNECTORS, get_connector_tasks, "lists a connector's only task")},
+    {SAME(0x0B0B, "RestartConnectorTask", restart_connector_task, SRWV_FOR_USERS, ALTER_CONNECTORS,
+          "restarts task 0, which is the connector")},
+    {SAME(0x0B0C, "ListConnectorPlugins", list_connector_plugins, SRWV_FOR_USERS, CONNECT,
+          "lists the built-in connector classes")},
+
     {SAME(0x0C00, "CreateDelegationToken", create_delegation_token, SRWV_FOR_USERS, CONNECT,
           "creates a delegation token"),
      .operations[1] = OPERATION_ADMINISTER},
@@ -197,12 +227,17 @@ const struct srwv_opcode srwv_opcodes[] = {
           "lists the tokens accessible to the client"),
      .operations[1] = OPERATION_ADMINISTER},
 
-    PLUGINS(0x0D00, "SearchPlugins"),
-    PLUGINS(0x0D01, "GetPlugin"),
+    {SAME(0x0D00, "SearchPlugins", search_plugins, SRWV_FOR_USERS, CONNECT,
+          "searches the built-in connectors")},
+    {SAME(0x0D01, "GetPlugin", get_plugin, SRWV_FOR_USERS, CONNECT,
+          "describes a built-in connector")},
     PLUGINS(0x0D02, "InstallPlugin"),
     PLUGINS(0x0D03, "UninstallPlugin"),
-    PLUGINS(0x0D04, "ListInstalledPlugins"),
-    PLUGINS(0x0D05, "GetPluginDependencies"),
+    {SAME(0x0D04, "ListInstalledPlugins", list_installed_plugins, SRWV_FOR_USERS, CONNECT,
+          "lists the built-in connectors")},
+    {OPCODE(0x0D05, 0x0D05, "GetPluginDependencies", get_plugin, get_plugin_dependencies,
+            SRWV_FOR_USERS, CONNECT, get_plugin_dependencies,
+            "returns a built-in connector, which has no dependencies")},
     PLUGINS(0x0D06, "UploadPlugin"),
     PLUGINS(0x0D07, "PushPluginNotification"),
     PLUGINS(0x0D08, "PullPlugin"),

@@ -101,6 +101,7 @@ def cells(text):
         "tutorial.md",
         "guides/clients.md",
         "guides/command-line.md",
+        "guides/connectors.md",
         "guides/schemas.md",
         "guides/key-value.md",
         "guides/queues.md",

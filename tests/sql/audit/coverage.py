@@ -19,14 +19,17 @@ DATA_PLANE = set(
     compact_logs consume delete_object deliver_due_records drain_outbox end_console_session end_producer_transaction
     end_transaction end_transaction_and_bump enqueue_record enqueue_record_batch expire_audit_events expire_buckets
     expire_dead_brokers expire_delegation_tokens expire_group_members expire_groups expire_producers
-    expire_published_keys expire_srwv_transactions expire_transactional_ids extend find_unreplicated finish_object
+    expire_published_keys expire_srwv_transactions expire_transactional_ids extend fail_overdue_connector
+    find_unreplicated finish_object
     hold_high_watermarks join_group kv_delete kv_purge kv_put leave_group maintain_storage_tables nack_record
     object_append object_begin object_delete object_finish object_put publish publish_batch publish_batch_now
     publish_now publish_rows put_object put_value queue_worker_acquire queue_worker_settle record_audit_events
     record_heartbeats register_broker register_configured_group register_group reject relay_held_records
-    relay_outbox relay_outbox_records release remove_objects remove_old_logs retain_logs retry save_snapshot
+    relay_outbox relay_outbox_records release remove_objects remove_old_logs retain_logs retry run_connector_step
+    save_snapshot
     share_member_acknowledge share_member_acquire share_member_heartbeat share_member_release store_topic_defaults
-    sync_group take terminate_stalled_sessions transaction_status trim_buckets trim_offset_commits unregister_broker
+    sync_group take take_table_rows terminate_overdue_connectors terminate_stalled_sessions
+    transaction_status trim_buckets trim_offset_commits unregister_broker
 """.split()
 )
 

@@ -16,6 +16,9 @@ BEGIN
                     AND l.database = (SELECT d.oid FROM pg_database d WHERE d.datname = current_database())) THEN
     RETURN NEXT 'sql_listeners'::text;
   END IF;
+  IF NOT EXISTS (SELECT FROM pg_locks l WHERE l.locktype = 'advisory' AND l.classid = 1885823846 AND l.objsubid = 2) THEN
+    RETURN NEXT 'overdue_connectors'::text;
+  END IF;
   IF current_setting('synchronous_standby_names') = '' AND NOT EXISTS (SELECT FROM high_watermarks) THEN
     RETURN NEXT 'high_watermarks'::text;
   END IF;

@@ -4,7 +4,7 @@
 -- Tables:    group_definitions (written), group_members, offset_commits, transaction_states,
 --            transaction_offsets (read).
 --
--- Other group types are registered explicitly and never expire. Locked groups, and groups with offsets pending in an
+-- Groups of other types and of connectors never expire. Locked groups, and groups with offsets pending in an
 -- open transaction, are skipped. It also limits the number of rows that deleted groups leave behind.
 CREATE OR REPLACE FUNCTION pgcursus_internal.expire_groups(_retention_ms bigint, OUT done bigint, OUT more boolean)
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
@@ -20,6 +20,7 @@ BEGIN
     SELECT g.*
       FROM group_definitions g
      WHERE g.registered AND g.selector = 'members' AND g.emptied_at < _before
+       AND NOT EXISTS (SELECT FROM connector_definitions c WHERE 'connect-' || c.name = g.name)
        AND NOT EXISTS (SELECT FROM offset_commits o WHERE o.group_id = g.group_id AND o.committed_at >= _before)
      LIMIT _limit
        FOR UPDATE SKIP LOCKED

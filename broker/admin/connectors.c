@@ -1,0 +1,67 @@
+#include "admin/connectors.h"
+
+#include "server/rows.h"
+
+static const char *const action_names[CONNECTOR_ACTIONS] = {
+    [CONNECTOR_CREATE] = "create", [CONNECTOR_ALTER] = "alter",   [CONNECTOR_DELETE] = "delete",
+    [CONNECTOR_PAUSE] = "pause",   [CONNECTOR_RESUME] = "resume", [CONNECTOR_RESTART] = "restart",
+};
+
+static CONTROL_STATEMENT(
+    change_connector,
+    .base.sql = "SELECT pgcursus_internal.change_connector($1, $2, jsonb_object($3, $4))",
+    .base.types = {DB_TEXT, DB_TEXT, DB_TEXT_ARRAY, DB_TEXT_ARRAY},
+    .isolation = CONTROL_READ_COMMITTED, .audit = {"change_connector", "connector", 2});
+static CONTROL_STATEMENT(list_connectors,
+                         .base.sql =
+                             "SELECT name, type, state, error, broker, "
+                             "config_names, config_values "
+                             "FROM pgcursus_internal.list_connectors($1)",
+                         .base.types = {DB_TEXT}, .is_read_only = true);
+enum column {
+  COLUMN_NAME,
+  COLUMN_TYPE,
+  COLUMN_STATE,
+  COLUMN_ERROR,
+  COLUMN_BROKER,
+  COLUMN_CONFIG_NAMES,
+  COLUMN_CONFIG_VALUES
+};
+
+void connectors_change(struct request *request, enum connector_action action, struct slice name,
+                       const struct connector_config *config, request_callback on_done) {
+  bool has_config = action == CONNECTOR_CREATE || action == CONNECTOR_ALTER;
+  request_query(request, &change_connector,
+                DB_VALUES(db_text(slice_text(action_names[action])), db_text(name),
+                          rows_text_array(request, has_config ? &config->names : NULL, NULL),
+                          rows_text_array(request, has_config ? &config->values : NULL, NULL)),
+                on_done);
+}
+
+void connectors_list(struct request *request, struct slice name, request_callback on_done) {
+  request_query(request, &list_connectors, DB_VALUES(db_text(name)), on_done);
+}
+
+static struct slice optional_text(const PGresult *rows, int row, enum column column) {
+  return db_is_null(rows, row, (int)column) ? slice_of(NULL, 0)
+                                            : db_get_bytes(rows, row, (int)column);
+}
+
+struct connectors connectors_listed(struct request *request, const struct control_result *result) {
+  const PGresult *rows = result->rows;
+  struct connectors list;
+  ROWS_ALLOCATE(request, list, rows);
+  for (int row = 0; row < PQntuples(rows); row++) {
+    list.items[row] = (struct connector){
+        .name = db_get_bytes(rows, row, COLUMN_NAME),
+        .type = db_get_bytes(rows, row, COLUMN_TYPE),
+        .state = db_get_bytes(rows, row, COLUMN_STATE),
+        .error = optional_text(rows, row, COLUMN_ERROR),
+        .broker = optional_text(rows, row, COLUMN_BROKER),
+        .config.names =
+            rows_array_to_names(&request->arena, db_get_bytes(rows, row, COLUMN_CONFIG_NAMES)),
+        .config.values =
+            rows_array_to_names(&request->arena, db_get_bytes(rows, row, COLUMN_CONFIG_VALUES))};
+  }
+  return list;
+}

@@ -1,0 +1,47 @@
+/* Managing connectors (docs/guides/connectors.md). cluster/connector_runner.h runs them. */
+#ifndef PGCURSUS_ADMIN_CONNECTORS_H
+#define PGCURSUS_ADMIN_CONNECTORS_H
+
+#include "server/name_list.h"
+#include "server/request.h"
+
+/* More configs than any connector class has. */
+#define CONNECTOR_MAX_CONFIGS 32
+
+/* Parallel lists. */
+struct connector_config {
+  struct name_list names, values;
+};
+
+/* A row of the view pgcursus.connectors. */
+struct connector {
+  struct slice name, type, state;
+  struct slice error, broker; /* null slices if there are none */
+  struct connector_config config;
+};
+
+struct connectors {
+  struct connector *items;
+  size_t count;
+};
+
+enum connector_action {
+  CONNECTOR_CREATE,
+  CONNECTOR_ALTER, /* replaces all configs */
+  CONNECTOR_DELETE,
+  CONNECTOR_PAUSE,
+  CONNECTOR_RESUME,
+  CONNECTOR_RESTART,
+  CONNECTOR_ACTIONS
+};
+
+/* `config` is required to create or alter, and otherwise ignored. All strings must be UTF-8 without
+ * NUL. Rejections: connector_not_found, connector_exists, connector_rejected. */
+void connectors_change(struct request *request, enum connector_action action, struct slice name,
+                       const struct connector_config *config, request_callback on_done);
+
+/* Reads one connector, or all if `name` is a null slice. Rejection: connector_not_found. */
+void connectors_list(struct request *request, struct slice name, request_callback on_done);
+struct connectors connectors_listed(struct request *request, const struct control_result *result);
+
+#endif

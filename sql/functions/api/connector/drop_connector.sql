@@ -1,0 +1,18 @@
+-- drop_connector: deletes a connector.
+--
+-- Arguments: name.
+-- Returns:   nothing.
+-- Example:   SELECT pgcursus.drop_connector('events');
+-- Errors:    undefined_object for an unknown connector.
+-- Tables:    as change_connector().
+--
+-- For administrators; not granted by default. The consumer group of a sink keeps its offsets.
+CREATE OR REPLACE FUNCTION pgcursus.drop_connector(name text)
+RETURNS void
+LANGUAGE plpgsql VOLATILE SECURITY DEFINER
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+AS $$
+BEGIN
+  PERFORM change_connector_from_sql('delete', name, NULL);
+END
+$$;

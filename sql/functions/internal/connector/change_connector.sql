@@ -1,0 +1,46 @@
+-- change_connector: creates, changes or deletes a connector.
+--
+-- Arguments: _action  create, alter, delete, pause, resume or restart; _name;
+--            _config  for create and alter: all configs.
+-- Errors:    PC001 connector_not_found {connector}, connector_exists {connector}, and as check_connector().
+-- Tables:    connector_definitions (written).
+--
+-- It does not wait for a step in progress. Only resume ends a pause; alter, resume and restart end a failure.
+CREATE OR REPLACE FUNCTION pgcursus_internal.change_connector(_action text, _name text, _config jsonb)
+RETURNS void
+LANGUAGE plpgsql VOLATILE SECURITY DEFINER
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+AS $$
+DECLARE
+  _max_connectors CONSTANT int := 100;
+BEGIN
+  IF _action = 'create' THEN
+    PERFORM check_connector(_name, _config);
+    LOCK TABLE connector_definitions IN SHARE ROW EXCLUSIVE MODE;  -- for the limit
+    INSERT INTO connector_definitions (name, config) VALUES (_name, _config) ON CONFLICT DO NOTHING;
+    IF NOT FOUND THEN
+      PERFORM raise_error('connector_exists', jsonb_build_object(
+        'connector', _name, 'reason', format('connector "%s" already exists', _name)));
+    ELSIF (SELECT count(*) FROM connector_definitions) > _max_connectors THEN
+      PERFORM reject_connector('cannot create connector "%s": the limit is %s connectors', _name, _max_connectors::text);
+    END IF;
+  ELSIF _action = 'delete' THEN
+    DELETE FROM connector_definitions c WHERE c.name = _name;
+  ELSE
+    UPDATE connector_definitions c
+       SET config = CASE _action WHEN 'alter' THEN coalesce(_config, '{}') ELSE c.config END,
+           state = CASE WHEN _action = 'pause' OR (c.state = 'paused' AND _action <> 'resume') THEN 'paused' ELSE 'running' END,
+           error = CASE _action WHEN 'pause' THEN c.error END,
+           failure_count = 0, changed_at = clock_timestamp(), due_at = clock_timestamp()
+     WHERE c.name = _name;
+  END IF;
+  IF NOT FOUND THEN
+    PERFORM raise_error('connector_not_found', jsonb_build_object(
+      'connector', _name, 'reason', format('connector "%s" does not exist', left(_name, 200))));
+  ELSIF _action = 'alter' THEN
+    PERFORM check_connector(_name, _config);
+  END IF;
+  PERFORM notify_brokers('control', 'connectors');
+  PERFORM audit(_action || '_connector', 'connector', _name, jsonb_strip_nulls(jsonb_build_object('config', _config)));
+END
+$$;

@@ -1,0 +1,31 @@
+-- check_connector: validates a new or changed connector against its table or function and its topics.
+--
+-- Errors:    as reject_connector().
+-- Tables:    topic_definitions, acl_entries, system catalogs (read).
+--
+-- Every step checks the privileges again.
+CREATE OR REPLACE FUNCTION pgcursus_internal.check_connector(_name text, _config jsonb)
+RETURNS void
+LANGUAGE plpgsql STABLE
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+AS $$
+DECLARE
+  _settings CONSTANT connector_settings := connector_settings(_config);
+  _found    record;
+BEGIN
+  IF _name IS NULL OR _name !~ '^[A-Za-z0-9._-]{1,200}$' THEN
+    PERFORM reject_connector('invalid connector name "%s": use 1 to 200 letters, digits, ".", "_" and "-"', left(_name, 200));
+  ELSIF _config ->> 'name' <> _name THEN
+    PERFORM reject_connector('connector config "name" is "%s", but the connector is "%s"', _config ->> 'name', _name);
+  END IF;
+  SELECT * INTO _found FROM find_connector_object(_settings);
+  IF _settings.type = 'source' THEN
+    PERFORM check_connector_table(_found.object, _found.role, _settings);
+    PERFORM publishable_topic(_settings.topics[1], NULL, _found.role);
+  ELSE
+    PERFORM topic_with_partition(t, NULL) FROM unnest(_settings.topics) t;
+  END IF;
+EXCEPTION WHEN undefined_object OR insufficient_privilege OR feature_not_supported THEN
+  PERFORM reject_connector('%s', SQLERRM);
+END
+$$;

@@ -1,0 +1,33 @@
+-- fail_overdue_connector: marks a connector as failed if its step has outlasted its timeout by five seconds.
+--
+-- Arguments: _lock_key  the second key of the step's advisory lock; _duration  of the step so far.
+-- Returns:   the connector's name if its session must be terminated, else NULL. That is only after an earlier call has
+--            committed the failure, or another broker would start the next step at once.
+-- Tables:    connector_definitions (written).
+--
+-- If the connector was changed or deleted during the step, the maximum timeout applies.
+CREATE OR REPLACE FUNCTION pgcursus_internal.fail_overdue_connector(_lock_key int, _duration interval)
+RETURNS text
+LANGUAGE plpgsql VOLATILE SECURITY DEFINER
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+AS $$
+DECLARE
+  _connector connector_definitions;
+  _timeout_ms int := 60000;
+BEGIN
+  SELECT c.* INTO _connector FROM connector_definitions c WHERE hashtext(c.name) = _lock_key;
+  IF _connector.changed_at < clock_timestamp() - _duration THEN
+    _timeout_ms := (connector_settings(_connector.config)).timeout_ms;
+  END IF;
+  IF _duration < (_timeout_ms + 5000) * interval '1 millisecond' THEN
+    RETURN NULL;
+  END IF;
+  -- The step itself may have locked the row.
+  UPDATE connector_definitions c
+     SET state = 'failed', failure_count = c.failure_count + 1,
+         error = format('the step ignored its timeout of %s ms, and its session is terminated', _timeout_ms)
+   WHERE c.name = (SELECT d.name FROM connector_definitions d
+                    WHERE d.name = _connector.name AND d.state = 'running' FOR UPDATE SKIP LOCKED);
+  RETURN CASE WHEN NOT FOUND THEN coalesce(_connector.name, '') END;
+END
+$$;

@@ -1,0 +1,34 @@
+-- next_sink_records: consumes the next batch of a sink connector, from the topic that has waited longest.
+--
+-- Returns:   committed records of one partition, in offset order; NULL if there are none.
+-- Errors:    as consume().
+-- Tables:    offset_commits (written), and as add_group_topics() and consume().
+--
+-- The group is a classic one, which keeps the offsets of its other topics when one is deleted.
+CREATE OR REPLACE FUNCTION pgcursus_internal.next_sink_records(_group text, _topics text[], _max_records int)
+RETURNS pgcursus.log_record[]
+LANGUAGE plpgsql VOLATILE
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+AS $$
+DECLARE
+  _topic   text;
+  _records log_record[];
+BEGIN
+  PERFORM worker_topic(t) FROM unnest(_topics) t;
+  IF NOT EXISTS (SELECT FROM group_definitions g WHERE g.name = _group AND g.registered AND g.topics @> _topics) THEN
+    PERFORM fail_commit(_group, f) FROM check_standalone_commit(_group, _topics[1]) f WHERE f.code IN ('group_in_use', 'group_differs');
+    PERFORM add_group_topics(_group, _topics);
+    RETURN NULL;
+  END IF;
+  INSERT INTO offset_commits (group_id, log_id, partition, next_offset)
+  SELECT p.group_id, p.log_id, p.partition, p.earliest
+    FROM sink_positions(_group, _topics) p
+   WHERE p.committed IS NULL AND p.group_id IS NOT NULL
+      ON CONFLICT DO NOTHING;
+  FOR _topic IN SELECT p.topic FROM sink_positions(_group, _topics) p GROUP BY p.topic ORDER BY max(p.committed_at) LOOP
+    SELECT array_agg(r ORDER BY r."offset") INTO _records FROM consume(_group, _topic, _max_records) r;
+    EXIT WHEN _records IS NOT NULL;
+  END LOOP;
+  RETURN _records;
+END
+$$;

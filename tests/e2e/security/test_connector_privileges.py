@@ -1,0 +1,141 @@
+"""A connector has the privileges of the role that owns its table or function, and only if that role agrees."""
+
+import pytest
+
+from connectors import FAST, SINK, SOURCE, STORE, Application, create, pairs, wait_for_failure
+from harness import sql, wait_until
+
+
+@pytest.fixture
+def app(broker):
+    with Application(broker) as application:
+        yield application
+
+
+@pytest.fixture
+def other(broker):
+    with Application(broker) as application:
+        yield application
+
+
+def gateway_of(app):
+    return app.run(f"SELECT proname FROM pg_proc WHERE proowner = '{app.name}'::regrole AND proname ^@ 'pgcursus_'")[0][
+        0
+    ]
+
+
+def test_a_broker_administrator_reaches_only_what_its_owner_has_granted(app, other, first, topic):
+    app.run(
+        "CREATE FUNCTION f(pgcursus.log_record[]) RETURNS int SECURITY DEFINER RETURN 1; GRANT ALL ON mails TO PUBLIC"
+    )
+    with pytest.raises(RuntimeError, match="must be owner"):
+        other.run(f"SELECT pgcursus.grant_connector_source('{app.name}.mails')")
+    other.run(  # looks like a gateway, but has another owner than the table
+        f"""CREATE FUNCTION pgcursus_connector_x(text, text, int) RETURNS bytea[] SECURITY DEFINER
+            RETURN pgcursus_internal.take_table_rows('{app.name}.mails', $1, $2, $3);
+            GRANT EXECUTE ON FUNCTION pgcursus_connector_x TO pgcursus_owner WITH GRANT OPTION"""
+    )
+    for table in f"{app.name}.mails", "pg_catalog.pg_authid", "pgcursus_internal.audit_events":
+        config = {"connector.class": SOURCE, "table": table, "topic": topic}
+        assert first.error_code("create_connector", name=app.name, config=pairs(config)) == 83
+    config = {"connector.class": SINK, "function": f"{app.name}.f", "topics": topic}
+    assert first.error_code("create_connector", name=app.name, config=pairs(config)) == 83
+
+
+def test_revoking_the_grant_stops_a_connector(app, first, topic):
+    app.source(first, topic)
+    app.run("SELECT pgcursus.revoke_connector_source('mails'); INSERT INTO mails DEFAULT VALUES")
+    assert "its owner has not called pgcursus.grant_connector_source()" in wait_for_failure(first, app.name)
+    assert app.run("SELECT count(*) FROM mails") == [["1"]]
+
+
+def test_only_a_connector_can_call_a_gateway(app, other):
+    app.run("SELECT pgcursus.grant_connector_source('mails')")
+    app.run(f"GRANT EXECUTE ON FUNCTION {gateway_of(app)} TO PUBLIC")
+    with pytest.raises(RuntimeError, match="only a connector"):
+        other.run(f"SELECT {app.name}.{gateway_of(app)}(NULL, NULL, 1)")
+
+
+@pytest.mark.parametrize(
+    "attack, error",
+    [
+        ("PERFORM FROM pg_authid", "permission denied"),
+        ("RESET ROLE", "cannot set parameter"),
+        ("SET SESSION AUTHORIZATION DEFAULT", "cannot set parameter"),
+        ("DELETE FROM pgcursus_internal.connector_steps", "permission denied"),
+        ("EXECUTE 'DECLARE c CURSOR WITH HOLD FOR SELECT 1'", "security-restricted"),
+        ("EXECUTE 'DEALLOCATE connector_claim'; EXECUTE 'PREPARE connector_claim AS SELECT 1'", "security-restricted"),
+        ("CREATE TEMP TABLE topic_definitions ()", "security-restricted"),
+        ("SET CONSTRAINTS ALL DEFERRED; INSERT INTO mails DEFAULT VALUES", "security-restricted"),
+    ],
+)
+def test_a_sink_function_cannot_become_the_broker(app, first, topic, attack, error):
+    app.run(
+        """CREATE FUNCTION later() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN RETURN NULL; END';
+           CREATE CONSTRAINT TRIGGER later AFTER INSERT ON mails DEFERRABLE FOR EACH ROW EXECUTE FUNCTION later()"""
+    )
+    app.publish(topic, "a")
+    app.sink(first, topic, body=attack)
+    assert error in wait_for_failure(first, app.name)
+
+
+def test_a_sink_function_leaves_no_setting_or_lock_behind(app, first, topic):
+    app.publish(topic, "a", "b", "c")
+    body = """INSERT INTO received (payload) VALUES (current_user || current_setting('work_mem'));
+              SET work_mem = '77kB'; SET search_path = pg_temp; PERFORM pg_catalog.pg_advisory_lock(424242)"""
+    app.sink(first, topic, {"batch.size": 1}, body=body)
+    wait_until(lambda: len(app.received()) == 3)
+    assert set(app.received()) == {app.name + sql(app.dsn, "SHOW work_mem")[0][0]}
+    assert sql(app.dsn, "SELECT pid FROM pg_locks WHERE locktype = 'advisory' AND objid = 424242") == []
+
+
+def test_the_code_of_a_table_runs_as_its_owner(app, first, topic):
+    app.run(
+        """CREATE FUNCTION note(what text) RETURNS boolean
+           BEGIN ATOMIC INSERT INTO received (payload) VALUES (what || ' ' || current_user); SELECT true; END;
+           CREATE FUNCTION later() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN PERFORM note('trigger'); RETURN NULL; END $$;
+           CREATE CONSTRAINT TRIGGER later AFTER DELETE ON mails INITIALLY DEFERRED FOR EACH ROW EXECUTE FUNCTION later();
+           CREATE TYPE mood AS ENUM ('good');
+           CREATE FUNCTION mood_json(mood) RETURNS json RETURN to_json(note('cast'));
+           CREATE CAST (mood AS json) WITH FUNCTION mood_json;
+           ALTER TABLE mails ADD mood mood DEFAULT 'good';
+           INSERT INTO mails DEFAULT VALUES;
+           ALTER TABLE mails ENABLE ROW LEVEL SECURITY, FORCE ROW LEVEL SECURITY;
+           CREATE POLICY noted ON mails USING (note('policy'))"""
+    )
+    app.source(first, topic)
+    wait_until(lambda: app.payloads(topic))
+    assert set(app.received()) == {f"{what} {app.name}" for what in ("trigger", "cast", "policy")}
+
+
+@pytest.mark.parametrize("kind", ["trigger", "cast"])
+def test_a_source_does_not_run_the_code_of_another_role(app, other, first, topic, kind):
+    other.run("CREATE TYPE mood AS ENUM ('good')")
+    app.run(f"ALTER TABLE mails ADD moods {other.name}.mood[]; GRANT TRIGGER ON mails TO {other.name}")
+    app.source(first, topic)
+    other.run(
+        {
+            "trigger": f"""CREATE FUNCTION f() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN RETURN NULL; END';
+                           CREATE TRIGGER t AFTER DELETE ON {app.name}.mails EXECUTE FUNCTION f()""",
+            "cast": "CREATE FUNCTION f(mood) RETURNS json RETURN '1'::json; CREATE CAST (mood AS json) WITH FUNCTION f",
+        }[kind]
+    )
+    assert f'of role "{other.name}" with the privileges of' in wait_for_failure(first, app.name)
+
+
+def test_a_gateway_that_is_not_security_definer_is_not_called(app, first, topic):
+    app.define_sink()
+    app.run(f"ALTER FUNCTION {gateway_of(app)} SECURITY INVOKER")
+    app.publish(topic, "a")
+    create(first, app.name, {"connector.class": SINK, "function": f"{app.name}.store", "topics": topic} | FAST)
+    assert "was changed" in wait_for_failure(first, app.name)
+
+
+def test_acls_apply_to_the_owner_of_a_sink_function(app, other, first, make_topic):
+    secret, public = make_topic(auth_policy="deny_read"), make_topic()
+    app.publish(secret, "secret")
+    app.publish(public, "public")
+    app.sink(first, secret)
+    other.sink(first, public, body=f"records := ARRAY(SELECT r FROM pgcursus.read('{secret}', 0, 0) r); {STORE}")
+    for application in app, other:
+        assert f'denies read access to role "{application.name}"' in wait_for_failure(first, application.name)
