@@ -17,7 +17,7 @@ AS $$
 DECLARE
   _member    record;
   _vacancies text[] := '{}'::text[];  -- one member ID per slot that is to be filled
-  _turns     bigint[] := '{}'::bigint[];
+  _turns     int[] := '{}'::int[];
   _row       tid;
   _filled    int := 0;
 BEGIN
@@ -46,7 +46,7 @@ BEGIN
                                 WHERE o.group_id = _group_id AND o.target = _member.id AND o.source_id = ANY (_log_ids)
                                 ORDER BY o.owner IS NOT DISTINCT FROM o.target, o.partition DESC, o.source_id
                                 LIMIT greatest(_member.held - _member.quota, 0)));
-    FOR _turn IN 1 .. _member.quota - _member.held LOOP
+    FOR _turn IN 1 .. (_member.quota - _member.held)::int LOOP
       _vacancies := array_append(_vacancies, _member.id);
       _turns := array_append(_turns, _turn);
     END LOOP;

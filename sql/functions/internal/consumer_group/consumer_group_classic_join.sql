@@ -27,7 +27,7 @@ BEGIN
    WHERE m.group_id = _g.group_id AND CASE WHEN _instance IS NULL THEN m.member_id = _member ELSE m.instance_id = _instance END;
   _result.status := CASE
     WHEN _topics IS NULL OR _owned.log_ids IS NULL
-         OR NOT classic_group_supports_protocols(_g, _member, _instance, 'consumer', _protocols) THEN 'inconsistent'
+         OR NOT classic_group_supports_protocols(_g, 'consumer', _protocols) THEN 'inconsistent'
     WHEN _member = '' THEN CASE WHEN _needs_id AND _instance IS NULL THEN 'id_needed' END
     WHEN _m.member_id <> _member THEN 'fenced_instance'
     WHEN CASE WHEN _m.member_id IS NULL THEN _instance IS NOT NULL ELSE _m.protocols IS NULL END THEN 'unknown_member' END;
@@ -38,7 +38,7 @@ BEGIN
 
   _m := admit_member(_g, _m, _result.member_id, _instance);
   _new := _m;
-  SELECT _client_id, _client_host, _session_ms, _rebalance_ms, _protocols, _metadata, _topics, NULL, NULL, NULL
+  SELECT _client_id, _client_host, _session_ms, _rebalance_ms, _protocols, _metadata, _topics, NULL, NULL::text[], NULL
     INTO _new.client_id, _new.client_host, _new.session_timeout_ms, _new.rebalance_timeout_ms, _new.protocols,
          _new.protocol_metadata, _new.topics, _new.topic_regex, _new.regex_topics, _new.server_assignor;
   _has_changed := consumer_group_update_member(_m, _new);

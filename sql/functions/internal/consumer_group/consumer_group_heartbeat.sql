@@ -50,7 +50,7 @@ BEGIN
   -- A join replaces the whole subscription.
   _new := _m;
   IF _epoch = 0 THEN
-    SELECT NULL, NULL, NULL, NULL, NULL, NULL
+    SELECT NULL::text[], NULL, NULL, NULL, NULL::text[], NULL::bytea[]
       INTO _new.topics, _new.topic_regex, _new.server_assignor, _new.rack_id, _new.protocols, _new.protocol_metadata;
   END IF;
   _new.topic_regex := nullif(coalesce(_regex, _new.topic_regex), '');

@@ -20,7 +20,7 @@ BEGIN
   IF octet_length(_bytes) > 1048576 THEN
     RETURN;
   END IF;
-  SELECT '{}', '{}', false INTO log_ids, partitions, has_user_data;
+  SELECT '{}'::bigint[], '{}'::int[], false INTO log_ids, partitions, has_user_data;
   IF coalesce(_bytes, '') = '' OR (_is_subscription AND read_big_endian(_bytes, 0, 2) < 1) THEN
     RETURN;
   END IF;
