@@ -139,7 +139,7 @@ static void silent_on_deadline(struct connection *connection, void *owner) {
   sniff_time_out(connection, "idle timeout");
 }
 
-/* A connection that has sent nothing during the handshake timeout starts anew with its first byte.
+/* A connection that has sent nothing during the handshake timeout starts again with its first byte.
  * Meanwhile the listener may evict it, or close it for not authenticating. */
 static void sniff_on_deadline(struct connection *connection, void *owner) {
   static const struct connection_handler silent = {
