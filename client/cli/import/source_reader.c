@@ -140,7 +140,6 @@ static int take_message(struct reader *reader, const rd_kafka_message_t *message
 
 static int tick(struct reader *reader, int64_t now) {
   const struct source_visitor *visitor = reader->visitor;
-  reader->ticked_us = now;
   if (cli_is_stopping()) return IMPORT_STALE;
   if (now - reader->received_us > (int64_t)reader->source->timeout_ms * 1000) {
     return source_report(reader->source, "read records", "nothing arrived within --timeout-ms");
@@ -151,7 +150,11 @@ static int tick(struct reader *reader, int64_t now) {
                       reader->records, (double)reader->bytes / 1e6,
                       (double)reader->bytes / (double)(now - reader->begun_us));
   }
-  return visitor->on_tick ? visitor->on_tick(visitor->context) : EXIT_DONE;
+  int status = visitor->on_tick ? visitor->on_tick(visitor->context) : EXIT_DONE;
+  /* The callback's time does not count, or a slow one would run again after every record. */
+  reader->ticked_us = clock_monotonic_us();
+  reader->received_us += reader->ticked_us - now;
+  return status;
 }
 
 static int poll_once(struct reader *reader) {

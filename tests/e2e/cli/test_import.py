@@ -86,7 +86,9 @@ def test_a_topic_is_read_only_for_every_protocol_until_the_cut_over(source, targ
         assert client.error_code("produce", topic=name, records=[(None, b"x")])
         transaction = client.call("cross_topic_txn_begin", timeout_seconds=900)["transaction_id"]
         client.call("cross_topic_txn_add_write", transaction_id=transaction, topic=name, value=b"x")
-        assert "read-only" in str(client.call("cross_topic_txn_commit", transaction_id=transaction))
+        with pytest.raises(srwv_wire.Rejected) as rejected:
+            client.call("cross_topic_txn_commit", transaction_id=transaction)
+        assert "read-only" in str(rejected.value.fields)
     request = urllib.request.Request(
         f"http://{target.http}/api/v1/topics/{name}/records",
         b'{"records": [{"value": 1}]}',
