@@ -283,10 +283,10 @@ SOAK_PYTHON   = $(shell python3 -c 'import psycopg, pytest' 2>/dev/null && echo 
 SOAK_SECONDS ?= 1800
 
 .PHONY: soak
-soak: deps deps-test ## all clients under all faults for SOAK_SECONDS (1800); SEED and FAULTS are optional
+soak: deps deps-test deps-java ## all clients under all faults for SOAK_SECONDS (1800); SEED and FAULTS are optional
 	@$(MAKE) --no-print-directory build
 	@PGCURSUS_BUILD=$(BUILD) $(SOAK_PYTHON) -B tests/fault/combined.py --seconds $(SOAK_SECONDS) \
-	  $(if $(SEED),--seed $(SEED)) $(if $(FAULTS),--faults $(FAULTS))
+	  --streams-application $(if $(SEED),--seed $(SEED)) $(if $(FAULTS),--faults $(FAULTS))
 
 .PHONY: pictures
 pictures: ## run the browser tests and update the screenshots in docs/

@@ -148,6 +148,9 @@ WITH wanted (role, privilege, kind, names) AS (VALUES
   pgcursus_internal.consumer_group_heartbeat, pgcursus_internal.describe_consumer_groups, pgcursus_internal.offset_fetch_error
 '),
 
+-- Streams groups.
+('pgcursus_broker', 'EXECUTE', 'FUNCTION', 'pgcursus_internal.streams_group_heartbeat, pgcursus_internal.describe_streams_groups'),
+
 -- Share groups.
 ('pgcursus_broker', 'EXECUTE', 'FUNCTION', '
   pgcursus_internal.share_member_heartbeat, pgcursus_internal.share_member_acquire, pgcursus_internal.share_member_acknowledge, pgcursus_internal.describe_share_groups,

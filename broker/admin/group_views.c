@@ -7,9 +7,10 @@ struct slice group_state_name(struct slice state) {
   static const char *const states[][2] = {{"empty", "Empty"},
                                           {"joining", "PreparingRebalance"},
                                           {"syncing", "CompletingRebalance"},
+                                          {"not_ready", "NotReady"},
                                           {"assigning", "Assigning"},
-{"reconciling", "Reconciling"},
-{"stable", "Stable"}};
+                                          {"reconciling", "Reconciling"},
+                                          {"stable", "Stable"}};
   for (size_t i = 0; i < sizeof states / sizeof *states; i++) {
     if (slice_equals_text(state, states[i][0])) return slice_text(states[i][1]);
   }

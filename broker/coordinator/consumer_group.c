@@ -65,19 +65,25 @@ static void heartbeat_fail(struct request *request, enum consumer_status status,
   call->on_done(request, &(struct consumer_membership){.status = status, .reason = reason});
 }
 
-static void heartbeat_fail_query(struct request *request, const struct control_result *result) {
-  const struct db_error error = db_error_parse(result->code, result->detail, &request->arena);
-  const char *reason = (const char *)db_error_field(&error, "reason").data;
+struct consumer_membership consumer_failure(struct arena *arena,
+                                            const struct control_result *result) {
   enum classic_status status = classic_status_of_failure(result);
   if (status == CLASSIC_UNAVAILABLE) {
-    heartbeat_fail(request, CONSUMER_UNAVAILABLE, "the database is temporarily unavailable");
-    return;
+    return (struct consumer_membership){.status = CONSUMER_UNAVAILABLE,
+                                        .reason = "the database is temporarily unavailable"};
   }
-  heartbeat_fail(request,
-                 status == CLASSIC_GROUP_FULL       ? CONSUMER_GROUP_FULL
-                 : status == CLASSIC_LIMIT_EXCEEDED ? CONSUMER_LIMIT_EXCEEDED
-                                                    : CONSUMER_FAILED,
-                 reason ? reason : "the group coordinator failed: see the broker's log");
+  const struct db_error error = db_error_parse(result->code, result->detail, arena);
+  const char *reason = (const char *)db_error_field(&error, "reason").data;
+  return (struct consumer_membership){
+      .status = status == CLASSIC_GROUP_FULL       ? CONSUMER_GROUP_FULL
+                : status == CLASSIC_LIMIT_EXCEEDED ? CONSUMER_LIMIT_EXCEEDED
+                                                   : CONSUMER_FAILED,
+      .reason = reason ? reason : "the group coordinator failed: see the broker's log"};
+}
+
+static void heartbeat_fail_query(struct request *request, const struct control_result *result) {
+  const struct consumer_membership failure = consumer_failure(&request->arena, result);
+  heartbeat_fail(request, failure.status, failure.reason);
 }
 
 /* ------------------------------------------------------------------ regular expressions */
@@ -126,9 +132,9 @@ static void regex_resolve(struct request *request, struct slice pattern, struct 
   struct heartbeat_call *call = request->state;
   call->regex = regex_compile(&request->arena, pattern, REGEX_KAFKA);
   if (call->regex == NULL) {
-    heartbeat_fail(request, CONSUMER_INVALID_REGEX,
-                   arena_format(&request->arena, "invalid regular expression \"%.*s\"",
-                                SLICE_PRINT(pattern)));
+    heartbeat_fail(
+        request, CONSUMER_INVALID_REGEX,
+        arena_format(&request->arena, "invalid regular expression \"%.*s\"", SLICE_PRINT(pattern)));
     return;
   }
   call->matches = rows_array_to_names(&request->arena, all_topics);
@@ -160,7 +166,9 @@ struct consumer_assignment consumer_assignment_decode(struct arena *arena, struc
   return assignment;
 }
 
-static void heartbeat_reject(struct request *request, struct slice word) {
+struct consumer_membership consumer_rejection(struct arena *arena, struct slice word,
+                                              struct slice group, struct slice member,
+                                              int64_t epoch) {
   static const struct {
     const char *word;
     enum consumer_status status;
@@ -168,7 +176,7 @@ static void heartbeat_reject(struct request *request, struct slice word) {
   } rejections[] = {
       {"unknown_group", CONSUMER_UNKNOWN_GROUP, "the group does not exist"},
       {"wrong_type", CONSUMER_WRONG_GROUP_TYPE,
-       "the group is not a consumer group, and cannot be converted to one"},
+       "the group is of another type, and cannot be converted"},
       {"unknown_member", CONSUMER_UNKNOWN_MEMBER, "the group has no such member"},
       {"fenced_epoch", CONSUMER_FENCED_EPOCH,
        "the epoch is not current; the member must abandon its partitions and rejoin"},
@@ -177,15 +185,13 @@ static void heartbeat_reject(struct request *request, struct slice word) {
        "another member has the same instance ID and has not left"},
       {NULL, CONSUMER_FAILED, "unknown status"},
   };
-  const struct consumer_heartbeat *given = &((struct heartbeat_call *)request->state)->given;
   size_t i = 0;
   while (rejections[i].word && !slice_equals_text(word, rejections[i].word)) i++;
-  heartbeat_fail(
-      request, rejections[i].status,
-      arena_format(&request->arena,
-                   "heartbeat of member \"%.*s\" with epoch %lld in group \"%.*s\" rejected: %s",
-                   SLICE_PRINT(given->member), (long long)given->epoch, SLICE_PRINT(given->group),
-                   rejections[i].reason));
+  return (struct consumer_membership){
+      .status = rejections[i].status,
+      .reason = arena_format(
+          arena, "heartbeat of member \"%.*s\" with epoch %lld in group \"%.*s\" rejected: %s",
+          SLICE_PRINT(member), (long long)epoch, SLICE_PRINT(group), rejections[i].reason)};
 }
 
 static void heartbeat_on_result(struct request *request, const struct control_result *result) {
@@ -203,7 +209,9 @@ static void heartbeat_on_result(struct request *request, const struct control_re
     return;
   }
   if (status.data) {
-    heartbeat_reject(request, status);
+    const struct consumer_membership rejection =
+        consumer_rejection(&request->arena, status, given->group, given->member, given->epoch);
+    call->on_done(request, &rejection);
     return;
   }
   struct consumer_membership member = {.epoch = db_get_int8(rows, 0, HEARTBEAT_EPOCH)};

@@ -22,6 +22,8 @@ enum consumer_status {
   CONSUMER_INVALID_REQUEST,
   CONSUMER_UNSUPPORTED_ASSIGNOR,
   CONSUMER_INVALID_REGEX,
+  CONSUMER_INVALID_TOPOLOGY, /* streams groups only */
+  CONSUMER_GROUP_DENIED,
   CONSUMER_TOPIC_DENIED,
   CONSUMER_UNKNOWN_GROUP,
   CONSUMER_WRONG_GROUP_TYPE, /* and it cannot be converted */
@@ -81,6 +83,15 @@ typedef void consumer_done(struct request *request, const struct consumer_member
  * which is called once, possibly before this returns. */
 void consumer_group_heartbeat(struct request *request, struct consumer_heartbeat *heartbeat,
                               consumer_done *on_done);
+
+/* The error for a heartbeat whose query has failed. Streams groups share this and the next. */
+struct consumer_membership consumer_failure(struct arena *arena,
+                                            const struct control_result *result);
+
+/* The error for a status that the SQL function of a heartbeat has returned. */
+struct consumer_membership consumer_rejection(struct arena *arena, struct slice word,
+                                              struct slice group, struct slice member,
+                                              int64_t epoch);
 
 /* Decodes parallel arrays of log IDs, partitions and (unless null) topic names, sorted by log. */
 struct consumer_assignment consumer_assignment_decode(struct arena *arena, struct slice log_ids,

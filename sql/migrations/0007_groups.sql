@@ -124,6 +124,11 @@ CREATE TABLE pgcursus_internal.group_members (
   regex_topics         text[]      COLLATE "C",
   -- The broker's version of topics and ACLs when it resolved regex_topics.
   regex_version        bigint,
+  -- Streams groups: the application instance. Each of its stream threads is a member.
+  process_id           text        COLLATE "C",
+  -- Streams groups: topology_epoch, and optionally endpoint [host, port], client_tags {key: value},
+  -- and task_offsets and task_end_offsets [[subtopology ID, partition, offset], ...].
+  streams_metadata     jsonb,
   PRIMARY KEY (group_id, member_id)
 ) WITH (fillfactor = 50);
 
@@ -145,6 +150,55 @@ CREATE TABLE pgcursus_internal.group_assignments (
 );
 CREATE INDEX group_assignments_target ON pgcursus_internal.group_assignments (group_id, target);
 CREATE INDEX group_assignments_owner ON pgcursus_internal.group_assignments (group_id, owner);
+
+-- The state that streams groups (KIP-1071) have in addition; see docs/internals/groups.md.
+CREATE TABLE pgcursus_internal.streams_groups (
+  group_id         bigint      NOT NULL PRIMARY KEY,        -- See group_definitions.
+  topology_epoch   int         NOT NULL,                    -- The epoch of the group's topology.
+  -- Why the group has no tasks. NULL: it is ready.
+  status           text        CHECK (status IN ('missing_source_topics', 'missing_internal_topics',
+                                                 'incorrectly_partitioned_topics')),
+  status_detail    text,                                    -- A message that names the topics.
+  partition_counts jsonb,                                   -- See resolve_streams_topology().
+  standby_replicas int         NOT NULL DEFAULT 0,          -- streams.num.standby.replicas.
+  rack_tags        text[]      NOT NULL DEFAULT '{}',       -- streams.rack.aware.assignment.tags.
+  started_at       timestamptz NOT NULL DEFAULT now(),      -- When a member joined the empty group.
+  assigned_at      timestamptz,                             -- The last assignment since then.
+  shutdown_member  text,                                    -- It has asked all members to shut down.
+  -- Incremented when streams_endpoints() may have changed. 0: no member has had an endpoint.
+  endpoint_epoch   int         NOT NULL DEFAULT 0
+);
+
+-- The topology of each streams group. A task is a partition of a subtopology.
+CREATE TABLE pgcursus_internal.streams_subtopologies (
+  -- See group_definitions.
+  group_id     bigint  NOT NULL REFERENCES pgcursus_internal.streams_groups ON DELETE CASCADE,
+  source_id    bigint  NOT NULL,                -- Its number in the group, from 1.
+  name         text    COLLATE "C" NOT NULL,    -- The application's subtopology ID.
+  input_topics text[]  COLLATE "C" NOT NULL,    -- Source topics and repartition source topics.
+  is_stateful  boolean NOT NULL,                -- It has changelog topics.
+  task_count   int     NOT NULL DEFAULT 0,      -- 0 while the group is not ready.
+  -- id; sources and sinks (topic names); copartitioned (arrays of topic names); repartitions and
+  -- changelogs (objects with name, partitions, replication_factor and configs; 0 is the default).
+  definition   jsonb   NOT NULL,
+  PRIMARY KEY (group_id, source_id)
+);
+
+-- The standby tasks of streams groups. Active tasks are in group_assignments.
+CREATE TABLE pgcursus_internal.streams_standby_tasks (
+  group_id    bigint  NOT NULL,                -- See group_definitions.
+  source_id   bigint  NOT NULL,                -- See streams_subtopologies.
+  partition   int     NOT NULL,                -- Partition number.
+  member_id   text    COLLATE "C" NOT NULL,    -- Member ID.
+  is_target   boolean NOT NULL DEFAULT true,   -- The assignor has chosen the member.
+  is_owned    boolean NOT NULL DEFAULT false,  -- The member may be running it.
+  is_revoking boolean NOT NULL DEFAULT false,  -- The member has been told to revoke it.
+  PRIMARY KEY (group_id, source_id, partition, member_id),
+  FOREIGN KEY (group_id, member_id) REFERENCES pgcursus_internal.group_members
+    ON UPDATE CASCADE ON DELETE CASCADE
+);
+CREATE INDEX streams_standby_tasks_member
+    ON pgcursus_internal.streams_standby_tasks (group_id, member_id);
 
 -- The latest heartbeat of each member. It has a rising key and is separate from group_members,
 -- which every offset commit reads.

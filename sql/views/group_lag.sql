@@ -54,7 +54,11 @@ SELECT g.name AS "group",
     ON m.group_id = g.group_id AND x.position >= m.first_position
    AND x.position < m.first_position + m.position_count
   LEFT JOIN pgcursus_internal.group_assignments a
-    ON g.group_type = 'consumer' AND (a.group_id, a.source_id, a.partition) = (g.group_id, p.log_id, p.partition)
+    ON (a.group_id, a.partition) = (g.group_id, p.partition)
+   AND a.source_id = CASE g.group_type
+         WHEN 'consumer' THEN p.log_id
+         WHEN 'streams' THEN (SELECT min(s.source_id) FROM pgcursus_internal.streams_subtopologies s
+                               WHERE s.group_id = g.group_id AND x.topic = ANY (s.input_topics)) END
   LEFT JOIN LATERAL (
     (SELECT o.next_offset AS committed, o.committed_at
        FROM pgcursus_internal.offset_commits o

@@ -2,7 +2,8 @@
 --
 -- Columns:
 --   group               group name
---   state               Empty or Stable. Groups of type consumer or streams can also be Assigning or Reconciling
+--   state               Empty or Stable. Groups of type consumer or streams can also be Assigning or Reconciling,
+--                       and streams groups NotReady
 --   generation          incremented by each rebalance; the group epoch of KIP-848
 --   members             number of members
 --   selector            subscription type: topic, topics, pattern, members (each member subscribes) or queue (workers
@@ -19,10 +20,14 @@ CREATE OR REPLACE VIEW pgcursus.groups AS
 SELECT g.name AS "group",
        CASE WHEN members.n = 0 THEN 'Empty'
             WHEN g.group_type IS NULL THEN 'Stable'
+            WHEN EXISTS (SELECT FROM pgcursus_internal.streams_groups s
+                          WHERE g.group_type = 'streams' AND s.group_id = g.group_id AND s.status IS NOT NULL) THEN 'NotReady'
             WHEN g.assignment_epoch < g.generation THEN 'Assigning'
             WHEN members.lag_behind
                  OR EXISTS (SELECT FROM pgcursus_internal.group_assignments a
-                             WHERE a.group_id = g.group_id AND a.owner IS DISTINCT FROM a.target) THEN 'Reconciling'
+                             WHERE a.group_id = g.group_id AND a.owner IS DISTINCT FROM a.target)
+                 OR EXISTS (SELECT FROM pgcursus_internal.streams_standby_tasks t
+                             WHERE t.group_id = g.group_id AND t.is_owned <> t.is_target) THEN 'Reconciling'
             ELSE 'Stable' END AS state,
        g.generation,
        members.n AS members,

@@ -27,6 +27,7 @@ from combined_cluster import STORAGE_TABLE_BYTES, TIMEOUT, Cluster
 import combined_connect
 import combined_delay
 import combined_rules as rules
+import combined_streams
 import combined_workloads as workloads
 import kafka_clients
 import pytest
@@ -84,7 +85,7 @@ def take_audit(cluster):
                     WHERE NOT is_control AND coalesce(transaction_state, 'committed') = 'committed'""",
             binary=True,
         ):
-            if topic == f"{QUEUE}.dlq":
+            if topic not in TOPICS:
                 continue
             if offset in logs[topic, number].records:
                 raise Violation(f"two records are stored at offset {offset} of {topic, number}")
@@ -248,7 +249,8 @@ class Run:
         self.cluster = Cluster(folder, options.brokers)
         self.rounds, self.round = 0, None
         self.audits, self.carried = [], []  # the initial state of the next round
-        self.modules = [workloads, combined_connect, combined_delay]  # each has producers() and consumers()
+        # Each module has producers() and consumers().
+        self.modules = [workloads, combined_connect, combined_delay, combined_streams]
 
     def report(self, text):
         print(f"{time.monotonic() - self.began:6.1f} s  {text}", flush=True)
@@ -307,6 +309,8 @@ class Run:
                 )
         workloads.configure_queues(self.cluster)
         combined_connect.create(self.cluster)
+        if self.options.streams_application:
+            combined_streams.create_application_topics(self.cluster)
         self.cluster.query("SELECT pgcursus.create_bucket(%s)", [BUCKET])
         self.cluster.query(
             "SELECT pgcursus.kv_put(%s, key, 'initial') FROM unnest(%s::text[]) key", [BUCKET, list(KEYS)]
@@ -382,6 +386,7 @@ def parse_options():
     parser.add_argument("--seed", type=int, default=int(time.time()), help="of the faults and the clients' choices")
     parser.add_argument("--brokers", type=int, default=2, choices=range(2, 6))
     parser.add_argument("--faults", type=kinds, default=KINDS, help=f"a subset of {','.join(KINDS)}")
+    parser.add_argument("--streams-application", action="store_true", help="also run Kafka Streams; needs a JDK")
     return parser.parse_args()
 
 

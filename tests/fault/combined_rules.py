@@ -1,4 +1,4 @@
-"""The invariants of combined.py (C1 to C19). Each is a function that raises AssertionError, with the evidence, for a history.
+"""The invariants of combined.py (C1 to C21). Each is a function that raises AssertionError, with the evidence, for a history.
 
 A history covers one round. The outcome of an operation is "OK", "failed" (it certainly had no effect) or None (unknown).
 A partition is (topic, number). A value identifies a payload, and no two writes have the same one.
@@ -12,6 +12,8 @@ A partition is (topic, number). A value identifies a payload, and no two writes 
     SET, GET    register, value: a key of the bucket, or the committed offset of a group
     TAKE, ACK   jobs, as in queue_rules.py; queue (None, or RETRYING_QUEUE, whose dead letters are redriven)
     RETRY       jobs, and the least `delay` in seconds before their next attempt
+    OWN         member, tasks {active task: when it was assigned}: a heartbeat that reported them as owned
+    COUNTS      totals [(word, occurrences, committed counts, greatest count)] of the Kafka Streams application
     EPOCHS      epochs {partition: leader epoch}, and ends {partition: end offset of the previously observed epoch}
     OUTAGE      from its beginning to its end the synchronous standby confirmed nothing
     FAILOVER, RESTORE, and other faults
@@ -373,6 +375,28 @@ def check_connectors(history):
         assert stored == record, f"the sink has stored {stored} where the log has {record}"
 
 
+def check_tasks_have_one_owner(history):
+    """C20: an active task of a streams group never has two owners"""
+    # An accepted heartbeat shows that the member has not been fenced since the task was assigned.
+    periods = collections.defaultdict(dict)
+    for heartbeat in history.of("OWN"):
+        for task, since in heartbeat.tasks.items():
+            periods[task][since, heartbeat.member] = heartbeat
+    for task, owners in periods.items():
+        ordered = sorted(owners)
+        for earlier, (since, member) in zip(ordered, ordered[1:]):
+            assert owners[earlier].began < since, f"{member} got {task} at {since}, before {owners[earlier]}"
+
+
+def check_streams_counts(history):
+    """C21: a Kafka Streams application with exactly-once processing counts each record once"""
+    for operation in history.of("COUNTS"):
+        for word, occurrences, counts, greatest in operation.totals:
+            assert (
+                occurrences == counts == greatest
+            ), f"{word} occurs {occurrences} times, but has {counts} counts, of which the greatest is {greatest}"
+
+
 ALWAYS = [
     check_no_unexpected_errors,
     check_end_offsets,
@@ -382,6 +406,7 @@ ALWAYS = [
     check_no_aborted_reads,
     check_truncation_is_visible,
     check_frozen_broker_blocks_nothing,
+    check_tasks_have_one_owner,
 ]
 AFTER_DRAIN = [
     check_registers,
@@ -395,4 +420,5 @@ AFTER_DRAIN = [
     check_retries,
     check_delays,
     check_connectors,
+    check_streams_counts,
 ]

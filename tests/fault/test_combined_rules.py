@@ -72,6 +72,9 @@ def faultless_story():
     tell("TAKE", jobs={(0, 1): 2}, **retrying)
     tell("ACK", "ack after retry", jobs={(0, 0): 1, (0, 1): 2}, **retrying)
     tell("PROBE", "probe")
+    tell("OWN", member="ann", tasks={("0", 0): 1}, at=27)
+    tell("OWN", "second owner", member="bob", tasks={("0", 0): 27.5})
+    tell("COUNTS", "counts", totals=[("tea", 3, 3, 3)])
 
     tell("OUTAGE", at=30, until=40)
     write("unreplicated", IN, 4, acks="1")
@@ -232,6 +235,14 @@ DOCTORED = {
         "a row is published twice": both(store(ROWS, {1: "row"}), change("audit", sink_rows=[(0, "row"), (1, "row")])),
         "a record is not stored": change("audit", sink_rows=[]),
         "a record is stored twice": change("audit", sink_rows=[(0, "row")] * 2),
+    },
+    rules.check_tasks_have_one_owner: {
+        "a task is assigned before it is released": change("second owner", tasks={("0", 0): 26})
+    },
+    rules.check_streams_counts: {
+        "a record is not counted": change("counts", totals=[("tea", 3, 2, 2)]),
+        "state is lost": change("counts", totals=[("tea", 3, 3, 2)]),
+        "a count is repeated": change("counts", totals=[("tea", 3, 4, 3)]),
     },
     rules.check_queue: {
         "a record is acknowledged twice": change("late ack", outcome="OK"),

@@ -7,13 +7,16 @@ As a program, it dumps such a database from the current build for test_upgrade.p
     tests/support/populated.py tests/vectors/schema-VERSION.sql.xz
 """
 
+import contextlib
 import lzma
 import pathlib
 import subprocess
 import sys
 import tempfile
 
+import kafka_wire
 import srwv_wire
+import streams_member
 from crs2client import Batch, BrokerError, Record
 from harness import CLI, Broker, Cluster, dsn_with, sql, wait_until
 
@@ -38,6 +41,15 @@ PAYLOAD = "x" * 100  # three fill a segment
 
 
 # ---- populating ----------------------------------------------------------------------------------
+
+
+def run_streams_group(broker):
+    """Leaves two members with active and standby tasks."""
+    with contextlib.closing(kafka_wire.Client(broker.listen)) as client:
+        configs = dict(initial_rebalance_delay_ms=0, assignment_interval_ms=0, session_timeout_ms=3600000)
+        assert streams_member.configure(client, "counters", num_standby_replicas=1, **configs) == 0
+        topology = streams_member.counting_topology("plain", "counters")
+        streams_member.settle(*(streams_member.Member(client, "counters", topology) for _ in range(2)))
 
 
 def membership_of(dsn, group):
@@ -166,6 +178,7 @@ def populate(broker):
         wait_until(lambda: sql(broker.dsn, "SELECT pgcursus.redrive('workers', 'jobs')") == [["1"]], what="the redrive")
         client.call("JOIN_GROUP", topic="plain", group="readers", member="m")
         client.call("COMMIT_OFFSET", partition=0, offset=2, **membership_of(broker.dsn, "readers"))
+        run_streams_group(broker)
         for name, topic, result in (
             ("done", "plain", "commit"),
             ("undone", "plain", "abort"),

@@ -140,6 +140,11 @@ kafka("ListTransactions", shows=TRANSACTIONAL_ID)
 join = dict(group_id=GROUP, member_id="m", rebalance_timeout_ms=30000)
 kafka("ConsumerGroupHeartbeat", join | dict(subscribed_topic_names=[TOPIC], topic_partitions=[]))
 kafka("ConsumerGroupDescribe", dict(group_ids=["{consumer_group}"]))
+STREAMS_JOIN = dict(group_id="{new_group}", member_id="m", active_tasks=[], standby_tasks=[], warmup_tasks=[])
+SUBTOPOLOGIES = dict(subtopologies=[{"subtopology_id": "0", "source_topics": [TOPIC]}])
+kafka("StreamsGroupHeartbeat", STREAMS_JOIN | dict(rebalance_timeout_ms=60000, topology=SUBTOPOLOGIES))
+kafka("StreamsGroupDescribe", dict(group_ids=["{streams_group}"]), uses=[TOPIC], shows=TOPIC)
+kafka("StreamsGroupTopologyDescriptionUpdate", dict(group_id=GROUP), ends_with=35)  # UNSUPPORTED_VERSION
 
 kafka("ShareGroupHeartbeat", dict(group_id=SHARE_GROUP, member_id="m", subscribed_topic_names=[TOPIC]))
 kafka("ShareGroupDescribe", dict(group_ids=[SHARE_GROUP]))
@@ -308,6 +313,8 @@ for opcode in ("CrossTopicTxnCommit", "CrossTopicTxnAbort"):
 
 srwv("ConsumerGroupHeartbeat", dict(group_id=GROUP, subscribed_topics=[TOPIC]))
 srwv("ConsumerGroupDescribe", dict(group_ids=["{consumer_group}"]), shows="uniform")
+srwv("StreamsGroupHeartbeat", STREAMS_JOIN | SUBTOPOLOGIES)
+srwv("StreamsGroupDescribe", dict(group_ids=["{streams_group}"]), uses=[TOPIC], shows="Stable")
 
 for opcode in ("ShareGroupHeartbeat", "ShareGroupJoin"):
     srwv(opcode, dict(group_id=SHARE_GROUP, topics=[TOPIC]))

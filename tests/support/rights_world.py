@@ -16,7 +16,7 @@ PLACEHOLDER = re.compile(r"\{(\w+)\}")
 # The kinds of resource that a placeholder names. The other placeholders are state, such as a member ID.
 RESOURCES = {
     "topic": "topic new_topic topic_id event_topic aggregate_topic compacted_topic exhausted_topic",
-    "group": "group new_group crs2_group share_group",
+    "group": "group new_group crs2_group streams_group share_group",
     "transactional_id": "transactional_id crs2_transactional_id",
     "bucket": "bucket new_bucket",
     "store": "store new_store",
@@ -154,6 +154,12 @@ class World:
         """`group`, after a member has joined it with the consumer protocol."""
         self.root.srwv("consumer_group_heartbeat", group_id=self.group, subscribed_topics=[self.topic])
         return self.group
+
+    @functools.cached_property
+    def streams_group(self):
+        subtopologies = [{"subtopology_id": "0", "source_topics": [self.topic]}]
+        self.root.srwv("streams_group_heartbeat", group_id=self.new_group, subtopologies=subtopologies)
+        return self.new_group
 
     @functools.cached_property
     def share_group(self):

@@ -110,7 +110,9 @@ def encode_value(field, value):
         return struct.pack(">" + NUMBERS[field.kind], value)
     if field.kind in ("string", "nstring"):
         return sized(value if value is None else value.encode(), ">h")
-    return {"rest": lambda: value, "uuid": lambda: bytes.fromhex(value)}.get(field.kind, lambda: sized(value))()
+    return {"rest": lambda: value, "uuid": lambda: bytes.fromhex(value or "00" * 16)}.get(
+        field.kind, lambda: sized(value)
+    )()
 
 
 def encode(fields, values):

@@ -20,6 +20,8 @@ static const enum kafka_error heartbeat_errors[] = {
     [CONSUMER_INVALID_REQUEST] = KAFKA_INVALID_REQUEST,
     [CONSUMER_UNSUPPORTED_ASSIGNOR] = KAFKA_UNSUPPORTED_ASSIGNOR,
     [CONSUMER_INVALID_REGEX] = KAFKA_INVALID_REGULAR_EXPRESSION,
+    [CONSUMER_INVALID_TOPOLOGY] = KAFKA_STREAMS_INVALID_TOPOLOGY,
+    [CONSUMER_GROUP_DENIED] = KAFKA_GROUP_AUTHORIZATION_FAILED,
     [CONSUMER_TOPIC_DENIED] = KAFKA_TOPIC_AUTHORIZATION_FAILED,
     [CONSUMER_UNKNOWN_GROUP] = KAFKA_GROUP_ID_NOT_FOUND,
     [CONSUMER_WRONG_GROUP_TYPE] = KAFKA_GROUP_ID_NOT_FOUND,
@@ -32,6 +34,10 @@ static const enum kafka_error heartbeat_errors[] = {
     [CONSUMER_UNAVAILABLE] = KAFKA_COORDINATOR_NOT_AVAILABLE,
     [CONSUMER_FAILED] = KAFKA_UNKNOWN_SERVER_ERROR,
 };
+
+enum kafka_error kafka_membership_error(enum consumer_status status) {
+  return heartbeat_errors[status];
+}
 
 static void heartbeat_reject(struct kafka_call *call, enum kafka_error error, const char *reason) {
   struct consumer_group_heartbeat_response *response = call->response;
@@ -127,16 +133,16 @@ void kafka_handle_consumer_group_heartbeat(struct kafka_call *call) {
 /* ------------------------------------------------------------------ ConsumerGroupDescribe */
 
 /* The current and the target assignment have the same fields, but are different C types. */
-#define DESCRIBE_ASSIGNMENT(call, out, element, assignment)                                 \
-  do {                                                                                      \
-    KAFKA_ARRAY(call, out, element, (assignment).topic_count);                              \
-    for (int32_t i_ = 0; i_ < (out).count; i_++) {                                          \
-      const struct assigned_topic *topic_ = &(assignment).topics[i_];                       \
-      (out).items[i_] = (struct element){                                                   \
-          .topic_id = brokers_topic_id(&(call)->request, topic_->log_id),                   \
-          .topic_name = topic_->name,                                                       \
-          .partitions = {.items = topic_->partitions, .count = topic_->partition_count}};   \
-    }                                                                                       \
+#define DESCRIBE_ASSIGNMENT(call, out, element, assignment)                               \
+  do {                                                                                    \
+    KAFKA_ARRAY(call, out, element, (assignment).topic_count);                            \
+    for (int32_t i_ = 0; i_ < (out).count; i_++) {                                        \
+      const struct assigned_topic *topic_ = &(assignment).topics[i_];                     \
+      (out).items[i_] = (struct element){                                                 \
+          .topic_id = brokers_topic_id(&(call)->request, topic_->log_id),                 \
+          .topic_name = topic_->name,                                                     \
+          .partitions = {.items = topic_->partitions, .count = topic_->partition_count}}; \
+    }                                                                                     \
   } while (0)
 
 static void describe_member(struct kafka_call *call, const struct consumer_member_view *view,

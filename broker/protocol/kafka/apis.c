@@ -86,8 +86,10 @@ const struct kafka_api kafka_apis[] = {
     API(65, "DescribeTransactions", describe_transactions, REQUEST_ALONE,
         OPERATION_DESCRIBE_TRANSACTION),
     API(66, "ListTransactions", list_transactions, REQUEST_ALONE, OPERATION_DESCRIBE_TRANSACTION),
-    API(68, "ConsumerGroupHeartbeat", consumer_group_heartbeat, REQUEST_ALONE, OPERATION_JOIN_GROUP),
-    API(69, "ConsumerGroupDescribe", consumer_group_describe, REQUEST_ALONE, OPERATION_DESCRIBE_GROUP),
+    API(68, "ConsumerGroupHeartbeat", consumer_group_heartbeat, REQUEST_ALONE,
+        OPERATION_JOIN_GROUP),
+    API(69, "ConsumerGroupDescribe", consumer_group_describe, REQUEST_ALONE,
+        OPERATION_DESCRIBE_GROUP),
     API(74, "ListConfigResources", list_config_resources, REQUEST_ALONE,
         OPERATION_DESCRIBE_CLUSTER_CONFIGS),
     API(75, "DescribeTopicPartitions", describe_topic_partitions, REQUEST_ALONE,
@@ -96,12 +98,17 @@ const struct kafka_api kafka_apis[] = {
     API(77, "ShareGroupDescribe", share_group_describe, REQUEST_ALONE, OPERATION_DESCRIBE_GROUP),
     API(78, "ShareFetch", share_fetch, REQUEST_ALONE, OPERATION_CONSUME),
     API(79, "ShareAcknowledge", share_acknowledge, REQUEST_ALONE, OPERATION_CONSUME),
+    API(88, "StreamsGroupHeartbeat", streams_group_heartbeat, REQUEST_ALONE, OPERATION_JOIN_GROUP),
+    API(89, "StreamsGroupDescribe", streams_group_describe, REQUEST_ALONE,
+        OPERATION_DESCRIBE_GROUP),
     API(90, "DescribeShareGroupOffsets", describe_share_group_offsets, REQUEST_ALONE,
         OPERATION_DESCRIBE_GROUP),
     API(91, "AlterShareGroupOffsets", alter_share_group_offsets, REQUEST_ALONE,
         OPERATION_COMMIT_OFFSETS),
     API(92, "DeleteShareGroupOffsets", delete_share_group_offsets, REQUEST_ALONE,
         OPERATION_DELETE_OFFSETS),
+    API(93, "StreamsGroupTopologyDescriptionUpdate", streams_group_topology_description_update,
+        REQUEST_ALONE, OPERATION_STAY_IN_GROUP),
 };
 const unsigned kafka_api_count = sizeof kafka_apis / sizeof *kafka_apis;
 
@@ -161,7 +168,8 @@ static const struct {
   const char *name;
   int16_t level;
 } features[] = {
-    {"group.version", 1}, /* the consumer protocol (KIP-848) */
+    {"group.version", 1},   /* the consumer protocol (KIP-848) */
+    {"streams.version", 1}, /* streams groups (KIP-1071) */
     /* Clients bump the epoch for each transaction, and skip AddPartitionsToTxn and AddOffsetsToTxn
      * (KIP-890). */
     {"transaction.version", 2},

@@ -94,6 +94,11 @@ void kafka_handle_consumer_group_describe(struct kafka_call *call);
 void kafka_handle_share_group_heartbeat(struct kafka_call *call);
 void kafka_handle_share_group_describe(struct kafka_call *call);
 
+/* api_streams_groups.c */
+void kafka_handle_streams_group_heartbeat(struct kafka_call *call);
+void kafka_handle_streams_group_describe(struct kafka_call *call);
+void kafka_handle_streams_group_topology_description_update(struct kafka_call *call);
+
 /* api_share_fetch.c */
 void kafka_handle_share_fetch(struct kafka_call *call);
 void kafka_handle_share_acknowledge(struct kafka_call *call);

@@ -3,12 +3,16 @@
 #define PGCURSUS_PROTOCOL_KAFKA_GROUP_ERROR_H
 
 #include "coordinator/classic_group.h"
+#include "coordinator/consumer_group.h"
 #include "db/control.h"
 #include "protocol/kafka/wire/error.h"
 
 struct kafka_call;
 
 enum kafka_error kafka_group_error(enum classic_status status);
+
+/* Maps the outcome of a heartbeat in a consumer group or a streams group. */
+enum kafka_error kafka_membership_error(enum consumer_status status);
 
 /* Authorizes the use of a share group, and validates the group ID and member ID. */
 enum kafka_error kafka_check_share_member(const struct kafka_call *call, struct slice group,

@@ -5,6 +5,7 @@
 #include <stdbool.h>
 
 #include "coordinator/classic_group.h"
+#include "coordinator/consumer_group.h"
 #include "protocol/srwv/srwv.h"
 #include "server/access.h"
 
@@ -23,6 +24,12 @@ bool srwv_view_is_denied(struct srwv_call *call, const struct access_result *res
     __attribute__((warn_unused_result));
 
 enum srwv_error srwv_group_error(enum classic_status status);
+
+/* Maps the outcome of a heartbeat in a consumer group or a streams group. */
+enum srwv_error srwv_membership_error(enum consumer_status status);
+
+/* access_check_group() as an error code. */
+enum srwv_error srwv_group_access_error(const struct srwv_call *call, struct slice group);
 
 /* Responds with success, or with the error for `status`. */
 void srwv_respond_group_status(struct srwv_call *call, enum classic_status status);

@@ -156,6 +156,10 @@ void srwv_handle_get_schema_types(struct srwv_call *call);
 void srwv_handle_get_telemetry_subscriptions(struct srwv_call *call);
 void srwv_handle_push_telemetry(struct srwv_call *call);
 
+/* op_streams_groups.c */
+void srwv_handle_streams_group_heartbeat(struct srwv_call *call);
+void srwv_handle_streams_group_describe(struct srwv_call *call);
+
 /* op_kv.c */
 void srwv_handle_kv_create_bucket(struct srwv_call *call);
 void srwv_handle_kv_delete_bucket(struct srwv_call *call);

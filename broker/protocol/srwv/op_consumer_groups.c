@@ -20,7 +20,7 @@
     }                                                                                     \
   } while (0)
 
-static enum srwv_error group_access_error(const struct srwv_call *call, struct slice group) {
+enum srwv_error srwv_group_access_error(const struct srwv_call *call, struct slice group) {
   enum access_outcome outcome = access_check_group(&call->request, group);
   if (outcome == ACCESS_UNDECIDED) return SRWV_COORDINATOR_NOT_AVAILABLE;
   return outcome == ACCESS_GRANTED ? SRWV_NONE : SRWV_GROUP_AUTHORIZATION_FAILED;
@@ -33,6 +33,8 @@ static const enum srwv_error heartbeat_errors[] = {
     [CONSUMER_INVALID_REQUEST] = SRWV_INVALID_REQUEST,
     [CONSUMER_UNSUPPORTED_ASSIGNOR] = SRWV_INCONSISTENT_GROUP_PROTOCOL,
     [CONSUMER_INVALID_REGEX] = SRWV_INVALID_REQUEST,
+    [CONSUMER_INVALID_TOPOLOGY] = SRWV_INVALID_REQUEST,
+    [CONSUMER_GROUP_DENIED] = SRWV_GROUP_AUTHORIZATION_FAILED,
     [CONSUMER_TOPIC_DENIED] = SRWV_AUTHORIZATION_FAILED,
     [CONSUMER_UNKNOWN_GROUP] = SRWV_UNKNOWN_MEMBER_ID,
     [CONSUMER_WRONG_GROUP_TYPE] = SRWV_INCONSISTENT_GROUP_PROTOCOL,
@@ -45,6 +47,10 @@ static const enum srwv_error heartbeat_errors[] = {
     [CONSUMER_UNAVAILABLE] = SRWV_COORDINATOR_NOT_AVAILABLE,
     [CONSUMER_FAILED] = SRWV_UNKNOWN_ERROR,
 };
+
+enum srwv_error srwv_membership_error(enum consumer_status status) {
+  return heartbeat_errors[status];
+}
 
 static void heartbeat_on_done(struct request *request, const struct consumer_membership *member) {
   struct srwv_call *call = (struct srwv_call *)request;
@@ -140,7 +146,7 @@ static void describe_member(struct srwv_call *call, const struct consumer_member
 
 static enum srwv_error describe_group(struct srwv_call *call, const struct control_result *result,
                                       struct srwv_consumer_group_describe_response_groups *group) {
-  enum srwv_error error = group_access_error(call, group->group_id);
+  enum srwv_error error = srwv_group_access_error(call, group->group_id);
   if (error) return error;
   struct consumer_group_view view;
   if (!consumer_group_views_find(&call->request, result, group->group_id, &view) ||
@@ -186,7 +192,7 @@ static void describe_on_loaded(struct request *base) {
   struct name_list names = name_list_create(&base->arena, request->group_ids.count);
   for (int32_t i = 0; i < request->group_ids.count; i++) {
     struct slice name = request->group_ids.items[i];
-    if (classic_name_is_valid(name) && group_access_error(call, name) == SRWV_NONE) {
+    if (classic_name_is_valid(name) && srwv_group_access_error(call, name) == SRWV_NONE) {
       names.items[names.count++] = name;
     }
   }

@@ -284,6 +284,11 @@ const struct srwv_opcode srwv_opcodes[] = {
     {SAME(0x1101, "PushTelemetry", push_telemetry, SRWV_FOR_USERS, CONNECT,
           "appends client metrics to the topic _client_telemetry")},
 
+    {SAME(0x1200, "StreamsGroupHeartbeat", streams_group_heartbeat, SRWV_FOR_GROUPS, JOIN_GROUP,
+          "joins, stays in or leaves a group whose tasks the broker assigns (KIP-1071)")},
+    {SAME(0x1201, "StreamsGroupDescribe", streams_group_describe, SRWV_FOR_GROUPS, DESCRIBE_GROUP,
+          "describes streams groups with their members and tasks")},
+
     {SAME(0x1300, "KvCreateBucket", kv_create_bucket, SRWV_FOR_USERS, CREATE_BUCKET,
           "creates a key-value bucket")},
     {SAME(0x1301, "KvDeleteBucket", kv_delete_bucket, SRWV_FOR_USERS, DELETE_BUCKET,

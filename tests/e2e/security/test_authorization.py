@@ -11,6 +11,7 @@ import struct
 import pytest
 
 import srwv_wire
+import streams_member
 from credentials import log_in
 from crs2client import BrokerError
 from fleet import Fleet
@@ -217,3 +218,17 @@ def test_one_broker_that_requires_acls_binds_all_brokers_and_sql(cluster, scratc
     assert (root.describe("t"), sql(dsn, may_read)) == (0, [["f"]])
     root.grant("worker", "read", "topic", "t")
     assert worker.describe("t") == 0
+
+
+def test_the_internal_topics_of_a_streams_group_are_created_with_the_rights_of_the_member(root, app):
+    source, missing_internal_topics = f"{app.name}-source", 3
+    assert root.create(source) == 0
+    member = streams_member.Member(app.kafka, app.name, streams_member.counting_topology(source, app.name))
+    root.grant(app.name, "read", "group", app.name)
+    root.grant(app.name, "read", "topic", source)
+    assert member.send()["error_code"] == TOPIC_DENIED
+    root.grant(app.name, "read", "topic", app.name, is_prefix=True)
+    assert "permission denied" in member.heartbeat().heartbeat().statuses[missing_internal_topics]
+    assert root.describe(f"{app.name}-changelog") == UNKNOWN_TOPIC
+    root.grant(app.name, "create", "topic", app.name, is_prefix=True)
+    assert missing_internal_topics not in member.heartbeat().heartbeat().statuses

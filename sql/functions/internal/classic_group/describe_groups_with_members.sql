@@ -18,7 +18,7 @@ AS $$
          CASE g.selector WHEN 'members' THEN g.protocol WHEN 'queue' THEN 'uniform' ELSE 'range' END,
          g.member_format, m.member_id, m.instance_id, m.client_id, m.client_host,
          m.protocol_metadata[array_position(m.protocols, g.protocol)], m.assignment, held.topics, held.partitions,
-         g.group_type, m.topics || m.regex_topics
+         g.group_type, CASE g.group_type WHEN 'streams' THEN g.subscribed_topics ELSE m.topics || m.regex_topics END
     FROM group_definitions g
     LEFT JOIN LATERAL (SELECT l.* FROM live_members(g.group_id) l WHERE _groups IS NOT NULL) m ON true
     LEFT JOIN LATERAL (

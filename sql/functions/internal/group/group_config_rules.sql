@@ -29,5 +29,13 @@ AS $$
     ('share.retention.hold.max.ms', 'long', '604800000', 0, 315360000000, NULL, NULL),
     ('share.retry.backoff.max.ms', 'long', '3600000', 0, 31536000000, NULL, NULL),
     ('share.retry.backoff.ms', 'long', '0', 0, 31536000000, NULL, NULL),
-    ('share.session.timeout.ms', 'int', '45000', 1000, 3600000, NULL, NULL)
+    ('share.session.timeout.ms', 'int', '45000', 1000, 3600000, NULL, NULL),
+    ('streams.assignment.interval.ms', 'int', '1000', 0, 3600000, NULL, NULL),
+    ('streams.assignor.name', 'string', 'sticky', NULL, NULL, 'sticky', 'sticky'),
+    ('streams.heartbeat.interval.ms', 'int', '5000', 100, 3600000, NULL, NULL),
+    ('streams.initial.rebalance.delay.ms', 'int', '3000', 0, 2147483647, NULL, NULL),
+    ('streams.num.standby.replicas', 'int', '0', 0, 2, NULL, NULL),
+    ('streams.rack.aware.assignment.tags', 'list', '', NULL, NULL, '([^,]{1,100}(,[^,]{1,100}){0,4})?',
+     'at most 5 client tag keys, separated by commas'),
+    ('streams.session.timeout.ms', 'int', '45000', 1000, 3600000, NULL, NULL)
 $$;

@@ -1,6 +1,6 @@
 -- retire_group: unregisters a locked, empty group.
 --
--- Tables:    group_definitions, queue_positions, queue_deliveries (written).
+-- Tables:    group_definitions, queue_positions, queue_deliveries, streams_groups (written).
 --
 -- The row stays, with an incremented registration epoch. The offsets belong to the old group ID and become invisible;
 -- trim_offset_commits() deletes them.
@@ -22,6 +22,7 @@ BEGIN
       CROSS JOIN generate_series(0, t.partition_count - 1) AS p (n)
       WHERE t.name = ANY (_gone.topics);
   END IF;
+  DELETE FROM streams_groups s WHERE s.group_id = _gone.group_id;
   PERFORM notify_brokers('control', 'group ' || _group);
 END
 $$;

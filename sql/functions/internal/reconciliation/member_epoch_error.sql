@@ -2,7 +2,7 @@
 --
 -- Arguments: _log_ids, _partitions  the partitions to commit; NULL for a fetch.
 -- Returns:   NULL, member_not_found, stale_member_epoch, or wrong_generation for a classic member.
--- Tables:    group_members, group_assignments (read).
+-- Tables:    group_members, group_assignments, streams_subtopologies, topic_definitions (read).
 --
 -- A commit may race with the heartbeat that raises the member's epoch. An older epoch is therefore valid for partitions
 -- that the member has owned since then (KIP-1251).
@@ -22,11 +22,13 @@ BEGIN
     RETURN NULL;
   ELSIF _m.protocols IS NOT NULL THEN
     RETURN 'wrong_generation';
-  ELSIF _epoch < _m.member_epoch AND _g.group_type = 'consumer' AND _log_ids IS NOT NULL
+  ELSIF _epoch < _m.member_epoch AND _log_ids IS NOT NULL
         AND NOT EXISTS (SELECT * FROM unnest(_log_ids, _partitions)
                         EXCEPT
-                        SELECT a.source_id, a.partition
+                        SELECT CASE _g.group_type WHEN 'streams' THEN t.log_id ELSE a.source_id END, a.partition
                           FROM group_assignments a
+                          LEFT JOIN streams_subtopologies s USING (group_id, source_id)
+                          LEFT JOIN topic_definitions t ON t.name = ANY (s.input_topics)
                          WHERE a.group_id = _g.group_id AND a.owner = _member AND a.owner_epoch <= _epoch) THEN
     RETURN NULL;
   END IF;

@@ -1,6 +1,7 @@
 -- reconcile_member: moves a member of a locked group one step towards its target assignment (KIP-848).
 --
--- Arguments: _sources, _partitions  the partitions that the member reports as owned; NULL: not reported.
+-- Arguments: _sources, _partitions  the partitions that the member reports as owned; NULL: not reported;
+--            _withheld_sources, _withheld_partitions  partitions that it may not receive yet, even without an owner.
 -- Returns:   epoch        its member epoch;
 --            has_changed  whether its assignment (the rows that it owns and is not revoking) has changed.
 -- Tables:    group_assignments, group_members (written).
@@ -9,6 +10,7 @@
 -- the assignment epoch, and receives each partition of its target once that has no owner.
 CREATE OR REPLACE FUNCTION pgcursus_internal.reconcile_member(
   _g pgcursus_internal.group_definitions, _m pgcursus_internal.group_members, _sources bigint[], _partitions int[],
+  _withheld_sources bigint[] DEFAULT NULL, _withheld_partitions int[] DEFAULT NULL,
   OUT epoch bigint, OUT has_changed boolean)
 LANGUAGE plpgsql VOLATILE
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
@@ -39,7 +41,8 @@ BEGIN
 
   epoch := _g.assignment_epoch;
   UPDATE group_assignments a SET (owner, owner_epoch, is_revoking) = (a.target, epoch, false)
-   WHERE a.group_id = _g.group_id AND a.target = _m.member_id AND a.owner IS NULL;
+   WHERE a.group_id = _g.group_id AND a.target = _m.member_id AND a.owner IS NULL
+     AND (a.source_id, a.partition) NOT IN (SELECT * FROM unnest(_withheld_sources, _withheld_partitions));
   has_changed := has_changed OR FOUND;
   UPDATE group_members m
      SET previous_epoch = CASE WHEN m.member_epoch = epoch THEN m.previous_epoch ELSE m.member_epoch END,
