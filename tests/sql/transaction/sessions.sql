@@ -46,8 +46,8 @@ SELECT is(pg_temp.error_of('SELECT pg_temp.session(7)') ->> 'code', 'producer_fe
 SELECT is(pg_temp.error_of('SELECT pg_temp.next(0)'),
           '{"code": "producer_fenced", "current_epoch": 1, "requested_epoch": 0, "transactional_id": "tx"}',
           'an_older_epoch_is_fenced');
-SELECT is(pg_temp.error_of($$SELECT pg_temp.session(0, 'never')$$) ->> 'code', 'producer_not_found',
-          'an_unknown_id_has_no_producer');
+SELECT lives_ok($$SELECT pg_temp.session(0, 'never')$$, 'an_unknown_id_starts_afresh');
+DELETE FROM producers WHERE transactional_id = 'never';
 SELECT is(pg_temp.session(), '2', 'a_client_without_an_epoch_gets_a_new_one');
 SELECT is(pg_temp.error_of('SELECT pg_temp.session(1)') ->> 'code', 'producer_fenced', 'whose_last_one_is_fenced');
 SELECT is(pg_temp.init('tx'), pg_temp.producer('tx') || ' 4', 'a_client_with_one_transaction_per_epoch_gets_the_next_epoch');
