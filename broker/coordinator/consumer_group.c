@@ -238,7 +238,7 @@ static void heartbeat_on_result(struct request *request, const struct control_re
 static void heartbeat_query(struct request *request) {
   const struct heartbeat_call *call = request->state;
   const struct consumer_heartbeat *given = &call->given;
-  const char *host = arena_format(&request->arena, "/%s", client_peer(request->client));
+  const char *host = arena_format(&request->arena, "/%s", request->identity->address);
   request_query(
       request, &heartbeat_statement,
       DB_VALUES(db_text(given->group), db_text(given->member), db_number(given->epoch),

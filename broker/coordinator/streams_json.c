@@ -2,7 +2,6 @@
 
 #include "base/text.h"
 #include "coordinator/classic_group.h"
-#include "server/client.h"
 
 #define MAX_HEARTBEAT_BYTES (1u << 20)
 
@@ -143,7 +142,7 @@ static void write_heartbeat(struct writer *writer, struct request *request,
                        heartbeat->shuts_down ? "true" : "false");
   write_text(writer, "\"client_id\":", request->client_id);
   write_text(writer, "\"client_host\":",
-             slice_text(arena_format(&request->arena, "/%s", client_peer(request->client))));
+             slice_text(arena_format(&request->arena, "/%s", request->identity->address)));
   write_details(writer, &heartbeat->details);
   if (heartbeat->rebalance_timeout_ms >= 0) {
     write_number(writer, "\"rebalance_timeout_ms\":", heartbeat->rebalance_timeout_ms);

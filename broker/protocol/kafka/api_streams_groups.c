@@ -91,6 +91,8 @@ static void heartbeat_reject(struct kafka_call *call, enum kafka_error error, co
   struct streams_group_heartbeat_response *response = call->response;
   response->error_code = (int16_t)error;
   response->error_message = slice_text(reason);
+  response->active_tasks.count = response->standby_tasks.count = response->warmup_tasks.count = -1;
+  response->partitions_by_user_endpoint.count = -1;
   kafka_respond(call);
 }
 

@@ -1,9 +1,9 @@
--- drop_misplaced_standby_tasks: removes from the target assignment the standby tasks that assign_standby_tasks() must place anew.
+-- drop_misplaced_standby_tasks: removes from the target assignment the standby tasks that assign_standby_tasks() must place again.
 --
 -- Arguments: _replicas  standbys per task; _quota  standbys per member.
 -- Tables:    streams_standby_tasks (written), group_assignments, group_members (read).
 --
--- With rack tags, all are placed anew. Most return to their processes, which have their state.
+-- With rack tags, all are placed again. Most return to their processes, which have their state.
 CREATE OR REPLACE FUNCTION pgcursus_internal.drop_misplaced_standby_tasks(_s pgcursus_internal.streams_groups, _replicas int, _quota int)
 RETURNS void
 LANGUAGE plpgsql VOLATILE
