@@ -6,6 +6,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "admin/metrics_subscriptions.h"
 #include "auth/acls.h"
 #include "auth/audit.h"
 #include "auth/broker_limits.h"
@@ -144,6 +145,11 @@ static void on_acls(void *owner, const char *rest) {
   acls_read(((struct broker_process *)owner)->parts.acls);
 }
 
+static void on_metrics_subscriptions(void *owner, const char *rest) {
+  (void)rest;
+  table_cache_read(&((struct broker_process *)owner)->parts.metrics_subscriptions->table);
+}
+
 static void on_quotas(void *owner, const char *rest) {
   (void)rest;
   quotas_read(((struct broker_process *)owner)->parts.quotas);
@@ -197,6 +203,7 @@ static const struct notification_handler notification_handlers[] = {
     {"users", on_users},
     {"acls", on_acls},
     {"quotas", on_quotas},
+    {"metrics_subscriptions", on_metrics_subscriptions},
     {"staged", on_outbox},
     {"connectors", on_connectors},
     {"unreplicated ", on_unreplicated},
@@ -229,6 +236,7 @@ static void on_listen_change(void *owner, bool listening) {
   users_set_listening(broker->parts.users, listening);
   acls_set_listening(broker->parts.acls, listening);
   quotas_set_listening(broker->parts.quotas, listening);
+  table_cache_set_listening(&broker->parts.metrics_subscriptions->table, listening);
   table_cache_set_listening(&broker->epoch_cache, listening);
   if (!listening) return;
   /* Notifications may have been missed while not listening. */
@@ -338,6 +346,8 @@ static void open_control(struct broker_process *broker) {
   broker->parts.quotas = quotas_open(broker->parts.loop, broker->parts.control);
   quotas_set_default_request_rate(broker->parts.quotas, config->max_requests_per_second);
   quotas_read(broker->parts.quotas);
+  broker->parts.metrics_subscriptions =
+      metrics_subscriptions_open(broker->parts.loop, broker->parts.control);
   broker_limits_store(&broker->limits, broker->parts.loop, broker->parts.control, config,
                       broker->parts.broker_id);
   broker->epoch_cache = (struct table_cache){.loop = broker->parts.loop,
@@ -619,6 +629,8 @@ void broker_close(struct broker_process *broker) {
   if (broker->parts.users) users_stop(broker->parts.users);
   if (broker->parts.acls) acls_stop(broker->parts.acls);
   if (broker->parts.quotas) quotas_stop(broker->parts.quotas);
+  if (broker->parts.metrics_subscriptions)
+    table_cache_stop(&broker->parts.metrics_subscriptions->table);
   if (broker->epoch_cache.loop) table_cache_stop(&broker->epoch_cache);
   broker_limits_stop(&broker->limits);
   if (broker->configured_groups) configured_groups_stop(broker->configured_groups);
@@ -656,6 +668,7 @@ void broker_close(struct broker_process *broker) {
   users_close(broker->parts.users);
   acls_close(broker->parts.acls);
   quotas_close(broker->parts.quotas);
+  metrics_subscriptions_close(broker->parts.metrics_subscriptions);
   configured_groups_free(broker->configured_groups);
   group_topics_free(broker->parts.group_topics);
   topics_free(broker->parts.topics);

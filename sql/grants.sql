@@ -80,6 +80,7 @@ WITH wanted (role, privilege, kind, names) AS (VALUES
   pgcursus_internal.set_topic_configs, pgcursus_internal.topic_configs, pgcursus_internal.broker_number, pgcursus_internal.cluster_id,
   pgcursus_internal.assign_replicas, pgcursus_internal.metadata_position, pgcursus_internal.groups_with_configs,
   pgcursus.list_acl_entries, pgcursus.add_acl_entries, pgcursus.remove_acl_entries,
+  pgcursus_internal.list_metrics_subscriptions, pgcursus_internal.set_metrics_subscription,
   pgcursus_internal.list_client_quotas, pgcursus.set_client_quota, pgcursus_internal.quota_config, pgcursus.set_quota_config,
   pgcursus_internal.commit_group_offsets, pgcursus_internal.fetch_group_offsets, pgcursus_internal.remove_group,
   pgcursus_internal.init_producer_epoch, pgcursus_internal.begin_next_transaction, pgcursus_internal.end_producer_transaction, pgcursus_internal.end_transaction_and_bump,

@@ -39,13 +39,17 @@ static const struct acl_words {
     [ACL_PART_PERMISSION] = {permission_words, 2},
 };
 
+static int count_words(const struct acl_numbers *numbers, enum acl_part part) {
+  return numbers->count[part] ? numbers->count[part] : word_lists[part].count;
+}
+
 static int8_t number_of(const struct acl_numbers *numbers, const struct acl_entry *entry,
                         enum acl_part part) {
   const struct acl_words *list = &word_lists[part];
   int index = 0;
   struct slice word = entry->parts[part];
   while (index < list->count && !slice_equals_text(word, list->words[index])) index++;
-  return index < list->count ? (int8_t)(numbers->first[part] + index) : 0;
+  return index < count_words(numbers, part) ? (int8_t)(numbers->first[part] + index) : 0;
 }
 
 struct acl_message acl_entry_show(const struct acl_numbers *numbers,
@@ -82,7 +86,7 @@ static bool read_parts(const struct acl_numbers *numbers, const struct acl_messa
     const struct acl_words *list = &word_lists[part];
     if (list->words == NULL) continue;
     int index = code_of(message, part) - numbers->first[part];
-    bool is_word = index >= 0 && index < list->count;
+    bool is_word = index >= 0 && index < count_words(numbers, part);
     parts[part] = is_word ? slice_text(list->words[index]) : slice_of(NULL, 0);
     is_known = is_known && (is_word || code_of(message, part) == numbers->any);
   }

@@ -37,6 +37,7 @@ struct acl_entries {
 struct acl_numbers {
   int8_t any;
   int8_t first[ACL_PARTS]; /* enumerated parts only; the others are strings */
+  int8_t count[ACL_PARTS]; /* how many of the values the protocol has; 0: all */
 };
 
 /* An entry or filter as decoded from a request. A slice without data is null. */

@@ -59,6 +59,7 @@ struct services {
   struct offset_commits *offset_commits;
   struct db_lookups *offset_lookups;
   const struct fetcher_services *fetcher;
+  struct metrics_subscriptions *metrics_subscriptions;
   struct quotas *quotas;
   struct stats *stats;
   struct tail_cache *cache;

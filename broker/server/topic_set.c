@@ -30,6 +30,8 @@ void topic_set_begin(struct topic_set *set, struct request *request,
                      const struct topic_set_errors *errors, int32_t count) {
   set->request = request;
   set->errors = errors;
+  set->built_in = NULL;
+  set->is_reserved = NULL;
   set->count = count > 0 ? (unsigned)count : 0;
   set->error_if_unavailable = errors->unavailable;
   set->items = arena_allocate_zeroed(&request->arena, set->count * sizeof *set->items);
@@ -122,11 +124,25 @@ static bool topic_set_take_cached(struct topic_set_item *item, int64_t log_id) {
   return true;
 }
 
+static bool topic_set_take_built_in(struct topic_set_item *item, int64_t log_id) {
+  struct topic *topic = item->set->built_in;
+  if (topic == NULL ||
+      (item->id ? log_id != topic->log_id : !slice_equals_text(item->name, topic->name)))
+    return false;
+  if (item->set->built_in_error && access_allows_topic(item->set->request, topic)) {
+    item->error = item->set->built_in_error;
+  } else {
+    topic_set_take(item, topic);
+  }
+  return true;
+}
+
 static void topic_set_lookup(struct topic_set_item *item) {
   struct topic_set *set = item->set;
   struct topics *topics = set->request->front_end->services.topics;
   int64_t log_id = item->id ? brokers_log_of_id(set->request, item->id) : 0;
-  if (item->error || topic_set_take_cached(item, log_id)) return;
+  if (item->error || topic_set_take_built_in(item, log_id) || topic_set_take_cached(item, log_id))
+    return;
   if (item->id && log_id == 0) {
     item->error = set->errors->unknown_id;
   } else if (!item->id && !topic_name_is_valid(item->name)) {
@@ -218,7 +234,7 @@ static void topic_set_create_next(struct topic_set *set) {
     struct topic_set_item *item = &set->items[set->pending];
     bool can_create = item->error == set->errors->unknown && !item->id &&
                       memchr(item->name.data, '=', item->name.length) == NULL;
-    if (!can_create) continue;
+    if (!can_create || (set->is_reserved && set->is_reserved(item->name))) continue;
     if (!access_may_on(set->request, OPERATION_CREATE_TOPIC, ON_TOPIC, item->name)) {
       item->error = set->errors->denied;
       continue;

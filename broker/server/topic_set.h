@@ -42,7 +42,11 @@ struct topic_set {
   unsigned count;
   void (*on_done)(struct request *request);
   int error_if_unavailable; /* errors->unavailable, or a code that is retriable for this API */
-  unsigned pending;         /* private to topic_set.c */
+  /* Optional; set after topic_set_begin(). */
+  struct topic *built_in; /* a topic that the protocol defines, and that has no log */
+  int built_in_error;     /* if not 0, an item that names it gets this error */
+  bool (*is_reserved)(struct slice name); /* such a topic is not auto-created */
+  unsigned pending;                       /* private to topic_set.c */
 };
 
 /* Allocates `count` items in the request's arena. */

@@ -115,6 +115,18 @@ CREATE TABLE pgcursus_internal.delegation_tokens (
 CREATE INDEX delegation_tokens_owner ON pgcursus_internal.delegation_tokens (owner);
 CREATE INDEX delegation_tokens_expires_at ON pgcursus_internal.delegation_tokens (expires_at);
 
+-- Subscriptions to client metrics (KIP-714); see set_metrics_subscription(). NULL: not set.
+CREATE TABLE pgcursus_internal.metrics_subscriptions (
+  -- Subscription name.
+  name        text COLLATE "C" PRIMARY KEY CHECK (octet_length(name) BETWEEN 1 AND 1000),
+  -- Prefixes of the requested metric names, separated by commas. *: all.
+  metrics     text,
+  -- Push interval in milliseconds, as it was set.
+  interval_ms text,
+  -- Conditions on clients, as ATTRIBUTE=PATTERN separated by commas.
+  match       text
+);
+
 -- Console logins; see begin_console_session().
 CREATE TABLE pgcursus_internal.console_sessions (
   -- A hash of the random secret in the cookie, which is not stored.

@@ -67,6 +67,8 @@ kafka("ApiVersions", dict(version=0))
 kafka("SaslHandshake", dict(mechanism="PLAIN"))
 kafka("SaslAuthenticate", ends_with=34)  # ILLEGAL_SASL_STATE
 kafka("DescribeCluster")
+kafka("GetTelemetrySubscriptions")
+kafka("PushTelemetry", ends_with=42)  # INVALID_REQUEST
 
 # Recent versions name a topic by its ID.
 for version, topic in ((9, {"name": TOPIC}), (13, {"topic_id": TOPIC_ID})):

@@ -1,5 +1,5 @@
-/* ListConfigResources (KIP-1142). Version 0 lists only client metrics subscriptions (KIP-1000), of
- * which there are none. */
+/* ListConfigResources (KIP-1142). Version 0 lists only client metrics subscriptions (KIP-1000). */
+#include "admin/metrics_subscriptions.h"
 #include "admin/topic_admin.h"
 #include "protocol/kafka/apis.h"
 #include "protocol/kafka/configs.h"
@@ -33,9 +33,16 @@ static void resources_respond(struct kafka_call *call) {
   struct list_config_resources_response *response = call->response;
   const struct resources_call *found = call->request.state;
   const struct broker_list *brokers = brokers_list(&call->request);
+  const struct metrics_subscriptions *subscriptions =
+      call->request.front_end->services.metrics_subscriptions;
   KAFKA_ARRAY(call, response->config_resources, list_config_resources_response_config_resources,
-              found->groups.count + 2 * (size_t)brokers->count + found->topics.count);
+              found->groups.count + subscriptions->count + 2 * (size_t)brokers->count +
+                  found->topics.count);
   response->config_resources.count = 0;
+  for (size_t i = 0; i < subscriptions->count && found->types & RESOURCE_CLIENT_METRICS; i++) {
+    resources_add(response, RESOURCE_CLIENT_METRICS,
+                  slice_text(arena_copy_text(&call->request.arena, subscriptions->items[i].name)));
+  }
   for (size_t i = 0; i < found->groups.count; i++)
     resources_add(response, RESOURCE_GROUP, found->groups.items[i]);
   for (unsigned i = 0; i < brokers->count; i++) {

@@ -5,11 +5,14 @@
 
 #include "admin/broker_settings.h"
 #include "admin/config_overrides.h"
+#include "admin/metrics_subscriptions.h"
 #include "db/control.h"
 #include "protocol/kafka/apis.h"
 #include "protocol/kafka/changes.h"
 #include "protocol/kafka/configs.h"
+#include "protocol/kafka/internal_topics.h"
 #include "protocol/kafka/kafka.h"
+#include "protocol/kafka/metrics_configs.h"
 #include "protocol/kafka/rights.h"
 #include "protocol/kafka/topics.h"
 #include "server/brokers.h"
@@ -103,6 +106,8 @@ static void describe_topic(struct kafka_call *call, struct config_overrides over
                            struct describe_configs_response_results *result) {
   const struct describe_configs_request *request = call->body;
   const struct topic_overrides *set = config_overrides_find(overrides, resource->resource_name);
+  if (slice_equals_text(resource->resource_name, KAFKA_OFFSETS_TOPIC))
+    set = kafka_offsets_topic_configs();
   if (set == NULL) {
     result->error_code = KAFKA_UNKNOWN_TOPIC_OR_PARTITION;
     return;
@@ -193,6 +198,35 @@ static void describe_group(struct kafka_call *call, const struct control_result 
   }
 }
 
+/* ------------------------------------------------------------------ client metrics */
+
+static void describe_subscription(struct kafka_call *call,
+                                  const struct describe_configs_request_resources *resource,
+                                  struct describe_configs_response_results *result) {
+  if (!access_may(&call->request, OPERATION_DESCRIBE_CLUSTER_CONFIGS)) {
+    result->error_code = KAFKA_CLUSTER_AUTHORIZATION_FAILED;
+  } else if (resource->resource_name.length == 0) {
+    result->error_code = KAFKA_INVALID_REQUEST;
+  }
+  if (result->error_code) return;
+  const struct metrics_subscription found =
+      metrics_subscriptions_find(&call->request, resource->resource_name);
+  KAFKA_ARRAY(call, result->configs, describe_configs_response_results_configs,
+              SUBSCRIPTION_CONFIGS);
+  result->configs.count = 0;
+  for (int i = 0; i < SUBSCRIPTION_CONFIGS; i++) {
+    if (!is_wanted(resource, subscription_config_names[i])) continue;
+    bool is_interval = i == SUBSCRIPTION_INTERVAL, is_set = found.configs[i].data != NULL;
+    const char *initial =
+        is_interval ? arena_format(&call->request.arena, "%d", SUBSCRIPTION_DEFAULT_INTERVAL_MS)
+                    : "";
+    add_config(call, result, subscription_config_names[i],
+               is_set ? found.configs[i] : slice_text(initial),
+               is_interval ? TOPIC_CONFIG_INT : TOPIC_CONFIG_LIST,
+               is_set ? KAFKA_SOURCE_CLIENT_METRICS : KAFKA_SOURCE_DEFAULT);
+  }
+}
+
 /* ------------------------------------------------------------------ DescribeConfigs */
 
 /* Config overrides, queried first for topics and then for groups. */
@@ -225,8 +259,10 @@ static void describe_resource(struct kafka_call *call,
         result->error_code = KAFKA_CLUSTER_AUTHORIZATION_FAILED;
       }
       break;
-    case RESOURCE_LOGGERS:
     case RESOURCE_CLIENT_METRICS:
+      describe_subscription(call, resource, result);
+      break;
+    case RESOURCE_LOGGERS:
       break; /* these have no configs */
     case RESOURCE_GROUP:
       describe_group(call, &set->groups, resource, result);
@@ -282,8 +318,6 @@ void kafka_handle_describe_configs(struct kafka_call *call) {
 }
 
 /* ------------------------------------------------------------------ altering configs */
-
-enum alter_operation { ALTER_SET, ALTER_RESET, ALTER_APPEND, ALTER_SUBTRACT };
 
 /* AlterConfigs is converted to IncrementalAlterConfigs with `replaces` set. */
 struct alter_call {
@@ -399,11 +433,16 @@ static enum kafka_error alter_check(
     return is_topic ? KAFKA_TOPIC_AUTHORIZATION_FAILED : KAFKA_CLUSTER_AUTHORIZATION_FAILED;
   }
   *reason = alter_check_changes(call, resource);
-  if (*reason == NULL && !is_topic) *reason = alter_check_broker(call, resource);
+  if (*reason == NULL && !is_topic && resource->resource_type != RESOURCE_CLIENT_METRICS)
+    *reason = alter_check_broker(call, resource);
   if (*reason) return KAFKA_INVALID_REQUEST;
   if (!is_topic) return KAFKA_NONE;
   if (!topic_name_is_valid(resource->resource_name)) {
     *reason = kafka_invalid_topic_name(call, resource->resource_name);
+    return KAFKA_INVALID_TOPIC;
+  }
+  if (slice_equals_text(resource->resource_name, KAFKA_OFFSETS_TOPIC)) {
+    *reason = "cannot alter the internal topic \"" KAFKA_OFFSETS_TOPIC "\"";
     return KAFKA_INVALID_TOPIC;
   }
   bool *is_named = arena_allocate_zeroed(&call->request.arena, topic_config_count);
@@ -506,6 +545,10 @@ static bool alter_begin(struct kafka_call *call, int32_t index) {
   if (row->error_code) return false;
   if (resource->resource_type == RESOURCE_GROUP) return alter_begin_group(call, resource, row);
   enum kafka_error error = alter_check(call, resource, &reason);
+  if (!error && resource->resource_type == RESOURCE_CLIENT_METRICS) {
+    return kafka_alter_subscription(call, resource, row, alter->replaces,
+                                    alter->request->validate_only);
+  }
   if (!error && resource->resource_type != RESOURCE_TOPIC) return false;
   struct buffer columns = {0}, others = {0};
   for (int32_t i = 0; error == KAFKA_NONE && i < resource->configs.count; i++) {

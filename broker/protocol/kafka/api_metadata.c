@@ -2,6 +2,7 @@
  * KIP-699). */
 #include "admin/topic_admin.h"
 #include "protocol/kafka/apis.h"
+#include "protocol/kafka/internal_topics.h"
 #include "protocol/kafka/kafka.h"
 #include "protocol/kafka/rights.h"
 #include "protocol/kafka/topics.h"
@@ -23,6 +24,7 @@ static void metadata_describe(struct kafka_call *call, const struct broker_list 
                               const struct topic *topic, struct metadata_response_topics *row) {
   const struct metadata_request *request = call->body;
   row->topic_id = brokers_topic_id(&call->request, topic->log_id);
+  row->is_internal = topic == &kafka_offsets_topic;
   KAFKA_ARRAY(call, row->partitions, metadata_response_topics_partitions, topic->partition_count);
   for (int32_t i = 0; i < topic->partition_count; i++) {
     struct metadata_response_topics_partitions *partition = &row->partitions.items[i];

@@ -3,6 +3,7 @@
 #include "admin/partition_logs.h"
 #include "db/control.h"
 #include "protocol/kafka/apis.h"
+#include "protocol/kafka/internal_topics.h"
 #include "protocol/kafka/kafka.h"
 #include "protocol/kafka/repeats.h"
 #include "protocol/kafka/topics.h"
@@ -162,6 +163,11 @@ static void list_offsets_on_topics(struct request *base) {
       row->partition_index = wanted->partition_index;
       row->error_code = (int16_t)error;
       if (error || wanted->timestamp <= WANTED_LATEST_TIERED) continue; /* no tiered storage */
+      if (topic->topic == &kafka_offsets_topic) {
+        /* Tools list the offsets of all topics, and fail as a whole if one has an error. */
+        if (wanted->timestamp < 0 && wanted->timestamp != WANTED_GREATEST_TIME) row->offset = 0;
+        continue;
+      }
       /* INT64_MAX asks the query for the record with the maximum timestamp. If the client itself
        * sends INT64_MAX, the result is still correct, because list_offsets_fill() compares the
        * record's timestamp with the requested one. */

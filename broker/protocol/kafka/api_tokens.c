@@ -4,6 +4,7 @@
 #include "auth/users.h"
 #include "db/control.h"
 #include "protocol/kafka/apis.h"
+#include "protocol/kafka/changes.h"
 #include "protocol/kafka/kafka.h"
 #include "protocol/kafka/rights.h"
 
@@ -30,20 +31,10 @@ static const enum kafka_error outcome_errors[] = {
     [DELEGATION_TOKEN_TOO_MANY] = KAFKA_POLICY_VIOLATION,
 };
 
-struct tokens_wait {
-  struct table_wait wait; /* first */
-  struct kafka_call *call;
-};
-
-static void tokens_on_known(struct table_wait *wait) {
-  kafka_respond(((struct tokens_wait *)wait)->call);
-}
-
 /* Responds once this broker has loaded the changed token. */
 static void tokens_respond_when_known(struct kafka_call *call) {
-  struct tokens_wait *waiting = arena_allocate(&call->request.arena, sizeof *waiting);
-  *waiting = (struct tokens_wait){.wait.on_done = tokens_on_known, .call = call};
-  users_wait_until_known(call->request.front_end->services.users, &waiting->wait);
+  users_wait_until_known(call->request.front_end->services.users,
+                         kafka_resume_later(call, kafka_respond));
 }
 
 /* ------------------------------------------------------------------ CreateDelegationToken */

@@ -3,6 +3,7 @@
 
 #include "admin/topic_admin.h"
 #include "protocol/kafka/apis.h"
+#include "protocol/kafka/internal_topics.h"
 #include "protocol/kafka/kafka.h"
 #include "protocol/kafka/rights.h"
 #include "protocol/kafka/topics.h"
@@ -15,6 +16,7 @@ static void page_add_partitions(struct kafka_call *call, const struct broker_lis
                                 const struct topic *topic, int32_t first, int32_t count,
                                 struct describe_topic_partitions_response_topics *row) {
   row->topic_id = brokers_topic_id(&call->request, topic->log_id);
+  row->is_internal = topic == &kafka_offsets_topic;
   row->topic_authorized_operations = kafka_topic_operations(call, topic);
   KAFKA_ARRAY(call, row->partitions, describe_topic_partitions_response_topics_partitions, count);
   for (int32_t i = 0; i < count; i++) {

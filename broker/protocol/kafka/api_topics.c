@@ -6,6 +6,7 @@
 #include "protocol/kafka/apis.h"
 #include "protocol/kafka/changes.h"
 #include "protocol/kafka/configs.h"
+#include "protocol/kafka/internal_topics.h"
 #include "protocol/kafka/kafka.h"
 #include "protocol/kafka/repeats.h"
 #include "protocol/kafka/rights.h"
@@ -144,6 +145,12 @@ static enum kafka_error create_check(struct kafka_call *call, const struct wante
   if (!topic_name_is_valid(topic->name) || memchr(topic->name.data, '=', topic->name.length)) {
     *reason = kafka_invalid_topic_name(call, topic->name);
     return KAFKA_INVALID_TOPIC;
+  }
+  if (kafka_topic_is_reserved(topic->name)) {
+    *reason = arena_format(&call->request.arena, "cannot create the internal topic \"%.*s\"",
+                           SLICE_PRINT(topic->name));
+    return slice_equals_text(topic->name, KAFKA_OFFSETS_TOPIC) ? KAFKA_TOPIC_ALREADY_EXISTS
+                                                               : KAFKA_INVALID_TOPIC;
   }
   *reason = "num_partitions and replication_factor must be -1 when assignments are given";
   if (is_assigned && (topic->num_partitions != -1 || topic->replication_factor != -1)) {

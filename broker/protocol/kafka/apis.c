@@ -1,5 +1,6 @@
 /* The table of supported APIs, and ApiVersions (KIP-35, KIP-511). */
 #include <stddef.h>
+#include <stdio.h>
 
 #include "base/text.h"
 #include "protocol/kafka/apis.h"
@@ -90,6 +91,9 @@ const struct kafka_api kafka_apis[] = {
         OPERATION_JOIN_GROUP),
     API(69, "ConsumerGroupDescribe", consumer_group_describe, REQUEST_ALONE,
         OPERATION_DESCRIBE_GROUP),
+    API(71, "GetTelemetrySubscriptions", get_telemetry_subscriptions, REQUEST_ALONE,
+        OPERATION_CONNECT),
+    API(72, "PushTelemetry", push_telemetry, REQUEST_ALONE, OPERATION_CONNECT),
     API(74, "ListConfigResources", list_config_resources, REQUEST_ALONE,
         OPERATION_DESCRIBE_CLUSTER_CONFIGS),
     API(75, "DescribeTopicPartitions", describe_topic_partitions, REQUEST_ALONE,
@@ -194,6 +198,17 @@ static void list_features(struct kafka_call *call) {
   if (call->version < 4) response->supported_features.count = 0;
 }
 
+/* Subscriptions to client metrics can match these. */
+static void note_software(const struct kafka_call *call) {
+  const struct api_versions_request *request = call->body;
+  struct kafka_client *client = (struct kafka_client *)call->request.client;
+  if (client == NULL || call->version < 3) return;
+  snprintf(client->software_name, sizeof client->software_name, "%.*s",
+           SLICE_PRINT(request->client_software_name));
+  snprintf(client->software_version, sizeof client->software_version, "%.*s",
+           SLICE_PRINT(request->client_software_version));
+}
+
 void kafka_handle_api_versions(struct kafka_call *call) {
   struct api_versions_response *response = call->response;
   enum kafka_error error = check_api_versions(call);
@@ -204,6 +219,7 @@ void kafka_handle_api_versions(struct kafka_call *call) {
       list_api(&response->api_keys.items[i], &kafka_apis[i]);
     }
     list_features(call);
+    note_software(call);
   } else if (error == KAFKA_UNSUPPORTED_VERSION) {
     KAFKA_ARRAY(call, response->api_keys, api_versions_response_api_keys, 1);
     list_api(response->api_keys.items, call->api);

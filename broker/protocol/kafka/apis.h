@@ -30,6 +30,10 @@ void kafka_handle_renew_delegation_token(struct kafka_call *call);
 void kafka_handle_expire_delegation_token(struct kafka_call *call);
 void kafka_handle_describe_delegation_token(struct kafka_call *call);
 
+/* api_telemetry.c */
+void kafka_handle_get_telemetry_subscriptions(struct kafka_call *call);
+void kafka_handle_push_telemetry(struct kafka_call *call);
+
 /* api_markers.c */
 void kafka_handle_write_txn_markers(struct kafka_call *call);
 

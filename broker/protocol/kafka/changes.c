@@ -1,5 +1,6 @@
 #include "protocol/kafka/changes.h"
 
+#include "auth/table_cache.h"
 #include "protocol/kafka/kafka.h"
 
 void *changes_create(struct kafka_call *call, size_t size, int32_t count,
@@ -19,4 +20,22 @@ void changes_continue(struct request *request) {
     if (changes->begin(call, changes->next)) return;
   }
   changes->on_done(call);
+}
+
+struct resumption {
+  struct table_wait wait; /* first */
+  struct kafka_call *call;
+  void (*resume)(struct kafka_call *call);
+};
+
+static void on_table_read(struct table_wait *wait) {
+  const struct resumption *resumption = (struct resumption *)wait;
+  resumption->resume(resumption->call);
+}
+
+struct table_wait *kafka_resume_later(struct kafka_call *call,
+                                      void (*resume)(struct kafka_call *call)) {
+  struct resumption *resumption = arena_allocate(&call->request.arena, sizeof *resumption);
+  *resumption = (struct resumption){{.on_done = on_table_read}, call, resume};
+  return &resumption->wait;
 }

@@ -9,6 +9,7 @@
 
 struct kafka_call;
 struct request;
+struct table_wait;
 
 struct changes {
   int32_t next, count;
@@ -24,5 +25,9 @@ void *changes_create(struct kafka_call *call, size_t size, int32_t count,
 /* Starts the change at `next`. Call it once initially, and again after incrementing `next` whenever
  * a started change completes. */
 void changes_continue(struct request *request);
+
+/* A wait for a cache of a table, after which `resume` is called. */
+struct table_wait *kafka_resume_later(struct kafka_call *call,
+                                      void (*resume)(struct kafka_call *call));
 
 #endif

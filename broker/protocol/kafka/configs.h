@@ -13,6 +13,9 @@ enum resource_type {
   RESOURCE_GROUP = 32,
 };
 
+/* The operations of IncrementalAlterConfigs (KIP-339). */
+enum alter_operation { ALTER_SET, ALTER_RESET, ALTER_APPEND, ALTER_SUBTRACT };
+
 struct kafka_config_value {
   struct slice value; /* a null slice: the config is not listed */
   enum kafka_config_source source;

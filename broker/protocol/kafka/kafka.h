@@ -39,12 +39,15 @@ struct kafka_client {
   struct client base;          /* first */
   const struct kafka_api *api; /* of the next request, once its prefix is consumed */
   int16_t api_key, api_version;
-  uint32_t length;               /* remaining bytes of that request */
-  struct kafka_fetcher *fetcher; /* see api_fetch.c */
-  struct fetch_session *session; /* or NULL; see fetch_session.h */
-  struct share_session *share;   /* or NULL; see share_session.h */
-  int64_t expects_gaps_until_us; /* monotonic; see api_produce.c */
-  struct kafka_login *login;     /* see api_sasl.c */
+  uint32_t length;                              /* remaining bytes of that request */
+  struct kafka_fetcher *fetcher;                /* see api_fetch.c */
+  struct fetch_session *session;                /* or NULL; see fetch_session.h */
+  struct share_session *share;                  /* or NULL; see share_session.h */
+  int64_t expects_gaps_until_us;                /* monotonic; see api_produce.c */
+  struct kafka_login *login;                    /* see api_sasl.c */
+  char software_name[48], software_version[48]; /* from ApiVersions; cut off if longer */
+  int64_t last_push_us;                         /* monotonic; see api_telemetry.c */
+  bool has_terminated;                          /* likewise */
 };
 
 /* A request in progress. */
@@ -85,6 +88,7 @@ enum kafka_config_source {
   KAFKA_SOURCE_TOPIC = 1,
   KAFKA_SOURCE_BROKER = 4,
   KAFKA_SOURCE_DEFAULT = 5,
+  KAFKA_SOURCE_CLIENT_METRICS = 7,
   KAFKA_SOURCE_GROUP = 8,
 };
 

@@ -4,6 +4,7 @@
 
 #include "admin/topic_definitions.h"
 #include "db/error_code.h"
+#include "protocol/kafka/internal_topics.h"
 #include "protocol/kafka/kafka.h"
 
 enum kafka_error kafka_topic_failure(struct kafka_call *call, const struct control_result *result,
@@ -63,6 +64,7 @@ static int kafka_creation_error(struct request *request, const struct control_re
 void kafka_topics_begin(struct topic_set *set, struct kafka_call *call, int32_t count) {
   static const struct topic_set_errors errors = LOOKUP_ERRORS(KAFKA_UNKNOWN_TOPIC_OR_PARTITION);
   topic_set_begin(set, &call->request, &errors, count);
+  kafka_internal_topics_begin(set, call);
 }
 
 void kafka_topics_validate_names(struct topic_set *set) {
@@ -74,10 +76,18 @@ void kafka_topics_from_list(struct topic_set *set, struct kafka_call *call,
                             const struct control_result *result) {
   struct listed_topics topics =
       topic_definitions_listed(&call->request, result, NULL, slice_of(NULL, 0));
-  kafka_topics_begin(set, call, (int32_t)topics.count);
-  for (size_t i = 0; i < topics.count; i++) {
+  kafka_topics_begin(set, call, (int32_t)topics.count + 1);
+  struct topic *internal = set->built_in; /* until it has been inserted */
+  if (internal == NULL) set->count--;
+  for (size_t i = 0, next = 0; i < set->count; i++) {
     struct topic_set_item *item = &set->items[i];
-    item->topic = topics.items[i];
+    if (internal &&
+        (next == topics.count || strcmp(internal->name, topics.items[next]->name) < 0)) {
+      item->topic = topic_retain(internal);
+      internal = NULL;
+    } else {
+      item->topic = topics.items[next++];
+    }
     item->name = slice_text(item->topic->name);
     if (!access_allows_topic(&call->request, item->topic))
       item->error = KAFKA_TOPIC_AUTHORIZATION_FAILED;

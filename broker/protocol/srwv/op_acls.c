@@ -6,11 +6,14 @@
 #include "protocol/srwv/handlers.h"
 #include "protocol/srwv/srwv.h"
 
-static const struct acl_numbers acl_numbers = {.any = 0,
-                                               .first = {[ACL_PART_RESOURCE] = 1,
-                                                         [ACL_PART_PATTERN] = 1,
-                                                         [ACL_PART_OPERATION] = 1,
-                                                         [ACL_PART_PERMISSION] = 1}};
+static const struct acl_numbers acl_numbers = {
+    .any = 0,
+    .first = {[ACL_PART_RESOURCE] = 1,
+              [ACL_PART_PATTERN] = 1,
+              [ACL_PART_OPERATION] = 1,
+              [ACL_PART_PERMISSION] = 1},
+    /* The protocol lacks the resource and operations of KIP-373. */
+    .count = {[ACL_PART_RESOURCE] = ACL_USER, [ACL_PART_OPERATION] = ACL_CREATE_TOKENS}};
 
 static const char *const auth_disabled = "ACLs are unavailable because authentication is disabled";
 

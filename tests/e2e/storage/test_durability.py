@@ -209,7 +209,8 @@ def test_reads_heartbeats_and_acks_1_continue_while_changes_wait_for_the_standby
             )
             for reader in (broker, start_broker(dsn)):
                 assert kafka(reader, "heartbeat", 3, **member)["error_code"] == 0
-                assert {topic["name"] for topic in kafka(reader, "metadata", 8, topics=None)["topics"]} == {"t", "u"}
+                listed = kafka(reader, "metadata", 8, topics=None)["topics"]
+                assert {topic["name"] for topic in listed if not topic["is_internal"]} == {"t", "u"}
                 with reader.client() as client:
                     assert [record.payload for record in client.consume("t").records] == [b"x"]
                     client.publish("u", "y", acks="1")
