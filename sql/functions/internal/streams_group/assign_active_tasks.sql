@@ -26,7 +26,7 @@ BEGIN
 
   -- The larger quotas go to the members with the most tasks, and then to those with the state of unassigned ones.
   SELECT array_agg(q.member_id ORDER BY q.rank), array_agg(q.process_id ORDER BY q.rank),
-         array_agg((total.tasks + q.members - q.rank) / q.members - q.tasks ORDER BY q.rank)
+         array_agg(((total.tasks + q.members - q.rank) / q.members - q.tasks)::int ORDER BY q.rank)
     INTO _members, _processes, _room
     FROM (SELECT m.member_id, m.process_id, held.tasks, count(*) OVER () AS members,
                  row_number() OVER (ORDER BY held.tasks DESC, warm.process_id IS NULL, m.thread, m.member_id) AS rank

@@ -21,15 +21,15 @@ DECLARE
   _copies    int[];    -- the members that have the task, as indexes into the arrays above
   _chosen    int;
 BEGIN
-  SELECT array_agg(m.member_id), array_agg(m.process_id), least(_s.standby_replicas, count(DISTINCT m.process_id) - 1),
+  SELECT array_agg(m.member_id), array_agg(m.process_id), least(_s.standby_replicas, count(DISTINCT m.process_id)::int - 1),
          array_agg(to_jsonb(ARRAY(SELECT t.key || '=' || t.value FROM jsonb_each_text(m.streams_metadata -> 'client_tags') t
                                    WHERE t.key = ANY (_s.rack_tags))))
     INTO _members, _processes, _replicas, _tags
     FROM (SELECT x.* FROM group_members x WHERE x.group_id = _s.group_id ORDER BY x.member_id) m;
-  SELECT ceil(coalesce(sum(s.task_count), 0)::numeric * _replicas / cardinality(_members)) INTO _quota
+  SELECT ceil(coalesce(sum(s.task_count), 0)::numeric * _replicas / cardinality(_members))::int INTO _quota
     FROM streams_subtopologies s WHERE s.group_id = _s.group_id AND s.is_stateful;
   PERFORM drop_misplaced_standby_tasks(_s, _replicas, _quota);
-  _loads := ARRAY(SELECT (SELECT count(*) FROM streams_standby_tasks t
+  _loads := ARRAY(SELECT (SELECT count(*)::int FROM streams_standby_tasks t
                            WHERE t.group_id = _s.group_id AND t.member_id = m.member_id AND t.is_target)
                     FROM unnest(_members) AS m (member_id));
 
@@ -47,7 +47,7 @@ BEGIN
   LOOP
     _copies := _task.copies;
     WHILE cardinality(_copies) <= _replicas LOOP
-      SELECT m.index INTO STRICT _chosen
+      SELECT m.index::int INTO STRICT _chosen
         FROM unnest(_processes, _tags, _loads) WITH ORDINALITY AS m (process_id, tags, load, index)
        WHERE m.process_id <> ALL (ARRAY(SELECT _processes[c.index] FROM unnest(_copies) AS c (index)))
        ORDER BY CASE WHEN m.tags = '[]' THEN cardinality(_s.rack_tags)

@@ -11,7 +11,7 @@ DECLARE
   _hash     CONSTANT bigint := topic_metadata_hash(_g.subscribed_topics);
   _replicas CONSTANT int := group_config(_g.name, 'streams.num.standby.replicas')::int;
   _tags     CONSTANT text[] := array_remove(
-    regexp_split_to_array(group_config(_g.name, 'streams.rack.aware.assignment.tags'), '\s*,\s*'), '');
+    regexp_split_to_array(group_config(_g.name, 'streams.rack.aware.assignment.tags'), ' *, *'), '');
   _resolved record;
 BEGIN
   UPDATE streams_groups s SET (standby_replicas, rack_tags) = (_replicas, _tags)
