@@ -44,7 +44,7 @@ const struct topic_config topic_configs[] = {
              .synonym = "min.insync.replicas"),
     ENFORCED("max.message.bytes", INT, "1048588", .column = "max_batch_bytes",
              .synonym = "message.max.bytes"),
-    ENFORCED("max.decompressed.message.bytes", INT, "2147483639", .min = 1,
+    ENFORCED("max.decompressed.message.bytes", INT, "2147483639", .min = 1, .max = 2147483639,
              .column = "max_record_bytes", .synonym = "max.decompressed.message.bytes"),
     ENFORCED("message.timestamp.type", STRING, "CreateTime", .choices = "CreateTime,LogAppendTime",
              .column = "stamps_on_append", .synonym = "log.message.timestamp.type"),

@@ -89,8 +89,10 @@ def report(differences):
     )
 
 
-def scenario(play, secure=False):
+def scenario(play=None, secure=False):
     """Turns play(session) into a test. With `secure`, the session is that of an administrator who has logged in."""
+    if play is None:
+        return lambda play: scenario(play, secure)
     return lambda comparison: comparison.run(play.__name__.removeprefix("test_"), play, secure)
 
 

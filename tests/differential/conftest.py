@@ -28,6 +28,7 @@ KAFKA_SETTINGS = {
     "connection.failed.authentication.delay.ms": 0,
     "allow.everyone.if.no.acl.found": "true",
     "delegation.token.secret.key": "differential",
+    **{f"{log}.append.linger.ms": 0 for log in ("controller.quorum", "group.coordinator", "share.coordinator")},
     "group.initial.rebalance.delay.ms": 0,
     # Assignments are computed in the heartbeat that needs them, so that epochs do not depend on timing.
     **{f"group.{kind}.assignment.interval.ms": 0 for kind in ("consumer", "share", "streams")},

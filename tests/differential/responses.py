@@ -17,6 +17,7 @@ IDENTIFIERS = {
     "token_id": "token",
     "session_id": "session",
     "hmac": "hmac",
+    "subscription_id": "subscription",
     "client_instance_id": "client",
     "replica_directory_id": "directory",
 }

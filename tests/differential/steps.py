@@ -85,3 +85,13 @@ def set_config(s, resource_type, resource_name, name, value, operation=0):
     configs = [{"name": name, "config_operation": operation, "value": value}]
     resource = {"resource_type": resource_type, "resource_name": resource_name, "configs": configs}
     return s.call("incremental_alter_configs", resources=[resource])
+
+
+def assign_immediately(s, group_type):
+    """Does for the case's group what conftest.py does for all groups of Kafka."""
+    if not s.is_kafka:
+        configs = [{"name": f"{group_type}.assignment.interval.ms", "value": "0"}]
+        if group_type == "streams":
+            configs.append({"name": "streams.initial.rebalance.delay.ms", "value": "0"})
+        resource = {"resource_type": GROUP, "resource_name": s.name, "configs": configs}
+        s.peek("incremental_alter_configs", resources=[resource])

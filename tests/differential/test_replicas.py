@@ -19,7 +19,7 @@ def test_pages_of_topic_partitions(s):
             cursor = found["next_cursor"]
 
 
-@boundary_values("elect_leaders", skip=SHORT_TIMEOUTS)
+@boundary_values("elect_leaders", skip=SHORT_TIMEOUTS + "|topic_partitions=null")  # that lists all topics
 def test_elect_leaders(s):
     partitions = [{"topic": s.fixture(filled_topic).name, "partitions": [0]}]
     s.vary("elect_leaders", topic_partitions=partitions, timeout_ms=MINUTES_MS)

@@ -57,6 +57,14 @@ def test_create_acls(s):
     s.call("describe_acls", **acl_filter())
 
 
+@scenario(secure=True)
+def test_acl_hosts(s):
+    for host in ("192.0.2.1", "2001:db8::1", "192.0.2.0/24"):
+        s.case(host)
+        s.call("create_acls", creations=[acl(s, host=host)])
+        s.call("describe_acls", **acl_filter(host_filter=host))
+
+
 @boundary_values("describe_acls", secure=True)
 def test_describe_acls(s):
     create_acls(s)

@@ -120,6 +120,16 @@ def open_transaction(s):
     return producer
 
 
+# Those producer ids may belong to other cases. Kafka does not respond if a partition is repeated.
+@boundary_values("write_txn_markers", skip=r"markers\.producer_id=(0|next)|.*=duplicate")
+def test_write_txn_markers(s):
+    producer = Producer(s, create_topic(s))
+    producer.write()
+    ids = {name: producer.ids[name] for name in ("producer_id", "producer_epoch")}
+    s.vary("write_txn_markers", markers=[ids | {"topics": [{"name": s.name, "partition_indexes": [0]}]}])
+    list_offsets(s, producer.topic, LATEST, isolation_level=1)
+
+
 @boundary_values("describe_transactions")
 def test_describe_transactions(s):
     s.vary("describe_transactions", transactional_ids=[s.fixture(open_transaction).ids["transactional_id"]])

@@ -439,7 +439,7 @@ static enum kafka_error alter_check(
   if (!is_topic) return KAFKA_NONE;
   if (!topic_name_is_valid(resource->resource_name)) {
     *reason = kafka_invalid_topic_name(call, resource->resource_name);
-    return KAFKA_INVALID_TOPIC;
+    return resource->resource_name.length ? KAFKA_INVALID_TOPIC : KAFKA_INVALID_REQUEST;
   }
   if (slice_equals_text(resource->resource_name, KAFKA_OFFSETS_TOPIC)) {
     *reason = "cannot alter the internal topic \"" KAFKA_OFFSETS_TOPIC "\"";

@@ -96,6 +96,7 @@ void kafka_handle_create_delegation_token(struct kafka_call *call) {
   bool names_owner = request->owner_principal_name.length > 0;
   struct delegation_token token = {.requester = delegation_tokens_user(&call->request),
                                    .encoding = DELEGATION_TOKEN_BASE64};
+  if (token.requester.length == 0) token.requester = slice_text("ANONYMOUS"); /* rejected below */
   token.owner = names_owner ? request->owner_principal_name : token.requester;
   response->principal_type = names_owner && request->owner_principal_type.data
                                  ? request->owner_principal_type
@@ -142,9 +143,9 @@ static void change_token(struct kafka_call *call, struct slice hmac, int64_t per
   struct token_change *change = arena_allocate(&call->request.arena, sizeof *change);
   *change = fields;
   call->request.state = change;
-  *change->expires_ms = -1;
   *change->error_code = (int16_t)tokens_check(call);
   if (*change->error_code) {
+    *change->expires_ms = -1;
     kafka_respond(call);
     return;
   }

@@ -113,6 +113,7 @@ void kafka_handle_describe_topic_partitions(struct kafka_call *call) {
     return;
   }
   kafka_topics_begin(set, call, request->topics.count);
+  kafka_topics_validate_names(set);
   for (unsigned i = 0; i < set->count; i++) {
     set->items[i].name = request->topics.items[i].name;
     if (!is_valid) set->items[i].error = KAFKA_INVALID_REQUEST;

@@ -47,7 +47,7 @@ static bool create_reject(struct create_topics_response_topics *row, enum kafka_
                           const char *reason) {
   row->error_code = (int16_t)error;
   row->error_message = slice_text(reason);
-  row->configs.count = -1;
+  row->configs.count = 0;
   row->topic_config_error_code = KAFKA_NONE;
   return false;
 }

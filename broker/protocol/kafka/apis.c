@@ -173,6 +173,7 @@ static const struct {
   int16_t level;
 } features[] = {
     {"group.version", 1},   /* the consumer protocol (KIP-848) */
+    {"share.version", 2},   /* share groups (KIP-932) */
     {"streams.version", 1}, /* streams groups (KIP-1071) */
     /* Clients bump the epoch for each transaction, and skip AddPartitionsToTxn and AddOffsetsToTxn
      * (KIP-890). */

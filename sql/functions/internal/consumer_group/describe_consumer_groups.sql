@@ -2,6 +2,7 @@
 --
 -- Returns:   one row per member, sorted; one row without member_id for an empty group or one of another type. The current
 --            and the target assignment are parallel arrays, sorted by log ID and partition. They omit deleted topics.
+--            The current assignment includes the partitions that the member has yet to revoke.
 -- Tables:    group_definitions, group_members, group_assignments, topic_definitions (read).
 CREATE OR REPLACE FUNCTION pgcursus_internal.describe_consumer_groups(_groups text[])
 RETURNS TABLE (
@@ -24,7 +25,7 @@ AS $$
      SELECT array_agg(r.source_id) FILTER (WHERE r.is_assigned), array_agg(r.partition) FILTER (WHERE r.is_assigned),
             array_agg(r.name) FILTER (WHERE r.is_assigned), array_agg(r.source_id) FILTER (WHERE r.is_target),
             array_agg(r.partition) FILTER (WHERE r.is_target), array_agg(r.name) FILTER (WHERE r.is_target)
-       FROM (SELECT a.source_id, a.partition, t.name, a.owner = m.member_id AND NOT a.is_revoking AS is_assigned,
+       FROM (SELECT a.source_id, a.partition, t.name, a.owner = m.member_id AS is_assigned,
                     a.target = m.member_id AS is_target
                FROM group_assignments a
                JOIN topic_definitions t ON t.log_id = a.source_id
