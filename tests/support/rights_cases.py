@@ -141,7 +141,7 @@ kafka("ListTransactions", shows=TRANSACTIONAL_ID)
 
 join = dict(group_id=GROUP, member_id="m", rebalance_timeout_ms=30000)
 kafka("ConsumerGroupHeartbeat", join | dict(subscribed_topic_names=[TOPIC], topic_partitions=[]))
-kafka("ConsumerGroupDescribe", dict(group_ids=["{consumer_group}"]))
+kafka("ConsumerGroupDescribe", dict(group_ids=[GROUP]), uses=[TOPIC, "{consumer_group}"])
 STREAMS_JOIN = dict(group_id="{new_group}", member_id="m", active_tasks=[], standby_tasks=[], warmup_tasks=[])
 SUBTOPOLOGIES = dict(subtopologies=[{"subtopology_id": "0", "source_topics": [TOPIC]}])
 kafka("StreamsGroupHeartbeat", STREAMS_JOIN | dict(rebalance_timeout_ms=60000, topology=SUBTOPOLOGIES))
@@ -314,7 +314,7 @@ for opcode in ("CrossTopicTxnCommit", "CrossTopicTxnAbort"):
     srwv(opcode, dict(transaction_id="{cross_topic_transaction}"))
 
 srwv("ConsumerGroupHeartbeat", dict(group_id=GROUP, subscribed_topics=[TOPIC]))
-srwv("ConsumerGroupDescribe", dict(group_ids=["{consumer_group}"]), shows="uniform")
+srwv("ConsumerGroupDescribe", dict(group_ids=[GROUP]), uses=[TOPIC, "{consumer_group}"], shows="uniform")
 srwv("StreamsGroupHeartbeat", STREAMS_JOIN | SUBTOPOLOGIES)
 srwv("StreamsGroupDescribe", dict(group_ids=["{streams_group}"]), uses=[TOPIC], shows="Stable")
 

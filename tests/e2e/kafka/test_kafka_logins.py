@@ -13,6 +13,7 @@ import srwv_wire
 from certificates import CertificateAuthority
 from credentials import log_in, set_user
 from crs2client import BrokerError
+from group_member import Member
 from harness import sql, wait_until
 
 USERS = [
@@ -587,3 +588,15 @@ def test_produce_reports_why_the_topic_lookup_failed(brokers, new_name):
     assert error == 17 and message.startswith('invalid topic name "a b"')
     admin.close()
     ann.close()
+
+
+def test_a_regex_subscription_follows_the_acls_of_its_member(brokers, new_name):
+    admin, ann = log_in(brokers[0], "PLAIN", "root", "root-token"), log_in(brokers[0], "PLAIN", "ann", "secret")
+    prefix = new_name()
+    hidden = [make_topic(admin, prefix + suffix) for suffix in ("-a", "-b")][1]
+    member = Member(ann, new_name(), "m", subscribed_topic_regex=prefix + "-.").heartbeat().step().step()
+    assert len(member.assigned) == 2
+    entry = {"resource_type": 2, "resource_name": hidden, "resource_pattern_type": 3, "host": "*", "operation": 3}
+    admin.call("create_acls", 3, creations=[{**entry, "principal": "User:bob", "permission_type": 3}])
+    wait_until(lambda: len(member.step().assigned) == 1)
+    assert member.send(subscribed_topic_names=[hidden])["error_code"] == 29  # TOPIC_AUTHORIZATION_FAILED

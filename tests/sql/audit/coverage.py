@@ -17,6 +17,7 @@ DATA_PLANE = set(
     classic_group_record_heartbeat classic_group_remove_members classic_group_sync_late classic_group_sync_member
     clean_transactions collect_rows commit_group_offsets commit_offset commit_offsets commit_srwv_transaction
     compact_logs consume delete_object deliver_due_records drain_outbox end_console_session end_producer_transaction
+    consumer_group_heartbeat
     end_transaction end_transaction_and_bump enqueue_record enqueue_record_batch expire_audit_events expire_buckets
     expire_dead_brokers expire_delegation_tokens expire_group_members expire_groups expire_producers
     expire_published_keys expire_srwv_transactions expire_transactional_ids extend fail_overdue_connector
