@@ -89,6 +89,15 @@ def error_codes(value):
     return own.union(*map(error_codes, value.values()))
 
 
+def without_idle_partitions(response):
+    """Whether Kafka's ShareFetch response lists a partition without records or errors depends on timing."""
+    topics = [
+        topic | {"partitions": [row for row in topic["partitions"] if row["acquired_records"] or error_codes(row)]}
+        for topic in response["responses"]
+    ]
+    return response | {"responses": [topic for topic in topics if topic["partitions"]]}
+
+
 def show(value):
     return json.dumps(value, sort_keys=True)
 

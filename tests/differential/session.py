@@ -8,7 +8,7 @@ import traceback
 import harness
 import kafka_wire
 from kafka_wire import MESSAGES
-from responses import START_MS, Normaliser, error_codes
+from responses import START_MS, Normaliser, error_codes, without_idle_partitions
 
 # `label` names the part of the scenario, and `line` is where the test sent the request.
 Step = collections.namedtuple("Step", "label line api version response")
@@ -148,6 +148,8 @@ class Session:
         listing = LISTINGS.get(api)
         if response.get(listing):
             response = response | {listing: list(filter(self._is_own, response[listing]))}
+        if api == "share_fetch" and "responses" in response:
+            response = without_idle_partitions(response)
         frames = traceback.walk_stack(None)
         line = next(number for frame, number in frames if frame.f_code.co_name.startswith("test_"))
         normalised = self.normaliser.normalise(response, f"{len(self.cases)}.{len(self.cases[-1])}")
