@@ -14,7 +14,7 @@ from group_member import MINUTES, configure_group
 from harness import sql, wait_until
 
 PARTITIONS = 6
-PATIENCE = 60 * harness.SLOWNESS
+TIMEOUT = 60 * harness.SLOWNESS
 
 
 class Consumers:
@@ -50,13 +50,13 @@ class Consumers:
     def expect(self, group_type, *names):
         """Waits until these members share the partitions evenly, and have read a new record from each."""
         shares = dict.fromkeys(names, PARTITIONS // len(names))
-        wait_until(lambda: collections.Counter(self.replay()[0].values()) == shares, PATIENCE, what=f"shares {shares}")
-        wait_until(lambda: sql(self.dsn, "SELECT type FROM pgcursus.groups") == [[group_type]], PATIENCE, every=0.2)
+        wait_until(lambda: collections.Counter(self.replay()[0].values()) == shares, TIMEOUT, what=f"shares {shares}")
+        wait_until(lambda: sql(self.dsn, "SELECT type FROM pgcursus.groups") == [[group_type]], TIMEOUT, every=0.2)
         self.step += 1
         publish = f"pgcursus.publish_now('t', payload => '{self.step}.' || n, partition => n)"
         sql(self.dsn, f"SELECT {publish} FROM generate_series(0, {PARTITIONS - 1}) AS n")
         due = {f"{self.step}.{number}" for number in range(PARTITIONS)}
-        wait_until(lambda: due <= self.replay()[1], PATIENCE, what="the new records")
+        wait_until(lambda: due <= self.replay()[1], TIMEOUT, what="the new records")
 
 
 @pytest.mark.slow
