@@ -5,6 +5,7 @@
 
 #include "base/memory.h"
 #include "db/array.h"
+#include "log/packed.h"
 
 /* True if the array has `count` elements within its bounds. Checked once per batch, so that
  * iteration needs no error path. */
@@ -44,7 +45,8 @@ static bool offsets_are_valid(const struct log_batch *batch) {
 }
 
 bool log_batch_is_valid(const struct log_batch *batch) {
-  if (batch->columns[COLUMN_PAYLOADS].length == 0 || !offsets_are_valid(batch)) return false;
+  if (!log_batch_has_columns(batch) && batch->packed.bytes.length == 0) return false;
+  if (batch->compression > COMPRESSION_ZSTD || !offsets_are_valid(batch)) return false;
   for (int i = 0; i < COLUMN_COUNT; i++) {
     if (batch->columns[i].length == 0) continue;
     if (!array_is_valid(batch->columns[i], batch->record_count, column_types[i])) return false;
@@ -62,7 +64,7 @@ static struct slice move_in(uint8_t **out, struct slice bytes) {
 
 static size_t memory_of(const struct log_batch *source) {
   size_t size = sizeof *source + source->producer_id.length + source->transactional_id.length +
-                source->offset_deltas.length + source->offsets.length;
+                source->offset_deltas.length + source->offsets.length + source->packed.bytes.length;
   for (int i = 0; i < COLUMN_COUNT; i++) size += source->columns[i].length;
   return size;
 }
@@ -80,6 +82,7 @@ static struct log_batch *copy_unchecked(const struct log_batch *source) {
   batch->transactional_id = move_in(&out, source->transactional_id);
   batch->offset_deltas = move_in(&out, source->offset_deltas);
   batch->offsets = move_in(&out, source->offsets);
+  batch->packed.bytes = move_in(&out, source->packed.bytes);
   for (int i = 0; i < COLUMN_COUNT; i++) batch->columns[i] = move_in(&out, source->columns[i]);
   return batch;
 }
@@ -101,9 +104,47 @@ struct log_batch *log_batch_from_columns(const struct columns *columns, int64_t 
                              .producer_id = buffer_slice(&columns->producer_id),
                              .producer_epoch = columns->producer_epoch,
                              .first_sequence = columns->first_sequence,
-                             .last_sequence = columns->last_sequence};
+                             .last_sequence = columns->last_sequence,
+                             .has_compression = columns->has_compression,
+                             .compression = columns->compression,
+                             .packed = {.bytes = buffer_slice(&columns->packed),
+                                        .base_timestamp = columns->packed_base_timestamp,
+                                        .max_timestamp = columns->max_timestamp,
+                                        .uses_append_time = columns->lacks_timestamp}};
   for (int i = 0; i < COLUMN_COUNT; i++) source.columns[i] = buffer_slice(&columns->arrays[i]);
   return copy_unchecked(&source);
+}
+
+/* Returns false if the packed records are corrupt. */
+static bool unpack_columns(const struct log_batch *batch, struct columns *columns) {
+  struct buffer plain = {0};
+  struct arena arena = {0};
+  struct packed_reader reader;
+  struct log_record record;
+  const char *error =
+      compress_decode_unsized(batch->compression, batch->packed.bytes, PACKED_MAX_PLAIN, &plain);
+  packed_reader_begin(&reader, buffer_slice(&plain), (int32_t)batch->record_count,
+                      batch->packed.base_timestamp, &arena);
+  while (packed_reader_next(&reader, &record)) {
+    record.has_timestamp = !batch->packed.uses_append_time;
+    columns_add(columns, &record);
+  }
+  columns_finish(columns);
+  arena_release(&arena);
+  buffer_release(&plain);
+  return error == NULL && packed_reader_is_finished(&reader);
+}
+
+struct log_batch *log_batch_unpack(const struct log_batch *batch) {
+  struct columns *columns = columns_create();
+  struct log_batch source = *batch, *unpacked = NULL;
+  if (unpack_columns(batch, columns)) {
+    source.packed = (struct packed_records){0};
+    for (int i = 0; i < COLUMN_COUNT; i++) source.columns[i] = buffer_slice(&columns->arrays[i]);
+    unpacked = copy_unchecked(&source);
+  }
+  columns_free(columns);
+  return unpacked;
 }
 
 struct log_batch *log_batch_retain(struct log_batch *batch) {

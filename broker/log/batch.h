@@ -2,7 +2,11 @@
  * its transaction's decision and its cached encoding can change.
  *
  * The columns stay in PostgreSQL's binary array format, whether they were read or just appended,
- * which avoids conversions. A batch_iterator walks them. */
+ * which avoids conversions. A batch_iterator walks them.
+ *
+ * A batch has columns, packed records (log/packed.h) or both. Packed records go to Kafka consumers
+ * as they are. A batch without columns must pass through log_batch_unpack() before its records can
+ * be read. */
 #ifndef PGCURSUS_LOG_BATCH_H
 #define PGCURSUS_LOG_BATCH_H
 
@@ -22,6 +26,14 @@ enum transaction_decision {
   TRANSACTION_UNDECIDED,
   TRANSACTION_DECIDED_COMMIT,
   TRANSACTION_DECIDED_ABORT
+};
+
+/* All records of a batch, packed and then compressed with the batch's codec. */
+struct packed_records {
+  struct slice bytes;     /* empty: the batch has only columns */
+  int64_t base_timestamp; /* Unix milliseconds; the records' timestamps are relative to it */
+  int64_t max_timestamp;
+  bool uses_append_time; /* LogAppendTime: the append time replaces all of those timestamps */
 };
 
 struct log_batch {
@@ -45,14 +57,19 @@ struct log_batch {
   struct slice columns[COLUMN_COUNT]; /* whole binary arrays; empty: NULL */
   struct slice offset_deltas;         /* int4 array; empty: dense */
   struct slice offsets;               /* int8 array of arbitrary offsets; usually empty */
+  /* The codec with which Kafka consumers receive the batch. It is chosen when a Kafka producer
+   * appends; other batches have none and follow the topic's current compression.type. */
+  bool has_compression;
+  enum compression compression;
+  struct packed_records packed;
   /* The batch in a protocol's wire format, cached for all its clients. See
    * tail_cache_keep_rendering(). */
   const void *renderer; /* identifies the format; NULL: none */
   struct buffer rendering;
 };
 
-/* False if an array is malformed (wrong dimensions, type or length) or the offsets are
- * inconsistent. */
+/* False if an array is malformed (wrong dimensions, type or length), the offsets are inconsistent
+ * or the codec is unknown. Packed records are not examined. */
 bool log_batch_is_valid(const struct log_batch *batch);
 
 /* Deep-copies `source` into one allocation with one reference. NULL if it is not valid. */
@@ -71,6 +88,15 @@ struct log_batch *log_batch_from_columns(const struct columns *columns, int64_t 
                                          int32_t partition, int64_t base_offset,
                                          int64_t appended_at)
     __attribute__((returns_nonnull, warn_unused_result));
+
+static inline bool log_batch_has_columns(const struct log_batch *batch) {
+  return batch->columns[COLUMN_PAYLOADS].length > 0;
+}
+
+/* Decodes a batch's packed records into a new batch that has only columns, with one reference. NULL
+ * if they are corrupt. */
+struct log_batch *log_batch_unpack(const struct log_batch *batch)
+    __attribute__((warn_unused_result));
 
 struct log_batch *log_batch_retain(struct log_batch *batch);
 void log_batch_release(struct log_batch *batch);

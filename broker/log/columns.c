@@ -27,6 +27,7 @@ void columns_free(struct columns *columns) {
   for (int i = 0; i < COLUMN_COUNT; i++) buffer_release(&columns->arrays[i]);
   buffer_release(&columns->deliver_times);
   buffer_release(&columns->producer_id);
+  buffer_release(&columns->packed);
   free(columns);
 }
 
@@ -40,8 +41,9 @@ void columns_free_list(struct columns *columns) {
 
 bool columns_have_room(const struct columns *columns, size_t record_bytes) {
   if (columns->record_count == 0) return true;
+  size_t max_bytes = columns->compression ? COLUMNS_COMPRESSED_ROW_BYTES : COLUMNS_ROW_BYTES;
   return columns->record_count < COLUMNS_ROW_RECORDS &&
-         columns->stored_bytes + record_bytes <= COLUMNS_ROW_BYTES;
+         columns->stored_bytes + record_bytes <= max_bytes;
 }
 
 /* ------------------------------------------------------------------ elements */
@@ -297,6 +299,8 @@ static void copy_all(struct columns *columns, const struct columns *other) {
   columns->record_count = other->record_count;
   columns->byte_count = other->byte_count;
   columns->stored_bytes = other->stored_bytes;
+  columns->has_compression = other->has_compression;
+  columns->compression = other->compression;
 }
 
 void columns_merge(struct columns *columns, const struct columns *other) {
@@ -304,6 +308,7 @@ void columns_merge(struct columns *columns, const struct columns *other) {
     copy_all(columns, other);
     return;
   }
+  buffer_release(&columns->packed);
   append_elements(&columns->arrays[COLUMN_PAYLOADS], &other->arrays[COLUMN_PAYLOADS]);
   static const enum column optional[] = {COLUMN_KEYS,
                                          COLUMN_TIMESTAMPS,
@@ -345,7 +350,8 @@ void columns_finish(struct columns *columns) {
 }
 
 size_t columns_memory(const struct columns *columns) {
-  size_t total = sizeof *columns + columns->producer_id.capacity + columns->deliver_times.capacity;
+  size_t total = sizeof *columns + columns->producer_id.capacity + columns->deliver_times.capacity +
+                 columns->packed.capacity;
   for (int i = 0; i < COLUMN_COUNT; i++) total += columns->arrays[i].capacity;
   return total;
 }

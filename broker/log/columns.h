@@ -8,10 +8,13 @@
 #include <stdint.h>
 
 #include "base/buffer.h"
+#include "base/compress.h"
 #include "log/record.h"
 
 /* Soft limit on a row's payload and key bytes. A larger record gets a row of its own. */
 #define COLUMNS_ROW_BYTES (256u * 1024u)
+/* The same for a compressed batch, whose packed records are usable only if it stays in one row. */
+#define COLUMNS_COMPRESSED_ROW_BYTES (1024u * 1024u)
 #define COLUMNS_ROW_RECORDS 10000u
 
 enum column {
@@ -53,6 +56,11 @@ struct columns {
   int64_t first_sequence;
   int64_t last_sequence;
   enum sequence_form sequence_form;
+  bool has_compression; /* these two as in struct log_batch */
+  enum compression compression;
+  /* The same records, packed (log/packed.h) and compressed; may be empty. Merging drops them. */
+  struct buffer packed;
+  int64_t packed_base_timestamp;
 };
 
 struct columns *columns_create(void) __attribute__((returns_nonnull, warn_unused_result));
@@ -70,7 +78,7 @@ bool columns_have_room(const struct columns *columns, size_t record_bytes);
 /* Adds a record at the end. Every byte is copied. */
 void columns_add(struct columns *columns, const struct log_record *record);
 
-/* Appends copies of all records of `other` to `columns`. */
+/* Appends copies of all records of `other`, which has the same compression, to `columns`. */
 void columns_merge(struct columns *columns, const struct columns *other);
 
 /* Completes the array headers. Call it before using the bytes, and again after adding more

@@ -56,6 +56,9 @@ CREATE TABLE pgcursus_internal.record_batches (
   -- In a row built by merge_batches(): microseconds between appended_at and the append of each
   -- record. Brokers use it to restore the original batches.
   append_delays      bigint[]    COMPRESSION lz4,
+  -- The codec with which Kafka consumers receive the batch: 0 none, 1 gzip, 2 snappy, 3 lz4, 4 zstd.
+  -- NULL: not from a Kafka producer; the topic's current compression.type applies.
+  compression        smallint,
   PRIMARY KEY (log_id, partition, base_offset)
   -- Freeze on the first vacuum, which dirties the pages anyway, to avoid a second write.
 ) WITH (autovacuum_freeze_min_age = 0, toast.autovacuum_freeze_min_age = 0);

@@ -16,7 +16,7 @@ static void check_again(const struct log_batch *stored, const struct log_record 
   struct arena arena = {0};
   struct buffer out = {0};
   struct record_batch batch;
-  struct record_batch_reader reader;
+  struct packed_reader reader;
   struct log_record record;
   const char *reason;
   record_batch_encode(stored, &out);
@@ -24,7 +24,7 @@ static void check_again(const struct log_batch *stored, const struct log_record 
   FUZZ_CHECK(batch.record_count == count);
   record_batch_read(&reader, &batch, &arena);
   for (int32_t i = 0; i < count; i++) {
-    FUZZ_CHECK(record_batch_next(&reader, &record));
+    FUZZ_CHECK(packed_reader_next(&reader, &record));
     FUZZ_CHECK(same_bytes(record.key, records[i].key));
     FUZZ_CHECK(same_bytes(record.payload, records[i].payload));
     FUZZ_CHECK(slice_equals(record.headers, records[i].headers));
@@ -33,7 +33,7 @@ static void check_again(const struct log_batch *stored, const struct log_record 
     FUZZ_CHECK(record.schema_version == records[i].schema_version);
     FUZZ_CHECK(record.timestamp == records[i].timestamp);
   }
-  FUZZ_CHECK(record_batch_is_read(&reader));
+  FUZZ_CHECK(packed_reader_is_finished(&reader));
   buffer_release(&out);
   arena_release(&arena);
 }
@@ -41,14 +41,14 @@ static void check_again(const struct log_batch *stored, const struct log_record 
 static void check_records(const struct record_batch *batch) {
   static struct log_record records[MAX_RECORDS];
   struct arena arena = {0};
-  struct record_batch_reader reader;
+  struct packed_reader reader;
   struct columns *columns = columns_create();
   int32_t count = 0;
   record_batch_read(&reader, batch, &arena);
-  while (count < MAX_RECORDS && record_batch_next(&reader, &records[count])) {
+  while (count < MAX_RECORDS && packed_reader_next(&reader, &records[count])) {
     columns_add(columns, &records[count++]);
   }
-  if (record_batch_is_read(&reader)) {
+  if (packed_reader_is_finished(&reader)) {
     columns_finish(columns);
     struct log_batch *stored = log_batch_from_columns(columns, 1, 0, 0, 1700000000000000);
     check_again(stored, records, count);
@@ -69,7 +69,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size) {
     buffer_patch_u32(&bytes, 17, crc32c(slice_of(data + 21, size - 21)));
   }
   if (!record_batch_open(buffer_slice(&bytes), 9, size, &batch, &arena, &reason) &&
-      !record_batch_decompress(&batch, RECORD_BATCH_MAX_PLAIN, &plain, &reason)) {
+      !record_batch_decompress(&batch, PACKED_MAX_PLAIN, &plain, &reason)) {
     check_records(&batch);
   }
   buffer_release(&plain);

@@ -16,7 +16,7 @@ HEADERS := $(PROTOCOLS:%=$(OUT)/gen/%_messages.h)
 # pulls in only the objects it calls and no event loop code.
 SOURCES := $(wildcard broker/base/*.c broker/protocol/*/wire/*.c) $(HEADERS:.h=.c)
 SOURCES += $(wildcard broker/registry/format/*.c broker/registry/format/*/*.c)
-SOURCES += $(addprefix broker/log/,batch.c columns.c headers.c record_headers.c)
+SOURCES += $(addprefix broker/log/,batch.c columns.c headers.c packed.c record_headers.c)
 SOURCES += broker/net/proxy_header.c
 SOURCES += broker/auth/sasl_plain.c broker/auth/scram.c
 SOURCES += broker/http/credentials.c broker/http/json_body.c broker/http/rest/json_scan.c broker/http/rest/record_json.c

@@ -9,7 +9,7 @@
   DB_INT8, DB_INT8, DB_INT4, DB_INT4, DB_INT4, DB_BOOL, DB_BOOL, DB_INT4, DB_BOOL, DB_TEXT,     \
       DB_INT8, DB_INT8, DB_INT8, DB_BYTEA_ARRAY, DB_BYTEA_ARRAY, DB_INT8_ARRAY, DB_INT8_ARRAY,  \
       DB_TEXT_ARRAY, DB_INT8_ARRAY, DB_TEXT_ARRAY, DB_INT8_ARRAY, DB_INT8_ARRAY, DB_TEXT_ARRAY, \
-      DB_TEXT_ARRAY, DB_TEXT_ARRAY, DB_BYTEA_ARRAY, DB_INT8, DB_BOOL
+      DB_TEXT_ARRAY, DB_TEXT_ARRAY, DB_BYTEA_ARRAY, DB_INT8, DB_BOOL, DB_INT4
 
 const struct db_statement append_statements[APPEND_STATEMENT_COUNT] = {
     [STATEMENT_APPEND] =
@@ -18,7 +18,8 @@ const struct db_statement append_statements[APPEND_STATEMENT_COUNT] = {
                 "appended_at, current_value, expected_value, earliest_offset FROM "
                 "pgcursus_internal.append($1,$2,$3,$4,$5,$6,$7,$8,$9,$10,$11,$12,$13,$14,"
                 "$15,$16,$17,$18,$19,$20,$21,$22,$23,$24,$25,"
-                "_headers => $26, _max_timestamp => $27, _whole => $28, _deliver_times => $29)",
+                "_headers => $26, _max_timestamp => $27, _whole => $28, _compression => $29, "
+                "_deliver_times => $30)",
          .types = {APPEND_TYPES, DB_INT8_ARRAY}},
     [STATEMENT_NOTE_STANDBYS] = {.name = "begin_durable_appends",
                                  .sql = "SELECT pgcursus_internal.begin_durable_appends()"},
@@ -35,9 +36,9 @@ const struct db_statement append_statements[APPEND_STATEMENT_COUNT] = {
         {.name = "append_in_transaction",
          .sql = "SELECT status, base_offset, last_offset, appended_count, appended_at, "
                 "current_value, expected_value, earliest_offset FROM "
-                "pgcursus_internal.append_in_transaction($29,$30,$1,$2,"
+                "pgcursus_internal.append_in_transaction($30,$31,$1,$2,"
                 "$3,$4,$5,$6,$7,$8,$9,$10,$11,$12,$13,$14,$15,$16,$17,$18,$19,$20,$21,$22,$23,$24,"
-                "$25,$26,$27,$28)",
+                "$25,$26,$27,$28,$29)",
          .types = {APPEND_TYPES, DB_TEXT, DB_BOOL}},
     [STATEMENT_APPEND_EVENTS] =
         {.name = "append_events",
@@ -95,6 +96,16 @@ static struct append_row *add_row(struct append_batch *batch, struct columns *co
   return row;
 }
 
+/* Merging drops packed records, which then have to be compressed again. That costs less than a row
+ * of their own only for small batches. */
+#define MAX_MERGED_PACKED_BYTES 1024
+
+static bool compression_allows_merge(const struct columns *one, const struct columns *other) {
+  return one->has_compression == other->has_compression && one->compression == other->compression &&
+         one->packed.length <= MAX_MERGED_PACKED_BYTES &&
+         other->packed.length <= MAX_MERGED_PACKED_BYTES;
+}
+
 /* Whether `item` can join a row of `count` items. Plain records of one partition and topic revision
  * can be merged. */
 static bool may_merge(struct append_item *const *row, unsigned count,
@@ -105,6 +116,7 @@ static bool may_merge(struct append_item *const *row, unsigned count,
     return append_event_may_merge(row, count, item, bytes);
   }
   if (first->rows->deliver_times.length || item->rows->deliver_times.length) return false;
+  if (!compression_allows_merge(first->rows, item->rows)) return false;
   return !first->rows->idempotent && !item->rows->idempotent && item->row_count == 1 &&
          item->log_id == first->log_id && item->partition == first->partition &&
          item->revision == first->revision &&
@@ -181,6 +193,7 @@ static void encode_row(struct append_row *row, const struct append_item *item,
   }
   *p++ = columns->lacks_timestamp ? db_null() : db_int8(s++, columns->max_timestamp);
   *p++ = db_bool(s++, item->is_whole);
+  *p++ = columns->has_compression ? db_int4(s++, (int32_t)columns->compression) : db_null();
   if (item->session.length) {
     *p++ = db_bytes(item->session);
     *p++ = db_bool(s++, item->may_begin);

@@ -16,7 +16,7 @@ const struct db_statement read_statements[READ_STATEMENT_COUNT] = {
          "append_delays, payloads, keys, timestamps, sequences,"
          " producer_ids, producer_epochs, event_types, schema_versions, aggregate_versions,"
          " metadata, event_ids, payload_digests, headers, batch_epoch, log_end_offset, log_epoch,"
-         " coalesce(known_epoch_end, 9223372036854775807) FROM "
+         " coalesce(known_epoch_end, 9223372036854775807), compression FROM "
          "pgcursus_internal.fetch_batches($1,$2,$3,$4,$5,$6,$7,$8)",
          {DB_INT8, DB_INT4, DB_INT8, DB_INT8, DB_INT8, DB_INT8, DB_BOOL, DB_INT4}},
     [STATEMENT_ENDS] =
@@ -49,6 +49,7 @@ enum fetch_column {
   FETCH_LOG_END_OFFSET,
   FETCH_LOG_EPOCH,
   FETCH_KNOWN_EPOCH_END,
+  FETCH_COMPRESSION,
 };
 
 static enum transaction_decision read_decision(struct slice state) {
@@ -87,6 +88,8 @@ static unsigned read_batches(const PGresult *result, int row, int64_t log_id, in
       .transactional_id = db_get_bytes(result, row, FETCH_TRANSACTIONAL_ID),
       .decision = read_decision(db_get_bytes(result, row, FETCH_TRANSACTION_STATE)),
       .offset_deltas = db_get_bytes(result, row, FETCH_OFFSET_DELTAS),
+      .has_compression = !db_is_null(result, row, FETCH_COMPRESSION),
+      .compression = (enum compression)db_get_int2(result, row, FETCH_COMPRESSION),
   };
   for (int i = 0; i < COLUMN_COUNT; i++) {
     source.columns[i] = db_get_bytes(result, row, FETCH_FIRST_ARRAY + i);

@@ -41,6 +41,7 @@ struct produced {
   struct produce_response_responses_partition_responses *row;
   struct slice bytes;
   struct record_batch batch;
+  enum compression compression; /* with which consumers receive the batch */
   struct arena arena;           /* used by one thread at a time */
   struct buffer plain;          /* decompressed records; likewise */
   bool needs_keys;              /* the topic is compacted */
@@ -301,6 +302,8 @@ static void produce_validate_record(struct produced *part, int32_t index,
 static struct columns *produce_begin_row(const struct produced *part) {
   struct columns *row = columns_create();
   row->idempotent = part->batch.producer_id >= 0;
+  row->has_compression = true;
+  row->compression = part->compression;
   return row;
 }
 
@@ -311,11 +314,11 @@ static void produce_read_records(struct produced *part) {
   char producer[40];
   snprintf(producer, sizeof producer, is_transactional ? "%lld" : "producer %lld",
            (long long)batch->producer_id);
-  struct record_batch_reader reader;
+  struct packed_reader reader;
   struct log_record record;
   struct columns **last = &part->base.item.rows;
   record_batch_read(&reader, batch, &part->arena);
-  while (record_batch_next(&reader, &record)) {
+  while (packed_reader_next(&reader, &record)) {
     if (batch->producer_id >= 0) {
       record.producer_id = slice_text(producer);
       record.producer_epoch = batch->producer_epoch;
@@ -327,11 +330,16 @@ static void produce_read_records(struct produced *part) {
     if (*last == NULL) *last = produce_begin_row(part);
     columns_add(*last, &record);
   }
-  if (!record_batch_is_read(&reader)) {
+  if (!packed_reader_is_finished(&reader)) {
     part->build_error = KAFKA_INVALID_RECORD;
     part->reason = arena_format(&part->arena,
                                 "records are malformed or do not match the batch's record count %d",
                                 batch->record_count);
+  } else if (part->compression && reader.is_dense && part->base.item.rows->next == NULL) {
+    struct columns *row = part->base.item.rows;
+    buffer_append(&row->packed, part->bytes.data + RECORD_BATCH_HEADER_SIZE,
+                  part->bytes.length - RECORD_BATCH_HEADER_SIZE);
+    row->packed_base_timestamp = batch->base_timestamp;
   }
 }
 
@@ -341,14 +349,14 @@ static void produce_read_records(struct produced *part) {
 static void produce_build(struct produce *produce) {
   struct produced *part = (struct produced *)produce;
   static const char too_large[] = "decompressed size of the request exceeds 64 MiB";
-  if (atomic_load(&part->of->decompressed) > RECORD_BATCH_MAX_PLAIN) {
+  if (atomic_load(&part->of->decompressed) > PACKED_MAX_PLAIN) {
     part->build_error = KAFKA_MESSAGE_TOO_LARGE;
     part->reason = too_large;
     buffer_release(&part->plain);
     return;
   }
   part->build_error =
-      record_batch_decompress(&part->batch, RECORD_BATCH_MAX_PLAIN, &part->plain, &part->reason);
+      record_batch_decompress(&part->batch, PACKED_MAX_PLAIN, &part->plain, &part->reason);
   if (part->build_error) {
     part->reason = arena_format(&part->arena, "could not decompress batch with codec %u: %s",
                                 part->batch.attributes & RECORD_BATCH_CODEC, part->reason);
@@ -356,8 +364,8 @@ static void produce_build(struct produce *produce) {
   /* A batch that is rejected as too large has cost as much work as the largest valid one. */
   size_t before = atomic_fetch_add(
       &part->of->decompressed,
-      part->build_error == KAFKA_MESSAGE_TOO_LARGE ? RECORD_BATCH_MAX_PLAIN : part->plain.length);
-  if (part->build_error == KAFKA_NONE && before + part->plain.length > RECORD_BATCH_MAX_PLAIN) {
+      part->build_error == KAFKA_MESSAGE_TOO_LARGE ? PACKED_MAX_PLAIN : part->plain.length);
+  if (part->build_error == KAFKA_NONE && before + part->plain.length > PACKED_MAX_PLAIN) {
     part->build_error = KAFKA_MESSAGE_TOO_LARGE;
     part->reason = too_large;
   }
@@ -403,6 +411,7 @@ static enum kafka_error produce_validate_batch(struct produced *part, const stru
   enum kafka_error error = record_batch_open(part->bytes, call->version, max_bytes, &part->batch,
                                              &call->request.arena, reason);
   if (error) return error;
+  part->compression = (enum compression)(part->batch.attributes & RECORD_BATCH_CODEC);
   if (!(part->batch.attributes & RECORD_BATCH_TRANSACTIONAL)) return KAFKA_NONE;
   if (request->transactional_id.length == 0 || !kafka_text_is_valid(request->transactional_id)) {
     *reason = "transactional batch requires a valid transactional ID";
@@ -424,7 +433,7 @@ static bool produce_is_large(struct produced *part) {
   if ((part->batch.attributes & RECORD_BATCH_CODEC) == 0) return false;
   if (part->bytes.length > LARGE_COMPRESSED_BYTES ||
       part->batch.record_count > LARGE_COMPRESSED_RECORDS ||
-      part->of->decompressed_bytes > RECORD_BATCH_MAX_PLAIN) {
+      part->of->decompressed_bytes > PACKED_MAX_PLAIN) {
     return true;
   }
   enum kafka_error error =

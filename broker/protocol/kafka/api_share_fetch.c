@@ -458,7 +458,7 @@ static void fetch_on_acquired(struct request *request, const struct control_resu
 
 static size_t fetch_measure(const struct share_acquire *acquire, const struct log_record *record) {
   (void)acquire;
-  return record_batch_measure_record(record);
+  return packed_measure_record(record);
 }
 
 /* Acquires records, after the acknowledgements have been applied. */

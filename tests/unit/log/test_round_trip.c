@@ -91,12 +91,12 @@ static struct columns *produce_kafka(const struct sent_record *records, unsigned
   const char *reason;
   assert_int_equal(record_batch_decompress(&batch, 1 << 20, &unpacked, &reason), KAFKA_NONE);
   struct arena arena = {0};
-  struct record_batch_reader reader;
+  struct packed_reader reader;
   struct log_record record;
   struct columns *columns = columns_create();
   record_batch_read(&reader, &batch, &arena);
-  while (record_batch_next(&reader, &record)) columns_add(columns, &record);
-  assert_true(record_batch_is_read(&reader));
+  while (packed_reader_next(&reader, &record)) columns_add(columns, &record);
+  assert_true(packed_reader_is_finished(&reader));
   arena_release(&arena);
   buffer_release(&plain);
   buffer_release(&packed);

@@ -1,9 +1,8 @@
-/* A batch is a 61-byte header followed by the records, optionally compressed as a whole. Integers
- * inside a record are zigzag varints. */
+/* A batch is a 61-byte header followed by the records, optionally compressed as a whole.
+ * log/packed.c reads and writes the records. */
 #include "protocol/kafka/wire/record_batch.h"
 
 #include "base/crc32c.h"
-#include "log/record_headers.h"
 
 /* Byte offsets of header fields. */
 #define BATCH_LENGTH_AT 8u
@@ -14,41 +13,6 @@
 #define BATCH_COUNT_AT 57u
 
 #define BATCH_MAGIC 2
-
-/* ------------------------------------------------------------------ varints */
-
-static int64_t read_varint(struct cursor *cursor, unsigned max_bytes) {
-  uint64_t value = 0;
-  for (unsigned i = 0; i < max_bytes; i++) {
-    uint8_t byte = cursor_u8(cursor);
-    value |= (uint64_t)(byte & 0x7F) << (7 * i);
-    if (byte < 0x80) return (int64_t)(value >> 1) ^ -(int64_t)(value & 1);
-  }
-  cursor->failed = true;
-  return 0;
-}
-
-static int32_t read_varint32(struct cursor *cursor) {
-  int64_t value = read_varint(cursor, 5);
-  if (value < INT32_MIN || value > INT32_MAX) cursor->failed = true;
-  return (int32_t)value;
-}
-
-static uint64_t zigzag(int64_t value) {
-  return (uint64_t)value << 1 ^ (uint64_t)(value >> 63);
-}
-
-static size_t varint_size(int64_t value) {
-  uint64_t rest = zigzag(value) | 1;
-  return (size_t)(63 - __builtin_clzll(rest)) / 7 + 1;
-}
-
-static uint8_t *put_varint(uint8_t *at, int64_t value) {
-  uint64_t rest = zigzag(value);
-  for (; rest >= 0x80; rest >>= 7) *at++ = (uint8_t)(rest | 0x80);
-  *at++ = (uint8_t)rest;
-  return at;
-}
 
 /* ------------------------------------------------------------------ decoding */
 
@@ -138,155 +102,19 @@ enum kafka_error record_batch_decompress(struct record_batch *batch, uint32_t ma
   return KAFKA_NONE;
 }
 
-void record_batch_read(struct record_batch_reader *reader, const struct record_batch *batch,
+void record_batch_read(struct packed_reader *reader, const struct record_batch *batch,
                        struct arena *arena) {
-  *reader = (struct record_batch_reader){
-      .batch = batch, .cursor = cursor_over(batch->records), .arena = arena};
-}
-
-/* Reads length-prefixed bytes; a length of -1 means null. */
-static struct slice read_bytes(struct cursor *cursor) {
-  int32_t length = read_varint32(cursor);
-  if (length < -1) cursor->failed = true;
-  return length < 0 || cursor->failed ? slice_of(NULL, 0) : cursor_take(cursor, (size_t)length);
-}
-
-/* Converts the record headers to the block format of log/headers.h. */
-static void read_headers(struct record_batch_reader *reader, struct cursor *cursor, int32_t count,
-                         struct log_record *record) {
-  /* A header takes at least two bytes on the wire, and eight plus its key and value in the
-   * block. */
-  if (count < 0 || (size_t)count > cursor_remaining(cursor) / 2) {
-    cursor->failed = true;
-    return;
-  }
-  if (count == 0) return;
-  uint8_t *block = arena_allocate(reader->arena, 4 + 8 * (size_t)count + cursor_remaining(cursor));
-  uint8_t *at = block + 4;
-  for (int32_t i = 0; i < count; i++) {
-    struct slice key = read_bytes(cursor), value = read_bytes(cursor);
-    if (key.data == NULL) cursor->failed = true;
-    if (cursor->failed) return;
-    record_header_to_field(key, value, record);
-    uint32_t key_length = htobe32((uint32_t)key.length);
-    uint32_t value_length = value.data ? htobe32((uint32_t)value.length) : UINT32_MAX;
-    memcpy(at, &key_length, 4);
-    memcpy(at + 4, key.data, key.length);
-    memcpy(at + 4 + key.length, &value_length, 4);
-    if (value.data) memcpy(at + 8 + key.length, value.data, value.length);
-    at += 8 + key.length + value.length;
-  }
-  uint32_t stored = htobe32((uint32_t)count);
-  memcpy(block, &stored, 4);
-  record->headers = slice_of(block, (size_t)(at - block));
-}
-
-bool record_batch_next(struct record_batch_reader *reader, struct log_record *record) {
-  const struct record_batch *batch = reader->batch;
-  struct cursor *cursor = &reader->cursor;
-  if (cursor->failed || reader->index == batch->record_count) return false;
-  int32_t length = read_varint32(cursor);
-  if (length < 0) cursor->failed = true;
-  struct cursor body = cursor_over(cursor_take(cursor, cursor->failed ? 0 : (size_t)length));
-  *record = (struct log_record){0};
-  (void)cursor_u8(&body); /* attributes; unused */
-  int64_t timestamp_delta = read_varint(&body, 10);
-  (void)read_varint32(&body); /* offset delta; offsets are assigned sequentially */
-  record->key = read_bytes(&body);
-  record->payload = read_bytes(&body);
-  read_headers(reader, &body, read_varint32(&body), record);
-  /* Every timestamp is kept, including -1 (no timestamp). The sum wraps around, as it does in
-   * Java. */
-  record->has_timestamp = true;
-  record->timestamp = (int64_t)((uint64_t)batch->base_timestamp + (uint64_t)timestamp_delta);
-  if (!cursor_is_finished(&body)) cursor->failed = true;
-  reader->index++;
-  reader->record_bytes = (size_t)length;
-  return !cursor->failed;
-}
-
-bool record_batch_is_read(const struct record_batch_reader *reader) {
-  return reader->index == reader->batch->record_count && cursor_is_finished(&reader->cursor);
+  packed_reader_begin(reader, batch->records, batch->record_count, batch->base_timestamp, arena);
 }
 
 /* ------------------------------------------------------------------ encoding */
-
-static uint8_t *put_bytes(uint8_t *at, struct slice bytes) {
-  at = put_varint(at, bytes.data ? (int64_t)bytes.length : -1);
-  if (bytes.length) memcpy(at, bytes.data, bytes.length);
-  return at + bytes.length;
-}
-
-static size_t bytes_size(struct slice bytes) {
-  return bytes.data ? varint_size((int64_t)bytes.length) + bytes.length : 1;
-}
-
-/* Returns the number of headers in a stored block, and adds their encoded size to `*bytes`. */
-static uint32_t measure_headers(struct slice stored, size_t *bytes) {
-  struct cursor block = cursor_over(stored);
-  uint32_t count = cursor_u32(&block);
-  struct slice key, value;
-  for (uint32_t i = 0; i < count && record_header_next(&block, &key, &value); i++) {
-    *bytes += bytes_size(key) + bytes_size(value);
-  }
-  return block.failed ? 0 : count;
-}
-
-static uint8_t *put_headers(uint8_t *at, struct slice stored, uint32_t count) {
-  struct cursor block = cursor_over(stored);
-  struct slice key, value;
-  (void)cursor_u32(&block);
-  for (uint32_t i = 0; i < count; i++) {
-    if (record_header_next(&block, &key, &value)) at = put_bytes(put_bytes(at, key), value);
-  }
-  return at;
-}
-
-/* Returns the encoded size of the record's key, value and headers. */
-static size_t measure_content(const struct log_record *record, const struct record_own_headers *own,
-                              uint32_t *header_count) {
-  size_t bytes = bytes_size(record->key) + bytes_size(record->payload);
-  *header_count = record->headers.length ? measure_headers(record->headers, &bytes) : 0;
-  for (unsigned i = 0; i < own->count; i++) {
-    bytes += bytes_size(slice_text(own->items[i].key)) + bytes_size(own->items[i].value);
-  }
-  return bytes + varint_size((int64_t)*header_count + own->count);
-}
-
-size_t record_batch_measure_record(const struct log_record *record) {
-  struct record_own_headers own;
-  uint32_t header_count;
-  record_headers_of_fields(record, &own);
-  size_t length = 1 + varint_size(INT64_MAX) + varint_size(INT32_MAX) +
-                  measure_content(record, &own, &header_count);
-  return varint_size((int64_t)length) + length;
-}
-
-static void append_record(const struct log_record *record, int64_t timestamp_delta,
-                          int64_t offset_delta, struct buffer *out) {
-  struct record_own_headers own;
-  record_headers_of_fields(record, &own);
-  uint32_t header_count;
-  size_t length = 1 + varint_size(timestamp_delta) + varint_size(offset_delta) +
-                  measure_content(record, &own, &header_count);
-  uint8_t *start = buffer_extend(out, varint_size((int64_t)length) + length);
-  uint8_t *at = put_varint(start, (int64_t)length);
-  *at++ = 0;
-  at = put_varint(put_varint(at, timestamp_delta), offset_delta);
-  at = put_bytes(put_bytes(at, record->key), record->payload);
-  at = put_varint(at, (int64_t)header_count + own.count);
-  at = put_headers(at, record->headers, header_count);
-  for (unsigned i = 0; i < own.count; i++) {
-    at = put_bytes(put_bytes(at, slice_text(own.items[i].key)), own.items[i].value);
-  }
-}
 
 static void append_marker(const struct log_batch *batch, struct buffer *out) {
   uint8_t key[4] = {0, 0, 0, batch->kind == BATCH_COMMIT_MARKER};
   static const uint8_t value[6];
   const struct log_record record = {.key = slice_of(key, sizeof key),
                                     .payload = slice_of(value, sizeof value)};
-  append_record(&record, 0, 0, out);
+  packed_add_record(&record, 0, 0, out);
 }
 
 /* Appends and counts the records in the offset range. Returns the max timestamp. */
@@ -301,7 +129,7 @@ static int64_t append_records(const struct log_batch *batch, int64_t first_offse
     if (record.offset < first_offset) continue;
     int64_t timestamp = record.has_timestamp ? record.timestamp : appended_ms;
     if (*count == 0 || timestamp > greatest) greatest = timestamp;
-    append_record(&record, timestamp - base_timestamp, record.offset - first_offset, out);
+    packed_add_record(&record, timestamp - base_timestamp, record.offset - first_offset, out);
     (*count)++;
   }
   return greatest;

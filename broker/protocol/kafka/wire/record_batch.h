@@ -8,15 +8,12 @@
 #include "base/arena.h"
 #include "base/buffer.h"
 #include "base/compress.h"
-#include "base/cursor.h"
 #include "base/slice.h"
 #include "log/batch.h"
-#include "log/record.h"
+#include "log/packed.h"
 #include "protocol/kafka/wire/error.h"
 
 #define RECORD_BATCH_HEADER_SIZE 61u
-/* Maximum decompressed size of a batch. */
-#define RECORD_BATCH_MAX_PLAIN (64u << 20)
 
 enum record_batch_attribute {
   RECORD_BATCH_CODEC = 0x07,
@@ -49,28 +46,9 @@ enum kafka_error record_batch_decompress(struct record_batch *batch, uint32_t ma
                                          struct buffer *plain, const char **reason)
     __attribute__((warn_unused_result));
 
-/* Iterator over the records of a decompressed batch. */
-struct record_batch_reader {
-  const struct record_batch *batch;
-  struct cursor cursor;
-  int32_t index;       /* of the next record */
-  size_t record_bytes; /* encoded size of the last record read */
-  struct arena *arena;
-};
-
-void record_batch_read(struct record_batch_reader *reader, const struct record_batch *batch,
+/* Begins to iterate over the records of a decompressed batch. */
+void record_batch_read(struct packed_reader *reader, const struct record_batch *batch,
                        struct arena *arena);
-
-/* Reads the next record, which points into the batch; its headers are allocated in the arena. The
- * producer and sequence are not set. Returns false at the end or on malformed input;
- * record_batch_is_read() distinguishes the two. */
-bool record_batch_next(struct record_batch_reader *reader, struct log_record *record);
-
-/* Whether exactly record_count records were read and no bytes remain. */
-bool record_batch_is_read(const struct record_batch_reader *reader);
-
-/* An upper bound of the bytes that a record adds to an encoded batch. */
-size_t record_batch_measure_record(const struct log_record *record);
 
 /* Encodes a stored batch and appends it to `out`. */
 void record_batch_encode(const struct log_batch *batch, struct buffer *out);

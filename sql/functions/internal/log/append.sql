@@ -50,7 +50,7 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.append(
   _schema_versions bigint[], _aggregate_versions bigint[], _metadata text[],
   _event_ids text[], _payload_digests text[], _transaction_id bigint DEFAULT NULL,
   _headers bytea[] DEFAULT NULL, _whole boolean DEFAULT false, _max_timestamp bigint DEFAULT NULL,
-  _deliver_times bigint[] DEFAULT NULL)
+  _deliver_times bigint[] DEFAULT NULL, _compression int DEFAULT NULL)
 RETURNS pgcursus_internal.append_result
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
@@ -270,13 +270,13 @@ BEGIN
     idempotent, producer_epoch, first_sequence, last_sequence, producer_id, payloads, keys,
     timestamps, sequences, producer_ids, producer_epochs, event_types, schema_versions,
     aggregate_versions, metadata, event_ids, payload_digests, transaction_id, headers,
-    max_timestamp, peak_timestamp)
+    max_timestamp, peak_timestamp, compression)
   VALUES (
     _log_id, _base_offset, _last_offset, _appended_at, _partition, _record_count, _byte_count, 0,
     _idempotent, _producer_epoch, _first_sequence, _last_sequence, _producer_id, _payloads, _keys,
     _timestamps, _sequences, _producer_ids, _producer_epochs, _event_types, _schema_versions,
     _aggregate_versions, _metadata, _event_ids, _payload_digests, _transaction_id, _headers,
-    _max_timestamp, greatest(_peak_timestamp, _max_timestamp));
+    _max_timestamp, greatest(_peak_timestamp, _max_timestamp), _compression::smallint);
   RETURN ROW('appended', _base_offset, _last_offset, _record_count, _appended_at,
              greatest(_log_epoch, _first_epoch), _expected_value, _earliest_offset)::append_result;
 END

@@ -55,7 +55,7 @@ BEGIN
          AND (_next.base_offset >> 16) = (_last.base_offset >> 16)
          -- Brokers tell batches apart by append time, and clients see whether a batch has timestamps.
          AND _next.appended_at > _last.appended_at AND (_next.timestamps IS NULL) = (_last.timestamps IS NULL)
-         AND _next.idempotent = _last.idempotent
+         AND _next.idempotent = _last.idempotent AND _next.compression IS NOT DISTINCT FROM _last.compression
          AND (NOT _next.idempotent OR (_next.producer_id, _next.producer_epoch, _next.first_sequence - 1)
                                       = (_last.producer_id, _last.producer_epoch, _last.last_sequence))) IS NOT TRUE THEN
       RETURN NEXT join_batches(_run);

@@ -51,12 +51,12 @@ static struct buffer header_block(struct json_object *record, struct arena *aren
 static void check_records(const char *name, struct json_object *records,
                           const struct record_batch *batch, bool has_log_time) {
   struct arena arena = {0};
-  struct record_batch_reader reader;
+  struct packed_reader reader;
   struct log_record record;
   record_batch_read(&reader, batch, &arena);
   for (size_t i = 0; i < json_object_array_length(records); i++) {
     struct json_object *want = json_object_array_get_idx(records, i);
-    CHECK(name, record_batch_next(&reader, &record));
+    CHECK(name, packed_reader_next(&reader, &record));
     CHECK(name, same_bytes(record.key, optional_hex(want, "key", &arena)));
     CHECK(name, same_bytes(record.payload, optional_hex(want, "value", &arena)));
     int64_t timestamp = (int64_t)vectors_number(want, "timestamp");
@@ -66,8 +66,8 @@ static void check_records(const char *name, struct json_object *records,
     CHECK(name, slice_equals(record.headers, buffer_slice(&headers)));
     buffer_release(&headers);
   }
-  CHECK(name, !record_batch_next(&reader, &record));
-  CHECK(name, record_batch_is_read(&reader));
+  CHECK(name, !packed_reader_next(&reader, &record));
+  CHECK(name, packed_reader_is_finished(&reader));
   arena_release(&arena);
 }
 
@@ -90,8 +90,7 @@ static void producer_batches_are_decoded(void **state) {
     const char *name = vectors_name(vector), *reason;
     struct slice bytes = vectors_hex(vector, "hex", &arena);
     CHECK(name, record_batch_open(bytes, 9, 1 << 20, &batch, &arena, &reason) == KAFKA_NONE);
-    CHECK(name,
-          record_batch_decompress(&batch, RECORD_BATCH_MAX_PLAIN, &plain, &reason) == KAFKA_NONE);
+    CHECK(name, record_batch_decompress(&batch, PACKED_MAX_PLAIN, &plain, &reason) == KAFKA_NONE);
     check_records(name, records, &batch, attributes & RECORD_BATCH_LOG_TIME);
     buffer_release(&plain);
     arena_release(&arena);
@@ -104,15 +103,15 @@ static enum kafka_error read_whole(struct slice bytes, int version, size_t max_b
   struct arena arena = {0};
   struct buffer plain = {0};
   struct record_batch batch;
-  struct record_batch_reader reader;
+  struct packed_reader reader;
   struct log_record record;
   const char *reason;
   enum kafka_error error = record_batch_open(bytes, version, max_bytes, &batch, &arena, &reason);
-  if (!error) error = record_batch_decompress(&batch, RECORD_BATCH_MAX_PLAIN, &plain, &reason);
+  if (!error) error = record_batch_decompress(&batch, PACKED_MAX_PLAIN, &plain, &reason);
   if (!error) {
     record_batch_read(&reader, &batch, &arena);
-    while (record_batch_next(&reader, &record)) continue;
-    if (!record_batch_is_read(&reader)) error = KAFKA_INVALID_RECORD;
+    while (packed_reader_next(&reader, &record)) continue;
+    if (!packed_reader_is_finished(&reader)) error = KAFKA_INVALID_RECORD;
   }
   buffer_release(&plain);
   arena_release(&arena);
@@ -167,12 +166,12 @@ static void stored_records_are_encoded_for_consumers(void **state) {
   assert_int_equal(record_batch_open(buffer_slice(&out), 9, out.length, &batch, &arena, &reason),
                    KAFKA_NONE);
   assert_int_equal(batch.producer_id, -1);
-  struct record_batch_reader reader;
+  struct packed_reader reader;
   struct log_record record;
   record_batch_read(&reader, &batch, &arena);
   static const int64_t timestamps[] = {5000, 4000, 6000}; /* the last uses the append time */
   for (size_t i = 0; i < 3; i++) {
-    assert_true(record_batch_next(&reader, &record));
+    assert_true(packed_reader_next(&reader, &record));
     assert_true(same_bytes(record.payload, records[i].payload));
     assert_true(same_bytes(record.key, records[i].key));
     if (i < 2)
@@ -182,7 +181,7 @@ static void stored_records_are_encoded_for_consumers(void **state) {
     assert_int_equal(record.schema_version, records[i].schema_version);
     assert_int_equal(record.timestamp, timestamps[i]);
   }
-  assert_true(record_batch_is_read(&reader));
+  assert_true(packed_reader_is_finished(&reader));
   /* A subrange keeps its offsets. */
   buffer_cut(&out, 0);
   record_batch_encode_some(stored, 1, 1, &out);
@@ -192,10 +191,10 @@ static void stored_records_are_encoded_for_consumers(void **state) {
   assert_int_equal(record_batch_open(buffer_slice(&out), 9, out.length, &batch, &arena, &reason),
                    KAFKA_NONE);
   record_batch_read(&reader, &batch, &arena);
-  assert_true(record_batch_next(&reader, &record));
+  assert_true(packed_reader_next(&reader, &record));
   assert_true(same_bytes(record.payload, records[1].payload));
   assert_int_equal(record.timestamp, timestamps[1]);
-  assert_true(record_batch_is_read(&reader));
+  assert_true(packed_reader_is_finished(&reader));
   arena_release(&arena);
   buffer_release(&plain);
   buffer_release(&out);
