@@ -3,7 +3,7 @@
 #include "unit.h"
 
 static struct share_session_partition partition_of(uint8_t topic, int32_t partition) {
-  return (struct share_session_partition){{{topic}}, partition};
+  return (struct share_session_partition){.topic_id = {{topic}}, .partition = partition};
 }
 
 static struct share_session *open_session(void) {
