@@ -97,16 +97,20 @@ LANGUAGE sql AS $$
    WHERE r.topic = _topic AND r.partition = _partition
 $$;
 
--- How many buffers a query touches.
+-- How many buffers a query touches, without planning. This takes the best of several runs, because a concurrent test
+-- that changes a role invalidates the cached plans of all databases.
 CREATE FUNCTION pg_temp.buffers(_query text) RETURNS int
 LANGUAGE plpgsql AS $$
 DECLARE
-  _plan json;
+  _plan   json;
+  _fewest int;
 BEGIN
-  EXECUTE _query;  -- once before, so that planning does not count
-  EXECUTE 'EXPLAIN (ANALYZE, BUFFERS, FORMAT JSON) ' || _query INTO _plan;
-  RETURN (_plan -> 0 -> 'Plan' ->> 'Shared Hit Blocks')::int
-       + (_plan -> 0 -> 'Plan' ->> 'Shared Read Blocks')::int;
+  FOR _ IN 1 .. 4 LOOP
+    EXECUTE 'EXPLAIN (ANALYZE, BUFFERS, FORMAT JSON) ' || _query INTO _plan;
+    _fewest := least(_fewest, (_plan -> 0 -> 'Plan' ->> 'Shared Hit Blocks')::int
+                            + (_plan -> 0 -> 'Plan' ->> 'Shared Read Blocks')::int);
+  END LOOP;
+  RETURN _fewest;
 END
 $$;
 

@@ -35,6 +35,7 @@ static void a_task_has_a_setting_for_each_parameter_and_no_other(void **state) {
     }
     const char *columns = task->counts_removed
                               ? "SELECT done, more, records, bytes FROM pgcursus_internal."
+                          : task->reports_due  ? "SELECT done, more, due_ms FROM pgcursus_internal."
                           : task->on_committed ? "SELECT done, more, "
                                                : "SELECT done, more FROM pgcursus_internal.";
     assert_non_null(strstr(task->statement, columns));
