@@ -27,12 +27,13 @@ static const struct codec {
   const char *(*encode)(struct slice plain, struct buffer *out);
   const char *(*decode)(struct slice encoded, uint32_t limit, struct buffer *out);
   unsigned cost;
+  const char *(*encode_records)(int level, struct slice plain, struct buffer *out); /* or NULL */
 } codecs[] = {
-    [COMPRESSION_NONE] = {"none", none_encode, none_decode, 1},
-    [COMPRESSION_GZIP] = {"gzip", gzip_encode, gzip_decode, 8},
-    [COMPRESSION_SNAPPY] = {"snappy", snappy_encode, snappy_decode, 2},
-    [COMPRESSION_LZ4] = {"lz4", lz4_encode, lz4_decode, 2},
-    [COMPRESSION_ZSTD] = {"zstd", zstd_encode, zstd_decode, 4},
+    [COMPRESSION_NONE] = {"none", none_encode, none_decode, 1, NULL},
+    [COMPRESSION_GZIP] = {"gzip", gzip_encode, gzip_decode, 8, gzip_encode_records},
+    [COMPRESSION_SNAPPY] = {"snappy", snappy_encode, snappy_decode, 2, NULL},
+    [COMPRESSION_LZ4] = {"lz4", lz4_encode, lz4_decode, 2, lz4_encode_records},
+    [COMPRESSION_ZSTD] = {"zstd", zstd_encode, zstd_decode, 4, zstd_encode_records},
 };
 
 static bool compression_is_known(enum compression compression) {
@@ -57,6 +58,22 @@ const char *compress_encode(enum compression compression, struct slice plain, st
   if (out->is_short) error = memory_is_exhausted;
   if (error) buffer_cut(out, before);
   return error;
+}
+
+const char *compress_encode_records(struct compression_choice choice, struct slice plain,
+                                    struct buffer *out) {
+  if (!compression_is_known(choice.codec) || codecs[choice.codec].encode_records == NULL ||
+      plain.length == 0 || plain.length > INT32_MAX) {
+    return compress_encode(choice.codec, plain, out);
+  }
+  size_t before = out->length;
+  const char *error = codecs[choice.codec].encode_records(choice.level, plain, out);
+  if (error) buffer_cut(out, before);
+  return error;
+}
+
+bool compress_is_portable(enum compression compression, struct slice encoded) {
+  return compression != COMPRESSION_LZ4 || lz4_has_independent_blocks(encoded);
 }
 
 const char *compress_decode_unsized(enum compression compression, struct slice encoded,

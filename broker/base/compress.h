@@ -4,6 +4,7 @@
 #ifndef PGCURSUS_BASE_COMPRESS_H
 #define PGCURSUS_BASE_COMPRESS_H
 
+#include <stdbool.h>
 #include <stdint.h>
 
 #include "base/buffer.h"
@@ -21,6 +22,20 @@ enum compression {
 /* Appends the compressed form to `out`. Returns NULL or an error message. */
 const char *compress_encode(enum compression compression, struct slice plain, struct buffer *out)
     __attribute__((warn_unused_result));
+
+/* A codec with a level as in Kafka's compression.*.level configs (KIP-390); 0: the default. */
+struct compression_choice {
+  enum compression codec;
+  int level;
+};
+
+/* Like compress_encode(), but for record batches: with the level, and with the 64 KiB lz4 blocks
+ * that Kafka's clients expect. */
+const char *compress_encode_records(struct compression_choice choice, struct slice plain,
+                                    struct buffer *out) __attribute__((warn_unused_result));
+
+/* Whether all Kafka clients can decode this valid input. Java's cannot if lz4 blocks are linked. */
+bool compress_is_portable(enum compression compression, struct slice encoded);
 
 /* Appends exactly `decoded_length` decompressed bytes to `out`. Returns NULL, or a static error
  * message with `out` unchanged. Memory use follows the actual output, not the declared length. */

@@ -25,6 +25,16 @@ const char *zstd_encode(struct slice plain, struct buffer *out) __attribute__((w
 const char *zstd_decode(struct slice encoded, uint32_t limit, struct buffer *out)
     __attribute__((warn_unused_result));
 
+/* The encoders of compress_encode_records(). */
+const char *gzip_encode_records(int level, struct slice plain, struct buffer *out)
+    __attribute__((warn_unused_result));
+const char *lz4_encode_records(int level, struct slice plain, struct buffer *out)
+    __attribute__((warn_unused_result));
+const char *zstd_encode_records(int level, struct slice plain, struct buffer *out)
+    __attribute__((warn_unused_result));
+
+bool lz4_has_independent_blocks(struct slice frame);
+
 /* Returns how many bytes a streaming decoder should reserve next, or 0 if the output is already too
  * long. The size is based on the input length and the output so far. `limit` may come from the
  * client, so it is only an upper bound. One byte beyond it is allowed, to detect excess output. */

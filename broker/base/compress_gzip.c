@@ -52,6 +52,10 @@ const char *gzip_encode(struct slice plain, struct buffer *out) {
   return gzip_encode_at(Z_NO_COMPRESSION, plain, out);
 }
 
+const char *gzip_encode_records(int level, struct slice plain, struct buffer *out) {
+  return gzip_encode_at(level ? level : Z_DEFAULT_COMPRESSION, plain, out);
+}
+
 /* Inflates up to `room` bytes. Sets `*ended` when the last member ends at the end of the input. */
 static const char *gzip_decode_step(z_stream *stream, size_t room, struct buffer *out,
                                     bool *ended) {

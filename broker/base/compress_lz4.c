@@ -2,6 +2,7 @@
  * but the protocol does not (dictionaries, skippable and legacy frames, trailing bytes) are
  * rejected here. */
 #include <lz4frame.h>
+#include <lz4hc.h>
 
 #include "base/compress_codec.h"
 #include "base/cursor.h"
@@ -10,6 +11,7 @@
 #define LZ4_DESCRIPTOR_FLAGS 4u /* offset of the descriptor's flag byte, after the magic */
 #define LZ4_VERSION_MASK 0xC0u
 #define LZ4_VERSION_BITS 0x40u
+#define LZ4_INDEPENDENT_FLAG 0x20u
 #define LZ4_RESERVED_FLAG 0x02u
 #define LZ4_DICTIONARY_FLAG 0x01u
 #define LZ4_RESERVED_LAYOUT 0x8Fu
@@ -53,6 +55,29 @@ const char *lz4_encode(struct slice plain, struct buffer *out) {
                 &error);
   LZ4F_freeCompressionContext(context);
   return error;
+}
+
+/* In Kafka, this level selects the fast compressor, and all others select LZ4HC. */
+#define LZ4_FAST_LEVEL 9
+
+const char *lz4_encode_records(int level, struct slice plain, struct buffer *out) {
+  LZ4F_preferences_t preferences = {
+      .frameInfo = {.blockSizeID = LZ4F_max64KB, .blockMode = LZ4F_blockIndependent}};
+  if (level != 0 && level != LZ4_FAST_LEVEL) {
+    preferences.compressionLevel = level < LZ4HC_CLEVEL_MIN ? LZ4HC_CLEVEL_MIN : level;
+  }
+  size_t room = LZ4F_compressFrameBound(plain.length, &preferences);
+  uint8_t *target = buffer_reserve(out, room);
+  if (!target) return memory_is_exhausted;
+  const char *error = NULL;
+  lz4_account(LZ4F_compressFrame(target, room, plain.data, plain.length, &preferences), out,
+              &error);
+  return error;
+}
+
+bool lz4_has_independent_blocks(struct slice frame) {
+  return frame.length > LZ4_DESCRIPTOR_FLAGS &&
+         (frame.data[LZ4_DESCRIPTOR_FLAGS] & LZ4_INDEPENDENT_FLAG);
 }
 
 static const char *lz4_check_descriptor(struct slice encoded) {

@@ -8,14 +8,18 @@
 /* Maximum window size of a frame: 8 MiB, which no client exceeds. */
 #define ZSTD_WINDOW_LOG 23
 
-const char *zstd_encode(struct slice plain, struct buffer *out) {
+const char *zstd_encode_records(int level, struct slice plain, struct buffer *out) {
   size_t room = ZSTD_compressBound(plain.length);
   uint8_t *target = buffer_reserve(out, room);
   if (!target) return memory_is_exhausted;
-  size_t length = ZSTD_compress(target, room, plain.data, plain.length, 1);
+  size_t length = ZSTD_compress(target, room, plain.data, plain.length, level);
   if (ZSTD_isError(length)) return "zstd compression failed";
   out->length += length;
   return NULL;
+}
+
+const char *zstd_encode(struct slice plain, struct buffer *out) {
+  return zstd_encode_records(1, plain, out);
 }
 
 static const char *zstd_decode_frames(ZSTD_DCtx *context, struct slice encoded, uint32_t limit,

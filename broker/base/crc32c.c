@@ -8,7 +8,11 @@
 #define CRC32C_PIECE ((size_t)1 << 30)
 
 uint32_t crc32c(struct slice bytes) {
-  uint32_t crc = 0xFFFFFFFFu;
+  return crc32c_continue(0, bytes);
+}
+
+uint32_t crc32c_continue(uint32_t before, struct slice bytes) {
+  uint32_t crc = before ^ 0xFFFFFFFFu;
   while (bytes.length) {
     size_t piece = bytes.length < CRC32C_PIECE ? bytes.length : CRC32C_PIECE;
     /* The library's parameter lacks a const; it only reads. */

@@ -10,4 +10,7 @@
  * crc32c("123456789") = 0xE3069283 and crc32c("") = 0. */
 uint32_t crc32c(struct slice bytes);
 
+/* The checksum of some bytes, whose checksum is `before`, followed by `bytes`. */
+uint32_t crc32c_continue(uint32_t before, struct slice bytes);
+
 #endif

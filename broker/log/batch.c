@@ -75,7 +75,7 @@ static struct log_batch *copy_unchecked(const struct log_batch *source) {
   *batch = *source;
   batch->references = 1;
   batch->memory = size;
-  batch->renderer = NULL;
+  batch->renderer = batch->rendering_owner = NULL;
   batch->rendering = (struct buffer){0};
   uint8_t *out = (uint8_t *)(batch + 1);
   batch->producer_id = move_in(&out, source->producer_id);
@@ -156,6 +156,22 @@ void log_batch_release(struct log_batch *batch) {
   if (batch == NULL || --batch->references > 0) return;
   buffer_release(&batch->rendering);
   free(batch);
+}
+
+#define WIRE_HEADER_BYTES 61
+#define TYPICAL_COMPRESSION_RATIO 4
+
+size_t log_batch_wire_bytes(const struct log_batch *batch) {
+  if (batch->packed.bytes.length) return WIRE_HEADER_BYTES + batch->packed.bytes.length;
+  /* The lengths of the array elements stand in for the framing of the records. */
+  size_t bytes = 0;
+  for (int i = 0; i < COLUMN_COUNT; i++) {
+    if (column_types[i] == DB_INT8 || i == COLUMN_PRODUCER_IDS ||
+        batch->columns[i].length < DB_ARRAY_HEADER_SIZE)
+      continue;
+    bytes += batch->columns[i].length - DB_ARRAY_HEADER_SIZE;
+  }
+  return WIRE_HEADER_BYTES + (batch->compression ? bytes / TYPICAL_COMPRESSION_RATIO : bytes);
 }
 
 struct log_batch_timestamps log_batch_find_timestamps(const struct log_batch *batch) {

@@ -66,6 +66,7 @@ struct log_batch {
    * tail_cache_keep_rendering(). */
   const void *renderer; /* identifies the format; NULL: none */
   struct buffer rendering;
+  void *rendering_owner; /* the Kafka fetch that is encoding the batch; NULL: none */
 };
 
 /* False if an array is malformed (wrong dimensions, type or length), the offsets are inconsistent
@@ -100,6 +101,9 @@ struct log_batch *log_batch_unpack(const struct log_batch *batch)
 
 struct log_batch *log_batch_retain(struct log_batch *batch);
 void log_batch_release(struct log_batch *batch);
+
+/* An estimate of the batch's size in a Kafka response. It is exact if it has packed records. */
+size_t log_batch_wire_bytes(const struct log_batch *batch);
 
 static inline bool log_batch_is_undecided(const struct log_batch *batch) {
   return batch->transaction_id != 0 && batch->decision == TRANSACTION_UNDECIDED;

@@ -21,7 +21,7 @@ enum topic_config_type {
 
 /* A config that affects record semantics is either enforced or rejected. */
 enum topic_config_effect {
-  TOPIC_CONFIG_ENFORCED = 1, /* stored in a column of the topic, and acted on */
+  TOPIC_CONFIG_ENFORCED = 1, /* stored and acted on */
   TOPIC_CONFIG_DEFAULT_ONLY, /* any value but the default is rejected */
   TOPIC_CONFIG_STORAGE_ONLY, /* applies only to Kafka's storage: stored, but has no effect */
 };
@@ -33,7 +33,7 @@ struct topic_config {
   const char *initial; /* Kafka's default; see broker_settings_topic_default() */
   const char *choices; /* allowed values, comma-separated; NULL: any */
   int64_t min, max;    /* integer range; max 0: the type's maximum */
-  const char *column;  /* ENFORCED: its name for set_topic_configs() */
+  const char *column;  /* its name for set_topic_configs(); NULL: kept in topic_configs */
   const char *synonym; /* the broker config that supplies the default (KIP-226); may be NULL */
   bool synonym_lacks_default; /* Kafka lists the synonym only if the broker sets it */
   bool is_obsolete;           /* removed in Kafka 4, and described only if it is set */

@@ -135,6 +135,10 @@ struct topic *topic_from_row(const PGresult *rows, int row) {
   topic->stamps_on_append = db_array_next_int8(&rules) != 0;
   topic->max_behind_ms = db_array_next_int8(&rules);
   topic->max_record_bytes = (int32_t)db_array_next_int8(&rules);
+  int64_t codec = db_array_next_int8(&rules);
+  topic->sets_compression = codec >= 0;
+  topic->compression.codec = codec >= 0 ? (enum compression)codec : COMPRESSION_NONE;
+  topic->compression.level = (int)db_array_next_int8(&rules);
   buffer_append_slice(&topic->preferred, db_get_bytes(rows, row, TOPIC_PREFERRED_BROKERS));
   buffer_append_slice(&topic->leader_epochs, db_get_bytes(rows, row, TOPIC_LEADER_EPOCHS));
   buffer_append_slice(&topic->assignments, db_get_bytes(rows, row, TOPIC_ASSIGNMENTS));

@@ -9,6 +9,7 @@
 #include <stdint.h>
 
 #include "base/buffer.h"
+#include "base/compress.h"
 #include "base/slice.h"
 #include "db/control.h"
 
@@ -99,15 +100,17 @@ struct topic {
   char *write_acl;
   int64_t revision;
   int64_t lifecycle_epoch;
-  int32_t max_batch_bytes;     /* per partition and request; -1: unset */
-  int32_t max_record_bytes;    /* of one record of a compressed batch, after decompression */
-  int64_t max_behind_ms;       /* maximum age of a record timestamp */
-  int64_t max_ahead_ms;        /* maximum lead of a record timestamp */
-  bool stamps_on_append;       /* LogAppendTime (KIP-32) */
-  struct buffer preferred;     /* text array, see preferred_leaders.sql; empty: none */
-  struct buffer leader_epochs; /* an int4 array, by partition */
-  struct buffer assignments;   /* int4 array, see replica_assignments.sql; empty: none */
-  bool partitions_by_key;      /* partitioner hash_key or murmur2 */
+  int32_t max_batch_bytes;  /* per partition and request; -1: unset */
+  int32_t max_record_bytes; /* of one record of a compressed batch, after decompression */
+  int64_t max_behind_ms;    /* maximum age of a record timestamp */
+  int64_t max_ahead_ms;     /* maximum lead of a record timestamp */
+  bool stamps_on_append;    /* LogAppendTime (KIP-32) */
+  bool sets_compression;    /* compression.type is not "producer" */
+  struct compression_choice compression; /* no codec unless `sets_compression` */
+  struct buffer preferred;               /* text array, see preferred_leaders.sql; empty: none */
+  struct buffer leader_epochs;           /* an int4 array, by partition */
+  struct buffer assignments;             /* int4 array, see replica_assignments.sql; empty: none */
+  bool partitions_by_key;                /* partitioner hash_key or murmur2 */
   bool partitions_by_murmur2;
 };
 

@@ -1,7 +1,6 @@
 """Produce, Fetch, offset lookups, DeleteRecords and idempotent producers."""
 
-import gzip
-
+import kafka_codecs
 import kafka_wire
 from comparison import boundary_values, scenario
 from responses import START_MS
@@ -110,11 +109,24 @@ def test_removed_produce_versions(s):
 @scenario
 def test_compression(s):
     topic = create_topic(s)
-    body = gzip.compress(encoded("a")[61:])
-    produce(s, topic, batch(attributes=1, body=body, record_count=1, last_offset_delta=0))
+    produce(s, topic, batch("a", codec=kafka_codecs.GZIP))
     list_offsets(s, topic, LATEST)
     s.case("zstd before version 7")
     produce(s, topic, batch("a", attributes=4), version=6)
+    s.case("too large after decompression")
+    topic = create_topic(s, configs={"compression.type": "uncompressed", "max.message.bytes": "200"})
+    produce(s, topic, batch("a" * 200, codec=kafka_codecs.GZIP))
+
+
+@scenario
+def test_compression_types(s):
+    for name in ("producer", *kafka_codecs.NAMES):
+        s.case(name)
+        topic = create_topic(s, configs={"compression.type": name})
+        for codec in range(len(kafka_codecs.NAMES)):
+            produce(s, topic, batch("a", "b", codec=codec))
+        fetch(s, topic)
+        fetch(s, topic, offset=3, version=9)  # Kafka 4 sends zstd to clients from before KIP-110, too
 
 
 @scenario

@@ -41,6 +41,10 @@ class Kafka(Workload):
             settings.update(part)
         return settings
 
+    def compression(self):
+        """librdkafka applies the codec only if it makes the batch smaller."""
+        return {"compression.type": self.random.choice(("none", "gzip", "snappy", "lz4", "zstd"))}
+
 
 class KafkaProducer(Kafka):
     """acks=all: idempotent, and it retries without a limit. acks=1: retries are off, but librdkafka still resends a
@@ -54,10 +58,10 @@ class KafkaProducer(Kafka):
 
     def connect(self):
         if self.acks == "all":
-            settings = {"enable.idempotence": True, "message.timeout.ms": 0, "compression.type": "lz4"}
+            settings = {"enable.idempotence": True, "message.timeout.ms": 0}
         else:
             settings = {"acks": 1, "retries": 0, "max.in.flight": 1, "message.timeout.ms": 5000}
-        self.producer = kafka.Producer(self.configuration(settings))
+        self.producer = kafka.Producer(self.configuration(settings, self.compression()))
         return self
 
     def close(self):
@@ -66,7 +70,7 @@ class KafkaProducer(Kafka):
     def step(self):
         for _ in range(self.random.randint(1, 4) if len(self.producer) < self.MAX_PENDING else 0):
             write, payload = self.new_write(
-                self.random.choice(partitions_of(INPUT)), self.random.randbytes(100), acks=self.acks
+                self.random.choice(partitions_of(INPUT)), self.random.randbytes(20) * 5, acks=self.acks
             )
             write.may_repeat = self.acks == "1"
             self.producer.produce(
@@ -183,7 +187,7 @@ class KafkaTransformer(KafkaConsumer):
     def connect(self):
         if not self.producer:
             self.producer = kafka.Producer(
-                self.configuration({"transactional.id": self.name, "transaction.timeout.ms": 30000})
+                self.configuration({"transactional.id": self.name, "transaction.timeout.ms": 30000}, self.compression())
             )
             try:
                 self.retry(self.producer.init_transactions)

@@ -10,6 +10,7 @@ import socket
 import struct
 import time
 
+import kafka_codecs
 from crs2compress import crc32c
 
 TABLE = pathlib.Path(__file__).resolve().parent.parent.parent / "broker/protocol/kafka/wire/messages.tsv"
@@ -216,18 +217,22 @@ def sized(data):
     return varint(-1) if data is None else varint(len(data)) + data
 
 
-def encode_batch(records, magic=2, crc=None, record_count=None, body=b"", **header):
-    """`records` are (key, value) pairs of strings or None. Alternatively `body` holds the encoded records."""
+def encode_batch(records, magic=2, crc=None, record_count=None, body=b"", codec=0, **header):
+    """`records` are (key, value) pairs of strings or None. Alternatively `body` holds the encoded records.
+
+    They are compressed with `codec`, a number from kafka_codecs.
+    """
     for index, record in enumerate(records):
         key, value = (None if text is None else text.encode() for text in record)
         inner = b"\0" + varint(0) + varint(index) + sized(key) + sized(value) + varint(0)
         body += varint(len(inner)) + inner
+    body = kafka_codecs.compress(codec, body)
     now = int(time.time() * 1000)
     count = len(records) if record_count is None else record_count
     summed = (
         struct.pack(
             ">hiqqqhii",
-            header.get("attributes", 0),
+            header.get("attributes", 0) | codec,
             header.get("last_offset_delta", len(records) - 1),
             header.get("base_timestamp", now),
             header.get("max_timestamp", now),
@@ -263,7 +268,11 @@ def decode_batches(data):
         batch = dict(
             zip(names, (inner.number(kind) for kind in "hiqqqhi")), base_offset=base_offset, leader_epoch=leader_epoch
         )
-        batch["records"] = [decode_record(inner, batch) for _ in range(inner.number("i"))]
+        count = inner.number("i")
+        if codec := batch["attributes"] & 7:
+            batch["compressed"] = inner.data[inner.at :].hex()
+            inner = Reader(kafka_codecs.decompress(codec, inner.data[inner.at :]))
+        batch["records"] = [decode_record(inner, batch) for _ in range(count)]
         assert inner.at == len(inner.data), "trailing bytes after the last record"
         batches.append(batch)
     return batches

@@ -14,6 +14,10 @@
 /* Minimum read size under memory pressure, so that every consumer makes progress. */
 #define MIN_ROOM_BYTES ((size_t)64 << 10)
 
+/* These limit the memory of a read whose size is given in wire bytes. */
+#define MAX_COMPRESSION_RATIO 8
+#define MIN_PLAIN_ROOM_BYTES ((size_t)1 << 20)
+
 /* Retry delay of a streaming fetcher while PostgreSQL is unavailable. */
 #define RETRY_US 500000
 #define RETRY_DEADLINE_US 60000000
@@ -42,6 +46,7 @@ static size_t fetcher_room(const struct fetcher *fetcher) {
 
 static bool fetcher_is_full(const struct fetcher *fetcher) {
   return fetcher->records >= fetcher->max_records || fetcher->bytes >= fetcher->max_bytes ||
+         (fetcher->max_wire_bytes && fetcher->wire_bytes >= fetcher->max_wire_bytes) ||
          (fetcher->records > 0 && memory_budget_free(fetcher->services->budget) == 0);
 }
 
@@ -209,6 +214,7 @@ static void fetcher_take_batches(struct fetcher *fetcher, struct fetcher_source 
     visible_add(&source->visible, batch, source->next_offset, fetcher->only_committed);
     fetcher->records += source->visible.records - before.records;
     fetcher->bytes += source->visible.bytes - before.bytes;
+    fetcher->wire_bytes += source->visible.wire_bytes - before.wire_bytes;
     source->next_offset = batch->last_offset + 1;
   }
   int64_t end = fetcher->read.known_end;
@@ -262,8 +268,15 @@ static void fetcher_read(struct fetcher *fetcher) {
   assert(fetcher->current < fetcher->source_count);
   struct fetcher_source *source = &fetcher->sources[fetcher->current];
   if (source->offset > source->next_offset) source->next_offset = source->offset;
-  size_t room = fetcher_room(fetcher);
-  if (source->max_bytes && source->max_bytes < room) room = source->max_bytes;
+  size_t room = fetcher_room(fetcher), wire_room = 0;
+  if (fetcher->max_wire_bytes) {
+    wire_room = fetcher->max_wire_bytes - fetcher->wire_bytes;
+    if (source->max_bytes && source->max_bytes < wire_room) wire_room = source->max_bytes;
+    size_t plain_room = MIN_PLAIN_ROOM_BYTES + wire_room * MAX_COMPRESSION_RATIO;
+    if (plain_room < room) room = plain_room;
+  } else if (source->max_bytes && source->max_bytes < room) {
+    room = source->max_bytes;
+  }
   fetcher_reserve(fetcher, fetcher->bytes + room);
   fetcher->read = (struct read_request){
       .log_id = source->topic->log_id,
@@ -271,6 +284,7 @@ static void fetcher_read(struct fetcher *fetcher) {
       .offset = source->is_resolved ? source->next_offset : BEYOND_ALL,
       .max_records = fetcher->max_records - fetcher->records,
       .max_bytes = (int64_t)room,
+      .max_wire_bytes = (int64_t)wire_room,
       .committed = fetcher->below_stable,
       .known_end = source->known_end,
       .needs_bounds = fetcher->needs_bounds || source->must_query || !source->is_resolved,
@@ -360,7 +374,8 @@ static void fetcher_resume(struct fetcher *fetcher) {
     fetcher_authorize(fetcher);
     return;
   }
-  bool is_enough = fetcher->records > 0 && fetcher->bytes >= fetcher->min_bytes;
+  size_t bytes = fetcher->max_wire_bytes ? fetcher->wire_bytes : fetcher->bytes;
+  bool is_enough = fetcher->records > 0 && bytes >= fetcher->min_bytes;
   if (is_full || is_enough || fetcher_has_failed(fetcher)) {
     fetcher_deliver(fetcher);
     return;
@@ -467,6 +482,7 @@ void fetcher_truncate(struct fetcher_source *source, unsigned count) {
   visible_truncate(&source->visible, count);
   fetcher->records -= before.records - source->visible.records;
   fetcher->bytes -= before.bytes - source->visible.bytes;
+  fetcher->wire_bytes -= before.wire_bytes - source->visible.wire_bytes;
 }
 
 void fetcher_advance(struct fetcher *fetcher, struct fetcher_position rest) {
@@ -482,7 +498,7 @@ void fetcher_advance(struct fetcher *fetcher, struct fetcher_position rest) {
     visible_release(&source->visible);
   }
   fetcher->records = 0;
-  fetcher->bytes = 0;
+  fetcher->bytes = fetcher->wire_bytes = 0;
 }
 
 void fetcher_stop_waiting(struct fetcher *fetcher) {
@@ -499,7 +515,7 @@ void fetcher_end(struct fetcher *fetcher) {
   }
   fetcher->source_count = 0;
   fetcher->records = 0;
-  fetcher->bytes = 0;
+  fetcher->bytes = fetcher->wire_bytes = 0;
   identity_release(fetcher->identity);
   fetcher->identity = NULL;
 }

@@ -62,7 +62,7 @@ struct fetcher_source {
   /* The next offset to deliver, or FETCHER_FROM_LATEST for the current end. The caller may raise it
    * at any time, and the fetcher advances it past invisible records. */
   int64_t offset;
-  size_t max_bytes; /* stored bytes per fetch, exceeded by a first batch; 0: unlimited */
+  size_t max_bytes; /* per fetch, exceeded by a first batch; 0: unlimited */
   enum fetcher_epoch_rule epoch_rule;
   int32_t leader_epoch; /* the epoch in which `offset` is valid; the fetcher raises it */
   /* Optional: an idle fetcher's source that has reached `offset` of the same partition. Its
@@ -105,6 +105,9 @@ struct fetcher {
    * memory pressure a fetch is smaller, but has at least one batch. */
   int64_t max_records;
   size_t max_bytes;
+  /* If not 0, a further limit on log_batch_wire_bytes(), which `min_bytes` and the sources'
+   * `max_bytes` then count too. */
+  size_t max_wire_bytes;
   size_t min_bytes;    /* wait for this many bytes, and at least one record */
   int64_t until_us;    /* end of the wait, monotonic; 0: no wait; or FETCHER_FOREVER */
   int64_t deadline_us; /* for reads; with FETCHER_FOREVER they are retried instead */
@@ -113,7 +116,7 @@ struct fetcher {
   void (*on_ready)(struct fetcher *fetcher);
 
   int64_t records; /* fetched from all sources */
-  size_t bytes;
+  size_t bytes, wire_bytes;
   int64_t waited_us;  /* time spent waiting for records */
   const char *reason; /* in on_ready(): human-readable cause of a failure */
 

@@ -79,7 +79,8 @@ struct read_pool {
 /* ------------------------------------------------------------------ readers */
 
 static bool wants_more(const struct read_request *request) {
-  return request->records < request->max_records && request->bytes < request->max_bytes;
+  return request->records < request->max_records && request->bytes < request->max_bytes &&
+         (request->max_wire_bytes == 0 || request->wire_bytes < request->max_wire_bytes);
 }
 
 /* Adds a batch to the result. False if the reader has enough, is past the batch, or is
@@ -99,6 +100,7 @@ static bool take_batch(struct read_request *request, struct log_batch *batch) {
   int64_t records = (int64_t)batch->record_count - (skipped > 0 ? skipped : 0);
   request->records += records > 0 ? records : 0;
   request->bytes += (int64_t)batch->memory;
+  request->wire_bytes += (int64_t)log_batch_wire_bytes(batch);
   request->next_offset = batch->last_offset + 1;
   return true;
 }
@@ -170,11 +172,21 @@ static void add_reader(struct query *query, struct read_request *request) {
   query->readers = request;
 }
 
+/* The stored bytes that the reader still wants, assuming that they compress like those so far. */
+static int64_t missing_bytes(const struct read_request *request) {
+  int64_t bytes = request->max_bytes - request->bytes;
+  if (request->max_wire_bytes) {
+    int64_t ratio = request->wire_bytes ? request->bytes / request->wire_bytes : 1;
+    int64_t wanted = (request->max_wire_bytes - request->wire_bytes) * (ratio > 1 ? ratio : 1);
+    if (wanted < bytes) bytes = wanted;
+  }
+  return bytes < QUERY_MAX_BYTES ? bytes : QUERY_MAX_BYTES;
+}
+
 static void join_query(struct read_pool *pool, struct read_request *request) {
   struct query *query = find_or_add_query(pool, request);
   int64_t records = request->max_records - request->records;
-  int64_t bytes = request->max_bytes - request->bytes;
-  if (bytes > QUERY_MAX_BYTES) bytes = QUERY_MAX_BYTES;
+  int64_t bytes = missing_bytes(request);
   if (records > query->max_records) query->max_records = records;
   if (bytes > query->max_bytes) query->max_bytes = bytes;
   add_reader(query, request);
@@ -307,6 +319,23 @@ static void complete_reader(struct read_pool *pool, struct read_request *request
                                                .reason = ""});
 }
 
+/* Exchanges a batch for its cached copy, if another query or an append has left one, so that all
+ * readers share its encoding and its packed records. Takes and returns a reference. */
+static struct log_batch *prefer_cached(struct read_pool *pool, struct log_batch *batch) {
+  struct log_batch *cached =
+      tail_cache_find(pool->options.cache, batch->log_id, batch->partition, batch->base_offset);
+  /* They can differ until the notification of a compaction or a failover arrives. */
+  if (cached == NULL || cached->base_offset != batch->base_offset ||
+      cached->last_offset != batch->last_offset || cached->record_count != batch->record_count ||
+      cached->appended_at != batch->appended_at || cached->log_epoch != batch->log_epoch ||
+      cached->decision != batch->decision) {
+    return batch;
+  }
+  log_batch_retain(cached);
+  log_batch_release(batch);
+  return cached;
+}
+
 static void query_committed(struct query *query) {
   struct read_pool *pool = query->pool;
   if (query->fetched.malformed) {
@@ -326,6 +355,7 @@ static void query_committed(struct query *query) {
     if (from_offset > batch->base_offset) from_offset = batch->base_offset;
     tail_cache_insert(pool->options.cache, batch, from_offset);
     from_offset = batch->last_offset + 1;
+    query->fetched.batches[i] = prefer_cached(pool, batch);
   }
   tail_cache_raise_stable(pool->options.cache, query->key.log_id, (int32_t)query->key.partition,
                           query->fetched.stable_offset);
@@ -418,7 +448,7 @@ void read_submit(struct read_pool *pool, struct read_request *request) {
   request->batches = NULL;
   request->batch_count = request->batch_capacity = 0;
   request->next_offset = request->offset;
-  request->records = request->bytes = 0;
+  request->records = request->bytes = request->wire_bytes = 0;
   request->next = NULL;
   *pool->arrived_tail = request;
   pool->arrived_tail = &request->next;

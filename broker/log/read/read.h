@@ -47,8 +47,9 @@ struct read_request {
   int32_t partition;
   int64_t offset;
   int64_t max_records;
-  int64_t max_bytes; /* approximate; the first batch is always returned */
-  bool committed;    /* read_committed: only batches below the last stable offset */
+  int64_t max_bytes;      /* approximate; the first batch is always returned */
+  int64_t max_wire_bytes; /* likewise for log_batch_wire_bytes(); 0: unlimited */
+  bool committed;         /* read_committed: only batches below the last stable offset */
   /* A lower bound of the end offset, from an earlier result or a wake-up; 0: unknown. If the cache
    * covers everything up to it, no query is sent. */
   int64_t known_end;
@@ -63,7 +64,7 @@ struct read_request {
   unsigned batch_count, batch_capacity;
   int64_t next_offset;
   int64_t records;
-  int64_t bytes;
+  int64_t bytes, wire_bytes;
 };
 
 struct read_options {

@@ -31,6 +31,7 @@ void visible_add(struct visible *visible, struct log_batch *batch, int64_t from_
       (struct visible_part){.batch = log_batch_retain(batch), .from_offset = from_offset};
   visible->records += count;
   visible->bytes += batch->memory;
+  visible->wire_bytes += log_batch_wire_bytes(batch);
 }
 
 void visible_truncate(struct visible *visible, unsigned count) {
@@ -38,6 +39,7 @@ void visible_truncate(struct visible *visible, unsigned count) {
     const struct visible_part *part = &visible->parts[--visible->part_count];
     visible->records -= visible_count_from(part->batch, part->from_offset);
     visible->bytes -= part->batch->memory;
+    visible->wire_bytes -= log_batch_wire_bytes(part->batch);
     log_batch_release(part->batch);
   }
 }

@@ -18,7 +18,8 @@ struct visible {
   struct visible_part *parts; /* in order of offset */
   unsigned part_count, part_capacity;
   int64_t records;
-  size_t bytes; /* of the batches held */
+  size_t bytes;      /* of the batches held */
+  size_t wire_bytes; /* see log_batch_wire_bytes() */
 };
 
 /* Adds a batch from an offset on, if it has a visible record there. `only_committed` skips markers

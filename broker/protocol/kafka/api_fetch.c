@@ -7,22 +7,20 @@
  * and does not query PostgreSQL. This is only a cache: any broker can serve the next request. */
 #include "protocol/kafka/fetch.h"
 
+#include <stddef.h>
 #include <stdlib.h>
 
 #include "base/clock.h"
 #include "base/memory.h"
 #include "log/read/fetcher.h"
-#include "log/read/tail_cache.h"
 #include "protocol/kafka/apis.h"
+#include "protocol/kafka/fetch_encoding.h"
 #include "protocol/kafka/fetch_session.h"
 #include "protocol/kafka/kafka.h"
 #include "protocol/kafka/topics.h"
-#include "protocol/kafka/wire/record_batch.h"
 
 /* Caps the records in a response regardless of max_bytes, since copying blocks the event loop. */
 #define MAX_BYTES (16 << 20)
-/* Larger responses are encoded on a worker thread. */
-#define LARGE_BYTES (1u << 20)
 /* Estimated size of a response without its records. */
 #define RESPONSE_OVERHEAD 1000
 /* First version that uses topic IDs (KIP-516). */
@@ -36,21 +34,13 @@ struct kafka_fetcher {
   unsigned partition_count;
 };
 
-/* A record batch of the response. */
-struct fetch_batch {
-  struct log_batch *batch; /* retained */
-  struct buffer bytes;     /* its encoding; empty if that is cached with the batch */
-};
-
 struct fetch_call {
   struct topic_set set; /* first */
   struct kafka_fetcher *fetcher;
   /* Response partitions, in the order of the fetcher's sources. */
   struct fetch_response_responses_partitions **rows;
   unsigned row_count;
-  struct fetch_batch *batches; /* of all partitions, in order */
-  struct slice *pieces;        /* the encoded form of each batch */
-  unsigned batch_count;
+  struct fetch_encoding encoding; /* the batches of all partitions, in order */
   bool is_hurried;
 };
 
@@ -68,10 +58,7 @@ void kafka_end_fetcher(struct kafka_client *client) {
 
 static void fetch_free(struct kafka_call *call) {
   struct fetch_call *fetch = call->request.state;
-  for (unsigned i = 0; i < fetch->batch_count; i++) {
-    log_batch_release(fetch->batches[i].batch);
-    buffer_release(&fetch->batches[i].bytes);
-  }
+  fetch_encoding_release(&fetch->encoding);
   topic_set_release(&fetch->set);
 }
 
@@ -138,9 +125,20 @@ static int64_t greater(int64_t a, int64_t b) {
   return a > b ? a : b;
 }
 
-/* `pieces` holds the encoded batches of the source. */
+static struct message_pieces fetch_pieces(struct kafka_call *call,
+                                          const struct fetch_batch *batches, unsigned count) {
+  struct slice *pieces = arena_allocate(&call->request.arena, (size_t)count * 2 * sizeof *pieces);
+  int32_t used = 0;
+  for (unsigned i = 0; i < count; i++) {
+    pieces[used++] = batches[i].head;
+    if (batches[i].batch->packed.bytes.length) pieces[used++] = batches[i].batch->packed.bytes;
+  }
+  return (struct message_pieces){pieces, used};
+}
+
+/* `batches` holds the encoded batches of the source. */
 static void fetch_fill(struct kafka_call *call, const struct fetcher_source *source,
-                       const struct slice *pieces,
+                       const struct fetch_batch *batches,
                        struct fetch_response_responses_partitions *row) {
   const struct fetch_request *request = call->body;
   if (source->status == FETCHER_TRUNCATED) { /* report the diverging epoch (KIP-595) */
@@ -154,7 +152,7 @@ static void fetch_fill(struct kafka_call *call, const struct fetcher_source *sou
     fetch_fail(row, error);
     return;
   }
-  row->records = (struct message_pieces){pieces, (int32_t)source->visible.part_count};
+  row->records = fetch_pieces(call, batches, source->visible.part_count);
   /* If the response filled up before this partition was read, its high watermark is unknown. Report
    * at least the fetch offset plus one, so that the client does not assume end of partition. */
   int64_t min_end = source->next_offset + !source->was_read;
@@ -201,12 +199,12 @@ static void fetch_respond(struct kafka_call *call) {
 /* Drops the source's batches that exceed its limit or that of the response, which has `bytes` of
  * records so far. Only the first batch of a response may exceed them (KIP-74). Returns the size of
  * the remaining batches. */
-static size_t fetch_apply_limits(struct fetcher_source *source, const struct slice *pieces,
+static size_t fetch_apply_limits(struct fetcher_source *source, const struct fetch_batch *batches,
                                  size_t bytes, size_t max_bytes) {
   size_t size = 0;
   unsigned count = 0;
   for (; count < source->visible.part_count; count++) {
-    size_t grown = size + pieces[count].length;
+    size_t grown = size + batches[count].head.length + batches[count].batch->packed.bytes.length;
     if (bytes + size > 0 && (grown > source->max_bytes || bytes + grown > max_bytes)) break;
     size = grown;
   }
@@ -218,14 +216,14 @@ static void fetch_rows(struct kafka_call *call) {
   struct fetch_call *fetch = call->request.state;
   struct fetch_response *response = call->response;
   struct kafka_fetcher *fetcher = fetch->fetcher;
-  const struct slice *pieces = fetch->pieces;
+  const struct fetch_batch *batches = fetch->encoding.batches;
   size_t bytes = 0;
   for (unsigned i = 0; i < fetch->row_count; i++) {
     struct fetcher_source *source = &fetcher->partitions[i];
-    unsigned piece_count = source->visible.part_count;
-    bytes += fetch_apply_limits(source, pieces, bytes, fetcher->base.max_bytes);
-    fetch_fill(call, source, pieces, fetch->rows[i]);
-    pieces += piece_count;
+    unsigned batch_count = source->visible.part_count;
+    bytes += fetch_apply_limits(source, batches, bytes, fetcher->base.max_wire_bytes);
+    fetch_fill(call, source, batches, fetch->rows[i]);
+    batches += batch_count;
   }
   response->throttle_time_ms = request_charge_quota(&call->request, QUOTA_FETCHED, bytes);
   buffer_reserve(&call->request.output, bytes + RESPONSE_OVERHEAD);
@@ -235,67 +233,37 @@ static void fetch_rows(struct kafka_call *call) {
 
 /* ------------------------------------------------------------------ encoding */
 
-/* Retains the batches of the fetch result. Returns the number of bytes that still need encoding. */
-static size_t fetch_collect_batches(struct kafka_call *call) {
-  struct fetch_call *fetch = call->request.state;
-  const struct kafka_fetcher *fetcher = fetch->fetcher;
-  unsigned count = 0;
-  size_t bytes = 0;
-  for (unsigned i = 0; i < fetcher->partition_count; i++) {
-    count += fetcher->partitions[i].visible.part_count;
-  }
-  fetch->batches = arena_allocate_zeroed(&call->request.arena, count * sizeof *fetch->batches);
-  fetch->pieces = arena_allocate_zeroed(&call->request.arena, count * sizeof *fetch->pieces);
-  for (unsigned i = 0; i < fetcher->partition_count; i++) {
-    const struct visible *visible = &fetcher->partitions[i].visible;
-    for (unsigned k = 0; k < visible->part_count; k++) {
-      struct log_batch *batch = log_batch_retain(visible->parts[k].batch);
-      bool is_encoded = batch->renderer == &kafka_protocol;
-      if (is_encoded) fetch->pieces[fetch->batch_count] = buffer_slice(&batch->rendering);
-      if (!is_encoded) bytes += batch->memory;
-      fetch->batches[fetch->batch_count++].batch = batch;
-    }
-  }
-  return bytes;
-}
-
-/* Runs on a worker thread for large responses. */
-static void fetch_encode(struct worker_job *job) {
-  const struct fetch_call *fetch = request_of_job(job)->state;
-  for (unsigned i = 0; i < fetch->batch_count; i++) {
-    if (fetch->pieces[i].data) continue;
-    record_batch_encode(fetch->batches[i].batch, &fetch->batches[i].bytes);
-    fetch->pieces[i] = buffer_slice(&fetch->batches[i].bytes);
-  }
-}
-
-/* All consumers get the same bytes for a batch, so the encoding is kept in the tail cache. */
-static void fetch_on_encoded(struct worker_job *job) {
-  struct kafka_call *call = (struct kafka_call *)request_of_job(job);
-  const struct fetch_call *fetch = call->request.state;
-  for (unsigned i = 0; i < fetch->batch_count; i++) {
-    struct fetch_batch *item = &fetch->batches[i];
-    if (item->bytes.length == 0) continue;
-    tail_cache_keep_rendering(call->request.front_end->services.cache, item->batch, &kafka_protocol,
-                              &item->bytes);
-  }
-  fetch_rows(call);
+static void fetch_on_encoded(struct fetch_encoding *encoding) {
+  struct fetch_call *fetch =
+      (struct fetch_call *)((char *)encoding - offsetof(struct fetch_call, encoding));
+  fetch_rows(fetch->fetcher->call);
 }
 
 static void fetch_on_ready(struct fetcher *fetcher) {
   struct kafka_call *call = ((struct kafka_fetcher *)fetcher)->call;
+  struct fetch_encoding *encoding = &((struct fetch_call *)call->request.state)->encoding;
   call->request.on_cancel = NULL;
   call->request.waited_us = fetcher->waited_us;
-  call->request.job.run = fetch_encode;
-  call->request.job.done = fetch_on_encoded;
-  if (fetch_collect_batches(call) > LARGE_BYTES) {
-    /* Charge both the fetch result and the response to the memory budget. */
-    request_set_charge(&call->request, call->request.charged + 2 * fetcher->bytes);
-    worker_pool_submit(call->request.front_end->services.workers, &call->request.job);
-  } else {
-    fetch_encode(&call->request.job);
-    fetch_on_encoded(&call->request.job);
+  size_t count = 0;
+  for (unsigned i = 0; i < fetcher->source_count; i++)
+    count += fetcher->sources[i].visible.part_count;
+  *encoding = (struct fetch_encoding){
+      .cache = call->request.front_end->services.cache,
+      .workers = call->request.front_end->services.workers,
+      .batches = arena_allocate(&call->request.arena, count * sizeof *encoding->batches),
+      .on_done = fetch_on_encoded};
+  for (unsigned i = 0; i < fetcher->source_count; i++) {
+    const struct fetcher_source *source = &fetcher->sources[i];
+    for (unsigned k = 0; k < source->visible.part_count; k++) {
+      struct log_batch *batch = source->visible.parts[k].batch;
+      encoding->batches[encoding->batch_count++] =
+          (struct fetch_batch){.batch = log_batch_retain(batch),
+                               .compression = fetch_encoding_compression(batch, source->topic)};
+    }
   }
+  /* Charge both the fetch result and the response to the memory budget. */
+  request_set_charge(&call->request, call->request.charged + fetcher->bytes + fetcher->wire_bytes);
+  fetch_encoding_run(encoding);
 }
 
 static void fetch_on_cancel(struct request *request) {
@@ -362,6 +330,7 @@ static struct kafka_fetcher *cached_fetcher_create(struct kafka_call *call,
   fetcher->base.source_count = count;
   fetcher->base.below_stable = below_stable;
   fetcher->base.max_records = INT64_MAX;
+  fetcher->base.max_bytes = MAX_BYTES;
   fetcher->base.on_ready = fetch_on_ready;
   return fetcher;
 }
@@ -390,7 +359,7 @@ static void fetch_read(struct kafka_call *call, const struct fetcher_source *wan
   for (unsigned i = 0; i < count; i++) fetcher->partitions[i].max_bytes = wanted[i].max_bytes;
   fetch->fetcher = fetcher;
   fetcher->call = call;
-  fetcher->base.max_bytes =
+  fetcher->base.max_wire_bytes =
       request->max_bytes < MAX_BYTES ? (size_t)greater(request->max_bytes, 1) : MAX_BYTES;
   fetcher->base.min_bytes = request->min_bytes > 0 ? (size_t)request->min_bytes : 0;
   fetcher->base.deadline_us = call->request.deadline_us;

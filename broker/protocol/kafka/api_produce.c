@@ -41,16 +41,18 @@ struct produced {
   struct produce_response_responses_partition_responses *row;
   struct slice bytes;
   struct record_batch batch;
-  enum compression compression; /* with which consumers receive the batch */
-  struct arena arena;           /* used by one thread at a time */
-  struct buffer plain;          /* decompressed records; likewise */
-  bool needs_keys;              /* the topic is compacted */
-  int32_t max_record_errors;    /* capacity of row->record_errors */
-  size_t max_record_bytes;      /* max.decompressed.message.bytes */
-  int64_t earliest_time;        /* minimum allowed timestamp, in Unix ms */
-  int64_t latest_time;          /* maximum allowed timestamp, in Unix ms */
-  bool is_stamped;              /* message.timestamp.type is LogAppendTime */
-  enum kafka_error build_error; /* set by produce_build() */
+  enum compression sent_codec;
+  struct compression_choice compression; /* with which consumers receive the batch */
+  size_t max_batch_bytes;                /* max.message.bytes */
+  struct arena arena;                    /* used by one thread at a time */
+  struct buffer plain;                   /* decompressed records; likewise */
+  bool needs_keys;                       /* the topic is compacted */
+  int32_t max_record_errors;             /* capacity of row->record_errors */
+  size_t max_record_bytes;               /* max.decompressed.message.bytes */
+  int64_t earliest_time;                 /* minimum allowed timestamp, in Unix ms */
+  int64_t latest_time;                   /* maximum allowed timestamp, in Unix ms */
+  bool is_stamped;                       /* message.timestamp.type is LogAppendTime */
+  enum kafka_error build_error;          /* set by produce_build() */
   const char *reason;
 };
 
@@ -203,6 +205,12 @@ static enum produce_verdict produce_check(struct produce *produce, const struct 
   int64_t now_ms = clock_wall_us() / 1000;
   part->needs_keys = strstr(topic->cleanup_policy, "compact") != NULL;
   part->is_stamped = topic->stamps_on_append;
+  part->compression = topic->sets_compression
+                          ? topic->compression
+                          : (struct compression_choice){.codec = part->sent_codec};
+  if (part->compression.codec && part->compression.codec != part->sent_codec) {
+    produce->is_large = true; /* compression can be slow, depending on the level */
+  }
   part->max_record_bytes = (size_t)topic->max_record_bytes;
   part->earliest_time =
       topic->max_behind_ms < INT64_MAX ? now_ms - topic->max_behind_ms : INT64_MIN;
@@ -303,8 +311,37 @@ static struct columns *produce_begin_row(const struct produced *part) {
   struct columns *row = columns_create();
   row->idempotent = part->batch.producer_id >= 0;
   row->has_compression = true;
-  row->compression = part->compression;
+  row->compression = part->compression.codec;
   return row;
+}
+
+/* Keeps the compressed records with the row, for the consumers at the tail. If compression.type
+ * names another codec, they are recompressed, and max.message.bytes applies to the result. */
+static void produce_pack_records(struct produced *part, bool is_dense) {
+  struct columns *row = part->base.item.rows;
+  enum compression codec = part->compression.codec;
+  struct slice sent = slice_of(part->bytes.data + RECORD_BATCH_HEADER_SIZE,
+                               part->bytes.length - RECORD_BATCH_HEADER_SIZE);
+  bool is_usable = is_dense && row->next == NULL;
+  row->packed_base_timestamp = part->batch.base_timestamp;
+  if (codec == part->sent_codec) {
+    if (codec && is_usable && compress_is_portable(codec, sent))
+      buffer_append_slice(&row->packed, sent);
+    return;
+  }
+  size_t bytes = part->batch.records.length;
+  if (codec &&
+      compress_encode_records(part->compression, part->batch.records, &row->packed) == NULL) {
+    bytes = row->packed.length;
+  }
+  if (!is_usable) buffer_release(&row->packed);
+  if (RECORD_BATCH_HEADER_SIZE + bytes > part->max_batch_bytes) {
+    part->build_error = KAFKA_MESSAGE_TOO_LARGE;
+    part->reason = arena_format(
+        &part->arena,
+        "batch of %zu bytes after applying compression.type is larger than max.message.bytes (%zu)",
+        RECORD_BATCH_HEADER_SIZE + bytes, part->max_batch_bytes);
+  }
 }
 
 static void produce_read_records(struct produced *part) {
@@ -335,11 +372,8 @@ static void produce_read_records(struct produced *part) {
     part->reason = arena_format(&part->arena,
                                 "records are malformed or do not match the batch's record count %d",
                                 batch->record_count);
-  } else if (part->compression && reader.is_dense && part->base.item.rows->next == NULL) {
-    struct columns *row = part->base.item.rows;
-    buffer_append(&row->packed, part->bytes.data + RECORD_BATCH_HEADER_SIZE,
-                  part->bytes.length - RECORD_BATCH_HEADER_SIZE);
-    row->packed_base_timestamp = batch->base_timestamp;
+  } else if (part->build_error == KAFKA_NONE) {
+    produce_pack_records(part, reader.is_dense);
   }
 }
 
@@ -411,7 +445,8 @@ static enum kafka_error produce_validate_batch(struct produced *part, const stru
   enum kafka_error error = record_batch_open(part->bytes, call->version, max_bytes, &part->batch,
                                              &call->request.arena, reason);
   if (error) return error;
-  part->compression = (enum compression)(part->batch.attributes & RECORD_BATCH_CODEC);
+  part->max_batch_bytes = max_bytes;
+  part->sent_codec = (enum compression)(part->batch.attributes & RECORD_BATCH_CODEC);
   if (!(part->batch.attributes & RECORD_BATCH_TRANSACTIONAL)) return KAFKA_NONE;
   if (request->transactional_id.length == 0 || !kafka_text_is_valid(request->transactional_id)) {
     *reason = "transactional batch requires a valid transactional ID";

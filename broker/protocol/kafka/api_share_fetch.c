@@ -9,6 +9,7 @@
 #include "log/read/fetcher.h"
 #include "protocol/kafka/apis.h"
 #include "protocol/kafka/fetch.h"
+#include "protocol/kafka/fetch_encoding.h"
 #include "protocol/kafka/group_error.h"
 #include "protocol/kafka/kafka.h"
 #include "protocol/kafka/share_session.h"
@@ -19,8 +20,6 @@
 /* Caps on a response, regardless of the limits in the request. */
 #define MAX_RECORDS 10000
 #define MAX_BYTES (16 << 20)
-/* Larger responses are encoded on a worker thread. */
-#define LARGE_BYTES (1u << 20)
 
 /* Both requests have the same layout for topics. */
 typedef struct share_fetch_request_topics share_topic;
@@ -395,6 +394,18 @@ static void fetch_rows(struct kafka_call *call) {
   kafka_respond(call);
 }
 
+static void fetch_encode_range(struct share_part *part, const struct log_batch *batch,
+                               const struct share_range *range) {
+  if (batch->packed.bytes.length && range->first_offset <= batch->base_offset &&
+      range->last_offset >= batch->last_offset) {
+    record_batch_encode_header(batch, &part->records);
+    buffer_append_slice(&part->records, batch->packed.bytes);
+  } else {
+    record_batch_encode_compressed(batch, range->first_offset, range->last_offset,
+                                   fetch_encoding_compression(batch, part->topic), &part->records);
+  }
+}
+
 /* Runs on a worker thread for large responses. Encodes only the acquired records, since a stored
  * batch may have thousands more. */
 static void fetch_encode(struct worker_job *job) {
@@ -404,8 +415,7 @@ static void fetch_encode(struct worker_job *job) {
     for (unsigned l = 0; l < part->range_count; l++) {
       const struct share_range *range = &part->ranges[l];
       for (unsigned k = 0; k < range->records.part_count; k++) {
-        record_batch_encode_some(range->records.parts[k].batch, range->first_offset,
-                                 range->last_offset, &part->records);
+        fetch_encode_range(part, range->records.parts[k].batch, range);
       }
     }
   }
@@ -429,7 +439,7 @@ static void fetch_fail(struct share_call *share, const struct control_result *re
 static void fetch_on_acquired(struct request *request, const struct control_result *result) {
   struct kafka_call *call = (struct kafka_call *)request;
   struct share_call *share = call->request.state;
-  size_t bytes = 0;
+  size_t bytes = 0, cost = 0;
   if (result->status != CONTROL_OK) {
     fetch_fail(share, result);
     fetch_rows(call);
@@ -444,10 +454,14 @@ static void fetch_on_acquired(struct request *request, const struct control_resu
     if (part->range_count++ == 0) part->ranges = range;
     fetcher_count_delivered(&range->records, range->last_offset + 1);
     bytes += range->records.bytes;
+    for (unsigned k = 0; k < range->records.part_count; k++) {
+      const struct log_batch *batch = range->records.parts[k].batch;
+      cost += fetch_encoding_cost(batch, fetch_encoding_compression(batch, part->topic));
+    }
   }
   call->request.job.run = fetch_encode;
   call->request.job.done = fetch_on_encoded;
-  if (bytes > LARGE_BYTES) {
+  if (cost > FETCH_ENCODING_LOOP_COST) {
     request_set_charge(request, call->request.charged + 2 * bytes);
     worker_pool_submit(call->request.front_end->services.workers, &call->request.job);
   } else {

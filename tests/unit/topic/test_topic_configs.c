@@ -14,7 +14,7 @@ static void every_config_is_classified_and_accepts_its_default(void **state) {
     const struct topic_config *config = &topic_configs[i];
     assert_ptr_equal(topic_config_find(slice_text(config->name)), config);
     assert_in_range(config->effect, TOPIC_CONFIG_ENFORCED, TOPIC_CONFIG_STORAGE_ONLY);
-    assert_int_equal(config->effect == TOPIC_CONFIG_ENFORCED, config->column != NULL);
+    assert_true(config->effect == TOPIC_CONFIG_ENFORCED || config->column == NULL);
     assert_int_equal(config->effect == TOPIC_CONFIG_DEFAULT_ONLY, config->hint != NULL);
     assert_null(check(&arena, config->name, config->initial));
   }

@@ -9,8 +9,6 @@
 #define BATCH_MAGIC_AT 16u
 #define BATCH_CRC_AT 17u
 #define BATCH_SUMMED_AT 21u
-#define BATCH_MAX_TIMESTAMP_AT 35u
-#define BATCH_COUNT_AT 57u
 
 #define BATCH_MAGIC 2
 
@@ -117,22 +115,30 @@ static void append_marker(const struct log_batch *batch, struct buffer *out) {
   packed_add_record(&record, 0, 0, out);
 }
 
-/* Appends and counts the records in the offset range. Returns the max timestamp. */
-static int64_t append_records(const struct log_batch *batch, int64_t first_offset,
-                              int64_t last_offset, int64_t base_timestamp, int64_t appended_ms,
-                              struct buffer *out, uint32_t *count) {
-  int64_t greatest = base_timestamp;
+/* The header fields that depend on how the records were encoded. */
+struct batch_header {
+  int64_t first_offset, last_offset;
+  int64_t base_timestamp, max_timestamp;
+  uint32_t record_count;
+  unsigned attributes;
+};
+
+/* Appends the records in the header's offset range, and sets its count and max timestamp. */
+static void append_records(const struct log_batch *batch, struct batch_header *header,
+                           struct buffer *out) {
+  int64_t appended_ms = batch->appended_at / 1000;
   struct batch_iterator iterator;
   struct log_record record;
   batch_iterator_begin(&iterator, batch);
-  while (batch_iterator_next(&iterator, &record) && record.offset <= last_offset) {
-    if (record.offset < first_offset) continue;
+  while (batch_iterator_next(&iterator, &record) && record.offset <= header->last_offset) {
+    if (record.offset < header->first_offset) continue;
     int64_t timestamp = record.has_timestamp ? record.timestamp : appended_ms;
-    if (*count == 0 || timestamp > greatest) greatest = timestamp;
-    packed_add_record(&record, timestamp - base_timestamp, record.offset - first_offset, out);
-    (*count)++;
+    if (header->record_count++ == 0 || timestamp > header->max_timestamp) {
+      header->max_timestamp = timestamp;
+    }
+    packed_add_record(&record, timestamp - header->base_timestamp,
+                      record.offset - header->first_offset, out);
   }
-  return greatest;
 }
 
 /* Returns the first record's timestamp, or 0 if the delta to another record's would overflow. */
@@ -144,52 +150,91 @@ static int64_t choose_base_timestamp(const struct log_batch *batch) {
   return overflows ? 0 : timestamps.first;
 }
 
-void record_batch_encode(const struct log_batch *batch, struct buffer *out) {
-  buffer_reserve(out, batch->memory); /* an estimate, to avoid reallocation */
-  record_batch_encode_some(batch, batch->base_offset, batch->last_offset, out);
+/* Fills the RECORD_BATCH_HEADER_SIZE bytes at `position`. The records may be elsewhere. */
+static void write_header(const struct log_batch *batch, const struct batch_header *header,
+                         struct slice records, struct buffer *out, size_t position) {
+  struct buffer room = {.data = out->data + position, .capacity = RECORD_BATCH_HEADER_SIZE};
+  unsigned attributes =
+      header->attributes | (batch->transaction_id ? RECORD_BATCH_TRANSACTIONAL : 0u);
+  buffer_append_u64(&room, (uint64_t)header->first_offset);
+  buffer_append_u32(&room,
+                    (uint32_t)(RECORD_BATCH_HEADER_SIZE - BATCH_LENGTH_AT - 4 + records.length));
+  buffer_append_u32(&room, (uint32_t)batch->log_epoch);
+  buffer_append_u8(&room, BATCH_MAGIC);
+  buffer_append_u32(&room, 0); /* CRC; set below */
+  buffer_append_u16(&room, (uint16_t)attributes);
+  buffer_append_u32(&room, (uint32_t)(header->last_offset - header->first_offset));
+  buffer_append_u64(&room, (uint64_t)header->base_timestamp);
+  buffer_append_u64(&room, (uint64_t)header->max_timestamp);
+  /* Consumers tell transactions apart only by producer ID, so the broker's transaction number is
+   * sent in that field. */
+  buffer_append_u64(&room, batch->transaction_id ? (uint64_t)batch->transaction_id : UINT64_MAX);
+  buffer_append_u16(&room, batch->transaction_id ? 0 : UINT16_MAX);
+  buffer_append_u32(&room, UINT32_MAX); /* sequence */
+  buffer_append_u32(&room, header->record_count);
+  uint32_t crc = crc32c(slice_of(room.data + BATCH_SUMMED_AT, room.length - BATCH_SUMMED_AT));
+  buffer_patch_u32(&room, BATCH_CRC_AT, crc32c_continue(crc, records));
+}
+
+void record_batch_encode_header(const struct log_batch *batch, struct buffer *out) {
+  const struct packed_records *packed = &batch->packed;
+  const struct batch_header header = {
+      .first_offset = batch->base_offset,
+      .last_offset = batch->last_offset,
+      .base_timestamp = packed->base_timestamp,
+      .max_timestamp = packed->uses_append_time ? batch->appended_at / 1000 : packed->max_timestamp,
+      .record_count = batch->record_count,
+      .attributes = batch->compression | (packed->uses_append_time ? RECORD_BATCH_LOG_TIME : 0u)};
+  size_t start = out->length;
+  buffer_extend(out, RECORD_BATCH_HEADER_SIZE);
+  write_header(batch, &header, packed->bytes, out, start);
+}
+
+/* If the codec fails, the records are appended uncompressed. */
+static void append_compressed(const struct log_batch *batch, struct batch_header *header,
+                              struct compression_choice compression, struct buffer *out) {
+  struct buffer plain = {0};
+  buffer_reserve(&plain, batch->memory);
+  append_records(batch, header, &plain);
+  if (compress_encode_records(compression, buffer_slice(&plain), out)) {
+    buffer_append_slice(out, buffer_slice(&plain));
+  } else {
+    header->attributes |= compression.codec;
+  }
+  buffer_release(&plain);
+}
+
+void record_batch_encode_compressed(const struct log_batch *batch, int64_t first_offset,
+                                    int64_t last_offset, struct compression_choice compression,
+                                    struct buffer *out) {
+  struct batch_header header = {
+      .first_offset = first_offset > batch->base_offset ? first_offset : batch->base_offset,
+      .last_offset = last_offset < batch->last_offset ? last_offset : batch->last_offset};
+  size_t start = out->length, body = start + RECORD_BATCH_HEADER_SIZE;
+  buffer_extend(out, RECORD_BATCH_HEADER_SIZE);
+  if (batch->kind != BATCH_DATA) {
+    header.base_timestamp = header.max_timestamp = batch->appended_at / 1000;
+    header.record_count = 1;
+    header.attributes = RECORD_BATCH_CONTROL;
+    append_marker(batch, out);
+  } else {
+    header.base_timestamp = header.max_timestamp = choose_base_timestamp(batch);
+    header.attributes = batch->columns[COLUMN_TIMESTAMPS].length ? 0u : RECORD_BATCH_LOG_TIME;
+    if (compression.codec) {
+      append_compressed(batch, &header, compression, out);
+    } else {
+      append_records(batch, &header, out);
+    }
+  }
+  write_header(batch, &header, slice_of(out->data + body, out->length - body), out, start);
 }
 
 void record_batch_encode_some(const struct log_batch *batch, int64_t first_offset,
                               int64_t last_offset, struct buffer *out) {
-  bool is_marker = batch->kind != BATCH_DATA;
-  bool has_timestamps = batch->columns[COLUMN_TIMESTAMPS].length > 0;
-  int64_t appended_ms = batch->appended_at / 1000;
-  int64_t base_timestamp = is_marker ? appended_ms : choose_base_timestamp(batch);
-  unsigned attributes = (is_marker ? RECORD_BATCH_CONTROL : 0u) |
-                        (batch->transaction_id ? RECORD_BATCH_TRANSACTIONAL : 0u) |
-                        (has_timestamps || is_marker ? 0u : RECORD_BATCH_LOG_TIME);
-  size_t start = out->length;
-  if (first_offset < batch->base_offset) first_offset = batch->base_offset;
-  if (last_offset > batch->last_offset) last_offset = batch->last_offset;
-  buffer_append_u64(out, (uint64_t)first_offset);
-  buffer_append_u32(out, 0); /* length; set below, like the CRC */
-  buffer_append_u32(out, (uint32_t)batch->log_epoch);
-  buffer_append_u8(out, BATCH_MAGIC);
-  buffer_append_u32(out, 0);
-  buffer_append_u16(out, (uint16_t)attributes);
-  buffer_append_u32(out, (uint32_t)(last_offset - first_offset));
-  buffer_append_u64(out, (uint64_t)base_timestamp);
-  buffer_append_u64(out, (uint64_t)base_timestamp); /* max timestamp; set below */
-  /* Consumers tell transactions apart only by producer ID, so the broker's transaction number is
-   * sent in that field. */
-  buffer_append_u64(out, batch->transaction_id ? (uint64_t)batch->transaction_id : UINT64_MAX);
-  buffer_append_u16(out, batch->transaction_id ? 0 : UINT16_MAX);
-  buffer_append_u32(out, UINT32_MAX); /* sequence */
-  buffer_append_u32(out, 0);          /* record count; set below */
-  int64_t greatest = base_timestamp;
-  uint32_t count = is_marker;
-  if (is_marker) {
-    append_marker(batch, out);
-  } else {
-    greatest =
-        append_records(batch, first_offset, last_offset, base_timestamp, appended_ms, out, &count);
-  }
-  uint64_t stored = htobe64((uint64_t)greatest);
-  memcpy(out->data + start + BATCH_MAX_TIMESTAMP_AT, &stored, sizeof stored);
-  buffer_patch_u32(out, start + BATCH_COUNT_AT, count);
-  buffer_patch_u32(out, start + BATCH_LENGTH_AT,
-                   (uint32_t)(out->length - start - BATCH_LENGTH_AT - 4));
-  struct slice summed =
-      slice_of(out->data + start + BATCH_SUMMED_AT, out->length - start - BATCH_SUMMED_AT);
-  buffer_patch_u32(out, start + BATCH_CRC_AT, crc32c(summed));
+  record_batch_encode_compressed(batch, first_offset, last_offset, (struct compression_choice){0},
+                                 out);
+}
+
+void record_batch_encode(const struct log_batch *batch, struct buffer *out) {
+  record_batch_encode_some(batch, batch->base_offset, batch->last_offset, out);
 }

@@ -50,12 +50,20 @@ enum kafka_error record_batch_decompress(struct record_batch *batch, uint32_t ma
 void record_batch_read(struct packed_reader *reader, const struct record_batch *batch,
                        struct arena *arena);
 
-/* Encodes a stored batch and appends it to `out`. */
+/* Encodes the columns of a stored batch without compression, and appends them to `out`. */
 void record_batch_encode(const struct log_batch *batch, struct buffer *out);
 
 /* Like record_batch_encode(), but only for the inclusive offset range, which must overlap the
  * batch. */
 void record_batch_encode_some(const struct log_batch *batch, int64_t first_offset,
                               int64_t last_offset, struct buffer *out);
+
+/* Like record_batch_encode_some(), with compression. Markers are never compressed. */
+void record_batch_encode_compressed(const struct log_batch *batch, int64_t first_offset,
+                                    int64_t last_offset, struct compression_choice compression,
+                                    struct buffer *out);
+
+/* Appends the header that makes a record batch of the batch's packed records. */
+void record_batch_encode_header(const struct log_batch *batch, struct buffer *out);
 
 #endif

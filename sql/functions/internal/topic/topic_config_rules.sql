@@ -42,15 +42,15 @@ AS $$
        'use message.timestamp.before.max.ms and message.timestamp.after.max.ms')
     ) AS c (name, type, only_value, hint)
   UNION ALL
-  -- These apply only to Kafka's storage. They are stored, but have no effect.
+  -- These are kept in topic_configs. All but the compression configs apply only to Kafka's storage and have no effect.
   SELECT c.name, c.type, c.minimum, c.maximum, c.choices::text[], NULL, NULL, NULL
     FROM (VALUES
-      ('flush.messages',                          'long',    1,       NULL, NULL),
-      ('flush.ms',                                'long',    0,       NULL, NULL),
       ('compression.type',                        'string',  NULL,    NULL, '{producer,uncompressed,gzip,snappy,lz4,zstd}'),
       ('compression.gzip.level',                  'int',     -1,      9,    NULL),
       ('compression.lz4.level',                   'int',     1,       17,   NULL),
       ('compression.zstd.level',                  'int',     -131072, 22,   NULL),
+      ('flush.messages',                          'long',    1,       NULL, NULL),
+      ('flush.ms',                                'long',    0,       NULL, NULL),
       ('segment.index.bytes',                     'int',     4,       NULL, NULL),
       ('index.interval.bytes',                    'int',     0,       NULL, NULL),
       ('file.delete.delay.ms',                    'long',    0,       NULL, NULL),
