@@ -27,6 +27,8 @@ CONSOLE_PACKAGES := chromium chromium-driver python3-selenium fonts-inter fonts-
 JAVA_PACKAGES = $(if $(shell command -v javac),,default-jdk-headless) $(if $(shell command -v mvn),,maven)
 # For the programs in examples/. A Node.js from elsewhere is used if it is on the path.
 EXAMPLE_PACKAGES = python3-django python3-psycopg2 python3-pytest-django $(if $(shell command -v npm),,nodejs npm)
+# For bench/kafka.
+BENCH_PACKAGES := python3-matplotlib python3-psutil python3-yaml
 LINT_PACKAGES := clang-format clang-tidy clang shellcheck yamllint black flake8 haproxy jq python3-yaml
 FUZZ_PACKAGES := clang libclang-rt-14-dev
 
@@ -240,6 +242,10 @@ deps-java:
 deps-examples:
 	@tools/install-packages $(EXAMPLE_PACKAGES)
 
+.PHONY: deps-bench
+deps-bench:
+	@tools/install-packages $(BENCH_PACKAGES)
+
 .PHONY: deps-lint
 deps-lint:
 	@tools/install-packages $(LINT_PACKAGES)
@@ -300,6 +306,11 @@ asan: ## `make test` and `make test-full` under AddressSanitizer and UBSan
 bench: deps ## the raw-SQL floor and the broker under the same load, as ratios
 	@$(MAKE) --no-print-directory build $(BUILD)/pgcursus-bench $(BUILD)/pgcursus-floor $(BUILD)/kafka-load
 	@bench/run $(BENCH_OPTIONS)
+
+.PHONY: bench-kafka
+bench-kafka: deps deps-java deps-bench ## pgcursus and Apache Kafka under the same load, from Kafka's own tools
+	@$(MAKE) --no-print-directory build
+	@bench/kafka $(BENCH_OPTIONS)
 
 .PHONY: fuzz
 fuzz: deps-fuzz ## every fuzz target for FUZZ_SECONDS (30) each

@@ -1,0 +1,231 @@
+"""Turns the results of bench/kafka into Markdown tables and SVG charts."""
+
+import re
+import textwrap
+from typing import NamedTuple
+
+SYSTEMS = {
+    "default": "pgcursus",
+    "packed": "pgcursus, packed",
+    "kafka_flushed": "Kafka, flushed",
+    "kafka": "Kafka, defaults",
+}
+COLORS = {"default": "#2b5f8f", "packed": "#74add9", "kafka_flushed": "#c4631a", "kafka": "#f0b47f"}
+BULK_ROWS = {
+    "lz4": "lz4",
+    "zstd": "zstd",
+    "uncompressed": "uncompressed",
+    "small_batches": "lz4, 16 KiB batches",
+    "partitions_96": "lz4, 96 partitions",
+    "transactions": "lz4, transactions",
+}
+CODECS = ("lz4", "zstd", "uncompressed")
+
+
+class Figure(NamedTuple):
+    """One number per system: a line of a table, or a group of bars."""
+
+    label: str
+    row: str
+    phase: str
+    metric: str
+
+    def value(self, results, system):
+        return results["rows"].get(self.row, {}).get(system, {}).get(self.phase, {}).get(self.metric)
+
+    def text(self, results, system):
+        value = self.value(results, system)
+        if value is None:
+            return ""
+        if self.metric == "cpu" and (in_postgres := self._replace(metric="postgres_cpu").value(results, system)):
+            return f"{number(value)} ({number(value - in_postgres)} + {number(in_postgres)})"
+        return number(value)
+
+    @property
+    def more_is_better(self):
+        return self.metric in ("records_per_second", "tps_percent")
+
+
+def bulk(phase, metric, rows=BULK_ROWS, prefix=""):
+    return [Figure(prefix + BULK_ROWS[row], row, phase, metric) for row in rows]
+
+
+def tail(metric, prefix=""):
+    return [
+        Figure(prefix + "1 group", "tail", "groups_1", metric),
+        Figure(prefix + "20 groups, each", "tail", "groups_20", metric),
+    ]
+
+
+FIXED_RATE_CPU = Figure("lz4, 20,000 records/s", "tail", "produce", "cpu")
+BULK_P99 = Figure("p99 beside bulk ingest", "beside_bulk", "singles", "p99_ms")
+LATENCIES = [
+    Figure("p50", "latency", "singles", "p50_ms"),
+    Figure("p99", "latency", "singles", "p99_ms"),
+    Figure("p50 beside bulk ingest", "beside_bulk", "singles", "p50_ms"),
+    BULK_P99,
+]
+
+# The heading, the unit, the name of the chart or None, and the figures.
+SECTIONS = [
+    ("Produce throughput", "records/s", "produce-throughput", bulk("produce", "records_per_second")),
+    ("Produce CPU", "µs per record", "produce-cpu", [*bulk("produce", "cpu"), FIXED_RATE_CPU]),
+    ("Catch-up throughput", "records/s", "consume-throughput", bulk("consume", "records_per_second")),
+    ("Catch-up CPU", "µs per record", "consume-cpu", bulk("consume", "cpu")),
+    ("CPU of consumers at the tail", "µs per record", None, tail("cpu")),
+    ("End-to-end latency", "ms", "latency", LATENCIES),
+    ("Disk use", "bytes per record", "disk", bulk("produce", "disk_bytes")),
+    ("WAL", "bytes per record", None, bulk("produce", "wal_bytes")),
+    (
+        "Network traffic to a consumer",
+        "bytes per record",
+        None,
+        bulk("consume", "client_bytes", prefix="catching up, ") + tail("client_bytes", "at the tail, "),
+    ),
+    (
+        "Network traffic, including that between broker and PostgreSQL",
+        "bytes per record",
+        None,
+        bulk("produce", "network_bytes", CODECS, "produce, ") + bulk("consume", "network_bytes", CODECS, "catch up, "),
+    ),
+    (
+        "pgbench beside ingest",
+        "% of its rate alone",
+        None,
+        [Figure("lz4, 20,000 records/s", "pgbench", "pgbench", "tps_percent")],
+    ),
+]
+
+# The figures, and their limits for default and packed storage as ratios to Kafka, flushed.
+TARGETS = [
+    (bulk("consume", "client_bytes", ("lz4", "zstd"), "bytes to a consumer catching up, "), 1.1, 1.1),
+    (tail("client_bytes", "bytes to a consumer at the tail, ")[:1], 1.1, 1.1),
+    (bulk("produce", "cpu", CODECS, "produce CPU, "), 1.5, 0.8),
+    (tail("cpu", "consume CPU at the tail, "), 1.0, 1.0),
+    (bulk("consume", "cpu", CODECS, "catch-up CPU, "), 4.0, 1.2),
+    (bulk("produce", "records_per_second", CODECS, "produce throughput, "), 1.0, 1.3),
+    (bulk("consume", "records_per_second", CODECS, "catch-up throughput, "), 0.7, 1.0),
+    ([BULK_P99], 1.0, 1.0),
+]
+
+HEADLINES = [
+    Figure("produce, records/s", "lz4", "produce", "records_per_second"),
+    Figure("consume, records/s", "lz4", "consume", "records_per_second"),
+    Figure("server CPU to produce, µs per record", "lz4", "produce", "cpu"),
+    Figure("server CPU to consume, µs per record", "lz4", "consume", "cpu"),
+    Figure("disk, bytes per record", "lz4", "produce", "disk_bytes"),
+    Figure("end-to-end latency, p99 in ms", "latency", "singles", "p99_ms"),
+    BULK_P99._replace(label="the same beside bulk ingest"),
+]
+
+
+def number(value):
+    """Rounds to three significant digits, and to at most two decimals."""
+    value = float(f"{value:.3g}")
+    return f"{value:,.{0 if abs(value) >= 100 or value == 0 else 1 if abs(value) >= 10 else 2}f}"
+
+
+def table(header, lines):
+    rule = "|---" * len(header) + "|"
+    return "\n".join(["| " + " | ".join(header) + " |", rule, *("| " + " | ".join(line) + " |" for line in lines)])
+
+
+def verdict(figure, results, system, limit):
+    value, reference = figure.value(results, system), figure.value(results, "kafka_flushed")
+    if value is None or reference is None:
+        return ""
+    if min(value, reference) <= 0:  # a difference of two measurements
+        return "too small to measure"
+    ratio = value / reference
+    is_met = ratio >= limit if figure.more_is_better else ratio <= limit
+    bound = "at least" if figure.more_is_better else "at most"
+    return f"{ratio:.2f}, {'met' if is_met else '**missed**'} ({bound} {limit})"
+
+
+def target_table(results):
+    lines = [
+        [figure.label, verdict(figure, results, "default", default), verdict(figure, results, "packed", packed)]
+        for figures, default, packed in TARGETS
+        for figure in figures
+        if figure.row in results["rows"]
+    ]
+    return table(["ratio to Kafka, flushed", SYSTEMS["default"], SYSTEMS["packed"]], lines)
+
+
+def summary(results, has_charts=False):
+    """All results as Markdown. Rows that did not run are left out."""
+    parts = []
+    for heading, unit, chart, figures in SECTIONS:
+        lines = [[f.label, *(f.text(results, s) for s in SYSTEMS)] for f in figures if f.row in results["rows"]]
+        if lines:
+            picture = [f"![{heading}](../pictures/kafka-{chart}.svg)"] if chart and has_charts else []
+            parts += [f"### {heading}", *picture, table([unit, *SYSTEMS.values()], lines)]
+    return "\n\n".join([*parts, "### Targets", target_table(results)])
+
+
+def setup_text(setup):
+    settings = ", ".join(f"`{setting}`" for setting in setup["postgres_settings"])
+    rounds = "one round" if setup["rounds"] == 1 else f"the median of {setup['rounds']} rounds"
+    return (
+        f"Measured on {setup['date']} with {setup['cores']} cores ({setup['cpu']}) and {setup['memory_gib']} GiB of"
+        f" memory. Each figure is {rounds}. Kafka {setup['kafka']} ran on Java {setup['java']}, and"
+        f" PostgreSQL {setup['postgres']} had {settings}."
+    )
+
+
+def headline_text(results):
+    """The README's table. Figures that are worse than those of Kafka, flushed, are in italics."""
+
+    def cell(figure, system):
+        value, reference = figure.value(results, system), figure.value(results, "kafka_flushed")
+        is_worse = value < reference if figure.more_is_better else value > reference
+        return f"*{number(value)}*" if is_worse and system in ("default", "packed") else number(value)
+
+    setup = results["setup"]
+    introduction = (
+        f"These figures are for {setup['record_bytes']}-byte JSON records and an lz4 producer, on {setup['cores']}"
+        f" cores shared by clients and servers. Italics mark where pgcursus loses to Kafka {setup['kafka']} with"
+        " `flush.messages=1`. With its defaults, Kafka acknowledges records before they are on disk."
+    )
+    lines = [[figure.label, *(cell(figure, system) for system in SYSTEMS)] for figure in HEADLINES]
+    return textwrap.fill(introduction, 100) + "\n\n" + table(["", *SYSTEMS.values()], lines)
+
+
+def draw_chart(path, title, figures, results):
+    import matplotlib.figure  # only publishing needs it
+
+    # Text stays text, and the same results give the same file.
+    matplotlib.rcParams.update({"svg.fonttype": "none", "svg.hashsalt": "pgcursus", "font.size": 9})
+    chart = matplotlib.figure.Figure(figsize=(8, 0.9 + 0.7 * len(figures)), layout="constrained")
+    axes = chart.subplots()
+    for position, (system, name) in enumerate(SYSTEMS.items()):
+        values = [figure.value(results, system) for figure in figures]
+        places = [group + (position - 1.5) * 0.21 for group in range(len(figures))]
+        bars = axes.barh(places, values, height=0.2, color=COLORS[system], label=name)
+        axes.bar_label(bars, [number(value) for value in values], padding=3, fontsize=8)
+    axes.set_yticks(range(len(figures)), [figure.label for figure in figures])
+    axes.set_xticks([])
+    axes.set_title(f"{title} ({'higher' if figures[0].more_is_better else 'lower'} is better)", loc="left")
+    axes.invert_yaxis()
+    axes.margins(x=0.12, y=0.02)
+    axes.spines[["top", "right", "bottom"]].set_visible(False)
+    axes.legend(loc="upper center", bbox_to_anchor=(0.5, 0), ncols=len(SYSTEMS), frameon=False)
+    chart.savefig(path, metadata={"Date": None, "Creator": None})
+
+
+def replace_generated(path, text):
+    pattern = r"(?s)(<!-- Generated by bench/kafka --record\. -->\n).*?(<!-- End of generated text\. -->)"
+    page, count = re.subn(pattern, lambda found: f"{found[1]}\n{text}\n\n{found[2]}", path.read_text())
+    if count != 1:
+        raise RuntimeError(f"{path} has {count} generated sections: expected one")
+    path.write_text(page)
+
+
+def publish(results, root):
+    """Rewrites the charts, and the generated sections of the comparison page and the README."""
+    for heading, unit, chart, figures in SECTIONS:
+        if chart:
+            draw_chart(root / f"docs/pictures/kafka-{chart}.svg", f"{heading}, {unit}", figures, results)
+    page = textwrap.fill(setup_text(results["setup"]), 100) + "\n\n" + summary(results, has_charts=True)
+    replace_generated(root / "docs/operations/comparison-with-kafka.md", page)
+    replace_generated(root / "README.md", headline_text(results))
