@@ -465,7 +465,7 @@ static bool open_workers(struct broker_process *broker) {
    * host. */
   const struct config *config = broker->parts.config;
   struct database *database = &broker->database;
-  unsigned busy = 2 * config->append_connections + config->append_lock_wait_connections +
+  unsigned busy = 2 * (config->append_connections + 1) + config->append_lock_wait_connections +
                   config->read_connections + config->control_connections;
   unsigned sessions = config->max_database_connections;
   database->connect_workers = worker_pool_start(

@@ -221,7 +221,8 @@ const struct config_setting config_settings[] = {
            "four, and a broker without requests makes its periodic checks less often."),
     NUMBER(NULL, append_connections, "4", 1, 64,
            "Maximum number of connections that append with acks=all, and likewise of those that "
-           "append with acks=0 or 1."),
+           "append with acks=0 or 1. Each kind has one more, so that small requests need not wait "
+           "for large ones."),
     NUMBER(NULL, append_lock_wait_connections, "4", 2, 64,
            "Maximum number of connections for appends to partitions that another transaction has "
            "locked."),

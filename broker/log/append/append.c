@@ -23,6 +23,8 @@
 /* Below this many pending items no connection waits for another: under light load, latency matters
  * more than throughput. */
 #define SHARED_ITEMS 16u
+/* Items up to this size do not wait for larger ones of other partitions (see divert_small_queues()). */
+#define SMALL_ITEM_BYTES (8u << 10)
 
 /* ------------------------------------------------------------------ queues and completion */
 
@@ -135,6 +137,7 @@ static bool take_items(struct append_connection *conn, struct order_queue *queue
     if (item->log_id != first->log_id || item->revision != first->revision) return false;
     if (batch->item_count > 0 && !has_room(room, item)) return false;
     append_batch_add(batch, order_take(queue));
+    queue->batch_number = conn->batch_number;
     if (needs_own_batch(item)) return true;
     unsigned locks = (is_first ? 1u : 0u) + (append_item_is_undecided(item) ? 1u : 0u);
     room->bytes -= item->bytes < room->bytes ? item->bytes : room->bytes;
@@ -165,6 +168,7 @@ void append_fill_batch(struct append_connection *conn) {
                       .locks = BATCH_MAX_PARTITIONS};
   struct order_queue *queue = conn->queues.head, *next = NULL;
   if (queue == NULL) return;
+  conn->batch_number = ++conn->append->batch_count;
   const struct order_queue *last = queue->prev; /* utlist: head->prev is the tail */
   for (bool is_complete = false; queue != NULL && !is_complete && room.items > 0 && room.locks > 1;
        queue = next) {
@@ -189,13 +193,20 @@ void append_fill_batch(struct append_connection *conn) {
 
 /* ------------------------------------------------------------------ sharing a transaction */
 
-/* Deducts a queue's items from `room`. Returns false if they do not fit, or if one may block inside
- * PostgreSQL and so delay all others. */
+/* Whether the item may wait inside PostgreSQL, and so delay the others in its transaction. */
+static bool may_block(const struct append_item *item) {
+  return item->transaction || append_item_is_event(item);
+}
+
+static size_t stored_bytes(const struct append_item *item) {
+  return item->row_count == 1 ? item->rows->stored_bytes : SIZE_MAX;
+}
+
+/* Deducts a queue's items from `room`. Returns false if they do not fit, or if one may block. */
 static bool take_share(const struct order_queue *queue, struct room *room) {
   for (const struct append_item *item = queue->head; item != NULL; item = item->next) {
-    size_t bytes = item->row_count == 1 ? item->rows->stored_bytes : SIZE_MAX;
-    if (bytes > room->bytes || item->transaction || append_item_is_event(item)) return false;
-    room->bytes -= bytes;
+    if (stored_bytes(item) > room->bytes || may_block(item)) return false;
+    room->bytes -= stored_bytes(item);
   }
   return room->locks-- > 0;
 }
@@ -221,7 +232,7 @@ static void move_queues(struct append_connection *from, struct append_connection
 static bool share_transaction(struct append_connection *conn) {
   struct append *append = conn->append;
   struct room room = {.bytes = SHARED_BYTES, .locks = SHARED_PARTITIONS};
-  conn->is_shared = !conn->waits_for_replicas && take_shares(conn, &room);
+  conn->is_shared = !conn->waits_for_replicas && !conn->is_express && take_shares(conn, &room);
   if (!conn->is_shared) return false;
   for (unsigned i = 0; append->pending >= SHARED_ITEMS && i < append->options.connections; i++) {
     struct append_connection *other = &append->connections[i];
@@ -239,21 +250,61 @@ static bool share_transaction(struct append_connection *conn) {
   return false;
 }
 
+/* ------------------------------------------------------------------ express connections */
+
+static bool has_large_item(const struct append_connection *conn) {
+  const struct order_queue *queue;
+  DL_FOREACH(conn->queues.head, queue) {
+    if (queue->head && stored_bytes(queue->head) > SMALL_ITEM_BYTES) return true;
+  }
+  return false;
+}
+
+/* Whether a queue has only small items, which would wait for large ones on the connection `home`. */
+static bool needs_express(const struct append_connection *home, const struct order_queue *queue) {
+  if (!home->is_bulk || home->not_before_us || queue->not_before_us) return false;
+  for (const struct append_item *item = queue->head; item != NULL; item = item->next) {
+    if (stored_bytes(item) > SMALL_ITEM_BYTES || may_block(item)) return false;
+  }
+  return queue->head != NULL;
+}
+
+/* Beside bulk ingest, a single record would wait for the large transaction in flight and then be
+ * part of the next one. Its queue moves to the express connection instead, unless the partition is
+ * in the transaction in flight. */
+static void divert_small_queues(struct append_connection *conn) {
+  if (!conn->is_bulk) return;
+  struct append *append = conn->append;
+  unsigned index = 2 * append->options.connections + (conn->waits_for_replicas ? 1 : 0);
+  struct order_queue *queue, *next;
+  DL_FOREACH_SAFE(conn->queues.head, queue, next) {
+    if (conn->in_flight && queue->batch_number == conn->batch_number) continue;
+    if (!needs_express(conn, queue)) continue;
+    order_move(queue, &append->connections[index].queues);
+    deferred_schedule(&append->deferred);
+  }
+}
+
+/* ------------------------------------------------------------------ sending a batch */
+
 static void return_queues(struct append_connection *conn) {
   struct order_queue *queue, *next;
   DL_FOREACH_SAFE(conn->queues.head, queue, next) {
     struct append_connection *home = append_home(conn->append, &queue->key);
-    if (home == conn) continue;
+    if (home == conn || (conn->is_express && needs_express(home, queue))) continue;
     order_move(queue, &home->queues);
     deferred_schedule(&conn->append->deferred);
   }
 }
 
 static void append_send_batch(struct append_connection *conn) {
-  if (conn->in_flight) return;
-  conn->queues.keeps_empty = false;
-  return_queues(conn);
-  if (conn->queues.head == NULL) return;
+  if (!conn->in_flight) {
+    conn->queues.keeps_empty = false;
+    return_queues(conn);
+    conn->is_bulk = !conn->is_express && has_large_item(conn);
+  }
+  divert_small_queues(conn);
+  if (conn->in_flight || conn->queues.head == NULL) return;
   if (conn->not_before_us && clock_monotonic_us() < conn->not_before_us) return;
   if (!db_connection_acquire(conn->connection)) {
     if (db_connection_state(conn->connection) == DB_DOWN) {
@@ -323,7 +374,8 @@ unsigned append_pending(const struct append *append) {
 
 bool append_waits_for_standby(const struct append *append) {
   if (!append->standby_is_missing) return false;
-  for (unsigned i = append->options.connections; i < append->connection_count; i++) {
+  for (unsigned i = 0; i < append->connection_count; i++) {
+    if (!append->connections[i].waits_for_replicas) continue;
     const struct order_queue *queue;
     DL_FOREACH(append->connections[i].queues.head, queue) {
       if (queue->head) return true;
@@ -422,12 +474,13 @@ struct append *append_open(const struct append_options *options) {
   deferred_init(&append->deferred, options->database->loop, append_on_iteration_end, append);
   ev_timer_init(&append->sweep_timer, append_on_sweep, 0., SWEEP_INTERVAL);
   append->sweep_timer.data = append;
-  append->connection_count = options->connections * 2;
+  append->connection_count = options->connections * 2 + 2;
   append->connections =
       memory_allocate_zeroed(append->connection_count, sizeof *append->connections);
   for (unsigned i = 0; i < append->connection_count; i++) {
     append->connections[i].resume = append_send_batch;
-    bool is_local = i < options->connections;
+    append->connections[i].is_express = i >= 2 * options->connections;
+    bool is_local = i < options->connections || i == 2 * options->connections;
     append_open_connection(append, &append->connections[i],
                            is_local ? APPEND_CONNECTION_LOCAL : APPEND_CONNECTION_REPLICATED,
                            is_local ? DB_WORKLOAD_PROMPT : DB_WORKLOAD_DURABLE);

@@ -4,7 +4,8 @@
  * one for those that do not, so a missing standby blocks only the former. Items queue while a
  * connection's transaction is in flight and are then sent together as one batch in one transaction.
  * Plain items of one partition are merged into one row. Success is reported only after PostgreSQL
- * has committed.
+ * has committed. While a connection carries large items, its partitions with small ones use an
+ * express connection.
  *
  * Ordering guarantee: the items of a partition are stored in the order of the append_submit()
  * calls, so callers may pipeline. An item that has to wait (changed topic, partition locked by an

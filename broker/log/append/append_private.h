@@ -27,10 +27,13 @@ struct append_connection {
   struct db_connection *connection;
   bool in_flight;
   bool is_shared;          /* the transaction is small; see share_transaction() */
+  bool is_express;         /* serves only small items; see divert_small_queues() */
+  bool is_bulk;            /* had large items queued when it was last free */
   bool waits_for_replicas; /* acks=all; the others are durable on the primary only */
   int64_t not_before_us;   /* retry time for the whole connection; 0: none */
   struct order_list queues;
   struct append_batch batch;
+  uint64_t batch_number; /* unique among all connections */
   /* Called when nothing is in flight. */
   void (*resume)(struct append_connection *conn);
 };
@@ -38,12 +41,14 @@ struct append_connection {
 struct append {
   struct append_options options;
   struct order order;
-  struct append_connection *connections; /* the local ones, then as many replicated ones */
+  /* The local ones, as many replicated ones, and an express connection of each kind. */
+  struct append_connection *connections;
   unsigned connection_count;
   struct append_busy *busy;
   struct renewal *renewals; /* utlist: topics being reloaded */
   unsigned pending;
   uint64_t arrivals;
+  uint64_t batch_count;
   struct deferred deferred; /* batches the items of one loop iteration */
   ev_timer sweep_timer;
   int32_t log_epoch; /* from append_set_log_epoch() */

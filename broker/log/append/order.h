@@ -36,6 +36,7 @@ struct order_queue {
   struct order_queue *prev, *next; /* on the list */
   int64_t not_before_us;           /* retry time; 0: ready to send */
   int64_t busy_since_us;           /* while it waits for a partition lock */
+  uint64_t batch_number;           /* of the last batch that took items from it */
   UT_hash_handle hh;
 };
 

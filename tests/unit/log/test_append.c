@@ -94,7 +94,7 @@ static void a_batch_is_limited_by_item_count(void **state) {
 
 static void a_batch_is_limited_by_bytes_but_takes_at_least_one_item(void **state) {
   (void)state;
-  struct publish *large = submit(prepare(0, row_of_size(1, 10000)));
+  struct publish *large = submit(prepare(0, row_of_size(1, 5000)));
   submit(plain(1));
   run_iteration();
   assert_int_equal(rows_in_flight(), 1);
@@ -105,9 +105,9 @@ static void a_batch_is_limited_by_bytes_but_takes_at_least_one_item(void **state
 
 static void a_multi_row_item_is_sent_alone(void **state) {
   (void)state;
-  submit(plain(0));
+  submit(prepare(0, row_of_size(1, 20000))); /* too large for the express connection */
   struct publish *rows = submit(several_rows(1));
-  submit(plain(2));
+  submit(prepare(2, row_of_size(1, 20000)));
   run_iteration();
   assert_int_equal(rows_in_flight(), 2); /* the others */
   commit();
@@ -235,7 +235,7 @@ static struct publish *large(int32_t partition) {
 
 static unsigned count_batches(void) {
   unsigned batches = 0;
-  for (unsigned i = 1; i <= 4; i++) {
+  for (unsigned i = 1; i < db_fixture_count; i++) {
     if (db_fixture[i]->in_flight == 0) continue;
     current_connection = db_fixture[i];
     batches += current_connection->in_flight;

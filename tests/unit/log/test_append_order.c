@@ -23,7 +23,7 @@ static int64_t value(unsigned row, unsigned number) {
 static void an_oversized_item_blocks_only_its_own_partition(void **state) {
   (void)state;
   submit(plain(0));
-  struct publish *large = submit(prepare(1, row_of_size(1, 10000)));
+  struct publish *large = submit(prepare(1, row_of_size(1, 5000)));
   struct publish *behind = submit(plain(1));
   struct publish *other = submit(plain(2));
   run_iteration();
@@ -36,6 +36,65 @@ static void an_oversized_item_blocks_only_its_own_partition(void **state) {
   assert_int_equal(behind->completions, 0);
   commit();
   assert_completed(behind, APPEND_OK);
+}
+
+/* ---- small items beside large ones ---- */
+
+static struct publish *large_item(int32_t partition) {
+  return prepare(partition, row_of_size(1, 20000));
+}
+
+static void commit_express(void) {
+  struct db_connection *home = current_connection;
+  current_connection = express;
+  commit();
+  current_connection = home;
+}
+
+static void small_items_do_not_wait_for_large_ones_of_other_partitions(void **state) {
+  (void)state;
+  struct publish *large = submit(large_item(0));
+  struct publish *together = submit(plain(1));
+  run_until(express->in_flight);
+  assert_int_equal(rows_in_flight(), 1);
+  struct publish *later = submit(plain(1));
+  commit_express();
+  assert_completed(together, APPEND_OK);
+  run_until(express->in_flight);
+  commit_express();
+  assert_completed(later, APPEND_OK);
+  assert_int_equal(large->completions, 0);
+  commit();
+  assert_completed(large, APPEND_OK);
+}
+
+static void a_small_item_does_not_overtake_a_large_one_of_its_partition(void **state) {
+  (void)state;
+  struct publish *large = submit(large_item(0));
+  run_iteration();
+  struct publish *small = submit(plain(0));
+  run_iteration();
+  run_iteration();
+  assert_int_equal(express->in_flight, 0);
+  commit();
+  commit();
+  assert_completed(small, APPEND_OK);
+  assert_true(large->order < small->order);
+}
+
+static void a_large_item_waits_for_its_partitions_express_transaction(void **state) {
+  (void)state;
+  submit(large_item(0));
+  submit(plain(1));
+  run_until(express->in_flight);
+  struct publish *large = submit(large_item(1));
+  commit();
+  assert_int_equal(current_connection->in_flight, 0);
+  commit_express();
+  run_until(current_connection->in_flight);
+  assert_int_equal(express->in_flight, 0);
+  commit();
+  assert_completed(large, APPEND_OK);
 }
 
 /* ---- topic changes ---- */
@@ -324,8 +383,8 @@ static void complete_batch(struct model *model, struct db_connection *connection
 }
 
 static void complete_pending(struct model *model) {
-  for (unsigned i = 1; i <= model->connections; i++) {
-    current_connection = db_fixture[i];
+  for (unsigned i = 1; i <= model->connections + 1; i++) {
+    current_connection = i <= model->connections ? db_fixture[i] : express;
     if (current_connection->in_flight && noise_below(&model->noise, 4) > 0)
       complete_batch(model, current_connection);
   }
@@ -397,6 +456,9 @@ int main(void) {
   const struct CMUnitTest tests[] = {
       cmocka_unit_test_setup_teardown(an_oversized_item_blocks_only_its_own_partition,
                                       open_small_batches, append_fixture_close),
+      ONE(small_items_do_not_wait_for_large_ones_of_other_partitions),
+      ONE(a_small_item_does_not_overtake_a_large_one_of_its_partition),
+      ONE(a_large_item_waits_for_its_partitions_express_transaction),
       ONE(a_changed_topic_is_reloaded_once_and_its_items_resume_in_order),
       ONE(items_of_different_revisions_never_share_a_batch),
       ONE(an_item_rejected_after_a_reload_does_not_block_others),

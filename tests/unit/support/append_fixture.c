@@ -14,7 +14,7 @@ struct topics *topics;
 
 struct publish publishes[MAX_ITEMS];
 unsigned used, completions;
-struct db_connection *current_connection, *poller, *waiting, *queries;
+struct db_connection *current_connection, *express, *poller, *waiting, *queries;
 static struct control *control;
 
 /* Replaces the notifier: only local waiters are woken. */
@@ -49,8 +49,9 @@ int append_fixture_open(unsigned connections, size_t max_bytes, unsigned max_ite
                                                 .lock_timeout_ms = 1000});
   queries = db_fixture[0];
   current_connection = db_fixture[1];
-  poller = db_fixture[1 + 2 * connections];
-  waiting = db_fixture[2 + 2 * connections];
+  express = db_fixture[1 + 2 * connections];
+  poller = db_fixture[3 + 2 * connections];
+  waiting = db_fixture[4 + 2 * connections];
   db_fixture_connect();
   return 0;
 }

@@ -31,6 +31,7 @@ extern unsigned used, completions;
 
 /* The append connection that the helpers below use. Initially the first. */
 extern struct db_connection *current_connection;
+extern struct db_connection *express; /* sends small items beside large ones */
 extern struct db_connection *poller;  /* polls locked partitions */
 extern struct db_connection *waiting; /* waits for a partition lock */
 extern struct db_connection *queries; /* loads topic definitions */
