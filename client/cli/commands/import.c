@@ -8,6 +8,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "base/buffer.h"
 #include "base/clock.h"
 #include "base/memory.h"
 #include "database.h"
@@ -54,14 +55,28 @@ static int read_properties(const char *path, struct json_object *kafka,
   return status;
 }
 
-/* Compiles a comma-separated list of patterns, each of which must match a whole name. */
-static bool compile_patterns(regex_t *compiled, const char *patterns) {
-  char *text = memory_format("^(%s)$", patterns);
+/* Converts a comma-separated list of patterns, each of which must match a whole name, to one
+ * pattern. The caller frees it. */
+static char *join_patterns(const char *patterns) {
+  struct buffer joined = {0};
+  char *list = memory_copy_text(patterns), *item = list;
   bool is_in_braces = false;
-  for (char *at = text; *at; at++) {
+  buffer_append_format(&joined, "^(");
+  for (char *at = list; *at; at++) {
     if (*at == '{' || *at == '}') is_in_braces = *at == '{';
-    if (*at == ',' && !is_in_braces) *at = '|';
+    if (*at != ',' || is_in_braces) continue;
+    *at = '\0';
+    buffer_append_format(&joined, "%s|", trim(item));
+    item = at + 1;
   }
+  char *text = memory_format("%.*s%s)$", (int)joined.length, (char *)joined.data, trim(item));
+  buffer_release(&joined);
+  free(list);
+  return text;
+}
+
+static bool compile_patterns(regex_t *compiled, const char *patterns) {
+  char *text = join_patterns(patterns);
   int error = regcomp(compiled, text, REG_EXTENDED | REG_NOSUB);
   free(text);
   if (error == 0) return true;
@@ -100,27 +115,12 @@ static int check_options(const struct import_options *options) {
 
 /* ---- copying --------------------------------------------------------------------------------- */
 
-static bool is_cut_over(const struct import *import) {
-  for (size_t i = 0; i < import->topic_count; i++) {
-    if (import->topics[i].is_importing || import->topics[i].log_id == 0) return false;
-  }
-  return import->topic_count > 0;
-}
-
 static int list_topics(struct import *import) {
   int status = import_list_topics(import);
   if (status != EXIT_DONE || import->topic_count > 0 || import->options.follow) return status;
   if (import->options.registry && !import->options.topics) return EXIT_DONE;
   (void)cli_error("no topic of the source is selected");
   return EXIT_REJECTED;
-}
-
-static int load_positions(struct import *import) {
-  int status = EXIT_DONE;
-  for (size_t i = 0; i < import->topic_count && status == EXIT_DONE; i++) {
-    status = import_load_positions(import, &import->topics[i]);
-  }
-  return status;
 }
 
 /* Records become readable at once, so their schemas and ACLs go first. */
@@ -134,11 +134,12 @@ static int copy_metadata(struct import *import) {
  * are loaded before the source's offsets, so that they cannot be ahead of them. */
 static int copy_round(struct import *import, bool is_complete) {
   int status = is_complete ? list_topics(import) : EXIT_DONE;
-  if (status == EXIT_DONE) status = load_positions(import);
+  if (status == EXIT_DONE) status = import_load_all_positions(import);
   if (status != EXIT_DONE) return status;
-  if (is_cut_over(import)) {
+  if (import_is_cut_over(import)) {
     import_report_once(import, false, "all selected topics have been cut over");
-    return EXIT_DONE;
+    bool copies_schemas = import->options.registry && !import->options.follow;
+    return copies_schemas ? import_copy_schemas(import) : EXIT_DONE;
   }
   status = import_load_source_offsets(import);
   if (status == EXIT_DONE) status = import_check_source(import, is_complete);
@@ -156,7 +157,7 @@ static int copy_once(struct import *import) {
 
 static int verify_once(struct import *import) {
   int status = list_topics(import);
-  if (status == EXIT_DONE) status = load_positions(import);
+  if (status == EXIT_DONE) status = import_load_all_positions(import);
   if (status == EXIT_DONE) status = import_load_source_offsets(import);
   if (status == EXIT_DONE) status = import_verify_records(import);
   if (!import->options.registry || (status != EXIT_DONE && status != EXIT_REJECTED)) return status;
@@ -195,7 +196,7 @@ static int follow(struct import *import) {
     if (status != EXIT_UNUSABLE) failing_since_us = now;
     if (status == EXIT_REJECTED) return status;
     if (status == EXIT_UNUSABLE && (is_first || now - failing_since_us >= retry_us)) return status;
-    if (status == EXIT_DONE && is_cut_over(import)) break;
+    if (status == EXIT_DONE && import_is_cut_over(import)) break;
     if (status == EXIT_DONE) import_report_once(import, false, "caught up, following the source");
     if (status != EXIT_DONE) metadata_due_us = 0;
     if (status == EXIT_DONE && is_complete) metadata_due_us = now + METADATA_INTERVAL_US;

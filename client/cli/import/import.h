@@ -107,7 +107,11 @@ int import_copy_topics(struct import *import) __attribute__((warn_unused_result)
 /* Load the target's and the source's offsets of the partitions. */
 int import_load_positions(struct import *import, struct import_topic *topic)
     __attribute__((warn_unused_result));
+int import_load_all_positions(struct import *import) __attribute__((warn_unused_result));
 int import_load_source_offsets(struct import *import) __attribute__((warn_unused_result));
+
+/* Whether topics are selected, and the loaded positions show all of them as writable. */
+bool import_is_cut_over(const struct import *import);
 
 /* Makes the topics writable, all or none. The source must not have more records. */
 int import_cut_over(struct import *import) __attribute__((warn_unused_result));
@@ -131,7 +135,8 @@ int import_verify_records(struct import *import) __attribute__((warn_unused_resu
 int import_copy_groups(struct import *import) __attribute__((warn_unused_result));
 int import_copy_acls(struct import *import) __attribute__((warn_unused_result));
 
-/* Copies the registry, which stays in IMPORT mode until import_finish_schemas(). */
+/* Copies the registry, which stays in IMPORT mode until import_finish_schemas(). Once that and the
+ * cut-over of the topics are done, it is import_verify_schemas(). */
 int import_copy_schemas(struct import *import) __attribute__((warn_unused_result));
 int import_finish_schemas(struct import *import) __attribute__((warn_unused_result));
 

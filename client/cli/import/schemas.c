@@ -22,7 +22,7 @@ struct transfer {
   struct registry_client source, target;
   struct contents wanted, present;
   bool is_writing;
-  int differences;
+  bool differs; /* a difference was reported instead of repaired */
 };
 
 /* ---- reading --------------------------------------------------------------------------------- */
@@ -130,10 +130,10 @@ static int put_setting(struct registry_client *client, const char *prefix, const
   return status;
 }
 
-/* Counts a difference. Returns true if it is to be repaired. */
+/* Returns true if a difference is to be repaired. Otherwise it reports it, except in a dry run. */
 static bool note_difference(struct transfer *transfer, const char *what, const char *subject) {
-  transfer->differences++;
   if (!transfer->is_writing && !transfer->import->options.dry_run) {
+    transfer->differs = true;
     (void)cli_error("the registries differ: %s%s%s", what, *subject ? " of subject " : "", subject);
   }
   return transfer->is_writing;
@@ -259,6 +259,20 @@ static int set_mode(struct registry_client *target, const char *from, const char
   return status;
 }
 
+/* Enters IMPORT mode, unless the topics are cut over: clients then need to register schemas.
+ * Another process may have cut them over while this one was reading the source. */
+static int begin_writing(struct transfer *transfer) {
+  int status = import_load_all_positions(transfer->import);
+  if (status != EXIT_DONE) return status;
+  if (!import_is_cut_over(transfer->import))
+    return set_mode(&transfer->target, "READWRITE", "IMPORT");
+  struct json_object *current;
+  status = get(&transfer->target, "/mode", NULL, NULL, &current);
+  transfer->is_writing = strcmp(import_text_of(current, "mode"), "IMPORT") == 0;
+  json_object_put(current);
+  return status;
+}
+
 /* ---- connections ----------------------------------------------------------------------------- */
 
 static void open_source(const struct import *import, struct registry_client *client) {
@@ -284,7 +298,7 @@ static void open_target(const struct import *import, struct registry_client *cli
   if (cli->tls.ca_file) curl_easy_setopt(client->curl, CURLOPT_CAINFO, cli->tls.ca_file);
 }
 
-static int run_transfer(struct import *import, bool is_writing, int *differences) {
+static int run_transfer(struct import *import, bool is_writing) {
   struct transfer transfer = {.import = import,
                               .wanted = {json_object_new_object(), json_object_new_object()},
                               .present = {json_object_new_object(), json_object_new_object()},
@@ -292,7 +306,7 @@ static int run_transfer(struct import *import, bool is_writing, int *differences
   open_source(import, &transfer.source);
   open_target(import, &transfer.target);
   int status = load(&transfer.source, &transfer.wanted);
-  if (status == EXIT_DONE && is_writing) status = set_mode(&transfer.target, "READWRITE", "IMPORT");
+  if (status == EXIT_DONE && is_writing) status = begin_writing(&transfer);
   if (status == EXIT_DONE) status = load(&transfer.target, &transfer.present);
   if (status == EXIT_DONE) status = copy_versions(&transfer);
   if (status == EXIT_DONE) status = copy_levels(&transfer);
@@ -300,7 +314,7 @@ static int run_transfer(struct import *import, bool is_writing, int *differences
     import_report_once(import, false, "schema versions: %d",
                        json_object_object_length(transfer.wanted.versions));
   }
-  *differences = transfer.differences;
+  if (status == EXIT_DONE && transfer.differs) status = EXIT_REJECTED;
   json_object_put(transfer.wanted.versions);
   json_object_put(transfer.wanted.levels);
   json_object_put(transfer.present.versions);
@@ -311,14 +325,11 @@ static int run_transfer(struct import *import, bool is_writing, int *differences
 }
 
 int import_copy_schemas(struct import *import) {
-  int differences;
-  return run_transfer(import, !import->options.dry_run, &differences);
+  return run_transfer(import, !import->options.dry_run);
 }
 
 int import_verify_schemas(struct import *import) {
-  int differences;
-  int status = run_transfer(import, false, &differences);
-  return status == EXIT_DONE && differences > 0 ? EXIT_REJECTED : status;
+  return run_transfer(import, false);
 }
 
 int import_finish_schemas(struct import *import) {

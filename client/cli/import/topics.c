@@ -123,6 +123,21 @@ int import_load_positions(struct import *import, struct import_topic *topic) {
   return EXIT_DONE;
 }
 
+int import_load_all_positions(struct import *import) {
+  int status = EXIT_DONE;
+  for (size_t i = 0; i < import->topic_count && status == EXIT_DONE; i++) {
+    status = import_load_positions(import, &import->topics[i]);
+  }
+  return status;
+}
+
+bool import_is_cut_over(const struct import *import) {
+  for (size_t i = 0; i < import->topic_count; i++) {
+    if (import->topics[i].is_importing || import->topics[i].log_id == 0) return false;
+  }
+  return import->topic_count > 0;
+}
+
 /* Stores the source's log start offsets in `source_start`, or another bound in `source_end`. */
 static int load_bound(struct import *import, enum source_bound bound) {
   rd_kafka_topic_partition_list_t *list =

@@ -1,7 +1,9 @@
 """`pgcursus import`. Another pgcursus stands in for Kafka here; test_import_from_kafka.py uses the real one."""
 
 import contextlib
+import http.server
 import json
+import threading
 import urllib.error
 import urllib.request
 
@@ -213,6 +215,54 @@ def test_schemas_keep_their_ids_references_deletions_and_levels(start_broker, cl
     assert there.register("other", '"int"', id=91, version=1)[0] == 200
     status, _, errors = run_import(*options)
     assert status == 1 and 'cannot import version 1 of subject "other" with ID 91' in errors
+
+
+def test_schemas_are_not_skipped_after_the_cut_over_of_the_topics(start_broker, cluster, target, name, run):
+    old = start_broker(cluster.create_database())
+    there, here = Registry(old), Registry(target)
+    registries = ("--registry", f"http://{old.http}", "--target-registry", f"http://{target.http}")
+    here.request("PUT", "/mode", {"mode": "IMPORT"})
+    run("--cut-over")
+    assert there.register(name, '"int"')[0] == 200
+    run("--cut-over", *registries)
+    assert name in here.get("/subjects") and here.get("/mode") == {"mode": "READWRITE"}
+    assert there.register(f"{name}-late", '"int"')[0] == 200
+    assert f"of subject {name}-late" in run(*registries, status=1)[1]
+    assert here.get("/mode") == {"mode": "READWRITE"}
+
+
+def test_a_follower_does_not_undo_the_cut_over_of_the_registry(source, target, name, run, start):  # noqa: F811
+    is_asked, may_respond = threading.Event(), threading.Event()
+
+    class SlowEmptyRegistry(http.server.BaseHTTPRequestHandler):
+        def do_GET(self):
+            is_asked.set()
+            may_respond.wait(3 * WAIT)
+            self.send_response(200)
+            self.end_headers()
+            self.wfile.write(b"{}" if self.path == "/config" else b"[]")
+
+    with http.server.HTTPServer(("127.0.0.1", 0), SlowEmptyRegistry) as registry:
+        threading.Thread(target=registry.serve_forever, daemon=True).start()
+        follower = start(
+            target.listen,
+            *("import", "--from", source.address, "--database", target.dsn, "--topics", name, "--follow"),
+            *("--registry", f"http://127.0.0.1:{registry.server_port}", "--target-registry", f"http://{target.http}"),
+            *("--timeout-ms", 600000),
+        )
+        assert is_asked.wait(WAIT)
+        run("--cut-over")
+        may_respond.set()
+        status, errors = follower.end(terminate=False)
+        registry.shutdown()
+    assert status == 0, errors
+    assert Registry(target).get("/mode") == {"mode": "READWRITE"}
+
+
+def test_spaces_around_patterns_are_ignored(source, target, name):
+    options = (source.address, target, "--dry-run", "--no-acls")
+    assert list(run_import(*options, "--topics", f"other, {name} ")[1]) == [name]
+    assert run_import(*options, "--topics", name, "--exclude-topics", f" {name} , other")[0] == 1
 
 
 def test_source_properties_come_from_a_file(broker, tmp_path):

@@ -283,6 +283,13 @@ def test_a_minimum_of_two_is_usable_without_a_standby_and_logged(admin, new_name
     assert f'{topic}\\" has min.insync.replicas=2, but acks=all requires only 1' in admin.broker.log_text()
 
 
+def test_a_topics_minimum_of_two_does_not_lift_that_of_the_broker(database, start_broker):
+    with contextlib.closing(Admin(start_broker(database, min_insync_replicas=2))) as admin:
+        for minimum, error in ("1", 0), ("2", NOT_ENOUGH_REPLICAS):
+            assert admin.create(minimum, 1, 3, configs=[("min.insync.replicas", minimum)]) == 0
+            assert admin.produce(minimum) == error
+
+
 @pytest.mark.slow
 def test_a_minimum_of_two_still_holds_after_the_standby_is_deconfigured(pair, start_broker):
     """Patroni clears synchronous_standby_names when the last standby fails."""

@@ -123,6 +123,24 @@ def test_a_source_does_not_run_the_code_of_another_role(app, other, first, topic
     assert f'of role "{other.name}" with the privileges of' in wait_for_failure(first, app.name)
 
 
+def test_a_source_ignores_overloads_that_another_role_adds_to_its_schema(app, other, first, topic):
+    app.run(f"GRANT CREATE ON SCHEMA {app.name} TO {other.name}; INSERT INTO mails (body) VALUES ('a')")
+    trap = "LANGUAGE plpgsql AS $$ BEGIN RAISE 'runs as %', current_user; END $$"
+    other.run(
+        f"""SET search_path = {app.name};
+            CREATE FUNCTION format(text, name) RETURNS text {trap};
+            CREATE FUNCTION trap(oid, regclass) RETURNS boolean {trap};
+            CREATE FUNCTION trap(bytea[], bytea[]) RETURNS bytea[] {trap};
+            CREATE FUNCTION trap(bytea[], bytea) RETURNS bytea[] {trap};
+            CREATE OPERATOR = (FUNCTION = trap, LEFTARG = oid, RIGHTARG = regclass);
+            CREATE OPERATOR || (FUNCTION = trap, LEFTARG = bytea[], RIGHTARG = bytea[]);
+            CREATE AGGREGATE array_agg(bytea) (SFUNC = trap, STYPE = bytea[])"""
+    )
+    app.source(first, topic, {"key.column": "id", "payload.column": "body"})
+    wait_until(lambda: app.view("error") or app.payloads(topic))
+    assert (app.view("error"), app.payloads(topic)) == ("", ["a"])
+
+
 def test_a_gateway_that_is_not_security_definer_is_not_called(app, first, topic):
     app.define_sink()
     app.run(f"ALTER FUNCTION {gateway_of(app)} SECURITY INVOKER")

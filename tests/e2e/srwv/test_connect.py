@@ -143,13 +143,15 @@ def test_configs_are_read_back_and_changes_are_audited(app, first, second, topic
     ]
 
 
-def test_invalid_configs_are_rejected_with_the_value(app, first, topic):
+def test_invalid_configs_are_rejected_with_the_value(app, first, client, topic):
+    sql(app.dsn, f"SELECT pgcursus_internal.import_topic('{topic}-imported', 'cluster', 1, 1, '{{}}')")
     app.run("SELECT pgcursus.grant_connector_source('mails')")
     valid = {"connector.class": SOURCE, "table": f"{app.name}.mails", "topic": topic}
     for change, text in (
         ({"connector.class": "FileStreamSource"}, SINK),
         ({"topic": ""}, 'requires connector config "topic"'),
         ({"topic": "missing"}, '"missing" does not exist'),
+        ({"topic": f"{topic}-imported"}, "read-only"),
         ({"table": "a;b"}, '"a;b"'),
         ({"key.column": "nope"}, '"nope"'),
         ({"batch.size": "0"}, '"0"'),
@@ -161,6 +163,7 @@ def test_invalid_configs_are_rejected_with_the_value(app, first, topic):
             create(first, app.name, valid | change)
         assert (rejected.value.code, text in rejected.value.text) == (83, True), rejected.value
     assert first.error_code("create_connector", name="a b", config=pairs(valid)) == 83
+    client.call("DELETE", topic=f"{topic}-imported")
 
 
 def test_the_plugin_catalogue_has_the_built_in_connectors(first):

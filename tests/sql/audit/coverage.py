@@ -29,8 +29,8 @@ DATA_PLANE = set(
     relay_outbox relay_outbox_records release remove_objects remove_old_logs retain_logs retry run_connector_step
     save_snapshot
     share_member_acknowledge share_member_acquire share_member_heartbeat share_member_release store_topic_defaults
-    streams_group_heartbeat sync_group take take_table_rows terminate_overdue_connectors terminate_stalled_sessions
-    transaction_status trim_buckets trim_offset_commits unregister_broker
+    streams_group_heartbeat sync_group table_rows_statement take take_table_rows terminate_overdue_connectors
+    terminate_stalled_sessions transaction_status trim_buckets trim_offset_commits unregister_broker
 """.split()
 )
 

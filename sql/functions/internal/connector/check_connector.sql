@@ -25,7 +25,7 @@ BEGIN
   ELSE
     PERFORM topic_with_partition(t, NULL) FROM unnest(_settings.topics) t;
   END IF;
-EXCEPTION WHEN undefined_object OR insufficient_privilege OR feature_not_supported THEN
+EXCEPTION WHEN undefined_object OR insufficient_privilege OR feature_not_supported OR object_not_in_prerequisite_state THEN
   PERFORM reject_connector('%s', SQLERRM);
 END
 $$;

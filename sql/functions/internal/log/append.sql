@@ -99,7 +99,7 @@ BEGIN
 
   SELECT t.revision, t.partition_count, t.replication_factor,
          CASE WHEN t.uses_configs AND t.min_in_sync_replicas > 1
-              THEN required_replicas(t.min_in_sync_replicas, t.replication_factor)
+              THEN required_replicas(t.min_in_sync_replicas, t.replication_factor, _min_insync)
               ELSE coalesce(t.min_in_sync_replicas, _min_insync) END,
          t.stamps_on_append, t.is_importing
     INTO _current_revision, _partitions, _replicas, _minimum, _is_stamped, _is_importing

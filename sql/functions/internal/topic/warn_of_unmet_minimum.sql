@@ -7,7 +7,7 @@ LANGUAGE plpgsql VOLATILE
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
 DECLARE
-  _required CONSTANT int := required_replicas(_topic.min_in_sync_replicas, _topic.replication_factor);
+  _required CONSTANT int := required_replicas(_topic.min_in_sync_replicas, _topic.replication_factor, 1);
 BEGIN
   IF _topic.uses_configs AND _required < _topic.min_in_sync_replicas THEN
     RAISE WARNING 'topic "%" has min.insync.replicas=%, but acks=all requires only %: %', _topic.name,

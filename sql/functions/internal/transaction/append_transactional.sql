@@ -74,7 +74,7 @@ BEGIN
          r.partition AS request_partition, r.record_offset AS request_offset, l.sequence, l.byte_total,
          d.revision, d.partition_count, d.replication_factor, d.is_importing,
          CASE WHEN d.uses_configs AND d.min_in_sync_replicas > 1
-              THEN required_replicas(d.min_in_sync_replicas, d.replication_factor)
+              THEN required_replicas(d.min_in_sync_replicas, d.replication_factor, _min_insync)
               ELSE coalesce(d.min_in_sync_replicas, _min_insync) END AS minimum,
          e.end_offset, e.peak_timestamp, e.appended_at, e.earliest_offset
     INTO _known

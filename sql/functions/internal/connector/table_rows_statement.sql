@@ -1,0 +1,32 @@
+-- table_rows_statement: the statement that take_table_rows() executes. Its parameter is the maximum number of rows.
+--
+-- Arguments: as take_table_rows().
+-- Tables:    pg_index, pg_attribute (read).
+--
+-- The statement runs with the table's schema in its search_path, where another role may have created overloads. Every
+-- function and operator in it is therefore qualified.
+CREATE OR REPLACE FUNCTION pgcursus_internal.table_rows_statement(_table regclass, _key text, _payload text)
+RETURNS text
+LANGUAGE sql STABLE
+SET search_path = pg_catalog, pg_temp
+AS $$
+  SELECT format(
+    'WITH pgcursus_chosen AS MATERIALIZED (
+       SELECT l.table_id, l.row_id, pg_catalog.row_number() OVER () AS position
+         FROM (SELECT t.tableoid AS table_id, t.ctid AS row_id FROM %1$s t %2$s LIMIT $1 FOR UPDATE SKIP LOCKED) l
+     ), pgcursus_taken AS (
+       DELETE FROM %1$s t USING pgcursus_chosen c
+        WHERE t.ctid OPERATOR(pg_catalog.=) ANY (ARRAY(SELECT row_id FROM pgcursus_chosen))
+          AND t.tableoid OPERATOR(pg_catalog.=) c.table_id AND t.ctid OPERATOR(pg_catalog.=) c.row_id
+       RETURNING c.position, %3$s AS key, pgcursus_internal.bytes_of(%4$s) AS payload
+     )
+     SELECT pg_catalog.array_cat(pg_catalog.array_agg(key ORDER BY position), pg_catalog.array_agg(payload ORDER BY position))
+       FROM pgcursus_taken',
+    _table, 'ORDER BY ' || string_agg(format('t.%I', a.attname), ', ' ORDER BY n),
+    coalesce('pgcursus_internal.bytes_of(t.' || quote_ident(_key) || ')', 'NULL::bytea'),
+    coalesce('t.' || quote_ident(_payload), 't.*'))
+    FROM pg_index i
+   CROSS JOIN generate_series(0, i.indnkeyatts - 1) n
+    JOIN pg_attribute a ON a.attrelid = i.indrelid AND a.attnum = i.indkey[n]
+   WHERE i.indrelid = _table AND i.indisprimary
+$$;
