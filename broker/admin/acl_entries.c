@@ -1,6 +1,7 @@
 #include "admin/acl_entries.h"
 
 #include <strings.h>
+#include "base/subnet.h"
 
 #include "coordinator/classic_group.h"
 #include "db/control.h"
@@ -190,10 +191,12 @@ const char *acl_change_add(struct acl_change *change, const struct acl_numbers *
     return arena_format(arena, "invalid ACL principal \"%.*s\": expected the form User:NAME",
                         SLICE_PRINT(message->principal));
   }
-  /* A range would match no client, so that a deny entry would have no effect. */
-  if (message->host.length > 0 && memchr(message->host.data, '/', message->host.length)) {
-    return arena_format(arena, "invalid ACL host \"%.*s\": expected one address or *",
-                        SLICE_PRINT(message->host));
+  struct subnet range;
+  if (memchr(message->host.data, '/', message->host.length) &&
+      !subnet_parse_leniently(message->host, &range)) {
+    return arena_format(
+        arena, "invalid ACL host \"%.*s\": expected *, an address or a range such as 10.0.0.0/8",
+        SLICE_PRINT(message->host));
   }
   if (slice_equals_text(parts[ACL_PART_RESOURCE], "cluster") &&
       !slice_equals_text(message->name, "kafka-cluster")) {

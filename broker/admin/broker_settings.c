@@ -5,7 +5,7 @@
 #include "config/config.h"
 #include "net/endpoint.h"
 #include "server/brokers.h"
-#include "server/request.h"
+#include "server/rows.h"
 
 static const struct known_setting {
   const char *own_name, *name;
@@ -100,4 +100,45 @@ const char *broker_settings_topic_default(struct request *request,
   if (strcmp(config->name, "cleanup.policy") == 0) return broker->log_cleanup_policy;
   if (strcmp(config->name, "min.cleanable.dirty.ratio") != 0) return config->initial;
   return arena_format(&request->arena, "%g", broker->log_min_cleanable_dirty_ratio);
+}
+
+/* ------------------------------------------------------------------ replication throttles */
+
+const struct topic_config broker_throttles[BROKER_THROTTLES] = {
+    {.name = "leader.replication.throttled.rate", .type = TOPIC_CONFIG_LONG},
+    {.name = "follower.replication.throttled.rate", .type = TOPIC_CONFIG_LONG},
+    {.name = "replica.alter.log.dirs.io.max.bytes.per.second", .type = TOPIC_CONFIG_LONG},
+};
+
+static CONTROL_STATEMENT(
+    throttles_list,
+    .base.sql = "SELECT is_default, name, value FROM pgcursus_internal.list_broker_configs($1)",
+    .base.types = {DB_INT4}, .is_read_only = true);
+enum throttle_column { THROTTLE_IS_DEFAULT, THROTTLE_NAME, THROTTLE_VALUE };
+
+static CONTROL_STATEMENT(
+    throttles_set, .base.sql = "SELECT pgcursus_internal.set_broker_configs($1, $2::jsonb, $3)",
+    .base.types = {DB_TEXT, DB_TEXT, DB_BOOL}, .is_repeatable = true,
+    .audit = {"alter_broker_configs", "broker", 1});
+
+void broker_throttles_list(struct request *request, request_callback on_done) {
+  request_query(request, &throttles_list, DB_VALUES(db_number(brokers_own_number(request))),
+                on_done);
+}
+
+struct broker_throttle broker_throttles_get(const struct control_result *result, const char *name) {
+  struct broker_throttle found = {0};
+  for (int row = 0; row < PQntuples(result->rows); row++) {
+    if (!slice_equals_text(db_get_bytes(result->rows, row, THROTTLE_NAME), name)) continue;
+    bool is_default = db_get_bool(result->rows, row, THROTTLE_IS_DEFAULT);
+    *(is_default ? &found.cluster_default : &found.own) =
+        db_get_bytes(result->rows, row, THROTTLE_VALUE);
+  }
+  return found;
+}
+
+void broker_throttles_set(struct request *request, struct slice broker, struct slice configs,
+                          bool replaces, request_callback on_done) {
+  request_query(request, &throttles_set,
+                DB_VALUES(db_text(broker), db_text(configs), db_number(replaces)), on_done);
 }

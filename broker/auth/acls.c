@@ -8,6 +8,7 @@
 
 #include "base/memory.h"
 #include "base/report.h"
+#include "base/subnet.h"
 
 /* Always returns a row; its resource type is NULL if there are no entries. */
 static CONTROL_STATEMENT(acl_entries,
@@ -54,6 +55,8 @@ const char *const acl_operation_words[ACL_OPERATIONS] = {
 
 struct acl_entry {
   char *principal, *host;
+  bool is_range;       /* `host` is in CIDR notation */
+  struct subnet range; /* valid if is_range */
   unsigned operation;
   bool allows;
   struct acl_entry *next;
@@ -137,6 +140,8 @@ static void add_row(struct acls *acls, const PGresult *rows, int row) {
   struct acl_entry *entry = memory_allocate_zeroed(1, sizeof *entry);
   entry->principal = memory_copy_slice(db_get_bytes(rows, row, ENTRY_PRINCIPAL));
   entry->host = copy_host(db_get_bytes(rows, row, ENTRY_HOST));
+  entry->is_range =
+      strchr(entry->host, '/') && subnet_parse_leniently(slice_text(entry->host), &entry->range);
   entry->operation =
       index_of(db_get_bytes(rows, row, ENTRY_OPERATION), acl_operation_words, ACL_OPERATIONS);
   entry->allows = slice_equals_text(db_get_bytes(rows, row, ENTRY_PERMISSION), "allow");
@@ -171,14 +176,20 @@ static bool entry_covers(const struct acl_entry *entry, enum acl_operation opera
           entry->operation == ACL_DELETE || entry->operation == ACL_ALTER);
 }
 
+/* A client whose address is unknown matches every DENY entry. */
+static bool host_matches(const struct acl_entry *entry, struct slice address) {
+  if (strcmp(entry->host, "*") == 0) return true;
+  if (address.length == 0) return !entry->allows;
+  return entry->is_range ? subnet_contains_text(&entry->range, address)
+                         : slice_equals_text(address, entry->host);
+}
+
 static bool entry_matches(const struct acl_entry *entry, enum acl_operation operation,
                           const char *principal, struct slice address) {
   static const char user[] = "User:";
   if (principal == NULL || !entry_covers(entry, operation)) return false;
-  bool is_here = strcmp(entry->host, "*") == 0 ||
-                 (address.length ? slice_equals_text(address, entry->host) : !entry->allows);
   const char *named = entry->principal;
-  if (!is_here || strncmp(named, user, sizeof user - 1) != 0) return false;
+  if (!host_matches(entry, address) || strncmp(named, user, sizeof user - 1) != 0) return false;
   named += sizeof user - 1;
   return strcmp(named, "*") == 0 || strcmp(named, principal) == 0;
 }

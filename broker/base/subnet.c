@@ -9,7 +9,7 @@ static bool bit_at(const uint8_t *bytes, unsigned index) {
   return bytes[index / 8] & (0x80u >> index % 8);
 }
 
-bool subnet_parse(struct slice text, struct subnet *subnet) {
+bool subnet_parse_leniently(struct slice text, struct subnet *subnet) {
   char address[INET6_ADDRSTRLEN + sizeof "/128"] = "";
   if (text.length == 0 || text.length >= sizeof address) return false;
   memcpy(address, text.data, text.length);
@@ -24,9 +24,20 @@ bool subnet_parse(struct slice text, struct subnet *subnet) {
     subnet->prefix_bits = (unsigned)bits;
     *slash = '\0';
   }
-  if (inet_pton(subnet->family, address, subnet->bytes) != 1) return false;
-  for (unsigned i = subnet->prefix_bits; i < address_bits; i++) {
+  return inet_pton(subnet->family, address, subnet->bytes) == 1;
+}
+
+bool subnet_parse(struct slice text, struct subnet *subnet) {
+  if (!subnet_parse_leniently(text, subnet)) return false;
+  for (unsigned i = subnet->prefix_bits; i < 8 * sizeof subnet->bytes; i++) {
     if (bit_at(subnet->bytes, i)) return false;
+  }
+  return true;
+}
+
+static bool has_prefix(const struct subnet *subnet, const uint8_t *bytes) {
+  for (unsigned i = 0; i < subnet->prefix_bits; i++) {
+    if (bit_at(bytes, i) != bit_at(subnet->bytes, i)) return false;
   }
   return true;
 }
@@ -37,10 +48,15 @@ bool subnet_contains(const struct subnet *subnet, const struct sockaddr_storage 
       subnet->family == AF_INET6
           ? ((const struct sockaddr_in6 *)(const void *)address)->sin6_addr.s6_addr
           : (const uint8_t *)&((const struct sockaddr_in *)(const void *)address)->sin_addr;
-  for (unsigned i = 0; i < subnet->prefix_bits; i++) {
-    if (bit_at(bytes, i) != bit_at(subnet->bytes, i)) return false;
-  }
-  return true;
+  return has_prefix(subnet, bytes);
+}
+
+bool subnet_contains_text(const struct subnet *subnet, struct slice address) {
+  const uint8_t *zone = address.length ? memchr(address.data, '%', address.length) : NULL;
+  if (zone) address.length = (size_t)(zone - address.data);
+  struct subnet host;
+  return subnet_parse(address, &host) && host.family == subnet->family &&
+         has_prefix(subnet, host.bytes);
 }
 
 struct slice subnet_of_host(struct slice address, char storage[INET6_ADDRSTRLEN]) {

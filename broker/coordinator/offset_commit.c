@@ -1,6 +1,7 @@
 #include "coordinator/offset_commit.h"
 
 #include "base/clock.h"
+#include "config/config.h"
 #include "coordinator/commit_batch.h"
 #include "coordinator/heartbeats.h"
 #include "db/control.h"
@@ -37,6 +38,17 @@ static enum classic_status status_of_error(struct slice code) {
   return CLASSIC_FAILED;
 }
 
+static CONTROL_STATEMENT(keep_statement,
+                         .base.sql = "SELECT pgcursus_internal.keep_group_offsets($1, $2)",
+                         .base.types = {DB_TEXT, DB_INT8}, .isolation = CONTROL_READ_COMMITTED,
+                         .is_repeatable = true);
+
+static void commit_on_kept(struct request *request, const struct control_result *result) {
+  const struct group_offsets *commit = request->state;
+  commit->on_done(request,
+                  result->status == CONTROL_OK ? CLASSIC_OK : classic_status_of_failure(result));
+}
+
 static void commit_on_done(struct request *request, const struct control_result *result) {
   struct group_offsets *commit = request->state;
   enum commit_status status =
@@ -52,6 +64,10 @@ static void commit_on_done(struct request *request, const struct control_result 
     commit->on_done(request, classic_status_of_failure(result));
   } else if (status == COMMIT_REJECTED) {
     commit->on_done(request, status_of_error(db_get_bytes(result->rows, 0, COMMIT_ERROR)));
+  } else if (status == COMMIT_DONE && commit->retention_ms > request->config->offset_retention_ms) {
+    request_query(request, &keep_statement,
+                  DB_VALUES(db_text(commit->base.group), db_number(commit->retention_ms)),
+                  commit_on_kept);
   } else {
     commit->on_done(request, status == COMMIT_DONE ? CLASSIC_OK : CLASSIC_UNAVAILABLE);
   }
@@ -61,11 +77,12 @@ static void commit_query(struct request *request) {
   const struct group_offsets *commit = request->state;
   request_query(
       request, &commit_statement,
-      DB_VALUES(
-          db_text(commit->base.group), commit->member.length ? db_text(commit->member) : DB_NULL,
-          db_number_if(commit->generation >= 0, commit->generation), db_number(commit->is_forced),
-          db_text(commit->log_ids), db_text(commit->partitions), db_text(commit->offsets),
-          db_text(commit->epochs), db_text(commit->metadata), db_text(commit->instance), db_number(!commit->predates_member_epochs)),
+      DB_VALUES(db_text(commit->base.group),
+                commit->member.length ? db_text(commit->member) : DB_NULL,
+                db_number_if(commit->generation >= 0, commit->generation),
+                db_number(commit->is_forced), db_text(commit->log_ids), db_text(commit->partitions),
+                db_text(commit->offsets), db_text(commit->epochs), db_text(commit->metadata),
+                db_text(commit->instance), db_number(!commit->predates_member_epochs)),
       commit_on_done);
 }
 

@@ -16,11 +16,12 @@
  * For a transactional commit the caller also sets `base.query` to its own function, which must call
  * parked_end() and send the response. */
 struct group_offsets {
-  struct parked base;    /* first */
-  struct slice member;   /* empty: a non-member; the group must then be empty */
-  struct slice instance; /* group.instance.id of a static member (KIP-345), or null */
-  int64_t generation;    /* negative: none, for a non-member */
-  bool is_forced;        /* skip the membership check */
+  struct parked base;          /* first */
+  struct slice member;         /* empty: a non-member; the group must then be empty */
+  struct slice instance;       /* group.instance.id of a static member (KIP-345), or null */
+  int64_t generation;          /* negative: none, for a non-member */
+  int64_t retention_ms;        /* keep the group this long, if that exceeds offset_retention_ms */
+  bool is_forced;              /* skip the membership check */
   bool predates_member_epochs; /* the request is too old for a member of a consumer group */
   void (*on_done)(struct request *request, enum classic_status status);
   /* PostgreSQL arrays of equal length, set before `query` is called. */

@@ -115,10 +115,10 @@ static bool is_among(struct slice value, struct slice choices) {
   return false;
 }
 
-/* An empty list or item is invalid. */
+/* The list may be empty, but an item must not. */
 static bool are_among(struct slice list, struct slice choices) {
   struct slice item;
-  bool are = list.length > 0 && list.data[list.length - 1] != ',';
+  bool are = list.length == 0 || list.data[list.length - 1] != ',';
   while (are && text_take_item(&list, ',', &item)) are = is_among(item, choices);
   return are;
 }
@@ -179,7 +179,7 @@ static const char *check_type(const struct topic_config *config, const char *tex
     case TOPIC_CONFIG_LIST:
       if (!config->choices) return check_throttled_replicas(slice_text(text));
       if (are_among(slice_text(text), slice_text(config->choices))) return NULL;
-      return arena_format(arena, "one or more of %s", config->choices);
+      return arena_format(arena, "a list of %s", config->choices);
     case TOPIC_CONFIG_DOUBLE:
       return check_ratio(text);
     default:

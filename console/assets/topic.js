@@ -44,7 +44,7 @@ export function open(view) {
           }))) : h('p', { class: 'inside muted' }, 'No consumer group reads this topic.')),
           h('p', { class: 'gap' }),
           card('Settings', null, facts([
-            ['Retention', !topic.cleanup_policy ? 'hidden' : topic.cleanup_policy === 'compact' ? 'latest record per key' : retention(topic.retention_ms, topic.retention_bytes)],
+            ['Retention', !topic.cleanup_policy ? 'hidden' : topic.cleanup_policy === 'compact' ? 'latest record per key' : topic.cleanup_policy === 'none' ? 'unlimited' : retention(topic.retention_ms, topic.retention_bytes)],
             ['Cleanup policy', topic.cleanup_policy ?? 'hidden'],
             ['Partitioner', topic.partitioner ?? 'hidden'],
             ['Access policy', policies[topic.auth_policy] ?? 'hidden'],

@@ -26,12 +26,15 @@ function partitions(topic) {
 
 const mebibytes = (bytes) => (bytes > 0 ? Math.ceil(bytes / 1048576) : '');
 
+// The API takes an empty list for the policy that it reports as none.
+const policy = topic => topic?.cleanup_policy === 'none' ? '' : topic?.cleanup_policy || 'delete';
+
 function settings(topic) {
   return [
     h('div', { class: 'row' },
       partitions(topic),
-      field('Cleanup policy', select({ name: 'cleanup_policy' }, [['delete', 'delete'], ['compact', 'compact'], ['delete,compact', 'delete and compact']],
-        topic?.cleanup_policy || 'delete'))),
+      field('Cleanup policy', select({ name: 'cleanup_policy' }, [['delete', 'delete'], ['compact', 'compact'], ['delete,compact', 'delete and compact'], ['', 'none']],
+        policy(topic)))),
     h('div', { class: 'row' },
       field('Retention time', select({ name: 'retention_ms' }, ageChoices(topic?.retention_ms ?? null), topic?.retention_ms ?? '')),
       field('Retention size (MiB)', h('input', { name: 'retention_mib', type: 'number', min: 1, placeholder: 'unlimited', value: mebibytes(topic?.retention_bytes) }),
@@ -76,7 +79,7 @@ function changes(form, topic) {
     ...read(form), auth_policy: form.auth_policy.value,
     ...(form.read_acl && { read_acl: lists(form.read_acl.value), write_acl: lists(form.write_acl.value) }),
   } : { partitions: Number(form.partitions.value) };
-  const shown = { ...topic, retention_bytes: mebibytes(topic.retention_bytes) * 1048576 || null };
+  const shown = { ...topic, cleanup_policy: policy(topic), retention_bytes: mebibytes(topic.retention_bytes) * 1048576 || null };
   return Object.fromEntries(Object.entries(entered).filter(([name, value]) => JSON.stringify(value) !== JSON.stringify(shown[name])));
 }
 

@@ -30,7 +30,7 @@ export function open(view) {
     h('td', { class: 'number optional' }, rate(topic.records_per_second)),
     h('td', { class: 'number optional' }, topic.groups ? number(topic.lag) : h('span', { class: 'muted' }, 'no consumers')),
     h('td', { class: 'number optional' }, topic.records ? ago(topic.oldest_at) : h('span', { class: 'muted' }, 'empty')),
-    h('td', { class: 'number optional' }, !topic.cleanup_policy ? 'hidden' : topic.cleanup_policy === 'compact' ? 'compacted' : retention(topic.retention_ms, topic.retention_bytes)));
+    h('td', { class: 'number optional' }, !topic.cleanup_policy ? 'hidden' : topic.cleanup_policy === 'compact' ? 'compacted' : topic.cleanup_policy === 'none' ? 'unlimited' : retention(topic.retention_ms, topic.retention_bytes)));
 
   function list() {
     if (!found) return h('div', { class: 'card', key: 'list' }, h('p', { class: 'inside muted' }, 'Loading…'));

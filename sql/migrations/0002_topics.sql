@@ -30,9 +30,9 @@ CREATE TABLE pgcursus_internal.topic_definitions (
   aggregate_replay          boolean     NOT NULL,
   -- min.insync.replicas.
   min_in_sync_replicas      int         CHECK (min_in_sync_replicas >= 1),
-  -- cleanup.policy.
+  -- cleanup.policy. none: Kafka's empty list, which keeps every record.
   cleanup_policy            text        NOT NULL
-    CHECK (cleanup_policy IN ('delete', 'compact', 'delete,compact')),
+    CHECK (cleanup_policy IN ('delete', 'compact', 'delete,compact', 'none')),
   -- Retention time unless retention_ms is set. 0: the broker default.
   retention_hours           bigint      NOT NULL CHECK (retention_hours >= 0),
   -- Size limit per partition. -1: unlimited. 0: the broker default, unless
@@ -104,7 +104,7 @@ CREATE INDEX topic_definitions_created_by ON pgcursus_internal.topic_definitions
 
 -- For compact_logs().
 CREATE INDEX topic_definitions_compacted ON pgcursus_internal.topic_definitions (log_id)
- WHERE cleanup_policy <> 'delete';
+ WHERE cleanup_policy LIKE '%compact';
 
 -- For wake_listeners(): listen() holds an advisory lock on the hash of the topic name.
 CREATE INDEX topic_definitions_listened ON pgcursus_internal.topic_definitions (hashtext(name));

@@ -59,6 +59,8 @@ CREATE TABLE pgcursus_internal.group_definitions (
   metadata_hash      bigint,
   -- When the last member left.
   emptied_at         timestamptz,
+  -- The group does not expire before this time; see keep_group_offsets().
+  kept_until         timestamptz,
   -- The principal whose quota it counts against; see charge_principal(). NULL: none.
   created_by         text        COLLATE "C"
 ) WITH (fillfactor = 50);

@@ -81,8 +81,8 @@ CREATE TABLE pgcursus_internal.users (
   -- Time of the last change.
   changed_at   timestamptz NOT NULL DEFAULT now(),
   CONSTRAINT user_has_a_credential CHECK (num_nonnulls(scram_sha256, scram_sha512) > 0),
-  CONSTRAINT principal_is_one_word
-    CHECK (octet_length(principal) BETWEEN 1 AND 249 AND principal !~ '[[:space:][:cntrl:],]'
+  CONSTRAINT principal_is_valid
+    CHECK (octet_length(principal) BETWEEN 1 AND 249 AND principal !~ '[[:cntrl:]]'
            AND principal <> '*'),
   CONSTRAINT permissions_are_known
     CHECK (permissions <@ '{admin,topic.read,topic.write,group,transaction,*}'::text[])
@@ -127,6 +127,14 @@ CREATE TABLE pgcursus_internal.metrics_subscriptions (
   match       text
 );
 
+-- Kafka's replication throttles (KIP-73), which are stored without effect; see set_broker_configs().
+CREATE TABLE pgcursus_internal.broker_configs (
+  broker text   COLLATE "C" NOT NULL,         -- Broker ID. Empty: the default of all brokers.
+  name   text   COLLATE "C" NOT NULL,         -- Config name.
+  value  bigint NOT NULL CHECK (value >= 0),  -- Bytes per second.
+  PRIMARY KEY (broker, name)
+);
+
 -- Console logins; see begin_console_session().
 CREATE TABLE pgcursus_internal.console_sessions (
   -- A hash of the random secret in the cookie, which is not stored.
@@ -150,7 +158,7 @@ CREATE TABLE pgcursus_internal.acl_entries (
   pattern_type  text NOT NULL CHECK (pattern_type IN ('literal', 'prefixed')),
   -- Principal, as User:NAME. User:* matches any user.
   principal     text COLLATE "C" NOT NULL CHECK (octet_length(principal) BETWEEN 1 AND 500),
-  -- Client address. *: any.
+  -- Client address, or a range in CIDR notation. *: any.
   host          text COLLATE "C" NOT NULL CHECK (octet_length(host) BETWEEN 1 AND 100),
   -- Operation.
   operation     text NOT NULL

@@ -11,7 +11,7 @@
 --   event_sourcing        whether the topic holds event streams
 --   aggregate_replay      whether events carry the data needed to verify that a stream is complete
 --   min_in_sync_replicas  in-sync replicas required by acks=all; NULL: the broker default
---   cleanup_policy        delete (by age and size), compact (by key), or both
+--   cleanup_policy        delete (by age and size), compact (by key), both, or none
 --   retention_hours       retention time, unless retention_ms is set; 0: the broker default
 --   retention_bytes       maximum size of a partition; -1: unlimited; 0: the broker default, unless the topic config
 --                         retention.bytes is 0

@@ -10,7 +10,12 @@ from apache_kafka import ApacheKafka
 from comparison import Comparison, Pair
 from fleet import Fleet
 from session import PASSWORD, USER
+from steps import MINUTES_MS
 
+KAFKA_TIMEOUTS = """
+    broker.session.timeout.ms initial.broker.registration.timeout.ms request.timeout.ms
+    controller.quorum.request.timeout.ms offsets.commit.timeout.ms share.coordinator.write.timeout.ms
+"""
 KAFKA_SETTINGS = {
     "authorizer.class.name": "org.apache.kafka.metadata.authorizer.StandardAuthorizer",
     "super.users": f"User:ANONYMOUS;User:{USER}",
@@ -34,9 +39,11 @@ KAFKA_SETTINGS = {
     **{f"group.{kind}.assignment.interval.ms": 0 for kind in ("consumer", "share", "streams")},
     **{f"group.{kind}.assignor.offload.enable": "false" for kind in ("consumer", "share", "streams")},
     "group.streams.initial.rebalance.delay.ms": 0,
+    # A slow machine must not fence the broker, or time out its internal requests.
+    **dict.fromkeys(KAFKA_TIMEOUTS.split(), MINUTES_MS),
     "log.initial.task.delay.ms": 3600000,  # retention would remove the records with old timestamps
 }
-PGCURSUS_SETTINGS = {"group_initial_rebalance_delay_ms": 0, "client_request_timeout_ms": 300000}
+PGCURSUS_SETTINGS = {"group_initial_rebalance_delay_ms": 0, "client_request_timeout_ms": MINUTES_MS}
 
 
 def with_sasl_listener(kafka):

@@ -93,5 +93,8 @@ def assign_immediately(s, group_type):
         configs = [{"name": f"{group_type}.assignment.interval.ms", "value": "0"}]
         if group_type == "streams":
             configs.append({"name": "streams.initial.rebalance.delay.ms", "value": "0"})
-        resource = {"resource_type": GROUP, "resource_name": s.name, "configs": configs}
-        s.peek("incremental_alter_configs", resources=[resource])
+        groups = {s.name}
+        if str(s.variation).startswith("group_id="):
+            groups.add(s.variation.replace(s.name, s.name))
+        resources = [{"resource_type": GROUP, "resource_name": group, "configs": configs} for group in groups]
+        s.peek("incremental_alter_configs", resources=resources)

@@ -211,6 +211,7 @@ ACTIONS = {
     "delete offsets": lambda s, _, topic: s.call("offset_delete", **offset_delete_request(s, topic)),
     "delete": lambda s, *_: s.call("delete_groups", groups_names=[s.name]),
     "describe": lambda s, *_: s.call("describe_groups", 5, groups=[s.name]),
+    "list": lambda s, *_: s.call("list_groups"),
 }
 
 
@@ -223,7 +224,7 @@ def test_group_states(s):
         member = STATES[state](s, topic)
         s.label = f"{state}, then {action}"
         ACTIONS[action](s, member, topic)
-        s.call("list_groups")
+        describe(s)
         committed(s)
         s.close()
 

@@ -177,8 +177,9 @@ def test_trimmed_log(s):
             fetch(s, topic, offset)
             fetch(s, topic, offset, isolation_level=1)
     produce(s, topic, batch("e"))
-    s.case("compacted")
-    s.call("delete_records", **delete_records_request(create_topic(s, configs={"cleanup.policy": "compact"}), 0))
+    for policy in ("compact", ""):
+        s.case(f"cleanup.policy={policy}")
+        s.call("delete_records", **delete_records_request(create_topic(s, configs={"cleanup.policy": policy}), 0))
 
 
 @scenario

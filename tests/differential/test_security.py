@@ -59,7 +59,7 @@ def test_create_acls(s):
 
 @scenario(secure=True)
 def test_acl_hosts(s):
-    for host in ("192.0.2.1", "2001:db8::1", "192.0.2.0/24"):
+    for host in ("192.0.2.1", "2001:db8::1", "192.0.2.0/24", "2001:db8::/32", "192.0.2.0/33", "192.0.2.1/24"):
         s.case(host)
         s.call("create_acls", creations=[acl(s, host=host)])
         s.call("describe_acls", **acl_filter(host_filter=host))

@@ -6,7 +6,8 @@ import itertools
 
 import harness
 from comparison import boundary_values, scenario
-from steps import GROUP, MINUTES_MS, filled_topic, set_config
+from session import batch
+from steps import GROUP, MINUTES_MS, filled_topic, produce, set_config
 
 GAP, ACCEPT, RELEASE, REJECT, RENEW = range(5)
 
@@ -91,13 +92,22 @@ def test_share_fetch(s):
 def test_share_fetch_limits(s):
     for label, limits in {
         "none": {},
-        "batch size": {"batch_size": 1},
         "batch optimized": {"max_records": 2},
         "record limit": {"max_records": 2, "share_acquire_mode": 1},
         "max bytes": {"max_bytes": 1},
     }.items():
         s.case(label)
         s.call("share_fetch", **reader(s).fetch_request() | limits)
+
+
+@scenario
+def test_share_fetch_batch_size(s):
+    topic = s.fixture(filled_topic)
+    for values in ("d", "ef", "g"):
+        produce(s, topic, batch(*values))
+    for size, mode in itertools.product((1, 3, 4, 7), (0, 1)):
+        s.case(f"{size} in mode {mode}")
+        s.call("share_fetch", **reader(s).fetch_request() | {"batch_size": size, "share_acquire_mode": mode})
 
 
 # Kafka visits every offset of a range.

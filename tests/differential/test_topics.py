@@ -209,3 +209,25 @@ def test_broker_configs(s):
             "describe_configs",
             resources=[{"resource_type": BROKER, "resource_name": name, "configuration_keys": ["num.partitions"]}],
         )
+
+
+@scenario
+def test_replication_throttles(s):
+    """`kafka-reassign-partitions --throttle` sets these, and `--verify` deletes them."""
+    names = [f"{role}.replication.throttled.rate" for role in ("leader", "follower")]
+    delete = 1
+    for name in (*names, "replica.alter.log.dirs.io.max.bytes.per.second"):
+        for broker, *change in (
+            ("", "7000000"),
+            ("1", "5000000"),
+            ("1", "-1"),
+            ("1", "x"),
+            ("1", None, delete),
+            ("", None, delete),
+        ):
+            s.case(f"{name} of broker {broker!r}: {change}")
+            set_config(s, BROKER, broker, name, *change)
+            resources = [
+                {"resource_type": BROKER, "resource_name": id, "configuration_keys": [name]} for id in ("", "1")
+            ]
+            s.call("describe_configs", resources=resources)

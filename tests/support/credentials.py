@@ -30,7 +30,7 @@ def begin_scram(client, mechanism, user, password):
 
     A password of type bytes is used as SaltedPassword."""
     kind = mechanism.removeprefix("SCRAM-").replace("-", "").lower()
-    first = f"n={user},r=nonce"
+    first = f"n={user.replace('=', '=3D').replace(',', '=2C')},r=nonce"
     challenge = bytes.fromhex(
         client.call("sasl_authenticate", 2, auth_bytes=f"n,,{first}".encode().hex())["auth_bytes"]
     ).decode()

@@ -211,6 +211,7 @@ def populate(broker):
         "SELECT pgcursus_internal.create_delegation_token('token-' || gen_random_uuid(), sha256('t'),"
         " scram_sha256, scram_sha512, principal, principal, NULL, '{}', 0) FROM pgcursus_internal.users;"
         "SELECT pgcursus_internal.set_metrics_subscription('none', '*', NULL, 'client_id=none');"
+        """SELECT pgcursus_internal.set_broker_configs('1', '{"leader.replication.throttled.rate": 1}', false);"""
         "SELECT pgcursus_internal.begin_console_session(sha256('s'), 'billing', 3600)",
     )
     sql(

@@ -149,6 +149,7 @@ static void commit_begin(struct kafka_call *call, bool by_id,
   commit->base.member = request->member_id;
   commit->base.instance = request->group_instance_id;
   commit->base.generation = request->generation_id_or_member_epoch;
+  commit->base.retention_ms = request->retention_time_ms;
   commit->base.predates_member_epochs = call->version < HAS_MEMBER_EPOCH;
   commit->base.on_done = commit_on_done;
   commit->txn_request = txn_request;

@@ -1,6 +1,5 @@
 /* DescribeConfigs and AlterConfigs (KIP-133), and IncrementalAlterConfigs (KIP-339). Topic and
- * group configs can be altered; broker configs are read-only. */
-#include <stdio.h>
+ * group configs can be altered; of a broker's configs, only the replication throttles can. */
 #include <stdlib.h>
 
 #include "admin/broker_settings.h"
@@ -8,6 +7,7 @@
 #include "admin/metrics_subscriptions.h"
 #include "db/control.h"
 #include "protocol/kafka/apis.h"
+#include "protocol/kafka/broker_configs.h"
 #include "protocol/kafka/changes.h"
 #include "protocol/kafka/configs.h"
 #include "protocol/kafka/internal_topics.h"
@@ -15,7 +15,6 @@
 #include "protocol/kafka/metrics_configs.h"
 #include "protocol/kafka/rights.h"
 #include "protocol/kafka/topics.h"
-#include "server/brokers.h"
 #include "topic/topic_configs.h"
 
 /* An empty key list selects all configs. */
@@ -132,30 +131,37 @@ static void describe_topic(struct kafka_call *call, struct config_overrides over
 
 /* ------------------------------------------------------------------ brokers */
 
-/* A broker resource is named by this broker's id, or is unnamed for the cluster-wide defaults.
- * Returns NULL, or the reason for INVALID_REQUEST. */
-static const char *check_broker_name(struct kafka_call *call, struct slice name) {
-  char own[16];
-  snprintf(own, sizeof own, "%d", (int)brokers_own_number(&call->request));
-  if (name.length == 0 || slice_equals_text(name, own)) return NULL;
-  return arena_format(&call->request.arena, "cannot access configs of broker \"%.*s\" on broker %s",
-                      SLICE_PRINT(name), own);
+/* Lists the throttles that are set. The unnamed resource has only the cluster-wide defaults. */
+static void describe_throttles(struct kafka_call *call, const struct control_result *throttles,
+                               const struct describe_configs_request_resources *resource,
+                               struct describe_configs_response_results *result) {
+  for (int i = 0; i < BROKER_THROTTLES; i++) {
+    const char *name = broker_throttles[i].name;
+    const struct broker_throttle set = broker_throttles_get(throttles, name);
+    bool is_own = set.own.data && resource->resource_name.length > 0;
+    if (!is_wanted(resource, name) || !(is_own || set.cluster_default.data)) continue;
+    add_config(call, result, name, is_own ? set.own : set.cluster_default, TOPIC_CONFIG_LONG,
+               is_own ? KAFKA_SOURCE_DYNAMIC_BROKER : KAFKA_SOURCE_DYNAMIC_DEFAULT);
+  }
 }
 
-static void describe_broker(struct kafka_call *call,
+static void describe_broker(struct kafka_call *call, const struct control_result *throttles,
                             const struct describe_configs_request_resources *resource,
                             struct describe_configs_response_results *result) {
-  const char *reason = check_broker_name(call, resource->resource_name);
+  const char *reason = kafka_check_broker_name(call, resource->resource_name);
   if (reason) {
     result->error_code = KAFKA_INVALID_REQUEST;
     result->error_message = slice_text(reason);
     return;
   }
-  if (resource->resource_name.length == 0) return; /* there are no dynamic defaults */
-  struct broker_setting *settings;
-  unsigned count = broker_settings_list(&call->request, &settings);
-  KAFKA_ARRAY(call, result->configs, describe_configs_response_results_configs, count);
+  struct broker_setting *settings = NULL;
+  unsigned count =
+      resource->resource_name.length ? broker_settings_list(&call->request, &settings) : 0;
+  KAFKA_ARRAY(call, result->configs, describe_configs_response_results_configs,
+              count + BROKER_THROTTLES);
   result->configs.count = 0;
+  /* The settings can be described even while the database is unavailable. */
+  if (throttles->status == CONTROL_OK) describe_throttles(call, throttles, resource, result);
   for (unsigned i = 0; i < count; i++) {
     if (!is_wanted(resource, settings[i].name)) continue;
     add_config(call, result, settings[i].name, slice_text(settings[i].value), settings[i].type,
@@ -229,9 +235,9 @@ static void describe_subscription(struct kafka_call *call,
 
 /* ------------------------------------------------------------------ DescribeConfigs */
 
-/* Config overrides, queried first for topics and then for groups. */
+/* Config overrides, queried in turn for topics, brokers and groups. */
 struct describe_call {
-  struct control_result topics, groups;
+  struct control_result topics, throttles, groups;
   struct config_overrides overrides; /* decoded from `topics` */
 };
 
@@ -254,7 +260,7 @@ static void describe_resource(struct kafka_call *call,
       break;
     case RESOURCE_BROKER:
       if (access_may(&call->request, OPERATION_DESCRIBE_CLUSTER_CONFIGS)) {
-        describe_broker(call, resource, result);
+        describe_broker(call, &set->throttles, resource, result);
       } else {
         result->error_code = KAFKA_CLUSTER_AUTHORIZATION_FAILED;
       }
@@ -299,16 +305,25 @@ static struct name_list describe_names(struct kafka_call *call, enum resource_ty
   return names;
 }
 
-static void describe_on_topics(struct request *base, const struct control_result *settings) {
+static void describe_on_throttles(struct request *base, const struct control_result *settings) {
   struct kafka_call *call = (struct kafka_call *)base;
-  struct describe_call *describe = call->request.state;
-  describe->topics = *settings;
-  if (settings->status == CONTROL_OK) describe->overrides = config_overrides_listed(base, settings);
+  ((struct describe_call *)base->state)->throttles = *settings;
   const struct name_list groups = describe_names(call, RESOURCE_GROUP);
   if (groups.count > 0) {
     config_overrides_list_groups(base, groups, describe_on_groups);
   } else {
     describe_on_groups(base, settings);
+  }
+}
+
+static void describe_on_topics(struct request *base, const struct control_result *settings) {
+  struct describe_call *describe = base->state;
+  describe->topics = *settings;
+  if (settings->status == CONTROL_OK) describe->overrides = config_overrides_listed(base, settings);
+  if (describe_names((struct kafka_call *)base, RESOURCE_BROKER).count > 0) {
+    broker_throttles_list(base, describe_on_throttles);
+  } else {
+    describe_on_throttles(base, settings);
   }
 }
 
@@ -403,25 +418,6 @@ static const char *alter_check_changes(
   return NULL;
 }
 
-/* No broker config is dynamic. As in Kafka, deleting one succeeds, since it is not overridden.
- * Returns NULL, or the reason for INVALID_REQUEST. */
-static const char *alter_check_broker(
-    struct kafka_call *call, const struct incremental_alter_configs_request_resources *resource) {
-  if (resource->resource_type != RESOURCE_BROKER) {
-    return arena_format(&call->request.arena, "configs of resource type %d cannot be altered",
-                        resource->resource_type);
-  }
-  const char *reason = check_broker_name(call, resource->resource_name);
-  for (int32_t i = 0; i < resource->configs.count && !reason; i++) {
-    if (resource->configs.items[i].config_operation == ALTER_RESET) continue;
-    reason = arena_format(
-        &call->request.arena,
-        "cannot update broker config \"%.*s\" dynamically: broker configs are set at startup",
-        SLICE_PRINT(resource->configs.items[i].name));
-  }
-  return reason;
-}
-
 static enum kafka_error alter_check(
     struct kafka_call *call, const struct incremental_alter_configs_request_resources *resource,
     const char **reason) {
@@ -433,8 +429,11 @@ static enum kafka_error alter_check(
     return is_topic ? KAFKA_TOPIC_AUTHORIZATION_FAILED : KAFKA_CLUSTER_AUTHORIZATION_FAILED;
   }
   *reason = alter_check_changes(call, resource);
-  if (*reason == NULL && !is_topic && resource->resource_type != RESOURCE_CLIENT_METRICS)
-    *reason = alter_check_broker(call, resource);
+  if (!is_topic && resource->resource_type != RESOURCE_BROKER &&
+      resource->resource_type != RESOURCE_CLIENT_METRICS) {
+    *reason = arena_format(&call->request.arena, "configs of resource type %d cannot be altered",
+                           resource->resource_type);
+  }
   if (*reason) return KAFKA_INVALID_REQUEST;
   if (!is_topic) return KAFKA_NONE;
   if (!topic_name_is_valid(resource->resource_name)) {
@@ -463,7 +462,8 @@ static void alter_on_done(struct request *request, const struct control_result *
   struct alter_call *alter = call->request.state;
   struct incremental_alter_configs_response_responses *row =
       &alter->response->responses.items[alter->base.next++];
-  topics_forget(call->request.front_end->services.topics, row->resource_name);
+  if (row->resource_type == RESOURCE_TOPIC)
+    topics_forget(call->request.front_end->services.topics, row->resource_name);
   if (result->status != CONTROL_OK) {
     const char *reason;
     row->error_code = (int16_t)kafka_topic_failure(call, result, &reason);
@@ -534,6 +534,22 @@ static bool alter_begin_group(struct kafka_call *call,
   return true;
 }
 
+static bool alter_begin_broker(struct kafka_call *call,
+                               const struct incremental_alter_configs_request_resources *resource,
+                               struct incremental_alter_configs_response_responses *row) {
+  const struct alter_call *alter = call->request.state;
+  struct slice configs;
+  const char *reason = kafka_read_broker_changes(call, resource, &configs);
+  if (reason) {
+    row->error_code = KAFKA_INVALID_REQUEST;
+    row->error_message = slice_text(reason);
+  }
+  if (reason || alter->request->validate_only) return false;
+  broker_throttles_set(&call->request, resource->resource_name, configs, alter->replaces,
+                       alter_on_done);
+  return true;
+}
+
 /* Applies the changes to one resource atomically. */
 static bool alter_begin(struct kafka_call *call, int32_t index) {
   const struct alter_call *alter = call->request.state;
@@ -549,7 +565,8 @@ static bool alter_begin(struct kafka_call *call, int32_t index) {
     return kafka_alter_subscription(call, resource, row, alter->replaces,
                                     alter->request->validate_only);
   }
-  if (!error && resource->resource_type != RESOURCE_TOPIC) return false;
+  if (!error && resource->resource_type == RESOURCE_BROKER)
+    return alter_begin_broker(call, resource, row);
   struct buffer columns = {0}, others = {0};
   for (int32_t i = 0; error == KAFKA_NONE && i < resource->configs.count; i++) {
     error = alter_add(call, resource->resource_name, &resource->configs.items[i], &columns, &others,

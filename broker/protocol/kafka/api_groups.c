@@ -1,6 +1,7 @@
 /* JoinGroup, SyncGroup, Heartbeat and LeaveGroup: the classic rebalance protocol, including static
  * membership (KIP-345) and MEMBER_ID_REQUIRED (KIP-394). The coordinator is in
  * coordinator/classic_group.h. */
+#include "base/report.h"
 #include "coordinator/classic_group.h"
 #include "protocol/kafka/apis.h"
 #include "protocol/kafka/group_error.h"
@@ -57,6 +58,16 @@ static enum kafka_error group_check(const struct kafka_call *call, struct slice 
   return KAFKA_NONE;
 }
 
+/* Logs why a member joined or left, if the client says so (KIP-800). `message` is a literal. */
+static void group_report_reason(struct kafka_call *call, const char *message, struct slice group,
+                                struct slice member, struct slice reason) {
+  if (reason.length == 0) return;
+  struct arena *arena = &call->request.arena;
+  report_event(REPORT_INFO, message, "group", arena_copy_text(arena, group), "member",
+               arena_copy_text(arena, member), "client_reason", arena_copy_text(arena, reason),
+               NULL);
+}
+
 /* ------------------------------------------------------------------ JoinGroup */
 
 #define MIN_SESSION_MS 1000
@@ -78,6 +89,9 @@ static void join_on_done(struct request *request, const struct classic_result *r
     join_reject(call, kafka_group_error(result->status), result->member_id);
     return;
   }
+  const struct join_group_request *join = call->body;
+  group_report_reason(call, "member joined a group", join->group_id, result->member_id,
+                      join->reason);
   response->generation_id = (int32_t)result->generation;
   response->protocol_type = result->protocol_type;
   response->protocol_name = result->protocol;
@@ -252,6 +266,11 @@ static void leave_on_done(struct request *base, enum classic_status status,
       response->members.items[i].member_id = request->members.items[i].member_id;
       response->members.items[i].group_instance_id = request->members.items[i].group_instance_id;
       response->members.items[i].error_code = (int16_t)kafka_group_error(of_members[i]);
+      if (of_members[i] != CLASSIC_OK) continue;
+      const struct leave_group_request_members *left = &request->members.items[i];
+      group_report_reason(call, "member left a group", request->group_id,
+                          left->member_id.length ? left->member_id : left->group_instance_id,
+                          left->reason);
     }
   }
   kafka_respond(call);

@@ -37,7 +37,7 @@ static void metadata_describe(struct kafka_call *call, const struct broker_list 
     KAFKA_SHARE_ARRAY(partition->offline_replicas, placement.offline);
   }
   if (request->include_topic_authorized_operations) {
-    row->topic_authorized_operations = kafka_topic_operations(call, topic);
+    row->topic_authorized_operations = kafka_topic_operations(call, slice_text(topic->name), topic);
   }
 }
 

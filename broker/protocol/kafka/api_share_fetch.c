@@ -354,6 +354,30 @@ void kafka_handle_share_acknowledge(struct kafka_call *call) {
 
 /* ------------------------------------------------------------------ ShareFetch */
 
+enum acquire_mode { MODE_BATCH_OPTIMIZED, MODE_RECORD_LIMIT }; /* KIP-1206 */
+
+/* Appends a range to the acquired records. As in Kafka, it is split where a batch begins after at
+ * least `batch_size` offsets. */
+static void fetch_list_range(const struct share_fetch_request *request,
+                             const struct share_range *range,
+                             struct share_fetch_response_responses_partitions *row) {
+  struct share_fetch_response_responses_partitions_acquired_records rest = {
+      .first_offset = range->first_offset,
+      .last_offset = range->last_offset,
+      .delivery_count = (int16_t)range->delivery_count};
+  bool splits = request->share_acquire_mode == MODE_BATCH_OPTIMIZED;
+  for (unsigned i = 0; splits && i < range->records.part_count; i++) {
+    int64_t base = range->records.parts[i].batch->base_offset;
+    if (base <= rest.first_offset || base > rest.last_offset ||
+        base - rest.first_offset < request->batch_size)
+      continue;
+    row->acquired_records.items[row->acquired_records.count] = rest;
+    row->acquired_records.items[row->acquired_records.count++].last_offset = base - 1;
+    rest.first_offset = base;
+  }
+  row->acquired_records.items[row->acquired_records.count++] = rest;
+}
+
 static void fetch_fill(struct kafka_call *call, const struct share_part *part,
                        struct share_fetch_response_responses_partitions *row) {
   struct slice *records = arena_allocate(&call->request.arena, sizeof *records);
@@ -362,13 +386,13 @@ static void fetch_fill(struct kafka_call *call, const struct share_part *part,
   row->error_code = part->is_read ? (int16_t)part->error : 0;
   row->acknowledge_error_code = (int16_t)part->ack_error;
   row->records = (struct message_pieces){records, 1};
+  size_t capacity = part->range_count;
+  for (unsigned i = 0; i < part->range_count; i++) capacity += part->ranges[i].records.part_count;
   KAFKA_ARRAY(call, row->acquired_records,
-              share_fetch_response_responses_partitions_acquired_records, part->range_count);
-  for (unsigned i = 0; i < part->range_count; i++) {
-    row->acquired_records.items[i].first_offset = part->ranges[i].first_offset;
-    row->acquired_records.items[i].last_offset = part->ranges[i].last_offset;
-    row->acquired_records.items[i].delivery_count = (int16_t)part->ranges[i].delivery_count;
-  }
+              share_fetch_response_responses_partitions_acquired_records, capacity);
+  row->acquired_records.count = 0;
+  for (unsigned i = 0; i < part->range_count; i++)
+    fetch_list_range(call->body, &part->ranges[i], row);
 }
 
 static void fetch_rows(struct kafka_call *call) {

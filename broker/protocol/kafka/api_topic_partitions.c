@@ -17,7 +17,7 @@ static void page_add_partitions(struct kafka_call *call, const struct broker_lis
                                 struct describe_topic_partitions_response_topics *row) {
   row->topic_id = brokers_topic_id(&call->request, topic->log_id);
   row->is_internal = topic == &kafka_offsets_topic;
-  row->topic_authorized_operations = kafka_topic_operations(call, topic);
+  row->topic_authorized_operations = kafka_topic_operations(call, slice_text(topic->name), topic);
   KAFKA_ARRAY(call, row->partitions, describe_topic_partitions_response_topics_partitions, count);
   for (int32_t i = 0; i < count; i++) {
     struct describe_topic_partitions_response_topics_partitions *partition =
@@ -65,6 +65,8 @@ static void page_respond(struct request *base) {
         &response->topics.items[response->topics.count++];
     row->name = item->name;
     row->error_code = (int16_t)item->error;
+    if (item->error == KAFKA_UNKNOWN_TOPIC_OR_PARTITION || item->error == KAFKA_INVALID_TOPIC)
+      row->topic_authorized_operations = kafka_topic_operations(call, item->name, NULL);
     if (item->error) continue;
     int32_t total = item->topic->partition_count,
             first = order == 0 ? request->cursor->partition_index : 0;

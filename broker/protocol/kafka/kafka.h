@@ -86,6 +86,8 @@ void kafka_disconnect(struct kafka_call *call, const char *reason);
 /* ConfigSource values of DescribeConfigs. */
 enum kafka_config_source {
   KAFKA_SOURCE_TOPIC = 1,
+  KAFKA_SOURCE_DYNAMIC_BROKER = 2,
+  KAFKA_SOURCE_DYNAMIC_DEFAULT = 3,
   KAFKA_SOURCE_BROKER = 4,
   KAFKA_SOURCE_DEFAULT = 5,
   KAFKA_SOURCE_CLIENT_METRICS = 7,

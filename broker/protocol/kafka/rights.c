@@ -31,7 +31,8 @@ static int32_t list_operations(const struct kafka_call *call, enum resource reso
   return bits;
 }
 
-int32_t kafka_topic_operations(const struct kafka_call *call, const struct topic *topic) {
+int32_t kafka_topic_operations(const struct kafka_call *call, struct slice name,
+                               const struct topic *topic) {
   static const enum operation candidates[] = {OPERATION_FETCH,
                                               OPERATION_PRODUCE,
                                               OPERATION_CREATE_TOPIC,
@@ -41,7 +42,7 @@ int32_t kafka_topic_operations(const struct kafka_call *call, const struct topic
                                               OPERATION_DESCRIBE_TOPIC_CONFIGS,
                                               OPERATION_ALTER_TOPIC_CONFIGS,
                                               OPERATION_UNSET};
-  return list_operations(call, ON_TOPIC, slice_text(topic->name), topic, candidates);
+  return list_operations(call, ON_TOPIC, name, topic, candidates);
 }
 
 int32_t kafka_group_operations(const struct kafka_call *call, struct slice group) {

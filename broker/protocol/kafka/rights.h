@@ -17,7 +17,8 @@ static inline bool kafka_permits(const struct kafka_call *call) {
 enum kafka_error kafka_authorize_group(const struct kafka_call *call, struct slice group);
 
 /* The authorized_operations bit fields (KIP-430). */
-int32_t kafka_topic_operations(const struct kafka_call *call, const struct topic *topic);
+int32_t kafka_topic_operations(const struct kafka_call *call, struct slice name,
+                               const struct topic *topic /* NULL: it does not exist */);
 int32_t kafka_group_operations(const struct kafka_call *call, struct slice group);
 int32_t kafka_cluster_operations(const struct kafka_call *call);
 

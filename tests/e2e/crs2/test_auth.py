@@ -278,8 +278,7 @@ def test_passwords_are_read_from_a_file_or_stdin(empty_sasl, database, manage, t
 @pytest.mark.parametrize(
     "arguments, reason",
     [
-        (["two words", "--permissions", "*"], "invalid user name"),
-        (["a,b", "--permissions", "*"], "invalid user name"),
+        (["two\tcolumns", "--permissions", "*"], "invalid user name"),
         (["*", "--permissions", "*"], "invalid user name"),
         (["x" * 250, "--permissions", "*"], "invalid user name"),
         (["dave", "--permissions", "read"], "invalid permissions"),

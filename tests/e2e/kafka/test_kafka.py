@@ -3,6 +3,7 @@
 The connections of a scenario alternate between two brokers, which must behave as one cluster.
 """
 
+import contextlib
 import json
 import pathlib
 import re
@@ -302,6 +303,36 @@ def test_an_unused_group_expires(start_broker, database):
     client.call("leave_group", 2, group_id="g", member_id=joined["member_id"])
     client.close()
     wait_until(lambda: sql(database, "SELECT count(*) FROM pgcursus.groups") == [["0"]], what="no group")
+
+
+def test_a_commit_can_request_a_longer_retention(start_broker, database):
+    broker = start_broker(database, offset_retention_ms=60000, log_retention_check_interval_ms=100)
+    sql(database, "SELECT pgcursus.create_topic('t', 1)")
+    with contextlib.closing(kafka_wire.Client(broker.listen)) as client:
+        for group, retention_ms in {"default": -1, "long": 86400000, "longest": 2**63 - 1}.items():
+            topics = [{"name": "t", "partitions": [{"committed_offset": 0}]}]
+            response = client.call("offset_commit", 2, group_id=group, retention_time_ms=retention_ms, topics=topics)
+            assert response["topics"][0]["partitions"][0]["error_code"] == 0
+    sql(
+        database,
+        """UPDATE pgcursus_internal.offset_commits SET committed_at = now() - interval '1 hour';
+           UPDATE pgcursus_internal.group_definitions SET emptied_at = now() - interval '1 hour';
+           SELECT pgcursus_internal.expire_groups(60000)""",
+    )
+    wait_until(lambda: sql(database, 'SELECT "group" FROM pgcursus.groups ORDER BY 1') == [["long"], ["longest"]])
+
+
+def test_the_reasons_for_joining_and_leaving_are_logged(broker, new_name):
+    group, protocols = new_name(), [{"name": "range", "metadata": ""}]
+    with contextlib.closing(kafka_wire.Client(broker.listen)) as client:
+        ids = {"group_id": group, "group_instance_id": "one"}
+        timeouts = {"session_timeout_ms": 300000, "rebalance_timeout_ms": 300000}
+        client.call("join_group", 8, protocol_type="x", protocols=protocols, reason="started", **ids, **timeouts)
+        client.call("leave_group", 5, group_id=group, members=[{"group_instance_id": "one", "reason": "stopped"}])
+    assert [event["client_reason"] for event in broker.events() if event.get("group") == group] == [
+        "started",
+        "stopped",
+    ]
 
 
 def test_offset_fetch_v10_returns_topic_ids(broker, topic):

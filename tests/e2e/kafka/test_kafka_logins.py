@@ -286,6 +286,33 @@ def test_acls_apply_to_every_protocol(brokers, new_name):
     ann.close()
 
 
+@pytest.mark.parametrize(
+    "allowed, denied, error",
+    [("127.0.0.0/8", "127.0.1.0/24", 0), ("127.0.0.0/8", "127.0.0.0/31", 29), ("::/0", "10.0.0.0/8", 29)],
+)
+def test_an_acl_applies_to_a_range_of_addresses(brokers, new_name, allowed, denied, error):
+    admin, ann = log_in(brokers[0], "PLAIN", "root", "root-token"), log_in(brokers[0], "PLAIN", "ann", "secret")
+    topic = make_topic(admin, new_name())
+    entry = {"resource_type": 2, "resource_name": topic, "resource_pattern_type": 3, "operation": 2}
+    for permission, host in ((3, allowed), (2, denied)):
+        creations = [entry | {"principal": "User:ann", "host": host, "permission_type": permission}]
+        assert admin.call("create_acls", 3, creations=creations)["results"][0]["error_code"] == 0
+    assert ann.call("metadata", 12, topics=[{"name": topic}])["topics"][0]["error_code"] == error
+    admin.close()
+    ann.close()
+
+
+def test_a_user_name_with_a_comma_is_not_a_list_of_users(brokers, new_name):
+    user, topic = "Doe, Jane", new_name()
+    set_user(brokers[0].dsn, user, "topic.read", "password")
+    policy = json.dumps({"auth_policy": "acl", "read_acl": user.split(",")})
+    sql(brokers[0].dsn, f"SELECT pgcursus.create_topic('{topic}', 1, '{policy}')")
+    client = wait_until(lambda: log_in(brokers[0], "SCRAM-SHA-256", user, "password"))
+    fetched = client.call("fetch", 11, topics=[{"topic": topic, "partitions": [{}]}])
+    assert fetched["responses"][0]["partitions"][0]["error_code"] == 29
+    client.close()
+
+
 def test_an_acl_that_would_break_an_outbox_is_rejected(brokers, new_name):
     admin = log_in(brokers[0], "PLAIN", "root", "root-token")
     topic = make_topic(admin, new_name())

@@ -22,7 +22,7 @@ DATA_PLANE = set(
     expire_dead_brokers expire_delegation_tokens expire_group_members expire_groups expire_producers
     expire_published_keys expire_srwv_transactions expire_transactional_ids extend fail_overdue_connector
     find_unreplicated finish_object
-    hold_high_watermarks join_group kv_delete kv_purge kv_put leave_group maintain_storage_tables nack_record
+    hold_high_watermarks join_group keep_group_offsets kv_delete kv_purge kv_put leave_group maintain_storage_tables nack_record
     object_append object_begin object_delete object_finish object_put publish publish_batch publish_batch_now
     publish_now publish_rows put_object put_value queue_worker_acquire queue_worker_settle record_audit_events
     record_heartbeats register_broker register_configured_group register_group reject relay_held_records

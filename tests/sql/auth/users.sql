@@ -35,9 +35,9 @@ SELECT throws_ok($$SELECT set_user('b', '{*}', NULL, NULL, true)$$, 'P0002', NUL
                  'an_unknown_user_has_no_password_to_keep');
 
 SELECT throws_ok(format('SELECT pg_temp.set_user(%L)', p), '22023', NULL, 'no_principal_' || coalesce(p, 'null'))
-  FROM unnest(ARRAY['', ' ', 'a b', 'a,b', E'a\n', E'a\x01', '*', 'role:a', repeat('x', 250), NULL]) p;
+  FROM unnest(ARRAY['', E'a\n', E'a\x01', '*', 'role:a', repeat('x', 250), NULL]) p;
 SELECT ok(pg_temp.set_user(p), 'principal_' || left(p, 10))
-  FROM unnest(ARRAY[repeat('x', 249), 'ä', 'A', 'user@example.com', '**']) p;
+  FROM unnest(ARRAY[repeat('x', 249), 'ä', 'A', 'user@example.com', 'CN=a b,O=c', '**']) p;
 SELECT throws_ok(format('SELECT pg_temp.set_user(''c'', %L)', p), '22023', NULL,
                  'no_permissions_' || coalesce(p, 'null'))
   FROM unnest(ARRAY['{read}', '{admin,NULL}', '{""}']) p;

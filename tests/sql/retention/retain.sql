@@ -82,6 +82,9 @@ SELECT count(*) FROM pg_temp.create_topic('c', 1, _cleanup_policy => 'compact') 
 SELECT count(pg_temp.append('c', ARRAY[repeat('x', 60)])) FROM generate_series(1, 3) \g /dev/null
 SELECT is(pg_temp.retained(_bytes => 0), '0 0 0', 'without_the_delete_policy_nothing_is_removed');
 SELECT is(pg_temp.segments('c'), '0-1:60 1-2:60 2+60', 'without_the_delete_policy_segments_are_still_closed');
+SELECT alter_topic('c', settings => '{"cleanup.policy": ""}') \g /dev/null
+SELECT is(pg_temp.retained(_bytes => 0), '0 0 0', 'with_an_empty_policy_nothing_is_removed');
+SELECT is_empty($$SELECT * FROM compaction_status('{c}')$$, 'with_an_empty_policy_nothing_is_compacted');
 SELECT count(*) FROM pg_temp.create_topic('c', _cleanup_policy => 'delete,compact') \g /dev/null
 SELECT is(pg_temp.retained(_bytes => 0), '2 2 120', 'with_both_policies_segments_are_removed');
 

@@ -23,12 +23,11 @@ static void every_config_is_classified_and_accepts_its_default(void **state) {
 
 static void values_are_parsed_as_kafka_parses_them(void **state) {
   (void)state;
-  static const char *const valid[][2] = {{"cleanup.policy", "compact, delete"},
-                                         {"retention.ms", " 9223372036854775807 "},
-                                         {"min.cleanable.dirty.ratio", "1e-2"},
-                                         {"remote.storage.enable", "FALSE"},
-                                         {"compression.zstd.level", "-5"}};
-  static const char *const invalid[][2] = {{"cleanup.policy", ""},
+  static const char *const valid[][2] = {
+      {"cleanup.policy", "compact, delete"},     {"cleanup.policy", ""},
+      {"retention.ms", " 9223372036854775807 "}, {"min.cleanable.dirty.ratio", "1e-2"},
+      {"remote.storage.enable", "FALSE"},        {"compression.zstd.level", "-5"}};
+  static const char *const invalid[][2] = {{"cleanup.policy", ","},
                                            {"cleanup.policy", "compact,"},
                                            {"retention.ms", "-2"},
                                            {"retention.ms", ""},

@@ -1,6 +1,6 @@
 -- set_user: creates a user, or replaces its password and permissions.
 --
--- Arguments: _principal    at most 249 bytes, without spaces or commas; not '*', and not starting with 'role:', which
+-- Arguments: _principal    at most 249 bytes, without control characters; not '*', and not starting with 'role:', which
 --              denotes a database role;
 --            _permissions  any of admin, topic.read, topic.write, group, transaction and *; a user with none is
 --              restricted to what ACLs allow; NULL keeps an existing user's permissions and gives a new user none;

@@ -20,6 +20,7 @@ BEGIN
     SELECT g.*
       FROM group_definitions g
      WHERE g.registered AND g.selector = 'members' AND g.emptied_at < _before
+       AND (g.kept_until IS NULL OR g.kept_until < now())
        AND NOT EXISTS (SELECT FROM connector_definitions c WHERE 'connect-' || c.name = g.name)
        AND NOT EXISTS (SELECT FROM offset_commits o WHERE o.group_id = g.group_id AND o.committed_at >= _before)
      LIMIT _limit
@@ -29,7 +30,7 @@ BEGIN
     -- Recheck now that the lock excludes commits and joins.
     PERFORM
        FROM group_definitions g
-      WHERE g.name = _group.name AND g.emptied_at < _before
+      WHERE g.name = _group.name AND g.emptied_at < _before AND (g.kept_until IS NULL OR g.kept_until < now())
         AND NOT EXISTS (SELECT FROM group_members m WHERE m.group_id = g.group_id)
         AND NOT EXISTS (SELECT FROM offset_commits o WHERE o.group_id = g.group_id AND o.committed_at >= _before)
         AND NOT EXISTS (SELECT

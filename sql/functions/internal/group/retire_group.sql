@@ -13,7 +13,7 @@ DECLARE
   _gone group_definitions;
 BEGIN
   UPDATE group_definitions g
-     SET registered = false, registration_epoch = g.registration_epoch + 1
+     SET registered = false, registration_epoch = g.registration_epoch + 1, kept_until = NULL
    WHERE g.name = _group
   RETURNING g.* INTO _gone;
   IF _gone.selector = 'queue' THEN

@@ -14,11 +14,11 @@ RETURNS TABLE (
 LANGUAGE sql STABLE
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
-  SELECT i.partition, t.log_id, t.is_importing, t.cleanup_policy <> 'delete', l.earliest_offset,
+  SELECT i.partition, t.log_id, t.is_importing, t.cleanup_policy LIKE '%compact', l.earliest_offset,
          coalesce(i.cut_over_offset, l.end_offset), i.source_start,
          CASE WHEN i.last_offset < l.end_offset THEN i.last_offset ELSE -1 END,  -- the topic may have been truncated
          i.last_digest, coalesce(u.cleaned_offset, 0),
-         CASE WHEN t.cleanup_policy = 'compact' THEN -1
+         CASE WHEN t.cleanup_policy NOT LIKE 'delete%' THEN -1
               WHEN t.retention_bytes >= 0 OR t.retention_ms IS NULL THEN 9223372036854775807
               WHEN t.retention_ms = -1 THEN -1
               ELSE unix_ms(clock_timestamp()) - t.retention_ms END

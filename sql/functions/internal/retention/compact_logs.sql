@@ -39,7 +39,7 @@ BEGIN
     SELECT t.* INTO _topic
       FROM topic_definitions t
      WHERE (t.log_id, t.partition_count) > (_pass.log_id, _pass.partition)
-       AND t.cleanup_policy <> 'delete'
+       AND t.cleanup_policy LIKE '%compact'
      ORDER BY t.log_id
      LIMIT 1;
     more := FOUND;

@@ -42,7 +42,7 @@ BEGIN
   LOOP
     SELECT t.* INTO _topic
       FROM topic_definitions t
-     WHERE (t.log_id, t.partition_count) > (next_log_id, next_partition) AND t.cleanup_policy <> 'delete'
+     WHERE (t.log_id, t.partition_count) > (next_log_id, next_partition) AND t.cleanup_policy LIKE '%compact'
      ORDER BY t.log_id
      LIMIT 1;
     more := FOUND;

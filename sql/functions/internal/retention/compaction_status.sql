@@ -13,6 +13,6 @@ AS $$
          t.partition_count + (SELECT count(*) FROM log_segments s WHERE s.log_id = t.log_id),
          (SELECT sum(p.byte_count) FROM partition_sizes(ARRAY[t.name]) p)::bigint
     FROM topic_definitions t
-   WHERE t.name = ANY (_topics) AND t.cleanup_policy <> 'delete'
+   WHERE t.name = ANY (_topics) AND t.cleanup_policy LIKE '%compact'
    ORDER BY t.name
 $$;

@@ -44,7 +44,7 @@ BEGIN
     bytes := _step.bytes;
     is_finished := is_finished AND NOT _step.more;
   END IF;
-  IF _cleaner.pass_end IS NULL OR _topic.cleanup_policy = 'delete' THEN  -- no compaction pass is waiting
+  IF _cleaner.pass_end IS NULL OR _topic.cleanup_policy NOT LIKE '%compact' THEN  -- no compaction pass is waiting
     PERFORM end_queue_holds(_topic.log_id, _partition, 'compaction');
   END IF;
   PERFORM store_cleaner_state(_cleaner);

@@ -50,6 +50,6 @@ AS $$
            FROM pgcursus_internal.log_segments s
           WHERE s.log_id = _log_id AND s.partition = _partition AND s.base_offset >= p.earliest_offset
           ORDER BY s.base_offset
-          LIMIT 1) oldest ON t.cleanup_policy <> 'compact'
+          LIMIT 1) oldest ON t.cleanup_policy LIKE 'delete%'
    WHERE p.log_id = _log_id AND p.partition = _partition
 $$;

@@ -26,5 +26,5 @@ AS $$
          nullif(greatest(CASE WHEN _topic.retention_bytes <> 0 OR _topic.retention_bytes_is_floor
                               THEN _topic.retention_bytes ELSE _bytes END, -1), -1),
          _topic.retention_bytes_is_floor OR (_topic.retention_bytes = 0 AND _topic.uses_configs)
-   WHERE _topic.cleanup_policy <> 'compact'
+   WHERE _topic.cleanup_policy LIKE 'delete%'
 $$;

@@ -20,5 +20,5 @@ AS $$
                                             pgcursus_internal.partition_lock_key(_cleaner.log_id, _cleaner.partition))
                            % least(_topic.segment_jitter_ms, coalesce(_topic.segment_ms, _roll_ms)))
                   ELSE 0 END,
-           CASE WHEN _topic.cleanup_policy <> 'delete' THEN _topic.max_compaction_lag_ms END))
+           CASE WHEN _topic.cleanup_policy LIKE '%compact' THEN _topic.max_compaction_lag_ms END))
 $$;

@@ -40,7 +40,7 @@ BEGIN
     FROM cleaner_states u
     JOIN topic_definitions t USING (log_id)
    WHERE u.log_id = _last.log_id AND u.partition = _last.partition
-     AND NOT t.event_sourcing AND t.cleanup_policy = 'delete' AND u.indexed_offset IS NULL;
+     AND NOT t.event_sourcing AND t.cleanup_policy NOT LIKE '%compact' AND u.indexed_offset IS NULL;
 
   FOREACH _next IN ARRAY _batches LOOP
     -- Slicing an array decompresses it, so pg_column_size() gives its full size.

@@ -2,7 +2,7 @@
 --
 -- Arguments: _topic;
 --            _columns  an object with any of these fields:
---              cleanup_policy        a comma-separated list in any order; null: _default_cleanup_policy;
+--              cleanup_policy        a comma-separated list in any order, which may be empty; null: _default_cleanup_policy;
 --              retention_ms          null: broker default; -1: unlimited. Replaces retention_hours;
 --              retention_bytes       null: broker default; -1: unlimited; 0: nothing is kept;
 --              stamps_on_append      null: false;
@@ -56,8 +56,9 @@ BEGIN
     SELECT string_agg(DISTINCT btrim(i.item, E' \t\n\x0b\f\r'), ',' ORDER BY btrim(i.item, E' \t\n\x0b\f\r') DESC)
       INTO _wanted.cleanup_policy
       FROM string_to_table(_wanted.cleanup_policy, ',') AS i (item);
+    _wanted.cleanup_policy :=
+      coalesce(_wanted.cleanup_policy, CASE WHEN _wanted.cleanup_policy_as_set = '' THEN 'none' ELSE _default_cleanup_policy END);
   END IF;
-  _wanted.cleanup_policy := coalesce(_wanted.cleanup_policy, _default_cleanup_policy);
   IF _columns ? 'stamps_on_append' THEN
     _wanted.timestamp_type_is_set := _wanted.stamps_on_append IS NOT NULL;
   END IF;
@@ -88,8 +89,8 @@ BEGIN
    WHERE c.value < c.minimum;
   _reason := CASE
     WHEN _reason IS NOT NULL THEN _reason
-    WHEN _wanted.cleanup_policy NOT IN ('delete', 'compact', 'delete,compact') THEN
-      'cleanup_policy must be delete, compact or both'
+    WHEN _wanted.cleanup_policy NOT IN ('delete', 'compact', 'delete,compact') AND _wanted.cleanup_policy_as_set <> '' THEN
+      'cleanup_policy must be delete, compact, both or empty'
     WHEN _wanted.event_sourcing AND _wanted.cleanup_policy <> 'delete' THEN
       'cleanup_policy of an event_sourcing topic must be delete'
     WHEN _wanted.min_cleanable_dirty_ratio NOT BETWEEN 0 AND 1 OR scale(_wanted.min_cleanable_dirty_ratio) > 100 THEN

@@ -29,8 +29,8 @@ BEGIN
       _is_valid := _rule.choices IS NULL OR _value = ANY (_rule.choices);
       _expected := 'one of ' || array_to_string(_rule.choices, ',');
     WHEN 'list' THEN
-      _is_valid := _value <> '' AND _items <@ _rule.choices;
-      _expected := 'one or more of ' || array_to_string(_rule.choices, ',');
+      _is_valid := _items <@ _rule.choices;
+      _expected := 'a list of ' || array_to_string(_rule.choices, ',');
       IF _rule.choices IS NULL THEN  -- throttled replicas
         _is_valid := _value = '*' OR NOT EXISTS (SELECT FROM unnest(_items) AS i (item) WHERE i.item !~ '^([0-9]+:[0-9]+)?$');
         _expected := '* or a list of PARTITION:BROKER';
