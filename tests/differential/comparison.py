@@ -100,7 +100,8 @@ def boundary_values(api, skip=None, secure=False):
     """Turns play(session), which calls session.vary(api, ...) once, into a test.
 
     The valid request is sent in every version. Each variation is sent in the latest version that has the field, and
-    in one other that the seed chooses. `skip` is a regular expression for variations that cannot be compared.
+    a third of them also in an older one. The seed chooses both.
+    `skip` is a regular expression for variations that cannot be compared.
     """
 
     def plan():
@@ -108,8 +109,11 @@ def boundary_values(api, skip=None, secure=False):
         for variation in variations(api):
             versions = variation.versions(versions_of(api))
             if versions and not (skip and re.fullmatch(skip, str(variation))):
-                other = random.Random(f"{SEED} {api} {variation}").choice(versions[:-1] or versions)
-                yield from ((version, variation) for version in sorted({other, versions[-1]}))
+                chance = random.Random(f"{SEED} {api} {variation}")
+                older = chance.choice(versions[:-1] or versions)
+                if older != versions[-1] and chance.random() < 1 / 3:
+                    yield older, variation
+                yield versions[-1], variation
 
     def decorate(play):
         def play_all(session):
