@@ -467,9 +467,10 @@ class QueueWorker(Sql):
     def step(self):
         take = self.begin("TAKE")
         rows = self.execute(
-            'SELECT partition, "offset", delivery, receipt FROM pgcursus.take(%s, %s, 20, %s::interval)',
+            'SELECT partition, "offset", delivery, receipt FROM pgcursus.take(%s, %s, %s, %s::interval)',
             PLAIN_QUEUE,
             QUEUE,
+            self.random.choice((1, 2, 20, 20, 60)),  # small requests can use the fast path
             f"{self.LEASE} s",
         )
         if not rows:

@@ -24,8 +24,8 @@ psql(create_topic("t", f"_partitions => {PARTITIONS}"))
 psql("CREATE TABLE results (job text)")
 
 # Acquires a few records and commits their results with the acknowledgement. After the lease expires, that fails and
-# stores nothing.
-STEPS = r"""SELECT coalesce(array_agg(receipt), '{}') AS jobs FROM pgcursus.take('g', 't', 7, '300 ms') \gset
+# stores nothing. Single records use take_from_batch(), the others take_records().
+STEPS = r"""SELECT coalesce(array_agg(receipt), '{}') AS jobs FROM pgcursus.take('g', 't', (ARRAY[1, 7])[1 + (random() < 0.5)::int], '300 ms') \gset
 BEGIN;
 INSERT INTO results SELECT (regexp_match(j, '^\d+-(\d+-\d+-\d+)'))[1] FROM unnest(:'jobs'::text[]) j;
 SELECT pgcursus.acknowledge(VARIADIC :'jobs');
@@ -99,6 +99,27 @@ with Session() as first, Session() as second, Session() as observer:
         equal(third.run(TAKE), "", "the_wait_of_take_is_bounded")
     first.run("ROLLBACK")
     second.run("ROLLBACK")
+
+    # The fast path examines the partition before it waits for the lock.
+    first.run(create_topic("one", "_partitions => 1"))
+    first.run("SELECT pgcursus.publish_batch_now('one', NULL::text[], '{a,b,c,d}'::text[])")
+    group, log = first.run("SELECT receipt FROM pgcursus.take('fast', 'one')").split("-")[:2]
+    fast = f"""SELECT count(*), max("offset") FROM take_from_batch({group}, 'fast', 'one', {log}, 0, 'a', 1, 99, NULL, %d)"""
+    for outcome, name in ("1|2", "continues_at_the_new_position"), ("0|", "stops_at_the_end_of_the_row"):
+        first.run("BEGIN; SELECT FROM pgcursus.take('fast', 'one')")
+        equal(
+            second.run("SELECT count(*) FROM pgcursus.take('fast', 'one')"),
+            "0",
+            f"a_timeout_returns_nothing_{outcome[0]}",
+        )
+        second.send(fast % 600000)
+        ok(wait_until_blocked(observer, second), f"the_fast_path_waits_and_{name}")
+        first.run("COMMIT")
+        equal(second.response(), outcome, f"the_fast_path_{name}")
+    first.run("BEGIN; SELECT FROM pgcursus.take('fast', 'one')")
+    lock = f"SELECT pg_try_advisory_xact_lock(consumer_lock_key({group}, {log}, 0))"
+    equal(second.run(lock), "t", "polling_an_empty_queue_locks_no_partition")
+    first.run("COMMIT")
 
     # A lease expires while the worker is still processing the record.
     first.run("SELECT receipt AS job FROM pgcursus.take('late', 't', 1, '1 ms') \\gset\n")

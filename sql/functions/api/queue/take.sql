@@ -36,7 +36,10 @@ DECLARE
   _timeout_ms CONSTANT int := 500;
   _topic      topic_definitions := worker_topic(take.topic);
   _holder     text := replace(gen_random_uuid()::text, '-', '');
+  _partition  int := floor(random() * _topic.partition_count)::int;
+  _lease_ms   bigint := CASE WHEN take.lease IS NOT NULL THEN lease_ms(take.lease) END;
   _group_id   bigint;
+  _job        queued_record;
   _taken      record;
 BEGIN
   IF coalesce(take.max_records, 0) < 1 OR coalesce(take.max_bytes, -1) < 0 THEN
@@ -50,26 +53,36 @@ BEGIN
       MESSAGE = format('group "%s" is not a work queue', take."group"),
       HINT = 'It is a consumer group. Use consume(), or choose another group name.';
   END IF;
+
+  FOR _job IN
+    SELECT *
+      FROM take_from_batch(_group_id, take."group", _topic.name, _topic.log_id, _partition, _holder, take.max_records,
+                           take.max_bytes, _lease_ms,
+                           CASE _topic.partition_count WHEN 1 THEN _timeout_ms ELSE 0 END)  -- another may be free
+  LOOP
+    EXIT WHEN _job.receipt IS NULL;
+    RETURN NEXT _job;
+  END LOOP;
+  IF FOUND THEN
+    RETURN;
+  END IF;
+
   FOR _taken IN
     SELECT t.*
       FROM queue_policy(take."group") p,
            take_records(_group_id,
                         array_fill(_topic.log_id, ARRAY[_topic.partition_count]),
                         ARRAY(SELECT generate_series(0, _topic.partition_count - 1)),
-                        _holder, take.max_records, take.max_bytes,
-                        CASE WHEN take.lease IS NULL THEN p.lease_ms ELSE lease_ms(take.lease) END,
+                        _holder, take.max_records, take.max_bytes, coalesce(_lease_ms, p.lease_ms),
                         false, _timeout_ms, p) t
      WHERE t.partition IS NOT NULL
   LOOP
     IF _taken.is_redriven THEN
       RETURN QUERY
       SELECT _topic.name, r.partition, r.record_offset, r.key, r.payload,
-             CASE WHEN r.unix_ms BETWEEN -62135596800000 AND 253402300799999 AND r.unix_ms <> -1  -- as in record_rows
-                  THEN timestamptz 'epoch' + r.unix_ms / 1000 * interval '1 second' + r.unix_ms % 1000 * interval '1 millisecond'
-                  ELSE now() END,
-             r.event_type, r.metadata,
+             coalesce(record_timestamp(r.unix_ms), now()), r.event_type, r.metadata,
              other_headers(r.headers, r.event_type, r.schema_version, r.aggregate_version, r.metadata), _taken.delivery_count,
-             concat_ws('-', _group_id, _topic.log_id, r.partition, r.record_offset, _holder)
+             format_receipt(_group_id, _topic.log_id, r.partition, r.record_offset, _holder)
         FROM redriven_records r
        WHERE r.log_id = _taken.log_id AND r.partition = _taken.partition AND r.group_id = _group_id
          AND r.record_offset >= lower(_taken.offsets) AND r.record_offset < upper(_taken.offsets)
@@ -78,19 +91,12 @@ BEGIN
       CONTINUE;
     END IF;
     RETURN QUERY
-    SELECT _topic.name, r.partition, r."offset", r.key, r.payload, r."timestamp", r.event_type, r.metadata, r.headers,
-           _taken.delivery_count,
-           concat_ws('-', _group_id, _topic.log_id, r.partition, r."offset", _holder)
-      FROM record_rows r
-     WHERE r.log_id = _taken.log_id AND r.partition = _taken.partition AND r.base_offset < upper(_taken.offsets)
-       AND r.base_offset >= (SELECT b.base_offset
-                               FROM record_batches b
-                              WHERE b.log_id = _taken.log_id AND b.partition = _taken.partition
-                                AND b.base_offset <= lower(_taken.offsets)
-                              ORDER BY b.base_offset DESC
-                              LIMIT 1)
-       AND _taken.offsets @> r."offset"
-     ORDER BY r.base_offset, r."offset";
+    SELECT _topic.name, _taken.partition, r.record_offset, r.key, r.payload,
+           coalesce(record_timestamp(r.unix_ms), r.appended_at), r.event_type, r.metadata,
+           CASE WHEN r.headers IS NOT NULL
+                THEN other_headers(r.headers, r.event_type, r.schema_version, r.aggregate_version, r.metadata) END,
+           _taken.delivery_count, format_receipt(_group_id, _topic.log_id, _taken.partition, r.record_offset, _holder)
+      FROM records_at(_taken.log_id, _taken.partition, _taken.offsets) r;
   END LOOP;
 END
 $$;

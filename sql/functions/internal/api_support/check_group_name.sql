@@ -4,7 +4,6 @@
 CREATE OR REPLACE FUNCTION pgcursus_internal.check_group_name(_group text)
 RETURNS void
 LANGUAGE plpgsql IMMUTABLE
-SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
 BEGIN
   IF _group IS NULL OR _group !~ '^[^[:space:][:cntrl:]]+$' OR octet_length(_group) > 249 THEN

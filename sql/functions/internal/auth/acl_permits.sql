@@ -9,19 +9,21 @@
 -- apply to SQL clients. Members of the schema's owner role are exempt from ACL entries: the result is NULL for them.
 CREATE OR REPLACE FUNCTION pgcursus_internal.acl_permits(_topic text, _operation text, _role name)
 RETURNS boolean
-LANGUAGE sql STABLE PARALLEL RESTRICTED
+LANGUAGE plpgsql STABLE PARALLEL RESTRICTED
 AS $$
-  SELECT CASE WHEN pg_has_role(_role, (SELECT n.nspowner FROM pg_namespace n WHERE n.nspname = 'pgcursus'), 'USAGE')
-              THEN NULL
-              WHEN count(*) > 0
-                   OR (SELECT s.requires_acls AND s.requires_authentication FROM pgcursus_internal.cluster_settings s)
-              THEN coalesce(bool_and(e.permission = 'allow')
-                              FILTER (WHERE e.host = '*' AND e.operation IN ('all', _operation)
-                                        AND e.principal LIKE 'User:%'
-                                        AND pgcursus_internal.acl_names_role(ARRAY[substr(e.principal, 6)], _role)), false)
-         END
-    FROM pgcursus_internal.acl_entries e
-   WHERE e.resource_type = 'topic'
-     AND CASE WHEN e.pattern_type = 'prefixed' THEN starts_with(_topic, e.resource_name)
-              ELSE e.resource_name IN ('*', _topic) END
+BEGIN
+  -- Most topics have no entries, and this query is much cheaper to start than the next.
+  PERFORM FROM pgcursus_internal.topic_acl_entries(_topic)
+    UNION ALL SELECT FROM pgcursus_internal.cluster_settings s WHERE s.is_only AND s.requires_acls AND s.requires_authentication
+    LIMIT 1;
+  IF NOT FOUND THEN
+    RETURN NULL;
+  ELSIF pg_has_role(_role, (SELECT n.nspowner FROM pg_namespace n WHERE n.nspname = 'pgcursus'), 'USAGE') THEN
+    RETURN NULL;
+  END IF;
+  RETURN (SELECT coalesce(bool_and(e.permission = 'allow'), false)
+            FROM pgcursus_internal.topic_acl_entries(_topic) e
+           WHERE e.host = '*' AND e.operation IN ('all', _operation) AND e.principal LIKE 'User:%'
+             AND pgcursus_internal.acl_names_role(ARRAY[substr(e.principal, 6)], _role));
+END
 $$;

@@ -5,7 +5,6 @@
 CREATE OR REPLACE FUNCTION pgcursus_internal.readable_topic(_topic text, _partition int)
 RETURNS pgcursus_internal.topic_definitions
 LANGUAGE plpgsql STABLE
-SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
 DECLARE
   _found topic_definitions := topic_with_partition(_topic, _partition);

@@ -7,7 +7,7 @@
 -- Tables:    none.
 CREATE OR REPLACE FUNCTION pgcursus_internal.consumer_lock_key(_group_id bigint, _log_id bigint, _partition int)
 RETURNS bigint
-LANGUAGE sql IMMUTABLE PARALLEL SAFE
+LANGUAGE sql STABLE PARALLEL SAFE  -- like format(); otherwise it is not inlined
 AS $$
   SELECT pg_catalog.hashtextextended(pg_catalog.format('%s/%s/%s', _group_id, _log_id, _partition), 1)
          | (-9223372036854775808)::bigint

@@ -8,7 +8,6 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.acknowledge_receipts(
   _receipts text[], _outcome text, _duration_ms bigint, _error text)
 RETURNS int
 LANGUAGE plpgsql VOLATILE
-SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
 DECLARE
   _batch record;
@@ -23,7 +22,7 @@ BEGIN
     END IF;
     SELECT g.name INTO _group FROM group_definitions g WHERE g.group_id = _batch.group_id;
     PERFORM pg_advisory_xact_lock_shared(group_lock_key(_group));
-    _topic := topic_of_log(_batch.log_id);
+    SELECT t.name INTO _topic FROM topic_definitions t WHERE t.log_id = _batch.log_id;
     IF _topic IS NOT NULL THEN
       PERFORM readable_topic(_topic, NULL);
       IF acknowledge_records(_batch.group_id, _batch.log_id, _batch.partition, _batch.holder, _batch.offsets, _batch.offsets,

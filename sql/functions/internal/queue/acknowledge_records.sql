@@ -15,7 +15,7 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.acknowledge_records(
   _duration_ms bigint, _error text)
 RETURNS boolean
 LANGUAGE plpgsql VOLATILE
-SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+SET plan_cache_mode = force_generic_plan
 SET enable_seqscan = off
 SET enable_bitmapscan = off
 AS $$

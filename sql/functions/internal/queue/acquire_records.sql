@@ -17,7 +17,6 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.acquire_records(
   _from_end boolean, _policy pgcursus_internal.queue_settings, _taken bigint)
 RETURNS TABLE (offsets int8multirange, delivery_count int, is_redriven boolean, byte_count bigint, room bigint)
 LANGUAGE plpgsql VOLATILE
-SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
 #variable_conflict use_column
 DECLARE

@@ -4,7 +4,6 @@
 CREATE OR REPLACE FUNCTION pgcursus_internal.await_queue_lock(_group_id bigint, _log_id bigint, _partition int, _timeout_ms int)
 RETURNS boolean
 LANGUAGE plpgsql VOLATILE
-SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
 DECLARE
   _before text := current_setting('lock_timeout');

@@ -4,6 +4,9 @@ RETURNS bigint
 LANGUAGE plpgsql IMMUTABLE PARALLEL SAFE
 AS $$
 BEGIN
+  IF _offsets = multirange(range_merge(_offsets)) THEN  -- without gaps, no query is needed
+    RETURN coalesce(upper(_offsets) - lower(_offsets), 0);
+  END IF;
   RETURN (SELECT coalesce(sum(upper(r) - lower(r)), 0)::bigint FROM unnest(_offsets) AS u (r));
 END
 $$;

@@ -8,7 +8,6 @@
 CREATE OR REPLACE FUNCTION pgcursus_internal.lock_queue(_group text, _topics text[])
 RETURNS bigint
 LANGUAGE plpgsql VOLATILE
-SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
 DECLARE
   _group_id bigint;

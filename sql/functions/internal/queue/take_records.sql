@@ -16,7 +16,6 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.take_records(
   _lease_ms bigint, _from_end boolean, _timeout_ms int, _policy pgcursus_internal.queue_settings)
 RETURNS TABLE (log_id bigint, partition int, offsets int8multirange, delivery_count int, is_redriven boolean, wait_ms bigint)
 LANGUAGE plpgsql VOLATILE
-SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 SET plan_cache_mode = force_generic_plan
 SET enable_seqscan = off
 SET enable_bitmapscan = off

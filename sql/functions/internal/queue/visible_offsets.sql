@@ -12,7 +12,6 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.visible_offsets(
   _uncommitted boolean DEFAULT false,
   OUT offsets int8multirange, OUT next_offset bigint, OUT byte_count bigint)
 LANGUAGE plpgsql STABLE
-SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 SET plan_cache_mode = force_generic_plan
 SET enable_seqscan = off
 SET enable_bitmapscan = off
@@ -40,11 +39,7 @@ BEGIN
        -- Expired rows stay in their storage table until it is truncated.
        AND b.base_offset >= greatest(
              (SELECT p.earliest_offset FROM partition_states p WHERE p.log_id = _log_id AND p.partition = _partition),
-             coalesce((SELECT f.base_offset
-                         FROM record_batches f
-                        WHERE f.log_id = _log_id AND f.partition = _partition AND f.base_offset <= _from
-                        ORDER BY f.base_offset DESC
-                        LIMIT 1), _from))
+             (SELECT coalesce(batch_start(_log_id, _partition, _from), _from)))
      ORDER BY b.base_offset
   LOOP
     CONTINUE WHEN _batch.last_offset < _from;

@@ -1,0 +1,37 @@
+-- records_at: returns the records of a partition that have the given offsets, in order.
+--
+-- Returns:   the offset, the record's elements of the arrays in record_batches, and its append time.
+-- Tables:    record_batches (read).
+--
+-- The view record_rows unnests whole rows, which can have thousands of records. This function unnests only the slice
+-- from low to high. There is no SET clause, so that it can be inlined.
+CREATE OR REPLACE FUNCTION pgcursus_internal.records_at(_log_id bigint, _partition int, _offsets int8multirange)
+RETURNS TABLE (
+  record_offset bigint, key bytea, payload bytea, unix_ms bigint, event_type text, schema_version bigint,
+  aggregate_version bigint, metadata text, headers bytea, appended_at timestamptz)
+LANGUAGE sql STABLE
+AS $$
+  SELECT r.base_offset + coalesce(r.offset_delta, r.n - 1), r.key, r.payload, r.unix_ms, r.event_type, r.schema_version,
+         r.aggregate_version, r.metadata, r.headers,
+         coalesce(r.appended_at + r.delay * interval '1 microsecond', r.appended_at)
+    FROM (SELECT s.base_offset, s.appended_at, generate_series(s.low, s.high) AS n,
+                 unnest(s.offset_deltas[s.low:s.high]) AS offset_delta, unnest(s.keys[s.low:s.high]) AS key,
+                 unnest(s.payloads[s.low:s.high]) AS payload, unnest(s.timestamps[s.low:s.high]) AS unix_ms,
+                 unnest(s.event_types[s.low:s.high]) AS event_type,
+                 unnest(s.schema_versions[s.low:s.high]) AS schema_version,
+                 unnest(s.aggregate_versions[s.low:s.high]) AS aggregate_version,
+                 unnest(s.metadata[s.low:s.high]) AS metadata, unnest(s.headers[s.low:s.high]) AS headers,
+                 unnest(s.append_delays[s.low:s.high]) AS delay
+            FROM (SELECT b.*,  -- width_bucket() counts the deltas that are not greater than its first argument
+                         1 + coalesce(width_bucket(lower(_offsets) - 1 - b.base_offset, b.offset_deltas::bigint[]),
+                                      least(greatest(lower(_offsets) - b.base_offset, 0), b.record_count))::int AS low,
+                         coalesce(width_bucket(upper(_offsets) - 1 - b.base_offset, b.offset_deltas::bigint[]),
+                                  least(upper(_offsets) - b.base_offset, b.record_count))::int AS high
+                    FROM (SELECT a.*
+                            FROM pgcursus_internal.record_batches a
+                           WHERE a.log_id = _log_id AND a.partition = _partition AND a.base_offset < upper(_offsets)
+                             AND a.base_offset >= (SELECT pgcursus_internal.batch_start(_log_id, _partition, lower(_offsets)))
+                           ORDER BY a.base_offset) b
+                  OFFSET 0) s) r  -- OFFSET 0 computes low and high once
+   WHERE _offsets @> (r.base_offset + coalesce(r.offset_delta, r.n - 1))
+$$;
