@@ -267,11 +267,12 @@ def test_an_old_epoch_commits_only_partitions_that_the_member_has_kept(member, m
     assert ann.commit(topic, 1, old) == STALE_EPOCH, "another member has owned the partition in between"
 
 
-def test_administration(member, topic, admin, group):
+def test_administration(member, topic, admin, group, broker):
     ann = member("ann", [topic], instance_id="host").heartbeat()
 
     def listed(**filters):
-        return [row for row in admin.call("list_groups", 5, **filters)["groups"] if row["group_id"] == group]
+        rows = kafka_wire.collect(broker.listen, "list_groups", 5, "groups", **filters)
+        return [row for row in rows if row["group_id"] == group]
 
     def delete_offset():
         response = admin.call("offset_delete", 0, group_id=group, topics=[{"name": topic, "partitions": [{}]}])

@@ -55,7 +55,7 @@ def describe(client, group):
 
 def state(broker, client, group):
     """The group's state, on which Kafka's APIs and the SQL view must agree."""
-    listed = client.call("list_groups", 5, types_filter=["streams"])["groups"]
+    listed = kafka_wire.collect(broker.listen, "list_groups", 5, "groups", types_filter=["streams"])
     [found] = [row["group_state"] for row in listed if row["group_id"] == group]
     assert describe(client, group)["group_state"] == found
     assert sql(broker.dsn, f"""SELECT state FROM pgcursus.groups WHERE "group" = '{group}'""") == [[found]]
