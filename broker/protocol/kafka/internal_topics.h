@@ -13,7 +13,8 @@
 /* Whether Kafka reserves the name. Clients cannot create such a topic. */
 bool kafka_topic_is_reserved(struct slice name);
 
-/* The definition of __consumer_offsets, whose log ID is that of no log. */
+/* The definition of __consumer_offsets, whose log ID is that of no log. The view assignable_topics
+ * repeats it. */
 extern struct topic kafka_offsets_topic;
 const struct topic_overrides *kafka_offsets_topic_configs(void);
 

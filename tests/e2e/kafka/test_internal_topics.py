@@ -5,6 +5,7 @@ import contextlib
 import pytest
 
 import kafka_wire
+from group_member import MINUTES, Member, configure_group
 
 OFFSETS = "__consumer_offsets"
 UNKNOWN_TOPIC_OR_PARTITION, INVALID_TOPIC, TOPIC_ALREADY_EXISTS = 3, 17, 36
@@ -49,6 +50,28 @@ def test_the_offsets_topic_cannot_be_read_or_changed(client):
     assert client.produce_batch(OFFSETS, dict(records=[("k", "v")]))["error_code"] == INVALID_TOPIC
     assert client.call("delete_topics", 6, topics=[{"name": OFFSETS}])["responses"][0]["error_code"] == INVALID_TOPIC
     assert create(client, OFFSETS) == TOPIC_ALREADY_EXISTS
+
+
+@pytest.mark.parametrize(
+    "subscription, is_assigned",
+    [
+        ({"subscribed_topic_names": [OFFSETS]}, True),
+        ({"subscribed_topic_regex": f"(?:orders)|(?:{OFFSETS})"}, True),
+        ({"subscribed_topic_regex": "__.*"}, False),
+    ],
+)
+def test_a_consumer_group_assigns_the_offsets_topic_only_to_members_that_name_it(
+    broker, client, new_name, subscription, is_assigned
+):
+    """They get the error of Fetch, instead of waiting forever. A wildcard must not lead to that error."""
+    group = new_name()
+    assert configure_group(broker, group, session_timeout_ms=MINUTES) == 0
+    topic_id = client.call("metadata", 12, topics=[{"name": OFFSETS}])["topics"][0]["topic_id"]
+    member = Member(client, group, "ann", **subscription).heartbeat().step()
+    assert ((topic_id, 0) in member.assigned) == is_assigned
+    described = client.call("consumer_group_describe", 1, group_ids=[group])["groups"][0]
+    names = [topic["topic_name"] for topic in described["members"][0]["assignment"]["topic_partitions"]]
+    assert (described["group_state"], OFFSETS in names) == ("Stable", is_assigned)
 
 
 @pytest.mark.parametrize("name", ["__transaction_state", "__share_group_state"])

@@ -2,7 +2,7 @@
 --
 -- Returns:   members  the subscribers: static members by instance ID, so that a restart keeps their order, then the others;
 --            log_ids, partition_counts  the topics, as parallel arrays.
--- Tables:    group_members, topic_definitions (read).
+-- Tables:    group_members, assignable_topics (read).
 CREATE OR REPLACE FUNCTION pgcursus_internal.consumer_group_pools(_group_id bigint)
 RETURNS TABLE (members text[], log_ids bigint[], partition_counts int[])
 LANGUAGE sql STABLE
@@ -14,7 +14,7 @@ AS $$
            CROSS JOIN LATERAL (SELECT DISTINCT unnest(m.topics || m.regex_topics)) AS n (topic)
            WHERE m.group_id = _group_id
            GROUP BY n.topic) s
-   CROSS JOIN LATERAL (SELECT d.log_id, d.partition_count FROM topic_definitions d WHERE d.name = s.topic LIMIT 1) t
+   CROSS JOIN LATERAL (SELECT d.log_id, d.partition_count FROM assignable_topics d WHERE d.name = s.topic LIMIT 1) t
    GROUP BY s.members
    ORDER BY cardinality(s.members), s.members
 $$;

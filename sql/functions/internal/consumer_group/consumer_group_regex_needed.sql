@@ -1,8 +1,9 @@
 -- consumer_group_regex_needed: builds the result of consumer_group_heartbeat() that asks the broker to resolve a pattern.
 --
--- Tables:    topic_definitions (read).
+-- Tables:    assignable_topics (read).
 --
 -- PostgreSQL cannot bound the cost of a regular expression, and does not know the member's permissions.
+-- A pattern matches __consumer_offsets only if it contains that name, because fetching it would fail consumers of `.*`.
 CREATE OR REPLACE FUNCTION pgcursus_internal.consumer_group_regex_needed(_regex text)
 RETURNS pgcursus_internal.consumer_group_response
 LANGUAGE plpgsql STABLE
@@ -13,7 +14,10 @@ DECLARE
 BEGIN
   _result.status := 'regex_needed';
   _result.regex := _regex;
-  _result.all_topics := ARRAY(SELECT t.name FROM topic_definitions t ORDER BY t.name);
+  _result.all_topics := ARRAY(SELECT t.name
+                                FROM assignable_topics t
+                               WHERE t.name <> '__consumer_offsets' OR strpos(_regex, t.name) > 0
+                               ORDER BY t.name);
   RETURN _result;
 END
 $$;

@@ -29,7 +29,7 @@ BEGIN
    CROSS JOIN LATERAL (VALUES (m.assignment, false), (m.protocol_metadata[1], true)) AS s (bytes, is_subscription)
    CROSS JOIN LATERAL decode_classic_partitions(s.bytes, s.is_subscription) d
    CROSS JOIN LATERAL unnest(d.log_ids, d.partitions) AS p (log_id, partition)
-    JOIN topic_definitions t ON t.log_id = p.log_id AND p.partition BETWEEN 0 AND t.partition_count - 1
+    JOIN assignable_topics t ON t.log_id = p.log_id AND p.partition BETWEEN 0 AND t.partition_count - 1
    WHERE m.group_id = _g.group_id
    ORDER BY s.is_subscription
       ON CONFLICT DO NOTHING;

@@ -3,7 +3,7 @@
 -- Arguments: _bytes  a ConsumerProtocolSubscription or ConsumerProtocolAssignment; NULL or empty: no partitions.
 -- Returns:   log_ids, partitions  parallel arrays without unknown topics; NULL if _bytes is malformed or exceeds 1 MiB;
 --            has_user_data        whether an assignment carries data of its assignor.
--- Tables:    topic_definitions (read).
+-- Tables:    assignable_topics (read).
 --
 -- A group is converted in one transaction, from bytes that other brokers have stored, so they are decoded here.
 CREATE OR REPLACE FUNCTION pgcursus_internal.decode_classic_partitions(
@@ -33,7 +33,7 @@ BEGIN
   END IF;
   FOR _topic IN 1 .. read_big_endian(_bytes, _at - 4, 4) LOOP
     _length := read_big_endian(_bytes, _at, 2);
-    SELECT t.log_id INTO _log_id FROM topic_definitions t WHERE t.name = convert_from(substr(_bytes, _at + 3, _length), 'UTF8');
+    SELECT t.log_id INTO _log_id FROM assignable_topics t WHERE t.name = convert_from(substr(_bytes, _at + 3, _length), 'UTF8');
     _at := _at + 2 + _length + 4;
     FOR _index IN 1 .. read_big_endian(_bytes, _at - 4, 4) LOOP
       _partition := read_big_endian(_bytes, _at, 4);

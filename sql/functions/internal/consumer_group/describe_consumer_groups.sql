@@ -3,7 +3,7 @@
 -- Returns:   one row per member, sorted; one row without member_id for an empty group or one of another type. The current
 --            and the target assignment are parallel arrays, sorted by log ID and partition. They omit deleted topics.
 --            The current assignment includes the partitions that the member has yet to revoke.
--- Tables:    group_definitions, group_members, group_assignments, topic_definitions (read).
+-- Tables:    group_definitions, group_members, group_assignments, assignable_topics (read).
 CREATE OR REPLACE FUNCTION pgcursus_internal.describe_consumer_groups(_groups text[])
 RETURNS TABLE (
   name text, is_consumer_group boolean, state text, group_epoch bigint, assignment_epoch bigint, assignor text,
@@ -28,7 +28,7 @@ AS $$
        FROM (SELECT a.source_id, a.partition, t.name, a.owner = m.member_id AS is_assigned,
                     a.target = m.member_id AS is_target
                FROM group_assignments a
-               JOIN topic_definitions t ON t.log_id = a.source_id
+               JOIN assignable_topics t ON t.log_id = a.source_id
               WHERE a.group_id = m.group_id AND (a.owner = m.member_id OR a.target = m.member_id)
               ORDER BY a.source_id, a.partition) r) p
    ORDER BY g.name, m.member_id

@@ -1,6 +1,6 @@
 -- encode_classic_assignment: returns a member's current assignment as a ConsumerProtocolAssignment of version 0.
 --
--- Tables:    group_assignments, topic_definitions (read).
+-- Tables:    group_assignments, assignable_topics (read).
 CREATE OR REPLACE FUNCTION pgcursus_internal.encode_classic_assignment(_group_id bigint, _member text)
 RETURNS bytea
 LANGUAGE sql STABLE
@@ -10,7 +10,7 @@ AS $$
     FROM (SELECT int2send(octet_length(convert_to(t.name, 'UTF8'))::int2) || convert_to(t.name, 'UTF8')
                  || int4send(count(*)::int) || string_agg(int4send(a.partition), ''::bytea ORDER BY a.partition) AS topic
             FROM group_assignments a
-            JOIN topic_definitions t ON t.log_id = a.source_id
+            JOIN assignable_topics t ON t.log_id = a.source_id
            WHERE a.group_id = _group_id AND a.owner = _member AND NOT a.is_revoking
            GROUP BY t.name
            ORDER BY t.name) e
