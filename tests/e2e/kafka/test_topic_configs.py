@@ -208,7 +208,7 @@ def test_validation_errors_name_the_object(kafka):
 
 @pytest.mark.parametrize(
     "name, ending",
-    [("é\udcff\udcc3", '"é??"'), ("x" + "é" * 16380, "éé?")],
+    [("é\udcff\udcc3", '"é\ufffd\ufffd"'), ("x" + "é" * 16380, "ééé")],
     ids=["invalid bytes", "truncated inside a character"],
 )
 def test_error_messages_are_valid_utf8(kafka, name, ending):
