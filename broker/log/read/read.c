@@ -22,9 +22,10 @@
 #define QUERIES_PER_CONNECTION 4u /* in flight; further ones queue and can be shared */
 #define QUERY_MAX_BYTES (8 << 20) /* larger reads take several queries */
 
-/* The size of a read-ahead query. One is sent when a sequential reader has less than this cached
- * ahead of its offset. */
-#define READ_AHEAD_BYTES (1 << 20)
+/* A read-ahead query is as large as the reader's last read, within these bounds. One is sent when a
+ * sequential reader has less than that cached ahead of its offset. */
+#define READ_AHEAD_MIN_BYTES ((size_t)1 << 20)
+#define READ_AHEAD_MAX_BYTES ((size_t)4 << 20)
 
 struct query_key {
   int64_t log_id;
@@ -232,18 +233,21 @@ static void read_ahead(struct read_pool *pool, const struct read_request *reques
   int64_t log_id = request->log_id;
   int32_t partition = request->partition;
   int64_t stable = tail_cache_stable(cache, log_id, partition);
-  if (request->next_offset >= stable || !tail_cache_takes(cache, READ_AHEAD_BYTES) ||
+  size_t bytes = (size_t)request->bytes;
+  if (bytes > READ_AHEAD_MAX_BYTES) bytes = READ_AHEAD_MAX_BYTES;
+  if (bytes < READ_AHEAD_MIN_BYTES || !tail_cache_takes(cache, 4 * bytes))
+    bytes = READ_AHEAD_MIN_BYTES;
+  if (request->next_offset >= stable || !tail_cache_takes(cache, bytes) ||
       !tail_cache_find(cache, log_id, partition, request->offset - 1)) {
     return;
   }
-  int64_t offset =
-      tail_cache_run_end(cache, log_id, partition, request->next_offset, READ_AHEAD_BYTES);
+  int64_t offset = tail_cache_run_end(cache, log_id, partition, request->next_offset, bytes);
   if (offset >= stable || find_query_ahead(pool, request, offset)) return;
   struct query *query =
       create_query(pool, query_key_of(request, offset, true), request->deadline_us);
   query->is_ahead = true;
   query->max_records = INT64_MAX;
-  query->max_bytes = READ_AHEAD_BYTES;
+  query->max_bytes = (int64_t)bytes;
   HASH_ADD(hh, pool->ahead, key, sizeof query->key, query);
 }
 

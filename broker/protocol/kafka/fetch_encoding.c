@@ -8,9 +8,12 @@
 
 /* A job ends after this cost, so that other jobs do not wait for a whole response. */
 #define JOB_COST (16u << 20)
-/* The cost of a byte with compression at the default level, and at any other. */
+/* The cost of a byte with compression at a fast level, and at any other. */
 #define COMPRESSION_COST 16
 #define LEVEL_COST 1024
+
+/* For batches whose level is unknown. It takes half the time of the default for a similar size. */
+#define FAST_ZSTD_LEVEL 1
 
 /* Its address identifies the format in log_batch.renderer. */
 static const char renderer;
@@ -21,13 +24,16 @@ struct compression_choice fetch_encoding_compression(const struct log_batch *bat
   if (!batch->has_compression || batch->compression == topic->compression.codec) {
     return topic->compression;
   }
-  return (struct compression_choice){.codec = batch->compression};
+  return (struct compression_choice){
+      .codec = batch->compression,
+      .level = batch->compression == COMPRESSION_ZSTD ? FAST_ZSTD_LEVEL : 0};
 }
 
 size_t fetch_encoding_cost(const struct log_batch *batch, struct compression_choice compression) {
-  return batch->memory * (!compression.codec  ? 1
-                          : compression.level ? LEVEL_COST
-                                              : COMPRESSION_COST);
+  if (compression.codec == COMPRESSION_NONE) return batch->memory;
+  bool is_fast = compression.level == 0 ||
+                 (compression.codec == COMPRESSION_ZSTD && compression.level <= FAST_ZSTD_LEVEL);
+  return batch->memory * (is_fast ? COMPRESSION_COST : LEVEL_COST);
 }
 
 static void encode_batch(struct fetch_batch *item) {

@@ -92,7 +92,7 @@ def test_compression_type_applies_to_every_producer(broker, tail, other, new_nam
     topic = tail.create(new_name(), {"compression.type": NAMES[codec]})
     for sent in (NONE, GZIP, ZSTD):
         tail.produce(topic, ["a", "b"], sent)
-    sql(broker.dsn, f"SELECT pgcursus.publish_now('{topic}', 'c'::text)")
+    sql(broker.dsn, f"SELECT pgcursus.publish_now('{topic}', 'k', 'c')")
     for client in (tail, other):
         batches = client.fetch(topic)
         assert codecs_of(batches) == [codec] * 4 and values_of(batches) == [*"abababc"]

@@ -98,8 +98,10 @@ static struct columns *produce_kafka(const struct sent_record *records, unsigned
   while (packed_reader_next(&reader, &record)) columns_add(columns, &record);
   assert_true(packed_reader_is_finished(&reader));
   arena_release(&arena);
+  columns->compression = codec;
+  columns->packed = packed;
+  columns->packed_base_timestamp = batch.base_timestamp;
   buffer_release(&plain);
-  buffer_release(&packed);
   buffer_release(&unpacked);
   return columns;
 }
@@ -169,6 +171,11 @@ static void check_row(struct columns *columns, const struct sent_record *records
   assert_kafka_gets(stored, records, 0, count);
   assert_kafka_gets(stored, records, first, 1 + (unsigned)noise_below(noise, count - first));
   assert_srwv_gets(stored, records, null_header_length);
+  if (stored->packed.bytes.length) {
+    struct log_batch *unpacked = log_batch_unpack(stored);
+    assert_kafka_gets(unpacked, records, 0, count);
+    log_batch_release(unpacked);
+  }
   log_batch_release(stored);
   columns_free(columns);
 }
