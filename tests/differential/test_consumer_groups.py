@@ -104,3 +104,29 @@ def test_consumer_group_states(s):
         ACTIONS[action](consumer)
         s.call("list_groups")
         committed(s)
+
+
+@scenario
+def test_consumer_group_membership(s):
+    topic = s.fixture(filled_topic)
+    for version in 0, 1:
+        s.case(f"version {version}")
+        ids = {"group_id": s.name, "member_id": s.name, "instance_id": "host"}
+        join = {"rebalance_timeout_ms": MINUTES_MS, "subscribed_topic_names": [topic.name], "topic_partitions": []}
+        for fields in {"member_epoch": 1}, {"server_assignor": "none"}, {"topic_partitions": None}, {"rack_id": ""}:
+            s.call("consumer_group_heartbeat", version, **ids | join | fields)
+        epoch = s.call("consumer_group_heartbeat", version, **ids, **join)["member_epoch"]
+        s.call("consumer_group_describe", version, group_ids=[s.name])
+        s.call("describe_groups", groups=[s.name])
+        for fields in (
+            {"member_epoch": epoch},
+            {"member_epoch": epoch} | join,
+            {"member_epoch": epoch + 1},
+            {"member_epoch": epoch, "member_id": "other"},
+            {"member_epoch": epoch, "instance_id": "other"},
+            {"member_id": "other"} | join,
+            {"member_epoch": -2},
+            {"member_epoch": -1},
+            {"member_epoch": -1},
+        ):
+            s.call("consumer_group_heartbeat", version, **ids | fields)

@@ -345,6 +345,9 @@ class Run:
         self.coverage["unknown outcomes"] += sum(operation.outcome is None for operation in history.operations)
         self.coverage["records acknowledged"] += len(history.of("WRITE"))
         self.coverage["delayed records cancelled"] += len(history.of("CANCEL"))
+        for claim in history.of("OWN"):
+            kind = "partition" if claim.member.startswith("kafka-incremental") else "task"
+            self.coverage[f"{kind} ownerships confirmed"] += len(claim.tasks)
         self.coverage["transactions committed"] += len(history.of("TRANSACTION"))
         self.report(f"round {self.rounds}: {len(history.operations)} operations, no violation")
 

@@ -1,6 +1,7 @@
 """The workloads of combined.py that use a real Kafka client, confluent-kafka (librdkafka). Its logs go to kafka.log."""
 
 import collections
+import json
 import logging
 import queue
 import threading
@@ -140,6 +141,7 @@ class KafkaConsumer(Kafka):
         return [kafka.TopicPartition(*partition, offset) for partition, offset in self.positions.items()]
 
     def commit(self):
+        """Returns whether an offset was accepted."""
         commits = {partition: self.new_commit(partition, offset) for partition, offset in self.positions.items()}
         try:
             accepted = {
@@ -155,6 +157,48 @@ class KafkaConsumer(Kafka):
                 "OK" if partition in accepted else None,
                 may_repeat=time.monotonic() - commit.began > RETRY_SECONDS,
             )
+        return bool(accepted)
+
+
+class KafkaIncrementalConsumer(KafkaConsumer):
+    """A member that uses the consumer protocol (KIP-848), and sometimes restarts to cause a rebalance."""
+
+    def __init__(self, round, name):
+        super().__init__(round, name, "kafka-incremental", INPUT)
+        self.owned = {}  # (group, partition number) -> when it was assigned
+
+    def connect(self):
+        configs = json.dumps({"consumer.session.timeout.ms": "6000", "consumer.heartbeat.interval.ms": "300"})
+        self.cluster.query(
+            "SELECT pgcursus_internal.set_group_configs(%s, %s::jsonb, true, false)", [self.group, configs]
+        )
+        settings = self.configuration(CONSUMER, {"group.id": self.group, "group.protocol": "consumer"})
+        del settings["session.timeout.ms"], settings["heartbeat.interval.ms"]
+        consumer = kafka.Consumer(settings)
+        consumer.subscribe([self.topic], on_assign=self.on_assign, on_revoke=self.on_revoke)
+        return consumer
+
+    def on_assign(self, _, partitions):
+        self.owned.update({(self.group, row.partition): time.monotonic() for row in partitions})
+
+    def on_revoke(self, _, partitions):
+        revoked = {row.partition for row in partitions}
+        self.owned = {key: since for key, since in self.owned.items() if key[1] not in revoked}
+        self.positions = {key: offset for key, offset in self.positions.items() if key[1] not in revoked}
+        self.batch = [message for message in self.batch if message.partition() not in revoked]
+
+    def step(self):
+        super().step()
+        if self.positions and self.random.random() < 0.005:
+            self.commit()
+            self.disconnect()
+            self.positions, self.owned = {}, {}
+
+    def commit(self):
+        """An accepted commit shows that the member has not been fenced."""
+        claim = self.begin("OWN", member=self.name, tasks=dict(self.owned))
+        if super().commit():
+            self.record(claim)
 
 
 class KafkaFollower(KafkaConsumer):
@@ -276,6 +320,8 @@ def consumers(round):
     return [
         KafkaConsumer(round, "kafka-reader-1", "kafka-readers", INPUT),
         KafkaConsumer(round, "kafka-reader-2", "kafka-readers", INPUT),
+        KafkaIncrementalConsumer(round, "kafka-incremental-1"),
+        KafkaIncrementalConsumer(round, "kafka-incremental-2"),
         KafkaConsumer(round, "kafka-auditor", "kafka-auditors", OUTPUT),
         KafkaFollower(round, "kafka-follower", "kafka-follower", INPUT),
         KafkaTransformer(round, "kafka-transformer-1", outputs=[0, 1]),

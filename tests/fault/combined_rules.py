@@ -376,7 +376,7 @@ def check_connectors(history):
 
 
 def check_tasks_have_one_owner(history):
-    """C20: an active task of a streams group never has two owners"""
+    """C20: a partition of a consumer group or an active task of a streams group never has two owners"""
     # An accepted heartbeat shows that the member has not been fenced since the task was assigned.
     periods = collections.defaultdict(dict)
     for heartbeat in history.of("OWN"):

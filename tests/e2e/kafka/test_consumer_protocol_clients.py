@@ -60,7 +60,7 @@ class Consumers:
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("library", ["librdkafka"])
+@pytest.mark.parametrize("library", ["librdkafka", "java"])
 def test_a_group_is_upgraded_survives_broker_kills_and_is_downgraded(library, cluster, start_broker, tmp_path):
     dsn = cluster.create_database()
     brokers = [start_broker(dsn), start_broker(dsn)]
