@@ -86,6 +86,10 @@ const struct operation_rights operations[OPERATIONS] = {
                               "Joins or leaves a group, or removes its members.",
                               {GROUP(MEMBER, READ, .policy = POLICY_GROUP_TOPICS),
                                TOPIC(MEMBER, READ, .policy = POLICY_READ)}},
+    [OPERATION_SUBSCRIBE] = {"subscribe",
+                             "Joins, stays in or leaves a consumer or streams group (KIP-848).",
+                             {GROUP(MEMBER, READ, .policy = POLICY_GROUP_TOPICS),
+                              TOPIC(MEMBER, DESCRIBE, .policy = POLICY_READ)}},
     [OPERATION_STAY_IN_GROUP] =
         {"stay_in_group",
          "Synchronizes or sends a heartbeat, with the member ID that joining returned.",

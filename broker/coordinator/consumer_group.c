@@ -48,7 +48,7 @@ struct heartbeat_call {
   struct slice fingerprint;                     /* of the optional fields */
   uint64_t changes;                             /* heartbeats_changes() before the query */
   int64_t catalog_version;                      /* likewise */
-  struct name_list readable;                    /* the subscribed topics that it may read */
+  struct name_list allowed;                     /* the subscribed topics that it may use */
   /* While a regular expression is resolved: */
   const struct regex *regex;
   struct name_list matches; /* `items` is NULL until then */
@@ -127,7 +127,7 @@ static void regex_on_matched(struct worker_job *job) {
   }
 }
 
-/* Finds the topics that match and that the member may read, and repeats the query with them. */
+/* Finds the topics that match and that the member may subscribe to, and repeats the query. */
 static void regex_resolve(struct request *request, struct slice pattern, struct slice all_topics) {
   struct heartbeat_call *call = request->state;
   call->regex = regex_compile(&request->arena, pattern, REGEX_KAFKA);
@@ -246,7 +246,7 @@ static void heartbeat_query(struct request *request) {
                 db_text(request->client_id.data ? request->client_id : slice_text("")),
                 db_text(slice_text(host)),
                 db_number_if(given->rebalance_timeout_ms >= 0, given->rebalance_timeout_ms),
-                rows_text_array(request, given->topic_count >= 0 ? &call->readable : NULL, NULL),
+                rows_text_array(request, given->topic_count >= 0 ? &call->allowed : NULL, NULL),
                 db_text(given->regex), db_text(given->assignor), db_text(call->owned_log_ids),
                 db_text(call->owned_partitions), db_number(call->catalog_version),
                 rows_text_array(request, call->matches.items ? &call->matches : NULL, NULL)),
@@ -262,9 +262,9 @@ static void heartbeat_on_filtered(struct request *request, const struct control_
   }
   for (int32_t i = 0; i < call->given.topic_count; i++) {
     struct slice name = call->given.topics[i];
-    if ((size_t)i < call->readable.count && slice_equals(call->readable.items[i], name)) continue;
+    if ((size_t)i < call->allowed.count && slice_equals(call->allowed.items[i], name)) continue;
     heartbeat_fail(request, CONSUMER_TOPIC_DENIED,
-                   arena_format(&request->arena, "permission denied to read topic \"%.*s\"",
+                   arena_format(&request->arena, "permission denied to subscribe to topic \"%.*s\"",
                                 SLICE_PRINT(name)));
     return;
   }
@@ -385,10 +385,10 @@ void consumer_group_heartbeat(struct request *request, struct consumer_heartbeat
   call->catalog_version = heartbeats_catalog_version(heartbeats);
   call->changes = heartbeats_changes(heartbeats);
   if (heartbeat->epoch < 0) call->given.topic_count = -1; /* leaving needs no access to topics */
-  call->readable = name_list_create(&request->arena, call->given.topic_count);
+  call->allowed = name_list_create(&request->arena, call->given.topic_count);
   for (int32_t i = 0; i < call->given.topic_count; i++) {
-    call->readable.items[call->readable.count++] = heartbeat->topics[i];
+    call->allowed.items[call->allowed.count++] = heartbeat->topics[i];
   }
   request->state = call;
-  access_filter_topics(request, &call->readable, heartbeat_on_filtered);
+  access_filter_topics(request, &call->allowed, heartbeat_on_filtered);
 }

@@ -144,7 +144,7 @@ static void heartbeat_on_access(struct request *request, const struct access_res
     heartbeat_finish(request, CONSUMER_UNAVAILABLE, "authorization is temporarily unavailable");
   } else if (access->outcome == ACCESS_TOPIC_DENIED) {
     heartbeat_finish(request, CONSUMER_TOPIC_DENIED,
-                     arena_format(arena, "permission denied to read topic \"%.*s\"",
+                     arena_format(arena, "permission denied to subscribe to topic \"%.*s\"",
                                   SLICE_PRINT(access->topic)));
   } else {
     heartbeat_finish(request, CONSUMER_GROUP_DENIED,
@@ -153,7 +153,7 @@ static void heartbeat_on_access(struct request *request, const struct access_res
   }
 }
 
-/* An application reads all topics of its topology, so a joining member needs that right. */
+/* A joining member subscribes to all topics of its topology. */
 static void heartbeat_join(struct request *request) {
   const struct streams_heartbeat *heartbeat = &((struct heartbeat_call *)request->state)->heartbeat;
   const char *error = streams_topology_check(&request->arena, &heartbeat->topology);

@@ -122,7 +122,7 @@ CREATE TABLE pgcursus_internal.group_members (
   server_assignor      text,
   -- The subscribed regular expression.
   topic_regex          text,
-  -- The topics that match topic_regex and that the member may read.
+  -- The topics that match topic_regex and that the member may describe.
   regex_topics         text[]      COLLATE "C",
   -- The broker's version of topics and ACLs when it resolved regex_topics.
   regex_version        bigint,

@@ -274,7 +274,7 @@ const struct srwv_opcode srwv_opcodes[] = {
     {SAME(0x0F08, "DeleteShareGroupOffsets", delete_share_group_offsets, SRWV_FOR_GROUPS,
           DELETE_OFFSETS, "deletes an empty share group's offsets for some topics")},
 
-    {SAME(0x1000, "ConsumerGroupHeartbeat", consumer_group_heartbeat, SRWV_FOR_GROUPS, JOIN_GROUP,
+    {SAME(0x1000, "ConsumerGroupHeartbeat", consumer_group_heartbeat, SRWV_FOR_GROUPS, SUBSCRIBE,
           "joins, stays in or leaves a group whose partitions the broker assigns (KIP-848)")},
     {SAME(0x1001, "ConsumerGroupDescribe", consumer_group_describe, SRWV_FOR_GROUPS, DESCRIBE_GROUP,
           "describes such groups with their current and target assignments")},
@@ -284,7 +284,7 @@ const struct srwv_opcode srwv_opcodes[] = {
     {SAME(0x1101, "PushTelemetry", push_telemetry, SRWV_FOR_USERS, CONNECT,
           "appends client metrics to the topic _client_telemetry")},
 
-    {SAME(0x1200, "StreamsGroupHeartbeat", streams_group_heartbeat, SRWV_FOR_GROUPS, JOIN_GROUP,
+    {SAME(0x1200, "StreamsGroupHeartbeat", streams_group_heartbeat, SRWV_FOR_GROUPS, SUBSCRIBE,
           "joins, stays in or leaves a group whose tasks the broker assigns (KIP-1071)")},
     {SAME(0x1201, "StreamsGroupDescribe", streams_group_describe, SRWV_FOR_GROUPS, DESCRIBE_GROUP,
           "describes streams groups with their members and tasks")},

@@ -10,6 +10,7 @@ import struct
 
 import pytest
 
+import group_member
 import srwv_wire
 import streams_member
 from credentials import log_in
@@ -220,14 +221,23 @@ def test_one_broker_that_requires_acls_binds_all_brokers_and_sql(cluster, scratc
     assert worker.describe("t") == 0
 
 
+def test_a_subscription_needs_only_describe_on_its_topics(root, app):
+    member = group_member.Member(app.kafka, app.name, "m", [app.name], topic_partitions=[])
+    assert root.create(app.name) == 0
+    root.grant(app.name, "read", "group", app.name)
+    assert member.send(**member.fields)["error_code"] == TOPIC_DENIED
+    root.grant(app.name, "describe", "topic", app.name)
+    assert len(member.heartbeat().assigned) == 1 and member.commit(app.name, 0) == TOPIC_DENIED
+
+
 def test_the_internal_topics_of_a_streams_group_are_created_with_the_rights_of_the_member(root, app):
     source, missing_internal_topics = f"{app.name}-source", 3
     assert root.create(source) == 0
     member = streams_member.Member(app.kafka, app.name, streams_member.counting_topology(source, app.name))
     root.grant(app.name, "read", "group", app.name)
-    root.grant(app.name, "read", "topic", source)
+    root.grant(app.name, "describe", "topic", source)
     assert member.send()["error_code"] == TOPIC_DENIED
-    root.grant(app.name, "read", "topic", app.name, is_prefix=True)
+    root.grant(app.name, "describe", "topic", app.name, is_prefix=True)
     assert "permission denied" in member.heartbeat().heartbeat().statuses[missing_internal_topics]
     assert root.describe(f"{app.name}-changelog") == UNKNOWN_TOPIC
     root.grant(app.name, "create", "topic", app.name, is_prefix=True)
