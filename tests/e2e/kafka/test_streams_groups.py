@@ -1,9 +1,11 @@
 """Streams groups (KIP-1071) on two brokers, through the wire protocols of Kafka and SRWV."""
 
 import contextlib
+import json
 import random
 import uuid
 
+import psycopg
 import pytest
 
 import kafka_wire
@@ -116,6 +118,20 @@ def test_repartition_topics_follow_their_writers_and_co_partition_groups(broker,
     member = Member(one, group, topology).heartbeat().heartbeat()
     assert partition_counts(broker, group) == dict(first=5, second=5, fixed=7, joined=2, store=7)
     assert member.active == tasks("0", 5) | tasks("1", 5) | tasks("2", 7) | tasks("3", 2)
+
+
+def test_each_subtopology_of_a_chain_is_resolved_once_whatever_their_order(broker, source):
+    def link(number):
+        inputs = dict(sources=[], repartitions=[dict(name=f"link-{number}", partitions=0)])
+        return (inputs if number else dict(sources=[source], repartitions=[])) | dict(
+            sinks=[f"link-{number + 1}"], changelogs=[]
+        )
+
+    chain = json.dumps([link(number) for number in reversed(range(50))])
+    with psycopg.connect(broker.dsn, options="-c track_functions=pl") as connection:
+        [counts] = connection.execute("SELECT pgcursus_internal.streams_repartition_counts(%s)", [chain]).fetchone()
+        calls = "SELECT calls FROM pg_stat_xact_user_functions WHERE funcname = 'streams_task_count'"
+        assert (counts["link-50"], connection.execute(calls).fetchone()) == (4, (50,))
 
 
 def test_tasks_follow_the_creation_growth_and_deletion_of_a_source_topic(client, two, group):
@@ -237,6 +253,16 @@ def test_a_lost_response_is_repeated(one, group, topology):
     assigned = member.heartbeat().active
     member.epoch, member.active = epoch, set()
     assert member.heartbeat().active == assigned
+
+
+def test_a_heartbeat_that_changes_nothing_only_renews_the_session(broker, one, group):
+    member = Member(one, group, [subtopology(source_topics=[f"{group}-absent"])]).heartbeat()
+    query = f"""SET search_path = pgcursus_internal;
+                SELECT m.ctid, last_heartbeat_time(m) FROM group_members m WHERE m.member_id = '{member.id}'"""
+    [[row, renewed]] = sql(broker.dsn, query)
+    assert MISSING_SOURCE in member.heartbeat().statuses
+    [[row_after, renewed_after]] = sql(broker.dsn, query)
+    assert row_after == row and renewed_after != renewed
 
 
 def test_assignments_are_balanced_and_sticky_and_keep_copies_apart(one, group, make_topic):
@@ -452,6 +478,20 @@ def test_the_feature_is_advertised_without_topology_descriptions(one, group, top
 
 
 # ---- SRWV ----------------------------------------------------------------------------------------
+
+
+def test_steady_srwv_heartbeats_are_served_from_memory(first, broker, group, source):
+    fields = dict(group_id=group, subtopologies=[subtopology(source_topics=[source])])
+    joined = first.call("streams_group_heartbeat", **fields)
+    fields |= {name: joined[name] for name in ("member_id", "member_epoch", "active_tasks")}
+    before = broker.metric("pgcursus_heartbeats_from_memory_total")
+
+    def is_served_from_memory():
+        assert first.call("streams_group_heartbeat", **fields)["active_tasks"] == joined["active_tasks"]
+        return broker.metric("pgcursus_heartbeats_from_memory_total") >= before + 5
+
+    assert len(joined["active_tasks"]) == 4
+    wait_until(is_served_from_memory, what="heartbeats without a query")
 
 
 def test_srwv_and_kafka_members_share_a_group(first, two, group, source):

@@ -8,8 +8,9 @@ LANGUAGE plpgsql IMMUTABLE
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
 DECLARE
-  _flexible CONSTANT text[] := ARRAY(SELECT i.name FROM streams_internal_topics(_subtopologies) i
-                                      WHERE (i.definition -> 'partitions')::int = 0);
+  _flexible CONSTANT jsonb := (SELECT coalesce(jsonb_object_agg(i.name, true), '{}')
+                                 FROM streams_internal_topics(_subtopologies) i
+                                WHERE (i.definition -> 'partitions')::int = 0);
   _topics   jsonb;
   _count    int;
 BEGIN
@@ -19,7 +20,7 @@ BEGIN
                 THEN 'co-partitioned topics have different numbers of partitions: '
                      || string_agg(format('%s has %s', t.name, t.count), ', ' ORDER BY t.name) FILTER (WHERE t.is_fixed) END
       INTO _count, mismatch
-      FROM (SELECT DISTINCT n.name, (counts -> n.name)::int, n.name <> ALL (_flexible)
+      FROM (SELECT DISTINCT n.name, (counts -> n.name)::int, NOT _flexible ? n.name
               FROM jsonb_array_elements_text(_topics) AS n (name)) AS t (name, count, is_fixed);
     EXIT WHEN mismatch IS NOT NULL;
     SELECT counts || coalesce(jsonb_object_agg(n.name, _count), '{}') INTO counts

@@ -13,9 +13,6 @@ LANGUAGE plpgsql STABLE
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
 DECLARE
-  _tasks    CONSTANT jsonb := jsonb_build_object('active', encode_streams_tasks(_g.group_id, _m.member_id, 'active'),
-                                                 'standby', encode_streams_tasks(_g.group_id, _m.member_id, 'standby'));
-  _reported CONSTANT jsonb := _fields -> 'tasks';
   _s        streams_groups;
   _response jsonb;
 BEGIN
@@ -23,8 +20,10 @@ BEGIN
   _response := jsonb_build_object('heartbeat_interval_ms', group_config(_g.name, 'streams.heartbeat.interval.ms')::int,
                                   'statuses', streams_statuses(_s, _m, _delay), 'endpoint_epoch', _s.endpoint_epoch);
   -- A report that differs may mean that a response was lost.
-  IF _sends_tasks OR NOT (_reported @> _tasks AND _reported <@ _tasks) THEN
-    _response := _response || _tasks;
+  IF _sends_tasks OR streams_report_differs(_g.group_id, _m.member_id, 'active', _fields -> 'tasks' -> 'active')
+     OR streams_report_differs(_g.group_id, _m.member_id, 'standby', _fields -> 'tasks' -> 'standby') THEN
+    _response := _response || jsonb_build_object('active', encode_streams_tasks(_g.group_id, _m.member_id, 'active'),
+                                                 'standby', encode_streams_tasks(_g.group_id, _m.member_id, 'standby'));
   END IF;
   IF (_fields -> 'endpoint_epoch')::int <> _s.endpoint_epoch OR (_fields ? 'topology' AND _s.endpoint_epoch > 0) THEN
     _response := _response || jsonb_build_object('endpoints', streams_endpoints(_s));

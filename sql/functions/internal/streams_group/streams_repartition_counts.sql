@@ -11,9 +11,11 @@ LANGUAGE plpgsql STABLE
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
 DECLARE
-  _counts      jsonb;
-  _before      jsonb;
-  _subtopology jsonb;
+  -- The input topics of each subtopology as an array literal; NULL once its sinks have counts.
+  _inputs text[] := ARRAY(SELECT streams_input_topics(s.definition)::text
+                            FROM jsonb_array_elements(_subtopologies) AS s (definition));
+  _counts jsonb;
+  _before jsonb;
 BEGIN
   SELECT coalesce(jsonb_object_agg(known.name, known.count), '{}') INTO _counts
     FROM (SELECT n.name, coalesce(t.partition_count, 1)
@@ -26,13 +28,12 @@ BEGIN
            WHERE (i.definition -> 'partitions')::int > 0) AS known (name, count);
   WHILE _counts IS DISTINCT FROM _before LOOP
     _before := _counts;
-    FOR _subtopology IN
-      SELECT s.definition FROM jsonb_array_elements(_subtopologies) AS s (definition)
-       WHERE NOT _counts ?& ARRAY(SELECT jsonb_array_elements_text(s.definition -> 'sinks'))
-    LOOP
+    FOR _index IN 1 .. cardinality(_inputs) LOOP
+      CONTINUE WHEN (_counts ?| _inputs[_index]::text[]) IS NOT TRUE;  -- a long chain needs many passes
+      _inputs[_index] := NULL;
       SELECT coalesce(jsonb_object_agg(n.name, tasks.count) || _counts, _counts) INTO _counts
-        FROM streams_task_count(_subtopology, _counts) AS tasks (count),
-             jsonb_array_elements_text(_subtopology -> 'sinks') AS n (name)
+        FROM streams_task_count(_subtopologies -> (_index - 1), _counts) AS tasks (count),
+             jsonb_array_elements_text(_subtopologies -> (_index - 1) -> 'sinks') AS n (name)
        WHERE tasks.count IS NOT NULL;
     END LOOP;
   END LOOP;
