@@ -16,7 +16,14 @@ services:
       POSTGRES_DB: pgcursus
       POSTGRES_USER: pgcursus
       POSTGRES_PASSWORD: ${PGCURSUS_DB_PASSWORD:-pgcursus}
-    command: ["postgres", "-c", "max_connections=200", "-c", "shared_buffers=256MB"]
+    # docs/operations/sizing.md explains these settings. bench/kafka reads them from here.
+    command:
+      - postgres
+      - --max_connections=200
+      - --shared_buffers=256MB
+      - --max_wal_size=4GB
+      - --min_wal_size=1GB
+      - --backend_flush_after=2MB
     ports:
       - "127.0.0.1:${PGCURSUS_DB_PORT:-15432}:5432"
     volumes:

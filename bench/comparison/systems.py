@@ -43,6 +43,12 @@ class Postgres(harness.Cluster):
     def number(self, query):
         return int(harness.sql(self.dsn, query)[0][0])
 
+    def preallocate_wal(self):
+        """Creates min_wal_size of WAL segments, which a server that has run for long would recycle."""
+        segments = "SELECT setting::int / 16 FROM pg_settings WHERE name = 'min_wal_size'"
+        switch = "SELECT pg_logical_emit_message(false, 'bench', ''), pg_switch_wal()"
+        harness.sql(self.dsn, f"{switch} FROM generate_series(1, ({segments})); CHECKPOINT")
+
     def cpu_seconds(self):
         postmaster, *children = self.processes()
         times = psutil.Process(postmaster).cpu_times()
