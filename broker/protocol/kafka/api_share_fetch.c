@@ -516,8 +516,7 @@ static void fetch_acquire(struct kafka_call *call) {
         (struct share_source){.topic = part->topic, .partition = part->base.partition};
   }
   share->base.max_records = request->max_records < MAX_RECORDS ? request->max_records : MAX_RECORDS;
-  share->base.max_bytes =
-      request->max_bytes > 0 && request->max_bytes < MAX_BYTES ? request->max_bytes : MAX_BYTES;
+  share->base.max_bytes = request->max_bytes < MAX_BYTES ? request->max_bytes : MAX_BYTES;
   share->base.wait_ms = request->max_wait_ms < call->request.config->client_request_timeout_ms
                             ? request->max_wait_ms
                             : call->request.config->client_request_timeout_ms;
@@ -594,7 +593,7 @@ void kafka_handle_share_fetch(struct kafka_call *call) {
                                    .base.worker = request->member_id,
                                    .epoch = request->share_session_epoch,
                                    .may_renew = request->is_renew_ack,
-                                   .acquires = request->max_records > 0 &&
+                                   .acquires = request->max_records > 0 && request->max_bytes > 0 &&
                                                request->share_session_epoch != SHARE_SESSION_ENDS,
                                    .then = fetch_acquire},
               client->share->partition_count, request->topics.items, request->topics.count);

@@ -156,6 +156,13 @@ def test_share_fetch_keeps_within_max_bytes(admin, broker, topic, group):
     assert jobs == [(0, offset, 1, "x") for offset in range(60)], "records that did not fit were not delivered"
 
 
+def test_share_fetch_acquires_nothing_with_max_bytes_0(admin, broker, topic, group):
+    produce(admin, topic, "x")
+    ann = Member(broker, group, topic).heartbeat()
+    assert ann.fetch(max_bytes=0) == []
+    assert ann.fetch() == [(0, 0, 1, "x")]
+
+
 def test_a_group_starts_by_duration(admin, broker, topic, new_name):
     group, now_ms = new_name(), int(time.time() * 1000)
     assert set_start(admin, group, "by_duration:PT1H") == 0
