@@ -137,14 +137,18 @@ class System:
         result = self._call("create_topics", 7, timeout_ms=60000, topics=[wanted])["topics"][0]
         if result["error_code"]:
             raise RuntimeError(f"could not create a topic with {self.topic_configs}: {result['error_message']}")
-        ends = [{"name": name, "partitions": [{"partition_index": p, "timestamp": -1} for p in range(partitions)]}]
-
-        def is_ready():
-            response = self._call("list_offsets", 2, replica_id=-1, topics=ends)
-            return not any(partition["error_code"] for partition in response["topics"][0]["partitions"])
-
-        harness.wait_until(is_ready, what=f"topic {name}")
+        self.wait_for_offset(name, partitions, 0)
         return name
+
+    def wait_for_offset(self, topic, partitions, offset):
+        """Waits until the log end offset of each partition is at least `offset`."""
+        ends = [{"name": topic, "partitions": [{"partition_index": p, "timestamp": -1} for p in range(partitions)]}]
+
+        def is_reached():
+            found = self._call("list_offsets", 2, replica_id=-1, topics=ends)["topics"][0]["partitions"]
+            return all(not end["error_code"] and end["offset"] >= offset for end in found)
+
+        harness.wait_until(is_reached, what=f"offset {offset} of topic {topic}")
 
     def wait_for_groups(self, groups):
         def are_stable():

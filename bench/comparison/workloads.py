@@ -24,6 +24,12 @@ class Workloads:
     def _produce(self, system, topic, records, settings=PRODUCER, **options):
         return self.clients.produce(system.server.address, topic, records, settings, **options).result(TIMEOUT_SECONDS)
 
+    def _open_connections(self, system):
+        """Keeps the cost of a restarted broker's first requests out of the next measurement."""
+        topic = system.create_topic(PARTITIONS)
+        self._produce(system, topic, 2000)
+        self.clients.consume(system.server.address, topic, 2000, topic).result(TIMEOUT_SECONDS)
+
     def bulk(self, system, settings=None, partitions=PARTITIONS, records=BULK_RECORDS, transaction_ms=None):
         """One producer at full speed, and then one consumer that catches up."""
         topic, records = system.create_topic(partitions), self._scaled(records)
@@ -32,6 +38,7 @@ class Workloads:
             produce |= self._produce(system, topic, records, PRODUCER | (settings or {}), transaction_ms=transaction_ms)
             system.server.write_buffers()
         system.server.drop_cache()
+        self._open_connections(system)
         with system.measure(records) as consume:
             consume |= self.clients.consume(system.server.address, topic, records, topic).result(TIMEOUT_SECONDS)
         return {"produce": produce, "consume": consume}
@@ -50,7 +57,6 @@ class Workloads:
 
     def tail(self, system):
         """A producer at a fixed rate. A consumer's cost is what it adds to the cost of the producer alone."""
-        self._produce(system, system.create_topic(PARTITIONS), 1000)  # after a restart, this opens the connections
         phases = {"produce": (alone := self._produce_with_groups(system, 0))}
         for count in 1, 20:
             total = self._produce_with_groups(system, count)
@@ -63,6 +69,7 @@ class Workloads:
         topic = system.create_topic(1)
         with system.measure(1):
             probe = self.clients.probe(system.server.address, topic, rate)
+            system.wait_for_offset(topic, 1, 2)  # the first measured record
             other = meanwhile() or {}
             self.clients.stop_probe()
             return {"singles": probe.result(TIMEOUT_SECONDS) | other}
@@ -77,7 +84,14 @@ class Workloads:
         return self._probe(system, 200, lambda: self._produce(system, topic, self._scaled(1_500_000), settings))
 
     def _start_pgbench(self, seconds):
-        command = ["pgbench", "--client=4", "--protocol=prepared", "--no-vacuum", f"--time={seconds}", self.postgres.dsn]
+        command = [
+            "pgbench",
+            "--client=4",
+            "--protocol=prepared",
+            "--no-vacuum",
+            f"--time={seconds}",
+            self.postgres.dsn,
+        ]
         return subprocess.Popen(command, stdout=subprocess.PIPE, text=True)
 
     def pgbench(self, system):
