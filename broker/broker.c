@@ -416,6 +416,7 @@ static void open_log(struct broker_process *broker) {
       .database = &broker->database,
       .cache = broker->parts.cache,
       .wake = broker->parts.wake,
+      .workers = broker->parts.workers,
       .connections = config->read_connections,
       .poll_interval_ms = config->wait_poll_interval_ms,
   };

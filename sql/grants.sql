@@ -167,7 +167,7 @@ WITH wanted (role, privilege, kind, names) AS (VALUES
 
 -- The console. The broker authorizes the client.
 ('pgcursus_broker', 'EXECUTE', 'FUNCTION', '
-  pgcursus_internal.show_topic, pgcursus_internal.show_records, pgcursus_internal.show_groups, pgcursus_internal.show_group, pgcursus_internal.show_server,
+  pgcursus_internal.show_topic, pgcursus_internal.show_records, pgcursus_internal.packed_page, pgcursus_internal.show_groups, pgcursus_internal.show_group, pgcursus_internal.show_server,
   pgcursus_internal.show_blockers, pgcursus_internal.topic_ages, pgcursus_internal.save_topic, pgcursus_internal.reset_group_offsets,
   pgcursus_internal.begin_console_session, pgcursus_internal.console_session_exists, pgcursus_internal.end_console_session
 '),
@@ -227,7 +227,7 @@ WITH wanted (role, privilege, kind, names) AS (VALUES
   pgcursus.records, pgcursus.text_of, pgcursus.json_of
 '),
 -- Called by the public views.
-('pgcursus_reader', 'EXECUTE', 'FUNCTION', 'pgcursus_internal.registered_brokers, pgcursus_internal.other_headers, pgcursus_internal.sql_may_read, pgcursus_internal.sql_may_read_subject'),
+('pgcursus_reader', 'EXECUTE', 'FUNCTION', 'pgcursus_internal.registered_brokers, pgcursus_internal.other_headers, pgcursus_internal.fail_packed_topic, pgcursus_internal.sql_may_read, pgcursus_internal.sql_may_read_subject'),
 
 -- consume() and take() also require the privilege to call read().
 ('pgcursus_writer', 'EXECUTE', 'FUNCTION', '

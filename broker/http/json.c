@@ -11,19 +11,23 @@
 #define TYPE_JSON 114
 #define TYPE_TIMESTAMPTZ 1184
 
+void json_append_time(struct buffer *out, int64_t unix_us) {
+  int64_t fraction_us = (unix_us % 1000000 + 1000000) % 1000000;
+  time_t seconds = (time_t)((unix_us - fraction_us) / 1000000);
+  struct tm parts;
+  gmtime_r(&seconds, &parts);
+  buffer_append_format(out, "\"%04d-%02d-%02dT%02d:%02d:%02d.%03dZ\"", parts.tm_year + 1900,
+                       parts.tm_mon + 1, parts.tm_mday, parts.tm_hour, parts.tm_min, parts.tm_sec,
+                       (int)(fraction_us / 1000));
+}
+
 /* Infinite timestamps become null. */
 static void append_time(struct buffer *out, int64_t database_us) {
   if (database_us == INT64_MIN || database_us == INT64_MAX) {
     buffer_append_text(out, "null");
-    return;
+  } else {
+    json_append_time(out, database_us + DB_EPOCH_US);
   }
-  int64_t since_1970_ms = (database_us + DB_EPOCH_US) / 1000;
-  time_t seconds = (time_t)(since_1970_ms / 1000);
-  struct tm parts;
-  char text[32];
-  gmtime_r(&seconds, &parts);
-  strftime(text, sizeof text, "%Y-%m-%dT%H:%M:%S", &parts);
-  buffer_append_format(out, "\"%s.%03dZ\"", text, (int)(since_1970_ms % 1000));
 }
 
 void json_append_column(struct buffer *out, const PGresult *rows, int row, int column) {

@@ -11,6 +11,9 @@ struct json_object;
 /* Appends one value of a row. */
 void json_append_column(struct buffer *out, const PGresult *rows, int row, int column);
 
+/* Appends a time as a UTC string with milliseconds. */
+void json_append_time(struct buffer *out, int64_t unix_us);
+
 /* Appends a number, or null for NAN (unknown). */
 void json_append_number(struct buffer *out, double value);
 

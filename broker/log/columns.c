@@ -28,6 +28,8 @@ void columns_free(struct columns *columns) {
   buffer_release(&columns->deliver_times);
   buffer_release(&columns->producer_id);
   buffer_release(&columns->packed);
+  db_array_release(&columns->run_timestamps);
+  db_array_release(&columns->run_starts);
   free(columns);
 }
 
@@ -216,6 +218,24 @@ void columns_add(struct columns *columns, const struct log_record *record) {
   if (is_used(columns, COLUMN_PRODUCER_IDS)) columns->stored_bytes += record->producer_id.length;
 }
 
+void columns_count_packed(struct columns *columns, const struct log_record *record) {
+  bool is_first = columns->record_count == 0;
+  if (record->has_timestamp && (is_first || record->timestamp != columns->last_timestamp)) {
+    if (is_first) db_array_begin(&columns->run_timestamps, DB_INT8);
+    if (is_first) db_array_begin(&columns->run_starts, DB_INT4);
+    db_array_add_int8(&columns->run_timestamps, record->timestamp);
+    db_array_add_int4(&columns->run_starts, (int32_t)columns->record_count);
+    columns->last_timestamp = record->timestamp;
+  }
+  raise_max_timestamp(columns, record->timestamp);
+  columns->lacks_timestamp = !record->has_timestamp;
+  if (is_first) add_producer(columns, record->producer_id, record->producer_epoch);
+  add_sequence(columns, record->sequence);
+  columns->record_count++;
+  columns->byte_count += record->payload.length + record->key.length;
+  columns->stored_bytes += log_record_bytes(record);
+}
+
 /* ------------------------------------------------------------------ merging */
 
 static void append_elements(struct buffer *array, const struct buffer *other) {
@@ -353,5 +373,5 @@ size_t columns_memory(const struct columns *columns) {
   size_t total = sizeof *columns + columns->producer_id.capacity + columns->deliver_times.capacity +
                  columns->packed.capacity;
   for (int i = 0; i < COLUMN_COUNT; i++) total += columns->arrays[i].capacity;
-  return total;
+  return total + columns->run_timestamps.bytes.capacity + columns->run_starts.bytes.capacity;
 }

@@ -9,6 +9,7 @@
 
 #include "base/buffer.h"
 #include "base/compress.h"
+#include "db/array.h"
 #include "log/record.h"
 
 /* Soft limit on a row's payload and key bytes. A larger record gets a row of its own. */
@@ -61,6 +62,11 @@ struct columns {
   /* The same records, packed (log/packed.h) and compressed; may be empty. Merging drops them. */
   struct buffer packed;
   int64_t packed_base_timestamp;
+  /* `packed` is stored, and `arrays` are empty (log/packed_row.h). Such a row cannot be merged. */
+  bool is_packed;
+  /* If `is_packed`: the value and the first index of each run of equal timestamps. */
+  struct db_array run_timestamps, run_starts;
+  int64_t last_timestamp;
 };
 
 struct columns *columns_create(void) __attribute__((returns_nonnull, warn_unused_result));
@@ -77,6 +83,10 @@ bool columns_have_room(const struct columns *columns, size_t record_bytes);
 
 /* Adds a record at the end. Every byte is copied. */
 void columns_add(struct columns *columns, const struct log_record *record);
+
+/* Like columns_add() for a row that `is_packed`, but only counts the record. The caller puts it
+ * into `packed`. The producer must not change, and all records or none must have a timestamp. */
+void columns_count_packed(struct columns *columns, const struct log_record *record);
 
 /* Appends copies of all records of `other`, which has the same compression, to `columns`. */
 void columns_merge(struct columns *columns, const struct columns *other);

@@ -61,6 +61,9 @@ const struct topic_config topic_configs[] = {
              .synonym = "log.message.timestamp.after.max.ms"),
     ENFORCED("message.timestamp.before.max.ms", LONG, LONG_MAX_TEXT, .column = "max_behind_ms",
              .synonym = "log.message.timestamp.before.max.ms"),
+    /* Not a config of Kafka. It can be set only when the topic is created. */
+    ENFORCED("pgcursus.storage.format", STRING, "arrays", .choices = "arrays,packed",
+             .is_unlisted = true),
 
     DEFAULT_ONLY("remote.storage.enable", BOOLEAN, "false",
                  .hint = "tiered storage is not supported"),
@@ -68,7 +71,7 @@ const struct topic_config topic_configs[] = {
                  .hint = "share groups always write dead letters to TOPIC.dlq"),
     DEFAULT_ONLY("message.timestamp.difference.max.ms", LONG, LONG_MAX_TEXT,
                  .hint = "use message.timestamp.before.max.ms and message.timestamp.after.max.ms",
-                 .is_obsolete = true),
+                 .is_unlisted = true),
 
     /* Every append is flushed before it is acknowledged, which satisfies any value. */
     STORAGE_ONLY("flush.messages", LONG, LONG_MAX_TEXT, .min = 1,
@@ -80,8 +83,8 @@ const struct topic_config topic_configs[] = {
     STORAGE_ONLY("index.interval.bytes", INT, "4096", .synonym = "log.index.interval.bytes"),
     STORAGE_ONLY("file.delete.delay.ms", LONG, "60000", .synonym = "log.segment.delete.delay.ms"),
     STORAGE_ONLY("preallocate", BOOLEAN, "false", .synonym = "log.preallocate"),
-    STORAGE_ONLY("message.format.version", STRING, "", .is_obsolete = true),
-    STORAGE_ONLY("message.downconversion.enable", BOOLEAN, "true", .is_obsolete = true),
+    STORAGE_ONLY("message.format.version", STRING, "", .is_unlisted = true),
+    STORAGE_ONLY("message.downconversion.enable", BOOLEAN, "true", .is_unlisted = true),
     /* PostgreSQL handles replication and failover. */
     STORAGE_ONLY("unclean.leader.election.enable", BOOLEAN, "false",
                  .synonym = "unclean.leader.election.enable"),

@@ -36,7 +36,7 @@ struct topic_config {
   const char *column;  /* its name for set_topic_configs(); NULL: kept in topic_configs */
   const char *synonym; /* the broker config that supplies the default (KIP-226); may be NULL */
   bool synonym_lacks_default; /* Kafka lists the synonym only if the broker sets it */
-  bool is_obsolete;           /* removed in Kafka 4, and described only if it is set */
+  bool is_unlisted;           /* not in Kafka 4, and described only if it is set */
   const char *hint;           /* DEFAULT_ONLY: why other values are rejected */
 };
 

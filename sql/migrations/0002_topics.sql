@@ -94,6 +94,9 @@ CREATE TABLE pgcursus_internal.topic_definitions (
   timestamp_type_is_set     boolean     NOT NULL DEFAULT false,
   -- Only `pgcursus import` may append, until its cut-over; see topic_imports.
   is_importing              boolean     NOT NULL DEFAULT false,
+  -- pgcursus.storage.format is packed, so SQL cannot read the records. Never changes.
+  is_packed                 boolean     NOT NULL DEFAULT false,
+  CHECK (NOT is_packed OR (cleanup_policy = 'delete' AND NOT event_sourcing)),
   CHECK (NOT aggregate_replay OR (event_sourcing AND idempotent)),
   CHECK (NOT event_sourcing OR cleanup_policy = 'delete')
 );

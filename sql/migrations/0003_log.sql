@@ -19,7 +19,7 @@ CREATE TABLE pgcursus_internal.record_batches (
   appended_at        timestamptz NOT NULL,         -- Log append time.
   partition          int         NOT NULL,         -- Partition number.
   record_count       int         NOT NULL,         -- Number of records.
-  byte_count         int         NOT NULL,         -- Size of payloads and keys.
+  byte_count         int         NOT NULL,         -- Size of payloads and keys, or of packed.
   kind               smallint    NOT NULL,         -- 0 data, 1 commit marker, 2 abort marker.
   -- Whether the producer columns are deduplication state.
   idempotent         boolean     NOT NULL,
@@ -29,8 +29,8 @@ CREATE TABLE pgcursus_internal.record_batches (
   -- See transaction_states. NULL: not transactional, or a marker from skip_to_offset().
   transaction_id     bigint,
   producer_id        text        COLLATE "C",      -- Producer ID.
-  -- Values. A NULL element is a tombstone.
-  payloads           bytea[]     COMPRESSION lz4 NOT NULL,
+  -- Values. A NULL element is a tombstone. NULL only in a packed row.
+  payloads           bytea[]     COMPRESSION lz4,
   keys               bytea[]     COMPRESSION lz4,  -- Keys.
   timestamps         bigint[]    COMPRESSION lz4,  -- Record timestamps in Unix milliseconds.
   offset_deltas      int[]       COMPRESSION lz4,  -- Relative to base_offset. NULL: 0, 1, 2 ...
@@ -59,9 +59,20 @@ CREATE TABLE pgcursus_internal.record_batches (
   -- The codec with which Kafka consumers receive the batch: 0 none, 1 gzip, 2 snappy, 3 lz4, 4 zstd.
   -- NULL: not from a Kafka producer; the topic's current compression.type applies.
   compression        smallint,
+  -- Only in a packed topic: the records in Kafka's format, compressed with that codec. Such a row
+  -- has no arrays but timestamps and timestamp_starts, and its offsets have no gaps.
+  packed             bytea,
+  packed_timestamp   bigint,                       -- The base of the timestamp deltas in packed.
+  packed_skip        int,                          -- Removed records at the start of packed.
+  -- In a packed row, timestamps has one element per run of equal timestamps, and this is the
+  -- offset of each run, relative to base_offset.
+  timestamp_starts   int[]       COMPRESSION lz4,
   PRIMARY KEY (log_id, partition, base_offset)
   -- Freeze on the first vacuum, which dirties the pages anyway, to avoid a second write.
 ) WITH (autovacuum_freeze_min_age = 0, toast.autovacuum_freeze_min_age = 0);
+
+-- Compressed already. The storage tables inherit this.
+ALTER TABLE pgcursus_internal.record_batches ALTER COLUMN packed SET STORAGE EXTERNAL;
 
 -- The live state of idempotent producers.
 CREATE INDEX record_batches_producer

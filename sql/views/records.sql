@@ -2,7 +2,8 @@
 --
 -- Use it to scan topics. A condition on offset still unpacks every batch; the function records() returns the same rows
 -- and seeks by index. The first 17 columns match the type log_record. Topics that the role may not read are omitted,
--- and the view is a security barrier.
+-- and the view is a security barrier. A query that does not exclude the packed topics by a comparison on topic raises
+-- an error, because their records would be missing.
 --
 -- Columns:
 --   topic              topic name
@@ -41,7 +42,8 @@ WITH retained AS NOT MATERIALIZED (
     JOIN pgcursus_internal.topic_definitions t USING (log_id)
     JOIN pgcursus_internal.partition_states p
       ON p.log_id = r.log_id AND p.partition = r.partition AND r."offset" >= p.earliest_offset
-   WHERE pgcursus_internal.sql_may_read(t.name, t.auth_policy, t.read_acl) AND EXISTS (SELECT FROM pgcursus_internal.batch_storage_guard)
+   WHERE NOT t.is_packed AND pgcursus_internal.sql_may_read(t.name, t.auth_policy, t.read_acl)
+     AND EXISTS (SELECT FROM pgcursus_internal.batch_storage_guard)
 )
 SELECT r.topic,
        r.partition,
@@ -63,7 +65,15 @@ SELECT r.topic,
        pgcursus.text_of(r.payload) AS payload_text,
        pgcursus.json_of(r.payload) AS payload_json,
        r.batch_offset
-  -- Two branches, so that conditions on appended_at and batch_offset need to unpack only merged batches.
-  FROM (SELECT o.*, o.row_appended_at AS append_time, o.base_offset AS batch_offset FROM retained o WHERE NOT o.is_merged
+  -- In the first branch, only topic comes from the table, so no condition on another column can avoid the error.
+  FROM (SELECT t.name AS topic, f.partition, f."offset" AS base_offset, f."offset", f."timestamp", f.appended_at,
+               f.producer_id COLLATE "C" AS producer_id, f.producer_epoch, f.sequence, f.transaction_state, f.is_control,
+               f.schema_version, f.aggregate_version, false AS is_merged, f.appended_at AS row_appended_at, f.key,
+               f.payload, f.event_type, f.metadata, f.headers, f.appended_at AS append_time, f."offset" AS batch_offset
+          FROM pgcursus_internal.topic_definitions t, pgcursus_internal.fail_packed_topic(t.name) f
+         WHERE t.is_packed AND pgcursus_internal.sql_may_read(t.name, t.auth_policy, t.read_acl)
+         UNION ALL
+        -- Two branches, so that conditions on appended_at and batch_offset need to unpack only merged batches.
+        SELECT o.*, o.row_appended_at, o.base_offset FROM retained o WHERE NOT o.is_merged
          UNION ALL
         SELECT m.*, m.appended_at, m."offset" FROM retained m WHERE m.is_merged) r;

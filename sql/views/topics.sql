@@ -24,9 +24,10 @@
 --   created_at            time of creation
 --   log_id                internal ID of the topic's log; changes when the topic is truncated
 --   records_upper_bound   upper bound on the number of records
---   bytes                 total size of keys and payloads
+--   bytes                 total size of keys and payloads; packed records count with their compressed size
 --   retention_ms          retention time in milliseconds; -1: unlimited; NULL: retention_hours applies
 --   max_batch_bytes       maximum size of a produced batch, where the protocol enforces it; NULL: no topic limit
+--   storage_format        pgcursus.storage.format: arrays, or packed if SQL cannot read the records
 CREATE OR REPLACE VIEW pgcursus.topics AS
 SELECT t.name AS topic,
        t.partition_count AS partitions,
@@ -58,6 +59,7 @@ SELECT t.name AS topic,
           LEFT JOIN pgcursus_internal.cleaner_states u USING (log_id, partition)
          WHERE p.log_id = t.log_id) AS bytes,
        t.retention_ms,
-       t.max_batch_bytes
+       t.max_batch_bytes,
+       CASE WHEN t.is_packed THEN 'packed' ELSE 'arrays' END AS storage_format
   FROM pgcursus_internal.topic_definitions t
  WHERE EXISTS (SELECT FROM pgcursus_internal.batch_storage_guard);

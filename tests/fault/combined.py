@@ -26,6 +26,7 @@ from combined_cluster import STORAGE_TABLE_BYTES, TIMEOUT, Cluster
 
 import combined_connect
 import combined_delay
+import combined_packed
 import combined_rules as rules
 import combined_streams
 import combined_workloads as workloads
@@ -80,13 +81,13 @@ def take_audit(cluster):
         }
         letters = session.execute('SELECT payload FROM pgcursus.dead_letters WHERE "group" = %s', [rules.PLAIN_QUEUE])
         dead_letters = {value_of(payload) for [payload] in letters}
-        for topic, number, offset, payload in session.execute(
+        readable = session.execute(
             """SELECT topic, partition, "offset", payload FROM pgcursus.records
-                    WHERE NOT is_control AND coalesce(transaction_state, 'committed') = 'committed'""",
+                WHERE topic = ANY (%s) AND NOT is_control AND coalesce(transaction_state, 'committed') = 'committed'""",
+            [[name for name, topic in TOPICS.items() if not topic.is_packed]],
             binary=True,
-        ):
-            if topic not in TOPICS:
-                continue
+        )
+        for topic, number, offset, payload in [*readable, *combined_packed.stored_records(session)]:
             if offset in logs[topic, number].records:
                 raise Violation(f"two records are stored at offset {offset} of {topic, number}")
             else:
@@ -115,6 +116,8 @@ class Round:
         self.number, self.baseline = run.rounds, run.audits[-1]
         self.bounds = {partition: (log.start, log.end) for partition, log in self.baseline.logs.items()}  # kept current
         self.obsolete = {p: run.audits[0].logs[p].end for p in partitions_of(INPUT, OUTPUT, QUEUE)}
+        # Often inside a batch.
+        self.obsolete.update({p: max(run.audits[0].logs[p].end - 2, 0) for p in partitions_of(rules.PACKED)})
         self.history = History(run.carried)
         self.drained = None  # when the latest search for a backlog began
         state = {name: getattr(self.baseline, name) for name in ("logs", "registers")}
@@ -191,6 +194,11 @@ class Round:
                 ).fetchone()[0]
                 for p in partitions_of(INPUT, OUTPUT)
             }
+            last.update(
+                (p, offset)
+                for p, offset in combined_packed.last_offsets(session).items()
+                if offset >= self.baseline.logs[p].end
+            )
         reached = {
             (read.group, read.partition, offset)
             for read in self.history.of("READ", outcome=None)
@@ -200,7 +208,7 @@ class Round:
             f"{group} has not reached offset {last[p]} of {p}"
             for group, topic in self.groups.items()
             for p in partitions_of(topic)
-            if last[p] is not None and (group, p, last[p]) not in reached
+            if last.get(p) is not None and (group, p, last[p]) not in reached
         ]
 
     def stop(self, some):
@@ -250,7 +258,7 @@ class Run:
         self.rounds, self.round = 0, None
         self.audits, self.carried = [], []  # the initial state of the next round
         # Each module has producers() and consumers().
-        self.modules = [workloads, combined_connect, combined_delay, combined_streams]
+        self.modules = [workloads, combined_connect, combined_delay, combined_packed, combined_streams]
 
     def report(self, text):
         print(f"{time.monotonic() - self.began:6.1f} s  {text}", flush=True)
@@ -294,6 +302,8 @@ class Run:
         with srwv_wire.Client(self.cluster.addresses[0]) as client:
             for name, topic in TOPICS.items():
                 configs = {"cleanup.policy": "compact" if topic.is_compacted else "delete"}
+                if topic.is_packed:
+                    configs["pgcursus.storage.format"] = "packed"
                 if topic.retention < math.inf:
                     configs["retention.ms"] = str(topic.retention * 1000)
                 fields = dict(

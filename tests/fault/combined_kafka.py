@@ -9,7 +9,7 @@ import time
 
 import confluent_kafka as kafka
 from combined_cluster import TIMEOUT
-from combined_rules import INPUT, OUTPUT
+from combined_rules import INPUT, OUTPUT, PACKED
 from combined_workloads import Unavailable, Workload, partitions_of, value_of
 
 LOGGER = logging.getLogger("kafka")
@@ -53,9 +53,9 @@ class KafkaProducer(Kafka):
 
     MAX_PENDING = 200
 
-    def __init__(self, round, name, acks):
+    def __init__(self, round, name, acks, target=INPUT):
         super().__init__(round, name)
-        self.acks = acks
+        self.acks, self.target = acks, target
 
     def connect(self):
         if self.acks == "all":
@@ -71,11 +71,11 @@ class KafkaProducer(Kafka):
     def step(self):
         for _ in range(self.random.randint(1, 4) if len(self.producer) < self.MAX_PENDING else 0):
             write, payload = self.new_write(
-                self.random.choice(partitions_of(INPUT)), self.random.randbytes(20) * 5, acks=self.acks
+                self.random.choice(partitions_of(self.target)), self.random.randbytes(20) * 5, acks=self.acks
             )
             write.may_repeat = self.acks == "1"
             self.producer.produce(
-                INPUT,
+                self.target,
                 payload,
                 partition=write.partition[1],
                 on_delivery=lambda error, message, write=write: self.delivered(write, error, message),
@@ -313,7 +313,11 @@ class KafkaTransformer(KafkaConsumer):
 
 
 def producers(round):
-    return [KafkaProducer(round, "kafka-idempotent", "all"), KafkaProducer(round, "kafka-acks1", "1")]
+    return [
+        KafkaProducer(round, "kafka-idempotent", "all"),
+        KafkaProducer(round, "kafka-acks1", "1"),
+        KafkaProducer(round, "kafka-packed", "all", PACKED),
+    ]
 
 
 def consumers(round):
@@ -323,6 +327,7 @@ def consumers(round):
         KafkaIncrementalConsumer(round, "kafka-incremental-1"),
         KafkaIncrementalConsumer(round, "kafka-incremental-2"),
         KafkaConsumer(round, "kafka-auditor", "kafka-auditors", OUTPUT),
+        KafkaConsumer(round, "kafka-packed-reader", "kafka-packed-readers", PACKED),
         KafkaFollower(round, "kafka-follower", "kafka-follower", INPUT),
         KafkaTransformer(round, "kafka-transformer-1", outputs=[0, 1]),
         KafkaTransformer(round, "kafka-transformer-2", outputs=[2, 3]),

@@ -39,6 +39,7 @@ from history import History, Latest, by
 
 INPUT, OUTPUT, QUEUE = "events", "results", "jobs"
 DELAYED = "reminders"
+PACKED = "clicks"
 CONNECTED = "rows"  # between the source connector and the sink connector
 EXACTLY_ONCE_GROUP = "sql-workers"
 PLAIN_QUEUE, RETRYING_QUEUE = "queue-workers", "retrying-workers"

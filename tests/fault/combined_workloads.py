@@ -18,7 +18,17 @@ import crs2client as crs2
 import kafka_wire
 import psycopg
 import srwv_wire
-from combined_rules import CONNECTED, DELAYED, EXACTLY_ONCE_GROUP, INPUT, OUTPUT, PLAIN_QUEUE, QUEUE, RETRYING_QUEUE
+from combined_rules import (
+    CONNECTED,
+    DELAYED,
+    EXACTLY_ONCE_GROUP,
+    INPUT,
+    OUTPUT,
+    PACKED,
+    PLAIN_QUEUE,
+    QUEUE,
+    RETRYING_QUEUE,
+)
 from history import Operation
 from world import LOST
 
@@ -27,6 +37,7 @@ class Topic(typing.NamedTuple):
     partitions: int
     retention: float = math.inf  # seconds
     is_compacted: bool = False
+    is_packed: bool = False
 
 
 TOPICS = {
@@ -35,9 +46,10 @@ TOPICS = {
     QUEUE: Topic(2, retention=1),  # only the queues' holds keep its jobs
     DELAYED: Topic(2),
     CONNECTED: Topic(1),
+    PACKED: Topic(2, is_packed=True),
     "state": Topic(1, is_compacted=True),
     "brief": Topic(4, retention=1),
-    "lasting": Topic(1, retention=20),
+    "lasting": Topic(1, retention=20, is_packed=True),
     "trimmed": Topic(4),  # by DeleteRecords
 }
 BULK_TOPICS = "brief", "lasting", "trimmed"
@@ -416,10 +428,10 @@ class SrwvConsumer(Srwv, Consumer):
 class Browser(Workload):
     """Reads anywhere in any topic with the protocol's fetch(): records that have been moved, merged or compacted."""
 
-    pause = 0.2
+    pause, topics = 0.2, TOPICS
 
     def step(self):
-        partition = self.random.choice(partitions_of(*TOPICS))
+        partition = self.random.choice(partitions_of(*self.topics))
         start, end = self.round.bounds[partition]
         read = self.begin("READ", partition=partition, start=self.random.randint(min(start, end), end))
         self.record_read(read, self.fetch(partition, read.start))
@@ -434,7 +446,7 @@ class SrwvBrowser(Srwv, Browser):
 
 
 class SqlBrowser(Sql, Browser):
-    pass
+    topics = [name for name, topic in TOPICS.items() if not topic.is_packed]
 
 
 class SqlConsumer(Sql):

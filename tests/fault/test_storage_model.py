@@ -14,6 +14,7 @@ import datetime
 import itertools
 import os
 import pathlib
+import pickle
 import random
 import subprocess
 import sys
@@ -38,8 +39,13 @@ EPOCH = datetime.datetime(1970, 1, 1, tzinfo=datetime.timezone.utc)
 MILLISECOND = datetime.timedelta(milliseconds=1)
 HUGE = 1 << 40
 # name: cleanup policy, and whether the broker's retention limits apply
-TOPICS = {"kept": ("delete", False), "expiring": ("delete", True), "compacted": ("compact", False)}
-PARTITIONS = [("kept", 0), ("expiring", 0), ("expiring", 1), ("compacted", 0)]
+TOPICS = {
+    "kept": ("delete", False),
+    "expiring": ("delete", True),
+    "compacted": ("compact", False),
+    "packed": ("delete", True),
+}
+PARTITIONS = [("kept", 0), ("expiring", 0), ("expiring", 1), ("compacted", 0), ("packed", 0)]
 APPENDED, DUPLICATE, STALE_EPOCH, GAP = "appended", "duplicate", "stale_epoch", "sequence_gap"
 
 # The arguments that append() and append_in_transaction() share.
@@ -51,6 +57,15 @@ APPEND_ARGUMENTS = """
     _keys => %(keys)s, _timestamps => %(timestamps)s::bigint[], _sequences => NULL, _producer_ids => NULL,
     _producer_epochs => NULL, _event_types => NULL, _schema_versions => NULL, _aggregate_versions => NULL, _metadata => NULL,
     _event_ids => NULL, _payload_digests => NULL, _headers => NULL, _max_timestamp => NULL, _whole => %(whole)s"""
+PACKED_ARGUMENTS = (
+    APPEND_ARGUMENTS.replace(
+        "pgcursus_internal.byte_count_of(%(payloads)s::bytea[], %(keys)s::bytea[])", "length(%(packed)s)"
+    )
+    .replace("%(payloads)s", "NULL")
+    .replace("%(keys)s", "NULL")
+    .replace("%(timestamps)s", "%(runs)s")
+    + ", _packed => %(packed)s, _compression => 0, _timestamp_starts => %(starts)s::int[]"
+)
 
 
 # ---- the model ------------------------------------------------------------------------------------
@@ -139,7 +154,7 @@ batches = st.lists(
     st.tuples(
         st.sampled_from([b"a", None, b"b", b""]),  # key
         st.sampled_from([1, 1, 1, 20, 5000, None]),  # size of the payload; None: a tombstone
-        st.one_of(st.none(), st.integers(1, 50)),
+        st.one_of(st.none(), st.integers(1, 50), st.just(25)),
     ),  # timestamp
     min_size=1,
     max_size=3,
@@ -188,7 +203,7 @@ class Storage(stateful.RuleBasedStateMachine):
                 None if expires else HUGE,
             ).log_id
             self.logs.update({(topic, p): Log(topic, p, log_id, start) for p in partitions})
-        self.rows("UPDATE topic_definitions SET delete_retention_ms = 0")
+        self.rows("UPDATE topic_definitions SET delete_retention_ms = 0, is_packed = name = 'packed'")
         self.rows("UPDATE partition_states SET (earliest_offset, end_offset) = (%s, %s)", start, start)
         for _ in range(tables):
             self.append_everywhere_and_rotate(batch)
@@ -206,6 +221,7 @@ class Storage(stateful.RuleBasedStateMachine):
             payloads.append(None if size is None else str(self.serial).encode().ljust(size, b"."))
         keys, timestamps = [key for key, _, _ in batch], [timestamp for _, _, timestamp in batch]
         return dict(
+            self.pack(payloads, timestamps) if log.topic == "packed" else {},
             log_id=log.log_id,
             partition=log.partition,
             count=len(batch),
@@ -218,12 +234,20 @@ class Storage(stateful.RuleBasedStateMachine):
             whole=whole,
         )
 
+    @staticmethod
+    def pack(payloads, timestamps):
+        """SQL never decodes packed records, so any encoding will do. As in a broker, a batch stays in arrays if only some
+        records have a timestamp."""
+        if any(timestamps) and not all(timestamps):
+            return {}
+        starts = [n for n, timestamp in enumerate(timestamps) if timestamp and timestamps[n - 1 : n] != [timestamp]]
+        return dict(packed=pickle.dumps(payloads), starts=starts or None, runs=[timestamps[n] for n in starts] or None)
+
     def send(self, arguments):
+        listed = PACKED_ARGUMENTS if "packed" in arguments else APPEND_ARGUMENTS
         if "transactional_id" in arguments:
-            return self.row(
-                f"SELECT * FROM append_in_transaction(%(transactional_id)s, true, {APPEND_ARGUMENTS})", **arguments
-            )
-        return self.row(f"SELECT * FROM append({APPEND_ARGUMENTS})", **arguments)
+            return self.row(f"SELECT * FROM append_in_transaction(%(transactional_id)s, true, {listed})", **arguments)
+        return self.row(f"SELECT * FROM append({listed})", **arguments)
 
     def store(self, log, arguments, transaction=None):
         result, count = self.send(arguments), arguments["count"]
@@ -456,7 +480,10 @@ class Storage(stateful.RuleBasedStateMachine):
         for log in self.changed:
             self.serial += 1
             chooser = random.Random(self.serial)
-            self.check_reads(log, chooser)
+            if log.topic == "packed":
+                self.check_packed_rows(log)
+            else:
+                self.check_reads(log, chooser)
             self.check_fetches(log, chooser)
             self.check_times(log, chooser)
             self.check_producers(log, chooser)
@@ -488,6 +515,23 @@ class Storage(stateful.RuleBasedStateMachine):
             r.offset for r in log.records if r.is_committed and start <= r.offset < stable
         ], (log, start)
 
+    def check_packed_rows(self, log):
+        with pytest.raises(psycopg.errors.WrongObjectType), self.connection.transaction():
+            self.read(log, 0, "read_uncommitted")
+        rows = self.rows(
+            "SELECT base_offset, appended_at, packed_skip, batch_is_consistent(b) AS is_consistent FROM record_batches b"
+            " WHERE log_id = %s AND base_offset >= %s",
+            log.log_id,
+            log.earliest,
+        )
+        assert all(row.is_consistent for row in rows), log
+        self.counts["cuts of packed rows"] += any(row.packed_skip for row in rows)
+        for record in log.records:
+            if record.is_marker:
+                record.appended_at = max(
+                    (r.base_offset, r.appended_at) for r in rows if r.base_offset <= record.offset
+                )[1]
+
     def check_fetches(self, log, chooser):
         """Fetches from some offset to the end, as a broker does."""
         start = position = chooser.randint(log.earliest, log.end)
@@ -495,7 +539,7 @@ class Storage(stateful.RuleBasedStateMachine):
         while True:
             rows = self.rows(
                 "SELECT earliest_offset, end_offset, stable_offset, base_offset, last_offset, offset_deltas, kind,"
-                " payloads, transaction_state FROM fetch_batches(%s, %s, %s, %s, 100000)",
+                " payloads, packed, packed_skip, transaction_state FROM fetch_batches(%s, %s, %s, %s, 100000)",
                 log.log_id,
                 log.partition,
                 position,
@@ -507,7 +551,7 @@ class Storage(stateful.RuleBasedStateMachine):
             found += [
                 (offset, None if row.kind else payload, row.transaction_state)
                 for row in rows
-                for n, payload in enumerate(row.payloads)
+                for n, payload in enumerate(pickle.loads(row.packed)[row.packed_skip :] if row.packed else row.payloads)
                 if (offset := row.base_offset + (row.offset_deltas[n] if row.offset_deltas else n)) >= position
             ]
             position = rows[-1].last_offset + 1
@@ -607,7 +651,8 @@ def test_storage_behaves_like_an_in_memory_log(connection):
         # On a slow machine the test runs longer, until it has done some work and every kind of removal has happened.
         if time.monotonic() > deadline and not Storage.has_failed:
             if Storage.counts["operations"] >= 500 and all(
-                Storage.counts[kind] for kind in ("truncations", "merges", "expired", "compacted")
+                Storage.counts[kind]
+                for kind in ("truncations", "merges", "expired", "compacted", "cuts of packed rows")
             ):
                 raise TimeIsUp
             if time.monotonic() > deadline + 300:

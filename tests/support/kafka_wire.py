@@ -285,7 +285,7 @@ def decode_record(reader, batch):
 
     end = reader.varint() + reader.at
     reader.take(1)
-    timestamp = batch["base_timestamp"] + reader.varint()
+    timestamp = (batch["base_timestamp"] + reader.varint() + 2**63) % 2**64 - 2**63  # wraps around, as in Java
     record = dict(
         offset=batch["base_offset"] + reader.varint(),
         key=data(),

@@ -222,6 +222,10 @@ static void respond_rows(struct request *request, const struct control_result *r
   api_respond(call);
 }
 
+void api_run_statement(struct api_call *call) {
+  request_query(&call->request, call->route->statement, call->values, respond_rows);
+}
+
 /* ------------------------------------------------------------------ authorization */
 
 struct policy_check {
@@ -256,7 +260,7 @@ static void run_route(struct api_call *call) {
   } else if (call->route->handle) {
     call->route->handle(call);
   } else {
-    request_query(&call->request, call->route->statement, call->values, respond_rows);
+    api_run_statement(call);
   }
 }
 

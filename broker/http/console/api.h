@@ -42,8 +42,8 @@ struct api_route {
   const char *summary; /* a sentence */
   struct api_parameter parameters[API_MAX_PARAMETERS];
   bool reads_records; /* enforce the policy of `topic` even without authentication */
-  /* Set either `statement` or `handle`. A statement's response is its only row, or all rows in an
-   * array named `list`, or empty if `is_silent`. */
+  /* Set `statement`, `handle` or both; see api_run_statement(). A statement's response is its only
+   * row, or all rows in an array named `list`, or empty if `is_silent`. */
   const struct control_statement *statement;
   const char *list;
   bool is_silent;
@@ -120,6 +120,9 @@ void api_reject(struct api_call *call, unsigned status, const char *error, const
     __attribute__((format(printf, 4, 5)));
 /* Sends the error for any result other than CONTROL_OK. */
 void api_reject_result(struct api_call *call, const struct control_result *result);
+
+/* Runs the route's statement and responds with its result, as for a route without a handler. */
+void api_run_statement(struct api_call *call);
 
 void api_set_retry_after(struct api_call *call, int32_t wait_ms);
 

@@ -11,7 +11,8 @@ void api_list_groups(struct api_call *call);
 void api_create_topic(struct api_call *call);
 void api_change_topic(struct api_call *call);
 void api_delete_topic(struct api_call *call);
-void api_show_group(struct api_call *call); /* api_group.c */
+void api_show_records(struct api_call *call); /* api_records.c */
+void api_show_group(struct api_call *call);   /* api_group.c */
 void api_show_history(struct api_call *call);
 
 #endif

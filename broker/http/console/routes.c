@@ -123,10 +123,12 @@ static const struct api_route api_routes[] = {
                .minimum = 1, .maximum = 1 << 24, .otherwise = 4096, .has_default = true)},
      .reads_records = true,
      .statement = &show_records,
+     .handle = api_show_records,
      .response =
          "`records`, the cursors `older` and `newer`, the number of records `searched`, and "
          "`is_end`. With a filter, a page may be empty before the end: continue with the "
-         "cursor. Binary values are returned as `{\"base64\": \"...\"}`."},
+         "cursor. Binary values are returned as `{\"base64\": \"...\"}`. "
+         "`is_packed` is true for a packed topic, and otherwise absent."},
     {"POST",
      "/topics/{topic}/records",
      {OPERATION_PRODUCE},

@@ -11,6 +11,15 @@
       DB_TEXT_ARRAY, DB_INT8_ARRAY, DB_TEXT_ARRAY, DB_INT8_ARRAY, DB_INT8_ARRAY, DB_TEXT_ARRAY, \
       DB_TEXT_ARRAY, DB_TEXT_ARRAY, DB_BYTEA_ARRAY, DB_INT8, DB_BOOL, DB_INT4
 
+#define PACKED_TYPES                                                                        \
+  DB_INT8, DB_INT8, DB_INT4, DB_INT4, DB_INT4, DB_BOOL, DB_BOOL, DB_INT4, DB_BOOL, DB_TEXT, \
+      DB_INT8, DB_INT8, DB_INT8, DB_INT8_ARRAY, DB_INT4_ARRAY, DB_BYTEA, DB_INT8, DB_INT8,  \
+      DB_BOOL, DB_INT4
+#define PACKED_ARGUMENTS                                                                         \
+  "$1,$2,$3,$4,$5,$6,$7,$8,$9,$10,$11,$12,$13,NULL,NULL,$14,NULL,NULL,NULL,NULL,NULL,NULL,NULL," \
+  "NULL,NULL, _headers => NULL, _timestamp_starts => $15, _packed => $16, "                      \
+  "_packed_timestamp => $17, _max_timestamp => $18, _whole => $19, _compression => $20)"
+
 const struct db_statement append_statements[APPEND_STATEMENT_COUNT] = {
     [STATEMENT_APPEND] =
         {.name = "append",
@@ -40,6 +49,18 @@ const struct db_statement append_statements[APPEND_STATEMENT_COUNT] = {
                 "$3,$4,$5,$6,$7,$8,$9,$10,$11,$12,$13,$14,$15,$16,$17,$18,$19,$20,$21,$22,$23,$24,"
                 "$25,$26,$27,$28,$29)",
          .types = {APPEND_TYPES, DB_TEXT, DB_BOOL}},
+    [STATEMENT_APPEND_PACKED] =
+        {.name = "append_packed",
+         .sql = "SELECT status, base_offset, last_offset, appended_count, appended_at, "
+                "current_value, expected_value, earliest_offset FROM "
+                "pgcursus_internal.append(" PACKED_ARGUMENTS,
+         .types = {PACKED_TYPES}},
+    [STATEMENT_APPEND_PACKED_IN_TRANSACTION] =
+        {.name = "append_packed_in_transaction",
+         .sql = "SELECT status, base_offset, last_offset, appended_count, appended_at, "
+                "current_value, expected_value, earliest_offset FROM "
+                "pgcursus_internal.append_in_transaction($21,$22," PACKED_ARGUMENTS,
+         .types = {PACKED_TYPES, DB_TEXT, DB_BOOL}},
     [STATEMENT_APPEND_EVENTS] =
         {.name = "append_events",
          .sql =
@@ -116,6 +137,7 @@ static bool may_merge(struct append_item *const *row, unsigned count,
     return append_event_may_merge(row, count, item, bytes);
   }
   if (first->rows->deliver_times.length || item->rows->deliver_times.length) return false;
+  if (first->rows->is_packed || item->rows->is_packed) return false;
   if (!compression_allows_merge(first->rows, item->rows)) return false;
   return !first->rows->idempotent && !item->rows->idempotent && item->row_count == 1 &&
          item->log_id == first->log_id && item->partition == first->partition &&
@@ -164,9 +186,12 @@ static void build_rows(struct append_batch *batch) {
   }
 }
 
+static struct db_parameter bytes_or_null(const struct buffer *bytes) {
+  return bytes->length ? db_bytes(buffer_slice(bytes)) : db_null();
+}
+
 static struct db_parameter array_parameter(const struct columns *columns, enum column column) {
-  const struct buffer *array = &columns->arrays[column];
-  return array->length ? db_bytes(buffer_slice(array)) : db_null();
+  return bytes_or_null(&columns->arrays[column]);
 }
 
 static void encode_row(struct append_row *row, const struct append_item *item,
@@ -179,17 +204,22 @@ static void encode_row(struct append_row *row, const struct append_item *item,
   *p++ = db_int8(s++, item->revision);
   *p++ = db_int4(s++, item->partition);
   *p++ = db_int4(s++, (int32_t)columns->record_count);
-  *p++ = db_int4(s++, (int32_t)columns->byte_count);
+  *p++ = db_int4(s++, (int32_t)(columns->is_packed ? columns->packed.length : columns->byte_count));
   *p++ = db_bool(s++, columns->idempotent);
   *p++ = db_bool(s++, item->wait_for_replicas);
   *p++ = db_int4(s++, min_insync_replicas);
   *p++ = db_bool(s++, item->row_count > 1);
-  *p++ = columns->producer_id.length ? db_bytes(buffer_slice(&columns->producer_id)) : db_null();
+  *p++ = bytes_or_null(&columns->producer_id);
   *p++ = db_int8(s++, columns->producer_epoch);
   *p++ = db_int8(s++, columns->first_sequence);
   *p++ = db_int8(s++, columns->last_sequence);
-  for (int column = COLUMN_PAYLOADS; column < COLUMN_COUNT; column++) {
-    *p++ = array_parameter(columns, (enum column)column);
+  if (columns->is_packed) {
+    *p++ = bytes_or_null(&columns->run_timestamps.bytes);
+    *p++ = bytes_or_null(&columns->run_starts.bytes);
+    *p++ = bytes_or_null(&columns->packed);
+    *p++ = db_int8(s++, columns->packed_base_timestamp);
+  } else {
+    for (int i = 0; i < COLUMN_COUNT; i++) *p++ = array_parameter(columns, (enum column)i);
   }
   *p++ = columns->lacks_timestamp ? db_null() : db_int8(s++, columns->max_timestamp);
   *p++ = db_bool(s++, item->is_whole);
@@ -198,8 +228,7 @@ static void encode_row(struct append_row *row, const struct append_item *item,
     *p++ = db_bytes(item->session);
     *p++ = db_bool(s++, item->may_begin);
   } else {
-    const struct buffer *times = &columns->deliver_times;
-    *p++ = times->length ? db_bytes(buffer_slice(times)) : db_null();
+    *p++ = bytes_or_null(&columns->deliver_times);
   }
 }
 
@@ -247,9 +276,13 @@ static struct db_call row_call(struct append_row *row, const struct append_item 
     return (struct db_call){.statement = STATEMENT_APPEND_EVENTS, .parameters = row->parameters};
   }
   encode_row(row, item, min_insync_replicas);
-  return (struct db_call){
-      .statement = item->session.length ? STATEMENT_APPEND_IN_TRANSACTION : STATEMENT_APPEND,
-      .parameters = row->parameters};
+  bool in_transaction = item->session.length > 0;
+  enum append_statement statement =
+      in_transaction ? STATEMENT_APPEND_IN_TRANSACTION : STATEMENT_APPEND;
+  if (row->columns->is_packed) {
+    statement = in_transaction ? STATEMENT_APPEND_PACKED_IN_TRANSACTION : STATEMENT_APPEND_PACKED;
+  }
+  return (struct db_call){.statement = statement, .parameters = row->parameters};
 }
 
 void append_batch_encode(struct append_batch *batch, const struct append_lock *lock,

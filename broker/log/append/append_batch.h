@@ -18,6 +18,8 @@ enum append_statement {
   STATEMENT_NOTE_STANDBYS,
   STATEMENT_APPEND_TRANSACTIONAL,
   STATEMENT_APPEND_IN_TRANSACTION,
+  STATEMENT_APPEND_PACKED,
+  STATEMENT_APPEND_PACKED_IN_TRANSACTION,
   STATEMENT_APPEND_EVENTS,
   /* for connections that wait for partition locks */
   STATEMENT_AWAIT_PARTITION,
@@ -40,7 +42,7 @@ struct append_row {
   bool owns_columns;   /* merged for this batch */
   unsigned first_item; /* index into the batch's items */
   unsigned item_count; /* 0 for the second and later rows of an item */
-  union db_scalar scalars[16];
+  union db_scalar scalars[17];
   struct db_parameter parameters[APPEND_PARAMETERS];
   /* result of the call */
   bool has_result;

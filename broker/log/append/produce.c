@@ -5,6 +5,10 @@
 
 #include "base/arena.h"
 #include "base/clock.h"
+#include "log/packed_row.h"
+
+/* Rows are packed on a worker thread above this compression_cost(). */
+#define LARGE_PACKING_COST (1u << 20)
 
 /* Runs the protocol's checks and records the topic revision that they used. */
 static enum produce_verdict produce_check_topic(struct produce *produce,
@@ -17,9 +21,17 @@ static enum produce_verdict produce_check_topic(struct produce *produce,
   return verdict;
 }
 
+/* The topic has been replaced by one that is not packed. */
+static void produce_unpack_rows(struct append_item *item) {
+  for (struct columns *row = item->rows; row; row = row->next) {
+    if (row->is_packed) packed_row_unpack(row);
+  }
+}
+
 static bool produce_check_again(struct append_item *item, const struct topic *topic) {
   struct produce *produce = (struct produce *)item;
   produce->is_fresh = true;
+  if (topic && !topic->is_packed) produce_unpack_rows(item);
   if (topic) return produce_check_topic(produce, topic) == PRODUCE_PASSED;
   produce->on_no_topic(produce, CONTROL_OK, NULL);
   return false;
@@ -34,16 +46,61 @@ static void produce_build_rows(struct worker_job *job) {
   produce->build(produce);
   for (struct columns *row = produce->item.rows; row; row = row->next) {
     if (produce->drops_timestamps) columns_drop_timestamps(row);
-    produce->item.bytes += columns_memory(row);
-    produce->item.row_count++;
+  }
+}
+
+static struct compression_choice produce_compression(const struct produce *produce,
+                                                     const struct columns *row) {
+  if (produce->sets_compression) return produce->compression;
+  return row->compression ? (struct compression_choice){.codec = row->compression}
+                          : PACKED_ROW_COMPRESSION;
+}
+
+static void produce_pack_rows(struct worker_job *job) {
+  struct produce *produce = produce_of_job(job);
+  for (struct columns *row = produce->item.rows; row; row = row->next) {
+    if (packed_row_is_packable(row)) packed_row_pack(row, produce_compression(produce, row));
   }
 }
 
 static void produce_append_rows(struct worker_job *job) {
   struct produce *produce = produce_of_job(job);
+  for (const struct columns *row = produce->item.rows; row; row = row->next) {
+    produce->item.bytes += columns_memory(row);
+    produce->item.row_count++;
+  }
   if (!produce->on_built(produce)) return;
   produce->item.on_renew = produce_check_again;
   append_submit(produce->append, &produce->item);
+}
+
+static void produce_run(struct produce *produce, bool on_worker, void (*run)(struct worker_job *),
+                        void (*done)(struct worker_job *)) {
+  produce->job = (struct worker_job){.run = run, .done = done};
+  if (on_worker) {
+    worker_pool_submit(produce->workers, &produce->job);
+  } else {
+    run(&produce->job);
+    done(&produce->job);
+  }
+}
+
+static void produce_on_rows_built(struct worker_job *job) {
+  struct produce *produce = produce_of_job(job);
+  /* append_transactional() and append_events() take only arrays. */
+  if (!produce->packs_rows || produce->item.transaction || produce->item.stream_key.length) {
+    produce_append_rows(job);
+    return;
+  }
+  size_t cost = 0;
+  for (const struct columns *row = produce->item.rows; row; row = row->next) {
+    if (!packed_row_is_packable(row)) continue;
+    struct compression_choice choice = produce_compression(produce, row);
+    /* A level can make any codec slow. */
+    cost +=
+        choice.level ? LARGE_PACKING_COST + 1 : compression_cost(choice.codec, row->stored_bytes);
+  }
+  produce_run(produce, cost > LARGE_PACKING_COST, produce_pack_rows, produce_append_rows);
 }
 
 static void produce_load_topic(struct produce *produce);
@@ -53,14 +110,10 @@ static void produce_build_and_append(struct produce *produce, const struct topic
   if (verdict == PRODUCE_RELOAD_TOPIC) produce_load_topic(produce);
   if (verdict != PRODUCE_PASSED) return;
   produce->drops_timestamps = topic->stamps_on_append;
-  produce->job.run = produce_build_rows;
-  produce->job.done = produce_append_rows;
-  if (produce->is_large) {
-    worker_pool_submit(produce->workers, &produce->job);
-  } else {
-    produce_build_rows(&produce->job);
-    produce_append_rows(&produce->job);
-  }
+  produce->packs_rows = topic->is_packed;
+  produce->sets_compression = topic->sets_compression;
+  produce->compression = topic->compression;
+  produce_run(produce, produce->is_large, produce_build_rows, produce_on_rows_built);
 }
 
 static void produce_on_topic(struct topic_load *load, enum control_status status,

@@ -37,6 +37,9 @@ struct produce {
   bool is_fresh; /* the definition was loaded for this item */
   /* private to log/append/produce.c */
   bool drops_timestamps; /* message.timestamp.type is LogAppendTime */
+  bool packs_rows;       /* the topic is packed */
+  bool sets_compression; /* these two as in struct topic */
+  struct compression_choice compression;
   struct topic_load load;
   struct worker_job job;
 };

@@ -286,6 +286,7 @@ static void fetcher_read(struct fetcher *fetcher) {
       .max_bytes = (int64_t)room,
       .max_wire_bytes = (int64_t)wire_room,
       .committed = fetcher->below_stable,
+      .accepts_packed = fetcher->accepts_packed,
       .known_end = source->known_end,
       .needs_bounds = fetcher->needs_bounds || source->must_query || !source->is_resolved,
       .known_epoch = source->epoch_rule >= EPOCH_VALIDATE ? source->leader_epoch : 0,
@@ -464,6 +465,7 @@ void fetcher_count_delivered(const struct visible *visible, int64_t end_offset) 
     if (from >= to) break;
     double share = (double)(to - from) / (double)(batch->last_offset + 1 - batch->base_offset);
     size_t bytes = batch->columns[COLUMN_PAYLOADS].length + batch->columns[COLUMN_KEYS].length;
+    if (!log_batch_has_columns(batch)) bytes = batch->packed.bytes.length;
     metric_add(records_total, share * batch->record_count);
     metric_add(bytes_total, share * (double)bytes);
   }

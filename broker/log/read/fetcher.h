@@ -98,6 +98,7 @@ struct fetcher {
   unsigned source_count;
   bool below_stable;   /* read only up to the last stable offset */
   bool only_committed; /* skip markers and aborted records */
+  bool accepts_packed; /* otherwise all batches have columns (log/batch.h) */
   bool from_earliest;  /* raise an offset below the log start offset to it */
   bool waits_beyond;   /* wait for an offset beyond the end instead of failing */
   bool needs_bounds;   /* report current start, end and last stable offsets */

@@ -17,6 +17,7 @@
 #include "db/queue.h"
 #include "log/read/row_decoder.h"
 #include "log/read/tail_cache.h"
+#include "log/read/unpack.h"
 #include "log/wake.h"
 
 #define QUERIES_PER_CONNECTION 4u /* in flight; further ones queue and can be shared */
@@ -106,14 +107,20 @@ static bool take_batch(struct read_request *request, struct log_batch *batch) {
   return true;
 }
 
-static void finish_reader(struct read_request *request, struct read_result *result) {
+/* `pool` may be NULL if the reader has no batches. */
+static void finish_reader(struct read_pool *pool, struct read_request *request,
+                          struct read_result *result) {
   assert(result->status == READ_OK || request->batch_count == 0);
   result->batches = request->batches;
   result->batch_count = request->batch_count;
   struct log_batch **batches = request->batches;
   unsigned count = request->batch_count;
   request->batches = NULL;
-  request->on_done(request, result);
+  if (unpack_is_needed(request, result)) {
+    unpack_and_deliver(pool->options.workers, request, result);
+  } else {
+    request->on_done(request, result);
+  }
   for (unsigned i = 0; i < count; i++) log_batch_release(batches[i]);
   free(batches);
 }
@@ -121,7 +128,7 @@ static void finish_reader(struct read_request *request, struct read_result *resu
 static void fail_reader(struct read_request *request, enum read_status status, const char *reason) {
   for (unsigned i = 0; i < request->batch_count; i++) log_batch_release(request->batches[i]);
   request->batch_count = 0;
-  finish_reader(request, &(struct read_result){.status = status, .reason = reason});
+  finish_reader(NULL, request, &(struct read_result){.status = status, .reason = reason});
 }
 
 /* ------------------------------------------------------------------ queries */
@@ -262,7 +269,7 @@ static void read_serve_request(struct read_pool *pool, struct read_request *requ
   if (has_everything(request)) {
     metric_add(pool->cache_hits_total, 1);
     read_ahead(pool, request);
-    finish_reader(request, &(struct read_result){.status = READ_OK, .reason = ""});
+    finish_reader(pool, request, &(struct read_result){.status = READ_OK, .reason = ""});
   } else if (ahead) {
     add_reader(ahead, request);
   } else {
@@ -312,15 +319,16 @@ static void complete_reader(struct read_pool *pool, struct read_request *request
     return;
   }
   read_ahead(pool, request);
-  finish_reader(request, &(struct read_result){.status = READ_OK,
-                                               .bounds_known = true,
-                                               .earliest_offset = fetched->earliest_offset,
-                                               .end_offset = fetched->end_offset,
-                                               .stable_offset = fetched->stable_offset,
-                                               .log_end_offset = fetched->log_end_offset,
-                                               .log_epoch = fetched->log_epoch,
-                                               .known_epoch_end = fetched->known_epoch_end,
-                                               .reason = ""});
+  finish_reader(pool, request,
+                &(struct read_result){.status = READ_OK,
+                                      .bounds_known = true,
+                                      .earliest_offset = fetched->earliest_offset,
+                                      .end_offset = fetched->end_offset,
+                                      .stable_offset = fetched->stable_offset,
+                                      .log_end_offset = fetched->log_end_offset,
+                                      .log_epoch = fetched->log_epoch,
+                                      .known_epoch_end = fetched->known_epoch_end,
+                                      .reason = ""});
 }
 
 /* Exchanges a batch for its cached copy, if another query or an append has left one, so that all

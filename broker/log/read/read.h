@@ -16,6 +16,7 @@ struct database;
 struct read_pool;
 struct tail_cache;
 struct wake;
+struct worker_pool;
 
 enum read_status {
   READ_OK,
@@ -50,6 +51,7 @@ struct read_request {
   int64_t max_bytes;      /* approximate; the first batch is always returned */
   int64_t max_wire_bytes; /* likewise for log_batch_wire_bytes(); 0: unlimited */
   bool committed;         /* read_committed: only batches below the last stable offset */
+  bool accepts_packed;    /* otherwise all batches of the result have columns */
   /* A lower bound of the end offset, from an earlier result or a wake-up; 0: unknown. If the cache
    * covers everything up to it, no query is sent. */
   int64_t known_end;
@@ -71,6 +73,7 @@ struct read_options {
   const struct database *database;
   struct tail_cache *cache;
   struct wake *wake;
+  struct worker_pool *workers;
   unsigned connections;
   int64_t poll_interval_ms; /* for partitions with waiters, in case a notification is lost */
 };

@@ -4,27 +4,20 @@
 
 #include "base/memory.h"
 #include "base/report.h"
+#include "log/packed_row.h"
 
-/* The columns of STATEMENT_FETCH must match enum fetch_column. */
 const struct db_statement read_statements[READ_STATEMENT_COUNT] = {
-    [STATEMENT_FETCH] =
-        {"fetch",
-         "SELECT log_is_current, earliest_offset, end_offset, stable_offset, base_offset, "
-         "last_offset,"
-         " record_count, appended_at, kind, producer_id, producer_epoch, first_sequence,"
-         " last_sequence, transaction_id, transaction_state, transactional_id, offset_deltas, "
-         "append_delays, payloads, keys, timestamps, sequences,"
-         " producer_ids, producer_epochs, event_types, schema_versions, aggregate_versions,"
-         " metadata, event_ids, payload_digests, headers, batch_epoch, log_end_offset, log_epoch,"
-         " coalesce(known_epoch_end, 9223372036854775807), compression FROM "
-         "pgcursus_internal.fetch_batches($1,$2,$3,$4,$5,$6,$7,$8)",
-         {DB_INT8, DB_INT4, DB_INT8, DB_INT8, DB_INT8, DB_INT8, DB_BOOL, DB_INT4}},
+    [STATEMENT_FETCH] = {"fetch",
+                         "SELECT " FETCH_COLUMNS " FROM "
+                         "pgcursus_internal.fetch_batches($1,$2,$3,$4,$5,$6,$7,$8)",
+                         {DB_INT8, DB_INT4, DB_INT8, DB_INT8, DB_INT8, DB_INT8, DB_BOOL, DB_INT4}},
     [STATEMENT_ENDS] =
         {"ends",
          "SELECT log_id, partition, end_offset FROM pgcursus_internal.partition_ends($1,$2)",
          {DB_INT8_ARRAY, DB_INT4_ARRAY}},
 };
 
+/* Must match FETCH_COLUMNS. */
 enum fetch_column {
   FETCH_LOG_IS_CURRENT,
   FETCH_EARLIEST_OFFSET,
@@ -50,6 +43,10 @@ enum fetch_column {
   FETCH_LOG_EPOCH,
   FETCH_KNOWN_EPOCH_END,
   FETCH_COMPRESSION,
+  FETCH_PACKED,
+  FETCH_PACKED_TIMESTAMP,
+  FETCH_PACKED_SKIP,
+  FETCH_MAX_TIMESTAMP,
 };
 
 static enum transaction_decision read_decision(struct slice state) {
@@ -60,12 +57,23 @@ static enum transaction_decision read_decision(struct slice state) {
 
 /* An upper bound: a merged row yields at most one batch per delay, and a delay takes at least four
  * bytes. */
-static size_t max_batches(const PGresult *result) {
+static size_t max_batches(const PGresult *result, int first, int end) {
   size_t count = 0;
-  for (int row = 0; row < PQntuples(result); row++) {
+  for (int row = first; row < end; row++) {
     count += 1 + db_get_bytes(result, row, FETCH_APPEND_DELAYS).length / 4;
   }
   return count;
+}
+
+/* Completes `source` with the records of a packed row, and copies it. NULL if it is corrupt. */
+static struct log_batch *read_packed(const PGresult *result, int row, struct log_batch *source) {
+  source->packed = (struct packed_records){
+      .bytes = db_get_bytes(result, row, FETCH_PACKED),
+      .base_timestamp = db_get_int8(result, row, FETCH_PACKED_TIMESTAMP),
+      .max_timestamp = db_get_int8(result, row, FETCH_MAX_TIMESTAMP),
+      .uses_append_time = db_is_null(result, row, FETCH_FIRST_ARRAY + COLUMN_TIMESTAMPS)};
+  int32_t skip = db_get_int4(result, row, FETCH_PACKED_SKIP);
+  return skip ? packed_row_skip(source, skip) : log_batch_copy(source);
 }
 
 /* Returns the number of batches in the row; 0 if it is corrupt. */
@@ -91,6 +99,10 @@ static unsigned read_batches(const PGresult *result, int row, int64_t log_id, in
       .has_compression = !db_is_null(result, row, FETCH_COMPRESSION),
       .compression = (enum compression)db_get_int2(result, row, FETCH_COMPRESSION),
   };
+  if (!db_is_null(result, row, FETCH_PACKED)) {
+    batches[0] = read_packed(result, row, &source);
+    return batches[0] != NULL;
+  }
   for (int i = 0; i < COLUMN_COUNT; i++) {
     source.columns[i] = db_get_bytes(result, row, FETCH_FIRST_ARRAY + i);
   }
@@ -112,8 +124,13 @@ void fetch_read_result(const PGresult *result, int64_t log_id, int32_t partition
   fetched->log_end_offset = db_get_int8(result, 0, FETCH_LOG_END_OFFSET);
   fetched->log_epoch = db_get_int4(result, 0, FETCH_LOG_EPOCH);
   fetched->known_epoch_end = db_get_int8(result, 0, FETCH_KNOWN_EPOCH_END);
-  fetched->batches = memory_allocate(max_batches(result) * sizeof *fetched->batches);
-  for (int row = 0; row < rows; row++) {
+  fetch_read_rows(result, 0, rows, log_id, partition, fetched);
+}
+
+void fetch_read_rows(const PGresult *result, int first, int end, int64_t log_id, int32_t partition,
+                     struct fetch_rows *fetched) {
+  fetched->batches = memory_allocate(max_batches(result, first, end) * sizeof *fetched->batches);
+  for (int row = first; row < end; row++) {
     if (db_is_null(result, row, FETCH_BASE_OFFSET)) continue;
     unsigned count =
         read_batches(result, row, log_id, partition, fetched->batches + fetched->batch_count);

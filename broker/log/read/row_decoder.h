@@ -1,5 +1,5 @@
-/* The read statements, and decoding of their rows into batches. Used by log/read/read.c, and by
- * `pgcursus import --verify`. */
+/* The read statements, and decoding of their rows into batches. Used by log/read/read.c, the
+ * console and `pgcursus import --verify`. */
 #ifndef PGCURSUS_LOG_READ_ROW_DECODER_H
 #define PGCURSUS_LOG_READ_ROW_DECODER_H
 
@@ -13,6 +13,17 @@ enum read_statement { STATEMENT_FETCH, STATEMENT_ENDS, READ_STATEMENT_COUNT };
 extern const struct db_statement read_statements[READ_STATEMENT_COUNT];
 
 #define FETCH_PARAMETERS 8
+
+/* The select list for fetch_batches() that the functions below decode. */
+#define FETCH_COLUMNS                                                                        \
+  "log_is_current, earliest_offset, end_offset, stable_offset, base_offset, last_offset, "   \
+  "record_count, appended_at, kind, producer_id, producer_epoch, first_sequence, "           \
+  "last_sequence, transaction_id, transaction_state, transactional_id, offset_deltas, "      \
+  "append_delays, payloads, keys, timestamps, sequences, producer_ids, producer_epochs, "    \
+  "event_types, schema_versions, aggregate_versions, metadata, event_ids, payload_digests, " \
+  "headers, batch_epoch, log_end_offset, log_epoch, "                                        \
+  "coalesce(known_epoch_end, 9223372036854775807), compression, packed, packed_timestamp, "  \
+  "packed_skip, max_timestamp"
 
 struct fetch_rows {
   bool log_is_current;
@@ -29,6 +40,10 @@ struct fetch_rows {
 /* Decodes a result of STATEMENT_FETCH, copying the data. */
 void fetch_read_result(const PGresult *result, int64_t log_id, int32_t partition,
                        struct fetch_rows *fetched);
+
+/* Decodes only the batches, of the rows from `first` up to but excluding `end`. */
+void fetch_read_rows(const PGresult *result, int first, int end, int64_t log_id, int32_t partition,
+                     struct fetch_rows *fetched);
 
 void fetch_rows_release(struct fetch_rows *fetched);
 

@@ -6,6 +6,7 @@
 
 #include "base/clock.h"
 #include "log/append/produce.h"
+#include "log/packed_row.h"
 #include "protocol/kafka/apis.h"
 #include "protocol/kafka/kafka.h"
 #include "protocol/kafka/rights.h"
@@ -46,6 +47,7 @@ struct produced {
   size_t max_batch_bytes;                /* max.message.bytes */
   struct arena arena;                    /* used by one thread at a time */
   struct buffer plain;                   /* decompressed records; likewise */
+  bool is_packed;                        /* the topic is packed */
   bool needs_keys;                       /* the topic is compacted */
   int32_t max_record_errors;             /* capacity of row->record_errors */
   size_t max_record_bytes;               /* max.decompressed.message.bytes */
@@ -204,6 +206,7 @@ static enum produce_verdict produce_check(struct produce *produce, const struct 
   }
   int64_t now_ms = clock_wall_us() / 1000;
   part->needs_keys = strstr(topic->cleanup_policy, "compact") != NULL;
+  part->is_packed = topic->is_packed;
   part->is_stamped = topic->stamps_on_append;
   part->compression = topic->sets_compression
                           ? topic->compression
@@ -344,7 +347,19 @@ static void produce_pack_records(struct produced *part, bool is_dense) {
   }
 }
 
-static void produce_read_records(struct produced *part) {
+/* Whether the header allows the batch to be stored in one packed row, without arrays. Such a row
+ * has consecutive sequence numbers, so they must not wrap around. */
+static bool produce_fits_packed_row(const struct produced *part) {
+  const struct record_batch *batch = &part->batch;
+  return part->is_packed && part->compression.codec != COMPRESSION_NONE &&
+         batch->records.length <= PACKED_ROW_MAX_PLAIN &&
+         batch->record_count <= PACKED_ROW_MAX_RECORDS &&
+         (batch->producer_id < 0 || batch->base_sequence <= INT32_MAX - batch->record_count);
+}
+
+/* Validates the records and builds the rows. With `as_sent`, it builds one packed row of the
+ * producer's records, and returns false if they turn out to need conversion. */
+static bool produce_read_records(struct produced *part, bool as_sent) {
   const struct record_batch *batch = &part->batch;
   bool is_transactional =
       part->base.item.session.length > 0; /* stored under its bare producer ID */
@@ -362,10 +377,12 @@ static void produce_read_records(struct produced *part) {
       record.sequence = ((batch->base_sequence + (int64_t)reader.index - 1) & INT32_MAX) + 1;
     }
     if (part->is_stamped) record.has_timestamp = false;
+    if (as_sent && !part->build_error && (record.deliver_at || !reader.is_dense)) return false;
     produce_validate_record(part, reader.index - 1, &record, reader.record_bytes);
-    if (*last && !columns_have_room(*last, log_record_bytes(&record))) last = &(*last)->next;
+    if (*last && !as_sent && !columns_have_room(*last, log_record_bytes(&record)))
+      last = &(*last)->next;
     if (*last == NULL) *last = produce_begin_row(part);
-    columns_add(*last, &record);
+    (as_sent ? columns_count_packed : columns_add)(*last, &record);
   }
   if (!packed_reader_is_finished(&reader)) {
     part->build_error = KAFKA_INVALID_RECORD;
@@ -374,7 +391,17 @@ static void produce_read_records(struct produced *part) {
                                 batch->record_count);
   } else if (part->build_error == KAFKA_NONE) {
     produce_pack_records(part, reader.is_dense);
+    part->base.item.rows->is_packed = as_sent;
+    if (as_sent && !part->build_error) return part->base.item.rows->packed.length > 0;
   }
+  return true;
+}
+
+static void produce_build_rows(struct produced *part) {
+  if (produce_fits_packed_row(part) && produce_read_records(part, true)) return;
+  columns_free_list(part->base.item.rows);
+  part->base.item.rows = NULL;
+  produce_read_records(part, false);
 }
 
 /* Decompresses the batch and builds its rows, possibly on a worker thread. The limit on the
@@ -403,7 +430,7 @@ static void produce_build(struct produce *produce) {
     part->build_error = KAFKA_MESSAGE_TOO_LARGE;
     part->reason = too_large;
   }
-  if (part->build_error == KAFKA_NONE) produce_read_records(part);
+  if (part->build_error == KAFKA_NONE) produce_build_rows(part);
   buffer_release(&part->plain);
 }
 

@@ -12,7 +12,7 @@ struct kafka_config_value kafka_topic_config(struct kafka_call *call,
     return (struct kafka_config_value){topic_config_normalize(config, value, &call->request.arena),
                                        KAFKA_SOURCE_TOPIC};
   }
-  if (config->is_obsolete) return (struct kafka_config_value){0};
+  if (config->is_unlisted) return (struct kafka_config_value){0};
   bool is_stored = set && set->cleanup_policy.data && strcmp(config->name, "cleanup.policy") == 0;
   value = is_stored ? set->cleanup_policy
                     : slice_text(broker_settings_topic_default(&call->request, config));

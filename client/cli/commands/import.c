@@ -305,6 +305,9 @@ int cmd_import(struct cli *cli, int argc, char **argv) {
       {0, "target-registry", "URL", OPTION_TEXT, &to->target_registry, 0, 0,
        "HTTP address of a broker that receives the schemas, as --user. Default: "
        "http://127.0.0.1:9080."},
+      {0, "packed", NULL, OPTION_FLAG, &to->packed, 0, 0,
+       "Create topics with pgcursus.storage.format=packed, except compacted and dead-letter "
+       "topics."},
       {0, "dry-run", NULL, OPTION_FLAG, &to->dry_run, 0, 0,
        "Change nothing. Read the source, and show the uncompressed size of what would be copied."},
       {'f', "follow", NULL, OPTION_FLAG, &to->follow, 0, 0,

@@ -18,7 +18,7 @@ struct import_options {
   const char *from, *source_config;
   const char *topics, *exclude_topics, *groups, *exclude_groups;
   const char *registry, *target_registry;
-  bool no_acls, follow, cut_over, force, dry_run, verify;
+  bool no_acls, follow, cut_over, force, dry_run, verify, packed;
 };
 
 /* Names that match `include` and not `exclude`. */
@@ -41,7 +41,7 @@ struct import_topic {
   int32_t partition_count, replication_factor; /* of the source */
   struct import_partition *partitions;
   int64_t log_id; /* 0: it is not an import from this source */
-  bool is_importing, is_compacted;
+  bool is_importing, is_compacted, is_packed;
   int64_t records, bytes; /* copied by this process */
 };
 

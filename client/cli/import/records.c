@@ -7,7 +7,7 @@
 #include "database.h"
 #include "db/array.h"
 #include "import/import.h"
-#include "log/columns.h"
+#include "log/packed_row.h"
 
 /* Limits of a transaction. Each of its changes may lock a partition. */
 #define FLUSH_BYTES (8u << 20)
@@ -44,6 +44,33 @@ struct copy {
 
 /* ---- storing --------------------------------------------------------------------------------- */
 
+static int store_packed_row(struct import *import, const struct import_partition *partition,
+                            const struct row *row) {
+  enum { TEXT_COUNT = 9, COUNT = 12 };
+  const struct columns *columns = row->columns;
+  const struct buffer *binary[COUNT - TEXT_COUNT] = {&columns->run_timestamps.bytes,
+                                                     &columns->run_starts.bytes, &columns->packed};
+  const char *values[COUNT] = {
+      IMPORT_NUMBER(partition->topic->log_id), IMPORT_NUMBER(partition->number),
+      IMPORT_NUMBER(row->base_offset),         IMPORT_NUMBER((int64_t)columns->packed.length),
+      IMPORT_NUMBER(columns->max_timestamp),   row->is_stamped ? "true" : "false",
+      IMPORT_NUMBER(columns->record_count),    IMPORT_NUMBER(columns->packed_base_timestamp),
+      IMPORT_NUMBER(columns->compression)};
+  int lengths[COUNT] = {0}, formats[COUNT] = {0};
+  for (int i = TEXT_COUNT; i < COUNT; i++) {
+    values[i] = (const char *)binary[i - TEXT_COUNT]->data;
+    lengths[i] = (int)binary[i - TEXT_COUNT]->length;
+    formats[i] = 1;
+  }
+  PGresult *result = database_change(
+      import->database,
+      "SELECT pgcursus_internal.append_at($1,$2,$3,NULL,$4,$5,$6,NULL,NULL,$10, "
+      "_timestamp_starts => $11, _packed => $12, _packed_count => $7, _packed_timestamp => $8, "
+      "_compression => $9)",
+      COUNT, values, lengths, formats);
+  return import_take_result(import, result, NULL);
+}
+
 static int store_row(struct import *import, const struct import_partition *partition,
                      struct row *row) {
   enum { TEXT_COUNT = 6, COUNT = 15 };
@@ -53,13 +80,17 @@ static int store_row(struct import *import, const struct import_partition *parti
       COLUMN_EVENT_TYPES,        COLUMN_SCHEMA_VERSIONS,
       COLUMN_AGGREGATE_VERSIONS, COLUMN_METADATA};
   struct columns *columns = row->columns;
+  bool is_dense = row->last_offset - row->base_offset + 1 == columns->record_count;
+  if (partition->topic->is_packed && is_dense && packed_row_is_packable(columns)) {
+    packed_row_pack(columns, PACKED_ROW_COMPRESSION);
+  }
+  if (columns->is_packed) return store_packed_row(import, partition, row);
   columns_finish(columns);
   const char *values[COUNT] = {
       IMPORT_NUMBER(partition->topic->log_id), IMPORT_NUMBER(partition->number),
       IMPORT_NUMBER(row->base_offset),         IMPORT_NUMBER((int64_t)columns->byte_count),
       IMPORT_NUMBER(columns->max_timestamp),   row->is_stamped ? "true" : "false"};
   int lengths[COUNT] = {0}, formats[COUNT] = {0};
-  bool is_dense = row->last_offset - row->base_offset + 1 == columns->record_count;
   if (is_dense) db_array_release(&row->offset_deltas);
   for (int i = TEXT_COUNT; i < COUNT; i++) {
     const struct buffer *array =

@@ -109,6 +109,7 @@ int import_load_positions(struct import *import, struct import_topic *topic) {
   topic->log_id = exists ? number_at(rows, 0, "log_id") : 0;
   topic->is_importing = exists && flag_at(rows, 0, "is_importing");
   topic->is_compacted = exists && flag_at(rows, 0, "is_compacted");
+  topic->is_packed = exists && flag_at(rows, 0, "is_packed");
   for (int p = 0; p < PQntuples(rows) && p < topic->partition_count; p++) {
     struct import_partition *partition = &topic->partitions[p];
     partition->earliest_offset = number_at(rows, p, "earliest_offset");
@@ -171,9 +172,10 @@ static int copy_topic(struct import *import, struct import_topic *topic,
   PGresult *dropped;
   int status = import_query(
       import, &dropped,
-      "SELECT key, value FROM jsonb_each_text(pgcursus_internal.import_topic($1, $2, $3, $4, $5))",
+      "SELECT key, value FROM jsonb_each_text(pgcursus_internal.import_topic($1,$2,$3,$4,$5,$6))",
       IMPORT_VALUES(topic->name, import->source.cluster_id, IMPORT_NUMBER(topic->partition_count),
-                    IMPORT_NUMBER(topic->replication_factor), json_object_to_json_string(configs)));
+                    IMPORT_NUMBER(topic->replication_factor), json_object_to_json_string(configs),
+                    import->options.packed ? "true" : "false"));
   if (status != EXIT_DONE) return status;
   for (int row = 0; row < PQntuples(dropped); row++) {
     import_report_once(import, true, "config %s of topic \"%s\" is dropped: %s",

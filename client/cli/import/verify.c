@@ -51,6 +51,22 @@ static void differ(struct comparison *comparison, const char *problem, int64_t o
 
 /* ---- reading the target ---------------------------------------------------------------------- */
 
+/* Replaces packed batches by their columns. The result ends before one that is corrupt. */
+static void unpack_rows(struct fetch_rows *rows) {
+  for (unsigned i = 0; i < rows->batch_count; i++) {
+    struct log_batch *packed = rows->batches[i];
+    if (log_batch_has_columns(packed)) continue;
+    struct log_batch *unpacked = log_batch_unpack(packed);
+    if (unpacked == NULL) {
+      while (rows->batch_count > i) log_batch_release(rows->batches[--rows->batch_count]);
+      rows->malformed = true;
+      return;
+    }
+    rows->batches[i] = unpacked;
+    log_batch_release(packed);
+  }
+}
+
 static int fetch_target(struct import *import, struct comparison *comparison) {
   struct import_partition *partition = comparison->partition;
   int64_t log_id = partition->topic->log_id;
@@ -70,6 +86,7 @@ static int fetch_target(struct import *import, struct comparison *comparison) {
   fetch_rows_release(rows);
   fetch_read_result(result, log_id, partition->number, rows);
   PQclear(result);
+  unpack_rows(rows);
   comparison->next_batch = 0;
   partition->earliest_offset = rows->earliest_offset;
   if (rows->malformed) differ(comparison, "a row is corrupt at offset", comparison->next_offset);

@@ -107,6 +107,20 @@ def test_a_topic_is_read_only_for_every_protocol_until_the_cut_over(source, targ
     assert "no record at offset 3" in run("--verify", status=1)[1]
 
 
+def test_an_import_into_a_packed_topic_keeps_the_records_and_is_verified(source, target, name, run):
+    source.write(name, [dict(key=str(n), value="x" * 500, headers=[("h", b"v")]) for n in range(40)])
+    source.trim(name, 3)
+    run("--packed")
+    source.write_transaction(source.producer(name), name, "ab", True)
+    assert run("--cut-over")[0]["writable"] is True
+    here = Side(target.listen)
+    assert here.read(name) == source.read(name)
+    assert sql(target.dsn, "SELECT sum(record_count) FROM pgcursus_internal.record_batches WHERE packed > ''") == [
+        ["37"]
+    ]
+    assert run("--verify")[0]["result"] == "equal"
+
+
 def test_a_dry_run_measures_and_changes_nothing(source, target, name, run):
     source.write(name, [dict(key="k", value="x" * 99)] * 5)
     source.commit(name, name, 1)

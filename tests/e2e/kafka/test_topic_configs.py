@@ -88,7 +88,7 @@ def test_every_kafka_topic_config_is_classified_and_documented():
     macros = {"ENFORCED": "enforced", "DEFAULT_ONLY": "default only", "STORAGE_ONLY": "no effect"}
     rows = re.findall(rf'({"|".join(macros)})\(\s*"([a-z.0-9]+)"', (ROOT / "broker/topic/topic_configs.c").read_text())
     assert {name: macros[macro] for macro, name in rows} == documented_classes()
-    assert documented_classes().keys() == KAFKA_CONFIGS.keys()
+    assert documented_classes().keys() == KAFKA_CONFIGS.keys() | {"pgcursus.storage.format"}
 
 
 def test_each_config_is_either_rejected_or_described_as_set(kafka, new_name):

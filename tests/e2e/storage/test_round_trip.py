@@ -148,12 +148,15 @@ def fields_of(headers):
 class Log:
     """A topic with one partition, and the records that it should contain, by offset."""
 
-    def __init__(self, broker, topic, cleanup_policy="delete"):
+    def __init__(self, broker, topic, cleanup_policy="delete", storage_format="arrays"):
         self.broker, self.topic, self.random, self.records = broker, topic, random.Random(SEED), {}
         self.needs_keys = cleanup_policy == "compact"
+        # The broker packs an uncompressed batch only if it is large enough.
+        self.values = BYTES + [b"large" * 1000] * 2 * (storage_format == "packed")
         self.kafka = kafka_wire.Client(broker.listen)
         configs = {
             "cleanup.policy": cleanup_policy,
+            "pgcursus.storage.format": storage_format,
             "retention.ms": "-1",
             "message.timestamp.after.max.ms": str(INT64_MAX),
         }
@@ -191,8 +194,8 @@ class Log:
             self.records.update(enumerate(records, writer(records)))
         for offset, appended_ms in sql(
             self.broker.dsn,
-            f"""SELECT "offset", floor(extract(epoch FROM appended_at) * 1000)
-                                                              FROM pgcursus.records WHERE topic = '{self.topic}' AND NOT is_control""",
+            f"""SELECT "offset", floor(extract(epoch FROM appended_at) * 1000) FROM pgcursus_internal.record_rows
+                  JOIN pgcursus_internal.topic_definition('{self.topic}') USING (log_id) WHERE NOT is_control""",
         ):
             self.records[int(offset)].appended_ms = int(appended_ms)
         self.kafka.close()
@@ -201,7 +204,9 @@ class Log:
     def random_record(self):
         choice = self.random.choice
         headers = [(choice(HEADER_NAMES), choice(HEADER_VALUES)) for _ in range(choice([0, 1, 3, 8]))]
-        return Sent(choice(BYTES[self.needs_keys :]), choice(BYTES), choice(TIMESTAMPS), headers, fields_of(headers))
+        return Sent(
+            choice(BYTES[self.needs_keys :]), choice(self.values), choice(TIMESTAMPS), headers, fields_of(headers)
+        )
 
     # A writer first reduces the records to what it can express. It returns the first offset.
 
@@ -333,7 +338,8 @@ def from_kafka(batches):
         return None if text is None else bytes.fromhex(text)
 
     batches = [batch for batch in batches if not batch["attributes"] & 32 and batch["records"]]
-    assert all(batch["max_timestamp"] == max(r["timestamp"] for r in batch["records"]) for batch in batches)
+    for batch in batches:  # Kafka reports at least -1
+        assert max(batch["max_timestamp"], -1) == max(-1, *(r["timestamp"] for r in batch["records"]))
     return {
         r["offset"]: (data(r["key"]), data(r["value"]), r["timestamp"], [(k, data(v)) for k, v in r.get("headers", [])])
         for batch in batches
@@ -417,8 +423,29 @@ def check_sql_and_console(broker, topic, records):
     assert all(r["timestamp"].endswith("+00:00") for r in shown)
 
 
-def check(broker, topic, records):
-    for reader in check_kafka_and_srwv, check_crs2, check_sql_and_console:
+def check_packed_console(broker, topic, records):
+    def shown(data):
+        return (
+            None
+            if data is None
+            else {"base64": base64.b64encode(data).decode()}
+            if text_of(data) is None
+            else text_of(data)
+        )
+
+    page = Api(broker).get(f"/topics/{topic}/records", limit=500, characters=10000)["records"]
+    assert [r["offset"] for r in page] == sorted(records, reverse=True)
+    for got in page:
+        want = records[got["offset"]]
+        time = datetime.datetime.fromisoformat(got["timestamp"].removesuffix("Z")) - datetime.datetime(1970, 1, 1)
+        is_shown = YEAR_1 <= want.time < YEAR_10000 and want.time != -1
+        assert time // datetime.timedelta(milliseconds=1) == (want.time if is_shown else want.appended_ms)
+        assert (got["key"], got["payload"], got["headers"]) == (shown(want.key), shown(want.value), want.header_object)
+        assert [got[name] for name in FIELDS[:4]] == [want.fields.get(name) for name in FIELDS[:4]]
+
+
+def check(broker, topic, records, is_packed=False):
+    for reader in check_kafka_and_srwv, check_crs2, check_packed_console if is_packed else check_sql_and_console:
         reader(broker, topic, records)
 
 
@@ -457,7 +484,15 @@ def test_records_round_trip_through_the_tail_cache_and_the_database(broker, seco
     check(broker, log.topic, delete_records(broker, log))
 
 
-def test_records_round_trip_after_rows_are_moved_merged_and_trimmed(database, start_broker):
+def test_records_round_trip_through_a_packed_topic(database, start_broker):
+    broker, second_broker = start_broker(database), start_broker(database)
+    log = Log(broker, "packed", storage_format="packed").fill(rounds=4)
+    check(broker, log.topic, log.records, is_packed=True)
+    check(second_broker, log.topic, log.records, is_packed=True)
+
+
+@pytest.mark.parametrize("storage_format", ["arrays", "packed"])
+def test_records_round_trip_after_rows_are_moved_merged_and_trimmed(database, start_broker, storage_format):
     sql(database, "SELECT format('ALTER DATABASE %I SET TimeZone = ''Europe/Berlin''', current_database()) \\gexec")
     broker = start_broker(
         database,
@@ -466,7 +501,7 @@ def test_records_round_trip_after_rows_are_moved_merged_and_trimmed(database, st
         log_retention_check_interval_ms=50,
         tail_cache_bytes=0,
     )
-    log = Log(broker, "kept").fill()
+    log = Log(broker, "kept", storage_format=storage_format).fill()
     wait_until(
         lambda: sql(
             database, "SELECT max(measured_offset) > %d FROM pgcursus_internal.cleaner_states" % max(log.records)
@@ -484,12 +519,15 @@ def test_records_round_trip_after_rows_are_moved_merged_and_trimmed(database, st
         )
         client.call("DELETE", topic="passing")
     wait_until(
-        lambda: sql(database, "SELECT 1 FROM pgcursus_internal.record_batches WHERE append_delays IS NOT NULL"),
+        lambda: sql(
+            database,
+            "SELECT 1 FROM ONLY pgcursus_internal.record_batches WHERE append_delays IS NOT NULL OR packed IS NOT NULL",
+        ),
         30 * SLOWNESS,
-        what="merged rows",
+        what="moved or merged rows",
     )
-    check(broker, log.topic, log.records)
-    check(broker, log.topic, delete_records(broker, log))
+    check(broker, log.topic, log.records, storage_format == "packed")
+    check(broker, log.topic, delete_records(broker, log), storage_format == "packed")
 
 
 def test_records_round_trip_after_compaction(database, start_broker):

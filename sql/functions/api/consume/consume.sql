@@ -9,7 +9,8 @@
 -- Example:   INSERT INTO bills SELECT ... FROM pgcursus.consume('billing', 'orders');
 -- Errors:    undefined_object for an unknown topic; insufficient_privilege if the role may not read the topic;
 --            invalid_parameter_value for an invalid argument or a topic that the group does not consume; object_in_use
---            while the group has members; object_not_in_prerequisite_state above READ COMMITTED.
+--            while the group has members; object_not_in_prerequisite_state above READ COMMITTED; wrong_object_type
+--            for a packed topic.
 -- Tables:    offset_commits (written), group_definitions (written when the group is new), group_members,
 --            partition_states, record_batches, transaction_states, transaction_partitions (read).
 --

@@ -9,7 +9,7 @@
 -- Example:   SELECT * FROM pgcursus.read('orders', 0, from_offset => 1200, max_records => 50);
 -- Errors:    undefined_object for an unknown topic; insufficient_privilege if the role may not read the topic;
 --            invalid_parameter_value for an unknown partition, an offset beyond the log end, or another invalid
---            argument.
+--            argument; wrong_object_type for a packed topic.
 -- Tables:    topic_definitions, partition_states, record_batches, transaction_states,
 --            transaction_partitions (read).
 --
@@ -48,7 +48,7 @@ BEGIN
     RAISE EXCEPTION USING ERRCODE = 'invalid_parameter_value',
       MESSAGE = 'partition, from_offset and max_records must not be null or negative';
   END IF;
-  _log_id := (readable_topic(read.topic, read.partition)).log_id;
+  _log_id := (readable_records(read.topic, read.partition)).log_id;
 
   SELECT greatest(read.from_offset, p.earliest_offset), p.earliest_offset, p.end_offset,
          CASE WHEN _committed THEN least(p.committed_limit, (SELECT x.first_offset FROM first_unstable_offset(_log_id, read.partition) x))

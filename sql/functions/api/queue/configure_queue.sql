@@ -32,7 +32,7 @@ BEGIN
   SELECT g.* INTO _group FROM group_definitions g WHERE g.name = configure_queue."group" AND g.registered;
   PERFORM readable_topic(t.name, NULL) FROM topic_definitions t WHERE t.name = ANY (_group.topics);
   IF configure_queue.topic IS NOT NULL THEN
-    _topic := readable_topic(configure_queue.topic, NULL);
+    _topic := readable_records(configure_queue.topic, NULL);
     PERFORM ensure_queue(configure_queue."group", ARRAY[configure_queue.topic]);
   END IF;
   PERFORM FROM group_definitions g WHERE g.name = configure_queue."group" AND g.registered AND g.selector <> 'queue';

@@ -1,6 +1,6 @@
 -- worker_topic: returns the definition of a topic that the calling role may consume.
 --
--- Errors:    as readable_topic(); insufficient_privilege if the role may not execute read();
+-- Errors:    as readable_records(); insufficient_privilege if the role may not execute read();
 --            object_not_in_prerequisite_state above READ COMMITTED.
 -- Tables:    topic_definitions (read).
 CREATE OR REPLACE FUNCTION pgcursus_internal.worker_topic(_topic text)
@@ -17,6 +17,6 @@ BEGIN
       MESSAGE = format('role "%s" is not allowed to read records', sql_role()),
       HINT = 'consume() and take() require the privileges of both pgcursus_reader and pgcursus_writer.';
   END IF;
-  RETURN readable_topic(_topic, NULL);
+  RETURN readable_records(_topic, NULL);
 END
 $$;

@@ -23,9 +23,10 @@ BEGIN
     PERFORM check_connector_table(_found.object, _found.role, _settings);
     PERFORM publishable_topic(_settings.topics[1], NULL, _found.role);
   ELSE
-    PERFORM topic_with_partition(t, NULL) FROM unnest(_settings.topics) t;
+    PERFORM fail_packed_topic(d.name) FROM unnest(_settings.topics) t, topic_with_partition(t, NULL) d WHERE d.is_packed;
   END IF;
-EXCEPTION WHEN undefined_object OR insufficient_privilege OR feature_not_supported OR object_not_in_prerequisite_state THEN
+EXCEPTION WHEN undefined_object OR insufficient_privilege OR feature_not_supported OR object_not_in_prerequisite_state
+            OR wrong_object_type THEN
   PERFORM reject_connector('%s', SQLERRM);
 END
 $$;

@@ -43,7 +43,10 @@ BEGIN
     _topic, _partitions::int, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, _partitioner, _auth_policy, _read_acl,
     _write_acl, _default_replication_factor, _default_cleanup_policy, _max_topics, _max_partitions_per_topic,
     _max_partitions, _default_partitions, 'murmur2');
-  UPDATE topic_definitions t SET uses_configs = true WHERE t.name = _topic AND _is_new;
-  PERFORM set_topic_configs(_topic, _parsed.columns, _parsed.configs, _default_cleanup_policy, false, false);
+  IF _is_new THEN
+    PERFORM init_topic_configs(_topic, _parsed.columns, _parsed.configs, _default_cleanup_policy);
+  ELSE
+    PERFORM set_topic_configs(_topic, _parsed.columns, _parsed.configs, _default_cleanup_policy, false, false);
+  END IF;
 END
 $$;

@@ -10,8 +10,7 @@
 --            older, newer  cursors for the adjacent pages;
 --            searched      the number of records examined;
 --            is_end        whether the search reached the end of the log in this direction.
--- Errors:    PC001 topic_not_found {topic}, partition_not_found {partition}, offsets_rejected {reason} for an invalid
---            target or cursor.
+-- Errors:    as page_starts() and fail_packed_topic(); see packed_page().
 -- Tables:    topic_definitions, partition_states, record_batches, transaction_partitions (read).
 --
 -- The broker has authorized the client. A search stops after about 300 ms and resumes with the cursor. The broker
@@ -28,45 +27,22 @@ SET jit = off
 AS $$
 #variable_conflict use_column
 DECLARE
-  _found    topic_definitions;
   _deadline timestamptz := clock_timestamp() + interval '300 ms';
   _capacity CONSTANT int := 16777216 / _max_count;
   _shown    CONSTANT int := least(_max_characters, _capacity);
-  _starts   bigint[];  -- one offset per partition
-  _bounds   record;
+  _page     record;
 BEGIN
-  SELECT t.* INTO _found FROM topic_definitions t WHERE t.name = _topic;
-  IF NOT FOUND THEN
-    PERFORM raise_error('topic_not_found', jsonb_build_object('topic', _topic));
-  ELSIF _partition NOT BETWEEN 0 AND _found.partition_count - 1 THEN
-    PERFORM raise_error('partition_not_found', jsonb_build_object('partition', _partition));
+  _page := page_starts(_topic, _partition, _at, _cursor);
+  IF _page.is_packed THEN
+    PERFORM fail_packed_topic(_topic);
   END IF;
-
-  SELECT array_agg(p.earliest_offset ORDER BY p.partition) AS earliest,
-         array_agg(coalesce((SELECT x.first_offset FROM first_unstable_offset(p.log_id, p.partition) x),
-                            partition_end(p.log_id, p.partition)) ORDER BY p.partition) AS stable
-    INTO _bounds
-    FROM partition_states p
-   WHERE p.log_id = _found.log_id;
-  IF _cursor IS NOT NULL THEN
-    IF _cursor !~ '^[0-9]{1,18}(,[0-9]{1,18})*$' THEN
-      PERFORM raise_error('offsets_rejected', jsonb_build_object('reason', 'invalid cursor'));
-    END IF;
-    _starts := string_to_array(_cursor, ',')::bigint[];
-  ELSE
-    _starts := resolve_seek_target(_found.log_id, _bounds.earliest, _bounds.stable, coalesce(_at, 'latest'));
-  END IF;
-  SELECT array_agg(least(greatest(coalesce(s.start, p.earliest), p.earliest), p.stable) ORDER BY p.n)
-    INTO _starts
-    FROM unnest(_bounds.earliest, _bounds.stable) WITH ORDINALITY AS p (earliest, stable, n)
-    LEFT JOIN unnest(_starts) WITH ORDINALITY AS s (start, n) USING (n);
 
   -- Take a full page from each partition, then keep the records nearest in time.
   WITH found AS MATERIALIZED (
     SELECT p.n - 1 AS partition, p.start, f.*
-      FROM unnest(_starts, _bounds.earliest, _bounds.stable) WITH ORDINALITY AS p (start, earliest, stable, n)
+      FROM unnest(_page.starts, _page.earliest, _page.stable) WITH ORDINALITY AS p (start, earliest, stable, n)
      CROSS JOIN LATERAL search_partition(
-             _found.log_id, (p.n - 1)::int, CASE WHEN _is_back THEN p.earliest ELSE p.start END,
+             _page.log_id, (p.n - 1)::int, CASE WHEN _is_back THEN p.earliest ELSE p.start END,
              CASE WHEN _is_back THEN p.start ELSE p.stable END, _is_back, _max_count, convert_to(_key, 'UTF8'),
              convert_to(_text, 'UTF8'), _deadline) f
      WHERE _partition IS NULL OR p.n - 1 = _partition
@@ -91,11 +67,11 @@ BEGIN
     SELECT string_agg(coalesce(r.next_start, p.start)::text, ',' ORDER BY p.n) AS beyond,
            sum(r.searched)::bigint AS searched,
            bool_and(r.next_start IS NULL OR r.next_start = CASE WHEN _is_back THEN p.earliest ELSE p.stable END) AS is_end
-      FROM unnest(_starts, _bounds.earliest, _bounds.stable) WITH ORDINALITY AS p (start, earliest, stable, n)
+      FROM unnest(_page.starts, _page.earliest, _page.stable) WITH ORDINALITY AS p (start, earliest, stable, n)
       LEFT JOIN reached r ON r.partition = p.n - 1
   )
-  SELECT CASE WHEN _is_back THEN p.beyond ELSE array_to_string(_starts, ',') END,
-         CASE WHEN _is_back THEN array_to_string(_starts, ',') ELSE p.beyond END, p.searched, p.is_end,
+  SELECT CASE WHEN _is_back THEN p.beyond ELSE array_to_string(_page.starts, ',') END,
+         CASE WHEN _is_back THEN array_to_string(_page.starts, ',') ELSE p.beyond END, p.searched, p.is_end,
          (SELECT coalesce(json_agg(json_build_object(
                    'partition', r.partition, 'offset', r."offset",
                    -- Use UTC: historical offsets of other time zones can include seconds, which browsers cannot parse.
@@ -110,7 +86,7 @@ BEGIN
                    'in_transaction', r.transaction_state IS NOT NULL) ORDER BY s.ordinal), '[]')
             FROM shown s
            CROSS JOIN LATERAL (SELECT * FROM record_rows r
-                                WHERE r.log_id = _found.log_id AND r.partition = s.partition
+                                WHERE r.log_id = _page.log_id AND r.partition = s.partition
                                   AND r.base_offset = s.base_offset AND r."offset" = s."offset") r)
     INTO older, newer, searched, is_end, records
     FROM cursors p;

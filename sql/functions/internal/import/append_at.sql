@@ -5,6 +5,7 @@
 --            _offset_deltas  one per record, increasing from 0; NULL: the offsets are consecutive;
 --            _max_timestamp  the maximum of _timestamps. It becomes the append time, so retention counts from it;
 --            _is_stamped     all records have the same timestamp, which is a log append time (LogAppendTime);
+--            _packed_count   the number of records in _packed, which replaces the arrays in a packed topic;
 --            the rest        the values for the columns of record_batches with the same names.
 -- Returns:   the row's append time.
 -- Errors:    invalid_parameter_value for an empty row or wrong deltas; as prepare_append_at().
@@ -15,13 +16,14 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.append_at(
   _log_id bigint, _partition int, _base_offset bigint, _offset_deltas int[], _byte_count int, _max_timestamp bigint,
   _is_stamped boolean, _payloads bytea[], _keys bytea[], _timestamps bigint[], _headers bytea[] DEFAULT NULL,
   _event_types text[] DEFAULT NULL, _schema_versions bigint[] DEFAULT NULL, _aggregate_versions bigint[] DEFAULT NULL,
-  _metadata text[] DEFAULT NULL)
+  _metadata text[] DEFAULT NULL, _timestamp_starts int[] DEFAULT NULL, _packed bytea DEFAULT NULL,
+  _packed_count int DEFAULT NULL, _packed_timestamp bigint DEFAULT NULL, _compression int DEFAULT NULL)
 RETURNS timestamptz
 LANGUAGE plpgsql VOLATILE
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
 DECLARE
-  _count CONSTANT int := cardinality(_payloads);
+  _count CONSTANT int := coalesce(cardinality(_payloads), _packed_count);
   -- A record without a timestamp (-1) counts as new. prepare_append_at() turns infinity into the current time.
   _time  CONSTANT timestamptz := CASE WHEN _max_timestamp BETWEEN 0 AND unix_ms(clock_timestamp())
                                       THEN timestamptz 'epoch' + _max_timestamp * interval '1 millisecond'
@@ -34,16 +36,19 @@ BEGIN
       MESSAGE = format('invalid offset deltas for %s records: expected one for each, increasing from 0', _count);
   END IF;
   _row := prepare_append_at(_log_id, _partition, _base_offset, _time);
+  IF _is_stamped AND _row.appended_at = _time THEN
+    _timestamps := NULL;
+    _timestamp_starts := NULL;
+  END IF;
   INSERT INTO newest_batches (
     log_id, partition, base_offset, last_offset, offset_deltas, appended_at, record_count, byte_count, kind, idempotent,
     payloads, keys, timestamps, headers, event_types, schema_versions, aggregate_versions, metadata, max_timestamp,
-    peak_timestamp)
+    peak_timestamp, timestamp_starts, packed, packed_timestamp, compression)
   VALUES (
     _log_id, _partition, _base_offset, _base_offset + coalesce(_offset_deltas[_count], _count - 1), _offset_deltas,
-    _row.appended_at, _count, _byte_count, 0, false, _payloads, _keys,
-    CASE WHEN NOT (_is_stamped AND _row.appended_at = _time) THEN _timestamps END,
+    _row.appended_at, _count, _byte_count, 0, false, _payloads, _keys, _timestamps,
     _headers, _event_types, _schema_versions, _aggregate_versions, _metadata, _max_timestamp,
-    greatest(_row.peak_timestamp, _max_timestamp));
+    greatest(_row.peak_timestamp, _max_timestamp), _timestamp_starts, _packed, _packed_timestamp, _compression::smallint);
   RETURN _row.appended_at;
 END
 $$;

@@ -10,7 +10,8 @@
 CREATE OR REPLACE FUNCTION pgcursus_internal.import_positions(_topic text, _source_cluster text)
 RETURNS TABLE (
   partition int, log_id bigint, is_importing boolean, is_compacted boolean, earliest_offset bigint, end_offset bigint,
-  source_start bigint, last_offset bigint, last_digest bigint, cleaned_offset bigint, expired_before bigint)
+  source_start bigint, last_offset bigint, last_digest bigint, cleaned_offset bigint, expired_before bigint,
+  is_packed boolean)
 LANGUAGE sql STABLE
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
@@ -21,7 +22,8 @@ AS $$
          CASE WHEN t.cleanup_policy NOT LIKE 'delete%' THEN -1
               WHEN t.retention_bytes >= 0 OR t.retention_ms IS NULL THEN 9223372036854775807
               WHEN t.retention_ms = -1 THEN -1
-              ELSE unix_ms(clock_timestamp()) - t.retention_ms END
+              ELSE unix_ms(clock_timestamp()) - t.retention_ms END,
+         t.is_packed
     FROM topic_definitions t
     JOIN topic_imports s USING (topic_id)
     JOIN partition_imports i USING (topic_id)

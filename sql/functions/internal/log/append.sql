@@ -10,6 +10,8 @@
 --            _strict         raise instead of returning an error status, for a client batch that spans several rows;
 --            _whole          use Kafka's sequence rules, see check_batch_sequence();
 --            _max_timestamp  the maximum of _timestamps if none is NULL; NULL: compute it;
+--            _packed         replaces _payloads, and only in a packed topic. The sequences must be consecutive if
+--              _idempotent;
 --            _deliver_times  per record, NULL or the time in Unix milliseconds before which it must not enter the log;
 --            the rest        the values for the columns of record_batches with the same names.
 -- Returns:   status, the first of these that applies:
@@ -50,7 +52,8 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.append(
   _schema_versions bigint[], _aggregate_versions bigint[], _metadata text[],
   _event_ids text[], _payload_digests text[], _transaction_id bigint DEFAULT NULL,
   _headers bytea[] DEFAULT NULL, _whole boolean DEFAULT false, _max_timestamp bigint DEFAULT NULL,
-  _deliver_times bigint[] DEFAULT NULL, _compression int DEFAULT NULL)
+  _deliver_times bigint[] DEFAULT NULL, _compression int DEFAULT NULL, _packed bytea DEFAULT NULL,
+  _packed_timestamp bigint DEFAULT NULL, _timestamp_starts int[] DEFAULT NULL)
 RETURNS pgcursus_internal.append_result
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
@@ -77,10 +80,11 @@ DECLARE
   _is_importing     boolean;
   _first_epoch      int;
   _delayed_count    int;
+  _packed_skip      int;
   -- Set by check_log_epoch() on a broker's connection; NULL on any other.
   _log_epoch        CONSTANT int := nullif(current_setting('pgcursus.log_epoch', true), '')::int;
 BEGIN
-  IF cardinality(_payloads) IS DISTINCT FROM _record_count OR _record_count < 1 THEN
+  IF (cardinality(_payloads) IS DISTINCT FROM _record_count AND _packed IS NULL) OR _record_count < 1 THEN
     RAISE EXCEPTION USING ERRCODE = 'invalid_parameter_value',
       MESSAGE = format('payload count %s does not match record count %s', cardinality(_payloads), _record_count);
   END IF;
@@ -104,7 +108,7 @@ BEGIN
          t.stamps_on_append, t.is_importing
     INTO _current_revision, _partitions, _replicas, _minimum, _is_stamped, _is_importing
     FROM topic_definitions t
-   WHERE t.log_id = _log_id;
+   WHERE t.log_id = _log_id AND (_packed IS NULL OR t.is_packed);
   SELECT l.end_offset, l.peak_timestamp, l.appended_at, l.earliest_offset, l.first_epoch
     INTO _base_offset, _peak_timestamp, _last_at, _earliest_offset, _first_epoch
     FROM partition_tail(_log_id, _partition) l;
@@ -187,7 +191,13 @@ BEGIN
         _first_sequence := _known_sequence + 1;
         _last_sequence := _known_sequence + _appended_count;
         _sequences := NULL;
-        IF _appended_count < _record_count THEN
+        IF _appended_count < _record_count AND _packed IS NOT NULL THEN
+          _packed_skip := _record_count - _appended_count;
+          SELECT s.timestamps, s.starts INTO _timestamps, _timestamp_starts
+            FROM skip_timestamps(_timestamps, _timestamp_starts, _packed_skip) s;
+          _max_timestamp := NULL;
+          _record_count := _appended_count;
+        ELSIF _appended_count < _record_count THEN
           _payloads := keep_elements(_payloads, _keep);
           _keys := keep_elements(_keys, _keep);
           _timestamps := keep_elements(_timestamps, _keep);
@@ -259,6 +269,7 @@ BEGIN
   -- as it sent them.
   IF _is_stamped AND _revision IS NULL THEN
     _timestamps := NULL;
+    _timestamp_starts := NULL;
     _max_timestamp := NULL;
   END IF;
   IF _max_timestamp IS NULL THEN
@@ -270,13 +281,14 @@ BEGIN
     idempotent, producer_epoch, first_sequence, last_sequence, producer_id, payloads, keys,
     timestamps, sequences, producer_ids, producer_epochs, event_types, schema_versions,
     aggregate_versions, metadata, event_ids, payload_digests, transaction_id, headers,
-    max_timestamp, peak_timestamp, compression)
+    max_timestamp, peak_timestamp, compression, packed, packed_timestamp, packed_skip, timestamp_starts)
   VALUES (
     _log_id, _base_offset, _last_offset, _appended_at, _partition, _record_count, _byte_count, 0,
     _idempotent, _producer_epoch, _first_sequence, _last_sequence, _producer_id, _payloads, _keys,
     _timestamps, _sequences, _producer_ids, _producer_epochs, _event_types, _schema_versions,
     _aggregate_versions, _metadata, _event_ids, _payload_digests, _transaction_id, _headers,
-    _max_timestamp, greatest(_peak_timestamp, _max_timestamp), _compression::smallint);
+    _max_timestamp, greatest(_peak_timestamp, _max_timestamp), _compression::smallint, _packed, _packed_timestamp,
+    _packed_skip, _timestamp_starts);
   RETURN ROW('appended', _base_offset, _last_offset, _record_count, _appended_at,
              greatest(_log_epoch, _first_epoch), _expected_value, _earliest_offset)::append_result;
 END

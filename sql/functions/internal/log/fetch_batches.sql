@@ -39,7 +39,8 @@ RETURNS TABLE (
   timestamps bigint[], sequences bigint[], producer_ids text[], producer_epochs bigint[],
   event_types text[], schema_versions bigint[], aggregate_versions bigint[], event_ids text[],
   payload_digests text[], metadata text[], transactional_id text, headers bytea[], append_delays bigint[],
-  batch_epoch int, log_end_offset bigint, log_epoch int, known_epoch_end bigint, compression smallint)
+  batch_epoch int, log_end_offset bigint, log_epoch int, known_epoch_end bigint, compression smallint,
+  packed bytea, packed_timestamp bigint, packed_skip int, max_timestamp bigint)
 LANGUAGE plpgsql STABLE SECURITY DEFINER ROWS 8
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 SET plan_cache_mode = force_generic_plan
@@ -153,7 +154,8 @@ BEGIN
            b.payload_digests, b.metadata, x.transactional_id, b.headers, b.append_delays,
            CASE WHEN log_epoch = _first_epoch THEN _first_epoch
                 ELSE greatest(epoch_of_offset(_log_id, _partition, b.last_offset), _first_epoch) END,
-           log_end_offset, log_epoch, known_epoch_end, b.compression
+           log_end_offset, log_epoch, known_epoch_end, b.compression, b.packed, b.packed_timestamp, b.packed_skip,
+           b.max_timestamp
       FROM newest_batches b
       LEFT JOIN transaction_states x USING (transaction_id)
      WHERE b.log_id = _log_id AND b.partition = _partition
@@ -173,7 +175,8 @@ BEGIN
            b.payload_digests, b.metadata, x.transactional_id, b.headers, b.append_delays,
            CASE WHEN log_epoch = _first_epoch THEN _first_epoch
                 ELSE greatest(epoch_of_offset(_log_id, _partition, b.last_offset), _first_epoch) END,
-           log_end_offset, log_epoch, known_epoch_end, b.compression
+           log_end_offset, log_epoch, known_epoch_end, b.compression, b.packed, b.packed_timestamp, b.packed_skip,
+           b.max_timestamp
       FROM record_batches b
       LEFT JOIN transaction_states x USING (transaction_id)
      WHERE b.log_id = _log_id AND b.partition = _partition

@@ -38,7 +38,7 @@ BEGIN
      LIMIT 1;
     -- Stored maxima are rounded down to the millisecond, hence the - 1.
     IF FOUND AND (_peak >= _ms - 1) IS NOT FALSE THEN
-      SELECT b.base_offset + coalesce(b.offset_deltas[r.n], r.n - 1) INTO _found
+      SELECT b.base_offset + coalesce(b.offset_deltas[r.n], b.timestamp_starts[r.n], r.n - 1) INTO _found
         FROM record_batches b
        CROSS JOIN LATERAL (
              SELECT e.n::int

@@ -34,7 +34,7 @@ BEGIN
      ORDER BY b.base_offset DESC
      LIMIT 1;
     IF FOUND AND (_peak >= _latest) IS NOT FALSE THEN
-      SELECT r.unix_ms, b.base_offset + coalesce(b.offset_deltas[r.n], r.n - 1) INTO _time, _offset
+      SELECT r.unix_ms, b.base_offset + coalesce(b.offset_deltas[r.n], b.timestamp_starts[r.n], r.n - 1) INTO _time, _offset
         FROM record_batches b
        CROSS JOIN LATERAL (
              SELECT e.n::int, record_time(e.unix_ms, append_time(b.appended_at, e.delay)) AS unix_ms

@@ -12,6 +12,7 @@ AS $$
   SELECT record_time(b.timestamps[b.n], append_time(b.appended_at, b.append_delays[b.n]))
     FROM (SELECT r.timestamps, r.appended_at, r.append_delays,
                  coalesce(array_position(r.offset_deltas, (_offset - r.base_offset)::int),
+                          width_bucket((_offset - r.base_offset)::int, r.timestamp_starts),
                           (_offset - r.base_offset)::int + 1) AS n
             FROM record_batches r
            WHERE r.log_id = _log_id AND r.partition = _partition AND r.base_offset <= _offset

@@ -2,6 +2,7 @@
 --
 -- Returns:   the group's row; NULL if the name belongs to another group type, even an empty group, because those
 --            have no per-record state.
+-- Errors:    as check_queue_topics().
 -- Tables:    group_definitions (written), topic_definitions (locked).
 --
 -- Runs at READ COMMITTED. Lock order: topics, the group's row and, for a new queue only, its advisory lock. Workers
@@ -15,6 +16,7 @@ DECLARE
   _current group_definitions;
 BEGIN
   PERFORM FROM topic_definitions t WHERE t.name = ANY (_topics) ORDER BY t.name FOR SHARE;
+  PERFORM check_queue_topics(_topics);
   SELECT g.* INTO _current FROM group_definitions g WHERE g.name = _group FOR UPDATE;
   IF _current.registered IS NOT TRUE THEN
     PERFORM lock_group(_group);

@@ -7,7 +7,7 @@
 --            retry_count  the number of failures so far; 0 once routed;
 --            needs_topic  the dead-letter topic, if the record is due but _may_write is false. Nothing has changed.
 -- Errors:    PC001 offset_out_of_range {offset} if the record does not exist; topic_rejected {topic, reason} if it is due
---            but is itself a dead letter; as copy_dead_letters().
+--            but is itself a dead letter; as check_queue_topics() and copy_dead_letters().
 -- Tables:    nack_retries (written), partition_states, topic_definitions (read), and as copy_dead_letters().
 --
 -- The count resets after five minutes without a failure. A routed record is remembered for as long as it exists, so
@@ -23,6 +23,7 @@ DECLARE
   _topic  CONSTANT text := (SELECT t.name FROM topic_definitions t WHERE t.log_id = _log_id);
   _target CONSTANT text := dead_letter_topic_name(_topic, _suffix);
 BEGIN
+  PERFORM check_queue_topics(ARRAY[_topic]);
   PERFORM
      FROM partition_states p
     WHERE p.log_id = _log_id AND p.partition = _partition

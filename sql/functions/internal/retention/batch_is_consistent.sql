@@ -1,7 +1,8 @@
 -- batch_is_consistent: whether a row of record_batches is internally consistent.
 --
 -- Arguments: _batch  the row, which is read completely.
--- Returns:   false if its columns disagree about the number, size or offsets of the records.
+-- Returns:   false if its columns disagree about the number, size or offsets of the records. Packed records are
+--            not decompressed.
 -- Errors:    data_corrupted when PostgreSQL cannot read it.
 -- Tables:    none.
 CREATE OR REPLACE FUNCTION pgcursus_internal.batch_is_consistent(_batch pgcursus_internal.record_batches)
@@ -10,9 +11,17 @@ LANGUAGE sql STABLE
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
   SELECT _batch.record_count > 0
-     AND byte_count_of(_batch.payloads, _batch.keys) = _batch.byte_count
+     AND CASE WHEN _batch.packed IS NULL
+              THEN _batch.payloads IS NOT NULL AND byte_count_of(_batch.payloads, _batch.keys) = _batch.byte_count
+                   AND coalesce(cardinality(_batch.timestamps), _batch.record_count) = _batch.record_count
+              -- octet_length() alone would not read the value.
+              ELSE octet_length(_batch.packed || bytea '') = _batch.byte_count AND _batch.payloads IS NULL
+                   AND _batch.compression BETWEEN 0 AND 4
+                   AND cardinality(_batch.timestamps) IS NOT DISTINCT FROM cardinality(_batch.timestamp_starts)
+                   AND _batch.record_count > ALL (coalesce(_batch.timestamp_starts, '{}'))
+         END
      AND _batch.record_count = ALL (array_remove(ARRAY[
-           cardinality(_batch.payloads), cardinality(_batch.keys), cardinality(_batch.timestamps),
+           cardinality(_batch.payloads), cardinality(_batch.keys),
            cardinality(_batch.offset_deltas), cardinality(_batch.sequences), cardinality(_batch.producer_ids),
            cardinality(_batch.producer_epochs), cardinality(_batch.event_types), cardinality(_batch.schema_versions),
            cardinality(_batch.aggregate_versions), cardinality(_batch.event_ids), cardinality(_batch.payload_digests),

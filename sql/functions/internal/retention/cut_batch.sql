@@ -7,14 +7,30 @@
 --
 -- The log start offset must be on a row boundary. If compaction has left no record to keep, the row stays unchanged
 -- below the log start offset. The caller saves the producer's state with save_producer_states() first.
+--
+-- A packed row keeps its bytes, and readers skip the removed records.
 CREATE OR REPLACE FUNCTION pgcursus_internal.cut_batch(_log_id bigint, _partition int, _base_offset bigint, _to bigint)
 RETURNS void
 LANGUAGE plpgsql VOLATILE
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
 DECLARE
-  _cut record;
+  _count CONSTANT int := (_to - _base_offset)::int;
+  _cut   record;
 BEGIN
+  UPDATE record_batches b
+     SET base_offset = _to,
+         record_count = b.record_count - _count,
+         packed_skip = coalesce(b.packed_skip, 0) + _count,
+         (timestamps, timestamp_starts) = (SELECT s.timestamps, s.starts
+                                             FROM skip_timestamps(b.timestamps, b.timestamp_starts, _count) s),
+         first_sequence = CASE WHEN b.last_sequence - b.first_sequence = b.record_count - 1
+                               THEN b.first_sequence + _count ELSE b.first_sequence END
+   WHERE b.log_id = _log_id AND b.partition = _partition AND b.base_offset = _base_offset AND b.packed IS NOT NULL;
+  IF FOUND THEN
+    RETURN;
+  END IF;
+
   SELECT array_agg(r.stays ORDER BY r.n) AS keep, bool_or(r.stays) AS keeps_any,
          coalesce(sum(r.byte_count) FILTER (WHERE NOT r.stays), 0) AS removed_bytes
     INTO _cut
@@ -30,7 +46,7 @@ BEGIN
   PERFORM keep_records(_log_id, _partition, _base_offset, _cut.keep, _cut.removed_bytes);
   UPDATE record_batches b
      SET base_offset = _to,
-         offset_deltas = ARRAY(SELECT d.delta - (_to - _base_offset)::int
+         offset_deltas = ARRAY(SELECT d.delta - _count
                                  FROM unnest(b.offset_deltas) WITH ORDINALITY AS d (delta, n)
                                 ORDER BY d.n),
          -- append() relies on first_sequence corresponding to base_offset.

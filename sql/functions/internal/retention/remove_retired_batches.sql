@@ -68,9 +68,10 @@ BEGIN
     UPDATE record_batches b
        SET (record_count, byte_count, payloads, keys, timestamps, offset_deltas, sequences,
             producer_ids, producer_epochs, event_types, schema_versions, aggregate_versions,
-            event_ids, payload_digests, metadata, headers, append_delays, appended_at) =
+            event_ids, payload_digests, metadata, headers, append_delays, packed, packed_timestamp,
+            packed_skip, timestamp_starts, appended_at) =
            (0, 0, '{}', NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL,
-            append_time(b.appended_at, b.append_delays[b.record_count]))
+            NULL, NULL, NULL, NULL, append_time(b.appended_at, b.append_delays[b.record_count]))
      WHERE b.log_id = cleaner.log_id AND b.partition = cleaner.partition
        AND b.base_offset = _last.base_offset AND b.record_count > 0;
     cleaner.removed_offset := _last.base_offset;

@@ -29,7 +29,8 @@ BEGIN
       CONTINUE WHEN _target.needed_bytes = 0;
       EXECUTE format($sql$
         SELECT coalesce(sum(r.bytes), 0)
-          FROM (SELECT $4::bigint + pg_column_size(b.payloads) + coalesce(pg_column_size(b.keys), 0)
+          FROM (SELECT $4::bigint + coalesce(pg_column_size(b.payloads), pg_column_size(b.packed))
+                       + coalesce(pg_column_size(b.keys), 0)
                        + coalesce(pg_column_size(b.timestamps), 0) + coalesce(pg_column_size(b.headers), 0)
                        + coalesce(pg_column_size(b.metadata), 0) AS bytes
                   FROM %I b

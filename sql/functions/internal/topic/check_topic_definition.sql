@@ -5,8 +5,8 @@
 -- Returns:   nothing.
 -- Errors:    PC001, in this order: invalid_min_in_sync_replicas, topic_rejected (from check_no_leftovers(), fewer
 --            partitions, a changed immutable field, a new key mapping with aggregate_replay), invalid_topic_policy
---            (negative retention, compaction of an event-sourced topic), topic_rejected (aggregate_replay without
---            event_sourcing and idempotent).
+--            (negative retention, compaction of an event-sourced or packed topic), topic_rejected
+--            (aggregate_replay without event_sourcing and idempotent).
 -- Tables:    as check_no_leftovers().
 CREATE OR REPLACE FUNCTION pgcursus_internal.check_topic_definition(
   _current pgcursus_internal.topic_definitions, _wanted pgcursus_internal.topic_definitions, _given_minimum bigint)
@@ -60,6 +60,10 @@ BEGIN
   IF _wanted.event_sourcing AND _wanted.cleanup_policy <> 'delete' THEN
     PERFORM raise_error('invalid_topic_policy', jsonb_build_object(
       'field', 'cleanup_policy', 'reason', 'an event_sourcing topic cannot be compacted'));
+  END IF;
+  IF _current.is_packed AND _wanted.cleanup_policy <> 'delete' THEN
+    PERFORM raise_error('invalid_topic_policy', jsonb_build_object(
+      'field', 'cleanup_policy', 'reason', 'a topic with pgcursus.storage.format=packed cannot be compacted'));
   END IF;
   IF _wanted.aggregate_replay AND NOT (_wanted.event_sourcing AND _wanted.idempotent) THEN
     PERFORM raise_error('topic_rejected', jsonb_build_object(

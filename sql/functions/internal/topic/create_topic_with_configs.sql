@@ -5,7 +5,7 @@
 --            _assignments  as in assign_replicas(), or NULL;
 --            the remaining arguments are as in upsert_topic().
 -- Returns:   as topic_definition().
--- Errors:    PC001 topic_exists {topic}, and as upsert_topic() and set_topic_configs().
+-- Errors:    PC001 topic_exists {topic}, and as upsert_topic() and init_topic_configs().
 -- Tables:    as upsert_topic().
 CREATE OR REPLACE FUNCTION pgcursus_internal.create_topic_with_configs(
   _topic text, _partitions int, _replication_factor int, _columns jsonb, _configs jsonb, _validate_only boolean,
@@ -28,8 +28,7 @@ BEGIN
     PERFORM FROM upsert_topic(_topic, _partitions, _replication_factor, NULL, NULL, NULL, NULL, NULL, NULL, NULL, 'murmur2',
                               NULL, NULL, NULL, _default_replication_factor, _default_cleanup_policy, _max_topics,
                               _max_partitions_per_topic, _max_partitions);
-    UPDATE topic_definitions t SET uses_configs = true WHERE t.name = _topic;
-    PERFORM set_topic_configs(_topic, _columns, _configs, _default_cleanup_policy, false, false);
+    PERFORM init_topic_configs(_topic, _columns, _configs, _default_cleanup_policy);
     IF _assignments IS NOT NULL THEN
       PERFORM assign_replicas(_topic, _assignments);
     END IF;

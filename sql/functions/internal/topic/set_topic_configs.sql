@@ -13,7 +13,7 @@
 --              segment_jitter_ms, min_compaction_lag_ms  null: 0;
 --            _configs  an object of other configs, as strings; null removes one;
 --            _default_cleanup_policy  the broker's default cleanup policy;
---            _replace  reset or remove every config that is not given;
+--            _replace  reset or remove every config that is not given, except pgcursus.storage.format;
 --            _validate_only  check the request but change nothing.
 -- Returns:   nothing.
 -- Errors:    PC001 topic_not_found {topic}, invalid_min_in_sync_replicas {value, replication_factor},
@@ -93,6 +93,8 @@ BEGIN
       'cleanup_policy must be delete, compact, both or empty'
     WHEN _wanted.event_sourcing AND _wanted.cleanup_policy <> 'delete' THEN
       'cleanup_policy of an event_sourcing topic must be delete'
+    WHEN _wanted.is_packed AND _wanted.cleanup_policy <> 'delete' THEN
+      'cleanup_policy of a topic with pgcursus.storage.format=packed must be delete'
     WHEN _wanted.min_cleanable_dirty_ratio NOT BETWEEN 0 AND 1 OR scale(_wanted.min_cleanable_dirty_ratio) > 100 THEN
       format('min_cleanable_dirty_ratio must be between 0 and 1 with at most 100 decimal places, not %s',
              _wanted.min_cleanable_dirty_ratio)
@@ -109,7 +111,15 @@ BEGIN
 
   SELECT coalesce(jsonb_object_agg(c.key, c.value), '{}') INTO _kept
     FROM topic_configs c WHERE c.topic_id = _current.topic_id;
+  IF _replace AND _current.is_packed THEN
+    _configs := jsonb_build_object('pgcursus.storage.format', _kept -> 'pgcursus.storage.format') || _configs;
+  END IF;
   _configs := jsonb_strip_nulls(CASE WHEN _replace THEN '{}' ELSE _kept END || _configs);
+  IF selects_packed_format(_configs) <> _current.is_packed THEN
+    PERFORM raise_error('invalid_topic_policy', jsonb_build_object(
+      'field', 'pgcursus.storage.format',
+      'reason', format('pgcursus.storage.format of topic "%s" cannot be changed after creation', _topic)));
+  END IF;
   IF _validate_only OR (_wanted IS NOT DISTINCT FROM _current AND _configs = _kept) THEN
     RETURN;
   END IF;

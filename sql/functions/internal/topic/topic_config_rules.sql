@@ -34,6 +34,8 @@ AS $$
       ('message.timestamp.before.max.ms', 'long',   0,    NULL, 'max_behind_ms')
     ) AS c (name, type, minimum, choices, column_name)
   UNION ALL
+  SELECT 'pgcursus.storage.format', 'string', NULL, NULL, '{arrays,packed}', NULL, NULL, NULL
+  UNION ALL
   SELECT c.name, c.type, 0, NULL, NULL, NULL, c.only_value, c.hint
     FROM (VALUES
       ('remote.storage.enable', 'boolean', 'false', 'tiered storage is not supported'),

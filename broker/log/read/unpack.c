@@ -1,0 +1,92 @@
+/* The compressed size says nothing about the work, so even a small batch goes to a worker. */
+#include "log/read/unpack.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "base/memory.h"
+#include "base/report.h"
+#include "base/worker.h"
+
+struct unpack_item {
+  struct log_batch *stored; /* retained */
+  /* A shallow copy for the worker, because the event loop changes some members of `stored`. */
+  struct log_batch view;
+  struct log_batch *unpacked; /* NULL if `stored` has columns */
+};
+
+struct unpack {
+  struct worker_job job; /* first */
+  struct read_request *request;
+  struct read_result result;
+  int64_t max_bytes;
+  unsigned usable_count; /* set by the worker */
+  struct unpack_item items[];
+};
+
+bool unpack_is_needed(const struct read_request *request, const struct read_result *result) {
+  for (unsigned i = 0; i < result->batch_count && !request->accepts_packed; i++) {
+    if (!log_batch_has_columns(result->batches[i])) return true;
+  }
+  return false;
+}
+
+static void unpack_run(struct worker_job *job) {
+  struct unpack *unpack = (struct unpack *)job;
+  int64_t bytes = 0;
+  do {
+    struct unpack_item *item = &unpack->items[unpack->usable_count];
+    if (!log_batch_has_columns(&item->view)) {
+      item->unpacked = log_batch_unpack(&item->view);
+      if (item->unpacked == NULL) return;
+    }
+    bytes += (int64_t)(item->unpacked ? item->unpacked->memory : item->view.memory);
+  } while (++unpack->usable_count < unpack->result.batch_count && bytes < unpack->max_bytes);
+}
+
+static void report_corrupt(const struct log_batch *batch) {
+  char place[96];
+  snprintf(place, sizeof place, "log %" PRId64 ", partition %d, offset %" PRId64, batch->log_id,
+           batch->partition, batch->base_offset);
+  report_event(REPORT_ERROR, "the packed records of a row are corrupt", "row", place, NULL);
+}
+
+static void unpack_on_done(struct worker_job *job) {
+  struct unpack *unpack = (struct unpack *)job;
+  struct read_result result = unpack->result;
+  struct log_batch **batches = memory_allocate(result.batch_count * sizeof *batches);
+  for (unsigned i = 0; i < unpack->usable_count; i++) {
+    const struct unpack_item *item = &unpack->items[i];
+    batches[i] = item->unpacked ? item->unpacked : item->stored;
+  }
+  result.batches = batches;
+  result.batch_count = unpack->usable_count;
+  if (unpack->usable_count == 0) {
+    report_corrupt(unpack->items[0].stored);
+    result =
+        (struct read_result){.status = READ_FAILED, .reason = "the stored records cannot be read"};
+  }
+  unpack->request->on_done(unpack->request, &result);
+  for (unsigned i = 0; i < unpack->result.batch_count; i++) {
+    log_batch_release(unpack->items[i].stored);
+    log_batch_release(unpack->items[i].unpacked);
+  }
+  free(batches);
+  free(unpack);
+}
+
+void unpack_and_deliver(struct worker_pool *workers, struct read_request *request,
+                        const struct read_result *result) {
+  struct unpack *unpack =
+      memory_allocate(sizeof *unpack + result->batch_count * sizeof *unpack->items);
+  *unpack = (struct unpack){.job = {.run = unpack_run, .done = unpack_on_done},
+                            .request = request,
+                            .result = *result,
+                            .max_bytes = request->max_bytes};
+  for (unsigned i = 0; i < result->batch_count; i++) {
+    struct log_batch *batch = log_batch_retain(result->batches[i]);
+    unpack->items[i] = (struct unpack_item){.stored = batch, .view = *batch};
+  }
+  worker_pool_submit(workers, &unpack->job);
+}

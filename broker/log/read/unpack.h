@@ -1,0 +1,18 @@
+/* Decodes the packed batches of a read on a worker thread, for readers that need columns. */
+#ifndef PGCURSUS_LOG_READ_UNPACK_H
+#define PGCURSUS_LOG_READ_UNPACK_H
+
+#include "log/read/read.h"
+
+struct worker_pool;
+
+/* Whether the result has a batch without columns, which the request does not accept. */
+bool unpack_is_needed(const struct read_request *request, const struct read_result *result);
+
+/* Calls the request's `on_done` later, with a copy of `result` whose batches all have columns. They
+ * end once they exceed the request's `max_bytes`. If the first batch is corrupt, the status is
+ * READ_FAILED. */
+void unpack_and_deliver(struct worker_pool *workers, struct read_request *request,
+                        const struct read_result *result);
+
+#endif

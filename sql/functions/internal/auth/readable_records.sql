@@ -1,0 +1,17 @@
+-- readable_records: returns the definition of a topic whose records the calling role can read in SQL.
+--
+-- Errors:    as readable_topic() and fail_packed_topic().
+-- Tables:    as readable_topic().
+CREATE OR REPLACE FUNCTION pgcursus_internal.readable_records(_topic text, _partition int)
+RETURNS pgcursus_internal.topic_definitions
+LANGUAGE plpgsql STABLE
+AS $$
+DECLARE
+  _found CONSTANT topic_definitions := readable_topic(_topic, _partition);
+BEGIN
+  IF _found.is_packed THEN
+    PERFORM fail_packed_topic(_found.name);
+  END IF;
+  RETURN _found;
+END
+$$;

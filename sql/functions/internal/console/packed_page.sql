@@ -1,0 +1,72 @@
+-- packed_page: chooses the rows from which a broker builds the console's page of a packed topic.
+--
+-- Arguments: as show_records(); _max_records  stop with the row that reaches this number of records.
+-- Returns:   first a row with page_starts, as page_starts(), and is_complete, which is true if no committed record
+--            follows those returned. Then the partition and base offset of committed rows, nearest in time first.
+-- Errors:    as page_starts().
+-- Tables:    record_batches, transaction_states (read), and as page_starts().
+--
+-- The rows of a partition are adjacent and in order, so the broker can stop anywhere. They end at 1,000 rows or with
+-- the row that reaches 2 MiB.
+CREATE OR REPLACE FUNCTION pgcursus_internal.packed_page(
+  _topic text, _partition int, _at text, _cursor text, _is_back boolean, _max_records int)
+RETURNS TABLE (page_log_id bigint, page_starts bigint[], is_complete boolean, page_partition int, page_offset bigint)
+LANGUAGE plpgsql STABLE SECURITY DEFINER
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+SET enable_seqscan = off
+SET enable_bitmapscan = off
+SET jit = off
+AS $$
+DECLARE
+  _max_rows CONSTANT int := least(_max_records, 1000);
+  _page     record := page_starts(_topic, _partition, _at, _cursor);
+BEGIN
+  RETURN QUERY
+  WITH committed AS NOT MATERIALIZED (
+    SELECT b.partition, b.base_offset, b.last_offset, b.byte_count, b.record_count, b.appended_at
+      FROM record_batches b
+     WHERE b.log_id = _page.log_id AND b.kind = 0 AND b.record_count > 0
+       AND (b.transaction_id IS NULL
+            OR (SELECT x.state FROM transaction_states x WHERE x.transaction_id = b.transaction_id) = 'committed')
+  ), candidates AS (
+    -- `distance` never decreases within a partition, even if the clock was set back.
+    SELECT c.partition, c.base_offset, c.byte_count, c.position, c.record_count,
+           max(c.unix_time) OVER (PARTITION BY c.partition ORDER BY c.position) AS distance
+      FROM unnest(_page.starts, _page.earliest, _page.stable) WITH ORDINALITY AS p (start, earliest, stable, n)
+     CROSS JOIN LATERAL (
+           (SELECT r.partition, r.base_offset, r.byte_count, -r.base_offset AS position,
+                   least(r.record_count, p.start - r.base_offset) AS record_count,
+                   -extract(epoch FROM r.appended_at) AS unix_time
+              FROM committed r
+             WHERE _is_back AND r.partition = p.n - 1 AND r.base_offset >= p.earliest AND r.base_offset < p.start
+             ORDER BY r.base_offset DESC
+             LIMIT _max_rows + 1)
+           UNION ALL
+           (SELECT r.partition, r.base_offset, r.byte_count, r.base_offset,
+                   least(r.record_count, r.last_offset + 1 - p.start), extract(epoch FROM r.appended_at)
+              FROM committed r
+             WHERE NOT _is_back AND r.partition = p.n - 1 AND r.last_offset >= p.start AND r.base_offset < p.stable
+               AND r.base_offset >= coalesce((SELECT f.base_offset
+                                                FROM record_batches f
+                                               WHERE f.log_id = _page.log_id AND f.partition = p.n - 1
+                                                 AND f.base_offset <= p.start
+                                               ORDER BY f.base_offset DESC
+                                               LIMIT 1), p.start)
+             ORDER BY r.base_offset
+             LIMIT _max_rows + 1)) c
+     WHERE _partition IS NULL OR p.n - 1 = _partition
+  ), ranked AS (
+    SELECT c.partition, c.base_offset, row_number() OVER nearest AS ordinal,
+           row_number() OVER nearest <= _max_rows AND sum(c.byte_count) OVER nearest - c.byte_count < 2097152
+           AND sum(c.record_count) OVER nearest - c.record_count < _max_records AS fits
+      FROM candidates c
+    WINDOW nearest AS (ORDER BY c.distance, c.partition, c.position)
+  )
+  SELECT _page.log_id, u.starts, u.complete, u.partition, u.base_offset
+    FROM (SELECT 0::bigint, _page.starts, coalesce(bool_and(r.fits), true), NULL::int, NULL::bigint FROM ranked r
+           UNION ALL
+          SELECT r.ordinal, NULL, NULL, r.partition, r.base_offset FROM ranked r WHERE r.fits)
+         AS u (ordinal, starts, complete, partition, base_offset)
+   ORDER BY u.ordinal;
+END
+$$;
