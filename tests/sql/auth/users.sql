@@ -49,7 +49,7 @@ SELECT throws_ok(format('SELECT set_user(''d'', ''{*}'', %L, NULL)', c), '23514'
                (replace(pg_temp.credential(512), '-512', '-256'), 'keys_of_the_wrong_size')) v (c, fault);
 
 SELECT is((SELECT array_agg(left(l.principal, 4)) FROM list_users() l),
-          ARRAY['**', 'A', 'a', 'user', 'xxxx', 'ä'], 'users_are_listed_in_bytewise_order');
+          ARRAY['**', 'A', 'CN=a', 'a', 'user', 'xxxx', 'ä'], 'users_are_listed_in_bytewise_order');
 SELECT ok(remove_user('a'), 'a_user_is_removed');
 SELECT is(remove_user('a'), false, 'once');
 SELECT is((SELECT count(*) FROM login_users() l WHERE l.principal = 'a'), 0::bigint, 'a_removed_user_is_gone');
