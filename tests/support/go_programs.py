@@ -5,6 +5,8 @@ import json
 import shutil
 import subprocess
 
+import pytest
+
 import harness
 
 PROGRAMS = harness.BUILD / "go-programs"
@@ -22,7 +24,8 @@ def _build(command, module, version, package, name):
     with open(f"{program}.lock", "w") as lock:
         fcntl.flock(lock, fcntl.LOCK_EX)  # test files run in parallel
         if not program.exists():
-            assert shutil.which("go"), "Go is required"
+            if not shutil.which("go"):
+                pytest.skip("a current Go toolchain is required; the one in Debian 12 is too old")
             # Inside the module, its own go.mod and go.sum pin the dependencies.
             source = json.loads(_go("mod", "download", "-json", f"{module}@{version}", directory=PROGRAMS))["Dir"]
             unfinished = program.with_name(f"{name}.partial")
