@@ -24,10 +24,15 @@ DECLARE
   _next  bigint;
   _peak  bigint;
   _found bigint;
+  _first_max bigint;
 BEGIN
   SELECT p.earliest_offset INTO _from
     FROM partition_states p
    WHERE p.log_id = _log_id AND p.partition = _partition;
+  -- cut_batch() may have moved the first row into a block whose peak does not include it.
+  SELECT b.max_timestamp INTO _first_max
+    FROM record_batches b
+   WHERE b.log_id = _log_id AND b.partition = _partition AND b.base_offset = _from;
   WHILE _from < _end LOOP
     _next := (_from | 65535) + 1;
     SELECT b.peak_timestamp INTO _peak
@@ -37,7 +42,7 @@ BEGIN
      ORDER BY b.base_offset DESC
      LIMIT 1;
     -- Stored maxima are rounded down to the millisecond, hence the - 1.
-    IF FOUND AND (_peak >= _ms - 1) IS NOT FALSE THEN
+    IF FOUND AND ((_peak >= _ms - 1) IS NOT FALSE OR _first_max >= _ms - 1) THEN
       SELECT b.base_offset + coalesce(b.offset_deltas[r.n], b.timestamp_starts[r.n], r.n - 1) INTO _found
         FROM record_batches b
        CROSS JOIN LATERAL (
@@ -57,6 +62,7 @@ BEGIN
       END IF;
     END IF;
     _from := _next;
+    _first_max := NULL;
   END LOOP;
   RETURN NULL;
 END

@@ -22,10 +22,15 @@ DECLARE
   _offset   bigint;
   _latest   bigint;
   _found    bigint;
+  _first_max bigint;
 BEGIN
   SELECT p.earliest_offset INTO _earliest
     FROM partition_states p
    WHERE p.log_id = _log_id AND p.partition = _partition;
+  -- cut_batch() may have moved the first row into a block whose peak does not include it.
+  SELECT b.max_timestamp INTO _first_max
+    FROM record_batches b
+   WHERE b.log_id = _log_id AND b.partition = _partition AND b.base_offset = _earliest;
   WHILE _end > _earliest LOOP
     _from := greatest((_end - 1) & ~65535::bigint, _earliest);
     SELECT b.peak_timestamp INTO _peak
@@ -33,7 +38,7 @@ BEGIN
      WHERE b.log_id = _log_id AND b.partition = _partition AND b.base_offset >= _from AND b.base_offset < _end
      ORDER BY b.base_offset DESC
      LIMIT 1;
-    IF FOUND AND (_peak >= _latest) IS NOT FALSE THEN
+    IF FOUND AND ((_peak >= _latest) IS NOT FALSE OR (_from = _earliest AND _first_max >= _latest)) THEN
       SELECT r.unix_ms, b.base_offset + coalesce(b.offset_deltas[r.n], b.timestamp_starts[r.n], r.n - 1) INTO _time, _offset
         FROM record_batches b
        CROSS JOIN LATERAL (
