@@ -115,7 +115,8 @@ WITH wanted (role, privilege, kind, names) AS (VALUES
 ('pgcursus_writer', 'EXECUTE', 'FUNCTION', '
   pgcursus.grant_connector_source, pgcursus.revoke_connector_source, pgcursus.grant_connector_sink, pgcursus.revoke_connector_sink,
   pgcursus_internal.set_connector_gateway, pgcursus_internal.begin_connector_grant, pgcursus_internal.connector_gateways,
-  pgcursus_internal.check_connector_step, pgcursus_internal.take_table_rows, pgcursus_internal.table_rows_statement
+  pgcursus_internal.check_connector_step, pgcursus_internal.take_table_rows, pgcursus_internal.table_rows_statement,
+  pgcursus_internal.source_batch_bytes
 '),
 
 -- Limits.

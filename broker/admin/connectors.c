@@ -1,5 +1,6 @@
 #include "admin/connectors.h"
 
+#include "server/access.h"
 #include "server/rows.h"
 
 static const char *const action_names[CONNECTOR_ACTIONS] = {
@@ -47,6 +48,12 @@ static struct slice optional_text(const PGresult *rows, int row, enum column col
                                             : db_get_bytes(rows, row, (int)column);
 }
 
+/* An error can quote records. A client that may alter connectors decides where those go anyway. */
+static struct slice visible_error(const struct request *request, struct slice error) {
+  if (!error.data || access_may(request, OPERATION_ALTER_CONNECTORS)) return error;
+  return slice_text("the error is shown only to clients that may alter connectors");
+}
+
 struct connectors connectors_listed(struct request *request, const struct control_result *result) {
   const PGresult *rows = result->rows;
   struct connectors list;
@@ -56,7 +63,7 @@ struct connectors connectors_listed(struct request *request, const struct contro
         .name = db_get_bytes(rows, row, COLUMN_NAME),
         .type = db_get_bytes(rows, row, COLUMN_TYPE),
         .state = db_get_bytes(rows, row, COLUMN_STATE),
-        .error = optional_text(rows, row, COLUMN_ERROR),
+        .error = visible_error(request, optional_text(rows, row, COLUMN_ERROR)),
         .broker = optional_text(rows, row, COLUMN_BROKER),
         .config.names =
             rows_array_to_names(&request->arena, db_get_bytes(rows, row, COLUMN_CONFIG_NAMES)),

@@ -270,7 +270,10 @@ CREATE TABLE pgcursus_internal.connector_definitions (
   record_count  bigint      NOT NULL DEFAULT 0,                -- Records moved.
   skipped_count bigint      NOT NULL DEFAULT 0,                -- Offsets removed before delivery.
   broker        text,                                          -- Broker of the last step.
-  last_step_at  timestamptz                                    -- End of the last step.
+  last_step_at  timestamptz,                                   -- End of the last step.
+  change_count  bigint,                                        -- source_change_count() before the last step.
+  -- Since when a source's steps have found no rows and the same change_count; otherwise NULL.
+  idle_since    timestamptz
 ) WITH (fillfactor = 50);
 
 -- Identifies a transaction as a connector's step, which the step's user code can neither forge nor

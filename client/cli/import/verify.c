@@ -1,9 +1,12 @@
 /* Compares the source's committed records with the stored ones, offset by offset. See import.h.
  *
  * Both sides run retention and compaction at their own pace, so a record that only one side has is
- * no difference if the other may have removed it. */
+ * no difference if the other may have removed it. Compaction removes a value only for a later
+ * record with its key, so one of the sides must have that record. */
 #include <inttypes.h>
 #include <stdlib.h>
+#include <string.h>
+#include <uthash.h>
 
 #include "base/memory.h"
 #include "import/import.h"
@@ -19,11 +22,19 @@ struct tally {
   uint64_t hash;
 };
 
+/* A key whose latest value so far only the target has. */
+struct stale_key {
+  UT_hash_handle hh;
+  int64_t offset;
+  uint8_t bytes[];
+};
+
 struct comparison {
   struct import_partition *partition;
   int64_t end_offset; /* of the import when the comparison began */
   struct tally source, target;
-  int64_t removed; /* records that one side has removed */
+  int64_t removed;              /* records that one side has removed */
+  struct stale_key *stale_keys; /* in offset order */
   bool differs;
 
   /* The target's records: `record` is the next one if `has_record`. */
@@ -130,6 +141,38 @@ static int peek_target(struct import *import, struct comparison *comparison) {
   return status;
 }
 
+/* ---- missed tombstones ----------------------------------------------------------------------- */
+
+static void forget_stale_key(struct comparison *comparison, struct slice key) {
+  struct stale_key *found = NULL;
+  if (key.data) HASH_FIND(hh, comparison->stale_keys, key.data, (unsigned)key.length, found);
+  if (!found) return;
+  HASH_DEL(comparison->stale_keys, found);
+  free(found);
+}
+
+/* Notes a record that the source has compacted away. */
+static void note_compacted(struct comparison *comparison, const struct log_record *record) {
+  comparison->removed++;
+  forget_stale_key(comparison, record->key);
+  if (!record->payload.data) return;
+  struct stale_key *added = memory_allocate_zeroed(1, sizeof *added + record->key.length);
+  added->offset = record->offset;
+  memcpy(added->bytes, record->key.data, record->key.length);
+  HASH_ADD_KEYPTR(hh, comparison->stale_keys, added->bytes, (unsigned)record->key.length, added);
+}
+
+static void release_comparison(struct comparison *comparison) {
+  fetch_rows_release(&comparison->rows);
+  struct stale_key *key = comparison->stale_keys;
+  HASH_CLEAR(hh, comparison->stale_keys);
+  while (key) {
+    struct stale_key *next = key->hh.next;
+    free(key);
+    key = next;
+  }
+}
+
 /* ---- comparing ------------------------------------------------------------------------------- */
 
 /* Accounts for the target's records before `offset`, which the source does not have. */
@@ -139,7 +182,7 @@ static int skip_target(struct import *import, struct comparison *comparison, int
     const struct log_record *record = &comparison->record;
     if (status != EXIT_DONE || !comparison->has_record || record->offset >= offset) return status;
     if (comparison->partition->topic->is_compacted && record->key.data) {
-      comparison->removed++;
+      note_compacted(comparison, record);
     } else {
       count(&comparison->target, record);
       differ(comparison, "the source has no record at offset", record->offset);
@@ -178,6 +221,7 @@ static int on_record(void *import, struct source_range *range, const struct sour
   const struct log_record *record = &found->record;
   int status = skip_target(import, comparison, record->offset);
   if (status != EXIT_DONE) return status;
+  forget_stale_key(comparison, record->key);
   if (!comparison->has_record || comparison->record.offset > record->offset) {
     return on_missing(import, comparison, record);
   }
@@ -193,10 +237,14 @@ static int on_record(void *import, struct source_range *range, const struct sour
 static int on_end(void *import, struct source_range *range) {
   struct comparison *comparison = range->owner;
   int status = skip_target(import, comparison, INT64_MAX);
-  fetch_rows_release(&comparison->rows);
   if (comparison->end_offset != range->to) {
     differ(comparison, "the target does not end at offset", range->to);
   }
+  if (status == EXIT_DONE && comparison->stale_keys) {
+    differ(comparison, "the import missed the tombstone for the record at offset",
+           comparison->stale_keys->offset);
+  }
+  release_comparison(comparison);
   return status;
 }
 
@@ -263,7 +311,7 @@ int import_verify_records(struct import *import) {
                                          cli_shows_progress(import->cli) ? "verifying" : NULL};
   int status = source_read(&import->source, ranges, range_count, &visitor);
   if (status == EXIT_DONE) status = print_report(import, all);
-  for (size_t i = 0; i < import->partition_count; i++) fetch_rows_release(&all[i].rows);
+  for (size_t i = 0; i < import->partition_count; i++) release_comparison(&all[i]);
   free(all);
   free(ranges);
   return status;

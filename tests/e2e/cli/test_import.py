@@ -176,6 +176,27 @@ def test_records_that_the_source_deleted_first_are_reported(source, target, name
     assert [record[0] for record in Side(target.listen).read(name)] == [0, 1, 5]
 
 
+@pytest.mark.parametrize("value, result", [("new", "equal"), (None, "different")])
+def test_verification_finds_a_missed_tombstone(start_broker, cluster, target, value, result):
+    old = start_broker(cluster.create_database())
+    source, name = Side(old.listen), "compacted"
+    source.create(name, cleanup_policy="compact")
+    options = (target, "--topics", name, "--no-acls")
+    source.write(name, [dict(key="k", value="old")])
+    assert run_import(old.listen, *options)[0] == 0
+    for record in dict(key="k", value=value), dict(key="other", value="x"):
+        source.write(name, [record])
+    old.stop()  # it has cached the records
+    sql(  # as compaction would, after delete.retention.ms
+        old.dsn,
+        f"""DELETE FROM pgcursus_internal.record_batches b USING pgcursus_internal.topic_definitions t
+             WHERE t.name = '{name}' AND b.log_id = t.log_id AND b.base_offset < {1 if value else 2}""",
+    )
+    status, rows, errors = run_import(start_broker(old.dsn).listen, *options, "--cut-over", "--verify")
+    assert (status, rows[name]["result"]) == (0 if value else 1, result), errors
+    assert ("missed the tombstone for the record at offset 0" in errors) == (value is None)
+
+
 def test_an_open_transaction_prevents_the_cut_over_unless_it_is_forced(source, target, name, run):
     producer = source.producer(name)
     producer.begin_transaction()

@@ -10,12 +10,13 @@ import pytest
 
 import srwv_wire
 from api_client import Api
+from connectors import Application, status, wait_for_failure
 from credentials import log_in
 from crs2client import BrokerError
 from fleet import Fleet
 from harness import CLI, sql, wait_until
 
-USERS = {"root": ["*"], "worker": ["topic.read", "topic.write", "group"], "app": []}
+USERS = {"root": ["*"], "worker": ["topic.read", "topic.write", "group"], "app": [], "monitor": []}
 
 
 @pytest.fixture(scope="module")
@@ -54,8 +55,8 @@ def grant(kafka):
     root = kafka("root")
 
     def add(principal, operation, resource, name):
-        entry = dict(resource_type={"topic": 2, "group": 3}[resource], resource_name=name, resource_pattern_type=3)
-        entry |= dict(principal=f"User:{principal}", host="*", permission_type=3)
+        entry = dict(resource_type={"topic": 2, "group": 3, "cluster": 4}[resource], resource_name=name)
+        entry |= dict(resource_pattern_type=3, principal=f"User:{principal}", host="*", permission_type=3)
         entry["operation"] = {"read": 3, "describe": 8, "describe_configs": 10}[operation]
         assert root.call("create_acls", 1, creations=[entry])["results"][0]["error_code"] == 0
 
@@ -109,6 +110,17 @@ def test_describe_alone_does_not_show_configs(broker, crs2, grant, topic):
     wait_until(lambda: retention_shown() == [False] * 4, what="a description without configs")
     grant("app", "describe_configs", "topic", topic)
     assert retention_shown() == [True] * 4
+
+
+def test_the_error_of_a_connector_is_hidden_from_a_client_that_may_only_describe_it(broker, grant, topic):
+    grant("monitor", "describe_configs", "cluster", "kafka-cluster")
+    with Application(broker) as app, srwv_wire.Client(broker.listen) as client:
+        client.call("authenticate", principal="root", token="root")
+        app.publish(topic, "secret")
+        app.sink(client, topic, body="PERFORM pgcursus.text_of(records[1].payload)::int")
+        assert "secret" in wait_for_failure(client, app.name)
+        client.call("authenticate", principal="monitor", token="monitor")
+        assert status(client, app.name) == ("Failed", "the error is shown only to clients that may alter connectors")
 
 
 def test_the_topic_page_omits_groups_that_the_client_may_not_list(broker, kafka, grant, topic):

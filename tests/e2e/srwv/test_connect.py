@@ -29,6 +29,54 @@ def test_a_source_moves_rows_in_order_even_if_they_commit_late(app, first, topic
     assert app.view("records") == "6"
 
 
+def test_idle_connectors_write_nothing_until_a_row_arrives(app, first, topic):
+    app.run(
+        """DROP TABLE mails;
+           CREATE TABLE mails (id serial PRIMARY KEY, body text) PARTITION BY RANGE (id);
+           CREATE TABLE all_mails PARTITION OF mails DEFAULT"""
+    )
+    app.source(first, topic, {"payload.column": "body"})
+    app.sink(first, topic, name=f"{app.name}-sink")
+    table, own = "pgcursus_internal.connector_definitions", f"name ^@ '{app.name}'"
+    wait_until(lambda: sql(app.dsn, f"SELECT 1 FROM {table} WHERE {own} AND idle_since IS NOT NULL"))
+    wait_until(lambda: sql(app.dsn, f"SELECT 1 FROM pgcursus.group_lag WHERE \"group\" ^@ 'connect-{app.name}'"))
+
+    def stays_unchanged():
+        """Every step updates its connector's row."""
+        before = sql(app.dsn, versions := f"SELECT name, xmin FROM {table} WHERE {own} ORDER BY 1")
+        return sql(app.dsn, f"DO 'BEGIN PERFORM pg_sleep(1); END'; {versions}") == before
+
+    def set_back(column):
+        sql(
+            app.dsn,
+            f"""SELECT pg_advisory_xact_lock(1885823846, hashtext('{app.name}'));
+                UPDATE {table} SET {column} = {column} - interval '1 day' WHERE name = '{app.name}'""",
+        )
+
+    set_back("idle_since")
+    wait_until(stays_unchanged)
+    sql(app.dsn, f"SET track_counts = off; INSERT INTO {app.name}.mails (body) VALUES ('uncounted')")
+    set_back("last_step_at")
+    wait_until(lambda: app.received() == ["uncounted"])
+
+    wait_until(lambda: sql(app.dsn, f"SELECT 1 FROM {table} WHERE {own} AND idle_since IS NOT NULL"))
+    set_back("idle_since")
+    app.run("INSERT INTO mails (body) VALUES ('counted')")
+    wait_until(lambda: app.received() == ["uncounted", "counted"])
+
+
+def test_a_batch_of_large_rows_ends_at_16_mib_and_the_next_follows_at_once(app, first, topic):
+    app.run(
+        """CREATE FUNCTION note() RETURNS trigger LANGUAGE plpgsql
+           AS 'BEGIN INSERT INTO received (payload) SELECT max(id) FROM taken; RETURN NULL; END';
+           CREATE TRIGGER note AFTER DELETE ON mails REFERENCING OLD TABLE AS taken EXECUTE FUNCTION note();
+           INSERT INTO mails (body) SELECT repeat('x', 512 * 1024) FROM generate_series(1, 35)"""
+    )
+    app.source(first, topic, {"payload.column": "body", "poll.interval.ms": 3600000})
+    wait_until(lambda: app.view("records") == "35", 30 * SLOWNESS)
+    assert app.received() == ["32", "35"]
+
+
 def test_two_brokers_move_each_row_from_table_to_table_once(app, first, second, make_topic):
     topic = make_topic(partitions=3)
     app.source(first, topic, {"batch.size": 50})

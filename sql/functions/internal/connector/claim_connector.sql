@@ -1,7 +1,7 @@
 -- claim_connector: the first call of a step. It locks the connector that has waited longest, if one has work.
 --
 -- Returns:   milliseconds after which to try again: 0 if it locked a connector, NULL if none is running.
--- Tables:    connector_definitions (read), and as sink_has_work().
+-- Tables:    connector_definitions (read), and as source_has_work() and sink_has_work().
 --
 -- It sets the timeout for the next statement, run_connector_step(). The commit does not wait for standbys: a step
 -- acknowledges nothing, and one that a failover undoes is repeated as a whole.
@@ -28,7 +28,8 @@ BEGIN
         -- Another broker may have finished a step since the loop's snapshot.
         PERFORM FROM connector_definitions c
           WHERE c.name = _connector.name AND c.state = 'running' AND c.due_at = _connector.due_at;
-        IF FOUND AND (_settings.type = 'source' OR sink_has_work('connect-' || _connector.name, _settings.topics)) THEN
+        IF FOUND AND (CASE _settings.type WHEN 'source' THEN source_has_work(_connector, _settings)
+                           ELSE sink_has_work('connect-' || _connector.name, _settings.topics) END) THEN
           PERFORM set_config('pgcursus.connector', _connector.name, true), set_config('synchronous_commit', 'local', true),
                   set_config('statement_timeout', _settings.timeout_ms::text, true);
           RETURN 0::bigint;

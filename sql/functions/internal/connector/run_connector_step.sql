@@ -16,6 +16,8 @@ DECLARE
   _settings connector_settings;
   _failures int := 0;
   _pause_ms bigint := 0::bigint;
+  _changes  bigint;
+  _bytes    bigint;
   _detail   text;
 BEGIN
   SELECT c.* INTO _before FROM connector_definitions c
@@ -26,8 +28,11 @@ BEGIN
   connector := _before.name;
   BEGIN
     _settings := connector_settings(_before.config);
-    SELECT m.records, m.skipped INTO records, skipped FROM move_connector_records(connector, _settings) m;
-    IF _settings.type = 'source' AND records < _settings.batch_size THEN
+    IF _settings.type = 'source' THEN
+      _changes := source_change_count(_settings);  -- first, so that the batch sees every row that it counts
+    END IF;
+    SELECT m.records, m.skipped, m.bytes INTO records, skipped, _bytes FROM move_connector_records(connector, _settings) m;
+    IF _settings.type = 'source' AND records < _settings.batch_size AND _bytes < source_batch_bytes() THEN
       _pause_ms := _settings.poll_interval_ms::bigint;
     ELSIF records = 0 THEN
       _pause_ms := least(_settings.poll_interval_ms, 100)::bigint;  -- the sink's group may be locked
@@ -50,7 +55,9 @@ BEGIN
   -- An administrator's change during the step takes precedence.
   UPDATE connector_definitions c
      SET failure_count = _failures, error = run_connector_step.error, state = CASE WHEN _failures >= 5 THEN 'failed' ELSE c.state END,
-         due_at = clock_timestamp() + _pause_ms * interval '1 millisecond'
+         due_at = clock_timestamp() + _pause_ms * interval '1 millisecond', change_count = _changes,
+         idle_since = CASE WHEN records = 0 AND run_connector_step.error IS NULL AND _changes = c.change_count
+                           THEN coalesce(c.idle_since, clock_timestamp()) END
    WHERE c.name = connector AND c.changed_at = _before.changed_at;
   has_failed := FOUND AND _failures >= 5;
   RETURN NEXT;

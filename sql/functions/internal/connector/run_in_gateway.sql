@@ -1,7 +1,7 @@
 -- run_in_gateway: runs a query that calls a gateway function, without lending the owner's code any other privileges.
 --
 -- Arguments: _gateway, _object, _role  from find_connector_object();
---            _before, _after  the query around the gateway's name; it returns one row (records bigint, skipped bigint).
+--            _before, _after  the query around the gateway's name; it returns one row of bigint (records, skipped, bytes).
 -- Errors:    object_not_in_prerequisite_state if the gateway was tampered with; any error of the query.
 -- Tables:    connector_steps (written).
 --
@@ -14,7 +14,7 @@
 -- REVOKE updates its row in pg_proc, which blocks such changes until the commit, and the view binds the name before
 -- anything runs. The check follows both.
 CREATE OR REPLACE FUNCTION pgcursus_internal.run_in_gateway(
-  _gateway oid, _object oid, _role name, _before text, _after text, OUT records bigint, OUT skipped bigint)
+  _gateway oid, _object oid, _role name, _before text, _after text, OUT records bigint, OUT skipped bigint, OUT bytes bigint)
 LANGUAGE plpgsql VOLATILE
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
@@ -26,7 +26,7 @@ BEGIN
   PERFORM 'PRAGMA:disable:security_warnings';  -- plpgsql_check cannot see that the names are quoted
   INSERT INTO connector_steps AS s VALUES (pg_current_xact_id(), _role, _object) RETURNING s.xmin INTO _subtransaction;
   EXECUTE format('REVOKE EXECUTE ON FUNCTION %s FROM PUBLIC', _name);
-  EXECUTE format('CREATE MATERIALIZED VIEW %s (records, skipped) AS %s WITH NO DATA', _view, _before || _name || _after);
+  EXECUTE format('CREATE MATERIALIZED VIEW %s (records, skipped, bytes) AS %s WITH NO DATA', _view, _before || _name || _after);
   PERFORM
      FROM pg_proc p
      JOIN pg_depend d ON (d.refclassid, d.refobjid, d.classid) = ('pg_proc'::regclass, p.oid, 'pg_rewrite'::regclass)
@@ -40,7 +40,7 @@ BEGIN
   END IF;
   SET CONSTRAINTS ALL IMMEDIATE;
   EXECUTE format('REFRESH MATERIALIZED VIEW %s', _view);
-  EXECUTE format('SELECT coalesce(records, 0), skipped FROM %s', _view) INTO records, skipped;
+  EXECUTE format('SELECT coalesce(records, 0), skipped, coalesce(bytes, 0) FROM %s', _view) INTO records, skipped, bytes;
   EXECUTE format('DROP MATERIALIZED VIEW %s', _view);
   DELETE FROM connector_steps s WHERE s.xid = pg_current_xact_id();
 END

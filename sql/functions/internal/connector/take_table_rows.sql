@@ -1,7 +1,7 @@
 -- take_table_rows: deletes the first rows of a source connector's table, in primary key order, and converts them.
 --
 -- Arguments: _table; _key, _payload  column names; NULL: no key, and the whole row as JSON; _max_rows.
--- Returns:   the keys, followed by the payloads; NULL without rows.
+-- Returns:   the keys, followed by the payloads; NULL without rows. The row that reaches source_batch_bytes() is the last.
 -- Errors:    as check_connector_step(), and any error of the table's triggers.
 -- Tables:    _table (written).
 --
