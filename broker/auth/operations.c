@@ -204,7 +204,8 @@ const struct operation_rights operations[OPERATIONS] = {
          {CLUSTER(ADMIN, DESCRIBE)}},
     [OPERATION_ALTER_CLUSTER] =
         {"alter_cluster",
-"Changes ACLs, credentials, replicas or leaders, aborts transactions, or compacts or " "verifies logs.",
+         "Changes ACLs, credentials, replicas or leaders, aborts transactions, or compacts or "
+         "verifies logs.",
          {CLUSTER(ADMIN, ALTER)}},
     [OPERATION_DESCRIBE_CLUSTER_CONFIGS] = {"describe_cluster_configs",
                                             "Reads broker configs or quotas.",

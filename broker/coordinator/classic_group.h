@@ -24,8 +24,8 @@ enum classic_status {
   CLASSIC_UNKNOWN_MEMBER,
   CLASSIC_FENCED, /* another member has taken its instance id (KIP-345) */
   CLASSIC_ILLEGAL_GENERATION,
-  CLASSIC_STALE_MEMBER_EPOCH,  /* offsets of a consumer group member (KIP-848) */
-  CLASSIC_MEMBER_EPOCH_NEEDED, /* likewise: the request is too old to have an epoch */
+  CLASSIC_STALE_MEMBER_EPOCH,    /* offsets of a consumer group member (KIP-848) */
+  CLASSIC_MEMBER_EPOCH_NEEDED,   /* likewise: the request is too old to have an epoch */
   CLASSIC_INCONSISTENT_PROTOCOL, /* no protocol in common with the other members */
   CLASSIC_REBALANCING,           /* the member must rejoin */
   CLASSIC_CANCELLED,             /* broker shutdown, or the client disconnected */

@@ -25,9 +25,9 @@ struct member {
   int64_t generation;
   int64_t catalog_version; /* of a reconciled member */
   int32_t interval_ms;     /* likewise */
-  bool is_confirmed;  /* the cached generation is valid */
-  bool has_heartbeat; /* since the last write */
-  bool is_in_flight;  /* included in the write in flight */
+  bool is_confirmed;       /* the cached generation is valid */
+  bool has_heartbeat;      /* since the last write */
+  bool is_in_flight;       /* included in the write in flight */
   unsigned idle_writes;
   UT_hash_handle hh;
 };

@@ -23,7 +23,8 @@
 /* Below this many pending items no connection waits for another: under light load, latency matters
  * more than throughput. */
 #define SHARED_ITEMS 16u
-/* Items up to this size do not wait for larger ones of other partitions (see divert_small_queues()). */
+/* Items up to this size do not wait for larger ones of other partitions (see
+ * divert_small_queues()). */
 #define SMALL_ITEM_BYTES (8u << 10)
 
 /* ------------------------------------------------------------------ queues and completion */
@@ -260,7 +261,8 @@ static bool has_large_item(const struct append_connection *conn) {
   return false;
 }
 
-/* Whether a queue has only small items, which would wait for large ones on the connection `home`. */
+/* Whether a queue has only small items, which would wait for large ones on the connection `home`.
+ */
 static bool needs_express(const struct append_connection *home, const struct order_queue *queue) {
   if (!home->is_bulk || home->not_before_us || queue->not_before_us) return false;
   for (const struct append_item *item = queue->head; item != NULL; item = item->next) {

@@ -45,7 +45,7 @@ static void list_on_rows(struct request *base, const struct control_result *resu
     bool is_share =
         view->member_format.data == NULL && slice_equals_text(view->protocol_type, "share");
     struct slice type =
- view->group_type.data ? view->group_type : slice_text(is_share ? "share" : "classic");
+        view->group_type.data ? view->group_type : slice_text(is_share ? "share" : "classic");
     if (!list_passes(request->states_filter.items, request->states_filter.count, view->state) ||
         !list_passes(request->types_filter.items, request->types_filter.count, type) ||
         !brokers_own_coordinates(brokers, view->name) ||
@@ -113,9 +113,9 @@ static void describe_group(struct kafka_call *call, const struct group_view *vie
     group->group_state = slice_text("Dead");
     if (call->version >= 6) {
       group->error_code = KAFKA_GROUP_ID_NOT_FOUND;
-      group->error_message = slice_text(arena_format(
-          &call->request.arena, "group \"%.*s\" %s", SLICE_PRINT(group->group_id),
- view ? "is not a classic group" : "does not exist"));
+      group->error_message = slice_text(
+          arena_format(&call->request.arena, "group \"%.*s\" %s", SLICE_PRINT(group->group_id),
+                       view ? "is not a classic group" : "does not exist"));
     }
     return;
   }
