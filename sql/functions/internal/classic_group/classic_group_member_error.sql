@@ -15,7 +15,8 @@ AS $$
            WHEN EXISTS (SELECT FROM group_members m
                          WHERE m.group_id = _g.group_id AND m.instance_id = _instance AND m.member_id <> _member)
              THEN 'fenced_instance'
-           WHEN own.member_id IS NULL OR (_instance IS NOT NULL AND own.instance_id IS NULL) THEN 'unknown_member'
+           WHEN own.member_id IS NULL THEN 'unknown_member'
+           WHEN _instance IS NOT NULL AND own.instance_id IS DISTINCT FROM _instance THEN 'unknown_member'
            WHEN _generation IS NULL THEN NULL
            WHEN _g.group_type IS NOT NULL AND own.protocols IS NULL THEN 'unknown_member'
            WHEN coalesce(own.member_epoch, _g.generation) <> _generation THEN 'wrong_generation'
