@@ -246,7 +246,7 @@ def test_invalid_credential_changes_are_rejected_per_user(secure, new_name):
             upsertion("many", iterations=16385),
             upsertion("salty", salt="00" * 256),
             upsertion("blank", salted_password=""),
-            *map(upsertion, ("", "a b", "role:a", "root")),
+            *map(upsertion, ("", "a\nb", "role:a", "root")),
         ],
     )["results"]
     assert [row["error_code"] for row in results] == [92, 91, 33, 0] + [93] * 8
