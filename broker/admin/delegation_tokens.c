@@ -111,7 +111,7 @@ static void create_derive(struct worker_job *job) {
     credential->salt = credential_random_salt(CREDENTIAL_MIN_ITERATIONS);
     credential_derive(credential, buffer_slice(&password));
   }
-  explicit_bzero(password.data, password.length);
+  if (password.data) explicit_bzero(password.data, password.length);
   buffer_release(&password);
 }
 

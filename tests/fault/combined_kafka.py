@@ -8,6 +8,7 @@ import threading
 import time
 
 import confluent_kafka as kafka
+import psycopg
 from combined_cluster import TIMEOUT
 from combined_rules import INPUT, OUTPUT, PACKED
 from combined_workloads import Unavailable, Workload, partitions_of, value_of
@@ -177,6 +178,9 @@ class KafkaIncrementalConsumer(KafkaConsumer):
         consumer = kafka.Consumer(settings)
         consumer.subscribe([self.topic], on_assign=self.on_assign, on_revoke=self.on_revoke)
         return consumer
+
+    def is_expected(self, error):
+        return isinstance(error, psycopg.OperationalError) or super().is_expected(error)
 
     def on_assign(self, _, partitions):
         self.owned.update({(self.group, row.partition): time.monotonic() for row in partitions})
