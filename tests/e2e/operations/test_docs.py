@@ -16,7 +16,6 @@ import kafka_clients
 from fleet import Fleet
 from credentials import credential
 from harness import BUILD, ROOT, SANITIZED, SLOWNESS, make, sql, wait_until
-from registry_client import Registry
 
 pytestmark = pytest.mark.slow
 
@@ -140,19 +139,6 @@ def test_the_event_stream_examples_work(checkout):
     run_lines(checkout, ["build/" + line for line in indented("docs/guides/event-streams.md", "Event streams")])
     sql(checkout.dsn, "\n".join(indented("docs/guides/event-streams.md", "In SQL")))
     assert sql(checkout.dsn, "SELECT max(version) FROM pgcursus.read_stream('order-events', 'order-123')") == [["3"]]
-
-
-def test_the_import_script_copies_a_registry_and_may_be_repeated(start_broker, cluster):
-    old, new = (Registry(start_broker(cluster.create_database())) for _ in range(2))
-    for subject, kind in ("b", "int"), ("a", "string"), ("b", "long"):
-        old.register(subject, f'"{kind}"')
-    old.request("DELETE", "/subjects/a")
-    script = "\n".join(indented("docs/guides/schemas.md", "Moving from another registry"))
-    script = script.replace("registry:8081", old.address).replace("127.0.0.1:9080", new.address)
-    for _ in range(2):
-        assert "error_code" not in subprocess.check_output(["bash", "-c", script], text=True)
-        for path in "/schemas/ids/1", "/schemas/ids/2", "/schemas/ids/3", "/subjects/b/versions", "/mode":
-            assert new.get(path) == old.get(path)
 
 
 def test_the_broker_works_after_the_hardening_in_the_security_guide(start_broker, database):

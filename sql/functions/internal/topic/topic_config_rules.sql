@@ -28,11 +28,12 @@ AS $$
       ('delete.retention.ms',             'long',   0,    NULL, 'delete_retention_ms'),
       ('min.insync.replicas',             'int',    1,    NULL, 'min_in_sync_replicas'),
       ('max.message.bytes',               'int',    0,    NULL, 'max_batch_bytes'),
-      ('max.decompressed.message.bytes',  'int',    1,    NULL, 'max_record_bytes'),
       ('message.timestamp.type',          'string', NULL, '{CreateTime,LogAppendTime}', 'stamps_on_append'),
       ('message.timestamp.after.max.ms',  'long',   0,    NULL, 'max_ahead_ms'),
       ('message.timestamp.before.max.ms', 'long',   0,    NULL, 'max_behind_ms')
     ) AS c (name, type, minimum, choices, column_name)
+  UNION ALL
+  SELECT 'max.decompressed.message.bytes', 'int', 1, 2147483639, NULL, 'max_record_bytes', NULL, NULL
   UNION ALL
   SELECT 'pgcursus.storage.format', 'string', NULL, NULL, '{arrays,packed}', NULL, NULL, NULL
   UNION ALL
