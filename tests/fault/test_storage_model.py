@@ -278,7 +278,7 @@ class Storage(stateful.RuleBasedStateMachine):
     def append_at(self, name, batch, gaps):
         """Appends as an import does, with a gap before each record."""
         log = self.logs[name]
-        if TOPICS[log.topic][1] and not log.records:
+        if TOPICS[log.topic][0] == "delete" and not log.records:
             # Without an earlier row, the append time would be in 1970, and any retention would remove the records.
             self.store(log, self.batch_arguments(log, batch))
         arguments = self.batch_arguments(log, batch)
