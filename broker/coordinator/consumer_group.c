@@ -215,6 +215,8 @@ static void heartbeat_on_result(struct request *request, const struct control_re
     return;
   }
   struct consumer_membership member = {.epoch = db_get_int8(rows, 0, HEARTBEAT_EPOCH)};
+  /* After a join or a leave, the next heartbeat of another member may overtake the notification. */
+  if (given->epoch <= 0) heartbeats_forget_group(heartbeats_of(request), given->group);
   if (given->epoch < 0) {
     call->on_done(request, &member);
     return;

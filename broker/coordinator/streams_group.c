@@ -109,6 +109,9 @@ static void heartbeat_on_result(struct request *request, const struct control_re
   struct slice status = db_get_bytes(result->rows, 0, HEARTBEAT_STATUS);
   struct slice reason = db_get_bytes(result->rows, 0, HEARTBEAT_REASON);
   call->result.epoch = (int32_t)db_get_int8(result->rows, 0, HEARTBEAT_EPOCH);
+  if (heartbeat->epoch <= 0 && !status.data) { /* as in consumer_group.c */
+    heartbeats_forget_group(request->front_end->services.heartbeats, heartbeat->group);
+  }
   if (reason.data) {
     bool is_topology = slice_equals_text(status, "invalid_topology");
     heartbeat_finish(request, is_topology ? CONSUMER_INVALID_TOPOLOGY : CONSUMER_INVALID_REQUEST,
