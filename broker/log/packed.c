@@ -118,7 +118,7 @@ bool packed_reader_is_finished(const struct packed_reader *reader) {
 
 static uint8_t *put_bytes(uint8_t *at, struct slice bytes) {
   at = put_varint(at, bytes.data ? (int64_t)bytes.length : -1);
-  if (bytes.length) memcpy(at, bytes.data, bytes.length);
+  if (bytes.data) memcpy(at, bytes.data, bytes.length);
   return at + bytes.length;
 }
 
