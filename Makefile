@@ -29,6 +29,8 @@ JAVA_PACKAGES = $(if $(shell command -v javac),,default-jdk-headless) $(if $(she
 EXAMPLE_PACKAGES = python3-django python3-psycopg2 python3-pytest-django $(if $(shell command -v npm),,nodejs npm)
 # For bench/kafka.
 BENCH_PACKAGES := python3-matplotlib python3-psutil python3-yaml
+# For `make cluster` and its fault checker.
+CLUSTER_PACKAGES := patroni etcd-server python3-etcd python3-yaml haproxy openssl iproute2 nftables
 LINT_PACKAGES := clang-format clang-tidy clang shellcheck yamllint black flake8 haproxy jq python3-yaml
 FUZZ_PACKAGES := clang libclang-rt-14-dev
 
@@ -242,6 +244,10 @@ deps-java:
 deps-examples:
 	@tools/install-packages $(EXAMPLE_PACKAGES)
 
+.PHONY: deps-cluster
+deps-cluster:
+	@tools/install-packages $(CLUSTER_PACKAGES)
+
 .PHONY: deps-bench
 deps-bench:
 	@tools/install-packages $(BENCH_PACKAGES)
@@ -258,6 +264,11 @@ deps-fuzz:
 run: deps ## a private PostgreSQL under .run/ and one broker on 127.0.0.1:9000, HTTP on 9080
 	@$(MAKE) --no-print-directory build
 	@tools/run
+
+.PHONY: cluster
+cluster: deps deps-cluster ## three PostgreSQL servers under Patroni, three brokers and HAProxy on 127.0.0.1:9000
+	@$(MAKE) --no-print-directory build
+	@tools/cluster
 
 .PHONY: unit
 unit: $(UNIT_PROGRAMS) $(BUILD)/pgcursus-bench $(BUILD)/list-operations ## build the unit tests and the programs that only tests run

@@ -1,8 +1,12 @@
-# One member of a Patroni cluster, with the PostgreSQL settings that pgcursus needs. Adapt names, addresses
-# and passwords; the other members differ in `name` and the two `connect_address`es. `patroni --validate-config
-# patroni.yml` checks it. Brokers connect to all members:
+# One member of a PostgreSQL cluster of three under Patroni. Adapt the addresses, paths and memory sizes; the other
+# members differ in `name` and the two `connect_address`es. `make cluster` and the fault checker run this file.
 #
-#   host=db1,db2,db3 dbname=events user=pgcursus password=... target_session_attrs=read-write
+# Passwords come from the environment: PATRONI_SUPERUSER_PASSWORD, PATRONI_REPLICATION_PASSWORD,
+# PATRONI_REWIND_PASSWORD, and PATRONI_RESTAPI_USERNAME with PATRONI_RESTAPI_PASSWORD.
+#
+# Brokers connect to all members:
+#
+#   host=db1,db2,db3 dbname=events user=pgcursus target_session_attrs=read-write sslmode=verify-full
 
 scope: events
 name: db1
@@ -14,30 +18,44 @@ restapi:
 etcd3:
   hosts: etcd1:2379,etcd2:2379,etcd3:2379
 
+# Patroni copies this section to etcd when it creates the cluster. Afterwards, change it with `patronictl edit-config`.
 bootstrap:
   dcs:
-    ttl: 30
-    loop_wait: 5
-    retry_timeout: 10
-    maximum_lag_on_failover: 1048576
-    # With a synchronous standby, acks=all means committed on two servers. Patroni removes a failed standby from
-    # synchronous_standby_names, so that producers can continue; topics with min.insync.replicas=2 then reject acks=all
-    # until a standby is back. With synchronous_mode_strict, acks=all waits instead, for all topics.
+    # A standby is promoted at most `ttl` seconds after the primary has failed. Keep loop_wait + 2 * retry_timeout
+    # within it. Patroni 3.2 and later raise a ttl below 20 to 20.
+    ttl: 12
+    loop_wait: 2
+    retry_timeout: 5
+    # While etcd is unavailable, the primary continues as long as it reaches all other members.
+    failsafe_mode: true
+    # acks=all means committed on two servers, and only the synchronous standby is promoted. If it fails, the third
+    # member takes its place. If both standbys fail, acks=all waits for one; without strict mode it would continue on
+    # the primary alone.
     synchronous_mode: true
-    synchronous_mode_strict: false
+    synchronous_mode_strict: true
     postgresql:
       use_pg_rewind: true
-      use_slots: true
+      # Patroni creates slots on a new primary only in its next cycle, which would delay acks=all after a promotion.
+      use_slots: false
       parameters:
         # Up to 20 per broker with the default settings, plus some for administrators and standbys.
         max_connections: 200
         shared_buffers: 4GB
         max_wal_size: 8GB
+        # These two keep small writes fast beside bulk ingest (docs/operations/performance.md).
+        min_wal_size: 4GB
+        backend_flush_after: 2MB
+        # The WAL that is kept for a member that is down. If it misses more, rebuild it with `patronictl reinit`.
+        wal_keep_size: 16GB
         checkpoint_timeout: 15min
         wal_compression: lz4
         default_toast_compression: lz4
         # Keep this on, as well as fsync and full_page_writes.
         synchronous_commit: "on"
+        # After a promotion, acks=all resumes when the remaining standby has connected to the new primary.
+        wal_retrieve_retry_interval: 200ms
+        wal_receiver_timeout: 10s
+        wal_sender_timeout: 10s
         idle_in_transaction_session_timeout: 10min
         tcp_keepalives_idle: 10
         tcp_keepalives_interval: 5
@@ -52,23 +70,27 @@ postgresql:
   connect_address: db1:5432
   data_dir: /var/lib/postgresql/15/events
   bin_dir: /usr/lib/postgresql/15/bin
+  pgpass: /var/lib/postgresql/events.pgpass
   authentication:
     superuser:
       username: postgres
-      password: change-me
     replication:
       username: replicator
-      password: change-me
     rewind:
       username: rewind
-      password: change-me
+  parameters:
+    unix_socket_directories: /var/run/postgresql
+    ssl: "on"
+    ssl_cert_file: /etc/patroni/server.crt
+    ssl_key_file: /etc/patroni/server.key
   pg_hba:
     - local all all peer
     - hostssl replication replicator samenet scram-sha-256
     - hostssl all all samenet scram-sha-256
 
-# Resets a frozen primary, so that it cannot resume beside the new one.
+# Resets the machine if Patroni hangs on the primary, so that it cannot continue beside the new one. `automatic` also
+# starts without the device, as in a container; on machines that have one, prefer `required`.
 watchdog:
-  mode: required
+  mode: automatic
   device: /dev/watchdog
-  safety_margin: 5
+  safety_margin: 3

@@ -26,19 +26,22 @@ from combined_cluster import STORAGE_TABLE_BYTES, TIMEOUT, Cluster
 
 import combined_connect
 import combined_delay
+import combined_faults
 import combined_packed
+import combined_patroni
 import combined_rules as rules
 import combined_streams
 import combined_workloads as workloads
 import kafka_clients
+import network
 import pytest
 import srwv_wire
-from combined_faults import FAULTS
 from combined_rules import INPUT, OUTPUT, QUEUE, Log
 from combined_workloads import BUCKET, KEYS, TOPICS, partitions_of, value_of
 from history import History, Operation
 
-KINDS = [*FAULTS, "restore"]
+FAULTS = combined_faults.FAULTS | combined_patroni.FAULTS
+KINDS = [*combined_faults.FAULTS, "restore"]
 FAULTS_PER_ROUND = 4
 ROUNDS_KEPT = 3  # older records are deleted, which bounds the size of the database and of an audit
 # A run that lacks one of these has not tested the storage.
@@ -218,6 +221,7 @@ class Round:
 
     def check(self, checks):
         self.cluster.check_brokers()
+        self.cluster.observe(self.history)
         history, violations = History(self.history.operations), []  # a copy, as the workloads keep running
         for check in checks:
             try:
@@ -254,7 +258,7 @@ class Run:
     def __init__(self, options, folder):
         self.options, self.folder, self.began = options, folder, time.monotonic()
         self.random, self.coverage = random.Random(options.seed), collections.Counter()
-        self.cluster = Cluster(folder, options.brokers)
+        self.cluster = (combined_patroni.PatroniCluster if options.patroni else Cluster)(folder, options.brokers)
         self.rounds, self.round = 0, None
         self.audits, self.carried = [], []  # the initial state of the next round
         # Each module has producers() and consumers().
@@ -289,6 +293,8 @@ class Run:
         self.free_disk()
 
     def is_complete(self):
+        if self.coverage["failovers"] < self.options.failovers:
+            return False
         overtime = time.monotonic() - self.began - self.options.seconds
         missing = [name for name in REQUIRED_COVERAGE if not self.coverage[name]]
         if missing and overtime > 5 * TIMEOUT:
@@ -386,21 +392,27 @@ class Run:
 
 
 def parse_options():
-    def kinds(text):
-        chosen = [kind for kind in text.split(",") if kind]
-        if unknown := set(chosen) - set(KINDS):
-            raise argparse.ArgumentTypeError(f"unknown fault {min(unknown)!r}")
-        return chosen
-
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument(
         "--seconds", type=float, default=0, help="minimum duration; every chosen fault happens at least once"
     )
     parser.add_argument("--seed", type=int, default=int(time.time()), help="of the faults and the clients' choices")
-    parser.add_argument("--brokers", type=int, default=2, choices=range(2, 6))
-    parser.add_argument("--faults", type=kinds, default=KINDS, help=f"a subset of {','.join(KINDS)}")
     parser.add_argument("--streams-application", action="store_true", help="also run Kafka Streams; needs a JDK")
-    return parser.parse_args()
+    parser.add_argument("--brokers", type=int, choices=range(2, 6), help="2, or 3 with --patroni")
+    parser.add_argument("--patroni", action="store_true", help="test a Patroni cluster with network faults; needs root")
+    parser.add_argument("--faults", help="a comma-separated subset of the faults in README.md")
+    parser.add_argument("--failovers", type=int, default=0, help="minimum number of failovers")
+    options = parser.parse_args()
+    options.brokers = options.brokers or (3 if options.patroni else 2)
+    kinds = list(combined_patroni.FAULTS) if options.patroni else KINDS
+    options.faults = kinds if options.faults is None else [kind for kind in options.faults.split(",") if kind]
+    if unknown := set(options.faults) - set(kinds):
+        parser.error(f"unknown fault {min(unknown)!r}: expected some of {','.join(kinds)}")
+    if options.failovers and not {"failover", "primary_killed", "primary_isolated", "switchover"} & set(options.faults):
+        parser.error("--failovers needs a fault that causes a failover")
+    if options.patroni and not network.is_available():
+        parser.error("--patroni needs the privilege to create network namespaces: run it as root")
+    return options
 
 
 def main():
@@ -423,7 +435,8 @@ def main():
         run.cluster.close()
         if not failed:
             shutil.rmtree(folder, ignore_errors=True)
-    run.report(", ".join(f"{name}: {count}" for name, count in run.coverage.items()))
+    for line in [", ".join(f"{name}: {count}" for name, count in run.coverage.items()), *run.cluster.summary()]:
+        run.report(line)
     print("0 passed, 1 failed" if failed else f"{len(rules.ALWAYS + rules.AFTER_DRAIN)} passed, 0 failed", flush=True)
     os._exit(int(failed))  # librdkafka's destructors would wait for the brokers
 

@@ -48,10 +48,14 @@ class Cluster:
         self.brokers, self.brokers_started = [None] * broker_count, 0
         # A broker keeps its address when it is restarted, and advertises that of its proxy.
         self.addresses = [f"127.0.0.1:{harness.free_port()}" for _ in self.brokers]
-        self.proxies = [Proxy(lambda address=address: address) for address in self.addresses]
-        self.bootstrap_servers = ",".join(proxy.address for proxy in self.proxies)
+        self.proxies = []
+
+    @property
+    def bootstrap_servers(self):
+        return ",".join(proxy.address for proxy in self.proxies)
 
     def start(self):
+        self.proxies = [Proxy(lambda address=address: address) for address in self.addresses]
         self.primary = harness.Cluster(self.folder / "postgres-a")
         self.build_standby(self.folder / "postgres-b")
         self.start_brokers()
@@ -64,16 +68,29 @@ class Cluster:
         for server in filter(None, (self.standby, self.primary)):
             server.crash()
 
+    def observe(self, history):
+        """Adds the failovers that no fault has recorded to the history, now and from now on. Here there are none."""
+
+    def summary(self):
+        """Lines with measurements, for the end of the run."""
+        return []
+
     # ---- brokers
+
+    def broker_dsn(self):
+        return deployment.dsn_of_both(self.primary, self.standby, DATABASE)
+
+    def broker_addresses(self, index):
+        return dict(advertise=self.proxies[index].address)
 
     def start_broker(self, index):
         self.brokers_started += 1
         self.brokers[index] = harness.Broker(
-            deployment.dsn_of_both(self.primary, self.standby, DATABASE),
+            self.broker_dsn(),
             self.folder / f"broker-{index}.{self.brokers_started}.log",
             listen=self.addresses[index],
-            advertise=self.proxies[index].address,
             broker_id=f"broker-{index}",
+            **self.broker_addresses(index),
             **SETTINGS,
             **(FEW_CONNECTIONS if index == 0 else {}),
         )
@@ -93,9 +110,12 @@ class Cluster:
 
     # ---- PostgreSQL
 
+    def admin_dsn(self):
+        return self.primary.dsn
+
     def connect(self):
         """A session with the current primary, in autocommit mode."""
-        return psycopg.connect(self.primary.dsn, autocommit=True, application_name="checker", options="-c jit=off")
+        return psycopg.connect(self.admin_dsn(), autocommit=True, application_name="checker", options="-c jit=off")
 
     def query(self, text, parameters=None):
         with self.connect() as session:

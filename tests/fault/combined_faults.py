@@ -172,6 +172,7 @@ def failover(round, random):
     round.cluster.standby.promote()
     round.history.end(operation, "OK")
     round.cluster.replace_primary()
+    round.coverage["failovers"] += 1
 
 
 FAULTS = {fault.__name__: fault for fault in (kill, pause, freeze, disconnect, crash, outage, failover)}

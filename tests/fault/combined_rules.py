@@ -108,7 +108,8 @@ def check_end_offsets(history):
     # The view includes records that are not replicated, so each primary is checked by itself.
     primaries = collections.defaultdict(list)
     for o in sources["view"]:
-        primaries[sum(failover.began < o.began for failover in failovers)].append(o)
+        if not any(failover.began < o.ended and o.began < failover.ended for failover in failovers):
+            primaries[sum(failover.began < o.began for failover in failovers)].append(o)
     for observations in primaries.values():
         check(observations)
 

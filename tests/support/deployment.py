@@ -89,8 +89,8 @@ class HAProxy(Process):
 
     shipped = ROOT / "deploy" / "haproxy" / "haproxy.cfg"
 
-    def __init__(self, brokers, directory):
-        with listening_socket() as sock:
+    def __init__(self, brokers, directory, port=0):
+        with listening_socket(port) as sock:
             self.address = "127.0.0.1:%d" % sock.getsockname()[1]
             descriptor = sock.fileno()
             text = self._adapt(self.shipped.read_text(), brokers, descriptor)
