@@ -109,7 +109,8 @@ static void heartbeat_on_result(struct request *request, const struct control_re
   struct slice status = db_get_bytes(result->rows, 0, HEARTBEAT_STATUS);
   struct slice reason = db_get_bytes(result->rows, 0, HEARTBEAT_REASON);
   call->result.epoch = (int32_t)db_get_int8(result->rows, 0, HEARTBEAT_EPOCH);
-  if (heartbeat->epoch <= 0 && !status.data) { /* as in consumer_group.c */
+  /* After a join or a leave, the next heartbeat of another member may overtake the notification. */
+  if (heartbeat->epoch <= 0) {
     heartbeats_forget_group(request->front_end->services.heartbeats, heartbeat->group);
   }
   if (reason.data) {
