@@ -227,7 +227,7 @@ def test_invalid_heartbeats_are_rejected(one, group, topology):
         (dict(active_tasks=encode_tasks({("0", 4)})), INVALID_REQUEST),
         (dict(standby_tasks=encode_tasks({("9", 0)})), INVALID_REQUEST),
         (dict(member_epoch=member.epoch + 1), FENCED_EPOCH),
-        (dict(member_id="stranger"), UNKNOWN_MEMBER),
+        (dict(member_id="unknown"), UNKNOWN_MEMBER),
         (dict(group_id=group + "-other"), GROUP_NOT_FOUND),
     ]:
         assert member.send(**fields)["error_code"] == error, fields
@@ -424,7 +424,7 @@ def test_commits_are_fenced_by_the_epoch_at_which_a_task_was_assigned(one, two, 
 
     assert commit_in_transaction(ann.id, kept) == 0
     assert commit_in_transaction(ann.id, moved) == ILLEGAL_GENERATION
-    assert commit_in_transaction("stranger", kept) == UNKNOWN_MEMBER
+    assert commit_in_transaction("unknown", kept) == UNKNOWN_MEMBER
     assert one.call("end_txn", 3, committed=True, **producer)["error_code"] == 0
 
 
