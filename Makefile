@@ -17,8 +17,8 @@ BUILD_PACKAGES := build-essential pkg-config libev-dev libpq-dev libssl-dev zlib
                   libcjose-dev libcurl4-openssl-dev librdkafka-dev
 PACKAGES := $(BUILD_PACKAGES) libcmocka-dev \
             postgresql-15 postgresql-client-15 postgresql-15-pgtap postgresql-15-plpgsql-check libtap-parser-sourcehandler-pgtap-perl \
-            python3 python3-pytest python3-pytest-xdist util-linux procps git curl
-TEST_PACKAGES := haproxy pgbouncer kcat python3-hypothesis python3-psycopg postgresql-15-cron python3-venv \
+            python3 python3-pytest util-linux procps git curl
+TEST_PACKAGES := libfaketime haproxy pgbouncer kcat python3-hypothesis python3-psycopg postgresql-15-cron python3-venv \
                  python3-avro python3-protobuf protobuf-compiler libprotobuf-dev
 # For the tests of the REST API and its guide.
 TEST_PACKAGES += python3-jsonschema python3-yaml openapi-specification jq
@@ -81,11 +81,14 @@ CODEC_LIBS  := -lz -llz4 -lsnappy -lzstd -lisal
 BROKER_LIBS := $(CODEC_LIBS) -lev -lpq -ljson-c -lpcre2-8 -lyaml -lmicrohttpd -lcjose -lcurl -lssl -lcrypto -lm
 CLIENT_LIBS := $(CODEC_LIBS) -lssl -lcrypto -lm
 
-# One short line a file; `make V=1` shows the commands.
+# One short line a file; `make V=1` shows the commands, and V=quiet only warnings and errors.
 V ?= 0
 ifeq ($(V),1)
 say =
 Q   =
+else ifeq ($(V),quiet)
+say = @
+Q   = @
 else
 say = @printf '  %-5s %s\n' $(1) $(2);
 Q   = @
@@ -316,11 +319,14 @@ unit: $(UNIT_PROGRAMS) $(BUILD)/pgcursus-bench $(BUILD)/list-operations ## build
 
 # tests/README.md describes the suites. TESTS="NAME ..." runs other suites, or single tests.
 CHECK_SUITES := unit sql smoke
-TEST_SUITES  := unit sql e2e clients fault-combined
-FULL_SUITES  := e2e-slow differential model fault-groups fault-queues fault-transactions fault-patroni console third-party
+TEST_SUITES  := unit fault-short sql clients e2e
+FULL_SUITES  := fault-combined differential third-party model fault-groups fault-queues fault-transactions console e2e-slow fault-patroni
+
+# $(call build-quietly,TARGETS)
+build-quietly = $(MAKE) --question $(1) >/dev/null 2>&1 || { echo "building"; $(MAKE) --silent V=$(if $(filter 1,$(V)),1,quiet) $(1); }
 
 define run-tests
-	+@$(MAKE) --no-print-directory installable unit
+	+@$(call build-quietly,installable unit)
 	@PGCURSUS_BUILD=$(BUILD) tests/run $(or $(TESTS),$(1))
 endef
 
@@ -329,7 +335,7 @@ check: deps deps-test ## unit tests, SQL tests and one smoke test per protocol
 	$(call run-tests,$(CHECK_SUITES))
 
 .PHONY: test
-test: deps deps-test ## unit, SQL and end-to-end tests, and the combined fault checker
+test: deps deps-test ## unit, SQL and end-to-end tests, and a short run of the fault checker
 	$(call run-tests,$(TEST_SUITES))
 
 .PHONY: test-full
@@ -347,10 +353,10 @@ SOAK_PYTHON   = $(shell python3 -c 'import psycopg, pytest' 2>/dev/null && echo 
 SOAK_SECONDS ?= 1800
 
 .PHONY: soak
-soak: deps deps-test deps-java ## all clients under all faults for SOAK_SECONDS (1800); SEED, FAULTS and SLOWDOWN are optional
+soak: deps deps-test deps-java ## all clients under all faults for SOAK_SECONDS (1800); SEED (random), FAULTS and SLOWDOWN are optional
 	@$(MAKE) --no-print-directory build
 	@PGCURSUS_BUILD=$(BUILD) $(SOAK_PYTHON) -B tests/fault/combined.py --seconds $(SOAK_SECONDS) \
-	  --streams-application --check-growth $(if $(SEED),--seed $(SEED)) $(if $(FAULTS),--faults $(FAULTS)) \
+	  --streams-application --check-growth --seed $(or $(SEED),$$SRANDOM) $(if $(FAULTS),--faults $(FAULTS)) \
 	  $(if $(SLOWDOWN),--slowdown $(SLOWDOWN))
 
 .PHONY: pictures
@@ -364,7 +370,7 @@ asan: ## `make test` and `make test-full` under AddressSanitizer and UBSan
 .PHONY: coverage
 coverage: deps deps-test ## line coverage of C and SQL by `make test`, in build-coverage/report
 	@tools/install-packages gcovr
-	@$(MAKE) --no-print-directory COVERAGE=1 installable unit
+	+@$(call build-quietly,COVERAGE=1 installable unit)
 	@find build-coverage/obj -name '*.gcda' -delete # the counts of earlier runs, and of programs that the build ran
 	@rm -rf build-coverage/profiles build-coverage/report
 	@status=0; $(MAKE) --no-print-directory COVERAGE=1 test || status=$$?; \
@@ -398,7 +404,7 @@ LISTERS := $(patsubst tools/list_%.c,$(BUILD)/list-%,$(wildcard tools/list_*.c))
 
 .PHONY: lint
 lint: deps deps-lint ## formatting, static analysis, terminology, and generated pages
-	@$(MAKE) --no-print-directory $(LISTERS)
+	+@$(call build-quietly,$(LISTERS))
 	@tools/lint
 
 .PHONY: docs

@@ -1,19 +1,22 @@
-"""Shared fixtures: one private PostgreSQL cluster per session, brokers, clients and unique topic names.
+"""Shared fixtures: PostgreSQL, brokers, clients and unique topic names.
 
-Most tests share one broker and are isolated by topic name. A test that needs special settings or an empty
-database uses `start_broker`. Teardown stops every broker and checks that it exited cleanly.
+tests/run gives each file a process of its own, so files share nothing. Most tests of a file share two brokers and are
+isolated by topic name. A test that needs other settings, or that looks at a whole database, uses `start_broker` and
+`database`. Teardown stops every broker and checks that it exited cleanly.
 """
 
+import contextlib
 import itertools
+import os
+import pathlib
 import re
-import shutil
 import signal
 import tempfile
-import threading
 
 import pytest
 
 import deployment
+import disposable
 import harness
 import srwv_wire
 from fleet import Fleet
@@ -21,13 +24,14 @@ from fleet import Fleet
 pytest_plugins = ["balanced_brokers", "cli_fixture", "cli_process"]
 
 
-def pytest_configure(config):
+def pytest_configure():
     # Handle SIGTERM like Ctrl-C, so that teardown runs.
-    def interrupt(*_):
-        raise KeyboardInterrupt
+    signal.signal(signal.SIGTERM, signal.default_int_handler)
 
-    if threading.current_thread() is threading.main_thread():  # xdist may run a worker on another thread
-        signal.signal(signal.SIGTERM, interrupt)
+
+def pytest_collection_modifyitems(items):
+    if os.environ.get("PGCURSUS_TEST_ORDER") == "reversed":
+        items.reverse()
 
 
 @pytest.hookimpl(hookwrapper=True)
@@ -45,38 +49,62 @@ def pytest_runtest_makereport(item):
 def scratch():
     directory = tempfile.mkdtemp(prefix="e2e-pgcursus-")
     # PostgreSQL may run as another user, which needs search permission.
-    harness.os.chmod(directory, 0o755)
-    yield harness.pathlib.Path(directory)
-    shutil.rmtree(directory, ignore_errors=True)
+    os.chmod(directory, 0o755)
+    yield pathlib.Path(directory)
+    disposable.remove_clusters(directory)
 
 
-@pytest.fixture(scope="session")
-def make_cluster(scratch):
-    clusters = []
+@contextlib.contextmanager
+def clusters_in(scratch):
+    """Yields a function like disposable.Cluster without its first argument. The clusters are removed afterwards."""
+    directory = pathlib.Path(tempfile.mkdtemp(prefix="postgres-", dir=scratch))
+    directory.chmod(0o755)
+    clusters, numbers = [], itertools.count()
 
-    def make():
-        directory = scratch / f"postgres-{len(clusters)}"
-        try:
-            clusters.append(harness.Cluster(directory))
-        except BaseException:
-            harness.subprocess.run([harness.Cluster.tool, "stop", directory], capture_output=True)
-            raise
+    def make(**options):
+        clusters.append(disposable.Cluster(directory / str(next(numbers)), **options))
         return clusters[-1]
 
-    yield make
-    for cluster in clusters:
-        cluster.crash()  # skips the shutdown checkpoint
+    try:
+        yield make
+    finally:
+        for cluster in clusters:
+            cluster.crash()  # skips the shutdown checkpoint
+        disposable.remove_clusters(directory)
+
+
+@pytest.fixture
+def make_cluster(scratch):
+    """make_cluster(is_new=False, setting=value, ...) starts a PostgreSQL cluster for this test only."""
+    with clusters_in(scratch) as make:
+        yield make
+
+
+@pytest.fixture(scope="module")
+def make_shared_cluster(scratch):
+    """Like make_cluster, for the fixtures of a whole file."""
+    with clusters_in(scratch) as make:
+        yield make
 
 
 @pytest.fixture(scope="session")
-def cluster(make_cluster):
-    return make_cluster()
+def cluster(scratch):
+    """The cluster of this file. A test must not stop or reconfigure it."""
+    cluster = disposable.ReusedCluster(os.environ.get("PGCURSUS_TEST_CLUSTER", scratch / "postgres"))
+    yield cluster
+    cluster.release()
 
 
 @pytest.fixture
 def database(cluster):
-    """The connection string of a new, empty database."""
+    """The connection string of a new database with the schema."""
     return cluster.create_database()
+
+
+@pytest.fixture
+def empty_database(cluster):
+    """The connection string of a new database without the schema."""
+    return cluster.create_database(template=None)
 
 
 @pytest.fixture
@@ -88,9 +116,9 @@ def pair(make_cluster, scratch):
 
 
 @pytest.fixture(scope="module")
-def shared_pair(make_cluster, scratch):
+def shared_pair(make_shared_cluster, scratch):
     """A primary and a synchronous standby for tests that do not fail over."""
-    pair = deployment.Pair(make_cluster, tempfile.mkdtemp(prefix="standby-", dir=scratch))
+    pair = deployment.Pair(make_shared_cluster, tempfile.mkdtemp(prefix="standby-", dir=scratch))
     yield pair
     pair.end()
 
@@ -103,7 +131,7 @@ def replicated(shared_pair):
 
 
 @pytest.fixture
-def start_broker(scratch, request):
+def start_broker(scratch):
     """start_broker(dsn, setting=value, ...) starts a broker for this test only."""
     fleet = Fleet(scratch)
     yield fleet.start

@@ -3,7 +3,6 @@
 import collections
 import concurrent.futures
 import contextlib
-import os
 import pathlib
 import random
 import re
@@ -13,9 +12,9 @@ import pytest
 
 import responses
 from boundaries import variations
+from harness import SEED
 from session import Session, versions_of, wait_for_coordinators
 
-SEED = os.environ.get("PGCURSUS_TEST_SEED", "1")
 INTENDED = tomllib.loads(pathlib.Path(__file__).with_name("differences.toml").read_text())["difference"]
 
 # differences.toml describes the attributes.

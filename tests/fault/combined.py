@@ -33,6 +33,7 @@ import combined_resources as resources
 import combined_rules as rules
 import combined_streams
 import combined_workloads as workloads
+import harness
 import kafka_clients
 import network
 import pytest
@@ -278,7 +279,7 @@ class Run:
         try:
             kafka_clients.install()
         except pytest.skip.Exception as reason:
-            print(f"SKIPPED [1] the Kafka workloads: {reason}")
+            print(f"SKIPPED the Kafka workloads: {reason}")
             return
         import combined_kafka  # only now is its library importable
 
@@ -418,7 +419,7 @@ def parse_options():
     parser.add_argument(
         "--seconds", type=float, default=0, help="minimum duration; every chosen fault happens at least once"
     )
-    parser.add_argument("--seed", type=int, default=int(time.time()), help="of the faults and the clients' choices")
+    parser.add_argument("--seed", type=int, default=harness.SEED, help="of the faults and the clients' choices")
     parser.add_argument("--streams-application", action="store_true", help="also run Kafka Streams; needs a JDK")
     parser.add_argument("--check-growth", action="store_true", help="fail if memory or disk use keeps growing")
     parser.add_argument("--slowdown", type=float, default=1, help="multiplies the workloads' pauses, to use less CPU")
@@ -440,7 +441,7 @@ def parse_options():
 def main():
     options = parse_options()
     if options.patroni and not network.is_available():
-        print("SKIPPED [1] the Patroni cluster: creating network namespaces needs root")
+        print("SKIPPED the Patroni cluster: creating network namespaces needs root")
         return
     signal.signal(signal.SIGTERM, lambda *_: sys.exit(143))
     folder = pathlib.Path(tempfile.mkdtemp(prefix="pgcursus-combined-"))

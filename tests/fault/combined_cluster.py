@@ -13,6 +13,7 @@ import threading
 from world import Proxy, harness  # first: it makes the modules of tests/support importable
 
 import deployment
+import disposable
 import psycopg
 from api_client import Api
 
@@ -63,7 +64,7 @@ class Cluster:
 
     def start(self):
         self.proxies = [Proxy(lambda address=address: address) for address in self.addresses]
-        self.primary = harness.Cluster(self.folder / "postgres-a")
+        self.primary = disposable.Cluster(self.folder / "postgres-a")
         self.build_standby(self.folder / "postgres-b")
         self.start_brokers()
 
@@ -186,7 +187,7 @@ class Cluster:
         self.standby.crash()
         self.primary.crash()
         self._discard_data(self.primary.directory)
-        self.primary = harness.Cluster(self.primary.directory)
+        self.primary = disposable.Cluster(self.primary.directory, is_new=True)
         run("psql", "-X", "-f", self.folder / "roles.sql", self.primary.dsn)
         run("pg_restore", "--single-transaction", "-d", self.primary.dsn, self.folder / "dump")
         run(harness.BROKER, "migrate", "--database", self.primary.dsn)

@@ -3,9 +3,9 @@
 The model does not know about rows, segments or storage tables. Where housekeeping has a choice (how far retention advances,
 which superseded records compaction removes), the model checks that the result is permitted and then adopts it.
 
-    STORAGE_MODEL_SECONDS=600 python3 -m pytest tests/fault/test_storage_model.py     a longer run; the default is 25
-    STORAGE_MODEL_SEED=123                                                            repeats the choices of a run
-    STORAGE_MODEL_SHRINK=1                                                            shortens a failing sequence
+    STORAGE_MODEL_SECONDS=600 tests/run tests/fault/test_storage_model.py     a longer run; the default is 25
+    PGCURSUS_TEST_SEED=123                                                    makes other choices
+    STORAGE_MODEL_SHRINK=1                                                    shortens a failing sequence
 """
 
 import collections
@@ -13,12 +13,9 @@ import dataclasses
 import datetime
 import itertools
 import os
-import pathlib
 import pickle
 import random
-import subprocess
 import sys
-import tempfile
 import time
 
 import hypothesis
@@ -32,7 +29,6 @@ from psycopg.rows import namedtuple_row
 import harness
 
 SECONDS = float(os.environ.get("STORAGE_MODEL_SECONDS", 25))
-SEED = int(os.environ.get("STORAGE_MODEL_SEED", random.randrange(1 << 31)))
 SHRINKS = bool(os.environ.get("STORAGE_MODEL_SHRINK"))
 
 EPOCH = datetime.datetime(1970, 1, 1, tzinfo=datetime.timezone.utc)
@@ -611,25 +607,13 @@ class Storage(stateful.RuleBasedStateMachine):
 # ---- the test -------------------------------------------------------------------------------------
 
 
-class Cluster(harness.Cluster):
-    settings = ("--conf", "fsync=off", "--conf", "autovacuum=off", "--conf", "jit=off")
-
-
 @pytest.fixture
-def connection():
-    with tempfile.TemporaryDirectory(prefix="model-pgcursus-") as directory:
-        os.chmod(directory, 0o755)
-        cluster = Cluster(pathlib.Path(directory) / "postgres")
-        try:
-            subprocess.run(
-                [harness.BUILD / "pgcursusd", "migrate", "--database", cluster.dsn], check=True, capture_output=True
-            )
-            with psycopg.connect(cluster.dsn, row_factory=namedtuple_row) as opened:
-                opened.execute((harness.ROOT / "tests" / "sql" / "helpers.sql").read_text())
-                opened.commit()
-                yield opened
-        finally:
-            cluster.crash()
+def connection(make_cluster):
+    dsn = make_cluster(autovacuum="off", jit="off").create_database()
+    with psycopg.connect(dsn, row_factory=namedtuple_row) as opened:
+        opened.execute((harness.ROOT / "tests" / "sql" / "helpers.sql").read_text())
+        opened.commit()
+        yield opened
 
 
 class TimeIsUp(BaseException):
@@ -663,8 +647,8 @@ def test_storage_behaves_like_an_in_memory_log(connection):
         return Storage()
 
     try:
-        for seed in itertools.count(SEED):
-            print(f"STORAGE_MODEL_SEED={seed}")
+        for seed in itertools.count(harness.SEED):
+            print(f"PGCURSUS_TEST_SEED={seed}")
             stateful.run_state_machine_as_test(hypothesis.seed(seed)(next_machine), settings=settings)
     except (TimeIsUp, hypothesis.errors.Flaky) as error:  # Hypothesis may call the interrupted example inconsistent
         if not isinstance(error, TimeIsUp) and not isinstance(error.__context__, TimeIsUp):

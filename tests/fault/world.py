@@ -19,6 +19,7 @@ import time
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent / "support"))
 
 import crs2client as crs2  # noqa: E402
+import disposable  # noqa: E402
 import harness  # noqa: E402
 from history import History, Operation  # noqa: E402
 
@@ -104,7 +105,7 @@ class World:
         self.history, self.stopping = History(), threading.Event()
         self.kills, self.notes = collections.Counter(), []
         self.faults = []  # errors that fail the run regardless of the history
-        self.cluster = harness.Cluster(folder / "pg")
+        self.cluster = disposable.Cluster(folder / "pg")
         self.dsn = self.cluster.create_database()
         self.brokers, self.started = [None] * options.brokers, 0
         for index in range(options.brokers):
@@ -297,7 +298,7 @@ def run_checker(description, settings, work, arguments, seconds=8):
     """The main program of a checker. work(world) runs it and returns the checks. `arguments`: option -> default."""
     parser = argparse.ArgumentParser(description=description, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--seconds", type=float, default=seconds, help="how long to inject faults")
-    parser.add_argument("--seed", type=int, default=int(time.time()), help="of the random choices")
+    parser.add_argument("--seed", type=int, default=harness.SEED, help="of the random choices")
     parser.add_argument("--brokers", type=int, default=3)
     for name, default in arguments.items():
         parser.add_argument(name, type=int, default=default)

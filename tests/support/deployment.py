@@ -146,7 +146,7 @@ class Standby(Cluster):
     """A streaming standby of `primary`, called `name` in synchronous_standby_names."""
 
     def __init__(self, directory, primary, name="standby"):
-        self.primary, self.name = primary, name
+        self.primary, self.name, self.settings = primary, name, primary.settings
         super().__init__(directory)
 
     def start(self):

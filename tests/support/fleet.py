@@ -5,6 +5,21 @@ import signal
 
 import harness
 
+HOUR_MS = 3600000
+# No timeout of the broker expires in a test, however slow the machine is, unless the test sets that timeout.
+GENEROUS_TIMEOUTS = dict(
+    append_lock_timeout_ms=HOUR_MS,
+    client_request_timeout_ms=HOUR_MS,
+    consumer_session_timeout_ms=HOUR_MS,
+    database_connect_timeout_ms=HOUR_MS,
+    database_idle_timeout_ms=HOUR_MS,
+    handshake_timeout_ms=HOUR_MS,
+    ready_grace_ms=HOUR_MS,
+    standby_read_timeout_ms=HOUR_MS,
+    transaction_timeout_ms=HOUR_MS,
+    write_timeout_ms=HOUR_MS,
+)
+
 
 class Fleet:
     """Starts brokers, and checks that they exit cleanly when it stops them."""
@@ -12,11 +27,11 @@ class Fleet:
     def __init__(self, directory):
         self.directory, self.brokers, self.numbers = directory, [], itertools.count()
 
-    def start(self, dsn, **settings):
+    def start(self, dsn, wait=True, **settings):
         log = self.directory / f"broker-{id(self):x}-{next(self.numbers)}.log"
-        broker = harness.Broker(dsn, log, wait=False, **{k: v for k, v in settings.items() if k != "wait"})
+        broker = harness.Broker(dsn, log, wait=False, **GENEROUS_TIMEOUTS | settings)
         self.brokers.append(broker)
-        if settings.get("wait", True):
+        if wait:
             broker.wait_ready()
         return broker
 

@@ -28,10 +28,13 @@ ROOT = pathlib.Path(__file__).resolve().parent.parent.parent
 BUILD = ROOT / os.environ.get("PGCURSUS_BUILD", "build")
 BROKER, CLI = BUILD / "pgcursusd", BUILD / "pgcursus"
 SANITIZED = "asan" in BUILD.name
-# PGCURSUS_POSTGRES_BIN selects a PostgreSQL version. The client programs must be as new as the server.
-os.environ["PATH"] = os.pathsep.join(filter(None, [os.environ.get("PGCURSUS_POSTGRES_BIN"), os.environ["PATH"]]))
-# Deadlines are written for an idle machine and multiplied by this factor. To rule out one of the broker's own
-# timeouts, a test asserts the outcome or sets that timeout to minutes.
+POSTGRES_TOOL = ROOT / "tools" / "private-postgres"
+# The client programs must be as new as the server. Debian's wrapper for them would also triple the cost of sql().
+_programs = subprocess.run([POSTGRES_TOOL, "programs"], capture_output=True, text=True).stdout.strip()
+os.environ["PATH"] = os.pathsep.join(filter(None, [_programs, os.environ["PATH"]]))
+# The seed of all random choices that can change what a test checks.
+SEED = int(os.environ.get("PGCURSUS_TEST_SEED", 1))
+# Deadlines are written for an idle machine and multiplied by this factor.
 SLOWNESS = 25 if SANITIZED or line_coverage.IS_ACTIVE else 8
 # The factor by which the sanitizers or the coverage counters increase CPU time.
 COST = 5 if SANITIZED or line_coverage.IS_ACTIVE else 1
@@ -81,15 +84,21 @@ def processes_with(variable):
     return found
 
 
+_port_reservations = []
+
+
 def free_port():
-    """Returns an unused port of 127.0.0.1 below the ephemeral range."""
+    """Returns an unused port of 127.0.0.1 below the ephemeral range. No other test gets it while this process lives."""
     while True:
-        port = random.randrange(10000, 32768)
+        port, reservation = random.SystemRandom().randrange(10000, 32768), socket.socket(socket.AF_UNIX)
         try:
+            reservation.bind(f"\0pgcursus-test-port-{port}")
             socket.create_server(("127.0.0.1", port)).close()
-            return port
         except OSError:
-            pass
+            reservation.close()
+            continue
+        _port_reservations.append(reservation)
+        return port
 
 
 # ---- PostgreSQL ----------------------------------------------------------------------------------
@@ -116,6 +125,12 @@ def sql(dsn, text):
     if done.returncode:
         raise RuntimeError(done.stderr.strip())
     return [line.split("\x1f") for line in done.stdout.splitlines()]
+
+
+def migrate(dsn):
+    """Installs or upgrades the schema."""
+    done = subprocess.run([BROKER, "migrate", "--database", dsn], capture_output=True, text=True)
+    assert done.returncode == 0, done.stderr
 
 
 class SqlSession:
@@ -153,9 +168,12 @@ class SqlSession:
 
 
 class Cluster:
-    """A private PostgreSQL cluster below `directory`, started and stopped by tools/private-postgres."""
+    """A private PostgreSQL cluster below `directory`, started and stopped by tools/private-postgres.
 
-    tool = ROOT / "tools" / "private-postgres"
+    It is durable, as benchmarks need. Tests use disposable.Cluster.
+    """
+
+    tool = POSTGRES_TOOL
     settings = ("--conf", "max_connections=400", "--conf", "recovery_init_sync_method=syncfs")
 
     def __init__(self, directory):
@@ -169,6 +187,8 @@ class Cluster:
         arguments = [command, directory, *options]
         if command in ("start", "standby"):
             arguments += line_coverage.SERVER_OPTIONS
+            if not (directory / "port").exists():  # a server in the directory of a former one gets its port
+                arguments += ["--port", str(free_port())]
         elif command in ("stop", "restart"):
             line_coverage.collect(directory)
         done = subprocess.run([self.tool, *arguments], capture_output=True, text=True, timeout=60 * SLOWNESS)
@@ -222,11 +242,15 @@ class Cluster:
             with contextlib.suppress(ProcessLookupError):  # a backend may have exited
                 os.kill(pid, number)
 
-    def create_database(self):
+    def next_database_name(self):
         if self.names:  # the profiler's memory is too small for all databases of a run
             line_coverage.collect(self.directory, f"e2e_{self.names}")
         self.names += 1
-        name = f"e2e_{self.names}"
+        return f"e2e_{self.names}"
+
+    def create_database(self):
+        """Returns the connection string of a new, empty database."""
+        name = self.next_database_name()
         sql(self.dsn, f"CREATE DATABASE {name}")
         return dsn_with(self.dsn, dbname=name)
 
@@ -241,10 +265,11 @@ class BrokerFault(AssertionError):
 class Broker:
     """One broker process. Settings are keyword arguments, such as client_request_timeout_ms=500.
 
-    `descriptors` limits the number of open files.
+    A setting that is None keeps the broker's default. `descriptors` limits the number of open files, and
+    `movable_clock` enables advance_clock().
     """
 
-    def __init__(self, dsn, log_path, wait=True, descriptors=None, **settings):
+    def __init__(self, dsn, log_path, wait=True, descriptors=None, movable_clock=False, **settings):
         self.dsn, self.log_path = dsn, pathlib.Path(log_path)
         command = [BROKER, "--database", dsn]
         defaults = {"http": "127.0.0.1:0", "log_format": "json"}
@@ -253,8 +278,14 @@ class Broker:
         if "listeners" not in settings:
             defaults["listen"] = "127.0.0.1:0"
         for name, value in (defaults | settings).items():
-            command += ["--" + name.replace("_", "-"), str(value).lower() if isinstance(value, bool) else str(value)]
+            if value is not None:
+                command += [
+                    "--" + name.replace("_", "-"),
+                    str(value).lower() if isinstance(value, bool) else str(value),
+                ]
         environment = os.environ | {"UBSAN_OPTIONS": "print_stacktrace=1", "ASAN_OPTIONS": "detect_leaks=1"}
+        if movable_clock:
+            environment |= self._use_movable_clock()
 
         def prepare():
             die_with_parent()
@@ -278,6 +309,31 @@ class Broker:
     @property
     def pid(self):
         return self.process.pid
+
+    def _use_movable_clock(self):
+        """Returns the environment in which libfaketime adds the offset in a file to all clocks of the process."""
+        self.clock_file, self.clock_offset = self.log_path.with_suffix(".clock"), 0
+        self.advance_clock(0)
+        library = next(pathlib.Path("/usr/lib").glob("*/faketime/libfaketimeMT.so.1"), None)
+        assert library, "libfaketime is missing: run `make deps-test`"
+        return {
+            "LD_PRELOAD": str(library),
+            "FAKETIME_TIMESTAMP_FILE": str(self.clock_file),
+            "FAKETIME_NO_CACHE": "1",
+            "FAKETIME_DISABLE_SHM": "1",
+            "NO_FAKE_STAT": "1",
+            "ASAN_OPTIONS": "detect_leaks=1:verify_asan_link_order=0",
+        }
+
+    def advance_clock(self, seconds):
+        """Moves the broker's wall and monotonic clocks forward, but not PostgreSQL's.
+
+        The timers that become due fire when its event loop next wakes, which takes less than a second.
+        """
+        self.clock_offset += seconds
+        unfinished = self.clock_file.with_suffix(".next")
+        unfinished.write_text(f"+{self.clock_offset}\n")
+        unfinished.rename(self.clock_file)
 
     def log_text(self):
         return self.log_path.read_text(errors="replace")

@@ -51,9 +51,9 @@ def configure(dsn, **settings):
 
 
 @pytest.fixture(scope="module")
-def server(make_cluster):
+def server(make_shared_cluster):
     """A well-configured PostgreSQL. Tests that change it restore it."""
-    cluster = make_cluster()
+    cluster = make_shared_cluster()
     configure(cluster.dsn, **GOOD_SETTINGS)
     cluster.stop()
     cluster.start()

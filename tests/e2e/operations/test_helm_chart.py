@@ -127,8 +127,8 @@ def authority(scratch):
 
 
 @pytest.fixture(scope="module")
-def server(make_cluster, authority):
-    server = make_cluster()
+def server(make_shared_cluster, authority):
+    server = make_shared_cluster()
     server.enable_tls(*authority.issue("postgres"))
     return server
 

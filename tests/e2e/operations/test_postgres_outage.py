@@ -24,9 +24,9 @@ pytestmark = pytest.mark.slow
 
 
 @pytest.fixture(scope="module")
-def own_cluster(make_cluster):
+def own_cluster(make_shared_cluster):
     """A cluster that can be stopped without affecting other tests."""
-    return make_cluster()
+    return make_shared_cluster()
 
 
 @pytest.fixture

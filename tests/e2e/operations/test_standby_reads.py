@@ -198,8 +198,8 @@ class Site:
 
 
 @pytest.fixture(scope="module")
-def servers(make_cluster, scratch):
-    servers = Servers(make_cluster, scratch)
+def servers(make_shared_cluster, scratch):
+    servers = Servers(make_shared_cluster, scratch)
     yield servers
     servers.end()
 

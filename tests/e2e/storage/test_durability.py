@@ -24,8 +24,8 @@ TOPIC_ALREADY_EXISTS, UNKNOWN_TOPIC_OR_PARTITION = 36, 3
 
 
 @pytest.fixture(scope="module")
-def standby(make_cluster, scratch):
-    standby = Standby(tempfile.mkdtemp(prefix="standby-", dir=scratch), make_cluster())
+def standby(make_shared_cluster, scratch):
+    standby = Standby(tempfile.mkdtemp(prefix="standby-", dir=scratch), make_shared_cluster())
     make_synchronous(standby.primary, standby)
     yield standby
     standby.crash()

@@ -16,9 +16,9 @@ from harness import SqlSession, dsn_with, sql, wait_until
 
 
 @pytest.fixture(scope="module")
-def primary(make_cluster):
+def primary(make_shared_cluster):
     """A server without a standby: one on this machine would write to the same tablespace directory."""
-    cluster = make_cluster()
+    cluster = make_shared_cluster()
     sql(cluster.dsn, "ALTER SYSTEM SET fsync = off; SELECT pg_reload_conf()")  # DROP DATABASE waits for a checkpoint
     return cluster
 

@@ -28,8 +28,8 @@ READERS = [
 
 
 @pytest.fixture(scope="module")
-def primary(make_cluster):
-    cluster = make_cluster()
+def primary(make_shared_cluster):
+    cluster = make_shared_cluster()
     configure(cluster.dsn, fsync="off")  # the base backup and DROP DATABASE wait for checkpoints
     return cluster
 

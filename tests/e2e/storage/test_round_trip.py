@@ -1,6 +1,6 @@
 """Writes seeded random records with every protocol and reads them back with every protocol.
 
-A record must be unchanged as far as the reading protocol can represent it. ROUND_TRIP_SEED sets the seed.
+A record must be unchanged as far as the reading protocol can represent it. PGCURSUS_TEST_SEED sets the seed.
 """
 
 import base64
@@ -19,11 +19,10 @@ import crs2compress
 import kafka_wire
 import srwv_wire
 from api_client import Api
-from harness import SLOWNESS, sql, wait_until
+from harness import SEED, SLOWNESS, sql, wait_until
 from kafka_wire import sized, varint
 from share_consumer import REJECT, Member, set_start
 
-SEED = int(os.environ.get("ROUND_TRIP_SEED", 1))
 INT64_MIN, INT64_MAX = -1 << 63, (1 << 63) - 1
 YEAR_1, YEAR_10000 = -62135596800000, 253402300800000
 TIMESTAMPS = [

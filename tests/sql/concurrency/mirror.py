@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """outbox() is a mirror: after random statements, the last record of each key is the table's row.
 
-MIRROR_SEED selects the statements, and MIRROR_ROUNDS is the number of transactions for each table.
+PGCURSUS_TEST_SEED selects the statements, and MIRROR_ROUNDS is the number of transactions for each table.
 """
 
 import json
@@ -12,7 +12,7 @@ import subprocess
 
 from sessions import URI, Session, create_topic, database, equal, finish, ok, psql, wait_until_blocked
 
-SEED = int(os.environ.get("MIRROR_SEED", "1"))
+SEED = int(os.environ.get("PGCURSUS_TEST_SEED", "1"))
 ROUNDS = int(os.environ.get("MIRROR_ROUNDS", "25"))
 ALL = "events => '{insert,update,delete}'"
 

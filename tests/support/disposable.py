@@ -1,0 +1,138 @@
+"""PostgreSQL clusters for tests: quick to create, and not durable.
+
+Running initdb and installing the schema take two seconds of CPU, so both happen once, in a template cluster. Tests get
+copies of that cluster and of its migrated database.
+"""
+
+import atexit
+import fcntl
+import functools
+import os
+import pathlib
+import shutil
+import subprocess
+import tempfile
+
+import harness
+import line_coverage
+from harness import dsn_with, sql
+
+MIGRATED = "template_migrated"
+
+# The values that an installation of the schema chooses at random.
+NEW_IDENTITY = """
+UPDATE pgcursus_internal.cluster_identity SET id = DEFAULT;
+UPDATE pgcursus_internal.cluster_settings SET channel = DEFAULT, salt_secret = DEFAULT, dead_letter_secret = DEFAULT;
+"""
+DROP_DATABASES = r"""
+SELECT format('DROP DATABASE %I WITH (FORCE)', datname) FROM pg_database
+ WHERE NOT datistemplate AND datname NOT IN ('postgres', 'pgcursus') \gexec
+"""
+# The state that survives DROP_DATABASES, including the objects in the database that a cluster's `dsn` names.
+REMAINING_STATE = """
+TABLE pg_authid ORDER BY oid;
+TABLE pg_auth_members ORDER BY roleid, member;
+TABLE pg_db_role_setting ORDER BY setdatabase, setrole;
+TABLE pg_parameter_acl ORDER BY oid;
+TABLE pg_tablespace ORDER BY oid;
+TABLE pg_replication_slots;
+TABLE pg_file_settings;
+TABLE pg_hba_file_rules;
+SELECT pg_postmaster_start_time(), pg_conf_load_time();
+SELECT pid FROM pg_stat_activity WHERE backend_type = 'client backend' AND pid <> pg_backend_pid();
+SELECT (SELECT count(*) FROM pg_namespace), (SELECT count(*) FROM pg_class), (SELECT count(*) FROM pg_proc);
+"""
+
+
+class Cluster(harness.Cluster):
+    """A cluster without fsync, which no test needs: the page cache survives a crash of PostgreSQL.
+
+    It is a copy of the template, unless `directory` has data. With `is_new` it comes from initdb instead, and so has
+    its own system identifier, no roles of pgcursus, and only empty databases. Other arguments are PostgreSQL settings.
+    """
+
+    def __init__(self, directory, is_new=False, **settings):
+        self.is_new = is_new
+        for name, value in {"fsync": "off", **settings}.items():
+            self.settings += ("--conf", f"{name}={value}")
+        data = pathlib.Path(directory) / "data"
+        if not is_new and not data.exists():
+            data.parent.mkdir(parents=True, exist_ok=True)
+            subprocess.run(["cp", "--archive", template_data(), data], check=True)
+        super().__init__(directory)
+
+    def create_database(self, template=MIGRATED):
+        """Returns the connection string of a new database with the schema, or of an empty one for template=None."""
+        if self.is_new or template is None:
+            return super().create_database()
+        name = self.next_database_name()
+        sql(self.dsn, f"CREATE DATABASE {name} TEMPLATE {template} STRATEGY file_copy;\n\\c {name}\n{NEW_IDENTITY}")
+        return dsn_with(self.dsn, dbname=name)
+
+
+class ReusedCluster(Cluster):
+    """A cluster that serves one test file after another, each in a different process. A file finds no trace of the last."""
+
+    def start(self):
+        uri = self.directory / "uri"
+        if self.dsn is None and uri.exists():
+            self.dsn = uri.read_text()
+            return
+        super().start()
+        if not uri.exists():
+            uri.write_text(self.dsn)
+            (self.directory / "state").write_text(repr(sql(self.dsn, REMAINING_STATE)))
+
+    def release(self):
+        """Drops the file's databases. If the file has changed anything else, removes the whole cluster."""
+        line_coverage.collect(self.directory)
+        try:
+            state = repr(sql(self.dsn, DROP_DATABASES + REMAINING_STATE))
+        except RuntimeError:  # the file has stopped or broken the cluster
+            state = None
+        if state != (self.directory / "state").read_text():
+            self.crash()
+            shutil.rmtree(self.directory)
+
+
+@functools.cache
+def run_directory():
+    """The directory that all processes of a test run share. Without tests/run, this process is the whole run."""
+    if directory := os.environ.get("PGCURSUS_TEST_RUN"):
+        return pathlib.Path(directory)
+    directory = pathlib.Path(tempfile.mkdtemp(prefix="pgcursus-test-"))
+    directory.chmod(0o755)
+    atexit.register(shutil.rmtree, directory, ignore_errors=True)
+    return directory
+
+
+def template_data():
+    """Returns the data directory of the template cluster, which the first caller of a run creates."""
+    template, unfinished = run_directory() / "template", run_directory() / "template.unfinished"
+    with open(f"{template}.lock", "w") as lock:
+        fcntl.flock(lock, fcntl.LOCK_EX)
+        if not template.exists():
+            shutil.rmtree(unfinished, ignore_errors=True)
+            cluster = Cluster(unfinished, is_new=True)
+            try:
+                sql(cluster.dsn, f"CREATE DATABASE {MIGRATED} STRATEGY file_copy")
+                harness.migrate(dsn_with(cluster.dsn, dbname=MIGRATED))
+                line_coverage.collect(unfinished, MIGRATED)
+                # Autovacuum skips a database without activity, and nothing else may connect while it is copied.
+                sql(cluster.dsn, f"ALTER DATABASE {MIGRATED} IS_TEMPLATE true ALLOW_CONNECTIONS false")
+            finally:
+                cluster.stop()
+            (unfinished / "data" / "server.log").unlink()
+            unfinished.rename(template)
+    return template / "data"
+
+
+def remove_clusters(directory):
+    """Stops every cluster below `directory`, and removes the directory."""
+    for folder, folders, files in os.walk(directory):
+        if "PG_VERSION" in files:
+            folders.clear()
+            if "postmaster.pid" in files:
+                stop = [harness.Cluster.tool, "stop", os.path.dirname(folder), "--mode", "immediate"]
+                subprocess.run(stop, capture_output=True)
+    shutil.rmtree(directory, ignore_errors=True)
