@@ -98,13 +98,17 @@ def cluster(scratch):
 @pytest.fixture
 def database(cluster):
     """The connection string of a new database with the schema."""
-    return cluster.create_database()
+    dsn = cluster.create_database()
+    yield dsn
+    cluster.discard_database(dsn)
 
 
 @pytest.fixture
 def empty_database(cluster):
     """The connection string of a new database without the schema."""
-    return cluster.create_database(template=None)
+    dsn = cluster.create_database(template=None)
+    yield dsn
+    cluster.discard_database(dsn)
 
 
 @pytest.fixture

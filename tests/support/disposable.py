@@ -52,7 +52,7 @@ class Cluster(harness.Cluster):
     """
 
     def __init__(self, directory, is_new=False, **settings):
-        self.is_new = is_new
+        self.is_new, self.discarded = is_new, []
         for name, value in {"fsync": "off", **settings}.items():
             self.settings += ("--conf", f"{name}={value}")
         data = pathlib.Path(directory) / "data"
@@ -63,11 +63,24 @@ class Cluster(harness.Cluster):
 
     def create_database(self, template=MIGRATED):
         """Returns the connection string of a new database with the schema, or of an empty one for template=None."""
+        name, script = self.next_database_name(), ""
+        while self.discarded:
+            line_coverage.collect(self.directory, self.discarded[-1])
+            script += f"DROP DATABASE IF EXISTS {self.discarded.pop()} WITH (FORCE);"
         if self.is_new or template is None:
-            return super().create_database()
-        name = self.next_database_name()
-        sql(self.dsn, f"CREATE DATABASE {name} TEMPLATE {template} STRATEGY file_copy;\n\\c {name}\n{NEW_IDENTITY}")
+            script += f"CREATE DATABASE {name}"
+        else:
+            script += f"CREATE DATABASE {name} TEMPLATE {template} STRATEGY file_copy;\n\\c {name}\n{NEW_IDENTITY}"
+        sql(self.dsn, script)
         return dsn_with(self.dsn, dbname=name)
+
+    def discard_database(self, dsn):
+        """The next create_database() drops it, when its brokers have stopped.
+
+        A database has about 700 files. Removing them is quick before the kernel has written them to the disk, and can
+        take a second afterwards.
+        """
+        self.discarded.append(dsn.rpartition("dbname=")[2])
 
 
 class ReusedCluster(Cluster):
@@ -93,6 +106,8 @@ class ReusedCluster(Cluster):
         if state != (self.directory / "state").read_text():
             self.crash()
             shutil.rmtree(self.directory)
+        else:
+            os.truncate(self.directory / "data" / "server.log", 0)
 
 
 @functools.cache
