@@ -5,8 +5,9 @@ import subprocess
 
 import pytest
 
+import disposable
 import populated
-from harness import SLOWNESS, Cluster, Load, sql, wait_until
+from harness import SLOWNESS, Load, sql, wait_until
 
 pytestmark = pytest.mark.slow
 
@@ -17,12 +18,7 @@ def start_cluster(scratch):
     clusters = []
 
     def start(name, **settings):
-        class Configured(Cluster):
-            pass
-
-        for setting, value in settings.items():
-            Configured.settings += ("--conf", f"{setting}={value}")
-        clusters.append(Configured(scratch / name))
+        clusters.append(disposable.Cluster(scratch / name, **settings))
         return clusters[-1]
 
     yield start
@@ -74,7 +70,7 @@ def test_clients_resume_on_a_backup_taken_under_load(start_cluster, start_broker
     populated.resume_clients(broker)
 
     new.names = old.names  # the restored cluster has the same databases
-    from_dump = new.create_database()
+    from_dump = new.create_database(template=None)
     run("pg_restore", "-j", 2, "-d", from_dump, dump)
     broker = start_broker(from_dump, **populated.NO_EXPIRY)
     with broker.client() as client:

@@ -126,7 +126,7 @@ def test_membership_and_leadership_follow_a_kill_and_a_shutdown(trio, new_name):
 
     # A killed broker stays listed as inactive.
     trio.brokers["c"].kill()
-    wait_until(lambda: active(a) == ["a", "b"], 2 * SLOWNESS, what="the killed broker to be inactive")
+    wait_until(lambda: active(a) == ["a", "b"], what="the killed broker to be inactive")
     wait_until(lambda: trio.address("c") not in leaders(a, topic), what="new leaders for its partitions")
     assert [x for x in zip(before, leaders(a, topic)) if x[0] != x[1] and x[0] != trio.address("c")] == []
     seen = status(a)
@@ -206,6 +206,7 @@ def test_elect_leader_moves_leadership_and_bumps_the_epoch(broker, client, secon
     assert (back["previous_leader"], back["leader"], back["leader_epoch"]) == (other, here, "2")
 
 
+@pytest.mark.slow
 def test_without_distribution_a_broker_leads_all_partitions(start_broker, database, new_name):
     start_broker(database, broker_id="other")
     broker, topic = start_broker(database, enabled_distribution=False, broker_id="alone"), new_name()
@@ -220,6 +221,7 @@ def test_without_distribution_a_broker_leads_all_partitions(start_broker, databa
         assert (partition["leader"], partition["replicas"], partition["isr"]) == (broker.listen, ["alone"], ["alone"])
 
 
+@pytest.mark.slow
 def test_a_shared_advertised_address_is_reported_for_every_broker(start_broker, database, new_name):
     topic = new_name()
     brokers = [start_broker(database, broker_id=name, advertise="balancer.example:9000") for name in "ab"]
@@ -274,12 +276,13 @@ def test_an_append_sends_at_most_one_notification(broker, second_broker, second_
         for _ in range(40):
             second_client.response()
         assert [s.payloads(1) for s in streams] == [[b"x"]] * 40
-        assert 1 <= second_broker.metric("pgcursus_notifications_sent_total") - before <= 40
+        assert wait_until(lambda: second_broker.metric("pgcursus_notifications_sent_total") - before) <= 40
     finally:
         for stream in streams:
             stream.client.close()
 
 
+@pytest.mark.slow
 def test_notifications_are_rare_until_another_broker_has_a_waiting_consumer(start_broker, database, new_name):
     reader, writer = [start_broker(database, wait_poll_interval_ms=3600000) for _ in range(2)]
     topic = new_name()
@@ -302,6 +305,7 @@ def test_notifications_are_rare_until_another_broker_has_a_waiting_consumer(star
             wait_until(exceeds_the_lazy_rate, what="prompt notifications")
 
 
+@pytest.mark.slow
 def test_a_single_broker_sends_no_notifications(start_broker, database, new_name):
     broker, topic = start_broker(database), new_name()
     with broker.client() as client:
@@ -326,11 +330,11 @@ def test_a_newer_stream_on_another_broker_takes_over(broker, second_broker, clie
             assert newer.payloads(1) == [b"b"]
 
 
-READER_BACKENDS = (
-    "SELECT pid FROM pg_stat_activity WHERE datname = current_database() AND application_name = 'pgcursus reader'"
-)
 # The listener is recognized by its ping, which starts after two seconds.
-LISTENER = READER_BACKENDS + " AND query LIKE '%pg_notification_queue_usage%'"
+LISTENER = (
+    "SELECT pid FROM pg_stat_activity WHERE datname = current_database() AND application_name = 'pgcursus reader'"
+    " AND query LIKE '%pg_notification_queue_usage%'"
+)
 
 
 @pytest.fixture
@@ -342,14 +346,15 @@ def remote_stream(start_broker, database):
         with Stream(reader, "t") as stream:
             client.publish("t", "a")
             assert stream.payloads(1) == [b"a"]
-            [[pid]] = wait_until(lambda: sql(database, LISTENER), what="the listener")
+            [[pid]] = wait_until(lambda: sql(database, LISTENER), every=0.2, what="the listener")
             yield client, stream, int(pid)
 
 
 def wait_for_new_listener(database, old_pid):
-    wait_until(lambda: sql(database, f"{LISTENER} AND pid <> {old_pid}"), 10 * SLOWNESS, what="a new listener")
+    wait_until(lambda: sql(database, f"{LISTENER} AND pid <> {old_pid}"), every=0.2, what="a new listener")
 
 
+@pytest.mark.slow
 def test_a_terminated_listener_is_replaced_and_delivery_continues(remote_stream, database):
     client, stream, pid = remote_stream
     sql(database, f"SELECT pg_terminate_backend({pid})")
@@ -358,15 +363,17 @@ def test_a_terminated_listener_is_replaced_and_delivery_continues(remote_stream,
     wait_for_new_listener(database, pid)
 
 
-def test_delivery_continues_while_the_listener_hangs(remote_stream, database):
+@pytest.mark.slow
+def test_delivery_continues_while_the_listener_hangs(remote_stream, cluster, database):
     """Stopping the listener's backend looks like packet loss to the broker."""
     client, stream, pid = remote_stream
-    backends = sorted(sql(database, READER_BACKENDS))
+    [[name]] = sql(database, "SELECT current_database()")
     os.kill(pid, signal.SIGSTOP)
     try:
+        sql(cluster.dsn, f"ALTER DATABASE {name} ALLOW_CONNECTIONS false")  # delivery must not need a new listener
         client.publish("t", "b")
         assert stream.payloads(1) == [b"b"]
-        assert sorted(sql(database, READER_BACKENDS)) == backends, "delivery did not wait for a new listener"
+        sql(cluster.dsn, f"ALTER DATABASE {name} ALLOW_CONNECTIONS true")
         wait_for_new_listener(database, pid)
     finally:
         os.kill(pid, signal.SIGCONT)

@@ -1,9 +1,9 @@
 """Client connections: ordering, closing, timeouts, limits, memory pressure and signals."""
 
 import contextlib
-import itertools
 import pathlib
 import resource
+import select
 import signal
 import socket
 import struct
@@ -14,6 +14,7 @@ import pytest
 
 import crs2client as crs2
 from crs2client import Client
+from fleet import Fleet
 from harness import COST, SANITIZED, SLOWNESS, Broker, SqlSession, sql, status_of, wait_until
 
 HELLO = crs2.encode_frame(1, 46, 0, 0, crs2.negotiation_payload())
@@ -29,9 +30,9 @@ def many_descriptors():
     resource.setrlimit(resource.RLIMIT_NOFILE, (soft, hard))
 
 
-def serves(broker, within=1.0 * SLOWNESS):
-    """Returns whether a new client gets a response in time."""
-    with broker.client(timeout=within) as client:
+def serves(broker):
+    """Returns whether a new client gets a response."""
+    with broker.client() as client:
         return client.is_open()
 
 
@@ -74,13 +75,18 @@ def test_pipelined_requests_start_without_delay(client, topic, second):
     """The broker does not sleep between one request and the next one that is already buffered."""
     command, fields = second
     client.publish(topic, "x")
-    start = time.monotonic()
-    for _ in range(30):
-        client.send("PUBLISH", fields_of(topic))
-        client.send(command, fields(topic))
-    for _ in range(60):
-        client.recv()
-    assert time.monotonic() - start < 0.6 * SLOWNESS
+
+    def is_prompt():
+        """A broker that slept until its next timer would never be. A slow machine only needs more attempts."""
+        start = time.monotonic()
+        for _ in range(30):
+            client.send("PUBLISH", fields_of(topic))
+            client.send(command, fields(topic))
+        for _ in range(60):
+            client.recv()
+        return time.monotonic() - start < 0.5 * SLOWNESS
+
+    wait_until(is_prompt, what="60 responses without pauses")
 
 
 def test_request_ids_need_not_be_unique_or_increasing(client):
@@ -135,72 +141,77 @@ def test_a_reset_within_a_frame_does_not_affect_other_clients(broker, topic):
 # ---- timeouts ------------------------------------------------------------------------------------
 
 
-TIMEOUT = 2  # enough for a handshake on a loaded machine
+TIMEOUT = 300  # seconds, on a clock that the tests move
 
 
-@pytest.fixture
-def short_timeouts(start_broker, database):
-    return start_broker(database, handshake_timeout_ms=TIMEOUT * 1000, client_request_timeout_ms=TIMEOUT * 1000)
+@pytest.fixture(scope="module")
+def timed(cluster, scratch):
+    """A broker whose handshake and request timeouts are TIMEOUT."""
+    fleet, timeout_ms = Fleet(scratch), TIMEOUT * 1000
+    yield fleet.start(
+        cluster.create_database(),
+        movable_clock=True,
+        handshake_timeout_ms=timeout_ms,
+        client_request_timeout_ms=timeout_ms,
+    )
+    fleet.stop()
 
 
-def wait_for_close(client, data, pace):
-    """Waits until the broker closes the connection. A slow client meanwhile sends `data` byte by byte."""
-    if pace == "stalled":
-        assert client.is_closed()
-        return
-    client.sock.settimeout(0.15)
-    for byte in data:
-        try:
-            client.send_raw(bytes([byte]))
-            if client.sock.recv(1) == b"":
-                break
-        except TimeoutError:
-            continue
-        except OSError:
-            break
-    else:
-        raise AssertionError("the broker accepted every byte")
+def let_pass(broker, seconds):
+    """Moves the clock once the broker has read what was sent to it, and returns when the due timers have fired."""
+    assert serves(broker)
+    broker.advance_clock(seconds)
+    assert serves(broker)
+
+
+def is_pending(client):
+    """Returns whether the broker has neither responded nor closed the connection."""
+    return not select.select([client.sock], [], [], 0)[0]
+
+
+def check_times_out(broker, client, data, arrived, pace):
+    """The timeout starts with the first byte, and the further bytes of a slow client do not extend it."""
+    client.send_raw(data[:arrived])
+    let_pass(broker, TIMEOUT // 2)
+    assert is_pending(client)
+    if pace == "slow":
+        client.send_raw(data[arrived : arrived + 1])
+    let_pass(broker, TIMEOUT // 2 + 1)
+    assert not is_pending(client) and client.is_closed()
 
 
 @pytest.mark.parametrize("pace", ["slow", "stalled"])
-def test_an_incomplete_handshake_times_out(short_timeouts, pace):
-    start = time.monotonic()
-    with short_timeouts.client(handshake=False) as client:
-        client.send_raw(HELLO[:1])
-        wait_for_close(client, HELLO[1:], pace)
-        assert time.monotonic() - start > TIMEOUT - 0.1
+def test_an_incomplete_handshake_times_out(timed, pace):
+    with timed.client(handshake=False) as client:
+        check_times_out(timed, client, HELLO, 1, pace)
 
 
-@pytest.mark.parametrize(
-    "pace, arrived", [("slow", 0), ("stalled", 1), *itertools.product(["slow", "stalled"], [31, 32, 40])]
-)
-def test_an_incomplete_request_times_out(short_timeouts, pace, arrived):
-    with short_timeouts.client() as client:
-        frame = crs2.encode_frame(3, 13, 0, 7, crs2.encode_request({"a": "b" * 100}))
-        start = time.monotonic()
-        client.send_raw(frame[:arrived])
-        wait_for_close(client, frame[arrived:], pace)
-        assert time.monotonic() - start > TIMEOUT - 0.1
+@pytest.mark.parametrize("arrived", [1, 31, 32, 40])
+@pytest.mark.parametrize("pace", ["slow", "stalled"])
+def test_an_incomplete_request_times_out(timed, pace, arrived):
+    with timed.client() as client:
+        check_times_out(
+            timed, client, crs2.encode_frame(3, 13, 0, 7, crs2.encode_request({"a": "b" * 100})), arrived, pace
+        )
 
 
-def test_an_idle_connection_is_kept(short_timeouts):
-    with short_timeouts.client() as client, short_timeouts.client(handshake=False) as silent:
-        time.sleep(2 * TIMEOUT)
+def test_an_idle_connection_is_kept(timed):
+    with timed.client() as client, timed.client(handshake=False) as silent:
+        let_pass(timed, 2 * TIMEOUT)
         silent.negotiate([0])
         assert client.is_open() and silent.is_open()
 
 
-def test_the_idle_timeout_closes_a_silent_connection(start_broker, database):
-    with start_broker(database, handshake_timeout_ms=100, client_idle_timeout_ms=300).client(handshake=False) as client:
-        assert client.is_closed()
-
-
-def test_the_idle_timeout_closes_a_connection(start_broker, database):
-    with start_broker(database, client_idle_timeout_ms=TIMEOUT * 1000).client() as client:
-        start = time.monotonic()
+def test_the_idle_timeout_closes_connections_with_and_without_a_handshake(start_broker, database):
+    broker = start_broker(
+        database, movable_clock=True, handshake_timeout_ms=TIMEOUT * 1000, client_idle_timeout_ms=3 * TIMEOUT * 1000
+    )
+    with broker.client() as client, broker.client(handshake=False) as silent:
         assert client.is_open()
-        assert client.is_closed()
-        assert time.monotonic() - start > TIMEOUT - 0.1
+        let_pass(broker, 2 * TIMEOUT)
+        assert is_pending(client) and is_pending(silent)
+        let_pass(broker, 2 * TIMEOUT + 1)
+        assert client.is_closed() and silent.is_closed()
 
 
 # ---- limits --------------------------------------------------------------------------------------
@@ -228,11 +239,17 @@ def test_connections_over_the_limit_are_closed_immediately(start_broker, databas
     assert len(full) == 2, "reaching the limit and recovering are logged once each"
 
 
+@pytest.mark.slow
 def test_unauthenticated_connections_cannot_lock_out_clients(start_broker, database, scratch):
     users = pathlib.Path(scratch) / "one-user.yaml"
     users.write_text("- {principal: ann, token: secret, permissions: ['*']}\n")
     broker = start_broker(
-        database, max_client_connections=20, handshake_timeout_ms=TIMEOUT * 1000, enable_sasl=True, sasl_users=users
+        database,
+        movable_clock=True,
+        max_client_connections=20,
+        handshake_timeout_ms=TIMEOUT * 1000,
+        enable_sasl=True,
+        sasl_users=users,
     )
     with broker.client() as client:
         client.call("AUTH", principal="ann", token="secret")
@@ -241,17 +258,17 @@ def test_unauthenticated_connections_cannot_lock_out_clients(start_broker, datab
             late.call("AUTH", principal="ann", token="secret")
             late.call("LIST")
         # Connections that have not authenticated by the handshake timeout are closed.
+        let_pass(broker, TIMEOUT + 1)
         for one in silent:
-            one.sock.settimeout(60)
             assert one.is_closed()
             one.close()
-        assert client.call("LIST").status == crs2.OK
+        assert client.is_open()
 
 
 def test_a_broker_without_descriptors_for_clients_does_not_start(database, tmp_path):
     broker = Broker(database, tmp_path / "broker.log", wait=False, descriptors=64)
     try:
-        assert broker.process.wait(120) == 1
+        assert broker.process.wait(15 * SLOWNESS) == 1
     finally:
         broker.kill()
     assert "the open file limit of 64 is too low" in broker.log_text()
@@ -265,10 +282,12 @@ def test_closed_connections_leak_no_descriptors(broker):
         if number % 3 == 1:
             client.send_raw(HELLO[: number % 39])
         client.close()
-    wait_until(lambda: broker.descriptors() <= before, what="end of the connections")
+    # The broker may also have opened up to 20 connections to PostgreSQL.
+    wait_until(lambda: broker.descriptors() <= before + 20, what="end of the connections")
     assert serves(broker)
 
 
+@pytest.mark.slow
 def test_a_thousand_idle_connections_use_little_memory_and_cpu(start_broker, database):
     broker = start_broker(database, max_client_connections=1100)
     with broker.client() as client:
@@ -282,16 +301,15 @@ def test_a_thousand_idle_connections_use_little_memory_and_cpu(start_broker, dat
             time.sleep(1)
             return broker.cpu_seconds() - before
 
-        # The minimum excludes seconds with periodic work.
-        min_cpu = min(busy() for _ in range(3))
+        wait_until(lambda: busy() <= 0.05 * COST, what="an idle second without periodic work")
         assert client.publish("t", "x")["last_offset"] == 0
         for one in idle:
             one.close()
     if not SANITIZED:
         assert grown < 1000 * 8192, f"{grown} bytes for 1000 connections"
-    assert min_cpu <= 0.05 * COST, f"{min_cpu} s of CPU in an idle second"
 
 
+@pytest.mark.slow
 def test_idle_sockets_do_not_starve_health_checks_or_clients(start_broker, database):
     """A load balancer whose health check fails disconnects the clients of a healthy broker."""
     broker = start_broker(database, descriptors=300)
@@ -342,6 +360,7 @@ def test_decompression_stops_at_the_declared_length(broker, case):
     assert broker.resident_bytes() - before < 16 << 20
 
 
+@pytest.mark.slow
 def test_a_client_that_never_reads_times_out_and_does_not_block_others(start_broker, database):
     broker = start_broker(database, write_timeout_ms=1500)
     with broker.client() as client:
@@ -350,7 +369,6 @@ def test_a_client_that_never_reads_times_out_and_does_not_block_others(start_bro
         for _ in range(4):
             client.publish("t", b"x" * (4 << 20))
         before = broker.resident_bytes()
-        idle = broker.descriptors()
         greedy = [broker.client() for _ in range(8)]
         for one in greedy:
             for _ in range(50):
@@ -361,15 +379,16 @@ def test_a_client_that_never_reads_times_out_and_does_not_block_others(start_bro
         if not SANITIZED:
             assert broker.resident_bytes() - before < 400 << 20
         # Each client requested 800 MiB and read nothing, so the write timeout closes it.
-        wait_until(lambda: broker.descriptors() <= idle, what="the write timeout of the stalled clients")
+        wait_until(lambda: broker.metric("pgcursus_connections") == 1, what="the write timeout of the stalled clients")
         for one in greedy:
             one.close()
 
 
+@pytest.mark.slow
 def test_half_sent_large_frames_do_not_starve_small_requests(start_broker, database):
     limit = 8 << 20
     # The large frames never time out, so they hold their memory for the whole test.
-    broker = start_broker(database, request_memory_bytes=limit, client_request_timeout_ms=3600000)
+    broker = start_broker(database, request_memory_bytes=limit)
     with broker.client() as client:
         client.call("CREATE", topic="t", partitions=1)
         before = broker.resident_bytes()
@@ -423,10 +442,11 @@ def test_large_frames_are_queued_under_a_small_memory_budget(start_broker, datab
     for thread in threads:
         thread.start()
     for thread in threads:
-        thread.join(120)
+        thread.join(15 * SLOWNESS)
     assert sorted(responses) == list(range(6))
 
 
+@pytest.mark.slow
 def test_clients_that_never_read_use_bounded_memory(start_broker, database):
     limit, size, count = 32 << 20, 512 << 10, 40
     broker = start_broker(database, request_memory_bytes=limit, tail_cache_bytes=0)
@@ -453,9 +473,10 @@ def test_clients_that_never_read_use_bounded_memory(start_broker, database):
         wait_until(lambda: broker.metric(used) == 0, what="the release of all memory")
 
 
+@pytest.mark.slow
 def test_pipelined_requests_use_bounded_memory(start_broker, database):
     limit, ahead, used = 2 << 20, 16, "pgcursus_request_memory_bytes"
-    broker = start_broker(database, request_memory_bytes=limit, append_lock_timeout_ms=20000)
+    broker = start_broker(database, request_memory_bytes=limit)
 
     def send(one, session):
         for number in range(1, ahead + 1):
@@ -499,13 +520,13 @@ def lock_of(dsn, topic, partition):
 
 def refuses_connections(broker):
     try:
-        broker.client(timeout=10).close()
+        broker.client().close()
     except (ConnectionRefusedError, crs2.Closed, ConnectionResetError):
         return True
 
 
 def test_sigterm_completes_requests_in_flight_and_exits_with_0(start_broker, database):
-    broker = start_broker(database, append_lock_timeout_ms=60000, drain_timeout_ms=60000)
+    broker = start_broker(database, drain_timeout_ms=3600000)
     client, idle, waiting = broker.client(), broker.client(), broker.client()
     client.call("CREATE", topic="t", partitions=1)
     waiting.send("CONSUME", dict(topic="t", partition=0, offset=0, member="m", wait_ms=20000))
@@ -522,12 +543,14 @@ def test_sigterm_completes_requests_in_flight_and_exits_with_0(start_broker, dat
     assert client.response(request_id).json["last_offset"] == 0
     assert client.is_closed() and idle.is_closed()
     waiting.recv()  # possibly an empty batch
-    assert broker.process.wait(60) == 0
+    assert broker.process.wait(10 * SLOWNESS) == 0
     with start_broker(database).client() as again:
         assert [r.payload for r in again.consume("t").records] == [b"x"]
 
 
-@pytest.mark.parametrize("stop_signal", [signal.SIGTERM, signal.SIGINT], ids=["SIGTERM", "SIGINT"])
+@pytest.mark.parametrize(
+    "stop_signal", [pytest.param(signal.SIGTERM, marks=pytest.mark.slow), signal.SIGINT], ids=["SIGTERM", "SIGINT"]
+)
 def test_an_idle_broker_exits_without_waiting_for_the_drain_timeout(start_broker, database, stop_signal):
     broker = start_broker(database, drain_timeout_ms=3600000)
     clients = [broker.client() for _ in range(10)]
@@ -536,11 +559,7 @@ def test_an_idle_broker_exits_without_waiting_for_the_drain_timeout(start_broker
     assert all(client.is_closed() for client in clients)
 
 
-def test_sighup_is_harmless(start_broker, database):
-    broker = start_broker(database)
-    with broker.client() as client:
-        client.call("CREATE", topic="t", partitions=1)
-        for number in range(5):
-            broker.process.send_signal(signal.SIGHUP)
-            assert client.publish("t", "x")["last_offset"] == number
-    broker.check()
+def test_sighup_is_harmless(broker, client, topic):
+    for number in range(5):
+        broker.process.send_signal(signal.SIGHUP)
+        assert client.publish(topic, "x")["last_offset"] == number

@@ -41,6 +41,7 @@ def publish(broker, topic, partition, acks):
         return client.publish(topic, "x", partition, acks=acks)
 
 
+@pytest.mark.slow
 def test_connections_open_under_load_and_close_when_idle(start_broker, database):
     broker = start_broker(database, max_database_connections=8, database_idle_timeout_ms=500)
     create_topic(broker, "t")
@@ -135,15 +136,16 @@ def test_idle_brokers_hold_four_connections_and_send_few_statements(start_broker
     create_topic(brokers[0], "t")
     with Load(brokers, "t", 4) as load:
         load.wait_for_acks(200)
-    time.sleep(12)
+    wait_until(lambda: count_backends(database) == 2 * IDLE_CONNECTIONS, every=0.5, what="the closing of connections")
 
-    def count_statements():
-        return [broker.metric("pgcursus_database_statements_total") for broker in brokers]
+    def send_few_statements(seconds=15):  # the longest interval of an idle broker's checks
+        before = [broker.metric("pgcursus_database_statements_total") for broker in brokers]
+        began = time.monotonic()
+        time.sleep(seconds)
+        after = [broker.metric("pgcursus_database_statements_total") for broker in brokers]
+        return max(new - old for new, old in zip(after, before)) < 2 * (time.monotonic() - began)
 
-    seconds, before = 30, count_statements()
-    time.sleep(seconds)
-    rates = [(after - count) / seconds for after, count in zip(count_statements(), before)]
-    assert max(rates) < 2, rates
+    wait_until(send_few_statements, what="fewer than two statements per second")
     assert count_backends(database) == 2 * IDLE_CONNECTIONS
     # The tasks that an idle broker skips resume when they have something to watch.
     with psycopg.connect(database, autocommit=True) as listener:
@@ -156,7 +158,6 @@ def test_idle_brokers_hold_four_connections_and_send_few_statements(start_broker
 @pytest.mark.slow
 def test_a_role_limit_degrades_the_broker_without_a_storm_of_logins(start_broker, make_cluster):
     dsn = make_cluster().create_database()
-    start_broker(dsn).stop()
     sql(dsn, "CREATE ROLE limited LOGIN CONNECTION LIMIT 5 IN ROLE pgcursus_broker")
     broker = start_broker(dsn_with(dsn, user="limited"), ready_grace_ms=0)
     create_topic(broker, "t")
@@ -176,11 +177,7 @@ def test_a_role_limit_degrades_the_broker_without_a_storm_of_logins(start_broker
 
 @pytest.mark.slow
 def test_five_brokers_and_an_application_share_sixty_connections(start_broker, make_cluster):
-    cluster = make_cluster()
-    sql(cluster.dsn, "ALTER SYSTEM SET max_connections = 60")
-    cluster.stop()
-    cluster.start()
-    dsn = cluster.create_database()
+    dsn = make_cluster(max_connections=60).create_database()
     assert sql(dsn, "SHOW max_connections") == [["60"]]
     brokers = [start_broker(dsn, max_database_connections=8) for _ in range(5)]
     for topic in ("durable", "fast", "application"):

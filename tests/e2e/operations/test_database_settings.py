@@ -59,8 +59,11 @@ def settings_at_writes(database, names):
     return lambda: [json.loads(row[0]) for row in sql(database, "SELECT settings FROM public.seen")]
 
 
-@pytest.mark.parametrize("default, used", [("off", "on"), ("remote_apply", "remote_apply")])
-def test_sessions_do_not_inherit_the_defaults_of_the_database(database, start_broker, default, used):
+@pytest.mark.parametrize(
+    "default, used", [("off", "on"), pytest.param("remote_apply", "remote_apply", marks=pytest.mark.slow)]
+)
+def test_sessions_do_not_inherit_the_defaults_of_the_database(empty_database, start_broker, default, used):
+    database = empty_database
     set_defaults(database, UNUSUAL | {"synchronous_commit": default})
     assert migrate(database).returncode == 0
     expected = {
@@ -85,6 +88,7 @@ def test_sessions_do_not_inherit_the_defaults_of_the_database(database, start_br
     assert seen() == [expected] * 3
 
 
+@pytest.mark.slow
 def test_member_expiry_does_not_depend_on_datestyle(database, start_broker):
     set_defaults(database, UNUSUAL)
     broker = start_broker(database, consumer_session_timeout_ms=300, consumer_heartbeat_check_ms=100)
@@ -97,14 +101,17 @@ def test_member_expiry_does_not_depend_on_datestyle(database, start_broker):
     assert "PostgreSQL is not available" not in broker.log_text()
 
 
-def test_the_printed_schema_does_not_depend_on_the_defaults_of_the_database(database, start_broker):
-    set_defaults(database, UNUSUAL)
+@pytest.mark.slow
+def test_the_printed_schema_does_not_depend_on_the_defaults_of_the_database(empty_database, start_broker):
+    set_defaults(empty_database, UNUSUAL)
     script = subprocess.run([BROKER, "migrate", "--print"], capture_output=True, text=True, check=True).stdout
-    sql(database, f"BEGIN;\n{script}\nCOMMIT;")
-    start_broker(database, no_migrate=True)
+    sql(empty_database, f"BEGIN;\n{script}\nCOMMIT;")
+    start_broker(empty_database, no_migrate=True)
 
 
-@pytest.mark.parametrize("encoding, works", [("LATIN1", False), ("SQL_ASCII", True)])
+@pytest.mark.parametrize(
+    "encoding, works", [("LATIN1", False), pytest.param("SQL_ASCII", True, marks=pytest.mark.slow)]
+)
 def test_the_database_encoding_must_be_able_to_store_any_text(cluster, encoding, works):
     name = f"encoded_{encoding.lower()}"
     sql(cluster.dsn, f"CREATE DATABASE {name} TEMPLATE template0 ENCODING '{encoding}' LOCALE 'C'")
@@ -116,20 +123,22 @@ def test_the_database_encoding_must_be_able_to_store_any_text(cluster, encoding,
 @pytest.mark.parametrize(
     "setting, value", [("session_replication_role", "replica"), ("default_transaction_read_only", "on")]
 )
-def test_a_default_that_cannot_be_overridden_is_rejected_by_name(database, setting, value):
+def test_a_default_that_cannot_be_overridden_is_rejected_by_name(empty_database, setting, value):
     role = f"under_{setting}"
-    sql(database, f"CREATE ROLE {role} LOGIN; ALTER ROLE {role} SET {setting} = {value}")
-    done = migrate(dsn_with(database, user=role))
+    sql(empty_database, f"CREATE ROLE {role} LOGIN; ALTER ROLE {role} SET {setting} = {value}")
+    done = migrate(dsn_with(empty_database, user=role))
     assert done.returncode != 0 and setting in done.stderr
 
 
+@pytest.mark.slow
 def test_a_server_that_is_not_crash_safe_is_reported(make_cluster):
     cluster = make_cluster()
+    dsn = cluster.create_database()
     for value in ("off", "on"):
         sql(
             cluster.dsn,
             f"ALTER SYSTEM SET fsync = {value}; ALTER SYSTEM SET full_page_writes = {value};" "SELECT pg_reload_conf()",
         )
         wait_until(lambda: sql(cluster.dsn, "SHOW fsync") == [[value]], what="the reload")
-        log = migrate(cluster.dsn).stderr
+        log = migrate(dsn).stderr
         assert ("fsync is off" in log) == ("full_page_writes is off" in log) == (value == "off")

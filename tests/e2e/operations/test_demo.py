@@ -49,8 +49,7 @@ def test_the_demo_fills_the_broker_can_run_twice_and_stops_cleanly(start_broker,
     assert holds("sum(taken) = 0 FROM queues")
 
 
-def test_the_demo_leaves_the_database_of_another_cluster_alone(start_broker, database, broker):
-    start_broker(database)
+def test_the_demo_leaves_the_database_of_another_cluster_alone(database, broker):
     done = run_once("--broker", broker.listen, "--http", broker.http, "--database", database)
     assert done.returncode == 1 and "not the database of this broker" in done.stderr
 

@@ -16,6 +16,9 @@ from harness import ROOT, SLOWNESS, SqlSession, metric_of, sql, status_of, wait_
 
 pytestmark = pytest.mark.slow
 
+# A connection attempt that times out is repeated, so the default does not race with anything.
+ABANDONS_SILENT_SERVERS = dict(database_connect_timeout_ms=None)
+
 
 def test_a_rolling_restart_under_load_causes_only_reconnects(balanced, haproxy):
     with Producers([haproxy.address], "t", 3) as producers:
@@ -53,7 +56,7 @@ def test_a_killed_or_frozen_broker_causes_only_reconnects(balanced, haproxy):
 @pytest.mark.parametrize("way", ["refusing", "silent", "unreachable", "frozen"])
 def test_publishing_resumes_after_a_failover_and_no_replicated_record_is_lost(pair, start_broker, way):
     dsn = pair.create_database()
-    brokers = [start_broker(dsn) for _ in range(2)]
+    brokers = [start_broker(dsn, **ABANDONS_SILENT_SERVERS) for _ in range(2)]
     with brokers[0].client() as client:
         client.call("CREATE", topic="t", partitions=3, min_in_sync_replicas=1)
     with Producers([broker.listen for broker in brokers], "t", 3) as producers:
@@ -69,7 +72,7 @@ def test_publishing_resumes_after_a_failover_and_no_replicated_record_is_lost(pa
 
 def test_a_large_publish_to_a_frozen_primary_fails_as_retriable(pair, start_broker):
     dsn = pair.create_database()
-    broker = start_broker(dsn, append_lock_timeout_ms=60000)
+    broker = start_broker(dsn, **ABANDONS_SILENT_SERVERS)
     with broker.client(timeout=20 * SLOWNESS) as client, SqlSession(dsn) as holder:
         client.call("CREATE", topic="t", partitions=1)
         holder.run("BEGIN; LOCK TABLE pgcursus_internal.record_batches IN SHARE MODE")
@@ -83,7 +86,7 @@ def test_a_large_publish_to_a_frozen_primary_fails_as_retriable(pair, start_brok
 
 
 def test_a_broker_does_not_return_to_a_former_primary(pair, start_broker):
-    broker = start_broker(pair.create_database(), ready_grace_ms=0)
+    broker = start_broker(pair.create_database(), ready_grace_ms=0, **ABANDONS_SILENT_SERVERS)
     # Backends that wait for the former standby do not notice that their client has disconnected.
     own_sessions = (
         "SELECT 1 FROM pg_stat_activity WHERE application_name LIKE 'pgcursus%'"
@@ -177,18 +180,22 @@ def test_a_large_publish_waiting_for_the_standby_does_not_block_shutdown(replica
 
 
 def test_a_wait_for_the_standby_is_cancelled_after_the_request_times_out(replicated, start_broker):
-    broker = start_broker(replicated.create_database(), client_request_timeout_ms=4000)
+    broker = start_broker(replicated.create_database(), movable_clock=True, client_request_timeout_ms=300000)
     # After the cancellation, the broker waits in await_replication() to advance the high watermark.
     waiting = "SELECT 1 FROM pg_stat_activity WHERE wait_event = 'SyncRep' AND query NOT LIKE '%await_replication%'"
     with broker.client() as client:
         client.call("CREATE", topic="t", partitions=1)
         with replicated.standby.stopped_receiver():
+            client.send("PUBLISH", dict(topic="t", partition=0, message="x", producerId="p", acks="all"))
+            wait_until(lambda: sql(replicated.primary.dsn, waiting), what="a waiting commit")
+            broker.advance_clock(310)
             with pytest.raises(BrokerError) as caught:
-                client.publish("t", "x", acks="all")
+                client.response()
             assert caught.value.retryable and "outcome unknown" in caught.value.fields["reason"]
             wait_until(
                 lambda: not sql(replicated.primary.dsn, waiting), 10 * SLOWNESS, what="the cancellation of the wait"
             )
+            wait_for_database(broker)
             assert client.publish("t", "y")["last_offset"] == 1, "the partition is free again"
 
 
@@ -218,15 +225,15 @@ def test_a_duplicate_is_acknowledged_only_when_the_standby_has_the_original(repl
 # ---- PgBouncer -----------------------------------------------------------------------------------
 
 
-def test_transaction_pooling_is_rejected_at_startup(database, start_broker, scratch):
-    with PgBouncer(database, scratch, "transaction") as pooler:
+def test_transaction_pooling_is_rejected_at_startup(empty_database, start_broker, scratch):
+    with PgBouncer(empty_database, scratch, "transaction") as pooler:
         broker = start_broker(pooler.dsn, wait=False)
         broker.process.wait(20 * SLOWNESS)
         assert broker.process.returncode == 1
         reasons = [event["reason"] for event in broker.events() if event["level"] == "error"]
         assert len(reasons) == 1 and "transaction mode" in reasons[0] and "pool_mode=session" in reasons[0]
         broker.process.returncode = -9  # the exit is expected; skip the teardown check
-    assert sql(database, "SELECT to_regnamespace('pgcursus')") == [[""]], "nothing was installed"
+    assert sql(empty_database, "SELECT to_regnamespace('pgcursus')") == [[""]], "nothing was installed"
 
 
 def test_transaction_pooling_is_detected_in_a_busy_pool(database, start_broker, scratch):
@@ -315,7 +322,7 @@ def test_a_growing_notification_queue_is_reported_and_blocks_no_clients(make_clu
         )
         for number in range(20):
             assert client.publish("t", "x")["last_offset"] == number
-        assert len(other.consume("t", wait_ms=1000).records) == 20
+        assert len(other.consume_all("t")) == 20
         transactions = (
             "SELECT FROM pg_stat_activity WHERE application_name LIKE 'pgcursus%'"
             " AND state LIKE 'idle in transaction%'"

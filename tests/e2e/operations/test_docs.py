@@ -151,7 +151,6 @@ def test_command_examples_succeed(checkout, page):
 
 
 def test_the_broker_works_after_the_hardening_in_the_security_guide(start_broker, database):
-    start_broker(database).stop()
     page = "".join((DOCS / f"operations/{name}.md").read_text() for name in ("authentication", "authorization"))
     sql(
         database,
@@ -222,7 +221,7 @@ def test_sql_examples_return_the_documented_results(checkout, page):
             assert cells(got) == cells(shown), statement
     output("DROP OWNED BY shop; DROP ROLE shop;")
     psql.stdin.close()
-    psql.wait(10)
+    psql.wait(10 * SLOWNESS)
 
 
 # ---- docs/reference/crs2-wire.md -----------------------------------------------------------------

@@ -184,7 +184,9 @@ def test_the_latest_offset_is_unavailable_while_the_high_watermark_catches_up(re
 
 def test_a_commit_whose_wait_for_the_standby_was_cancelled_stays_hidden(replicated, start_broker):
     dsn = replicated.create_database()
-    broker = start_broker(dsn, client_request_timeout_ms=1000, high_watermark_check_interval_ms=200)
+    broker = start_broker(
+        dsn, movable_clock=True, client_request_timeout_ms=300000, high_watermark_check_interval_ms=200
+    )
     create(broker, "plain")
     partition = create(broker)
     with broker.client() as client, broker.client() as other:
@@ -193,11 +195,15 @@ def test_a_commit_whose_wait_for_the_standby_was_cancelled_stays_hidden(replicat
         with replicated.standby.stopped_receiver():
             other.send("PUBLISH", dict(topic="plain", partition=0, message="x", producerId="p", acks="all"))
             client.send("END_TXN", dict(transaction.session, result="commit"))
+            waiting = "SELECT count(*) FROM pg_stat_activity WHERE wait_event = 'SyncRep' AND query ~ '(append|end_transaction)[(]'"
+            wait_until(lambda: sql(dsn, waiting) == [["2"]], what="two commits that wait")
+            broker.advance_clock(310)
             wait_until(
                 lambda: sql(dsn, "SELECT end_offset FROM pgcursus.partitions ORDER BY topic") == [["1"], ["2"]],
                 30 * SLOWNESS,
                 what="two commits that only the primary has",
             )
+            wait_for_database(broker)
             assert values(Partition(broker, "plain").fetch()) == []
             assert values(partition.fetch()) == ["paid"], "read_uncommitted, which also fills the tail cache"
             assert values(partition.fetch(isolation_level=1)) == read(dsn) == []
@@ -495,7 +501,7 @@ def test_a_restored_dump_gets_a_higher_leader_epoch_than_the_source_database(clu
         what="the next second, which is the unit of epochs",
     )
 
-    restored = cluster.create_database()
+    restored = cluster.create_database(template=None)
     subprocess.run(
         ["psql", "-qX", "-v", "ON_ERROR_STOP=1", "-o", "/dev/null", "-f", tmp_path / "dump", restored], check=True
     )

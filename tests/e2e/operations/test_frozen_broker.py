@@ -1,21 +1,16 @@
 """A frozen broker loses its locks and recovers when it resumes. A PostgreSQL pause is not mistaken for a freeze."""
 
-import subprocess
 import time
 
 import pytest
 
 import crs2client as crs2
 from deployment import freeze, thaw
-from harness import BROKER, SLOWNESS, SqlSession, dsn_with, sql, wait_for_database, wait_until
+from harness import SLOWNESS, SqlSession, dsn_with, sql, wait_for_database, wait_until
 
 pytestmark = pytest.mark.slow
 
 TERMINATED = "terminated the session of a frozen or disconnected broker"
-
-
-def migrate(dsn):
-    subprocess.run([BROKER, "migrate", "--database", dsn], check=True, capture_output=True)
 
 
 def count(dsn, condition):
@@ -26,19 +21,12 @@ def count(dsn, condition):
 
 @pytest.mark.parametrize("same_role", [True, False])
 def test_a_broker_frozen_in_the_middle_of_a_transaction_loses_all_its_locks(database, start_broker, same_role):
-    migrate(database)
     role = f"frozen_{same_role}".lower()
     other_role = role if same_role else "reaper"
     sql(database, f"CREATE ROLE {role} LOGIN IN ROLE pgcursus_broker")
     if not same_role:
         sql(database, "CREATE ROLE reaper LOGIN IN ROLE pgcursus_broker, pg_read_all_stats, pg_signal_backend")
-    frozen = start_broker(
-        dsn_with(database, user=role),
-        broker_id="a",
-        append_lock_timeout_ms=600000,
-        client_request_timeout_ms=600000,
-        tail_cache_bytes=0,
-    )
+    frozen = start_broker(dsn_with(database, user=role), broker_id="a", tail_cache_bytes=0)
     wait_until(lambda: frozen.metric("pgcursus_housekeeping_active") == 1, what="the housekeeping lock")
     with frozen.client(timeout=60 * SLOWNESS) as producer, frozen.client() as consumer:
         producer.call("CREATE", topic="t", partitions=2)
@@ -81,7 +69,6 @@ def test_a_broker_frozen_in_the_middle_of_a_transaction_loses_all_its_locks(data
 
 
 def test_a_frozen_migrator_loses_its_locks_and_starts_over(database, start_broker):
-    migrate(database)
     sql(database, "DELETE FROM pgcursus_internal.schema_files")
     with SqlSession(database) as blocker:
         blocker.run("BEGIN; LOCK TABLE pgcursus_internal.schema_files IN SHARE MODE")

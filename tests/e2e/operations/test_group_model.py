@@ -266,7 +266,7 @@ def check_protocols(broker, groups):
 @pytest.mark.slow
 def test_every_kind_of_group_looks_the_same_everywhere(start_broker, database):
     kafka_clients.install()
-    broker = start_broker(database, group_initial_rebalance_delay_ms=0, consumer_session_timeout_ms=MINUTES)
+    broker = start_broker(database, group_initial_rebalance_delay_ms=0)
     with Scene(broker) as scene:
         groups = {}
         for name in KINDS:

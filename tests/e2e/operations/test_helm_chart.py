@@ -14,7 +14,7 @@ from certificates import CertificateAuthority
 from deployment import Process
 from harness import BROKER, CLI, ROOT, SLOWNESS, dsn_with, free_port, sql, wait_until
 
-pytestmark = pytest.mark.skipif(not shutil.which("helm"), reason="helm is not installed")
+pytestmark = [pytest.mark.slow, pytest.mark.skipif(not shutil.which("helm"), reason="helm is not installed")]
 
 CHART = ROOT / "deploy" / "helm" / "pgcursus"
 EXTERNAL = {
@@ -128,7 +128,7 @@ def authority(scratch):
 
 @pytest.fixture(scope="module")
 def server(make_shared_cluster, authority):
-    server = make_shared_cluster()
+    server = make_shared_cluster(is_new=True)
     server.enable_tls(*authority.issue("postgres"))
     return server
 
@@ -139,7 +139,6 @@ def create_database(server, owner, attributes):
     return dsn_with(server.dsn, user=owner, dbname=owner)
 
 
-@pytest.mark.slow
 def test_a_broker_runs_with_the_secrets_and_the_role_of_cloudnativepg(server, authority, tmp_path):
     objects = render(example("cloudnativepg"))
     uri = create_database(server, "app", "IN ROLE pg_read_all_stats")
@@ -160,7 +159,6 @@ def test_a_broker_runs_with_the_secrets_and_the_role_of_cloudnativepg(server, au
     assert "certificate verify failed" in Pod(template_of(objects), data, tmp_path / "distrusting").run().stderr
 
 
-@pytest.mark.slow
 def test_the_job_migrates_for_unprivileged_brokers_with_their_own_addresses(server, authority, tmp_path):
     objects = render(example("managed"))
     owner = create_database(server, "shop", "CREATEROLE")

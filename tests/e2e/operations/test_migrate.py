@@ -2,6 +2,7 @@
 
 import os
 import signal
+import socket
 import subprocess
 
 import pytest
@@ -11,7 +12,7 @@ from harness import BROKER, SANITIZER_REPORT, SLOWNESS, SqlSession, sql, wait_un
 
 def run(*arguments, **environment):
     done = subprocess.run(
-        [BROKER, *arguments], capture_output=True, text=True, timeout=180, env=os.environ | environment
+        [BROKER, *arguments], capture_output=True, text=True, timeout=30 * SLOWNESS, env=os.environ | environment
     )
     assert not SANITIZER_REPORT.search(done.stderr), done.stderr[:4000]
     return done
@@ -21,16 +22,17 @@ def version_of(dsn):
     return sql(dsn, "SELECT max(version), count(*) FROM pgcursus_internal.schema_migrations")[0]
 
 
-def test_migrate_prepares_a_database_and_may_be_repeated(database):
-    assert run("migrate", "--database", database).returncode == 0
-    first = version_of(database)
+def test_migrate_prepares_a_database_and_may_be_repeated(empty_database):
+    assert run("migrate", "--database", empty_database).returncode == 0
+    first = version_of(empty_database)
     assert int(first[0]) >= 1
-    assert run("migrate", "--database", database).returncode == 0
-    assert version_of(database) == first
+    assert run("migrate", "--database", empty_database).returncode == 0
+    assert version_of(empty_database) == first
 
 
-def test_brokers_start_concurrently_on_an_empty_database(start_broker, database):
-    brokers = [start_broker(database, wait=False) for _ in range(4)]
+@pytest.mark.slow
+def test_brokers_start_concurrently_on_an_empty_database(start_broker, empty_database):
+    brokers = [start_broker(empty_database, wait=False) for _ in range(4)]
     for broker in brokers:
         broker.wait_ready()
     for number, broker in enumerate(brokers):
@@ -41,11 +43,12 @@ def test_brokers_start_concurrently_on_an_empty_database(start_broker, database)
             assert client.call("LIST").text == "OK count=4 topics=t0,t1,t2,t3"
 
 
-def test_a_broker_waiting_for_a_migration_handles_sigterm_and_defers_sighup(start_broker, database):
-    with SqlSession(database) as other:
+@pytest.mark.slow
+def test_a_broker_waiting_for_a_migration_handles_sigterm_and_defers_sighup(start_broker, empty_database):
+    with SqlSession(empty_database) as other:
         other.run("BEGIN")
         other.run("CREATE SCHEMA pgcursus")
-        stopped, reloaded = (start_broker(database, wait=False) for _ in range(2))
+        stopped, reloaded = (start_broker(empty_database, wait=False) for _ in range(2))
         brokers = stopped, reloaded
         wait_until(lambda: any("to finish migrating" in n.log_text() for n in brokers), what="a waiting broker")
         stopped.terminate()
@@ -57,7 +60,6 @@ def test_a_broker_waiting_for_a_migration_handles_sigterm_and_defers_sighup(star
 
 
 def test_a_broker_rejects_a_newer_schema(database):
-    assert run("migrate", "--database", database).returncode == 0
     sql(
         database,
         "INSERT INTO pgcursus_internal.schema_migrations (version, name, checksum) VALUES (9999, 'future', 'x')",
@@ -68,24 +70,24 @@ def test_a_broker_rejects_a_newer_schema(database):
         assert "newer" in done.stderr
 
 
-def test_no_migrate_leaves_an_empty_database_alone(database):
-    done = run("--no-migrate", "--database", database, "--listen", "127.0.0.1:0", "--http", "127.0.0.1:0")
+def test_no_migrate_leaves_an_empty_database_alone(empty_database):
+    done = run("--no-migrate", "--database", empty_database, "--listen", "127.0.0.1:0", "--http", "127.0.0.1:0")
     assert done.returncode not in (0, -6, -11) and done.stderr
-    assert sql(database, "SELECT count(*) FROM pg_namespace WHERE nspname = 'pgcursus'") == [["0"]]
+    assert sql(empty_database, "SELECT count(*) FROM pg_namespace WHERE nspname = 'pgcursus'") == [["0"]]
 
 
-def test_no_migrate_serves_a_database_that_was_prepared_by_the_printed_script(start_broker, database):
+@pytest.mark.slow
+def test_no_migrate_serves_a_database_that_was_prepared_by_the_printed_script(start_broker, empty_database):
     script = run("migrate", "--print").stdout
-    assert not sql(database, f"BEGIN; {script} COMMIT")
-    with start_broker(database, no_migrate=True).client() as client:
+    assert not sql(empty_database, f"BEGIN; {script} COMMIT")
+    with start_broker(empty_database, no_migrate=True).client() as client:
         client.call("CREATE", topic="t", partitions=1)
         client.publish("t", "x")
-    done = run("migrate", "--database", database)
+    done = run("migrate", "--database", empty_database)
     assert done.returncode == 0 and "applied" not in done.stderr, done.stderr
 
 
 def test_payloads_stay_out_of_the_postgresql_log(start_broker, cluster, database):
-    assert run("migrate", "--database", database).returncode == 0
     name = sql(database, "SELECT current_database()")[0][0]
     sql(
         database,
@@ -99,8 +101,8 @@ def test_payloads_stay_out_of_the_postgresql_log(start_broker, cluster, database
     assert "pgcursus_internal.append(" in log and b"a secret".hex() not in log
 
 
-def test_an_unknown_setting_is_an_error_with_a_suggestion(database):
-    done = run("--max-topiks", "3", "--database", database)
+def test_an_unknown_setting_is_an_error_with_a_suggestion():
+    done = run("--max-topiks", "3")
     assert done.returncode not in (0, -6, -11)
     assert "max-topics" in done.stderr.replace("_", "-")
 
@@ -138,10 +140,8 @@ def test_help_and_version_work_without_a_database():
     assert run("--version").stdout.strip()
 
 
-def test_an_address_in_use_prevents_startup(broker, database):
+def test_an_address_in_use_prevents_startup(database):
     # Brokers can share a port through SO_REUSEPORT, so a plain socket has to occupy it.
-    import socket
-
     with socket.socket() as taken:
         taken.bind(("127.0.0.1", 0))
         taken.listen()

@@ -109,7 +109,7 @@ def test_the_cli_survives_a_database_crash(start_broker, own_cluster, own_databa
 
 def test_a_short_database_outage_disconnects_no_clients(start_broker, own_cluster, own_database, scratch):
     """If /ready failed at once, the load balancer would disconnect the clients of every broker."""
-    broker = start_broker(own_database, ready_grace_ms=3600000, **BEHIND_HAPROXY)
+    broker = start_broker(own_database, **BEHIND_HAPROXY)
     ports = [int(address.rpartition(":")[2]) for address in (broker.listen, broker.http)]
     with HAProxy([ports], scratch) as proxy, Client(proxy.address) as client:
         client.call("CREATE", topic="t", partitions=1)
@@ -227,7 +227,7 @@ def test_a_broker_shuts_down_cleanly_while_the_database_is_down(start_broker, ow
 
 
 def test_partitions_locked_by_an_application_do_not_block_others(start_broker, own_database):
-    broker = start_broker(own_database, client_request_timeout_ms=3600000)
+    broker = start_broker(own_database)
     clients = [broker.client() for _ in range(7)]
     clients[0].call("CREATE", topic="t", partitions=8)
     with SqlSession(own_database) as session:
@@ -244,14 +244,21 @@ def test_partitions_locked_by_an_application_do_not_block_others(start_broker, o
 
 
 def test_a_publish_that_times_out_on_a_locked_partition_is_not_appended(start_broker, own_database):
-    broker = start_broker(own_database, client_request_timeout_ms=2000)
-    with broker.client() as client, SqlSession(own_database) as session:
-        client.call("CREATE", topic="t", partitions=1)
+    sql(own_database, "SELECT pgcursus.create_topic('t', 1)")
+    short, other = start_broker(own_database, client_request_timeout_ms=1000), start_broker(own_database)
+    with short.client() as client, SqlSession(own_database) as session:
         session.run("BEGIN; SELECT pgcursus.publish_now('t', NULL, 'held', 0)")
-        with pytest.raises(BrokerError) as caught:
-            client.publish("t", "blocked")
-        assert caught.value.retryable and "partition locked by another transaction" in str(caught.value)
+
+        def times_out_on_the_lock():  # on a slow machine, a request can time out before it reaches the lock
+            with pytest.raises(BrokerError) as caught:
+                client.publish("t", "blocked")
+            assert caught.value.retryable
+            return "partition locked by another transaction" in str(caught.value)
+
+        wait_until(times_out_on_the_lock)
         session.run("ROLLBACK")
+    short.stop()  # so that nothing can be appended later
+    with other.client() as client:
         assert client.publish("t", "after")["last_offset"] == 0
 
 

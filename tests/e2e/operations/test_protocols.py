@@ -3,7 +3,6 @@
 import json
 import signal
 import socket
-import subprocess
 
 import pytest
 
@@ -19,19 +18,13 @@ LOGIN_REJECTED, UNAUTHENTICATED, UNKNOWN_USER, NOT_PERMITTED = (f"ERROR {number}
 
 @pytest.fixture(autouse=True)
 def toy_daemon(monkeypatch):
-    daemon = harness.BUILD / "pgcursusd-toy"
-    subprocess.run(
-        ["make", "-s", "-C", harness.ROOT, f"SANITIZE={int(harness.SANITIZED)}", daemon.relative_to(harness.ROOT)],
-        check=True,
-        timeout=600,
-    )
-    monkeypatch.setattr(harness, "BROKER", daemon)
+    monkeypatch.setattr(harness, "BROKER", harness.BUILD / "pgcursusd-toy")
 
 
 class Toy:
     def __init__(self, broker):
         host, port = broker.listen.rsplit(":", 1)
-        self.socket = socket.create_connection((host, int(port)), 20)
+        self.socket = socket.create_connection((host, int(port)), 10 * harness.SLOWNESS)
         self.lines = self.socket.makefile("r")
         assert self.request("TOY1") == "OK"
 

@@ -32,7 +32,7 @@ def relayed(dsn, topic):
 
 
 def test_the_application_role_dumps_and_restores_its_own_data(make_cluster, start_broker, scratch):
-    cluster = make_cluster()
+    cluster = make_cluster(is_new=True)
     sql(cluster.dsn, "CREATE ROLE shop LOGIN")
     administrator, shop = create_shop(cluster, "shop")
     migration = run(BROKER, "migrate", "--database", administrator)
@@ -70,7 +70,7 @@ def test_the_application_role_dumps_and_restores_its_own_data(make_cluster, star
 
 @pytest.mark.parametrize("attribute", ["CREATEROLE", "NOCREATEROLE"])
 def test_the_database_owner_installs_uses_dumps_and_uninstalls(make_cluster, start_broker, scratch, attribute):
-    cluster = make_cluster()
+    cluster = make_cluster(is_new=True)
     sql(cluster.dsn, f"CREATE ROLE shop LOGIN {attribute}")
     _, shop = create_shop(cluster, "shop")
     sql(shop, "CREATE TABLE orders (id int PRIMARY KEY)")
@@ -94,7 +94,7 @@ def test_the_database_owner_installs_uses_dumps_and_uninstalls(make_cluster, sta
 
 
 def test_a_superuser_uninstalls(make_cluster):
-    database = make_cluster().create_database()
+    database = make_cluster(is_new=True).create_database()
     assert run(BROKER, "migrate", "--database", database).returncode == 0
     sql(
         database,

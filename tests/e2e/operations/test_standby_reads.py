@@ -32,10 +32,9 @@ GATE = 4711  # an advisory lock
 class Servers:
     """A primary and asynchronous standbys."""
 
-    def __init__(self, make_cluster, scratch, names=("a", "b")):
-        self.primary = make_cluster()
-        # The standbys inherit these. Recovery cancels no query unless a test asks for it.
-        configure(self.primary, fsync="off", autovacuum="off", max_standby_streaming_delay=-1)
+    def __init__(self, make_cluster, scratch, names=("a", "b"), is_new=False):
+        # The standbys inherit the settings. Recovery cancels no query unless a test asks for it.
+        self.primary = make_cluster(is_new=is_new, autovacuum="off", max_standby_streaming_delay=-1)
         self.standbys = [Standby(tempfile.mkdtemp(dir=scratch), self.primary, name) for name in names]
 
     def dsn(self, *standbys):
@@ -222,13 +221,7 @@ def open_site(start_broker, new_name):
     sites = []
 
     def open_one(servers, standbys, **settings):
-        defaults = dict(
-            read_from_standbys=True,
-            standby_read_timeout_ms=NEVER,
-            client_request_timeout_ms=NEVER,
-            tail_cache_bytes=0,
-            auto_create_topics=False,
-        )
+        defaults = dict(read_from_standbys=True, tail_cache_bytes=0, auto_create_topics=False)
         dsn = servers.dsn() if "standby_database" in settings else servers.dsn(*standbys)
         sites.append(Site(servers, start_broker(dsn, **defaults | settings), new_name()))
         sites[-1].wait_until_ready(*standbys, connections=settings.get("standby_read_connections", 2))
@@ -287,7 +280,9 @@ def read_with_kafka(site):
     return [value for _, value in found]
 
 
-@pytest.mark.parametrize("storage, codec", [("rows", 0), ("rows", LZ4), ("packed", LZ4)])
+@pytest.mark.parametrize(
+    "storage, codec", [("rows", 0), pytest.param("rows", LZ4, marks=pytest.mark.slow), ("packed", LZ4)]
+)
 def test_every_protocol_reads_from_a_standby(open_site, servers, standby, storage, codec):
     site = open_site(servers, [standby])
     site.create(**({"pgcursus.storage.format": storage} if storage == "packed" else {}))
@@ -306,6 +301,7 @@ def test_every_protocol_reads_from_a_standby(open_site, servers, standby, storag
     assert {batch["attributes"] & 7 for batch in site.fetch(0)["records"]} == {codec}
 
 
+@pytest.mark.slow
 def test_a_replay_with_read_ahead_queries_the_primary_once(open_site, servers, standby):
     site = open_site(servers, [standby], tail_cache_bytes=8 << 20)
     site.create()
@@ -321,6 +317,7 @@ def test_a_replay_with_read_ahead_queries_the_primary_once(open_site, servers, s
     assert site.broker.metric("pgcursus_read_queries_total") <= 3  # the first read, and those at the end
 
 
+@pytest.mark.slow
 def test_reads_are_spread_over_the_hosts_of_standby_database(open_site, servers):
     site = open_site(servers, servers.standbys, standby_database=servers.dsn(*servers.standbys))
     site.create()
@@ -335,6 +332,7 @@ def test_reads_are_spread_over_the_hosts_of_standby_database(open_site, servers)
     assert site.status()["results"]["served"] == 10
 
 
+@pytest.mark.slow
 def test_concurrent_readers_share_the_configured_connections(open_site, servers, standby):
     site = open_site(servers, [standby], standby_read_connections=1, max_database_connections=8, broker_id="few")
     site.create()
@@ -348,12 +346,14 @@ def test_concurrent_readers_share_the_configured_connections(open_site, servers,
     assert int(site.sql(sessions)[0][0]) <= 8
 
 
+@pytest.mark.slow
 def test_standbys_are_not_used_by_default(start_broker, servers, standby):
     broker = start_broker(servers.dsn(standby), broker_id="plain")
     assert Api(broker).get("/overview")["standby_reads"] is None
     assert sql(standby.dsn, "SELECT 1 FROM pg_stat_activity WHERE application_name = 'pgcursus plain'") == []
 
 
+@pytest.mark.slow
 def test_read_committed_gets_decided_transactions_from_a_standby(site, servers):
     site.begin_transaction(30, 35)(True)
     site.begin_transaction(36, 40)(False)
@@ -369,6 +369,7 @@ def test_read_committed_gets_decided_transactions_from_a_standby(site, servers):
     finish(True)
 
 
+@pytest.mark.slow
 def test_share_groups_and_queues_read_from_a_standby_unless_it_is_late(site, servers, standby):
     site.begin_transaction(30, 35)(False)
     site.begin_transaction(36, 40)(True)
@@ -392,6 +393,7 @@ def test_share_groups_and_queues_read_from_a_standby_unless_it_is_late(site, ser
                 assert member.fetch() == [(0, offset, 1, value) for offset, value in values(41, 50)]
 
 
+@pytest.mark.slow
 def test_packed_transactions_that_delete_records_has_cut_are_read_from_a_standby(open_site, servers, standby):
     site = open_site(servers, [standby])
     site.create(**{"pgcursus.storage.format": "packed", "compression.type": "lz4"})
@@ -453,6 +455,7 @@ def test_the_primary_serves_the_records_and_bounds_that_a_standby_lacks(site, se
     assert site.host(standby)["lag_records"] == 0
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("commits", [True, False])
 def test_a_transaction_that_is_still_open_on_the_standby_has_the_outcome_of_the_primary(
     site, servers, standby, commits
@@ -465,6 +468,7 @@ def test_a_transaction_that_is_still_open_on_the_standby_has_the_outcome_of_the_
             assert site.read_committed() == values(0, 35 if commits else 30) + values(36, 40)
 
 
+@pytest.mark.slow
 def test_deleted_records_do_not_come_back_from_a_late_standby(site, servers, standby):
     with servers.paused(standby):
         assert site.read() == values(0, 30)
@@ -476,6 +480,7 @@ def test_deleted_records_do_not_come_back_from_a_late_standby(site, servers, sta
             assert site.read(20) == values(20, 30)
 
 
+@pytest.mark.slow
 def test_a_waiting_consumer_is_told_of_a_deletion_that_the_standby_lacks(site, servers, standby):
     """Its fetches do not query the primary, so the broker depends on the notification."""
     waiting = dict(max_bytes=1, min_bytes=1, max_wait_ms=NEVER)
@@ -499,6 +504,7 @@ def notifications_handled(site):
         stream.end()
 
 
+@pytest.mark.slow
 def test_expired_records_do_not_come_back_from_a_late_standby(open_site, servers, standby):
     site = open_site(servers, [standby], log_retention_check_interval_ms=100, removal_check_interval_ms=100)
     site.create(**{"retention.bytes": 5000, "segment.bytes": 1000})
@@ -514,6 +520,7 @@ def test_expired_records_do_not_come_back_from_a_late_standby(open_site, servers
             assert site.read() == OFFSET_OUT_OF_RANGE
 
 
+@pytest.mark.slow
 def test_a_recreated_topic_does_not_return_the_records_of_its_predecessor(site, servers, standby):
     with servers.paused(standby):
         assert site.read() == values(0, 30)
@@ -532,6 +539,7 @@ def compact(site):
     assert site.sql(f"SELECT \"offset\" FROM pgcursus.read('{site.topic}', 0)") == [["29"]]
 
 
+@pytest.mark.slow
 def test_a_topic_that_becomes_compacted_stays_on_the_primary(site, servers, standby):
     with servers.paused(standby):
         assert site.read() == values(0, 30)
@@ -544,6 +552,7 @@ def test_a_topic_that_becomes_compacted_stays_on_the_primary(site, servers, stan
         assert site.read(30) == values(30, 31, "other")
 
 
+@pytest.mark.slow
 def test_a_standby_that_missed_a_period_of_compaction_is_not_used(site, open_site, servers, standby):
     """The topic has its old policy again, and a new broker has had no notification of the compaction."""
     with servers.paused(standby):
@@ -555,6 +564,7 @@ def test_a_standby_that_missed_a_period_of_compaction_is_not_used(site, open_sit
             assert later.read() == values(29, 30)
 
 
+@pytest.mark.slow
 def test_a_standby_of_a_cloned_database_is_not_used(start_broker, servers, standby):
     """CREATE DATABASE copies the log epoch and the topics, and both databases then reuse the same offsets."""
     original = servers.primary.create_database()
@@ -565,7 +575,7 @@ def test_a_standby_of_a_cloned_database_is_not_used(start_broker, servers, stand
     sql(dsn_with(original, dbname="clone"), "SELECT pgcursus.publish_now('t', 'key', 'of the clone')")
     sql(original, "SELECT pgcursus.publish_now('t', 'key', 'r0')")
     servers.catch_up()
-    settings = dict(read_from_standbys=True, standby_read_timeout_ms=NEVER, tail_cache_bytes=0)
+    settings = dict(read_from_standbys=True, tail_cache_bytes=0)
     site = Site(
         servers, start_broker(original, standby_database=dsn_with(standby.dsn, dbname="clone"), **settings), "t"
     )
@@ -582,7 +592,7 @@ def test_a_standby_of_the_cluster_from_before_a_restore_is_not_used(site, open_s
     dump = subprocess.run(pg_dump, check=True, capture_output=True).stdout
     site.write(30, 40, prefix="lost")
     site.servers.catch_up()
-    other = Servers(make_cluster, scratch, names=())
+    other = Servers(make_cluster, scratch, names=(), is_new=True)
     oid = "SELECT oid FROM pg_database WHERE datname = current_database()"
     assert sql(other.primary.dsn, oid) == sql(standby.dsn, oid)
     subprocess.run(
@@ -598,6 +608,7 @@ def test_a_standby_of_the_cluster_from_before_a_restore_is_not_used(site, open_s
 # ---- a read that is interrupted ------------------------------------------------------------------
 
 
+@pytest.mark.slow
 def test_a_read_that_recovery_cancels_goes_to_the_primary(site, servers, standby):
     site.sql("CREATE TABLE dead_rows AS SELECT 1 AS n")
     with site.expecting("conflict"), servers.held_read(standby, site.read) as found:
@@ -611,11 +622,13 @@ def test_a_read_that_recovery_cancels_goes_to_the_primary(site, servers, standby
         assert found.result() == values(0, 30)
 
 
+@pytest.mark.slow
 def test_a_query_that_fails_on_the_standby_goes_to_the_primary(site, servers, standby):
     with servers.changed_fetch(standby, "IF pg_is_in_recovery() THEN RAISE 'broken'; END IF;"), site.expecting("error"):
         assert site.read() == values(0, 30)
 
 
+@pytest.mark.slow
 def test_a_lock_that_a_paused_standby_keeps_sends_reads_to_the_primary(site, servers, standby):
     with SqlSession(servers.primary.dsn) as session:
         session.run("BEGIN; LOCK pgcursus_internal.batch_storage_guard")
@@ -655,6 +668,7 @@ def test_a_storage_table_that_is_truncated_during_a_read_is_noticed(open_site, o
     assert "snapshot too old" in (standby.directory / "data" / "server.log").read_text()
 
 
+@pytest.mark.slow
 def test_a_frozen_standby_times_out_and_is_used_again_when_it_returns(open_site, servers, standby):
     site = open_site(servers, [standby], standby_read_timeout_ms=500)
     site.create()
@@ -671,6 +685,7 @@ def test_a_frozen_standby_times_out_and_is_used_again_when_it_returns(open_site,
     wait_until(lambda: site.read() == values(0, 40) and site.results()["served"], what="a read from the standby")
 
 
+@pytest.mark.slow
 def test_a_broker_stops_while_a_standby_is_frozen(open_site, servers, standby):
     site = open_site(servers, [standby], drain_timeout_ms=100)
     site.create()
@@ -685,6 +700,7 @@ def test_a_broker_stops_while_a_standby_is_frozen(open_site, servers, standby):
         standby.thaw()
 
 
+@pytest.mark.slow
 def test_the_other_standby_takes_over_from_one_that_is_down(open_site, servers):
     first, second = servers.standbys
     site = open_site(servers, servers.standbys)

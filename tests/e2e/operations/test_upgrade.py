@@ -64,14 +64,13 @@ def start(daemon, database, *options):
 
 def migrate(daemon, database, *options):
     process = start(daemon, database, *options)
-    output = process.communicate(timeout=120)[1]
+    output = process.communicate(timeout=15 * SLOWNESS)[1]
     assert not SANITIZER_REPORT.search(output), output[:4000]
     return process.returncode, output
 
 
 def test_an_upgrade_is_atomic_and_old_brokers_keep_serving(start_broker, database, later_release):
-    patient = dict(append_lock_timeout_ms=600000, client_request_timeout_ms=600000)  # the upgrade holds locks
-    brokers = [start_broker(database, **patient) for _ in range(2)]
+    brokers = [start_broker(database) for _ in range(2)]
     with brokers[0].client() as client:
         client.call("CREATE", topic="t", partitions=2)
     history = "SELECT * FROM pgcursus_internal.schema_migrations ORDER BY version"
@@ -119,7 +118,7 @@ def test_an_upgrade_waiting_for_pg_dump_does_not_block_producers(start_broker, d
         assert upgrade.poll() is None, "the records were acknowledged while the upgrade was waiting"
         dump.stdout.read()
         assert dump.wait(60 * SLOWNESS) == 0
-        output = upgrade.communicate(timeout=120)[1]
+        output = upgrade.communicate(timeout=15 * SLOWNESS)[1]
         assert upgrade.returncode == 0, output
         load.wait_for_acks(20)
     load.verify(broker)
@@ -128,7 +127,6 @@ def test_an_upgrade_waiting_for_pg_dump_does_not_block_producers(start_broker, d
 @pytest.mark.parametrize("way", ["migrate", "script"])
 def test_an_upgrade_holds_its_locks_for_few_round_trips(database, later_release, way):
     """Producers wait for these locks, and each round trip may take milliseconds."""
-    assert migrate(BROKER, database)[0] == 0
     sql(
         database, "REVOKE ALL ON ALL FUNCTIONS IN SCHEMA pgcursus, pgcursus_internal FROM pgcursus_broker"
     )  # as if they were new
@@ -146,9 +144,7 @@ def test_an_upgrade_holds_its_locks_for_few_round_trips(database, later_release,
 
 
 def restore(cluster, dump):
-    database = cluster.create_database()
-    for role in "owner", "broker", "reader", "writer":
-        sql(database, f"DO $$ BEGIN CREATE ROLE pgcursus_{role}; EXCEPTION WHEN duplicate_object THEN END $$")
+    database = cluster.create_database(template=None)
     sql(database, lzma.decompress(dump.read_bytes()).decode())
     return database
 
