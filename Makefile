@@ -264,6 +264,14 @@ deps-run:
 deps-test:
 	@tools/install-packages $(TEST_PACKAGES)
 
+# Debian's Python, when another one comes first on the path and lacks the packages.
+TEST_PYTHON = $(shell python3 -c 'import psycopg, pytest' 2>/dev/null && echo python3 || echo /usr/bin/python3)
+
+# Debian's Kafka clients for Python are too old, so these come from PyPI, into the build folder.
+.PHONY: deps-clients
+deps-clients: deps deps-test
+	@PGCURSUS_BUILD=$(BUILD) PYTHONPATH=tests/support $(TEST_PYTHON) -B -c 'import kafka_clients; kafka_clients.download()'
+
 .PHONY: deps-demo
 deps-demo:
 	@tools/install-packages $(DEMO_PACKAGES)
@@ -315,7 +323,7 @@ cluster: deps deps-cluster ## three PostgreSQL servers under Patroni, three brok
 	@tools/cluster
 
 .PHONY: unit
-unit: $(UNIT_PROGRAMS) $(BUILD)/pgcursus-bench $(BUILD)/list-operations ## build the unit tests and the programs that only tests run
+unit: $(UNIT_PROGRAMS) $(BUILD)/pgcursusd-toy $(BUILD)/pgcursus-bench $(BUILD)/list-operations ## build the unit tests and the programs that only tests run
 
 # tests/README.md describes the suites. TESTS="NAME ..." runs other suites, or single tests.
 CHECK_SUITES := unit sql smoke
@@ -335,11 +343,11 @@ check: deps deps-test ## unit tests, SQL tests and one smoke test per protocol
 	$(call run-tests,$(CHECK_SUITES))
 
 .PHONY: test
-test: deps deps-test ## unit, SQL and end-to-end tests, and a short run of the fault checker
+test: deps-clients ## unit, SQL and end-to-end tests, and a short run of the fault checker
 	$(call run-tests,$(TEST_SUITES))
 
 .PHONY: test-full
-test-full: deps deps-test deps-cluster deps-console deps-java deps-examples ## the long suites that `make test` leaves out
+test-full: deps-clients deps-cluster deps-console deps-java deps-examples ## the long suites that `make test` leaves out
 	$(call run-tests,$(FULL_SUITES))
 
 .PHONY: test-containers
@@ -348,14 +356,12 @@ test-containers: deps deps-test ## build the images, and run them and the Compos
 	docker build --tag pgcursus-standalone --target standalone .
 	$(call run-tests,containers)
 
-# Debian's Python, when another one comes first on the path and lacks the packages.
-SOAK_PYTHON   = $(shell python3 -c 'import psycopg, pytest' 2>/dev/null && echo python3 || echo /usr/bin/python3)
 SOAK_SECONDS ?= 1800
 
 .PHONY: soak
-soak: deps deps-test deps-java ## all clients under all faults for SOAK_SECONDS (1800); SEED (random), FAULTS and SLOWDOWN are optional
+soak: deps-clients deps-java ## all clients under all faults for SOAK_SECONDS (1800); SEED (random), FAULTS and SLOWDOWN are optional
 	@$(MAKE) --no-print-directory build
-	@PGCURSUS_BUILD=$(BUILD) $(SOAK_PYTHON) -B tests/fault/combined.py --seconds $(SOAK_SECONDS) \
+	@PGCURSUS_BUILD=$(BUILD) $(TEST_PYTHON) -B tests/fault/combined.py --seconds $(SOAK_SECONDS) \
 	  --streams-application --check-growth --seed $(or $(SEED),$$SRANDOM) $(if $(FAULTS),--faults $(FAULTS)) \
 	  $(if $(SLOWDOWN),--slowdown $(SLOWDOWN))
 
@@ -406,6 +412,11 @@ LISTERS := $(patsubst tools/list_%.c,$(BUILD)/list-%,$(wildcard tools/list_*.c))
 lint: deps deps-lint ## formatting, static analysis, terminology, and generated pages
 	+@$(call build-quietly,$(LISTERS))
 	@tools/lint
+
+.PHONY: analyze
+analyze: deps deps-lint ## the static analyzer at full depth, on FILES or (for half an hour) on all C files
+	+@$(call build-quietly,$(LISTERS))
+	@tools/lint --analyze $(FILES)
 
 .PHONY: docs
 docs: $(LISTERS) ## regenerate the reference pages in docs/reference

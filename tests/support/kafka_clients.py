@@ -10,22 +10,28 @@ import pytest
 import harness
 
 REQUIREMENTS = pathlib.Path(__file__).with_name("kafka-clients.txt")
+PYTHON = f"python{sys.version_info[0]}.{sys.version_info[1]}"
+FOLDER = harness.BUILD / f"kafka-clients-{PYTHON}"
+
+
+def download():
+    """Downloads the libraries, unless FOLDER has them. Returns False if the package index is unreachable."""
+    FOLDER.parent.mkdir(exist_ok=True)
+    # Test files run in parallel, so the installation is locked.
+    done = subprocess.run(
+        ["flock", f"{FOLDER}.lock", harness.ROOT / "tools/python-environment", sys.executable, FOLDER, REQUIREMENTS],
+        stderr=subprocess.PIPE,
+        text=True,
+    )
+    assert done.returncode in (0, 3), done.stderr
+    return done.returncode == 0
 
 
 def install():
     """Makes the libraries importable and returns their directory. Skips the test if they cannot be downloaded."""
-    version = f"python{sys.version_info[0]}.{sys.version_info[1]}"
-    folder = harness.BUILD / f"kafka-clients-{version}"
-    # Test files run in parallel, so the installation is locked.
-    done = subprocess.run(
-        ["flock", f"{folder}.lock", harness.ROOT / "tools/python-environment", sys.executable, folder, REQUIREMENTS],
-        capture_output=True,
-        text=True,
-    )
-    if done.returncode == 3:
+    if not download():
         pytest.skip("cannot install the Kafka clients: the package index is unreachable")
-    assert done.returncode == 0, done.stderr
-    packages = str(folder / "lib" / version / "site-packages")
+    packages = str(FOLDER / "lib" / PYTHON / "site-packages")
     if packages not in sys.path:
         assert "confluent_kafka" not in sys.modules, "Debian's confluent_kafka was imported before install()"
         sys.path.insert(0, packages)  # Debian's packages may be too old
