@@ -36,7 +36,7 @@ def pytest_collection_modifyitems(items):
 
 @pytest.hookimpl(hookwrapper=True)
 def pytest_runtest_makereport(item):
-    """Adds the shared brokers' recent warnings to a failure, because their logs are deleted at the end."""
+    """Adds the shared brokers' recent warnings to a failure."""
     report = (yield).get_result()
     shared = (item.funcargs or {}).get("shared")
     if report.failed and shared:
@@ -46,12 +46,14 @@ def pytest_runtest_makereport(item):
 
 
 @pytest.fixture(scope="session")
-def scratch():
+def scratch(request):
+    """A directory for logs and clusters. It is kept if a test fails."""
     directory = tempfile.mkdtemp(prefix="e2e-pgcursus-")
     # PostgreSQL may run as another user, which needs search permission.
     os.chmod(directory, 0o755)
     yield pathlib.Path(directory)
-    disposable.remove_clusters(directory)
+    if not request.session.testsfailed:
+        disposable.remove_directory(directory)
 
 
 @contextlib.contextmanager
@@ -70,7 +72,7 @@ def clusters_in(scratch):
     finally:
         for cluster in clusters:
             cluster.crash()  # skips the shutdown checkpoint
-        disposable.remove_clusters(directory)
+        disposable.remove_directory(directory)
 
 
 @pytest.fixture

@@ -14,7 +14,6 @@ import math
 import os
 import pathlib
 import random
-import shutil
 import signal
 import sys
 import tempfile
@@ -33,6 +32,7 @@ import combined_resources as resources
 import combined_rules as rules
 import combined_streams
 import combined_workloads as workloads
+import disposable
 import harness
 import kafka_clients
 import network
@@ -300,24 +300,30 @@ class Run:
                 self.play_round(deck[first : first + FAULTS_PER_ROUND])
             if self.is_complete():
                 break
-            if self.options.check_growth and "restore" in faults:
+            if self.has_had_enough_faults():
+                faults = []  # only the required coverage is missing
+            elif self.options.check_growth and "restore" in faults:
                 # A restore replaces the brokers and the database, which would hide their growth.
                 faults, self.samples = [kind for kind in faults if kind != "restore"], []
         if growth := resources.find_growth(self.samples):
             raise Violation(f"resource use is not flat: {'; '.join(growth)}")
         self.free_disk()
 
+    def has_had_enough_faults(self):
+        has_failovers = self.coverage["failovers"] >= self.options.failovers
+        return has_failovers and time.monotonic() - self.began > self.options.seconds
+
     def is_complete(self):
-        if self.coverage["failovers"] < self.options.failovers:
+        if not self.has_had_enough_faults():
             return False
         overtime = time.monotonic() - self.began - self.options.seconds
         missing = [name for name in self.required_coverage if not self.coverage[name]]
         if missing and overtime > 5 * TIMEOUT:
             raise Violation(f"the run lacks required coverage: no {', no '.join(missing)}")
         # A restore is judged by the round that follows it.
-        if overtime > 0 and not missing and any(operation.kind == "RESTORE" for operation in self.carried):
+        if not missing and any(operation.kind == "RESTORE" for operation in self.carried):
             self.play_round([])
-        return overtime > 0 and not missing
+        return not missing
 
     def create_topics(self):
         with srwv_wire.Client(self.cluster.addresses[0]) as client:
@@ -460,12 +466,13 @@ def main():
     finally:
         run.cluster.close()
         if not failed:
-            shutil.rmtree(folder, ignore_errors=True)
+            disposable.remove_directory(folder)
     for line in [", ".join(f"{name}: {count}" for name, count in run.coverage.items()), *run.cluster.summary()]:
         run.report(line)
     for line in resources.summary(run.samples) if options.check_growth else []:
         run.report(line)
     print("0 passed, 1 failed" if failed else f"{len(rules.ALWAYS + rules.AFTER_DRAIN)} passed, 0 failed", flush=True)
+    disposable.end_run()
     os._exit(int(failed))  # librdkafka's destructors would wait for the brokers
 
 

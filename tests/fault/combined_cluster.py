@@ -7,8 +7,6 @@ import os
 import shutil
 import signal
 import subprocess
-import tempfile
-import threading
 
 from world import Proxy, harness  # first: it makes the modules of tests/support importable
 
@@ -148,9 +146,7 @@ class Cluster:
         if data.exists():
             with open(self.folder / f"{directory.name}.log", "ab") as log:
                 log.write((data / "server.log").read_bytes())
-            # In the background: on some file systems this takes longer than the rest of a failover.
-            trash = data.rename(tempfile.mkdtemp(prefix="discarded-", dir=self.folder))
-            threading.Thread(target=shutil.rmtree, args=(trash, True), daemon=True).start()
+            disposable.remove_directory(data)
 
     def wait_for_standby(self):
         """Waits until the standby has flushed everything that the primary has flushed by now."""

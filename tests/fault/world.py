@@ -8,7 +8,6 @@ import collections
 import os
 import pathlib
 import random
-import shutil
 import signal
 import socket
 import sys
@@ -321,7 +320,7 @@ def run_checker(description, settings, work, arguments, seconds=8):
     finally:
         if world:
             world.close()
-        shutil.rmtree(folder, ignore_errors=True)
+        disposable.remove_directory(folder)
     sys.exit(1 if failed else 0)
 
 

@@ -75,11 +75,7 @@ class Cluster(harness.Cluster):
         return dsn_with(self.dsn, dbname=name)
 
     def discard_database(self, dsn):
-        """The next create_database() drops it, when its brokers have stopped.
-
-        A database has about 700 files. Removing them is quick before the kernel has written them to the disk, and can
-        take a second afterwards.
-        """
+        """The next create_database() drops it: after its brokers have stopped, but before it is written to the disk."""
         self.discarded.append(dsn.rpartition("dbname=")[2])
 
 
@@ -105,7 +101,7 @@ class ReusedCluster(Cluster):
             state = None
         if state != (self.directory / "state").read_text():
             self.crash()
-            shutil.rmtree(self.directory)
+            remove_directory(self.directory)
         else:
             os.truncate(self.directory / "data" / "server.log", 0)
 
@@ -117,8 +113,14 @@ def run_directory():
         return pathlib.Path(directory)
     directory = pathlib.Path(tempfile.mkdtemp(prefix="pgcursus-test-"))
     directory.chmod(0o755)
-    atexit.register(shutil.rmtree, directory, ignore_errors=True)
+    atexit.register(end_run)
     return directory
+
+
+def end_run():
+    """Removes the run's directory, unless it belongs to tests/run."""
+    if "PGCURSUS_TEST_RUN" not in os.environ:
+        subprocess.run(["rm", "-rf", run_directory()])
 
 
 def template_data():
@@ -142,12 +144,23 @@ def template_data():
     return template / "data"
 
 
-def remove_clusters(directory):
-    """Stops every cluster below `directory`, and removes the directory."""
+def stop_clusters(directory):
+    """Stops every cluster below `directory`."""
     for folder, folders, files in os.walk(directory):
         if "PG_VERSION" in files:
             folders.clear()
             if "postmaster.pid" in files:
                 stop = [harness.Cluster.tool, "stop", os.path.dirname(folder), "--mode", "immediate"]
                 subprocess.run(stop, capture_output=True)
-    shutil.rmtree(directory, ignore_errors=True)
+
+
+def remove_directory(directory):
+    """Stops the clusters below `directory`, and removes it in the background.
+
+    A cluster has thousands of files. On a file system that is mounted with `discard`, each removal can wait for the
+    disk, which adds up to tens of seconds on a busy machine.
+    """
+    stop_clusters(directory)
+    removed = tempfile.mkdtemp(prefix="removed-", dir=run_directory())
+    os.rename(directory, removed)
+    subprocess.run(["setsid", "--fork", "rm", "-rf", removed], stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
