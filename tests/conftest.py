@@ -215,9 +215,9 @@ _serial = itertools.count()
 
 @pytest.fixture
 def new_name(request):
-    """Returns a function that generates unique names."""
+    """Returns a function that generates unique names, in ascending order."""
     stem = re.sub(r"[^A-Za-z0-9]+", "-", request.node.name)[:80]
-    return lambda: f"{stem}.{next(_serial)}"
+    return lambda: f"{stem}.{next(_serial):04}"
 
 
 @pytest.fixture

@@ -150,17 +150,20 @@ class PytestFile(Job):
             self.weight = float("inf")
 
     def run(self):
-        self.outcome = Result()
+        self.outcome, self.has_deselected = Result(), False
         os.environ["PYTEST_DISABLE_PLUGIN_AUTOLOAD"] = "1"  # installed plugins are slow to load, and differ by machine
         options = ["-q", "--color=no", "-m", self.marker, "--basetemp", os.path.join(tempfile.gettempdir(), "pytest")]
         status = pytest.main([self.name, *options], plugins=[self])
-        is_deselected = self.marker and status == pytest.ExitCode.NO_TESTS_COLLECTED
+        is_deselected = self.has_deselected and status == pytest.ExitCode.NO_TESTS_COLLECTED
         if status and not is_deselected and not self.outcome.failed:
             raise RuntimeError(f"pytest ended with {status!r}")
         return self.outcome
 
     def pytest_configure(self):
         del os.environ["PYTEST_DISABLE_PLUGIN_AUTOLOAD"]  # some tests run pytest on the examples
+
+    def pytest_deselected(self):
+        self.has_deselected = True
 
     def pytest_runtest_logreport(self, report):
         name, outcome = f"tests/{report.nodeid}", self.outcome
