@@ -3,13 +3,25 @@
 import os
 import subprocess
 
-from harness import CLI
+from harness import CLI, SLOWNESS, wait_until
 
 ENVIRONMENT = {k: v for k, v in os.environ.items() if not k.startswith("PGCURSUS_")}
+# No response arrives too late for the CLI. A test that needs a shorter timeout passes the option again.
+GENEROUS_TIMEOUT = ("--timeout-ms", "600000")
+EXIT_TIMEOUT = 20 * SLOWNESS  # seconds; ends a command that hangs
+
+
+def command_line(address, *arguments, program=CLI):
+    return [program, "-b", address, *GENEROUS_TIMEOUT, *map(str, arguments)]
 
 
 def run(broker, *arguments, data=b""):
     done = subprocess.run(
-        [CLI, "-b", broker.listen, *map(str, arguments)], input=data, capture_output=True, timeout=180, env=ENVIRONMENT
+        command_line(broker.listen, *arguments), input=data, capture_output=True, timeout=EXIT_TIMEOUT, env=ENVIRONMENT
     )
     return done.returncode, done.stdout.decode(), done.stderr.decode(errors="replace")
+
+
+def completions(broker, *words):
+    """The candidates for the last word. Completion offers none if the broker takes over a second, so this waits."""
+    return wait_until(lambda: run(broker, "completion", "--words", *words)[1].splitlines(), what="a completion")

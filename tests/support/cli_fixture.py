@@ -1,10 +1,10 @@
 """The `cli` fixture, which runs pgcursus against the shared broker."""
 
-import os
 import subprocess
 
 import pytest
 
+from cli_command import ENVIRONMENT, EXIT_TIMEOUT, command_line
 from harness import CLI, SANITIZER_REPORT
 
 
@@ -12,11 +12,11 @@ from harness import CLI, SANITIZER_REPORT
 def cli(broker):
     def run(*arguments, data=b"", address=None, program="pgcursus"):
         done = subprocess.run(
-            [os.path.join(os.path.dirname(CLI), program), "-b", address or broker.listen, *map(str, arguments)],
+            command_line(address or broker.listen, *arguments, program=CLI.with_name(program)),
             input=data,
             capture_output=True,
-            timeout=180,
-            env={k: v for k, v in os.environ.items() if not k.startswith("PGCURSUS_")},
+            timeout=EXIT_TIMEOUT,
+            env=ENVIRONMENT,
         )
         errors = done.stderr.decode(errors="replace")
         assert not SANITIZER_REPORT.search(errors), errors[:4000]

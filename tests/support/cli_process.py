@@ -1,13 +1,11 @@
 """Runs pgcursus in the background."""
 
-import os
 import subprocess
 
 import pytest
 
-from harness import CLI, SLOWNESS
-
-ENVIRONMENT = {k: v for k, v in os.environ.items() if not k.startswith("PGCURSUS_")}
+from cli_command import ENVIRONMENT, EXIT_TIMEOUT, command_line
+from harness import SLOWNESS
 
 
 class BackgroundCommand:
@@ -17,7 +15,7 @@ class BackgroundCommand:
         self.out, self.errors = folder / f"out-{id(self)}", folder / f"errors-{id(self)}"
         with open(self.out, "wb") as out, open(self.errors, "wb") as errors:
             self.process = subprocess.Popen(
-                [CLI, "-b", address, *map(str, arguments)], stdout=out, stderr=errors, env=ENVIRONMENT, **more
+                command_line(address, *arguments), stdout=out, stderr=errors, env=ENVIRONMENT, **more
             )
 
     def numbers(self):
@@ -41,7 +39,7 @@ def start(tmp_path):
     yield run
     for each in started:
         each.process.kill()
-        each.process.wait(60)
+        each.process.wait(EXIT_TIMEOUT)
 
 
 def feed(producer, numbers):

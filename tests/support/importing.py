@@ -7,19 +7,16 @@ import subprocess
 import harness
 import kafka_clients
 import kafka_wire
-from cli_process import ENVIRONMENT
+from cli_command import ENVIRONMENT, GENEROUS_TIMEOUT
 
 WAIT = 60 * harness.SLOWNESS
 
 
 def run_import(source, target, *options):
     """Returns the exit status, the rows of the printed table by topic, and stderr."""
+    command = [harness.CLI, *GENEROUS_TIMEOUT, "import", "--json", "--from", source, "--database", target.dsn]
     done = subprocess.run(
-        [harness.CLI, "import", "--json", "--from", source, "--database", target.dsn, *map(str, options)],
-        capture_output=True,
-        text=True,
-        timeout=3 * WAIT,
-        env=ENVIRONMENT,
+        [*command, *map(str, options)], capture_output=True, text=True, timeout=3 * WAIT, env=ENVIRONMENT
     )
     assert not harness.SANITIZER_REPORT.search(done.stderr), done.stderr
     return done.returncode, {row["topic"]: row for row in map(json.loads, done.stdout.splitlines())}, done.stderr
@@ -33,7 +30,7 @@ class Side:
         import confluent_kafka.admin
 
         self.kafka, self.address = confluent_kafka, address
-        self.settings = {"bootstrap.servers": address, "log_level": 0}
+        self.settings = {"bootstrap.servers": address, "log_level": 0, "socket.timeout.ms": 300000}
         self.admin = confluent_kafka.admin.AdminClient(self.settings)
 
     def create(self, topic, partitions=1, **configs):

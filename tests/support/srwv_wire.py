@@ -14,6 +14,7 @@ import time
 TABLE = pathlib.Path(__file__).resolve().parent.parent.parent / "broker/protocol/srwv/wire/messages.tsv"
 NUMBERS = {"bool": "b", "int8": "b", "int16": "h", "uint16": "H", "int32": "i", "int64": "q"}
 STREAMING, LAST, QUIET = 2, 16, 8
+TIMEOUT = 120.0  # seconds; ends a test that waits in vain
 RESPONSE_LAYOUTS = {
     "ping": "pong",
     "produce": "produce_ack",
@@ -214,7 +215,7 @@ def decode_records(response, has_headers):
 
 
 class Client:
-    def __init__(self, address, timeout=60.0, ca_certificate=None):
+    def __init__(self, address, timeout=TIMEOUT, ca_certificate=None):
         host, _, port = address.rpartition(":")
         self.socket = socket.create_connection((host, int(port)), timeout)
         if ca_certificate:
@@ -296,7 +297,7 @@ class Client:
             return rejected.code
         return 0
 
-    def push(self, within=60.0):
+    def push(self, within=TIMEOUT):
         """The next push, or None."""
         end = time.monotonic() + within
         while not self.pushes:
@@ -306,7 +307,7 @@ class Client:
             except TimeoutError:
                 return None
             finally:
-                self.socket.settimeout(60.0)
+                self.socket.settimeout(TIMEOUT)
         return self.pushes.pop(0)
 
     def fetch(self, topic, offset=0, wait_ms=0, **fields):

@@ -10,6 +10,7 @@ import crs2client as crs2
 PROBES = json.loads((pathlib.Path(__file__).resolve().parents[1] / "vectors" / "crs2-wire-v2.json").read_text())[
     "probes"
 ]
+FOLLOWING_REQUEST_ID = 1000
 
 
 def foreign_outcome(data):
@@ -37,14 +38,15 @@ def outcome_of(broker, case):
         client.send_raw(bytes.fromhex(case["hex"]))
         if case.get("half_close"):
             client.sock.shutdown(socket.SHUT_WR)
-        client.sock.settimeout(case.get("timeout", 60.0))
+        if "silent" in case["accept"]:  # responses are in order, so the response to HELP proves the silence
+            client.send("HELP", request_id=FOLLOWING_REQUEST_ID)
         if case.get("foreign"):
             return foreign_outcome(everything_from(client))
         try:
             frame = client.recv()
         except crs2.Closed:
             return "close"
-        except TimeoutError:
+        if frame.request_id == FOLLOWING_REQUEST_ID:
             return "silent"
         outcome = "ok" if frame.status == crs2.OK else "error:" + crs2.decode_error(frame.payload).code
         if frame.request_id != case.get("request_id", 7):

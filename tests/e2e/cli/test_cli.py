@@ -6,9 +6,9 @@ import subprocess
 
 import pytest
 
-from cli_command import ENVIRONMENT
+from cli_command import ENVIRONMENT, command_line
 from crs2_producer import Txn
-from harness import BROKER, CLI, SLOWNESS
+from harness import BROKER, SLOWNESS
 from rejection import same
 
 LINES = b"first\nsecond line = 2\n\xff\xfe bytes\tand tabs\nmessage=x acks=0\n" + b"x" * 100_000 + b"\n"
@@ -111,9 +111,12 @@ def test_a_typo_gets_a_suggestion(cli, topic):
     assert status == 0 and out and "has no field partiton and ignores it. Did you mean partition?" in errors
 
 
-def test_connection_and_usage_errors_name_their_cause(cli, broker, topic, tmp_path):
+def test_connection_errors_name_their_cause(cli, broker):
     assert "an HTTP port" in cli("ping", address=broker.http)[2]
     assert "does not use TLS" in cli("--tls", "ping")[2]
+
+
+def test_usage_errors_name_their_cause(cli, broker, topic):
     assert "no password for user ann" in cli("--user", "ann", "ping")[2]
     assert "cannot read no-such-file: No such file" in cli("produce", topic, "no-such-file")[2]
     assert "Specify the brokers' database with --database DSN" in cli("import", "--from", broker.listen)[2]
@@ -147,7 +150,7 @@ def test_the_default_client_timeout_exceeds_the_broker_request_timeout(cli):
 def read_one_line(broker, *arguments):
     """Runs the CLI and closes its stdout after one line, like `| head -1`."""
     process = subprocess.Popen(
-        [CLI, "-b", broker.listen, *arguments], stdout=subprocess.PIPE, stderr=subprocess.PIPE, env=ENVIRONMENT
+        command_line(broker.listen, *arguments), stdout=subprocess.PIPE, stderr=subprocess.PIPE, env=ENVIRONMENT
     )
     line = process.stdout.readline()
     process.stdout.close()

@@ -1,5 +1,6 @@
 """What every command of the CLI must have."""
 
+import functools
 import json
 import re
 import subprocess
@@ -11,6 +12,7 @@ from cli_command import ENVIRONMENT, run
 from harness import CLI, ROOT
 
 
+@functools.cache
 def output_of(*words):
     return subprocess.run([CLI, *words], capture_output=True, text=True, check=True, env=ENVIRONMENT).stdout
 

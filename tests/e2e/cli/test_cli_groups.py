@@ -86,7 +86,10 @@ def test_members_rebalance_when_one_joins_or_leaves(broker, client, make_topic, 
 
 
 def test_group_list_describe_and_offsets_print_tables(broker, client, make_topic, new_name):
-    a, b, group = make_topic(partitions=2), make_topic(), new_name()
+    group = new_name()
+    a, b = f"{group}-a", f"{group}-b"  # the tables are in order of name
+    client.call("CREATE", topic=a, partitions=2)
+    client.call("CREATE", topic=b, partitions=1)
     client.call("REGISTER_GROUP", group=group, topics=f"{a},{b}")
     out = run(broker, "group", "describe", group)[1]
     assert "Empty" in out and "0001" not in out
@@ -117,7 +120,7 @@ def test_seek_resets_offsets_and_delete_requires_an_empty_group(broker, client, 
     for number in range(3):
         client.publish(topic, f"{number}")
     running = member(group, topic)
-    wait_until(lambda: "3" in run(broker, "group", "offsets", group)[1].split()[8:9], what="the commit")
+    wait_until(lambda: "3" in run(broker, "group", "offsets", group)[1].split()[8:9], every=0.2, what="the commit")
 
     def seek(*options):
         return run(broker, "group", "seek", group, topic, *options)

@@ -7,8 +7,9 @@ import time
 
 import pytest
 
+from cli_command import command_line
 from cli_process import feed
-from harness import CLI, wait_until
+from harness import wait_until
 
 pytestmark = pytest.mark.slow
 
@@ -47,7 +48,7 @@ def test_a_rolling_restart_loses_and_duplicates_no_records(balanced, haproxy, st
         reports.append(json.loads(each.out.read_text()))
     assert [report["errors"] for report in reports] == [0, 0] and reports[0]["retried"] > 0
     checked = subprocess.run(
-        [CLI, "-b", address, "bench", "consume", "-t", "bench", "--verify", "-j"], capture_output=True
+        command_line(address, "bench", "consume", "-t", "bench", "--verify", "-j"), capture_output=True
     )
     report = json.loads(checked.stdout)
     assert (checked.returncode, report["wrong"], report["offset_gaps"]) == (0, 0, 0), checked.stderr

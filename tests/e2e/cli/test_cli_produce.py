@@ -6,13 +6,16 @@ import subprocess
 import pytest
 
 from cli_process import feed
+from crs2_timeouts import EXPIRING_REQUESTS, REQUEST_TIMEOUT_SECONDS
 from harness import SANITIZER_REPORT, SqlSession, sql, wait_until
 
 
 @pytest.fixture
 def producer(start):
     """producer(broker, topic, ...) runs `produce` in the background, reading from a pipe."""
-    return lambda broker, *arguments: start(broker.listen, "produce", *arguments, stdin=subprocess.PIPE)
+    return lambda broker, *arguments: start(
+        broker.listen, "produce", "--retry-ms", 600000, *arguments, stdin=subprocess.PIPE
+    )
 
 
 def finish(producer):
@@ -37,7 +40,7 @@ def test_unacknowledged_records_are_resent_after_the_broker_is_killed(start_brok
         client.call("CREATE", topic="t", partitions=1)
     running = producer(first, "t")
     feed(running, range(100))
-    wait_until(lambda: stored(database, "t"), what="the first records")
+    wait_until(lambda: stored(database, "t"), every=0.2, what="the first records")
     start_broker(database, listen=first.listen)
     feed(running, range(100, 5000))
     first.kill()
@@ -47,16 +50,21 @@ def test_unacknowledged_records_are_resent_after_the_broker_is_killed(start_brok
 
 
 def test_a_retriable_error_is_retried(start_broker, database, producer):
-    broker = start_broker(database, client_request_timeout_ms=500)
+    broker = start_broker(database, **EXPIRING_REQUESTS)
     with broker.client() as client:
         client.call("CREATE", topic="t", partitions=1)
     running = producer(broker, "t")
     feed(running, range(100))
-    wait_until(lambda: stored(database, "t"), what="the first records")
+    wait_until(lambda: stored(database, "t"), every=0.2, what="the first records")
+
+    def has_timed_out():
+        broker.advance_clock(REQUEST_TIMEOUT_SECONDS)
+        return "retrying" in running.errors.read_text()
+
     with SqlSession(database) as holder:
         holder.run("BEGIN; SELECT pgcursus.publish_now('t', NULL, 'never')")
         feed(running, range(100, 200))
-        wait_until(lambda: "retrying" in running.errors.read_text(), what="a rejection")
+        wait_until(has_timed_out, every=0.3, what="a rejection")
         holder.run("ROLLBACK")
     assert finish(running) == 0, running.errors.read_text()
     assert stored(database, "t") == list(range(200))

@@ -51,7 +51,7 @@ def test_jobs_are_counted_and_listed_by_state(broker, topic, queue):
     sql(broker.dsn, f"SELECT pgcursus.retry(receipt, delay => '1 hour', error => 'timeout') {take}")
     sql(broker.dsn, f"SELECT pgcursus.reject(receipt, reason => E'bad\\x1b address') {take}")
     sql(broker.dsn, f"SELECT pgcursus.publish('{topic}', key => NULL, payload => 'x', deliver_at => now() + '1 hour')")
-    wait_until(lambda: backlog(broker, queue) == [4, 1, 1, 1, 1], what="the counts")
+    wait_until(lambda: backlog(broker, queue) == [4, 1, 1, 1, 1], every=0.2, what="the counts")
     jobs = [(j["offset"], j["state"], j["attempts"], j["error"], j["member"]) for j in rows(broker, "jobs", queue)]
     assert jobs == [(0, "in_flight", 1, None, None), (1, "delayed", 1, "timeout", None)]
     assert len(rows(broker, "jobs", queue, topic, "-n", 1)) == 1
@@ -62,7 +62,7 @@ def test_jobs_are_counted_and_listed_by_state(broker, topic, queue):
     assert described[1].split()[-1] == "3" and described[-1].split() == [topic, "4", "1", "1", "1", "1"]
     names = ("waiting_jobs", "in_flight_jobs", "delayed_jobs", "dead_letters")
     series = [f'pgcursus_queue_{name}{{group="{queue}"}}' for name in names]
-    wait_until(lambda: [metric_of(broker, each) for each in series] == [4, 1, 1, 1], within=120, every=0.2)
+    wait_until(lambda: [metric_of(broker, each) for each in series] == [4, 1, 1, 1], every=0.2)
 
 
 def test_redrive_returns_all_dead_letters_to_their_own_queue(broker, topic, queue, new_name):
@@ -70,7 +70,7 @@ def test_redrive_returns_all_dead_letters_to_their_own_queue(broker, topic, queu
     publish(broker, topic, count)
     reject(broker, other, topic, 3, "other")
     reject(broker, queue, topic, count, "mine")
-    wait_until(lambda: backlog(broker, queue) == [0, 0, 0, 0, count], what="the dead letters")
+    wait_until(lambda: backlog(broker, queue) == [0, 0, 0, 0, count], every=0.2, what="the dead letters")
     letters = rows(broker, "dead-letters", queue, "-n", 450)
     assert [(row["offset"], row["error"]) for row in letters] == [(count - 1 - n, "mine") for n in range(450)]
     assert rows(broker, "redrive", queue) == [{"topic": topic, "redriven": count, "skipped": 0}]
@@ -84,7 +84,7 @@ def test_redrive_returns_all_dead_letters_to_their_own_queue(broker, topic, queu
 def test_dead_letters_need_read_access_to_their_topic(broker, client, topic, queue):
     publish(broker, topic, 1)
     reject(broker, queue, topic, 1, "secret")
-    wait_until(lambda: rows(broker, "dead-letters", queue), what="the dead letter")
+    wait_until(lambda: rows(broker, "dead-letters", queue), every=0.2, what="the dead letter")
     closed = {"auth_policy": "deny_read"}
     assert Api(broker).request("PATCH", f"/api/v1/topics/{topic}.dlq", closed)[0] < 300
     for command in ("dead-letters", "redrive"):

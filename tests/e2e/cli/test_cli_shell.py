@@ -8,6 +8,7 @@ import subprocess
 import pytest
 
 import kafka_wire
+from cli_command import EXIT_TIMEOUT, GENEROUS_TIMEOUT, completions
 from harness import CLI, SqlSession, wait_until
 
 
@@ -17,7 +18,8 @@ def shell(broker, tmp_path):
     kept = {k: v for k, v in os.environ.items() if not k.startswith(("PGCURSUS_", "XDG_"))} | {"HOME": str(tmp_path)}
 
     def run(*arguments, **environment):
-        done = subprocess.run([CLI, *arguments], capture_output=True, text=True, timeout=180, env=kept | environment)
+        command = [CLI, *GENEROUS_TIMEOUT, *arguments]
+        done = subprocess.run(command, capture_output=True, text=True, timeout=EXIT_TIMEOUT, env=kept | environment)
         return done.returncode, done.stdout, done.stderr
 
     run.environment = kept
@@ -85,7 +87,7 @@ def test_shell_completion_offers_commands_options_topics_and_groups(shell, broke
     client.call("REGISTER_GROUP", group=group, topic=topic)
 
     def complete(*words):
-        return shell("-b", broker.listen, "completion", "--words", *words)[1].split()
+        return completions(broker, *words)
 
     assert complete("to") == ["topic", "top"]
     assert complete("topic", "de") == ["describe", "delete"]
@@ -96,13 +98,8 @@ def test_shell_completion_offers_commands_options_topics_and_groups(shell, broke
     assert complete("group", "offsets", group, topic[:-1]) == [topic]
     assert complete("-b", broker.listen, "topic", "describe", topic[:-1]) == [topic]
     script = 'PATH={}:$PATH; source <(pgcursus completion bash); COMP_LINE="pgcursus -b {} consume {}"; COMP_POINT=${{#COMP_LINE}}; '
-    done = subprocess.run(
-        ["bash", "-c", script.format(CLI.parent, broker.listen, topic[:-1]) + '_pgcursus; echo "${COMPREPLY[@]}"'],
-        capture_output=True,
-        text=True,
-        env=shell.environment,
-    )
-    assert done.stdout == topic + "\n", done.stderr
+    bash = ["bash", "-c", script.format(CLI.parent, broker.listen, topic[:-1]) + '_pgcursus; echo "${COMPREPLY[@]}"']
+    assert wait_until(lambda: subprocess.check_output(bash, text=True, env=shell.environment).split()) == [topic]
 
 
 def test_top_and_cluster_report_brokers_topics_and_lock_holders(shell, broker, shared, topic, client):

@@ -7,7 +7,8 @@ import subprocess
 
 import pytest
 
-from harness import CLI, SLOWNESS, sql
+from cli_command import command_line, completions
+from harness import SEED, SLOWNESS, sql
 
 
 def lines(cli, *arguments):
@@ -24,7 +25,7 @@ def bucket(cli, new_name):
 
 
 def test_keys_are_put_read_listed_and_deleted(cli, broker, bucket):
-    large = random.randbytes(300000)
+    large = random.Random(SEED).randbytes(300000)
     assert lines(cli, "kv", "put", bucket, "a/é", "red") == [{"key": "a/é", "revision": 1}]
     assert cli("kv", "put", bucket, "a/é", data=large)[0] == 0
     assert cli("kv", "put", bucket, "empty", "")[0] == 0
@@ -41,7 +42,7 @@ def test_keys_are_put_read_listed_and_deleted(cli, broker, bucket):
     assert (status, out) == (1, b"") and "has no key" in errors
     assert cli("kv", "delete", bucket, "a/é", "--purge")[0] == 0
     assert lines(cli, "kv", "history", bucket, "a/é") == []
-    assert cli("completion", "--words", "-b", broker.listen, "kv", "get", bucket[:-1])[1].split() == [bucket.encode()]
+    assert completions(broker, "kv", "get", bucket[:-1]) == [bucket]
 
     assert "already exists" in cli("kv", "create", bucket)[2]
     assert cli("kv", "drop", bucket)[0] == 0
@@ -57,7 +58,7 @@ def test_a_listing_has_all_pages(cli, broker, bucket):
 
 @pytest.mark.slow
 def test_a_watch_prints_changes_and_ends_with_its_bucket(cli, broker, bucket):
-    command = [CLI, "-b", broker.listen, "kv", "watch", bucket]
+    command = command_line(broker.listen, "kv", "watch", bucket)
     with subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True) as watch:
         try:
             assert "watching" in watch.stderr.readline()
@@ -72,7 +73,7 @@ def test_a_watch_prints_changes_and_ends_with_its_bucket(cli, broker, bucket):
 
 
 def test_objects_are_stored_read_listed_and_deleted(cli, new_name, tmp_path):
-    store, data = new_name(), random.randbytes(3000000)
+    store, data = new_name(), random.Random(SEED).randbytes(3000000)
     (tmp_path / "dump.bin").write_bytes(data)
     assert cli("object", "create", store)[0] == 0
     assert lines(cli, "object", "put", store, tmp_path / "dump.bin") == [{"name": "dump.bin", "bytes": len(data)}]

@@ -7,8 +7,8 @@ import subprocess
 
 import pytest
 
-from cli_command import ENVIRONMENT, run
-from harness import CLI, wait_until
+from cli_command import ENVIRONMENT, EXIT_TIMEOUT, command_line, run
+from harness import wait_until
 
 
 @pytest.fixture
@@ -25,7 +25,7 @@ def committed(client, topic, group):
 def worker(broker, jobs, *options, **more):
     topic, group = jobs
     return subprocess.Popen(
-        [CLI, "-b", broker.listen, "consume", topic, "-g", group, *options], env=ENVIRONMENT, **more
+        command_line(broker.listen, "consume", topic, "-g", group, *options), env=ENVIRONMENT, **more
     )
 
 
@@ -34,11 +34,11 @@ def test_records_not_yet_read_from_the_pipe_are_not_committed(broker, client, jo
     assert process.stdout.read(4) == b"0\n1\n"
     wait_until(lambda: committed(client, *jobs) == 2, what="the commit of the records read")
     process.stdout.close()
-    assert process.wait(120) == 0
+    assert process.wait(EXIT_TIMEOUT) == 0
     assert committed(client, *jobs) == 2
     process = worker(broker, jobs, "-e", stdout=subprocess.PIPE, bufsize=0)
     assert process.stdout.read(100) == b"2\n3\n4\n5\n6\n7\n8\n9\n"
-    assert process.wait(120) == 0, "the worker exits once all records are read"
+    assert process.wait(EXIT_TIMEOUT) == 0, "the worker exits once all records are read"
     assert committed(client, *jobs) == 10
 
 
@@ -51,7 +51,7 @@ def test_a_worker_acknowledges_each_record(broker, client, jobs):
     wait_until(lambda: committed(client, *jobs) == 2, what="the commit of the acknowledged records")
     process.stdin.close()
     process.stdout.read()
-    assert process.wait(120) == 0
+    assert process.wait(EXIT_TIMEOUT) == 0
     assert committed(client, *jobs) == 2
 
 
@@ -82,7 +82,7 @@ def test_a_record_is_not_committed_if_its_command_cannot_start(broker, client, j
             stderr=subprocess.PIPE,
             preexec_fn=lambda files=files: resource.setrlimit(resource.RLIMIT_NOFILE, (files, files)),
         )
-        problems += process.communicate(timeout=120)[1].decode()
+        problems += process.communicate(timeout=EXIT_TIMEOUT)[1].decode()
         assert committed(client, *jobs) == 0
     assert "cannot buffer the record for --exec" in problems
 
@@ -95,7 +95,7 @@ def test_sigterm_waits_for_the_running_command(broker, client, jobs, tmp_path):
     process.send_signal(signal.SIGTERM)
     assert committed(client, *jobs) == 0
     (tmp_path / "go").touch()
-    assert process.wait(120) == 0
+    assert process.wait(EXIT_TIMEOUT) == 0
     assert committed(client, *jobs) == 1
 
 
@@ -113,5 +113,5 @@ def test_a_worker_blocked_on_its_output_keeps_its_membership(broker, client, top
     wait_until(lambda: last_heartbeat() != joined, what="a heartbeat")
     process.terminate()
     process.stdout.close()
-    assert process.stderr.read().count(b"joined") == 1 and process.wait(120) == 0
+    assert process.stderr.read().count(b"joined") == 1 and process.wait(EXIT_TIMEOUT) == 0
     process.stderr.close()

@@ -15,7 +15,11 @@ from fleet import Fleet
 from harness import ROOT, SqlSession, dsn_with, free_port, sql, wait_until
 
 GOOD_SETTINGS = dict(
-    shared_buffers="160MB", max_wal_size="4GB", backend_flush_after="2MB", idle_in_transaction_session_timeout="1h"
+    fsync="on",
+    shared_buffers="160MB",
+    max_wal_size="4GB",
+    backend_flush_after="2MB",
+    idle_in_transaction_session_timeout="1h",
 )
 # The installed release may have the bug that this check reports.
 UNAVOIDABLE = {"postgresql_version"}
@@ -31,13 +35,13 @@ def doctor(broker, *options):
 
 
 def find(broker, check, severity, *options):
-    finding = wait_until(lambda: doctor(broker, *options).get(check), every=0.1, what=check)
+    finding = wait_until(lambda: doctor(broker, *options).get(check), every=0.5, what=check)
     assert finding["severity"] == severity
     return finding
 
 
 def wait_until_resolved(broker, *checks):
-    wait_until(lambda: not doctor(broker).keys() & {*checks, "incomplete"}, every=0.1, what=f"the end of {checks}")
+    wait_until(lambda: not doctor(broker).keys() & {*checks, "incomplete"}, every=0.5, what=f"the end of {checks}")
 
 
 def follow(dsn, finding):
@@ -68,14 +72,20 @@ def patient(server, scratch):
 
 
 def test_a_healthy_installation_has_only_the_notices_of_a_single_machine(patient):
-    wait_until(lambda: doctor(patient).keys() - UNAVOIDABLE == {"single_broker", "no_synchronous_standby"})
-    status, output, errors = cli_command.run(patient, "doctor", "--fail-on", "error")
+    wait_until(lambda: doctor(patient).keys() - UNAVOIDABLE == {"single_broker", "no_synchronous_standby"}, every=0.5)
+    status, _, errors = cli_command.run(patient, "doctor", "--fail-on", "error")
     assert status == 0 and "errors: 0" in errors
-    assert re.search(r"^notice +single_broker\n +There is only one broker.*\n +Fix: Start a second", output, re.M)
     assert cli_command.run(patient, "doctor", "--fail-on", "notice")[0] == 1
-    status, _, errors = cli_command.run(patient, "doctor", "--fail-on", "fatal")
+
+
+def test_findings_are_printed_with_their_advice(broker):
+    find(broker, "fsync", "error")
+    status, output, _ = cli_command.run(broker, "doctor", "--fail-on", "error")
+    assert status == 1
+    assert re.search(r"^notice +single_broker\n +There is only one broker.*\n +Fix: Start a second", output, re.M)
+    status, _, errors = cli_command.run(broker, "doctor", "--fail-on", "fatal")
     assert status == 2 and "expected error, warning or notice" in errors
-    assert cli_command.run(patient, "doctor", "-b", f"127.0.0.1:{free_port()}")[0] == 2
+    assert cli_command.run(broker, "doctor", "-b", f"127.0.0.1:{free_port()}")[0] == 2
 
 
 def test_bad_settings_are_reported_by_severity_and_the_advice_fixes_them(patient):
@@ -90,7 +100,7 @@ def test_bad_settings_are_reported_by_severity_and_the_advice_fixes_them(patient
         "idle_in_transaction_session_timeout": ("0", "notice"),
     }
     configure(patient.dsn, **{name: value for name, (value, _) in bad.items()})
-    findings = wait_until(lambda: (found := doctor(patient)).keys() >= bad.keys() and found)
+    findings = wait_until(lambda: (found := doctor(patient)).keys() >= bad.keys() and found, every=0.5)
     severities = [finding["severity"] for finding in findings.values()]
     assert severities == sorted(severities, key=["error", "warning", "notice"].index)
     for name, (value, severity) in bad.items():
@@ -107,11 +117,11 @@ def test_a_setting_that_needs_a_restart(patient, broker):
 
 
 @pytest.mark.parametrize("version, advice", [(150015, "15.16"), (150016, None), (170007, "17.8"), (190000, None)])
-def test_releases_with_a_known_bug(patient, version, advice):
+def test_releases_with_a_known_bug(shared, version, advice):
     query = (
         f"SELECT advice FROM pgcursus_internal.check_server_settings({version}) WHERE \"check\" = 'postgresql_version'"
     )
-    assert sql(patient.dsn, query) == ([[f"Update it to {advice} or later."]] if advice else [])
+    assert sql(shared.dsn, query) == ([[f"Update it to {advice} or later."]] if advice else [])
 
 
 def test_the_limits_and_settings_of_the_brokers_role(patient, start_broker):

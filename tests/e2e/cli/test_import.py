@@ -28,7 +28,7 @@ def source(broker):
 @pytest.fixture
 def target(start_broker, database):
     # Without polling, only the import's notification can wake a fetch.
-    return start_broker(database, wait_poll_interval_ms=60000)
+    return start_broker(database, wait_poll_interval_ms=3600000)
 
 
 @pytest.fixture
@@ -202,7 +202,7 @@ def test_verification_finds_a_missed_tombstone(start_broker, cluster, target, va
 def wait_for_lock(target, function):
     query = f"""SELECT pid FROM pg_stat_activity
                  WHERE datname = current_database() AND wait_event_type = 'Lock' AND query LIKE '%{function}(%'"""
-    wait_until(lambda: sql(target.dsn, query), WAIT, what=f"a blocked {function}()")
+    wait_until(lambda: sql(target.dsn, query), WAIT, every=0.1, what=f"a blocked {function}()")
 
 
 def test_verification_continues_when_the_source_deletes_records(source, target, new_name, start):  # noqa: F811
@@ -210,7 +210,7 @@ def test_verification_continues_when_the_source_deletes_records(source, target, 
     source.create(name, last + 1)
     for partition in range(last + 1):
         source.write(name, range(3), producer, partition)
-    options = ("--topics", name, "--no-acls", "--timeout-ms", 600000)
+    options = ("--topics", name, "--no-acls")
     assert run_import(source.address, target, *options)[0] == 0
     with SqlSession(target.dsn) as session:
         session.run("BEGIN; LOCK TABLE pgcursus_internal.transaction_partitions")
@@ -268,7 +268,7 @@ def test_two_followers_copy_each_record_once_and_stop_at_the_cut_over(source, ta
     for follower in followers:
         wait_until(lambda: "caught up" in follower.errors.read_text(), WAIT, what="the first round")
     with srwv_wire.Client(target.listen) as client:
-        waiting = client.begin("fetch", topic=name, offset=0, max_wait_ms=30000)
+        waiting = client.begin("fetch", topic=name, offset=0, max_wait_ms=600000)
         source.write(name, range(2000))
         assert client.finish(waiting)["records"]
     run("--cut-over")
@@ -338,7 +338,6 @@ def test_a_follower_does_not_undo_the_cut_over_of_the_registry(source, target, n
             target.listen,
             *("import", "--from", source.address, "--database", target.dsn, "--topics", name, "--follow"),
             *("--registry", f"http://127.0.0.1:{registry.server_port}", "--target-registry", f"http://{target.http}"),
-            *("--timeout-ms", 600000),
         )
         assert is_asked.wait(WAIT)
         run("--cut-over")

@@ -41,7 +41,7 @@ def test_a_follower_repairs_a_lost_tail(make_cluster, start_broker, database, sc
 
         def wait_for_end(cluster, end):
             query = f"SELECT count(*) FROM pgcursus.partitions WHERE end_offset = {end}"
-            wait_until(lambda: sql(cluster.dsn, query) == [["2"]], WAIT, what=f"offset {end}")
+            wait_until(lambda: sql(cluster.dsn, query) == [["2"]], WAIT, every=0.3, what=f"offset {end}")
 
         wait_for_end(standby, 22)
         standby.crash()
@@ -54,8 +54,8 @@ def test_a_follower_repairs_a_lost_tail(make_cluster, start_broker, database, sc
         standby.promote()
         wait_for_end(standby, 66)
         expired = "SELECT 1 FROM pgcursus.partitions WHERE topic = 'expiring' AND earliest_offset > 22"
-        wait_until(lambda: sql(standby.dsn, expired), WAIT, what="retention")
-        wait_until(lambda: len(here.read("compacted")) == 3, WAIT, what="compaction")
+        wait_until(lambda: sql(standby.dsn, expired), WAIT, every=0.3, what="retention")
+        wait_until(lambda: len(here.read("compacted")) == 3, WAIT, every=0.3, what="compaction")
 
         status, rows, errors = run_import(source.address, target, "--no-acls", "--cut-over", "--verify")
         assert status == 0 and [row["removed"] for row in rows.values()] == [27, 20], errors

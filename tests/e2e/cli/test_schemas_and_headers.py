@@ -6,7 +6,7 @@ import subprocess
 import pytest
 
 import serialized_records
-from cli_command import run
+from cli_command import completions, run
 from harness import SLOWNESS, sql
 from serialized_records import AVRO, KEY, PAYLOADS, PROTOBUF
 
@@ -18,7 +18,20 @@ def lines_of(result):
 
 
 def kcat(broker, topic, *arguments, data=b""):
-    command = ["kcat", "-b", broker.listen, "-t", topic, "-q", "-Z", *arguments]
+    command = [
+        "kcat",
+        "-b",
+        broker.listen,
+        "-t",
+        topic,
+        "-q",
+        "-Z",
+        "-m",
+        "600",
+        "-X",
+        "fetch.wait.max.ms=10",
+        *arguments,
+    ]
     return subprocess.run(command, input=data, capture_output=True, check=True, timeout=60 * SLOWNESS).stdout
 
 
@@ -132,9 +145,7 @@ def test_a_subject_from_registration_to_deletion(cli, broker, new_name, tmp_path
         (subject, "PROTOBUF", 2),
     ]
     assert cli("schema", "get", subject, 1)[1] == cli("schema", "get", "--id", first["id"])[1] == first_text
-    assert (
-        cli("completion", "--words", "-b", broker.listen, "schema", "get", subject[:-3])[1].decode() == subject + "\n"
-    )
+    assert completions(broker, "schema", "get", subject[:-3]) == [subject]
     assert lines_of(cli("schema", "delete", subject, 2, "--json")) == [{"deleted_version": 2}]
     assert [row["is_deleted"] for row in lines_of(cli("schema", "describe", subject, "--json"))] == [True, False]
     assert cli("schema", "delete", subject)[0] == cli("schema", "delete", subject, "--permanent")[0] == 0

@@ -96,7 +96,7 @@ def test_records_values_and_objects_count_against_byte_quotas(start_broker, data
 
 
 def test_slow_searches_delay_neither_large_records_nor_a_shutdown(start_broker, database):
-    broker = start_broker(database, client_request_timeout_ms=600000)
+    broker = start_broker(database)
     with contextlib.ExitStack() as stack:
         client, *searchers = (stack.enter_context(broker.client()) for _ in range(60))
         client.call("CREATE", topic="t", partitions=1)

@@ -8,7 +8,7 @@ import time
 import pytest
 
 import crs2client as crs2
-from cli_command import ENVIRONMENT
+from cli_command import ENVIRONMENT, EXIT_TIMEOUT
 from fleet import Fleet
 from harness import BROKER, CLI, SANITIZER_REPORT, sql, wait_until
 from rejection import rejected
@@ -193,7 +193,7 @@ def manage():
             [CLI, "user", *map(str, arguments)],
             input=data,
             capture_output=True,
-            timeout=180,
+            timeout=EXIT_TIMEOUT,
             env=ENVIRONMENT | {"PGCURSUS_DATABASE": dsn} | environment,
         )
         errors = done.stderr.decode(errors="replace")
@@ -205,21 +205,22 @@ def manage():
 
 @pytest.fixture
 def empty_sasl(start_broker, database):
-    """Two brokers with authentication enabled and no users."""
-    return [start_broker(database, enable_sasl=True) for _ in range(2)]
+    """A broker with authentication enabled and no users."""
+    return start_broker(database, enable_sasl=True)
 
 
 def test_a_broker_without_users_starts_with_a_warning(empty_sasl):
-    assert any("no users exist" in e.get("message", "") for e in empty_sasl[0].events())
-    assert not may_log_in(empty_sasl[0], "alice", "x")
+    assert any("no users exist" in e.get("message", "") for e in empty_sasl.events())
+    assert not may_log_in(empty_sasl, "alice", "x")
 
 
-def test_user_changes_take_effect_on_every_broker(empty_sasl, database, manage):
-    first, second = empty_sasl
+def test_user_changes_take_effect_on_every_broker(start_broker, database, manage):
+    brokers = [start_broker(database, enable_sasl=True) for _ in range(2)]
+    first = brokers[0]
     status, out, _ = manage(database, "add", "carol", "--permissions", "topic.read,group")
     password = out.rstrip("\n")
     assert status == 0 and len(password) >= 40
-    for broker in empty_sasl:
+    for broker in brokers:
         wait_until(lambda: may_log_in(broker, "carol", password), what="the new user")
         assert not may_log_in(broker, "carol", password[:-1])
         assert may_log_in(broker, "carol", password), "the second login uses the cache"
@@ -234,7 +235,7 @@ def test_user_changes_take_effect_on_every_broker(empty_sasl, database, manage):
         status, out, _ = manage(database, "add", "carol", "--permissions", "admin", "--replace")
         new = out.rstrip("\n")
         assert status == 0 and new != password
-        for broker in empty_sasl:
+        for broker in brokers:
             wait_until(lambda: may_log_in(broker, "carol", new), what="the new password")
             assert not may_log_in(broker, "carol", password)
         assert client.is_open() and "authentication" not in outcome(
@@ -244,7 +245,7 @@ def test_user_changes_take_effect_on_every_broker(empty_sasl, database, manage):
         assert manage(database, "remove", "carol")[0] == 0
         wait_until(lambda: outcome(client, "CREATE").startswith("authentication_failed"), what="the removal")
         rejected(client, "CREATE", {}, "authentication_failed", principal="carol")
-    for broker in empty_sasl:
+    for broker in brokers:
         wait_until(lambda: not may_log_in(broker, "carol", new), what="the removal")
     status, _, errors = manage(database, "remove", "carol")
     assert status == 1 and "user carol does not exist" in errors
@@ -259,7 +260,7 @@ def outcome(client, command):
 
 
 def test_passwords_are_read_from_a_file_or_stdin(empty_sasl, database, manage, tmp_path):
-    broker = empty_sasl[0]
+    broker = empty_sasl
     file = tmp_path / "token"
     file.write_text("a token of one line\nand no more\n")
     assert manage(database, "add", "filed", "--permissions", "*", "--password-file", file)[:2] == (0, "")
@@ -288,17 +289,17 @@ def test_passwords_are_read_from_a_file_or_stdin(empty_sasl, database, manage, t
     ],
     ids=lambda a: " ".join(a)[:40] if isinstance(a, list) else None,
 )
-def test_invalid_user_definitions_are_rejected(shared, broker, manage, arguments, reason):
+def test_invalid_user_definitions_are_rejected(shared, manage, arguments, reason):
     status, out, errors = manage(shared.dsn, "add", *arguments)
     assert status == 1 and out == "" and reason in errors
 
 
-def test_keep_password_requires_permissions(shared, broker, manage):
+def test_keep_password_requires_permissions(shared, manage):
     status, _, errors = manage(shared.dsn, "add", "dave", "--keep-password")
     assert status == 2 and "requires --permissions" in errors
 
 
-def test_adding_an_existing_user_is_rejected(shared, broker, manage):
+def test_adding_an_existing_user_is_rejected(shared, manage):
     assert manage(shared.dsn, "add", "erin", "--permissions", "*")[0] == 0
     status, out, errors = manage(shared.dsn, "add", "erin", "--permissions", "*")
     assert status == 1 and out == "" and "already" in errors
@@ -364,7 +365,7 @@ def test_passwords_appear_in_no_log_table_or_config_output(start_broker, databas
         [BROKER, "check-config", "--enable-sasl", "--sasl-users", users_file],
         capture_output=True,
         text=True,
-        timeout=180,
+        timeout=EXIT_TIMEOUT,
     )
     assert shown.returncode == 0 and "alice" in shown.stdout and "root-token" not in shown.stdout
 
@@ -388,7 +389,7 @@ def min_rejection_seconds(broker, principals, min_attempts=20, max_attempts=400)
 
 
 def test_login_timing_does_not_reveal_whether_a_user_exists(start_broker, database, users_file, manage):
-    broker = start_broker(database, enable_sasl=True, sasl_users=users_file, handshake_timeout_ms=600000)
+    broker = start_broker(database, enable_sasl=True, sasl_users=users_file)
     assert manage(database, "add", "tim", "--permissions", "*")[0] == 0
     wait_until(lambda: any(e.get("users") == "1" for e in broker.events()))
     times = min_rejection_seconds(broker, ("tim", "alice", "unknown_user"))
@@ -418,6 +419,6 @@ def test_an_invalid_users_file_prevents_startup(start_broker, database, tmp_path
         broker = start_broker(
             database, wait=False, enable_sasl=True, sasl_users=write_users(tmp_path / "users.yaml", users)
         )
-        assert broker.process.wait(120) != 0 and reason in broker.log_text()
+        assert broker.process.wait(EXIT_TIMEOUT) != 0 and reason in broker.log_text()
         assert "root-token" not in broker.log_text()
         broker.process.returncode = 0  # the failure is expected; skip the teardown check

@@ -2,14 +2,15 @@
 
 import dataclasses
 import json
-import os
 import pathlib
+import random
 
 import pytest
 
 import crs2client as crs2
 import crs2compress
 from crs2compress import CodecError
+from harness import SEED
 
 VECTORS = json.loads((pathlib.Path(__file__).resolve().parents[2] / "vectors" / "crs2-wire-v2.json").read_text())
 
@@ -42,7 +43,7 @@ def test_crc32c_matches_the_vectors(case):
 
 
 def test_the_fast_crc32c_equals_the_slow_one():
-    data = os.urandom(100_003)
+    data = random.Random(SEED).randbytes(100_003)
     assert crs2compress.crc32c(data) == crs2compress.crc32c_slow(data)
 
 
@@ -56,7 +57,7 @@ def test_compressed_forms_are_decoded(case):
 @pytest.mark.parametrize("size", [0, 1, 59, 60, 61, 65536, 65537, 200_000])
 @pytest.mark.parametrize("algorithm", [0, 1, 2, 3])
 def test_compression_round_trips(algorithm, size):
-    plain = os.urandom(size)
+    plain = random.Random(SEED).randbytes(size)
     assert crs2compress.decompress(algorithm, crs2compress.compress(algorithm, plain), size) == plain
     if algorithm == crs2compress.SNAPPY:
         assert crs2compress.snappy_decode(crs2compress.xerial_encode(plain), size) == plain

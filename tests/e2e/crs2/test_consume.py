@@ -1,16 +1,16 @@
 """CONSUME: validation, offsets and limits, long polls, topic patterns and consistency between brokers."""
 
 import queue
-import select
 import threading
 import time
 
 import pytest
 
 import reading
+from crs2_timeouts import is_pending
 from crs2client import Batch, Record
 from fleet import Fleet
-from harness import SLOWNESS, wait_until
+from harness import SLOWNESS, sql, wait_until
 from rejection import Text, rejected, rejected_in_order, same
 
 WAIT = {"maximum": "30000"}
@@ -166,11 +166,6 @@ def test_a_connection_can_seek_backwards(client, topic):
 # ---- long polls ----------------------------------------------------------------------------------
 
 
-def is_pending(client):
-    """Returns whether the response to the client's request has not arrived yet."""
-    return not select.select([client.sock], [], [], 0)[0]
-
-
 def timed(client, *arguments, **more):
     start = time.monotonic()
     batch = client.consume(*arguments, **more)
@@ -212,7 +207,7 @@ def unpolled_broker(cluster, scratch):
 
 def test_an_append_on_another_broker_wakes_a_long_poll(client, second_client, topic):
     for offset in range(3):
-        request_id = client.send("CONSUME", request_of(topic, {"wait_ms": 25000, "offset": offset}))
+        request_id = client.send("CONSUME", request_of(topic, {"wait_ms": 30000, "offset": offset}))
         time.sleep(0.2)
         second_client.publish(topic, "wake")
         assert [r.payload for r in client.response(request_id).batch.records] == [b"wake"]
@@ -230,7 +225,7 @@ def test_one_append_wakes_all_long_polls(unpolled_broker):
         client.call("CREATE", topic="many", partitions=1)
         waiting = [unpolled_broker.client() for _ in range(50)]
         for one in waiting:
-            one.send("CONSUME", request_of("many", {"wait_ms": 25000}))
+            one.send("CONSUME", request_of("many", {"wait_ms": 30000}))
         time.sleep(0.2)
         client.publish("many", "x")
         for one in waiting:
@@ -238,28 +233,33 @@ def test_one_append_wakes_all_long_polls(unpolled_broker):
             one.close()
 
 
-def test_the_request_timeout_ends_a_long_poll_without_an_error(start_broker, database, second_client, topic):
-    broker = start_broker(database, client_request_timeout_ms=3000)
-    with broker.client() as client:
-        client.call("CREATE", topic="t", partitions=1)
-        second_client.send("CONSUME", request_of(topic, {"wait_ms": 29000}))
-        batch, seconds = timed(client, "t", wait_ms=30000)
-        assert batch.records == [] and seconds > 2.9
-        assert is_pending(second_client), "an earlier, shorter long poll is still waiting"
+def test_the_request_timeout_ends_a_long_poll_without_an_error(start_broker, database):
+    sql(database, "SELECT pgcursus.create_topic('t', 1)")
+    broker = start_broker(database, movable_clock=True, client_request_timeout_ms=25000, wait_poll_interval_ms=3600000)
+    reading_now = "SELECT pid FROM pg_stat_activity WHERE state = 'active' AND datname = current_database() OFFSET 1"
+    with broker.client() as client, broker.client() as other:
+        client.consume("t")
+        request_id = client.send("CONSUME", request_of("t", {"wait_ms": 30000}))
+        other.consume("t", wait_ms=200)
+        wait_until(lambda: not sql(database, reading_now), what="the end of the reads")
+        assert is_pending(client)
+        broker.advance_clock(25)
+        other.consume("t", wait_ms=200)
+        assert not is_pending(client), "the long poll ends before a later one"
+        assert client.response(request_id).batch.records == []
 
 
 def test_a_disconnect_cancels_a_long_poll(start_broker, database):
     broker = start_broker(database)
     with broker.client() as client:
         client.call("CREATE", topic="t", partitions=1)
-        before = broker.descriptors()
         waiting = [broker.client() for _ in range(20)]
         for one in waiting:
             one.send("CONSUME", request_of("t", {"wait_ms": 30000}))
-        wait_until(lambda: broker.descriptors() >= before + 20, what="connections")
+        wait_until(lambda: broker.metric("pgcursus_connections") == 21, what="connections")
         for one in waiting:
             one.close()
-        wait_until(lambda: broker.descriptors() <= before, 2 * SLOWNESS, what="end of the connections")
+        wait_until(lambda: broker.metric("pgcursus_connections") == 1, 2 * SLOWNESS, what="end of the connections")
         client.publish("t", "x")
         assert len(client.consume("t").records) == 1
 
@@ -271,7 +271,7 @@ def test_no_wakeup_is_lost_between_reading_and_waiting(unpolled_broker):
     def tail():
         with unpolled_broker.client() as reader:
             for offset in range(300):
-                batch = reader.consume("race", offset=offset, wait_ms=25000)
+                batch = reader.consume("race", offset=offset, wait_ms=30000)
                 seen.put([r.offset for r in batch.records])
 
     with unpolled_broker.client() as client:
@@ -280,7 +280,7 @@ def test_no_wakeup_is_lost_between_reading_and_waiting(unpolled_broker):
         thread.start()
         for offset in range(300):
             client.publish("race", "x")
-            assert seen.get(timeout=60) == [offset]
+            assert seen.get(timeout=10 * SLOWNESS) == [offset]
         thread.join(120)
 
 
@@ -322,7 +322,7 @@ def test_a_long_poll_on_a_pattern_is_woken_by_any_matching_topic(broker, client,
     stem = new_name()
     for name in ("-a", "-b"):
         client.call("CREATE", topic=stem + name, partitions=1)
-    request_id = client.send("CONSUME", request_of(stem + "-*", {"wait_ms": 25000}))
+    request_id = client.send("CONSUME", request_of(stem + "-*", {"wait_ms": 30000}))
     time.sleep(0.1)
     with broker.client() as other:
         other.publish(stem + "-b", "x")

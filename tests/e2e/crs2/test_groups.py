@@ -2,12 +2,11 @@
 
 import json
 import re
-import time
 
 import pytest
 
 import crs2client as crs2
-from harness import SLOWNESS, sql, wait_until
+from harness import SLOWNESS, SqlSession, sql, wait_until
 from rejection import Text, rejected
 
 TIME = r"\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d\.\d+Z"
@@ -226,8 +225,10 @@ def test_a_surplus_member_gets_an_empty_assignment(client, topic, group):
     assert join(client, group, "b", topic=topic)[2] == "[]"
 
 
-def test_all_subscribed_topics_are_assigned(client, make_topic, group):
-    a, b = make_topic(partitions=3), make_topic(partitions=2)
+def test_all_subscribed_topics_are_assigned(client, group):
+    a, b = f"{group}-a", f"{group}-b"  # topics are assigned in order of name
+    client.call("CREATE", topic=a, partitions=3)
+    client.call("CREATE", topic=b, partitions=2)
     client.call("REGISTER_GROUP", group=group, topics=f"{b},{a}")
     members = [join(client, group, name)[0] for name in ("m1", "m2", "m3")]
     texts = [client.call("SYNC_GROUP", group=group, member=m, generation=3).text for m in members]
@@ -340,9 +341,7 @@ def test_a_heartbeat_detects_a_rebalance_on_another_broker(client, second_client
     assert client.call("HEARTBEAT", **fields).text == f"OK member={first} generation=1"
     join(second_client, group, "b", topic=wide)
     wait_until(
-        lambda: result_code(client, "HEARTBEAT", **fields, generation=1) == "GEN_MISMATCH",
-        within=2 * SLOWNESS,
-        what="the new generation",
+        lambda: result_code(client, "HEARTBEAT", **fields, generation=1) == "GEN_MISMATCH", what="the new generation"
     )
     assert client.call("HEARTBEAT", **fields).text == f"OK member={first} generation=2"
     rejected(
@@ -350,14 +349,12 @@ def test_a_heartbeat_detects_a_rebalance_on_another_broker(client, second_client
     )
     second_client.call("LEAVE_GROUP", **fields)
     wait_until(
-        lambda: result_code(client, "HEARTBEAT", **fields) == "member_not_found",
-        within=2 * SLOWNESS,
-        what="the rebalance after the leave",
+        lambda: result_code(client, "HEARTBEAT", **fields) == "member_not_found", what="the rebalance after the leave"
     )
 
 
 def test_heartbeats_are_served_from_memory_and_written_in_batches(start_broker, database):
-    broker = start_broker(database, consumer_heartbeat_check_ms=3600000)  # disables expiry
+    broker = start_broker(database)
     with broker.client() as client:
         client.call("CREATE", topic="t", partitions=1)
         members = [join(client, "g", "m", topic="t")[0] for _ in range(20)]
@@ -372,41 +369,28 @@ def test_heartbeats_are_served_from_memory_and_written_in_batches(start_broker, 
                 database, "SELECT count(*) FROM pgcursus_internal.member_heartbeats WHERE heartbeat_at > '2021-01-01'"
             )
             == [["20"]],
-            within=5 * SLOWNESS,
+            every=0.2,
             what="renewal of every member",
         )
         assert broker.metric("pgcursus_heartbeats_from_memory_total") >= 40
 
 
-def test_silent_members_expire_in_one_rebalance_and_live_ones_stay(start_broker, database):
-    broker = start_broker(database, consumer_session_timeout_ms=5000, consumer_heartbeat_check_ms=200)
-    with broker.client() as client:
-        client.call("CREATE", topic="t", partitions=4)
-        survivor = join(client, "g", "a", topic="t")[0]
-        for name in ("b", "c"):
-            join(client, "g", name, topic="t")
-        # Give both silent members the same last heartbeat.
-        sql(
-            database,
-            f"UPDATE pgcursus_internal.group_members SET last_heartbeat = clock_timestamp() - interval '4 s'"
-            f" WHERE member_id <> '{survivor}'",
-        )
-        generations = set()
-
-        def only_one_left():
-            response = client.call("HEARTBEAT", group="g", member=survivor, topic="t").ok_fields
-            generations.add(int(response["generation"]))
-            return client.call("GROUP_STATUS", group="g").json["member_count"] == 1
-
-        wait_until(only_one_left, within=15 * SLOWNESS, every=0.2, what="expiry of two members")
-        only_one_left()
-        assert generations == {3, 4}, "both expire in one rebalance"
-        end = time.monotonic() + 7
-        while time.monotonic() < end:
-            client.call("HEARTBEAT", group="g", member=survivor, topic="t", generation=4)
-            time.sleep(0.3)
-        status = client.call("GROUP_STATUS", group="g").json
-        assert [m["assignments"] for m in status["members"]] == [[0, 1, 2, 3]]
+def test_silent_members_expire_in_one_rebalance_and_live_ones_stay(broker, client, wide, group):
+    """The test runs the housekeeping step itself: a broker expires no member until it has run for a session timeout."""
+    survivor, *_ = (join(client, group, name, topic=wide)[0] for name in "abc")
+    fields = dict(group=group, member=survivor, topic=wide)
+    with SqlSession(broker.dsn) as session:
+        session.run("SET search_path = pgcursus_internal")
+        own = f"group_id = (SELECT group_id FROM group_definitions WHERE name = '{group}')"
+        session.run(f"UPDATE group_members SET last_heartbeat = now() - interval '1 day' WHERE {own}")
+        client.call("HEARTBEAT", **fields, generation=3)
+        live = f"SELECT member_id FROM group_members m WHERE {own} AND last_heartbeat_time(m) > now() - interval '1 h'"
+        wait_until(lambda: session.run(live) == [survivor], what="the heartbeat")
+        wait_until(lambda: session.run("SELECT done FROM expire_group_members(3600000)") == ["1"], what="the expiry")
+    status = client.call("GROUP_STATUS", group=group).json
+    assert status["generation"] == 4, "both expire in one rebalance"
+    assert [(m["member_id"], m["assignments"]) for m in status["members"]] == [(survivor, [0, 1, 2, 3])]
+    assert client.call("HEARTBEAT", **fields, generation=4).ok_fields["generation"] == "4"
 
 
 def test_members_that_disconnect_while_joining_expire(start_broker, database):

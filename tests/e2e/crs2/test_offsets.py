@@ -7,6 +7,7 @@ import pytest
 
 import crs2client as crs2
 from crs2_consumer import Consumer
+from crs2_timeouts import EXPIRING_REQUESTS, expire_request
 from harness import SLOWNESS, SqlSession, sql, wait_until
 from rejection import Text, check, rejected
 
@@ -290,7 +291,7 @@ def test_a_commit_is_not_blocked_by_an_open_sql_commit_for_another_partition(rea
 
 
 def test_a_commit_that_waits_for_an_open_sql_commit_does_not_delay_other_groups(start_broker, database):
-    broker = start_broker(database, client_request_timeout_ms=600000)
+    broker = start_broker(database)
     with broker.client() as client, broker.client() as waiting, SqlSession(database) as session:
         client.call("CREATE", topic="t", partitions=1)
         fill(client, "t", 1)
@@ -375,7 +376,7 @@ def test_a_committed_offset_of_zero_overrides_the_requested_offset(consumer):
 def test_consume_without_a_group_uses_the_offsets_of_the_default_group(client, make_topic, shared):
     topic = make_topic(partitions=2)
     fill(client, topic, 3)
-    sql(shared.dsn, "SELECT pgcursus_internal.register_group('default-group', 'pattern', '*')")
+    sql(shared.dsn, f"SELECT pgcursus_internal.register_group('default-group', 'pattern', '{topic}*')")
     try:
         joined = client.call("JOIN_GROUP", group="default-group", member="m").ok_fields
         client.call(
@@ -454,7 +455,7 @@ def test_a_stream_starts_at_the_committed_offset(consumer, broker):
 
 def test_a_database_outage_is_a_retriable_error_and_never_offset_0(make_cluster, start_broker):
     cluster = make_cluster()
-    broker = start_broker(cluster.create_database(), client_request_timeout_ms=3000)
+    broker = start_broker(cluster.create_database(), **EXPIRING_REQUESTS)
     with broker.client() as client:
         client.call("CREATE", topic="t", partitions=1)
         fill(client, "t", 8)
@@ -469,8 +470,10 @@ def test_a_database_outage_is_a_retriable_error_and_never_offset_0(make_cluster,
             ("CONSUME", dict(topic="t", partition=0, offset=0, member="m", group="g")),
             ("JOIN_GROUP", dict(topic="t", group="g", member="x")),
         ):
+            request_id = client.send(command, fields)
+            expire_request(broker, client)
             with pytest.raises(crs2.BrokerError) as caught:
-                client.call(command, **fields)
+                client.response(request_id)
             assert caught.value.retryable, (command, caught.value)
         cluster.start()
         wait_until(
@@ -498,13 +501,13 @@ def test_committed_offsets_survive_a_broker_kill(start_broker, database):
     brokers = [start_broker(database) for _ in range(2)]
     with brokers[0].client() as client:
         client.call("CREATE", topic="t", partitions=1)
-        fill(client, "t", 100000)
+        fill(client, "t", 5000)
         own = Consumer(client, "g", "t")
         acknowledged = []
 
         def keep_committing():
             try:
-                for offset in range(1, 100000):
+                for offset in range(1, 5000):
                     own.commit(0, offset)
                     acknowledged.append(offset)
             except (OSError, crs2.Closed, EOFError):

@@ -81,11 +81,7 @@ def users_file(scratch):
 def sasl_broker(cluster, scratch, users_file):
     """A broker with authentication enabled."""
     fleet = Fleet(scratch)
-    # Some clients send many requests before they authenticate.
-    broker = fleet.start(
-        cluster.create_database(), enable_sasl=True, sasl_users=users_file, handshake_timeout_ms=600000
-    )
-    yield broker
+    yield fleet.start(cluster.create_database(), enable_sasl=True, sasl_users=users_file)
     fleet.stop()
 
 
@@ -311,7 +307,7 @@ def test_a_long_poll_is_rejected_if_access_is_revoked_while_it_waits(as_user, ne
     admin.call("CREATE", topic=topic, partitions=1)
     reader.consume(topic)
     requested = topic[:-1] + "?" if pattern else topic
-    waiting = reader.send("CONSUME", dict(topic=requested, partition=0, offset=0, member="m", wait_ms=20000))
+    waiting = reader.send("CONSUME", dict(topic=requested, partition=0, offset=0, member="m", wait_ms=30000))
     time.sleep(0.2)
     admin.call("CREATE", topic=topic, auth_policy="deny_read")
     writer.publish(topic, "secret")

@@ -186,9 +186,9 @@ def test_acks_0_stores_the_record_without_a_response(client, topic, acks):
     for message in "abc":
         client.send("PUBLISH", request_of(topic, {"acks": acks, "message": message}))
     assert client.call("LIST_OFFSETS", topic=topic).ok_fields["partitions"] == "1", "the publishes get no response"
-    records = client.consume(topic, wait_ms=5000).records
+    records = client.consume(topic, wait_ms=30000).records
     while len(records) < 3:
-        more = client.consume(topic, offset=len(records), wait_ms=5000).records
+        more = client.consume(topic, offset=len(records), wait_ms=30000).records
         assert more, "an acks=0 record is missing"
         records += more
     assert [r.payload for r in records] == [b"a", b"b", b"c"]
@@ -203,7 +203,7 @@ def test_the_request_after_an_acks_0_publish_sees_its_record(client, topic):
 def test_acks_0_stores_the_record_after_the_client_disconnects(broker, client, topic):
     with broker.client() as gone:
         gone.send("PUBLISH", request_of(topic, {"acks": "0"}))
-    assert [r.payload for r in client.consume(topic, wait_ms=5000).records] == [b"x"]
+    assert [r.payload for r in client.consume(topic, wait_ms=30000).records] == [b"x"]
 
 
 # ---- bytes ---------------------------------------------------------------------------------------

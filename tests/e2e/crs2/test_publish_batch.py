@@ -142,7 +142,7 @@ def test_every_nonzero_acks_value_gets_a_response(client, topic, acks):
 def test_acks_0_and_none_store_without_a_response(client, topic, acks):
     client.send_payload("PUBLISH", crs2.encode_batch(batch_of(topic, b"a", b"b", acks=acks)))
     assert client.call("HELP").text.startswith("OK commands=")
-    assert [r.payload for r in client.consume(topic, wait_ms=5000).records] == [b"a", b"b"]
+    assert [r.payload for r in client.consume(topic, wait_ms=30000).records] == [b"a", b"b"]
 
 
 def test_the_acknowledgement_has_the_first_and_last_sequence(client, topic):
@@ -241,7 +241,6 @@ def test_present_but_empty_values_are_accepted(client, topic):
 
 def test_a_batch_of_100000_records_is_stored_whole(client, topic):
     records = [Record(b"%d" % n, key=b"k%d" % (n % 10)) for n in range(100_000)]
-    client.sock.settimeout(60)
     assert client.publish_batch(Batch(topic, records=records))["last_offset"] == 99_999
     got = client.consume_all(topic)
     assert same([(r.offset, r.payload, r.key) for r in got], [(n, r.payload, r.key) for n, r in enumerate(records)])
@@ -267,7 +266,7 @@ def test_a_batch_stored_in_several_rows_becomes_visible_atomically(broker, clien
     thread = threading.Thread(target=write)
     thread.start()
     sizes = set()
-    while not done.is_set():
+    while not (sizes and done.is_set()):
         sizes.add(int(client.call("LIST_OFFSETS", topic=topic).ok_fields["offsets"].rpartition("=")[2]))
     thread.join()
     assert {size % 100 for size in sizes} == {0}

@@ -1,6 +1,5 @@
 """STREAM: validation, start offset, pushed frames, termination, isolation and resource use."""
 
-import select
 import time
 
 import pytest
@@ -8,6 +7,7 @@ import pytest
 import crs2client as crs2
 import reading
 from crs2_stream import Stream
+from crs2_timeouts import is_pending
 from crs2client import Batch, Closed, Record
 from harness import SLOWNESS, sql, wait_until
 from rejection import Text, check, rejected_in_order
@@ -100,10 +100,14 @@ def test_auto_offset_reset_applies_without_an_offset(broker, client, topic):
     with Stream(broker, topic, group="late", autoOffsetReset="latest") as late:
         with Stream(broker, topic, group="early", autoOffsetReset="earliest") as early:
             assert early.payloads(1) == [b"old"]
-            assert late.is_quiet(0.3)
-            client.publish(topic, "new")
-            assert early.payloads(1) == [b"new"]
-            assert late.payloads(1) == [b"new"]
+
+            def first_data_frame():
+                """A stream does not tell when it has found the log end, so records are published until one arrives."""
+                client.publish(topic, "new")
+                return not is_pending(late.client, 0.05) and late.frame().payload
+
+            assert {r.payload for r in crs2.decode_batch(wait_until(first_data_frame)).records} == {b"new"}
+            assert set(early.payloads(1)) == {b"new"}
 
 
 def test_an_offset_beyond_the_end_is_out_of_range(broker, client, topic):
@@ -136,7 +140,7 @@ def test_an_idle_stream_sends_a_compressed_keepalive_after_5_seconds(broker, cli
         frame = stream.frame()
         assert time.monotonic() - started > 4.9
     assert (frame.status, frame.payload, frame.compression) == (crs2.OK, b"", 1)
-    assert not select.select([client.sock], [], [], 0)[0], "the keepalive arrives before the long poll ends"
+    assert is_pending(client), "the keepalive arrives before the long poll ends"
 
 
 def test_client_input_on_a_stream_is_ignored(broker, client, topic):
@@ -307,24 +311,25 @@ def test_many_streams_share_one_fetch_per_batch(start_broker, database):
                 stream.client.close()
 
 
-def test_idle_consumers_cause_almost_no_queries(broker, client, make_topic):
-    topics = [make_topic() for _ in range(10)]
+def test_idle_consumers_cause_almost_no_queries(start_broker, database):
+    sql(database, "SELECT pgcursus.create_topic('t' || n, 1) FROM generate_series(0, 9) n")
+    broker, topics = start_broker(database), [f"t{n}" for n in range(10)]
 
     def statements(seconds):
         before = broker.metric("pgcursus_database_statements_total")
         time.sleep(seconds)
         return broker.metric("pgcursus_database_statements_total") - before
 
-    idle = statements(2)
+    idle = min(statements(2) for _ in range(2))  # the first sample includes the start of the broker
     streams = [Stream(broker, topics[n % 10], group=f"idle{n}") for n in range(50)]
     polls = [broker.client() for _ in range(50)]
     try:
         for n, poll in enumerate(polls):
-            poll.send("CONSUME", dict(topic=topics[n % 10], partition=0, offset=0, member="m", wait_ms=20000))
+            poll.send("CONSUME", dict(topic=topics[n % 10], partition=0, offset=0, member="m", wait_ms=30000))
         # Once all consumers wait, only the fallback poll adds to the idle statements. A loaded machine may take a
-        # while to get there, hence the minimum of several samples.
-        wait_until(lambda: broker.metric("pgcursus_connections") >= 101, what="the connections")
-        assert min(statements(2) for _ in range(4)) - idle < 2 * 5
+        # while to get there, hence several samples.
+        wait_until(lambda: broker.metric("pgcursus_connections") == 100, what="the connections")
+        assert any(statements(2) - idle < 2 * 5 for _ in range(10))
     finally:
         for stream in streams:
             stream.client.close()
@@ -335,7 +340,7 @@ def test_idle_consumers_cause_almost_no_queries(broker, client, make_topic):
 def test_stalled_consumers_use_bounded_memory_and_block_no_others(start_broker, database):
     """Each stalled consumer has a backlog of 20 MB but holds only one frame of broker memory."""
     broker, topic = start_broker(database), "t"
-    with broker.client((3,)) as client:
+    with broker.client((1,)) as client:
         client.call("CREATE", topic=topic, partitions=1)
         for _ in range(20):
             client.publish_batch(Batch(topic, records=[Record(b"x" * (100 << 10))] * 10))

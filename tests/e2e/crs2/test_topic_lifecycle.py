@@ -1,12 +1,12 @@
 """ALTER_TOPIC_CONFIG, DELETE and TRUNCATE, also while clients use the topic."""
 
-import select
 import threading
 import time
 
 import pytest
 
 from crs2_producer import Txn
+from crs2_timeouts import EXPIRING_REQUESTS, expire_request, is_pending
 from crs2client import BrokerError
 from harness import SLOWNESS, SqlSession, sql, wait_until
 from parallel import on_connections
@@ -319,7 +319,7 @@ def test_delete_and_truncate_end_long_polls_with_an_error(broker, second_broker,
     client.publish(topic, "x")
     with broker.client() as here, second_broker.client() as there:
         here.consume(topic), there.consume(topic)  # both brokers cache the topic
-        poll = dict(topic=topic, partition=0, offset=1, member="m", wait_ms=20000)
+        poll = dict(topic=topic, partition=0, offset=1, member="m", wait_ms=30000)
         waiting = [(connection, connection.send("CONSUME", poll)) for connection in (here, there)]
         time.sleep(0.2)
         client.call(command, topic=topic, expected_revision=1)
@@ -345,15 +345,17 @@ def test_delete_waits_for_a_publishing_sql_transaction(broker, client, make_topi
 
 
 def test_a_blocked_delete_times_out_without_blocking_producers(start_broker, database):
-    broker = start_broker(database, client_request_timeout_ms=5000)
+    broker = start_broker(database, **EXPIRING_REQUESTS)
     with broker.client() as client, broker.client() as publisher:
         client.call("CREATE", topic="t", partitions=2)
         with SqlSession(database) as session:
             session.run("BEGIN; SELECT pgcursus.publish_now('t', NULL, 'from SQL', partition => 1)")
-            request, published = client.send("DELETE", {"topic": "t"}), 0
-            while not select.select([client.sock], [], [], 0)[0]:
-                published += publisher.publish("t", "x", 0)["last_offset"] >= 0
-            assert published >= 3, "a waiting delete must not hold every partition lock"
+            request = client.send("DELETE", {"topic": "t"})
+            for _ in range(3):
+                wait_until(lambda: session.run("SELECT pid FROM pg_locks WHERE NOT granted"), what="the delete")
+                publisher.publish("t", "x", 0)
+            assert is_pending(client), "a waiting delete must not hold every partition lock"
+            expire_request(broker, client)
             with pytest.raises(BrokerError) as caught:
                 client.response(request)
             assert (caught.value.code, caught.value.fields) == ("request_timeout", {"outcome": "not_accepted"})

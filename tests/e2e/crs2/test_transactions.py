@@ -12,6 +12,7 @@ import pytest
 import crs2client as crs2
 import harness
 from crs2_producer import Txn
+from crs2_timeouts import EXPIRING_REQUESTS, expire_request
 from crs2client import BrokerError
 from proxy import Proxy
 from rejection import Text, check, rejected, rejected_in_order
@@ -346,7 +347,7 @@ def test_a_long_poll_waits_for_the_end_of_a_transaction(broker, second_broker, c
 
     def wait(name, target):
         with target.client() as reader:
-            got[name] = committed(reader, topic, wait_ms="25000")
+            got[name] = committed(reader, topic, wait_ms="30000")
 
     threads = [threading.Thread(target=wait, args=pair) for pair in enumerate((broker, second_broker))]
     for thread in threads:
@@ -445,13 +446,13 @@ def test_fencing_holds_against_publishes_in_flight(broker, client, second_client
 
 
 def test_transactions_time_out_on_access_and_by_housekeeping(database, start_broker):
-    broker = start_broker(database, transaction_timeout_ms=4000, transaction_check_interval_ms=200)
+    broker = start_broker(database, transaction_timeout_ms=600000, transaction_check_interval_ms=200)
     with broker.client() as client:
         client.call("CREATE", topic="t", partitions="1")
         touched, left = Txn(client, "touched").begin(), Txn(client, "left").begin()
         touched.publish("t", "x")
         left.publish("t", "y")
-        time.sleep(4.1)
+        harness.sql(database, "UPDATE pgcursus_internal.transaction_states SET deadline = deadline - interval '600 s'")
         rejected(
             client,
             "TXN_PUBLISH",
@@ -956,9 +957,7 @@ def test_a_full_disk_is_a_retriable_error(start_broker, database):
 def test_a_commit_whose_result_is_lost_is_reported_as_unknown(start_broker, database):
     port = int(re.search(r":(\d+)/", database).group(1))
     with Proxy(lambda: socket.create_connection(("127.0.0.1", port))) as proxy:
-        broker = start_broker(
-            harness.dsn_with(database, host="127.0.0.1", port=proxy.port), client_request_timeout_ms=3000 * harness.COST
-        )
+        broker = start_broker(harness.dsn_with(database, host="127.0.0.1", port=proxy.port), **EXPIRING_REQUESTS)
         with broker.client() as client:
             client.call("CREATE", topic="t", partitions=1)
             txn = Txn(client, "x").begin()
@@ -969,6 +968,8 @@ def test_a_commit_whose_result_is_lost_is_reported_as_unknown(start_broker, data
             state = "SELECT state FROM pgcursus_internal.transaction_states"
             harness.wait_until(lambda: harness.sql(database, state) == [["committed"]], what="the commit")
             proxy.cut(mute=True)
+            harness.wait_until(lambda: broker.metric("pgcursus_database_ready") == 0, what="the lost connections")
+            expire_request(broker, client)
             with pytest.raises(BrokerError) as caught:
                 client.response()
             check(caught.value, "transaction_sync_failed", reason=Text("may have been made"))

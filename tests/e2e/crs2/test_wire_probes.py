@@ -8,12 +8,7 @@ from wire_probes import PROBES, outcome_of
 
 @pytest.mark.parametrize("case", PROBES, ids=[case["name"] for case in PROBES])
 def test_a_probe_has_an_allowed_outcome(broker, case):
-    outcome = outcome_of(broker, case)
-    assert outcome in case["accept"]
-    if outcome == "silent":
-        # Make sure that the broker is silent on purpose and has not hung.
-        with broker.client() as client:
-            assert client.is_open()
+    assert outcome_of(broker, case) in case["accept"]
 
 
 def test_the_vectors_contain_probes():

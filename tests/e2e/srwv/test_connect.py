@@ -1,12 +1,18 @@
 """Connectors: the table source and the function sink, through SRWV, SQL and the CLI."""
 
+import functools
 import json
 
 import pytest
 
+import harness
 import srwv_wire
+from cli_command import completions
 from connectors import SINK, SOURCE, Application, create, pairs, status, wait_for_failure
-from harness import SLOWNESS, SqlSession, sql, wait_until
+from harness import SLOWNESS, SqlSession, sql
+
+# Most conditions here start a PostgreSQL backend.
+wait_until = functools.partial(harness.wait_until, every=0.2)
 
 
 @pytest.fixture
@@ -129,7 +135,7 @@ def test_a_sink_that_ignores_its_timeout_is_terminated_and_blocks_no_other(datab
         endless = "LOOP BEGIN PERFORM pg_sleep(600); EXCEPTION WHEN query_canceled THEN NULL; END; END LOOP"
         app.sink(client, "t", {"timeout.ms": 5000}, body=endless)
         sleeping = "SELECT pid FROM pg_stat_activity WHERE wait_event = 'PgSleep' AND datname = current_database()"
-        wait_until(lambda: sql(database, sleeping))
+        wait_until(lambda: sql(database, sleeping) or status(client, app.name)[0] == "Failed")
         other.sink(client, "t")
         wait_until(lambda: other.received() == ["a"])
         assert "terminated" in wait_for_failure(client, app.name)
@@ -242,8 +248,7 @@ def test_the_command_line_manages_connectors(app, cli, topic):
     state = dict(connector=app.name, type="source", state="paused", error=None)
     assert json.loads(connector("describe", app.name, "--json")) == state | config | {"batch.size": "5"}
     assert state in map(json.loads, connector("list", "--json").splitlines())
-    completed = cli("completion", "--words", "-b", app.broker.listen, "connector", "resume", app.name[:-1])
-    assert app.name in completed[1].decode().split()
+    assert app.name in completions(app.broker, "connector", "resume", app.name[:-1])
     connector("resume", app.name)
     assert app.view("state") == "running"
     connector("delete", app.name)

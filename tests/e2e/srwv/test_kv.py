@@ -107,15 +107,21 @@ def test_a_watch_ends_on_unsubscribe_or_bucket_deletion(first, second, make_buck
     assert first.error_code("kv_get", bucket=bucket, key="k") == 120
 
 
-def test_an_expired_key_is_deleted_and_watchers_are_notified(first, make_bucket):
-    bucket = make_bucket(max_history=5, ttl_ms=300)
+def test_an_expired_key_is_deleted_and_watchers_are_notified(broker, first, make_bucket):
+    bucket = make_bucket(max_history=5, ttl_ms=3600000)
     first.call("kv_watch", bucket=bucket)
     first.call("kv_put", bucket=bucket, key="k", value=b"v")
-    wait_until(
-        lambda: first.error_code("kv_get", bucket=bucket, key="k") == 122, every=0.05, what="the expiry of the key"
+    put = first.push()
+    assert first.call("kv_get", bucket=bucket, key="k")["value"] == b"v"
+    own = f"bucket_id = (SELECT bucket_id FROM pgcursus_internal.kv_buckets WHERE name = '{bucket}')"
+    sql(
+        broker.dsn,
+        f"""UPDATE pgcursus_internal.kv_entries SET created_at = created_at - interval '1 hour' WHERE {own};
+            UPDATE pgcursus_internal.kv_cleaner_states SET expires_at = expires_at - interval '1 hour' WHERE {own}""",
     )
+    assert first.error_code("kv_get", bucket=bucket, key="k") == 122
     assert first.call("kv_list_keys", bucket=bucket)["keys"] == []
-    assert [(change["revision"], change["operation"]) for change in (first.push(), first.push(5))] == [(1, 0), (2, 1)]
+    assert [(change["revision"], change["operation"]) for change in (put, first.push())] == [(1, 0), (2, 1)]
     assert [entry["operation"] for entry in first.call("kv_history", bucket=bucket, key="k")["entries"]] == [0, 1]
 
 
@@ -146,15 +152,15 @@ def test_no_response_is_larger_than_a_frame(broker, first, make_bucket):
     assert first.call("kv_list_keys", bucket=bucket)["keys"] == ["k"]
 
 
-def test_listing_a_large_bucket_uses_one_database_connection(broker, first, make_bucket):
+def test_slow_listings_of_a_bucket_use_one_database_connection(broker, first, make_bucket):
     bucket = make_bucket()
-    sql(
-        broker.dsn,
-        "INSERT INTO pgcursus_internal.kv_entries (bucket_id, revision, created_at, operation, key, value)"
-        " SELECT b.bucket_id, n, now(), 0, convert_to(n::text, 'UTF8'), ''"
-        f" FROM pgcursus_internal.kv_buckets b, generate_series(1, 100000) n WHERE b.name = '{bucket}'",
-    )
-    for _ in range(6):
-        first.begin("kv_list_keys", bucket=bucket)
-    busy = "SELECT count(*) FROM pg_stat_activity WHERE state = 'active' AND query LIKE '/* broker %pgcursus_internal.list_keys%'"
-    assert max(sql(broker.dsn, (busy + ";\n") * 50)) == ["1"]
+    busy = """SELECT count(*) FROM pg_stat_activity
+               WHERE state = 'active' AND query LIKE '/* broker %pgcursus_internal.list_keys%'"""
+    with SqlSession(broker.dsn) as holder, SqlSession(broker.dsn) as observer:
+        holder.run("BEGIN; LOCK TABLE pgcursus_internal.kv_entries")
+        requests = [first.begin("kv_list_keys", bucket=bucket) for _ in range(6)]
+        wait_until(lambda: observer.run(busy) != ["0"], what="the first listing")
+        for _ in range(20):
+            assert int(*observer.run(busy)) <= 1
+            time.sleep(0.02)
+    assert [first.finish(request)["keys"] for request in requests] == [[]] * 6

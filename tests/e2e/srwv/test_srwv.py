@@ -10,6 +10,7 @@ from certificates import CertificateAuthority
 from harness import sql, wait_until
 from srwv_wire import QUIET, Client, Rejected
 
+LONG_MS = 600000  # a timeout or a wait that never ends in a test
 USERS = [
     {"principal": "root", "token": "r", "permissions": ["*"]},
     {"principal": "reader", "token": "s", "permissions": ["topic.read"]},
@@ -66,7 +67,7 @@ def test_a_record_is_the_same_in_every_protocol(broker, second, client, topic):
 
 def test_long_polls_do_not_block_later_requests_on_the_connection(first, second, topic):
     """A large request follows 100 long polls on the same connection."""
-    waiting = [first.begin("fetch", topic=topic, offset=1, max_wait_ms=60000) for _ in range(100)]
+    waiting = [first.begin("fetch", topic=topic, offset=1, max_wait_ms=LONG_MS) for _ in range(100)]
     big = bytes(300000)
     assert first.call("produce", topic=topic, records=[(None, big)])["base_offset"] == 0
     assert first.call("ping")["server_time"] > 0
@@ -89,7 +90,7 @@ def test_an_idle_consumer_sees_new_records_without_a_gap(first, second, topic):
         response = first.fetch(topic, number, wait_ms=20)
         assert (response["records"], response["high_watermark"]) == ([], number)
         second.call("produce", topic=topic, records=[(None, b"%d" % number)])
-        assert values(first.fetch(topic, number, wait_ms=20000)) == [b"%d" % number]
+        assert values(first.fetch(topic, number, wait_ms=LONG_MS)) == [b"%d" % number]
     assert values(first.fetch(topic, 0)) == [b"0", b"1", b"2"]
     assert first.fetch(topic, 7)["high_watermark"] == 3, "beyond the end there is nothing to skip"
 
@@ -118,7 +119,7 @@ def test_a_subscription_is_limited_by_its_credit(first, second, make_topic):
     seen = []
     for number in range(4):  # each record exceeds the remaining credit
         second.call("produce", topic=topic, partition=number % 2, records=[(None, b"%d" % number * 200)])
-        push = first.push(5 if number == 0 else 0.1)
+        push = first.push() if number == 0 else first.push(0.1)
         if push:
             seen.append((push["partition"], values(push), push["is_last"]))
     assert seen == [(0, [b"0" * 200], True)]
@@ -156,8 +157,8 @@ class Member:
             group_id=self.group,
             member_id=self.id,
             client_id="c",
-            session_timeout_ms=30000,
-            rebalance_timeout_ms=30000,
+            session_timeout_ms=LONG_MS,
+            rebalance_timeout_ms=LONG_MS,
             protocols=[{"name": "range", "metadata": bytes(8)}],
         )
 
@@ -212,8 +213,8 @@ def test_a_subscription_with_a_null_topic_array_is_empty(first, new_name):
         member_id="",
         client_id="c",
         protocol_type="consumer",
-        session_timeout_ms=30000,
-        rebalance_timeout_ms=30000,
+        session_timeout_ms=LONG_MS,
+        rebalance_timeout_ms=LONG_MS,
         protocols=[{"name": "range", "metadata": bytes.fromhex("0000ffff00000000")}],
     )
     assert response["generation_id"] == 1
@@ -225,7 +226,7 @@ def test_a_member_that_disconnects_while_joining_is_removed(first, second_broker
     with Client(second_broker.listen) as passing:
         Member(passing, one.group).begin()
         wait_until(lambda: one.heartbeat() == 11, what="a second member")
-    first.socket.settimeout(10)  # shorter than the rebalance timeout
+    # The socket times out long before the rebalance would.
     wait_until(lambda: one.join() == [one.id], what="a group of one")
 
 
@@ -233,8 +234,8 @@ def test_a_group_keeps_its_offsets_when_it_moves_from_srwv_to_kafka(broker, firs
     kafka, group = kafka_wire.Client(broker.listen), topic
     join = dict(
         group_id=group,
-        session_timeout_ms=10000,
-        rebalance_timeout_ms=10000,
+        session_timeout_ms=LONG_MS,
+        rebalance_timeout_ms=LONG_MS,
         protocol_type="consumer",
         protocols=[{"name": "range", "metadata": ""}],
     )
@@ -278,7 +279,7 @@ def test_broker_configs_are_read_only(first, topic):
 def test_srwv_settings_take_effect(start_broker, database):
     def is_compressed(client, topic):
         client.call("produce", topic=topic, records=[(None, bytes(5000))])
-        client.begin("fetch", topic=topic, max_wait_ms=30000)
+        client.begin("fetch", topic=topic, max_wait_ms=LONG_MS)
         return len(client.frame()[-1]) < 5000
 
     with Client(start_broker(database, default_partitions=2).listen) as client:
@@ -300,13 +301,16 @@ def test_an_unsupported_opcode_leaves_the_connection_open(first):
     assert first.error_code("ping") == 0
 
 
-def test_compaction_and_integrity_checks_run_on_request(first, second, new_name):
-    topic = new_name()
+def test_compaction_and_integrity_checks_run_on_request(start_broker, database):
+    """Both requests can cover all topics, so the test has its own database."""
+    first, second = (Client(start_broker(database).listen) for _ in range(2))
+    topic = "compacted"
+    first.call("create_topic", name="plain", partitions=1)
     first.call("create_topic", name=topic, partitions=2, configs=[{"key": "cleanup.policy", "value": "compact"}])
     for number in range(4):
         first.call("produce", topic=topic, records=[(b"k", b"%d" % number)])
     done = second.call("trigger_log_compaction")
-    assert done["success"] and done["records_removed"] >= 3 and done["bytes_removed"] >= 6
+    assert done["success"] and done["records_removed"] == 3 and done["bytes_removed"] >= 6
     assert values(first.fetch(topic)) == [b"3"]
     shown = [row for row in first.call("get_compaction_status")["topics"] if row["topic"] == topic]
     assert shown == [
@@ -324,8 +328,10 @@ def test_compaction_and_integrity_checks_run_on_request(first, second, new_name)
         "topics_verified": [topic],
         "details": [],
     }
-    assert topic in first.call("verify_log_integrity", partition=-1)["topics_verified"]
+    assert sorted(first.call("verify_log_integrity", partition=-1)["topics_verified"]) == [topic, "plain"]
     assert [first.error_code("verify_log_integrity", topic=name, partition=2) for name in (topic, "missing")] == [4, 3]
+    first.close()
+    second.close()
 
 
 def test_client_telemetry_is_stored_as_records(first, second):
@@ -427,7 +433,7 @@ def test_a_false_uncompressed_size_allocates_no_memory(broker, first):
         with pytest.raises(Rejected, match="^9 " if claimed > 100 << 20 else "^2 "):
             first.finish(first.last)
     assert broker.resident_bytes() - before < 20 << 20
-    assert first.error_code("fetch", topic="a b", max_wait_ms=60000) == 2
+    assert first.error_code("fetch", topic="a b", max_wait_ms=LONG_MS) == 2
 
 
 # ---- habits of Surgewave's client ----------------------------------------------------------------
@@ -444,10 +450,17 @@ def test_idle_partitions_do_not_stall_buffered_records(first, make_topic):
     topic = make_topic(2)
     first.call("produce", topic=topic, partition=1, records=[(None, b"a")])
     assert values(first.fetch(topic, partition=1, wait_ms=1000)) == [b"a"]
-    assert values(first.fetch(topic, wait_ms=3000)) == []
-    assert values(first.fetch(topic, wait_ms=600000)) == [], "returns before the client's socket times out"
+    long_polls = []
+
+    def is_cut_short():
+        """The broker shortens long polls once one has waited for 0.9 s. A slow read leaves less of its second."""
+        long_polls.append(first.begin("fetch", topic=topic, max_wait_ms=LONG_MS))
+        assert values(first.fetch(topic, wait_ms=1000)) == []
+        return first.responses.keys() & long_polls
+
+    assert values(first.finish(min(wait_until(is_cut_short, what="the end of a long poll")))) == []
     assert values(first.fetch(topic, offset=1, partition=1, wait_ms=1)) == []
-    waiting = first.begin("fetch", topic=topic, max_wait_ms=600000)
+    waiting = first.begin("fetch", topic=topic, max_wait_ms=LONG_MS)
     first.call("produce", topic=topic, records=[(None, b"b")])
     assert values(first.finish(waiting)) == [b"b"], "with the buffer drained, a fetch waits again"
 

@@ -229,6 +229,10 @@ def test_transactions_are_listed_and_described(first, second, make_topic, new_na
 # ---- cross-topic transactions --------------------------------------------------------------------
 
 
+def begin_cross_topic(client, **fields):
+    return client.call("cross_topic_txn_begin", timeout_seconds=900, **fields)["transaction_id"]
+
+
 def write(client, transaction, topic, value, partition=0, key=None):
     return client.call(
         "cross_topic_txn_add_write", transaction_id=transaction, topic=topic, partition=partition, key=key, value=value
@@ -238,7 +242,7 @@ def write(client, transaction, topic, value, partition=0, key=None):
 def test_writes_to_several_topics_appear_together(first, second, make_topic, new_name):
     """The transaction begins on one broker and commits on another. A missing topic is created, as for Produce."""
     topics = make_topic(2), new_name()
-    transaction = first.call("cross_topic_txn_begin", producer_id="me")["transaction_id"]
+    transaction = begin_cross_topic(first, producer_id="me")
     sent = [
         first.begin(
             "cross_topic_txn_add_write",
@@ -253,7 +257,7 @@ def test_writes_to_several_topics_appear_together(first, second, make_topic, new
     assert [first.finish(request)["pending_writes"] for request in sent] == list(
         range(1, 61)
     ), "the writes keep their order"
-    waiting = [first.begin("fetch", topic=topic, max_wait_ms=30000) for topic in topics]
+    waiting = [first.begin("fetch", topic=topic, max_wait_ms=600000) for topic in topics]
     assert write(second, transaction, topics[0], b"last", partition=1) == 61
     response = second.call("cross_topic_txn_commit", transaction_id=transaction)
     assert (response["topics_written"], response["messages_written"], response["error"]) == (2, 61, None)
@@ -269,7 +273,7 @@ def test_writes_to_several_topics_appear_together(first, second, make_topic, new
 
 def test_cross_topic_transaction_errors_have_the_specified_codes(broker, first, make_topic):
     topic, gone = make_topic(), make_topic()
-    transaction = first.call("cross_topic_txn_begin")["transaction_id"]
+    transaction = begin_cross_topic(first)
     for change, code in (
         ({"transaction_id": "0" * 32}, 100),
         ({"transaction_id": "?"}, 100),
@@ -281,13 +285,13 @@ def test_cross_topic_transaction_errors_have_the_specified_codes(broker, first, 
     assert first.error_code("cross_topic_txn_commit", transaction_id="0" * 32) == 100
     first.call("cross_topic_txn_abort", transaction_id="0" * 32)
 
-    rejected = first.call("cross_topic_txn_begin")["transaction_id"]
+    rejected = begin_cross_topic(first)
     write(first, rejected, topic, b"x")
     write(first, rejected, gone, b"x")
     first.call("delete_topic", name=gone)
     for _ in range(2):
         assert first.error_code("cross_topic_txn_commit", transaction_id=rejected) == 104
-    aborted = first.call("cross_topic_txn_begin")["transaction_id"]
+    aborted = begin_cross_topic(first)
     write(first, aborted, topic, b"x")
     first.call("cross_topic_txn_abort", transaction_id=aborted)
     assert first.error_code("cross_topic_txn_commit", transaction_id=aborted) == 101
@@ -306,12 +310,12 @@ def test_cross_topic_transaction_errors_have_the_specified_codes(broker, first, 
 
 def test_a_commit_with_a_lost_response_can_be_retried_on_another_broker(database, start_broker):
     """The first broker is killed after both transactions have committed and before it responds."""
-    first, second = start_broker(database, append_lock_timeout_ms=30000), start_broker(database)
+    first, second = start_broker(database), start_broker(database)
     with Client(first.listen) as own, Client(first.listen) as cross, SqlSession(database) as application:
         put(own, "t", b"own")
         producer = begin(own, "tx")
         put(own, "t", b"transaction")
-        transaction = cross.call("cross_topic_txn_begin")["transaction_id"]
+        transaction = begin_cross_topic(cross)
         for topic in ("t", "u"):
             write(cross, transaction, topic, b"cross")
         application.run("BEGIN; SELECT pgcursus.publish_now('t', NULL::text, 'never', 0)")
