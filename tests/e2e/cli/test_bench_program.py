@@ -37,5 +37,6 @@ def test_srwv_consumes_the_published_records(bench, new_name):
     assert bench("srwv", "latency", "-t", topic, "-n", 3)["end_to_end_ms"]["count"] == 3
 
 
+@pytest.mark.slow
 def test_kv_gets_keys(bench, new_name):
     assert bench("kv", "get", "--bucket", new_name(), "-s", 1)["records"] > 0

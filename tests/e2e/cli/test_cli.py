@@ -111,6 +111,7 @@ def test_a_typo_gets_a_suggestion(cli, topic):
     assert status == 0 and out and "has no field partiton and ignores it. Did you mean partition?" in errors
 
 
+@pytest.mark.slow
 def test_connection_errors_name_their_cause(cli, broker):
     assert "an HTTP port" in cli("ping", address=broker.http)[2]
     assert "does not use TLS" in cli("--tls", "ping")[2]
@@ -159,6 +160,7 @@ def read_one_line(broker, *arguments):
     return process.wait(60 * SLOWNESS), line, errors
 
 
+@pytest.mark.slow
 def test_a_closed_stdout_ends_consume_quietly_without_committing_unread_records(broker, cli, topic, new_name):
     cli("produce", topic, data=b"".join(b"%0100d\n" % n for n in range(20_000)))
     assert read_one_line(broker, "consume", topic) == (0, b"%0100d\n" % 0, "")

@@ -33,11 +33,13 @@ def test_every_command_has_help_with_an_example(commands):
     assert [command for command in commands if not has_example(command)] == []
 
 
+@pytest.mark.slow
 def test_every_command_accepts_json(commands):
     for command in commands:
         assert output_of(*command, "--json", "--help").startswith(f"Usage: pgcursus {' '.join(command)}")
 
 
+@pytest.mark.slow
 def test_every_listing_prints_json_lines_without_the_database(commands, broker, topic):
     listings = [
         (command, output_of(*command, "--help").split("\n")[0]) for command in commands if command[-1] == "list"
@@ -49,6 +51,7 @@ def test_every_listing_prints_json_lines_without_the_database(commands, broker, 
         assert all(isinstance(json.loads(line), dict) for line in out.splitlines()), command
 
 
+@pytest.mark.slow
 def test_every_command_and_option_is_completed(commands):
     for command in commands:
         assert command[-1] in output_of("completion", "--words", *command[:-1], command[-1][:-1]).split()
@@ -57,6 +60,7 @@ def test_every_command_and_option_is_completed(commands):
         assert {"--json", *documented} - {"--help"} <= set(completed), command
 
 
+@pytest.mark.slow
 def test_every_command_has_a_manual_entry(commands):
     generator = [sys.executable, ROOT / "tools/manual-page", CLI.parent, "pgcursus.1"]
     page = subprocess.run(generator, capture_output=True, text=True, check=True).stdout.replace("\\-", "-")

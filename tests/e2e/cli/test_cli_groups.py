@@ -46,6 +46,7 @@ def test_consuming_as_a_member_commits_the_printed_records(broker, client, topic
     assert run(broker, "consume", "no-such-topic", "-g", group)[0] == 1
 
 
+@pytest.mark.slow
 def test_members_rebalance_when_one_joins_or_leaves(broker, client, make_topic, member, new_name):
     topic, group = make_topic(partitions=4), new_name()
     first = member(group, topic)

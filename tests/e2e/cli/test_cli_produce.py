@@ -9,6 +9,8 @@ from cli_process import feed
 from crs2_timeouts import EXPIRING_REQUESTS, REQUEST_TIMEOUT_SECONDS
 from harness import SANITIZER_REPORT, SqlSession, sql, wait_until
 
+pytestmark = pytest.mark.slow
+
 
 @pytest.fixture
 def producer(start):

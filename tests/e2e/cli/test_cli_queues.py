@@ -35,6 +35,7 @@ def queue(new_name):
     return new_name()
 
 
+@pytest.mark.slow
 def test_a_preview_of_a_reset_counts_settled_jobs_after_an_unsettled_one(broker, topic, queue):
     publish(broker, topic, 3)
     sql(broker.dsn, f"SELECT 1 FROM pgcursus.take('{queue}', '{topic}', 1, '10 minutes')")
@@ -65,14 +66,16 @@ def test_jobs_are_counted_and_listed_by_state(broker, topic, queue):
     wait_until(lambda: [metric_of(broker, each) for each in series] == [4, 1, 1, 1], every=0.2)
 
 
-def test_redrive_returns_all_dead_letters_to_their_own_queue(broker, topic, queue, new_name):
-    other, count = new_name(), 1100  # more than one step of a redrive
+@pytest.mark.parametrize("count, shown", [(10, 4), pytest.param(1100, 450, marks=pytest.mark.slow)])
+def test_redrive_returns_all_dead_letters_to_their_own_queue(broker, topic, queue, new_name, count, shown):
+    """The larger numbers exceed a step of a redrive and a page of the listing."""
+    other = new_name()
     publish(broker, topic, count)
     reject(broker, other, topic, 3, "other")
     reject(broker, queue, topic, count, "mine")
     wait_until(lambda: backlog(broker, queue) == [0, 0, 0, 0, count], every=0.2, what="the dead letters")
-    letters = rows(broker, "dead-letters", queue, "-n", 450)
-    assert [(row["offset"], row["error"]) for row in letters] == [(count - 1 - n, "mine") for n in range(450)]
+    letters = rows(broker, "dead-letters", queue, "-n", shown)
+    assert [(row["offset"], row["error"]) for row in letters] == [(count - 1 - n, "mine") for n in range(shown)]
     assert rows(broker, "redrive", queue) == [{"topic": topic, "redriven": count, "skipped": 0}]
     assert (backlog(broker, queue), backlog(broker, other)) == ([count, 0, 0, 0, 0], [count - 3, 0, 0, 0, 3])
     assert rows(broker, "dead-letters", queue) == [] and rows(broker, "redrive", queue)[0]["redriven"] == 0
@@ -81,6 +84,7 @@ def test_redrive_returns_all_dead_letters_to_their_own_queue(broker, topic, queu
     assert sql(broker.dsn, audited) == [[str(count)]]
 
 
+@pytest.mark.slow
 def test_dead_letters_need_read_access_to_their_topic(broker, client, topic, queue):
     publish(broker, topic, 1)
     reject(broker, queue, topic, 1, "secret")
@@ -93,6 +97,7 @@ def test_dead_letters_need_read_access_to_their_topic(broker, client, topic, que
     assert backlog(broker, queue) == [0, 0, 0, 0, 1]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("command", ["jobs", "dead-letters", "redrive"])
 def test_errors_name_the_object(broker, client, make_topic, queue, new_name, command):
     topic, other, group = make_topic(), make_topic(), new_name()

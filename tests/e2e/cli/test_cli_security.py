@@ -131,6 +131,7 @@ def test_acls_take_effect_and_are_listed_and_deleted(root):
     ]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("mode", ["-e", "--stream"])
 def test_consume_needs_only_the_acls_that_a_kafka_consumer_needs(secure, root, new_name, mode):
     name = new_name()
@@ -144,6 +145,7 @@ def test_consume_needs_only_the_acls_that_a_kafka_consumer_needs(secure, root, n
     assert [reader.succeed("consume", name, mode, "-g", name, "-n", 1) for _ in "ab"] == ["a\n", "b\n"]
 
 
+@pytest.mark.slow
 def test_long_lists_are_complete(secure, root):
     sql(
         secure.dsn,
@@ -180,6 +182,7 @@ def test_the_audit_log_names_the_client_and_hides_control_characters(secure, roo
     assert "a [2Jb" in root.succeed("audit", "--principal", "auditor")
 
 
+@pytest.mark.slow
 def test_a_search_of_the_audit_log_continues_past_empty_pages(start_broker, database):
     broker = start_broker(database)
     run(broker, "topic", "create", "needle")

@@ -119,6 +119,7 @@ def test_top_and_cluster_report_brokers_topics_and_lock_holders(shell, broker, s
     assert json.loads(out.splitlines()[0])["alive"]
 
 
+@pytest.mark.slow
 def test_names_that_other_clients_chose_cannot_control_the_terminal_or_the_shell(start_broker, database, shell):
     broker = start_broker(database)
     escapes, command = "a\x1b]0;title\x07\x9b2J", "b$(touch x) ;id"

@@ -51,6 +51,7 @@ def test_keys_are_put_read_listed_and_deleted(cli, broker, bucket):
         assert status == 1 and "bucket" in errors and bucket in errors, command
 
 
+@pytest.mark.slow
 def test_a_listing_has_all_pages(cli, broker, bucket):
     sql(broker.dsn, f"SELECT count(pgcursus.kv_put('{bucket}', n::text, n)) FROM generate_series(1000, 1600) n")
     assert [row["key"] for row in lines(cli, "kv", "list", bucket)] == [str(n) for n in range(1000, 1601)]

@@ -67,6 +67,7 @@ def test_exec_commits_successful_records_and_stops_at_a_failure(broker, client, 
     assert committed(client, *jobs) == 10
 
 
+@pytest.mark.slow
 def test_a_record_is_not_committed_if_its_command_cannot_start(broker, client, jobs):
     problems = ""
     for files in range(4, 9):  # one of these limits allows the connection but not the record's file
@@ -99,6 +100,7 @@ def test_sigterm_waits_for_the_running_command(broker, client, jobs, tmp_path):
     assert committed(client, *jobs) == 1
 
 
+@pytest.mark.slow
 def test_a_worker_blocked_on_its_output_keeps_its_membership(broker, client, topic, new_name):
     """The worker sends heartbeats while the pipe is full."""
     group = new_name()

@@ -7,6 +7,8 @@ import pytest
 import line_coverage
 from harness import make
 
+pytestmark = pytest.mark.slow
+
 
 def files(directory):
     return {str(path.relative_to(directory)) for path in directory.rglob("*") if not path.is_dir()}

@@ -71,6 +71,7 @@ def patient(server, scratch):
     fleet.stop()
 
 
+@pytest.mark.slow
 def test_a_healthy_installation_has_only_the_notices_of_a_single_machine(patient):
     wait_until(lambda: doctor(patient).keys() - UNAVOIDABLE == {"single_broker", "no_synchronous_standby"}, every=0.5)
     status, _, errors = cli_command.run(patient, "doctor", "--fail-on", "error")
@@ -88,6 +89,7 @@ def test_findings_are_printed_with_their_advice(broker):
     assert cli_command.run(broker, "doctor", "-b", f"127.0.0.1:{free_port()}")[0] == 2
 
 
+@pytest.mark.slow
 def test_bad_settings_are_reported_by_severity_and_the_advice_fixes_them(patient):
     bad = {
         "fsync": ("off", "error"),
@@ -109,6 +111,7 @@ def test_bad_settings_are_reported_by_severity_and_the_advice_fixes_them(patient
     wait_until_resolved(patient, *bad)
 
 
+@pytest.mark.slow
 def test_a_setting_that_needs_a_restart(patient, broker):
     assert "then restart PostgreSQL" in find(broker, "shared_buffers", "notice")["advice"]
     configure(patient.dsn, shared_buffers="200MB")
@@ -124,6 +127,7 @@ def test_releases_with_a_known_bug(shared, version, advice):
     assert sql(shared.dsn, query) == ([[f"Update it to {advice} or later."]] if advice else [])
 
 
+@pytest.mark.slow
 def test_the_limits_and_settings_of_the_brokers_role(patient, start_broker):
     sql(
         patient.dsn,
@@ -140,12 +144,14 @@ def test_the_limits_and_settings_of_the_brokers_role(patient, start_broker):
     wait_until_resolved(limited, "connection_limit", "single_broker")
 
 
+@pytest.mark.slow
 def test_a_missing_monitoring_privilege(patient):
     sql(patient.dsn, "REVOKE pg_read_all_stats FROM pgcursus_owner")
     follow(patient.dsn, find(patient, "monitoring_privilege", "warning"))
     wait_until_resolved(patient, "monitoring_privilege")
 
 
+@pytest.mark.slow
 def test_an_abandoned_replication_slot(patient):
     sql(patient.dsn, "SELECT pg_create_physical_replication_slot('abandoned', true)")
     sql(patient.dsn, "SELECT pg_logical_emit_message(false, 'test', 'x'), pg_switch_wal();" * 6)
@@ -154,6 +160,7 @@ def test_an_abandoned_replication_slot(patient):
     wait_until_resolved(patient, "inactive_slot", "max_slot_wal_keep_size")
 
 
+@pytest.mark.slow
 def test_a_bloated_table(patient):
     sql(
         patient.dsn,
@@ -164,6 +171,7 @@ def test_a_bloated_table(patient):
     sql(patient.dsn, "DROP TABLE pgcursus_internal.bloated")
 
 
+@pytest.mark.slow
 def test_a_locked_partition(patient):
     publish = "SELECT pgcursus.publish_now('locked', 'k', 'v')"
     sql(patient.dsn, "SELECT pgcursus.create_topic('locked', 1)")
@@ -177,6 +185,7 @@ def test_a_locked_partition(patient):
         waiter.join()
 
 
+@pytest.mark.slow
 def test_a_failed_connector(patient):
     sql(
         patient.dsn,
@@ -191,6 +200,7 @@ def test_a_failed_connector(patient):
     sql(patient.dsn, "SELECT pgcursus.drop_connector('sink')")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("function", ["check_blockers", "postgresql_stats"])
 def test_checks_that_fail_are_an_error(patient, function):
     sql(patient.dsn, f"ALTER FUNCTION pgcursus_internal.{function} RENAME TO hidden")
@@ -230,6 +240,7 @@ def test_a_snapshot_and_a_queue_that_block_retention(start_broker, database):
     wait_until_resolved(broker, "retention_blocked")
 
 
+@pytest.mark.slow
 def test_no_housekeeping_no_headroom_and_a_wrong_address(start_broker, database):
     address = f"127.0.0.1:{free_port()}"
     with SqlSession(database) as impostor:

@@ -109,6 +109,7 @@ def test_a_topic_is_read_only_for_every_protocol_until_the_cut_over(source, targ
     assert "no record at offset 3" in run("--verify", status=1)[1]
 
 
+@pytest.mark.slow
 def test_an_import_into_a_packed_topic_keeps_the_records_and_is_verified(source, target, name, run):
     source.write(name, [dict(key=str(n), value="x" * 500, headers=[("h", b"v")]) for n in range(40)])
     source.trim(name, 3)
@@ -123,6 +124,7 @@ def test_an_import_into_a_packed_topic_keeps_the_records_and_is_verified(source,
     assert run("--verify")[0]["result"] == "equal"
 
 
+@pytest.mark.slow
 def test_a_dry_run_measures_and_changes_nothing(source, target, name, run):
     source.write(name, [dict(key="k", value="x" * 99)] * 5)
     source.commit(name, name, 1)
@@ -131,6 +133,7 @@ def test_a_dry_run_measures_and_changes_nothing(source, target, name, run):
     assert sql(target.dsn, 'SELECT topic FROM pgcursus.topics UNION ALL SELECT "group" FROM pgcursus.groups') == []
 
 
+@pytest.mark.slow
 def test_an_existing_topic_is_not_written(source, target, name, run):
     sql(target.dsn, f"SELECT pgcursus.create_topic('{name}')")
     source.write(name, range(3))
@@ -140,6 +143,7 @@ def test_an_existing_topic_is_not_written(source, target, name, run):
     assert sql(target.dsn, "SELECT count(*) FROM pgcursus.records") == [["0"]]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "damage, problem",
     [
@@ -157,6 +161,7 @@ def test_verification_finds_a_difference(source, target, name, run, damage, prob
     assert run()[0]["writable"] is False
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("count", [2, 3, 5])
 def test_a_re_created_source_topic_is_detected(source, target, name, run, count):
     source.write(name, range(3))
@@ -169,6 +174,7 @@ def test_a_re_created_source_topic_is_detected(source, target, name, run, count)
     assert here.bounds(name) == (0, 3) and here.configs(name)["retention.ms"] != "3600000"
 
 
+@pytest.mark.slow
 def test_records_that_the_source_deleted_first_are_reported(source, target, name, run):
     source.write(name, range(2))
     run()
@@ -178,6 +184,7 @@ def test_records_that_the_source_deleted_first_are_reported(source, target, name
     assert [record[0] for record in Side(target.listen).read(name)] == [0, 1, 5]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("value, result", [("new", "equal"), (None, "different")])
 def test_verification_finds_a_missed_tombstone(start_broker, cluster, target, value, result):
     old = start_broker(cluster.create_database())
@@ -205,6 +212,7 @@ def wait_for_lock(target, function):
     wait_until(lambda: sql(target.dsn, query), WAIT, every=0.1, what=f"a blocked {function}()")
 
 
+@pytest.mark.slow
 def test_verification_continues_when_the_source_deletes_records(source, target, new_name, start):  # noqa: F811
     name, last, producer = new_name(), 33, source.producer()  # 32 partitions are read at a time
     source.create(name, last + 1)
@@ -225,6 +233,7 @@ def test_verification_continues_when_the_source_deletes_records(source, target, 
     assert (row["removed"], row["target_records"]) == (5, 3 * last - 2)
 
 
+@pytest.mark.slow
 def test_the_offsets_of_a_streams_group_are_copied_and_a_queue_is_not(broker, source, target, name, run):
     source.write(name, range(3))
     with contextlib.closing(kafka_wire.Client(source.address)) as client:
@@ -236,6 +245,7 @@ def test_the_offsets_of_a_streams_group_are_copied_and_a_queue_is_not(broker, so
     assert Side(target.listen).committed(name) == {name: (2, "")}
 
 
+@pytest.mark.slow
 def test_a_cut_over_and_a_copy_wait_for_each_other(target):
     log = "(SELECT log_id FROM topic_definition('t'))"
     prepare = "SET search_path = pgcursus_internal, pgcursus;"
@@ -252,6 +262,7 @@ def test_a_cut_over_and_a_copy_wait_for_each_other(target):
         assert copy.result() == ["f"]
 
 
+@pytest.mark.slow
 def test_an_open_transaction_prevents_the_cut_over_unless_it_is_forced(source, target, name, run):
     producer = source.producer(name)
     producer.begin_transaction()
@@ -262,6 +273,7 @@ def test_an_open_transaction_prevents_the_cut_over_unless_it_is_forced(source, t
     producer.abort_transaction(WAIT)
 
 
+@pytest.mark.slow
 def test_two_followers_copy_each_record_once_and_stop_at_the_cut_over(source, target, name, run, start):  # noqa: F811
     options = ("import", "--from", source.address, "--database", target.dsn, "--topics", name, "--follow")
     followers = [start(target.listen, *options) for _ in range(2)]
@@ -307,6 +319,7 @@ def test_schemas_keep_their_ids_references_deletions_and_levels(start_broker, cl
     assert status == 1 and 'cannot import version 1 of subject "other" with ID 91' in errors
 
 
+@pytest.mark.slow
 def test_schemas_are_not_skipped_after_the_cut_over_of_the_topics(start_broker, cluster, target, name, run):
     old = start_broker(cluster.create_database())
     there, here = Registry(old), Registry(target)
@@ -321,6 +334,7 @@ def test_schemas_are_not_skipped_after_the_cut_over_of_the_topics(start_broker, 
     assert here.get("/mode") == {"mode": "READWRITE"}
 
 
+@pytest.mark.slow
 def test_a_follower_does_not_undo_the_cut_over_of_the_registry(source, target, name, run, start):  # noqa: F811
     is_asked, may_respond = threading.Event(), threading.Event()
 
@@ -348,12 +362,14 @@ def test_a_follower_does_not_undo_the_cut_over_of_the_registry(source, target, n
     assert Registry(target).get("/mode") == {"mode": "READWRITE"}
 
 
+@pytest.mark.slow
 def test_spaces_around_patterns_are_ignored(source, target, name):
     options = (source.address, target, "--dry-run", "--no-acls")
     assert list(run_import(*options, "--topics", f"other, {name} ")[1]) == [name]
     assert run_import(*options, "--topics", name, "--exclude-topics", f" {name} , other")[0] == 1
 
 
+@pytest.mark.slow
 def test_source_properties_come_from_a_file(broker, tmp_path):
     (tmp_path / "wrong").write_text("# a comment\n\nsasl.jaas.config = secret\n")
     status, _, errors = run_import(broker.listen, broker, "--source-config", tmp_path / "wrong")

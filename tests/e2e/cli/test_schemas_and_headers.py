@@ -35,7 +35,7 @@ def kcat(broker, topic, *arguments, data=b""):
     return subprocess.run(command, input=data, capture_output=True, check=True, timeout=60 * SLOWNESS).stdout
 
 
-@pytest.mark.parametrize("storage", ["arrays", "packed"])
+@pytest.mark.parametrize("storage", ["arrays", pytest.param("packed", marks=pytest.mark.slow)])
 @pytest.mark.parametrize("in_transaction", [False, True])
 def test_headers_and_tombstones_are_exchanged_with_kcat(cli, broker, new_name, storage, in_transaction):
     topic = new_name()

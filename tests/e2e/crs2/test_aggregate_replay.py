@@ -146,6 +146,7 @@ def test_producer_sequence_and_epoch_are_enforced(client, matches):
     assert append(client, matches, "k", 3, sequence=2, epoch=4).startswith("OK version=3 ")
 
 
+@pytest.mark.slow
 def test_a_retry_of_an_event_removed_by_retention_cannot_be_verified(client, matches, broker):
     append(client, matches, "k", 1)
     sql(
@@ -172,6 +173,7 @@ def test_publish_to_an_aggregate_replay_topic_is_rejected(client, matches):
     )
 
 
+@pytest.mark.slow
 def test_an_event_sent_to_two_brokers_concurrently_is_stored_once(broker, second_broker, client, matches):
     gate = threading.Barrier(4)
 
@@ -188,6 +190,7 @@ def test_an_event_sent_to_two_brokers_concurrently_is_stored_once(broker, second
     assert proof(client, matches, "k")["event_count"] == 20
 
 
+@pytest.mark.slow
 def test_a_large_event_gets_a_digest(client, matches):
     payload = b"x" * 3_000_000
     append(client, matches, "k", 1, message=payload)
@@ -339,6 +342,7 @@ def test_invalid_or_incomplete_ranges_are_rejected(client, matches):
     )
 
 
+@pytest.mark.slow
 def test_a_range_larger_than_a_frame_is_rejected(client, matches):
     append(client, matches, "match-42", 1)
     append(client, matches, "match-42", 2, message=b"\x01" * (11 << 20))  # six times as long in JSON

@@ -52,6 +52,7 @@ def test_an_invalid_request_gets_an_error_and_keeps_the_connection(client, metho
     assert request(client, "GET", "/topics")[0] == 200
 
 
+@pytest.mark.slow
 def test_it_works_without_an_http_port_and_is_audited_as_its_connection(start_broker, database):
     start_broker(database).stop()
     set_user(database, "root", "*", "secret")
@@ -74,6 +75,7 @@ def test_a_client_may_disconnect_before_the_response(broker, topic):
         assert request(client, "GET", f"/topics/{topic}")[0] == 200
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "quota, method, path, fields",
     [
@@ -95,6 +97,7 @@ def test_records_values_and_objects_count_against_byte_quotas(start_broker, data
     assert api.request(method, f"/api/v1{path}?{urllib.parse.urlencode(fields)}")[0] == 429
 
 
+@pytest.mark.slow
 def test_slow_searches_delay_neither_large_records_nor_a_shutdown(start_broker, database):
     broker = start_broker(database)
     with contextlib.ExitStack() as stack:

@@ -209,11 +209,13 @@ def empty_sasl(start_broker, database):
     return start_broker(database, enable_sasl=True)
 
 
+@pytest.mark.slow
 def test_a_broker_without_users_starts_with_a_warning(empty_sasl):
     assert any("no users exist" in e.get("message", "") for e in empty_sasl.events())
     assert not may_log_in(empty_sasl, "alice", "x")
 
 
+@pytest.mark.slow
 def test_user_changes_take_effect_on_every_broker(start_broker, database, manage):
     brokers = [start_broker(database, enable_sasl=True) for _ in range(2)]
     first = brokers[0]
@@ -259,6 +261,7 @@ def outcome(client, command):
         return " ".join([error.code, *(f"{k}={v}" for k, v in error.fields.items())])
 
 
+@pytest.mark.slow
 def test_passwords_are_read_from_a_file_or_stdin(empty_sasl, database, manage, tmp_path):
     broker = empty_sasl
     file = tmp_path / "token"
@@ -311,6 +314,7 @@ def test_an_unreachable_database_exits_with_status_2(manage):
     assert status == 2 and "database" in errors
 
 
+@pytest.mark.slow
 def test_a_user_in_the_file_overrides_one_in_the_database(start_broker, database, manage, users_file):
     broker = start_broker(database, enable_sasl=True, sasl_users=users_file)
     assert manage(database, "add", "alice", "--permissions", "*", "--password-file", "-", data=b"other\n")[0] == 0
@@ -321,6 +325,7 @@ def test_a_user_in_the_file_overrides_one_in_the_database(start_broker, database
         rejected(client, "CREATE", {}, "NOT_AUTHORIZED_FOR_OPERATION", command="CREATE", permission="admin")
 
 
+@pytest.mark.slow
 def test_sighup_reloads_the_users_file(start_broker, database, tmp_path):
     file = write_users(tmp_path / "users.yaml", USERS)
     broker = start_broker(database, enable_sasl=True, sasl_users=file)
@@ -336,6 +341,7 @@ def test_sighup_reloads_the_users_file(start_broker, database, tmp_path):
         assert may_log_in(broker, "root", "newer")
 
 
+@pytest.mark.slow
 def test_users_are_reloaded_after_a_missed_notification(start_broker, database, manage):
     broker = start_broker(database, enable_sasl=True)
     sql(
@@ -350,6 +356,7 @@ def test_users_are_reloaded_after_a_missed_notification(start_broker, database, 
 # ---- information leaks ---------------------------------------------------------------------------
 
 
+@pytest.mark.slow
 def test_passwords_appear_in_no_log_table_or_config_output(start_broker, database, users_file, manage):
     broker = start_broker(database, enable_sasl=True, sasl_users=users_file, log_level="debug")
     secret = "a-very-private-password"
@@ -388,6 +395,7 @@ def min_rejection_seconds(broker, principals, min_attempts=20, max_attempts=400)
     return fastest.values()
 
 
+@pytest.mark.slow
 def test_login_timing_does_not_reveal_whether_a_user_exists(start_broker, database, users_file, manage):
     broker = start_broker(database, enable_sasl=True, sasl_users=users_file)
     assert manage(database, "add", "tim", "--permissions", "*")[0] == 0
@@ -397,6 +405,7 @@ def test_login_timing_does_not_reveal_whether_a_user_exists(start_broker, databa
     assert min(times) > 0.001, "a rejection computes a hash"
 
 
+@pytest.mark.slow
 def test_failing_logins_do_not_delay_a_valid_one(start_broker, database, users_file):
     """A valid login completes before most of 4,000 queued guesses have been rejected."""
     broker = start_broker(database, enable_sasl=True, sasl_users=users_file)
@@ -411,6 +420,7 @@ def test_failing_logins_do_not_delay_a_valid_one(start_broker, database, users_f
         client.close()
 
 
+@pytest.mark.slow
 def test_an_invalid_users_file_prevents_startup(start_broker, database, tmp_path):
     for users, reason in (
         ([{"principal": " ", "token": "t", "permissions": ["*"]}], "blank principal"),

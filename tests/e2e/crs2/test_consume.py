@@ -129,12 +129,14 @@ def test_the_offset_and_the_record_limit_may_split_a_stored_batch(client, topic)
         assert [(r.offset, r.payload) for r in records] == [(n, b"%d" % n) for n in expected]
 
 
+@pytest.mark.slow
 def test_a_response_has_at_most_8192_records(client, topic):
     client.publish_batch(Batch(topic, records=[Record(b"x")] * 9000))
     assert [r.offset for r in client.consume(topic).records] == list(range(8192))
     assert len(client.consume(topic, offset=8192).records) == 808
 
 
+@pytest.mark.slow
 def test_a_response_is_limited_to_one_frame(client, topic):
     payload = b"y" * (9 << 20)
     for _ in range(8):
@@ -146,6 +148,7 @@ def test_a_response_is_limited_to_one_frame(client, topic):
     assert all(r.payload == payload for r in first + rest)
 
 
+@pytest.mark.slow
 def test_a_record_larger_than_the_cache_and_batch_limits_is_consumed(start_broker, database):
     settings = dict(tail_cache_bytes=1 << 20, append_batch_max_bytes=1 << 16)
     with start_broker(database, **settings).client() as client:
@@ -213,6 +216,7 @@ def test_an_append_on_another_broker_wakes_a_long_poll(client, second_client, to
         assert [r.payload for r in client.response(request_id).batch.records] == [b"wake"]
 
 
+@pytest.mark.slow
 def test_pipelined_long_polls_complete_in_order(client, topic):
     start = time.monotonic()
     ids = [client.send("CONSUME", request_of(topic, {"wait_ms": 400})) for _ in range(2)]
@@ -220,6 +224,7 @@ def test_pipelined_long_polls_complete_in_order(client, topic):
     assert time.monotonic() - start > 0.79, "one request at a time on a connection"
 
 
+@pytest.mark.slow
 def test_one_append_wakes_all_long_polls(unpolled_broker):
     with unpolled_broker.client() as client:
         client.call("CREATE", topic="many", partitions=1)
@@ -233,6 +238,7 @@ def test_one_append_wakes_all_long_polls(unpolled_broker):
             one.close()
 
 
+@pytest.mark.slow
 def test_the_request_timeout_ends_a_long_poll_without_an_error(start_broker, database):
     sql(database, "SELECT pgcursus.create_topic('t', 1)")
     broker = start_broker(database, movable_clock=True, client_request_timeout_ms=25000, wait_poll_interval_ms=3600000)
@@ -249,6 +255,7 @@ def test_the_request_timeout_ends_a_long_poll_without_an_error(start_broker, dat
         assert client.response(request_id).batch.records == []
 
 
+@pytest.mark.slow
 def test_a_disconnect_cancels_a_long_poll(start_broker, database):
     broker = start_broker(database)
     with broker.client() as client:
@@ -264,6 +271,7 @@ def test_a_disconnect_cancels_a_long_poll(start_broker, database):
         assert len(client.consume("t").records) == 1
 
 
+@pytest.mark.slow
 def test_no_wakeup_is_lost_between_reading_and_waiting(unpolled_broker):
     """Each record is published as soon as the previous one arrives, which races with the next CONSUME."""
     seen = queue.SimpleQueue()
@@ -332,6 +340,7 @@ def test_a_long_poll_on_a_pattern_is_woken_by_any_matching_topic(broker, client,
 # ---- several brokers -----------------------------------------------------------------------------
 
 
+@pytest.mark.slow
 def test_an_acknowledged_record_is_readable_on_every_broker_at_once(client, second_client, topic):
     for number in range(50):
         writer, reader = (client, second_client) if number % 2 else (second_client, client)
@@ -340,6 +349,7 @@ def test_an_acknowledged_record_is_readable_on_every_broker_at_once(client, seco
         assert [r.offset for r in reader.consume(topic, offset=0).records] == list(range(number + 1))
 
 
+@pytest.mark.slow
 def test_a_new_topic_is_known_on_every_broker_at_once(client, second_client, new_name):
     for _ in range(10):
         name = new_name()
@@ -370,6 +380,7 @@ def test_a_policy_change_is_obeyed_on_every_broker_at_once(client, second_client
     )
 
 
+@pytest.mark.slow
 def test_a_request_is_never_rejected_from_a_stale_topic_cache(client, second_client, topic):
     """Once a permissive policy change is acknowledged, no broker may reject by the old policy."""
     for _ in range(10):

@@ -99,6 +99,7 @@ def test_an_event_is_appended_and_a_repeat_conflicts(client, events):
     assert client.call("STREAM_VERSION", topic=events, key="order-123").text == "OK version=1"
 
 
+@pytest.mark.slow
 def test_only_the_next_version_is_accepted(client, events):
     append(client, events, "k", 1)
     for version in (0, 1, 3, 2**63 - 1):
@@ -199,6 +200,7 @@ def test_binary_keys_payloads_and_event_fields_round_trip(client, second_client,
         assert (second.payload, second.schema_version, second.event_type) == (b" padded ", 1, b"")
 
 
+@pytest.mark.slow
 def test_long_keys_with_a_common_prefix_are_separate_streams(client, events):
     one, other = b"k" * 65535, b"k" * 65534 + b"x"
     append(client, events, one, 1, message="one")
@@ -221,6 +223,7 @@ def test_events_are_ordinary_records(client, second_client, events):
     assert versions(client, events, "order-1") == [1, 2]
 
 
+@pytest.mark.slow
 def test_a_stream_keeps_its_partition_when_partitions_are_added(client, second_client, make_topic):
     name = make_topic(1, event_sourcing="true")
     keys = [f"k{n}" for n in range(8)]
@@ -235,6 +238,7 @@ def test_a_stream_keeps_its_partition_when_partitions_are_added(client, second_c
     assert len(new) > 3
 
 
+@pytest.mark.slow
 def test_one_of_several_concurrent_appends_of_a_version_succeeds(broker, second_broker, client, events):
     rounds, gate = range(1, 61), threading.Barrier(4)
 
@@ -255,6 +259,7 @@ def test_one_of_several_concurrent_appends_of_a_version_succeeds(broker, second_
     assert [(r.aggregate_version, int(r.payload)) for r in records] == winners
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("end", ["COMMIT", "ROLLBACK"])
 def test_concurrent_first_events_in_different_partitions_have_one_winner(client, broker, make_topic, end):
     topic, alike = make_topic(2, event_sourcing="true"), make_topic(2, event_sourcing="true")
@@ -285,6 +290,7 @@ def test_concurrent_first_events_in_different_partitions_have_one_winner(client,
     assert versions(client, topic, "key") == [1]
 
 
+@pytest.mark.slow
 def test_streams_that_share_append_batches_stay_separate(broker, client, events):
     streams, length = 24, 15
 
@@ -300,6 +306,7 @@ def test_streams_that_share_append_batches_stay_separate(broker, client, events)
         assert offsets == sorted(set(offsets))
 
 
+@pytest.mark.slow
 def test_an_event_is_readable_while_an_older_transaction_is_open(client, second_client, events, broker):
     partition = int(append(client, events, "k", 1).rpartition("=")[2])
     sql(
@@ -339,6 +346,7 @@ def test_the_envelope_reports_count_and_snapshot(client, events):
     assert (envelope["snapshot"]["version"], [r.aggregate_version for r in records]) == (3, [4, 5])
 
 
+@pytest.mark.slow
 def test_a_long_stream_is_read_completely(client, second_client, make_topic):
     topic, count = make_topic(1, event_sourcing="true"), 1100
 
@@ -408,6 +416,7 @@ def test_page_limits_are_validated(client, events):
     assert len(versions(client, events, "many")) == 300
 
 
+@pytest.mark.slow
 def test_events_that_exceed_the_page_or_frame_are_rejected(client, events):
     append(client, events, "k", 1, message="x" * 1024, event_type="t", metadata="mm")
     rejected(
@@ -486,6 +495,7 @@ def test_snapshot_fields_are_checked_in_order(client, events):
     )
 
 
+@pytest.mark.slow
 def test_a_snapshot_too_large_to_read_back_is_rejected(client, events):
     append(client, events, "k", 1)
     rejected(
@@ -580,6 +590,7 @@ def test_pipelined_stream_responses_stay_in_order(client, events):
     assert got == [requests[0], requests[0], *requests[1:]]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("compression", [1, 2, 3])
 def test_the_envelope_and_the_batch_are_both_compressed(broker, events, compression):
     with broker.client([compression]) as connection:

@@ -220,6 +220,7 @@ def test_sync_group_returns_the_assignment_after_a_rebalance(client, second_clie
     assert client.call("SYNC_GROUP", **fields, generation=3).text == "OK assignments=[0,1,2,3]"
 
 
+@pytest.mark.slow
 def test_a_surplus_member_gets_an_empty_assignment(client, topic, group):
     assert join(client, group, "a", topic=topic)[2] == "[0]"
     assert join(client, group, "b", topic=topic)[2] == "[]"
@@ -292,6 +293,7 @@ def test_status_shows_members_and_assignments(client, make_topic, new_name):
     rejected(client, "GROUP_STATUS", {}, "missing_group", command="GROUP_STATUS")
 
 
+@pytest.mark.slow
 def test_groups_are_listed_in_order_and_only_when_registered(start_broker, database):
     broker = start_broker(database)
     with broker.client() as client:
@@ -353,6 +355,7 @@ def test_a_heartbeat_detects_a_rebalance_on_another_broker(client, second_client
     )
 
 
+@pytest.mark.slow
 def test_heartbeats_are_served_from_memory_and_written_in_batches(start_broker, database):
     broker = start_broker(database)
     with broker.client() as client:
@@ -393,6 +396,7 @@ def test_silent_members_expire_in_one_rebalance_and_live_ones_stay(broker, clien
     assert client.call("HEARTBEAT", **fields, generation=4).ok_fields["generation"] == "4"
 
 
+@pytest.mark.slow
 def test_members_that_disconnect_while_joining_expire(start_broker, database):
     broker = start_broker(database, consumer_session_timeout_ms=1000, consumer_heartbeat_check_ms=200)
     with broker.client() as client:
@@ -436,6 +440,7 @@ def _rejections(broker):
     }
 
 
+@pytest.mark.slow
 def test_configured_groups_are_registered_before_clients_are_served(start_broker, database, tmp_path):
     with start_broker(database).client() as client:
         client.call("CREATE", topic="a", partitions=4)

@@ -206,6 +206,7 @@ def test_validate_only_checks_a_commit_without_storing_it(reader, second_client)
     assert committed(second_client, reader.group, reader.topic) == 5
 
 
+@pytest.mark.slow
 def test_a_batch_commit_is_atomic(reader):
     client = reader.client
     assert reader.batch("P0:100,P1:200,P2:0") == "OK batched=3"
@@ -218,6 +219,7 @@ def test_a_batch_commit_is_atomic(reader):
     assert [committed(client, reader.group, reader.topic, p) for p in range(3)] == [100, 200, 7]
 
 
+@pytest.mark.slow
 def test_a_former_owner_cannot_commit_after_a_rebalance(reader, second_client):
     # The former owner resumes after another member has taken over.
     old = dict(generation=reader.generation)
@@ -257,6 +259,7 @@ def test_members_of_a_multi_topic_group_commit_their_own_partitions(client, make
     assert committed(client, group, b) == 3
 
 
+@pytest.mark.slow
 def test_a_group_registered_again_has_no_offsets(client, make_topic, group):
     topic = make_topic()
     fill(client, topic, 5)
@@ -277,6 +280,7 @@ def test_a_group_registered_again_has_no_offsets(client, make_topic, group):
     check(caught.value, "group_epoch_mismatch", group=group)
 
 
+@pytest.mark.slow
 def test_a_commit_is_not_blocked_by_an_open_sql_commit_for_another_partition(reader, broker):
     with SqlSession(broker.dsn) as session:
         session.run("BEGIN")
@@ -290,6 +294,7 @@ def test_a_commit_is_not_blocked_by_an_open_sql_commit_for_another_partition(rea
     assert committed(reader.client, reader.group, reader.topic, 1) == 4
 
 
+@pytest.mark.slow
 def test_a_commit_that_waits_for_an_open_sql_commit_does_not_delay_other_groups(start_broker, database):
     broker = start_broker(database)
     with broker.client() as client, broker.client() as waiting, SqlSession(database) as session:
@@ -307,6 +312,7 @@ def test_a_commit_that_waits_for_an_open_sql_commit_does_not_delay_other_groups(
         assert (responses, committed(client, "a", "t")) == (["OK"], 1)
 
 
+@pytest.mark.slow
 def test_superseded_offsets_are_removed(start_broker, database):
     broker = start_broker(database, offset_trim_interval_ms=200)
     with broker.client() as client:
@@ -367,6 +373,7 @@ def test_without_a_committed_offset_the_requested_offset_applies(consumer):
     assert consumer.consume() == [2, 3], "the connection continues after the last delivered record"
 
 
+@pytest.mark.slow
 def test_a_committed_offset_of_zero_overrides_the_requested_offset(consumer):
     fill(consumer.client, consumer.topic, 2)
     consumer.commit(0, 0)
@@ -453,6 +460,7 @@ def test_a_stream_starts_at_the_committed_offset(consumer, broker):
 # ---- database outage and broker failure ----------------------------------------------------------
 
 
+@pytest.mark.slow
 def test_a_database_outage_is_a_retriable_error_and_never_offset_0(make_cluster, start_broker):
     cluster = make_cluster()
     broker = start_broker(cluster.create_database(), **EXPIRING_REQUESTS)
@@ -497,6 +505,7 @@ def _unless_retryable(call):
         return None
 
 
+@pytest.mark.slow
 def test_committed_offsets_survive_a_broker_kill(start_broker, database):
     brokers = [start_broker(database) for _ in range(2)]
     with brokers[0].client() as client:

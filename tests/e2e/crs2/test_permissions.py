@@ -175,6 +175,7 @@ def test_find_coordinator_requires_the_permission_for_its_key_type(as_user):
 # ---- inline authentication -----------------------------------------------------------------------
 
 
+@pytest.mark.slow
 def test_inline_authentication_works_on_every_protected_command(as_user):
     client = as_user()
     for command in PROTECTED:
@@ -221,6 +222,7 @@ def writing(topic):
     yield "PUBLISH", dict(topic=topic, producerId="p", message="x")
 
 
+@pytest.mark.slow
 def test_topic_policies_apply_without_authentication(client, new_name):
     topics = make_topics(client, new_name())
     listed = client.call("LIST").ok_fields["topics"].split(",")

@@ -75,6 +75,7 @@ def test_a_rejected_publish_stores_nothing(client, topic, case):
     assert client.consume(topic).records == []
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("case", [case for case in REJECTIONS if "acks" not in REJECTIONS[case][0]])
 def test_a_rejected_publish_with_acks_0_gets_no_response(client, topic, case):
     client.send("PUBLISH", request_of(topic, REJECTIONS[case][0] | {"acks": "0"}))
@@ -141,6 +142,7 @@ def test_min_in_sync_replicas_applies_only_to_acks_all(client, make_topic, acks)
 # ---- acknowledgements ----------------------------------------------------------------------------
 
 
+@pytest.mark.slow
 def test_the_acknowledgement_is_compact_json_with_a_fixed_key_order(start_broker, database):
     broker = start_broker(database)
     with broker.client() as client:
@@ -260,12 +262,14 @@ def test_text_fields_reject_nul_and_invalid_utf8(client, topic, name, value):
     assert client.consume(topic).records == []
 
 
+@pytest.mark.slow
 def test_a_record_of_20_mib_round_trips(client, topic):
     payload = EVERY_BYTE * (20 * 4096)
     assert client.publish(topic, payload)["last_offset"] == 0
     assert same(client.consume(topic).records[0].payload, payload)
 
 
+@pytest.mark.slow
 def test_the_largest_accepted_record_can_be_consumed(client, topic):
     """The largest record that fits a PUBLISH frame is either rejected or can be consumed."""
     room = crs2.MAX_PAYLOAD - len(crs2.encode_request(request_of(topic, {"message": ""})))
@@ -310,6 +314,7 @@ def test_the_murmur2_partitioner_matches_kafka(client, make_topic, broker):
     assert ends(client, topic) == [1, 0, 1, 1, 1] + [0] * 7
 
 
+@pytest.mark.slow
 def test_keyless_records_are_assigned_round_robin_from_partition_0(start_broker, database):
     with start_broker(database).client() as client:
         client.call("CREATE", topic="t", partitions=3)
@@ -384,6 +389,7 @@ def test_idempotent_publish_checks_epoch_and_sequence(client, topic, case):
         assert idempotent(client, topic, 4, 4)["last_offset"] == before + appended
 
 
+@pytest.mark.slow
 def test_duplicates_are_detected_by_sequence_not_payload(client, second_client, topic):
     assert idempotent(client, topic, 1, message="first")["last_offset"] == 0
     assert idempotent(client, topic, 1, message="other")["last_offset"] == 0
@@ -391,6 +397,7 @@ def test_duplicates_are_detected_by_sequence_not_payload(client, second_client, 
     assert [r.payload for r in client.consume(topic).records] == [b"first"]
 
 
+@pytest.mark.slow
 def test_sequences_are_kept_per_partition_and_producer(client, make_topic):
     topic = make_topic(partitions=2)
     for partition in (0, 1):
@@ -406,6 +413,7 @@ def test_an_idempotent_topic_deduplicates_every_publish(client, make_topic):
         assert client.publish(topic, "x", acks="all", seqNum=1, isIdempotent="false")["last_offset"] == 0
 
 
+@pytest.mark.slow
 def test_enable_idempotence_deduplicates_every_publish(start_broker, database):
     with start_broker(database, enable_idempotence=True).client() as client:
         client.call("CREATE", topic="t", partitions=1)
@@ -413,12 +421,14 @@ def test_enable_idempotence_deduplicates_every_publish(start_broker, database):
         assert [client.publish("t", "x", acks="all", seqNum=n)["last_offset"] for n in (1, 1, 2)] == [0, 0, 1]
 
 
+@pytest.mark.slow
 def test_without_idempotence_sequences_are_only_stored(client, topic):
     for seq in (9, 9, 3, 1):
         client.publish(topic, "x", seqNum=seq, epoch=2)
     assert [(r.seq_num, r.epoch) for r in client.consume(topic).records] == [(9, 2), (9, 2), (3, 2), (1, 2)]
 
 
+@pytest.mark.slow
 def test_producer_state_survives_a_restart(start_broker, database):
     first = start_broker(database)
     with first.client() as client:

@@ -239,6 +239,7 @@ def test_present_but_empty_values_are_accepted(client, topic):
     assert payloads(client, topic) == [b"x"]
 
 
+@pytest.mark.slow
 def test_a_batch_of_100000_records_is_stored_whole(client, topic):
     records = [Record(b"%d" % n, key=b"k%d" % (n % 10)) for n in range(100_000)]
     assert client.publish_batch(Batch(topic, records=records))["last_offset"] == 99_999
@@ -246,6 +247,7 @@ def test_a_batch_of_100000_records_is_stored_whole(client, topic):
     assert same([(r.offset, r.payload, r.key) for r in got], [(n, r.payload, r.key) for n, r in enumerate(records)])
 
 
+@pytest.mark.slow
 def test_one_invalid_record_rejects_a_whole_large_batch(client, topic):
     records = [Record(b"x" * 1000) for _ in range(2000)] + [Record(b"bad", event_type=b"\xff")]
     with pytest.raises(BrokerError):
@@ -253,6 +255,7 @@ def test_one_invalid_record_rejects_a_whole_large_batch(client, topic):
     assert payloads(client, topic) == []
 
 
+@pytest.mark.slow
 def test_a_batch_stored_in_several_rows_becomes_visible_atomically(broker, client, topic):
     """A consumer that polls while batches of 1 MB are appended never sees a partial batch."""
     done = threading.Event()
@@ -295,6 +298,7 @@ def test_leading_duplicates_are_skipped_and_the_rest_is_appended(client, topic):
     assert payloads(client, topic)[15:] == [b"s6", b"s7"]
 
 
+@pytest.mark.slow
 def test_a_duplicate_batch_returns_its_original_offset(client, second_client, topic):
     for first in (1, 4, 7):
         client.publish_batch(numbered(topic, first, first + 1, first + 2))
@@ -357,6 +361,7 @@ def test_records_without_producer_or_sequence_are_never_duplicates(client, topic
     assert payloads(client, topic) == [b"n", b"z", b"one", b"n", b"z"]
 
 
+@pytest.mark.slow
 def test_two_brokers_that_get_the_same_batch_store_it_once(broker, second_broker, client, topic):
     batch = numbered(topic, *range(1, 51))
     responses = on_connections((broker, second_broker), 6, lambda connection, _: connection.publish_batch(batch))
@@ -372,6 +377,7 @@ def test_a_large_idempotent_batch_is_deduplicated_across_rows(client, topic):
     assert client.call("LIST_OFFSETS", topic=topic).ok_fields["offsets"].endswith("leo=2000:hwm=2000")
 
 
+@pytest.mark.slow
 def test_a_large_idempotent_batch_with_a_gap_stores_nothing(client, topic):
     big = [Record(b"x" * 1000, producer_id=b"p", seq_num=n, epoch=1) for n in range(1, 2001)]
     big.append(Record(b"gap", producer_id=b"p", seq_num=5000, epoch=1))

@@ -133,6 +133,7 @@ def test_a_large_backlog_arrives_whole_and_in_order(broker, client, topic):
     assert len(records[-1].payload) == large
 
 
+@pytest.mark.slow
 def test_an_idle_stream_sends_a_compressed_keepalive_after_5_seconds(broker, client, topic):
     client.send("CONSUME", dict(topic=topic, partition=0, offset=0, member="m", wait_ms=29000))
     started = time.monotonic()
@@ -212,6 +213,7 @@ def test_an_offset_below_the_log_start_closes_the_stream(broker, client, topic, 
         }
 
 
+@pytest.mark.slow
 def test_a_client_that_stops_reading_times_out(start_broker, database):
     broker, topic = start_broker(database, stream_timeout="1s"), "t"
     with broker.client() as client:
@@ -228,6 +230,7 @@ def test_a_client_that_stops_reading_times_out(start_broker, database):
             assert taken < 24
 
 
+@pytest.mark.slow
 def test_max_stream_connections_is_enforced(start_broker, database):
     broker, topic = start_broker(database, max_stream_connections=2), "t"
     with broker.client() as client:
@@ -241,6 +244,7 @@ def test_max_stream_connections_is_enforced(start_broker, database):
             assert c.payloads(1) == [b"x"]
 
 
+@pytest.mark.slow
 def test_a_disconnect_ends_the_stream(start_broker, database):
     broker, topic = start_broker(database), "t"
     with broker.client() as client:
@@ -254,6 +258,7 @@ def test_a_disconnect_ends_the_stream(start_broker, database):
 # ---- isolation -----------------------------------------------------------------------------------
 
 
+@pytest.mark.slow
 def test_read_committed_stops_at_the_last_stable_offset(broker, second_client, topic, shared):
     """The transaction is simulated in SQL. Publishing through the other broker keeps the records out of the cache."""
     for name in "atc":
@@ -293,6 +298,7 @@ def test_read_committed_stops_at_the_last_stable_offset(broker, second_client, t
 # ---- resource use --------------------------------------------------------------------------------
 
 
+@pytest.mark.slow
 def test_many_streams_share_one_fetch_per_batch(start_broker, database):
     broker, topic = start_broker(database, wait_poll_interval_ms=3600000), "t"
     with broker.client() as client:
@@ -311,6 +317,7 @@ def test_many_streams_share_one_fetch_per_batch(start_broker, database):
                 stream.client.close()
 
 
+@pytest.mark.slow
 def test_idle_consumers_cause_almost_no_queries(start_broker, database):
     sql(database, "SELECT pgcursus.create_topic('t' || n, 1) FROM generate_series(0, 9) n")
     broker, topics = start_broker(database), [f"t{n}" for n in range(10)]
@@ -337,6 +344,7 @@ def test_idle_consumers_cause_almost_no_queries(start_broker, database):
             poll.close()
 
 
+@pytest.mark.slow
 def test_stalled_consumers_use_bounded_memory_and_block_no_others(start_broker, database):
     """Each stalled consumer has a backlog of 20 MB but holds only one frame of broker memory."""
     broker, topic = start_broker(database), "t"

@@ -272,6 +272,7 @@ def test_an_open_transaction_blocks_delete_and_truncate(client, second_client, t
     assert txn.status()[0] == "committed"
 
 
+@pytest.mark.slow
 def test_a_database_error_is_reported_and_changes_nothing(start_broker, database):
     broker = start_broker(database)
     with broker.client() as client:
@@ -344,6 +345,7 @@ def test_delete_waits_for_a_publishing_sql_transaction(broker, client, make_topi
     rejected(client, "METADATA", {"topic": name}, "topic_not_found", topic=name)
 
 
+@pytest.mark.slow
 def test_a_blocked_delete_times_out_without_blocking_producers(start_broker, database):
     broker = start_broker(database, **EXPIRING_REQUESTS)
     with broker.client() as client, broker.client() as publisher:
@@ -381,6 +383,7 @@ def race(broker, second_broker):
     return run
 
 
+@pytest.mark.slow
 def test_one_of_several_concurrent_truncates_succeeds(client, race, make_topic):
     name = make_topic(partitions=2)
     for current in (1, 2, 3):
@@ -388,6 +391,7 @@ def test_one_of_several_concurrent_truncates_succeeds(client, race, make_topic):
         assert revision(client, name) == (current + 1, current + 1)
 
 
+@pytest.mark.slow
 def test_one_of_several_concurrent_deletes_succeeds(race, make_topic):
     name = make_topic(partitions=2)
     results = race(name, [("DELETE", {"if_exists": n < 4}) for n in range(8)])
@@ -397,6 +401,7 @@ def test_one_of_several_concurrent_deletes_succeeds(race, make_topic):
     assert set(results[4:]) <= {deleted, "topic_not_found"}
 
 
+@pytest.mark.slow
 def test_concurrent_changes_to_different_fields_all_apply(second_client, race, make_topic):
     name = make_topic(partitions=1)
     requests = [
@@ -439,6 +444,7 @@ class Publisher(threading.Thread):
                     return
 
 
+@pytest.mark.slow
 def test_delete_and_truncate_under_load_drop_only_earlier_records(broker, second_broker, make_topic):
     """Both brokers truncate, delete and recreate the topic while both publish to it.
 

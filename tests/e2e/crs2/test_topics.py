@@ -280,6 +280,7 @@ def test_create_checks_in_the_order_of_the_specification(client):
     rejected(client, "CREATE", fields, "invalid_topic_policy", field="cleanup_policy", reason=Text())
 
 
+@pytest.mark.slow
 def test_topic_and_partition_limits_are_enforced(start_broker, database):
     broker = start_broker(database, max_topics=2, max_partitions_per_topic=3, max_partitions=5)
     with broker.client() as client:
@@ -384,6 +385,7 @@ def test_patches_raise_the_revision_once_per_effective_change(client, new_name):
     )
 
 
+@pytest.mark.slow
 def test_adding_partitions_keeps_existing_records(client, new_name):
     name = new_name()
     client.call("CREATE", topic=name, partitions=1)
@@ -395,6 +397,7 @@ def test_adding_partitions_keeps_existing_records(client, new_name):
     assert client.publish(name, "new", partition=2)["last_offset"] == 0
 
 
+@pytest.mark.slow
 def test_added_partitions_are_visible_on_another_broker_at_once(client, second_client, make_topic):
     name = make_topic(partitions=1)
     second_client.publish(name, "x", partition=0)
@@ -403,6 +406,7 @@ def test_added_partitions_are_visible_on_another_broker_at_once(client, second_c
     assert [r.payload for r in second_client.consume(name, 1).records] == [b"y"]
 
 
+@pytest.mark.slow
 def test_concurrent_creates_yield_one_topic(broker, second_broker, new_name):
     name = new_name()
     responses = on_connections(
@@ -422,6 +426,7 @@ def test_the_internal_topic_is_reserved(client):
 # ---- LIST, HELP ----------------------------------------------------------------------------------
 
 
+@pytest.mark.slow
 def test_list_is_sorted_bytewise_and_omits_unreadable_topics(start_broker, database):
     with start_broker(database).client() as client:
         assert client.call("LIST").text == "OK count=0 topics="
@@ -487,6 +492,7 @@ def test_describe_omits_unset_fields(client, make_topic):
     assert policy == {"cleanup_policy": "delete", "partitioner": "hash_key", "auth_policy": "open"}
 
 
+@pytest.mark.slow
 def test_metadata_has_the_fields_in_order(start_broker, database):
     broker = start_broker(database)
     with broker.client() as client:
@@ -498,6 +504,7 @@ def test_metadata_has_the_fields_in_order(start_broker, database):
         )
 
 
+@pytest.mark.slow
 def test_metadata_names_the_advertised_address(start_broker, database):
     broker = start_broker(database, advertise="broker.example:9999")
     with broker.client() as client:

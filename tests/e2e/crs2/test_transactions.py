@@ -33,6 +33,7 @@ def read_uncommitted(client, topic, partition=0):
     return client.consume(topic, partition, isolation="read_uncommitted").records
 
 
+@pytest.mark.slow
 def test_a_long_poll_does_not_read_aborted_records_repeatedly(start_broker, database):
     broker = start_broker(database, wait_poll_interval_ms=10)
     with broker.client() as client:
@@ -268,6 +269,7 @@ def test_a_retried_txn_publish_is_appended_once_on_any_broker(client, second_cli
     assert sum(len(committed(client, topic, p)) for p in range(4)) == 10
 
 
+@pytest.mark.slow
 def test_txn_sequence_numbers_are_arbitrary_even_on_an_idempotent_topic(client, make_topic, txn):
     topic = make_topic(partitions=1, idempotent=True)
     txn.begin()
@@ -373,6 +375,7 @@ def test_consumers_skip_markers_and_aborted_records_up_to_the_log_end(client, to
     assert committed(client, topic, offset=8) == [(8, b"after")]
 
 
+@pytest.mark.slow
 def test_many_aborted_records_are_skipped_in_one_response(client, topic, txn):
     """The aborted ranges span several batches. The second read starts inside one of them."""
     for n in range(3):
@@ -386,6 +389,7 @@ def test_many_aborted_records_are_skipped_in_one_response(client, topic, txn):
     assert [p for _, p in committed(client, topic, offset=50, batch="1")] == [b"p1"]
 
 
+@pytest.mark.slow
 def test_an_open_transaction_blocks_only_its_own_partitions(client, make_topic, txn):
     topic = make_topic(partitions=2)
     txn.begin()
@@ -417,6 +421,7 @@ def test_a_new_epoch_aborts_and_fences_the_previous_one(client, second_client, t
     assert [p for _, p in committed(client, topic)] == [b"new"]
 
 
+@pytest.mark.slow
 def test_fencing_holds_against_publishes_in_flight(broker, client, second_client, topic, new_name):
     """No record of the old epoch is appended after INIT_PRODUCER_ID has returned."""
     txn = Txn(client, new_name()).begin()
@@ -445,6 +450,7 @@ def test_fencing_holds_against_publishes_in_flight(broker, client, second_client
     assert records[-1].transaction_marker == b"abort"
 
 
+@pytest.mark.slow
 def test_transactions_time_out_on_access_and_by_housekeeping(database, start_broker):
     broker = start_broker(database, transaction_timeout_ms=600000, transaction_check_interval_ms=200)
     with broker.client() as client:
@@ -470,6 +476,7 @@ def test_transactions_time_out_on_access_and_by_housekeeping(database, start_bro
         assert left.status() == ("aborted", 1, 1, 0)
 
 
+@pytest.mark.slow
 def test_a_transaction_survives_a_broker_kill(database, start_broker):
     first, second = start_broker(database), start_broker(database)
     with first.client() as client:
@@ -572,6 +579,7 @@ def test_a_transactional_offset_beyond_the_log_end_is_rejected(client, member, t
     )
 
 
+@pytest.mark.slow
 def test_transactional_offsets_are_discarded_on_abort(member, txn):
     member.commit(3)
     txn.begin()
@@ -761,6 +769,7 @@ def test_a_transactional_event_takes_effect_at_commit(client, second_client, eve
     ]
 
 
+@pytest.mark.slow
 def test_an_aborted_event_releases_its_version(client, events, txn):
     txn.begin()
     append_event(client, txn, events, "k", 1, 1)
@@ -873,6 +882,7 @@ def test_pipelined_records_share_append_batches(broker, client, topic, txn):
     assert broker.metric("pgcursus_append_batch_requests_count") - before <= 30
 
 
+@pytest.mark.slow
 def test_pipelined_records_keep_their_order_while_the_topic_changes(client, second_client, topic, txn):
     txn.begin()
     for n in range(1, 121, 4):
@@ -937,6 +947,7 @@ def test_fragmented_pipelined_records_are_reassembled(client, topic, txn):
     assert txn.end() == ("committed", 10, 0)
 
 
+@pytest.mark.slow
 def test_a_full_disk_is_a_retriable_error(start_broker, database):
     with start_broker(database).client() as client:
         txn = Txn(client, "x")
@@ -954,6 +965,7 @@ def test_a_full_disk_is_a_retriable_error(start_broker, database):
         rejected(client, "BEGIN_TXN", txn.session, "transaction_sync_failed", reason="no space left on device")
 
 
+@pytest.mark.slow
 def test_a_commit_whose_result_is_lost_is_reported_as_unknown(start_broker, database):
     port = int(re.search(r":(\d+)/", database).group(1))
     with Proxy(lambda: socket.create_connection(("127.0.0.1", port))) as proxy:

@@ -35,6 +35,7 @@ def test_a_source_moves_rows_in_order_even_if_they_commit_late(app, first, topic
     assert app.view("records") == "6"
 
 
+@pytest.mark.slow
 def test_idle_connectors_write_nothing_until_a_row_arrives(app, first, topic):
     app.run(
         """DROP TABLE mails;
@@ -71,6 +72,7 @@ def test_idle_connectors_write_nothing_until_a_row_arrives(app, first, topic):
     wait_until(lambda: app.received() == ["uncounted", "counted"])
 
 
+@pytest.mark.slow
 def test_a_batch_of_large_rows_ends_at_16_mib_and_the_next_follows_at_once(app, first, topic):
     app.run(
         """CREATE FUNCTION note() RETURNS trigger LANGUAGE plpgsql
@@ -83,6 +85,7 @@ def test_a_batch_of_large_rows_ends_at_16_mib_and_the_next_follows_at_once(app, 
     assert app.received() == ["32", "35"]
 
 
+@pytest.mark.slow
 def test_two_brokers_move_each_row_from_table_to_table_once(app, first, second, make_topic):
     topic = make_topic(partitions=3)
     app.source(first, topic, {"batch.size": 50})
@@ -120,6 +123,7 @@ def test_a_failing_sink_stops_with_its_error_and_continues_after_a_restart(app, 
     assert status(first, app.name) == ("Running", None)
 
 
+@pytest.mark.slow
 def test_a_slow_sink_times_out(app, first, topic):
     app.publish(topic, "a")
     app.sink(first, topic, {"timeout.ms": 50}, body="PERFORM pg_sleep(600)")
@@ -142,6 +146,7 @@ def test_a_sink_that_ignores_its_timeout_is_terminated_and_blocks_no_other(datab
         wait_until(lambda: not sql(database, sleeping))
 
 
+@pytest.mark.slow
 def test_a_paused_sink_counts_the_records_that_were_removed(database, start_broker):
     broker = start_broker(database, max_database_connections=8)
     with Application(broker) as app, srwv_wire.Client(broker.listen) as client:
@@ -162,6 +167,7 @@ def test_a_paused_sink_counts_the_records_that_were_removed(database, start_brok
         assert "records were removed before a sink connector received them" in broker.log_text()
 
 
+@pytest.mark.slow
 def test_deleting_a_topic_fails_a_sink_but_keeps_its_other_offsets(app, first, client, make_topic):
     kept, deleted = make_topic(), make_topic()
     app.publish(kept, "kept")

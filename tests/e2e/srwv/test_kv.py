@@ -74,6 +74,7 @@ def test_pipelined_puts_are_applied_in_order(broker, first, make_bucket):
     assert [entry["value"] for entry in first.call("kv_history", bucket=bucket, key="k")["entries"]] == values
 
 
+@pytest.mark.slow
 def test_large_puts_to_a_locked_bucket_block_no_other_requests(broker, first, make_bucket, new_name):
     bucket = make_bucket()
     clients = [Client(broker.listen) for _ in range(10)]
@@ -145,6 +146,7 @@ def test_keys_and_values_are_validated_against_the_bucket_limits(broker, first, 
     assert bucket in first.call("kv_list_buckets")["buckets"]
 
 
+@pytest.mark.slow
 def test_no_response_is_larger_than_a_frame(broker, first, make_bucket):
     bucket = make_bucket(max_history=2, max_value_bytes=100 << 20)
     sql(broker.dsn, f"SELECT pgcursus.kv_put('{bucket}', 'k', repeat('x', 60000000))" + " FROM generate_series(1, 2)")
@@ -152,6 +154,7 @@ def test_no_response_is_larger_than_a_frame(broker, first, make_bucket):
     assert first.call("kv_list_keys", bucket=bucket)["keys"] == ["k"]
 
 
+@pytest.mark.slow
 def test_slow_listings_of_a_bucket_use_one_database_connection(broker, first, make_bucket):
     bucket = make_bucket()
     busy = """SELECT count(*) FROM pg_stat_activity

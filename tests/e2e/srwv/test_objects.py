@@ -49,6 +49,7 @@ def test_an_object_is_the_same_on_every_broker_and_in_sql(broker, first, second,
     assert first.error_code("obj_create_store", store="") == 2
 
 
+@pytest.mark.slow
 def test_a_reader_gets_the_old_object_or_the_new_one(broker, second_broker, first, store):
     """Two brokers replace the object concurrently, one with a single part and one with several."""
     over = threading.Event()

@@ -276,6 +276,7 @@ def test_broker_configs_are_read_only(first, topic):
     assert first.error_code("plugins") == 90
 
 
+@pytest.mark.slow
 def test_srwv_settings_take_effect(start_broker, database):
     def is_compressed(client, topic):
         client.call("produce", topic=topic, records=[(None, bytes(5000))])

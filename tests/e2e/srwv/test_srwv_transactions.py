@@ -111,6 +111,7 @@ def test_a_connection_has_one_open_transaction(broker, first, second, topic, new
     begin(first, new_name())
 
 
+@pytest.mark.slow
 def test_aborts_that_discard_records_are_logged_and_counted(database, start_broker):
     broker = start_broker(database, transaction_check_interval_ms=50)
 
@@ -308,6 +309,7 @@ def test_cross_topic_transaction_errors_have_the_specified_codes(broker, first, 
 # ---- broker failure before the response ----------------------------------------------------------
 
 
+@pytest.mark.slow
 def test_a_commit_with_a_lost_response_can_be_retried_on_another_broker(database, start_broker):
     """The first broker is killed after both transactions have committed and before it responds."""
     first, second = start_broker(database), start_broker(database)
