@@ -3,7 +3,6 @@
 import contextlib
 import pathlib
 import resource
-import select
 import signal
 import socket
 import struct
@@ -13,6 +12,7 @@ import time
 import pytest
 
 import crs2client as crs2
+from crs2_timeouts import is_pending
 from crs2client import Client
 from fleet import Fleet
 from harness import COST, SANITIZED, SLOWNESS, Broker, SqlSession, sql, status_of, wait_until
@@ -162,11 +162,6 @@ def let_pass(broker, seconds):
     assert serves(broker)
     broker.advance_clock(seconds)
     assert serves(broker)
-
-
-def is_pending(client):
-    """Returns whether the broker has neither responded nor closed the connection."""
-    return not select.select([client.sock], [], [], 0)[0]
 
 
 def check_times_out(broker, client, data, arrived, pace):
