@@ -3,9 +3,39 @@
 import struct
 
 import kafka_wire
+from harness import sql
+from kafka_wire import MINUTES
 
 GROUP_RESOURCE = 32
-MINUTES = 600000
+TIMEOUT_CONFIGS = (
+    "consumer.session.timeout.ms",
+    "share.session.timeout.ms",
+    "share.record.lock.duration.ms",
+    "streams.session.timeout.ms",
+)
+
+
+def generous_timeouts(group):
+    """The `resources` of an IncrementalAlterConfigs request after which no session or lock of the group expires."""
+    configs = [{"name": name, "value": str(MINUTES)} for name in TIMEOUT_CONFIGS]
+    return [{"resource_type": GROUP_RESOURCE, "resource_name": group, "configs": configs}]
+
+
+def set_generous_timeouts(client, group):
+    response = client.call("incremental_alter_configs", 1, resources=generous_timeouts(group))
+    assert response["responses"][0]["error_code"] == 0
+
+
+def age_member(dsn, member_id, milliseconds):
+    """Moves a member's heartbeats into the past, and runs the housekeeping step that removes expired members."""
+    age, member = f"interval '{milliseconds} ms'", f"member_id = '{member_id}'"
+    sql(
+        dsn,
+        f"""SET search_path = pgcursus_internal;
+            UPDATE group_members SET last_heartbeat = last_heartbeat - {age} WHERE {member};
+            UPDATE member_heartbeats SET heartbeat_at = heartbeat_at - {age} WHERE {member};
+            SELECT expire_group_members({MINUTES})""",
+    )
 
 
 def configure_group(broker, group, **configs):

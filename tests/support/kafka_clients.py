@@ -10,6 +10,7 @@ import pytest
 import harness
 
 REQUIREMENTS = pathlib.Path(__file__).with_name("kafka-clients.txt")
+TIMEOUT_MS = 300000  # for sessions and requests; the largest that librdkafka accepts
 PYTHON = f"python{sys.version_info[0]}.{sys.version_info[1]}"
 FOLDER = harness.BUILD / f"kafka-clients-{PYTHON}"
 
@@ -51,8 +52,14 @@ class Librdkafka:
 
         failures = []
         producer = Producer(
-            {"bootstrap.servers": address, "compression.type": codec, "enable.idempotence": codec == "none"}
-        )  # idempotence takes half a second to initialize
+            {
+                "bootstrap.servers": address,
+                "compression.type": codec,
+                "enable.idempotence": codec == "none",  # it takes half a second to initialize
+                "request.timeout.ms": TIMEOUT_MS,
+                "socket.timeout.ms": TIMEOUT_MS,
+            }
+        )
         for partition in partitions:
             for key, value, headers in records:
                 producer.produce(
@@ -77,6 +84,8 @@ class Librdkafka:
                     "auto.offset.reset": "earliest",
                     "enable.auto.commit": False,
                     "heartbeat.interval.ms": 200,
+                    "session.timeout.ms": TIMEOUT_MS,
+                    "socket.timeout.ms": TIMEOUT_MS,
                 }
             )
             self.consumer.subscribe([topic])
@@ -96,7 +105,9 @@ class Librdkafka:
         def offset_at(self, topic, milliseconds):
             from confluent_kafka import TopicPartition
 
-            return self.consumer.offsets_for_times([TopicPartition(topic, 0, milliseconds)], 10)[0].offset
+            return self.consumer.offsets_for_times([TopicPartition(topic, 0, milliseconds)], 10 * harness.SLOWNESS)[
+                0
+            ].offset
 
         def close(self):
             self.consumer.close()
@@ -117,7 +128,10 @@ class Aiokafka:
 
         async def write():
             async with AIOKafkaProducer(
-                bootstrap_servers=address, compression_type=None if codec == "none" else codec, enable_idempotence=True
+                bootstrap_servers=address,
+                compression_type=None if codec == "none" else codec,
+                enable_idempotence=True,
+                request_timeout_ms=TIMEOUT_MS,
             ) as producer:
                 sent = [
                     await producer.send(topic, value, key, partition, headers=headers)
@@ -140,6 +154,8 @@ class Aiokafka:
                     auto_offset_reset="earliest",
                     enable_auto_commit=False,
                     heartbeat_interval_ms=200,
+                    session_timeout_ms=TIMEOUT_MS,
+                    request_timeout_ms=TIMEOUT_MS,
                 )
                 await self.consumer.start()
 

@@ -12,7 +12,9 @@ import time
 
 import kafka_codecs
 from crs2compress import crc32c
+from harness import SLOWNESS
 
+MINUTES = 600000  # in milliseconds: a timeout that does not expire during a test
 TABLE = pathlib.Path(__file__).resolve().parent.parent.parent / "broker/protocol/kafka/wire/messages.tsv"
 NUMBERS = {
     "bool": "b",
@@ -303,7 +305,7 @@ def decode_record(reader, batch):
 class Client:
     """One connection. `begin` sends a request without waiting, and `finish` returns the responses in order."""
 
-    def __init__(self, address, timeout=60.0):
+    def __init__(self, address, timeout=15 * SLOWNESS):
         host, _, port = address.rpartition(":")
         self.socket = socket.create_connection((host, int(port)), timeout)
         self.last, self.waiting = 0, []
@@ -345,7 +347,7 @@ class Client:
         self.begin(api, version, fields)
         return self.finish()
 
-    def produce_batch(self, topic, batch, version=9, partition=0, acks=-1, timeout_ms=60000, **fields):
+    def produce_batch(self, topic, batch, version=9, partition=0, acks=-1, timeout_ms=MINUTES, **fields):
         """Produces one batch, given as the arguments of encode_batch(). Returns the partition's response."""
         data = [{"name": topic, "partition_data": [{"index": partition, "records": batch}]}]
         response = self.call("produce", version, acks=acks, timeout_ms=timeout_ms, topic_data=data, **fields)

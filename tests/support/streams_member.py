@@ -1,8 +1,9 @@
 """A member of a streams group (KIP-1071) that speaks the wire protocol. A task is (subtopology ID, partition)."""
 
-import uuid
+import itertools
 
 GROUP_RESOURCE = 32
+_member_numbers = itertools.count(1)  # the assignor breaks ties by member ID
 
 
 def counting_topology(source, prefix):
@@ -40,7 +41,7 @@ class Member:
     """`active` and `standby` are the latest assignment. `joining` are further fields of the first heartbeat."""
 
     def __init__(self, client, group, subtopologies, topology_epoch=0, **joining):
-        self.client, self.group, self.id = client, group, uuid.uuid4().hex
+        self.client, self.group, self.id = client, group, f"{next(_member_numbers):032x}"
         topology = dict(epoch=topology_epoch, subtopologies=subtopologies)
         self.joining = {"rebalance_timeout_ms": 600000, "process_id": self.id, "topology": topology, **joining}
         self.statuses = {}
