@@ -1,6 +1,7 @@
 """The Kafka protocol at the wire level, including the scenarios of tests/vectors/kafka.json.
 
-The connections of a scenario alternate between two brokers, which must behave as one cluster.
+The connections of a scenario alternate between two brokers, which must behave as one cluster. A step with
+"until" waits for its response, because a broker answers it from memory until the other broker's notification arrives.
 """
 
 import contextlib
@@ -16,10 +17,10 @@ import pytest
 import crs2client
 import kafka_wire
 from harness import SqlSession, free_port, sql, wait_until
+from kafka_requests import Kafka
+from kafka_wire import MINUTES
 
 VECTORS = json.loads((pathlib.Path(__file__).resolve().parents[2] / "vectors/kafka.json").read_text())
-STAGE = 1
-SERVED = [s for s in VECTORS["scenarios"] if s["stage"] <= STAGE or s["name"].startswith(("transaction", "share"))]
 
 
 def fill(value, names):
@@ -69,20 +70,38 @@ class Conversation:
             self.connections.pop(step.get("connection", 1))
             return "closed"
 
+    def pass_rebalance_timeout(self, group):
+        call = self.connection(1).call
+        wait_until(lambda: call("describe_groups", 5, groups=[group])["groups"][0]["group_state"] != "Stable")
+        sql(
+            self.brokers[0].dsn,
+            f"""UPDATE pgcursus_internal.group_definitions SET phase_deadline = now() WHERE name = '{group}';
+                SELECT pgcursus_internal.notify_brokers('control', 'group {group}')""",
+        )
+
     def run(self, step):
         if "name" in step:
             self.names[step["name"]] = fill(step["value"], self.names)
         if "sleep" in step:
             time.sleep(step["sleep"] / 1000)
+        if "pass_rebalance_timeout" in step:
+            self.pass_rebalance_timeout(fill(step["pass_rebalance_timeout"], self.names))
+        if step.get("until"):
+            connection, request = self.connection(step.get("connection", 1)), fill(step["send"], self.names)
+            expected = fill(step["expect"], self.names)
+            wait_until(
+                lambda: not difference(expected, connection.call(step["api"], step["version"], **request)), what=step
+            )
         if "api" in step:
             connection = self.connection(step.get("connection", 1))
             connection.begin(step["api"], step["version"], fill(step.get("send", {}), self.names))
             if "park" in step:
-                self.parked[step["park"]] = connection
+                self.parked[step["park"]] = step
                 return
             response = self.response(step, connection)
         elif "collect" in step:
-            response = self.response(step, self.parked.pop(step["collect"]))
+            step = self.parked.pop(step["collect"]) | step
+            response = self.response(step, self.connection(step.get("connection", 1)))
         else:
             return
         problem = difference(fill(step.get("expect", {}), self.names), response)
@@ -98,19 +117,18 @@ class Conversation:
             connection.close()
 
 
-@pytest.mark.parametrize("scenario", SERVED, ids=lambda s: s["name"])
+@pytest.mark.parametrize("scenario", VECTORS["scenarios"], ids=lambda s: s["name"])
 def test_responses_match_the_recorded_kafka_scenario(broker, second_broker, scenario):
     conversation = Conversation([broker, second_broker])
     for step in scenario["steps"]:
-        if step.get("stage", 0) <= STAGE:
-            conversation.run(step)
+        conversation.run(step)
     conversation.close()
 
 
 def test_a_transactional_id_has_one_producer_in_all_protocols(broker, topic):
     """InitProducerId fences the previous producer and aborts its transaction."""
     kafka = kafka_wire.Client(broker.listen)
-    session = kafka.call("init_producer_id", 4, transactional_id=topic, transaction_timeout_ms=60000)
+    session = kafka.call("init_producer_id", 4, transactional_id=topic, transaction_timeout_ms=MINUTES)
 
     def produce():
         batch = dict(
@@ -132,7 +150,7 @@ def test_a_transactional_id_has_one_producer_in_all_protocols(broker, topic):
         assert messages[-1].startswith("producer fenced: epoch 0 is older than the current epoch ")
         client.call("BEGIN_TXN", **own)
         client.call("TXN_PUBLISH", topic=topic, partition=0, seqNum=1, message="own", **own)
-        session.update(kafka.call("init_producer_id", 4, transactional_id=topic, transaction_timeout_ms=60000))
+        session.update(kafka.call("init_producer_id", 4, transactional_id=topic, transaction_timeout_ms=MINUTES))
         with pytest.raises(crs2client.BrokerError, match="producer_fenced"):
             client.call("END_TXN", result="commit", **own)
         assert produce() == 0
@@ -152,7 +170,7 @@ def test_a_transactional_id_has_one_producer_in_all_protocols(broker, topic):
 
 def test_transaction_v2_continues_after_epoch_exhaustion(broker, topic):
     client = kafka_wire.Client(broker.listen)
-    first = client.call("init_producer_id", 4, transactional_id=topic, transaction_timeout_ms=60000)["producer_id"]
+    first = client.call("init_producer_id", 4, transactional_id=topic, transaction_timeout_ms=MINUTES)["producer_id"]
     sql(broker.dsn, f"UPDATE pgcursus_internal.producers SET session_epoch = 32765 WHERE transactional_id = '{topic}'")
 
     def produce(value, producer_id, producer_epoch):
@@ -185,7 +203,7 @@ def test_transaction_v2_continues_after_epoch_exhaustion(broker, topic):
             "init_producer_id",
             4,
             transactional_id=topic,
-            transaction_timeout_ms=60000,
+            transaction_timeout_ms=MINUTES,
             producer_id=first,
             producer_epoch=2,
         )["error_code"]
@@ -196,7 +214,7 @@ def test_transaction_v2_continues_after_epoch_exhaustion(broker, topic):
 
 def test_an_open_transaction_is_listed_and_described(broker, topic):
     client = kafka_wire.Client(broker.listen)
-    session = client.call("init_producer_id", 4, transactional_id=topic, transaction_timeout_ms=70000)
+    session = client.call("init_producer_id", 4, transactional_id=topic, transaction_timeout_ms=700000)
     numbers = {name: session[name] for name in ("producer_id", "producer_epoch")}
     batch = dict(records=[[None, "a"], [None, "b"]], base_sequence=0, attributes=16, **numbers)
     client.produce_batch(topic, batch, version=12, transactional_id=topic)
@@ -210,7 +228,7 @@ def test_an_open_transaction_is_listed_and_described(broker, topic):
         "transaction_states"
     ]
     assert unknown["error_code"] == 105
-    assert (known["transaction_state"], known["transaction_timeout_ms"]) == ("Ongoing", 70000)
+    assert (known["transaction_state"], known["transaction_timeout_ms"]) == ("Ongoing", 700000)
     assert known["topics"] == [{"topic": topic, "partitions": [0]}]
     response = client.call("describe_producers", 0, topics=[{"name": topic, "partition_indexes": [0, 99]}])
     existing, missing = response["topics"][0]["partitions"]
@@ -252,6 +270,7 @@ def gzip(data):
     return packer.compress(data) + packer.flush()
 
 
+@pytest.mark.slow
 def test_decompression_of_a_produce_request_is_bounded(broker, topic):
     """Batches of a few KiB expand to 60 MiB, or to more than the limit."""
     batches = [
@@ -263,7 +282,7 @@ def test_decompression_of_a_produce_request_is_bounded(broker, topic):
         "produce",
         9,
         acks=1,
-        timeout_ms=60000,
+        timeout_ms=MINUTES,
         topic_data=[{"name": topic, "partition_data": [{"index": 0, "records": batch} for batch in batches * 4]}],
     )
     errors = [row["error_code"] for row in response["responses"][0]["partition_responses"]]
@@ -273,18 +292,13 @@ def test_decompression_of_a_produce_request_is_bounded(broker, topic):
 
 
 def test_an_offset_commit_on_a_locked_group_times_out_as_retriable(start_broker, database):
-    client = kafka_wire.Client(start_broker(database, client_request_timeout_ms=500).listen)
-    client.call("metadata", 4, topics=[{"name": "t"}], allow_auto_topic_creation=True)
-    commit = dict(group_id="g", topics=[{"name": "t", "partitions": [{"partition_index": 0, "committed_offset": 0}]}])
-    with SqlSession(database) as session:
-        session.run("BEGIN")
-        session.run("SELECT FROM pgcursus_internal.lock_group('g')")
-        response = client.call("offset_commit", 2, **commit)
-        assert response["topics"][0]["partitions"][0]["error_code"] == 15
-        session.run("ROLLBACK")
-    response = client.call("offset_commit", 2, **commit)
-    assert response["topics"][0]["partitions"][0]["error_code"] == 0
-    client.close()
+    sql(database, "SELECT pgcursus.create_topic('t', 1)")
+    with contextlib.closing(Kafka(start_broker(database, client_request_timeout_ms=500).listen)) as client:
+        wait_until(lambda: client.commit("g", "t", {0: 0}) == [0], what="a commit within the timeout")
+        with SqlSession(database) as session:
+            session.run("BEGIN; SELECT FROM pgcursus_internal.lock_group('g')")
+            assert client.commit("g", "t", {0: 1}) == [15]  # COORDINATOR_NOT_AVAILABLE
+        wait_until(lambda: client.commit("g", "t", {0: 1}) == [0], what="a commit within the timeout")
 
 
 def test_an_unused_group_expires(start_broker, database):
@@ -295,14 +309,14 @@ def test_an_unused_group_expires(start_broker, database):
         "join_group",
         3,
         group_id="g",
-        session_timeout_ms=10000,
-        rebalance_timeout_ms=10000,
+        session_timeout_ms=MINUTES,
+        rebalance_timeout_ms=MINUTES,
         protocol_type="consumer",
         protocols=[{"name": "range", "metadata": ""}],
     )
-    client.call("leave_group", 2, group_id="g", member_id=joined["member_id"])
+    assert client.call("leave_group", 2, group_id="g", member_id=joined["member_id"])["error_code"] == 0
     client.close()
-    wait_until(lambda: sql(database, "SELECT count(*) FROM pgcursus.groups") == [["0"]], what="no group")
+    wait_until(lambda: sql(database, "SELECT count(*) FROM pgcursus.groups") == [["0"]], every=0.1, what="no group")
 
 
 def test_a_commit_can_request_a_longer_retention(start_broker, database):
@@ -326,7 +340,7 @@ def test_the_reasons_for_joining_and_leaving_are_logged(broker, new_name):
     group, protocols = new_name(), [{"name": "range", "metadata": ""}]
     with contextlib.closing(kafka_wire.Client(broker.listen)) as client:
         ids = {"group_id": group, "group_instance_id": "one"}
-        timeouts = {"session_timeout_ms": 300000, "rebalance_timeout_ms": 300000}
+        timeouts = {"session_timeout_ms": MINUTES, "rebalance_timeout_ms": MINUTES}
         client.call("join_group", 8, protocol_type="x", protocols=protocols, reason="started", **ids, **timeouts)
         client.call("leave_group", 5, group_id=group, members=[{"group_instance_id": "one", "reason": "stopped"}])
     assert [event["client_reason"] for event in broker.events() if event.get("group") == group] == [
@@ -381,8 +395,8 @@ def test_groups_and_their_offsets_can_be_deleted(broker, second_broker, make_top
         "join_group",
         3,
         group_id=read,
-        session_timeout_ms=10000,
-        rebalance_timeout_ms=10000,
+        session_timeout_ms=MINUTES,
+        rebalance_timeout_ms=MINUTES,
         protocol_type="consumer",
         protocols=[{"name": "range", "metadata": subscription}],
     )
@@ -427,20 +441,21 @@ def test_log_append_time_and_timestamp_limits_are_applied(broker, second_broker,
     client.call(
         "create_topics",
         7,
-        timeout_ms=9000,
+        timeout_ms=MINUTES,
         topics=[{"name": name, "num_partitions": 1, "replication_factor": 1, "configs": configs}],
     )
 
     def send(**batch):
         return client.produce_batch(name, {"records": [["k", "v"]], **batch}, acks=1)
 
+    before = int(time.time() * 1000)
     stamped = send(base_timestamp=1000)["log_append_time_ms"]
-    assert abs(stamped - time.time() * 1000) < 60_000
+    assert before <= stamped <= time.time() * 1000 + 1
     fetched = client.call(
         "fetch",
         11,
         min_bytes=1,
-        max_wait_ms=5000,
+        max_wait_ms=MINUTES,
         max_bytes=1 << 20,
         topics=[
             {
@@ -470,6 +485,15 @@ def test_log_append_time_and_timestamp_limits_are_applied(broker, second_broker,
             }
         ],
     )
-    wait_until(lambda: send(base_timestamp=int(time.time() * 1000) + 60_000)["error_code"] == 32, what="the limit")
+    wait_until(lambda: send(base_timestamp=int(time.time() * 1000) + MINUTES)["error_code"] == 32, what="the limit")
     assert send()["error_code"] == 0
     client.close()
+
+
+def test_no_mechanism_is_offered_when_sasl_is_disabled(kafka):
+    assert kafka.call("sasl_handshake", 1, mechanism="PLAIN") == {"error_code": 34, "mechanisms": []}
+
+
+def test_tokens_need_authentication(kafka):
+    response = kafka.call("create_delegation_token", 3, owner_principal_type="User", owner_principal_name="")
+    assert response["error_code"] == 64  # DELEGATION_TOKEN_REQUEST_NOT_ALLOWED

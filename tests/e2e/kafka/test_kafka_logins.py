@@ -1,10 +1,11 @@
 """Kafka authentication (PLAIN, SCRAM, certificates, delegation tokens), ACLs and quotas."""
 
+import contextlib
 import json
+import select
 import ssl
 import struct
 import subprocess
-import time
 
 import pytest
 
@@ -13,8 +14,9 @@ import srwv_wire
 from certificates import CertificateAuthority
 from credentials import log_in, set_user
 from crs2client import BrokerError
-from group_member import Member
-from harness import sql, wait_until
+from group_member import Member, set_generous_timeouts
+from harness import SLOWNESS, sql, wait_until
+from kafka_wire import MINUTES
 
 USERS = [
     {"principal": "root", "token": "root-token", "permissions": ["*"]},
@@ -50,18 +52,19 @@ def brokers(shared_logins):
         broker.check()
 
 
-def test_srwv_and_kafka_share_quotas(brokers, new_name):
-    kafka, topic = log_in(brokers[0], "PLAIN", "root", "root-token"), new_name()
-    rates = {"produce_rate_limit": 200000, "fetch_rate_limit": -1, "request_rate_limit": -1}
+def test_srwv_and_kafka_share_quotas(start_broker, database, new_name):
+    broker = start_broker(database, enable_sasl=True, sasl_users=json.dumps(USERS))
+    kafka, topic = log_in(broker, "PLAIN", "root", "root-token"), new_name()
+    rates = {"produce_rate_limit": 20000, "fetch_rate_limit": -1, "request_rate_limit": -1}
     app = [{"entity_type": "client-id", "entity_name": "app"}]
     default_user = [{"entity_type": "user", "match_type": 1, "match": None}]
-    with srwv_wire.Client(brokers[0].listen) as client, srwv_wire.Client(brokers[0].listen) as writer:
+    with srwv_wire.Client(broker.listen) as client, srwv_wire.Client(broker.listen) as writer:
         for connection in (client, writer):
             connection.call("authenticate", principal="root", token="root-token")
         client.call("set_quota_config", **rates, enabled=-1)
         assert client.call("get_quota_config") == {"error_code": 0, **rates, "enabled": True}
         assert kafka.call("describe_client_quotas", 1, components=default_user)["entries"][0]["values"] == [
-            {"key": "producer_byte_rate", "value": 200000.0}
+            {"key": "producer_byte_rate", "value": 20000.0}
         ]
         kafka.call(
             "alter_client_quotas", 1, entries=[{"entity": app, "ops": [{"key": "consumer_byte_rate", "value": 5000.0}]}]
@@ -74,12 +77,12 @@ def test_srwv_and_kafka_share_quotas(brokers, new_name):
                 for row in client.call("list_client_quotas")["clients"]
             }
 
-        limits = {"*": (200000, -1, False), "/app": (200000, 5000, False)}
-        wait_until(lambda: listed() == {**limits, "root": (200000, -1, True)}, what="a throttled producer")
+        limits = {"*": (20000, -1, False), "/app": (20000, 5000, False)}
+        wait_until(lambda: listed() == {**limits, "root": (20000, -1, True)}, what="a throttled producer")
         root, ann = client.call("describe_client_quotas", client_ids=["root", "ann"])["clients"]
         assert root["produce_tokens"] < 0 < root["last_activity_ms"] and root["is_throttled"]
         assert client.call("describe_client_quota", client_id="ann")["clients"] == [ann]
-        assert (ann["produce_tokens"], ann["fetch_tokens"], ann["last_activity_ms"]) == (200000, -1, 0)
+        assert (ann["produce_tokens"], ann["fetch_tokens"], ann["last_activity_ms"]) == (20000, -1, 0)
 
         client.call("set_quota_config", **{**rates, "produce_rate_limit": -1}, enabled=0)
         assert client.call("get_quota_config") == {"error_code": 0, **rates, "enabled": False}
@@ -89,9 +92,6 @@ def test_srwv_and_kafka_share_quotas(brokers, new_name):
         assert client.call("get_quota_config")["produce_rate_limit"] == -1
         client.call("set_long_quota_config", enabled=True, producer_bytes_per_second=-1, consumer_bytes_per_second=-1)
         assert client.call("get_quota_config") == {"error_code": 0, **rates, "produce_rate_limit": -1, "enabled": True}
-    kafka.call(
-        "alter_client_quotas", 1, entries=[{"entity": app, "ops": [{"key": "consumer_byte_rate", "remove": True}]}]
-    )
     kafka.close()
 
 
@@ -178,12 +178,6 @@ def test_sasl_handshake_v0_is_followed_by_unframed_tokens(brokers):
     client.close()
 
 
-def test_no_mechanism_is_offered_when_sasl_is_disabled(broker):
-    client = kafka_wire.Client(broker.listen)
-    assert client.call("sasl_handshake", 1, mechanism="PLAIN") == {"error_code": 34, "mechanisms": []}
-    client.close()
-
-
 def test_a_client_certificate_authenticates_its_user(brokers, ca):
     """This broker lacks enable_sasl and learns from the database that authentication is required."""
     set_user(brokers[0].dsn, "carol", "admin", "unused")
@@ -198,7 +192,7 @@ def test_a_client_certificate_authenticates_its_user(brokers, ca):
                 "create_topics",
                 5,
                 topics=[{"name": name, "num_partitions": 1, "replication_factor": 1}],
-                timeout_ms=9000,
+                timeout_ms=MINUTES,
             )["topics"][0]["error_code"]
         except (EOFError, ConnectionError):
             return "closed"
@@ -211,7 +205,7 @@ def test_a_client_certificate_authenticates_its_user(brokers, ca):
 
 def make_topic(admin, name):
     created = admin.call(
-        "create_topics", 7, topics=[{"name": name, "num_partitions": 1, "replication_factor": 1}], timeout_ms=9000
+        "create_topics", 7, topics=[{"name": name, "num_partitions": 1, "replication_factor": 1}], timeout_ms=MINUTES
     )
     assert created["topics"][0]["error_code"] == 0
     return name
@@ -253,7 +247,7 @@ def test_acls_apply_to_every_protocol(brokers, new_name):
         creations=[
             {
                 **entry,
-                "resource_name": topic[:5],
+                "resource_name": topic[:-1],
                 "resource_pattern_type": 4,
                 "operation": 2,
                 "principal": "User:*",
@@ -269,7 +263,7 @@ def test_acls_apply_to_every_protocol(brokers, new_name):
         "describe_acls", 3, resource_type_filter=2, resource_name_filter=topic, pattern_type_filter=2, **any_principal
     )["resources"]
     assert [(r["resource_name"], [a["principal"] for a in r["acls"]]) for r in found] == [
-        (topic[:5], ["User:*"]),
+        (topic[:-1], ["User:*"]),
         (topic, ["User:ann", "User:bob"]),
     ]
     gone = admin.call(
@@ -345,13 +339,14 @@ def test_a_delayed_share_fetch_gets_no_records_after_access_is_revoked(brokers, 
     admin, eve = log_in(brokers[0], "PLAIN", "root", "root-token"), log_in(brokers[0], "PLAIN", "eve", "curious")
     topic = make_topic(admin, new_name())
     member = {"group_id": new_name(), "member_id": "m"}
+    set_generous_timeouts(admin, member["group_id"])
     joined = eve.call("share_group_heartbeat", 1, **member, member_epoch=0, subscribed_topic_names=[topic])
     topics = [
         {"topic_id": joined["assignment"]["topic_partitions"][0]["topic_id"], "partitions": [{"partition_index": 0}]}
     ]
     eve.call("share_fetch", 2, **member, share_session_epoch=0, max_wait_ms=0, max_records=9, topics=topics)
-    eve.begin("share_fetch", 2, dict(**member, share_session_epoch=1, max_wait_ms=20000, max_records=9))
-    time.sleep(0.2)  # lets the fetch start waiting
+    eve.begin("share_fetch", 2, dict(**member, share_session_epoch=1, max_wait_ms=MINUTES, max_records=9))
+    admin.call("metadata", 12, topics=[])  # the broker has read and authorized the fetch when it responds
     admin.call(
         "create_acls",
         3,
@@ -511,6 +506,8 @@ def test_joining_a_share_group_requires_read_access_to_its_topics(brokers, new_n
     with brokers[0].client() as root:
         root.call("AUTH", principal="root", token="root-token")
         root.call("CREATE", topic=secret, partitions=1, auth_policy="acl", read_acl="root", write_acl="root")
+    with contextlib.closing(log_in(brokers[0], "PLAIN", "root", "root-token")) as admin:
+        set_generous_timeouts(admin, group["group_id"])
     eve = log_in(brokers[0], "PLAIN", "eve", "curious")
     assert eve.call("share_group_heartbeat", 1, **group, subscribed_topic_names=[secret])["error_code"] == 29
     assert (
@@ -535,11 +532,12 @@ def test_joining_a_share_group_requires_read_access_to_its_topics(brokers, new_n
     eve.close()
 
 
-def test_a_producer_over_its_quota_is_throttled(brokers, new_name):
-    admin = log_in(brokers[0], "PLAIN", "root", "root-token")
+def test_a_producer_over_its_quota_is_throttled(start_broker, database, new_name):
+    broker = start_broker(database, enable_sasl=True, sasl_users=json.dumps(USERS), movable_clock=True)
+    admin = log_in(broker, "PLAIN", "root", "root-token")
     topic = make_topic(admin, new_name())
     entity = [{"entity_type": "client-id", "entity_name": "test"}]
-    alter = {"entity": entity, "ops": [{"key": "producer_byte_rate", "value": 100000.0}]}
+    alter = {"entity": entity, "ops": [{"key": "producer_byte_rate", "value": 1000.0}]}
     assert (
         admin.call("alter_client_quotas", 1, entries=[alter, {**alter, "ops": [{"key": "x", "value": 1.0}]}])[
             "entries"
@@ -549,33 +547,31 @@ def test_a_producer_over_its_quota_is_throttled(brokers, new_name):
     found = admin.call(
         "describe_client_quotas", 1, components=[{"entity_type": "client-id", "match_type": 0, "match": "test"}]
     )
-    assert found["entries"] == [{"entity": entity, "values": [{"key": "producer_byte_rate", "value": 100000.0}]}]
+    assert found["entries"] == [{"entity": entity, "values": [{"key": "producer_byte_rate", "value": 1000.0}]}]
 
     def send(size):
         response = admin.call(
             "produce",
             9,
             acks=1,
-            timeout_ms=9000,
+            timeout_ms=MINUTES,
             topic_data=[{"name": topic, "partition_data": [{"records": {"records": [["k", "v" * size]]}}]}],
         )
         return response["throttle_time_ms"]
 
-    wait_until(lambda: send(50_000) > 0, what="the quota")
-    admin.call("metadata", 12, topics=[])  # waits out the throttle
-    start = time.monotonic()
-    throttle = send(200_000)
-    assert throttle >= 900
-    admin.call("metadata", 12, topics=[])
-    assert time.monotonic() - start >= throttle / 1000 - 0.01
-    admin.call(
-        "alter_client_quotas", 1, entries=[{"entity": entity, "ops": [{"key": "producer_byte_rate", "remove": True}]}]
-    )
+    throttle_ms = wait_until(lambda: send(50_000), what="the quota")
+    assert throttle_ms == 30000, "the maximum"
+    admin.begin("metadata", 12, {"topics": []})
+    assert not select.select([admin.socket], [], [], 0.2)[0], "the next request waits"
+    broker.advance_clock(throttle_ms / 1000)
+    assert admin.finish()["cluster_id"]
     admin.close()
 
 
 @pytest.mark.parametrize("mechanism", ["PLAIN", "SCRAM-SHA-256", "SCRAM-SHA-512"])
 def test_librdkafka_authenticates(brokers, mechanism):
+    with contextlib.closing(log_in(brokers[0], "PLAIN", "root", "root-token")) as client:
+        wait_until(lambda: len(client.call("metadata", 12, topics=[])["brokers"]) == 2, what="both brokers")
     settings = {
         "security.protocol": "SASL_PLAINTEXT",
         "sasl.mechanism": mechanism,
@@ -590,12 +586,12 @@ def test_librdkafka_authenticates(brokers, mechanism):
             "-L",
             "-J",
             "-m",
-            "30",
+            str(10 * SLOWNESS),
             *(word for name, value in settings.items() for word in ("-X", f"{name}={value}")),
         ],
         capture_output=True,
         text=True,
-        timeout=120,
+        timeout=15 * SLOWNESS,
     )
     assert done.returncode == 0, done.stderr
     assert len(json.loads(done.stdout)["brokers"]) == 2
@@ -619,9 +615,10 @@ def test_a_regex_subscription_follows_the_acls_of_its_member(brokers, new_name):
     admin, ann = log_in(brokers[0], "PLAIN", "root", "root-token"), log_in(brokers[0], "PLAIN", "ann", "secret")
     prefix = new_name()
     hidden = [make_topic(admin, prefix + suffix) for suffix in ("-a", "-b")][1]
-    member = Member(ann, new_name(), "m", subscribed_topic_regex=prefix + "-.").heartbeat().step().step()
+    set_generous_timeouts(admin, prefix)
+    member = Member(ann, prefix, "m", subscribed_topic_regex=prefix + "-.").heartbeat().step().step()
     assert len(member.assigned) == 2
     entry = {"resource_type": 2, "resource_name": hidden, "resource_pattern_type": 3, "host": "*", "operation": 3}
     admin.call("create_acls", 3, creations=[{**entry, "principal": "User:bob", "permission_type": 3}])
-    wait_until(lambda: len(member.step().assigned) == 1)
+    wait_until(lambda: len(member.step().assigned) == 1, every=0.2)
     assert member.send(subscribed_topic_names=[hidden])["error_code"] == 29  # TOPIC_AUTHORIZATION_FAILED

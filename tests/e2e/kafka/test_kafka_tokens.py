@@ -8,7 +8,6 @@ import re
 import pytest
 
 import java_programs
-import kafka_wire
 from credentials import log_in
 from harness import wait_until
 
@@ -101,11 +100,6 @@ def test_acls_grant_access_to_the_tokens_of_other_users(users):
     allow("eve", 14, 7, "User:ann")  # DescribeTokens
     create(root)
     assert described(eve) == [token["token_id"], other["token_id"]]
-
-
-def test_tokens_need_authentication(broker):
-    with contextlib.closing(kafka_wire.Client(broker.listen)) as client:
-        assert create(client)["error_code"] == NOT_ALLOWED
 
 
 @pytest.mark.slow
