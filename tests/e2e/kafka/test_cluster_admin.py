@@ -100,6 +100,7 @@ def admin(admins):
     return admins[0]
 
 
+@pytest.mark.slow
 def test_the_replication_factor_reads_back_while_brokers_are_down(database, start_broker):
     with three_brokers(start_broker, database) as (admin, killed, stopped):
         for factor in (1, 2, 3, 5):
@@ -149,7 +150,7 @@ def test_an_exporter_finds_each_group_once_and_with_its_lag(admins, new_name):
         admins[0].commit(group, topic, 20 - lag)
     scraped = []
     for number, admin in enumerate(admins, 1):
-        names = [group["group_id"] for group in admin.call("list_groups", 0)["groups"]]
+        names = [group["group_id"] for group in admin.call("list_groups", 0)["groups"] if topic in group["group_id"]]
         for group in admin.call("describe_groups", 0, groups=names)["groups"]:
             name = group["group_id"]
             assert admins[0].call("find_coordinator", 1, key=name)["node_id"] == number
@@ -165,7 +166,7 @@ def test_transactions_and_partition_sizes_add_up_over_brokers(admin, new_name):
     for name in ids:
         admin.call("init_producer_id", 4, transactional_id=name, transaction_timeout_ms=600000)
     listed = kafka_wire.collect(address, "list_transactions", 0, "transaction_states")
-    assert sorted(row["transactional_id"] for row in listed) == ids
+    assert sorted(row["transactional_id"] for row in listed if topic in row["transactional_id"]) == ids
     for topics in (None, [{"topic": topic, "partitions": list(range(7))}, {"topic": "missing", "partitions": [0]}]):
         directories = kafka_wire.collect(address, "describe_log_dirs", 4, "results", topics=topics)
         rows = [row for directory in directories for row in directory["topics"] if row["name"] == topic]
@@ -182,6 +183,7 @@ def test_a_reassignment_reads_back_and_keeps_the_records(admins, new_name):
     assert admin.reassign(topic, {1: [2, 3]}) == [0]
     assert sql(admin.broker.dsn, factor) == [["2"]]
     for other in admins:
+        wait_until(lambda: other.replicas(topic) == [[3, 1], [2, 3]], what="the reassignment")
         assert [(p["leader_id"], p["replica_nodes"]) for p in other.partitions(topic)] == [(3, [3, 1]), (2, [2, 3])]
     assert admin.call("list_partition_reassignments", 0)["topics"] == []
     assert admin.elect(topic, [0, 2]) == [ELECTION_NOT_NEEDED, UNKNOWN_PARTITION]
@@ -255,7 +257,7 @@ def test_the_quorum_the_config_resources_and_the_log_directory(admin, new_name):
     assert [node["listeners"][0]["name"] for node in nodes] == ["DEFAULT"] * 3
     change = {"name": "share.auto.offset.reset", "value": "earliest"}
     admin.call(
-        "incremental_alter_configs", 1, resources=[{"resource_type": 32, "resource_name": "g", "configs": [change]}]
+        "incremental_alter_configs", 1, resources=[{"resource_type": 32, "resource_name": topic, "configs": [change]}]
     )
     assert quorum("__cluster_metadata")["high_watermark"] > before["high_watermark"]
 
@@ -263,8 +265,9 @@ def test_the_quorum_the_config_resources_and_the_log_directory(admin, new_name):
         response = admin.call("list_config_resources", 1, resource_types=types)
         return response["error_code"] or {tuple(row.values()) for row in response["config_resources"]}
 
-    assert resources() >= {(topic, 2), ("1", 4), ("g", 32)}
-    assert (resources(32, 16), resources(3)) == ({("g", 32)}, 35)
+    assert resources() >= {(topic, 2), ("1", 4), (topic, 32)}
+    assert (topic, 32) in resources(32, 16) and {kind for _, kind in resources(32, 16)} <= {32, 16}
+    assert resources(3) == 35
 
     def move(path):
         directories = [{"path": path, "topics": [{"name": topic, "partitions": [0, 1]}]}]

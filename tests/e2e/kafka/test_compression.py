@@ -11,6 +11,7 @@ import kafka_codecs
 import kafka_wire
 from harness import SqlSession, sql, wait_until
 from kafka_codecs import GZIP, LZ4, NAMES, NONE, SNAPPY, ZSTD
+from kafka_wire import MINUTES
 
 MESSAGE_TOO_LARGE, INVALID_RECORD = 10, 87
 COMPRESSED = "pgcursus_fetch_compressed_batches_total"
@@ -20,7 +21,7 @@ class Client(kafka_wire.Client):
     def create(self, name, configs=None):
         configs = [{"name": key, "value": value} for key, value in (configs or {}).items()]
         topic = {"name": name, "num_partitions": 1, "replication_factor": 1, "configs": configs}
-        assert self.call("create_topics", 5, topics=[topic], timeout_ms=60000)["topics"][0]["error_code"] == 0
+        assert self.call("create_topics", 5, topics=[topic], timeout_ms=MINUTES)["topics"][0]["error_code"] == 0
         return name
 
     def alter(self, name, configs):
@@ -110,7 +111,7 @@ def test_a_connected_consumer_follows_a_change_of_compression_type(broker, tail,
     for offset, codec in enumerate([ZSTD, GZIP, NONE]):
         tail.alter(topic, {"compression.type": NAMES[codec]})
         sql(broker.dsn, f"SELECT pgcursus.publish_now('{topic}', 'k', 'v')")
-        assert codecs_of(tail.fetch(topic, offset, min_bytes=1, max_wait_ms=60000)) == [codec]
+        assert codecs_of(tail.fetch(topic, offset, min_bytes=1, max_wait_ms=MINUTES)) == [codec]
 
 
 def test_cached_batches_follow_a_change_of_compression_type(broker, tail, new_name):
@@ -199,7 +200,7 @@ def test_deleted_records_are_not_served_from_the_producers_bytes(tail, new_name)
     topic = tail.create(new_name())
     tail.produce(topic, "abcd", GZIP)
     assert values_of(tail.fetch(topic)) == [*"abcd"]
-    tail.call("delete_records", 2, topics=[{"name": topic, "partitions": [{"offset": 2}]}], timeout_ms=60000)
+    tail.call("delete_records", 2, topics=[{"name": topic, "partitions": [{"offset": 2}]}], timeout_ms=MINUTES)
     wait_until(lambda: values_of(tail.fetch(topic, 2)) == [*"cd"], what="the shortened batch")
     assert codecs_of(tail.fetch(topic, 2)) == [GZIP]
 
@@ -220,7 +221,7 @@ def test_compacted_batches_keep_their_codec_offsets_and_tombstones(broker, tail,
         sql(broker.dsn, "SELECT pgcursus_internal.compact_logs(0.001, 1, 604800000)")
         return contents(tail, 0) == contents(other, 0) == left
 
-    wait_until(is_compacted, what="compaction")
+    wait_until(is_compacted, every=0.2, what="compaction")
     for client in tail, other:
         assert codecs_of(client.fetch(topic)) == [codec] * 5 and contents(client, 4) == left[2:]
 
@@ -237,7 +238,8 @@ def test_a_broker_stops_while_a_fetch_holds_batches_to_compress(database, start_
     sql(database, "SELECT pgcursus.publish_now('stored', 'k', 'v')")
     partitions = [{"partition": 0, "fetch_offset": 0, "partition_max_bytes": 1 << 20}]
     topics = [{"topic": topic, "partitions": partitions} for topic in ("cached", "stored")]
-    blocked = "SELECT 1 FROM pg_stat_activity WHERE wait_event_type = 'Lock' AND query LIKE '%fetch_batches%'"
+    blocked = """SELECT 1 FROM pg_stat_activity
+                  WHERE datname = current_database() AND wait_event_type = 'Lock' AND query LIKE '%fetch_batches%'"""
     with SqlSession(database) as session:
         session.run("BEGIN; LOCK pgcursus_internal.transaction_states")  # blocks the queries that return batches
         client.begin("fetch", 12, {"topics": topics, "max_bytes": 1 << 24})

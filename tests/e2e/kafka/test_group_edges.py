@@ -9,19 +9,12 @@ UNKNOWN_MEMBER, METADATA_TOO_LARGE, NON_EMPTY_GROUP, FENCED_INSTANCE, PRODUCER_F
 REBALANCE_IN_PROGRESS = 27
 
 
-@pytest.fixture
-def kafka(broker):
-    client = kafka_wire.Client(broker.listen)
-    yield client
-    client.close()
-
-
-def join(client, group, instance="i", protocol="range", session_timeout_ms=600000):
+def join(client, group, instance="i", protocol="range"):
     joined = client.call(
         "join_group",
         7,
         group_id=group,
-        session_timeout_ms=session_timeout_ms,
+        session_timeout_ms=600000,
         rebalance_timeout_ms=600000,
         group_instance_id=instance,
         protocol_type="test",
@@ -106,10 +99,16 @@ def test_an_unknown_transactional_id_starts_afresh(kafka, broker, new_name):
 
 
 def test_a_dead_member_is_gone_when_its_group_is_examined(database, start_broker):
-    broker = start_broker(database, consumer_heartbeat_check_ms=600000, consumer_session_timeout_ms=1200000)
+    broker = start_broker(database, consumer_heartbeat_check_ms=600000)
     kafka = kafka_wire.Client(broker.listen)
     join(kafka, "alive")
-    join(kafka, "dead", session_timeout_ms=1000)
+    dead = join(kafka, "dead")["member_id"]
+    # A session cannot expire while the broker's connection to PostgreSQL is younger than its timeout.
+    sql(
+        database,
+        f"""UPDATE pgcursus_internal.group_members SET session_timeout_ms = 1, last_heartbeat = now() - interval '1 hour'
+             WHERE member_id = '{dead}'""",
+    )
     wait_until(lambda: describe(kafka, "dead")["members"] == [], what="the member to disappear")
     assert describe(kafka, "dead")["group_state"] == "Empty"
     results = kafka.call("delete_groups", 2, groups_names=["alive", "dead"])["results"]
@@ -127,6 +126,6 @@ def test_the_first_commit_for_a_topic_does_not_prolong_a_rebalance(kafka, broker
     assert commit(kafka, topic, old) == 0
     kafka.begin("join_group", 7, request | {"member_id": old["member_id"], "group_instance_id": "i"})
     state = f"""SELECT state FROM pgcursus.groups WHERE "group" = '{topic}'"""
-    wait_until(lambda: sql(broker.dsn, state) == [["CompletingRebalance"]], what="the end of the join phase")
+    wait_until(lambda: sql(broker.dsn, state) == [["CompletingRebalance"]], every=0.1, what="the end of the join phase")
     assert kafka.finish()["generation_id"] == other.finish()["generation_id"] == old["generation_id"] + 1
     other.close()

@@ -19,7 +19,7 @@ def run(*command, data=""):
 
 
 def kcat(broker, *arguments, data=""):
-    return run("kcat", "-b", broker.listen, *arguments, data=data)
+    return run("kcat", "-b", broker.listen, "-m", 10 * SLOWNESS, *arguments, data=data)
 
 
 @pytest.fixture(scope="module")
@@ -67,7 +67,8 @@ def test_kcat_cli_and_sql_share_records(broker, second_broker, topic):
     sql(broker.dsn, f"""SELECT pgcursus.publish('{topic}', 'joe', 'figs', headers => '{{"trace": "7a2"}}')""")
     wait_until(
         lambda: kcat(broker, "-C", "-t", topic, "-e", "-q", "-o2", "-f", "%k %s %h\n")
-        == "eve pears \njoe figs trace=7a2\n"
+        == "eve pears \njoe figs trace=7a2\n",
+        every=0.2,
     )
 
 
@@ -101,6 +102,7 @@ def test_a_group_on_two_brokers_resumes_at_its_committed_offsets(library, broker
     read(members, 40)
     for member in members:
         member.commit()
+    for member in members:  # the first to leave starts a rebalance, during which a commit may fail
         member.close()
 
     library.write(second_broker.listen, topic, [(b"key", b"new", [])], partitions=range(4))
@@ -162,6 +164,7 @@ def test_a_transactional_producer_continues_after_epoch_exhaustion(libraries, br
             {
                 "bootstrap.servers": broker.listen,
                 "transactional.id": topic,
+                "transaction.timeout.ms": kafka_clients.TIMEOUT_MS,
                 "message.max.bytes": 4 << 20,
                 "logger": logging.getLogger(),
             }

@@ -6,7 +6,9 @@ import time
 import pytest
 
 import kafka_wire
+from group_member import age_member, set_generous_timeouts
 from harness import sql, wait_until
+from kafka_wire import MINUTES
 from share_consumer import ACCEPT, GROUP, REJECT, RELEASE, RENEW, Member, set_config, set_start
 
 
@@ -22,6 +24,7 @@ def group(admin, new_name):
     """A share group that starts at the earliest offset."""
     name = new_name()
     assert set_start(admin, name, "earliest") == 0
+    set_generous_timeouts(admin, name)
     return name
 
 
@@ -52,14 +55,14 @@ def test_a_record_is_acquired_by_one_member_until_it_is_acknowledged(admin, brok
     assert ann.fetch() == [], "leaving the group keeps the records"
     assert bob.acknowledge((0, 1, 1, [ACCEPT])) == [0]
     bob.connection.close()
-    assert ann.fetch(wait_ms=20000) == [(1, 0, 3, "f")], "closing the connection releases them"
+    assert ann.fetch(wait_ms=MINUTES) == [(1, 0, 3, "f")], "closing the connection releases them"
 
 
 def test_share_fetch_delivers_compressed_and_only_committed_records(admin, broker, topic, group):
     record = kafka_wire.encode_batch([[None, "packed"]])[61:]
     produce(admin, topic, records=[], body=gzip.compress(record), attributes=1, record_count=1, last_offset_delta=0)
     for value, is_committed in (("undone", False), ("done", True)):
-        session = admin.call("init_producer_id", 4, transactional_id=topic, transaction_timeout_ms=60000)
+        session = admin.call("init_producer_id", 4, transactional_id=topic, transaction_timeout_ms=MINUTES)
         session = {name: session[name] for name in ("producer_id", "producer_epoch")}
         admin.call(
             "add_partitions_to_txn",
@@ -82,8 +85,8 @@ def test_a_removed_members_share_fetch_completes_when_it_rejoins(admin, broker, 
     assert ann.fetch() == []
     sql(broker.dsn, f"DELETE FROM pgcursus_internal.group_members WHERE member_id = '{ann.id}'")
     produce(admin, topic, "a")
-    ann.begin(wait_ms=30000)
-    time.sleep(0.1)
+    ann.begin(wait_ms=MINUTES)
+    time.sleep(0.1)  # the fetch is most likely waiting then, but either order must work
     again = Member(second_broker, group, topic)
     again.id = ann.id
     again.heartbeat()
@@ -144,6 +147,7 @@ def test_a_rejected_heartbeat_says_why(admin, topic, group):
 
 def test_share_auto_offset_reset_sets_the_start_offset(admin, broker, topic, new_name):
     group = new_name()
+    set_generous_timeouts(admin, group)
     produce(admin, topic, "old")
 
     def described():
@@ -170,6 +174,7 @@ def test_share_fetch_keeps_within_max_bytes(admin, broker, topic, group):
     assert jobs == [(0, offset, 1, "x") for offset in range(60)], "records that did not fit were not delivered"
 
 
+@pytest.mark.slow
 def test_share_fetch_limits_the_stored_batches_that_it_holds(broker, topic, group):
     """Each range reads two batches of 900 kB, so the limit is reached in the middle of the 38th."""
     sql(
@@ -198,6 +203,7 @@ def test_share_fetch_acquires_nothing_with_max_bytes_0(admin, broker, topic, gro
 def test_a_group_starts_by_duration(admin, broker, topic, new_name):
     group, now_ms = new_name(), int(time.time() * 1000)
     assert set_start(admin, group, "by_duration:PT1H") == 0
+    set_generous_timeouts(admin, group)
     for value, age_ms in ("old", 7200000), ("new", 600000):
         produce(admin, topic, value, base_timestamp=now_ms - age_ms, max_timestamp=now_ms - age_ms)
     assert Member(broker, group, topic).heartbeat().fetch() == [(0, 1, 1, "new")]
@@ -211,7 +217,7 @@ def test_record_locks_are_limited_per_partition(admin, broker, make_topic, group
     ann, bob = Member(broker, group, topic).heartbeat(), Member(broker, group, topic).heartbeat()
     assert [job[:2] for job in ann.fetch(max_records=4)] == [(0, 0), (0, 1), (1, 0), (1, 1)]
     assert bob.fetch() == []
-    bob.begin(wait_ms=20000)
+    bob.begin(wait_ms=MINUTES)
     assert ann.acknowledge((1, 0, 0, [ACCEPT])) == [0]
     assert bob.finish() == [(1, 2, 1, "c")]
 
@@ -227,7 +233,7 @@ def test_renewal_can_be_disabled(admin, broker, topic, group):
 
 def test_read_uncommitted_delivers_open_and_aborted_transactions(admin, broker, topic, group):
     assert set_config(admin, group, "share.isolation.level", "read_uncommitted") == 0
-    session = admin.call("init_producer_id", 4, transactional_id=topic, transaction_timeout_ms=600000)
+    session = admin.call("init_producer_id", 4, transactional_id=topic, transaction_timeout_ms=MINUTES)
     session = {name: session[name] for name in ("producer_id", "producer_epoch")}
     batch = dict(records=[[None, "open"]], base_sequence=0, attributes=16, **session)
     assert admin.produce_batch(topic, batch, version=12, transactional_id=topic)["error_code"] == 0
@@ -238,10 +244,12 @@ def test_read_uncommitted_delivers_open_and_aborted_transactions(admin, broker, 
 
 
 def test_heartbeat_interval_and_session_timeout_follow_the_configs(admin, broker, topic, group):
-    ann = Member(broker, group, topic).heartbeat()
     assert set_config(admin, group, "share.session.timeout.ms", "1000") == 40, "not above the heartbeat interval"
+    running = Member(broker, group, topic).heartbeat()
     assert set_config(admin, group, "share.heartbeat.interval.ms", "300") == 0
-    assert set_config(admin, group, "share.session.timeout.ms", "1000") == 0
-    assert ann.heartbeat().heartbeat_interval_ms == 300
-    members = f"SELECT count(*) FROM pgcursus_internal.group_members WHERE member_id = '{ann.id}'"
-    wait_until(lambda: sql(broker.dsn, members) == [["0"]], within=40, what="the member to expire")
+    assert running.heartbeat().heartbeat_interval_ms == 300
+    running.heartbeat(leaves=True)
+    ann = Member(broker, group, topic).heartbeat()
+    for age_ms, members in (MINUTES // 2, 1), (MINUTES, 0):
+        age_member(broker.dsn, ann.id, age_ms)
+        assert len(admin.call("share_group_describe", 1, group_ids=[group])["groups"][0]["members"]) == members

@@ -8,27 +8,38 @@ import deployment
 import kafka_wire
 import srwv_wire
 import streams_member
-from group_member import MINUTES, ClassicMember, Member, configure_group
+from group_member import MINUTES, ClassicMember, Member, set_generous_timeouts
 from harness import sql, wait_until
 
-INIT = dict(transactional_id="id", transaction_timeout_ms=MINUTES)
-COMMITTED_VALUES = "SELECT pgcursus.text_of(payload) FROM pgcursus.read('t', 0, 0)"
-OPEN_TRANSACTIONS = "SELECT count(*) FROM pgcursus.transactions WHERE state = 'open'"
+
+@pytest.fixture
+def frozen(broker):
+    return broker
 
 
 @pytest.fixture
-def frozen(database, start_broker):
-    return start_broker(database)
+def other(second_kafka):
+    """A client of another broker than `frozen`."""
+    return second_kafka
 
 
 @pytest.fixture
-def other(database, start_broker):
-    """A client of another broker than `frozen`. The topic "t" has two partitions."""
-    broker = start_broker(database)
-    sql(database, "SELECT pgcursus.create_topic('t', 2)")
-    assert configure_group(broker, "g", assignment_interval_ms=0, session_timeout_ms=MINUTES) == 0
-    with contextlib.closing(kafka_wire.Client(broker.listen)) as client:
-        yield client
+def name(other, new_name):
+    """The name of a topic with two partitions, of a group, and of a transactional ID."""
+    name = new_name()
+    other.create_topics(name, partitions=2)
+    set_generous_timeouts(other, name)
+    return name
+
+
+def committed_values(broker, topic):
+    return sql(broker.dsn, f"SELECT pgcursus.text_of(payload) FROM pgcursus.read('{topic}', 0, 0)")
+
+
+def is_in_transaction(client, name):
+    [described] = client.call("describe_transactions", 0, transactional_ids=[name])["transaction_states"]
+    assert described["error_code"] == 0
+    return described["transaction_state"] == "Ongoing"
 
 
 @contextlib.contextmanager
@@ -51,44 +62,39 @@ def late_request(broker, api, version, fields):
     return send_late(broker, client, lambda: client.begin(api, version, fields))
 
 
-def init_producer(client):
-    session = client.call("init_producer_id", 4, **INIT)
-    return {key: session[key] for key in ("producer_id", "producer_epoch")}
-
-
 @pytest.mark.parametrize("committed", [True, False])
-def test_a_late_end_txn_does_not_end_the_next_transaction(frozen, other, database, committed):
+def test_a_late_end_txn_does_not_end_the_next_transaction(frozen, other, name, committed):
     """KAFKA-17754"""
-    producer = init_producer(other)
-    end = dict(transactional_id="id", committed=committed, **producer)
+    producer = other.init_producer(name)
+    end = dict(transactional_id=name, committed=committed, **producer)
 
     def produce(sequence):
         batch = dict(records=[("k", "v")], attributes=16, base_sequence=sequence, **producer)
-        assert other.produce_batch("t", batch, 12, transactional_id="id")["error_code"] == 0
+        assert other.produce_batch(name, batch, 12, transactional_id=name)["error_code"] == 0
 
     produce(0)
     with late_request(frozen, "end_txn", 3, end):  # this version keeps the epoch
         assert other.call("end_txn", 3, **end)["error_code"] == 0
         produce(1)
 
-    assert sql(database, OPEN_TRANSACTIONS) == [["1"]]
+    assert is_in_transaction(other, name)
     produce(2)
     assert other.call("end_txn", 3, **end | {"committed": True})["error_code"] == 0
 
 
-def test_a_late_batch_of_an_aborted_transaction_does_not_join_the_next(frozen, other, database):
-    producer = init_producer(other)
-    session = dict(transactional_id="id", **producer)
+def test_a_late_batch_of_an_aborted_transaction_does_not_join_the_next(frozen, other, name):
+    producer = other.init_producer(name)
+    session = dict(transactional_id=name, **producer)
 
     def begin():
-        fields = {"v3_and_below_" + name: value for name, value in session.items()}
-        other.call("add_partitions_to_txn", 3, v3_and_below_topics=[{"name": "t", "partitions": [0]}], **fields)
+        fields = {"v3_and_below_" + key: value for key, value in session.items()}
+        other.call("add_partitions_to_txn", 3, v3_and_below_topics=[{"name": name, "partitions": [0]}], **fields)
 
     def produce(value):
         """After an abort, librdkafka 2.0 reuses the sequence number of a batch that has timed out."""
         batch = dict(records=[("k", value)], attributes=16, base_sequence=0, **producer)
-        data = [{"name": "t", "partition_data": [{"index": 0, "records": batch}]}]
-        return dict(transactional_id="id", acks=-1, timeout_ms=MINUTES, topic_data=data)
+        data = [{"name": name, "partition_data": [{"index": 0, "records": batch}]}]
+        return dict(transactional_id=name, acks=-1, timeout_ms=MINUTES, topic_data=data)
 
     begin()
     with late_request(frozen, "produce", 9, produce("aborted")):
@@ -96,106 +102,108 @@ def test_a_late_batch_of_an_aborted_transaction_does_not_join_the_next(frozen, o
         begin()
     other.call("produce", 9, **produce("committed"))
     assert other.call("end_txn", 3, committed=True, **session)["error_code"] == 0
-    assert sql(database, COMMITTED_VALUES) == [["committed"]]
+    assert committed_values(frozen, name) == [["committed"]]
 
 
-def test_a_late_srwv_record_of_an_aborted_transaction_does_not_join_the_next(frozen, other, start_broker, database):
+def test_a_late_srwv_record_of_an_aborted_transaction_does_not_join_the_next(frozen, second_broker, name):
     first_attempt = srwv_wire.Client(frozen.listen)
-    producer = first_attempt.call("init_producer_id", transactional_id="id", producer_id=-1, producer_epoch=-1)
-    session = dict(transactional_id="id", **{key: producer[key] for key in ("producer_id", "producer_epoch")})
+    producer = first_attempt.call(
+        "init_producer_id", transactional_id=name, timeout_ms=MINUTES, producer_id=-1, producer_epoch=-1
+    )
+    session = dict(transactional_id=name, **{key: producer[key] for key in ("producer_id", "producer_epoch")})
 
     def record(value):
-        return dict(topic="t", partition=0, records=[(None, value)])
+        return dict(topic=name, partition=0, records=[(None, value)])
 
     first_attempt.call("produce", **record(b"aborted"))
-    with srwv_wire.Client(start_broker(database).listen) as client:
+    with srwv_wire.Client(second_broker.listen) as client:
         with send_late(frozen, first_attempt, lambda: first_attempt.begin("produce", **record(b"late"))):
             client.call("end_txn", commit=False, **session)
-            client.call("add_partitions_to_txn", topics=[{"topic": "t", "partitions": [0]}], **session)
+            client.call("add_partitions_to_txn", topics=[{"topic": name, "partitions": [0]}], **session)
         client.call("produce", **record(b"committed"))
         client.call("end_txn", commit=True, **session)
-    assert sql(database, COMMITTED_VALUES) == [["committed"]]
+    assert committed_values(frozen, name) == [["committed"]]
 
 
-def test_a_late_txn_offset_commit_does_not_replace_the_offsets_of_the_next_transaction(frozen, other, database):
-    producer = dict(transactional_id="id", **init_producer(other))
+def test_a_late_txn_offset_commit_does_not_replace_the_offsets_of_the_next_transaction(frozen, other, name):
+    producer = dict(transactional_id=name, **other.init_producer(name))
 
     def offsets(offset):
-        topics = [{"name": "t", "partitions": [{"partition_index": 0, "committed_offset": offset}]}]
-        return dict(group_id="g", generation_id_or_member_epoch=-1, topics=topics, **producer)
+        topics = [{"name": name, "partitions": [{"partition_index": 0, "committed_offset": offset}]}]
+        return dict(group_id=name, generation_id_or_member_epoch=-1, topics=topics, **producer)
 
     def send_offsets(offset):
-        assert other.call("add_offsets_to_txn", 3, group_id="g", **producer)["error_code"] == 0
+        assert other.call("add_offsets_to_txn", 3, group_id=name, **producer)["error_code"] == 0
         assert other.call("txn_offset_commit", 3, **offsets(offset))["topics"][0]["partitions"][0]["error_code"] == 0
 
-    sql(database, "SELECT pgcursus.publish_now('t', payload => 'v', partition => 0) FROM generate_series(1, 2)")
+    other.produce(name, "a", "b")
     with late_request(frozen, "txn_offset_commit", 3, offsets(1)):
         send_offsets(1)
         assert other.call("end_txn", 3, committed=True, **producer)["error_code"] == 0
         send_offsets(2)
     assert other.call("end_txn", 3, committed=True, **producer)["error_code"] == 0
-    assert sql(database, "SELECT lag FROM pgcursus.group_lag WHERE partition = 0") == [["0"]]
+    assert other.committed(name) == {(name, 0): 2}
 
 
-def test_a_late_request_does_not_begin_a_transaction_whose_timeout_would_fence_the_producer(frozen, other, database):
-    producer = dict(transactional_id="id", **init_producer(other))
-    with late_request(frozen, "add_offsets_to_txn", 3, dict(group_id="g", **producer)):
-        assert other.call("add_offsets_to_txn", 3, group_id="g", **producer)["error_code"] == 0
+def test_a_late_request_does_not_begin_a_transaction_whose_timeout_would_fence_the_producer(frozen, other, name):
+    producer = dict(transactional_id=name, **other.init_producer(name))
+    with late_request(frozen, "add_offsets_to_txn", 3, dict(group_id=name, **producer)):
+        assert other.call("add_offsets_to_txn", 3, group_id=name, **producer)["error_code"] == 0
         assert other.call("end_txn", 3, committed=True, **producer)["error_code"] == 0
-    assert sql(database, OPEN_TRANSACTIONS) == [["0"]]
+    assert not is_in_transaction(other, name)
 
 
-def test_a_late_init_producer_id_does_not_fence_its_own_producer(frozen, other):
-    with late_request(frozen, "init_producer_id", 4, INIT):
-        producer = init_producer(other)
-    assert other.call("add_offsets_to_txn", 3, transactional_id="id", group_id="g", **producer)["error_code"] == 0
+def test_a_late_init_producer_id_does_not_fence_its_own_producer(frozen, other, name):
+    with late_request(frozen, "init_producer_id", 4, dict(transactional_id=name, transaction_timeout_ms=MINUTES)):
+        producer = other.init_producer(name)
+    assert other.call("add_offsets_to_txn", 3, transactional_id=name, group_id=name, **producer)["error_code"] == 0
 
 
-def test_a_late_crs2_init_producer_id_does_not_fence_its_own_producer(frozen, start_broker):
+def test_a_late_crs2_init_producer_id_does_not_fence_its_own_producer(frozen, second_broker, name):
     first_attempt = frozen.client()
     first_attempt.call("LIST")
-    with start_broker(frozen.dsn).client() as client:
+    with second_broker.client() as client:
         with send_late(
-            frozen, first_attempt, lambda: first_attempt.send("INIT_PRODUCER_ID", {"transactional_id": "id"})
+            frozen, first_attempt, lambda: first_attempt.send("INIT_PRODUCER_ID", {"transactional_id": name})
         ):
-            session = client.call("INIT_PRODUCER_ID", transactional_id="id").ok_fields
-        client.call("BEGIN_TXN", transactional_id="id", producerId=session["producerId"], epoch=session["epoch"])
+            session = client.call("INIT_PRODUCER_ID", transactional_id=name).ok_fields
+        client.call("BEGIN_TXN", transactional_id=name, producerId=session["producerId"], epoch=session["epoch"])
 
 
 @pytest.mark.parametrize("is_join", [True, False])
-def test_a_late_heartbeat_does_not_release_partitions(frozen, other, is_join):
-    ann, bob = Member(other, "g", "ann", ["t"]).heartbeat(), Member(other, "g", "bob", ["t"])
-    owns_nothing = dict(group_id="g", member_id="ann", member_epoch=0 if is_join else ann.epoch, topic_partitions=[])
+def test_a_late_heartbeat_does_not_release_partitions(frozen, other, name, is_join):
+    ann, bob = Member(other, name, "ann", [name]).heartbeat(), Member(other, name, "bob", [name])
+    owns_nothing = dict(group_id=name, member_id="ann", member_epoch=0 if is_join else ann.epoch, topic_partitions=[])
     with late_request(frozen, "consumer_group_heartbeat", 1, ann.fields | owns_nothing):
         assert len(ann.step().owned) == 2
         bob.heartbeat()
     assert bob.step().assigned == set()
 
 
-def test_a_late_heartbeat_does_not_release_tasks(frozen, other):
-    configs = dict(initial_rebalance_delay_ms=0, assignment_interval_ms=0, session_timeout_ms=MINUTES)
-    assert streams_member.configure(other, "s", **configs) == 0
-    ann, bob = (streams_member.Member(other, "s", [dict(subtopology_id="0", source_topics=["t"])]) for _ in range(2))
+def test_a_late_heartbeat_does_not_release_tasks(frozen, other, name):
+    configs = dict(initial_rebalance_delay_ms=0, assignment_interval_ms=0)
+    assert streams_member.configure(other, name, **configs) == 0
+    ann, bob = (streams_member.Member(other, name, [dict(subtopology_id="0", source_topics=[name])]) for _ in range(2))
     wait_until(lambda: len(ann.heartbeat().active) == 2)
     owns_nothing = dict(active_tasks=[], standby_tasks=[], warmup_tasks=[])
-    heartbeat = dict(group_id="s", member_id=ann.id, member_epoch=ann.epoch)
+    heartbeat = dict(group_id=name, member_id=ann.id, member_epoch=ann.epoch)
     with late_request(frozen, "streams_group_heartbeat", 1, heartbeat | owns_nothing):
         bob.heartbeat()
     assert bob.heartbeat().active == set()
 
 
-def test_a_late_leave_does_not_remove_a_member_that_has_joined_again(frozen, other):
-    ann, bob = Member(other, "g", "ann", ["t"]).heartbeat(), Member(other, "g", "bob", ["t"])
-    with late_request(frozen, "consumer_group_heartbeat", 1, dict(group_id="g", member_id="ann", member_epoch=-1)):
+def test_a_late_leave_does_not_remove_a_member_that_has_joined_again(frozen, other, name):
+    ann, bob = Member(other, name, "ann", [name]).heartbeat(), Member(other, name, "bob", [name])
+    with late_request(frozen, "consumer_group_heartbeat", 1, dict(group_id=name, member_id="ann", member_epoch=-1)):
         ann.epoch = 0
         assert len(ann.heartbeat().step().owned) == 2
         bob.heartbeat()
     assert bob.step().assigned == set()
 
 
-def test_a_late_join_group_does_not_release_partitions_in_a_consumer_group(frozen, other):
-    Member(other, "g", "idle", ["absent"]).heartbeat()
-    ann, bob = ClassicMember(other, "g", "t"), Member(other, "g", "bob", ["t"])
+def test_a_late_join_group_does_not_release_partitions_in_a_consumer_group(frozen, other, name):
+    Member(other, name, "idle", ["absent"]).heartbeat()
+    ann, bob = ClassicMember(other, name, name), Member(other, name, "bob", [name])
     owns_nothing = ann.join_request()
     with late_request(frozen, "join_group", 3, owns_nothing | dict(member_id=ann.rejoin().id)):
         assert ann.rejoin().owned == [0, 1]
@@ -203,15 +211,15 @@ def test_a_late_join_group_does_not_release_partitions_in_a_consumer_group(froze
     assert bob.step().assigned == set()
 
 
-def test_a_late_join_group_does_not_start_a_generation_without_its_member(frozen, other):
-    ann = ClassicMember(other, "g", "t").rejoin([0, 1])
+def test_a_late_join_group_does_not_start_a_generation_without_its_member(frozen, other, name):
+    ann = ClassicMember(other, name, name).rejoin([0, 1])
     with late_request(frozen, "join_group", 3, ann.join_request()):
         ann.rejoin([0, 1])
     assert ann.heartbeat() == 0
 
 
-def test_a_late_join_group_does_not_fence_its_own_static_member(frozen, other):
-    ann = ClassicMember(other, "g", "t")
+def test_a_late_join_group_does_not_fence_its_own_static_member(frozen, other, name):
+    ann = ClassicMember(other, name, name)
     join = ann.join_request() | dict(group_instance_id="host")
     with late_request(frozen, "join_group", 5, join):
         joined = other.call("join_group", 5, **join)

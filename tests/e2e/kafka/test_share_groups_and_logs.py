@@ -40,7 +40,7 @@ class Site:
                 [str(left)]
             ]
 
-        wait_until(is_compacted, what="compaction")
+        wait_until(is_compacted, every=0.2, what="compaction")
 
 
 def offsets(jobs):
@@ -67,11 +67,13 @@ def test_retention_waits_for_acquired_jobs_and_then_dead_letters_them(start_brok
     ann = site.member()
     site.produce((None, value) for value in "abc")
     assert offsets(ann.fetch(max_records=2)) == [0, 1]
-    wait_until(lambda: sql(database, "SELECT 1 FROM pgcursus.queues WHERE held_since IS NOT NULL"), what="a hold")
+    wait_until(
+        lambda: sql(database, "SELECT 1 FROM pgcursus.queues WHERE held_since IS NOT NULL"), every=0.2, what="a hold"
+    )
     assert ann.acknowledge((0, 0, 0, [ACCEPT])) == [0]
     assert set_config(site.admin, "jobs", "share.retention.hold.max.ms", "0") == 0
     letters = 'SELECT "offset" FROM pgcursus.dead_letters ORDER BY 1'
-    wait_until(lambda: sql(database, letters) == [["1"], ["2"]], what="dead letters")
+    wait_until(lambda: sql(database, letters) == [["1"], ["2"]], every=0.2, what="dead letters")
     assert ann.fetch(acknowledgements=[(0, 1, 1, [ACCEPT])]) == [] and ann.errors == [INVALID_RECORD_STATE]
 
 
@@ -136,7 +138,7 @@ def test_a_failover_that_loses_jobs_does_not_skip_those_that_reuse_their_offsets
 def test_a_member_continues_on_a_restored_database(start_broker, cluster, database, tmp_path):
     site = Site(start_broker(database), "jobs")
     site.produce((None, value) for value in "abc")
-    ann, restored = site.member(), cluster.create_database()
+    ann, restored = site.member(), cluster.create_database(template=None)
     assert offsets(ann.fetch(max_records=2)) == [0, 1]
     subprocess.run(["pg_dump", "-Fc", "-f", tmp_path / "dump", database], check=True)
     subprocess.run(["pg_restore", "-d", restored, tmp_path / "dump"], check=True)

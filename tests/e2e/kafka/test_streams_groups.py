@@ -9,13 +9,15 @@ import psycopg
 import pytest
 
 import kafka_wire
+from group_member import age_member
 from harness import sql, wait_until
+from kafka_wire import MINUTES
 from streams_member import Member, configure, counting_topology, encode_tasks, settle
 
 UNKNOWN_MEMBER, INVALID_REQUEST, GROUP_NOT_FOUND, SUBSCRIBED = 25, 42, 69, 86
 ILLEGAL_GENERATION, FENCED_EPOCH, UNRELEASED_INSTANCE, STALE_EPOCH, INVALID_TOPOLOGY = 22, 110, 111, 113, 130
 STALE_TOPOLOGY, MISSING_SOURCE, INCORRECTLY_PARTITIONED, MISSING_INTERNAL, SHUTDOWN, DELAYED, MISSING_TAGS = range(7)
-IMMEDIATE = dict(initial_rebalance_delay_ms=0, assignment_interval_ms=0, session_timeout_ms=600000)
+IMMEDIATE = dict(initial_rebalance_delay_ms=0, assignment_interval_ms=0, session_timeout_ms=MINUTES)
 
 
 @pytest.fixture
@@ -351,12 +353,12 @@ def test_a_static_member_returns_to_its_tasks(one, two, group, topology):
     assert (new.heartbeat().active, new.epoch) == (assigned, epoch)
 
 
-def test_a_silent_member_loses_its_tasks(one, two, group, topology):
-    assert configure(one, group, session_timeout_ms=1000, heartbeat_interval_ms=100) == 0
-    silent = Member(one, group, topology).heartbeat()
-    assert configure(one, group, session_timeout_ms=600000) == 0
-    other = Member(two, group, topology)
-    wait_until(lambda: len(other.heartbeat().active) == 8, every=0.2, what="the expiry of the silent member")
+def test_a_silent_member_loses_its_tasks(broker, one, two, group, topology):
+    silent, other = Member(one, group, topology).heartbeat(), Member(two, group, topology)
+    age_member(broker.dsn, silent.id, MINUTES // 2)
+    assert len(other.heartbeat().active) == 4
+    age_member(broker.dsn, silent.id, MINUTES)
+    wait_for(other, lambda _: len(other.active) == 8)
     assert silent.send()["error_code"] == UNKNOWN_MEMBER
 
 
@@ -447,7 +449,7 @@ def test_an_empty_classic_group_is_converted_with_its_offsets_and_back(broker, o
     assert Member(one, group, topology[:1]).heartbeat().active == tasks("0", 4), "the old topology is forgotten"
 
 
-@pytest.mark.parametrize("how", ["deletion", "expiry"])
+@pytest.mark.parametrize("how", ["deletion", pytest.param("expiry", marks=pytest.mark.slow)])
 def test_only_an_empty_group_is_removed_and_its_topology_goes_with_it(start_broker, database, how):
     broker = start_broker(database)
     sql(database, "SELECT pgcursus.create_topic('in')")
@@ -495,7 +497,7 @@ def test_steady_srwv_heartbeats_are_served_from_memory(first, broker, group, sou
 
 
 def test_srwv_and_kafka_members_share_a_group(first, two, group, source):
-    middle, process = f"{group}-middle", uuid.uuid4()
+    middle, process = f"{group}-middle", uuid.UUID(int=1 << 100)
     subtopologies = [subtopology(source_topics=[source], repartition_sink_topics=[middle])]
     subtopologies.append(subtopology("1", source_topics=[middle]))
     fields = dict(group_id=group, process_id=process.hex, subtopologies=subtopologies)
