@@ -51,7 +51,7 @@ TOPIC, NEW_TOPIC, TOPIC_ID, GROUP = "{topic}", "{new_topic}", "{topic_id}", "{gr
 SHARE_GROUP, TRANSACTIONAL_ID, SUBJECT = "{share_group}", "{transactional_id}", "{subject}"
 MEMBER = dict(group_id=GROUP, member_id="{member}")
 GENERATION = MEMBER | dict(generation_id="{generation}")
-JOIN = dict(group_id=GROUP, session_timeout_ms=30000, rebalance_timeout_ms=30000, protocol_type="test")
+JOIN = dict(group_id=GROUP, session_timeout_ms=600000, rebalance_timeout_ms=600000, protocol_type="test")
 JOIN |= dict(protocols=[{"name": "test"}])
 PRODUCER = dict(transactional_id=TRANSACTIONAL_ID, producer_id="{producer}", producer_epoch="{epoch}")
 OPEN_PRODUCER = PRODUCER | dict(producer_id="{open_producer}")
@@ -61,7 +61,7 @@ OPEN_PRODUCER = PRODUCER | dict(producer_id="{open_producer}")
 
 def produce(version, topic, transactional_id=None, **header):
     data = topic | {"partition_data": [{"records": dict(records=[("k", "v")], **header)}]}
-    return dict(version=version, transactional_id=transactional_id, acks=-1, timeout_ms=60000, topic_data=[data])
+    return dict(version=version, transactional_id=transactional_id, acks=-1, timeout_ms=600000, topic_data=[data])
 
 
 kafka("ApiVersions", dict(version=0))
@@ -127,7 +127,7 @@ kafka("DescribeGroups", dict(groups=[GROUP]), uses=["{member}"])
 kafka("ListGroups", shows=GROUP)
 kafka("DeleteGroups", dict(groups_names=[GROUP]))
 
-kafka("InitProducerId", dict(transactional_id=TRANSACTIONAL_ID, transaction_timeout_ms=60000))
+kafka("InitProducerId", dict(transactional_id=TRANSACTIONAL_ID, transaction_timeout_ms=600000))
 kafka("InitProducerId", dict(transactional_id=None), operation="init_producer")
 added = PRODUCER | dict(topics=[{"name": TOPIC, "partitions": [0]}])
 kafka("AddPartitionsToTxn", {f"v3_and_below_{key}": value for key, value in added.items()})
@@ -140,12 +140,12 @@ markers = [{"topics": [{"name": TOPIC, "partition_indexes": [0]}]}]
 kafka("WriteTxnMarkers", dict(markers=markers))
 kafka("ListTransactions", shows=TRANSACTIONAL_ID)
 
-join = dict(group_id=GROUP, member_id="m", rebalance_timeout_ms=30000)
+join = dict(group_id=GROUP, member_id="m", rebalance_timeout_ms=600000)
 kafka("ConsumerGroupHeartbeat", join | dict(subscribed_topic_names=[TOPIC], topic_partitions=[]))
 kafka("ConsumerGroupDescribe", dict(group_ids=[GROUP]), uses=[TOPIC, "{consumer_group}"])
 STREAMS_JOIN = dict(group_id="{new_group}", member_id="m", active_tasks=[], standby_tasks=[], warmup_tasks=[])
 SUBTOPOLOGIES = dict(subtopologies=[{"subtopology_id": "0", "source_topics": [TOPIC]}])
-kafka("StreamsGroupHeartbeat", STREAMS_JOIN | dict(rebalance_timeout_ms=60000, topology=SUBTOPOLOGIES))
+kafka("StreamsGroupHeartbeat", STREAMS_JOIN | dict(rebalance_timeout_ms=600000, topology=SUBTOPOLOGIES))
 kafka("StreamsGroupDescribe", dict(group_ids=["{streams_group}"]), uses=[TOPIC], shows=TOPIC)
 kafka("StreamsGroupTopologyDescriptionUpdate", dict(group_id=GROUP), ends_with=35)  # UNSUPPORTED_VERSION
 
@@ -299,7 +299,7 @@ srwv("DeleteGroup", dict(group_id=GROUP))
 srwv("GetGroupLag", dict(group_id=GROUP), shows=TOPIC)
 srwv("GetLagSummary", shows=GROUP)
 
-init = dict(transactional_id=TRANSACTIONAL_ID, timeout_ms=60000, producer_id=-1, producer_epoch=-1)
+init = dict(transactional_id=TRANSACTIONAL_ID, timeout_ms=600000, producer_id=-1, producer_epoch=-1)
 srwv("InitProducerId", init, operation="transact")
 srwv("InitProducerId", dict(transactional_id=None), operation="init_producer")
 srwv("AddPartitionsToTxn", PRODUCER | dict(topics=[{"topic": TOPIC, "partitions": [0]}]))

@@ -8,6 +8,7 @@ import re
 
 import srwv_wire
 from credentials import log_in
+from group_member import generous_timeouts
 from registry_client import Registry
 from rights_clients import PASSWORD, error_codes, leaves
 
@@ -76,6 +77,9 @@ class World:
         if whole := PLACEHOLDER.fullmatch(template):
             return getattr(self, whole[1])
         return PLACEHOLDER.sub(lambda match: str(getattr(self, match[1])), template)
+
+    def _extend_timeouts(self, group):
+        self.root.kafka("incremental_alter_configs", 1, resources=generous_timeouts(group))
 
     def _create_topic(self, **settings):
         if self.is_closed:
@@ -154,17 +158,20 @@ class World:
     @functools.cached_property
     def consumer_group(self):
         """`group`, after a member has joined it with the consumer protocol."""
+        self._extend_timeouts(self.group)
         self.root.srwv("consumer_group_heartbeat", group_id=self.group, subscribed_topics=[self.topic])
         return self.group
 
     @functools.cached_property
     def streams_group(self):
         subtopologies = [{"subtopology_id": "0", "source_topics": [self.topic]}]
+        self._extend_timeouts(self.new_group)
         self.root.srwv("streams_group_heartbeat", group_id=self.new_group, subtopologies=subtopologies)
         return self.new_group
 
     @functools.cached_property
     def share_group(self):
+        self._extend_timeouts(self.new_group)
         joined = self.root.srwv("share_group_join", group_id=self.new_group, topics=[self.topic])
         self.root.srwv("share_group_leave", group_id=self.new_group, member_id=joined["member_id"])
         topics = [{"topic_name": self.topic, "partitions": [{"start_offset": 0}]}]

@@ -70,7 +70,9 @@ def test_a_change_is_recorded_and_logged_with_its_client(audited):
 def test_a_rejected_change_is_recorded_afterwards(audited):
     with crs2_client(audited, "boss") as client, pytest.raises(BrokerError):
         client.call("DELETE", topic="missing")
-    wait_until(lambda: events(audited, "object_name = 'missing' AND details ->> 'reason' = 'topic_not_found'"))
+    wait_until(
+        lambda: events(audited, "object_name = 'missing' AND details ->> 'reason' = 'topic_not_found'"), every=0.2
+    )
     assert events(audited, "object_name = 'missing'") == ["boss 127.0.0.1 crs2 delete_topic rejected"]
 
 
@@ -88,11 +90,12 @@ def test_denials_are_recorded_but_filtered_lists_are_not(audited):
         client.call("authenticate", principal="reader", token="reader-password")
         client.fetch("closed")
     assert http_client(audited, "reader").request("GET", "/api/v1/topics/closed/records")[0] == 403
-    wait_until(lambda: events(audited, "outcome = 'denied' AND protocol = 'http'"))
+    wait_until(lambda: events(audited, "outcome = 'denied' AND protocol = 'http'"), every=0.2)
     denials = events(audited, "outcome = 'denied' AND principal = 'reader' AND object_name LIKE '%closed%'")
     assert [denial.split()[2] for denial in denials] == ["kafka", "crs2", "srwv", "http"]
 
 
+@pytest.mark.slow
 def test_a_flood_of_denials_is_counted_and_hides_no_login(start_broker, database):
     broker = start_broker(database, enable_sasl=True, sasl_users=USERS)
     with crs2_client(broker, "reader") as client:

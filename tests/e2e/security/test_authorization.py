@@ -190,9 +190,13 @@ def test_groups_and_subjects_follow_a_closed_topic(root, worker, new_name):
 
 
 @pytest.mark.parametrize("entries", [[("*", True, "*"), ("worker", False, "*")], [("*", True, "192.0.2.1")]])
-def test_disconnecting_does_not_lift_an_acl(broker, dsn, root, new_name, entries):
+def test_disconnecting_does_not_lift_an_acl(broker, dsn, root, stack, new_name, entries):
     topic = new_name()
     root.create(topic)
+    # An entry for all principals would let those of other tests write to some topic.
+    own = dict(resource_type_filter=RESOURCES["topic"], resource_name_filter=topic, pattern_type_filter=3)
+    anything = dict(principal_filter=None, host_filter=None, operation=1, permission_type=1)
+    stack.callback(root.kafka.call, "delete_acls", 1, filters=[own | anything])
     for principal, allows, host in entries:
         root.grant(principal, "write", "topic", topic, allows=allows, host=host)
     for _ in range(20):
@@ -207,6 +211,7 @@ def test_disconnecting_does_not_lift_an_acl(broker, dsn, root, new_name, entries
     assert sql(dsn, f"SELECT count(*) FROM pgcursus.records WHERE topic = '{topic}'") == [["1"]]
 
 
+@pytest.mark.slow
 def test_one_broker_that_requires_acls_binds_all_brokers_and_sql(cluster, scratch, stack):
     fleet, dsn = Fleet(scratch), cluster.create_database()
     stack.callback(fleet.stop)
@@ -224,6 +229,7 @@ def test_one_broker_that_requires_acls_binds_all_brokers_and_sql(cluster, scratc
 def test_a_subscription_needs_only_describe_on_its_topics(root, app):
     member = group_member.Member(app.kafka, app.name, "m", [app.name], topic_partitions=[])
     assert root.create(app.name) == 0
+    group_member.set_generous_timeouts(root.kafka, app.name)
     root.grant(app.name, "read", "group", app.name)
     assert member.send(**member.fields)["error_code"] == TOPIC_DENIED
     root.grant(app.name, "describe", "topic", app.name)
@@ -233,6 +239,7 @@ def test_a_subscription_needs_only_describe_on_its_topics(root, app):
 def test_the_internal_topics_of_a_streams_group_are_created_with_the_rights_of_the_member(root, app):
     source, missing_internal_topics = f"{app.name}-source", 3
     assert root.create(source) == 0
+    group_member.set_generous_timeouts(root.kafka, app.name)
     member = streams_member.Member(app.kafka, app.name, streams_member.counting_topology(source, app.name))
     root.grant(app.name, "read", "group", app.name)
     root.grant(app.name, "describe", "topic", source)

@@ -56,6 +56,7 @@ def test_only_a_connector_can_call_a_gateway(app, other):
         other.run(f"SELECT {app.name}.{gateway_of(app)}(NULL, NULL, 1)")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "attack, error",
     [
@@ -79,12 +80,13 @@ def test_a_sink_function_cannot_become_the_broker(app, first, topic, attack, err
     assert error in wait_for_failure(first, app.name)
 
 
+@pytest.mark.slow
 def test_a_sink_function_leaves_no_setting_or_lock_behind(app, first, topic):
     app.publish(topic, "a", "b", "c")
     body = """INSERT INTO received (payload) VALUES (current_user || current_setting('work_mem'));
               SET work_mem = '77kB'; SET search_path = pg_temp; PERFORM pg_catalog.pg_advisory_lock(424242)"""
     app.sink(first, topic, {"batch.size": 1}, body=body)
-    wait_until(lambda: len(app.received()) == 3)
+    wait_until(lambda: len(app.received()) == 3, every=0.2)
     assert set(app.received()) == {app.name + sql(app.dsn, "SHOW work_mem")[0][0]}
     assert sql(app.dsn, "SELECT pid FROM pg_locks WHERE locktype = 'advisory' AND objid = 424242") == []
 
@@ -104,10 +106,11 @@ def test_the_code_of_a_table_runs_as_its_owner(app, first, topic):
            CREATE POLICY noted ON mails USING (note('policy'))"""
     )
     app.source(first, topic)
-    wait_until(lambda: app.payloads(topic))
+    wait_until(lambda: app.payloads(topic), every=0.2)
     assert set(app.received()) == {f"{what} {app.name}" for what in ("trigger", "cast", "policy")}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("kind", ["trigger", "cast"])
 def test_a_source_does_not_run_the_code_of_another_role(app, other, first, topic, kind):
     other.run("CREATE TYPE mood AS ENUM ('good')")
@@ -123,6 +126,7 @@ def test_a_source_does_not_run_the_code_of_another_role(app, other, first, topic
     assert f'of role "{other.name}" with the privileges of' in wait_for_failure(first, app.name)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("action, event", [("CASCADE", "DELETE"), ("SET NULL", "UPDATE")])
 def test_a_source_does_not_run_another_roles_trigger_through_a_foreign_key(app, other, first, topic, action, event):
     app.run(f"GRANT REFERENCES ON mails TO {other.name}")
@@ -134,12 +138,13 @@ def test_a_source_does_not_run_another_roles_trigger_through_a_foreign_key(app, 
     )
     app.run("INSERT INTO mails DEFAULT VALUES")
     app.source(first, topic)
-    wait_until(lambda: app.payloads(topic))
+    wait_until(lambda: app.payloads(topic), every=0.2)
     other.run(f"CREATE TRIGGER t AFTER {event} ON notes EXECUTE FUNCTION f()")
     app.run("INSERT INTO mails DEFAULT VALUES")
     assert f'of role "{other.name}" with the privileges of' in wait_for_failure(first, app.name)
 
 
+@pytest.mark.slow
 def test_a_source_ignores_overloads_that_another_role_adds_to_its_schema(app, other, first, topic):
     app.run(f"GRANT CREATE ON SCHEMA {app.name} TO {other.name}; INSERT INTO mails (body) VALUES ('a')")
     trap = "LANGUAGE plpgsql AS $$ BEGIN RAISE 'runs as %', current_user; END $$"
@@ -154,10 +159,11 @@ def test_a_source_ignores_overloads_that_another_role_adds_to_its_schema(app, ot
             CREATE AGGREGATE array_agg(bytea) (SFUNC = trap, STYPE = bytea[])"""
     )
     app.source(first, topic, {"key.column": "id", "payload.column": "body"})
-    wait_until(lambda: app.view("error") or app.payloads(topic))
+    wait_until(lambda: app.view("error") or app.payloads(topic), every=0.2)
     assert (app.view("error"), app.payloads(topic)) == ("", ["a"])
 
 
+@pytest.mark.slow
 def test_a_gateway_that_is_not_security_definer_is_not_called(app, first, topic):
     app.define_sink()
     app.run(f"ALTER FUNCTION {gateway_of(app)} SECURITY INVOKER")
@@ -166,6 +172,7 @@ def test_a_gateway_that_is_not_security_definer_is_not_called(app, first, topic)
     assert "was changed" in wait_for_failure(first, app.name)
 
 
+@pytest.mark.slow
 def test_acls_apply_to_the_owner_of_a_sink_function(app, other, first, make_topic):
     secret, public = make_topic(auth_policy="deny_read"), make_topic()
     app.publish(secret, "secret")

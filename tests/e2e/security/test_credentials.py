@@ -75,6 +75,7 @@ def cookie_user(broker, cookie):
 # ---- what is stored ------------------------------------------------------------------------------
 
 
+@pytest.mark.slow
 def test_a_dump_does_not_suffice_to_log_in(secure, new_name):
     user, password = new_name(), "a password that is long enough"
     user_add(secure, user, password, "--permissions", "admin")
@@ -173,27 +174,29 @@ def round_trip(broker):
     srwv_wire.Client(broker.listen).close()
 
 
-@pytest.mark.parametrize("prepare", [prepare_srwv, prepare_scram, prepare_http])
-def test_a_correct_guess_is_not_answered_before_the_wrong_ones(secure, new_name, prepare):
-    user = new_name()
-    set_user(secure.dsn, user, "topic.read", "right")
-    wait_until(lambda: accepts(secure, user, "right"), what="the user")
-
-    def is_answered_last():
-        """The throttle exempts one login per second, so a single round can fail on a stalled machine."""
-        *wrong, right = [prepare(secure, user, password) for password in ["wrong"] * 14 + ["right"]]
-        for _, send in wrong:
-            send()
-        round_trip(secure)
-        right[1]()
-        response = right[0].recv(4096)
-        assert response and b"nvalid" not in response and b"401" not in response[:12], "the user is not locked out"
-        answered = select.select([connection for connection, _ in wrong], [], [], 0)[0]
-        for connection, _ in (*wrong, right):
-            connection.close()
-        return len(answered) == len(wrong)
-
-    assert is_answered_last() or is_answered_last()
+@pytest.mark.parametrize(
+    "prepare",
+    [prepare_srwv, *(pytest.param(prepare, marks=pytest.mark.slow) for prepare in (prepare_scram, prepare_http))],
+)
+def test_a_correct_guess_is_not_answered_before_the_wrong_ones(start_broker, database, prepare):
+    set_user(database, "user", "topic.read", "right")
+    broker = start_broker(database, enable_sasl=True, movable_clock=True)
+    assert accepts(broker, "user", "right")
+    broker.advance_clock(60)
+    *wrong, right = [prepare(broker, "user", password) for password in ["wrong"] * 14 + ["right"]]
+    for _, send in wrong:
+        send()
+    round_trip(broker)
+    # The throttle forgets one failure per second. Setting the clock back keeps a stall from exempting the next login.
+    broker.advance_clock(-4 if prepare is prepare_http else -60)  # libmicrohttpd disconnects after 5 seconds
+    right[1]()
+    response = right[0].recv(4096)
+    answered = select.select([connection for connection, _ in wrong], [], [], 0)[0]
+    for connection, _ in (*wrong, right):
+        connection.close()
+    broker.advance_clock(60)
+    assert response and b"nvalid" not in response and b"401" not in response[:12], "the user is not locked out"
+    assert len(answered) == len(wrong)
 
 
 @pytest.mark.parametrize("prepare", [prepare_srwv, prepare_scram, prepare_http])
@@ -215,7 +218,7 @@ def test_guesses_are_counted_when_the_client_resets(secure, prepare):
 def create_topic_error(broker, user, password, topic):
     client = log_in(broker, "PLAIN", user, password)
     wanted = [{"name": topic, "num_partitions": 1, "replication_factor": 1}]
-    error = client.call("create_topics", 5, topics=wanted, timeout_ms=9000)["topics"][0]["error_code"]
+    error = client.call("create_topics", 5, topics=wanted, timeout_ms=kafka_wire.MINUTES)["topics"][0]["error_code"]
     client.close()
     return error
 
@@ -258,6 +261,7 @@ def test_invalid_credential_changes_are_rejected_per_user(secure, new_name):
     assert accepts(secure, good, b"\x02", "SCRAM-SHA-256")
 
 
+@pytest.mark.slow
 def test_a_kafka_admin_client_creates_and_deletes_a_user(secure, new_name):
     kafka_clients.install()
     from confluent_kafka import admin as api

@@ -14,6 +14,7 @@ from connectors import Application, status, wait_for_failure
 from credentials import log_in
 from crs2client import BrokerError
 from fleet import Fleet
+from group_member import MINUTES, set_generous_timeouts
 from harness import CLI, sql, wait_until
 
 USERS = {"root": ["*"], "worker": ["topic.read", "topic.write", "group"], "app": [], "monitor": []}
@@ -140,6 +141,7 @@ def test_the_topic_page_omits_groups_that_the_client_may_not_list(broker, kafka,
         assert [row["group"].rpartition(".")[2] for row in page["groups"]] == expected
 
 
+@pytest.mark.slow
 def test_describe_on_a_group_shows_no_offsets_of_other_topics(broker, kafka, crs2, grant, topic, new_name, stack):
     secret, group, console = new_name(), new_name(), http(broker, "app")
     crs2("root").call("CREATE", topic=secret, partitions=1)
@@ -151,7 +153,9 @@ def test_describe_on_a_group_shows_no_offsets_of_other_topics(broker, kafka, crs
     srwv = stack.enter_context(srwv_wire.Client(broker.listen))
     srwv.call("authenticate", principal="app", token="app")
     paths = f"/api/v1/groups/{group}", f"/api/v1/groups/{group}/history"
-    wait_until(lambda: secret in str(http(broker, "root").request("GET", paths[1])[1]), what="a sample of the lag")
+    wait_until(
+        lambda: secret in str(http(broker, "root").request("GET", paths[1])[1]), every=0.3, what="a sample of the lag"
+    )
     page, history = (console.request("GET", path)[1] for path in paths)
     [summary] = [row for row in srwv.call("get_lag_summary")["groups"] if row["group_id"] == group]
     shown = [[row["topic"] for row in rows] for rows in (page["partition_details"], history["partitions"])]
@@ -164,6 +168,7 @@ def test_describe_on_a_group_shows_no_offsets_of_other_topics(broker, kafka, crs
 def test_describe_on_a_queue_shows_no_jobs_or_assignments_of_other_topics(broker, kafka, crs2, grant, topic, new_name):
     secret, group = new_name(), new_name()
     crs2("root").call("CREATE", topic=secret, partitions=2)
+    set_generous_timeouts(kafka("root"), group)
     joining = dict(group_id=group, member_id="m" * 22, subscribed_topic_names=[topic, secret])
     assert kafka("root").call("share_group_heartbeat", 1, **joining)["error_code"] == 0
     grant("app", "describe", "topic", topic)
@@ -182,7 +187,9 @@ def test_subscribing_to_a_closed_topic_does_not_close_the_group(broker, kafka, t
     names = b"".join(struct.pack(">h", len(name)) + name.encode() for name in (closed, topic))
     protocols = [{"name": "range", "metadata": (struct.pack(">hi", 0, 2) + names + struct.pack(">i", -1)).hex()}]
     worker = kafka("worker")
-    fields = dict(session_timeout_ms=60000, rebalance_timeout_ms=1000, protocol_type="consumer", protocols=protocols)
+    fields = dict(
+        session_timeout_ms=MINUTES, rebalance_timeout_ms=MINUTES, protocol_type="consumer", protocols=protocols
+    )
     assert worker.call("join_group", 3, group_id=group, **fields)["error_code"] == 0
     assert worker.call("describe_groups", 0, groups=[group])["groups"][0]["error_code"] == 0
     stored = f"SELECT topics FROM pgcursus_internal.group_definitions WHERE name = '{group}'"
@@ -207,6 +214,7 @@ def test_a_subject_has_a_limited_number_of_versions(broker, new_name):
         assert register(3)[0] == expected
 
 
+@pytest.mark.slow
 def test_the_strictest_limit_of_the_running_brokers_applies(start_broker, database):
     def limits():
         return sql(database, "SELECT max_groups_per_principal, max_group_members FROM pgcursus_internal.broker_limits")
@@ -225,6 +233,7 @@ def test_the_strictest_limit_of_the_running_brokers_applies(start_broker, databa
     ]
 
 
+@pytest.mark.slow
 def test_a_change_whose_result_is_too_large_is_not_reported_as_failed(start_broker, database):
     broker = start_broker(database, max_request_memory_bytes=1 << 20)
     sql(
@@ -252,7 +261,7 @@ def test_users_groups_schemas_and_fencing_are_recorded_with_their_client(broker,
     root.call("delete_groups", 1, groups_names=[topic])
     http(broker, "root").request("POST", f"/subjects/{topic}/versions", {"schema": '"int"'})
     http(broker, "root").request("DELETE", f"/subjects/{topic}")
-    producer = root.call("init_producer_id", 1, transactional_id=topic, transaction_timeout_ms=60000)
+    producer = root.call("init_producer_id", 1, transactional_id=topic, transaction_timeout_ms=MINUTES)
     root.call(
         "add_partitions_to_txn",
         1,
@@ -261,7 +270,7 @@ def test_users_groups_schemas_and_fencing_are_recorded_with_their_client(broker,
         v3_and_below_producer_epoch=producer["producer_epoch"],
         v3_and_below_topics=[{"name": topic, "partitions": [0]}],
     )
-    root.call("init_producer_id", 1, transactional_id=topic, transaction_timeout_ms=60000)
+    root.call("init_producer_id", 1, transactional_id=topic, transaction_timeout_ms=MINUTES)
     over_kafka = "create_user set_credential delete_credential delete_user delete_offsets delete_group".split()
     assert audited(broker.dsn, f"object_name = '{topic}' AND object_type <> 'topic'") == [
         *(f"root kafka {operation}" for operation in over_kafka),
@@ -271,6 +280,7 @@ def test_users_groups_schemas_and_fencing_are_recorded_with_their_client(broker,
     ]
 
 
+@pytest.mark.slow
 def test_every_denial_of_a_large_request_is_recorded_or_counted(start_broker, database):
     users = json.dumps([{"principal": "app", "token": "app", "permissions": []}])
     broker = start_broker(database, enable_sasl=True, sasl_users=users)
@@ -305,6 +315,7 @@ def test_requiring_and_waiving_acls_is_recorded_and_reaches_running_brokers(brok
 @pytest.mark.parametrize("kind", ["groups", "queues"])
 def test_searching_and_paging_reveal_nothing_about_hidden_groups(broker, kafka, grant, topic, kind):
     for name in "a-hidden", "b-open", "c-open":
+        set_generous_timeouts(kafka("root"), f"{topic}.{name}")
         joining = dict(group_id=f"{topic}.{name}", member_id="m" * 22, subscribed_topic_names=[topic])
         assert kafka("root").call("share_group_heartbeat", 1, **joining)["error_code"] == 0
     grant("other", "read", "group", f"{topic}.a-hidden")

@@ -82,6 +82,8 @@ def shared_broker(cluster, scratch):
 
 @pytest.fixture
 def broker(shared_broker):
+    """The listeners have room for few connections, so those of the previous test must be gone."""
+    wait_until(lambda: shared_broker.metric("pgcursus_connections") == 0)
     yield shared_broker
     shared_broker.check()
 
@@ -132,6 +134,8 @@ def test_replays_of_an_ended_session_do_not_displace_other_users(broker):
 
 
 def test_anonymous_clients_leave_connections_for_other_listeners(broker):
+    rejections = 'pgcursus_connections_rejected_total{reason="listener"}'
+    before = metric_of(broker, rejections) or 0
     with contextlib.ExitStack() as stack:
         admitted = 0
         for _ in range(10):
@@ -142,7 +146,7 @@ def test_anonymous_clients_leave_connections_for_other_listeners(broker):
         assert admitted == 4
         for _ in range(4):
             stack.enter_context(broker.client()).call("AUTH", principal="boss", token="secret")
-    assert metric_of(broker, 'pgcursus_connections_rejected_total{reason="listener"}') == 6
+    assert metric_of(broker, rejections) == before + 6
     wait_until(lambda: broker.metric("pgcursus_connections") == 0)
 
 
@@ -283,12 +287,15 @@ def test_users_log_in_during_a_flood_of_tokens_resets_and_reloads(start_broker, 
             rounds.append(address)
 
     def http_status():
-        with contextlib.closing(http.client.HTTPSConnection(broker.http, timeout=120, context=tls)) as connection:
+        with contextlib.closing(
+            http.client.HTTPSConnection(broker.http, timeout=15 * SLOWNESS, context=tls)
+        ) as connection:
             connection.request("GET", "/subjects", headers={"Authorization": f"Bearer {valid}"})
             return connection.getresponse().status
 
     with Issuer([key]) as issuer:
         oauth = dict(jwks_endpoint_url=issuer.url, expected_issuer=ISSUER, expected_audience=AUDIENCE)
+        oauth["jwks_endpoint_min_refresh_ms"] = kafka_wire.MINUTES
         settings = {f"sasl_oauthbearer_{name}": value for name, value in oauth.items()}
         settings |= dict(zip(("tls_cert_path", "tls_key_path"), authority.issue("broker")))
         listeners = [

@@ -15,7 +15,6 @@ RESOURCE_TYPES = {"TOPIC", "GROUP", "TRANSACTIONAL_ID"}
 @pytest.fixture(scope="module")
 def broker(cluster, scratch):
     fleet, dsn = Fleet(scratch), cluster.create_database()
-    fleet.start(dsn).stop()  # installs the schema
     set_user(dsn, "root", "*", "root")
     yield fleet.start(dsn, enable_sasl=True)
     fleet.stop()

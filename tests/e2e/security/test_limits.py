@@ -13,6 +13,7 @@ import srwv_wire
 from credentials import log_in
 from crs2client import BrokerError
 from fleet import Fleet
+from group_member import MINUTES, set_generous_timeouts
 from harness import SLOWNESS, metric_of, sql, wait_until
 
 POLICY_VIOLATION, GROUP_MAX_SIZE_REACHED = 44, 81
@@ -61,7 +62,7 @@ class User:
         return response["topics"][0]["partitions"][0]["error_code"]
 
     def join(self, group):
-        fields = dict(session_timeout_ms=60000, protocol_type="other", protocols=[{"name": "p", "metadata": ""}])
+        fields = dict(session_timeout_ms=MINUTES, protocol_type="other", protocols=[{"name": "p", "metadata": ""}])
         return self.kafka.call("join_group", 5, group_id=group, **fields)["error_code"]
 
     def share(self, group, topic, member="m"):
@@ -69,7 +70,9 @@ class User:
         return self.kafka.call("share_group_heartbeat", 1, **fields)
 
     def init(self, name):
-        return self.kafka.call("init_producer_id", 4, transactional_id=name, transaction_timeout_ms=60000)["error_code"]
+        return self.kafka.call("init_producer_id", 4, transactional_id=name, transaction_timeout_ms=MINUTES)[
+            "error_code"
+        ]
 
 
 @pytest.fixture
@@ -135,6 +138,7 @@ def test_a_limit_holds_across_brokers_and_isolation_levels(user, connect, topic,
 def test_a_full_group_accepts_no_more_members(user, topic, new_name):
     user.set_quota(max_group_members=1)
     classic, queue, assigned = new_name(), new_name(), new_name()
+    set_generous_timeouts(user.kafka, queue)
     assert [user.join(classic) for _ in range(2)] == [79, GROUP_MAX_SIZE_REACHED]
     assert [user.share(queue, topic, member)["error_code"] for member in "aba"] == [0, GROUP_MAX_SIZE_REACHED, 0]
     user.crs2.call("JOIN_GROUP", group=assigned, member="a", topic=topic)
@@ -147,9 +151,9 @@ def test_transactional_ids_count_until_they_expire(user, new_name):
     first, second = new_name(), new_name()
     assert [user.init(name) for name in (first, second, first)] == [0, POLICY_VIOLATION, 0]
     with pytest.raises(srwv_wire.Rejected):
-        user.srwv.call("cross_topic_txn_begin")
+        user.srwv.call("cross_topic_txn_begin", timeout_seconds=MINUTES // 1000)
     sql(user.broker.dsn, "SELECT pgcursus_internal.expire_transactional_ids(0)")
-    user.srwv.call("cross_topic_txn_begin")
+    user.srwv.call("cross_topic_txn_begin", timeout_seconds=MINUTES // 1000)
     assert user.init(first) == POLICY_VIOLATION, "an open cross-topic transaction counts"
     sql(user.broker.dsn, "UPDATE pgcursus_internal.srwv_transactions SET deadline = now()")
     assert [user.init(name) for name in (first, second)] == [0, POLICY_VIOLATION]

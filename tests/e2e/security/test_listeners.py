@@ -16,7 +16,7 @@ import srwv_wire
 from certificates import CertificateAuthority
 from deployment import BEHIND_HAPROXY, HAProxy
 from fleet import Fleet
-from harness import BROKER, SLOWNESS, free_port, metric_of, sql, wait_until
+from harness import BROKER, SLOWNESS, free_port, metric_of, sql, wait_for_database, wait_until
 
 ANY_PORT = "127.0.0.1:0"
 PROXY = "127.0.0.9"  # the trusted address
@@ -133,8 +133,8 @@ def kafka_brokers(address, user=None):
 
 def test_clients_are_given_the_addresses_of_their_listener(brokers, guarded):
     a, b = brokers
-    wait_until(lambda: len(kafka_brokers(a.listen, "boss")) == 2, what="both brokers")
     for broker in brokers:
+        wait_until(lambda: len(kafka_brokers(broker.listen, "boss")) == 2, every=0.1, what="both brokers")
         assert kafka_brokers(broker.listen, "boss") == {"a.inside": (1, 1), "b.inside": (2, 1)}
         assert kafka_brokers(address_of(broker, "open")) == {"a.open": (1, 2), "b.open": (2, 2)}
     proxied = address_of(a, "proxied")
@@ -262,6 +262,7 @@ def test_an_untrusted_or_invalid_header_closes_the_connection(brokers, source, f
     wait_for_log(brokers[0], reason)
 
 
+@pytest.mark.slow
 def test_without_authentication_sensitive_routes_are_only_for_local_clients(start_broker, database):
     broker = start_broker(database, proxy_protocol_from=PROXY)
     for address, statuses in [("198.51.100.7", [200, 403]), ("::1", [200, 200])]:
@@ -270,6 +271,7 @@ def test_without_authentication_sensitive_routes_are_only_for_local_clients(star
         assert [response.json["status"] for response in responses] == statuses
 
 
+@pytest.mark.slow
 def test_without_authentication_the_checks_of_postgresql_are_only_for_local_clients(start_broker, database):
     broker = start_broker(database, proxy_protocol_from=PROXY)
     for address, found, missing in [
@@ -298,12 +300,16 @@ def test_haproxy_passes_on_the_address_of_its_client(start_broker, database, scr
 @pytest.mark.slow
 def test_listeners_share_the_connection_limit_and_a_partial_header_times_out(start_broker, database):
     listeners = [dict(name=name, address=ANY_PORT) for name in "xy"]
-    limits = dict(max_client_connections=1, handshake_timeout_ms=int(1000 * SLOWNESS))
+    limits = dict(max_client_connections=1, handshake_timeout_ms=kafka_wire.MINUTES, movable_clock=True)
     broker = start_broker(database, listeners=json.dumps(listeners), proxy_protocol_from=PROXY, **limits)
     with connect(broker.listen, PROXY) as sock:
         sock.sendall(SIGNATURE)
+        wait_until(lambda: broker.metric("pgcursus_connections") == 1, what="the proxy's connection")
+        broker.advance_clock(kafka_wire.MINUTES / 1000)
         assert sock.recv(1) == b""
     wait_for_log(broker, "timed out waiting for the PROXY protocol header")
+    wait_for_database(broker)
+
     with connect(broker.listen, PROXY) as waiting:
         wait_until(lambda: broker.metric("pgcursus_connections") == 1, what="the proxy's connection")
         with crs2.Client(address_of(broker, "y")) as client:
@@ -342,7 +348,9 @@ def test_a_wildcard_listener_advertises_an_address_of_the_host(start_broker, dat
 
 
 def check_config(*arguments):
-    return subprocess.run([BROKER, "check-config", *map(str, arguments)], capture_output=True, text=True, timeout=60)
+    return subprocess.run(
+        [BROKER, "check-config", *map(str, arguments)], capture_output=True, text=True, timeout=10 * SLOWNESS
+    )
 
 
 @pytest.mark.parametrize(

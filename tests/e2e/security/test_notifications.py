@@ -2,6 +2,8 @@
 
 import subprocess
 
+import pytest
+
 from crs2_stream import Stream
 from harness import sql
 
@@ -46,6 +48,7 @@ def test_forged_notifications_neither_close_a_stream_nor_hide_records(shared, br
     assert [record.payload for record in client.consume(topic).records] == [b"a", b"b", b"c", b"d"]
 
 
+@pytest.mark.slow
 def test_only_a_later_claim_closes_the_stream_of_a_lone_broker(start_broker, database):
     broker, claim = start_broker(database), "SELECT pgcursus_internal.claim_stream('t', 0, 'g')"
     with broker.client() as client:

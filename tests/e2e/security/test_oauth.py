@@ -13,7 +13,8 @@ import kafka_wire
 from api_client import Api
 from certificates import CertificateAuthority
 from fleet import Fleet
-from harness import SLOWNESS, metric_of, sql, wait_until
+from harness import SLOWNESS, metric_of, sql, wait_for_database, wait_until
+from kafka_wire import MINUTES
 from oauth_issuer import AUDIENCE, CLIENT_SECRET, ISSUER, Issuer, Key, base64url
 from registry_client import Registry
 
@@ -45,7 +46,9 @@ def issuer():
 @pytest.fixture(scope="module")
 def shared_broker(cluster, scratch, issuer, users):
     fleet = Fleet(scratch)
-    yield fleet.start(cluster.create_database(), sasl_users=users, **settings(issuer.url + "/jwks"))
+    yield fleet.start(
+        cluster.create_database(), sasl_users=users, **settings(issuer.url + "/jwks", clock_skew_seconds=600)
+    )
     fleet.stop()
 
 
@@ -100,7 +103,7 @@ def forge(header, sign=lambda _: b"signature"):
 
 def create_topic(client, name):
     topics = [{"name": name, "num_partitions": 1, "replication_factor": 1}]
-    return client.call("create_topics", 7, topics=topics, timeout_ms=9000)["topics"][0]["error_code"]
+    return client.call("create_topics", 7, topics=topics, timeout_ms=MINUTES)["topics"][0]["error_code"]
 
 
 def test_valid_tokens_are_accepted(broker):
@@ -117,10 +120,10 @@ def test_invalid_tokens_are_rejected_by_kafka_and_http(broker):
     pem = RSA.public_pem()
     attacker = Key("p256")
     cases = [
-        (P256.token(lifetime=-60), "has expired"),
+        (P256.token(lifetime=-700), "has expired"),
         (P256.token(exp=None), "no expiration time"),
         (P256.token(exp="9999999999"), "no expiration time"),
-        (P256.token(nbf=time.time() + 600), "not valid yet"),
+        (P256.token(nbf=time.time() + 3000), "not valid yet"),
         *((P256.token(aud=value), "audience") for value in ("elsewhere", ["elsewhere"], "", None, AUDIENCE + "\0")),
         *((P256.token(iss=value), "issuer") for value in (ISSUER + "/", None)),
         (forge({"alg": "none", "kid": "rsa"}, lambda _: b""), "not a signed JWT"),
@@ -179,7 +182,7 @@ def test_a_subject_without_a_user_has_only_its_acls(broker, new_name):
     root.call("create_acls", 2, creations=[entry | {"host": "*", "operation": 3, "permission_type": 3}])
     wait_until(lambda: error() == 0)
     query = "SELECT principal FROM pgcursus.audit_log WHERE principal = 'service'"
-    wait_until(lambda: sql(broker.dsn, query))
+    wait_until(lambda: sql(broker.dsn, query), every=0.2)
     root.close()
     client.close()
 
@@ -194,24 +197,28 @@ def test_http_accepts_bearer_tokens_and_sets_no_cookie(broker):
 
 
 @pytest.mark.slow
-def test_a_session_and_its_long_poll_end_with_the_token(broker, new_name):
-    client, renewed, topic = kafka_wire.Client(broker.listen), kafka_wire.Client(broker.listen), new_name()
+def test_a_session_and_its_long_poll_end_with_the_token(start_broker, database, issuer, users):
+    broker = start_broker(database, sasl_users=users, movable_clock=True, **settings(issuer.url))
+    client, renewed = kafka_wire.Client(broker.listen), kafka_wire.Client(broker.listen)
     present(renewed, P256.token())
-    assert create_topic(renewed, topic) == 0
-    present(renewed, P256.token(lifetime=4))
-    assert 0 < present(client, P256.token(lifetime=4))["session_lifetime_ms"] <= 4000
-    client.socket.settimeout(10 * SLOWNESS)  # shorter than the poll
+    assert create_topic(renewed, "t") == 0
+    present(renewed, P256.token(lifetime=600))
+    assert 0 < present(client, P256.token(lifetime=600))["session_lifetime_ms"] <= 600000
     partitions = [{"partition": 0, "fetch_offset": 0, "partition_max_bytes": 1000}]
-    topics = [{"topic": topic, "partitions": partitions}]
-    client.call("fetch", 12, max_wait_ms=600000, min_bytes=1, max_bytes=1000, topics=topics)
+    topics = [{"topic": "t", "partitions": partitions}]
+    client.begin("fetch", 12, dict(max_wait_ms=3000000, min_bytes=1, max_bytes=1000, topics=topics))
+    renewed.call("fetch", 12, topics=topics)  # the other fetch has begun when this one ends
+    broker.advance_clock(600)
+    client.finish()
     assert not is_open(client)
-    assert present(renewed, P256.token())["session_lifetime_ms"] > 3000000
+    wait_for_database(broker)
+    assert present(renewed, P256.token(lifetime=7200))["session_lifetime_ms"] > 6000000
     assert is_open(renewed)
     renewed.close()
 
 
 def test_reauthentication_keeps_the_principal_and_the_mechanism(broker):
-    for token, reason in ((P256.token(sub="ann"), "principal cannot change"), (P256.token(lifetime=-60), "expired")):
+    for token, reason in ((P256.token(sub="ann"), "principal cannot change"), (P256.token(lifetime=-700), "expired")):
         client = kafka_wire.Client(broker.listen)
         present(client, P256.token())
         assert client.call("sasl_handshake", 1, mechanism="PLAIN")["error_code"] == 34
@@ -222,12 +229,15 @@ def test_reauthentication_keeps_the_principal_and_the_mechanism(broker):
 
 @pytest.mark.slow
 def test_connections_max_reauth_ms_limits_every_mechanism(start_broker, database, issuer, users):
-    broker = start_broker(database, sasl_users=users, connections_max_reauth_ms=1500, **settings(issuer.url))
+    broker = start_broker(
+        database, sasl_users=users, connections_max_reauth_ms=MINUTES, movable_clock=True, **settings(issuer.url)
+    )
     client, other = kafka_wire.Client(broker.listen), kafka_wire.Client(broker.listen)
-    assert present(other, P256.token())["session_lifetime_ms"] == 1500
+    assert present(other, P256.token())["session_lifetime_ms"] == MINUTES
     for _ in range(2):
-        assert authenticate(client, "PLAIN", "\0root\0secret")["session_lifetime_ms"] == 1500
-    wait_until(lambda: not is_open(client))
+        assert authenticate(client, "PLAIN", "\0root\0secret")["session_lifetime_ms"] == MINUTES
+    broker.advance_clock(MINUTES / 1000)
+    assert not is_open(client)
     assert not is_open(other)
     assert metric_of(broker, 'pgcursus_sasl_session_events_total{event="expired"}') == 2
     client = kafka_wire.Client(broker.listen)
@@ -247,10 +257,7 @@ def test_librdkafka_logs_in_and_reauthenticates(start_broker, database, users, m
         is_oauth = mechanism == "OAUTHBEARER"
         limit = 0 if is_oauth else 2000
         broker = start_broker(database, sasl_users=users, connections_max_reauth_ms=limit, **settings(issuer.url))
-        admin = kafka_wire.Client(broker.listen)
-        authenticate(admin, "PLAIN", "\0root\0secret")
-        assert create_topic(admin, "orders") == 0
-        admin.close()
+        sql(database, "SELECT pgcursus.create_topic('orders', 1)")
         oidc = {"method": "oidc", "client.id": "root", "client.secret": CLIENT_SECRET}
         oidc["token.endpoint.url"] = issuer.url + "/token"
         login = {f"sasl.oauthbearer.{name}": value for name, value in oidc.items()}
@@ -300,7 +307,7 @@ def test_old_keys_stay_while_the_issuer_fails(start_broker, database):
         wait_until(lambda: broker.metric("pgcursus_oauth_jwks_keys") == 1)
         issuer.is_responsive.clear()
         before = issuer.fetches
-        wait_until(lambda: issuer.fetches > before, within=2 * SLOWNESS)
+        wait_until(lambda: issuer.fetches > before)
         for is_abandoned in (True, False):
             client = kafka_wire.Client(broker.listen)
             client.call("sasl_handshake", 1, mechanism="OAUTHBEARER")
@@ -334,7 +341,7 @@ def test_the_key_set_comes_from_a_verified_server_or_a_file(start_broker, databa
 @pytest.mark.slow
 def test_metrics_accept_a_bearer_token(start_broker, database, issuer, users):
     broker = start_broker(database, sasl_users=users, require_metrics_auth=True, **settings(issuer.url))
-    for token, status in ((P256.token(), 200), (P256.token(lifetime=-60), 401)):
+    for token, status in ((P256.token(), 200), (P256.token(lifetime=-700), 401)):
         assert Api(broker, Authorization=f"Bearer {token}").request("GET", "/metrics")[0] == status
 
 

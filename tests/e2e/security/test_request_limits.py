@@ -14,6 +14,7 @@ import kafka_wire
 import srwv_wire
 from fleet import Fleet
 from harness import SANITIZED, SqlSession, metric_of, sql, wait_until
+from kafka_wire import MINUTES
 from registry_client import Registry
 
 CEILING, BUDGET = 4 << 20, 8 << 20
@@ -40,16 +41,16 @@ def fill(broker, name):
     """Creates a topic, a group and a transaction with this name. Each has a large description."""
     with kafka(broker) as client:
         topic = {"name": name, "num_partitions": 100, "replication_factor": 1}
-        assert client.call("create_topics", 5, topics=[topic], timeout_ms=60000)["topics"][0]["error_code"] == 0
+        assert client.call("create_topics", 5, topics=[topic], timeout_ms=MINUTES)["topics"][0]["error_code"] == 0
         rows = [{"partition_index": n, "committed_offset": 0, "committed_metadata": "m" * 4096} for n in range(100)]
         offsets = [{"name": name, "partitions": rows}]
         client.call("offset_commit", 2, group_id=name, generation_id_or_member_epoch=-1, topics=offsets)
         protocols = [{"name": "range", "metadata": "6d" * 500000}]
-        timeouts = {"session_timeout_ms": 600000, "rebalance_timeout_ms": 1000}
+        timeouts = {"session_timeout_ms": MINUTES, "rebalance_timeout_ms": MINUTES}
         joined = client.call("join_group", 3, group_id=name, protocol_type="other", protocols=protocols, **timeouts)
         member = {"generation_id": joined["generation_id"], "member_id": joined["member_id"]}
         assert client.call("sync_group", 2, group_id=name, **member)["error_code"] == 0
-        producer = client.call("init_producer_id", 1, transactional_id=name, transaction_timeout_ms=600000)
+        producer = client.call("init_producer_id", 1, transactional_id=name, transaction_timeout_ms=MINUTES)
         client.call(
             "add_partitions_to_txn",
             1,
@@ -61,7 +62,7 @@ def fill(broker, name):
         batch = {"records": [(None, "x")], "attributes": 0x10, "base_sequence": 0}  # transactional
         batch |= {"producer_id": producer["producer_id"], "producer_epoch": producer["producer_epoch"]}
         data = [{"name": name, "partition_data": [{"index": n, "records": batch} for n in range(1, 100)]}]
-        client.call("produce", 9, transactional_id=name, acks=-1, timeout_ms=60000, topic_data=data)
+        client.call("produce", 9, transactional_id=name, acks=-1, timeout_ms=MINUTES, topic_data=data)
     with broker.client() as client:
         client.publish(name, b"r" * 500000, partition=0)
 
@@ -74,7 +75,8 @@ def brokers(cluster, scratch, tmp_path_factory):
     limits = {"max_request_memory_bytes": CEILING, "request_memory_bytes": BUDGET}
     small = fleet.start(cluster.create_database(), group_initial_rebalance_delay_ms=0, **limits)
     fill(small, "big")
-    yield small, fleet.start(cluster.create_database(), enable_sasl=True, sasl_users=users)
+    # At the level debug, the broker does not suppress a line that repeats that of another test.
+    yield small, fleet.start(cluster.create_database(), enable_sasl=True, sasl_users=users, log_level="debug")
     fleet.stop()
 
 
@@ -121,7 +123,9 @@ PRODUCTS = {
 }
 
 
-@pytest.mark.parametrize("api", PRODUCTS)
+@pytest.mark.parametrize(
+    "api", [api if api == "describe_groups" else pytest.param(api, marks=pytest.mark.slow) for api in PRODUCTS]
+)
 def test_a_kafka_request_above_the_ceiling_fails_alone(small, api):
     version, fields = PRODUCTS[api]
     failures = metric(small, OVER_CEILING)
@@ -138,6 +142,7 @@ def test_the_results_of_all_queries_of_a_request_count(small):
         client.call("offset_fetch", 8, groups=[{"group_id": "big", "topics": None}] * 2000)
 
 
+@pytest.mark.slow
 def test_a_large_result_is_discarded_as_it_arrives_and_each_protocol_reports_it(start_broker, database):
     broker = start_broker(database, max_request_memory_bytes=1 << 20)
     sql(
@@ -150,7 +155,7 @@ def test_a_large_result_is_discarded_as_it_arrives_and_each_protocol_reports_it(
     with kafka(broker) as client:
         topics = [{"name": f"t{n}", "num_partitions": 1, "replication_factor": 1} for n in range(1, 3)]
         for topic in topics:
-            client.call("create_topics", 5, topics=[topic], timeout_ms=60000)
+            client.call("create_topics", 5, topics=[topic], timeout_ms=MINUTES)
     with srwv_wire.Client(broker.listen) as client:
         with pytest.raises(srwv_wire.Rejected, match=MESSAGE):
             client.call("list_topics")
@@ -169,6 +174,7 @@ def test_a_srwv_response_above_the_ceiling_is_an_error_frame(small):
         assert len(client.call("describe_transactions", transactional_ids=["big"])["transactions"]) == 1
 
 
+@pytest.mark.slow
 def test_records_do_not_count_against_the_ceiling(small):
     data = b"o" * (3 * CEILING)
     with small.client() as client:
@@ -181,6 +187,7 @@ def test_records_do_not_count_against_the_ceiling(small):
         assert client.call("obj_get_object", store="store", name="o")["data"] == data
 
 
+@pytest.mark.slow
 def test_a_stored_value_above_the_ceiling_can_be_read(small):
     data = b"v" * (CEILING * 5 // 4)
     with srwv_wire.Client(small.listen) as client:
@@ -200,14 +207,16 @@ def test_the_default_limits_allow_the_largest_value(guarded):
         assert len(client.call("kv_get", bucket="bucket", key="k")["value"]) == len(data)
 
 
+@pytest.mark.slow
 def test_many_requests_below_the_ceiling_share_the_budget(small):
+    failures = metric(small, OVER_BUDGET)
     with contextlib.ExitStack() as stack, growth_below(small, 6 * BUDGET):
         clients = [stack.enter_context(kafka(small)) for _ in range(60)]
         for client in clients:  # none reads its response
             client.socket.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 4096)
             client.begin("describe_groups", 0, {"groups": ["big"] * 6})
             client.begin("describe_groups", 0, {"groups": ["big"] * 6})
-        wait_until(lambda: metric(small, OVER_BUDGET) > 0, what="a request over the budget")
+        wait_until(lambda: metric(small, OVER_BUDGET) > failures, what="a request over the budget")
         with kafka(small) as other:
             assert other.call("metadata", 9, topics=[{"name": "big"}])["topics"][0]["error_code"] == 0
 
@@ -217,7 +226,7 @@ def test_the_invalid_records_of_a_request_are_reported_up_to_a_limit(guarded):
     with kafka(guarded, "root") as client:
         configs = [{"name": "cleanup.policy", "value": "compact"}]
         topic = {"name": "keyed", "num_partitions": 1, "replication_factor": 1, "configs": configs}
-        client.call("create_topics", 5, topics=[topic], timeout_ms=60000)
+        client.call("create_topics", 5, topics=[topic], timeout_ms=MINUTES)
         response = client.produce_batch("keyed", {"records": [(None, "")] * 100005})
         assert [error["batch_index"] for error in response["record_errors"]] == list(range(100000))
 
@@ -268,10 +277,13 @@ def products(messages, is_array):
 
 @pytest.mark.slow
 def test_no_request_multiplies_an_array_by_a_name_or_by_stored_data(start_broker, database):
+    filled = start_broker(database)
+    fill(filled, "big")
+    filled.stop()
+    # The timeout ends the requests that wait, such as JoinGroup.
     broker = start_broker(
         database, max_request_memory_bytes=16 << 20, group_initial_rebalance_delay_ms=0, client_request_timeout_ms=2000
     )
-    fill(broker, "big")
     too_large = []
 
     def is_destructive(api):
@@ -329,6 +341,7 @@ SCHEMAS = {
 }
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("case", SCHEMAS)
 def test_a_schema_that_repeats_a_long_prefix_is_rejected(guarded, case):
     kind, schema, reason = SCHEMAS[case]
@@ -338,6 +351,7 @@ def test_a_schema_that_repeats_a_long_prefix_is_rejected(guarded, case):
     assert status == 422 and reason in response["message"], response
 
 
+@pytest.mark.slow
 def test_an_http_response_counts_against_the_ceiling(small):
     registry = Registry(small)
     for number in range(6):  # JSON escapes each control character in six bytes
@@ -367,7 +381,7 @@ def test_patterns_are_charged_for_the_length_of_the_names_they_match(small):
 def test_list_transactions_matches_patterns_with_bounded_work(small):
     long_id = "a" * 300 + "b"
     with kafka(small) as client:
-        client.call("init_producer_id", 1, transactional_id=long_id, transaction_timeout_ms=1000)
+        client.call("init_producer_id", 1, transactional_id=long_id, transaction_timeout_ms=MINUTES)
 
         def listed(pattern):
             response = client.call("list_transactions", 2, transactional_id_pattern=pattern)
@@ -380,16 +394,23 @@ def test_list_transactions_matches_patterns_with_bounded_work(small):
 
 @pytest.mark.slow
 def test_a_request_with_a_query_for_each_element_stops_at_its_deadline(start_broker, database):
-    broker = start_broker(database, client_request_timeout_ms=1000)
+    broker = start_broker(database, client_request_timeout_ms=MINUTES, movable_clock=True)
     sql(
         database,
         """CREATE OR REPLACE FUNCTION pgcursus_internal.fetch_group_offsets(_group text, _log_ids bigint[], _partitions int[])
            RETURNS TABLE (topic text, log_id bigint, partition int, next_offset bigint, leader_epoch int, metadata text,
                           is_staged boolean)
-           LANGUAGE plpgsql AS 'BEGIN PERFORM pg_sleep(0.001); END'""",
+           LANGUAGE plpgsql AS $$ BEGIN IF _group = 'blocked' THEN PERFORM pg_advisory_xact_lock(7); END IF; END $$""",
     )
+    wanted = [{"group_id": name, "topics": None} for name in ["g", "blocked"] + ["g"] * 1100]
+    waiting = "SELECT 1 FROM pg_locks WHERE locktype = 'advisory' AND objid = 7 AND NOT granted"
     with kafka(broker) as client:
-        groups = client.call("offset_fetch", 8, groups=[{"group_id": "g", "topics": None}] * 1100)["groups"]
+        with SqlSession(database) as session:
+            session.run("SELECT pg_advisory_lock(7)")
+            client.begin("offset_fetch", 8, {"groups": wanted})
+            wait_until(lambda: session.run(waiting), what="the second query")
+            broker.advance_clock(MINUTES / 1000)
+        groups = client.finish()["groups"]
     assert (groups[0]["error_code"], groups[-1]["error_code"]) == (0, 14)  # COORDINATOR_LOAD_IN_PROGRESS
 
 
@@ -416,10 +437,11 @@ def test_metadata_needs_no_query_for_topics_that_the_principal_may_not_see(guard
 
 def assert_closed_as_too_large(broker, connection, request):
     reason = "too large for an unauthenticated connection"
+    before = broker.log_text().count(reason)
     with contextlib.suppress(ConnectionError):
         connection.sendall(request)
         assert connection.recv(1) == b""
-    wait_until(lambda: reason in broker.log_text(), what="the logged reason")
+    wait_until(lambda: broker.log_text().count(reason) > before, what="the logged reason")
 
 
 def lz4_zeros(size):

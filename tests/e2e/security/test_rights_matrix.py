@@ -13,8 +13,6 @@ import pytest
 
 import rights_table
 from credentials import credential
-from fleet import Fleet
-from harness import dsn_with, sql
 from rights_cases import CASES
 from rights_clients import PASSWORD, leaves, send
 from rights_table import Entry
@@ -27,9 +25,7 @@ SETTINGS = dict(
     enable_sasl=True,
     require_metrics_auth=True,
     group_initial_rebalance_delay_ms=0,
-    consumer_session_timeout_ms=600000,
     consumer_heartbeat_check_ms=600000,  # other types of groups have their own session timeouts
-    transaction_timeout_ms=600000,
 )
 WITHOUT_CASE = {
     # These always perform one of their other operations too.
@@ -199,22 +195,6 @@ class Plan:
 # ---- running -------------------------------------------------------------------------------------
 
 
-@pytest.fixture(scope="module")
-def template(cluster, scratch):
-    fleet, dsn = Fleet(scratch), cluster.create_database()
-    fleet.start(dsn)  # installs the schema
-    fleet.stop()
-    return psycopg.conninfo.conninfo_to_dict(dsn)["dbname"]
-
-
-@pytest.fixture
-def dsn(cluster, template):
-    """A database of the test's own, so that housekeeping finds nothing to remove while its state is compared."""
-    name = f"{template}_{next(numbers)}"
-    sql(cluster.dsn, f"CREATE DATABASE {name} TEMPLATE {template}")
-    return dsn_with(cluster.dsn, dbname=name)
-
-
 def create_principals(connection, trials):
     users = [("root", "*")] + [(trial.principal, ",".join(trial.permissions)) for trial in trials if trial.principal]
     with connection.transaction():
@@ -273,7 +253,7 @@ def batches():
 
 @pytest.mark.slow
 @pytest.mark.parametrize("protocol, cases", batches())
-def test_requests_need_exactly_the_rights_in_the_table(dsn, start_broker, protocol, cases):
+def test_requests_need_exactly_the_rights_in_the_table(database, start_broker, protocol, cases):
     trials = [(case, trial) for case in cases for trial in Plan(case).trials()]
     faults, denials = [], []
 
@@ -284,9 +264,9 @@ def test_requests_need_exactly_the_rights_in_the_table(dsn, start_broker, protoc
         if response.is_denied:
             denials.append((case, trial, fields))
 
-    with psycopg.connect(dsn, autocommit=True) as connection:
+    with psycopg.connect(database, autocommit=True) as connection:
         create_principals(connection, [trial for _, trial in trials])
-        broker = start_broker(dsn, **SETTINGS)
+        broker = start_broker(database, **SETTINGS)
         with Administrator(broker) as root:
             requests = []
             for case, trial in trials:
@@ -314,14 +294,14 @@ def test_requests_need_exactly_the_rights_in_the_table(dsn, start_broker, protoc
 
 
 @pytest.mark.slow
-def test_a_reference_needs_describe_on_its_subject(dsn, start_broker):
+def test_a_reference_needs_describe_on_its_subject(database, start_broker):
     world = World(next(numbers))
     write = Entry("topic", "_schema_referrer", "literal", "write")
     describe = Entry("topic", "_schema_" + world.name_of("subject"), "literal", "describe")
     trials = [Trial("", False, world, entries=[write]), Trial("", True, world, entries=[write, describe])]
-    with psycopg.connect(dsn, autocommit=True) as connection:
+    with psycopg.connect(database, autocommit=True) as connection:
         create_principals(connection, trials)
-    broker = start_broker(dsn, **SETTINGS)
+    broker = start_broker(database, **SETTINGS)
     with Administrator(broker) as world.root:
         references = [{"name": SECRET, "subject": world.subject, "version": 1}]
     fields = dict(path="/subjects/referrer/versions", schema=f'["null", "{SECRET}"]', references=references)

@@ -15,6 +15,7 @@ from api_client import Api
 from credentials import log_in
 from fleet import Fleet
 from harness import ROOT, SqlSession, sql, wait_until
+from kafka_wire import MINUTES
 
 PAGE = ROOT / "docs/operations/threat-model.md"
 GROUP_AUTHORIZATION_FAILED = 30
@@ -97,6 +98,7 @@ def allow(broker, principal, operation, resource, name):
     sql(broker.dsn, f"SELECT pgcursus.add_acl_entries({arrays})")
 
 
+@pytest.mark.slow
 def test_gap_a_worker_without_write_access_creates_dead_letters(broker, topic):
     sql(broker.dsn, "CREATE ROLE gap_worker IN ROLE pgcursus_reader, pgcursus_writer")
     allow(broker, "role:gap_worker", "read", "topic", topic)
@@ -104,23 +106,30 @@ def test_gap_a_worker_without_write_access_creates_dead_letters(broker, topic):
         sql(broker.dsn, f"SET ROLE gap_worker; SELECT pgcursus.publish('{topic}', 'k', 'v')")
     sql(broker.dsn, f"SET ROLE gap_worker; SELECT pgcursus.reject(receipt) FROM pgcursus.take('jobs', '{topic}')")
     copies = f"SELECT count(*) FROM pgcursus.records WHERE topic = '{topic}.dlq'"
-    wait_until(lambda: sql(broker.dsn, copies) == [["1"]], what="the dead letter")
+    wait_until(lambda: sql(broker.dsn, copies) == [["1"]], every=0.2, what="the dead letter")
 
 
+@pytest.mark.slow
 def test_gap_a_member_can_subscribe_its_group_to_a_topic_that_others_may_not_read(broker, topic, new_name):
     group = new_name()
 
     def join(user, *topics):
         names = b"".join(struct.pack(">h", len(name)) + name.encode() for name in topics)
         protocols = [{"name": "range", "metadata": (struct.pack(">hi", 0, len(topics)) + names + b"\xff" * 4).hex()}]
-        fields = dict(session_timeout_ms=60000, rebalance_timeout_ms=100, protocol_type="consumer", protocols=protocols)
+        timeouts = dict(session_timeout_ms=MINUTES, rebalance_timeout_ms=MINUTES)
+        return call(user, "join_group", group_id=group, protocol_type="consumer", protocols=protocols, **timeouts)
+
+    def call(user, api, **fields):
         with contextlib.closing(log_in(broker, "PLAIN", user, user)) as client:
-            return client.call("join_group", 3, group_id=group, **fields)["error_code"]
+            return client.call(api, 2, **fields)
 
-    assert [join("bob"), join("ann", topic)] == [0, 0]
-    wait_until(lambda: join("bob") == GROUP_AUTHORIZATION_FAILED, what="the other member's rejection")
+    assert call("bob", "leave_group", group_id=group, member_id=join("bob")["member_id"])["error_code"] == 0
+    assert join("ann", topic)["error_code"] == 0
+    wait_until(lambda: call("bob", "describe_groups", groups=[group])["groups"][0]["error_code"], what="a closed group")
+    assert join("bob")["error_code"] == GROUP_AUTHORIZATION_FAILED
 
 
+@pytest.mark.slow
 def test_gap_describe_on_a_group_reveals_the_names_of_its_topics(broker, topic):
     allow(broker, "app", "describe", "group", topic)
     login = base64.b64encode(b"app:app").decode()
@@ -132,11 +141,17 @@ def test_gap_describe_on_a_group_reveals_the_names_of_its_topics(broker, topic):
         assert json.loads(client.call("GROUP_STATUS", group=topic).text)["topic_name"] == topic
 
 
+@pytest.mark.slow
 def test_gap_metrics_name_all_topics_under_any_host_name(broker, topic):
     anonymous = Api(broker, Host="evil.example.com")
-    wait_until(lambda: f'topic="{topic}"'.encode() in anonymous.request("GET", "/metrics")[1], what="the topic's name")
+    wait_until(
+        lambda: f'topic="{topic}"'.encode() in anonymous.request("GET", "/metrics")[1],
+        every=0.3,
+        what="the topic's name",
+    )
 
 
+@pytest.mark.slow
 def test_gap_any_role_can_take_the_advisory_locks(broker):
     [[key]] = sql(broker.dsn, "CREATE ROLE gap_guest; SELECT pgcursus_internal.partition_lock_key(0, 0)")
     with SqlSession(broker.dsn) as guest:

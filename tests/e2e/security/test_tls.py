@@ -16,7 +16,9 @@ import pytest
 import crs2client as crs2
 import wire_probes as probes
 from certificates import CertificateAuthority
-from harness import CLI, COST, SANITIZER_REPORT, SLOWNESS, Load, dsn_with, metric_of, sql, wait_until
+from harness import CLI, SANITIZER_REPORT, SLOWNESS, Load, dsn_with, metric_of, sql, wait_until
+
+CLI_TIMEOUT = "--timeout-ms", "600000"
 
 
 @pytest.fixture(scope="module")
@@ -72,7 +74,6 @@ def shared_tls(cluster, scratch, ca, server_files):
     fleet = Fleet(scratch)
     broker = fleet.start(
         cluster.create_database(),
-        handshake_timeout_ms=600000,
         log_level="debug",
         use_tls=True,
         tls_cert_path=server_files[0],
@@ -141,6 +142,7 @@ def test_the_broker_sends_close_notify(secure):
         assert client.sock.unwrap()
 
 
+@pytest.mark.slow
 def test_an_rsa_certificate_works(start_broker, database, ca):
     certificate, key = ca.issue("localhost", "rsa", into="rsa")
     broker = start_broker(database, use_tls=True, tls_cert_path=certificate, tls_key_path=key)
@@ -148,6 +150,7 @@ def test_an_rsa_certificate_works(start_broker, database, ca):
         assert client.is_open()
 
 
+@pytest.mark.slow
 def test_wire_probes_have_the_same_outcome_with_and_without_tls(secure):
     wrong = []
     for case in probes.PROBES:
@@ -161,9 +164,9 @@ def test_wire_probes_have_the_same_outcome_with_and_without_tls(secure):
 
 def test_idle_connections_use_no_cpu(tls_broker, secure):
     clients = [secure.client() for _ in range(20)]
-    before = tls_broker.cpu_seconds()
-    time.sleep(0.5)
-    assert tls_broker.cpu_seconds() - before < 0.2 * COST
+    status = pathlib.Path(f"/proc/{tls_broker.pid}/status")
+    for _ in range(5):  # an event loop that spins never sleeps
+        wait_until(lambda: "State:\tS" in status.read_text(), what="a sleeping event loop")
     for client in clients:
         client.close()
 
@@ -181,7 +184,7 @@ def hello_of(context):
 
 def raw_socket(broker):
     host, _, port = broker.listen.rpartition(":")
-    return socket.create_connection((host, int(port)), 60)
+    return socket.create_connection((host, int(port)), 10 * SLOWNESS)
 
 
 def ends(sock, within=5.0):
@@ -212,15 +215,18 @@ def test_a_truncated_hello_is_logged_with_its_peer(bystander, tls_broker, ca):
     assert "in the handshake" in logged_reason(tls_broker, name)
 
 
+@pytest.mark.slow
 def test_a_stalled_handshake_times_out(database, start_broker, server_files, ca):
     tls = dict(use_tls=True, tls_cert_path=server_files[0], tls_key_path=server_files[1])
-    broker = start_broker(database, handshake_timeout_ms=2000, log_level="debug", **tls)
-    start = time.monotonic()
+    broker = start_broker(database, handshake_timeout_ms=600000, movable_clock=True, log_level="debug", **tls)
     with raw_socket(broker) as sock:
         peer = "%s:%d" % sock.getsockname()[:2]
         sock.sendall(hello_of(context_for(ca))[:60])
+        wait_until(lambda: broker.metric("pgcursus_connections") == 1, what="the connection")
+        broker.advance_clock(300)
+        assert [broker.metric("pgcursus_connections") for _ in range(2)] == [1, 1]
+        broker.advance_clock(300)
         assert ends(sock)
-        assert time.monotonic() - start > 1.9
     assert [e["reason"] for e in failures_of(broker, peer, "closing a connection")] == ["handshake timed out"]
 
 
@@ -254,9 +260,10 @@ def test_a_client_that_distrusts_the_broker_is_logged(bystander, tls_broker, unt
     assert "unknown ca" in logged_reason(tls_broker, name)
 
 
-def test_a_tcp_health_check_is_not_logged(tls_broker):
+def test_a_tcp_health_check_is_not_logged(tls_broker, secure):
     with raw_socket(tls_broker) as sock:
         peer = "%s:%d" % sock.getsockname()[:2]
+    secure.client().close()  # connections are accepted in order
     wait_until(lambda: metric_of(tls_broker, "pgcursus_connections") == 0)
     assert failures_of(tls_broker, peer) == []
 
@@ -311,7 +318,7 @@ def test_a_renegotiation_ends_its_connection(bystander, tls_broker):
 
     def is_reported():
         # The client may disconnect before the broker reads the renegotiation request, hence the retry.
-        done = subprocess.run(command, input=b"R\n", capture_output=True, timeout=180)
+        done = subprocess.run(command, input=b"R\n", capture_output=True, timeout=25 * SLOWNESS)
         assert b"no renegotiation" in done.stderr
         return any(
             e.get("message") == "TLS connection broken"
@@ -338,6 +345,7 @@ def strict_broker(cluster, scratch, ca, server_files):
         tls_key_path=server_files[1],
         tls_ca_path=ca.certificate,
         require_client_cert=True,
+        log_level="debug",  # does not suppress a line that repeats that of another test
     )
     yield broker
     fleet.stop()
@@ -352,7 +360,8 @@ def strict_broker(cluster, scratch, ca, server_files):
     ],
 )
 def test_a_missing_expired_or_untrusted_client_certificate_is_rejected(strict_broker, ca, untrusted_ca, case, reason):
-    files = None
+    files, failed = None, 'pgcursus_tls_handshakes_total{outcome="failed"}'
+    before = metric_of(strict_broker, failed) or 0
     if case == "expired":
         files = ca.issue("bob", days=0, alternative="DNS:bob", into="expired")
         time.sleep(1)  # it is valid for one second; newer versions of OpenSSL reject a negative number of days
@@ -365,9 +374,10 @@ def test_a_missing_expired_or_untrusted_client_certificate_is_rejected(strict_br
             wrapped = context_for(ca, files).wrap_socket(sock, server_hostname="localhost")
             assert wrapped.recv(1) == b"never"
     assert reason in logged_reason(strict_broker, name)
-    assert metric_of(strict_broker, 'pgcursus_tls_handshakes_total{outcome="failed"}') > 0
+    assert metric_of(strict_broker, failed) > before
 
 
+@pytest.mark.slow
 def test_client_certificates_can_be_optional(start_broker, database, ca, server_files, client_files, untrusted_ca):
     broker = start_broker(
         database, use_tls=True, tls_cert_path=server_files[0], tls_key_path=server_files[1], tls_ca_path=ca.certificate
@@ -395,6 +405,7 @@ def install(files, paths):
         beside.rename(target)
 
 
+@pytest.mark.slow
 def test_a_certificate_is_replaced_under_load_without_losing_a_connection(
     start_broker, database, ca, tmp_path, new_name
 ):
@@ -420,6 +431,7 @@ def test_a_certificate_is_replaced_under_load_without_losing_a_connection(
     assert load.rejections == []
 
 
+@pytest.mark.slow
 def test_an_invalid_new_certificate_keeps_the_old_one_in_use(start_broker, database, ca, tmp_path):
     first, other = ca.issue("localhost", into="kept"), ca.issue("localhost", into="mismatch")
     paths = (tmp_path / "server.pem", tmp_path / "server.key")
@@ -445,6 +457,7 @@ def test_an_invalid_new_certificate_keeps_the_old_one_in_use(start_broker, datab
 # ---- startup -------------------------------------------------------------------------------------
 
 
+@pytest.mark.slow
 def test_a_certificate_that_expires_within_30_days_logs_a_warning(start_broker, database, ca):
     certificate, key = ca.issue("localhost", days=29, into="expiring")
     assert (
@@ -465,6 +478,7 @@ def test_sessions_are_not_resumed(shared_tls, ca, version):
             session = connection.session
 
 
+@pytest.mark.slow
 def test_invalid_tls_files_prevent_startup(start_broker, database, ca, server_files, tmp_path):
     wrong = ca.issue("localhost", into="another")
     garbage = tmp_path / "rubbish.pem"
@@ -490,6 +504,7 @@ def test_invalid_tls_files_prevent_startup(start_broker, database, ca, server_fi
         broker.process.returncode = 0  # the failure is expected; skip the teardown check
 
 
+@pytest.mark.slow
 def test_plaintext_passwords_on_a_public_address_log_a_warning(start_broker, database, ca, server_files, tmp_path):
     users = tmp_path / "users.yaml"
     users.write_text("[{principal: a, token: t, permissions: ['*']}]")
@@ -505,6 +520,7 @@ def test_plaintext_passwords_on_a_public_address_log_a_warning(start_broker, dat
 # ---- connection slots ----------------------------------------------------------------------------
 
 
+@pytest.mark.slow
 def test_aborted_handshakes_leak_no_connection_slots(start_broker, database, ca, server_files):
     broker = start_broker(
         database, max_client_connections=40, use_tls=True, tls_cert_path=server_files[0], tls_key_path=server_files[1]
@@ -543,10 +559,10 @@ def cli():
     def run(*arguments, data=b"", **environment):
         kept = {k: v for k, v in os.environ.items() if not k.startswith("PGCURSUS_")}
         done = subprocess.run(
-            [CLI, *map(str, arguments)],
+            [CLI, *CLI_TIMEOUT, *map(str, arguments)],
             input=data,
             capture_output=True,
-            timeout=180,
+            timeout=25 * SLOWNESS,
             env=kept | {k: str(v) for k, v in environment.items()},
         )
         errors = done.stderr.decode(errors="replace")
@@ -564,6 +580,11 @@ def test_the_cli_works_over_tls(cli, tls_broker, ca, new_name):
     status, out, _ = cli(*options, "consume", name, "-e")
     assert status == 0 and (out == lines) is True
     assert cli("-b", tls_broker.listen, "ping", PGCURSUS_TLS_CA=ca.certificate)[0] == 0
+
+
+@pytest.mark.slow
+def test_the_cli_benchmark_works_over_tls(cli, tls_broker, ca):
+    options = ["-b", tls_broker.listen, "--tls-ca", ca.certificate]
     assert cli(*options, "bench", "publish", "--seconds", 1, "--connections", 2, "-q")[0] == 0
 
 
@@ -592,16 +613,26 @@ def test_the_cli_presents_its_client_certificate(cli, strict_broker, ca, client_
     assert status == 2 and "must be given together" in errors
 
 
-def test_a_password_argument_is_erased_from_the_process_list(tls_broker):
+def test_a_password_argument_is_erased_from_the_process_list():
     with socket.create_server(("127.0.0.1", 0)) as silent:
         process = subprocess.Popen(
-            [CLI, "-b", "127.0.0.1:%d" % silent.getsockname()[1], "--user", "a", "--password", "very-secret", "ping"],
+            [
+                CLI,
+                "-b",
+                "127.0.0.1:%d" % silent.getsockname()[1],
+                "--user",
+                "a",
+                "--password",
+                "very-secret",
+                *CLI_TIMEOUT,
+                "ping",
+            ],
             stderr=subprocess.DEVNULL,
         )
-        silent.accept()[0].close()
         try:
-            words = pathlib.Path(f"/proc/{process.pid}/cmdline").read_bytes()
-            assert b"very-secret" not in words
+            with silent.accept()[0]:  # the process waits for a response meanwhile
+                words = pathlib.Path(f"/proc/{process.pid}/cmdline").read_bytes()
+            assert b"--password" in words and b"very-secret" not in words
         finally:
             process.kill()
             process.wait()
@@ -610,6 +641,7 @@ def test_a_password_argument_is_erased_from_the_process_list(tls_broker):
 # ---- PostgreSQL over TLS -------------------------------------------------------------------------
 
 
+@pytest.mark.slow
 def test_the_database_is_reached_over_verified_tls(make_cluster, start_broker, ca, untrusted_ca, folder):
     cluster = make_cluster()
     cluster.enable_tls(*ca.issue("localhost", into="postgres"))
@@ -624,6 +656,6 @@ def test_the_database_is_reached_over_verified_tls(make_cluster, start_broker, c
         " WHERE a.application_name LIKE 'pgcursus %'",
     ) == [["t"]]
     rejected = start_broker(dsn_with(plain, sslmode="verify-full", sslrootcert=untrusted_ca.certificate), wait=False)
-    assert rejected.process.wait(120) != 0
+    assert rejected.process.wait(15 * SLOWNESS) != 0
     assert "certificate verify failed" in rejected.log_text()
     rejected.process.returncode = 0  # the failure is expected; skip the teardown check
