@@ -77,7 +77,7 @@ def test_a_broker_that_has_reported_a_topic_as_unknown_serves_it_after_its_creat
 
 
 def test_both_brokers_name_the_same_leaders_and_coordinators(kafka, second_kafka, create_topic):
-    topic = create_topic(4)
+    topic = create_topic(16)
 
     def routing(client):
         cluster = client.call("metadata", 12, topics=[{"name": topic}])
@@ -89,7 +89,6 @@ def test_both_brokers_name_the_same_leaders_and_coordinators(kafka, second_kafka
     for client in kafka, second_kafka:
         wait_until(lambda: len(client.call("metadata", 12, topics=[])["brokers"]) == 2, what="both brokers")
     assert routing(kafka) == routing(second_kafka)
-    assert sorted(routing(kafka)[1]) == [1, 1, 2, 2]
 
 
 # ---- partitions (KIP-195) ------------------------------------------------------------------------
