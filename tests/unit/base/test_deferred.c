@@ -3,6 +3,7 @@
 
 #include "base/clock.h"
 #include "base/metrics.h"
+#include "simulated_clock.h"
 #include "unit.h"
 
 enum { WORK_US = 20000 };
@@ -11,9 +12,7 @@ static void work(struct ev_loop *loop, ev_timer *timer, int events) {
   (void)loop;
   (void)timer;
   (void)events;
-  int64_t end = clock_monotonic_us() + WORK_US;
-  while (clock_monotonic_us() < end) {
-  }
+  simulated_clock_advance(WORK_US);
 }
 
 static void iteration_time_includes_work_and_excludes_sleep(void **state) {

@@ -8,6 +8,7 @@
 #include "base/report.h"
 #include "db/values.h"
 #include "db_fixture.h"
+#include "simulated_clock.h"
 #include "unit.h"
 
 static void each_task_has_a_unique_name_and_an_interval(void **state) {
@@ -233,6 +234,7 @@ static void a_new_configuration_applies_from_the_next_step(void **state) {
 #define TEST(test) cmocka_unit_test_setup_teardown(test, open_all, close_all)
 
 int main(void) {
+  simulated_clock_skip_sleeps();
   const struct CMUnitTest tests[] = {
       cmocka_unit_test(each_task_has_a_unique_name_and_an_interval),
       cmocka_unit_test(a_task_has_a_setting_for_each_parameter_and_no_other),

@@ -5,6 +5,7 @@
 
 #include "base/report.h"
 #include "db/control.h"
+#include "simulated_clock.h"
 #include "unit.h"
 
 static struct control_call *sent[16];
@@ -103,6 +104,7 @@ static void registration_is_retried_while_postgresql_is_unavailable(void **state
 #define TEST(name) cmocka_unit_test_setup_teardown(name, open_groups, close_groups)
 
 int main(void) {
+  simulated_clock_skip_sleeps();
   report_set_level(REPORT_ERROR + 1);
   const struct CMUnitTest tests[] = {
       TEST(registration_is_complete_once_each_group_has_a_result),

@@ -5,6 +5,7 @@
 
 #include "base/report.h"
 #include "db_fixture.h"
+#include "simulated_clock.h"
 #include "unit.h"
 
 static struct heartbeats *heartbeats;
@@ -148,6 +149,7 @@ static void heartbeats_accepted_before_a_group_change_are_still_flushed(void **s
 }
 
 int main(void) {
+  simulated_clock_skip_sleeps();
   report_set_level(REPORT_ERROR);
 #define TEST(name) cmocka_unit_test_setup_teardown(name, open_all, close_all)
   const struct CMUnitTest tests[] = {

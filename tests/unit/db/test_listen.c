@@ -6,6 +6,7 @@
 #include "db/listen.h"
 #include "db/primary.h"
 #include "db_fixture.h"
+#include "simulated_clock.h"
 #include "unit.h"
 
 static struct listen *listener;
@@ -117,6 +118,7 @@ static void a_stalled_health_check_probes_for_a_new_primary(void **state) {
 }
 
 int main(void) {
+  simulated_clock_skip_sleeps();
   const struct CMUnitTest tests[] = {
       cmocka_unit_test_setup_teardown(listen_is_sent_once_connected, set_up, tear_down),
       cmocka_unit_test_setup_teardown(a_failed_listen_is_retried_and_does_not_affect_readiness,

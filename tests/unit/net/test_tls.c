@@ -10,6 +10,7 @@
 #include "base/report.h"
 #include "net/connection_private.h"
 #include "net_fixture.h"
+#include "simulated_clock.h"
 #include "tls_fixture.h"
 #include "unit.h"
 
@@ -549,7 +550,7 @@ static bool always(const void *state) {
 
 static ssize_t slow_read(int fd, void *state, void *data, size_t length) {
   slow_reads++;
-  usleep(3000);
+  simulated_clock_advance(3000);
   return transport_plain.read(fd, state, data, length);
 }
 
@@ -569,7 +570,7 @@ static void concurrent_handshakes_do_not_starve_the_loop(void **state) {
   for (int i = 0; i < COUNT; i++) assert_int_equal(send(fds[i], "x", 1, 0), 1);
   slow_reads = 0;
   ev_run(fixture->loop, EVRUN_NOWAIT);
-  assert_in_range(slow_reads, 1, 2); /* 3 ms each, with a budget of 5 ms */
+  assert_int_equal(slow_reads, 2); /* 3 ms each, with a budget of 5 ms */
   for (int i = 0; i < COUNT; i++) {
     net_fixture_run_until_size(fixture, &fronts[i]->received.length, 1);
     fronts[i]->connection->ops = &transport_plain;

@@ -8,6 +8,7 @@
 #include "base/report.h"
 #include "db/array.h"
 #include "db_fixture.h"
+#include "simulated_clock.h"
 #include "unit.h"
 
 struct loading {
@@ -78,7 +79,7 @@ static void without_listening_a_definition_is_trusted_for_a_second(void **state)
   (void)state;
   put("t", 1, 5);
   assert_int_equal(cached_revision("t"), 5);
-  ev_sleep(1.05);
+  simulated_clock_advance(1050000);
   assert_int_equal(cached_revision("t"), -1);
   put("t", 1, 5);
   assert_int_equal(cached_revision("t"), 5);
@@ -386,6 +387,7 @@ static void reads_and_writes_have_separate_acls(void **state) {
 #define TEST(name) cmocka_unit_test_setup_teardown(name, open_topics, close_topics)
 
 int main(void) {
+  simulated_clock_skip_sleeps();
   report_set_level(REPORT_ERROR + 1);
   const struct CMUnitTest tests[] = {
       TEST(definitions_are_cached_while_listening),

@@ -1,8 +1,6 @@
 /* CRQ2 requests, and the text form that the CLI parses. */
 #include "cli/request_line.c"
 
-#include <time.h>
-
 #include "protocol/crs2/wire/command_id.h"
 #include "unit.h"
 
@@ -120,14 +118,26 @@ static void duplicate_names_are_found_at_any_field_count(void **state) {
   buffer_release(&out);
 }
 
-/* 1024 names of 32 KiB with a common prefix: the worst case for duplicate detection. */
+static unsigned comparisons;
+
+/* Replaces the C library's function in order to count its calls. */
+int memcmp(const void *first, const void *second, size_t length) {
+  const volatile uint8_t *a = first, *b = second;
+  comparisons++;
+  for (size_t i = 0; i < length; i++) {
+    if (a[i] != b[i]) return a[i] - b[i];
+  }
+  return 0;
+}
+
+/* 1024 names with a common prefix: the worst case for duplicate detection. */
 static void the_duplicate_check_of_long_names_is_not_quadratic(void **state) {
   (void)state;
   struct buffer out = {0};
-  append_many(&out, 1024, 32768, true);
-  clock_t start = clock();
+  append_many(&out, 1024, 1024, true);
+  comparisons = 0;
   assert_false(decodes(&out));
-  assert_true(clock() - start < 2 * CLOCKS_PER_SEC);
+  assert_in_range(comparisons, 1024, 32 * 1024);
   buffer_release(&out);
 }
 
