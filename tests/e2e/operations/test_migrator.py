@@ -1,0 +1,300 @@
+"""The migrator: empty, current, modified, newer and restored databases; concurrent runs; privileges."""
+
+import subprocess
+
+import pytest
+
+from harness import BROKER, SLOWNESS, SqlSession, dsn_with, sql
+
+TIMEOUT = 30 * SLOWNESS
+SCHEMAS = "('pgcursus'::regnamespace, 'pgcursus_internal'::regnamespace)"
+OUTDATE_A_FUNCTION = "UPDATE pgcursus_internal.schema_files SET checksum = 'old' WHERE name LIKE '%/list_topics.sql'"
+
+
+def start(dsn, *options):
+    command = [BROKER, "migrate", "--database", dsn, *options]
+    return subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True)
+
+
+def output_of(process, succeeds=True):
+    output, _ = process.communicate(timeout=TIMEOUT)
+    assert (process.returncode == 0) == succeeds, output
+    return output
+
+
+def migrate(dsn):
+    return output_of(start(dsn))
+
+
+def rejection(dsn, *options):
+    return output_of(start(dsn, *options), succeeds=False)
+
+
+def history(dsn):
+    return sql(
+        dsn,
+        """SELECT version, checksum, applied_at FROM pgcursus_internal.schema_migrations ORDER BY 1;
+           SELECT name, checksum, applied_at FROM pgcursus_internal.schema_files ORDER BY 1""",
+    )
+
+
+def owners(dsn):
+    query = f"""SELECT pg_get_userbyid(relowner) FROM pg_class WHERE relnamespace IN {SCHEMAS}
+                UNION SELECT pg_get_userbyid(proowner) FROM pg_proc WHERE pronamespace IN {SCHEMAS}"""
+    return [owner for [owner] in sql(dsn, query)]
+
+
+def is_permitted(dsn, statement):
+    try:
+        sql(dsn, statement)
+        return True
+    except RuntimeError as error:
+        assert "permission denied" in str(error) or "must be" in str(error), error
+        return False
+
+
+def create_topic(topic):
+    """The statement with which a broker creates a topic."""
+    return (
+        "SELECT FROM pgcursus_internal.create_topic_with_configs("
+        f"'{topic}', 1, 1, '{{}}', '{{}}', false, 1, 'delete', 1000, 10, 1000);"
+    )
+
+
+def apply_printed_script(dsn):
+    script = subprocess.check_output([BROKER, "migrate", "--print"], text=True, timeout=TIMEOUT)
+    command = ["psql", "-X", "-q", "-1", "-v", "ON_ERROR_STOP=1", "-f", "-", dsn]
+    return subprocess.run(command, input=script, text=True, capture_output=True, timeout=TIMEOUT)
+
+
+# ---- installation and upgrade --------------------------------------------------------------------
+
+
+def test_migrating_twice_changes_nothing(empty_database):
+    migrate(empty_database)
+    before = history(empty_database)
+    migrate(empty_database)
+    assert history(empty_database) == before
+
+
+@pytest.mark.slow
+def test_one_of_several_concurrent_migrators_installs_the_schema(empty_database):
+    processes = [start(empty_database) for _ in range(6)]
+    assert sum(output_of(process).count("migrations_applied") for process in processes) == 1
+
+
+def test_a_changed_migration_is_rejected_by_name(database):
+    sql(database, "UPDATE pgcursus_internal.schema_migrations SET checksum = repeat('0', 64) WHERE version = 2")
+    assert "migrations/0002_topics.sql" in rejection(database)
+
+
+def test_a_newer_schema_is_rejected_and_left_unchanged(database):
+    sql(
+        database,
+        """INSERT INTO pgcursus_internal.schema_migrations VALUES (9999, 'migrations/9999_future.sql', 'x');
+           UPDATE pgcursus_internal.schema_files SET checksum = 'future'""",
+    )
+    before, output = history(database), rejection(database)
+    assert "9999" in output and "newer" in output
+    assert history(database) == before
+
+
+def test_an_upgrade_replaces_functions_without_waiting_for_writers_or_a_dump(database):
+    sql(
+        database,
+        f"""{create_topic('t')}
+            CREATE OR REPLACE FUNCTION pgcursus_internal.list_topics()
+            RETURNS TABLE (topic text, auth_policy text, read_acl text, log_id bigint, partition_count int,
+                           revision bigint, write_acl text, replication_factor int)
+            LANGUAGE sql AS $$ SELECT 'old', '', '', 1::bigint, 1, 1::bigint, '', 1 $$;
+            {OUTDATE_A_FUNCTION};
+            INSERT INTO pgcursus_internal.schema_files VALUES ('functions/topic/gone.sql', 'x')""",
+    )
+    with SqlSession(database) as broker, SqlSession(database) as dump:
+        assert broker.run("BEGIN; SELECT pgcursus.publish_now('t', NULL, 'v')") == ["0"]
+        assert dump.run("BEGIN; LOCK TABLE pgcursus.records, pgcursus.topics IN ACCESS SHARE MODE") == []
+        migrate(database)
+        assert broker.run("COMMIT; SELECT topic FROM pgcursus_internal.list_topics()") == ["t"]
+    outdated = "SELECT name FROM pgcursus_internal.schema_files WHERE name LIKE '%gone%' OR checksum = 'old'"
+    assert sql(database, outdated) == []
+
+
+def test_a_migrator_waits_for_another_until_its_timeout(database):
+    sql(database, OUTDATE_A_FUNCTION)
+    with SqlSession(database) as holder:
+        holder.run("SELECT pg_advisory_lock(1885823843, 1)")
+        assert "another session is migrating" in rejection(database, "--migration-wait-ms", "1")
+        waiting = start(database)
+        assert "waiting for another session" in waiting.stdout.readline()
+        holder.run("SELECT pg_advisory_unlock(1885823843, 1)")
+        output_of(waiting)
+
+
+@pytest.mark.slow
+def test_the_printed_script_can_be_applied_twice_and_leaves_nothing_to_do(empty_database):
+    for _ in range(2):
+        done = apply_printed_script(empty_database)
+        assert (done.returncode, done.stdout) == (0, ""), done.stderr
+    before = history(empty_database)
+    migrate(empty_database)
+    assert history(empty_database) == before
+
+
+@pytest.mark.slow
+def test_a_database_from_before_the_baseline_is_rejected_and_left_unchanged(empty_database):
+    def dump():
+        lines = subprocess.check_output(["pg_dump", empty_database], text=True, timeout=TIMEOUT).splitlines()
+        return [line for line in lines if "restrict " not in line]  # \restrict has a random key
+
+    sql(
+        empty_database,
+        """CREATE SCHEMA pgcursus; SET SCHEMA 'pgcursus';
+           CREATE TABLE schema_files (name text, checksum text);
+           CREATE TABLE schema_migrations (version int, name text, checksum text);
+           INSERT INTO schema_migrations
+           VALUES (1, 'migrations/0001_schema_history.sql', 'x'), (63, 'migrations/0063_first_epoch.sql', 'x')""",
+    )
+    before = dump()
+    assert "before the schema baseline" in rejection(empty_database)
+    done = apply_printed_script(empty_database)
+    assert done.returncode != 0 and "before the schema baseline" in done.stderr
+    assert dump() == before
+
+
+def test_sequences_behind_the_numbers_in_use_are_raised(database):
+    """Logical replication copies rows without their sequences."""
+    sql(
+        database,
+        create_topic("t")
+        + f"SELECT setval(oid::regclass, 1, false) FROM pg_class WHERE relkind = 'S' AND relnamespace IN {SCHEMAS}",
+    )
+    assert "log_ids" in migrate(database)
+    logs = "SELECT count(DISTINCT log_id) FROM pgcursus_internal.topic_definitions"
+    assert sql(database, create_topic("u") + logs) == [["2"]]
+    assert "sequences" not in migrate(database)
+
+
+# ---- owners and privileges -----------------------------------------------------------------------
+
+
+@pytest.fixture(scope="module")
+def outsider(cluster):
+    """The name of a role without privileges."""
+    sql(cluster.dsn, "CREATE ROLE outsider LOGIN")
+    return "outsider"
+
+
+@pytest.fixture(scope="module")
+def installations(cluster):
+    """The databases `first` and `second`, each installed by its owner, who may create roles."""
+    databases = {name: dsn_with(cluster.dsn, dbname=name) for name in ("first", "second")}
+    for name, dsn in databases.items():
+        installer = f"{name}_installer"
+        sql(cluster.dsn, f"CREATE ROLE {installer} LOGIN CREATEROLE; CREATE DATABASE {name} OWNER {installer}")
+        migrate(dsn_with(dsn, user=installer))
+    return databases
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("name, other", [("first", "second"), ("second", "first")])
+def test_an_owner_with_createrole_gets_an_installation_with_roles_of_its_own(installations, name, other):
+    own, foreign = (dsn_with(installations[database], user=f"{name}_installer") for database in (name, other))
+    assert owners(own) == [f"pgcursus_{name}_owner"]
+    sql(own, create_topic("t") + "SELECT pgcursus.publish('t', 'k', 'secret')")
+    for statement in (
+        "SELECT * FROM pgcursus_internal.record_batches",
+        "SELECT * FROM pgcursus.records",
+        "SELECT * FROM pgcursus_internal.login_users()",
+        f"SET ROLE pgcursus_{other}_owner; SELECT * FROM pgcursus_internal.record_batches",
+    ):
+        assert not is_permitted(foreign, statement), statement
+
+
+@pytest.mark.slow
+def test_readers_read_only_their_own_installation(cluster, installations):
+    sql(cluster.dsn, "CREATE ROLE analyst LOGIN IN ROLE pgcursus_first_reader")
+    databases = [dsn_with(dsn, user="analyst") for dsn in installations.values()]
+    assert [is_permitted(dsn, "SELECT * FROM pgcursus.records") for dsn in databases] == [True, False]
+
+
+@pytest.mark.slow
+def test_the_broker_role_cannot_upgrade_and_a_superuser_keeps_the_owner(installations):
+    dsn = installations["first"]
+    sql(dsn, "CREATE ROLE broker LOGIN IN ROLE pgcursus_first_broker")
+    migrate(dsn_with(dsn, user="broker"))
+    sql(dsn, "UPDATE pgcursus_internal.schema_files SET checksum = 'old' WHERE name = 'grants.sql'")
+    rejection(dsn_with(dsn, user="broker"))
+    migrate(dsn)
+    assert owners(dsn) == ["pgcursus_first_owner"]
+
+
+@pytest.mark.slow
+def test_without_createrole_everything_belongs_to_the_owner_of_the_database(cluster, outsider):
+    sql(
+        cluster.dsn, "CREATE ROLE tenant LOGIN; CREATE ROLE pgcursus_rented_reader; CREATE DATABASE rented OWNER tenant"
+    )
+    dsn = dsn_with(cluster.dsn, dbname="rented", user="tenant")
+    for user in "tenant", "tenant", "postgres":
+        migrate(dsn_with(dsn, user=user))
+        assert owners(dsn) == ["tenant"]
+    grantees = """SELECT DISTINCT grantee FROM information_schema.role_table_grants
+                   WHERE table_schema IN ('pgcursus', 'pgcursus_internal') AND grantee <> 'tenant'"""
+    assert sql(dsn, grantees) == [["pgcursus_rented_reader"]], "a role that an administrator has created"
+    assert sql(dsn, create_topic("t") + "SELECT pgcursus.publish_now('t', 'k', 'v')") == [["0"]]
+    assert "permission denied" in rejection(dsn_with(dsn, user=outsider))
+
+
+def test_a_role_that_does_not_own_the_database_cannot_install(empty_database, outsider):
+    assert "may not install" in rejection(dsn_with(empty_database, user=outsider))
+
+
+@pytest.mark.slow
+def test_a_database_restored_without_owners_and_privileges_gets_them_back(database, empty_database, outsider):
+    def user_administrators():
+        query = """SELECT rolname FROM pg_roles WHERE NOT rolsuper AND rolname !~ '^pg_|_owner$'
+                      AND has_function_privilege(oid, 'pgcursus.list_users()', 'EXECUTE')"""
+        return [role for [role] in sql(empty_database, query)]
+
+    sql(database, create_topic("t"))
+    dump = subprocess.check_output(["pg_dump", "-Fc", database], timeout=TIMEOUT)
+    restore = ["pg_restore", "--no-owner", "--no-privileges", "-d", empty_database]
+    subprocess.run(restore, input=dump, check=True, timeout=TIMEOUT)
+    assert outsider in user_administrators(), "functions are executable by PUBLIC"
+    migrate(empty_database)
+    assert user_administrators() == []
+    assert owners(empty_database) == ["pgcursus_owner"]
+    may_append = f"""SELECT has_function_privilege('pgcursus_broker', oid, 'EXECUTE') FROM pg_proc
+                      WHERE proname = 'append' AND pronamespace IN {SCHEMAS}"""
+    assert sql(empty_database, may_append) == [["t"]]
+    assert sql(empty_database, "SELECT pgcursus.publish_now('t', NULL, 'w', 0)") == [["0"]]
+
+
+def test_wrong_privileges_are_repaired_and_an_administrators_grants_are_kept(database, outsider):
+    """A restore by the owner leaves correct owners but wrong privileges."""
+    sql(
+        database,
+        f"""GRANT EXECUTE ON FUNCTION pgcursus_internal.login_users TO public;
+            REVOKE SELECT ON pgcursus.topics FROM pgcursus_reader;
+            GRANT EXECUTE ON FUNCTION pgcursus.list_users TO {outsider}""",
+    )
+    command = [BROKER, "--no-migrate", "--database", database]
+    done = subprocess.run(command, capture_output=True, text=True, timeout=TIMEOUT)
+    assert done.returncode != 0 and "pgcursus_internal.login_users" in done.stderr
+    migrate(database)
+    privileges = f"""SELECT has_function_privilege('{outsider}', 'pgcursus_internal.login_users()', 'EXECUTE'),
+                            has_function_privilege('{outsider}', 'pgcursus.list_users()', 'EXECUTE'),
+                            has_table_privilege('pgcursus_reader', 'pgcursus.topics', 'SELECT')"""
+    assert sql(database, privileges) == [["f", "t", "t"]]
+
+
+@pytest.mark.slow
+def test_changing_the_owner_of_the_schema_moves_an_installation_to_roles_of_its_own(database):
+    sql(database, "CREATE ROLE pgcursus_apart_owner; ALTER SCHEMA pgcursus OWNER TO pgcursus_apart_owner")
+    migrate(database)
+    assert owners(database) == ["pgcursus_apart_owner"]
+    users = (
+        "SELECT rolname FROM pg_roles WHERE rolname ~ '^pgcursus' AND has_schema_privilege(oid, 'pgcursus', 'USAGE')"
+    )
+    assert sorted(sql(database, users)) == [
+        [f"pgcursus_apart_{role}"] for role in ("broker", "owner", "reader", "writer")
+    ]
