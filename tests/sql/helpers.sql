@@ -97,8 +97,8 @@ LANGUAGE sql AS $$
    WHERE r.topic = _topic AND r.partition = _partition
 $$;
 
--- How many buffers a query touches, without planning. This takes the best of several runs, because a concurrent test
--- that changes a role invalidates the cached plans of all databases.
+-- How many buffers a query touches, without planning. This takes the best of several runs, because the first
+-- runs also plan the statements of the functions that the query calls.
 CREATE FUNCTION pg_temp.buffers(_query text) RETURNS int
 LANGUAGE plpgsql AS $$
 DECLARE
@@ -114,6 +114,22 @@ BEGIN
 END
 $$;
 
+-- Repeats a housekeeping step until it has no more to do. How far one step gets depends on the speed of the machine.
+CREATE FUNCTION pg_temp.run_steps(_step text) RETURNS void
+LANGUAGE plpgsql AS $$
+DECLARE
+  _more boolean;
+BEGIN
+  FOR _ IN 1 .. 1000 LOOP
+    EXECUTE 'SELECT more FROM pgcursus_internal.' || _step INTO _more;
+    IF NOT _more THEN
+      RETURN;
+    END IF;
+  END LOOP;
+  RAISE EXCEPTION '% does not finish', _step;
+END
+$$;
+
 -- A member's assignment as 'generation member: topic:Pn ...', the member without its digits.
 CREATE FUNCTION pg_temp.assigned(_rows pgcursus_internal.member_assignment[]) RETURNS text
 LANGUAGE sql AS $$
@@ -123,7 +139,7 @@ LANGUAGE sql AS $$
                                              partition, n)
 $$;
 CREATE FUNCTION pg_temp.join_group(_group text, _member text, _topic text DEFAULT NULL,
-                                   _session_timeout_ms bigint DEFAULT 30000) RETURNS text
+                                   _session_timeout_ms bigint DEFAULT 3600000) RETURNS text
 LANGUAGE sql AS $$
   SELECT pg_temp.assigned(array_agg(j)) FROM pgcursus_internal.join_group(_group, _member, _topic, _session_timeout_ms) j
 $$;

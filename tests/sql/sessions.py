@@ -1,7 +1,6 @@
-"""Shared by the multi-connection scripts: interactive psql sessions, the migrator and TAP output.
+"""Shared by the multi-connection scripts: interactive psql sessions and TAP output.
 
-Each script gets the URI of its own database in PGCURSUS_TEST_URI and the path of the broker in PGCURSUSD (empty
-if there is none), and prints TAP.
+Each script gets the URI of its own database in PGCURSUS_TEST_URI, and prints TAP.
 """
 
 import json
@@ -13,7 +12,6 @@ import threading
 import time
 
 URI = os.environ.get("PGCURSUS_TEST_URI", "")
-DAEMON = os.environ.get("PGCURSUSD", "")
 ROOT = pathlib.Path(__file__).resolve().parent.parent.parent
 TIMEOUT = 240
 

@@ -11,7 +11,7 @@ $$;
 
 -- The statement, for pg_temp.error_of().
 CREATE FUNCTION pg_temp.begin_of(_id text, _epoch bigint, _producer text DEFAULT NULL,
-                                 _timeout bigint DEFAULT 60000)
+                                 _timeout bigint DEFAULT 600000)
 RETURNS text LANGUAGE sql AS $$
   SELECT format('SELECT pgcursus_internal.begin_transaction(%L, %L, %s, %s)', _id,
                 coalesce(_producer, pg_temp.producer(_id)), _epoch, _timeout)

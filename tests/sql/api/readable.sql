@@ -44,7 +44,7 @@ SELECT throws_ok(r.statement, r.state::char(5), NULL, r.name)
                ($$SELECT read_json('t', 0, 9)$$, '22023', 'an_offset_beyond_the_end_is_rejected')) AS r (statement, state, name);
 
 SELECT is((SELECT t.bytes FROM topics t WHERE t.topic = 't'), (SELECT sum(b.byte_count) FROM record_batches b), 'topics_shows_bytes');
-SELECT retain_logs(1, -1, 1000, 3600000) \g /dev/null
+SELECT pg_temp.run_steps('retain_logs(1, -1, 1000, 3600000)') \g /dev/null
 SELECT pg_temp.append('t', '{abc}') \g /dev/null
 SELECT is((SELECT t.bytes FROM topics t WHERE t.topic = 't'),
           (SELECT sum(b.byte_count) FROM record_batches b JOIN partition_states p USING (log_id, partition)

@@ -10,7 +10,7 @@ CREATE FUNCTION pg_temp.join_classic(_group text, _member text, _instance text D
   _is_new boolean DEFAULT false, _format text DEFAULT 'classic', _protocols text[] DEFAULT '{range}')
 RETURNS text LANGUAGE sql AS $$
   SELECT concat_ws(' ', a.status, a.generation, 'led by ' || a.leader_id || ':', array_to_string(a.members, ' '))
-    FROM classic_group_join_member(_group, CASE WHEN _is_new THEN '' ELSE _member END, _member, _instance, 'client', '/host', 10000, 60000,
+    FROM classic_group_join_member(_group, CASE WHEN _is_new THEN '' ELSE _member END, _member, _instance, 'client', '/host', 600000, 3600000,
                    _format, _type, _protocols, ARRAY['\x01'::bytea], '{t}', false, true, 0) a
 $$;
 CREATE FUNCTION pg_temp.sync(_group text, _member text, _generation bigint, _members text[] DEFAULT '{}')

@@ -6,7 +6,7 @@ SELECT pg_temp.create_topic('t', 2) \g /dev/null
 
 CREATE FUNCTION pg_temp.join(_member text) RETURNS text LANGUAGE sql AS $$
   SELECT concat_ws(' ', a.status, a.generation)
-    FROM classic_group_join_member('g', '', _member, NULL, '', '', 10000, 60000, 'f', 'consumer', '{range}', '{x}', '{t}', false, false, 0) a
+    FROM classic_group_join_member('g', '', _member, NULL, '', '', 600000, 3600000, 'f', 'consumer', '{range}', '{x}', '{t}', false, false, 0) a
 $$;
 CREATE FUNCTION pg_temp.part(_member text, _generation bigint, _members text[] DEFAULT '{}') RETURNS text LANGUAGE sql AS $$
   SELECT concat_ws(' ', a.status, convert_from(a.assignment, 'UTF8'))

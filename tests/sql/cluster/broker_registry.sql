@@ -16,18 +16,18 @@ SELECT results_eq('SELECT broker_id, alive FROM pgcursus.brokers ORDER BY 1', $$
                   'the_view_shows_the_same');
 
 -- Housekeeping.
-SELECT results_eq('SELECT done, more FROM pgcursus_internal.expire_dead_brokers(60000)', 'VALUES (1::bigint, false)',
+SELECT results_eq('SELECT done, more FROM pgcursus_internal.expire_dead_brokers(3600000)', 'VALUES (1::bigint, false)',
                   'a_dead_broker_is_noted');
-SELECT results_eq('SELECT done, more FROM pgcursus_internal.expire_dead_brokers(60000)', 'VALUES (0::bigint, false)',
+SELECT results_eq('SELECT done, more FROM pgcursus_internal.expire_dead_brokers(3600000)', 'VALUES (0::bigint, false)',
                   'once');
 SELECT ok((SELECT lost_at IS NULL FROM pgcursus_internal.broker_registrations WHERE broker_id = 'b'),
           'a_living_broker_is_not_noted');
-UPDATE pgcursus_internal.broker_registrations SET lost_at = clock_timestamp() - interval '30 s' WHERE broker_id = 'a';
-SELECT ok((SELECT last_seen < clock_timestamp() - interval '29 s' FROM pgcursus_internal.registered_brokers()
+UPDATE pgcursus_internal.broker_registrations SET lost_at = clock_timestamp() - interval '30 min' WHERE broker_id = 'a';
+SELECT ok((SELECT last_seen < clock_timestamp() - interval '29 min' FROM pgcursus_internal.registered_brokers()
             WHERE broker_id = 'a'), 'a_dead_broker_was_last_seen_when_it_was_noted');
-SELECT results_eq('SELECT done FROM pgcursus_internal.expire_dead_brokers(60000)', 'VALUES (0::bigint)', 'it_is_kept_for_a_while');
-UPDATE pgcursus_internal.broker_registrations SET lost_at = clock_timestamp() - interval '61 s';
-SELECT results_eq('SELECT done FROM pgcursus_internal.expire_dead_brokers(60000)', 'VALUES (1::bigint)', 'a_dead_broker_is_eventually_removed');
+SELECT results_eq('SELECT done FROM pgcursus_internal.expire_dead_brokers(3600000)', 'VALUES (0::bigint)', 'it_is_kept_for_a_while');
+UPDATE pgcursus_internal.broker_registrations SET lost_at = clock_timestamp() - interval '61 min';
+SELECT results_eq('SELECT done FROM pgcursus_internal.expire_dead_brokers(3600000)', 'VALUES (1::bigint)', 'a_dead_broker_is_eventually_removed');
 SELECT results_eq('SELECT broker_id FROM pgcursus_internal.registered_brokers()', $$VALUES ('b')$$, 'a_living_broker_never_is');
 
 -- Leader election.

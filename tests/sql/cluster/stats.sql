@@ -23,7 +23,7 @@ SELECT results_eq('SELECT partition, total FROM pgcursus_internal.group_lag_stat
 SELECT results_eq('SELECT topic, partitions, records, bytes, record_bytes FROM pgcursus_internal.topic_size_stats()',
                   $$VALUES ('a', 2, 6::bigint, 60::bigint, 10::float8), ('b', 1, 1, 1, 1)$$,
                   'unmeasured_bytes_are_estimated_from_the_last_batch');
-SELECT count(*) FROM pgcursus_internal.retain_logs(168, -1, 1 << 30, 604800000) \g /dev/null
+SELECT pg_temp.run_steps('retain_logs(168, -1, 1 << 30, 604800000)') \g /dev/null
 SELECT count(*) FROM pg_temp.append('a', ARRAY['01234']) \g /dev/null
 SELECT results_eq('SELECT records, bytes FROM pgcursus_internal.topic_size_stats() LIMIT 1', $$VALUES (7::bigint, 65::bigint)$$,
                   'estimated_bytes_are_added_to_the_measured_bytes');

@@ -1,12 +1,11 @@
 #!/usr/bin/env python3
 """A dump of a database that is being written to restores to a consistent one, with every record intact."""
 
-import os
+import itertools
 import subprocess
-import tempfile
 import threading
 
-from sessions import URI, Session, append, create_topic, database, equal, finish, ok, psql
+from sessions import TIMEOUT, URI, Session, append, create_topic, database, equal, finish, ok, psql
 
 TARGET = "restored"
 DIGEST = (
@@ -20,37 +19,34 @@ psql(
     " FROM generate_series(1, 300) n"
 )
 
-stop = threading.Event()
-written = 0
+is_writing, stop = threading.Event(), threading.Event()
 
 
 def write():
-    global written
+    numbers = itertools.count()
     with Session() as session:
-        while not stop.is_set():
-            session.run(append("t", f"live{written}"))
-            written += 1
+        while not stop.wait(0.001):
+            session.run(append("t", f"live{next(numbers)}"))
+            is_writing.set()
 
 
 writer = threading.Thread(target=write)
 writer.start()
 try:
-    with tempfile.TemporaryDirectory() as folder:
-        dump = os.path.join(folder, "dump")
-        done = subprocess.run(["pg_dump", "-Fc", "-f", dump, URI], capture_output=True, text=True, timeout=60)
-        ok(done.returncode == 0, "a_live_database_is_dumped", done.stderr)
-        psql(f"CREATE DATABASE {TARGET}")
-        done = subprocess.run(
-            ["pg_restore", "--exit-on-error", "-d", database(TARGET), dump], capture_output=True, text=True, timeout=60
-        )
-        ok(done.returncode == 0, "the_dump_is_restored", done.stderr)
+    is_writing.wait(TIMEOUT)
+    dump = subprocess.run(["pg_dump", "-Fc", URI], capture_output=True, timeout=TIMEOUT)
 finally:
     stop.set()
     writer.join()
+ok(dump.returncode == 0, "a_live_database_is_dumped", dump.stderr)
+psql(f"CREATE DATABASE {TARGET} STRATEGY file_copy")
+restore = ["pg_restore", "--single-transaction", "-d", database(TARGET)]
+done = subprocess.run(restore, input=dump.stdout, capture_output=True, timeout=TIMEOUT)
+ok(done.returncode == 0, "the_dump_is_restored", done.stderr)
 
 copied = database(TARGET)
 count, digest = psql(DIGEST, copied).split("|")
-ok(int(count) >= 300, "the_records_are_there", count)
+ok(int(count) > 300, "the_records_are_there", count)
 ends = dict(
     line.split("|")
     for line in psql("SELECT partition, end_offset FROM pgcursus.partitions WHERE topic = 't'", copied).splitlines()

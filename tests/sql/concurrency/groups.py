@@ -9,7 +9,7 @@ psql("SELECT pgcursus.publish_now('t', NULL, 'x', p) FROM generate_series(0, 3) 
 
 
 def join(name, group="g"):
-    return f"SELECT max(generation) FROM pgcursus_internal.join_group('{group}', '{name}', 't', 30000)"
+    return f"SELECT max(generation) FROM pgcursus_internal.join_group('{group}', '{name}', 't', 600000)"
 
 
 def member(name, group="g"):

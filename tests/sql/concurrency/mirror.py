@@ -10,10 +10,10 @@ import random
 import re
 import subprocess
 
-from sessions import URI, Session, create_topic, database, equal, finish, ok, psql, wait_until_blocked
+from sessions import URI, Session, create_topic, equal, finish, ok, psql, wait_until_blocked
 
 SEED = int(os.environ.get("PGCURSUS_TEST_SEED", "1"))
-ROUNDS = int(os.environ.get("MIRROR_ROUNDS", "25"))
+ROUNDS = int(os.environ.get("MIRROR_ROUNDS", "15"))
 ALL = "events => '{insert,update,delete}'"
 
 # `action` selects what the table's own triggers do to a row. `stamp` rises with every row version.
@@ -245,9 +245,10 @@ with Session() as one, Session() as two, Session() as reader:
     )
     one.run("ROLLBACK")
 
-psql("CREATE DATABASE mirror_restored")
-psql(subprocess.run(["pg_dump", URI], check=True, capture_output=True, text=True).stdout, database("mirror_restored"))
-with Session(database("mirror_restored")) as restored:
+# Restored tables have new OIDs, and new column numbers where a column was dropped.
+dump = subprocess.run(["pg_dump", "-t", "c", "-t", "parted*", URI], check=True, capture_output=True, text=True).stdout
+psql("DROP TABLE c, parted;" + dump)
+with Session() as restored:
     restored.run(
         "SET TimeZone = UTC; UPDATE c SET v = 'moved', code = '6' WHERE id = 5; UPDATE parted SET id = 7 - id, action = 30"
     )

@@ -8,7 +8,7 @@ psql(create_topic("t", "_partitions => 1"))
 psql(
     """
 SET search_path = pgcursus_internal, pgcursus;
-SELECT join_group('g', 'm', 't', 30000);
+SELECT join_group('g', 'm', 't', 600000);
 CREATE FUNCTION public.begin_one(_id text, _timeout_ms int) RETURNS transaction_result LANGUAGE plpgsql AS $$
 DECLARE
   _session transaction_result := init_producer_id(_id, 100, 200);
@@ -20,6 +20,10 @@ BEGIN
 END
 $$"""
 )
+# Finished transactions become removable after a minute. That must not happen between two measurements.
+CLEANER = psql("SELECT pg_get_functiondef('pgcursus_internal.clean_transactions'::regproc)")
+assert CLEANER.count("interval '1 minute'") == 1
+psql(CLEANER.replace("interval '1 minute'", "interval '1 day'"))
 GROUP, MEMBER = psql("SELECT group_id, member_id FROM pgcursus_internal.group_members").split("|")
 CALLS = {
     "a_heartbeat": f"record_heartbeats('{{{GROUP}}}', '{{{MEMBER}}}')",
@@ -57,9 +61,9 @@ with Session() as holder, Session() as broker, Session() as other:
         " SELECT share_member_heartbeat('q', 'w', 0, '{t}', NULL, NULL, NULL, false)"
     )
     holder.run("BEGIN ISOLATION LEVEL REPEATABLE READ; SELECT FROM topic_definitions")
-    early, late = pages_after(broker, 500), pages_after(broker, 2500)
+    early, late = pages_after(broker, 300), pages_after(broker, 1200)
     for name in early:
-        ok(late[name] <= early[name] + 10, f"{name}_costs_no_more", f"{early[name]} pages at first, then {late[name]}")
+        ok(late[name] <= early[name] + 5, f"{name}_costs_no_more", f"{early[name]} pages at first, then {late[name]}")
     early = pages(broker, "SELECT clean_transactions()")
     broker.run(
         "DO $$ BEGIN FOR i IN 1 .. 1440 LOOP PERFORM clean_transactions(); COMMIT; END LOOP; END $$"
@@ -75,7 +79,7 @@ with Session() as holder, Session() as broker, Session() as other:
     # The optimization that skips finished transactions never hides an open one.
     stable = broker.run("SELECT end_offset FROM partitions")
     broker.run("SELECT begin_one('open', 600000)")
-    pages_after(broker, 100)
+    pages_after(broker, 20)
     equal(
         broker.run("SELECT stable_offset FROM partitions"),
         stable,

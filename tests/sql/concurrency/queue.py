@@ -17,25 +17,23 @@ from sessions import (
     wait_until_blocked,
 )
 
-WORKERS, PARTITIONS, RECORDS = 10, 2, 500  # records in each partition
+WORKERS, PARTITIONS, RECORDS = 6, 2, 300  # records in each partition
 ROUND = 50  # records appended to each partition after each kill
 
 psql(create_topic("t", f"_partitions => {PARTITIONS}"))
-psql("CREATE TABLE results (job text)")
+# On a slow machine a record's lease may expire any number of times.
+psql("CREATE TABLE results (job text); SELECT pgcursus.configure_queue('g', max_attempts => 10000)")
 
 # Acquires a few records and commits their results with the acknowledgement. After the lease expires, that fails and
 # stores nothing. Single records use take_from_batch(), the others take_records().
-STEPS = r"""SELECT coalesce(array_agg(receipt), '{}') AS jobs FROM pgcursus.take('g', 't', (ARRAY[1, 7])[1 + (random() < 0.5)::int], '300 ms') \gset
+STEPS = r"""SELECT coalesce(array_agg(receipt), '{}') AS jobs FROM pgcursus.take('g', 't', (ARRAY[1, 7])[1 + (random() < 0.5)::int], '100 ms') \gset
 BEGIN;
 INSERT INTO results SELECT (regexp_match(j, '^\d+-(\d+-\d+-\d+)'))[1] FROM unnest(:'jobs'::text[]) j;
 SELECT pgcursus.acknowledge(VARIADIC :'jobs');
 COMMIT;
 """
 SCRIPT = STEPS * 100  # the capacity of a pipe
-# On a slow machine a record's lease may expire five times. It is then dead-lettered, and stays in the outbox because
-# no broker runs.
-ENDED = """SELECT r.payload FROM results JOIN records r ON job LIKE concat('%-', r.partition, '-', r."offset")
-           UNION ALL SELECT payload FROM outbox_records"""
+PROCESSED = """SELECT r.payload FROM results JOIN records r ON job LIKE concat('%-', r.partition, '-', r."offset")"""
 
 
 def append_round(session, number):
@@ -54,8 +52,8 @@ with Session() as observer:
     done = 0
     append_round(observer, 0)
     while done < PARTITIONS * RECORDS and time.monotonic() < deadline:
-        time.sleep(0.005)
-        done = int(observer.run("SELECT count(*) + (SELECT count(*) FROM outbox_records) FROM results"))
+        time.sleep(0.01)
+        done = int(observer.run("SELECT count(*) FROM results"))
         # Records are appended in rounds, so that the workers cannot finish before they have been killed.
         if killed + 1 < RECORDS // ROUND and done > (killed + 0.3) * PARTITIONS * ROUND:
             killed += 1
@@ -69,12 +67,11 @@ with Session() as observer:
     stop_workers(observer, workers)
     ok(killed > 3, "workers_were_killed", killed)
     equal(
-        observer.run(f"SELECT count(*), count(DISTINCT payload) FROM ({ENDED}) e"),
+        observer.run(f"SELECT count(*), count(DISTINCT payload) FROM ({PROCESSED}) e"),
         f"{PARTITIONS * RECORDS}|{PARTITIONS * RECORDS}",
-        "each_job_was_processed_once_or_dead_lettered",
+        "each_job_was_processed_once",
     )
-    dead_lettered = int(observer.run("SELECT count(*) FROM outbox_records"))
-    ok(dead_lettered < PARTITIONS * RECORDS / 5, "few_were_dead_lettered", dead_lettered)
+    equal(observer.run("SELECT count(*) FROM outbox_records"), "0", "none_was_dead_lettered")
     equal(observer.run("SELECT sum(lag) FROM group_lag"), "0", "nothing_is_left")
 
 # Lock waits, step by step.
@@ -180,7 +177,7 @@ with Session() as first, Session() as second, Session() as observer:
     )
     second.run("UPDATE group_members SET last_heartbeat = now() - interval '1 h'")
     equal(
-        second.run("SELECT done FROM expire_group_members(1000)"),
+        second.run("SELECT done FROM expire_group_members(600000)"),
         "1",
         "take_does_not_block_the_expiry_of_other_workers",
     )

@@ -2,15 +2,13 @@
 """acks=all with a real synchronous standby: the replica count changes as the standby connects and disconnects."""
 
 import pathlib
-import shutil
-import subprocess
-import sys
 import tempfile
 import time
 
-from sessions import DAEMON, ROOT, create_topic, equal, finish, psql
+import disposable
+from deployment import Standby
+from sessions import TIMEOUT, Session, create_topic, equal, finish
 
-TOOL = str(ROOT / "tools" / "private-postgres")
 APPEND = (
     "SELECT status, CASE WHEN status <> 'appended' THEN current_value END,"
     " CASE WHEN status <> 'appended' THEN expected_value END"
@@ -20,34 +18,34 @@ APPEND = (
 )
 
 
-def tool(*arguments):
-    return subprocess.run([TOOL, *arguments], check=True, stdout=subprocess.PIPE, text=True).stdout.strip()
-
-
 def append(topic, minimum=1):
-    return psql(APPEND.format(topic=topic, minimum=minimum), uri)
+    return session.run(APPEND.format(topic=topic, minimum=minimum))
 
 
 def poll(query, expected):
-    """Polls for up to 30 seconds until the result is the expected one, and returns the last result."""
-    deadline = time.monotonic() + 30
+    """Polls until the result is the expected one, and returns the last result."""
+    deadline = time.monotonic() + TIMEOUT
     while (response := query()) != expected and time.monotonic() < deadline:
-        time.sleep(0.1)
+        time.sleep(0.02)
     return response
 
 
 def set_standby_names(names):
-    """Sets synchronous_standby_names. New connections see it immediately; the standby's state changes later."""
-    psql(f"ALTER SYSTEM SET synchronous_standby_names = '{names}'", uri)
-    psql("SELECT pg_reload_conf()", uri)
-    assert poll(lambda: psql("SHOW synchronous_standby_names", uri), names) == names
+    """Sets synchronous_standby_names. The standby's state changes later."""
+    session.run(f"ALTER SYSTEM SET synchronous_standby_names = '{names}'")
+    session.run("SELECT pg_reload_conf()")
+    assert poll(lambda: session.run("SHOW synchronous_standby_names"), names) == names
 
 
 def held_back(names, expected):
     """Returns the status of an acks=all append after the append batch has checked the standbys."""
     set_standby_names(names)
-    group = "SET synchronous_commit = local; BEGIN; SELECT pgcursus_internal.check_standbys(); " + APPEND + "; ROLLBACK"
-    return poll(lambda: psql(group.format(topic="t", minimum=1), uri).strip(), expected)
+    group = (
+        "BEGIN; SET LOCAL synchronous_commit = local; SELECT pgcursus_internal.check_standbys(); "
+        + APPEND
+        + "; ROLLBACK"
+    )
+    return poll(lambda: session.run(group.format(topic="t", minimum=1)).strip(), expected)
 
 
 def compacted(names):
@@ -55,10 +53,9 @@ def compacted(names):
     set_standby_names(names)
     removed, more = 0, "t"
     while more == "t":
-        step = psql(
-            "SET synchronous_commit = local;"
-            " SELECT records, more FROM pgcursus_internal.compact_logs(0.1, 5, 604800000)",
-            uri,
+        step = session.run(
+            "BEGIN; SET LOCAL synchronous_commit = local;"
+            " SELECT records, more FROM pgcursus_internal.compact_logs(0.1, 5, 604800000); COMMIT"
         )
         removed, more = removed + int(step.split("|")[0]), step.split("|")[1]
     return removed
@@ -68,24 +65,21 @@ def becomes(expected, name):
     return equal(poll(lambda: append("t", 2), expected), expected, name)
 
 
-if not DAEMON:
-    print("1..0 # SKIP there is no pgcursusd")
-    sys.exit(0)
 folder = pathlib.Path(tempfile.mkdtemp(prefix="pgcursus-replicas-"))
-primary, standby = folder / "primary", folder / "standby"
+folder.chmod(0o755)
 try:
-    uri = tool("start", str(primary), "--conf", "fsync=off", "--conf", "jit=off")
-    subprocess.run([DAEMON, "migrate", "--database", uri], check=True, stderr=subprocess.DEVNULL)
-    psql(create_topic("t"), uri)
-    psql(create_topic("single", "_replication_factor => 1"), uri)
-    psql(create_topic("keyed", "_cleanup_policy => 'compact'"), uri)
+    primary = disposable.Cluster(folder / "primary", jit="off")
+    session = Session(primary.create_database())
+    session.run(create_topic("t"))
+    session.run(create_topic("single", "_replication_factor => 1"))
+    session.run(create_topic("keyed", "_cleanup_policy => 'compact'"))
     for payload in ("old", "new", "end"):
-        psql(f"SELECT pgcursus.publish_now('keyed', 'k', '{payload}', 0)", uri)
+        session.run(f"SELECT pgcursus.publish_now('keyed', 'k', '{payload}', 0)")
     equal(append("t", 2), "too_few_replicas|1|2", "without_a_standby_the_primary_is_alone")
 
-    tool("standby", str(standby), str(primary), "--name", "standby")
+    standby = Standby(folder / "standby", primary)
     streaming = "SELECT count(*) FROM pg_stat_replication WHERE state = 'streaming'"
-    equal(poll(lambda: psql(streaming, uri), "1"), "1", "a_standby_streams")
+    equal(poll(lambda: session.run(streaming), "1"), "1", "a_standby_streams")
     equal(append("t", 2), "too_few_replicas|1|2", "an_asynchronous_standby_does_not_count")
 
     set_standby_names("FIRST 1 (standby)")
@@ -109,7 +103,7 @@ try:
     )
     set_standby_names("standby")
 
-    tool("stop", str(standby))
+    standby.stop()
     becomes("too_few_replicas|1|2", "a_standby_that_is_gone_does_not_count")
     equal(
         [held_back(name, "standby_missing||") for name in names],
@@ -120,7 +114,5 @@ try:
     equal(held_back("", "appended||"), "appended||", "nothing_is_held_back_without_synchronous_standbys")
     equal(compacted(""), 1, "compaction_runs_without_synchronous_standbys")
 finally:
-    for directory in (standby, primary):
-        subprocess.run([TOOL, "stop", str(directory), "--mode", "immediate"], check=False)
-    shutil.rmtree(folder, ignore_errors=True)
+    disposable.remove_clusters(folder)
 finish()

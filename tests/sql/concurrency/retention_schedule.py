@@ -101,7 +101,11 @@ with Session() as cleaner, Session() as client:
     create_idle_topic("aged", "_retention_hours => 1", "_cleanup_policy => 'delete,compact'")
     advance_clock("1 hour")
     equal(after_retention("earliest_offset", "aged"), "2", "segments_are_removed_when_they_expire")
-    client.run("SELECT compact_now(0, 0, 0, 10, 604800000)")
+    client.run(
+        """DO $$ DECLARE _step record := compact_now(0, 0, 0, 10, 604800000); BEGIN
+             WHILE _step.more LOOP _step := compact_now(_step.next_log_id, _step.next_partition, 0, 10, 604800000); END LOOP;
+           END $$"""
+    )
     equal(after_retention("earliest_offset", "aged"), "3", "a_segment_closed_for_compaction_expires")
     advance_clock("7 days")
     equal(after_retention("earliest_offset", "t"), "7", "and_the_active_one_is_closed_in_its_time")

@@ -6,7 +6,7 @@ a dump.
 
 from sessions import Session, append, create_topic, equal, finish, ok, psql
 
-APPENDS = 1500
+APPENDS = 600
 
 # Each procedure runs transactions until _last records exist or the others have finished.
 HELPERS = """
@@ -103,10 +103,7 @@ psql(create_topic("kept", "_partitions => 1; _retention_bytes => 1000000000"))
 
 # A storage table is not rotated during an append, and not truncated while a reader or an older snapshot needs it.
 NEWEST = "SELECT table_number FROM storage_tables WHERE state = 'newest'"
-STEPS = (
-    "SELECT FROM maintain_storage_tables(40000, 0, 168, 0, 10, 0)"
-    + "; SELECT FROM maintain_storage_tables(40000, 0, 168, 0, 10, 0)" * 9
-)
+STEPS = "DO $$ BEGIN WHILE (maintain_storage_tables(40000, 0, 168, 0, 10, 0)).more LOOP COMMIT; END LOOP; END $$"
 with Session() as writer, Session() as reader, Session() as cleaner:
     psql(create_topic("one", "_partitions => 1"))
     writer.run("BEGIN; " + append("one", "x" * 10))

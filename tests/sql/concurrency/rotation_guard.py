@@ -80,11 +80,7 @@ with Session() as first, Session() as second, Session() as cleaner, Session() as
     cleaner.run("UPDATE storage_tables SET (released_xid, released_at) = (1e12, 'infinity') WHERE table_number = 8")
     second.run("BEGIN; SELECT pg_current_xact_id()")  # this becomes the xmin of later snapshots
     equal(cleaner.run(TRUNCATE), "f", "an_old_snapshot_keeps_the_storage_table")
-    # If the transaction of another test ends in between, the new snapshot looks imported; hence the repetition.
-    for _ in range(50):
-        first.run("COMMIT; BEGIN ISOLATION LEVEL REPEATABLE READ; SELECT 1")
-        if (response := cleaner.run(TRUNCATE)) == "t":
-            break
-    equal(response, "t", "neither_a_restored_transaction_id_nor_a_later_snapshot_keeps_it")
+    first.run("COMMIT; BEGIN ISOLATION LEVEL REPEATABLE READ; SELECT 1")
+    equal(cleaner.run(TRUNCATE), "t", "neither_a_restored_transaction_id_nor_a_later_snapshot_keeps_it")
     ok(first.run(WORK["read"]).isdigit(), "the_later_snapshot_is_not_too_old")
 finish()

@@ -10,7 +10,7 @@ SERIALIZABLE = "BEGIN ISOLATION LEVEL SERIALIZABLE"
 
 
 def join(group, topic):
-    return f"SELECT count(*) FROM join_group('{group}', 'm', '{topic}', 30000)"
+    return f"SELECT count(*) FROM join_group('{group}', 'm', '{topic}', 600000)"
 
 
 def log_of(topic):

@@ -146,7 +146,7 @@ with Session() as first, Session() as second, Session() as third, Session() as o
     equal(second.run(add("c", epoch, 1, 1, -1)).split("|")[0], "duplicate", "the_retry_sees_the_outcome")
 
     # An offset commit during a rebalance.
-    psql("SELECT FROM pgcursus_internal.join_group('g', 'm', 't', 30000)")
+    psql("SELECT FROM pgcursus_internal.join_group('g', 'm', 't', 600000)")
     member = psql("SELECT member_id FROM pgcursus_internal.group_members")
     second.run(
         f"SELECT error_code FROM add_crs2_transaction_offsets('c', '{producer('c')}', {epoch}, 'g', 't', '{member}', 1, '{{0}}', '{{5}}',"
@@ -154,7 +154,7 @@ with Session() as first, Session() as second, Session() as third, Session() as o
     )
     first.run("BEGIN")
     equal(first.run(end("c", epoch)), "committed", "a_commit_with_offsets_is_in_progress")
-    second.send("BEGIN ISOLATION LEVEL SERIALIZABLE; SELECT count(*) FROM join_group('g', 'n', 't', 30000); COMMIT")
+    second.send("BEGIN ISOLATION LEVEL SERIALIZABLE; SELECT count(*) FROM join_group('g', 'n', 't', 600000); COMMIT")
     ok(wait_until_blocked(observer, second), "a_rebalance_waits_for_it")
     equal(
         third.run(f"SELECT status FROM commit_offsets('g', 't', '{member}', 1, NULL, '{{0}}', '{{6}}')"),

@@ -17,45 +17,46 @@ from sessions import (
     wait_until_blocked,
 )
 
-WORKERS, PARTITIONS, RECORDS = 10, 4, 400  # records in each partition
+WORKERS, PARTITIONS, RECORDS = 6, 4, 200  # records in each partition
+ROUND = 25  # records appended to each partition before each kill
 
 psql(create_topic("t", f"_partitions => {PARTITIONS}"))
-psql(
-    "SELECT pgcursus_internal.append_record((SELECT log_id FROM pgcursus_internal.topic_definition('t')), p, NULL, n::text::bytea, NULL,"
-    f" NULL, NULL) FROM generate_series(0, {PARTITIONS - 1}) p, generate_series(1, {RECORDS}) n"
-)
 psql("CREATE TABLE results (place serial, partition int, record bigint)")
 
 # One transaction per iteration until the connection is killed. The sleep simulates work.
 STEPS = (
     "WITH work AS MATERIALIZED (SELECT * FROM pgcursus.consume('g', 't', 7))"
-    ' INSERT INTO results (partition, record) SELECT partition, "offset" FROM work, pg_sleep(0.003) \\watch 0.001\n'
+    ' INSERT INTO results (partition, record) SELECT partition, "offset" FROM work, pg_sleep(0.003) \\watch 0.005\n'
 )
+
+
+def wait_for_results(observer, count):
+    """Meanwhile replaces the workers that have exited."""
+    deadline = time.monotonic() + TIMEOUT
+    while int(observer.run("SELECT count(*) FROM results")) < count and time.monotonic() < deadline:
+        workers[:] = [process if process.poll() is None else start_worker(STEPS) for process in workers]
+        time.sleep(0.005)
 
 
 rng = random.Random(7)
 workers = [start_worker(STEPS) for _ in range(WORKERS)]
-killed = 0
-deadline = time.monotonic() + TIMEOUT
 with Session() as observer:
-    done = last = 0
-    while done < PARTITIONS * RECORDS and time.monotonic() < deadline:
-        time.sleep(0.005)
-        done = int(observer.run("SELECT count(*) FROM results"))
-        if done < last + 50:  # allow some progress between kills
-            continue
-        last = done
-        killed += 1
-        if killed % 2:
+    # Records are appended in rounds, so that the workers cannot finish before they have been killed.
+    for number in range(RECORDS // ROUND):
+        observer.run(
+            "SELECT append_record((SELECT log_id FROM topic_definition('t')), p, NULL, n::text::bytea, NULL, NULL, NULL)"
+            f" FROM generate_series(0, {PARTITIONS - 1}) p, generate_series(1, {ROUND}) n"
+        )
+        wait_for_results(observer, (number + 0.3) * PARTITIONS * ROUND)
+        if number % 2:
             rng.choice(workers).kill()
         else:
             observer.run(
                 "SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE application_name = 'worker'"
                 " AND state = 'active' ORDER BY random() LIMIT 1"
             )
-        workers = [process if process.poll() is None else start_worker(STEPS) for process in workers]
+    wait_for_results(observer, PARTITIONS * RECORDS)
     stop_workers(observer, workers)
-    ok(killed > 3, "workers_were_killed", killed)
     equal(
         observer.run("SELECT count(*), count(DISTINCT (partition, record)) FROM results"),
         f"{PARTITIONS * RECORDS}|{PARTITIONS * RECORDS}",
@@ -90,7 +91,7 @@ with Session() as first, Session() as second, Session() as third, Session() as o
     equal(second.run(TAKE), "2:2 2:3", "a_rollback_to_a_savepoint_returns_the_records_again")
 
     # Members and workers of one group exclude each other.
-    third.send("SELECT count(*) FROM pgcursus_internal.join_group('h', 'm', 't', 30000)")
+    third.send("SELECT count(*) FROM pgcursus_internal.join_group('h', 'm', 't', 600000)")
     ok(wait_until_blocked(observer, third), "a_member_joins_when_the_workers_are_done")
     equal(first.run(TAKE), "", "workers_do_not_wait_for_it")
     second.run("COMMIT")

@@ -14,13 +14,13 @@ BEGIN
    WHERE g.name = _group;
   INSERT INTO group_members (group_id, member_id, client_id, client_host, session_timeout_ms, rebalance_timeout_ms,
                              protocols, protocol_metadata, joined_generation, assignment)
-  SELECT g.group_id, m, 'client ' || m, 'host', 10000, 60000, '{sticky,range}', '{s,r}', 3, convert_to(m, 'UTF8')
+  SELECT g.group_id, m, 'client ' || m, 'host', 600000, 3600000, '{sticky,range}', '{s,r}', 3, convert_to(m, 'UTF8')
     FROM group_definitions g, unnest(_members) m WHERE g.name = _group;
 END
 $$;
 CREATE FUNCTION pg_temp.state(_group text) RETURNS text LANGUAGE sql AS $$
   SELECT format('%s %s %s left %s', g.selector, g.generation, coalesce(g.phase, 'empty'),
-                round(extract(epoch FROM g.phase_deadline - now()) / 10) * 10)
+                round(extract(epoch FROM g.phase_deadline - now()) / 600) * 10)
     FROM group_definitions g WHERE g.name = _group
 $$;
 
@@ -33,7 +33,7 @@ SELECT is((SELECT string_agg(concat_ws('/', l.topic, l.partition, l.member), ' '
 -- A member that leaves triggers a rebalance.
 SELECT leave_group('g', 'b', 't', NULL) \g /dev/null
 SELECT is(pg_temp.state('g'), 'members 3 joining left 60', 'a_leave_begins_a_rebalance');
-UPDATE group_definitions SET phase_deadline = now() + interval '30 s' WHERE name = 'g';
+UPDATE group_definitions SET phase_deadline = now() + interval '30 min' WHERE name = 'g';
 SELECT begin_rebalance('g') \g /dev/null
 SELECT is(pg_temp.state('g'), 'members 3 joining left 30', 'one_that_is_under_way_keeps_its_deadline');
 SELECT leave_group('g', 'a', 't', NULL) \g /dev/null
@@ -42,8 +42,8 @@ SELECT isnt((SELECT g.emptied_at FROM group_definitions g WHERE g.name = 'g'), N
 
 -- Each member has its own session timeout.
 SELECT pg_temp.make('quiet', '{a,b}') \g /dev/null
-UPDATE group_members SET session_timeout_ms = 3600000 WHERE member_id = 'b';
-UPDATE group_members SET last_heartbeat = now() - interval '1 minute';
+UPDATE group_members SET session_timeout_ms = 86400000 WHERE member_id = 'b';
+UPDATE group_members SET last_heartbeat = now() - interval '1 hour';
 SELECT is((SELECT e.done FROM expire_group_members(30000) e), 1::bigint, 'silent_members_are_removed');
 SELECT is((SELECT string_agg(m.member_id || ' ' || g.phase, ',')
              FROM group_definitions g JOIN group_members m USING (group_id) WHERE g.name = 'quiet'),

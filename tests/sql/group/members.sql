@@ -82,19 +82,19 @@ END $$;
 SELECT ok(pg_temp.check_shares(n), 'the_formula_holds_for_members: ' || n) FROM generate_series(1, 7) n;
 
 -- Expiry: one rebalance per sweep, however many members expire. Accessing the group also expires members.
-UPDATE group_members SET last_heartbeat = clock_timestamp() - interval '33 s' WHERE member_id LIKE 'm2-%'
+UPDATE group_members SET last_heartbeat = clock_timestamp() - interval '33 min' WHERE member_id LIKE 'm2-%'
    OR member_id LIKE 'm3-%' OR member_id LIKE 'z-%';
-SELECT is((SELECT (e.done, e.more)::text FROM expire_group_members(40000) e), '(0,f)', 'no_member_expires_before_its_timeout');
-SELECT cmp_ok((SELECT e.due_ms FROM expire_group_members(3600000) e), '<=', 3567250::bigint, 'a_sweep_says_when_the_next_member_is_due');
-SELECT set_config('pgcursus.contact_since', (clock_timestamp() - interval '20 s')::text, true) \g /dev/null
-SELECT is((SELECT (e.done, e.more)::text FROM expire_group_members(30000) e), '(0,f)', 'no_member_expires_soon_after_an_outage');
-SELECT set_config('pgcursus.contact_since', (clock_timestamp() - interval '31 s')::text, true) \g /dev/null
-SELECT is((SELECT (e.done, e.more)::text FROM expire_group_members(30000) e), '(2,f)', 'a_sweep_counts_the_groups_that_lost_members');
+SELECT is((SELECT (e.done, e.more)::text FROM expire_group_members(2400000) e), '(0,f)', 'no_member_expires_before_its_timeout');
+SELECT cmp_ok((SELECT e.due_ms FROM expire_group_members(3600000) e), '<=', 1620250::bigint, 'a_sweep_says_when_the_next_member_is_due');
+SELECT set_config('pgcursus.contact_since', (clock_timestamp() - interval '20 min')::text, true) \g /dev/null
+SELECT is((SELECT (e.done, e.more)::text FROM expire_group_members(1800000) e), '(0,f)', 'no_member_expires_soon_after_an_outage');
+SELECT set_config('pgcursus.contact_since', (clock_timestamp() - interval '31 min')::text, true) \g /dev/null
+SELECT is((SELECT (e.done, e.more)::text FROM expire_group_members(1800000) e), '(2,f)', 'a_sweep_counts_the_groups_that_lost_members');
 SELECT is(pg_temp.generation('s'), 4::bigint, 'a_sweep_increments_the_generation_once');
 SELECT is(pg_temp.assignments('s'), 'm1: a:P0 a:P1 a:P2 b:P0 b:P1', 'live_members_get_all_partitions');
-SELECT is((SELECT (e.done, e.more)::text FROM expire_group_members(30000) e), '(0,f)', 'a_second_sweep_finds_nothing');
-UPDATE group_members SET last_heartbeat = clock_timestamp() - interval '33 s' WHERE member_id LIKE 'm1-%';
-SELECT is(pg_temp.join_group('s', 'm9', 'a', 30000), '6 m9: a:P0 a:P1 a:P2',
+SELECT is((SELECT (e.done, e.more)::text FROM expire_group_members(1800000) e), '(0,f)', 'a_second_sweep_finds_nothing');
+UPDATE group_members SET last_heartbeat = clock_timestamp() - interval '33 min' WHERE member_id LIKE 'm1-%';
+SELECT is(pg_temp.join_group('s', 'm9', 'a', 1800000), '6 m9: a:P0 a:P1 a:P2',
           'joining_first_removes_expired_members_one_generation_each');
 SELECT is(pg_temp.assignments('w'), 'b: two:P0; c: two:P1', 'idle_members_expire_too');
 

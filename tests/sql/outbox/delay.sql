@@ -58,7 +58,7 @@ SELECT pg_temp.later('gone', 'deleted') \g /dev/null
 SELECT delete_topic('gone', false) \g /dev/null
 SELECT count(*) FROM pg_temp.create_topic('gone', 1) \g /dev/null
 SELECT is(pg_temp.pass(1), 0::bigint, 'a_new_topic_of_the_same_name_gets_none_of_them');
-SELECT remove_old_logs() FROM generate_series(1, 20) \g /dev/null
+SELECT pg_temp.run_steps('remove_old_logs()') \g /dev/null
 SELECT is((SELECT count(*) FROM delayed_records), 0::bigint, 'housekeeping_deletes_those_that_are_not_due');
 
 -- A step is bounded by bytes, and still moves a record that is larger.

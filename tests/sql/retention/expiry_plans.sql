@@ -27,7 +27,7 @@ BEGIN
 END
 $$;
 
-SELECT pg_temp.is_linear('producer_states', 'SELECT expire_producers(1000)',
+SELECT pg_temp.is_linear('producer_states', $$SELECT pg_temp.run_steps('expire_producers(1000)')$$,
                          $$INSERT INTO producer_states SELECT 3, 0, 'producer ' || n, 1, 1, 1, '-infinity'$$);
 SELECT pg_temp.is_linear('published_keys', 'SELECT expire_published_keys(1000)',
                          $$INSERT INTO published_keys SELECT 3, n, n, now() - interval '1 day'$$);

@@ -165,7 +165,7 @@ SELECT is(append_stream('e', 'k', 4, NULL, 'x'), 3::bigint, 'the_stream_continue
 -- Truncating a topic removes all of its cleaner state, even during a pass.
 SELECT log_id AS log FROM topic_definition('t') \gset
 SELECT truncate_topic('t', NULL) \g /dev/null
-SELECT count(r) FROM generate_series(1, 20) n, LATERAL (SELECT remove_old_logs() WHERE n > 0) r \g /dev/null
+SELECT pg_temp.run_steps('remove_old_logs()') \g /dev/null
 SELECT is((SELECT count(*) FROM cleaner_states u WHERE u.log_id = :log)
           + (SELECT count(*) FROM log_segments s WHERE s.log_id = :log), 0::bigint, 'a_removed_log_has_no_segments');
 SELECT is(pg_temp.bounds('t'), '0-0', 'the_new_log_starts_empty');
