@@ -4,6 +4,8 @@ import base64
 import http.client
 import json
 
+from harness import SLOWNESS
+
 
 class Registry:
     """Sends the requests that a serializer would send."""
@@ -14,7 +16,7 @@ class Registry:
             self.headers["Authorization"] = "Basic " + base64.b64encode(user.encode()).decode()
 
     def request(self, method, path, body=None, **headers):
-        connection = http.client.HTTPConnection(self.address, timeout=60)
+        connection = http.client.HTTPConnection(self.address, timeout=30 * SLOWNESS)
         try:
             connection.request(method, path, body and json.dumps(body), self.headers | headers)
             response = connection.getresponse()

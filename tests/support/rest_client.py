@@ -13,7 +13,7 @@ import yaml
 from harness import ROOT, SLOWNESS
 
 SPECIFICATION_TEXT = (ROOT / "broker/http/rest/openapi.yaml").read_text()
-SPECIFICATION = yaml.safe_load(SPECIFICATION_TEXT)
+SPECIFICATION = yaml.load(SPECIFICATION_TEXT, yaml.CSafeLoader)
 ERROR_TABLE = SPECIFICATION["components"]["responses"]["Error"]["description"]
 
 

@@ -8,6 +8,7 @@ import pytest
 
 from api_client import Api
 from credentials import set_user
+from fleet import HOUR_MS
 from harness import SqlSession, metric_of, sql, wait_until
 
 USERS = json.dumps(
@@ -68,6 +69,7 @@ def test_the_api_enforces_permissions_and_topic_policies(start_broker, database)
     assert reader.request("GET", "/api/v1/blockers")[0] == 403
 
 
+@pytest.mark.slow
 def test_console_registry_and_per_topic_metrics_can_be_disabled(start_broker, database, api):
     broker = start_broker(database, enable_console=False, enable_schema_registry=False, metrics_max_series=0)
     for path in "/console/topics", "/api/v1/topics", "/subjects":
@@ -83,6 +85,7 @@ def test_console_registry_and_per_topic_metrics_can_be_disabled(start_broker, da
     assert b"hush" not in Api(broker).request("GET", "/metrics")[1]
 
 
+@pytest.mark.slow
 def test_a_password_change_ends_console_sessions(start_broker, database):
     api = Api(start_broker(database, enable_sasl=True, sasl_users=USERS))
     set_user(database, "ann", "topic.read", "old")
@@ -110,22 +113,22 @@ def test_records_are_paginated_across_partitions(api, make_topic):
     def numbers(page):
         return [json.loads(record["payload"])["n"] for record in page["records"]]
 
-    seen, page = [], api.get(path, limit=10)
+    seen, page = [], api.full_page(path, limit=10)
     newest = page["newer"]
     while True:
         seen += numbers(page)
         if page["is_end"]:
             break
-        page = api.get(path, limit=10, cursor=page["older"])
+        page = api.full_page(path, limit=10, cursor=page["older"])
     assert seen == sent[::-1]
-    assert numbers(api.get(path, limit=10, cursor=page["older"], backwards="false")) == sent[:10]
-    assert numbers(api.get(path, key="odd", limit=3)) == [21, 19, 17]
-    assert numbers(api.get(path, contains='"n": 1}')) == [1]
-    assert numbers(api.get(path, at="earliest", backwards="false", partition=1, limit=3)) == [1, 2, 4]
-    assert numbers(api.get(path, at="1 hour ago", backwards="false", limit=1)) == [0]
-    assert numbers(api.get(path, cursor=newest, backwards="false")) == []
+    assert numbers(api.full_page(path, limit=10, cursor=page["older"], backwards="false")) == sent[:10]
+    assert numbers(api.full_page(path, key="odd", limit=3)) == [21, 19, 17]
+    assert numbers(api.full_page(path, contains='"n": 1}')) == [1]
+    assert numbers(api.full_page(path, at="earliest", backwards="false", partition=1, limit=3)) == [1, 2, 4]
+    assert numbers(api.full_page(path, at="1 hour ago", backwards="false", limit=1)) == [0]
+    assert numbers(api.full_page(path, cursor=newest, backwards="false")) == []
     api.post(path, {"records": [{"value": {"n": 99}}]})
-    assert numbers(api.get(path, cursor=newest, backwards="false")) == [99]
+    assert numbers(api.full_page(path, cursor=newest, backwards="false")) == [99]
     assert api.request("GET", f"/api/v1{path}?at=yesteryear")[0] == 400
     assert api.post(path, {"records": [{"value": 1, "headers": ["none"]}]})[0] == 400
     api.post(path, {"records": [{"value_text": "x" * 40000}]})
@@ -150,7 +153,9 @@ def test_an_offset_reset_matches_its_preview(api, client, make_topic, new_name):
     status, response = api.post(path + "/offsets", back | {"target": "77"})
     assert status == 400 and "77" in response["message"]
     wait_until(
-        lambda: [row for row in api.get(path + "/history")["partitions"] if row["partition"] == 0], what="history"
+        lambda: [row for row in api.get(path + "/history")["partitions"] if row["partition"] == 0],
+        every=0.2,
+        what="history",
     )
     assert group in [row["group"] for row in api.get("/groups", search=group[:-1])["groups"]]
     assert api.request("DELETE", "/api/v1" + path)[0] == 204
@@ -158,11 +163,18 @@ def test_an_offset_reset_matches_its_preview(api, client, make_topic, new_name):
 
 
 def test_shutdown_completes_requests_in_flight(start_broker, database):
-    broker = start_broker(database)
+    # Only this request waits for the lock. A table lock could also block a periodic query, and queue the request.
+    sql(
+        database,
+        r"""SELECT replace(pg_get_functiondef('pgcursus_internal.show_group'::regproc),
+                           'AS $function$', 'AS $function$ SELECT pg_advisory_xact_lock(1);') \gexec""",
+    )
+    broker = start_broker(database, drain_timeout_ms=HOUR_MS)
     with concurrent.futures.ThreadPoolExecutor() as pool, SqlSession(database) as session:
-        session.run("BEGIN; LOCK TABLE pgcursus_internal.group_members")
+        session.run("BEGIN; SELECT pg_advisory_xact_lock(1)")
         requested = pool.submit(Api(broker).request, "GET", "/api/v1/groups/any")
-        wait_until(lambda: sql(database, "SELECT 1 FROM pg_locks WHERE NOT granted"), what="a request that waits")
+        waiting = "SELECT 1 FROM pg_locks WHERE pg_backend_pid() = ANY (pg_blocking_pids(pid))"
+        wait_until(lambda: session.run(waiting), what="a request that waits")
         broker.terminate()
         wait_until(lambda: "stopping" in broker.log_text(), what="the start of the shutdown")
         session.run("COMMIT")

@@ -3,6 +3,7 @@
 import base64
 import json
 
+import jsonschema
 import pytest
 
 import serialized_records
@@ -48,7 +49,7 @@ def encode(api, schema_id, text, **fields):
     return base64.b64decode(response["base64"]) if status == 200 else response["message"].split(": ", 1)[1][:-1]
 
 
-@pytest.mark.parametrize("storage", ["arrays", "packed"])
+@pytest.mark.parametrize("storage", ["arrays", pytest.param("packed", marks=pytest.mark.slow)])
 def test_records_of_confluent_serializers_are_decoded_filtered_and_reproduced(api, broker, new_name, storage):
     topic = new_name()
     assert api.post("/topics", {"topic": topic, "partitions": 1, "pgcursus.storage.format": storage})[0] < 300
@@ -100,7 +101,7 @@ def test_a_search_skips_deleted_records_of_a_partly_deleted_batch(api, broker, t
         f"SELECT pgcursus_internal.trim_partition(log_id, 0, 2) FROM pgcursus_internal.topic_definition('{topic}')",
     )
     assert offsets_of(api, topic, contains="x", limit=2) == [2, 3, 4]
-    page = api.get(f"/topics/{topic}/records", contains="x")
+    page = api.full_page(f"/topics/{topic}/records", contains="x")
     assert ([record["offset"] for record in page["records"]], page["is_end"]) == ([4, 3, 2], True)
 
 
@@ -124,6 +125,7 @@ def test_paging_continues_past_more_schemas_than_one_request_loads(api, topic):
     assert offsets_of(api, topic, limit=500) == offsets_of(api, topic, contains="\x3b") == list(range(250))
 
 
+@pytest.mark.slow
 def test_a_record_is_decoded_only_with_access_to_its_schema_and_references(start_broker, database):
     rights = {"boss": ["*"], "reader": ["topic.read"]}
     users = [{"principal": name, "token": "secret", "permissions": given} for name, given in rights.items()]
@@ -222,8 +224,8 @@ KEYWORDS = [
 VALUES = [None, True, 0, 1, 2, 2.5, BIG, "é", "ab", [], [1, 1], [1, "a"], {}, {"a": 1}, {"a": "x", "b": 1}, {"ab": 1}]
 
 
+@pytest.mark.slow
 def test_json_schema_validation_agrees_with_the_python_library(api, new_name):
-    jsonschema = pytest.importorskip("jsonschema")
     for keywords in KEYWORDS:
         schema = keywords | {"$schema": "https://json-schema.org/draft/2020-12/schema"}
         _, response = api.post(f"/subjects/{new_name()}/versions", {"schema": json.dumps(schema), "schemaType": "JSON"})

@@ -1,5 +1,6 @@
 """The health and metrics endpoints."""
 
+import contextlib
 import http.client
 import json
 import re
@@ -8,13 +9,13 @@ import socket
 import pytest
 
 from crs2client import BrokerError
-from harness import ROOT, free_port, metric_of, sql, wait_until
+from harness import ROOT, SLOWNESS, free_port, metric_of, sql, wait_until
 
 
 @pytest.fixture
 def http_request(broker):
     def http_request(path, method="GET", address=None):
-        connection = http.client.HTTPConnection(address or broker.http, timeout=60)
+        connection = http.client.HTTPConnection(address or broker.http, timeout=30 * SLOWNESS)
         try:
             connection.request(method, path)
             response = connection.getresponse()
@@ -136,16 +137,14 @@ def test_lag_size_and_all_dashboard_and_alert_metrics_are_exported(http_request,
 def test_malformed_http_does_not_affect_other_clients(broker, http_request):
     host, _, port = broker.http.rpartition(":")
     for data in (b"\0" * 100, b"GET /" + b"x" * 100_000 + b" HTTP/1.1\r\n\r\n", b"GET /live HTTP/9.9\r\n\r\n"):
-        with socket.create_connection((host, int(port)), 5) as sock:
-            sock.settimeout(2)
-            try:
+        with socket.create_connection((host, int(port)), 30 * SLOWNESS) as sock:
+            with contextlib.suppress(OSError):  # the broker may close the connection at any point
                 sock.sendall(data)
-                sock.recv(4096)
-            except OSError:
-                pass
+            assert http_request("/live")[0] == 200
     assert http_request("/live")[0] == 200
 
 
+@pytest.mark.slow
 def test_the_exporter_can_be_disabled(http_request, start_broker, database):
     quiet = start_broker(database, enable_exporter=False, exporter_port=free_port())
     assert http_request("/metrics", address=quiet.http)[0] == 404

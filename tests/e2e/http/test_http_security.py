@@ -12,7 +12,7 @@ import pytest
 
 from api_client import Api
 from certificates import CertificateAuthority
-from harness import wait_until
+from harness import SLOWNESS, wait_until
 
 USERS = json.dumps(
     [
@@ -29,9 +29,9 @@ def basic(user):
 
 def send(broker, method, path, body=None, user=None, tls=None, **headers):
     """Returns the response, with its body in `text`."""
-    connection = http.client.HTTPConnection(broker.http, timeout=120)
+    connection = http.client.HTTPConnection(broker.http, timeout=30 * SLOWNESS)
     if tls:
-        connection = http.client.HTTPSConnection(broker.http, timeout=120, context=tls)
+        connection = http.client.HTTPSConnection(broker.http, timeout=30 * SLOWNESS, context=tls)
     headers |= {"Content-Type": "application/json"} | ({"Authorization": basic(user)} if user else {})
     with contextlib.closing(connection):
         connection.request(method, path, body, headers)
@@ -42,7 +42,7 @@ def send(broker, method, path, body=None, user=None, tls=None, **headers):
 
 def begin(broker, text):
     host, _, port = broker.http.rpartition(":")
-    client = socket.create_connection((host, int(port)), timeout=120)
+    client = socket.create_connection((host, int(port)), timeout=30 * SLOWNESS)
     client.sendall(text.encode())
     return client
 
@@ -64,6 +64,7 @@ def test_a_body_is_read_only_after_authorization(start_broker, database):
     assert send(broker, "POST", "/api/v1/topics", iter([b'{"topic"', b':"chunked"}']), "boss").status == 204
 
 
+@pytest.mark.slow
 def test_unauthenticated_and_slow_clients_do_not_lock_out_users(start_broker, database):
     broker = start_broker(database, enable_sasl=True, sasl_users=USERS)
     assert send(broker, "GET", "/subjects", user="boss").status == 200

@@ -21,7 +21,7 @@ from rest_client import PATHS, SPECIFICATION, SPECIFICATION_TEXT, Rest
 from rights_table import operations
 from share_consumer import Member
 
-FOREVER = 60000  # longer than the client's timeout, so a missed wake-up fails the test
+FOREVER = 60000  # the longest wait that the API allows
 WAITING = "pgcursus_rest_waiting_requests"
 
 
@@ -46,6 +46,7 @@ def await_waiting(broker, count):
 # ---------------------------------------------------------------- specification
 
 
+@pytest.mark.slow
 def test_the_served_specification_is_valid_openapi(rest):
     assert rest.begin("GET", "/openapi.yaml").finish().text == SPECIFICATION_TEXT
     schema = pathlib.Path("/usr/share/openapi-specification/schemas/v3.0/schema.json")
@@ -170,7 +171,7 @@ def test_a_delayed_record_has_no_offset_and_wakes_a_worker_when_due(rest, topic)
 
 @pytest.mark.slow
 def test_each_partition_reports_its_own_outcome(start_broker, database):
-    rest = Rest(start_broker(database, client_request_timeout_ms=2000))
+    rest = Rest(start_broker(database, append_lock_timeout_ms=200))
     sql(database, "SELECT pgcursus.create_topic('t', 2)")
     with SqlSession(database) as session:
         session.run("BEGIN; SELECT pgcursus.publish_now('t', 'k', 'v', partition => 1)")
@@ -200,6 +201,7 @@ def test_a_lost_commit_is_reported_as_unknown(start_broker, database):
 
 
 def test_http_sql_and_share_consumers_use_one_queue(broker, rest, other, shared, topic):
+    sql(shared.dsn, f"SELECT pgcursus.configure_queue('{topic}', lease => '1 hour')")
     rest.produce(topic, *({"value": n} for n in range(4)))
     first, second = rest.take(topic, topic, max_records=2).records
     [[offset, receipt]] = sql(shared.dsn, f"""SELECT "offset", receipt FROM pgcursus.take('{topic}', '{topic}')""")
@@ -256,14 +258,16 @@ def test_invalid_queue_requests(rest, client, topic, new_name):
 
 
 def test_a_disconnected_worker_takes_nothing(broker, rest, topic):
-    for call in rest.begin_take(topic, topic, wait_ms=FOREVER), rest.begin_read(topic, wait_ms=FOREVER):
-        wait_until(lambda: broker.metric(WAITING) > 0)
+    calls = rest.begin_take(topic, topic, wait_ms=FOREVER), rest.begin_read(topic, wait_ms=FOREVER)
+    await_waiting(broker, 2)
+    for call in calls:
         call.connection.close()
     await_waiting(broker, 0)
     rest.produce(topic, {"value": 1})
     assert [record["delivery_count"] for record in rest.take(topic, topic, wait_ms=FOREVER).records] == [1]
 
 
+@pytest.mark.slow
 def test_waiting_requests_have_their_own_slots(broker, rest, shared, topic):
     calls = []
     while len(calls) < 128:  # half of the default limit, and as many as the port's other connections
@@ -279,7 +283,13 @@ def test_waiting_requests_have_their_own_slots(broker, rest, shared, topic):
 
 
 def test_the_api_is_independent_of_the_console_and_ends_waits_on_shutdown(start_broker, database):
-    broker = start_broker(database, rest_allow_any_client=True, enable_console=False, enable_schema_registry=False)
+    broker = start_broker(
+        database,
+        rest_allow_any_client=True,
+        enable_console=False,
+        enable_schema_registry=False,
+        drain_timeout_ms=FOREVER // 2,
+    )
     sql(database, "SELECT pgcursus.create_topic('t', 1)")
     assert Api(broker).request("GET", "/api/v1/topics")[0] == 404
     for headers in {"Host": "evil.example"}, {"Origin": "http://evil.example"}, {"Content_Type": "text/plain"}:
@@ -371,10 +381,14 @@ def test_a_receipt_gives_no_rights(secured):
 
 def test_losing_a_right_ends_a_wait(secured):
     secured.create("revoked")
-    call = Rest(secured.broker, "ann").begin_take("revoked", "anns", wait_ms=FOREVER)
+    earlier = secured.root.begin_take("revoked", "roots", wait_ms=FOREVER)
     await_waiting(secured.broker, 1)
+    call = Rest(secured.broker, "ann").begin_take("revoked", "anns", wait_ms=FOREVER)
+    await_waiting(secured.broker, 2)
     secured.deny("ann", "group", "anns")
     assert call.finish().records == []
+    secured.root.produce("revoked", {"value": 1})
+    assert values(earlier.finish()) == [1], "the wait did not end by its timeout"
 
 
 def test_byte_quotas_reject_requests_but_not_acknowledgements(secured):

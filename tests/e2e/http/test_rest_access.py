@@ -83,7 +83,12 @@ def test_bearer_tokens(start, tmp_path):
     users.write_text(json.dumps([{"principal": "root", "password": "root", "permissions": ["*"]}]))
     with Issuer([key]) as issuer:
         oauth = {"jwks_endpoint_url": issuer.url + "/jwks", "expected_issuer": ISSUER, "expected_audience": AUDIENCE}
-        broker = start(enable_sasl=True, sasl_users=users, **{f"sasl_oauthbearer_{k}": v for k, v in oauth.items()})
+        broker = start(
+            movable_clock=True,
+            enable_sasl=True,
+            sasl_users=users,
+            **{f"sasl_oauthbearer_{k}": v for k, v in oauth.items()},
+        )
 
         def bearer(token):
             return Rest(broker, Authorization=f"Bearer {token}")
@@ -97,10 +102,15 @@ def test_bearer_tokens(start, tmp_path):
         unlisted = bearer(key.token(sub="unlisted"))
         assert statuses(unlisted) == {unlisted.settle("acknowledge", "t", "g", job).status} == {403}
         assert root.settle("acknowledge", "t", "g", job).status == 204
-        # The waits are longer than the client's timeout, and end when the token expires.
-        brief = bearer(key.token(lifetime=4))
+        # Waits end when the token expires. One with a valid token began before them, and continues.
+        earlier = root.begin_read("t", offset=1, wait_ms=60000)
+        brief = bearer(key.token(lifetime=30))
         calls = [brief.begin_take("t", "g", wait_ms=60000), brief.begin_read("t", offset=1, wait_ms=60000)]
+        wait_until(lambda: broker.metric("pgcursus_rest_waiting_requests") == 3, what="the waits")
+        broker.advance_clock(30)
         assert [call.finish().records for call in calls] == [[], []]
+        root.produce("t", {"value": 2})
+        assert earlier.finish().records
 
 
 def test_max_message_bytes_limits_the_records_of_each_partition(broker, shared, make_topic):

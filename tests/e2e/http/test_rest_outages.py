@@ -7,7 +7,7 @@ import select
 
 import pytest
 
-from harness import sql, wait_until
+from harness import SLOWNESS, sql, wait_until
 from rest_client import Rest
 
 pytestmark = pytest.mark.slow
@@ -19,7 +19,7 @@ def load(broker, request, threads=8):
     statuses = []
 
     def repeat():
-        connection = http.client.HTTPConnection(broker.http, timeout=60)
+        connection = http.client.HTTPConnection(broker.http, timeout=30 * SLOWNESS)
         while broker.process.poll() is None:
             try:
                 connection.request(*request, headers={"Content-Type": "application/json"})
@@ -42,7 +42,7 @@ def load(broker, request, threads=8):
 
 
 def test_busy_producers_do_not_keep_a_stopping_broker_running(start_broker, database):
-    broker = start_broker(database, drain_timeout_ms=8000)
+    broker = start_broker(database, drain_timeout_ms=8000 * SLOWNESS)
     sql(database, "SELECT pgcursus.create_topic('t', 1)")
     # Slow appends ensure that some request is always in progress.
     body = "BEGIN PERFORM pg_sleep(0.05); RETURN NEW; END"

@@ -1,9 +1,11 @@
 """The schema registry over HTTP, SRWV and SQL. Real serializers are tested in test_kafka_clients.py."""
 
 import concurrent.futures
+import contextlib
 import hashlib
+import http.client
 import json
-import time
+import select
 import uuid
 
 import pytest
@@ -220,6 +222,7 @@ def test_imported_schemas_keep_their_ids(registry, new_name, start_broker, datab
     assert (new["id"], new["version"]) == (max(s["id"] for s in old) + 1, 3)
 
 
+@pytest.mark.slow
 def test_an_import_keeps_what_other_registries_hold(start_broker, database):
     registry = Registry(start_broker(database))
     assert registry.request("PUT", "/mode", {"mode": "IMPORT"})[0] == 200
@@ -298,24 +301,27 @@ def test_concurrent_registrations_stay_compatible(broker, second_broker, new_nam
         assert sorted(r.get("error_code", 0) for r in responses) == [0] + [40901] * 7
 
 
-def test_large_compatibility_checks_do_not_block_other_requests(registry, surgewave, broker, new_name):
-    subject, large = new_name(), bytes(2 << 20)
+@pytest.mark.slow
+def test_large_compatibility_checks_do_not_block_other_requests(start_broker, database):
+    broker = start_broker(database)
+    registry, subject, large = Registry(broker), "s", bytes(2 << 20)
     parts = [{"type": "object", "properties": {f"p{number}": {"maxLength": 1}}} for number in range(3000)]
     assert registry.register(subject, json.dumps({"anyOf": parts}), schemaType="JSON")[0] == 200
     query = {
         "schema": json.dumps({"anyOf": [{"title": "other"} | part for part in reversed(parts)]}),
         "schemaType": "JSON",
     }
-    surgewave.call("kv_create_bucket", name=subject, max_history=1, max_value_bytes=len(large))
-    surgewave.call("kv_put", bucket=subject, key="k", value=large)
-    with concurrent.futures.ThreadPoolExecutor() as pool, Client(broker.listen) as client:
-        responses = [
-            pool.submit(registry.request, "POST", f"/compatibility/subjects/{subject}/versions", query)
-            for _ in range(4)
-        ]
-        time.sleep(0.3)
+    with Client(broker.listen) as client, contextlib.ExitStack() as stack:
+        client.call("kv_create_bucket", name=subject, max_history=1, max_value_bytes=len(large))
+        client.call("kv_put", bucket=subject, key="k", value=large)
+        checks = [stack.enter_context(contextlib.closing(http.client.HTTPConnection(broker.http))) for _ in range(4)]
+        before = broker.cpu_seconds()
+        for check in checks:
+            check.request("POST", f"/compatibility/subjects/{subject}/versions", json.dumps(query), registry.headers)
+        wait_until(lambda: broker.cpu_seconds() > before + 0.3, what="running checks")
         assert client.call("kv_get", bucket=subject, key="k")["value"] == large
-        assert not any(response.done() for response in responses)
+        responded, _, _ = select.select([check.sock for check in checks], [], [], 0)
+        assert responded == []
 
 
 def test_subjects_obey_permissions_and_acls(start_broker, database):

@@ -43,8 +43,8 @@ def run(command, directory, environment):
 
 
 @pytest.mark.slow
-def test_the_sql_in_the_guide_returns_the_documented_results(database):
-    with psycopg.connect(database, autocommit=True) as db:
+def test_the_sql_in_the_guide_returns_the_documented_results(empty_database):
+    with psycopg.connect(empty_database, autocommit=True) as db:
         db.execute(SCHEMA.read_text())
         lines = "".join(re.findall(r"(?ms)^```sql\n(.*?)^```", GUIDE.read_text())).splitlines()
         assert any("-- " in line for line in lines)
@@ -139,7 +139,7 @@ class Mailers:
 
 @pytest.fixture(scope="module")
 def mail_database(cluster):
-    dsn = cluster.create_database()
+    dsn = cluster.create_database(template=None)
     with psycopg.connect(dsn, autocommit=True) as db:
         db.execute(SCHEMA.read_text())
         db.execute(

@@ -91,7 +91,7 @@ class Decoder:
 class BrokerDecoder(Decoder):
     """Decodes through the console's API, and checks that encoding the result and decoding that changes nothing."""
 
-    max_seeds = 12  # each value takes several requests
+    max_seeds = 14  # each value takes several requests
 
     def __init__(self, broker, connection, topic):
         super().__init__(broker, connection, topic)
@@ -136,7 +136,7 @@ def decoder(request, broker, shared, topic):
         yield Decoder(broker, connection, topic)
 
 
-SEEDS = [range(4), pytest.param(range(4, 60), marks=pytest.mark.slow)]
+SEEDS = [range(2), pytest.param(range(2, 60), marks=pytest.mark.slow)]
 
 
 @pytest.mark.parametrize("seeds", SEEDS)
@@ -332,6 +332,7 @@ def test_json_schema_payloads(decoder):
     assert decoder.error(prefix + b"{") == decoder.error(prefix + b'"\xff"') == MALFORMED
 
 
+@pytest.mark.slow
 def test_a_role_needs_access_to_the_schema_and_its_references(database, start_broker, request):
     decoder = Decoder(start_broker(database), psycopg.connect(database, autocommit=True), "subject")
     request.addfinalizer(decoder.connection.close)

@@ -10,7 +10,7 @@ import crs2client
 import kafka_wire
 import srwv_wire
 from crs2client import BrokerError
-from harness import sql, wait_until
+from harness import SLOWNESS, sql, wait_until
 from kafka_wire import sized, varint
 from rest_client import Rest
 
@@ -64,7 +64,7 @@ def delayed(dsn, topic):
 
 
 def test_records_of_every_protocol_arrive_when_due_and_not_before(broker, client, first, kafka, topic):
-    at = soon(1)
+    at = soon(3600)
     metadata = json.dumps({HEADER: int(at)})
     assert produce(kafka, topic, [("kafka", at)]) == (0, -1)
     assert first.call("produce", topic=topic, records=[(None, b"srwv", [(HEADER, at.encode())])])
@@ -72,11 +72,20 @@ def test_records_of_every_protocol_arrive_when_due_and_not_before(broker, client
     client.publish_batch(
         crs2client.Batch(topic=topic, records=[crs2client.Record(b"batch", metadata=metadata.encode())])
     )
-    sql(broker.dsn, f"SELECT pgcursus.publish('{topic}', payload => 'sql', deliver_at => to_timestamp({at} / 1000.0))")
-    assert client.consume(topic, wait_ms=25_000).records[0].payload == b"kafka"
-    wait_until(lambda: sorted(log(broker.dsn, topic)) == ["batch", "crs2", "kafka", "sql", "srwv"], what="all records")
-    early = f"SELECT FROM pgcursus.records WHERE topic = '{topic}' AND appended_at < to_timestamp({at} / 1000.0)"
-    assert sql(broker.dsn, early.replace("SELECT", "SELECT 1")) == []
+    times = f"SELECT (extract(epoch FROM deliver_at) * 1000)::bigint FROM pgcursus.delayed WHERE topic = '{topic}'"
+    assert sql(broker.dsn, times) == [[at]] * 4 and log(broker.dsn, topic) == []
+
+    # The stored times are brought forward, and publish() makes the relay notice them.
+    due = f"to_timestamp({soon(0.3)} / 1000.0)"
+    sql(
+        broker.dsn,
+        f"""UPDATE pgcursus_internal.delayed_records SET deliver_at = {due} WHERE topic = '{topic}';
+            SELECT pgcursus.publish('{topic}', payload => 'sql', deliver_at => {due})""",
+    )
+    assert client.consume(topic, wait_ms=25_000).records
+    wait_until(lambda: len(client.consume_all(topic)) == 5, what="all records")
+    assert sorted(log(broker.dsn, topic)) == ["batch", "crs2", "kafka", "sql", "srwv"]
+    assert sql(broker.dsn, f"SELECT 1 FROM pgcursus.records WHERE topic = '{topic}' AND appended_at < {due}") == []
 
 
 def test_a_mixed_batch_appends_its_immediate_records(broker, client, kafka, topic):
@@ -112,19 +121,19 @@ def test_a_retry_after_the_delivery_is_still_a_duplicate(broker, client, topic):
     metadata = json.dumps({HEADER: soon()})
     client.publish(topic, "first", seqNum=1, **fields)
     client.publish(topic, "second", seqNum=2, metadata=metadata, **fields)
-    wait_until(lambda: log(broker.dsn, topic) == ["first", "second"], what="the delivery")
+    wait_until(lambda: [r.payload for r in client.consume_all(topic)] == [b"first", b"second"], what="the delivery")
     client.publish(topic, "second", seqNum=2, metadata=metadata, **fields)
     assert client.publish(topic, "third", seqNum=3, **fields)["last_offset"] == 2
 
 
-@pytest.mark.parametrize("value", ["", "soon", "-1", "1.5", "2030-01-01T00:00:00Z", "9" * 30, None])
-def test_an_invalid_time_rejects_the_whole_batch(broker, client, first, kafka, topic, value):
-    assert produce(kafka, topic, ["a", ("b", value)])[0] == INVALID_RECORD
-    with pytest.raises(srwv_wire.Rejected, match=f"invalid {HEADER}"):
-        header = HEADER, None if value is None else value.encode()
-        first.call("produce", topic=topic, records=[(None, b"a"), (None, b"b", [header])])
-    with pytest.raises(BrokerError, match="invalid_metadata"):
-        client.publish(topic, "a", metadata=json.dumps({HEADER: value}))
+def test_an_invalid_time_rejects_the_whole_batch(broker, client, first, kafka, topic):
+    for value in "", "soon", "-1", "1.5", "2030-01-01T00:00:00Z", "9" * 30, None:
+        assert produce(kafka, topic, ["a", ("b", value)])[0] == INVALID_RECORD, value
+        with pytest.raises(srwv_wire.Rejected, match=f"invalid {HEADER}"):
+            header = HEADER, None if value is None else value.encode()
+            first.call("produce", topic=topic, records=[(None, b"a"), (None, b"b", [header])])
+        with pytest.raises(BrokerError, match="invalid_metadata"):
+            client.publish(topic, "a", metadata=json.dumps({HEADER: value}))
     assert log(broker.dsn, topic) == delayed(broker.dsn, topic) == []
 
 
@@ -138,7 +147,7 @@ def test_the_rest_api_delays_records(broker, topic):
 
 def test_a_transaction_accepts_only_a_time_that_has_passed(broker, kafka, topic):
     ids = kafka.call(
-        "init_producer_id", 4, transactional_id=topic, transaction_timeout_ms=60_000, producer_id=-1, producer_epoch=-1
+        "init_producer_id", 4, transactional_id=topic, transaction_timeout_ms=600_000, producer_id=-1, producer_epoch=-1
     )
     producer = dict(transactional_id=topic, producer_id=ids["producer_id"], producer_epoch=ids["producer_epoch"])
     assert produce(kafka, topic, [("future", FAR)], attributes=16, base_sequence=0, **producer)[0] == INVALID_RECORD
@@ -174,5 +183,5 @@ def test_a_burst_survives_the_death_of_the_relay(database, start_broker):
     wait_until(lambda: broker.metric("pgcursus_outbox_records_total") > 0, what="the first records")
     broker.kill()
     start_broker(database)
-    wait_until(lambda: len(log(database, "t")) >= 8000, within=60, every=0.3, what="the other records")
+    wait_until(lambda: len(log(database, "t")) >= 8000, within=60 * SLOWNESS, every=0.3, what="the other records")
     assert sorted(map(int, log(database, "t"))) == list(range(1, 8001))

@@ -6,7 +6,7 @@ import subprocess
 
 import pytest
 
-from harness import CLI, ROOT, sql, wait_until
+from harness import CLI, ROOT, SLOWNESS, sql, wait_until
 
 pytestmark = pytest.mark.slow
 
@@ -41,7 +41,7 @@ def test_the_examples_work(make_cluster, start_broker):
     cluster.stop()
     cluster.start()
     reports = "SELECT count(*) FROM pgcursus.records WHERE topic = 'reminders' AND payload = 'report'"
-    wait_until(lambda: sql(dsn, reports) == [["1"]], within=90, every=0.3, what="the scheduled record")
+    wait_until(lambda: sql(dsn, reports) == [["1"]], within=30 * SLOWNESS, every=0.3, what="the scheduled record")
     sql(dsn, command + "; SELECT pgcursus.publish('reminders', payload => 'last')")
     wait_until(lambda: sql(dsn, reports.replace("'report'", "'last'")) == [["1"]], what="the relay")
     periods = sql(dsn, "SELECT count(*) FROM pgcursus_internal.published_keys")

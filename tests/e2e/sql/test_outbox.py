@@ -21,8 +21,11 @@ def is_relay(broker):
 
 
 def relay_of(brokers):
-    wait_until(lambda: sum(map(is_relay, brokers)) == 1, what="exactly one outbox relay")
-    return next(b for b in brokers if is_relay(b))
+    def only_relay():
+        relays = list(filter(is_relay, brokers))
+        return len(relays) == 1 and relays[0]
+
+    return wait_until(only_relay, what="exactly one outbox relay")
 
 
 def test_a_published_record_wakes_consumers_of_every_broker(database, start_broker):
@@ -46,10 +49,12 @@ def test_a_published_record_wakes_consumers_of_every_broker(database, start_brok
             if number == 1:
                 wait_until(
                     lambda: sql(database, "SELECT last_value FROM pgcursus_internal.outbox_relay_idle") == [["1"]],
+                    every=0.2,
                     what="an idle relay",
                 )
 
 
+@pytest.mark.slow
 def test_a_locked_partition_delays_only_its_own_records(database, start_broker):
     broker = start_broker(database)
     with broker.client() as client:
@@ -63,12 +68,12 @@ def test_a_locked_partition_delays_only_its_own_records(database, start_broker):
             wait_until(
                 lambda: [r.payload for r in client.consume_all("t", 1)] == [b"beside it"], what="the other partition"
             )
-            wait_until(lambda: broker.metric("pgcursus_outbox_delay_seconds") > 0.1, what="a reported delay")
+            wait_until(lambda: broker.metric("pgcursus_outbox_delay_seconds") > 0.1, every=0.1, what="a reported delay")
             holder.run("COMMIT")
         wait_until(
             lambda: [r.payload for r in client.consume_all("t", 0)] == [b"kept", b"behind it"], what="its records"
         )
-        wait_until(lambda: broker.metric("pgcursus_outbox_delay_seconds") == 0, what="no delay")
+        wait_until(lambda: broker.metric("pgcursus_outbox_delay_seconds") == 0, every=0.1, what="no delay")
 
 
 def test_dropped_records_are_counted_and_logged(database, start_broker):
@@ -91,8 +96,8 @@ def test_dropped_records_are_counted_and_logged(database, start_broker):
     ]
 
 
+@pytest.mark.slow
 def test_the_delay_is_the_age_of_the_oldest_outbox_record(database, start_broker):
-    start_broker(database).kill()  # installs the schema
     sql(database, "SELECT pgcursus.create_topic('t', partitions => 1)")
     with SqlSession(database) as holder:
         holder.run("BEGIN; SELECT pgcursus.publish_now('t', 'k', 'first')")
@@ -103,7 +108,7 @@ def test_the_delay_is_the_age_of_the_oldest_outbox_record(database, start_broker
         broker = start_broker(database)
         wait_until(lambda: broker.metric("pgcursus_outbox_delay_seconds") >= 3600, what="a delay older than the broker")
         holder.run("COMMIT")
-    wait_until(lambda: broker.metric("pgcursus_outbox_delay_seconds") == 0, what="no delay")
+    wait_until(lambda: broker.metric("pgcursus_outbox_delay_seconds") == 0, every=0.1, what="no delay")
     # Simulate a row restored from a dump while the broker is running.
     sql(
         database,
@@ -116,8 +121,8 @@ def test_the_delay_is_the_age_of_the_oldest_outbox_record(database, start_broker
         )
 
 
-def test_every_interface_rejects_deleting_an_outbox_topic(database, start_broker):
-    broker = start_broker(database)
+def test_every_interface_rejects_deleting_an_outbox_topic(broker):
+    database = broker.dsn
     sql(
         database,
         "CREATE TABLE customers (id int PRIMARY KEY); SELECT pgcursus.create_topic('t'); SELECT pgcursus.outbox('customers', 't')",
@@ -130,7 +135,7 @@ def test_every_interface_rejects_deleting_an_outbox_topic(database, start_broker
     with srwv_wire.Client(broker.listen) as client, pytest.raises(srwv_wire.Rejected, match="public.customers"):
         client.call("delete_topic", name="t")
     kafka = kafka_wire.Client(broker.listen)
-    [response] = kafka.call("delete_topics", 5, topic_names=["t"], timeout_ms=30000)["responses"]
+    [response] = kafka.call("delete_topics", 5, topic_names=["t"], timeout_ms=600_000)["responses"]
     kafka.close()
     assert response["error_code"] == 44 and "public.customers" in response["error_message"]  # POLICY_VIOLATION
     status, reply, _ = Api(broker).request("DELETE", "/api/v1/topics/t")
@@ -139,6 +144,14 @@ def test_every_interface_rejects_deleting_an_outbox_topic(database, start_broker
     assert "public.customers" in subprocess.run(delete, capture_output=True, text=True).stderr
     sql(database, "INSERT INTO customers VALUES (1); SELECT pgcursus.remove_outbox('customers')")
     subprocess.run(delete, check=True)
+
+
+def test_an_outbox_shows_no_rows_in_logged_plans(broker, topic):
+    sql(broker.dsn, f"CREATE TABLE orders (id int PRIMARY KEY); SELECT pgcursus.outbox('orders', '{topic}')")
+    with SqlSession(broker.dsn) as session:
+        session.run("SET client_min_messages = log; SET debug_print_plan = on; SET debug_pretty_print = off")
+        plans = " ".join(" ".join(session.run("INSERT INTO orders VALUES (123456)")).split())
+    assert "PLANNEDSTMT" in plans and "49 50 51 52 53 54" not in plans  # the digits as bytes
 
 
 def publish_until(stop, dsn, name, committed):
@@ -157,6 +170,7 @@ def publish_until(stop, dsn, name, committed):
                 committed += [f"{name} {number} {part}" for part in range(3)]
 
 
+@pytest.mark.slow
 def test_records_are_relayed_once_and_in_order_while_brokers_are_killed(database, start_broker):
     brokers = [start_broker(database) for _ in range(2)]
     with brokers[0].client() as client:

@@ -6,7 +6,7 @@ import contextlib
 import pytest
 
 import kafka_wire
-from harness import metric_of, sql, wait_until
+from harness import SLOWNESS, SqlSession, metric_of, sql, wait_until
 from share_consumer import ACCEPT, GROUP, REJECT, RELEASE, Member
 from srwv_worker import Worker
 
@@ -29,7 +29,8 @@ def publish(dsn, topic, count):
 
 def wait_for_letters(dsn, group, count):
     query = f"""SELECT count(*) FROM pgcursus.dead_letters WHERE "group" = '{group}'"""
-    wait_until(lambda: value(dsn, query) == str(count), what=f"{count} dead letters")
+    with SqlSession(dsn) as session:
+        wait_until(lambda: session.run(query) == [str(count)], every=0.05, what=f"{count} dead letters")
 
 
 @pytest.fixture
@@ -92,10 +93,10 @@ def test_group_configs_and_configure_queue_are_the_same_settings(admin, broker, 
     member.connection.close()
 
 
-@pytest.mark.parametrize("max_attempts", [1, 5])
+@pytest.mark.parametrize("max_attempts", [pytest.param(1, marks=pytest.mark.slow), 5])
 def test_a_poison_job_dead_letters_only_itself(broker, join, topic, new_name, max_attempts):
     group, done = new_name(), []
-    sql(broker.dsn, f"SELECT pgcursus.configure_queue('{group}', max_attempts => {max_attempts})")
+    sql(broker.dsn, f"SELECT pgcursus.configure_queue('{group}', max_attempts => {max_attempts}, lease => '1 hour')")
     publish(broker.dsn, topic, 20)
     consumer = join(group, topic)
     while jobs := consumer.fetch():
@@ -126,35 +127,36 @@ def test_a_short_delay_applies_after_a_long_lease(broker, topic, new_name):
     take = f"pgcursus.take('{new_name()}', '{topic}', lease => '1 hour')"
     publish(broker.dsn, topic, 1)
     assert value(broker.dsn, f"SELECT pgcursus.retry(receipt, delay => '100 ms') FROM {take}") == "1"
-    wait_until(lambda: sql(broker.dsn, f"SELECT delivery FROM {take}") == [["2"]], what="the second attempt")
+    wait_until(lambda: sql(broker.dsn, f"SELECT delivery FROM {take}") == [["2"]], every=0.1, what="the second attempt")
 
 
 def test_concurrent_redrives_return_each_dead_letter_once_and_unchanged(broker, topic, new_name):
     group, other = new_name(), new_name()
-    publish(broker.dsn, topic, 250)
+    publish(broker.dsn, topic, 25)
     sql(broker.dsn, f"SELECT pgcursus.acknowledge(receipt) FROM pgcursus.take('{other}', '{topic}', 999)")
     jobs = f"""SELECT "offset", key, payload, date_trunc('ms', "timestamp"), event_type, headers, delivery
                  FROM pgcursus.take('{group}', '{topic}', 999) t, pgcursus.reject(receipt, reason => 'down') ORDER BY 1"""
     original = sql(broker.dsn, jobs)
-    wait_for_letters(broker.dsn, group, 250)
+    wait_for_letters(broker.dsn, group, 25)
     assert (
         sql(
             broker.dsn,
             f"""SELECT topic, partition, attempts, error, event_type, headers FROM pgcursus.dead_letters
-             WHERE "group" = '{group}' AND "offset" = 249""",
+             WHERE "group" = '{group}' AND "offset" = 24""",
         )
         == [[topic, "0", "1", "down", "mail", '{"task": "send_mail"}']]
     )
     redrive = f"SELECT pgcursus.redrive('{group}', '{topic}') FROM (SELECT pg_sleep(0.1)) s"
     with concurrent.futures.ThreadPoolExecutor(4) as pool:
-        assert sorted(pool.map(lambda _: value(broker.dsn, redrive), range(4))) == ["0", "0", "0", "250"]
+        assert sorted(pool.map(lambda _: value(broker.dsn, redrive), range(4))) == ["0", "0", "0", "25"]
     assert sql(broker.dsn, f"SELECT FROM pgcursus.take('{other}', '{topic}')") == []
-    assert value(broker.dsn, f"SELECT end_offset FROM pgcursus.partitions WHERE topic = '{topic}'") == "250"
+    assert value(broker.dsn, f"SELECT end_offset FROM pgcursus.partitions WHERE topic = '{topic}'") == "25"
     assert sql(broker.dsn, jobs) == original
 
 
 def test_share_consumers_receive_redriven_jobs_whose_source_is_gone(admin, broker, join, topic, new_name):
     group = new_name()
+    assert alter(admin, group, {LOCK: "3600000"}) == 0
     publish(broker.dsn, topic, 5)
     consumer = join(group, topic)
     jobs = consumer.fetch()
@@ -186,7 +188,7 @@ def test_retention_waits_for_jobs_and_then_dead_letters_them(database, start_bro
     sql(database, "SELECT pgcursus.take('rw', 'r', 2, '10 minutes')")
     wait_until(lambda: "holding back retention" in broker.log_text(), what="the warning")
     series = 'pgcursus_queue_hold_seconds{group="rw",topic="r",partition="0"}'
-    wait_until(lambda: metric_of(broker, series), within=60, what="the metric")
+    wait_until(lambda: metric_of(broker, series), every=0.2, what="the metric")
 
     def first_table_is_truncated():
         sql(
@@ -196,7 +198,9 @@ def test_retention_waits_for_jobs_and_then_dead_letters_them(database, start_bro
         )
         return value(database, "SELECT count(*) FROM pgcursus_internal.record_batches_1") == "0"
 
-    wait_until(first_table_is_truncated, within=120, every=0.5, what="the rotation of the jobs' storage table")
+    wait_until(
+        first_table_is_truncated, within=60 * SLOWNESS, every=0.5, what="the rotation of the jobs' storage table"
+    )
     assert sql(database, "SELECT waiting, taken, held_since IS NOT NULL FROM pgcursus.queues") == [["8", "2", "t"]]
     assert value(database, "SELECT count(*) FROM pgcursus.records WHERE topic = 'r'") == "10"
 

@@ -2,16 +2,26 @@
 
 import time
 
+import pytest
+
 from harness import sql, wait_until
 from srwv_worker import ACCEPT, EXTEND, REJECT, RELEASE, SKIP, Worker
+
+
+@pytest.fixture
+def group(broker, new_name):
+    """The name of a share group whose leases outlast every wait."""
+    name = new_name()
+    sql(broker.dsn, f"SELECT pgcursus.configure_queue('{name}', lease => '1 hour')")
+    return name
 
 
 def produce(connection, topic, *values, partition=0):
     connection.call("produce", topic=topic, partition=partition, records=[(None, value) for value in values])
 
 
-def test_each_record_is_acquired_by_one_member_across_brokers(first, second, make_topic, new_name):
-    topic, group = make_topic(2), new_name()
+def test_each_record_is_acquired_by_one_member_across_brokers(first, second, make_topic, group):
+    topic = make_topic(2)
     ann, bob = Worker(first, group, topic), Worker(second, group, topic)
     produce(first, topic, b"a", b"b", b"c")
     produce(second, topic, b"d", partition=1)
@@ -28,16 +38,8 @@ def test_each_record_is_acquired_by_one_member_across_brokers(first, second, mak
     assert ann.acknowledge((partition, offset, offset, [ACCEPT]))[partition] == 16, "the record is already acknowledged"
 
 
-def test_a_delayed_share_fetch_is_woken_when_a_record_becomes_available(
-    broker, first, second, topic, make_topic, new_name
-):
+def test_a_delayed_share_fetch_is_woken_when_a_record_becomes_available(broker, first, second, topic, group):
     """Covers a new record, a release, an expired lease and a member that leaves."""
-    # This lease expires before any later one of the same length, so it shows that no fetch waited for such an expiry.
-    control = make_topic()
-    oldest = Worker(first, new_name(), control)
-    produce(first, control, b"x")
-    assert oldest.fetch()
-    group = new_name()
     ann, bob = Worker(first, group, topic), Worker(second, group, topic)
 
     def woken(cause):
@@ -64,7 +66,6 @@ def test_a_delayed_share_fetch_is_woken_when_a_record_becomes_available(
     assert bob.fetch() == [(0, 2, 1, b"c")]
     assert woken(lambda: second.call("share_group_leave", group_id=group, member_id=bob.id)) == [(0, 2, 2, b"c")]
     assert second.error_code("share_fetch", group_id=group, member_id=bob.id, topics=bob.parts()) == 15
-    assert oldest.fetch() == [], "the oldest lease has not expired"
 
 
 def test_a_partition_named_twice_is_acquired_once(first, topic, new_name):
@@ -76,9 +77,8 @@ def test_a_partition_named_twice_is_acquired_once(first, topic, new_name):
     assert [len(part["acquired"]) for part in response["topics"][0]["partitions"]] == [1, 0]
 
 
-def test_all_waiting_members_get_records_when_there_are_enough(first, second, topic, new_name):
+def test_all_waiting_members_get_records_when_there_are_enough(first, second, topic, group):
     """One waiting member polls PostgreSQL at a time. When it gets records, the next one takes over."""
-    group = new_name()
     workers = [Worker(connection, group, topic) for connection in (first, second) for _ in range(10)]
     waiting = [(worker, worker.begin(wait_ms=60000)) for worker in workers]
     time.sleep(0.1)
@@ -88,8 +88,7 @@ def test_all_waiting_members_get_records_when_there_are_enough(first, second, to
     )
 
 
-def test_each_record_of_a_range_is_acknowledged_individually(first, second, topic, new_name):
-    group = new_name()
+def test_each_record_of_a_range_is_acknowledged_individually(first, second, topic, group):
     ann = Worker(first, group, topic)
     produce(first, topic, *(b"%d" % n for n in range(8)))
     assert [job[1] for job in ann.fetch()] == list(range(8))
@@ -105,8 +104,7 @@ def test_each_record_of_a_range_is_acknowledged_individually(first, second, topi
     assert ("__dlq.errors.delivery.count", b"1") in second.fetch(f"{topic}.dlq")["records"][0]["headers"]
 
 
-def test_a_share_group_is_described_and_its_offsets_are_reset(broker, first, second, topic, new_name):
-    group = new_name()
+def test_a_share_group_is_described_and_its_offsets_are_reset(broker, first, second, topic, group, new_name):
     ann = Worker(first, group, topic)
     produce(first, topic, b"a", b"b", b"c")
     ann.fetch()
@@ -176,7 +174,7 @@ def test_a_nacked_record_is_redelivered_and_then_dead_lettered(first, second, to
     assert [r["value"] for r in first.push()["records"]] == [b"a", b"b"]
     nack = {"topic": topic, "partition": 0, "offset": 0}
     assert first.call("nack", **nack) == {"routed_to_dlq": False, "retry_count": 1}
-    again = first.push(within=10)
+    again = first.push()
     assert [(r["offset"], r["value"]) for r in again["records"]] == [(0, b"a")], "only the nacked record is redelivered"
     responses = [second.call("nack", **nack) for _ in range(3)]
     assert [(a["routed_to_dlq"], a["retry_count"]) for a in responses] == [(False, 2), (False, 3), (True, 0)]

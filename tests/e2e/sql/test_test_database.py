@@ -30,13 +30,10 @@ def contents(db, topic):
     return values(db, 'SELECT payload_text FROM pgcursus.records WHERE topic = %s ORDER BY "offset"', topic)
 
 
-@pytest.fixture(scope="module")
-def marked(cluster):
-    dsn = cluster.create_database()
-    with connect(dsn) as db:
-        db.execute(SCHEMA.read_text())
-        db.execute("SELECT pgcursus.set_test_database()")
-    return dsn
+@pytest.fixture
+def marked(database):
+    sql(database, "SELECT pgcursus.set_test_database()")
+    return database
 
 
 @pytest.fixture
@@ -121,18 +118,18 @@ def test_a_broker_follows_a_reset_unless_the_topic_has_consumers(marked, db, top
 
 
 @pytest.mark.slow
-def test_the_mark_passes_to_a_clone_but_not_through_a_dump(cluster, marked, database):
+def test_the_mark_passes_to_a_clone_but_not_through_a_dump(cluster, marked, empty_database):
     sql(cluster.dsn, f"CREATE DATABASE test_clone TEMPLATE {conninfo_to_dict(marked)['dbname']}")
     sql(dsn_with(marked, dbname="test_clone"), "SELECT pgcursus.relay_outbox()")
-    sql(database, subprocess.check_output(["pg_dump", marked], text=True))
-    with connect(database) as restored, pytest.raises(ObjectNotInPrerequisiteState, match="not a test database"):
+    sql(empty_database, subprocess.check_output(["pg_dump", marked], text=True))
+    with connect(empty_database) as restored, pytest.raises(ObjectNotInPrerequisiteState, match="not a test database"):
         restored.execute("SELECT pgcursus.reset_topics()")
 
 
 @pytest.mark.slow
 @pytest.mark.parametrize("attribute", ["NOCREATEROLE", "CREATEROLE", "SUPERUSER"])
 def test_an_owner_installs_the_schema_file_in_several_databases_at_once(make_cluster, start_broker, attribute):
-    cluster = make_cluster()  # it has no pgcursus roles yet
+    cluster = make_cluster(is_new=True)  # it has no pgcursus roles yet
     sql(cluster.dsn, f"CREATE ROLE app LOGIN {attribute}")
     databases = [dsn_with(cluster.dsn, user="app", dbname=f"test_{number}") for number in range(3)]
     for number in range(3):

@@ -56,7 +56,7 @@ class Kafka(kafka_wire.Client):
         """Returns the error message, or None."""
         listed = [{"name": name, "value": value} for name, value in dict(configs).items()]
         wanted = {"name": topic, "num_partitions": -1, "replication_factor": -1, "configs": listed}
-        result = self.call("create_topics", 7, timeout_ms=30000, topics=[wanted])["topics"][0]
+        result = self.call("create_topics", 7, timeout_ms=600_000, topics=[wanted])["topics"][0]
         return result["error_message"] if result["error_code"] else None
 
     def alter(self, topic, name, value):
@@ -158,6 +158,7 @@ def test_drop_topic_waits_for_a_writer_until_lock_timeout(broker, connection, to
         connection.execute("SET lock_timeout = '600ms'")
         with pytest.raises(psycopg.errors.LockNotAvailable, match=f'cannot drop topic "{topic}"'):
             connection.execute("SELECT pgcursus.drop_topic(%s)", [topic])
+    connection.execute("RESET lock_timeout")
     assert connection.execute("SELECT pgcursus.drop_topic(%s)", [topic]).fetchone() == (True,)
 
 
@@ -213,6 +214,7 @@ def test_event_streams_and_the_cli_follow_the_partitioner(connection, client, cl
     assert {len(partitions) for partitions in partitions_of_keys(connection, name, 2)} == {1}
 
 
+@pytest.mark.slow
 def test_new_topics_have_the_same_defaults_except_in_crs2(start_broker, database, cli):  # noqa: F811
     broker = start_broker(database, default_partitions=3, default_replication_factor=2, log_cleanup_policy="compact")
     sql(database, "SELECT pgcursus.create_topic('sql')")

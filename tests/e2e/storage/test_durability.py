@@ -179,7 +179,7 @@ def psql(dsn, statement):
 
 def test_reads_heartbeats_and_acks_1_continue_while_changes_wait_for_the_standby(standby, start_broker):
     dsn = standby.primary.create_database()
-    broker = start_broker(dsn, client_request_timeout_ms=600000)
+    broker = start_broker(dsn)
     with broker.client() as client:
         client.call("CREATE", topic="t", partitions=1)
         client.publish("t", "x", acks="all")
@@ -192,7 +192,7 @@ def test_reads_heartbeats_and_acks_1_continue_while_changes_wait_for_the_standby
         3,
         group_id="g",
         session_timeout_ms=300000,
-        rebalance_timeout_ms=1000,
+        rebalance_timeout_ms=300000,
         protocol_type="consumer",
         protocols=[{"name": "range", "metadata": ""}],
     )
@@ -239,7 +239,7 @@ def test_repeated_idempotent_sql_calls_wait_for_the_standby(standby, start_broke
 
 
 def test_the_migrator_and_the_cli_fail_when_their_wait_is_cancelled(standby):
-    dsn = standby.primary.create_database()
+    dsn = standby.primary.create_database(template=None)
     migrate = [BROKER, "migrate", "--database", dsn]
 
     def assert_fails(command):

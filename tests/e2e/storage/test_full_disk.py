@@ -12,15 +12,15 @@ import pytest
 import cli_command
 from api_client import Api
 from crs2client import Batch, BrokerError, Record
-from harness import SqlSession, dsn_with, sql, wait_until
+from harness import SLOWNESS, SqlSession, dsn_with, sql, wait_until
+
+pytestmark = pytest.mark.slow
 
 
 @pytest.fixture(scope="module")
 def primary(make_shared_cluster):
     """A server without a standby: one on this machine would write to the same tablespace directory."""
-    cluster = make_shared_cluster()
-    sql(cluster.dsn, "ALTER SYSTEM SET fsync = off; SELECT pg_reload_conf()")  # DROP DATABASE waits for a checkpoint
-    return cluster
+    return make_shared_cluster()
 
 
 @pytest.fixture
@@ -121,7 +121,6 @@ def test_removing_records_frees_a_full_disk(small_database, start_broker, scratc
     broker.kill()
 
 
-@pytest.mark.slow
 def test_a_full_disk_shows_in_health_console_metrics_and_cli(small_database, start_broker):
     broker = start_broker(small_database)
     with broker.client() as client:
@@ -129,7 +128,9 @@ def test_a_full_disk_shows_in_health_console_metrics_and_cli(small_database, sta
         while publish(client, "large", 100000):
             pass
     text = "the disk of PostgreSQL is full"
-    wait_until(lambda: text in str(Api(broker).get("/overview")["warnings"]), 60, 0.2, what="the console's warning")
+    wait_until(
+        lambda: text in str(Api(broker).get("/overview")["warnings"]), 60 * SLOWNESS, 0.2, what="the console's warning"
+    )
     assert text in urllib.request.urlopen(f"http://{broker.http}/health").read().decode()
     assert broker.metric("pgcursus_disk_full") == 1
     status, _, errors = cli_command.run(broker, "cluster")

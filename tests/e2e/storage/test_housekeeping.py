@@ -23,12 +23,12 @@ def brokers(database, start_broker):
 
 def leader_of(brokers):
     """Returns the housekeeping leader and a list of the other brokers."""
-    wait_until(
-        lambda: sum(map(is_housekeeping_leader, brokers)) == 1,
-        10 * harness.SLOWNESS,
-        what="exactly one housekeeping leader",
-    )
-    leader = next(b for b in brokers if is_housekeeping_leader(b))
+
+    def only_leader():
+        leaders = list(filter(is_housekeeping_leader, brokers))
+        return len(leaders) == 1 and leaders[0]
+
+    leader = wait_until(only_leader, every=0.1, what="exactly one housekeeping leader")
     return leader, [b for b in brokers if b is not leader]
 
 
@@ -68,28 +68,30 @@ def test_only_the_housekeeping_leader_removes_a_deleted_log(brokers):
     leader, (other,) = leader_of(brokers)
     log = leave_a_removed_log(other)
     wait_until_removed(leader.dsn, log)
-    assert removal_metric(leader, "rows_total") >= 52
-    assert removal_metric(leader, "steps_total") >= 2
+    wait_until(lambda: removal_metric(leader, "rows_total") >= 52, what="the count of removed rows")
+    wait_until(lambda: removal_metric(leader, "steps_total") >= 2, what="another step")
     assert removal_metric(leader, "step_seconds_sum") > 0
     assert not [e for e in leader.events() if e["message"] == "a housekeeping step failed"]
     assert removal_metric(other, "steps_total") == 0
 
 
-@pytest.mark.parametrize("way", ["kill", "stop"])
+@pytest.mark.parametrize("way", ["kill", pytest.param("stop", marks=pytest.mark.slow)])
 def test_another_broker_takes_over_when_the_leader_exits(brokers, way):
     leader, (other,) = leader_of(brokers)
     getattr(leader, way)()
     log = leave_a_removed_log(other)
-    wait_until(lambda: is_housekeeping_leader(other), 5 * harness.SLOWNESS, what="the takeover")
+    wait_until(lambda: is_housekeeping_leader(other), every=0.1, what="the takeover")
     wait_until_removed(other.dsn, log)
 
 
+@pytest.mark.slow
 def test_a_lost_housekeeping_connection_is_replaced(brokers):
     leader, _ = leader_of(brokers)
     sql(
         leader.dsn,
         "SELECT pg_terminate_backend(pid) FROM pg_locks"
-        " WHERE locktype = 'advisory' AND (classid, objid, objsubid) = (1885823843, 2, 2)",
+        " WHERE locktype = 'advisory' AND (classid, objid, objsubid) = (1885823843, 2, 2)"
+        " AND database = (SELECT oid FROM pg_database WHERE datname = current_database())",
     )
     wait_until(
         lambda: any("lost the housekeeping connection" in e["message"] for e in leader.events()), what="the loss"
@@ -100,6 +102,7 @@ def test_a_lost_housekeeping_connection_is_replaced(brokers):
         client.call("LIST")
 
 
+@pytest.mark.slow
 def test_a_failed_step_is_counted_logged_and_retried(brokers):
     leader, (other,) = leader_of(brokers)
     with other.client() as client:

@@ -15,6 +15,7 @@ import kafka_wire
 import srwv_wire
 from api_client import Api
 from crs2client import Batch, BrokerError, Record
+from fleet import Fleet
 from harness import sql, wait_until
 from kafka_wire import sized, varint
 
@@ -46,7 +47,7 @@ class Kafka(kafka_wire.Client):
     def create(self, name, partitions=1, **more):
         configs = {FORMAT: "packed"} | {key.replace("_", "."): value for key, value in more.items()}
         topic = dict(name=name, num_partitions=partitions, replication_factor=-1, configs=listed(configs))
-        return self.call("create_topics", 7, timeout_ms=60000, topics=[topic])["topics"][0]
+        return self.call("create_topics", 7, timeout_ms=600000, topics=[topic])["topics"][0]
 
     def alter(self, name, configs, api="incremental_alter_configs"):
         return self.call(api, 1, resources=[dict(resource_type=2, resource_name=name, configs=configs)])["responses"][0]
@@ -75,7 +76,7 @@ class Kafka(kafka_wire.Client):
 
     def trim(self, topic, offset):
         response = self.call(
-            "delete_records", 2, timeout_ms=60000, topics=[dict(name=topic, partitions=[dict(offset=offset)])]
+            "delete_records", 2, timeout_ms=600000, topics=[dict(name=topic, partitions=[dict(offset=offset)])]
         )
         assert response["topics"][0]["partitions"][0]["low_watermark"] == offset
 
@@ -88,6 +89,10 @@ def listed(configs):
     return [dict(name=name, value=value) for name, value in configs.items()]
 
 
+def log_of(topic):
+    return f"(SELECT log_id FROM pgcursus_internal.topic_definition('{topic}'))"
+
+
 def stored(broker, topic, columns="compression"):
     """The packed rows of a topic."""
     return sql(
@@ -97,30 +102,47 @@ def stored(broker, topic, columns="compression"):
     )
 
 
-@pytest.fixture
-def broker(database, start_broker):
-    """A database of its own: a packed topic fails other tests' unfiltered queries on the view records."""
-    return start_broker(database, tail_cache_bytes=0, log_retention_check_interval_ms=50)
+@pytest.fixture(scope="module")
+def broker(cluster, scratch):
+    """It has no tail cache, so every read decodes the stored rows."""
+    fleet = Fleet(scratch)
+    yield fleet.start(cluster.create_database(), tail_cache_bytes=0)
+    fleet.stop()
 
 
 @pytest.fixture
 def kafka(broker):
     with contextlib.closing(Kafka(broker.listen)) as client:
-        assert client.create("p")["error_code"] == 0
         yield client
+    broker.check()
 
 
-def test_a_compressed_batch_is_stored_and_fetched_as_it_was_sent_and_survives_a_restore(
-    broker, kafka, cluster, start_broker
-):
+@pytest.fixture
+def packed(kafka, new_name):
+    """The name of a packed topic."""
+    name = new_name()
+    assert kafka.create(name)["error_code"] == 0
+    return name
+
+
+def test_a_compressed_batch_is_stored_and_fetched_as_it_was_sent(broker, kafka, packed):
     producer = kafka.new_producer()
     small, large = gzipped(["a"], base_sequence=0, **producer), gzipped(
         ["x" * 20000] * 120, base_sequence=1, **producer
     )
-    assert [kafka.write("p", batch) for batch in (small, large, small)] == [0, 1, 0]
-    assert stored(broker, "p", "encode(packed, 'hex')") == [[small["body"].hex()], [large["body"].hex()]]
+    assert [kafka.write(packed, batch) for batch in (small, large, small)] == [0, 1, 0]
+    assert stored(broker, packed, "encode(packed, 'hex')") == [[small["body"].hex()], [large["body"].hex()]]
+    assert [batch["compressed"] for batch in kafka.batches(packed)] == [small["body"].hex(), large["body"].hex()]
 
-    copy = cluster.create_database()
+
+@pytest.mark.slow
+def test_compressed_batches_survive_a_restore(broker, kafka, packed, empty_database, start_broker):
+    producer = kafka.new_producer()
+    small, large = gzipped(["a"], base_sequence=0, **producer), gzipped(
+        ["x" * 20000] * 120, base_sequence=1, **producer
+    )
+    assert [kafka.write(packed, batch) for batch in (small, large)] == [0, 1]
+    copy = empty_database
     dump = subprocess.run(["pg_dump", broker.dsn], check=True, capture_output=True).stdout
     subprocess.run(["psql", "-Xq", "-v", "ON_ERROR_STOP=1", copy], input=dump, check=True, capture_output=True)
     assert sql(
@@ -128,15 +150,15 @@ def test_a_compressed_batch_is_stored_and_fetched_as_it_was_sent_and_survives_a_
         "SELECT DISTINCT attstorage FROM pg_attribute JOIN pg_class c ON c.oid = attrelid WHERE attname = 'packed' AND relkind = 'r'",
     ) == [["e"]]
     with contextlib.closing(Kafka(start_broker(copy).listen)) as restored:
-        assert restored.write("p", large) == 1
-        assert [batch["compressed"] for batch in restored.batches("p")] == [small["body"].hex(), large["body"].hex()]
+        assert restored.write(packed, large) == 1
+        assert [batch["compressed"] for batch in restored.batches(packed)] == [small["body"].hex(), large["body"].hex()]
 
 
-def test_the_broker_packs_large_batches_of_every_protocol_with_the_topics_codec(broker, kafka):
+def test_the_broker_packs_large_batches_of_every_protocol_with_the_topics_codec(broker, kafka, packed):
     value = "x" * 5000
     kafka.create("z", compression_type="zstd")
     kafka.create("u", compression_type="uncompressed")
-    for topic, codec in ("p", LZ4), ("z", ZSTD), ("u", 0):
+    for topic, codec in (packed, LZ4), ("z", ZSTD), ("u", 0):
         kafka.write(topic, dict(records=[("k", value)]))
         with broker.client() as crs2, srwv_wire.Client(broker.listen) as srwv:
             crs2.publish(topic, value)
@@ -151,63 +173,64 @@ def test_the_broker_packs_large_batches_of_every_protocol_with_the_topics_codec(
     assert stored(broker, "z")[-1] == [str(ZSTD)] and kafka.values("z", 5) == {5: "a", 6: "b"}
 
 
-def test_batches_that_cannot_be_stored_as_sent_are_converted_or_rejected(broker, kafka):
+def test_batches_that_cannot_be_stored_as_sent_are_converted_or_rejected(broker, kafka, packed):
     assert (
-        kafka.produce_batch("p", dict(gzipped("abc"), record_count=2, last_offset_delta=1))["error_code"]
+        kafka.produce_batch(packed, dict(gzipped("abc"), record_count=2, last_offset_delta=1))["error_code"]
         == INVALID_RECORD
     )
-    kafka.write("p", gzipped("ab", deltas=[0, 5]))
-    kafka.write("p", gzipped("cd", base_sequence=2**31 - 1, **kafka.new_producer()))
-    kafka.write("p", gzipped("e", headers=[(b"cursus-deliver-at", b"%d" % (NOW + 86400000))]))
-    assert kafka.values("p") == dict(enumerate("abcd"))
-    assert sql(broker.dsn, "SELECT count(*) FROM pgcursus.delayed") == [["1"]]
+    kafka.write(packed, gzipped("ab", deltas=[0, 5]))
+    kafka.write(packed, gzipped("cd", base_sequence=2**31 - 1, **kafka.new_producer()))
+    kafka.write(packed, gzipped("e", headers=[(b"cursus-deliver-at", b"%d" % (NOW + 86400000))]))
+    assert kafka.values(packed) == dict(enumerate("abcd"))
+    assert sql(broker.dsn, f"SELECT count(*) FROM pgcursus.delayed WHERE topic = '{packed}'") == [["1"]]
 
 
-def test_delete_records_cuts_a_batch_for_readers_and_for_lookups_by_time(broker, kafka):
+def test_delete_records_cuts_a_batch_for_readers_and_for_lookups_by_time(broker, kafka, packed):
     batch = gzipped("abcdef", times=[9, 9, 2, 2, 5, 3], base_sequence=0, **kafka.new_producer())
-    kafka.write("p", batch)
-    assert [kafka.offset_at("p", time) for time in (NOW + 3, -3)] == [(0, 9), (0, 9)]
-    kafka.trim("p", 1)
-    kafka.trim("p", 3)
-    assert [kafka.offset_at("p", time) for time in (NOW, NOW + 3, -3)] == [(3, 2), (4, 5), (4, 5)]
-    assert kafka.offset_at("p", NOW + 6)[0] == -1
-    assert kafka.values("p", 3) == {3: "d", 4: "e", 5: "f"}
-    assert kafka.batches("p", 3)[0]["max_timestamp"] == NOW + 5
+    kafka.write(packed, batch)
+    assert [kafka.offset_at(packed, time) for time in (NOW + 3, -3)] == [(0, 9), (0, 9)]
+    kafka.trim(packed, 1)
+    kafka.trim(packed, 3)
+    assert [kafka.offset_at(packed, time) for time in (NOW, NOW + 3, -3)] == [(3, 2), (4, 5), (4, 5)]
+    assert kafka.offset_at(packed, NOW + 6)[0] == -1
+    assert kafka.values(packed, 3) == {3: "d", 4: "e", 5: "f"}
+    assert kafka.batches(packed, 3)[0]["max_timestamp"] == NOW + 5
     with broker.client() as client:
-        assert [(r.offset, r.seq_num, r.payload) for r in client.consume_all("p", 0, 3)] == [
+        assert [(r.offset, r.seq_num, r.payload) for r in client.consume_all(packed, 0, 3)] == [
             (3, 4, b"d"),
             (4, 5, b"e"),
             (5, 6, b"f"),
         ]
-    assert kafka.write("p", batch) == 0, "a retry is still a duplicate"
+    assert kafka.write(packed, batch) == 0, "a retry is still a duplicate"
 
 
-def test_a_batch_that_delete_records_has_cut_is_not_decompressed_on_the_event_loop(broker, kafka):
+@pytest.mark.slow
+def test_a_batch_that_delete_records_has_cut_is_not_decompressed_on_the_event_loop(broker, kafka, packed):
     """The row is small enough to be received on the loop, which is the broker's main thread."""
 
     def loop_seconds():
         fields = pathlib.Path(f"/proc/{broker.pid}/task/{broker.pid}/stat").read_text().rpartition(")")[2].split()
         return (int(fields[11]) + int(fields[12])) / os.sysconf("SC_CLK_TCK")
 
-    kafka.write("p", gzipped(["a", "x" * (7 << 20), "b"]))
-    kafka.trim("p", 1)
+    kafka.write(packed, gzipped(["a", "x" * (7 << 20), "b"]))
+    kafka.trim(packed, 1)
     loop_before, all_before = loop_seconds(), broker.cpu_seconds()
     while broker.cpu_seconds() - all_before < 0.5:
-        [batch] = kafka.batches("p", 1)
+        [batch] = kafka.batches(packed, 1)
         assert [record["offset"] for record in batch["records"]] == [1, 2]
     assert loop_seconds() - loop_before < (broker.cpu_seconds() - all_before) / 2
 
 
-def test_duplicates_at_the_start_of_a_crs2_batch_are_removed(broker, kafka):
+def test_duplicates_at_the_start_of_a_crs2_batch_are_removed(broker, kafka, packed):
     def batch(*numbers):
         records = [Record(b"%d" % n * 3000, timestamp=NOW + n, producer_id=b"p", seq_num=n, epoch=1) for n in numbers]
-        return Batch("p", records=records, idempotent=True, acks="all")
+        return Batch(packed, records=records, idempotent=True, acks="all")
 
     with broker.client() as client:
         assert [client.publish_batch(batch(*n))["last_offset"] for n in ((1, 2), (1, 2, 3, 4), (3, 4))] == [1, 3, 3]
-    assert stored(broker, "p", "coalesce(packed_skip, 0)") == [["0"], ["2"]]
-    assert kafka.values("p") == {n: str(n + 1) * 3000 for n in range(4)}
-    assert kafka.offset_at("p", NOW + 4) == (3, 4)
+    assert stored(broker, packed, "coalesce(packed_skip, 0)") == [["0"], ["2"]]
+    assert kafka.values(packed) == {n: str(n + 1) * 3000 for n in range(4)}
+    assert kafka.offset_at(packed, NOW + 4) == (3, 4)
 
 
 def test_log_append_time_replaces_the_producers_timestamps(broker, kafka):
@@ -220,19 +243,25 @@ def test_log_append_time_replaces_the_producers_timestamps(broker, kafka):
         assert [r["timestamp"] for r in srwv.fetch("t")["records"]] == [appended] * 2
 
 
-def test_committed_reads_skip_aborted_and_open_transactions(broker, kafka):
+def test_committed_reads_skip_aborted_and_open_transactions(broker, kafka, packed):
     for values, commits in ("ab", True), ("cd", False), ("e", True), ("f", None):
         producer = kafka.new_producer("t")
-        kafka.write("p", gzipped(values, attributes=TRANSACTIONAL, base_sequence=0, **producer), transactional_id="t")
+        kafka.write(
+            packed, gzipped(values, attributes=TRANSACTIONAL, base_sequence=0, **producer), transactional_id="t"
+        )
         if commits is not None:
             assert kafka.call("end_txn", 5, transactional_id="t", committed=commits, **producer)["error_code"] == 0
-    assert len(stored(broker, "p")) == 4
+    assert len(stored(broker, packed)) == 4
     with broker.client() as client:
-        assert [r.payload for r in client.consume_all("p", isolation="read_committed")] == [b"a", b"b", b"e"]
-    assert [r["payload"] for r in Api(broker).get("/topics/p/records")["records"]] == ["e", "b", "a"]
+        assert [r.payload for r in client.consume_all(packed, isolation="read_committed")] == [b"a", b"b", b"e"]
+    assert [r["payload"] for r in Api(broker).full_page(f"/topics/{packed}/records")["records"]] == ["e", "b", "a"]
 
 
-def test_size_retention_counts_compressed_bytes_and_time_retention_removes_the_rest(broker, kafka):
+@pytest.mark.slow
+def test_size_retention_counts_compressed_bytes_and_time_retention_removes_the_rest(database, start_broker, request):
+    kafka = Kafka(start_broker(database, tail_cache_bytes=0, log_retention_check_interval_ms=50).listen)
+    request.addfinalizer(kafka.close)
+
     def earliest():
         return kafka.offset_at("r", -2)[0]
 
@@ -269,42 +298,44 @@ def test_the_console_pages_through_a_packed_topic_as_through_any_other(broker, k
             assert browse("packed", backwards, search) == browse("arrays", backwards, search) != []
 
 
-def test_corrupt_records_fail_a_read_and_verification(broker, kafka):
+def test_corrupt_records_fail_a_read_and_verification(broker, kafka, packed):
     for values in "ab", "cd":
-        kafka.write("p", gzipped(values))
+        kafka.write(packed, gzipped(values))
     with srwv_wire.Client(broker.listen) as srwv:
-        assert srwv.call("verify_log_integrity", topic="p", partition=-1)["corrupted_batches"] == 0
+        assert srwv.call("verify_log_integrity", topic=packed, partition=-1)["corrupted_batches"] == 0
         sql(
             broker.dsn,
-            "UPDATE pgcursus_internal.record_batches SET packed = substr(packed, 1, 15) WHERE base_offset = 2",
+            f"""UPDATE pgcursus_internal.record_batches SET packed = substr(packed, 1, 15)
+                 WHERE log_id = {log_of(packed)} AND base_offset = 2""",
         )
-        assert srwv.call("verify_log_integrity", topic="p", partition=-1)["corrupted_batches"] == 1
-        assert srwv.error_code("fetch", topic="p", offset=2, max_bytes=1000)
-    assert Api(broker).request("GET", "/api/v1/topics/p/records")[0] == 500
+        assert srwv.call("verify_log_integrity", topic=packed, partition=-1)["corrupted_batches"] == 1
+        assert srwv.error_code("fetch", topic=packed, offset=2, max_bytes=1000)
+    assert Api(broker).request("GET", f"/api/v1/topics/{packed}/records")[0] == 500
 
 
-def test_a_reader_of_another_protocol_decompresses_only_what_it_asked_for(broker, kafka):
+@pytest.mark.slow
+def test_a_reader_of_another_protocol_decompresses_only_what_it_asked_for(broker, kafka, packed):
     batch = gzipped(["x" * (4 << 20)])
     for _ in range(50):
-        kafka.write("p", batch)
+        kafka.write(packed, batch)
     before = broker.resident_bytes()
-    page = Api(broker).get("/topics/p/partitions/0/records", format="text")
+    page = Api(broker).get(f"/topics/{packed}/partitions/0/records", format="text")
     assert page["next_offset"] == 1 and broker.resident_bytes() - before < 100 << 20
 
 
-def test_a_batch_for_a_packed_topic_that_has_been_replaced_is_stored_in_arrays(broker, kafka):
-    kafka.write("p", gzipped("a"))
+def test_a_batch_for_a_packed_topic_that_has_been_replaced_is_stored_in_arrays(broker, kafka, packed):
+    kafka.write(packed, gzipped("a"))
     # The broker is not notified, so it finds out only when it appends.
     sql(
         broker.dsn,
-        """UPDATE pgcursus_internal.topic_definitions SET is_packed = false, revision = revision + 1;
-                       DELETE FROM pgcursus_internal.record_batches""",
+        f"""UPDATE pgcursus_internal.topic_definitions SET is_packed = false, revision = revision + 1 WHERE name = '{packed}';
+            DELETE FROM pgcursus_internal.record_batches WHERE log_id = {log_of(packed)}""",
     )
-    kafka.write("p", gzipped("bc"))
-    assert sql(broker.dsn, "SELECT payload_text FROM pgcursus.records") == [["b"], ["c"]]
+    kafka.write(packed, gzipped("bc"))
+    assert sql(broker.dsn, f"SELECT payload_text FROM pgcursus.records WHERE topic = '{packed}'") == [["b"], ["c"]]
 
 
-def test_the_format_is_described_and_cannot_be_changed_or_combined_with_compaction(broker, kafka):
+def test_the_format_is_described_and_cannot_be_changed_or_combined_with_compaction(broker, kafka, packed):
     def rejects(response):
         return response["error_code"] == INVALID_CONFIG and FORMAT in response["error_message"]
 
@@ -312,28 +343,28 @@ def test_the_format_is_described_and_cannot_be_changed_or_combined_with_compacti
     assert rejects(kafka.create("x", pgcursus_storage_format="zip"))
     assert rejects(kafka.create("x", cleanup_policy="compact,delete")) and rejects(kafka.create("x.dlq"))
     assert rejects(kafka.alter("a", listed({FORMAT: "packed"})))
-    assert rejects(kafka.alter("p", listed({FORMAT: "arrays"})))
-    assert rejects(kafka.alter("p", [dict(name=FORMAT, value=None, config_operation=1)]))
-    assert rejects(kafka.alter("p", listed({"cleanup.policy": "compact"})))
-    assert kafka.alter("p", listed({"segment.ms": "5"}), "alter_configs")["error_code"] == 0
-    [described] = kafka.call("describe_configs", 4, resources=[dict(resource_type=2, resource_name="p")])["results"]
+    assert rejects(kafka.alter(packed, listed({FORMAT: "arrays"})))
+    assert rejects(kafka.alter(packed, [dict(name=FORMAT, value=None, config_operation=1)]))
+    assert rejects(kafka.alter(packed, listed({"cleanup.policy": "compact"})))
+    assert kafka.alter(packed, listed({"segment.ms": "5"}), "alter_configs")["error_code"] == 0
+    [described] = kafka.call("describe_configs", 4, resources=[dict(resource_type=2, resource_name=packed)])["results"]
     assert [row["value"] for row in described["configs"] if row["name"] == FORMAT] == ["packed"]
     with broker.client() as crs2, pytest.raises(BrokerError, match=FORMAT):
-        crs2.call("CREATE", topic="p", cleanup_policy="compact")
+        crs2.call("CREATE", topic=packed, cleanup_policy="compact")
     with srwv_wire.Client(broker.listen) as srwv, pytest.raises(srwv_wire.Rejected, match=FORMAT):
         configs = [dict(key=FORMAT, value="packed"), dict(key="cleanup.policy", value="compact")]
         srwv.call("create_topic", name="x", partitions=1, replication_factor=1, configs=configs)
 
 
-def test_queues_and_packed_topics_are_rejected_in_either_order(broker, kafka):
+def test_queues_and_packed_topics_are_rejected_in_either_order(broker, kafka, packed):
     def join(topic):
         return kafka.call("share_group_heartbeat", 1, group_id="g", member_id="m" * 22, subscribed_topic_names=[topic])
 
-    kafka.write("p", gzipped("a"))
-    assert (rejected := join("p"))["error_code"] == INVALID_REQUEST and FORMAT in rejected["error_message"]
-    status, response = Api(broker).post("/topics/p/queues/q/take", {})
+    kafka.write(packed, gzipped("a"))
+    assert (rejected := join(packed))["error_code"] == INVALID_REQUEST and FORMAT in rejected["error_message"]
+    status, response = Api(broker).post(f"/topics/{packed}/queues/q/take", {})
     assert status == 400 and FORMAT in json.dumps(response)
     with srwv_wire.Client(broker.listen) as srwv, pytest.raises(srwv_wire.Rejected, match=FORMAT):
-        srwv.call("nack", topic="p", partition=0, offset=0)
+        srwv.call("nack", topic=packed, partition=0, offset=0)
     assert join("later")["error_code"] == 0
     assert 'share group "g"' in kafka.create("later")["error_message"]

@@ -30,6 +30,11 @@ def offsets(client, topic, partition=0):
     return {name: int(value) for name, _, value in (part.partition("=") for part in text.split(":")[1:])}
 
 
+def housekeeping_total(brokers, unit, task):
+    """A step is counted a moment after its changes become visible."""
+    return sum(harness.metric_of(broker, f'pgcursus_housekeeping_{unit}_total{{task="{task}"}}') for broker in brokers)
+
+
 def payload(number):
     return f"{number:0{SIZE}}"
 
@@ -98,18 +103,11 @@ def test_offsets_removed_by_retention_are_out_of_range_on_every_broker(brokers, 
             fill(one, topic, 10, 11)
             assert numbers(near.records(1)) == numbers(far.records(1)) == [10], "caught-up streams continue"
         assert not [e for broker in brokers for e in broker.events() if e["message"] == "a housekeeping step failed"]
-        assert (
-            sum(
-                harness.metric_of(broker, 'pgcursus_housekeeping_records_total{task="retention"}') for broker in brokers
-            )
-            >= 6
-        )
-        assert (
-            sum(harness.metric_of(broker, 'pgcursus_housekeeping_bytes_total{task="retention"}') for broker in brokers)
-            >= 6 * SIZE
-        )
+        wait_until(lambda: housekeeping_total(brokers, "records", "retention") >= 6, what="the count of records")
+        assert housekeeping_total(brokers, "bytes", "retention") >= 6 * SIZE
 
 
+@pytest.mark.slow
 def test_full_retention_keeps_the_end_offset_producer_state_and_committed_offsets(start_broker, database, new_name):
     broker = start_broker(database, log_segment_roll_ms=1, log_retention_bytes=1, producer_state_ttl_ms=1, **SETTINGS)
     topic = new_name()
@@ -141,6 +139,7 @@ def test_full_retention_keeps_the_end_offset_producer_state_and_committed_offset
         wait_until(
             lambda: sql(database, "SELECT sum(record_count) FROM pgcursus_internal.record_batches") == [["0"]],
             30 * harness.SLOWNESS,
+            every=0.1,
             what="removal of the rows",
         )
         assert publish(5)["last_offset"] == 4
@@ -155,9 +154,9 @@ def test_full_retention_keeps_the_end_offset_producer_state_and_committed_offset
             assert [record.offset for record in stream.records(1)] == [5]
 
 
-def test_retention_stops_at_an_open_transaction(brokers, new_name):
+def test_retention_stops_at_an_open_transaction(start_broker, database, new_name):
     topic = new_name()
-    with brokers[0].client() as client:
+    with start_broker(database, **SETTINGS).client() as client:
         client.call("CREATE", topic=topic, partitions=1, retention_bytes=1)
         fill(client, topic, 0, 3)
         txn = Txn(client, topic).begin()
@@ -223,13 +222,7 @@ def test_every_broker_serves_the_compacted_log(brokers, new_name):
         assert two.publish_batch(keyed(topic, (b"a", b"1", 1)))["last_offset"] == 0
         assert two.publish_batch(keyed(topic, (b"k", b"0" * 290, 10)))["last_offset"] == 11
         assert two.publish_batch(keyed(topic, (b"n", b"n", 11)))["last_offset"] == 13
-        assert (
-            sum(
-                harness.metric_of(broker, 'pgcursus_housekeeping_records_total{task="compaction"}')
-                for broker in brokers
-            )
-            == 7
-        )
+        wait_until(lambda: housekeeping_total(brokers, "records", "compaction") == 7, what="the count of records")
 
 
 def read_retained(client, topic, partition):
@@ -243,6 +236,7 @@ def read_retained(client, topic, partition):
         return None
 
 
+@pytest.mark.slow
 def test_retention_loses_no_retained_record_when_the_leader_is_killed(brokers, new_name):
     topic = new_name()
     with brokers[0].client() as client:

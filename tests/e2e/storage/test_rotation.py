@@ -29,9 +29,7 @@ READERS = [
 
 @pytest.fixture(scope="module")
 def primary(make_shared_cluster):
-    cluster = make_shared_cluster()
-    configure(cluster.dsn, fsync="off")  # the base backup and DROP DATABASE wait for checkpoints
-    return cluster
+    return make_shared_cluster()
 
 
 @pytest.fixture(scope="module")
@@ -45,11 +43,8 @@ def standby(primary, scratch):
         primary._call("stop", directory, "--mode", "immediate")
 
 
-@pytest.fixture
-def source(primary):
-    """A database without a broker, with three records in the closed storage table 1."""
-    dsn = primary.create_database()
-    subprocess.run([harness.BUILD / "pgcursusd", "migrate", "--database", dsn], check=True, capture_output=True)
+def fill(dsn):
+    """Stores three records in storage table 1 and closes it."""
     sql(
         dsn,
         (harness.ROOT / "tests" / "sql" / "helpers.sql").read_text()
@@ -62,6 +57,11 @@ def source(primary):
         UPDATE storage_tables SET (state, needed_bytes) = ('moving', 1) WHERE table_number = 1""",
     )
     return dsn
+
+
+@pytest.fixture
+def source(primary):
+    return fill(primary.create_database())
 
 
 def advance_rotation(dsn):
@@ -90,6 +90,7 @@ def results(session):
     return [session.run(f"SAVEPOINT s; {query}; ROLLBACK TO s")[0] for query in READERS]
 
 
+@pytest.mark.slow
 def test_reads_on_a_standby_without_feedback_fail_with_snapshot_too_old(primary, standby, source):
     configure(standby, hot_standby_feedback="off", primary_slot_name="")
     # The open transaction prevents pruning, whose replay would terminate the standby's session before the query.
@@ -107,6 +108,7 @@ def test_reads_on_a_standby_without_feedback_fail_with_snapshot_too_old(primary,
             assert results(reader) == ["3"] * len(READERS)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("slot", ["", "standby"])
 def test_a_standby_with_feedback_keeps_its_records(primary, standby, source, slot):
     if slot:
@@ -139,7 +141,8 @@ def test_a_standby_with_feedback_keeps_its_records(primary, standby, source, slo
     sql(primary.dsn, "SELECT pg_drop_replication_slot(slot_name) FROM pg_replication_slots")
 
 
-def test_a_snapshot_that_is_imported_after_the_release_keeps_its_records(source):
+def test_a_snapshot_that_is_imported_after_the_release_keeps_its_records(database):
+    source = fill(database)
     with SqlSession(source) as exporter, SqlSession(source) as importer:
         [snapshot] = exporter.run(OLD_SNAPSHOT)
         assert advance_rotation(source) == "released"

@@ -23,6 +23,7 @@ from harness import SEED, SLOWNESS, sql, wait_until
 from kafka_wire import sized, varint
 from share_consumer import REJECT, Member, set_start
 
+OFFSET_OUT_OF_RANGE = 1
 INT64_MIN, INT64_MAX = -1 << 63, (1 << 63) - 1
 YEAR_1, YEAR_10000 = -62135596800000, 253402300800000
 TIMESTAMPS = [
@@ -162,7 +163,7 @@ class Log:
         response = self.kafka.call(
             "create_topics",
             5,
-            timeout_ms=60000,
+            timeout_ms=600000,
             topics=[
                 dict(
                     name=topic,
@@ -429,7 +430,7 @@ def check_console(broker, topic, records):
             else text_of(data)
         )
 
-    page = Api(broker).get(f"/topics/{topic}/records", limit=500, characters=10000)["records"]
+    page = Api(broker).full_page(f"/topics/{topic}/records", limit=500, characters=10000)["records"]
     assert [r["offset"] for r in page] == sorted(records, reverse=True)
     for got in page:
         want = records[got["offset"]]
@@ -466,9 +467,16 @@ def delete_records(broker, log):
     )
     with contextlib.closing(kafka_wire.Client(broker.listen)) as kafka:
         response = kafka.call(
-            "delete_records", 2, timeout_ms=60000, topics=[dict(name=log.topic, partitions=[dict(offset=int(offset))])]
+            "delete_records", 2, timeout_ms=600000, topics=[dict(name=log.topic, partitions=[dict(offset=int(offset))])]
         )
-    assert response["topics"][0]["partitions"][0]["error_code"] == 0
+        assert response["topics"][0]["partitions"][0]["error_code"] == 0
+
+        # The tail cache serves the whole row until the broker is notified of the new log start offset.
+        def is_start_rejected():
+            response = kafka.call("fetch", 11, topics=[dict(topic=log.topic, partitions=[dict(fetch_offset=0)])])
+            return response["responses"][0]["partitions"][0]["error_code"] == OFFSET_OUT_OF_RANGE
+
+        wait_until(is_start_rejected, what="the new log start offset")
     return {at: record for at, record in log.records.items() if at >= int(offset)}
 
 
@@ -482,14 +490,13 @@ def test_records_round_trip_through_the_tail_cache_and_the_database(broker, seco
     check(broker, log.topic, delete_records(broker, log))
 
 
-def test_records_round_trip_through_a_packed_topic(database, start_broker):
-    broker, second_broker = start_broker(database), start_broker(database)
-    log = Log(broker, "packed", storage_format="packed").fill(rounds=4)
+def test_records_round_trip_through_a_packed_topic(broker, second_broker, new_name):
+    log = Log(broker, new_name(), storage_format="packed").fill(rounds=4)
     check(broker, log.topic, log.records, is_packed=True)
     check(second_broker, log.topic, log.records, is_packed=True)
 
 
-@pytest.mark.parametrize("storage_format", ["arrays", "packed"])
+@pytest.mark.parametrize("storage_format", ["arrays", pytest.param("packed", marks=pytest.mark.slow)])
 def test_records_round_trip_after_rows_are_moved_merged_and_trimmed(database, start_broker, storage_format):
     sql(database, "SELECT format('ALTER DATABASE %I SET TimeZone = ''Europe/Berlin''', current_database()) \\gexec")
     broker = start_broker(
@@ -505,6 +512,7 @@ def test_records_round_trip_after_rows_are_moved_merged_and_trimmed(database, st
             database, "SELECT max(measured_offset) > %d FROM pgcursus_internal.cleaner_states" % max(log.records)
         )
         == [["t"]],
+        every=0.2,
         what="the segment, within which rows are merged",
     )
     with broker.client() as client:
@@ -513,7 +521,9 @@ def test_records_round_trip_after_rows_are_moved_merged_and_trimmed(database, st
             crs2client.Batch("passing", records=[crs2client.Record(os.urandom(1 << 18)) for _ in range(5)])
         )
         wait_until(
-            lambda: sql(database, "SELECT pgcursus_internal.newest_batches_table()") == [["2"]], what="the rotation"
+            lambda: sql(database, "SELECT pgcursus_internal.newest_batches_table()") == [["2"]],
+            every=0.2,
+            what="the rotation",
         )
         client.call("DELETE", topic="passing")
     wait_until(
@@ -522,12 +532,14 @@ def test_records_round_trip_after_rows_are_moved_merged_and_trimmed(database, st
             "SELECT 1 FROM ONLY pgcursus_internal.record_batches WHERE append_delays IS NOT NULL OR packed IS NOT NULL",
         ),
         30 * SLOWNESS,
+        every=0.2,
         what="moved or merged rows",
     )
     check(broker, log.topic, log.records, storage_format == "packed")
     check(broker, log.topic, delete_records(broker, log), storage_format == "packed")
 
 
+@pytest.mark.slow
 def test_records_round_trip_after_compaction(database, start_broker):
     broker = start_broker(
         database,
@@ -537,17 +549,21 @@ def test_records_round_trip_after_compaction(database, start_broker):
         tail_cache_bytes=0,
     )
     log = Log(broker, "latest", "compact").fill(rounds=3)
-    sql(database, "SELECT pgcursus_internal.compact_logs(0.001, 1, 604800000);" * 200)
+    one_pass = (
+        "DO $$ BEGIN WHILE (pgcursus_internal.compact_logs(0.001, 1, 604800000)).more LOOP COMMIT; END LOOP; END $$;"
+    )
+    sql(database, one_pass * 2)
     left = offsets_in(broker, log.topic)
     newest = {record.key: offset for offset, record in sorted(log.records.items())}
     assert set(newest.values()) <= set(left) and len(left) < len(log.records) / 2
     check(broker, log.topic, {offset: log.records[offset] for offset in left})
 
 
-@pytest.mark.parametrize("rejecter", ["kafka", "sql"])
+@pytest.mark.parametrize("rejecter", ["kafka", pytest.param("sql", marks=pytest.mark.slow)])
 def test_records_round_trip_through_share_fetches_and_dead_letters(broker, second_broker, new_name, rejecter):
     """A broker appends dead letters directly. Those of SQL workers pass through the outbox."""
     log, group = Log(broker, new_name()).fill(), new_name()
+    sql(broker.dsn, f"SELECT pgcursus.configure_queue('{group}', lease => '1 hour')")
     if rejecter == "sql":
         sql(
             broker.dsn,
@@ -569,7 +585,7 @@ def test_records_round_trip_through_share_fetches_and_dead_letters(broker, secon
         member.connection.close()
         assert found == for_kafka(log.records)
     topic = log.topic + ".dlq"
-    wait_until(lambda: len(offsets_in(broker, topic)) == len(log.records), what="the dead letters")
+    wait_until(lambda: len(offsets_in(broker, topic)) == len(log.records), every=0.2, what="the dead letters")
     appended = sql(
         broker.dsn,
         f"""SELECT floor(extract(epoch FROM appended_at) * 1000), headers ->> '__dlq.signature'
