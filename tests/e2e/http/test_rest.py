@@ -4,6 +4,7 @@ import contextlib
 import json
 import pathlib
 import re
+import select
 import socket
 import ssl
 import time
@@ -171,14 +172,29 @@ def test_a_delayed_record_has_no_offset_and_wakes_a_worker_when_due(rest, topic)
 
 @pytest.mark.slow
 def test_each_partition_reports_its_own_outcome(start_broker, database):
-    rest = Rest(start_broker(database, append_lock_timeout_ms=200))
+    broker = start_broker(database, movable_clock=True, client_request_timeout_ms=30000, append_lock_timeout_ms=100)
+    rest = Rest(broker)
+
+    def produce(*partitions):
+        records = [{"value": partition, "partition": partition} for partition in partitions]
+        return rest.begin("POST", "/topics/t/records", {"records": records})
+
+    def time_out(call):
+        def has_response():
+            broker.advance_clock(3)
+            return select.select([call.connection.sock], [], [], 0.2)[0]
+
+        wait_until(has_response, what="the request timeout")
+        return call.finish()
+
     sql(database, "SELECT pgcursus.create_topic('t', 2)")
     with SqlSession(database) as session:
         session.run("BEGIN; SELECT pgcursus.publish_now('t', 'k', 'v', partition => 1)")
-        call = rest.produce("t", {"value": 0, "partition": 0}, {"value": 1, "partition": 1})
-        assert call.error == (500, "partially_stored")
+        call = produce(0, 1)
+        wait_until(lambda: rest.read("t", 0).records, what="the record of the free partition")
+        assert time_out(call).error == (500, "partially_stored")
         assert call.body["records"] == [{"status": "stored", "partition": 0, "offset": 0}, {"status": "failed"}]
-        assert rest.produce("t", {"value": 1, "partition": 1}).error == (503, "not_stored")
+        assert time_out(produce(1)).error == (503, "not_stored")
         session.run("ROLLBACK")
     assert (values(rest.read("t", 0)), values(rest.read("t", 1))) == ([0], [])
 
