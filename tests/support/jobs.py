@@ -11,7 +11,6 @@ import tempfile
 import pytest
 
 import disposable
-import harness
 from harness import BUILD, ROOT, sql
 
 TESTS = ROOT / "tests"
@@ -111,7 +110,6 @@ class SqlFile(Job):
             command,
             PYTHONPATH=f"{TESTS / 'sql'}{os.pathsep}{TESTS / 'support'}",
             PGCURSUS_TEST_URI=uri,
-            PGCURSUSD=str(harness.BROKER),
             PGOPTIONS="-c client_min_messages=warning",
         )
         passed = len(re.findall(r"^ok \d+", output, re.MULTILINE))
