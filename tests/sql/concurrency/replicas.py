@@ -114,5 +114,5 @@ try:
     equal(held_back("", "appended||"), "appended||", "nothing_is_held_back_without_synchronous_standbys")
     equal(compacted(""), 1, "compaction_runs_without_synchronous_standbys")
 finally:
-    disposable.remove_clusters(folder)
+    disposable.remove_directory(folder)
 finish()
