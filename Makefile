@@ -327,7 +327,7 @@ unit: $(UNIT_PROGRAMS) $(BUILD)/pgcursusd-toy $(BUILD)/pgcursus-bench $(BUILD)/l
 
 # tests/README.md describes the suites. TESTS="NAME ..." runs other suites, or single tests.
 CHECK_SUITES := unit sql smoke
-TEST_SUITES  := unit fault-short sql clients e2e
+TEST_SUITES  := fault-short unit sql clients e2e
 FULL_SUITES  := fault-combined differential third-party model fault-groups fault-queues fault-transactions console e2e-slow fault-patroni
 
 # $(call build-quietly,TARGETS)
