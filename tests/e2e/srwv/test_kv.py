@@ -100,11 +100,15 @@ def test_a_watch_ends_on_unsubscribe_or_bucket_deletion(first, second, make_buck
         return uuid.UUID(first.call("kv_watch", bucket=bucket)["watch_id"]).bytes_le.hex()
 
     assert first.call("unsubscribe", subscription_id=watch().upper())["removed"] is True
-    other = watch()
+    others = [watch() for _ in range(12)]
     second.call("kv_delete_bucket", name=bucket)
-    wait_until(
-        lambda: not first.call("unsubscribe", subscription_id=other)["removed"], every=0.2, what="the end of the watch"
-    )
+
+    def has_ended():
+        """The question itself ends a watch, so each attempt asks about another, after twice the pause."""
+        time.sleep(0.01 * 2 ** (12 - len(others)))
+        return not first.call("unsubscribe", subscription_id=others.pop())["removed"]
+
+    wait_until(has_ended, what="the end of the watches")
     assert first.error_code("kv_get", bucket=bucket, key="k") == 120
 
 
