@@ -6,7 +6,7 @@ import signal
 import harness
 
 HOUR_MS = 3600000
-# No timeout of the broker expires in a test, however slow the machine is, unless the test sets that timeout.
+# These timeouts do not expire in a test, however slow the machine is, unless the test sets them.
 GENEROUS_TIMEOUTS = dict(
     append_lock_timeout_ms=HOUR_MS,
     client_request_timeout_ms=HOUR_MS,
@@ -22,14 +22,15 @@ GENEROUS_TIMEOUTS = dict(
 
 
 class Fleet:
-    """Starts brokers, and checks that they exit cleanly when it stops them."""
+    """Starts brokers, and checks that they exit cleanly when it stops them. `defaults` are settings for all of them."""
 
-    def __init__(self, directory):
+    def __init__(self, directory, defaults=GENEROUS_TIMEOUTS):
+        self.defaults = defaults
         self.directory, self.brokers, self.numbers = directory, [], itertools.count()
 
     def start(self, dsn, wait=True, **settings):
         log = self.directory / f"broker-{id(self):x}-{next(self.numbers)}.log"
-        broker = harness.Broker(dsn, log, wait=False, **GENEROUS_TIMEOUTS | settings)
+        broker = harness.Broker(dsn, log, wait=False, **self.defaults | settings)
         self.brokers.append(broker)
         if wait:
             broker.wait_ready()
