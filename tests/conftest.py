@@ -47,7 +47,7 @@ def pytest_runtest_makereport(item):
 
 @pytest.fixture(scope="session")
 def scratch(request):
-    """A directory for logs and clusters. It is kept if a test fails."""
+    """A directory for logs and other files. It is kept if a test fails."""
     directory = tempfile.mkdtemp(prefix="e2e-pgcursus-")
     # PostgreSQL may run as another user, which needs search permission.
     os.chmod(directory, 0o755)
@@ -72,6 +72,7 @@ def clusters_in(scratch):
     finally:
         for cluster in clusters:
             cluster.crash()  # skips the shutdown checkpoint
+            cluster.save_log(scratch)
         disposable.remove_directory(directory)
 
 
@@ -94,7 +95,7 @@ def cluster(scratch):
     """The cluster of this file. A test must not stop or reconfigure it."""
     cluster = disposable.ReusedCluster(os.environ.get("PGCURSUS_TEST_CLUSTER", scratch / "postgres"))
     yield cluster
-    cluster.release()
+    cluster.release(scratch)
 
 
 @pytest.fixture

@@ -7,6 +7,7 @@ copies of that cluster and of its migrated database.
 import atexit
 import fcntl
 import functools
+import json
 import os
 import pathlib
 import shutil
@@ -74,6 +75,11 @@ class Cluster(harness.Cluster):
         sql(self.dsn, script)
         return dsn_with(self.dsn, dbname=name)
 
+    def save_log(self, directory):
+        """Copies the server's log to a directory that is kept if a test fails."""
+        port = (self.directory / "port").read_text().strip()
+        shutil.copy(self.directory / "data" / "server.log", pathlib.Path(directory) / f"postgres-{port}.log")
+
     def discard_database(self, dsn):
         """The next create_database() drops it: after its brokers have stopped, but before it is written to the disk."""
         self.discarded.append(dsn.rpartition("dbname=")[2])
@@ -82,28 +88,34 @@ class Cluster(harness.Cluster):
 class ReusedCluster(Cluster):
     """A cluster that serves one test file after another, each in a different process. A file finds no trace of the last."""
 
-    def start(self):
-        uri = self.directory / "uri"
-        if self.dsn is None and uri.exists():
-            self.dsn = uri.read_text()
-            return
-        super().start()
-        if not uri.exists():
-            uri.write_text(self.dsn)
-            (self.directory / "state").write_text(repr(sql(self.dsn, REMAINING_STATE)))
+    def __init__(self, directory, **settings):
+        self.released = pathlib.Path(directory) / "released"  # exists while no file uses the cluster
+        if not self.released.exists() and os.path.exists(directory):  # the last file's process has died
+            remove_directory(directory)
+        super().__init__(directory, **settings)
 
-    def release(self):
+    def start(self):
+        if self.released.exists():
+            self.dsn, self.first_state = json.loads(self.released.read_text())
+            self.released.unlink()
+        else:
+            super().start()
+            self.first_state = sql(self.dsn, REMAINING_STATE)
+
+    def release(self, log_directory):
         """Drops the file's databases. If the file has changed anything else, removes the whole cluster."""
         line_coverage.collect(self.directory)
+        self.save_log(log_directory)
         try:
-            state = repr(sql(self.dsn, DROP_DATABASES + REMAINING_STATE))
+            is_unchanged = sql(self.dsn, DROP_DATABASES + REMAINING_STATE) == self.first_state
         except RuntimeError:  # the file has stopped or broken the cluster
-            state = None
-        if state != (self.directory / "state").read_text():
+            is_unchanged = False
+        if is_unchanged:
+            os.truncate(self.directory / "data" / "server.log", 0)
+            self.released.write_text(json.dumps([self.dsn, self.first_state]))
+        else:
             self.crash()
             remove_directory(self.directory)
-        else:
-            os.truncate(self.directory / "data" / "server.log", 0)
 
 
 @functools.cache

@@ -1,5 +1,6 @@
 """The kinds of test files, and how tests/run executes each. A job's run() is called in a process of its own."""
 
+import contextlib
 import dataclasses
 import os
 import pathlib
@@ -21,7 +22,8 @@ class Result:
     passed: int = 0
     failed: int = 0
     skips: list = dataclasses.field(default_factory=list)  # the reason for each skipped test
-    failures: list = dataclasses.field(default_factory=list)  # (the argument of tests/run that repeats it, output)
+    # (the argument of tests/run that repeats it, its output or None for all that the job has printed)
+    failures: list = dataclasses.field(default_factory=list)
     test_seconds: dict = dataclasses.field(default_factory=dict)  # by test, where a file has several
 
 
@@ -30,16 +32,20 @@ def count(pattern, text):
 
 
 def execute(command, **environment):
-    """Returns a command's output and exit status. If this process is interrupted, the command can still clean up."""
+    """Returns a command's output and exit status. If this process is interrupted, the command has a minute to clean up."""
     with tempfile.TemporaryFile("w+", errors="replace") as output:
         process = subprocess.Popen(
             command, env=os.environ | environment, stdin=subprocess.DEVNULL, stdout=output, stderr=output
         )
         try:
             process.wait()
-        except KeyboardInterrupt:
+        except KeyboardInterrupt as reason:
             process.terminate()
+            with contextlib.suppress(subprocess.TimeoutExpired):
+                process.wait(60)
+            process.kill()
             process.wait()
+            print(reason, file=output)
         output.seek(0)
         return output.read(), process.returncode
 
@@ -85,7 +91,7 @@ class SqlFile(Job):
             database = cluster.create_database(self.template).rpartition("dbname=")[2]
             return self.run_in(f"{cluster.dsn.rpartition('/')[0]}/{database}")
         finally:
-            cluster.release()
+            cluster.release(tempfile.gettempdir())
 
     def create_template(self, cluster):
         """pgTAP is plain SQL and can be loaded from another server version. plpgsql_check cannot, so its test is skipped."""
@@ -148,20 +154,30 @@ class PytestFile(Job):
             self.weight = float("inf")
 
     def run(self):
-        self.outcome, self.has_deselected = Result(), False
+        self.outcome, self.has_left_out_tests = Result(), False
         os.environ["PYTEST_DISABLE_PLUGIN_AUTOLOAD"] = "1"  # installed plugins are slow to load, and differ by machine
         options = ["-q", "--color=no", "-m", self.marker, "--basetemp", os.path.join(tempfile.gettempdir(), "pytest")]
         status = pytest.main([self.name, *options], plugins=[self])
-        is_deselected = self.has_deselected and status == pytest.ExitCode.NO_TESTS_COLLECTED
-        if status and not is_deselected and not self.outcome.failed:
-            raise RuntimeError(f"pytest ended with {status!r}")
+        expected = [pytest.ExitCode.OK] + [pytest.ExitCode.TESTS_FAILED] * bool(self.outcome.failed)
+        if status not in expected + [pytest.ExitCode.NO_TESTS_COLLECTED] * self.has_left_out_tests:
+            self.outcome.failures.append((self.name, None))
+            self.outcome.failed += 1
         return self.outcome
 
     def pytest_configure(self):
         del os.environ["PYTEST_DISABLE_PLUGIN_AUTOLOAD"]  # some tests run pytest on the examples
 
     def pytest_deselected(self):
-        self.has_deselected = True
+        self.has_left_out_tests = True
+
+    def pytest_collectreport(self, report):
+        if report.skipped:
+            self.has_left_out_tests = True
+            self.add_skip(report)
+
+    def add_skip(self, report):
+        reason = f"expected failure {report.wasxfail}" if hasattr(report, "wasxfail") else report.longrepr[2]
+        self.outcome.skips.append(reason.removeprefix("Skipped: "))
 
     def pytest_runtest_logreport(self, report):
         name, outcome = f"tests/{report.nodeid}", self.outcome
@@ -171,6 +187,6 @@ class PytestFile(Job):
             outcome.failures.append((name, "\n".join([report.longreprtext, *sections])))
             outcome.failed += 1
         elif report.skipped:
-            outcome.skips.append(report.longrepr[2].removeprefix("Skipped: "))
+            self.add_skip(report)
         elif report.when == "call":
             outcome.passed += 1
