@@ -270,15 +270,17 @@ def test_a_broker_without_descriptors_for_clients_does_not_start(database, tmp_p
 
 
 def test_closed_connections_leak_no_descriptors(broker):
+    def count():  # the connections to PostgreSQL open on demand
+        return broker.descriptors() - broker.metric("pgcursus_database_connections")
+
     assert serves(broker)
-    before = broker.descriptors()
+    before = max(count() for _ in range(3))
     for number in range(400):
         client = broker.client(handshake=number % 3 == 0)
         if number % 3 == 1:
             client.send_raw(HELLO[: number % 39])
         client.close()
-    # The broker may also have opened up to 20 connections to PostgreSQL.
-    wait_until(lambda: broker.descriptors() <= before + 20, what="end of the connections")
+    wait_until(lambda: count() <= before + 2, what="end of the connections")
     assert serves(broker)
 
 

@@ -88,7 +88,6 @@ def test_sessions_do_not_inherit_the_defaults_of_the_database(empty_database, st
     assert seen() == [expected] * 3
 
 
-@pytest.mark.slow
 def test_member_expiry_does_not_depend_on_datestyle(database, start_broker):
     set_defaults(database, UNUSUAL)
     broker = start_broker(database, consumer_session_timeout_ms=300, consumer_heartbeat_check_ms=100)
@@ -96,9 +95,11 @@ def test_member_expiry_does_not_depend_on_datestyle(database, start_broker):
         client.call("CREATE", topic="t", partitions=1)
         client.call("JOIN_GROUP", topic="t", group="g", member="m")
     wait_until(
-        lambda: sql(database, "SELECT count(*) FROM pgcursus_internal.group_members") == [["0"]], what="the expiry"
+        lambda: sql(database, "SELECT count(*) FROM pgcursus_internal.group_members") == [["0"]],
+        every=0.2,
+        what="the expiry",
     )
-    assert "PostgreSQL is not available" not in broker.log_text()
+    assert "date/time" not in broker.log_text()
 
 
 @pytest.mark.slow
