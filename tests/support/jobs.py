@@ -2,6 +2,7 @@
 
 import contextlib
 import dataclasses
+import math
 import os
 import pathlib
 import re
@@ -51,9 +52,12 @@ def execute(command, **environment):
 
 
 class Job:
-    """`name` is the argument of tests/run that selects the job. Jobs with a greater `weight` start earlier."""
+    """`name` is the argument of tests/run that selects the job. Jobs with a greater `weight` start earlier.
 
-    runs_alone = False
+    At most `max_other_jobs` jobs run beside it.
+    """
+
+    max_other_jobs = math.inf
 
     def __init__(self, path):
         self.path, self.name, self.weight = path, str(path.relative_to(ROOT)), path.stat().st_size
@@ -130,9 +134,9 @@ class SqlFile(Job):
 class Checker(Job):
     """A fault checker, whose last line is `N passed, N failed`. A line `SKIPPED ...` names a part that cannot run."""
 
-    def __init__(self, suite, file, *arguments, runs_alone=False):
+    def __init__(self, suite, file, *arguments, max_other_jobs=math.inf):
         super().__init__(TESTS / "fault" / file)
-        self.name, self.weight, self.arguments, self.runs_alone = suite, float("inf"), arguments, runs_alone
+        self.name, self.weight, self.arguments, self.max_other_jobs = suite, math.inf, arguments, max_other_jobs
 
     def run(self):
         output, status = execute([sys.executable, "-B", self.path, *self.arguments])
@@ -151,7 +155,7 @@ class PytestFile(Job):
         super().__init__(path)
         self.name, self.marker = self.name + test, marker
         if path.is_dir():
-            self.weight = float("inf")
+            self.weight = math.inf
 
     def run(self):
         self.outcome, self.has_left_out_tests = Result(), False
