@@ -251,7 +251,7 @@ def empty_tables(dsn):
 
 
 def public_columns(dsn):
-    """Returns the public views with their columns, except those that change without a write."""
+    """Returns the public views with their columns, except those that change without a write or describe the code."""
     return dict(
         sql(
             dsn,
@@ -260,7 +260,7 @@ def public_columns(dsn):
           FROM pg_class c
           JOIN pg_attribute a ON a.attrelid = c.oid
          WHERE c.relnamespace = 'pgcursus'::regnamespace AND c.relkind = 'v' AND a.attname <> 'age'
-           AND c.relname NOT IN ('brokers', 'partition_holders')
+           AND c.relname NOT IN ('brokers', 'help', 'partition_holders')
          GROUP BY c.relname""",
         )
     )
