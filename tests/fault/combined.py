@@ -30,6 +30,7 @@ import combined_packed
 import combined_patroni
 import combined_resources as resources
 import combined_rules as rules
+import combined_shared
 import combined_streams
 import combined_workloads as workloads
 import disposable
@@ -38,6 +39,7 @@ import kafka_clients
 import network
 import pytest
 import srwv_wire
+import streams_application
 from combined_rules import INPUT, OUTPUT, QUEUE, Log
 from combined_workloads import BUCKET, KEYS, TOPICS, partitions_of, value_of
 from history import History, Operation
@@ -55,6 +57,7 @@ REQUIRED_COVERAGE = [
     "jobs retried",
     "jobs redriven",
     "reads served by standbys",
+    *combined_shared.REQUIRED_COVERAGE,
 ]
 
 
@@ -121,9 +124,8 @@ class Round:
         self.run, self.cluster, self.seed, self.coverage = run, run.cluster, run.options.seed, run.coverage
         self.number, self.baseline = run.rounds, run.audits[-1]
         self.bounds = {partition: (log.start, log.end) for partition, log in self.baseline.logs.items()}  # kept current
-        self.obsolete = {
-            p: run.audits[0].logs[p].end for p in partitions_of(INPUT, OUTPUT, QUEUE, rules.DELAYED, rules.CONNECTED)
-        }
+        growing = INPUT, OUTPUT, QUEUE, rules.DELAYED, rules.CONNECTED, rules.LEDGER
+        self.obsolete = {p: run.audits[0].logs[p].end for p in partitions_of(*growing)}
         # Often inside a batch.
         self.obsolete.update({p: max(run.audits[0].logs[p].end - 2, 0) for p in partitions_of(rules.PACKED)})
         self.history = History(run.carried)
@@ -137,7 +139,20 @@ class Round:
             workload: threading.Thread(target=workload.run, daemon=True) for workload in self.producers + self.consumers
         }
 
+    def keep_groups(self):
+        """The groups that must get every record are without members between rounds, for longer than offsets are kept."""
+        groups = dict(self.groups)
+        if self.run.options.streams_application:
+            groups[streams_application.NAME] = streams_application.WORDS
+        with self.cluster.connect() as session:
+            for group, topic in groups.items():
+                with session.transaction():
+                    if not session.execute('SELECT FROM pgcursus.groups WHERE "group" = %s', [group]).rowcount:
+                        session.execute("SELECT pgcursus_internal.add_group_topics(%s, ARRAY[%s])", [group, topic])
+                    session.execute("SELECT pgcursus_internal.keep_group_offsets(%s, 86400000)", [group])
+
     def play(self, faults):
+        self.keep_groups()
         for thread in self.threads.values():
             thread.start()
         self.recover()
@@ -270,7 +285,7 @@ class Run:
         self.audits, self.carried = [], []  # the initial state of the next round
         self.required_coverage = list(REQUIRED_COVERAGE)
         # Each module has producers() and consumers().
-        self.modules = [workloads, combined_connect, combined_delay, combined_packed, combined_streams]
+        self.modules = [workloads, combined_connect, combined_delay, combined_packed, combined_shared, combined_streams]
 
     def report(self, text):
         print(f"{time.monotonic() - self.began:6.1f} s  {text}", flush=True)
@@ -308,6 +323,7 @@ class Run:
         if growth := resources.find_growth(self.samples):
             raise Violation(f"resource use is not flat: {'; '.join(growth)}")
         self.free_disk()
+        self.delete_everything()
 
     def has_had_enough_faults(self):
         has_failovers = self.coverage["failovers"] >= self.options.failovers
@@ -329,6 +345,8 @@ class Run:
         with srwv_wire.Client(self.cluster.addresses[0]) as client:
             for name, topic in TOPICS.items():
                 configs = {"cleanup.policy": "compact" if topic.is_compacted else "delete"}
+                if topic.is_compacted:
+                    configs["delete.retention.ms"] = "1000"
                 if topic.is_packed:
                     configs["pgcursus.storage.format"] = "packed"
                 if topic.retention < math.inf:
@@ -346,6 +364,7 @@ class Run:
                 )
         workloads.configure_queues(self.cluster)
         combined_connect.create(self.cluster)
+        wait_for("the event topic is created", lambda: combined_shared.create_event_topic(self.cluster))
         if self.options.streams_application:
             combined_streams.create_application_topics(self.cluster)
         self.cluster.query("SELECT pgcursus.create_bucket(%s)", [BUCKET])
@@ -418,6 +437,16 @@ class Run:
                 if row[1] != "empty" and (row[1] != "newest" or row[2] > 2 * STORAGE_TABLE_BYTES)
             ],
         )
+
+    def delete_everything(self):
+        """Streams keep a row each when their events are gone. Without topics, no table has more than a few rows."""
+        self.delete_records(combined_shared.EVENT_TOPIC, 0, -1)
+        surplus = "SELECT count(*) FROM pgcursus_internal.stream_versions HAVING count(*) > count(DISTINCT stream_key)"
+        wait_for("the index of removed events is deleted", lambda: self.cluster.query(surplus))
+        self.cluster.query("SELECT pgcursus.drop_connector(name) FROM pgcursus.connectors")
+        self.cluster.query("SELECT pgcursus.delete_bucket(%s)", [BUCKET])
+        wait_for("the topics are deleted", lambda: resources.drop_topics(self.cluster))
+        wait_for("housekeeping has emptied the tables", lambda: resources.find_leftovers(self.cluster))
 
 
 def parse_options():

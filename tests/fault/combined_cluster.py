@@ -19,8 +19,9 @@ DATABASE = "pgcursus"
 TIMEOUT = 15 * harness.SLOWNESS  # seconds for anything that must happen eventually
 STORAGE_TABLE_BYTES = 1 << 20
 REQUEST_TIMEOUT = 2  # seconds; short, so that brokers abandon waits for the standby and clients retry
+OFFSET_RETENTION = 2  # seconds
 
-# Tiny storage tables and quick housekeeping: a run covers what takes days with the default settings.
+# Tiny storage tables, quick housekeeping and early expiry: a run covers what takes days with the default settings.
 SETTINGS = dict(
     client_request_timeout_ms=REQUEST_TIMEOUT * 1000,
     auto_create_topics=False,
@@ -34,6 +35,12 @@ SETTINGS = dict(
     transaction_check_interval_ms=1000,
     transaction_cleanup_interval_ms=2000,
     offset_trim_interval_ms=1000,
+    offset_retention_ms=OFFSET_RETENTION * 1000,
+    producer_state_ttl_ms=2000,
+    idempotency_key_ttl_ms=2000,
+    transaction_timeout_ms=5000,
+    transactional_id_expiration_ms=5000,
+    broker_expiration_ms=5000,
     consumer_session_timeout_ms=6000,
     consumer_heartbeat_check_ms=500,
     read_from_standbys=True,

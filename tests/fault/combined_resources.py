@@ -1,7 +1,9 @@
-"""The resource measurements of combined.py --check-growth: one sample after each round, and the rule that judges them."""
+"""The resource use of combined.py's system: the samples of --check-growth, and the rows that remain at the end of a run."""
 
 import statistics
 import typing
+
+import psycopg
 
 MIB = 1 << 20
 MIN_SAMPLES = 9
@@ -52,3 +54,36 @@ def summary(samples):
     return lines or [
         f"resource growth was not checked: {len(samples)} rounds were measured, and it needs {MIN_SAMPLES}"
     ]
+
+
+# ---- after all data has been deleted ----------------------------------------------------------------
+
+MAX_ROWS = 40  # for the settings, and for the brokers, groups and transactional IDs that the workloads have named
+ROW_COUNTS = """
+    SELECT c.relname, (xpath('//n/text()', query_to_xml(format('SELECT count(*) AS n FROM ONLY %s', c.oid::regclass),
+                                                        false, true, '')))[1]::text::int,
+           EXISTS (SELECT FROM pg_attribute a WHERE a.attrelid = c.oid AND a.attname = 'log_id')
+           AND c.relname NOT IN ('storage_tables', 'housekeeping_progress', 'offset_trim_progress')
+      FROM pg_class c
+     WHERE c.relnamespace = 'pgcursus_internal'::regnamespace AND c.relkind = 'r'
+       AND c.relname NOT IN ('schema_files', 'limit_locks', 'log_epochs', 'audit_events')"""
+
+
+def drop_topics(cluster):
+    """Returns the topics that still have group members or open transactions."""
+    in_use = []
+    for [topic] in cluster.query("SELECT topic FROM pgcursus.topics"):
+        try:
+            cluster.query("SELECT pgcursus.drop_topic(%s)", [topic])
+        except psycopg.errors.ObjectInUse:
+            in_use.append(topic)
+    with cluster.connect() as session:  # finished transactions are kept for a minute
+        session.execute("UPDATE pgcursus_internal.transaction_states SET begun_at = begun_at - interval '1 minute'")
+    return in_use
+
+
+def find_leftovers(cluster):
+    """The tables that have rows of a deleted log, or more than MAX_ROWS other rows."""
+    return {
+        table: rows for table, rows, is_by_log in cluster.query(ROW_COUNTS) if rows > (0 if is_by_log else MAX_ROWS)
+    }

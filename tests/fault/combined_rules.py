@@ -1,17 +1,23 @@
-"""The invariants of combined.py (C1 to C21). Each is a function that raises AssertionError, with the evidence, for a history.
+"""The invariants of combined.py (C1 to C24). Each is a function that raises AssertionError, with the evidence, for a history.
 
 A history covers one round. The outcome of an operation is "OK", "failed" (it certainly had no effect) or None (unknown).
 A partition is (topic, number). A value identifies a payload, and no two writes have the same one.
 
-    WRITE       client, partition, serial, value, record_key, offset (None: not reported), acks ("all" or "1")
+    WRITE       client, partition, serial, value, record_key, offset (None: not reported), acks ("all" or "1");
+                in LEDGER also its path: "outbox", "sql" (a function that appends directly) or "protocol"
     CANCEL      value of a WRITE that has a deliver_at (Unix ms); OK: cancelled, failed: too late
     TRANSACTION values; OK: committed, failed: aborted. The value of an output is "LABEL<INPUT VALUE@INPUT OFFSET"
     READ        client, group (None: no group), partition, start (None: not known), seen [(offset, value)]
     BOUNDS      source ("ListOffsets", or "view" for the primary's own log), bounds {partition: (log start, end)}
     TRIM        partition, offset: DeleteRecords
     SET, GET    register, value: a key of the bucket, or the committed offset of a group
-    TAKE, ACK   jobs, as in queue_rules.py; queue (None, or RETRYING_QUEUE, whose dead letters are redriven)
+    TAKE, ACK   jobs, as in queue_rules.py; queue (None, or RETRYING_QUEUE, whose dead letters are redriven).
+                A TAKE `is_volatile` if it commits asynchronously
     RETRY       jobs, and the least `delay` in seconds before their next attempt
+    PROCESS     lifetime (group, first offset, number), path, seen: records of LEDGER whose offsets the group commits
+    LOST        lifetime: a client was told that the group has no position
+    EVENT       stream, version, offset
+    STREAM      stream, version, versions (None: an error): a read from that version; the log_start afterwards
     OWN         member, tasks {active task: when it was assigned}: a heartbeat that reported them as owned
     COUNTS      totals [(word, occurrences, committed counts, greatest count)] of the Kafka Streams application
     EPOCHS      epochs {partition: leader epoch}, and ends {partition: end offset of the previously observed epoch}
@@ -40,6 +46,7 @@ from history import History, Latest, by
 INPUT, OUTPUT, QUEUE = "events", "results", "jobs"
 DELAYED = "reminders"
 PACKED = "clicks"
+LEDGER = "ledger"
 CONNECTED = "rows"  # between the source connector and the sink connector
 EXACTLY_ONCE_GROUP = "sql-workers"
 PLAIN_QUEUE, RETRYING_QUEUE = "queue-workers", "retrying-workers"
@@ -328,10 +335,12 @@ def check_transactions(history):
 
 def check_queue(history):
     """C16: each job is acknowledged once or is a dead letter, and a worker that lost its lease is told (W1 to W4)"""
+    has_crashed = any(fault.name not in ("kill", "pause", "freeze", "outage") for fault in history.of("FAULT"))
     history = History(o for o in history.operations if o.queue is None)
     queue_rules.check_acknowledged_once(history)
     queue_rules.check_no_redelivery_after_acknowledgement(history)
-    queue_rules.check_late_acknowledgements_are_rejected(history)
+    durable = History(o for o in history.operations if not (o.is_volatile and has_crashed))
+    queue_rules.check_late_acknowledgements_are_rejected(durable)
     dead_letters = audit(history).dead_letters
     jobs = {
         (write.partition[1], write.offset)
@@ -399,6 +408,54 @@ def check_streams_counts(history):
             ), f"{word} occurs {occurrences} times, but has {counts} counts, of which the greatest is {greatest}"
 
 
+def check_key_order(history):
+    """C22: a record follows those of its key that were acknowledged before, except that protocols may overtake the outbox"""
+    writes = [write for write in history.of("WRITE", outcome=None) if write.path]
+    stored = offsets_by_value(audit(history).logs[LEDGER, 0])
+    acknowledged = [write for write in writes if write.outcome == "OK" and write.value in stored]
+    latest = Latest((write.ended, stored[write.value]) for write in acknowledged)
+    latest_direct = Latest((write.ended, stored[write.value]) for write in acknowledged if write.path != "outbox")
+    for write in (write for write in writes if write.value in stored):
+        earlier = (latest_direct if write.path == "protocol" else latest).before(write.began)
+        assert earlier is None or earlier < stored[write.value], f"{write}\nhas overtaken the record at {earlier}"
+
+
+def check_shared_groups(history):
+    """C23: a group that consume() has used keeps its position, whichever client continues"""
+    offsets = sorted(audit(history).logs[LEDGER, 0].records)
+    for (_, first, _), operations in by("lifetime", history.of("PROCESS", "LOST", outcome=None)).items():
+        least = greatest = first  # the bounds of the committed offset
+        late, is_used_in_sql = math.inf, False  # a commit with an unknown outcome may arrive after later ones
+        for o in operations:
+            if o.kind == "LOST":
+                assert not is_used_in_sql, f"the group has lost its position: {o}"
+                continue
+            start, end = o.seen[0][0], o.seen[-1][0] + 1
+            assert start >= min(least, late), f"{o}\nstarts before the committed offset {least}"
+            skipped = offsets[bisect.bisect_left(offsets, greatest) : bisect.bisect_left(offsets, start)]
+            assert not skipped, f"{o}\nhas skipped offset {skipped[0]}"
+            greatest = max(greatest, end)
+            if o.outcome == "OK":
+                least, is_used_in_sql = end, is_used_in_sql or o.path == "sql"
+            elif o.path != "sql":
+                late = min(late, end)
+
+
+def check_event_streams(history):
+    """C24: a stream is read without gaps up to its last event, and a read fails only if its first event was removed"""
+    for stream, reads in by("stream", history.of("STREAM")).items():
+        events = [event for event in history.of("EVENT") if event.stream == stream]
+        offsets = {event.version: event.offset for event in events}
+        assert len(offsets) == len(events), f"a version of stream {stream} was acknowledged twice"
+        head = Latest((event.ended, event.version) for event in events)
+        for read in reads:
+            if read.versions is None:
+                assert offsets[read.version] < read.log_start, f"{read}\nfailed, but the event is retained"
+            else:
+                last = max([head.before(read.began), *read.versions])
+                assert read.versions == list(range(read.version, last + 1)), f"{read}\nlacks events up to {last}"
+
+
 ALWAYS = [
     check_no_unexpected_errors,
     check_end_offsets,
@@ -423,4 +480,7 @@ AFTER_DRAIN = [
     check_delays,
     check_connectors,
     check_streams_counts,
+    check_key_order,
+    check_shared_groups,
+    check_event_streams,
 ]

@@ -23,6 +23,7 @@ from combined_rules import (
     DELAYED,
     EXACTLY_ONCE_GROUP,
     INPUT,
+    LEDGER,
     OUTPUT,
     PACKED,
     PLAIN_QUEUE,
@@ -44,6 +45,7 @@ TOPICS = {
     INPUT: Topic(3),  # written by every kind of producer, read by every kind of consumer
     OUTPUT: Topic(4),  # written by transactions
     QUEUE: Topic(2, retention=1),  # only the queues' holds keep its jobs
+    LEDGER: Topic(1),  # one key, written through every interface
     DELAYED: Topic(2),
     CONNECTED: Topic(1),
     PACKED: Topic(2, is_packed=True),
@@ -552,7 +554,7 @@ class RetryingWorker(Sql):
 
 
 def configure_queues(cluster):
-    cluster.query("SELECT pgcursus.configure_queue(%s, topic => %s)", [PLAIN_QUEUE, QUEUE])
+    cluster.query("SELECT pgcursus.configure_queue(%s, lease => '2 s', topic => %s)", [PLAIN_QUEUE, QUEUE])
     cluster.query(
         "SELECT pgcursus.configure_queue(%s, %s::int, '2 s', %s::interval, topic => %s)",
         [RETRYING_QUEUE, RetryingWorker.MAX_ATTEMPTS, f"{RetryingWorker.BACKOFF} s", QUEUE],

@@ -21,7 +21,7 @@ class Operation:
     group = member = generation = current = None
     id = epoch = result = state = text = None
     partition = offset = isolation = start = payload = None
-    change = may_repeat = queue = deliver_at = None
+    change = may_repeat = queue = deliver_at = path = is_volatile = None
     offsets = types.MappingProxyType({})
     seen = ()
 

@@ -46,7 +46,8 @@ def check_late_acknowledgements_are_rejected(history):
     }
     for ack in history.of("ACK"):
         for record_id, delivery in ack.jobs.items():
-            assert latest[record_id].before(ack.began) <= delivery, f"{record_id} belonged to another worker: {ack}"
+            last = latest[record_id].before(ack.began) if record_id in latest else None
+            assert (last or 0) <= delivery, f"{record_id} belonged to another worker: {ack}"
 
 
 def check_nothing_is_lost(history, record_ids, dead_letters):

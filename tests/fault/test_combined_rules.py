@@ -9,7 +9,8 @@ from test_rules import Story
 
 IN, OUT, JOBS, STATE, BRIEF = (INPUT, 0), (OUTPUT, 0), (QUEUE, 0), ("state", 0), ("brief", 0)
 OFFSET = ("readers", *IN)
-ROWS = (rules.CONNECTED, 0)
+ROWS, LEDGER = (rules.CONNECTED, 0), (rules.LEDGER, 0)
+ENTRIES = {0: "direct", 1: "overtaking", 2: "queued", 3: "flushing"}
 
 
 def faultless_story():
@@ -36,13 +37,13 @@ def faultless_story():
             "BOUNDS",
             name,
             source=source,
-            bounds={IN: (0, end), OUT: (0, 9), JOBS: (0, 9), STATE: (0, 9), ROWS: (0, 9), BRIEF: brief},
+            bounds={IN: (0, end), OUT: (0, 9), JOBS: (0, 9), STATE: (0, 9), ROWS: (0, 9), LEDGER: (0, 9), BRIEF: brief},
         )
 
     def read(name, group, partition, start, seen):
         tell("READ", name, client="consumer", group=group, partition=partition, start=start, seen=seen)
 
-    empty = {partition: Log(0, 0, {}) for partition in (OUT, JOBS, STATE, BRIEF, ROWS)}
+    empty = {partition: Log(0, 0, {}) for partition in (OUT, JOBS, STATE, BRIEF, ROWS, LEDGER)}
     tell("BASELINE", "baseline", logs={IN: Log(0, 2, {0: "older", 1: "old"}), **empty}, registers={"key": "initial"})
     tell("EPOCHS", epochs={IN: 5}, ends={IN: 2})
     write("a", IN, 2)
@@ -100,6 +101,17 @@ def faultless_story():
     tell("TRANSACTION", "transaction", values=list(outputs.values()), change="t2")
     read("outputs", "auditors", OUT, 0, list(outputs.items()))
     write("row", ROWS, None, client="inserter")
+    for value, path in ("direct", "sql"), ("queued", "outbox"), ("overtaking", "protocol"), ("flushing", "sql"):
+        write(value, LEDGER, None, client=value, path=path)
+    group = dict(lifetime=("billing", 0, 1))
+    tell("LOST", **group)
+    tell("PROCESS", seen=[(0, "direct")], path="sql", **group)
+    tell("PROCESS", "unknown commit", outcome=None, seen=[(1, "overtaking")], path="protocol", **group)
+    tell("PROCESS", "resume", seen=[(1, "overtaking"), (2, "queued")], path="sql", **group)
+    tell("EVENT", stream="a", version=1, offset=0)
+    tell("EVENT", "second event", stream="a", version=2, offset=1)
+    tell("STREAM", "stream", stream="a", version=1, versions=[1, 2], log_start=0)
+    tell("STREAM", "removed stream", stream="a", version=1, versions=None, log_start=1)
     tell("TRIM", "trim", partition=IN, offset=1)
     groups = {"readers": INPUT, EXACTLY_ONCE_GROUP: INPUT, "auditors": OUTPUT}
     tell(
@@ -113,6 +125,7 @@ def faultless_story():
         logs={
             IN: Log(1, 6, {1: "old", 2: "a", 3: "published", 4: "b", 5: "c"}),
             OUT: Log(0, 7, outputs),
+            LEDGER: Log(0, 4, ENTRIES),
             ROWS: Log(0, 1, {0: "row"}),
             JOBS: Log(0, 2, {0: "job", 1: "poison"}),
             STATE: Log(0, 3, {1: "second of k", 2: "only of l"}, is_compacted=True),
@@ -250,6 +263,21 @@ DOCTORED = {
         "a job comes back": tell("TAKE", jobs={(0, 0): 3}),
         "a late worker succeeds": both(change("late ack", outcome="OK"), change("ack", outcome="failed")),
         "a job is lost": change("audit", dead_letters=set()),
+    },
+    rules.check_key_order: {
+        "a direct append overtakes the outbox": change("overtaking", path="sql"),
+        "a protocol overtakes a direct append": store(LEDGER, {0: "overtaking", 1: "direct"}),
+    },
+    rules.check_shared_groups: {
+        "the group starts again": change("resume", seen=[(0, "direct")]),
+        "the group skips a record": change("resume", seen=[(3, "flushing")]),
+        "the group loses its position": tell("LOST", lifetime=("billing", 0, 1)),
+    },
+    rules.check_event_streams: {
+        "the first event is missing": change("stream", versions=[2]),
+        "the last event is missing": change("stream", versions=[1]),
+        "a retained event cannot be read": change("removed stream", log_start=0),
+        "a version is taken twice": change("second event", version=1),
     },
     rules.check_retries: {
         "a backoff is cut short": change("retry", delay=60),
