@@ -222,7 +222,18 @@ def populate(broker):
              'mails', '{"connector.class": "pgcursus.OutboxSource", "table": "mails", "topic": "plain"}'),
              pgcursus.pause_connector('mails')""",
     )
-    transient = {"stream_claims", "removed_logs", "outbox_records", "outbox_key_states", "delayed_count_changes"}
+    sql(
+        broker.dsn,
+        "SELECT pgcursus.commit_offset('deleted', 'plain', 0, 1); SELECT pgcursus_internal.remove_group('deleted')",
+    )
+    transient = {
+        "stream_claims",
+        "removed_logs",
+        "outbox_records",
+        "outbox_key_states",
+        "delayed_count_changes",
+        "skipped_outbox_records",
+    }
     after_replication_events = {"high_watermarks", "log_epoch_ends"}
     wait_until(lambda: empty_tables(broker.dsn) <= transient | after_replication_events, what="rows in every table")
     broker.kill()
