@@ -17,9 +17,12 @@ DECLARE
   _partitions bigint;
 BEGIN
   SELECT g.* INTO _g FROM group_definitions g WHERE g.name = _group;
-  IF _g.group_type = 'consumer' AND consumer_group_downgrade(_g) THEN
-    RETURN begin_rebalance(_group);
-  ELSIF _g.group_type IS NOT NULL THEN
+  IF _g.group_type = 'consumer' THEN
+    IF consumer_group_downgrade(_g) THEN
+      RETURN begin_rebalance(_group);
+    END IF;
+  END IF;
+  IF _g.group_type IS NOT NULL THEN
     RETURN (bump_group_epoch(_g)).generation;
   ELSIF _g.selector = 'members' THEN
     RETURN begin_rebalance(_group);
