@@ -52,9 +52,11 @@ SELECT is(pg_temp.join_group('both', 'm'), '1 m: audit:P0 audit:P1 orders:P0 ord
           'a_subscription_needs_no_topic_to_join');
 SELECT is(group_in_use('audit'), 'both', 'a_group_with_a_member_is_in_use');
 SELECT leave_group('both', pg_temp.member('both', 'm'), NULL, NULL) \g /dev/null
-SELECT retire_groups('audit') \g /dev/null
-SELECT is((SELECT string_agg(l.name, ' ') FROM list_groups() l), 'glob one under',
-          'groups_of_the_topic_are_gone_others_stay');
+SELECT retire_groups('audit', true) \g /dev/null
+SELECT is((SELECT g.topics FROM groups g WHERE g."group" = 'both'), '{orders}', 'a_group_with_another_topic_keeps_that');
+SELECT remove_group('both') \g /dev/null
+SELECT is((SELECT string_agg(l.name, ' ') FROM list_groups() l), 'all glob one under',
+          'groups_with_other_topics_stay');
 SELECT is(pg_temp.error_of($$SELECT * FROM describe_group('both')$$),
           '{"code": "group_not_found", "group": "both"}', 'a_tombstone_is_not_found');
 SELECT is(register_group('both', 'topic', 'orders'), 'orders', 'a_name_may_be_registered_again');

@@ -87,8 +87,7 @@ SELECT is((SELECT count(*) FROM removed_logs), 2::bigint, 'the_truncated_log_is_
 
 -- Blockers
 SELECT count(*) FROM pg_temp.create_topic('busy', 1) \g /dev/null
-SELECT count(*) FROM pg_temp.create_topic('other', 1) \g /dev/null
-SELECT pg_temp.register('g', '{busy,other}');
+SELECT pg_temp.register('g', '{busy}');
 SELECT pg_temp.join_as('g', 'busy', 'm-1');
 SELECT is(pg_temp.error_of($$SELECT delete_topic('busy', false)$$),
           '{"code": "topic_in_use", "topic": "busy",

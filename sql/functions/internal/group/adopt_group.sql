@@ -21,7 +21,7 @@ BEGIN
                                FROM topic_definitions t
                               WHERE t.name = ANY (_topics)),
          member_format = NULL, protocol_type = NULL, protocol = NULL, leader_id = NULL, emptied_at = NULL,
-         group_type = NULL
+         group_type = NULL, has_lost_topic = false
    WHERE g.name = _group.name
   RETURNING g.* INTO STRICT _group;
   RETURN _group;

@@ -1,11 +1,12 @@
--- retire_groups: unregisters the groups of a locked topic that is being deleted or truncated.
+-- retire_groups: removes a locked topic that is being deleted or truncated from its groups.
 --
+-- Arguments: _topic; _is_deleted  false: it is being truncated.
 -- Errors:    serialization_failure.
--- Tables:    group_definitions (written).
+-- Tables:    group_definitions (written), group_members, offset_commits, topic_definitions (read).
 --
--- The caller has checked group_in_use(). Classic groups, and queues with members or other topics, only lose the topic.
--- A queue's state for the topic is removed with its log.
-CREATE OR REPLACE FUNCTION pgcursus_internal.retire_groups(_topic text)
+-- The caller has checked group_in_use(). A group is unregistered only if the topic is all that it has, and if it is
+-- neither a classic group nor a queue with members. Offsets and queue state are removed with the log.
+CREATE OR REPLACE FUNCTION pgcursus_internal.retire_groups(_topic text, _is_deleted boolean)
 RETURNS void
 LANGUAGE plpgsql VOLATILE
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
@@ -13,6 +14,7 @@ AS $$
 DECLARE
   _name    text;
   _current group_definitions;
+  _others  text[];  -- the other topics that the group subscribes to or has offsets for
 BEGIN
   FOR _name IN
     SELECT g.name FROM group_definitions g
@@ -20,17 +22,27 @@ BEGIN
      ORDER BY g.name
   LOOP
     _current := lock_group(_name);
-    IF _current.selector = 'members'
-       OR (_current.selector = 'queue'
-           AND (cardinality(_current.topics) > 1
-                OR EXISTS (SELECT FROM group_members m WHERE m.group_id = _current.group_id))) THEN
-      UPDATE group_definitions g
-         SET topics = array_remove(g.topics, _topic),
-             partition_counts = g.partition_counts[:array_position(g.topics, _topic) - 1]
-                                || g.partition_counts[array_position(g.topics, _topic) + 1:]
-       WHERE g.name = _name;
-    ELSE
+    _others := array_remove(_current.topics, _topic);
+    IF _others = '{}' THEN  -- a CRS2 member may have narrowed the subscription of a classic group
+      _others := ARRAY(SELECT t.name FROM topic_definitions t
+                        WHERE t.name <> _topic
+                          AND t.log_id IN (SELECT o.log_id FROM offset_commits o WHERE o.group_id = _current.group_id));
+    END IF;
+    IF _others = '{}' AND _current.selector <> 'members'
+       AND NOT EXISTS (SELECT FROM group_members m WHERE m.group_id = _current.group_id) THEN
       PERFORM retire_group(_name);
+    ELSIF _is_deleted OR _current.selector = 'queue' THEN  -- ensure_queue() adds a truncated topic again
+      UPDATE group_definitions g
+         SET (topics, partition_counts) = (
+               SELECT coalesce(array_agg(t.name ORDER BY t.name), '{}'),
+                      coalesce(array_agg(t.partition_count ORDER BY t.name), '{}')
+                 FROM topic_definitions t
+                WHERE t.name = ANY (_others)),
+             selector = CASE WHEN g.selector = 'topic' THEN 'members' ELSE g.selector END,
+             selector_text = CASE WHEN g.selector = 'topic' THEN '' ELSE g.selector_text END,
+             has_lost_topic = g.selector IN ('topics', 'pattern')
+       WHERE g.name = _name;
+      PERFORM notify_brokers('control', 'group ' || _name);
     END IF;
   END LOOP;
 END

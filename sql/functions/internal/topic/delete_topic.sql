@@ -29,7 +29,7 @@ BEGIN
   PERFORM check_topic_unused(_topic, _current.log_id);
   DELETE FROM topic_definitions t WHERE t.topic_id = _current.topic_id;
   PERFORM check_outboxes_work(_outboxes);
-  PERFORM abandon_log(_current);
+  PERFORM abandon_log(_current, _is_deleted => true);
   PERFORM audit('delete_topic', 'topic', _topic, jsonb_build_object('partition_count', _current.partition_count));
   RETURN true;
 END

@@ -33,14 +33,14 @@ BEGIN
 
   PERFORM lock_log(_current.log_id, _current.partition_count);
   PERFORM check_topic_unused(_topic, _current.log_id);
-  PERFORM abandon_log(_current);
+  PERFORM abandon_log(_current, _is_deleted => false);
   _log_id := nextval('log_ids');
   INSERT INTO partition_states (log_id, partition, leader_epoch, first_epoch, preferred_broker)
   SELECT _log_id, p.partition, p.leader_epoch + 1, log_epoch() + p.leader_epoch + 1, p.preferred_broker
     FROM partition_states p
    WHERE p.log_id = _current.log_id;
   UPDATE topic_definitions t
-     SET (log_id, revision, lifecycle_epoch) = (_log_id, t.revision + 1, t.lifecycle_epoch + 1)
+     SET (log_id, log_salt, revision, lifecycle_epoch) = (_log_id, DEFAULT, t.revision + 1, t.lifecycle_epoch + 1)
    WHERE t.topic_id = _current.topic_id;
   PERFORM audit('truncate_topic', 'topic', _topic);
   RETURN QUERY SELECT d.* FROM topic_definition(_topic) d;
