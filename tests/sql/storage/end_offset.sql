@@ -31,6 +31,7 @@ SELECT is(pg_temp.outcome(pg_temp.append('t', '{e}')), 'appended 4-4', 'the_next
 SELECT rotate_storage_table(0) \g /dev/null
 SELECT is((SELECT end_offset FROM partition_ends(ARRAY[:log_id], '{0}')), 5::bigint, 'the_poll_finds_it_in_an_older_table');
 SELECT is(pg_temp.contents('t'), '4:e', 'read_returns_it');
+SELECT commit_offset('readers', 't', 0, 4) \g /dev/null
 SELECT is((SELECT array_agg("offset") FROM consume('readers', 't', 9)), '{4}', 'consume_returns_it');
 SELECT is((SELECT array_agg("offset") FROM take('workers', 't', 9)), '{4}', 'take_returns_it');
 

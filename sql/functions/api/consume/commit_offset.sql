@@ -12,9 +12,10 @@
 --            and the caller is not one; object_not_in_prerequisite_state if the member is fenced or not assigned the
 --            partition; lock_not_available (READ COMMITTED) or serialization_failure (higher levels) on a concurrent
 --            rebalance: retry the transaction.
--- Tables:    offset_commits (written), group_definitions (written when the group is new).
+-- Tables:    offset_commits (written), group_definitions (written on first use).
 --
--- An unknown group is registered for the topic. Members cannot join or leave until the caller's transaction ends.
+-- An unknown group is registered for the topic. A group for which a non-member has committed never expires. Members
+-- cannot join or leave until the caller's transaction ends.
 CREATE OR REPLACE FUNCTION pgcursus.commit_offset(
   "group" text, topic text, partition int, next_offset bigint, member text DEFAULT NULL,
   generation bigint DEFAULT NULL)
@@ -74,6 +75,8 @@ BEGIN
   END IF;
   IF _fence.code IS NOT NULL THEN
     PERFORM fail_commit(commit_offset."group", _fence);
+  ELSIF commit_offset.member IS NULL THEN
+    PERFORM keep_group_for_sql(commit_offset."group");
   END IF;
   _error := apply_offset_commit(_fence, commit_offset."group", _topic.name,
                                   ARRAY[commit_offset.partition], ARRAY[commit_offset.next_offset]);

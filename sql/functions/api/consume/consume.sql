@@ -9,9 +9,9 @@
 -- Example:   INSERT INTO bills SELECT ... FROM pgcursus.consume('billing', 'orders');
 -- Errors:    undefined_object for an unknown topic; insufficient_privilege if the role may not read the topic;
 --            invalid_parameter_value for an invalid argument or a topic that the group does not consume; object_in_use
---            while the group has members; object_not_in_prerequisite_state above READ COMMITTED; wrong_object_type
---            for a packed topic.
--- Tables:    offset_commits (written), group_definitions (written when the group is new), group_members,
+--            while the group has members; object_not_in_prerequisite_state above READ COMMITTED, or if the group's
+--            offset was deleted or is below the log start offset; wrong_object_type for a packed topic.
+-- Tables:    offset_commits (written), group_definitions (written on first use), group_members, lost_offsets,
 --            partition_states, record_batches, transaction_states, transaction_partitions (read).
 --
 -- A worker's writes and its consumer offset commit together, so each record is processed exactly once. After a rollback
@@ -20,6 +20,9 @@
 -- waited longest.
 --
 -- Every returned row counts as consumed, even if the statement discards it. Call the function in FROM, without LIMIT.
+--
+-- A group never repeats or skips records unnoticed. Its offsets do not expire, and if they are deleted, or retention
+-- removes records that it has not consumed, the function fails until commit_offset() or reset_offset() has moved it.
 --
 -- A group has either protocol members or SQL workers. A join waits for all workers' transactions, and workers are then
 -- rejected until the last member has left. Workers never wait for each other, and receive no rows while another
@@ -41,6 +44,9 @@ DECLARE
   _fence        commit_fence;
   _setting_name text;  -- name of the transaction-local setting that holds the caller's partition
   _partition    int;
+  _has_offset   boolean;
+  _has_started  boolean;  -- the result of start_partitions()
+  _earliest     bigint;
   _from         bigint;
   _end          bigint;
   _count        int := 0;
@@ -60,12 +66,16 @@ BEGIN
     PERFORM fail_commit(consume."group", _fence);
   END IF;
 
+  PERFORM keep_group_for_sql(consume."group");
   _setting_name := format('pgcursus.consumes_%s_%s', _fence.group_id, _fence.log_id);
-  FOR _partition IN
-    SELECT w FROM lagging_partitions(_fence.group_id, _fence.log_id,
-                                     nullif(current_setting(_setting_name, true), '')::int) w
-     WHERE consume.max_records > 0
+  FOR _partition, _has_offset IN
+    SELECT w.* FROM lagging_partitions(_fence.group_id, _fence.log_id,
+                                       nullif(current_setting(_setting_name, true), '')::int) w
   LOOP
+    IF NOT _has_offset AND _has_started IS NULL THEN
+      _has_started := start_partitions(consume."group", _fence.group_id, _topic);
+    END IF;
+    EXIT WHEN consume.max_records = 0;
     SELECT c.from_offset, c.end_offset INTO _from, _end
       FROM claim_partition(_fence.group_id, _fence.log_id, _partition) c;
     CONTINUE WHEN _from IS NULL;
@@ -96,6 +106,13 @@ BEGIN
       _count := _count + 1;
       RETURN NEXT _record;
     END LOOP;
+    -- Checked after reading, so that a concurrent removal is noticed too.
+    SELECT p.earliest_offset INTO _earliest FROM partition_states p WHERE p.log_id = _fence.log_id AND p.partition = _partition;
+    IF _from < _earliest THEN
+      PERFORM fail_lost_position(consume."group", _topic.name, _partition, format(
+        'offsets %s to %s were removed before it consumed them', _from, _earliest - 1));
+    END IF;
+
     -- The offset also advances over control records and aborted records.
     IF _end > _from THEN
       INSERT INTO offset_commits (group_id, log_id, partition, next_offset)

@@ -4,8 +4,8 @@
 -- Tables:    group_definitions (written), group_members, offset_commits, transaction_states,
 --            transaction_offsets (read).
 --
--- Groups of other types and of connectors never expire. Locked groups, and groups with offsets pending in an
--- open transaction, are skipped. It also limits the number of rows that deleted groups leave behind.
+-- Groups of other types, of connectors and of SQL workers (keep_group_for_sql()) never expire. Locked groups, and groups
+-- with offsets pending in an open transaction, are skipped. It also limits the number of rows that deleted groups leave behind.
 CREATE OR REPLACE FUNCTION pgcursus_internal.expire_groups(_retention_ms bigint, OUT done bigint, OUT more boolean)
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp

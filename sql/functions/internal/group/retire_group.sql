@@ -1,6 +1,6 @@
 -- retire_group: unregisters a locked, empty group.
 --
--- Tables:    group_definitions, queue_positions, queue_deliveries, streams_groups (written).
+-- Tables:    group_definitions, queue_positions, queue_deliveries, streams_groups, lost_offsets (written).
 --
 -- The row stays, with an incremented registration epoch. The offsets belong to the old group ID and become invisible;
 -- trim_offset_commits() deletes them.
@@ -13,9 +13,10 @@ DECLARE
   _gone group_definitions;
 BEGIN
   UPDATE group_definitions g
-     SET registered = false, registration_epoch = g.registration_epoch + 1, kept_until = NULL
+     SET registered = false, registration_epoch = g.registration_epoch + 1, kept_until = NULL, has_lost_topic = false
    WHERE g.name = _group
   RETURNING g.* INTO _gone;
+  PERFORM record_lost_offsets(_gone.group_id, NULL, NULL);
   IF _gone.selector = 'queue' THEN
     PERFORM reset_queue_partition(_gone.group_id, t.log_id, p.n, NULL)
        FROM topic_definitions t

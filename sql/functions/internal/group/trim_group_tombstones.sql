@@ -1,7 +1,7 @@
 -- trim_group_tombstones: deletes the rows of deleted groups, except for the newest _kept.
 --
 -- Returns:   whether more may be due.
--- Tables:    group_definitions (written).
+-- Tables:    group_definitions, lost_offsets (written).
 --
 -- store_group() starts a new name above forgotten_group_epoch, so the registration epoch of a name still never
 -- decreases. A sequence is not transactional, so its new value is visible before the row disappears.
@@ -26,6 +26,7 @@ BEGIN
     CONTINUE WHEN NOT FOUND;
     PERFORM setval('forgotten_group_epoch', _epoch) FROM forgotten_group_epoch f WHERE f.last_value < _epoch;
     DELETE FROM group_definitions g WHERE g.name = _name;
+    DELETE FROM lost_offsets l WHERE l.group_name = _name;
     _count := _count + 1;
   END LOOP;
   RETURN _count = _limit;

@@ -1,8 +1,9 @@
 -- claim_partition: locks a partition for one worker of a consumer group until the transaction ends.
 --
 -- Arguments: _group_id  the group's ID, which changes when the name is registered again; _log_id, _partition.
--- Returns:   from_offset  the group's next offset; end_offset  the last stable offset. Both are NULL, and no lock is
---            held, if another worker has the partition or there is nothing to read.
+-- Returns:   from_offset  the group's committed offset, which may be below the log start offset; end_offset  the last
+--            stable offset. Both are NULL, and no lock is held, if another worker has the partition, the group has no
+--            offset, or there is nothing to read.
 -- Errors:    none.
 -- Tables:    offset_commits, partition_states, record_batches, transaction_partitions (read).
 --
@@ -16,12 +17,11 @@ BEGIN
   IF NOT pg_try_advisory_xact_lock(consumer_lock_key(_group_id, _log_id, _partition)) THEN
     RETURN;
   END IF;
-  SELECT greatest(p.earliest_offset, (
-           SELECT o.next_offset
-             FROM offset_commits o
-            WHERE o.group_id = _group_id AND o.log_id = _log_id AND o.partition = _partition
-            ORDER BY o.next_offset DESC
-            LIMIT 1)), p.committed_limit INTO from_offset, end_offset
+  SELECT (SELECT o.next_offset
+            FROM offset_commits o
+           WHERE o.group_id = _group_id AND o.log_id = _log_id AND o.partition = _partition
+           ORDER BY o.next_offset DESC
+           LIMIT 1), p.committed_limit INTO from_offset, end_offset
     FROM partition_tail(_log_id, _partition) p;
   SELECT least(end_offset, min(x.first_offset)) INTO end_offset
     FROM transaction_partitions x

@@ -1,12 +1,12 @@
--- lagging_partitions: the partitions in which a group has consumer lag, in the order in which to try them.
+-- lagging_partitions: the partitions in which a group has consumer lag or no offset, in the order in which to try them.
 --
 -- Arguments: _group_id, _log_id; _current  the partition that the caller has locked, or NULL.
--- Returns:   _current first, then the others, least recently committed first. A partition may turn out to be locked or
---            to have only uncommitted records.
+-- Returns:   those without a committed offset first, then _current, then the others, least recently committed first.
+--            A partition may turn out to be locked or to have only uncommitted records.
 -- Errors:    none.
 -- Tables:    partition_states, offset_commits, newest_batches, record_batches (read).
 CREATE OR REPLACE FUNCTION pgcursus_internal.lagging_partitions(_group_id bigint, _log_id bigint, _current int)
-RETURNS SETOF int
+RETURNS TABLE (partition int, has_offset boolean)
 LANGUAGE plpgsql STABLE
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 SET enable_seqscan = off
@@ -14,7 +14,7 @@ SET enable_bitmapscan = off
 AS $$
 BEGIN
   RETURN QUERY
-  SELECT p.partition
+  SELECT p.partition, done.next_offset IS NOT NULL
     FROM partition_states p
     LEFT JOIN LATERAL (
           SELECT o.next_offset, o.committed_at
@@ -23,8 +23,8 @@ BEGIN
            ORDER BY o.next_offset DESC
            LIMIT 1) done ON true
    WHERE p.log_id = _log_id
-     AND greatest(done.next_offset, p.earliest_offset)
-         < (SELECT t.high_watermark FROM partition_tail(p.log_id, p.partition) t)
-   ORDER BY p.partition = _current DESC NULLS LAST, done.committed_at NULLS FIRST, p.partition;
+     AND (done.next_offset IS NULL
+          OR done.next_offset < (SELECT t.high_watermark FROM partition_tail(p.log_id, p.partition) t))
+   ORDER BY done.next_offset IS NOT NULL, p.partition = _current DESC NULLS LAST, done.committed_at, p.partition;
 END
 $$;

@@ -5,7 +5,7 @@
 -- Errors:    none.
 -- Tables:    producer_states, latest_keys, latest_producers, log_segments, cleaner_states, queue_positions,
 --            queue_deliveries, nack_retries, stable_offset_floors, retention_schedule, log_epoch_ends, high_watermarks,
---            queue_holds, redriven_records, redrive_progress (written).
+--            queue_holds, redriven_records, redrive_progress, lost_offsets (written).
 --
 -- A chunk is a range of keys. With IN, stale statistics could make a plan rescan the subquery for each row.
 CREATE OR REPLACE FUNCTION pgcursus_internal.remove_partition_rows(_log_id bigint, _partition int)
@@ -103,6 +103,10 @@ AS $$
     DELETE FROM queue_holds h
      WHERE h.log_id = _log_id AND h.partition = _partition
     RETURNING 1
+  ), lost AS (
+    DELETE FROM lost_offsets l
+     WHERE l.log_id = _log_id AND l.partition = _partition
+    RETURNING 1
   ), redriven AS (
     DELETE FROM redriven_records r
      WHERE r.log_id = _log_id AND r.partition = _partition
@@ -135,4 +139,5 @@ AS $$
          + (SELECT count(*) FROM deliveries) + (SELECT count(*) FROM nacks) + (SELECT count(*) FROM floors)
          + (SELECT count(*) FROM schedule) + (SELECT count(*) FROM epoch_ends) + (SELECT count(*) FROM watermarks)
          + (SELECT count(*) FROM holds) + (SELECT count(*) FROM redriven) + (SELECT count(*) FROM redrives)
+         + (SELECT count(*) FROM lost)
 $$;

@@ -1,0 +1,83 @@
+-- A group that SQL workers use keeps its position. If it has lost it, or meets a gap, consume() fails.
+BEGIN;
+\ir ../helpers.sql
+SELECT no_plan();
+SELECT pg_temp.create_topic(t, 1) FROM unnest('{t,old,other,gaps}'::text[]) t \g /dev/null
+SELECT pg_temp.append(t, '{a,b,c}') FROM unnest('{t,other,gaps}'::text[]) t \g /dev/null
+
+CREATE FUNCTION pg_temp.got(_group text, _topic text DEFAULT 't', _max int DEFAULT 100) RETURNS text LANGUAGE plpgsql AS $$
+BEGIN
+  RETURN (SELECT coalesce(string_agg(text_of(c.payload), ' '), '') FROM consume(_group, _topic, _max) c);
+EXCEPTION WHEN object_not_in_prerequisite_state THEN
+  RETURN regexp_replace(SQLERRM, ' at [0-9].*', '');
+END
+$$;
+CREATE FUNCTION pg_temp.log(_topic text) RETURNS bigint LANGUAGE sql AS $$ SELECT log_id FROM topic_definition(_topic) $$;
+CREATE FUNCTION pg_temp.kafka_commit(_group text, _offset bigint, _topic text DEFAULT 't') RETURNS void LANGUAGE sql AS $$
+  SELECT FROM commit_group_offsets(_group, NULL, NULL, false, ARRAY[pg_temp.log(_topic)], '{0}', ARRAY[_offset], NULL, NULL)
+$$;
+CREATE FUNCTION pg_temp.topics(_group text) RETURNS text LANGUAGE sql AS $$ SELECT topics::text FROM groups WHERE "group" = _group $$;
+
+-- Expiry.
+SELECT pg_temp.kafka_commit(g, 1) FROM unnest('{moved,committing,unused}'::text[]) g \g /dev/null
+SELECT is(pg_temp.got('moved'), 'b c', 'a_worker_continues_from_the_offset_of_a_kafka_client');
+SELECT commit_offset('committing', 't', 0, 2), pg_temp.got('reset') \g /dev/null
+SELECT pg_temp.kafka_commit('reset', 2) \g /dev/null
+SELECT is((expire_groups(0)).done, 1::bigint, 'only_the_group_that_sql_never_used_expires');
+SELECT is(pg_temp.got('moved'), '', 'a_group_that_consume_has_used_keeps_its_offsets');
+SELECT is(pg_temp.got('committing'), 'c', 'so_does_one_that_commit_offset_has_used');
+SELECT is(pg_temp.got('reset'), 'c', 'so_does_a_group_of_workers_that_a_kafka_tool_has_reset');
+
+-- Lost offsets.
+SELECT is(pg_temp.got('unused'),
+          'group "unused" cannot continue in partition 0 of topic "t": its committed offset 1 expired or was deleted',
+          'an_expired_group_does_not_start_again');
+SELECT commit_offset('unused', 't', 0, 1) \g /dev/null
+SELECT is(pg_temp.got('unused'), 'b c', 'it_continues_from_a_chosen_offset');
+SELECT remove_group('moved') \g /dev/null
+SELECT alike(pg_temp.got('moved'), '%its committed offset 3 expired or was deleted', 'a_deleted_group_does_not_start_again');
+SELECT is(pg_temp.got('moved', 'other'), 'a b c', 'its_name_can_be_used_for_another_topic');
+SELECT remove_offsets('reset', ARRAY[pg_temp.log('t')], '{0}') \g /dev/null
+SELECT alike(pg_temp.got('reset'), '%its committed offset 3 expired or was deleted', 'a_deleted_offset_is_reported_too');
+SELECT count(*) FROM reset_offset('reset', 't', NULL, 'earliest') \g /dev/null
+SELECT is(pg_temp.got('reset'), 'a b c', 'an_administrator_can_replay_the_topic');
+
+-- Gaps.
+SELECT pg_temp.got('behind', 'gaps', 1), pg_temp.got('idle', 'gaps', 0), pg_temp.got('level', 'gaps', 2) \g /dev/null
+SELECT trim_partition(pg_temp.log('gaps'), 0, 2) \g /dev/null
+SELECT is(pg_temp.got('behind', 'gaps'),
+          'group "behind" cannot continue in partition 0 of topic "gaps": offsets 1 to 1 were removed before it consumed them',
+          'removed_records_are_not_skipped');
+SELECT alike(pg_temp.got('idle', 'gaps'), '%offsets 0 to 1 were removed%', 'nor_before_the_first_record_of_a_group');
+SELECT is(pg_temp.got('level', 'gaps'), 'c', 'a_group_at_the_log_start_offset_continues');
+SELECT is(pg_temp.got('new', 'gaps'), 'c', 'a_new_group_starts_there');
+SELECT trim_partition(pg_temp.log('gaps'), 0, 3) \g /dev/null
+SELECT alike(pg_temp.got('behind', 'gaps'), '%offsets 1 to 2 were removed%', 'the_gap_is_reported_in_an_empty_partition');
+SELECT commit_offset('behind', 'gaps', 0, 3) \g /dev/null
+SELECT is(pg_temp.got('behind', 'gaps'), '', 'a_commit_accepts_the_gap');
+
+-- Deleting or truncating one of several topics.
+SELECT register_group('listed', 'topics', 'old,t'), register_group('matched', 'pattern', 'o*'),
+       register_group('single', 'topic', 'old'), pg_temp.kafka_commit('narrowed', 2) \g /dev/null
+SELECT register_group('narrowed', 'topic', 'old'), pg_temp.got('listed'), pg_temp.got('matched', 'other') \g /dev/null
+SELECT commit_offset('listed', 'old', 0, 0) \g /dev/null
+SELECT count(*) FROM truncate_topic('old', 1) \g /dev/null
+SELECT is(pg_temp.topics('listed'), '{old,t}', 'a_truncated_topic_stays_in_a_group_with_other_topics');
+SELECT is(pg_temp.topics('single'), NULL, 'a_group_without_other_topics_is_removed');
+SELECT drop_topic('old') \g /dev/null
+SELECT is(ARRAY[pg_temp.topics('listed'), pg_temp.got('listed')], '{"{t}",""}', 'a_list_of_topics_keeps_its_other_offsets');
+SELECT is(pg_temp.got('matched', 'other'), '', 'so_does_a_pattern');
+SELECT is(pg_temp.got('narrowed'), 'c', 'so_does_a_group_that_no_longer_subscribed_to_the_other_topic');
+SELECT pg_temp.create_topic('old', 1) \g /dev/null
+SELECT is(register_group('listed', 'topics', 'old,t'), 'old,t', 'a_recreated_topic_can_be_registered_again');
+SELECT is(register_group('matched', 'pattern', 'o*'), 'old,other', 'a_pattern_finds_it_again');
+SELECT is(pg_temp.got('listed'), '', 'that_keeps_the_offsets_too');
+SELECT is(pg_temp.error_of($$SELECT register_group('listed', 'topics', 'other,t')$$) ->> 'code', 'group_differs',
+          'the_subscription_is_then_fixed_again');
+
+SELECT drop_topic('t') \g /dev/null
+SELECT pg_temp.run_steps('remove_old_logs()'), pg_temp.run_steps('trim_offset_commits()') \g /dev/null
+SELECT is_empty('SELECT log_id FROM offset_commits UNION SELECT log_id FROM lost_offsets EXCEPT SELECT log_id FROM topic_definitions',
+                'a_deleted_topic_leaves_no_offsets_behind');
+SELECT * FROM finish();
+ROLLBACK;
