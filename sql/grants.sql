@@ -54,7 +54,7 @@ WITH wanted (role, privilege, kind, names) AS (VALUES
   pgcursus_internal.classic_group_join_member, pgcursus_internal.classic_group_sync_member, pgcursus_internal.classic_group_sync_late, pgcursus_internal.classic_group_record_heartbeat, pgcursus_internal.classic_group_remove_members,
   pgcursus_internal.describe_groups_with_members, pgcursus_internal.group_generation, pgcursus_internal.list_group_offsets,
   pgcursus_internal.find_offsets, pgcursus_internal.create_topic_with_configs, pgcursus_internal.add_partitions, pgcursus_internal.find_topics, pgcursus_internal.record_rules,
-  pgcursus_internal.preferred_leaders, pgcursus_internal.replica_assignments
+  pgcursus_internal.preferred_leaders, pgcursus_internal.replica_assignments, pgcursus_internal.salted_log_id, pgcursus_internal.salted_log_ids
 '),
 
 ('pgcursus_broker', 'EXECUTE', 'FUNCTION', '
@@ -254,13 +254,13 @@ WITH wanted (role, privilege, kind, names) AS (VALUES
 ('pgcursus_writer', 'EXECUTE', 'FUNCTION', '
   pgcursus.publish, pgcursus.publish_batch, pgcursus.publish_now, pgcursus.publish_batch_now,
   pgcursus.outbox, pgcursus.remove_outbox,
-  pgcursus.commit_offset, pgcursus.append_stream, pgcursus.consume, pgcursus.project,
+  pgcursus.commit_offset, pgcursus.append_stream, pgcursus.lock_streams, pgcursus.consume, pgcursus.project,
   pgcursus.take, pgcursus.acknowledge, pgcursus.release, pgcursus.reject, pgcursus.extend
 '),
 -- Called by the SECURITY INVOKER functions, which accept any type or create triggers.
 ('pgcursus_writer', 'EXECUTE', 'FUNCTION', '
   pgcursus_internal.bytes_of, pgcursus_internal.bytes_of_each, pgcursus_internal.enqueue_record, pgcursus_internal.enqueue_record_batch, pgcursus_internal.append_now,
-  pgcursus_internal.append_batch_now, pgcursus_internal.append_to_stream, pgcursus_internal.put_value,
+  pgcursus_internal.append_batch_now, pgcursus_internal.append_to_stream, pgcursus_internal.lock_stream_partitions, pgcursus_internal.put_value,
   pgcursus_internal.check_outbox, pgcursus_internal.collect_rows, pgcursus_internal.publish_rows
 ')
 ), roles (role, wanted) AS (

@@ -44,6 +44,7 @@ CALLS = {
     "publish_batch": ("produce", "'NAME', '{k}'::text[], '{v}'::text[]"),
     "publish_batch_now": ("produce", "'NAME', '{k}'::text[], '{v}'::text[]"),
     "append_stream": ("produce", "'NAME-events', 'new'::text, 1, 'type', 'v'::text"),
+    "lock_streams": ("produce", "'NAME-events', ARRAY['new']"),
     "pending_records": ("produce", "'NAME'"),
     "cancel_delayed": ("produce", "'NAME', id => 1"),
     "outbox": ("produce", "'public.source', 'NAME'"),

@@ -42,4 +42,14 @@ with Session() as first, Session() as second, Session() as observer:
     )
     equal(second.run(append("b", 1, 1)), "appended|{other_partition}|{0}|", "the_retry_returns_the_streams_partition")
     equal(observer.run("SELECT count(*) FROM records WHERE topic = 't' AND key = 'b'"), "1", "there_is_one_event")
+
+    # Two transfers between four aggregates, which append to the two partitions in opposite orders.
+    keys = "SELECT array_agg(n::text) FROM generate_series(1, 20) n, topic_definitions t WHERE stream_partition(t, n::text::bytea) = {}"
+    (a, d, *_), (b, c, *_) = (observer.run(keys.format(number)).strip("{}").split(",") for number in (0, 1))
+    event = "SELECT append_stream('t', '{}'::text, 1, 'Moved', 'x'::text) >= 0"
+    first.run(f"BEGIN; SELECT lock_streams('t', ARRAY['{a}', '{b}']); {event.format(a)}")
+    second.send(f"BEGIN; SELECT lock_streams('t', ARRAY['{c}', '{d}']); {event.format(c)}; {event.format(d)}; COMMIT")
+    wait_until_blocked(observer, second)
+    equal(first.run(f"{event.format(b)}; COMMIT"), "t", "lock_streams_prevents_a_deadlock")
+    equal(second.response().split(), ["t", "t"], "the_second_transfer_follows")
 finish()

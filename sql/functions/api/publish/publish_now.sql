@@ -6,6 +6,9 @@
 -- Errors:    as publish(); serialization_failure above READ COMMITTED after a concurrent append: retry the transaction.
 -- Tables:    as append_now().
 --
+-- It first appends the partition's records that publish() has accepted and that this transaction can see, so it never
+-- overtakes them.
+--
 -- Use it in short transactions that need the offset, and publish() otherwise: all other writers of the partition wait
 -- until the transaction ends. To avoid deadlocks, write to several partitions in topic and partition order, as
 -- publish_batch_now() does.

@@ -16,7 +16,7 @@
 -- Tables:    partition_states (locked, above READ COMMITTED), and as append_events().
 --
 -- Locking and durability are as in publish_now(). Above READ COMMITTED a concurrent append can also cause
--- unique_violation.
+-- unique_violation. Call lock_streams() before appending to several aggregates.
 CREATE OR REPLACE FUNCTION pgcursus.append_stream(
   topic text, key anycompatible, expected_version bigint, event_type text, payload anyelement,
   metadata text DEFAULT NULL, schema_version bigint DEFAULT 1, event_id text DEFAULT NULL,

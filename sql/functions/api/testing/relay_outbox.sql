@@ -4,7 +4,7 @@
 -- Returns:   the number of records appended, which excludes those with a duplicate idempotency key.
 -- Example:   SELECT pgcursus.relay_outbox();
 -- Errors:    as check_test_database(); object_not_in_prerequisite_state if a partition rejects the records.
--- Tables:    outbox_records, delayed_records (written), and as append_outbox_records().
+-- Tables:    outbox_records, delayed_records (written), and as append_locked_outbox_records().
 --
 -- It relays the records of the current transaction and all committed ones. read(), consume() and take() can then return
 -- them in the same transaction, and a rollback undoes everything. The partitions stay locked until the transaction
@@ -18,22 +18,19 @@ SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
 DECLARE
   _due_by CONSTANT timestamptz := coalesce(due_by, clock_timestamp());
-  _count  bigint := 0::bigint;
-  _result relay_result;
+  _ids    bigint[];
+  _keys   bigint[];
+  _key    bigint;
 BEGIN
   PERFORM check_test_database('relay_outbox');
   PERFORM move_delayed_records(ARRAY(
     SELECT d.id FROM delayed_records d WHERE d.deliver_at <= _due_by ORDER BY d.deliver_at, d.id FOR UPDATE));
-  FOR _result IN SELECT * FROM append_outbox_records(lock_outbox_records()) LOOP
-    IF _result.is_held THEN
-      RAISE EXCEPTION USING ERRCODE = 'object_not_in_prerequisite_state',
-        MESSAGE = format('could not append to partition %s of topic "%s": append() returned status %s',
-                         _result.partition, _result.topic, _result.append_status);
-    ELSIF _result.dropped_count > 0 THEN
-      RAISE WARNING 'dropped % published records: topic "%" was truncated or deleted', _result.dropped_count, _result.topic;
-    END IF;
-    _count := _count + _result.record_count;
+  SELECT coalesce(array_agg(o.id), '{}'), coalesce(array_agg(DISTINCT partition_lock_key(o.log_id, o.partition)), '{}')
+    INTO _ids, _keys
+    FROM outbox_records o;
+  FOR _key IN SELECT k FROM unnest(_keys) k ORDER BY k LOOP
+    PERFORM pg_advisory_xact_lock(_key);
   END LOOP;
-  RETURN _count;
+  RETURN append_locked_outbox_records(_ids);
 END
 $$;

@@ -33,6 +33,7 @@ BEGIN
   LOOP
     PERFORM lock_partition(_found.log_id, _part.partition);
     PERFORM check_snapshot(_found.log_id, _part.partition);
+    PERFORM flush_outbox(_found.log_id, _part.partition, _part.ids[1]);
     SELECT max(m.end_offset), max(m.append_status) INTO _end, _status FROM append_outbox_records(_part.ids) m;
     IF _status IS NOT NULL THEN
       PERFORM fail_unexpected_status(_found.log_id, _part.partition, _status);

@@ -41,15 +41,9 @@ BEGIN
                        ' producer_epoch of 0 or more', _topic.name);
   END IF;
 
-  -- An existing stream stays in its partition.
-  SELECT v.partition INTO _partition
-    FROM stream_versions v
-   WHERE v.log_id = _topic.log_id AND v.stream_key = short_key(_key)
-   ORDER BY v.version DESC
-   LIMIT 1;
-  _partition := coalesce(_partition, CASE _topic.partitioner WHEN 'murmur2' THEN (murmur2(_key) % _topic.partition_count)::int
-                                                             ELSE partition_of_key(_key, _topic.partition_count) END);
+  _partition := stream_partition(_topic, _key);
   PERFORM check_snapshot(_topic.log_id, _partition);
+  PERFORM flush_outbox(_topic.log_id, _partition);
   _result := append_events(
     _topic.log_id, _topic.revision, _partition, _bytes, false, 1, ARRAY[_key],
     ARRAY[_expected_version], ARRAY[_payload],

@@ -5,7 +5,8 @@
 --              partition is locked or already has held records.
 -- Returns:   a relay_result per batch, in partition and offset order, and one for any duplicates. `more` is NULL.
 -- Errors:    none.
--- Tables:    outbox_records, published_keys, outbox_key_states, and as append() (written).
+-- Tables:    outbox_records, published_keys, outbox_key_states, and as append() (written), skipped_outbox_records
+--            (read).
 --
 -- Records with a used idempotency key are dropped, as are those of a truncated or deleted topic; the result counts
 -- both. Records that append() rejects for another reason are held. Batches are about 256 KiB, like a broker's. Building
@@ -47,7 +48,9 @@ BEGIN
            CASE WHEN count(t.event_id) > 0 THEN array_agg(t.event_id) END AS event_ids,
            CASE WHEN count(t.payload_digest) > 0 THEN array_agg(t.payload_digest) END AS payload_digests,
            EXISTS (SELECT FROM outbox_records s
-                    WHERE s.log_id = t.log_id AND s.partition = t.partition AND s.is_held) AS has_held
+                    WHERE s.log_id = t.log_id AND s.partition = t.partition AND s.is_held)
+             OR EXISTS (SELECT FROM skipped_outbox_records s
+                         WHERE s.log_id = t.log_id AND s.partition = t.partition) AS has_held
       FROM (SELECT u.*, (sum(u.byte_count) OVER (PARTITION BY u.log_id, u.partition ORDER BY u.id) - u.byte_count)
                         / 262144 AS batch
               FROM taken u
@@ -63,7 +66,8 @@ BEGIN
     _moved := ROW(_batch.log_id, _batch.partition, NULL, 0, false, NULL, _batch.topic, 0, 0, NULL)::relay_result;
     IF _batch.is_first AND NOT _are_locked THEN
       _is_held := _batch.has_held;
-      WHILE NOT _is_held AND NOT pg_try_advisory_xact_lock(partition_lock_key(_batch.log_id, _batch.partition)) LOOP
+      WHILE NOT _is_held LOOP
+        EXIT WHEN pg_try_advisory_xact_lock(partition_lock_key(_batch.log_id, _batch.partition));
         _is_held := _wait_ms <= 0;
         _wait_ms := _wait_ms - 1;
         PERFORM pg_sleep(0.001) WHERE NOT _is_held;

@@ -19,16 +19,20 @@ DECLARE
   _from   CONSTANT outbox_progress := relay_position();
   _oldest record;
 BEGIN
-  SELECT s.id, s.xid, s.is_held, s.staged_at INTO _oldest FROM outbox_records s ORDER BY s.id LIMIT 1;
+  SELECT s.id, s.staged_at INTO _oldest FROM outbox_records s ORDER BY s.id LIMIT 1;
   delay_us := greatest((extract(epoch FROM clock_timestamp() - _oldest.staged_at) * 1000000)::bigint, 0);
-  IF _oldest.is_held THEN
-    SELECT s.id, s.xid INTO _oldest FROM outbox_records s WHERE s.id > _oldest.id AND NOT s.is_held ORDER BY s.id LIMIT 1;
-  END IF;
+  SELECT s.id, s.xid INTO _oldest
+    FROM outbox_records s
+   WHERE s.id >= _oldest.id AND NOT s.is_held AND s.id NOT IN (SELECT k.id FROM skipped_outbox_records k)
+   ORDER BY s.id
+   LIMIT 1;
   -- newly_committed_records() finds the transactions that are visible now and were not visible in `seen`.
   was_missed := coalesce(_oldest.id <= _from.position
                          AND (pg_visible_in_snapshot(_oldest.xid, _from.seen)
                               OR NOT pg_visible_in_snapshot(_oldest.xid, pg_current_snapshot())), false);
-  IF was_missed AND pg_try_advisory_xact_lock(1885823843, 4) THEN
+  IF NOT was_missed THEN
+    RETURN;
+  ELSIF pg_try_advisory_xact_lock(1885823843, 4) THEN
     PERFORM set_config('synchronous_commit', 'off', true);  -- a lost reset is repeated by the next check
     UPDATE outbox_progress SET (seen, position) = (pg_current_snapshot(), 0);
   END IF;

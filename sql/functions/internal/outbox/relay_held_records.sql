@@ -3,7 +3,7 @@
 -- Arguments: _after_log_id, _after_partition  the partition of the previous call, for round-robin; initially 0, 0.
 -- Returns:   as relay_outbox_records(): one row, or none if no records are held. is_held: the records are still held.
 -- Errors:    as prepare_relay().
--- Tables:    outbox_records, and as append_outbox_records() (written).
+-- Tables:    outbox_records, skipped_outbox_records, and as append_outbox_records() (written).
 --
 -- It holds no other partition while it waits, so it blocks no other append. The lock queue is fair, so it gets the lock
 -- even if brokers append continuously.
@@ -21,18 +21,18 @@ DECLARE
   _ids         bigint[];
   _is_held     boolean;
 BEGIN
+  WITH held AS NOT MATERIALIZED (
+    SELECT s.log_id, s.partition FROM outbox_records s WHERE s.is_held
+     UNION ALL
+    SELECT s.log_id, s.partition FROM skipped_outbox_records s)
   SELECT h.log_id, h.partition INTO _held
-    FROM ((SELECT 1 AS turn, s.log_id, s.partition
-             FROM outbox_records s
-            WHERE s.is_held AND (s.log_id, s.partition) > (_after_log_id, _after_partition)
+    FROM ((SELECT 1 AS turn, s.*
+             FROM held s
+            WHERE (s.log_id, s.partition) > (_after_log_id, _after_partition)
             ORDER BY s.log_id, s.partition
             LIMIT 1)
            UNION ALL
-          (SELECT 2, s.log_id, s.partition
-             FROM outbox_records s
-            WHERE s.is_held
-            ORDER BY s.log_id, s.partition
-            LIMIT 1)) h
+          (SELECT 2, s.* FROM held s ORDER BY s.log_id, s.partition LIMIT 1)) h
    ORDER BY h.turn
    LIMIT 1;
   IF NOT FOUND THEN
@@ -49,6 +49,9 @@ BEGIN
   END IF;
   IF NOT _is_held THEN
     PERFORM pg_advisory_xact_lock(1885823843, 5);  -- for spin_for_partition_lock()
+    WITH skipped AS (
+      DELETE FROM skipped_outbox_records s WHERE s.log_id = _held.log_id AND s.partition = _held.partition RETURNING s.id)
+    UPDATE outbox_records r SET is_held = true WHERE r.id = ANY (ARRAY(SELECT s.id FROM skipped s));
     SELECT array_agg(m.id) INTO _ids
       FROM (SELECT s.id, sum(s.byte_count) OVER (ORDER BY s.id) - s.byte_count AS bytes_before
               FROM (SELECT r.id, r.byte_count

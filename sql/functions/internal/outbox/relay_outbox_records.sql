@@ -2,9 +2,9 @@
 --
 -- Arguments: none.
 -- Returns:   a relay_result per partition, and one without a partition for duplicates. is_held without a partition
---            means that prepare_relay() returned false.
+--            means that prepare_relay() returned false, or that records were skipped.
 -- Errors:    as prepare_relay().
--- Tables:    outbox_progress (written), outbox_records, and as append_outbox_records().
+-- Tables:    outbox_progress, skipped_outbox_records (written), outbox_records, and as append_outbox_records().
 --
 -- Each record is appended exactly once: the delete and the append share a transaction, and one session relays at a
 -- time. Order is preserved: committed records move in id order, and a transaction that has seen a record publishes with
@@ -30,6 +30,7 @@ DECLARE
   _poll           record;
   _chunk          record;
   _more           boolean;
+  _locked         bigint[];
 BEGIN
   _from := relay_position();
   IF _from.position = _everything THEN
@@ -90,10 +91,21 @@ BEGIN
     DELETE FROM outbox_progress p WHERE p.id = _from.id;
     PERFORM set_config('pgcursus.outbox_snapshot', _chunk.seen::text, false);
   END IF;
+  -- An application's transaction that has flushed a record must not stop the relay for all other partitions.
+  _locked := ARRAY(SELECT s.id FROM outbox_records s WHERE s.id = ANY (_chunk.ids) FOR UPDATE SKIP LOCKED);
+  IF cardinality(_locked) < cardinality(_chunk.ids) THEN
+    INSERT INTO skipped_outbox_records (log_id, partition, id)
+    SELECT s.log_id, s.partition, s.id
+      FROM outbox_records s
+     WHERE s.id = ANY (ARRAY(SELECT unnest(_chunk.ids) EXCEPT SELECT unnest(_locked)))
+        ON CONFLICT DO NOTHING;
+    RETURN NEXT ROW(NULL, NULL, NULL, 0, true, _more, NULL, 0, 0, NULL)::relay_result;
+  END IF;
+
   RETURN QUERY
   SELECT m.log_id, m.partition, max(m.end_offset), sum(m.record_count)::int, bool_or(m.is_held), _more,
          min(m.topic), sum(m.dropped_count)::int, sum(m.duplicate_count)::int, max(m.append_status)
-    FROM append_outbox_records(_chunk.ids, false) m
+    FROM append_outbox_records(_locked, false) m
    GROUP BY m.log_id, m.partition;
 END
 $$;

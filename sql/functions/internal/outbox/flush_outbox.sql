@@ -1,0 +1,25 @@
+-- flush_outbox: locks a partition for a direct append from SQL, and first appends its visible outbox records.
+--
+-- Arguments: _log_id, _partition; _before_id  only records with a smaller ID are appended.
+-- Errors:    as append_locked_outbox_records().
+-- Tables:    outbox_records (read), and as append_locked_outbox_records().
+--
+-- A direct append would otherwise overtake records that were published before it, in this transaction or a committed one.
+CREATE OR REPLACE FUNCTION pgcursus_internal.flush_outbox(
+  _log_id bigint, _partition int, _before_id bigint DEFAULT 9223372036854775807)
+RETURNS void
+LANGUAGE plpgsql VOLATILE
+-- Use the index even if the statistics say that the table is empty.
+SET enable_seqscan = off
+SET enable_bitmapscan = off
+AS $$
+DECLARE
+  _ids bigint[];
+BEGIN
+  PERFORM lock_partition(_log_id, _partition);
+  _ids := ARRAY(SELECT o.id FROM outbox_records o WHERE o.log_id = _log_id AND o.partition = _partition AND o.id < _before_id);
+  IF _ids <> '{}' THEN
+    PERFORM append_locked_outbox_records(_ids);
+  END IF;
+END
+$$;
