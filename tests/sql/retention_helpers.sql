@@ -91,6 +91,7 @@ LANGUAGE sql AS $$
   UPDATE pgcursus_internal.cleaner_states SET active_since = active_since - _time, last_appended_at = last_appended_at - _time,
                                  deleted_since = deleted_since - _time, last_deleted_at = last_deleted_at - _time;
   UPDATE pgcursus_internal.latest_keys SET deleted_at = deleted_at - _time;
+  UPDATE pgcursus_internal.transaction_partitions SET emptied_at = emptied_at - _time;
   UPDATE pgcursus_internal.retention_schedule SET due_at = due_at - _time;
   UPDATE pgcursus_internal.housekeeping_progress SET reviewed_at = reviewed_at - _time;
 $$;

@@ -75,7 +75,7 @@ SELECT pg_temp.append('p', '{z}', 0, NULL, _keys => '{c}') \g /dev/null
 SELECT pg_temp.close('p') \g /dev/null
 SELECT is(pg_temp.compacted(0.001, 900), '3 3 6', 'a_newer_record_that_is_not_idempotent_takes_the_anchor');
 SELECT is(pg_temp.outcome(pg_temp.append('p', '{x}', 0, 'idem', 1, 4)), 'duplicate of 9', 'the_state_is_kept_all_the_same');
-SELECT is(pg_temp.outcome(pg_temp.append('p', '{x}', 0, 'idem', 1, 2)), 'duplicate of 9', 'a_duplicate_of_an_earlier_record_is_detected');
+SELECT is(pg_temp.outcome(pg_temp.append('p', '{x}', 0, 'idem', 1, 2)), 'duplicate of 1', 'a_duplicate_of_an_earlier_record_is_detected');
 SELECT is(pg_temp.outcome(pg_temp.append('p', '{x}', 0, 'idem', 1, 5)), 'appended 13-13', 'the_producer_continues_after_compaction');
 
 -- Transactional records are not removed and supersede nothing.

@@ -15,7 +15,7 @@ SELECT pg_temp.alter(t, '{"retention_ms": 60000}') FROM unnest('{t,e}'::text[]) 
 SELECT pg_temp.let_pass('2 minutes'), pg_temp.retain(), publish_now('t', 'k', 'kept') \g /dev/null
 -- Only DeleteRecords removes the queues' unsettled jobs.
 SELECT trim_partition(t.log_id, 0, 3), pg_temp.retain() FROM topic_definition('t') t \g /dev/null
-SELECT is((SELECT count(*) FROM record_batches b WHERE b.payloads = '{expired}'), 4::bigint, 'the_rows_are_still_stored');
+SELECT is((SELECT count(*) FROM record_batches b WHERE b.payloads = '{expired}'), 3::bigint, 'the_rows_are_still_stored');
 
 SELECT is((SELECT array_agg(r."offset") FROM records r), '{3}', 'the_view_records_omits_expired_records');
 SELECT is((SELECT array_agg(r."offset") FROM read('t', 0, 0) r), '{3}', 'read');
@@ -26,7 +26,7 @@ SELECT is((SELECT count(s."offset") FROM show_records('t', 0, '0', NULL, false, 
 SELECT is((SELECT array_agg(r."offset") FROM take('released', 't', 9) r), '{3}', 'expired_records_are_not_redelivered');
 SELECT reject(:'receipt') \g /dev/null
 SELECT is((SELECT count(*) FROM outbox_records), 0::bigint, 'expired_records_are_not_dead_lettered');
-SELECT is((SELECT count(*) FROM read_stream('e', 'k')), 0::bigint, 'read_stream_omits_expired_events');
+SELECT throws_ok($$SELECT * FROM read_stream('e', 'k')$$, '55000', NULL, 'read_stream_reports_expired_events');
 SELECT is((SELECT (s.version, s.last_event_at)::text FROM streams s), '(1,)', 'the_view_streams_keeps_the_version_of_expired_events');
 SELECT * FROM finish();
 ROLLBACK;

@@ -2,9 +2,10 @@
 --
 -- Arguments: topic, key    the aggregate;
 --            from_version  the first version to return.
--- Returns:   one row per retained event; no rows for an unknown key. Snapshots are ignored.
+-- Returns:   one row per event from that version on; no rows for an unknown key. Snapshots are ignored.
 -- Example:   SELECT version, event_type FROM pgcursus.read_stream('orders', 'order-7');
--- Errors:    undefined_object for an unknown topic; insufficient_privilege if the role may not read the topic.
+-- Errors:    undefined_object for an unknown topic; insufficient_privilege if the role may not read the topic;
+--            object_not_in_prerequisite_state if retention or DeleteRecords has removed one of these events.
 -- Tables:    topic_definitions, stream_versions, record_batches, partition_states (read).
 CREATE OR REPLACE FUNCTION pgcursus.read_stream(topic text, key bytea, from_version bigint DEFAULT 1)
 RETURNS SETOF pgcursus.stream_event
@@ -19,6 +20,8 @@ AS $$
 #variable_conflict use_column
 DECLARE
   _log_id bigint := (readable_topic(read_stream.topic, NULL)).log_id;
+  _count  bigint;
+  _head   bigint;
 BEGIN
   RETURN QUERY
   SELECT r.version, r.event_type,
@@ -29,5 +32,15 @@ BEGIN
    WHERE r.log_id = _log_id AND r.stream_key = short_key(read_stream.key)
      AND r.version >= read_stream.from_version AND r.record_offset >= p.earliest_offset
    ORDER BY r.version;
+
+  GET DIAGNOSTICS _count = ROW_COUNT;
+  _head := stream_version(_log_id, read_stream.key);
+  IF _count <= _head - greatest(read_stream.from_version, 1) AND read_stream.from_version IS NOT NULL THEN
+    RAISE EXCEPTION USING ERRCODE = 'object_not_in_prerequisite_state',
+      MESSAGE = format('versions %s to %s of stream "%s" in topic "%s" have been removed',
+                       greatest(read_stream.from_version, 1), _head - _count, encode(read_stream.key, 'escape'),
+                       read_stream.topic),
+      HINT = format('Start from a snapshot, and read from version %s or later.', _head - _count + 1);
+  END IF;
 END
 $$;

@@ -8,7 +8,7 @@
 --              also for a partial duplicate; wrong_first_sequence;
 --            got_value, expected_value  set for the last two statuses, as client sequence numbers.
 -- Errors:    none.
--- Tables:    record_batches, producer_states (read).
+-- Tables:    producer_states (read), and as find_sequence().
 --
 -- Sequences are compared modulo 2^31: a batch counts as earlier or later than expected, whichever is nearer. An earlier
 -- batch is a duplicate only if it is found in the log or in producer_states: an unknown producer may start at any
@@ -34,38 +34,18 @@ BEGIN
     status := 'appended';
     RETURN;
   END IF;
-  IF _ahead > 1073741824 THEN
-    SELECT s.last_offset INTO last_offset
-      FROM ((SELECT b.base_offset + _last - b.first_sequence AS last_offset, b.first_sequence
-               FROM record_batches b
-              WHERE b.log_id = _log_id AND b.partition = _partition AND b.producer_id = _producer_id
-                AND b.producer_epoch = _producer_epoch AND b.last_sequence >= _last AND b.idempotent
-              ORDER BY b.last_sequence
-              LIMIT 1)
-            UNION ALL
-            SELECT p.last_offset, _first
-              FROM producer_states p
-             WHERE p.log_id = _log_id AND p.partition = _partition AND p.producer_id = _producer_id
-               AND p.producer_epoch = _producer_epoch AND p.last_sequence = _last) s
-     WHERE s.first_sequence <= _first
-     LIMIT 1;
-    IF last_offset IS NULL AND _last <= _known_sequence THEN
-      WITH produced AS NOT MATERIALIZED (
-        SELECT b.first_sequence, b.last_sequence, b.base_offset - b.first_sequence AS shift
-          FROM record_batches b
-         WHERE b.log_id = _log_id AND b.partition = _partition AND b.producer_id = _producer_id
-           AND b.producer_epoch = _producer_epoch AND b.idempotent)
-      SELECT _last + l.shift INTO last_offset
-        FROM (SELECT r.* FROM produced r WHERE r.last_sequence >= _first ORDER BY r.last_sequence LIMIT 1) f,
-             (SELECT r.* FROM produced r WHERE r.last_sequence >= _last ORDER BY r.last_sequence LIMIT 1) l
-       WHERE f.first_sequence <= _first AND l.first_sequence <= _last AND f.shift = l.shift
-         AND (_is_part OR (f.first_sequence = _first AND l.last_sequence = _last));
-    END IF;
-    IF last_offset IS NULL AND _last <= _known_sequence THEN
-      SELECT -1::bigint INTO last_offset
+  IF _ahead > 1073741824 AND _last <= _known_sequence THEN
+    SELECT _last + l.shift INTO last_offset
+      FROM find_sequence(_log_id, _partition, _producer_id, _producer_epoch, _first) f,
+           find_sequence(_log_id, _partition, _producer_id, _producer_epoch, _last) l
+     WHERE f.shift = l.shift
+       AND (_is_part OR f.sequences = l.sequences
+            OR ((f.is_removed OR lower(f.sequences) = _first) AND (l.is_removed OR upper(l.sequences) = _last + 1)));
+    IF NOT FOUND THEN
+      SELECT CASE WHEN p.last_sequence = _last THEN p.last_offset ELSE -1 END INTO last_offset
         FROM producer_states p
        WHERE p.log_id = _log_id AND p.partition = _partition AND p.producer_id = _producer_id
-         AND p.producer_epoch = _producer_epoch AND p.first_delayed_sequence <= _first;
+         AND p.producer_epoch = _producer_epoch AND (p.last_sequence = _last OR p.first_delayed_sequence <= _first);
     END IF;
   END IF;
   IF last_offset IS NOT NULL THEN

@@ -6,7 +6,7 @@
 --            done  the number of rows rewritten or deleted; records, bytes  the amounts removed.
 -- Errors:    none.
 -- Tables:    record_batches, log_segments, partition_states, latest_keys (written), latest_producers,
---            transaction_states (read), and as save_producer_states().
+--            transaction_states (read), and as save_producer_states() and compact_markers().
 --
 -- Once index_latest() has indexed its key, a record is removed if a closed segment has a later record with that key, or
 -- if its transaction was aborted. Each producer's latest record is kept.
@@ -34,6 +34,7 @@ DECLARE
   _empty_bases bigint[] := ARRAY[]::bigint[];
   _freed       bigint;
   _batch       record;
+  _markers     record;
 BEGIN
   cleaner := _cleaner;
   done := 0;
@@ -118,17 +119,23 @@ BEGIN
     DELETE FROM record_batches b
      WHERE b.log_id = cleaner.log_id AND b.partition = cleaner.partition
        AND b.base_offset = ANY (_empty_bases);
+  END IF;
+  _markers := compact_markers(cleaner.log_id, cleaner.partition, cleaner.pass_offset, least(_to, _last), _before);
+  cleaner.pass_deleted_since := least(cleaner.pass_deleted_since, _markers.emptied_since);
+  IF cardinality(_empty_bases) > 0 OR _markers.removed_count > 0 THEN
     -- The end offset does not move, but the update lets check_snapshot() detect the deletion.
     UPDATE partition_states p
        SET end_offset = greatest(p.end_offset, _to)
      WHERE p.log_id = cleaner.log_id AND p.partition = cleaner.partition;
   END IF;
+
+  done := done + _markers.removed_count;
   IF done > 0 THEN
     UPDATE log_segments s
-       SET (byte_count, keyed_bytes) = (s.byte_count - bytes, s.keyed_bytes - bytes)
+       SET (byte_count, keyed_bytes) = (s.byte_count - bytes - _markers.removed_bytes, s.keyed_bytes - bytes)
      WHERE s.log_id = cleaner.log_id AND s.partition = cleaner.partition
        AND s.base_offset = _segment.base_offset;
-    cleaner.closed_bytes := cleaner.closed_bytes - bytes;
+    cleaner.closed_bytes := cleaner.closed_bytes - bytes - _markers.removed_bytes;
     cleaner.keyed_bytes := cleaner.keyed_bytes - bytes;
     PERFORM notify_trimmed(cleaner.log_id, cleaner.partition, _to);
   END IF;

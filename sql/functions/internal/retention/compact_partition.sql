@@ -64,7 +64,7 @@ BEGIN
   IF _cleaner.pass_end IS NULL THEN
     _stable := least((SELECT x.first_offset FROM first_unstable_offset(_log_id, _partition) x),
                      (SELECT t.committed_limit FROM partition_tail(_log_id, _partition) t), _cleaner.active_base);
-    IF _cleaner.indexed_offset < _stable AND is_cleanable(_topic, _partition, _cleaner.indexed_offset) THEN
+    IF (CASE WHEN _cleaner.indexed_offset < _stable THEN is_cleanable(_topic, _partition, _cleaner.indexed_offset) END) THEN
       _cleaner := index_latest(_cleaner, _stable);
       _cleaner.deleted_since := least(_cleaner.deleted_since, _cleaner.last_deleted_at);
       _cleaner.last_deleted_at := NULL;
@@ -74,11 +74,13 @@ BEGIN
       _cleaner.pass_end := _cleaner.indexed_offset;
     END IF;
   END IF;
-  IF _cleaner.pass_end IS NOT NULL AND NOT is_cleanable(_topic, _partition, _cleaner.pass_offset) THEN
+  IF _cleaner.pass_end IS NULL THEN
+    NULL;
+  ELSIF NOT is_cleanable(_topic, _partition, _cleaner.pass_offset) THEN
     _cleaner.pass_offset := NULL;
     _cleaner.pass_end := NULL;
     _cleaner.pass_deleted_since := NULL;
-  ELSIF _cleaner.pass_end IS NOT NULL THEN
+  ELSE
     _end := least((segment_at(_log_id, _partition, _cleaner.pass_offset)).end_offset, _cleaner.pass_end);
     _hold := hold_for_queues(_log_id, _partition, 'compaction', _end, _end < _cleaner.pass_end);
     IF _hold.settled_end < _end THEN

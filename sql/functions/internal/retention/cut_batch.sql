@@ -3,7 +3,7 @@
 -- Arguments: _log_id, _partition, _base_offset  the row; _to  the first offset to keep, at most its last offset.
 -- Returns:   nothing.
 -- Errors:    none.
--- Tables:    record_batches (written).
+-- Tables:    record_batches, stream_versions (written).
 --
 -- The log start offset must be on a row boundary. If compaction has left no record to keep, the row stays unchanged
 -- below the log start offset. The caller saves the producer's state with save_producer_states() first.
@@ -13,6 +13,10 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.cut_batch(_log_id bigint, _partitio
 RETURNS void
 LANGUAGE plpgsql VOLATILE
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+-- stream_versions must be read by key, whatever its statistics say.
+SET enable_seqscan = off
+SET enable_hashjoin = off
+SET enable_mergejoin = off
 AS $$
 DECLARE
   _count CONSTANT int := (_to - _base_offset)::int;
@@ -43,6 +47,12 @@ BEGIN
   IF _cut.keeps_any IS NOT TRUE THEN
     RETURN;
   END IF;
+  UPDATE stream_versions v
+     SET base_offset = _to
+    FROM record_batches b, unnest(b.keys, b.aggregate_versions) AS e (key, version)
+   WHERE b.log_id = _log_id AND b.partition = _partition AND b.base_offset = _base_offset
+     AND v.log_id = _log_id AND v.stream_key = short_key(e.key) AND v.version = e.version
+     AND v.partition = _partition AND v.base_offset = _base_offset AND v.record_offset >= _to;
   PERFORM keep_records(_log_id, _partition, _base_offset, _cut.keep, _cut.removed_bytes);
   UPDATE record_batches b
      SET base_offset = _to,

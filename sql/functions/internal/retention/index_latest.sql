@@ -7,8 +7,8 @@
 -- Tables:    record_batches, transaction_states (read), latest_keys, latest_producers, log_segments (written).
 --
 -- Rows are indexed in offset order, so a new entry always supersedes the existing one. Transactional records are
--- compacted only if they are idempotent, as those of Kafka producers are; other transactional records and markers are
--- never removed and supersede nothing. A producer whose state save_producer_states() preserves for long enough does not
+-- compacted only if they are idempotent, as those of Kafka producers are; other transactional records are never
+-- removed and supersede nothing. A producer whose state save_producer_states() preserves for long enough does not
 -- need its latest record kept.
 CREATE OR REPLACE FUNCTION pgcursus_internal.index_latest(_cleaner pgcursus_internal.cleaner_states, _stable bigint)
 RETURNS pgcursus_internal.cleaner_states

@@ -4,12 +4,12 @@
 -- Returns:   cleaner  the new state; done  the number of rows deleted; records, bytes  the amounts that they held;
 --            more  whether rows may remain.
 -- Errors:    none.
--- Tables:    record_batches, removable_transactions (written), storage_tables (read), and as save_producer_states() and
---            unindex_latest().
+-- Tables:    record_batches, removable_transactions (written), storage_tables (read), and as save_producer_states(),
+--            unindex_latest() and unindex_events().
 --
--- While storage tables rotate, their rows are left for truncation, except in compacted partitions, whose index must be
--- updated for each removed record. A database that fills less than one table a day deletes row by row, and VACUUM
--- reclaims the space.
+-- While storage tables rotate, their rows are left for truncation, except in compacted and event-sourced partitions,
+-- whose index must be updated for each removed record. A database that fills less than one table a day deletes row by
+-- row, and VACUUM reclaims the space.
 --
 -- The partition's last row is kept, without records, until another follows. Otherwise every lookup of the log end
 -- offset would scan the dead index entries that an old snapshot keeps.
@@ -31,6 +31,7 @@ BEGIN
   records := 0;
   bytes := 0;
   IF _cleaner.indexed_offset IS NULL
+     AND NOT EXISTS (SELECT FROM topic_definitions t WHERE t.log_id = _cleaner.log_id AND t.event_sourcing)
      AND EXISTS (SELECT FROM storage_tables s
                   WHERE s.closed_at IS NOT NULL OR s.opened_at > clock_timestamp() - interval '1 day') THEN
     _end := (SELECT b.last_offset + 1
@@ -51,6 +52,7 @@ BEGIN
    ORDER BY b.base_offset DESC
    LIMIT 1;
   cleaner := unindex_latest(cleaner, cleaner.removed_offset, _to);
+  PERFORM unindex_events(cleaner.log_id, cleaner.partition, cleaner.removed_offset, _to);
   SELECT array_agg(b.base_offset), count(*), sum(b.record_count), sum(b.byte_count),
          array_agg(DISTINCT b.transaction_id) FILTER (WHERE b.kind <> 0 AND b.transaction_id IS NOT NULL)
     INTO _bases, done, records, bytes, _transaction_ids

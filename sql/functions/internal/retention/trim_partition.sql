@@ -55,6 +55,7 @@ BEGIN
       _uncut CONSTANT cleaner_states := _cleaner;
     BEGIN
       _cleaner := unindex_latest(_cleaner, _batch.base_offset, _to);
+      PERFORM unindex_events(_log_id, _partition, _batch.base_offset, _to);
       PERFORM save_producer_states(_log_id, _partition, ARRAY[_batch.base_offset]);
       PERFORM cut_batch(_log_id, _partition, _batch.base_offset, _to);
     EXCEPTION WHEN disk_full THEN

@@ -1,6 +1,6 @@
 -- find_stream_events: reads a range of a stream's events, choosing the access path by their density in the log.
 --
--- Arguments: as stream_events(); both versions must exist.
+-- Arguments: as stream_events(). The index may lack versions that have been removed.
 -- Returns:   as stream_events(), but consecutive versions or offsets are reduced to the first (expand_run()).
 -- Errors:    none.
 -- Tables:    stream_versions, record_batches (read).

@@ -47,12 +47,12 @@ BEGIN
 
   INSERT INTO topic_definitions AS t (
     name, log_id, partition_count, replication_factor, idempotent, event_sourcing,
-    aggregate_replay, min_in_sync_replicas, cleanup_policy, retention_hours, retention_bytes,
+    aggregate_replay, min_in_sync_replicas, cleanup_policy, retention_hours, retention_ms, retention_bytes,
     partitioner, auth_policy, read_acl, write_acl, cleanup_policy_as_set, created_by)
   VALUES (
     _wanted.name, nextval('log_ids'), _wanted.partition_count, _wanted.replication_factor,
     _wanted.idempotent, _wanted.event_sourcing, _wanted.aggregate_replay,
-    _wanted.min_in_sync_replicas, _wanted.cleanup_policy, _wanted.retention_hours,
+    _wanted.min_in_sync_replicas, _wanted.cleanup_policy, _wanted.retention_hours, _wanted.retention_ms,
     _wanted.retention_bytes, _wanted.partitioner, _wanted.auth_policy, _wanted.read_acl,
     _wanted.write_acl, _wanted.cleanup_policy_as_set, charge_principal('max_topics', format('topic "%s"', _wanted.name)))
   RETURNING t.* INTO STRICT _stored;

@@ -62,7 +62,9 @@ BEGIN
     _wanted.cleanup_policy_as_set := _cleanup_policy;
   END IF;
   _wanted.retention_hours := coalesce(_retention_hours, _current.retention_hours, 0);
-  _wanted.retention_ms := CASE WHEN _retention_hours IS NULL THEN _current.retention_ms END;
+  -- An aggregate is rebuilt from all its events, so the default for event streams is to keep them.
+  _wanted.retention_ms := CASE WHEN _retention_hours IS NULL AND NOT _is_new THEN _current.retention_ms
+                               WHEN _wanted.event_sourcing AND _wanted.retention_hours = 0 THEN -1 END;
   _wanted.retention_bytes := coalesce(_retention_bytes, _current.retention_bytes, 0);
   _wanted.retention_bytes_is_floor := _retention_bytes IS NULL AND _current.retention_bytes_is_floor;
   _wanted.partitioner := coalesce(_partitioner, _current.partitioner, _default_partitioner);
