@@ -26,6 +26,7 @@ BEGIN
     RETURN;
   END IF;
   PERFORM set_config('synchronous_commit', 'off', true);
+  PERFORM check_standbys();
   _group_id := lock_queue(_group, _topics);
   IF _group_id IS NULL THEN
     PERFORM raise_error('not_a_queue', jsonb_build_object('group', _group));

@@ -29,6 +29,7 @@ BEGIN
     PERFORM raise_error('member_not_found', jsonb_build_object('group', _group, 'member', _member));
   END IF;
   PERFORM set_config('synchronous_commit', 'off', true);
+  PERFORM check_standbys();
   _group_id := lock_queue(_group, ARRAY(SELECT t.name FROM topic_definitions t WHERE t.log_id = ANY (_log_ids)));
   RETURN QUERY
   SELECT t.log_id, t.partition, lower(r.r), upper(r.r) - 1, t.delivery_count, t.is_redriven, t.wait_ms, p.lease_ms

@@ -8,6 +8,8 @@
 -- Errors:    as acquire_records().
 -- Tables:    as acquire_records().
 --
+-- A caller whose commit does not wait for the standbys, although acknowledgements do, first calls check_standbys().
+--
 -- The caller holds lock_queue(), which also keeps the topics' logs from being replaced. Partitions are tried in random
 -- order to reduce contention. The first call sets the queue's position in all of them, even if it needs no more records:
 -- a worker with another _from_end could otherwise skip the backlog of the remaining ones.
@@ -33,6 +35,13 @@ DECLARE
   _attempt         int;
   _next            timestamptz := timestamptz 'infinity';
 BEGIN
+  -- No acknowledgement can succeed, so a delivery would only use up an attempt.
+  IF current_setting('pgcursus.standby_is_missing', true) = 'on' THEN
+    wait_ms := 200;
+    RETURN NEXT;
+    RETURN;
+  END IF;
+
   _max_bytes := least(greatest(_max_bytes, 1), 1099511627776);  -- prevents overflow
   FOR _partition_state IN
     SELECT w.ordinal::int AS ordinal, w.log_id, w.partition, p.version IS NULL AS is_new,
@@ -76,7 +85,8 @@ BEGIN
     END LOOP;
   END LOOP;
 
-  IF _taken = 0 AND _busy IS NOT NULL AND await_queue_lock(_group_id, _log_ids[_busy], _partitions[_busy], _timeout_ms) THEN
+  IF (CASE WHEN _taken = 0 AND _busy IS NOT NULL
+           THEN await_queue_lock(_group_id, _log_ids[_busy], _partitions[_busy], _timeout_ms) END) THEN
     log_id := _log_ids[_busy];
     partition := _partitions[_busy];
     FOR offsets, delivery_count, is_redriven IN
