@@ -19,7 +19,7 @@ struct database;
 struct db_connection;
 struct db_sender;
 
-#define DB_MAX_PARAMETERS 31
+#define DB_MAX_PARAMETERS 32
 
 /* A prepared statement. Parameters and results are binary. */
 struct db_statement {

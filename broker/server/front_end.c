@@ -42,7 +42,10 @@ void front_ends_open(struct front_ends *front_ends, const struct protocol *const
 
 void front_ends_close(struct front_ends *front_ends) {
   struct front_end *front_end, *next;
-  LL_FOREACH_SAFE(front_ends->first, front_end, next) free(front_end);
+  LL_FOREACH_SAFE(front_ends->first, front_end, next) {
+    if (front_end->protocol->free_front_end) front_end->protocol->free_front_end(front_end);
+    free(front_end);
+  }
   free(front_ends->signatures);
 }
 

@@ -133,7 +133,8 @@ struct protocol {
   /* Consumes the request that peek() described, and starts it (server/request.h) or responds
    * directly (server/client.h). */
   void (*begin)(struct client *client);
-  /* These free the members that the protocol has added. Only free_client may be NULL. */
+  /* These free the members that the protocol has added. Only free_request is required. */
+  void (*free_front_end)(struct front_end *front_end);
   void (*free_client)(struct client *client);
   void (*free_request)(struct request *request);
 };

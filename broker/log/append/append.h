@@ -138,6 +138,9 @@ struct append_item {
   bool (*on_renew)(struct append_item *item, const struct topic *topic);
   /* Optional, and called before each attempt. If it returns true, the item times out at once. */
   bool (*is_abandoned)(const struct append_item *item);
+  /* Optional with `is_whole`, and called before each attempt. True if an earlier batch of the
+   * producer may not have been stored, so that this one must not become its first. */
+  bool (*follows_failure)(const struct append_item *item);
   /* private to log/append/ */
   struct append_item *next;
   uint64_t arrival;               /* submission number; orders a partition's items */

@@ -9,16 +9,17 @@
   DB_INT8, DB_INT8, DB_INT4, DB_INT4, DB_INT4, DB_BOOL, DB_BOOL, DB_INT4, DB_BOOL, DB_TEXT,     \
       DB_INT8, DB_INT8, DB_INT8, DB_BYTEA_ARRAY, DB_BYTEA_ARRAY, DB_INT8_ARRAY, DB_INT8_ARRAY,  \
       DB_TEXT_ARRAY, DB_INT8_ARRAY, DB_TEXT_ARRAY, DB_INT8_ARRAY, DB_INT8_ARRAY, DB_TEXT_ARRAY, \
-      DB_TEXT_ARRAY, DB_TEXT_ARRAY, DB_BYTEA_ARRAY, DB_INT8, DB_BOOL, DB_INT4
+      DB_TEXT_ARRAY, DB_TEXT_ARRAY, DB_BYTEA_ARRAY, DB_INT8, DB_BOOL, DB_INT4, DB_BOOL
 
 #define PACKED_TYPES                                                                        \
   DB_INT8, DB_INT8, DB_INT4, DB_INT4, DB_INT4, DB_BOOL, DB_BOOL, DB_INT4, DB_BOOL, DB_TEXT, \
       DB_INT8, DB_INT8, DB_INT8, DB_INT8_ARRAY, DB_INT4_ARRAY, DB_BYTEA, DB_INT8, DB_INT8,  \
-      DB_BOOL, DB_INT4
+      DB_BOOL, DB_INT4, DB_BOOL
 #define PACKED_ARGUMENTS                                                                         \
   "$1,$2,$3,$4,$5,$6,$7,$8,$9,$10,$11,$12,$13,NULL,NULL,$14,NULL,NULL,NULL,NULL,NULL,NULL,NULL," \
   "NULL,NULL, _headers => NULL, _timestamp_starts => $15, _packed => $16, "                      \
-  "_packed_timestamp => $17, _max_timestamp => $18, _whole => $19, _compression => $20)"
+  "_packed_timestamp => $17, _max_timestamp => $18, _whole => $19, _compression => $20, "        \
+  "_follows_failure => $21)"
 
 const struct db_statement append_statements[APPEND_STATEMENT_COUNT] = {
     [STATEMENT_APPEND] =
@@ -28,7 +29,7 @@ const struct db_statement append_statements[APPEND_STATEMENT_COUNT] = {
                 "pgcursus_internal.append($1,$2,$3,$4,$5,$6,$7,$8,$9,$10,$11,$12,$13,$14,"
                 "$15,$16,$17,$18,$19,$20,$21,$22,$23,$24,$25,"
                 "_headers => $26, _max_timestamp => $27, _whole => $28, _compression => $29, "
-                "_deliver_times => $30)",
+                "_follows_failure => $30, _deliver_times => $31)",
          .types = {APPEND_TYPES, DB_INT8_ARRAY}},
     [STATEMENT_NOTE_STANDBYS] = {.name = "begin_durable_appends",
                                  .sql = "SELECT pgcursus_internal.begin_durable_appends()"},
@@ -45,9 +46,9 @@ const struct db_statement append_statements[APPEND_STATEMENT_COUNT] = {
         {.name = "append_in_transaction",
          .sql = "SELECT status, base_offset, last_offset, appended_count, appended_at, "
                 "current_value, expected_value, earliest_offset FROM "
-                "pgcursus_internal.append_in_transaction($30,$31,$1,$2,"
+                "pgcursus_internal.append_in_transaction($31,$32,$1,$2,"
                 "$3,$4,$5,$6,$7,$8,$9,$10,$11,$12,$13,$14,$15,$16,$17,$18,$19,$20,$21,$22,$23,$24,"
-                "$25,$26,$27,$28,$29)",
+                "$25,$26,$27,$28,$29, _follows_failure => $30)",
          .types = {APPEND_TYPES, DB_TEXT, DB_BOOL}},
     [STATEMENT_APPEND_PACKED] =
         {.name = "append_packed",
@@ -59,7 +60,7 @@ const struct db_statement append_statements[APPEND_STATEMENT_COUNT] = {
         {.name = "append_packed_in_transaction",
          .sql = "SELECT status, base_offset, last_offset, appended_count, appended_at, "
                 "current_value, expected_value, earliest_offset FROM "
-                "pgcursus_internal.append_in_transaction($21,$22," PACKED_ARGUMENTS,
+                "pgcursus_internal.append_in_transaction($22,$23," PACKED_ARGUMENTS,
          .types = {PACKED_TYPES, DB_TEXT, DB_BOOL}},
     [STATEMENT_APPEND_EVENTS] =
         {.name = "append_events",
@@ -224,6 +225,7 @@ static void encode_row(struct append_row *row, const struct append_item *item,
   *p++ = columns->lacks_timestamp ? db_null() : db_int8(s++, columns->max_timestamp);
   *p++ = db_bool(s++, item->is_whole);
   *p++ = columns->has_compression ? db_int4(s++, (int32_t)columns->compression) : db_null();
+  *p++ = db_bool(s++, item->follows_failure && item->follows_failure(item));
   if (item->session.length) {
     *p++ = db_bytes(item->session);
     *p++ = db_bool(s++, item->may_begin);

@@ -11,7 +11,7 @@
 #include "db/values.h"
 #include "log/append/append.h"
 
-#define APPEND_PARAMETERS 31
+#define APPEND_PARAMETERS 32
 
 enum append_statement {
   STATEMENT_APPEND,
@@ -42,7 +42,7 @@ struct append_row {
   bool owns_columns;   /* merged for this batch */
   unsigned first_item; /* index into the batch's items */
   unsigned item_count; /* 0 for the second and later rows of an item */
-  union db_scalar scalars[17];
+  union db_scalar scalars[18];
   struct db_parameter parameters[APPEND_PARAMETERS];
   /* result of the call */
   bool has_result;

@@ -5,6 +5,7 @@
 #include <stdio.h>
 
 #include "base/clock.h"
+#include "base/hash.h"
 #include "log/append/produce.h"
 #include "log/packed_row.h"
 #include "protocol/kafka/apis.h"
@@ -42,6 +43,8 @@ struct produced {
   struct produce_response_responses_partition_responses *row;
   struct slice bytes;
   struct record_batch batch;
+  bool is_idempotent;
+  struct batch_source source; /* if `is_idempotent` */
   enum compression sent_codec;
   struct compression_choice compression; /* with which consumers receive the batch */
   size_t max_batch_bytes;                /* max.message.bytes */
@@ -89,6 +92,20 @@ static void produce_part_done(struct produce_call *produce) {
   }
 }
 
+static struct failed_batches *produce_failures(const struct produced *part) {
+  return &((struct kafka_front_end *)part->of->call->request.front_end)->failed_batches;
+}
+
+/* The time until which the batches that a producer has sent by now can be in progress. */
+static int64_t produce_in_flight_until_us(const struct kafka_call *call) {
+  return clock_monotonic_us() + 2 * call->request.config->client_request_timeout_ms * 1000;
+}
+
+static bool produce_follows_failure(const struct append_item *item) {
+  const struct produced *part = (const struct produced *)item;
+  return failed_batches_precede(produce_failures(part), &part->source, part->batch.base_sequence);
+}
+
 /* When a batch fails with a retriable error, the batches that the producer has already sent after
  * it have a sequence gap. OUT_OF_ORDER_SEQUENCE_NUMBER would make librdkafka bump its epoch and
  * resend all unacknowledged batches under new sequences, which duplicates those that were stored.
@@ -97,19 +114,22 @@ static void produce_part_done(struct produce_call *produce) {
 static enum kafka_error produce_soften_gap(const struct kafka_call *call, enum kafka_error error) {
   struct kafka_client *client = (struct kafka_client *)call->request.client;
   if (client == NULL) return error;
-  int64_t now_us = clock_monotonic_us();
-  if (error == KAFKA_OUT_OF_ORDER_SEQUENCE_NUMBER && now_us < client->expects_gaps_until_us) {
+  if (error == KAFKA_OUT_OF_ORDER_SEQUENCE_NUMBER &&
+      clock_monotonic_us() < client->expects_gaps_until_us) {
     return KAFKA_NOT_ENOUGH_REPLICAS;
   }
   if (error == KAFKA_REQUEST_TIMED_OUT || error == KAFKA_NOT_ENOUGH_REPLICAS ||
       error == KAFKA_STORAGE_ERROR || error == KAFKA_NOT_LEADER_OR_FOLLOWER) {
-    client->expects_gaps_until_us =
-        now_us + 2 * call->request.config->client_request_timeout_ms * 1000;
+    client->expects_gaps_until_us = produce_in_flight_until_us(call);
   }
   return error;
 }
 
 static void produce_fail(struct produced *part, enum kafka_error error, const char *reason) {
+  if (part->is_idempotent && error != KAFKA_TOPIC_AUTHORIZATION_FAILED) {
+    failed_batches_add(produce_failures(part), &part->source, part->batch.base_sequence,
+                       produce_in_flight_until_us(part->of->call));
+  }
   error = produce_soften_gap(part->of->call, error);
   part->row->error_code = (int16_t)error;
   part->row->error_message =
@@ -175,6 +195,7 @@ static void produce_on_appended(struct append_item *item, const struct append_re
   if (error) {
     produce_fail(part, error, produce_describe(item, result, &part->of->call->request.arena));
   } else {
+    if (part->is_idempotent) failed_batches_remove(produce_failures(part), &part->source);
     part->row->base_offset = append_base_offset(result, part->batch.record_count);
     if (result->appended_at) part->row->log_start_offset = result->earliest_offset;
     if (part->is_stamped && result->appended_at) {
@@ -452,7 +473,7 @@ static bool produce_on_built(struct produce *produce) {
     return false;
   }
   request_set_charge(request, request->charged + part->base.item.bytes);
-  part->base.item.may_repeat = part->batch.producer_id >= 0;
+  part->base.item.may_repeat = part->is_idempotent;
   produce_part_enqueued(part->of);
   return true;
 }
@@ -525,9 +546,20 @@ static bool produce_is_abandoned(const struct append_item *item) {
   return request_is_abandoned(&((const struct produced *)item)->of->call->request);
 }
 
+/* Identifies the producer before any validation, because every failure has to be remembered. */
+static void produce_find_source(struct produced *part, const struct topic_set_item *topic) {
+  part->is_idempotent = record_batch_peek_producer(part->bytes, &part->batch);
+  struct slice name = topic->id ? slice_of(topic->id->bytes, sizeof topic->id->bytes) : topic->name;
+  part->source = (struct batch_source){.producer_id = part->batch.producer_id,
+                                       .topic_hash = hash_fnv1a64(name),
+                                       .producer_epoch = part->batch.producer_epoch,
+                                       .partition = part->row->index};
+}
+
 static void produce_begin_part(struct produced *part, const struct topic_set_item *topic) {
   const struct produce_request *request = part->of->call->body;
   struct kafka_call *call = part->of->call;
+  produce_find_source(part, topic);
   enum kafka_error error = topic->error;
   const char *reason = error ? produce_lookup_reason(call, topic) : NULL;
   if (error == KAFKA_NONE) error = produce_validate_batch(part, topic->topic, &reason);
@@ -540,7 +572,8 @@ static void produce_begin_part(struct produced *part, const struct topic_set_ite
                .partition = part->row->index,
                .deadline_us = call->request.deadline_us,
                .wait_for_replicas = request->acks == -1,
-               .is_whole = part->batch.producer_id >= 0,
+               .is_whole = part->is_idempotent,
+               .follows_failure = part->is_idempotent ? produce_follows_failure : NULL,
                .on_done = produce_on_appended},
       .topics = call->request.front_end->services.topics,
       .append = call->request.front_end->services.append,

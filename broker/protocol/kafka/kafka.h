@@ -7,6 +7,7 @@
 #include <stdint.h>
 
 #include "kafka_messages.h"
+#include "protocol/kafka/failed_batches.h"
 #include "protocol/kafka/wire/error.h"
 #include "server/client.h"
 #include "server/front_end.h"
@@ -34,6 +35,11 @@ const struct kafka_api *kafka_find_api(int16_t key);
 static inline bool kafka_api_has_version(const struct kafka_api *api, int version) {
   return message_has_version(api->request->versions, version);
 }
+
+struct kafka_front_end {
+  struct front_end base; /* first */
+  struct failed_batches failed_batches;
+};
 
 struct kafka_client {
   struct client base;          /* first */

@@ -275,6 +275,10 @@ static void kafka_free_request(struct request *request) {
   buffer_release(&call->bytes);
 }
 
+static void kafka_free_front_end(struct front_end *front_end) {
+  failed_batches_release(&((struct kafka_front_end *)front_end)->failed_batches);
+}
+
 static void kafka_free_client(struct client *client) {
   kafka_end_fetcher((struct kafka_client *)client);
   fetch_session_close(&((struct kafka_client *)client)->session);
@@ -288,11 +292,12 @@ static const struct notification_handler kafka_notifications[] = {
 const struct protocol kafka_protocol = {
     .name = "kafka",
     .max_first_length = MAX_LENGTH,
-    .front_end_size = sizeof(struct front_end),
+    .front_end_size = sizeof(struct kafka_front_end),
     .client_size = sizeof(struct kafka_client),
     .notifications = kafka_notifications,
     .peek = kafka_peek,
     .begin = kafka_begin,
+    .free_front_end = kafka_free_front_end,
     .free_client = kafka_free_client,
     .free_request = kafka_free_request,
 };

@@ -1,9 +1,12 @@
 """Produce: offsets, acknowledgements, the validation of batches, and idempotent producers (KIP-98)."""
 
+import contextlib
+
 import pytest
 
 import kafka_codecs
-from kafka_requests import LATEST, Error, batch, produce_outcomes, produce_request
+from harness import SqlSession
+from kafka_requests import LATEST, Error, Kafka, batch, produce_outcomes, produce_request
 from kafka_wire import encode_batch
 
 
@@ -193,3 +196,37 @@ def test_describe_producers_has_the_last_sequence_of_each_idempotent_producer(ka
     rows = response["topics"][0]["partitions"][0]["active_producers"]
     described = {row["producer_id"]: (row["last_sequence"], row["current_txn_start_offset"]) for row in rows}
     assert described == {ann["producer_id"]: (2, -1), bob["producer_id"]: (0, -1)}
+
+
+@pytest.mark.parametrize("reconnects", [False, True])
+@pytest.mark.parametrize("first_sequence", [0, 40], ids=["new producer", "expired producer"])
+def test_a_batch_does_not_overtake_a_first_batch_that_timed_out(broker, kafka, topic, first_sequence, reconnects):
+    producer = kafka.init_producer()
+    first, second = (
+        produce_request({topic: {0: batch(value, base_sequence=first_sequence + number, **producer)}})
+        for number, value in enumerate(("first", "second"))
+    )
+    with SqlSession(broker.dsn) as application, contextlib.closing(Kafka(broker.listen)) as other:
+        application.run(f"BEGIN; SELECT pgcursus.publish_now('{topic}', payload => 'application')")
+        later = other if reconnects else kafka
+        kafka.begin("produce", 9, first | {"timeout_ms": 50})
+        if not reconnects:
+            later.begin("produce", 9, second)
+        assert produce_outcomes(kafka.finish())[0][0] != 0
+        if reconnects:
+            later.begin("produce", 9, second)
+        application.run("COMMIT")
+        assert produce_outcomes(later.finish())[0][0] != 0
+        for retry in first, second:
+            later.begin("produce", 9, retry)
+        assert [produce_outcomes(later.finish()) for _ in range(2)] == [[(0, 1)], [(0, 2)]]
+    assert kafka.read(topic) == {0: "application", 1: "first", 2: "second"}
+
+
+def test_a_batch_does_not_overtake_a_first_batch_that_found_no_topic(kafka, new_name):
+    producer, topic = kafka.init_producer(), new_name()
+    first, second = (batch("v", base_sequence=number, **producer) for number in range(2))
+    assert kafka.produce_batch(topic, first)["error_code"] == Error.UNKNOWN_TOPIC_OR_PARTITION
+    kafka.create_topics(topic)
+    assert kafka.produce_batch(topic, second)["error_code"] == Error.OUT_OF_ORDER_SEQUENCE_NUMBER
+    assert [kafka.produce_batch(topic, retry)["base_offset"] for retry in (first, second)] == [0, 1]

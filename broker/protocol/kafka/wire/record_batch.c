@@ -9,6 +9,7 @@
 #define BATCH_MAGIC_AT 16u
 #define BATCH_CRC_AT 17u
 #define BATCH_SUMMED_AT 21u
+#define BATCH_PRODUCER_AT 43u
 
 #define BATCH_MAGIC 2
 
@@ -32,6 +33,20 @@ static const char *check_header_fields(const struct record_batch *batch, int32_t
   return NULL;
 }
 
+static void read_producer(struct cursor *cursor, struct record_batch *batch) {
+  batch->producer_id = (int64_t)cursor_u64(cursor);
+  batch->producer_epoch = (int16_t)cursor_u16(cursor);
+  batch->base_sequence = (int32_t)cursor_u32(cursor);
+}
+
+bool record_batch_peek_producer(struct slice bytes, struct record_batch *batch) {
+  if (bytes.length < RECORD_BATCH_HEADER_SIZE) return false;
+  struct cursor cursor = cursor_over(bytes);
+  (void)cursor_take(&cursor, BATCH_PRODUCER_AT);
+  read_producer(&cursor, batch);
+  return batch->producer_id >= 0;
+}
+
 enum kafka_error record_batch_open(struct slice bytes, int produce_version, size_t max_bytes,
                                    struct record_batch *batch, struct arena *arena,
                                    const char **reason) {
@@ -53,9 +68,7 @@ enum kafka_error record_batch_open(struct slice bytes, int produce_version, size
   int32_t last_offset_delta = (int32_t)cursor_u32(&cursor);
   batch->base_timestamp = (int64_t)cursor_u64(&cursor);
   (void)cursor_u64(&cursor); /* max timestamp; recomputed from the records */
-  batch->producer_id = (int64_t)cursor_u64(&cursor);
-  batch->producer_epoch = (int16_t)cursor_u16(&cursor);
-  batch->base_sequence = (int32_t)cursor_u32(&cursor);
+  read_producer(&cursor, batch);
   batch->record_count = (int32_t)cursor_u32(&cursor);
   batch->records = slice_of(cursor.position, cursor_remaining(&cursor));
   if (length != bytes.length - BATCH_LENGTH_AT - 4) {

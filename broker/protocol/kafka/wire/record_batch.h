@@ -39,6 +39,10 @@ enum kafka_error record_batch_open(struct slice bytes, int produce_version, size
                                    struct record_batch *batch, struct arena *arena,
                                    const char **reason) __attribute__((warn_unused_result));
 
+/* Reads only the producer ID, epoch and base sequence, and validates nothing. False if `bytes` is
+ * not a batch of an idempotent producer. */
+bool record_batch_peek_producer(struct slice bytes, struct record_batch *batch);
+
 /* Decompresses the records into the empty buffer `plain` and makes the batch refer to it. Does
  * nothing for an uncompressed batch. Fails without changing the batch if the size limit is
  * exceeded. */

@@ -9,6 +9,7 @@
 --            _min_insync     the broker's min_insync_replicas, used if the topic has none;
 --            _strict         raise instead of returning an error status, for a client batch that spans several rows;
 --            _whole          use Kafka's sequence rules, see check_batch_sequence();
+--            _follows_failure  an earlier batch of the producer may not have been stored, so this cannot be its first;
 --            _max_timestamp  the maximum of _timestamps if none is NULL; NULL: compute it;
 --            _packed         replaces _payloads, and only in a packed topic. The sequences must be consecutive if
 --              _idempotent;
@@ -53,7 +54,7 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.append(
   _event_ids text[], _payload_digests text[], _transaction_id bigint DEFAULT NULL,
   _headers bytea[] DEFAULT NULL, _whole boolean DEFAULT false, _max_timestamp bigint DEFAULT NULL,
   _deliver_times bigint[] DEFAULT NULL, _compression int DEFAULT NULL, _packed bytea DEFAULT NULL,
-  _packed_timestamp bigint DEFAULT NULL, _timestamp_starts int[] DEFAULT NULL)
+  _packed_timestamp bigint DEFAULT NULL, _timestamp_starts int[] DEFAULT NULL, _follows_failure boolean DEFAULT false)
 RETURNS pgcursus_internal.append_result
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
@@ -90,8 +91,8 @@ BEGIN
   END IF;
   -- The common case of lock_partition(), inlined: PL/pgSQL initializes every expression that it reaches once per
   -- transaction, and this one is cheaper.
-  IF current_setting('pgcursus.busy_partition', true) = 'none'
-     AND pg_try_advisory_xact_lock(partition_lock_key(_log_id, _partition)) THEN
+  IF (CASE WHEN current_setting('pgcursus.busy_partition', true) = 'none'
+           THEN pg_try_advisory_xact_lock(partition_lock_key(_log_id, _partition)) END) THEN
     NULL;
   ELSIF lock_partition(_log_id, _partition) IS NOT TRUE THEN
     IF _log_id IS NULL OR _partition IS NULL THEN
@@ -158,7 +159,7 @@ BEGIN
     END IF;
     IF _known_epoch IS NULL OR _known_epoch < _producer_epoch THEN
       -- An unknown Kafka producer may start at any sequence.
-      _known_sequence := CASE WHEN _whole AND _known_epoch IS NULL THEN _first_sequence - 1 ELSE 0 END;
+      _known_sequence := CASE WHEN _whole AND _known_epoch IS NULL AND NOT _follows_failure THEN _first_sequence - 1 ELSE 0 END;
     END IF;
 
     IF _known_epoch > _producer_epoch THEN

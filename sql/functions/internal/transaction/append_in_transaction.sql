@@ -24,7 +24,7 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.append_in_transaction(
   _schema_versions bigint[], _aggregate_versions bigint[], _metadata text[],
   _event_ids text[], _payload_digests text[], _headers bytea[], _max_timestamp bigint, _whole boolean,
   _compression int DEFAULT NULL, _packed bytea DEFAULT NULL, _packed_timestamp bigint DEFAULT NULL,
-  _timestamp_starts int[] DEFAULT NULL)
+  _timestamp_starts int[] DEFAULT NULL, _follows_failure boolean DEFAULT false)
 RETURNS pgcursus_internal.append_result
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
@@ -75,7 +75,8 @@ BEGIN
     _known.producer_id, _known.epoch, _first_sequence, _last_sequence, _payloads, _keys, _timestamps, _sequences,
     _producer_ids, _producer_epochs, _event_types, _schema_versions, _aggregate_versions, _metadata, _event_ids,
     _payload_digests, _known.transaction_id, _headers, _whole, _max_timestamp, _compression => _compression,
-    _packed => _packed, _packed_timestamp => _packed_timestamp, _timestamp_starts => _timestamp_starts);
+    _packed => _packed, _packed_timestamp => _packed_timestamp, _timestamp_starts => _timestamp_starts,
+    _follows_failure => _follows_failure);
   IF _result.status = 'appended' THEN
     INSERT INTO transaction_partitions (transaction_id, log_id, partition, first_offset, transactional_id)
     VALUES (_known.transaction_id, _log_id, _partition, _result.base_offset, _transactional_id)
