@@ -8,7 +8,8 @@ static CONTROL_STATEMENT(
     .base.sql =
         "SELECT name, is_consumer_group, state, group_epoch, assignment_epoch, assignor, "
         "member_id, instance_id, rack_id, member_epoch, client_id, client_host, is_classic, "
-        "topics, regex, log_ids, partitions, log_names, target_log_ids, target_partitions, "
+        "topics, regex, pgcursus_internal.salted_log_ids(log_ids), partitions, log_names, "
+        "pgcursus_internal.salted_log_ids(target_log_ids), target_partitions, "
         "target_log_names FROM pgcursus_internal.describe_consumer_groups($1)",
     .base.types = {DB_TEXT_ARRAY}, .isolation = CONTROL_SNAPSHOT, .is_read_only = true);
 enum view_column {

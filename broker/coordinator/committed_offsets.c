@@ -6,7 +6,8 @@
 
 static CONTROL_STATEMENT(fetch_group_offsets,
                          .base.sql =
-                             "SELECT topic, log_id, partition, coalesce(next_offset, -1), "
+                             "SELECT topic, pgcursus_internal.salted_log_id(log_id), "
+                             "partition, coalesce(next_offset, -1), "
                              "coalesce(leader_epoch, -1), metadata, is_staged "
                              "FROM pgcursus_internal.fetch_group_offsets($1, $2, $3) "
                              "ORDER BY topic COLLATE \"C\", partition",
@@ -62,7 +63,7 @@ struct committed_offsets committed_offsets_decode(struct request *request,
   for (int i = 0, row = 0, end; i < count; i++, row = end) {
     end = db_run_end(rows, row, FETCH_TOPIC);
     topics[i] = (struct committed_topic){.name = db_get_bytes(rows, row, FETCH_TOPIC),
-                                         .log_id = db_get_int8(rows, row, FETCH_LOG_ID),
+                                         .salted_log_id = db_get_int8(rows, row, FETCH_LOG_ID),
                                          .partitions = &partitions[row],
                                          .partition_count = end - row};
   }

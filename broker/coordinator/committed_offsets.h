@@ -22,7 +22,7 @@ struct committed_offset {
 
 struct committed_topic {
   struct slice name; /* first */
-  int64_t log_id;
+  int64_t salted_log_id;
   struct committed_offset *partitions; /* sorted by partition */
   int32_t partition_count;
 };

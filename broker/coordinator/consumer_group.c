@@ -18,8 +18,9 @@
 static CONTROL_STATEMENT(
     heartbeat_statement,
     .base.sql =
-        "SELECT status, group_id, epoch, interval_ms, log_ids, partitions, has_changed, differs, "
-        "is_reconciled, regex, all_topics FROM pgcursus_internal.consumer_group_heartbeat("
+        "SELECT status, group_id, epoch, interval_ms, pgcursus_internal.salted_log_ids(log_ids), "
+        "partitions, has_changed, differs, is_reconciled, regex, all_topics FROM "
+        "pgcursus_internal.consumer_group_heartbeat("
         "$1, $2, $3, $4, $5, $6, $7, $8, $9, $10, $11, $12, $13, $14, $15)",
     .base.types = {DB_TEXT, DB_TEXT, DB_INT8, DB_TEXT, DB_TEXT, DB_TEXT, DB_TEXT, DB_INT4,
                    DB_TEXT_ARRAY, DB_TEXT, DB_TEXT, DB_INT8_ARRAY, DB_INT4_ARRAY, DB_INT8,
@@ -158,9 +159,10 @@ struct consumer_assignment consumer_assignment_decode(struct arena *arena, struc
   for (uint32_t i = 0; i < count; i++) {
     int64_t log_id = db_array_next_int8(&log_cursor);
     struct slice name = has_names ? db_array_next(&name_cursor) : slice_of(NULL, 0);
-    if (topic == NULL || topic->log_id != log_id) {
+    if (topic == NULL || topic->salted_log_id != log_id) {
       topic = &assignment.topics[assignment.topic_count++];
-      *topic = (struct assigned_topic){.log_id = log_id, .name = name, .partitions = &numbers[i]};
+      *topic =
+          (struct assigned_topic){.salted_log_id = log_id, .name = name, .partitions = &numbers[i]};
     }
     topic->partitions[topic->partition_count++] = db_array_next_int4(&partition_cursor);
   }

@@ -38,7 +38,7 @@ enum consumer_status {
 };
 
 struct assigned_topic {
-  int64_t log_id;
+  int64_t salted_log_id;
   struct slice name; /* only in descriptions */
   int32_t *partitions;
   int32_t partition_count;
@@ -93,7 +93,8 @@ struct consumer_membership consumer_rejection(struct arena *arena, struct slice 
                                               struct slice group, struct slice member,
                                               int64_t epoch);
 
-/* Decodes parallel arrays of log IDs, partitions and (unless null) topic names, sorted by log. */
+/* Decodes parallel arrays of salted log IDs, partitions and (unless null) topic names, sorted by
+ * log. */
 struct consumer_assignment consumer_assignment_decode(struct arena *arena, struct slice log_ids,
                                                       struct slice partitions, struct slice names);
 

@@ -5,12 +5,13 @@
 
 /* ------------------------------------------------------------------ describing */
 
-static CONTROL_STATEMENT(
-    describe_share_offsets,
-    .base.sql =
-        "SELECT topic, partition, start_offset, leader_epoch, log_id, lag FROM "
-        "pgcursus_internal.queue_offsets($1)",
-    .base.types = {DB_TEXT}, .isolation = CONTROL_SNAPSHOT, .is_read_only = true);
+static CONTROL_STATEMENT(describe_share_offsets,
+                         .base.sql =
+                             "SELECT topic, partition, start_offset, leader_epoch, "
+                             "pgcursus_internal.salted_log_id(log_id), lag FROM "
+                             "pgcursus_internal.queue_offsets($1)",
+                         .base.types = {DB_TEXT}, .isolation = CONTROL_SNAPSHOT,
+                         .is_read_only = true);
 enum offset_column {
   OFFSET_TOPIC,
   OFFSET_PARTITION,
@@ -44,7 +45,7 @@ struct share_offsets share_offsets_decode(struct request *request,
     end = db_run_end(rows, row, OFFSET_TOPIC);
     topics[i] = (struct share_topic_offsets){.name = db_get_bytes(rows, row, OFFSET_TOPIC),
                                              .is_known = true,
-                                             .log_id = db_get_int8(rows, row, OFFSET_LOG_ID),
+                                             .salted_log_id = db_get_int8(rows, row, OFFSET_LOG_ID),
                                              .partitions = &partitions[row],
                                              .partition_count = end - row};
   }

@@ -32,9 +32,9 @@ struct share_partition_offset {
 };
 
 struct share_topic_offsets {
-  struct slice name; /* first */
-  bool is_known;     /* the topic exists and belongs to the group */
-  int64_t log_id;    /* if it is known */
+  struct slice name;     /* first */
+  bool is_known;         /* the topic exists and belongs to the group */
+  int64_t salted_log_id; /* if it is known */
   struct share_partition_offset *partitions;
   int32_t partition_count;
 };

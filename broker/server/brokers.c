@@ -183,10 +183,10 @@ struct slice brokers_cluster_id(const struct request *request) {
   return slice_text(broker_registry_cluster(request->front_end->services.broker_registry)->text);
 }
 
-/* The first half of the cluster id with its top bit cleared, then the log id. */
-struct message_uuid brokers_topic_id(const struct request *request, int64_t log_id) {
+/* The first half of the cluster id with its top bit cleared, then the salted log id. */
+struct message_uuid brokers_topic_id(const struct request *request, int64_t salted_log_id) {
   struct message_uuid id;
-  uint64_t log = htobe64((uint64_t)log_id);
+  uint64_t log = htobe64((uint64_t)salted_log_id);
   memcpy(id.bytes, broker_registry_cluster(request->front_end->services.broker_registry)->bytes, 8);
   id.bytes[0] &= 0x7F;
   memcpy(id.bytes + 8, &log, 8);
@@ -196,7 +196,7 @@ struct message_uuid brokers_topic_id(const struct request *request, int64_t log_
 int64_t brokers_log_of_id(const struct request *request, const struct message_uuid *id) {
   uint64_t log;
   memcpy(&log, id->bytes + 8, 8);
-  int64_t log_id = (int64_t)be64toh(log);
-  struct message_uuid own = brokers_topic_id(request, log_id);
-  return memcmp(&own, id, sizeof own) == 0 ? log_id : 0;
+  int64_t salted_log_id = (int64_t)be64toh(log);
+  struct message_uuid own = brokers_topic_id(request, salted_log_id);
+  return memcmp(&own, id, sizeof own) == 0 ? salted_log_id & UINT32_MAX : 0;
 }

@@ -76,10 +76,12 @@ const char *brokers_check_replicas(struct request *request, const struct broker_
 /* The cluster id as text. */
 struct slice brokers_cluster_id(const struct request *request);
 
-/* These convert between log ids and topic ids (KIP-516). A topic id combines the cluster id and the
- * log id, so it changes when the topic is truncated or recreated. A topic id from another cluster
- * yields the log id 0. */
-struct message_uuid brokers_topic_id(const struct request *request, int64_t log_id);
+/* A topic id (KIP-516) combines the cluster id and the salted log id (salted_log_id.sql), so it
+ * changes when the topic is truncated or recreated. */
+struct message_uuid brokers_topic_id(const struct request *request, int64_t salted_log_id);
+
+/* The log id in a topic id, or 0 if that is from another cluster. After a restore, the log may
+ * belong to a topic with another id. */
 int64_t brokers_log_of_id(const struct request *request, const struct message_uuid *id);
 
 #endif

@@ -80,6 +80,13 @@ static void topic_set_finish_one(struct topic_set *set) {
   set->on_done(set->request);
 }
 
+/* Whether the topic has the item's ID, or the item has a name. */
+static bool topic_set_matches_id(const struct topic_set_item *item, const struct topic *topic) {
+  if (item->id == NULL) return true;
+  const struct message_uuid id = brokers_topic_id(item->set->request, topic->salted_log_id);
+  return memcmp(&id, item->id, sizeof id) == 0;
+}
+
 static void topic_set_take(struct topic_set_item *item, struct topic *topic) {
   const struct topic_set *set = item->set;
   item->error = access_allows_topic(set->request, topic) ? 0 : set->errors->denied;
@@ -96,7 +103,7 @@ static struct topic_set_item *topic_set_take_loaded(struct topic_load *load,
   const struct topic_set_errors *errors = item->set->errors;
   if (status != CONTROL_OK) {
     item->error = item->set->error_if_unavailable;
-  } else if (topic) {
+  } else if (topic && topic_set_matches_id(item, topic)) {
     topic_set_take(item, topic);
   } else {
     item->error = item->id ? errors->unknown_id : errors->unknown;
@@ -116,18 +123,18 @@ static bool topic_set_take_cached(struct topic_set_item *item, int64_t log_id) {
   struct topics *topics = request->front_end->services.topics;
   struct topic *topic =
       item->id ? topics_find_log(topics, log_id) : topics_find(topics, item->name);
-  if (topic == NULL || topic->partition_count < item->min_partitions ||
-      !access_allows_topic(request, topic)) {
+  if (topic == NULL || !topic_set_matches_id(item, topic) ||
+      topic->partition_count < item->min_partitions || !access_allows_topic(request, topic)) {
     return false;
   }
   topic_set_take(item, topic);
   return true;
 }
 
-static bool topic_set_take_built_in(struct topic_set_item *item, int64_t log_id) {
+static bool topic_set_take_built_in(struct topic_set_item *item) {
   struct topic *topic = item->set->built_in;
   if (topic == NULL ||
-      (item->id ? log_id != topic->log_id : !slice_equals_text(item->name, topic->name)))
+      (item->id ? !topic_set_matches_id(item, topic) : !slice_equals_text(item->name, topic->name)))
     return false;
   if (item->set->built_in_error && access_allows_topic(item->set->request, topic)) {
     item->error = item->set->built_in_error;
@@ -141,8 +148,7 @@ static void topic_set_lookup(struct topic_set_item *item) {
   struct topic_set *set = item->set;
   struct topics *topics = set->request->front_end->services.topics;
   int64_t log_id = item->id ? brokers_log_of_id(set->request, item->id) : 0;
-  if (item->error || topic_set_take_built_in(item, log_id) || topic_set_take_cached(item, log_id))
-    return;
+  if (item->error || topic_set_take_built_in(item) || topic_set_take_cached(item, log_id)) return;
   if (item->id && log_id == 0) {
     item->error = set->errors->unknown_id;
   } else if (!item->id && !topic_name_is_valid(item->name)) {

@@ -89,7 +89,8 @@ CONTROL_STATEMENT(
         "SELECT topic, auth_policy, read_acl, log_id, partition_count, revision,"
         " write_acl, pgcursus_internal.leader_epochs(log_id), replication_factor,"
         " pgcursus_internal.preferred_leaders(log_id),"
-        " pgcursus_internal.replica_assignments(log_id) FROM pgcursus_internal.list_topics()",
+        " pgcursus_internal.replica_assignments(log_id), pgcursus_internal.salted_log_id(log_id)"
+        " FROM pgcursus_internal.list_topics()",
     .is_read_only = true);
 static CONTROL_STATEMENT(topic_definitions,
                          .base.sql =
@@ -113,6 +114,7 @@ struct topic *topic_from_row(const PGresult *rows, int row) {
   topic->references = 1;
   topic->name = copy_text(rows, row, TOPIC_NAME);
   topic->log_id = db_get_int8(rows, row, TOPIC_LOG_ID);
+  topic->salted_log_id = db_get_int8(rows, row, TOPIC_SALTED_LOG_ID);
   topic->partition_count = db_get_int4(rows, row, TOPIC_PARTITION_COUNT);
   topic->replication_factor = db_get_int4(rows, row, TOPIC_REPLICATION_FACTOR);
   topic->idempotent = db_get_bool(rows, row, TOPIC_IDEMPOTENT);
@@ -157,6 +159,7 @@ struct topic *topic_from_list_row(const PGresult *rows, int row) {
   topic->read_acl = copy_text(rows, row, TOPIC_LIST_READ_ACL);
   topic->write_acl = copy_text(rows, row, TOPIC_LIST_WRITE_ACL);
   topic->log_id = db_get_int8(rows, row, TOPIC_LIST_LOG_ID);
+  topic->salted_log_id = db_get_int8(rows, row, TOPIC_LIST_SALTED_LOG_ID);
   topic->partition_count = db_get_int4(rows, row, TOPIC_LIST_PARTITION_COUNT);
   topic->revision = db_get_int8(rows, row, TOPIC_LIST_REVISION);
   buffer_append_slice(&topic->leader_epochs, db_get_bytes(rows, row, TOPIC_LIST_LEADER_EPOCHS));

@@ -24,15 +24,17 @@ extern const struct control_statement topic_create, topic_alter, topic_truncate,
   "topic, log_id, partition_count, replication_factor, idempotent, event_sourcing, "           \
   "aggregate_replay, min_in_sync_replicas, cleanup_policy, retention_hours, retention_bytes, " \
   "partitioner, auth_policy, read_acl, write_acl, revision, lifecycle_epoch, "
-#define TOPIC_COLUMNS                                                                     \
-  TOPIC_BASE_COLUMNS                                                                      \
-  "pgcursus_internal.record_rules(log_id), pgcursus_internal.preferred_leaders(log_id), " \
-  "pgcursus_internal.leader_epochs(log_id), pgcursus_internal.replica_assignments(log_id)"
+#define TOPIC_COLUMNS                                                                        \
+  TOPIC_BASE_COLUMNS                                                                         \
+  "pgcursus_internal.record_rules(log_id), pgcursus_internal.preferred_leaders(log_id), "    \
+  "pgcursus_internal.leader_epochs(log_id), pgcursus_internal.replica_assignments(log_id), " \
+  "pgcursus_internal.salted_log_id(log_id)"
 /* Omits the arrays, which would be repeated for every partition. Such a topic must not be
  * cached. */
-#define TOPIC_DESCRIBE_COLUMNS                                                     \
-  TOPIC_BASE_COLUMNS                                                               \
-  "NULL, NULL, NULL, NULL, partition, leader_epoch, earliest_offset, end_offset, " \
+#define TOPIC_DESCRIBE_COLUMNS                                        \
+  TOPIC_BASE_COLUMNS                                                  \
+  "NULL, NULL, NULL, NULL, pgcursus_internal.salted_log_id(log_id), " \
+  "partition, leader_epoch, earliest_offset, end_offset, "            \
   "preferred_broker, high_watermark"
 
 enum topic_column {
@@ -57,6 +59,7 @@ enum topic_column {
   TOPIC_PREFERRED_BROKERS,
   TOPIC_LEADER_EPOCHS,
   TOPIC_ASSIGNMENTS,
+  TOPIC_SALTED_LOG_ID,
   TOPIC_PARTITION, /* from here: topic_describe only, one row per partition */
   TOPIC_LEADER_EPOCH,
   TOPIC_EARLIEST_OFFSET,
@@ -77,6 +80,7 @@ enum topic_list_column {
   TOPIC_LIST_REPLICATION_FACTOR,
   TOPIC_LIST_PREFERRED_BROKERS,
   TOPIC_LIST_ASSIGNMENTS,
+  TOPIC_LIST_SALTED_LOG_ID,
 };
 
 enum topic_operation { TOPIC_READ_ACCESS, TOPIC_WRITE_ACCESS };
@@ -85,6 +89,7 @@ struct topic {
   unsigned references;
   char *name;
   int64_t log_id;
+  int64_t salted_log_id; /* for the topic ID; see salted_log_id.sql */
   int32_t partition_count;
   int32_t replication_factor;
   bool idempotent;

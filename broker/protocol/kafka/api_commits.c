@@ -288,7 +288,7 @@ static void fetch_offsets_take_all(struct request *base) {
     if (error) continue;
     struct offset_fetch_response_groups_topics *topic = &out->topics.items[out->topics.count++];
     topic->name = found->name;
-    topic->topic_id = brokers_topic_id(base, found->log_id);
+    topic->topic_id = brokers_topic_id(base, found->salted_log_id);
     KAFKA_ARRAY(call, topic->partitions, offset_fetch_response_groups_topics_partitions,
                 found->partition_count);
     topic->partitions.count = 0;

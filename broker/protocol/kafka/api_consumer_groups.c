@@ -67,7 +67,7 @@ static void heartbeat_on_done(struct request *request, const struct consumer_mem
     const struct assigned_topic *topic = &member->assignment.topics[i];
     response->assignment->topic_partitions.items[i] =
         (struct consumer_group_heartbeat_response_assignment_topic_partitions){
-            .topic_id = brokers_topic_id(request, topic->log_id),
+            .topic_id = brokers_topic_id(request, topic->salted_log_id),
             .partitions = {.items = topic->partitions, .count = topic->partition_count}};
   }
   kafka_respond(call);
@@ -139,7 +139,7 @@ void kafka_handle_consumer_group_heartbeat(struct kafka_call *call) {
     for (int32_t i_ = 0; i_ < (out).count; i_++) {                                        \
       const struct assigned_topic *topic_ = &(assignment).topics[i_];                     \
       (out).items[i_] = (struct element){                                                 \
-          .topic_id = brokers_topic_id(&(call)->request, topic_->log_id),                 \
+          .topic_id = brokers_topic_id(&(call)->request, topic_->salted_log_id),          \
           .topic_name = topic_->name,                                                     \
           .partitions = {.items = topic_->partitions, .count = topic_->partition_count}}; \
     }                                                                                     \

@@ -52,7 +52,7 @@ static bool disconnect_if_cut_off(struct kafka_call *call, const struct broker_l
 static void metadata_describe(struct kafka_call *call, const struct broker_list *cluster,
                               const struct topic *topic, struct metadata_response_topics *row) {
   const struct metadata_request *request = call->body;
-  row->topic_id = brokers_topic_id(&call->request, topic->log_id);
+  row->topic_id = brokers_topic_id(&call->request, topic->salted_log_id);
   row->is_internal = topic == &kafka_offsets_topic;
   KAFKA_ARRAY(call, row->partitions, metadata_response_topics_partitions, topic->partition_count);
   for (int32_t i = 0; i < topic->partition_count; i++) {

@@ -460,6 +460,13 @@ static void fetch_fail(struct share_call *share, const struct control_result *re
   }
 }
 
+/* The ID of one of the call's topics. */
+static const struct message_uuid *share_topic_id(const struct share_call *share, int64_t log_id) {
+  const struct topic_set_item *item = share->set.items;
+  while (item->topic == NULL || item->topic->log_id != log_id) item++;
+  return item->id;
+}
+
 static void fetch_on_acquired(struct request *request, const struct control_result *result) {
   struct kafka_call *call = (struct kafka_call *)request;
   struct share_call *share = call->request.state;
@@ -471,8 +478,8 @@ static void fetch_on_acquired(struct request *request, const struct control_resu
   }
   for (unsigned i = 0; i < share->base.range_count; i++) {
     const struct share_range *range = &share->base.ranges[i];
-    const struct share_session_partition key = {
-        .topic_id = brokers_topic_id(request, range->log_id), .partition = range->partition};
+    const struct share_session_partition key = {.topic_id = *share_topic_id(share, range->log_id),
+                                                .partition = range->partition};
     struct share_part *part = bsearch(&key, share->parts, share->part_count, sizeof *share->parts,
                                       share_session_partition_compare);
     if (part->range_count++ == 0) part->ranges = range;

@@ -95,7 +95,7 @@ static void heartbeat_on_topics(struct request *request) {
     struct share_group_heartbeat_response_assignment_topic_partitions *row =
         &response->assignment->topic_partitions
              .items[response->assignment->topic_partitions.count++];
-    row->topic_id = brokers_topic_id(request, item->topic->log_id);
+    row->topic_id = brokers_topic_id(request, item->topic->salted_log_id);
     row->partitions.count =
         share_assign_partitions(&call->request, item->topic, &row->partitions.items);
   }
@@ -239,7 +239,7 @@ static void describe_member(struct kafka_call *call, const struct share_member_v
     if (item->error) continue;
     struct share_group_describe_response_groups_members_assignment_topic_partitions *held =
         &member->assignment.topic_partitions.items[member->assignment.topic_partitions.count++];
-    held->topic_id = brokers_topic_id(&call->request, item->topic->log_id);
+    held->topic_id = brokers_topic_id(&call->request, item->topic->salted_log_id);
     held->topic_name = item->name;
     held->partitions.count =
         share_assign_partitions(&call->request, item->topic, &held->partitions.items);

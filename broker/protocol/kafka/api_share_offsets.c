@@ -43,7 +43,7 @@ static void describe_free(struct kafka_call *call) {
 static void describe_topic(struct kafka_call *call, struct share_topic_offsets topic,
                            offsets_topic *out) {
   out->topic_name = topic.name;
-  if (topic.is_known) out->topic_id = brokers_topic_id(&call->request, topic.log_id);
+  if (topic.is_known) out->topic_id = brokers_topic_id(&call->request, topic.salted_log_id);
   KAFKA_ARRAY(call, out->partitions, describe_share_group_offsets_response_groups_topics_partitions,
               topic.partition_count);
   for (int32_t i = 0; i < topic.partition_count; i++) {
@@ -82,7 +82,7 @@ static void describe_group(struct kafka_call *call, struct share_offsets offsets
                                         wanted->partitions.items, wanted->partitions.count),
                    out);
     const struct topic *topic = ((struct describe_call *)call->request.state)->set.items[i].topic;
-    if (is_allowed && topic) out->topic_id = brokers_topic_id(&call->request, topic->log_id);
+    if (is_allowed && topic) out->topic_id = brokers_topic_id(&call->request, topic->salted_log_id);
     for (int32_t p = 0; !is_allowed && p < out->partitions.count; p++) {
       out->partitions.items[p].error_code = KAFKA_TOPIC_AUTHORIZATION_FAILED;
     }
@@ -228,7 +228,7 @@ static void alter_on_topics(struct request *base) {
     struct alter_share_group_offsets_response_responses *topic = &response->responses.items[t];
     const struct topic_set_item *item = &set->items[t];
     topic->topic_name = requested->topic_name;
-    if (!item->error) topic->topic_id = brokers_topic_id(base, item->topic->log_id);
+    if (!item->error) topic->topic_id = brokers_topic_id(base, item->topic->salted_log_id);
     KAFKA_ARRAY(call, topic->partitions, alter_share_group_offsets_response_responses_partitions,
                 requested->partitions.count);
     for (int32_t p = 0; p < requested->partitions.count; p++) {
@@ -292,7 +292,7 @@ static void delete_on_topics(struct request *base) {
     topic->topic_name = item->name;
     topic->error_code = (int16_t)item->error;
     if (item->error) continue;
-    topic->topic_id = brokers_topic_id(base, item->topic->log_id);
+    topic->topic_id = brokers_topic_id(base, item->topic->salted_log_id);
     share_offset_changes_remove(&changes, item->name);
   }
   share_offsets_alter(base, request->group_id, &changes, delete_on_done);

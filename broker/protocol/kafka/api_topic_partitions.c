@@ -15,7 +15,7 @@
 static void page_add_partitions(struct kafka_call *call, const struct broker_list *brokers,
                                 const struct topic *topic, int32_t first, int32_t count,
                                 struct describe_topic_partitions_response_topics *row) {
-  row->topic_id = brokers_topic_id(&call->request, topic->log_id);
+  row->topic_id = brokers_topic_id(&call->request, topic->salted_log_id);
   row->is_internal = topic == &kafka_offsets_topic;
   row->topic_authorized_operations = kafka_topic_operations(call, slice_text(topic->name), topic);
   KAFKA_ARRAY(call, row->partitions, describe_topic_partitions_response_topics_partitions, count);

@@ -59,7 +59,7 @@ static void create_on_done(struct request *request, const struct control_result 
   struct create_topics_response_topics *row = &response->topics.items[changes->base.next++];
   struct topic *topic = topic_admin_created(result);
   if (topic) {
-    row->topic_id = brokers_topic_id(&call->request, topic->log_id);
+    row->topic_id = brokers_topic_id(&call->request, topic->salted_log_id);
     row->num_partitions = topic->partition_count;
     row->replication_factor = (int16_t)topic->replication_factor;
     topic_release(topic);
@@ -275,7 +275,7 @@ static bool delete_begin(struct kafka_call *call, int32_t index) {
   if (item->id) row->topic_id = *item->id;
   row->error_code = (int16_t)item->error;
   if (item->error) return false;
-  if (!item->id) row->topic_id = brokers_topic_id(&call->request, item->topic->log_id);
+  if (!item->id) row->topic_id = brokers_topic_id(&call->request, item->topic->salted_log_id);
   topic_definitions_delete(&call->request, item->name, false, delete_on_done);
   return true;
 }

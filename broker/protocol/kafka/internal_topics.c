@@ -13,7 +13,8 @@ static char offsets_name[] = KAFKA_OFFSETS_TOPIC, open_policy[] = "open";
 /* The first reference is never released. */
 struct topic kafka_offsets_topic = {.references = 1,
                                     .name = offsets_name,
-                                    .log_id = INT64_MAX,
+                                    .log_id = UINT32_MAX,
+                                    .salted_log_id = UINT32_MAX,
                                     .partition_count = 1,
                                     .replication_factor = 1,
                                     .auth_policy = open_policy};

@@ -15,7 +15,7 @@
     for (int32_t i_ = 0; i_ < (out).count; i_++) {                                        \
       const struct assigned_topic *topic_ = &(assignment).topics[i_];                     \
       (out).items[i_] = (struct srwv_##element){                                          \
-          .topic_id = brokers_topic_id(&(call)->request, topic_->log_id),                 \
+          .topic_id = brokers_topic_id(&(call)->request, topic_->salted_log_id),          \
           .partitions = {.items = topic_->partitions, .count = topic_->partition_count}}; \
     }                                                                                     \
   } while (0)

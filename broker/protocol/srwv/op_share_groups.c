@@ -16,7 +16,7 @@
       const struct topic_set_item *item_ = &(call)->topics.items[(first) + i_];             \
       if (item_->error) continue;                                                           \
       struct srwv_##element *row_ = &(assignment).items[(assignment).count++];              \
-      row_->topic_id = brokers_topic_id(&(call)->request, item_->topic->log_id);            \
+      row_->topic_id = brokers_topic_id(&(call)->request, item_->topic->salted_log_id);     \
       row_->partitions.count =                                                              \
           share_assign_partitions(&(call)->request, item_->topic, &row_->partitions.items); \
     }                                                                                       \

@@ -105,7 +105,7 @@ static void describe_on_bounds(struct request *request, const struct control_res
     return;
   }
   response->topic = slice_text(topic->name);
-  response->topic_id = brokers_topic_id(request, topic->log_id);
+  response->topic_id = brokers_topic_id(request, topic->salted_log_id);
   response->partition_count = topic->partition_count;
   response->replication_factor = (int16_t)topic->replication_factor;
   SRWV_ARRAY(call, response->partitions, describe_topic_response_partitions,

@@ -7,6 +7,7 @@ import pytest
 import deployment
 import kafka_clients
 import kafka_wire
+import share_consumer
 import srwv_wire
 from crs2_consumer import Consumer
 from crs2_producer import Txn
@@ -17,7 +18,7 @@ from harness import SLOWNESS, sql, wait_for_database, wait_until
 pytestmark = pytest.mark.slow
 
 NOT_ENOUGH_REPLICAS, OUT_OF_ORDER_SEQUENCE_NUMBER = 19, 45
-FENCED_LEADER_EPOCH, UNKNOWN_LEADER_EPOCH, OFFSET_NOT_AVAILABLE = 74, 75, 78
+FENCED_LEADER_EPOCH, UNKNOWN_LEADER_EPOCH, OFFSET_NOT_AVAILABLE, UNKNOWN_TOPIC_ID = 74, 75, 78, 100
 
 
 class Partition:
@@ -540,3 +541,42 @@ def test_an_immediate_fetch_sees_records_acknowledged_by_another_broker(broker, 
             assert len(first.fetch(topic, offset)["records"]) == len(values(partition.fetch(offset))) == 1
         else:
             assert len(values(partition.fetch(offset))) == len(first.fetch(topic, offset)["records"]) == 1
+
+
+# ---- queues and topic IDs ------------------------------------------------------------------------
+
+
+def test_a_job_is_not_delivered_while_it_cannot_be_acknowledged(replicated, start_broker):
+    dsn = replicated.create_database()
+    broker = start_broker(dsn)
+    partition = create(broker)
+    sql(dsn, "SELECT pgcursus.configure_queue('workers', lease => '1 h', topic => 't')")
+    partition.produce("job")
+    consumer = share_consumer.Member(broker, "workers", "t").heartbeat()
+    wait_until(lambda: partition.list_offset()["offset"] == 1, what="the high watermark")
+    replicated.standby.stop()
+    wait_until(lambda: not replicated.standby.is_synchronous(), what="a primary without its standby")
+    assert consumer.fetch() == []
+    consumer.begin(wait_ms=kafka_wire.MINUTES)
+    replicated.standby.start()
+    assert consumer.finish() == [(0, 0, 1, "job")]
+    assert consumer.acknowledge((0, 0, 0, [share_consumer.ACCEPT])) == [0]
+
+
+def test_a_topic_id_is_not_reused_after_a_restore(start_broker, database, empty_database):
+    def create_topic(dsn, name):
+        client = create(start_broker(dsn), name).client
+        return client, client.call("metadata", 12, topics=[{"name": name}])["topics"][0]["topic_id"]
+
+    def produce(topic_id):
+        data = [{"topic_id": topic_id, "partition_data": [{"index": 0, "records": {"records": [[None, "v"]]}}]}]
+        response = client.call("produce", 13, acks=1, timeout_ms=kafka_wire.MINUTES, topic_data=data)
+        return response["responses"][0]["partition_responses"][0]["error_code"]
+
+    dump = subprocess.run(["pg_dump", database], check=True, capture_output=True, text=True).stdout
+    _, lost = create_topic(database, "payments")
+    sql(empty_database, dump)
+    client, new = create_topic(empty_database, "newsletter")
+    log_id = "SELECT log_id FROM pgcursus_internal.topic_definitions"
+    assert sql(database, log_id) == sql(empty_database, log_id), "the test needs a log ID that is reused"
+    assert [produce(lost), produce(new)] == [UNKNOWN_TOPIC_ID, 0]
