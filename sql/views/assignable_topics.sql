@@ -5,4 +5,4 @@
 CREATE OR REPLACE VIEW pgcursus_internal.assignable_topics AS
 SELECT t.name, t.log_id, t.partition_count FROM pgcursus_internal.topic_definitions t
  UNION ALL
-SELECT '__consumer_offsets', 9223372036854775807, 1;
+SELECT '__consumer_offsets', 4294967295, 1;

@@ -53,7 +53,8 @@ BEGIN
                      FOR UPDATE SKIP LOCKED) d) m;
   record_count := coalesce(cardinality(_ids), 0);
   IF _is_rescan THEN
-    _needs_rescan := update_delayed_counts() OR record_count > 0;
+    _needs_rescan := update_delayed_counts();
+    _needs_rescan := _needs_rescan OR record_count > 0;
     IF NOT _needs_rescan THEN
       PERFORM FROM delayed_records r WHERE r.deliver_at <= _now ORDER BY r.deliver_at LIMIT 1;  -- a skipped record
       _needs_rescan := FOUND;

@@ -28,8 +28,10 @@ BEGIN
      ORDER BY g.name
   LOOP
     SELECT g.* INTO _group FROM group_definitions g WHERE g.name = _name FOR UPDATE SKIP LOCKED;
-    CONTINUE WHEN NOT FOUND
-               OR (_group.selector <> 'queue' AND NOT pg_try_advisory_xact_lock(group_lock_key(_name)));
+    CONTINUE WHEN NOT FOUND;
+    IF _group.selector <> 'queue' THEN
+      CONTINUE WHEN NOT pg_try_advisory_xact_lock(group_lock_key(_name));
+    END IF;
     IF remove_expired_members(_group.group_id, _session_timeout_ms) > 0 THEN
       PERFORM rebalance_group(_name);
       done := done + 1;

@@ -18,9 +18,11 @@ AS $$
   SELECT CASE coalesce(current_setting('pgcursus.busy_partition', true), '')
            WHEN '' THEN pg_advisory_xact_lock(pgcursus_internal.partition_lock_key(_log_id, _partition)) IS NOT NULL
            WHEN pgcursus_internal.partition_lock_key(_log_id, _partition)::text THEN false
-           ELSE pg_try_advisory_xact_lock(pgcursus_internal.partition_lock_key(_log_id, _partition))
-                OR pgcursus_internal.spin_for_partition_lock(pgcursus_internal.partition_lock_key(_log_id, _partition))
-                OR set_config('pgcursus.busy_partition',
-                              pgcursus_internal.partition_lock_key(_log_id, _partition)::text, true) IS NULL
+           ELSE CASE WHEN pg_try_advisory_xact_lock(pgcursus_internal.partition_lock_key(_log_id, _partition)) THEN true
+                     WHEN pgcursus_internal.spin_for_partition_lock(pgcursus_internal.partition_lock_key(_log_id, _partition)) THEN true
+                     WHEN pgcursus_internal.partition_lock_key(_log_id, _partition) IS NOT NULL
+                     THEN set_config('pgcursus.busy_partition',
+                                     pgcursus_internal.partition_lock_key(_log_id, _partition)::text, true) IS NULL
+                END
          END
 $$;

@@ -23,8 +23,9 @@ BEGIN
     RETURN false;
   END IF;
   SELECT g.* INTO _current FROM group_definitions g WHERE g.name = _group FOR UPDATE SKIP LOCKED;
-  IF (_current.name IS NULL AND EXISTS (SELECT FROM group_definitions g WHERE g.name = _group))
-     OR NOT pg_try_advisory_xact_lock(group_lock_key(_group)) THEN
+  IF _current.name IS NULL AND EXISTS (SELECT FROM group_definitions g WHERE g.name = _group) THEN
+    RETURN false;
+  ELSIF NOT pg_try_advisory_xact_lock(group_lock_key(_group)) THEN
     RETURN false;
   END IF;
   -- Another transaction may have registered it just before the lock was acquired.

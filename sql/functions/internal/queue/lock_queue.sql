@@ -14,8 +14,10 @@ DECLARE
 BEGIN
   PERFORM FROM group_definitions g
     WHERE g.name = _group AND g.registered AND g.selector = 'queue' AND g.topics @> _topics;
-  IF NOT FOUND AND (ensure_queue(_group, _topics)).name IS NULL THEN
-    RETURN NULL;
+  IF NOT FOUND THEN
+    IF (ensure_queue(_group, _topics)).name IS NULL THEN
+      RETURN NULL;
+    END IF;
   END IF;
   PERFORM pg_advisory_xact_lock_shared(group_lock_key(_group));
   SELECT g.group_id INTO _group_id

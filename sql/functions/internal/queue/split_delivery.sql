@@ -64,9 +64,11 @@ BEGIN
       _new.is_rejected := _run.outcome = 'reject'
                           OR (_row.delivery_count >= _policy.max_attempts
                               AND (_run.outcome = 'retry' OR (_row.is_isolated AND _run.outcome <> 'undo')));
-      IF _new.is_rejected AND can_dead_letter(_row.log_id) THEN
-        PERFORM dead_letter_records(_row, _run.offsets, coalesce(_new.last_error, 'released by the worker'));
-        CONTINUE;
+      IF _new.is_rejected THEN
+        IF can_dead_letter(_row.log_id) THEN
+          PERFORM dead_letter_records(_row, _run.offsets, coalesce(_new.last_error, 'released by the worker'));
+          CONTINUE;
+        END IF;
       END IF;
       _delay_ms := CASE _run.outcome
                      WHEN 'retry' THEN coalesce(_duration_ms, backoff_ms(_row.delivery_count, coalesce(_policy.backoff_ms, 1000),

@@ -22,7 +22,9 @@ BEGIN
    CROSS JOIN LATERAL latest_watermark(q.log_id, q.partition) w
    CROSS JOIN LATERAL partition_tail(q.log_id, q.partition) t
    WHERE w.high_watermark < t.end_offset;
-  IF log_ids IS NOT NULL AND NOT begin_durable_appends() THEN
+  IF log_ids IS NULL THEN
+    RETURN;
+  ELSIF NOT begin_durable_appends() THEN
     log_ids := NULL;
   END IF;
 END

@@ -38,8 +38,10 @@ BEGIN
   -- Appends must not wait for the moves once the disk has room again: a long transaction can hold a move up.
   IF _reserve IS NULL THEN
     BEGIN
-      IF create_disk_reserve(_target) AND NOT is_disk_full() THEN
-        RETURN false;
+      IF create_disk_reserve(_target) THEN
+        IF NOT is_disk_full() THEN
+          RETURN false;
+        END IF;
       END IF;
       RAISE disk_full;
     EXCEPTION WHEN disk_full THEN
@@ -72,7 +74,8 @@ BEGIN
   -- If no more space is going to be freed, a smaller reserve will do: appends may reuse space that VACUUM has freed.
   IF _reserve IS NULL THEN
     FOREACH _eighths IN ARRAY ARRAY[8, 7, 6, 4, 2, 0] LOOP
-      EXIT WHEN create_disk_reserve(_target * _eighths / 8) OR _is_pending;
+      EXIT WHEN create_disk_reserve(_target * _eighths / 8);
+      EXIT WHEN _is_pending;
     END LOOP;
   END IF;
   RETURN false;

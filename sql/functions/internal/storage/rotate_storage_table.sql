@@ -32,8 +32,10 @@ BEGIN
   END IF;
   -- Take the guard only if one of its holders also holds the view. pg_dump holds the guard, but does not prevent
   -- replacing the view.
-  IF lock_holders('newest_batches') && lock_holders('batch_storage_guard') AND NOT lock_storage_guard() THEN
-    RETURN false;
+  IF lock_holders('newest_batches') && lock_holders('batch_storage_guard') THEN
+    IF NOT lock_storage_guard() THEN
+      RETURN false;
+    END IF;
   END IF;
   _newest.state := 'closed';
   _newest.closed_at := clock_timestamp();

@@ -18,10 +18,10 @@ AS $$
                 CASE WHEN _exclusive THEN pg_advisory_xact_lock(pgcursus_internal.transaction_lock_key(_transactional_id))
                      ELSE pg_advisory_xact_lock_shared(pgcursus_internal.transaction_lock_key(_transactional_id))
                 END IS NOT NULL
-              ELSE CASE WHEN _exclusive THEN pg_try_advisory_xact_lock(pgcursus_internal.transaction_lock_key(_transactional_id))
+              WHEN CASE WHEN _exclusive THEN pg_try_advisory_xact_lock(pgcursus_internal.transaction_lock_key(_transactional_id))
                         ELSE pg_try_advisory_xact_lock_shared(pgcursus_internal.transaction_lock_key(_transactional_id))
-                   END
-                   OR set_config('pgcursus.busy_partition',
-                                 pgcursus_internal.partition_lock_key(_log_id, _partition)::text, true) IS NULL
+                   END THEN true
+              ELSE set_config('pgcursus.busy_partition',
+                              pgcursus_internal.partition_lock_key(_log_id, _partition)::text, true) IS NULL
          END
 $$;
