@@ -207,7 +207,7 @@ def test_malformed_avro_is_rejected(decoder):
     good = long(1, 300, 1) + b"x\1"
     assert decoder.decode(prefix + good) == {"a": 300, "b": "x", "c": True}
     wrong = [
-        good + b"\0",
+        good + b"\0\1\0",
         long(2, 0, 0),
         long(-1, 0, 0),
         long(1, 2**31, 0, 0),
@@ -219,6 +219,12 @@ def test_malformed_avro_is_rejected(decoder):
         assert decoder.error(prefix + data) == MALFORMED, data
     assert [decoder.error(payload) for payload in (b"", b"{}", b"\1\0\0\0\1\0")] == [MALFORMED] * 3
     assert decoder.error(b"\0\x7f\xff\xff\xff") == UNKNOWN_SCHEMA
+
+
+def test_zero_bytes_after_a_value_are_ignored(decoder):
+    prefix = decoder.register(record("R", a="string", b="int"))
+    assert decoder.decode(prefix + long(1) + b"x" + long(0) + bytes(8)) == {"a": "x", "b": 0}
+    assert decoder.decode(decoder.register({"type": "object"}, "JSON") + b'{"a": 1}' + bytes(8)) == {"a": 1}
 
 
 def test_counts_and_nesting_are_limited(decoder):

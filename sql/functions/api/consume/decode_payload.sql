@@ -57,6 +57,7 @@ BEGIN
     ELSIF length(_data) > 16 * 2 ^ 20 THEN
       RAISE program_limit_exceeded USING MESSAGE = 'the JSON text is longer than 16 MiB';
     END IF;
+    _data := rtrim(_data, E'\\x00'::bytea);  -- padding, as in decode_avro()
     -- jsonb cannot store NUL. Escaped backslashes are respelled first, so that they do not start a match.
     RETURN replace(replace(convert_from(_data, 'UTF8'), E'\\\\', E'\\u005c'), E'\\u0000', E'\\ufffd')::jsonb;
   EXCEPTION WHEN data_exception OR program_limit_exceeded THEN

@@ -141,7 +141,8 @@ BEGIN
     END IF;
   END LOOP;
 
-  IF _at < length(_data) THEN
+  -- Some producers send their whole buffer, which Avro's own readers accept.
+  IF _at < length(rtrim(_data, E'\\x00'::bytea)) THEN
     RAISE invalid_binary_representation USING MESSAGE = format('%s bytes remain after the value', length(_data) - _at);
   END IF;
   RETURN array_to_string(_pieces, '');
