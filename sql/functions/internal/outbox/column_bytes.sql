@@ -26,7 +26,7 @@ BEGIN
   END IF;
   BEGIN
     RETURN convert_to(_json::jsonb::text, 'UTF8');
-  EXCEPTION WHEN data_exception OR feature_not_supported THEN
+  EXCEPTION WHEN data_exception OR feature_not_supported OR program_limit_exceeded THEN
     RETURN convert_to(_json, 'UTF8');
   END;
 END

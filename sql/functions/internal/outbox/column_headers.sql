@@ -11,7 +11,7 @@ LANGUAGE plpgsql STABLE STRICT
 AS $$
 BEGIN
   RETURN header_block(nullif(_json::jsonb, 'null'));
-EXCEPTION WHEN data_exception OR feature_not_supported THEN
+EXCEPTION WHEN data_exception OR feature_not_supported OR program_limit_exceeded THEN
   RETURN header_block(jsonb_build_object('pgcursus-invalid-headers', _json));
 END
 $$;
