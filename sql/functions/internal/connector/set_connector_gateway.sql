@@ -6,15 +6,19 @@
 --
 -- It runs with the caller's privileges. The gateway is SECURITY DEFINER and belongs to the object's owner, so a step
 -- has that role's privileges and no others. It is the grant's only record, and follows the object through RENAME and
--- pg_dump. run_in_gateway() explains the grant option.
+-- pg_dump. Connectors require the grant option, which a restore without privileges does not give.
+--
+-- The name depends only on the object's name, so that the same migrations give the same schema dump.
 CREATE OR REPLACE FUNCTION pgcursus_internal.set_connector_gateway(_catalog regclass, _object oid, _is_granted boolean)
 RETURNS void
 LANGUAGE plpgsql VOLATILE
 SET search_path = pg_catalog, pg_temp
+SET quote_all_identifiers = off
 AS $$
 DECLARE
   _found   record;
   _old     text;
+  _name    text := (pg_identify_object(_catalog, _object, 0)).identity;
   _gateway text;
 BEGIN
   PERFORM 'PRAGMA:disable:security_warnings';  -- plpgsql_check cannot see that the names are quoted
@@ -26,7 +30,11 @@ BEGIN
   IF NOT _is_granted THEN
     RETURN;
   END IF;
-  _gateway := format('%s.pgcursus_connector_%s', _found.schema, left(md5(gen_random_uuid()::text), 12));
+  LOOP  -- a renamed object keeps the gateway of its old name
+    _name := 'pgcursus_connector_' || left(encode(sha256(convert_to(_name, 'UTF8')), 'hex'), 12);
+    EXIT WHEN NOT EXISTS (SELECT FROM pg_proc p WHERE p.proname = _name AND p.pronamespace = _found.schema::regnamespace);
+  END LOOP;
+  _gateway := format('%s.%s', _found.schema, _name);
   IF _catalog = 'pg_class'::regclass THEN
     EXECUTE format(
       'CREATE FUNCTION %s(text, text, int) RETURNS bytea[] LANGUAGE sql SECURITY DEFINER SET search_path = %s, pg_temp'
