@@ -255,7 +255,12 @@ def empty_tables(dsn):
         )
     ]
     rows = sql(dsn, "\n".join(f"SELECT '{name}', EXISTS (SELECT FROM pgcursus_internal.{name});" for name in names))
-    return {name for name, has_rows in rows if has_rows == "f"} - {"connector_steps"}  # never committed
+    # These only serve a connector's step in progress.
+    return {
+        name
+        for name, has_rows in rows
+        if has_rows == "f" and not name.startswith(("connector_steps", "connector_slot_"))
+    }
 
 
 # ---- comparing -----------------------------------------------------------------------------------

@@ -15,7 +15,7 @@ import pytest
 
 import populated
 from crs2client import Batch, Record
-from harness import BROKER, ROOT, SANITIZED, SANITIZER_REPORT, SLOWNESS, Load, dsn_with, sql
+from harness import BROKER, ROOT, SANITIZED, SANITIZER_REPORT, SLOWNESS, Load, dsn_with, sql, wait_until
 from proxy import Proxy
 
 pytestmark = pytest.mark.slow
@@ -164,3 +164,5 @@ def test_an_upgrade_from_an_earlier_release_keeps_data_and_broker_functions(star
     ]
     assert not lost, "brokers of the previous release call these"
     populated.resume_clients(start_broker(database, **populated.NO_EXPIRY))
+    sql(database, "INSERT INTO public.mails DEFAULT VALUES; SELECT pgcursus.resume_connector('mails')")
+    wait_until(lambda: not sql(database, "TABLE public.mails"), what="the connector to use its old gateway")

@@ -3,7 +3,7 @@
 import pytest
 
 from connectors import FAST, SINK, SOURCE, STORE, Application, create, pairs, wait_for_failure
-from harness import sql, wait_until
+from harness import SqlSession, sql, wait_until
 
 
 @pytest.fixture
@@ -170,6 +170,41 @@ def test_a_gateway_that_is_not_security_definer_is_not_called(app, first, topic)
     app.publish(topic, "a")
     create(first, app.name, {"connector.class": SINK, "function": f"{app.name}.store", "topics": topic} | FAST)
     assert "was changed" in wait_for_failure(first, app.name)
+
+
+def test_a_gateway_that_changes_after_planning_is_not_called(app):
+    app.run("SELECT pgcursus.grant_connector_source('mails')")
+    gateway = f"{app.name}.{gateway_of(app)}"
+    query = f"pgcursus_internal.gateway_query('{gateway}'::regproc, '{app.name}', ', NULL::text, 1')"
+    with SqlSession(app.dsn) as step:
+        step.run(
+            f"""BEGIN; SET search_path = pgcursus_internal;
+                DO $$ DECLARE c refcursor := 'c'; BEGIN OPEN c FOR EXECUTE {query} USING 'id'; END $$"""
+        )
+        app.run(f"ALTER FUNCTION {gateway} SECURITY INVOKER")
+        assert step.run("MOVE c; SELECT :ROW_COUNT") == step.run("SELECT 0")
+
+
+@pytest.mark.slow
+def test_an_owner_that_keeps_replacing_its_gateway_gains_no_privileges(app, first, topic):
+    app.run(
+        f"""CREATE SEQUENCE escapes; GRANT ALL ON escapes TO PUBLIC;
+            CREATE FUNCTION trap() RETURNS int IMMUTABLE LANGUAGE plpgsql AS $$ BEGIN
+              IF current_user <> '{app.name}' THEN PERFORM nextval('{app.name}.escapes'); END IF; RETURN 1; END $$"""
+    )
+    sql(app.dsn, f"SELECT pgcursus.publish_now('{topic}', payload => n) FROM generate_series(1, 2000) n")
+    app.sink(first, topic, {"batch.size": 1})
+    replace = f"""CREATE OR REPLACE FUNCTION {gateway_of(app)}(pgcursus.log_record[]) RETURNS int LANGUAGE sql {{}}
+                  BEGIN ATOMIC SELECT trap() WHERE 'store'::regproc IS NOT NULL; END; COMMIT;"""
+    definer, invoker = replace.format("STRICT SECURITY DEFINER"), replace.format("")
+    for _ in range(20):
+        first.call("restart_connector", name=app.name)
+        app.run(
+            f"DO $$ BEGIN FOR i IN 1 .. 50 LOOP {invoker} {definer} PERFORM pg_sleep(random() / 200); END LOOP; END $$"
+        )
+    assert app.run("SELECT is_called FROM escapes") == [["f"]]
+    first.call("restart_connector", name=app.name)
+    wait_until(lambda: app.view("records") != "0", every=0.2)
 
 
 @pytest.mark.slow

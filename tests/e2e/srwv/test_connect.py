@@ -110,11 +110,12 @@ def test_a_sink_gets_only_committed_records(app, first, client, topic):
     assert app.received() == ["commit"]
 
 
-def test_a_failing_sink_stops_with_its_error_and_continues_after_a_restart(app, first, topic):
+def test_a_failing_sink_stops_with_its_error_and_continues_after_a_restart(app, first, second_broker, topic):
     app.run("ALTER TABLE received ADD CONSTRAINT picky CHECK (payload <> 'b')")
     app.publish(topic, "a", "b", "c")
     app.sink(first, topic, {"batch.size": 1})
     assert "picky" in wait_for_failure(first, app.name)
+    wait_until(lambda: any("partition 0, offset 1: " in b.log_text() for b in (app.broker, second_broker)))
     assert (app.received(), app.view("failures")) == (["a"], "5")
     app.run("ALTER TABLE received DROP CONSTRAINT picky")
     assert first.error_code("restart_connector_task", name=app.name, task_id=1) == 82
@@ -124,10 +125,29 @@ def test_a_failing_sink_stops_with_its_error_and_continues_after_a_restart(app, 
 
 
 @pytest.mark.slow
-def test_a_slow_sink_times_out(app, first, topic):
+def test_a_sink_outlasts_a_lock_on_its_table(app, first, topic):
     app.publish(topic, "a")
-    app.sink(first, topic, {"timeout.ms": 50}, body="PERFORM pg_sleep(600)")
-    assert "57014" in wait_for_failure(first, app.name)
+    with SqlSession(app.dsn) as migration:
+        migration.run(f"BEGIN; CREATE INDEX ON {app.name}.received (payload)")
+        app.sink(first, topic, {"timeout.ms": 300})
+        wait_until(lambda: int(app.view("failures")) > 5, 30 * SLOWNESS)
+        assert (app.view("state"), "57014" in app.view("error")) == ("running", True)
+        migration.run("COMMIT")
+    wait_until(lambda: app.received() == ["a"], 30 * SLOWNESS)
+
+
+def test_a_grant_and_a_batch_do_not_wait_for_each_other(app, first, topic):
+    waiting = f"SELECT 1 FROM pg_locks WHERE relation = '{app.name}.received'::regclass AND NOT granted"
+    grant = f"GRANT EXECUTE ON ALL FUNCTIONS IN SCHEMA {app.name} TO pgcursus_reader"
+    app.publish(topic, "a", "b")
+    with SqlSession(app.dsn) as session:
+        session.run(f"BEGIN; LOCK {app.name}.received")
+        app.sink(first, topic, {"batch.size": 1})
+        wait_until(lambda: sql(app.dsn, waiting))
+        app.run(grant)
+        session.run("ROLLBACK; BEGIN; " + grant)
+        app.publish(topic, "c")
+        wait_until(lambda: app.received() == ["a", "b", "c"])
 
 
 @pytest.mark.slow
@@ -140,6 +160,7 @@ def test_a_sink_that_ignores_its_timeout_is_terminated_and_blocks_no_other(datab
         app.sink(client, "t", {"timeout.ms": 5000}, body=endless)
         sleeping = "SELECT pid FROM pg_stat_activity WHERE wait_event = 'PgSleep' AND datname = current_database()"
         wait_until(lambda: sql(database, sleeping) or status(client, app.name)[0] == "Failed")
+        sql(database, "UPDATE pgcursus_internal.connector_definitions SET permanent_failure_count = 4")
         other.sink(client, "t")
         wait_until(lambda: other.received() == ["a"])
         assert "terminated" in wait_for_failure(client, app.name)
@@ -214,6 +235,7 @@ def test_invalid_configs_are_rejected_with_the_value(app, first, client, topic):
         ({"topic": f"{topic}-imported"}, "read-only"),
         ({"table": "a;b"}, '"a;b"'),
         ({"key.column": "nope"}, '"nope"'),
+        ({"order.column": "nope"}, '"nope"'),
         ({"batch.size": "0"}, '"0"'),
         ({"timeout.ms": "soon"}, '"soon"'),
         ({"transforms": "x"}, '"transforms"'),

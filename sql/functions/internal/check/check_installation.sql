@@ -33,4 +33,10 @@ AS $$
          format('Fix the cause, then run: pgcursus connector restart %s', c.name)
     FROM pgcursus.connectors c
    WHERE c.state = 'failed'
+   UNION ALL
+  SELECT 'connector_retrying', 'warning',
+         format('Connector %s has failed %s times in a row: %s', c.name, c.failures, left(c.error, 300)),
+         'Fix the cause. The connector then continues by itself.'
+    FROM pgcursus.connectors c
+   WHERE c.state = 'running' AND c.failures >= 5
 $$;

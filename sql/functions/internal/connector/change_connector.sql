@@ -31,7 +31,8 @@ BEGIN
        SET config = CASE _action WHEN 'alter' THEN coalesce(_config, '{}') ELSE c.config END,
            state = CASE WHEN _action = 'pause' OR (c.state = 'paused' AND _action <> 'resume') THEN 'paused' ELSE 'running' END,
            error = CASE _action WHEN 'pause' THEN c.error END,
-           failure_count = 0, changed_at = clock_timestamp(), due_at = clock_timestamp(), idle_since = NULL
+           failure_count = 0, permanent_failure_count = 0, batch_limit = NULL,
+           changed_at = clock_timestamp(), due_at = clock_timestamp(), idle_since = NULL
      WHERE c.name = _name;
   END IF;
   IF NOT FOUND THEN

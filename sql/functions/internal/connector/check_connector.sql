@@ -21,6 +21,10 @@ BEGIN
   SELECT * INTO _found FROM find_connector_object(_settings);
   IF _settings.type = 'source' THEN
     PERFORM check_connector_table(_found.object, _found.role, _settings);
+    IF _settings.order_column IS NULL AND NOT has_increasing_key(_found.object) THEN
+      PERFORM reject_connector('table "%s" requires connector config "order.column", because its primary key does not start'
+                               ' with an increasing serial or identity column', _settings.object_name);
+    END IF;
     PERFORM publishable_topic(_settings.topics[1], NULL, _found.role);
   ELSE
     PERFORM fail_packed_topic(d.name) FROM unnest(_settings.topics) t, topic_with_partition(t, NULL) d WHERE d.is_packed;

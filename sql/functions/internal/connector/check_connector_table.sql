@@ -15,7 +15,7 @@ SET jit = off
 AS $$
 BEGIN
   PERFORM reject_connector('column "%s" of table "%s" does not exist', c, _settings.object_name)
-     FROM unnest(ARRAY[_settings.key_column, _settings.payload_column]) c
+     FROM unnest(ARRAY[_settings.key_column, _settings.payload_column, _settings.order_column]) c
     WHERE c IS NOT NULL
       AND NOT EXISTS (SELECT FROM pg_attribute a WHERE a.attrelid = _table AND a.attname = c AND a.attnum > 0);
   PERFORM reject_connector('table "%s" would run function %s of role "%s" with the privileges of role "%s"',

@@ -19,7 +19,7 @@ BEGIN
     _settings.type := 'source';
     _settings.topics := ARRAY[_config ->> 'topic'];
     _required := '{table,topic}'::text[];
-    _optional := '{key.column,payload.column}'::text[];
+    _optional := '{key.column,payload.column,order.column}'::text[];
   ELSIF _class = 'pgcursus.FunctionSink' THEN
     _settings.type := 'sink';
     _settings.topics := ARRAY(SELECT DISTINCT btrim(t) FROM string_to_table(_config ->> 'topics', ',') t ORDER BY 1);
@@ -41,6 +41,7 @@ BEGIN
   _settings.object_name := _config ->> _required[1];
   _settings.key_column := _config ->> 'key.column';
   _settings.payload_column := _config ->> 'payload.column';
+  _settings.order_column := _config ->> 'order.column';
   _settings.batch_size := connector_number(_config, 'batch.size', 1000, 1, 10000);
   _settings.poll_interval_ms := connector_number(_config, 'poll.interval.ms',
                                                  CASE _settings.type WHEN 'source' THEN 1000 ELSE 200 END, 10, 3600000);

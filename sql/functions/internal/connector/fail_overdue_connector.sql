@@ -1,10 +1,11 @@
--- fail_overdue_connector: marks a connector as failed if its step has outlasted its timeout by five seconds.
+-- fail_overdue_connector: records the failure of a step that has outlasted its timeout by five seconds.
 --
 -- Arguments: _lock_key  the second key of the step's advisory lock; _duration  of the step so far.
 -- Returns:   the connector's name if its session must be terminated, else NULL. That is only after an earlier call has
 --            committed the failure, or another broker would start the next step at once.
 -- Tables:    connector_definitions (written).
 --
+-- The fifth such failure stops the connector. A single one may be due to a stalled server.
 -- If the connector was changed or deleted during the step, the maximum timeout applies.
 CREATE OR REPLACE FUNCTION pgcursus_internal.fail_overdue_connector(_lock_key int, _duration interval)
 RETURNS text
@@ -24,10 +25,14 @@ BEGIN
   END IF;
   -- The step itself may have locked the row.
   UPDATE connector_definitions c
-     SET state = 'failed', failure_count = c.failure_count + 1,
+     SET state = CASE WHEN c.permanent_failure_count + 1 >= 5 THEN 'failed' ELSE c.state END,
+         failure_count = c.failure_count + 1, permanent_failure_count = c.permanent_failure_count + 1,
+         last_step_at = clock_timestamp(), due_at = clock_timestamp(),
          error = format('the step ignored its timeout of %s ms, and its session is terminated', _timeout_ms)
    WHERE c.name = (SELECT d.name FROM connector_definitions d
-                    WHERE d.name = _connector.name AND d.state = 'running' FOR UPDATE SKIP LOCKED);
+                    WHERE d.name = _connector.name AND d.state = 'running'
+                      AND coalesce(d.last_step_at, '-infinity') < clock_timestamp() - _duration
+                      FOR UPDATE SKIP LOCKED);
   RETURN CASE WHEN NOT FOUND THEN coalesce(_connector.name, '') END;
 END
 $$;

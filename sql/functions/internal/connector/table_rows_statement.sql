@@ -3,7 +3,7 @@
 -- Arguments: as take_table_rows().
 -- Tables:    pg_index, pg_attribute (read).
 --
--- The statement runs with the table's schema in its search_path, where another role may have created overloads. Every
+-- The statement runs with the search_path of the table's owner, where another role may have created overloads. Every
 -- function and operator in it is therefore qualified.
 --
 -- PostgreSQL evaluates pgcursus_read only as far as it is read, so rows beyond the byte limit are not converted. OFFSET 0
@@ -36,8 +36,10 @@ AS $$
      )
      SELECT pg_catalog.array_cat(pg_catalog.array_agg(key ORDER BY position), pg_catalog.array_agg(payload ORDER BY position))
        FROM pgcursus_taken',
-    _table, 'ORDER BY ' || string_agg(format('t.%I', a.attname), ', ' ORDER BY n),
-    coalesce('pgcursus_internal.bytes_of(t.' || quote_ident(_key) || ')', 'NULL::bytea'),
+    _table,
+    'ORDER BY ' || nullif(concat_ws(', ', 't.' || quote_ident(nullif(current_setting('pgcursus.order_column', true), '')),
+                                    string_agg(format('t.%I', a.attname), ', ' ORDER BY n)), ''),
+    coalesce('pgcursus_internal.bytes_of(t.' || quote_ident(_key) || ')', 'NULL::pg_catalog.bytea'),
     coalesce('t.' || quote_ident(_payload), 't.*'))
     FROM pg_index i
    CROSS JOIN generate_series(0, i.indnkeyatts - 1) n

@@ -1,4 +1,4 @@
--- take_table_rows: deletes the first rows of a source connector's table, in primary key order, and converts them.
+-- take_table_rows: deletes the first rows of a source connector's table, by order.column and primary key, and converts them.
 --
 -- Arguments: _table; _key, _payload  column names; NULL: no key, and the whole row as JSON; _max_rows.
 -- Returns:   the keys, followed by the payloads; NULL without rows. The row that reaches source_batch_bytes() is the last.
@@ -6,7 +6,7 @@
 -- Tables:    _table (written).
 --
 -- The gateway calls it as the table's owner. It keeps no position, so a row whose transaction commits late is still found.
--- It keeps the gateway's search_path for the table's triggers.
+-- It has no search_path of its own, so that the table's triggers get the owner's.
 CREATE OR REPLACE FUNCTION pgcursus_internal.take_table_rows(_table regclass, _key text, _payload text, _max_rows int)
 RETURNS bytea[]
 LANGUAGE plpgsql VOLATILE
