@@ -97,4 +97,10 @@ bool scalar_read_time(struct conversion *conversion, struct slice value, enum ti
 /* Reads an optional fraction of a second and advances `*at`. */
 int64_t scalar_take_fraction(const char **at);
 
+/* Removes trailing zero bytes. Some producers send their whole buffer. */
+static inline struct slice conversion_trim_padding(struct slice data) {
+  while (data.length > 0 && data.data[data.length - 1] == 0) data.length--;
+  return data;
+}
+
 #endif

@@ -183,7 +183,8 @@ bool avro_decode(struct conversion *conversion, const struct payload *payload) {
     return true;
   }
   struct cursor data = cursor_over(payload->data);
-  return decode_value(conversion, top, &data) &&
-         (cursor_is_finished(&data) ||
-          conversion_fail(conversion, "%zu bytes follow the value", cursor_remaining(&data)));
+  if (!decode_value(conversion, top, &data)) return false;
+  struct slice rest = cursor_take(&data, cursor_remaining(&data));
+  return (!data.failed && conversion_trim_padding(rest).length == 0) ||
+         conversion_fail(conversion, "%zu bytes follow the value", rest.length);
 }

@@ -262,11 +262,12 @@ static bool check(struct conversion *conversion, const struct json_schema *schem
 /* NOLINTEND(misc-no-recursion) */
 
 bool json_schema_decode(struct conversion *conversion, const struct payload *payload) {
+  struct slice text = conversion_trim_padding(payload->data);
   size_t position;
-  if (!json_scan_is_valid(payload->data, &position))
+  if (!json_scan_is_valid(text, &position))
     return conversion_fail(conversion, "invalid JSON near byte %zu", position);
   /* Valid JSON has line breaks only between tokens. Without them, it fits on a line of output. */
-  struct slice text = text_trim(payload->data);
+  text = text_trim(text);
   for (size_t i = 0; i < text.length; i++)
     if (text.data[i] != '\n' && text.data[i] != '\r')
       buffer_append_u8(&conversion->out, text.data[i]);
