@@ -18,6 +18,8 @@ UPDATE connector_definitions SET permanent_failure_count = 4, batch_limit = 1;
 SELECT is(pg_temp.state_after(s, 1), 'running', format('error_%s_does_not_stop_a_connector', s))
   FROM unnest('{55P03,40P01,40001,57014,53100,53200,53400,08006,58030,55006,25006}'::text[]) s;
 SELECT is(date_trunc('second', c.due_at - c.last_step_at + '0.5 s'), '10 s', 'the_backoff_is_capped') FROM connector_definitions c;
+SELECT alike(c.message, 'Connector waiting has failed 11 times in a row: %', 'the_doctor_reports_it')
+  FROM check_installation(1) c WHERE c."check" = 'connector_retrying';
 UPDATE connector_definitions SET permanent_failure_count = 0;
 SELECT is(pg_temp.state_after('22012', 4), 'running', 'transient_errors_do_not_count_toward_the_five');
 SELECT pg_temp.state_after(NULL, 5) \g /dev/null
