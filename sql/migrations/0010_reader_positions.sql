@@ -5,8 +5,8 @@ LOCK TABLE pgcursus_internal.group_definitions, pgcursus_internal.topic_definiti
            pgcursus_internal.transaction_partitions, pgcursus_internal.producer_states,
            pgcursus_internal.outbox_records;
 
--- Committed offsets that have expired or were deleted while their log still exists. consume() reports them instead of
--- starting again at the log start offset. A row has no effect once the group has committed another offset.
+-- Committed offsets and start offsets of queues that have expired or were deleted while their log still exists.
+-- consume() and take() report them instead of starting again. A row has no effect once the group has another position.
 CREATE TABLE pgcursus_internal.lost_offsets (
   log_id      bigint      NOT NULL,  -- Log ID.
   partition   int         NOT NULL,  -- Partition number.
@@ -15,7 +15,7 @@ CREATE TABLE pgcursus_internal.lost_offsets (
   lost_at     timestamptz NOT NULL DEFAULT clock_timestamp(),  -- When it was removed.
   PRIMARY KEY (log_id, partition, group_name)
 );
-CREATE INDEX lost_offsets_group ON pgcursus_internal.lost_offsets (group_name);
+CREATE INDEX lost_offsets_group ON pgcursus_internal.lost_offsets (group_name, log_id);
 
 UPDATE pgcursus_internal.group_definitions SET kept_until = 'infinity' WHERE registered AND registered_in_sql;
 

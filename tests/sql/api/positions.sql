@@ -55,6 +55,18 @@ SELECT trim_partition(pg_temp.log('gaps'), 0, 3) \g /dev/null
 SELECT alike(pg_temp.got('behind', 'gaps'), '%offsets 1 to 2 were removed%', 'the_gap_is_reported_in_an_empty_partition');
 SELECT commit_offset('behind', 'gaps', 0, 3) \g /dev/null
 SELECT is(pg_temp.got('behind', 'gaps'), '', 'a_commit_accepts_the_gap');
+SELECT throws_ok($$SELECT * FROM read('gaps', 0, 2)$$, '22023',
+                 'offset 2 has been removed from partition 0 of topic "gaps" (log start offset 3)', 'read_reports_a_gap');
+SELECT lives_ok($$SELECT * FROM read('gaps', 0, 0)$$, 'unless_it_starts_at_the_beginning');
+SELECT lives_ok($$SELECT * FROM records('gaps', from_offset => 2)$$, 'in_a_query_the_offset_is_only_a_filter');
+
+-- Queues.
+SELECT acknowledge(j.receipt) FROM unnest('{deleted,emptied}'::text[]) q, take(q, 't', 2) j \g /dev/null
+SELECT remove_group('deleted'), (SELECT count(*) FROM alter_queue_offsets('emptied', '{t}', '{NULL}', '{NULL}', false)) \g /dev/null
+SELECT throws_like(format($$SELECT * FROM take(%L, 't')$$, q), '%its start offset 2 was deleted%', q || '_queue_does_not_start_again')
+  FROM unnest('{deleted,emptied}'::text[]) q;
+SELECT configure_queue('deleted', topic => 't') \g /dev/null
+SELECT is((SELECT count(*) FROM take('deleted', 't', 9)), 3::bigint, 'until_it_is_configured_again');
 
 -- Deleting or truncating one of several topics.
 SELECT register_group('listed', 'topics', 'old,t'), register_group('matched', 'pattern', 'o*'),

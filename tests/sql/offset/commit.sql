@@ -85,7 +85,7 @@ SELECT is(pg_temp.committed('g', 't', 3), 9::bigint, 'current_offsets_are_kept')
 
 -- A new incarnation begins without offsets, and the old one's rows go.
 SELECT leave_group('g', m, 't', NULL) FROM unnest(ARRAY[:'a', :'b']) m \g /dev/null
-SELECT retire_groups('t', true), retire_groups('u', true) \g /dev/null
+SELECT retire_groups('t', true), retire_group('s') \g /dev/null
 SELECT is(pg_temp.commit_offsets('g', 't', :'a', 2, '{0}', '{5}')::jsonb ->> 'code', 'group_not_found',
           'a_tombstone_takes_no_commits');
 SELECT pg_temp.join_group('g', 'a', 't') \g /dev/null

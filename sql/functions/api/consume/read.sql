@@ -1,15 +1,15 @@
 -- read: reads the records of one partition, starting at an offset.
 --
 -- Arguments: topic, partition;
---            from_offset  the first offset; a value below the log start offset reads from the log start;
+--            from_offset  the first offset; 0: the log start offset;
 --            max_records  the maximum number of records;
 --            isolation    'read_committed' stops at the last stable offset and omits aborted and control records;
 --              'read_uncommitted' returns all records.
 -- Returns:   log_record rows (see the view records) in offset order, up to the high watermark.
 -- Example:   SELECT * FROM pgcursus.read('orders', 0, from_offset => 1200, max_records => 50);
 -- Errors:    undefined_object for an unknown topic; insufficient_privilege if the role may not read the topic;
---            invalid_parameter_value for an unknown partition, an offset beyond the log end, or another invalid
---            argument; wrong_object_type for a packed topic.
+--            invalid_parameter_value for an unknown partition, an offset that was removed or is beyond the log
+--            end, or another invalid argument; wrong_object_type for a packed topic.
 -- Tables:    topic_definitions, partition_states, record_batches, transaction_states,
 --            transaction_partitions (read).
 --
@@ -59,6 +59,11 @@ BEGIN
     RAISE EXCEPTION USING ERRCODE = 'invalid_parameter_value',
       MESSAGE = format('offset %s is beyond the end of partition %s of topic "%s" (log end offset %s)',
                        read.from_offset, read.partition, read.topic, _end);
+  ELSIF read.from_offset BETWEEN 1 AND _earliest - 1 THEN
+    RAISE EXCEPTION USING ERRCODE = 'invalid_parameter_value',
+      MESSAGE = format('offset %s has been removed from partition %s of topic "%s" (log start offset %s)',
+                       read.from_offset, read.partition, read.topic, _earliest),
+      HINT = 'With from_offset 0, reading starts at the first record that is left.';
   END IF;
   -- The batch that contains the first offset starts at or before it.
   SELECT b.base_offset INTO _first_base

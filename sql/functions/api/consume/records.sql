@@ -27,6 +27,7 @@ AS $$
          generate_series(coalesce(records.partition, 0), coalesce(records.partition, t.partition_count - 1)) AS p (n),
          read(t.name, p.n,
               greatest(least(coalesce(records.from_offset, 0), partition_end(t.log_id, p.n)),
+                       (SELECT s.earliest_offset FROM partition_states s WHERE s.log_id = t.log_id AND s.partition = p.n),
                        CASE WHEN records.since IS NOT NULL THEN offset_at(t.name, p.n, records.since) END),
               coalesce(records.max_records, 2147483647), 'read_uncommitted') r
 $$;

@@ -1,7 +1,7 @@
 -- reset_queue_partition: sets a queue's start offset in a partition and discards its deliveries.
 --
 -- Arguments: _offset  NULL deletes the partition's state.
--- Tables:    queue_positions, queue_deliveries, redriven_records, redrive_progress, queue_holds (written),
+-- Tables:    queue_positions, queue_deliveries, redriven_records, redrive_progress, queue_holds, lost_offsets (written),
 --            group_definitions (read).
 --
 -- Unsettled redriven jobs become dead letters again, because the log may no longer have them. The caller holds
@@ -14,6 +14,14 @@ AS $$
 DECLARE
   _version bigint := (SELECT q.version FROM queue_position(_group_id, _log_id, _partition) q);
 BEGIN
+  IF _offset IS NULL AND _version IS NOT NULL THEN
+    INSERT INTO lost_offsets (log_id, partition, group_name, next_offset)
+    SELECT _log_id, _partition, g.name, queue_start(_group_id, _log_id, _partition)
+      FROM group_definitions g
+     WHERE g.group_id = _group_id
+        ON CONFLICT (log_id, partition, group_name)
+        DO UPDATE SET (next_offset, lost_at) = (excluded.next_offset, excluded.lost_at);
+  END IF;
   DELETE FROM queue_deliveries d WHERE d.log_id = _log_id AND d.partition = _partition AND d.group_id = _group_id;
   WITH discarded AS (
     DELETE FROM redriven_records r WHERE r.log_id = _log_id AND r.partition = _partition AND r.group_id = _group_id
