@@ -197,6 +197,13 @@ def test_a_failed_connector(patient):
                                                       "function": "fail", "retry.backoff.ms": "10"}')""",
     )
     assert "out of order" in find(patient, "connector_failed", "warning")["message"]
+    sql(
+        patient.dsn,
+        """CREATE OR REPLACE FUNCTION fail(records pgcursus.log_record[]) RETURNS void LANGUAGE plpgsql
+               AS $$ BEGIN RAISE lock_not_available USING MESSAGE = 'still locked'; END $$;
+           SELECT pgcursus.restart_connector('sink')""",
+    )
+    assert "still locked" in find(patient, "connector_retrying", "warning")["message"]
     sql(patient.dsn, "SELECT pgcursus.drop_connector('sink')")
 
 

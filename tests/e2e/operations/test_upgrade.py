@@ -153,7 +153,9 @@ def restore(cluster, dump):
 def test_an_upgrade_from_an_earlier_release_keeps_data_and_broker_functions(start_broker, cluster, dump):
     database = restore(cluster, dump)
     columns, functions = populated.public_columns(database), populated.broker_functions(database)
-    before = populated.shown(database, columns)
+    # The one intended change: event streams without a retention time are now kept.
+    kept = "CASE WHEN event_sourcing AND retention_hours = 0 THEN coalesce(retention_ms, -1) ELSE retention_ms END"
+    before = populated.shown(database, columns | {"topics": columns["topics"].replace("retention_ms", kept)})
     status, output = migrate(BROKER, database)
     assert status == 0, output
     after = populated.shown(database, columns)

@@ -64,11 +64,11 @@ def test_uncommitted_records_of_another_transaction_are_neither_pending_nor_rela
 
 
 def test_a_record_that_the_relay_holds_meanwhile_is_not_overtaken(marked, db, topic):
-    publish(db, topic, "first")
     with connect(marked) as relay, concurrent.futures.ThreadPoolExecutor() as pool:
+        db.execute("BEGIN")
+        db.execute("SELECT pgcursus.publish_now(%s, 'k', 'locks the partition')", [topic])
+        publish(relay, topic, "first")
         with relay.transaction():
-            db.execute("BEGIN")
-            db.execute("SELECT pgcursus.publish_now(%s, 'k', 'locks the partition')", [topic])
             assert True in values(relay, "SELECT is_held FROM pgcursus_internal.relay_outbox_records()")
             publish(db, topic, "second")
             relayed = pool.submit(db.execute, "SELECT pgcursus.relay_outbox()")
