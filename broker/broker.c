@@ -124,7 +124,7 @@ static void on_trimmed(void *owner, const char *text) {
   long long log_id, offset;
   int partition;
   if (sscanf(text, "%lld %d %lld", &log_id, &partition, &offset) != 3) return;
-  tail_cache_trim(((struct broker_process *)owner)->parts.cache, log_id, partition, offset);
+  read_pool_trim(((struct broker_process *)owner)->reads, log_id, partition, offset);
 }
 
 static void on_group(void *owner, const char *name) {

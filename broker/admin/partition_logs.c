@@ -1,6 +1,7 @@
 #include "admin/partition_logs.h"
 
 #include "db/array.h"
+#include "log/read/fetcher.h"
 #include "server/rows.h"
 #include "server/topic_set.h"
 
@@ -30,12 +31,12 @@ static CONTROL_STATEMENT(partition_epoch_ends,
 enum partition_epoch_column { EPOCH_END_CURRENT, EPOCH_END_LEADER_EPOCH, EPOCH_END_OFFSET };
 static CONTROL_STATEMENT(partition_trim,
                          .base.sql =
-                             "SELECT earliest_offset, is_beyond FROM "
+                             "SELECT earliest_offset, is_beyond, $1[ordinal], $2[ordinal] FROM "
                              "pgcursus_internal.trim_partitions($1, $2, $3) ORDER BY ordinal",
                          .base.types = {DB_INT8_ARRAY, DB_INT4_ARRAY, DB_INT8_ARRAY},
                          .isolation = CONTROL_READ_COMMITTED,
                          .audit = {"delete_records", "topic", 0});
-enum partition_trim_column { TRIM_EARLIEST, TRIM_IS_BEYOND };
+enum partition_trim_column { TRIM_EARLIEST, TRIM_IS_BEYOND, TRIM_LOG_ID, TRIM_PARTITION };
 static CONTROL_STATEMENT(
     partition_sizes,
     .base.sql =
@@ -111,7 +112,12 @@ void partition_logs_trim(struct request *request, const struct partition_query *
   query_partitions(request, &partition_trim, queries, count, on_done);
 }
 
-struct log_trim partition_logs_trimmed(const struct control_result *result, size_t index) {
+struct log_trim partition_logs_trimmed(struct request *request, const struct control_result *result,
+                                       size_t index) {
+  read_pool_trim(request->front_end->services.fetcher->reads,
+                 db_get_int8(result->rows, (int)index, TRIM_LOG_ID),
+                 db_get_int4(result->rows, (int)index, TRIM_PARTITION),
+                 db_get_int8(result->rows, (int)index, TRIM_EARLIEST));
   return (struct log_trim){
       .exists = !db_is_null(result->rows, (int)index, TRIM_EARLIEST),
       .is_beyond = db_get_bool(result->rows, (int)index, TRIM_IS_BEYOND),

@@ -57,10 +57,12 @@ struct log_trim {
   int64_t log_start_offset;
 };
 
-/* Deletes the records before offset `number`, or all for -1 (KIP-107). */
+/* Deletes the records before offset `number`, or all for -1 (KIP-107). The decoder also evicts
+ * them from this broker's cache, because the notification may arrive after the response. */
 void partition_logs_trim(struct request *request, const struct partition_query *queries,
                          size_t count, request_callback on_done);
-struct log_trim partition_logs_trimmed(const struct control_result *result, size_t index);
+struct log_trim partition_logs_trimmed(struct request *request, const struct control_result *result,
+                                       size_t index);
 
 struct topic_size {
   struct slice topic; /* first */

@@ -357,6 +357,7 @@ static void acquire_read(struct share_acquire *acquire) {
                                         .max_records = range->last_offset - offset + 1,
                                         .max_bytes = MAX_READ_BYTES - acquire->read_bytes,
                                         .known_end = range->last_offset + 1,
+                                        .needs_bounds = acquire->needs_end_offsets,
                                         .deadline_us = acquire->base.request->deadline_us,
                                         .on_done = acquire_on_read};
   read_submit(acquire->base.request->front_end->services.fetcher->reads, &acquire->read);

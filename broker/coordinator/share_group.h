@@ -43,7 +43,7 @@ struct share_range {
   int32_t delivery_count; /* 1 on first delivery */
   bool is_redriven;       /* dead letters that were returned to the group; not read from the log */
   int64_t first_offset, last_offset;
-  int64_t end_offset;     /* the partition's, when last read */
+  int64_t end_offset;     /* the last stable offset, with needs_end_offsets */
   struct visible records; /* may extend beyond last_offset */
 };
 
@@ -59,11 +59,12 @@ struct share_acquire {
   /* An upper bound of a record's encoded size, and the bytes that each stored batch adds. */
   size_t (*measure)(const struct share_acquire *acquire, const struct log_record *record);
   size_t batch_overhead;
-  int64_t wait_ms;    /* maximum wait for records; 0: none */
-  bool from_end;      /* start at the end of a partition that is new to the group */
-  bool may_join_late; /* wait up to wait_ms before rejecting an unknown member */
-  bool has_no_member; /* see coordinator/queue_worker.h */
-  int64_t lease_ms;   /* with has_no_member; 0: the group's */
+  int64_t wait_ms;        /* maximum wait for records; 0: none */
+  bool from_end;          /* start at the end of a partition that is new to the group */
+  bool may_join_late;     /* wait up to wait_ms before rejecting an unknown member */
+  bool needs_end_offsets; /* read the records from PostgreSQL, together with their end_offset */
+  bool has_no_member;     /* see coordinator/queue_worker.h */
+  int64_t lease_ms;       /* with has_no_member; 0: the group's */
   /* A successful result may have no ranges. */
   void (*on_done)(struct request *request, const struct control_result *result);
 

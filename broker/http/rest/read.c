@@ -41,12 +41,11 @@ static void write_records(struct worker_job *job) {
       break;
     }
   }
-  buffer_append_format(out,
-                       "],\"next_offset\":%" PRId64
-                       ",\"leader_epoch\":%d,\"earliest_offset\":%" PRId64
-                       ",\"end_offset\":%" PRId64 "}",
-                       reading->next_offset, source->leader_epoch, source->earliest_offset,
-                       fetcher_known_end(source));
+  buffer_append_format(
+      out,
+      "],\"next_offset\":%" PRId64 ",\"leader_epoch\":%d,\"earliest_offset\":%" PRId64
+      ",\"end_offset\":%" PRId64 "}",
+      reading->next_offset, source->leader_epoch, source->earliest_offset, source->end_offset);
 }
 
 static void reject_source(struct api_call *call, const struct reading *reading) {

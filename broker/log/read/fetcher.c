@@ -25,7 +25,12 @@
 /* An offset beyond any log, read to find the end offset. */
 #define BEYOND_ALL (INT64_MAX - 1)
 
+static const enum fetcher_status read_failures[] = {[READ_UNAVAILABLE] = FETCHER_UNAVAILABLE,
+                                                    [READ_TIMED_OUT] = FETCHER_TIMED_OUT,
+                                                    [READ_FAILED] = FETCHER_FAILED};
+
 static void fetcher_resume(struct fetcher *fetcher);
+static void fetcher_finish(struct fetcher *fetcher);
 
 /* ------------------------------------------------------------------ memory */
 
@@ -118,8 +123,12 @@ static int64_t fetcher_deadline(const struct fetcher *fetcher) {
   return is_streaming ? clock_monotonic_us() + RETRY_DEADLINE_US : fetcher->deadline_us;
 }
 
-/* Fails all sources that remain to be read. A streaming fetcher retries transient failures
- * instead. */
+static bool fetcher_lacks_bounds(const struct fetcher_source *source) {
+  return source->fetcher->needs_bounds && !source->has_bounds && source->status == FETCHER_OK;
+}
+
+/* Fails all sources whose records or bounds remain to be read. A streaming fetcher retries
+ * transient failures instead. */
 static void fetcher_fail(struct fetcher *fetcher, enum fetcher_status status, const char *reason) {
   struct fetcher_source *current = &fetcher->sources[fetcher->current];
   current->is_behind = current->must_query = true;
@@ -129,9 +138,10 @@ static void fetcher_fail(struct fetcher *fetcher, enum fetcher_status status, co
   }
   /* A long poll that reaches its deadline returns an empty result, not an error. */
   bool is_over = status == FETCHER_TIMED_OUT && fetcher->until_us != 0;
-  for (unsigned i = 0; i < fetcher->source_count && !is_over; i++) {
+  for (unsigned i = 0; i < fetcher->source_count; i++) {
     struct fetcher_source *source = &fetcher->sources[i];
-    if (source->is_behind && source->status == FETCHER_OK) source->status = status;
+    bool lacks_records = source->is_behind && source->status == FETCHER_OK && !is_over;
+    if (lacks_records || fetcher_lacks_bounds(source)) source->status = status;
   }
   fetcher->reason = reason;
   fetcher_deliver(fetcher);
@@ -149,6 +159,7 @@ static bool fetcher_take_bounds(struct fetcher *fetcher, struct fetcher_source *
   source->earliest_offset = result->earliest_offset;
   source->end_offset = result->end_offset;
   source->stable_offset = result->stable_offset;
+  source->has_bounds = source->is_following = true;
   /* Trust the query unless a wake-up arrived meanwhile. An earlier notification may have been
    * wrong, or its records lost in a failover. */
   if (!source->was_woken) source->known_end = result->end_offset;
@@ -229,12 +240,23 @@ static void fetcher_take_batches(struct fetcher *fetcher, struct fetcher_source 
   if (source->visible.records == 0) source->offset = source->next_offset;
 }
 
+/* Extends the bounds over a cache hit. They stay current only if the source has reached the end
+ * that it was woken for, and no transaction is open. */
+static void fetcher_extend_bounds(struct fetcher_source *source, const struct read_result *result) {
+  for (unsigned i = 0; i < result->batch_count; i++) {
+    const struct log_batch *batch = result->batches[i];
+    if (batch->last_offset < source->end_offset) continue;
+    if (source->stable_offset == source->end_offset && !log_batch_is_undecided(batch))
+      source->stable_offset = batch->last_offset + 1;
+    source->end_offset = batch->last_offset + 1;
+  }
+  source->has_bounds =
+      source->is_following && !source->is_behind && source->stable_offset == source->end_offset;
+}
+
 static void fetcher_on_read(struct read_request *read, const struct read_result *result) {
   struct fetcher *fetcher = (struct fetcher *)((char *)read - offsetof(struct fetcher, read));
   struct fetcher_source *source = &fetcher->sources[fetcher->current];
-  static const enum fetcher_status failures[] = {[READ_UNAVAILABLE] = FETCHER_UNAVAILABLE,
-                                                 [READ_TIMED_OUT] = FETCHER_TIMED_OUT,
-                                                 [READ_FAILED] = FETCHER_FAILED};
   assert(fetcher->state == FETCHER_READING);
   if (result->status == READ_STALE) {
     topics_forget(fetcher->services->topics, slice_text(source->topic->name));
@@ -242,7 +264,7 @@ static void fetcher_on_read(struct read_request *read, const struct read_result 
     return;
   }
   if (result->status != READ_OK) {
-    fetcher_fail(fetcher, failures[result->status], result->reason);
+    fetcher_fail(fetcher, read_failures[result->status], result->reason);
     return;
   }
   source->was_read = true;
@@ -252,13 +274,14 @@ static void fetcher_on_read(struct read_request *read, const struct read_result 
     if (!result->bounds_known || source->next_offset <= result->log_end_offset)
       source->was_inside = true;
     fetcher_take_batches(fetcher, source, result);
+    if (!result->bounds_known) fetcher_extend_bounds(source, result);
   }
   fetcher_watch(source); /* for records after this read */
   /* Stay on a source until it yields a visible record, or the consumer would never get past a run
    * of aborted records. */
   if (fetcher->records > 0 || !source->is_behind) fetcher->current++;
   if (fetcher->stops_waiting) {
-    fetcher_deliver(fetcher);
+    fetcher_finish(fetcher);
   } else {
     fetcher_resume(fetcher);
   }
@@ -288,7 +311,7 @@ static void fetcher_read(struct fetcher *fetcher) {
       .committed = fetcher->below_stable,
       .accepts_packed = fetcher->accepts_packed,
       .known_end = source->known_end,
-      .needs_bounds = fetcher->needs_bounds || source->must_query || !source->is_resolved,
+      .needs_bounds = source->must_query || !source->is_resolved,
       .known_epoch = source->epoch_rule >= EPOCH_VALIDATE ? source->leader_epoch : 0,
       .deadline_us = fetcher_deadline(fetcher),
       .on_done = fetcher_on_read,
@@ -296,6 +319,80 @@ static void fetcher_read(struct fetcher *fetcher) {
   source->is_behind = source->was_woken = source->must_query = false;
   fetcher->state = FETCHER_READING;
   read_submit(fetcher->services->reads, &fetcher->read);
+}
+
+/* ------------------------------------------------------------------ bounds */
+
+/* Applies queried bounds. False if they show that the cache has served records that are gone. The
+ * source must then be read again. */
+static bool fetcher_apply_bounds(struct fetcher_source *source,
+                                 const struct partition_bounds *bounds) {
+  bool is_outside = source->visible.part_count > 0 &&
+                    (source->visible.parts[0].from_offset < bounds->earliest_offset ||
+                     source->next_offset > bounds->end_offset);
+  if (is_outside) {
+    fetcher_truncate(source, 0);
+    source->must_query = true;
+    return false;
+  }
+  if (!bounds->exists) source->status = FETCHER_TOPIC_GONE;
+  source->earliest_offset = bounds->earliest_offset;
+  source->end_offset = bounds->end_offset;
+  source->stable_offset = bounds->stable_offset;
+  source->has_bounds = source->is_following = true;
+  /* An unread source gets no known end, with which the cache would accept any offset. */
+  if (source->was_read && source->known_end < bounds->end_offset) {
+    source->known_end = bounds->end_offset;
+    if (source->next_offset < bounds->end_offset) source->is_behind = true;
+  }
+  return true;
+}
+
+static void fetcher_on_bounds(struct bounds_request *request, enum read_status status,
+                              const char *reason) {
+  struct fetcher *fetcher = (struct fetcher *)((char *)request - offsetof(struct fetcher, bounds));
+  const struct partition_bounds *next = request->partitions;
+  bool is_complete = true;
+  assert(fetcher->state == FETCHER_READING);
+  for (unsigned i = 0; i < fetcher->source_count && status == READ_OK; i++) {
+    struct fetcher_source *source = &fetcher->sources[i];
+    if (fetcher_lacks_bounds(source) && !fetcher_apply_bounds(source, next++)) is_complete = false;
+  }
+  free(request->partitions);
+  if (status != READ_OK) {
+    fetcher_fail(fetcher, read_failures[status], reason);
+  } else if (is_complete) {
+    fetcher_deliver(fetcher);
+  } else {
+    fetcher_resume(fetcher);
+  }
+}
+
+/* Delivers the result, after one query for all the bounds that it lacks. */
+static void fetcher_finish(struct fetcher *fetcher) {
+  unsigned count = 0;
+  for (unsigned i = fetcher->source_count; i-- > 0;) {
+    if (!fetcher_lacks_bounds(&fetcher->sources[i])) continue;
+    fetcher->current = i;
+    count++;
+  }
+  if (count == 0) {
+    fetcher_deliver(fetcher);
+    return;
+  }
+  struct partition_bounds *next = memory_allocate(count * sizeof *next);
+  fetcher->bounds = (struct bounds_request){.partitions = next,
+                                            .count = count,
+                                            .deadline_us = fetcher_deadline(fetcher),
+                                            .on_done = fetcher_on_bounds};
+  for (unsigned i = 0; i < fetcher->source_count; i++) {
+    const struct fetcher_source *source = &fetcher->sources[i];
+    if (!fetcher_lacks_bounds(source)) continue;
+    *next++ =
+        (struct partition_bounds){.log_id = source->topic->log_id, .partition = source->partition};
+  }
+  fetcher->state = FETCHER_READING;
+  read_submit_bounds(fetcher->services->reads, &fetcher->bounds);
 }
 
 /* ------------------------------------------------------------------ authorization */
@@ -378,14 +475,14 @@ static void fetcher_resume(struct fetcher *fetcher) {
   size_t bytes = fetcher->max_wire_bytes ? fetcher->wire_bytes : fetcher->bytes;
   bool is_enough = fetcher->records > 0 && bytes >= fetcher->min_bytes;
   if (is_full || is_enough || fetcher_has_failed(fetcher)) {
-    fetcher_deliver(fetcher);
+    fetcher_finish(fetcher);
     return;
   }
   fetcher->current = 0;
   if (fetcher_find_source(fetcher, is_over)) {
     fetcher_authorize(fetcher);
   } else if (is_over) {
-    fetcher_deliver(fetcher);
+    fetcher_finish(fetcher);
   } else {
     fetcher_wait(fetcher, fetcher->until_us);
   }
@@ -399,9 +496,10 @@ void fetcher_next(struct fetcher *fetcher) {
   for (unsigned i = 0; i < fetcher->source_count; i++) {
     struct fetcher_source *source = &fetcher->sources[i];
     if (fetcher->until_us == 0) source->known_end = 0;
-    if (fetcher->until_us == 0 || source->was_woken || source->waiter.partition == NULL) {
-      source->is_behind = true;
-    }
+    if (fetcher->until_us == 0 || source->waiter.partition == NULL) source->is_behind = true;
+    if (source->is_behind) source->is_following = false;
+    if (source->was_woken) source->is_behind = true;
+    if (source->is_behind) source->has_bounds = false;
   }
   fetcher->current = 0;
   if (fetcher_find_source(fetcher, false)) {
@@ -425,6 +523,8 @@ static void fetcher_inherit(struct fetcher_source *source) {
   source->was_inside = old->was_inside;
   source->is_behind = old->is_behind;
   source->was_woken = old->was_woken;
+  source->has_bounds = old->has_bounds;
+  source->is_following = old->is_following;
   source->must_query = old->must_query;
   fetcher_watch(source);
 }
@@ -477,8 +577,6 @@ void fetcher_truncate(struct fetcher_source *source, unsigned count) {
   if (count >= before.part_count) return;
   /* The removed batches show that the log extends this far. */
   if (source->known_end < source->next_offset) source->known_end = source->next_offset;
-  if (fetcher->below_stable && source->stable_offset < source->next_offset)
-    source->stable_offset = source->next_offset;
   source->next_offset = before.parts[count].from_offset;
   source->is_behind = true;
   visible_truncate(&source->visible, count);

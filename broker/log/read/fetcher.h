@@ -74,7 +74,8 @@ struct fetcher_source {
   struct visible visible;
   int64_t next_offset; /* after the fetched records */
   bool was_read;       /* at least one read has completed */
-  /* As last reported by PostgreSQL; 0 if every read was served from the cache. */
+  /* The bounds. They are valid after FETCHER_OUT_OF_RANGE, and with FETCHER_OK if the fetcher has
+   * `needs_bounds`. */
   int64_t earliest_offset, end_offset, stable_offset;
 
   /* private to log/read/fetcher.c */
@@ -85,6 +86,8 @@ struct fetcher_source {
   bool was_inside;   /* a read found the offset in range */
   bool is_behind;    /* the last read stopped before the end of the log */
   bool was_woken;    /* woken since the last read */
+  bool has_bounds;   /* the bounds are current enough for this fetch */
+  bool is_following; /* it has kept up with the wake-ups since its bounds were queried */
   bool must_query;   /* bypass the cache: the log itself may have changed */
 };
 
@@ -101,7 +104,9 @@ struct fetcher {
   bool accepts_packed; /* otherwise all batches have columns (log/batch.h) */
   bool from_earliest;  /* raise an offset below the log start offset to it */
   bool waits_beyond;   /* wait for an offset beyond the end instead of failing */
-  bool needs_bounds;   /* report current start, end and last stable offsets */
+  /* Report the bounds of every source. They are queried during the fetch, except for a source that
+   * follows the end of its log. That one's are as recent as the last wake-up or poll. */
+  bool needs_bounds;
   /* Limits per fetch, which the last batch may exceed. Bytes are those of stored batches. Under
    * memory pressure a fetch is smaller, but has at least one batch. */
   int64_t max_records;
@@ -126,7 +131,7 @@ struct fetcher {
   enum fetcher_state {
     FETCHER_IDLE,
     FETCHER_LOADING_TOPIC,
-    FETCHER_READING,
+    FETCHER_READING, /* records or bounds */
     FETCHER_WAITING
   } state;
   unsigned current; /* index into sources */
@@ -136,13 +141,8 @@ struct fetcher {
   ev_timer timer;
   struct topic_load load;
   struct read_request read;
+  struct bounds_request bounds;
 };
-
-/* The best known lower bound of the partition's end offset. */
-static inline int64_t fetcher_known_end(const struct fetcher_source *source) {
-  int64_t end = source->end_offset > source->known_end ? source->end_offset : source->known_end;
-  return end > source->next_offset ? end : source->next_offset;
-}
 
 /* Starts the first fetch. The caller has authorized `identity` for the topics; the fetcher retains
  * it and rechecks before each later read. */

@@ -11,6 +11,7 @@
 #include "base/deferred.h"
 #include "base/memory.h"
 #include "base/metrics.h"
+#include "db/array.h"
 #include "db/database.h"
 #include "db/queue.h"
 #include "log/read/poll.h"
@@ -18,6 +19,7 @@
 #include "log/read/standby_read.h"
 #include "log/read/tail_cache.h"
 #include "log/read/unpack.h"
+#include "log/wake.h"
 
 #define QUERIES_PER_CONNECTION 4u /* in flight; further ones queue and can be shared */
 #define QUERY_MAX_BYTES (8 << 20) /* larger reads take several queries */
@@ -49,6 +51,8 @@ struct query {
   struct standby_read standby;
   int64_t standby_since_us;
   struct read_request *readers;
+  struct bounds_request *bounds; /* instead of a key and readers: STATEMENT_BOUNDS */
+  struct db_array log_ids, partitions;
   union db_scalar scalars[FETCH_PARAMETERS];
   struct db_parameter parameters[FETCH_PARAMETERS];
   struct db_call call;
@@ -65,7 +69,7 @@ struct read_pool {
   struct query *ahead;      /* by key: unfinished read-ahead queries */
   struct deferred deferred; /* reads of one loop iteration share queries */
   struct read_poll *poll;
-  struct metric_series *queries_total;
+  struct metric_series *queries_total, *bounds_queries_total;
   struct metric_series *cache_hits_total;
 };
 
@@ -499,6 +503,58 @@ static void read_on_query_done(struct db_batch *batch, enum db_outcome outcome,
   db_queue_dispatch(pool->queue);
 }
 
+/* ------------------------------------------------------------------ bounds */
+
+static void finish_bounds(struct query *query, enum read_status status, const char *reason) {
+  query->bounds->on_done(query->bounds, status, reason);
+  db_array_release(&query->log_ids);
+  db_array_release(&query->partitions);
+  free(query);
+}
+
+static void read_on_bounds_result(struct db_batch *batch, unsigned call, const PGresult *result) {
+  struct bounds_request *request = query_of_batch(batch)->bounds;
+  (void)call;
+  for (int row = 0; row < (int)request->count; row++) {
+    struct partition_bounds *bounds = &request->partitions[row];
+    bounds->exists = !db_is_null(result, row, 0);
+    bounds->earliest_offset = db_get_int8(result, row, 0);
+    bounds->end_offset = db_get_int8(result, row, 1);
+    bounds->stable_offset = db_get_int8(result, row, 2);
+  }
+}
+
+static void read_on_bounds_done(struct db_batch *batch, enum db_outcome outcome,
+                                const struct db_failure *failure) {
+  struct query *query = query_of_batch(batch);
+  struct read_pool *pool = query->pool;
+  if (outcome == DB_COMMITTED) {
+    finish_bounds(query, READ_OK, "");
+  } else if (outcome == DB_UNKNOWN || db_fault_is_retriable(failure->fault)) {
+    db_queue_retry(pool->queue, &query->queued);
+  } else {
+    finish_bounds(query, READ_FAILED, failure->message);
+  }
+  db_queue_dispatch(pool->queue);
+}
+
+void read_submit_bounds(struct read_pool *pool, struct bounds_request *request) {
+  struct query *query = create_query(pool, (struct query_key){0});
+  query->bounds = request;
+  db_array_begin(&query->log_ids, DB_INT8);
+  db_array_begin(&query->partitions, DB_INT4);
+  for (unsigned i = 0; i < request->count; i++) {
+    db_array_add_int8(&query->log_ids, request->partitions[i].log_id);
+    db_array_add_int4(&query->partitions, request->partitions[i].partition);
+  }
+  query->parameters[0] = db_array_parameter(&query->log_ids);
+  query->parameters[1] = db_array_parameter(&query->partitions);
+  query->call = (struct db_call){.statement = STATEMENT_BOUNDS, .parameters = query->parameters};
+  query->batch.on_result = read_on_bounds_result;
+  query->batch.on_done = read_on_bounds_done;
+  db_queue_submit(pool->queue, &query->queued, request->deadline_us);
+}
+
 /* ------------------------------------------------------------------ sending */
 
 /* Decides whether to ask the primary only for the bounds, and counts a missed opportunity. */
@@ -522,6 +578,11 @@ static bool send_query(void *owner, struct db_connection *connection) {
   if (queued == NULL) return false;
   struct query *query = (struct query *)queued;
   db_queue_take(pool->queue, queued);
+  if (query->bounds) {
+    metric_add(pool->bounds_queries_total, 1);
+    db_connection_send(connection, &query->batch, &query->call, 1);
+    return true;
+  }
   if (!query->is_ahead) close_query(query);
   struct tail_cache *cache = pool->options.cache;
   const struct query_key key = query->key;
@@ -574,6 +635,11 @@ void read_submit(struct read_pool *pool, struct read_request *request) {
   deferred_schedule(&pool->deferred);
 }
 
+void read_pool_trim(struct read_pool *pool, int64_t log_id, int32_t partition, int64_t offset) {
+  tail_cache_trim(pool->options.cache, log_id, partition, offset);
+  wake_signal(pool->options.wake, log_id, partition, INT64_MAX);
+}
+
 /* ------------------------------------------------------------------ deadlines */
 
 /* Fails the readers whose deadline has passed. The query continues for the others. */
@@ -597,6 +663,10 @@ static void end_query(void *owner, struct db_queue_item *queued, enum db_queue_e
                       const char *reason) {
   struct read_pool *pool = owner;
   struct query *query = (struct query *)queued;
+  if (query->bounds) {
+    finish_bounds(query, end == DB_QUEUE_TIMED_OUT ? READ_TIMED_OUT : READ_UNAVAILABLE, reason);
+    return;
+  }
   if (end == DB_QUEUE_TIMED_OUT) expire_readers(query);
   if (end == DB_QUEUE_TIMED_OUT && query->readers) {
     db_queue_requeue(pool->queue, queued);
@@ -620,6 +690,12 @@ struct read_pool *read_pool_open(const struct read_options *options) {
   pool->queries_total =
       metric_with(metric_counter("pgcursus_read_queries_total",
                                  "Fetch queries sent to the primary.", NULL, NULL),
+                  NULL, NULL);
+  pool->bounds_queries_total =
+      metric_with(metric_counter("pgcursus_read_bounds_queries_total",
+                                 "Queries for the offsets that a fetch response reports, when the "
+                                 "consumer is behind and its records were cached.",
+                                 NULL, NULL),
                   NULL, NULL);
   pool->cache_hits_total =
       metric_with(metric_counter("pgcursus_read_cache_hits_total",

@@ -75,6 +75,22 @@ struct read_request {
   bool stays_on_primary; /* a standby has failed to serve it */
 };
 
+/* A partition and its offsets, which are as in struct read_result. */
+struct partition_bounds {
+  int64_t log_id;
+  int32_t partition;
+  bool exists;
+  int64_t earliest_offset, end_offset, stable_offset;
+};
+
+/* Reads the bounds of many partitions with one query. The rules of struct read_request apply. */
+struct bounds_request {
+  struct partition_bounds *partitions; /* the caller sets log_id and partition */
+  unsigned count;
+  int64_t deadline_us;
+  void (*on_done)(struct bounds_request *request, enum read_status status, const char *reason);
+};
+
 struct read_options {
   const struct database *database;
   struct tail_cache *cache;
@@ -88,6 +104,12 @@ struct read_options {
 struct read_pool *read_pool_open(const struct read_options *options)
     __attribute__((returns_nonnull, warn_unused_result));
 void read_submit(struct read_pool *pool, struct read_request *request);
+void read_submit_bounds(struct read_pool *pool, struct bounds_request *request);
+
+/* Reports that a partition's records below `offset` were removed or rewritten. Evicts them from the
+ * cache, and makes the partition's waiters query PostgreSQL. */
+void read_pool_trim(struct read_pool *pool, int64_t log_id, int32_t partition, int64_t offset);
+
 void read_pool_close(struct read_pool *pool);
 
 #endif

@@ -14,6 +14,10 @@ const struct db_statement read_statements[READ_STATEMENT_COUNT] = {
         {"ends",
          "SELECT log_id, partition, end_offset FROM pgcursus_internal.partition_ends($1,$2)",
          {DB_INT8_ARRAY, DB_INT4_ARRAY}},
+    [STATEMENT_BOUNDS] = {"bounds",
+                          "SELECT earliest_offset, end_offset, stable_offset"
+                          " FROM pgcursus_internal.partition_bounds($1,$2)",
+                          {DB_INT8_ARRAY, DB_INT4_ARRAY}},
     [STATEMENT_FETCH_VERSIONED] = {"fetch_versioned",
                                    "SELECT " FETCH_COLUMNS
                                    ", v.epoch_began_at, v.revision, v.is_compacted, v.is_standby"

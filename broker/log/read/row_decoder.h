@@ -12,6 +12,7 @@
 enum read_statement {
   STATEMENT_FETCH,
   STATEMENT_ENDS,
+  STATEMENT_BOUNDS,
   STATEMENT_FETCH_VERSIONED, /* STATEMENT_FETCH, followed by the columns of log_version() */
   READ_STATEMENT_COUNT
 };

@@ -147,23 +147,14 @@ static void fetch_fill(struct kafka_call *call, const struct fetcher_source *sou
     row->diverging_epoch.end_offset = source->end_offset;
     return;
   }
-  enum kafka_error error = fetch_error(call, source->status);
-  if (error) {
-    fetch_fail(row, error);
+  if (source->status != FETCHER_OK) {
+    fetch_fail(row, fetch_error(call, source->status));
     return;
   }
   row->records = fetch_pieces(call, batches, source->visible.part_count);
-  /* If the response filled up before this partition was read, its high watermark is unknown. Report
-   * at least the fetch offset plus one, so that the client does not assume end of partition. */
-  int64_t min_end = source->next_offset + !source->was_read;
-  row->high_watermark = greater(fetcher_known_end(source), min_end);
-  /* A read that the cache served has no bounds. An empty log cannot have been read from there. */
-  bool has_bounds = source->end_offset > 0 || (source->was_read && source->next_offset == 0);
-  bool is_all_stable = request->isolation_level != 0 || source->stable_offset == source->end_offset;
-  row->last_stable_offset = !has_bounds     ? row->high_watermark
-                            : is_all_stable ? greater(source->stable_offset, source->next_offset)
-                                            : source->stable_offset;
-  row->log_start_offset = has_bounds ? source->earliest_offset : -1;
+  row->high_watermark = source->end_offset;
+  row->last_stable_offset = source->stable_offset;
+  row->log_start_offset = source->earliest_offset;
   if (request->isolation_level == 0) {
     row->aborted_transactions.count = -1;
   } else {
@@ -337,7 +328,7 @@ static struct kafka_fetcher *cached_fetcher_create(struct kafka_call *call,
   fetcher->base.sources = fetcher->partitions;
   fetcher->base.source_count = count;
   fetcher->base.below_stable = below_stable;
-  fetcher->base.accepts_packed = true;
+  fetcher->base.accepts_packed = fetcher->base.needs_bounds = true;
   fetcher->base.max_records = INT64_MAX;
   fetcher->base.max_bytes = MAX_BYTES;
   fetcher->base.on_ready = fetch_on_ready;

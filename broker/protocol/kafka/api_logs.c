@@ -28,7 +28,7 @@ static void trim_on_done(struct request *request, const struct control_result *r
       row->error_code = has_failed ? KAFKA_UNKNOWN_SERVER_ERROR : KAFKA_REQUEST_TIMED_OUT;
       continue;
     }
-    const struct log_trim trimmed = partition_logs_trimmed(result, i);
+    const struct log_trim trimmed = partition_logs_trimmed(request, result, i);
     if (!trimmed.exists) {
       row->error_code = KAFKA_UNKNOWN_TOPIC_OR_PARTITION;
     } else if (trimmed.is_beyond) {

@@ -24,12 +24,3 @@ struct srwv_fetched srwv_append_fetched(const struct fetcher_source *source, siz
   buffer_patch_u32(out, count_at, fetched.count);
   return fetched;
 }
-
-int64_t srwv_high_watermark(const struct fetcher_source *source) {
-  int64_t end = source->end_offset > source->known_end ? source->end_offset : source->known_end;
-  /* The last query found an open transaction. */
-  if (source->stable_offset < source->end_offset) end = source->stable_offset;
-  /* Records from the tail cache do not update the end offset. */
-  bool was_read = source->visible.records > 0 || end == 0;
-  return was_read && end < source->next_offset ? source->next_offset : end;
-}

@@ -1,4 +1,5 @@
-/* Encoding of fetch results for responses and push frames. */
+/* Encoding of fetch results for responses and push frames. The high watermark that SRWV clients
+ * receive with them is the last stable offset. */
 #ifndef PGCURSUS_PROTOCOL_SRWV_FETCH_RESULT_H
 #define PGCURSUS_PROTOCOL_SRWV_FETCH_RESULT_H
 
@@ -21,8 +22,5 @@ struct srwv_fetched srwv_append_fetched(const struct fetcher_source *source, siz
                                         void (*append)(const struct log_record *record,
                                                        int64_t appended_ms, struct buffer *out),
                                         struct buffer *out);
-
-/* Returns the high watermark reported to SRWV clients, which is the last stable offset. */
-int64_t srwv_high_watermark(const struct fetcher_source *source);
 
 #endif

@@ -29,7 +29,6 @@ struct srwv_fetcher {
   struct fetcher_source source;
   struct srwv_call *call;
   int64_t from_offset;          /* no visible records from here to source.next_offset */
-  int64_t end;                  /* high watermark when the response was started */
   struct fetcher_position rest; /* first record not in the response */
   int64_t delivered_us;         /* time of the last response if it had records, else 0 */
   struct srwv_fetcher *prev, *next;
@@ -129,7 +128,7 @@ static void fetch_build(struct srwv_call *call, struct buffer *out) {
   const struct srwv_fetch_request *request = call->body;
   struct srwv_fetcher *cached = call->request.state;
   const struct fetcher_source *source = &cached->source;
-  int64_t end = cached->end;
+  int64_t end = source->stable_offset;
   if (source->visible.records == 0 && end > request->offset) end = request->offset;
   buffer_reserve(out, source->visible.bytes); /* an estimate, to avoid reallocation */
   buffer_append_u64(out, (uint64_t)end);
@@ -150,7 +149,6 @@ static void fetch_on_ready(struct fetcher *fetcher) {
   struct srwv_fetcher *cached = (struct srwv_fetcher *)fetcher;
   struct srwv_call *call = cached->call;
   call->request.on_cancel = NULL;
-  cached->end = srwv_high_watermark(&cached->source);
   cached->delivered_us = fetcher->records > 0 ? clock_monotonic_us() : 0;
   struct srwv_client *client = srwv_client_of(call);
   bool has_stalled = fetcher->records == 0 && fetcher->waited_us >= STALL_US;
@@ -177,7 +175,7 @@ static struct srwv_fetcher *cached_fetcher_create(struct srwv_call *call, struct
   cached->base.sources = &cached->source;
   cached->base.source_count = 1;
   cached->base.below_stable = cached->base.only_committed = true;
-  cached->base.from_earliest = cached->base.waits_beyond = true;
+  cached->base.from_earliest = cached->base.waits_beyond = cached->base.needs_bounds = true;
   cached->base.max_records = INT64_MAX;
   cached->from_offset = request->offset;
   cached->base.on_ready = fetch_on_ready;

@@ -300,6 +300,7 @@ static void fetch_on_acknowledged(struct request *base, const struct control_res
                           : request->max_bytes > MAX_BYTES ? MAX_BYTES
                                                            : request->max_bytes;
   share->base.measure = fetch_measure;
+  share->base.needs_end_offsets = true;
   /* Errors are reported without waiting. */
   share->base.wait_ms = request->max_wait_ms > 0 && !has_errors ? request->max_wait_ms : 0;
   share->base.on_done = fetch_on_acquired;

@@ -45,7 +45,6 @@ struct srwv_subscription {
   struct fetcher fetcher;
   struct fetcher_source *sources;
   int64_t *starts; /* initial offset of each source */
-  int64_t *ends;   /* high watermarks for the current frames */
   struct srwv_redelivery *redelivery;
   struct ev_timer timer;
   struct worker_job job;
@@ -87,7 +86,6 @@ static void subscription_free_when_idle(struct srwv_subscription *subscription) 
   buffer_release(&subscription->frames);
   free(subscription->sources);
   free(subscription->starts);
-  free(subscription->ends);
   free(subscription->id);
   identity_release(subscription->base.identity);
   free(subscription);
@@ -122,13 +120,13 @@ static void subscription_append_frame(struct srwv_subscription *subscription, un
   struct buffer *out = &subscription->frames;
   const struct srwv_stream_record head = {.subscription_id = slice_text(subscription->id),
                                           .partition = source->partition,
-                                          .high_watermark = subscription->ends[index]};
+                                          .high_watermark = source->stable_offset};
   size_t start = srwv_frame_begin(out);
   message_encode(&srwv_stream_record_layout, 0, &head, out);
   buffer_cut(out, out->length - 4); /* drop the record count; it is appended below */
   const struct srwv_fetched fetched =
       srwv_append_fetched(source, room, srwv_record_append_pushed, out);
-  bool is_last = fetched.rest_offset < 0 && source->next_offset >= subscription->ends[index];
+  bool is_last = fetched.rest_offset < 0 && source->next_offset >= source->stable_offset;
   srwv_frame_finish(out, start,
                     &(struct srwv_response_header){
                         .flags = (uint8_t)(SRWV_STREAMING | (is_last ? SRWV_LAST_IN_BATCH : 0)),
@@ -192,7 +190,6 @@ static void subscription_on_ready(struct fetcher *fetcher) {
     return;
   }
   for (unsigned i = 0; i < fetcher->source_count; i++) {
-    subscription->ends[i] = srwv_high_watermark(&subscription->sources[i]);
     if (subscription->sources[i].status == FETCHER_OK) continue;
     subscription_end(subscription, false);
     return;
@@ -220,15 +217,15 @@ static void subscription_on_event(struct client_push *push, enum push_event even
 
 /* ------------------------------------------------------------------ redelivery */
 
-static void redelivery_write(struct srwv_redelivery *redelivery, struct log_batch *batch) {
+static void redelivery_write(struct srwv_redelivery *redelivery, const struct read_result *result) {
   struct srwv_subscription *subscription = redelivery->subscription;
   const struct fetcher_source *source = &subscription->sources[redelivery->index];
   struct fetcher_source alone = {.partition = source->partition};
-  visible_add(&alone.visible, batch, redelivery->offset, true);
+  visible_add(&alone.visible, result->batches[0], redelivery->offset, true);
   if (alone.visible.records > 0) {
     const struct srwv_stream_record head = {.subscription_id = slice_text(subscription->id),
                                             .partition = source->partition,
-                                            .high_watermark = srwv_high_watermark(source)};
+                                            .high_watermark = result->stable_offset};
     struct buffer frame = {0};
     size_t start = srwv_frame_begin(&frame);
     message_encode(&srwv_stream_record_layout, 0, &head, &frame);
@@ -250,9 +247,7 @@ static void redelivery_on_read(struct read_request *read, const struct read_resu
       (struct srwv_redelivery *)((char *)read - offsetof(struct srwv_redelivery, read));
   redelivery->is_reading = false;
   if (redelivery->subscription) {
-    if (result->status == READ_OK && result->batch_count > 0) {
-      redelivery_write(redelivery, result->batches[0]);
-    }
+    if (result->status == READ_OK && result->batch_count > 0) redelivery_write(redelivery, result);
     redelivery_end(redelivery);
     return;
   }
@@ -277,7 +272,7 @@ static void redelivery_on_timer(struct ev_loop *loop, ev_timer *timer, int event
                             .max_records = 1,
                             .max_bytes = 1,
                             .committed = true,
-                            .known_end = redelivery->offset + 1,
+                            .needs_bounds = true,
                             .deadline_us = clock_monotonic_us() + REDELIVERY_TIMEOUT_US,
                             .on_done = redelivery_on_read};
   read_submit(redelivery->front_end->services.fetcher->reads, &redelivery->read);
@@ -342,7 +337,6 @@ static void subscription_begin(struct srwv_call *call, const struct fetcher_sour
   subscription->id = memory_copy_slice(request->subscription_id);
   subscription->sources = memory_allocate_zeroed(count, sizeof *sources);
   subscription->starts = memory_allocate_zeroed(count, sizeof *subscription->starts);
-  subscription->ends = memory_allocate_zeroed(count, sizeof *subscription->ends);
   for (unsigned i = 0; i < count; i++) {
     subscription->sources[i] = sources[i];
     subscription->starts[i] = sources[i].offset;
@@ -357,6 +351,7 @@ static void subscription_begin(struct srwv_call *call, const struct fetcher_sour
                        .only_committed = true,
                        .from_earliest = true,
                        .waits_beyond = true,
+                       .needs_bounds = true,
                        .max_records = INT64_MAX,
                        .max_bytes = (size_t)(max_bytes <= 0          ? DEFAULT_BYTES
                                              : max_bytes > MAX_BYTES ? MAX_BYTES

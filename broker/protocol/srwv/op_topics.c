@@ -169,7 +169,7 @@ static void trim_on_done(struct request *base, const struct control_result *resu
     srwv_fail_with(call, result);
     return;
   }
-  const struct log_trim trimmed = partition_logs_trimmed(result, 0);
+  const struct log_trim trimmed = partition_logs_trimmed(base, result, 0);
   if (trimmed.is_beyond) {
     trim_query(call, TRIM_ALL);
   } else {

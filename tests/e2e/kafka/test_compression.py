@@ -201,7 +201,7 @@ def test_deleted_records_are_not_served_from_the_producers_bytes(tail, new_name)
     tail.produce(topic, "abcd", GZIP)
     assert values_of(tail.fetch(topic)) == [*"abcd"]
     tail.call("delete_records", 2, topics=[{"name": topic, "partitions": [{"offset": 2}]}], timeout_ms=MINUTES)
-    wait_until(lambda: values_of(tail.fetch(topic, 2)) == [*"cd"], what="the shortened batch")
+    assert values_of(tail.fetch(topic, 2)) == [*"cd"]
     assert codecs_of(tail.fetch(topic, 2)) == [GZIP]
 
 

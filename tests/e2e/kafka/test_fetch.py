@@ -3,7 +3,7 @@
 import pytest
 
 import kafka_wire
-from harness import wait_until
+from harness import sql, wait_until
 from kafka_requests import EARLIEST, LATEST, MAX_TIMESTAMP, Error, batch, partition_errors, values_of
 from kafka_wire import MINUTES
 
@@ -39,6 +39,10 @@ def fetched(response):
     }
 
 
+def bounds(response):
+    return [(row["log_start_offset"], row["last_stable_offset"], row["high_watermark"]) for row in rows(response)]
+
+
 @pytest.mark.parametrize(
     "max_bytes, partition_max_bytes, expected",
     [
@@ -54,7 +58,7 @@ def test_only_the_first_batch_exceeds_a_limit(kafka, make_topic, max_bytes, part
     produce(kafka, topic, 2, 3)
     response = fetch(kafka, topic, {0: 0, 1: 0, 2: 0}, partition_max_bytes, max_bytes=max_bytes)
     assert fetched(response) == expected
-    assert all(row["high_watermark"] > 0 for row in rows(response)[1:]), "no partition seems to be at its end"
+    assert bounds(response) == [(0, 0, 0), (0, 3, 3), (0, 3, 3)]
 
 
 def test_batches_that_did_not_fit_come_later(kafka, make_topic):
@@ -148,6 +152,48 @@ def test_the_order_of_the_partitions_in_the_request_decides_which_get_records(ka
     for partition in range(3):
         produce(kafka, topic, partition)
     assert fetched(fetch(kafka, topic, {2: 0, 0: 0, 1: 0}, max_bytes=2 * BATCH_BYTES)) == {2: [0], 0: [0], 1: []}
+
+
+# ---- the offsets of the log ----------------------------------------------------------------------
+
+
+@pytest.mark.parametrize("max_wait_ms", [0, MINUTES])
+@pytest.mark.parametrize("isolation_level", [0, 1])
+def test_a_consumer_that_is_behind_sees_its_lag(broker, kafka, second_kafka, topic, isolation_level, max_wait_ms):
+    def fetch_one(offset):
+        response = fetch(kafka, topic, {0: offset}, 1, isolation_level=isolation_level, max_wait_ms=max_wait_ms)
+        assert fetched(response) == {0: [offset]}
+        return bounds(response)
+
+    produce(kafka, topic, 0, 5)
+    assert fetch_one(0) == [(0, 5, 5)]
+    produce(second_kafka, topic, 0)
+    assert fetch_one(1) == [(0, 6, 6)]
+    sql(broker.dsn, f"SELECT pgcursus.publish_now('{topic}', 'k', 'v')")
+    assert fetch_one(2) == [(0, 7, 7)]
+    second_kafka.delete_records(topic, 1)
+    assert fetch_one(3) == [(1, 7, 7)]
+
+
+def test_a_consumer_at_the_end_of_the_log_needs_no_query(kafka, broker, topic):
+    def queries():
+        return broker.metric("pgcursus_read_queries_total") + broker.metric("pgcursus_read_bounds_queries_total")
+
+    assert bounds(fetch(kafka, topic, {0: 0})) == [(0, 0, 0)]
+    before = queries()
+    for end in range(1, 11):
+        produce(kafka, topic, 0)
+        assert bounds(fetch(kafka, topic, {0: end - 1}, max_wait_ms=MINUTES)) == [(0, end, end)]
+    assert queries() - before < 5
+
+
+def test_an_idle_consumer_sees_the_new_log_start_offset(kafka, second_kafka, topic):
+    produce(kafka, topic, 0, 3)
+    assert bounds(fetch(kafka, topic, {0: 3})) == [(0, 3, 3)]
+    kafka.delete_records(topic, 1)
+    assert bounds(fetch(kafka, topic, {0: 3})) == [(1, 3, 3)]
+    second_kafka.delete_records(topic, 2)
+    wait_until(lambda: bounds(fetch(kafka, topic, {0: 3})) == [(2, 3, 3)], what="the notification")
 
 
 # ---- versions, offsets and leader epochs ---------------------------------------------------------
@@ -305,5 +351,5 @@ def test_another_broker_stops_serving_deleted_records_from_its_cache(kafka, seco
         second_kafka.produce(topic, value)
     assert second_kafka.read(topic) == {0: "a", 1: "b"}
     kafka.delete_records(topic, 1)
-    wait_until(lambda: second_kafka.fetch(topic)["error_code"] == Error.OFFSET_OUT_OF_RANGE, what="the deletion")
+    assert second_kafka.fetch(topic)["error_code"] == Error.OFFSET_OUT_OF_RANGE
     assert second_kafka.read(topic, 1) == {1: "b"}

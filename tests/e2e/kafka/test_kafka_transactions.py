@@ -148,6 +148,16 @@ def test_a_fetch_from_the_middle_of_an_aborted_transaction_learns_of_the_abort(k
     assert read_committed(kafka, topic, 2) == read_committed(second_kafka, topic, 2) == ["plain"]
 
 
+def test_the_last_stable_offset_of_a_cached_fetch_is_that_of_the_log(kafka, producer, topic):
+    for value in "abc":
+        kafka.produce(topic, value)
+    producer.write(topic, "open")
+    kafka.produce(topic, "d")
+    for isolation_level in 0, READ_COMMITTED:
+        response = kafka.fetch(topic, max_bytes=1, isolation_level=isolation_level)
+        assert (response["last_stable_offset"], response["high_watermark"]) == (3, 5)
+
+
 def test_read_uncommitted_returns_aborted_records_without_a_list_of_aborts(kafka, producer, topic):
     producer.write(topic, "a")
     producer.end(False)

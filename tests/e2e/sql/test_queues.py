@@ -68,6 +68,15 @@ def test_a_delayed_share_fetch_is_woken_when_a_record_becomes_available(broker, 
     assert second.error_code("share_fetch", group_id=group, member_id=bob.id, topics=bob.parts()) == 15
 
 
+def test_a_share_fetch_reports_the_high_watermark_of_the_partition(first, topic, new_name):
+    ann = Worker(first, new_name(), topic)
+    for value in b"a", b"b", b"c":
+        produce(first, topic, value * 100)
+    response = first.call("share_fetch", group_id=ann.group, member_id=ann.id, max_bytes=1, topics=ann.parts())
+    [partition] = response["topics"][0]["partitions"]
+    assert (partition["acquired"][-1]["last_offset"], partition["high_watermark"]) == (0, 3)
+
+
 def test_a_partition_named_twice_is_acquired_once(first, topic, new_name):
     ann = Worker(first, new_name(), topic)
     produce(first, topic, b"a")

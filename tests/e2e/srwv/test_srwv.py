@@ -85,6 +85,17 @@ def test_produce_requests_on_one_connection_keep_their_order(first, new_name):
     wait_until(lambda: values(first.fetch(topic)) == texts, what="all records, in order")
 
 
+def test_a_consumer_that_is_behind_sees_the_high_watermark(first, second, topic):
+    for _ in range(3):
+        first.call("produce", topic=topic, records=[(None, b"x" * 100)])
+    assert first.fetch(topic, 0, wait_ms=LONG_MS, max_bytes=1)["high_watermark"] == 3
+    second.call("produce", topic=topic, records=[(None, b"y")])
+    assert first.fetch(topic, 1, wait_ms=LONG_MS, max_bytes=1)["high_watermark"] == 4
+    partitions = [dict(partition=0, start_offset=0)]
+    first.call("subscribe", subscription_id="s", topic=topic, partitions=partitions, max_bytes_per_push=1)
+    assert first.push()["high_watermark"] == 4
+
+
 def test_an_idle_consumer_sees_new_records_without_a_gap(first, second, topic):
     for number in range(3):
         response = first.fetch(topic, number, wait_ms=20)

@@ -23,7 +23,6 @@ from harness import SEED, SLOWNESS, sql, wait_until
 from kafka_wire import sized, varint
 from share_consumer import REJECT, Member, set_start
 
-OFFSET_OUT_OF_RANGE = 1
 INT64_MIN, INT64_MAX = -1 << 63, (1 << 63) - 1
 YEAR_1, YEAR_10000 = -62135596800000, 253402300800000
 TIMESTAMPS = [
@@ -470,13 +469,6 @@ def delete_records(broker, log):
             "delete_records", 2, timeout_ms=600000, topics=[dict(name=log.topic, partitions=[dict(offset=int(offset))])]
         )
         assert response["topics"][0]["partitions"][0]["error_code"] == 0
-
-        # The tail cache serves the whole row until the broker is notified of the new log start offset.
-        def is_start_rejected():
-            response = kafka.call("fetch", 11, topics=[dict(topic=log.topic, partitions=[dict(fetch_offset=0)])])
-            return response["responses"][0]["partitions"][0]["error_code"] == OFFSET_OUT_OF_RANGE
-
-        wait_until(is_start_rejected, what="the new log start offset")
     return {at: record for at, record in log.records.items() if at >= int(offset)}
 
 
