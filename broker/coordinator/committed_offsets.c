@@ -4,15 +4,16 @@
 
 #include "server/rows.h"
 
-static CONTROL_STATEMENT(fetch_group_offsets,
-                         .base.sql =
-                             "SELECT topic, pgcursus_internal.salted_log_id(log_id), "
-                             "partition, coalesce(next_offset, -1), "
-                             "coalesce(leader_epoch, -1), metadata, is_staged "
-                             "FROM pgcursus_internal.fetch_group_offsets($1, $2, $3) "
-                             "ORDER BY topic COLLATE \"C\", partition",
-                         .base.types = {DB_TEXT, DB_INT8_ARRAY, DB_INT4_ARRAY},
-                         .isolation = CONTROL_SNAPSHOT, .is_read_only = true);
+static CONTROL_STATEMENT(
+    fetch_group_offsets,
+    .base.sql =
+        "SELECT topic, pgcursus_internal.salted_log_id(log_id), "
+        "partition, coalesce(next_offset, -1), "
+        "coalesce(leader_epoch, -1), metadata, is_staged, next_offset IS NOT NULL "
+        "FROM pgcursus_internal.fetch_group_offsets($1, $2, $3) "
+        "ORDER BY topic COLLATE \"C\", partition",
+    .base.types = {DB_TEXT, DB_INT8_ARRAY, DB_INT4_ARRAY}, .isolation = CONTROL_SNAPSHOT,
+    .is_read_only = true);
 enum fetch_column {
   FETCH_TOPIC,
   FETCH_LOG_ID,
@@ -21,9 +22,9 @@ enum fetch_column {
   FETCH_LEADER_EPOCH,
   FETCH_METADATA,
   FETCH_IS_PENDING,
+  FETCH_IS_COMMITTED,
 };
 
-/* Committing a negative offset deletes the committed offset. */
 static CONTROL_STATEMENT(remove_offsets,
                          .base.sql = "SELECT pgcursus_internal.remove_offsets($1, $2, $3)",
                          .base.types = {DB_TEXT, DB_INT8_ARRAY, DB_INT4_ARRAY},
@@ -56,6 +57,7 @@ struct committed_offsets committed_offsets_decode(struct request *request,
                                   .leader_epoch = db_get_int4(rows, row, FETCH_LEADER_EPOCH),
                                   .next_offset = db_get_int8(rows, row, FETCH_OFFSET),
                                   .metadata = db_get_bytes(rows, row, FETCH_METADATA),
+                                  .is_committed = db_get_bool(rows, row, FETCH_IS_COMMITTED),
                                   .is_pending = db_get_bool(rows, row, FETCH_IS_PENDING)};
   }
   int32_t count = db_count_runs(rows, FETCH_TOPIC);

@@ -15,9 +15,10 @@
 struct committed_offset {
   int32_t partition;
   int32_t leader_epoch;  /* -1: none */
-  int64_t next_offset;   /* -1: none */
+  int64_t next_offset;   /* as committed, so possibly negative; -1 if there is none */
   struct slice metadata; /* null slice if there is none */
-  bool is_pending;       /* an open transaction has an offset for the partition (KIP-447) */
+  bool is_committed;
+  bool is_pending; /* an open transaction has an offset for the partition (KIP-447) */
 };
 
 struct committed_topic {

@@ -106,7 +106,7 @@ void group_offsets_add(struct group_offsets *commit, int64_t log_id, int32_t par
   db_array_add_int8(&commit->columns[LOG_IDS], log_id);
   db_array_add_int4(&commit->columns[PARTITIONS], partition);
   db_array_add_int8(&commit->columns[OFFSETS], next_offset);
-  if (leader_epoch < 0) {
+  if (leader_epoch == -1) {
     db_array_add_null(&commit->columns[EPOCHS]);
   } else {
     db_array_add_int4(&commit->columns[EPOCHS], leader_epoch);

@@ -32,7 +32,7 @@ struct group_offsets {
 };
 
 /* Adds a partition and the next offset to consume from it. Each partition may be added only once. A
- * negative `leader_epoch` and a null `metadata` mean that there is none. */
+ * `leader_epoch` of -1 and a null `metadata` mean that there is none. */
 void group_offsets_add(struct group_offsets *commit, int64_t log_id, int32_t partition,
                        int64_t next_offset, int32_t leader_epoch, struct slice metadata);
 

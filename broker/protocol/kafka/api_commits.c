@@ -297,8 +297,7 @@ static void fetch_offsets_take_all(struct request *base) {
           &topic->partitions.items[topic->partitions.count];
       fetch_offsets_clear(row, found->partitions[p].partition);
       fetch_offsets_fill(call, &found->partitions[p], row);
-      if (row->committed_offset >= 0 || row->error_code)
-        topic->partitions.count++; /* else it is only pending */
+      if (found->partitions[p].is_committed || row->error_code) topic->partitions.count++;
     }
     if (topic->partitions.count == 0) out->topics.count--;
   }

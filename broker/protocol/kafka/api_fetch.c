@@ -16,6 +16,7 @@
 #include "protocol/kafka/apis.h"
 #include "protocol/kafka/fetch_encoding.h"
 #include "protocol/kafka/fetch_session.h"
+#include "protocol/kafka/internal_topics.h"
 #include "protocol/kafka/kafka.h"
 #include "protocol/kafka/topics.h"
 
@@ -390,7 +391,9 @@ static enum kafka_error fetch_check(const struct kafka_call *call,
   enum kafka_error error =
       kafka_check_leader_epoch((int32_t)greater(wanted->current_leader_epoch, -1),
                                topic_leader_epoch(topic->topic, wanted->partition));
-  return error == KAFKA_NONE && wanted->fetch_offset < 0 ? KAFKA_OFFSET_OUT_OF_RANGE : error;
+  bool is_outside = wanted->fetch_offset < 0 ||
+                    (wanted->fetch_offset > 0 && topic->topic == &kafka_offsets_topic);
+  return error == KAFKA_NONE && is_outside ? KAFKA_OFFSET_OUT_OF_RANGE : error;
 }
 
 static struct fetcher_source fetch_source(struct topic *topic,
@@ -465,12 +468,18 @@ static void fetch_on_topics(struct request *base) {
         may_wait = false;
         continue;
       }
+      if (fetch->set.items[t].topic == &kafka_offsets_topic) { /* always empty */
+        row->high_watermark = row->last_stable_offset = row->log_start_offset = 0;
+        row->records = fetch_pieces(call, NULL, 0);
+        row->aborted_transactions.count = request->isolation_level == 0 ? -1 : 0;
+        continue;
+      }
       fetch->rows[count] = row;
       wanted[count++] = fetch_source(fetch->set.items[t].topic, partition);
     }
   }
   fetch->row_count = count;
-  if (count == 0) {
+  if (count == 0 && (capacity == 0 || !may_wait)) {
     fetch_respond(call);
   } else {
     fetch_read(call, wanted, count, may_wait);

@@ -245,6 +245,10 @@ static void epochs_on_topics(struct request *base) {
       row->partition = wanted->partition;
       row->error_code = (int16_t)error;
       if (error || wanted->leader_epoch < 0) continue;
+      if (topic->topic == &kafka_offsets_topic) {
+        row->end_offset = row->leader_epoch = 0;
+        continue;
+      }
       row->leader_epoch = wanted->current_leader_epoch;
       offsets_add(offsets, topic->topic, wanted->partition, wanted->leader_epoch, row);
     }

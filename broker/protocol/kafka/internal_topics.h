@@ -1,6 +1,6 @@
 /* Kafka's internal topics. PostgreSQL stores offsets and transactions in tables, so none of them
- * has records. __consumer_offsets is still listed, because tools expect it. Reading or changing it
- * fails with INVALID_TOPIC_EXCEPTION, so that a lag monitor does not take it for empty. */
+ * has records. __consumer_offsets is still listed, because tools expect it. Consumers whose pattern
+ * matches it see an empty log. Changing it fails with INVALID_TOPIC_EXCEPTION. */
 #ifndef PGCURSUS_PROTOCOL_KAFKA_INTERNAL_TOPICS_H
 #define PGCURSUS_PROTOCOL_KAFKA_INTERNAL_TOPICS_H
 

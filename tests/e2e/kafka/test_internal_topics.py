@@ -1,20 +1,17 @@
-"""Kafka's internal topics: __consumer_offsets is listed but cannot be used, and the others do not exist."""
-
-import contextlib
+"""Kafka's internal topics: __consumer_offsets is listed and always empty, and the others do not exist."""
 
 import pytest
 
-import kafka_wire
 from group_member import MINUTES, Member, configure_group
+from kafka_requests import Error, partition_errors, values_of
 
 OFFSETS = "__consumer_offsets"
 UNKNOWN_TOPIC_OR_PARTITION, INVALID_TOPIC, TOPIC_ALREADY_EXISTS = 3, 17, 36
 
 
 @pytest.fixture
-def client(broker):
-    with contextlib.closing(kafka_wire.Client(broker.listen)) as connection:
-        yield connection
+def client(kafka):
+    return kafka
 
 
 def create(client, name):
@@ -42,36 +39,49 @@ def test_tools_that_walk_over_all_topics_can_inspect_the_offsets_topic(client, n
     assert client.call("describe_configs", 4, resources=resources)["results"][0]["configs"][0]["value"] == "compact"
 
 
-def test_the_offsets_topic_cannot_be_read_or_changed(client):
-    topic_id = client.call("metadata", 12, topics=[{"name": OFFSETS}])["topics"][0]["topic_id"]
-    for version, topic in (12, {"topic": OFFSETS}), (17, {"topic_id": topic_id}):
-        fetched = client.call("fetch", version, topics=[topic | {"partitions": [{"partition_max_bytes": 999}]}])
-        assert fetched["responses"][0]["partitions"][0]["error_code"] == INVALID_TOPIC
+def test_the_offsets_topic_is_fetched_as_an_empty_log(client):
+    for version, topic in (12, OFFSETS), (17, client.metadata(OFFSETS)["topic_id"]):
+        row = client.fetch(topic, version=version, min_bytes=1, max_wait_ms=1)
+        assert (row["error_code"], row["log_start_offset"], row["high_watermark"], values_of(row)) == (0, 0, 0, {})
+    assert client.fetch(OFFSETS, 1)["error_code"] == Error.OFFSET_OUT_OF_RANGE
+    topics = [{"topic": OFFSETS, "partitions": [{"leader_epoch": 0}]}]
+    assert partition_errors(client.call("offset_for_leader_epoch", 4, replica_id=-1, topics=topics)) == [0]
+
+
+def test_a_fetch_of_the_offsets_topic_waits_like_any_other(client, second_kafka, create_topic):
+    topic = create_topic()
+    client.begin_fetch(OFFSETS, {0: 0}, min_bytes=1, max_wait_ms=MINUTES)
+    topics = [{"topic": name, "partitions": [{"partition_max_bytes": 999}]} for name in (OFFSETS, topic)]
+    second_kafka.produce(topic, "a")
+    fetched = second_kafka.call("fetch", 12, topics=topics, min_bytes=1, max_wait_ms=MINUTES)
+    assert [values_of(found["partitions"][0]) for found in fetched["responses"]] == [{}, {0: "a"}]
+    assert not client.has_response()
+
+
+def test_a_consumer_can_commit_its_position_in_the_offsets_topic(client, create_topic, new_name):
+    group, topic = new_name(), create_topic()
+    assert client.commit(group, OFFSETS, {0: 0}) == client.commit(group, topic, {0: 0}) == [0]
+    assert client.committed(group) == {(OFFSETS, 0): 0, (topic, 0): 0}
+    deleted = client.call("offset_delete", 0, group_id=group, topics=[{"name": OFFSETS, "partitions": [{}]}])
+    assert (partition_errors(deleted), client.committed(group)) == ([0], {(topic, 0): 0})
+
+
+def test_the_offsets_topic_cannot_be_changed(client):
     assert client.produce_batch(OFFSETS, dict(records=[("k", "v")]))["error_code"] == INVALID_TOPIC
     assert client.call("delete_topics", 6, topics=[{"name": OFFSETS}])["responses"][0]["error_code"] == INVALID_TOPIC
     assert create(client, OFFSETS) == TOPIC_ALREADY_EXISTS
 
 
-@pytest.mark.parametrize(
-    "subscription, is_assigned",
-    [
-        ({"subscribed_topic_names": [OFFSETS]}, True),
-        ({"subscribed_topic_regex": f"(?:orders)|(?:{OFFSETS})"}, True),
-        ({"subscribed_topic_regex": "__.*"}, False),
-    ],
-)
-def test_a_consumer_group_assigns_the_offsets_topic_only_to_members_that_name_it(
-    broker, client, new_name, subscription, is_assigned
-):
-    """They get the error of Fetch, instead of waiting forever. A wildcard must not lead to that error."""
+@pytest.mark.parametrize("subscription", [{"subscribed_topic_names": [OFFSETS]}, {"subscribed_topic_regex": "__.*"}])
+def test_a_consumer_group_assigns_the_offsets_topic(broker, client, new_name, subscription):
     group = new_name()
     assert configure_group(broker, group, session_timeout_ms=MINUTES) == 0
     topic_id = client.call("metadata", 12, topics=[{"name": OFFSETS}])["topics"][0]["topic_id"]
     member = Member(client, group, "ann", **subscription).heartbeat().step()
-    assert ((topic_id, 0) in member.assigned) == is_assigned
+    assert (topic_id, 0) in member.assigned
     described = client.call("consumer_group_describe", 1, group_ids=[group])["groups"][0]
     names = [topic["topic_name"] for topic in described["members"][0]["assignment"]["topic_partitions"]]
-    assert (described["group_state"], OFFSETS in names) == ("Stable", is_assigned)
+    assert (described["group_state"], OFFSETS in names) == ("Stable", True)
 
 
 @pytest.mark.parametrize("name", ["__transaction_state", "__share_group_state"])

@@ -148,6 +148,15 @@ def test_a_fetch_from_the_middle_of_an_aborted_transaction_learns_of_the_abort(k
     assert read_committed(kafka, topic, 2) == read_committed(second_kafka, topic, 2) == ["plain"]
 
 
+def test_a_negative_offset_commits_with_its_transaction(kafka, producer, topic, new_name):
+    group = new_name()
+    for offset in -1, -2:
+        assert kafka.commit(group, topic, {0: 5}) == producer.commit_offsets(group, topic, {0: offset}) == [0]
+        assert kafka.committed(group) == {(topic, 0): 5}
+        producer.end(True)
+        assert kafka.committed(group) == {(topic, 0): offset}
+
+
 def test_the_last_stable_offset_of_a_cached_fetch_is_that_of_the_log(kafka, producer, topic):
     for value in "abc":
         kafka.produce(topic, value)

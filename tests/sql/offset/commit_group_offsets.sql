@@ -29,7 +29,16 @@ SELECT is((SELECT (g.selector, g.topics, g.partitions, g.generation)::text FROM 
 SELECT is(pg_temp.commit('g', ARRAY[:t, :t], '{0,1}', '{2,5}', '{NULL,n}'), 'committed', 'an_offset_may_decrease');
 SELECT is(pg_temp.positions('g'), 't/0:2 t/1:5,n u/0:7', 'metadata_may_change_alone');
 SELECT is((SELECT count(*) FROM offset_commits), 3::bigint, 'the_higher_offset_is_replaced');
-SELECT is(pg_temp.commit('g', ARRAY[:t, :u], '{0,0}', '{-1,8}'), 'committed', 'a_negative_offset_deletes_the_commit');
+SELECT is(pg_temp.commit('g', ARRAY[:t, :u], '{0,0}', '{-1,8}'), 'committed', 'an_offset_may_be_negative');
+SELECT pg_temp.commit('g', ARRAY[:t], '{0}', '{-2}', '{m}', '{-3}') \g /dev/null
+SELECT is(pg_temp.positions('g'), 't/0:-2,-3,m t/1:5,n u/0:8', 'a_negative_offset_reads_back_unchanged');
+SELECT is(pg_temp.positions('g', ARRAY[:t], '{-1}'), NULL, 'a_negative_partition_has_no_offset');
+SELECT is((SELECT (l.committed, l.lag, committed_offset(g.group_id, :t, 0))::text
+             FROM group_lag l JOIN group_definitions g ON g.name = l."group"
+            WHERE (l."group", l.topic, l.partition) = ('g', 't', 0)), '(,0,)', 'other_readers_see_no_offset');
+SELECT pg_temp.commit('g', ARRAY[:t], '{0}', '{1}') \g /dev/null
+SELECT is(pg_temp.positions('g'), 't/0:1 t/1:5,n u/0:8', 'a_later_commit_replaces_a_negative_offset');
+SELECT ok(remove_offsets('g', ARRAY[:t], '{0}'), 'an_offset_can_be_deleted');
 SELECT is(pg_temp.positions('g'), 't/1:5,n u/0:8', 'a_deleted_commit_has_no_offset');
 SELECT is(pg_temp.positions('g', ARRAY[:t, :u], '{0,0}'), 'u/0:8', 'single_partitions_can_be_requested');
 SELECT is(pg_temp.commit('g', ARRAY[:t, :t, 999, :u, :t], '{2,1,0,0,-1}', '{1,6,1,9,1}'), 'committed but {1,3,5}',

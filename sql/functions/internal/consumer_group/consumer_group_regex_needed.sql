@@ -3,7 +3,6 @@
 -- Tables:    assignable_topics (read).
 --
 -- PostgreSQL cannot bound the cost of a regular expression, and does not know the member's permissions.
--- A pattern matches __consumer_offsets only if it contains that name, because fetching it would fail consumers of `.*`.
 CREATE OR REPLACE FUNCTION pgcursus_internal.consumer_group_regex_needed(_regex text)
 RETURNS pgcursus_internal.consumer_group_response
 LANGUAGE plpgsql STABLE
@@ -14,10 +13,7 @@ DECLARE
 BEGIN
   _result.status := 'regex_needed';
   _result.regex := _regex;
-  _result.all_topics := ARRAY(SELECT t.name
-                                FROM assignable_topics t
-                               WHERE t.name <> '__consumer_offsets' OR strpos(_regex, t.name) > 0
-                               ORDER BY t.name);
+  _result.all_topics := ARRAY(SELECT t.name FROM assignable_topics t ORDER BY t.name);
   RETURN _result;
 END
 $$;

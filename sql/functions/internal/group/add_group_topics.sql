@@ -24,7 +24,7 @@ BEGIN
     RETURN NULL;
   END IF;
   _wanted := ARRAY(SELECT unnest(_topics) UNION SELECT unnest(_current.topics) WHERE _current.registered);
-  SELECT array_agg(t.name ORDER BY t.name), array_agg(t.partition_count ORDER BY t.name)
+  SELECT coalesce(array_agg(t.name ORDER BY t.name), '{}'), coalesce(array_agg(t.partition_count ORDER BY t.name), '{}')
     INTO _found, _counts
     FROM (SELECT d.name, d.partition_count FROM topic_definitions d
            WHERE d.name = ANY (_wanted) FOR SHARE SKIP LOCKED) t;

@@ -13,7 +13,7 @@ DECLARE
   _is_done boolean;
 BEGIN
   SELECT c.status = 'committed' INTO _is_done
-    FROM commit_group_offsets(_group, NULL, NULL, true, _log_ids, _partitions, array_fill(-1::bigint, _size),
+    FROM commit_group_offsets(_group, NULL, NULL, true, _log_ids, _partitions, array_fill(NULL::bigint, _size),
                               array_fill(NULL::int, _size), array_fill(NULL::text, _size)) c;
   PERFORM audit('delete_offsets', 'group', _group,
                 jsonb_build_object('topic', t.name, 'partitions', array_agg(p.partition ORDER BY p.partition)),

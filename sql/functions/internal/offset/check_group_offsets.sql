@@ -2,7 +2,7 @@
 --
 -- Returns:   the results of commit_group_offsets(), the group's phase, whether the member uses member epochs
 --            (KIP-848), and group_id, which is NULL if none of the partitions exists.
--- Tables:    topic_definitions, group_definitions, group_members (read), and as add_group_topics().
+-- Tables:    assignable_topics, group_definitions, group_members (read), and as add_group_topics().
 --
 -- It takes the group's advisory lock in shared mode, so the result stays valid until the transaction ends.
 CREATE OR REPLACE FUNCTION pgcursus_internal.check_group_offsets(
@@ -51,9 +51,11 @@ BEGIN
          array_agg(p.ordinal::int ORDER BY p.ordinal) FILTER (WHERE t.name IS NULL)
     INTO _topics, unknown
     FROM unnest(_log_ids, _partitions) WITH ORDINALITY AS p (log_id, partition, ordinal)
-    LEFT JOIN topic_definitions t ON t.log_id = p.log_id AND p.partition BETWEEN 0 AND t.partition_count - 1;
+    LEFT JOIN assignable_topics t ON t.log_id = p.log_id AND p.partition BETWEEN 0 AND t.partition_count - 1;
+  _topics := array_remove(_topics, '__consumer_offsets');  -- the other interfaces do not have it
   -- A group with broker-side assignment keeps its topics while it has members.
-  IF NOT _topics <@ coalesce(_current.topics, '{}') AND (_current.selector = 'members' OR NOT _has_members) THEN
+  IF _topics IS NOT NULL AND (_topics <@ _current.topics) IS NOT TRUE
+     AND (_current.selector = 'members' OR NOT _has_members) THEN
     _current := add_group_topics(_group, _topics);
     IF _current.group_id IS NULL THEN
       RETURN;

@@ -5,7 +5,7 @@
 --            _generation  the member's generation. If it is NULL, an empty group accepts any _member;
 --            _force       skip the membership checks;
 --            _log_ids, _partitions, _offsets, _leader_epochs, _metadata  parallel arrays. The last entry of a
---              partition counts, and a negative offset deletes the committed offset;
+--              partition counts, and a NULL offset deletes the committed offset;
 --            _instance    the instance ID of a static member, which must still be its own (KIP-345);
 --            _knows_member_epochs  false if the request is too old for a member of a consumer group (KIP-848).
 -- Returns:   status   committed; rejected (group_not_found, instance_fenced, member_not_found, member_epoch_needed,

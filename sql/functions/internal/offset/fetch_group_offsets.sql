@@ -2,8 +2,8 @@
 --
 -- Arguments: _log_ids, _partitions  parallel arrays; NULL: all partitions.
 -- Returns:   one row per partition with a committed or pending offset. is_staged: an open transaction has an offset
---            pending (KIP-447).
--- Tables:    group_definitions, offset_commits, topic_definitions, transaction_offsets, transaction_states,
+--            pending (KIP-447). The offset may be negative; see store_group_offsets().
+-- Tables:    group_definitions, offset_commits, assignable_topics, transaction_offsets, transaction_states,
 --            transaction_cleanup (read).
 CREATE OR REPLACE FUNCTION pgcursus_internal.fetch_group_offsets(_group text, _log_ids bigint[], _partitions int[])
 RETURNS TABLE (
@@ -20,21 +20,27 @@ AS $$
       JOIN the_group g ON g.group_id = o.group_id
      WHERE x.state = 'open' AND x.transaction_id > (SELECT c.finished_up_to FROM latest_cleanup() c)
   ), wanted AS MATERIALIZED (
-    SELECT * FROM unnest(_log_ids, _partitions) AS w (log_id, partition)
+    SELECT * FROM unnest(_log_ids, _partitions) AS w (log_id, partition) WHERE w.partition >= 0
      UNION
-    SELECT o.log_id, o.partition FROM offset_commits o JOIN the_group USING (group_id) WHERE _log_ids IS NULL
+    SELECT o.log_id, greatest(o.partition, -1 - o.partition)
+      FROM offset_commits o JOIN the_group USING (group_id)
+     WHERE _log_ids IS NULL
      UNION
     SELECT s.log_id, s.partition FROM staged s WHERE _log_ids IS NULL
   )
   SELECT t.name, w.log_id, w.partition, c.next_offset, c.leader_epoch, c.metadata, s.log_id IS NOT NULL
     FROM wanted w
-    JOIN topic_definitions t USING (log_id)
+    JOIN assignable_topics t USING (log_id)
    CROSS JOIN the_group g
     LEFT JOIN LATERAL (
-           SELECT o.next_offset, o.leader_epoch, o.metadata
-             FROM offset_commits o
-            WHERE o.group_id = g.group_id AND o.log_id = w.log_id AND o.partition = w.partition
-            ORDER BY o.next_offset DESC
+           SELECT newest.*
+             FROM (VALUES (w.partition), (-1 - w.partition)) AS stored (partition),
+                  LATERAL (SELECT o.next_offset, o.leader_epoch, o.metadata
+                             FROM offset_commits o
+                            WHERE o.group_id = g.group_id AND o.log_id = w.log_id AND o.partition = stored.partition
+                            ORDER BY o.next_offset DESC
+                            LIMIT 1) newest
+            ORDER BY newest.next_offset DESC
             LIMIT 1) c ON true
     LEFT JOIN staged s USING (log_id, partition)
    WHERE c.next_offset IS NOT NULL OR s.log_id IS NOT NULL

@@ -1,9 +1,13 @@
 -- store_group_offsets: stores the offsets of commit_group_offsets(), skipping unknown partitions.
 --
--- Tables:    offset_commits (written), topic_definitions (read), offset_trim_progress (locked).
+-- Tables:    offset_commits (written), assignable_topics (read), offset_trim_progress (locked).
 --
 -- Moving an offset backward works as in move_committed_offset(). An unchanged offset is rewritten once a day, so that
 -- expire_groups() sees the group as active.
+--
+-- Kafka reads back a negative offset, which to every other reader must mean that there is none. It is therefore stored
+-- under the partition number -1 - N, where only fetch_group_offsets() looks. It replaces the partition's earlier rows, and
+-- any later offset is greater.
 CREATE OR REPLACE FUNCTION pgcursus_internal.store_group_offsets(
   _group_id bigint, _log_ids bigint[], _partitions int[], _offsets bigint[], _leader_epochs int[], _metadata text[])
 RETURNS void
@@ -11,6 +15,13 @@ LANGUAGE plpgsql VOLATILE
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
 BEGIN
+  IF (0 <= ALL (_offsets)) IS NOT TRUE THEN
+    PERFORM FROM offset_trim_progress FOR SHARE;
+    DELETE FROM offset_commits o
+     USING unnest(_log_ids, _partitions, _offsets) AS p (log_id, partition, next_offset)
+     WHERE o.group_id = _group_id AND o.log_id = p.log_id AND o.partition IN (p.partition, -1 - p.partition)
+       AND p.partition >= 0 AND coalesce(p.next_offset < 0, true);
+  END IF;
   PERFORM
      FROM unnest(_log_ids, _partitions, _offsets) AS p (log_id, partition, next_offset)
      JOIN offset_commits o
@@ -29,13 +40,14 @@ BEGIN
        AND o.next_offset > p.next_offset;
   END IF;
   INSERT INTO offset_commits AS o (group_id, log_id, partition, next_offset, leader_epoch, metadata)
-  SELECT _group_id, p.log_id, p.partition, p.next_offset, p.leader_epoch, p.metadata
+  SELECT _group_id, p.log_id, CASE WHEN p.next_offset < 0 THEN -1 - p.partition ELSE p.partition END, p.next_offset,
+         p.leader_epoch, p.metadata
     FROM (SELECT DISTINCT ON (u.log_id, u.partition) u.*
             FROM unnest(_log_ids, _partitions, _offsets, _leader_epochs, _metadata) WITH ORDINALITY
                    AS u (log_id, partition, next_offset, leader_epoch, metadata, ordinal)
            ORDER BY u.log_id, u.partition, u.ordinal DESC) p
-    JOIN topic_definitions t ON t.log_id = p.log_id AND p.partition BETWEEN 0 AND t.partition_count - 1
-   WHERE p.next_offset >= 0
+    JOIN assignable_topics t ON t.log_id = p.log_id AND p.partition BETWEEN 0 AND t.partition_count - 1
+   WHERE p.next_offset IS NOT NULL
    ORDER BY p.log_id, p.partition
       ON CONFLICT (group_id, log_id, partition, next_offset)
       DO UPDATE SET leader_epoch = excluded.leader_epoch, metadata = excluded.metadata,
