@@ -1,6 +1,6 @@
 /* Assigns partitions and groups to brokers by rendezvous hashing, so that a broker joining or
- * leaving moves only its own share. This only improves locality: any broker can serve any request.
- * Pure functions. */
+ * leaving moves little more than its own share. This only improves locality: any broker can serve
+ * any request. Pure functions. */
 #ifndef PGCURSUS_CLUSTER_PLACEMENT_H
 #define PGCURSUS_CLUSTER_PLACEMENT_H
 
@@ -26,7 +26,8 @@ const struct broker_registration *placement_choose(const struct broker_registrat
                                                    size_t count, struct slice key);
 
 /* Chooses a partition's leader. The elected broker `preferred` (may be empty) wins while it is
- * alive. */
+ * alive. With N live brokers, each of a topic's first N partitions skips the brokers that the
+ * earlier ones have chosen, so that a small topic uses as many brokers as it can. */
 const struct broker_registration *placement_leader(const struct broker_registration *brokers,
                                                    size_t count, struct slice topic,
                                                    int32_t partition, struct slice preferred);

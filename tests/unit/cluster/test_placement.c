@@ -43,6 +43,40 @@ static void partitions_of_a_topic_are_spread_too(void **state) {
   for (int i = 0; i < BROKERS; i++) assert_in_range(counts[i], 140, 260);
 }
 
+static const struct broker_registration *lead(int topic, int partition) {
+  char text[20];
+  snprintf(text, sizeof text, "topic-%d", topic);
+  return placement_leader(brokers, BROKERS, slice_text(text), partition, slice_of(NULL, 0));
+}
+
+static void a_small_topic_uses_every_live_broker(void **state) {
+  (void)state;
+  for (int alive = BROKERS; alive > 0; brokers[--alive].is_alive = false) {
+    for (int topic = 0; topic < 100; topic++) {
+      int used = 0;
+      for (int partition = 0; partition < alive; partition++)
+        used |= 1 << (lead(topic, partition) - brokers);
+      assert_int_equal(used, (1 << alive) - 1);
+    }
+  }
+}
+
+static void a_failed_broker_moves_few_leaders_of_other_brokers(void **state) {
+  (void)state;
+  int moved = 0;
+  for (int topic = 0; topic < 100; topic++) {
+    for (int partition = 0; partition < 20; partition++) {
+      brokers[2].is_alive = true;
+      const struct broker_registration *before = lead(topic, partition);
+      brokers[2].is_alive = false;
+      if (before == &brokers[2] || before == lead(topic, partition)) continue;
+      assert_in_range(partition, 0, BROKERS - 1);
+      moved++;
+    }
+  }
+  assert_in_range(moved, 0, 150); /* about one for each topic */
+}
+
 static void a_failed_broker_moves_only_its_own_keys(void **state) {
   (void)state;
   const struct broker_registration *before[KEYS];
@@ -95,6 +129,8 @@ int main(void) {
   const struct CMUnitTest tests[] = {
       cmocka_unit_test_setup(keys_are_spread_evenly, revive),
       cmocka_unit_test_setup(partitions_of_a_topic_are_spread_too, revive),
+      cmocka_unit_test_setup(a_small_topic_uses_every_live_broker, revive),
+      cmocka_unit_test_setup(a_failed_broker_moves_few_leaders_of_other_brokers, revive),
       cmocka_unit_test_setup(a_failed_broker_moves_only_its_own_keys, revive),
       cmocka_unit_test_setup(the_order_of_the_list_does_not_matter, revive),
       cmocka_unit_test_setup(there_is_no_leader_without_live_brokers, revive),
