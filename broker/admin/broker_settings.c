@@ -32,7 +32,8 @@ static struct broker_setting name_setting(const struct config_view *view) {
   struct broker_setting setting = {.name = view->name,
                                    .value = view->text,
                                    .type = TOPIC_CONFIG_STRING,
-                                   .is_default = view->is_default};
+                                   .is_default = view->is_default,
+                                   .documentation = view->help};
   for (size_t i = 0; i < sizeof known_settings / sizeof *known_settings; i++) {
     if (strcmp(known_settings[i].own_name, view->name) != 0) continue;
     setting.name = known_settings[i].name;
@@ -54,21 +55,27 @@ static const char *format_listeners(struct request *request, bool are_advertised
 
 unsigned broker_settings_list(struct request *request, struct broker_setting **settings) {
   const struct config *config = request->config;
-  /* Configs that Kafka tools expect and that have no matching setting here. */
+  /* Configs that Kafka tools expect and that have no setting with the same value here. */
   const struct broker_setting others[] = {
       {"broker.id", arena_format(&request->arena, "%d", (int)brokers_own_number(request)),
-       TOPIC_CONFIG_INT, false},
-      {"listeners", format_listeners(request, false), TOPIC_CONFIG_STRING, false},
-      {"advertised.listeners", format_listeners(request, true), TOPIC_CONFIG_STRING, false},
+       TOPIC_CONFIG_INT, false, "The number that the cluster has assigned to this broker."},
+      {"listeners", format_listeners(request, false), TOPIC_CONFIG_STRING, false,
+       "The addresses on which the broker listens."},
+      {"advertised.listeners", format_listeners(request, true), TOPIC_CONFIG_STRING, false,
+       "The addresses that the broker advertises to clients."},
       {"log.retention.ms",
        arena_format(&request->arena, "%lld", (long long)config->log_retention_hours * 3600000),
-       TOPIC_CONFIG_LONG, false},
-      {"message.max.bytes", "1048588", TOPIC_CONFIG_INT, true},
-      {"delete.topic.enable", "true", TOPIC_CONFIG_BOOLEAN, true},
-      {"inter.broker.protocol.version", "4.0", TOPIC_CONFIG_STRING, true},
+       TOPIC_CONFIG_LONG, false, "The setting log_retention_hours, in milliseconds."},
+      {"message.max.bytes",
+       broker_settings_topic_default(request, topic_config_find(slice_text("max.message.bytes"))),
+       TOPIC_CONFIG_INT, config->message_max_bytes < 0,
+       "The max.message.bytes of topics that do not set it; see the setting message_max_bytes."},
+      {"delete.topic.enable", "true", TOPIC_CONFIG_BOOLEAN, true, "Topics can always be deleted."},
+      {"inter.broker.protocol.version", "4.0", TOPIC_CONFIG_STRING, true,
+       "The version of Kafka that tools should assume."},
       {"native.protocol.compression.enabled",
        config->srwv_compression == CONFIG_SRWV_PLAIN ? "false" : "true", TOPIC_CONFIG_BOOLEAN,
-       false},
+       false, "Whether the setting srwv_compression allows compressed responses."},
   };
   unsigned count = sizeof others / sizeof *others, capacity = count, row = 0;
   struct config_view view;
@@ -97,6 +104,8 @@ const char *broker_settings_topic_default(struct request *request,
     if (strcmp(config->name, inherited[i].name) != 0) continue;
     return arena_format(&request->arena, "%lld", (long long)inherited[i].value);
   }
+  if (strcmp(config->name, "max.message.bytes") == 0 && broker->message_max_bytes >= 0)
+    return arena_format(&request->arena, "%lld", (long long)broker->message_max_bytes);
   if (strcmp(config->name, "cleanup.policy") == 0) return broker->log_cleanup_policy;
   if (strcmp(config->name, "min.cleanable.dirty.ratio") != 0) return config->initial;
   return arena_format(&request->arena, "%g", broker->log_min_cleanable_dirty_ratio);

@@ -12,6 +12,7 @@ struct broker_setting {
   const char *value; /* NULL: sensitive */
   enum topic_config_type type;
   bool is_default;
+  const char *documentation;
 };
 
 /* Lists all settings in the request's arena and returns their number. */

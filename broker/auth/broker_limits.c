@@ -39,9 +39,10 @@ void broker_limits_store(struct broker_limits *limits, struct ev_loop *loop,
       (long long)config->max_subject_versions, (long long)config->max_storage_bytes);
   buffer_append_format(
       &limits->json,
-      ",{\"partitions\":%lld,\"replication_factor\":%lld,\"cleanup_policy\":\"%s\"}]",
+      ",{\"partitions\":%lld,\"replication_factor\":%lld,\"cleanup_policy\":\"%s\","
+      "\"max_batch_bytes\":%lld}]",
       (long long)config->default_partitions, (long long)config->default_replication_factor,
-      config->log_cleanup_policy);
+      config->log_cleanup_policy, (long long)config->message_max_bytes);
   limits->table = (struct table_cache){.loop = loop,
                                        .control = control,
                                        .statement = &store_broker_limits,

@@ -239,6 +239,7 @@ struct config {
   int64_t nack_max_retries;
   int64_t group_initial_rebalance_delay_ms;
   int64_t min_insync_replicas;
+  int64_t message_max_bytes; /* -1: unset */
   int64_t max_topics;
   int64_t max_partitions_per_topic;
   int64_t max_partitions;
@@ -327,6 +328,7 @@ void config_print_effective(const struct config *config, FILE *out);
 struct config_view {
   const char *name; /* as in YAML */
   const char *text; /* NULL if the value may contain secrets */
+  const char *help;
   bool is_default;
 };
 

@@ -130,6 +130,7 @@ bool config_next(const struct config *config, unsigned *row, struct config_view 
   const struct config_value *value = &config->values[(*row)++];
   *view = (struct config_view){.name = setting->name,
                                .text = value->text,
+                               .help = setting->help,
                                .is_default = value->source == CONFIG_FROM_DEFAULT};
   if (setting->kind == CONFIG_DATABASE || setting->kind == CONFIG_USERS) {
     view->text = NULL;

@@ -279,6 +279,9 @@ const struct config_setting config_settings[] = {
         "Maximum number of redeliveries of a record that an SRWV client negatively acknowledges."),
     NUMBER(NULL, min_insync_replicas, "1", 1, INT_MAX,
            "Minimum number of in-sync replicas required for acks=all."),
+    NUMBER(NULL, message_max_bytes, "-1", -1, INT_MAX,
+           "The max.message.bytes of topics that do not set it. -1: 1048588 for Kafka producers, "
+           "and no limit but their own for the other interfaces."),
     NUMBER(NULL, max_topics, "10000", 1, INT_MAX, "Maximum number of topics."),
     NUMBER(NULL, max_partitions_per_topic, "1024", 1, INT_MAX,
            "Maximum number of partitions per topic."),

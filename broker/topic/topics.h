@@ -105,7 +105,7 @@ struct topic {
   char *write_acl;
   int64_t revision;
   int64_t lifecycle_epoch;
-  int32_t max_batch_bytes;  /* per partition and request; -1: unset */
+  int32_t max_batch_bytes;  /* -1: unset; see topic_max_message_bytes() */
   int32_t max_record_bytes; /* of one record of a compressed batch, after decompression */
   int64_t max_behind_ms;    /* maximum age of a record timestamp */
   int64_t max_ahead_ms;     /* maximum lead of a record timestamp */
@@ -119,6 +119,12 @@ struct topic {
   bool partitions_by_key;                /* partitioner hash_key or murmur2 */
   bool partitions_by_murmur2;
 };
+
+/* The topic's max.message.bytes, or else the broker's setting. -1: neither is set. */
+static inline int64_t topic_max_message_bytes(const struct topic *topic,
+                                              int64_t message_max_bytes) {
+  return topic->max_batch_bytes >= 0 ? topic->max_batch_bytes : message_max_bytes;
+}
 
 /* Decodes a row with the columns of enum topic_column. The caller owns one reference. */
 struct topic *topic_from_row(const PGresult *rows, int row)

@@ -26,7 +26,7 @@
 --   records_upper_bound   upper bound on the number of records
 --   bytes                 total size of keys and payloads; packed records count with their compressed size
 --   retention_ms          retention time in milliseconds; -1: unlimited; NULL: retention_hours applies
---   max_batch_bytes       maximum size of a produced batch, where the protocol enforces it; NULL: no topic limit
+--   max_batch_bytes       max.message.bytes; NULL: the broker setting message_max_bytes applies
 --   storage_format        pgcursus.storage.format: arrays, or packed if SQL cannot read the records
 CREATE OR REPLACE VIEW pgcursus.topics AS
 SELECT t.name AS topic,

@@ -285,11 +285,12 @@ static struct failure plan_round(struct batch *batch, const struct topic *topic)
     struct part *part = batch->part_of[i] = find_part(batch, partition < 0 ? shared : partition);
     part->count++;
     part->bytes += log_record_bytes(&new->record);
-    if (topic->max_batch_bytes >= 0 && part->bytes > (size_t)topic->max_batch_bytes) {
+    int64_t limit = topic_max_message_bytes(topic, request->config->message_max_bytes);
+    if (limit >= 0 && part->bytes > (size_t)limit) {
       return (struct failure){
           MHD_HTTP_CONTENT_TOO_LARGE, "records_too_large",
           arena_format(arena, "The records for partition %d exceed max.message.bytes (%d).",
-                       part->produce.item.partition, topic->max_batch_bytes)};
+                       part->produce.item.partition, (int)limit)};
     }
   }
   return (struct failure){0};

@@ -136,7 +136,17 @@ static enum produce_verdict publish_check_topic(struct produce *produce,
   publish->is_idempotent = publish->wants_idempotence ||
                            publish->call->request.front_end->services.config->enable_idempotence ||
                            topic->idempotent;
-  return publish->check(publish, topic);
+  enum produce_verdict verdict = publish->check(publish, topic);
+  struct request *request = &publish->call->request;
+  int64_t limit = topic_max_message_bytes(topic, request->config->message_max_bytes);
+  if (verdict != PRODUCE_PASSED || limit < 0 || publish->largest_record_bytes <= (size_t)limit)
+    return verdict;
+  PUBLISH_REJECT(
+      publish, "broker_error",
+      FIELD_TEXT("reason",
+                 arena_format(&request->arena,
+                              "record size %zu exceeds max.message.bytes (%d) of topic %s",
+                              publish->largest_record_bytes, (int)limit, topic->name)));
 }
 
 static void publish_build_rows(struct produce *produce) {
@@ -232,6 +242,7 @@ bool publish_take_record(struct publish *publish) {
     call_fail(call, "invalid_metadata", FIELD_TEXT("reason", reason));
     return false;
   }
+  publish->largest_record_bytes = log_record_bytes(&publish->record);
   if (publish_fits_frame(&publish->record)) return true;
   call->is_rejected = true;
   call_fail(call, "broker_error", FIELD_TEXT("reason", publish_too_large));

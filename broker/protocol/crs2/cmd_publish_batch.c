@@ -26,6 +26,19 @@ static bool has_transaction_fields(const struct batch *batch) {
   return false;
 }
 
+/* Measures like log_record_bytes(). */
+static size_t largest_record_bytes(const struct batch *batch) {
+  size_t largest = 0;
+  for (uint32_t i = 0; i < batch->record_count; i++) {
+    const struct record *record = &batch->records[i];
+    size_t bytes = record->payload.length + record->key.length + record->event_type.length +
+                   record->metadata.length + record->event_id.length +
+                   record->payload_digest.length + record->headers.length;
+    if (bytes > largest) largest = bytes;
+  }
+  return largest;
+}
+
 /* Checks 5 to 11 of section 4.2. */
 static enum produce_verdict batch_check_topic(struct publish *publish, const struct topic *topic) {
   const struct batch *batch = &publish->call->batch; /* its records may be freed */
@@ -133,6 +146,7 @@ void handle_publish_batch(struct call *call) {
   struct slice producer_id = batch->record_count ? last->producer_id : slice_of(NULL, 0);
   struct publish *publish = publish_create(call, batch->topic, producer_id);
   publish->has_transaction_fields = has_transaction_fields(batch);
+  publish->largest_record_bytes = largest_record_bytes(batch);
   publish->produce.item.wait_for_replicas =
       slice_equals_text(batch->acks, "-1") || slice_equals_text(batch->acks, "all");
   publish->wants_idempotence = batch->idempotent;

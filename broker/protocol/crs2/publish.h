@@ -14,6 +14,7 @@ struct publish {
   bool wants_idempotence; /* isIdempotent, or the batch's flag */
   bool is_idempotent;     /* requested, or required by topic or broker */
   bool has_transaction_fields;
+  size_t largest_record_bytes; /* for max.message.bytes */
   /* Runs the checks that need the topic, and chooses the partition. */
   enum produce_verdict (*check)(struct publish *publish, const struct topic *topic);
   /* Builds the rows. Returns NULL, or a reason after setting the error code below. May run on a

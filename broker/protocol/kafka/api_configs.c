@@ -29,7 +29,7 @@ static bool is_wanted(const struct describe_configs_request_resources *resource,
 
 static void add_config(struct kafka_call *call, struct describe_configs_response_results *result,
                        const char *name, struct slice value, enum topic_config_type type,
-                       enum kafka_config_source source) {
+                       enum kafka_config_source source, const char *documentation) {
   const struct describe_configs_request *request = call->body;
   static const int8_t types[] = {
       [TOPIC_CONFIG_BOOLEAN] = 1, [TOPIC_CONFIG_STRING] = 2, [TOPIC_CONFIG_INT] = 3,
@@ -40,6 +40,7 @@ static void add_config(struct kafka_call *call, struct describe_configs_response
   row->value = value;
   row->config_source = (int8_t)source;
   row->config_type = types[type];
+  row->documentation = slice_text(request->include_documentation ? documentation : NULL);
   if (!request->include_synonyms) return;
   KAFKA_ARRAY(call, row->synonyms, describe_configs_response_results_configs_synonyms, 1);
   row->synonyms.items->name = row->name;
@@ -96,7 +97,8 @@ static void describe_unknown(struct kafka_call *call, const struct topic_overrid
     if (name.length == 0 || topic_config_find(name)) continue;
     const char *text = arena_copy_text(&call->request.arena, name);
     if (!is_wanted(resource, text)) continue;
-    add_config(call, result, text, set->items[i].value, TOPIC_CONFIG_STRING, KAFKA_SOURCE_TOPIC);
+    add_config(call, result, text, set->items[i].value, TOPIC_CONFIG_STRING, KAFKA_SOURCE_TOPIC,
+               "Not a config of Kafka. It was set through another protocol.");
   }
 }
 
@@ -119,12 +121,11 @@ static void describe_topic(struct kafka_call *call, struct config_overrides over
     if (!is_wanted(resource, config->name)) continue;
     const struct kafka_config_value found = kafka_topic_config(call, config, set);
     if (found.value.data == NULL) continue;
-    add_config(call, result, config->name, found.value, config->type, found.source);
+    add_config(call, result, config->name, found.value, config->type, found.source,
+               document_effect(call, config));
     struct describe_configs_response_results_configs *row =
         &result->configs.items[result->configs.count - 1];
     if (request->include_synonyms) list_synonyms(call, config, set, row);
-    row->documentation = request->include_documentation ? slice_text(document_effect(call, config))
-                                                        : slice_of(NULL, 0);
   }
   describe_unknown(call, set, resource, result);
 }
@@ -141,7 +142,8 @@ static void describe_throttles(struct kafka_call *call, const struct control_res
     bool is_own = set.own.data && resource->resource_name.length > 0;
     if (!is_wanted(resource, name) || !(is_own || set.cluster_default.data)) continue;
     add_config(call, result, name, is_own ? set.own : set.cluster_default, TOPIC_CONFIG_LONG,
-               is_own ? KAFKA_SOURCE_DYNAMIC_BROKER : KAFKA_SOURCE_DYNAMIC_DEFAULT);
+               is_own ? KAFKA_SOURCE_DYNAMIC_BROKER : KAFKA_SOURCE_DYNAMIC_DEFAULT,
+               "Stored without effect, because no records move between brokers.");
   }
 }
 
@@ -165,7 +167,8 @@ static void describe_broker(struct kafka_call *call, const struct control_result
   for (unsigned i = 0; i < count; i++) {
     if (!is_wanted(resource, settings[i].name)) continue;
     add_config(call, result, settings[i].name, slice_text(settings[i].value), settings[i].type,
-               settings[i].is_default ? KAFKA_SOURCE_DEFAULT : KAFKA_SOURCE_BROKER);
+               settings[i].is_default ? KAFKA_SOURCE_DEFAULT : KAFKA_SOURCE_BROKER,
+               settings[i].documentation);
     struct describe_configs_response_results_configs *row =
         &result->configs.items[result->configs.count - 1];
     row->read_only = true;
@@ -200,7 +203,8 @@ static void describe_group(struct kafka_call *call, const struct control_result 
     const struct group_config *config = &configs.items[i];
     if (!is_wanted(resource, config->name)) continue;
     add_config(call, result, config->name, config->value, config->type,
-               config->is_default ? KAFKA_SOURCE_DEFAULT : KAFKA_SOURCE_GROUP);
+               config->is_default ? KAFKA_SOURCE_DEFAULT : KAFKA_SOURCE_GROUP,
+               "Enforced. The guides to consumer groups and queues have the details.");
   }
 }
 
@@ -229,7 +233,8 @@ static void describe_subscription(struct kafka_call *call,
     add_config(call, result, subscription_config_names[i],
                is_set ? found.configs[i] : slice_text(initial),
                is_interval ? TOPIC_CONFIG_INT : TOPIC_CONFIG_LIST,
-               is_set ? KAFKA_SOURCE_CLIENT_METRICS : KAFKA_SOURCE_DEFAULT);
+               is_set ? KAFKA_SOURCE_CLIENT_METRICS : KAFKA_SOURCE_DEFAULT,
+               "Enforced as KIP-714 specifies.");
   }
 }
 

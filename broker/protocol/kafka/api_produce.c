@@ -19,7 +19,7 @@
 #define LARGE_COMPRESSED_BYTES (4u << 10)
 #define LARGE_COMPRESSED_RECORDS 4096
 
-/* Default of max.message.bytes. */
+/* Applies if neither max.message.bytes nor message_max_bytes is set. */
 #define DEFAULT_MAX_BATCH_BYTES 1048588u
 
 /* This value means no timestamp, and is exempt from timestamp validation. */
@@ -488,8 +488,9 @@ static enum kafka_error produce_validate_batch(struct produced *part, const stru
         arena_format(&call->request.arena, "invalid acks %d: expected -1, 0 or 1", request->acks);
     return KAFKA_INVALID_REQUIRED_ACKS;
   }
-  size_t max_bytes = topic && topic->max_batch_bytes >= 0 ? (size_t)topic->max_batch_bytes
-                                                          : DEFAULT_MAX_BATCH_BYTES;
+  int64_t limit = call->request.config->message_max_bytes;
+  if (topic) limit = topic_max_message_bytes(topic, limit);
+  size_t max_bytes = limit >= 0 ? (size_t)limit : DEFAULT_MAX_BATCH_BYTES;
   enum kafka_error error = record_batch_open(part->bytes, call->version, max_bytes, &part->batch,
                                              &call->request.arena, reason);
   if (error) return error;

@@ -108,10 +108,8 @@ enum srwv_error srwv_check_append(const struct srwv_call *call, const struct top
   *reason = "topic accepts only event stream appends";
   if (topic->aggregate_replay) return SRWV_INVALID_REQUEST;
   *reason = "the records are larger than the topic's max.message.bytes";
-  if (topic->max_batch_bytes >= 0 && bytes > (size_t)topic->max_batch_bytes) {
-    return SRWV_MESSAGE_TOO_LARGE;
-  }
-  return SRWV_NONE;
+  int64_t limit = topic_max_message_bytes(topic, call->request.config->message_max_bytes);
+  return limit >= 0 && bytes > (size_t)limit ? SRWV_MESSAGE_TOO_LARGE : SRWV_NONE;
 }
 
 static enum produce_verdict produce_check(struct produce *produce, const struct topic *topic) {

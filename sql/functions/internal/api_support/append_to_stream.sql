@@ -31,7 +31,7 @@ BEGIN
       HINT = 'The key must have 1 to 65535 bytes, and the payload must not be empty.';
   END IF;
   PERFORM check_record_size(_bytes + coalesce(octet_length(_event_type), 0)
-                            + coalesce(octet_length(_metadata), 0));
+                            + coalesce(octet_length(_metadata), 0), _topic.name, _topic.max_batch_bytes);
   IF _topic.aggregate_replay
      AND (coalesce(octet_length(_event_id), 0) NOT BETWEEN 1 AND 65535
           OR coalesce(_producer_id, '') = '' OR coalesce(_sequence, 0) < 1

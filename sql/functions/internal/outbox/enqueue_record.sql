@@ -19,16 +19,17 @@ DECLARE
   _partitions  int;
   _block       bytea;
   _bytes       int;
+  _max_bytes   int;
   _id          bigint;
   _limit       bigint;
 BEGIN
   -- Fast path for topics without access control. publishable_topic() checks the others and raises the error.
-  SELECT t.log_id, t.partitioner, t.partition_count INTO _log_id, _partitioner, _partitions
+  SELECT t.log_id, t.partitioner, t.partition_count, t.max_batch_bytes INTO _log_id, _partitioner, _partitions, _max_bytes
     FROM topic_definitions t
    WHERE t.name = _topic AND t.auth_policy = 'open' AND NOT t.aggregate_replay AND NOT t.is_importing
      AND NOT EXISTS (SELECT FROM acl_entries) AND NOT (SELECT s.requires_acls FROM cluster_settings s);
   IF NOT FOUND OR _partition < 0 OR _partition >= _partitions THEN
-    SELECT t.log_id, t.partitioner, t.partition_count INTO _log_id, _partitioner, _partitions
+    SELECT t.log_id, t.partitioner, t.partition_count, t.max_batch_bytes INTO _log_id, _partitioner, _partitions, _max_bytes
       FROM publishable_topic(_topic, _partition, sql_role()) t;
   END IF;
   IF current_setting('transaction_isolation') <> 'read committed' THEN
@@ -43,9 +44,7 @@ BEGIN
   _bytes := coalesce(octet_length(_payload), 0) + coalesce(octet_length(_key), 0)
             + coalesce(octet_length(_event_type), 0) + coalesce(octet_length(_metadata), 0)
             + coalesce(octet_length(_block), 0);
-  IF _bytes > 1000000 THEN
-    PERFORM check_record_size(_bytes);
-  END IF;
+  PERFORM check_record_size(_bytes, _topic, _max_bytes);
   IF octet_length(_idempotency_key) > 255 THEN
     RAISE EXCEPTION USING ERRCODE = 'invalid_parameter_value',
       MESSAGE = 'idempotency_key must not be longer than 255 bytes';

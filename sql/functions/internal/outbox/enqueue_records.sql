@@ -42,7 +42,7 @@ BEGIN
     RETURNING id, byte_count, octet_length(idempotency_key) AS key_length
   )
   SELECT array_agg(s.id ORDER BY s.id), max(s.byte_count), max(s.key_length) INTO _ids, _max_size, _longest_key FROM staged s;
-  PERFORM check_record_size(_max_size);
+  PERFORM check_record_size(_max_size, _found.name, _found.max_batch_bytes);
   IF _longest_key > 255 THEN
     RAISE EXCEPTION USING ERRCODE = 'invalid_parameter_value',
       MESSAGE = 'idempotency_key must not be longer than 255 bytes';

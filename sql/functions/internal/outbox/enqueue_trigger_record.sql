@@ -20,9 +20,7 @@ DECLARE
     _topic.partitioner, _topic.partition_count,
     CASE WHEN _topic.partitioner <> 'murmur2' THEN partition_of_key(_key, _topic.partition_count) END, _key);
 BEGIN
-  IF _bytes > 1000000 THEN
-    PERFORM check_record_size(_bytes);
-  END IF;
+  PERFORM check_record_size(_bytes, _topic.name, _topic.max_batch_bytes);
   _id := coalesce(_id, nextval('outbox_records_id_seq'));
   INSERT INTO outbox_records (id, xid, log_id, partition, byte_count, key, payload, headers, topic, key_state_id)
   OVERRIDING SYSTEM VALUE

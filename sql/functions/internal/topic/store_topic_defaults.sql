@@ -1,4 +1,4 @@
--- store_topic_defaults: records a starting broker's defaults for new topics, so that the SQL API uses them too.
+-- store_topic_defaults: records a starting broker's defaults for topics, so that the SQL API uses them too.
 --
 -- Arguments: _defaults  an object with the columns of topic_defaults.
 -- Tables:    topic_defaults (written).
@@ -9,8 +9,10 @@ SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
 BEGIN
   UPDATE topic_defaults d
-     SET (partitions, replication_factor, cleanup_policy) = (n.partitions, n.replication_factor, n.cleanup_policy)
+     SET (partitions, replication_factor, cleanup_policy, max_batch_bytes) =
+         (n.partitions, n.replication_factor, n.cleanup_policy, n.max_batch_bytes)
     FROM jsonb_populate_record(NULL::topic_defaults, _defaults) n
-   WHERE (d.partitions, d.replication_factor, d.cleanup_policy) <> (n.partitions, n.replication_factor, n.cleanup_policy);
+   WHERE (d.partitions, d.replication_factor, d.cleanup_policy, d.max_batch_bytes) IS DISTINCT FROM
+         (n.partitions, n.replication_factor, n.cleanup_policy, n.max_batch_bytes);
 END
 $$;
