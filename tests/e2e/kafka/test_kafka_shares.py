@@ -243,6 +243,26 @@ def test_read_uncommitted_delivers_open_and_aborted_transactions(admin, broker, 
     assert ann.fetch(acknowledgements=[(0, 0, 0, [RELEASE])]) == [(0, 0, 2, "open")]
 
 
+@pytest.mark.parametrize("commits, expected", [(False, []), (True, [(0, 0, 2, "open")])])
+def test_a_switch_to_read_committed_applies_to_redeliveries(admin, broker, topic, group, commits, expected):
+    assert set_config(admin, group, "share.isolation.level", "read_uncommitted") == 0
+    session = admin.call("init_producer_id", 4, transactional_id=topic, transaction_timeout_ms=MINUTES)
+    session = {name: session[name] for name in ("producer_id", "producer_epoch")}
+    batch = dict(records=[[None, "open"]], base_sequence=0, attributes=16, **session)
+    assert admin.produce_batch(topic, batch, version=12, transactional_id=topic)["error_code"] == 0
+    ann = Member(broker, group, topic).heartbeat()
+    assert ann.fetch() == [(0, 0, 1, "open")]
+    assert set_config(admin, group, "share.isolation.level", "read_committed") == 0
+    assert ann.fetch(acknowledgements=[(0, 0, 0, [RELEASE])]) == []
+    assert admin.call("end_txn", 3, transactional_id=topic, committed=commits, **session)["error_code"] == 0
+    sql(
+        broker.dsn,
+        f"""UPDATE pgcursus_internal.queue_deliveries SET available_at = now()
+             WHERE log_id = (SELECT log_id FROM pgcursus_internal.topic_definition('{topic}'))""",
+    )
+    assert ann.fetch() == expected
+
+
 def test_heartbeat_interval_and_session_timeout_follow_the_configs(admin, broker, topic, group):
     assert set_config(admin, group, "share.session.timeout.ms", "1000") == 40, "not above the heartbeat interval"
     running = Member(broker, group, topic).heartbeat()

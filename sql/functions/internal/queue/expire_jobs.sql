@@ -38,7 +38,7 @@ BEGIN
   LOOP
     WHILE lower(_row.offsets) < _end AND _count < _limit AND _bytes > 0 LOOP
       _seen := visible_offsets(_log_id, _partition, lower(_row.offsets), least(upper(_row.offsets), _end), _limit - _count, _bytes,
-                               _row.is_uncommitted);
+                               _row.is_uncommitted AND (SELECT p.reads_uncommitted FROM queue_policy(_group) p));
       EXIT WHEN _seen.next_offset <= lower(_row.offsets);
       PERFORM dead_letter_records(_row, _seen.offsets * _row.offsets, concat_ws('; last error: ', _reason, _row.last_error));
       _count := _count + count_offsets(_seen.offsets * _row.offsets);

@@ -6,7 +6,7 @@
 --
 -- Records whose last attempt has failed are dead-lettered instead, a limited number per call, so that they cannot stall
 -- the queue. If that attempt was shared with other records, each gets one more on its own. Records that an
--- administrator has deleted are dropped.
+-- administrator has deleted are dropped. So are aborted ones, if the queue has been switched to read_committed.
 CREATE OR REPLACE FUNCTION pgcursus_internal.reacquire_records(
   _group_id bigint, _log_id bigint, _partition int, _holder text, _max_count bigint, _max_bytes bigint, _until timestamptz,
   _max_attempts int, _taken bigint)
@@ -36,6 +36,17 @@ BEGIN
        FOR UPDATE SKIP LOCKED
   LOOP
     EXIT WHEN _max_count <= 0 OR _max_bytes <= 0;
+    IF _row.is_uncommitted THEN
+      SELECT p.reads_uncommitted INTO _row.is_uncommitted
+        FROM group_definitions g, queue_policy(g.name) p
+       WHERE g.group_id = _group_id;
+      -- After such a switch, the row waits for the outcome of its transactions.
+      UPDATE queue_deliveries d SET available_at = _now + interval '1 second'
+       WHERE d.log_id = _log_id AND d.partition = _partition AND d.group_id = _group_id
+         AND d.first_offset = _row.first_offset AND NOT _row.is_uncommitted
+         AND upper(d.offsets) > (SELECT u.first_offset FROM first_unstable_offset(_log_id, _partition) u);
+      CONTINUE WHEN FOUND;
+    END IF;
     _is_exhausted := _row.is_rejected OR (_row.is_isolated AND _row.delivery_count >= _max_attempts);
     IF _is_exhausted THEN
       CONTINUE WHEN _dead_letter_budget <= 0 OR _dead_letter_bytes <= 0;
@@ -63,7 +74,7 @@ BEGIN
       EXIT WHEN NOT isempty(_seen.offsets) OR isempty(_rest);
     END LOOP;
     IF _row.offsets <> _seen.offsets + _rest THEN
-      RAISE WARNING 'dropped % jobs of queue "%" that were deleted from partition % of topic "%"',
+      RAISE WARNING 'dropped % jobs of queue "%" that were aborted or deleted from partition % of topic "%"',
         count_offsets(_row.offsets - _seen.offsets - _rest),
         (SELECT g.name FROM group_definitions g WHERE g.group_id = _group_id), _partition, topic_of_log(_log_id);
     END IF;
