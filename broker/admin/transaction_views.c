@@ -38,6 +38,7 @@ enum producer_session_details_column {
   SESSION_PARTITIONS,
 };
 
+/* An idle producer is left out after $4 ms, as after Kafka's producer.id.expiration.ms. */
 static CONTROL_STATEMENT(
     partition_producers,
     .base.sql =
@@ -45,8 +46,9 @@ static CONTROL_STATEMENT(
         "p.first_offset FROM unnest($1, $2) WITH ORDINALITY "
         "AS w (log_id, partition, ordinal) CROSS JOIN LATERAL "
         "pgcursus_internal.partition_producers(w.log_id, w.partition) p "
+        "WHERE p.first_offset IS NOT NULL OR extract(epoch FROM now() - p.appended_at) * 1000 < $4 "
         "ORDER BY w.ordinal LIMIT $3",
-    .base.types = {DB_INT8_ARRAY, DB_INT4_ARRAY, DB_INT8}, .isolation = CONTROL_SNAPSHOT,
+    .base.types = {DB_INT8_ARRAY, DB_INT4_ARRAY, DB_INT8, DB_INT8}, .isolation = CONTROL_SNAPSHOT,
     .is_read_only = true);
 enum producers_column {
   PRODUCERS_INDEX,
@@ -138,7 +140,9 @@ void transaction_views_list_producers(struct request *request,
   /* A row takes more than 64 bytes in libpq, so a result that reaches this limit fails the request.
    * The limit only saves PostgreSQL from computing the rest. */
   int64_t max_rows = (int64_t)(request->config->max_request_memory_bytes + request->charged) / 64;
-  request_query(request, &partition_producers, DB_VALUES(values[0], values[1], db_number(max_rows)),
+  request_query(request, &partition_producers,
+                DB_VALUES(values[0], values[1], db_number(max_rows),
+                          db_number(request->config->producer_state_ttl_ms)),
                 on_done);
 }
 

@@ -21,28 +21,29 @@ INTENDED = tomllib.loads(pathlib.Path(__file__).with_name("differences.toml").re
 Difference = collections.namedtuple("Difference", "case api version field kafka pgcursus line")
 
 
-# Kafka's address, and a harness.Broker.
-Pair = collections.namedtuple("Pair", "kafka broker")
+# Kafka's address, a harness.Broker, and optionally a second one on the same database.
+Pair = collections.namedtuple("Pair", "kafka broker second", defaults=[None])
 
 
 class Comparison:
-    def __init__(self, plain, secure):
+    def __init__(self, plain, secure, clustered):
         """The clients of the Pair `secure` have to authenticate."""
-        self.plain, self.secure = plain, secure
+        self.plain, self.secure, self.clustered = plain, secure, clustered
         self.compared = set()  # (API, version)
         self.patterns = [pattern for entry in INTENDED for pattern in entry.get("matches", [])]
         self.unused_patterns = list(self.patterns)
         self.runs = 0
         wait_for_coordinators(plain.kafka, f"d{responses.START_MS}")
 
-    def run(self, name, play, secure):
+    def run(self, name, play, secure, clustered):
         """Calls play(session) for both brokers. Fails if their responses differ in a way that is not listed."""
-        pair = self.secure if secure else self.plain
+        pair = self.secure if secure else self.clustered if clustered else self.plain
         if not pair.kafka:
             pytest.skip("PGCURSUS_TEST_KAFKA names no SASL listener")
         self.runs += 1
         prefix = f"d{responses.START_MS:x}-{self.runs}"
         kafka, ours = (Session(address, pair.kafka, prefix, secure) for address in (pair.kafka, pair.broker.listen))
+        ours.second_address = (pair.second or pair.broker).listen
         with contextlib.closing(kafka), contextlib.closing(ours), concurrent.futures.ThreadPoolExecutor() as pool:
             outcomes = [pool.submit(play, session) for session in (kafka, ours)]
         pair.broker.check()
@@ -88,11 +89,14 @@ def report(differences):
     )
 
 
-def scenario(play=None, secure=False):
-    """Turns play(session) into a test. With `secure`, the session is that of an administrator who has logged in."""
+def scenario(play=None, secure=False, clustered=False):
+    """Turns play(session) into a test. With `secure`, the session is that of an administrator who has logged in.
+
+    With `clustered`, pgcursus has two brokers, and the connection "second broker" goes to the other one.
+    """
     if play is None:
-        return lambda play: scenario(play, secure)
-    return lambda comparison: comparison.run(play.__name__.removeprefix("test_"), play, secure)
+        return lambda play: scenario(play, secure, clustered)
+    return lambda comparison: comparison.run(play.__name__.removeprefix("test_"), play, secure, clustered)
 
 
 def boundary_values(api, skip=None, secure=False):

@@ -65,11 +65,13 @@ def comparison(cluster, scratch):
         users.write_text(f"- {{principal: {USER}, password: {PASSWORD}, permissions: ['*']}}\n")
         fleet = Fleet(scratch)
         stack.callback(fleet.stop)
+        shared = cluster.create_database()
         yield Comparison(
             Pair(plain, fleet.start(cluster.create_database(), **PGCURSUS_SETTINGS)),
             Pair(
                 secure, fleet.start(cluster.create_database(), enable_sasl=True, sasl_users=users, **PGCURSUS_SETTINGS)
             ),
+            Pair(plain, *(fleet.start(shared, **PGCURSUS_SETTINGS) for _ in range(2))),
         )
 
 

@@ -57,6 +57,7 @@ class Session:
 
     def __init__(self, address, kafka_address, prefix, logs_in=False):
         self.address, self.kafka_address, self.prefix = address, kafka_address, prefix
+        self.second_address = address
         self.is_kafka, self.logs_in = address == kafka_address, logs_in
         self.normaliser, self.connections, self.fixtures = Normaliser(), {}, {}
         self.cases = []  # a list of Steps for each
@@ -80,7 +81,8 @@ class Session:
         """
         version = versions_of(api)[-1] if version is None else version
         if connection not in self.connections:
-            self.connections[connection] = kafka_wire.Client(self.address, timeout=5 * harness.SLOWNESS)
+            address = self.second_address if connection == "second broker" else self.address
+            self.connections[connection] = kafka_wire.Client(address, timeout=5 * harness.SLOWNESS)
             if self.logs_in and connection == "main":
                 self.peek("sasl_handshake", mechanism="PLAIN")
                 assert self.peek("sasl_authenticate", auth_bytes=PLAIN_LOGIN)["error_code"] == 0

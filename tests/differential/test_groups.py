@@ -230,6 +230,22 @@ def test_group_states(s):
 
 
 @scenario
+def test_pending_member(s):
+    s.call("join_group", **join_request(s))
+    describe(s)
+    s.call("delete_groups", groups_names=[s.name])
+
+
+@scenario
+def test_negative_offsets(s):
+    for offset in 1, -1, -2, 0, -2:
+        commit(s, s.fixture(filled_topic), offset)
+        committed(s)
+    s.call("offset_delete", group_id=s.name, topics=[{"name": s.shared_name, "partitions": [{"partition_index": 0}]}])
+    committed(s)
+
+
+@scenario
 def test_rebalance(s):
     protocols = [{"name": "sticky", "metadata": subscription("b")}, {"name": "range", "metadata": subscription("a")}]
     first = stable_member(s)

@@ -1,5 +1,7 @@
 """Produce, Fetch, offset lookups, DeleteRecords and idempotent producers."""
 
+import itertools
+
 import kafka_codecs
 import kafka_wire
 from comparison import boundary_values, scenario
@@ -8,6 +10,8 @@ from session import batch, versions_of
 from steps import (
     EARLIEST,
     LATEST,
+    MINUTES_MS,
+    Topic,
     create_topic,
     delete_records_request,
     fetch,
@@ -180,6 +184,38 @@ def test_trimmed_log(s):
     for policy in ("compact", ""):
         s.case(f"cleanup.policy={policy}")
         s.call("delete_records", **delete_records_request(create_topic(s, configs={"cleanup.policy": policy}), 0))
+
+
+@scenario(clustered=True)
+def test_partly_fetched_log(s):
+    """The fetching broker has the records in its cache only if it has appended them."""
+    for writer, isolation_level, max_wait_ms in itertools.product(("main", "second broker"), (0, 1), (0, MINUTES_MS)):
+        s.case(f"written through {writer}, isolation level {isolation_level}, wait {max_wait_ms}")
+        s.call(
+            "create_topics",
+            4,
+            topics=[{"name": s.name, "num_partitions": 2, "replication_factor": 1}],
+            timeout_ms=MINUTES_MS,
+        )
+        topic = Topic(s.name, s.peek("metadata", topics=[{"name": s.name}])["topics"][0]["topic_id"])
+        limits = {"max_bytes": 1, "min_bytes": 1, "max_wait_ms": max_wait_ms, "isolation_level": isolation_level}
+        for partition in 0, 0, 0, 0, 1:
+            produce(s, topic, batch("a", "b"), partition=partition, connection=writer)
+        for offset in 0, 2, 4, 6:
+            request = fetch_request(topic, offset, **limits)
+            request["topics"][0]["partitions"].append({"partition": 1, "partition_max_bytes": 1 << 20})
+            s.call("fetch", **request)
+            for partition in 0, 1:
+                produce(s, topic, batch("c"), partition=partition, connection="second broker")
+            s.call("delete_records", connection=writer, **delete_records_request(topic, offset))
+
+
+@scenario
+def test_diverging_epoch(s):
+    request = fetch_request(s.fixture(filled_topic))
+    for offset in 3, 4:
+        request["topics"][0]["partitions"][0] |= {"fetch_offset": offset, "last_fetched_epoch": 0}
+        s.call("fetch", **request)
 
 
 @scenario

@@ -164,3 +164,13 @@ def test_delete_share_group_offsets(s):
     alter_offsets(s)
     s.vary("delete_share_group_offsets", group_id=s.name, topics=[{"topic_name": topic.name}])
     describe_offsets(s)
+
+
+@scenario
+def test_start_offset_of_an_empty_partition(s):
+    member = reader(s)
+    request = member.fetch_request(max_wait_ms=1000)
+    request["topics"][0]["partitions"][0]["partition_index"] = 1
+    s.call("share_fetch", **request)
+    topics = [{"topic_name": member.topic.name, "partitions": [1]}]
+    s.call("describe_share_group_offsets", 0, groups=[{"group_id": s.name, "topics": topics}])

@@ -224,3 +224,9 @@ def test_pending_offsets(s):
         s.case(label)
         Producer(s, topic).write_offsets()
         s.call("offset_fetch", groups=[{"group_id": s.name, "topics": topics}], require_stable=True)
+
+
+@scenario
+def test_deleted_topic(s):
+    Producer(s, create_topic(s)).write()
+    s.call("delete_topics", topics=[{"name": s.name}], timeout_ms=MINUTES_MS)

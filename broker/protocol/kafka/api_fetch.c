@@ -69,7 +69,8 @@ static enum kafka_error fetch_error(const struct kafka_call *call, enum fetcher_
   switch (status) {
     case FETCHER_OK:
     case FETCHER_TIMED_OUT:
-      return KAFKA_NONE; /* no records before the deadline */
+    case FETCHER_TRUNCATED:
+      return KAFKA_NONE; /* no records before the deadline, or a diverging epoch */
     case FETCHER_FENCED:
       return KAFKA_FENCED_LEADER_EPOCH;
     case FETCHER_OUT_OF_RANGE:
@@ -142,13 +143,16 @@ static void fetch_fill(struct kafka_call *call, const struct fetcher_source *sou
                        const struct fetch_batch *batches,
                        struct fetch_response_responses_partitions *row) {
   const struct fetch_request *request = call->body;
-  if (source->status == FETCHER_TRUNCATED) { /* report the diverging epoch (KIP-595) */
-    fetch_fail(row, KAFKA_NONE);
+  /* The client's log diverges (KIP-595) if its epoch has ended below its offset, or has not reached
+   * it. */
+  bool is_ahead = source->status == FETCHER_OUT_OF_RANGE && source->offset > source->end_offset &&
+                  source->epoch_rule == EPOCH_VALIDATE &&
+                  source->leader_epoch <= topic_leader_epoch(source->topic, source->partition);
+  if (is_ahead || source->status == FETCHER_TRUNCATED) {
     row->diverging_epoch.epoch = source->leader_epoch;
     row->diverging_epoch.end_offset = source->end_offset;
-    return;
   }
-  if (source->status != FETCHER_OK) {
+  if (source->status != FETCHER_OK && !is_ahead) {
     fetch_fail(row, fetch_error(call, source->status));
     return;
   }

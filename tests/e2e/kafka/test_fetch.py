@@ -217,6 +217,14 @@ def test_an_offset_out_of_range_fails_only_its_partition(kafka, create_topic):
     assert outcomes == [(Error.OFFSET_OUT_OF_RANGE, {}), (0, {0: "a"}), (Error.OFFSET_OUT_OF_RANGE, {})]
 
 
+def test_an_offset_beyond_the_end_of_the_last_fetched_epoch_diverges(kafka, topic):
+    """KIP-595"""
+    kafka.produce(topic, "a")
+    epoch = kafka.metadata(topic)["partitions"][0]["leader_epoch"]
+    response = kafka.fetch(topic, 5, partition_fields={"last_fetched_epoch": epoch})
+    assert (response["error_code"], response["diverging_epoch"]) == (0, {"epoch": epoch, "end_offset": 1})
+
+
 def test_a_leader_epoch_from_the_future_is_unknown(kafka, topic):
     """KIP-320"""
     current = kafka.metadata(topic)["partitions"][0]["leader_epoch"]

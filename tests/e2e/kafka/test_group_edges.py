@@ -6,7 +6,7 @@ import kafka_wire
 from harness import sql, wait_until
 
 UNKNOWN_MEMBER, METADATA_TOO_LARGE, NON_EMPTY_GROUP, FENCED_INSTANCE, PRODUCER_FENCED = 25, 12, 68, 82, 90
-REBALANCE_IN_PROGRESS = 27
+REBALANCE_IN_PROGRESS, MEMBER_ID_REQUIRED = 27, 79
 
 
 def join(client, group, instance="i", protocol="range"):
@@ -129,3 +129,13 @@ def test_the_first_commit_for_a_topic_does_not_prolong_a_rebalance(kafka, broker
     wait_until(lambda: sql(broker.dsn, state) == [["CompletingRebalance"]], every=0.1, what="the end of the join phase")
     assert kafka.finish()["generation_id"] == other.finish()["generation_id"] == old["generation_id"] + 1
     other.close()
+
+
+def test_a_client_that_has_only_received_its_member_id_is_not_a_member(kafka, new_name):
+    """KIP-394"""
+    group, protocols = new_name(), [{"name": "range", "metadata": ""}]
+    timeouts = {"session_timeout_ms": 600000, "rebalance_timeout_ms": 600000}
+    joined = kafka.call("join_group", 7, group_id=group, protocol_type="test", protocols=protocols, **timeouts)
+    [described] = kafka.call("describe_groups", 5, groups=[group])["groups"]
+    assert (joined["error_code"], described["group_state"], described["members"]) == (MEMBER_ID_REQUIRED, "Empty", [])
+    assert kafka.call("delete_groups", 2, groups_names=[group])["results"][0]["error_code"] == 0

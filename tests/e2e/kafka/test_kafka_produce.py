@@ -5,7 +5,7 @@ import contextlib
 import pytest
 
 import kafka_codecs
-from harness import SqlSession
+from harness import SqlSession, sql
 from kafka_requests import LATEST, Error, Kafka, batch, produce_outcomes, produce_request
 from kafka_wire import encode_batch
 
@@ -230,3 +230,14 @@ def test_a_batch_does_not_overtake_a_first_batch_that_found_no_topic(kafka, new_
     kafka.create_topics(topic)
     assert kafka.produce_batch(topic, second)["error_code"] == Error.OUT_OF_ORDER_SEQUENCE_NUMBER
     assert [kafka.produce_batch(topic, retry)["base_offset"] for retry in (first, second)] == [0, 1]
+
+
+def test_describe_producers_omits_a_producer_that_has_been_idle_for_a_day(broker, kafka, topic):
+    kafka.produce(topic, "a", base_sequence=0, **kafka.init_producer())
+    sql(
+        broker.dsn,
+        f"""UPDATE pgcursus_internal.record_batches SET appended_at = appended_at - interval '25 hours'
+             WHERE log_id = (SELECT log_id FROM pgcursus_internal.topic_definition('{topic}'))""",
+    )
+    response = kafka.call("describe_producers", 0, topics=[{"name": topic, "partition_indexes": [0]}])
+    assert response["topics"][0]["partitions"][0]["active_producers"] == []

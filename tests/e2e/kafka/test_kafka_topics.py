@@ -31,6 +31,18 @@ def own_configs(client, topic):
     return {row["name"]: row["value"] for row in rows if row["config_source"] == SET_ON_TOPIC}
 
 
+def test_every_config_has_documentation_on_request(kafka, topic):
+    brokers = kafka.call("metadata", 12, topics=[])["brokers"]
+    [own] = [str(broker["node_id"]) for broker in brokers if broker["port"] == kafka.socket.getpeername()[1]]
+    names = {TOPIC_RESOURCE: topic, 4: own, 16: "subscription", 32: "group"}
+    resources = [{"resource_type": kind, "resource_name": name} for kind, name in names.items()]
+    for is_requested in True, False:
+        for result in kafka.call("describe_configs", 4, resources=resources, include_documentation=is_requested)[
+            "results"
+        ]:
+            assert {bool(config["documentation"]) for config in result["configs"]} == {is_requested}
+
+
 # ---- creation ------------------------------------------------------------------------------------
 
 

@@ -1,7 +1,7 @@
 -- remove_group: deletes an empty group and its offsets.
 --
 -- Errors:    PC001 group_not_found {group}, group_in_use {group}: it has members; serialization_failure.
--- Tables:    group_definitions (written), and as is_group_occupied().
+-- Tables:    group_definitions, group_members (written), and as is_group_occupied().
 CREATE OR REPLACE FUNCTION pgcursus_internal.remove_group(_group text)
 RETURNS void
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
@@ -12,7 +12,11 @@ DECLARE
 BEGIN
   IF _current.registered IS NOT TRUE THEN
     PERFORM raise_error('group_not_found', jsonb_build_object('group', _group));
-  ELSIF is_group_occupied(_current) THEN
+  ELSIF _current.selector = 'members' AND _current.group_type IS NULL THEN
+    -- Clients that have only received their member ID do not count, as in live_members().
+    DELETE FROM group_members m WHERE m.group_id = _current.group_id AND m.protocols IS NULL;
+  END IF;
+  IF is_group_occupied(_current) THEN
     PERFORM raise_error('group_in_use', jsonb_build_object('group', _group));
   END IF;
   PERFORM retire_group(_group);
