@@ -26,8 +26,7 @@ const struct broker_registration *placement_choose(const struct broker_registrat
                                                    size_t count, struct slice key);
 
 /* Chooses a partition's leader. The elected broker `preferred` (may be empty) wins while it is
- * alive. With N live brokers, each of a topic's first N partitions skips the brokers that the
- * earlier ones have chosen, so that a small topic uses as many brokers as it can. */
+ * alive. With N live brokers, the first N partitions of a topic have different leaders. */
 const struct broker_registration *placement_leader(const struct broker_registration *brokers,
                                                    size_t count, struct slice topic,
                                                    int32_t partition, struct slice preferred);

@@ -61,17 +61,29 @@ static void a_small_topic_uses_every_live_broker(void **state) {
   }
 }
 
-static void a_failed_broker_moves_few_leaders_of_other_brokers(void **state) {
+static void a_failed_broker_moves_only_its_own_leaders(void **state) {
   (void)state;
-  int moved = 0;
   for (int topic = 0; topic < 100; topic++) {
     for (int partition = 0; partition < 20; partition++) {
       brokers[2].is_alive = true;
       const struct broker_registration *before = lead(topic, partition);
       brokers[2].is_alive = false;
-      if (before == &brokers[2] || before == lead(topic, partition)) continue;
-      assert_in_range(partition, 0, BROKERS - 1);
-      moved++;
+      assert_int_equal(lead(topic, partition) != before, before == &brokers[2]);
+    }
+  }
+}
+
+static void a_new_broker_moves_few_leaders_between_the_others(void **state) {
+  (void)state;
+  int moved = 0;
+  for (int topic = 0; topic < 100; topic++) {
+    char text[20];
+    snprintf(text, sizeof text, "topic-%d", topic);
+    for (int partition = 0; partition < 20; partition++) {
+      const struct broker_registration *after = lead(topic, partition);
+      moved += after != &brokers[BROKERS - 1] &&
+               after != placement_leader(brokers, BROKERS - 1, slice_text(text), partition,
+                                         slice_of(NULL, 0));
     }
   }
   assert_in_range(moved, 0, 150); /* about one for each topic */
@@ -130,7 +142,8 @@ int main(void) {
       cmocka_unit_test_setup(keys_are_spread_evenly, revive),
       cmocka_unit_test_setup(partitions_of_a_topic_are_spread_too, revive),
       cmocka_unit_test_setup(a_small_topic_uses_every_live_broker, revive),
-      cmocka_unit_test_setup(a_failed_broker_moves_few_leaders_of_other_brokers, revive),
+      cmocka_unit_test_setup(a_failed_broker_moves_only_its_own_leaders, revive),
+      cmocka_unit_test_setup(a_new_broker_moves_few_leaders_between_the_others, revive),
       cmocka_unit_test_setup(a_failed_broker_moves_only_its_own_keys, revive),
       cmocka_unit_test_setup(the_order_of_the_list_does_not_matter, revive),
       cmocka_unit_test_setup(there_is_no_leader_without_live_brokers, revive),
