@@ -66,10 +66,12 @@ enum db_error_code {
   DB_ERROR_VERSION_NOT_FOUND,
   DB_ERROR_SCHEMA_NOT_FOUND,
   DB_ERROR_REFERENCE_NOT_FOUND,
-  DB_ERROR_SUBJECT_CHANGED, /* changed since the compatibility check */
-  DB_ERROR_MODE_FORBIDS,    /* not allowed in the subject's mode */
-  DB_ERROR_NUMBER_TAKEN,    /* the ID or version belongs to another schema */
-  DB_ERROR_SCHEMA_IN_USE,   /* referenced by other schemas */
+  DB_ERROR_SUBJECT_CHANGED,    /* changed since the compatibility check */
+  DB_ERROR_MODE_FORBIDS,       /* not allowed in the subject's mode */
+  DB_ERROR_NUMBER_TAKEN,       /* the ID or version belongs to another schema */
+  DB_ERROR_VERSION_NOT_NEXT,   /* a registration names another version than the next */
+  DB_ERROR_IMPORT_NEEDS_FORCE, /* IMPORT mode for a subject that has versions */
+  DB_ERROR_SCHEMA_IN_USE,      /* referenced by other schemas */
   DB_ERROR_DELETED_ALREADY,
   DB_ERROR_NOT_DELETED_YET, /* a soft delete must precede a permanent one */
   /* key-value buckets */

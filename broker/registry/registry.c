@@ -62,45 +62,47 @@ CONTROL_STATEMENT(
     .base.sql = "SELECT * FROM pgcursus_internal.delete_subject_versions($1,$2,$3,$4)",
     .base.types = {DB_TEXT, DB_INT4, DB_BOOL, DB_BOOL}, .isolation = CONTROL_READ_COMMITTED,
     .audit = {"delete_schema", "subject", 1});
-CONTROL_STATEMENT(set_subject_settings,
-                  .base.sql = "SELECT * FROM pgcursus_internal.set_subject_settings($1,$2::jsonb)",
-                  .base.types = {DB_TEXT, DB_TEXT}, .isolation = CONTROL_READ_COMMITTED,
-                  .audit = {"alter_subject_settings", "subject", 1});
+CONTROL_STATEMENT(
+    set_subject_settings,
+    .base.sql = "SELECT * FROM pgcursus_internal.set_subject_settings($1,$2::jsonb,$3,$4)",
+    .base.types = {DB_TEXT, DB_TEXT, DB_BOOL, DB_BOOL}, .isolation = CONTROL_READ_COMMITTED,
+    .audit = {"alter_subject_settings", "subject", 1});
 
 static CONTROL_STATEMENT(
     find_identical_schema,
-    .base.sql = "SELECT * FROM pgcursus_internal.find_schema($1,NULL,$2,$3,$4::jsonb)",
-    .base.types = {DB_TEXT, DB_BYTEA, DB_BOOL, DB_TEXT}, .isolation = CONTROL_SNAPSHOT,
-    .is_read_only = true);
+    .base.sql = "SELECT * FROM pgcursus_internal.find_schema($1,$2,$3,$4,$5::jsonb,$6)",
+    .base.types = {DB_TEXT, DB_INT4, DB_BYTEA, DB_BOOL, DB_TEXT, DB_BYTEA},
+    .isolation = CONTROL_SNAPSHOT, .is_read_only = true);
 /* A successful lookup acknowledges a registration, so it must wait for the standbys and is not
  * marked as read-only. */
 static CONTROL_STATEMENT(
     find_registered_schema,
-    .base.sql = "SELECT * FROM pgcursus_internal.find_schema($1,NULL,$2,$3,$4::jsonb)",
-    .base.types = {DB_TEXT, DB_BYTEA, DB_BOOL, DB_TEXT}, .isolation = CONTROL_READ_COMMITTED,
-    .is_repeatable = true);
-static CONTROL_STATEMENT(
-    register_schema,
-    .base.sql =
-        "SELECT * FROM "
-        "pgcursus_internal.register_schema($1,$2,$3,$4,$5,$6,$7,$8,$9::jsonb,$10::jsonb)",
-    .base.types = {DB_TEXT, DB_INT8, DB_TEXT, DB_TEXT, DB_BYTEA, DB_TEXT_ARRAY, DB_TEXT_ARRAY,
-                   DB_INT4_ARRAY, DB_TEXT, DB_TEXT},
-    .isolation = CONTROL_READ_COMMITTED, .is_repeatable = true,
-    .audit = {"register_schema", "subject", 1});
+    .base.sql = "SELECT * FROM pgcursus_internal.find_schema($1,$2,$3,$4,$5::jsonb,$6)",
+    .base.types = {DB_TEXT, DB_INT4, DB_BYTEA, DB_BOOL, DB_TEXT, DB_BYTEA},
+    .isolation = CONTROL_READ_COMMITTED, .is_repeatable = true);
+static CONTROL_STATEMENT(register_schema,
+                         .base.sql =
+                             "SELECT * FROM "
+                             "pgcursus_internal.register_schema($1,$2,$3,$4,$5,$6,$7,$8,$9::jsonb,$"
+                             "10::jsonb,$11,$12,$13)",
+                         .base.types = {DB_TEXT, DB_INT8, DB_TEXT, DB_TEXT, DB_BYTEA, DB_TEXT_ARRAY,
+                                        DB_TEXT_ARRAY, DB_INT4_ARRAY, DB_TEXT, DB_TEXT, DB_INT4,
+                                        DB_BYTEA, DB_BYTEA},
+                         .isolation = CONTROL_READ_COMMITTED, .is_repeatable = true,
+                         .audit = {"register_schema", "subject", 1});
 static CONTROL_STATEMENT(reserve_schema_id,
                          .base.sql = "SELECT pgcursus_internal.reserve_schema_id($1,$2)",
                          .base.types = {DB_TEXT, DB_INT4}, .isolation = CONTROL_READ_COMMITTED,
                          .is_repeatable = true, .audit = {"reserve_schema_id", "subject", 1});
-static CONTROL_STATEMENT(
-    import_schema,
-    .base.sql =
-        "SELECT * FROM "
-        "pgcursus_internal.import_schema($1,$2,$3,$4,$5,$6,$7,$8,$9,$10::jsonb,$11::jsonb,$12,$13)",
-    .base.types = {DB_TEXT, DB_INT4, DB_INT4, DB_TEXT, DB_TEXT, DB_BYTEA, DB_TEXT_ARRAY,
-                   DB_TEXT_ARRAY, DB_INT4_ARRAY, DB_TEXT, DB_TEXT, DB_TEXT, DB_BOOL},
-    .isolation = CONTROL_READ_COMMITTED, .is_repeatable = true,
-    .audit = {"import_schema", "subject", 1});
+static CONTROL_STATEMENT(import_schema,
+                         .base.sql =
+                             "SELECT * FROM pgcursus_internal.import_schema("
+                             "$1,$2,$3,$4,$5,$6,$7,$8,$9,$10::jsonb,$11::jsonb,$12,$13,$14,$15)",
+                         .base.types = {DB_TEXT, DB_INT4, DB_INT4, DB_TEXT, DB_TEXT, DB_BYTEA,
+                                        DB_TEXT_ARRAY, DB_TEXT_ARRAY, DB_INT4_ARRAY, DB_TEXT,
+                                        DB_TEXT, DB_TEXT, DB_BOOL, DB_BYTEA, DB_BYTEA},
+                         .isolation = CONTROL_READ_COMMITTED, .is_repeatable = true,
+                         .audit = {"import_schema", "subject", 1});
 enum registered_column { REGISTERED_ID, REGISTERED_VERSION, REGISTERED_GUID };
 static CONTROL_STATEMENT(referenced_schemas,
                          .base.sql = "SELECT * FROM pgcursus_internal.referenced_schemas($1,$2,$3)",
@@ -118,6 +120,8 @@ enum earlier_column {
   EARLIER_TEXT,
   EARLIER_IMPORT_NAMES,
   EARLIER_IMPORT_TEXTS,
+  EARLIER_NORMALIZE,
+  EARLIER_VALIDATE,
 };
 
 /* ------------------------------------------------------------------ names */
@@ -142,8 +146,21 @@ static bool registry_is_storable(struct slice text) {
   return text_is_utf8(text) && (text.length == 0 || !memchr(text.data, 0, text.length));
 }
 
-bool registry_name_is_valid(struct slice subject) {
-  return subject.length >= 1 && subject.length <= 1000 && registry_is_storable(subject);
+bool registry_name_is_valid(struct slice name) {
+  return name.length >= 1 && name.length <= 1000 && registry_is_storable(name);
+}
+
+bool registry_has_context(struct slice name) {
+  return (name.length >= 2 && memcmp(name.data, ":.", 2) == 0) ||
+         (name.length >= 3 && memcmp(name.data, ":*:", 3) == 0);
+}
+
+const char *registry_check_subject(struct slice subject) {
+  if (!registry_name_is_valid(subject)) return "it must be 1 to 1000 bytes of UTF-8";
+  for (size_t i = 0; i < subject.length; i++) {
+    if (iscntrl(subject.data[i])) return "it contains a control character";
+  }
+  return registry_has_context(subject) ? "contexts are not supported" : NULL;
 }
 
 bool registry_read_references(struct request *request, struct json_object *list,
@@ -278,9 +295,12 @@ static void registry_store(struct request *request) {
   const struct registry_draft *draft = request->state;
   const struct reference_arrays refers_to = registry_encode_references(request);
   struct db_value type = db_text(slice_text(schema_type_names[draft->type]));
-  bool keeps_text = !draft->keeps_normal_form && registry_is_readable(draft);
+  bool keeps_text = (draft->schema_id || !draft->keeps_normal_form) && registry_is_readable(draft);
   struct db_value text = db_text(keeps_text ? draft->text : draft->normal_form);
-  struct db_value fingerprint = db_text(slice_of(draft->fingerprint, sizeof draft->fingerprint));
+  struct db_value fingerprint = db_text(draft->fingerprint);
+  struct db_value unsorted = db_text(draft->unsorted_fingerprint),
+                  resolved = db_text(draft->resolved_fingerprint);
+  struct db_value version = db_number_if(draft->version != 0, draft->version);
   struct db_value names = db_text(refers_to.names), subjects = db_text(refers_to.subjects),
                   versions = db_text(refers_to.versions);
   struct db_value description = draft->description.length ? db_text(draft->description) : DB_NULL;
@@ -292,17 +312,16 @@ static void registry_store(struct request *request) {
     }
     request_query(
         request, &import_schema,
-        DB_VALUES(db_text(draft->subject), db_number(draft->schema_id),
-                  db_number_if(draft->version != 0, draft->version), type, text, fingerprint, names,
-                  subjects, versions, description, registry_contract(draft), db_text(draft->guid),
-                  db_number(draft->is_deleted)),
+        DB_VALUES(db_text(draft->subject), db_number(draft->schema_id), version, type, text,
+                  fingerprint, names, subjects, versions, description, registry_contract(draft),
+                  db_text(draft->guid), db_number(draft->is_deleted), unsorted, resolved),
         registry_on_registered);
   } else {
-    request_query(
-        request, &register_schema,
-        DB_VALUES(db_text(draft->subject), db_number(draft->revision), type, text, fingerprint,
-                  names, subjects, versions, description, registry_contract(draft)),
-        registry_on_registered);
+    request_query(request, &register_schema,
+                  DB_VALUES(db_text(draft->subject), db_number(draft->revision), type, text,
+                            fingerprint, names, subjects, versions, description,
+                            registry_contract(draft), version, unsorted, resolved),
+                  registry_on_registered);
   }
 }
 
@@ -387,7 +406,12 @@ static void registry_on_earlier(struct request *request, const struct control_re
     return;
   }
   if (draft->revision < 0) draft->revision = db_get_int8(result->rows, 0, EARLIER_REVISION);
-  if (!db_is_null(result->rows, 0, EARLIER_VERSION)) {
+  draft->keeps_normal_form |= db_get_bool(result->rows, 0, EARLIER_NORMALIZE);
+  const char *defect = schema_defect(draft->schema);
+  if (defect && (draft->keeps_normal_form || db_get_bool(result->rows, 0, EARLIER_VALIDATE))) {
+    registry_reject(request, REGISTRY_INVALID,
+                    slice_text(arena_copy_text(&request->arena, slice_text(defect))));
+  } else if (!db_is_null(result->rows, 0, EARLIER_VERSION) && !draft->is_forced) {
     draft->earlier = result->rows;
     request->job.run = registry_run_compare;
     request->job.done = registry_on_compared;
@@ -401,10 +425,11 @@ static void registry_on_earlier(struct request *request, const struct control_re
 
 static void registry_compare_below(struct request *request, struct db_value version) {
   const struct registry_draft *draft = request->state;
-  request_query(request, &schemas_to_compare,
-                DB_VALUES(db_text(draft->subject),
-                          db_number_if(draft->version != 0, draft->version), version),
-                registry_on_earlier);
+  request_query(
+      request, &schemas_to_compare,
+      DB_VALUES(db_text(draft->subject),
+                db_number_if(!draft->is_new && draft->version != 0, draft->version), version),
+      registry_on_earlier);
 }
 
 static void registry_begin_to_compare(struct request *request) {
@@ -434,28 +459,60 @@ static void registry_on_found(struct request *request, const struct control_resu
 
 static void registry_find_identical(struct request *request) {
   const struct registry_draft *draft = request->state;
-  request_query(request, draft->is_new ? &find_registered_schema : &find_identical_schema,
-                DB_VALUES(db_text(draft->subject),
-                          db_text(slice_of(draft->fingerprint, sizeof draft->fingerprint)),
-                          db_number(draft->with_deleted), registry_contract(draft)),
-                registry_on_found);
+  if (draft->version > 0 && draft->schema) { /* the client asks for a new version */
+    registry_begin_to_compare(request);
+    return;
+  }
+  request_query(
+      request, draft->is_new ? &find_registered_schema : &find_identical_schema,
+      DB_VALUES(db_text(draft->subject), db_number_if(draft->version != 0, draft->version),
+                db_text(draft->fingerprint), db_number(draft->with_deleted),
+                registry_contract(draft), db_text(draft->unsorted_fingerprint)),
+      registry_on_found);
 }
 
 /* ------------------------------------------------------------------ parsing */
 
 /* The fingerprint includes the references, because they affect the meaning. Fingerprints are
  * stored, so this computation must never change. */
-static void registry_take_fingerprint(struct registry_draft *draft) {
+static struct slice registry_hash(struct request *request, struct slice text,
+                                  const struct registry_reference *references, size_t count) {
+  const struct registry_draft *draft = request->state;
+  uint8_t *hash = arena_allocate(&request->arena, SHA256_DIGEST_LENGTH);
   struct buffer all = {0};
   buffer_append_string(&all, slice_text(schema_type_names[draft->type]));
-  buffer_append_string(&all, draft->normal_form);
-  for (size_t i = 0; i < draft->reference_count; i++) {
-    buffer_append_string(&all, draft->references[i].name);
-    buffer_append_string(&all, draft->references[i].subject);
-    buffer_append_u32(&all, (uint32_t)draft->references[i].version);
+  buffer_append_string(&all, text);
+  for (size_t i = 0; i < count; i++) {
+    buffer_append_string(&all, references[i].name);
+    buffer_append_string(&all, references[i].subject);
+    buffer_append_u32(&all, (uint32_t)references[i].version);
   }
-  SHA256(all.data, all.length, draft->fingerprint);
+  SHA256(all.data, all.length, hash);
   buffer_release(&all);
+  return slice_of(hash, SHA256_DIGEST_LENGTH);
+}
+
+static int registry_order_references(const void *left, const void *right) {
+  const struct registry_reference *a = left, *b = right;
+  int order = slice_compare(a->name, b->name);
+  if (order == 0) order = slice_compare(a->subject, b->subject);
+  return order ? order : (a->version > b->version) - (a->version < b->version);
+}
+
+static void registry_take_fingerprints(struct request *request) {
+  struct registry_draft *draft = request->state;
+  size_t count = draft->reference_count;
+  struct registry_reference *sorted = arena_allocate(&request->arena, (count + 1) * sizeof *sorted);
+  for (size_t i = 0; i < count; i++) sorted[i] = draft->references[i];
+  qsort(sorted, count, sizeof *sorted, registry_order_references);
+  draft->fingerprint = registry_hash(request, draft->normal_form, sorted, count);
+  if (count > 1) {
+    draft->unsorted_fingerprint =
+        registry_hash(request, draft->normal_form, draft->references, count);
+  }
+  if (draft->schema && draft->serialized.length) {
+    draft->resolved_fingerprint = registry_hash(request, draft->serialized, NULL, 0);
+  }
 }
 
 /* Normalization writes names in full, so its output can be much longer than the schema. */
@@ -468,14 +525,14 @@ static bool registry_write_forms(struct request *request) {
   struct buffer normal = {.limit = MAX_WRITTEN_BYTES}, serialized = {.limit = MAX_WRITTEN_BYTES};
   struct buffer description = {.limit = MAX_WRITTEN_BYTES};
   schema_write_normal(draft->schema, &normal);
-  if (draft->is_serialized) schema_write_serialized(draft->schema, &serialized);
+  bool needs_resolved = draft->is_new && draft->type == SCHEMA_AVRO && draft->reference_count > 0;
+  if (draft->is_serialized || needs_resolved) schema_write_serialized(draft->schema, &serialized);
   if (draft->is_new) schema_write_description(draft->schema, &description);
   bool fits =
       !buffer_is_full(&normal) && !buffer_is_full(&serialized) && !buffer_is_full(&description);
   draft->description = registry_keep(request, &description);
   draft->normal_form = registry_keep(request, &normal);
   draft->serialized = registry_keep(request, &serialized);
-  registry_take_fingerprint(draft);
   return fits;
 }
 
@@ -500,11 +557,12 @@ static void registry_run_parse(struct worker_job *job) {
     snprintf(problem, sizeof problem, "the normalized schema is longer than %zu bytes",
              MAX_WRITTEN_BYTES);
   }
-  if (draft->schema) return;
-  draft->reason = slice_text(arena_copy_text(&request->arena, slice_text(problem)));
-  draft->description = slice_of(NULL, 0);
-  draft->normal_form = draft->text;
-  registry_take_fingerprint(draft);
+  if (draft->schema == NULL) {
+    draft->reason = slice_text(arena_copy_text(&request->arena, slice_text(problem)));
+    draft->description = slice_of(NULL, 0);
+    draft->normal_form = draft->text;
+  }
+  registry_take_fingerprints(request);
 }
 
 static void registry_on_parsed(struct worker_job *job) {

@@ -52,14 +52,15 @@ struct registry_draft {
   const struct registry_reference *references;
   size_t reference_count;
   void (*on_done)(struct request *request, const struct registry_result *result);
-  bool keeps_normal_form; /* store the normalized text */
+  bool keeps_normal_form; /* store the normalized text, whatever the setting `normalize` is */
+  bool is_forced;         /* register without a compatibility check */
   /* A JSON object with the members metadata and ruleSet, or empty. They are stored for serializers
    * and not interpreted. */
   struct slice contract;
   struct slice guid; /* for imports, in lower case; NULL data: computed */
   bool is_deleted;   /* for imports: the version is soft-deleted */
   bool with_deleted; /* for registry_find() */
-  int32_t version;   /* for registry_compare(), and for imports */
+  int32_t version;   /* see registry_register() and registry_compare() */
   int32_t schema_id; /* see registry_register(); 0: none */
 
   /* private to registry.c */
@@ -68,8 +69,8 @@ struct registry_draft {
   struct slice normal_form;
   struct slice description; /* see schema_write_description() */
   struct slice serialized;
-  uint8_t fingerprint[32];
-  const PGresult *imports; /* referenced schemas */
+  struct slice fingerprint, unsorted_fingerprint, resolved_fingerprint; /* see schema_texts */
+  const PGresult *imports;                                              /* referenced schemas */
   const PGresult *earlier; /* current page of versions to compare with */
   struct slice reason;     /* NULL data: no error */
   int64_t revision;
@@ -83,10 +84,12 @@ struct registry_draft {
 bool registry_read_references(struct request *request, struct json_object *list,
                               const struct registry_reference **references, size_t *count);
 
-/* Registers the schema as the subject's next version, or returns the existing ID and version. With
- * `schema_id`, imports it under that ID as `version` (0: the next), without a compatibility
- * check. An import also stores a schema that cannot be parsed, and reserves the ID even if it
- * fails. */
+/* Registers the schema as the subject's next version, or returns the existing ID and version. A
+ * `version` other than 0 is as in the SQL function register_schema().
+ *
+ * With `schema_id`, imports the schema under that ID as `version` (0: the next), without
+ * normalization or checks. An import also stores a schema that cannot be parsed, and reserves the
+ * ID even if it fails. */
 void registry_register(struct request *request, struct registry_draft *draft);
 
 /* Finds the subject's version with the same normalized schema. */
@@ -101,8 +104,15 @@ void registry_compare(struct request *request, struct registry_draft *draft);
  * authorization. */
 void registry_serialize(struct request *request, struct registry_draft *draft);
 
-/* Subject names are 1 to 1000 bytes of UTF-8 without NUL. */
-bool registry_name_is_valid(struct slice subject);
+/* Returns why a subject cannot have this name, or NULL. Names are 1 to 1000 bytes of UTF-8 without
+ * control characters, and do not name a context. */
+const char *registry_check_subject(struct slice subject);
+
+/* Whether the name can be stored. Subjects from version 0.1.0 may have any such name. */
+bool registry_name_is_valid(struct slice name);
+
+/* Whether the name starts with a context, as in ":.context:subject". */
+bool registry_has_context(struct slice name);
 
 /* Returns the canonical name of a compatibility level, such as BACKWARD_TRANSITIVE, or NULL. Case
  * and missing underscores are ignored. */
@@ -120,7 +130,9 @@ enum schema_column {
   SCHEMA_REFERS_TO, /* a JSON array of {name, subject, version}, or NULL */
   SCHEMA_GUID,      /* identifies the schema in record headers */
   SCHEMA_CONTRACT,  /* a JSON object; see struct registry_draft */
-  SCHEMA_SUBJECT,   /* list_schemas only */
+  SCHEMA_SUBJECT,
+  SCHEMA_IS_DELETED,
+  SCHEMA_REGISTERED_MS,
 };
 enum schema_of_id_column {
   BY_ID_TYPE,
@@ -132,12 +144,17 @@ enum schema_of_id_column {
   BY_ID_ID,
   BY_ID_GUID,
   BY_ID_CONTRACT,
+  BY_ID_LIVE_COUNT, /* the versions after that many are soft-deleted */
+  BY_ID_REGISTERED_MS,
 };
 enum subject_settings_column {
   SETTINGS_COMPATIBILITY,
   SETTINGS_MODE,
   SETTINGS_OWN_COMPATIBILITY,
   SETTINGS_OWN_MODE,
+  SETTINGS_EFFECTIVE, /* this and the next are JSON objects with all settings */
+  SETTINGS_OWN,
 };
+enum changed_settings_column { CHANGED_COMPATIBILITY, CHANGED_MODE, CHANGED_PREVIOUS };
 
 #endif

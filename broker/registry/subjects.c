@@ -88,5 +88,7 @@ void subjects_set_compatibility(struct request *request, struct slice subject, c
                                 request_callback on_done) {
   const char *settings = arena_format(&request->arena, "{\"compatibility\": \"%s\"}", level);
   request_query(request, &set_subject_settings,
-                DB_VALUES(db_text(subject), db_text(slice_text(settings))), on_done);
+                DB_VALUES(db_text(subject), db_text(slice_text(settings)), db_number(false),
+                          db_number(false)),
+                on_done);
 }

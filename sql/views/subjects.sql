@@ -7,14 +7,14 @@
 --   versions        number of versions
 --   latest_version  the highest version
 --   compatibility   the compatibility level that a new version must satisfy
---   mode            the subject's mode; READONLY rejects new versions
+--   mode            the subject's mode; READONLY and READONLY_OVERRIDE reject new versions
 --   changed_at      time when the latest version was registered
 CREATE OR REPLACE VIEW pgcursus.subjects WITH (security_barrier) AS
 SELECT v.subject::text AS subject,
        v.versions,
        v.latest_version,
        coalesce(s.compatibility, a.compatibility) AS compatibility,
-       coalesce(s.mode, a.mode) AS mode,
+       CASE a.mode WHEN 'READONLY_OVERRIDE' THEN a.mode ELSE coalesce(s.mode, a.mode) END AS mode,
        v.changed_at
   FROM (SELECT u.subject, count(*) AS versions, max(u.version) AS latest_version, max(u.registered_at) AS changed_at
           FROM pgcursus_internal.subject_versions u

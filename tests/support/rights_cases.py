@@ -472,7 +472,7 @@ for verb in ("acknowledge", "release", "reject", "retry"):
 rest(route + "extend", dict(receipts=["{receipt}"], lease_ms=900000), path=path + "extend")
 
 for path in """/subjects/{subject}/versions /subjects/{subject}/versions/{version} /schemas/types /config /mode /contexts
-        /v1/metadata/id
+        /v1/metadata/id /v1/metadata/version /v1/metadata/deployment
         /subjects/{subject}/versions/{version}/schema /subjects/{subject}/versions/{version}/referencedby""".split():
     registry(f"GET {path}")
 registry("GET /associations/resources/{namespace}/{resource}", path="/associations/resources/a/b")
@@ -486,6 +486,13 @@ for path in ("/subjects/{subject}", "/compatibility/subjects/{subject}/versions"
     registry(f"POST {path}", dict(schema="{schema}"))
 registry("POST /compatibility/subjects/{subject}/versions/{version}", dict(schema="{schema}"))
 registry("POST /subjects/{subject}/versions", dict(schema="{schema}"), path="/subjects/{new_subject}/versions")
+registry(
+    "POST /subjects/{subject}/versions",
+    dict(schema='"boolean"'),
+    path="/subjects/{subject}/versions?force=true",
+    operation="alter_subject_configs",
+    also=["register_schema"],
+)
 for path in ("/subjects/{subject}", "/subjects/{subject}/versions/{version}"):
     registry(f"DELETE {path}")
     permanent = path.replace("{subject}", "{deleted_subject}") + "?permanent=true"

@@ -142,6 +142,10 @@ static const struct {
     {DB_ERROR_MODE_FORBIDS, 422, "Subject \"{subject}\" is in {mode} mode."},
     {DB_ERROR_NUMBER_TAKEN, 422,
      "ID {schema_id}, or version {version} of subject \"{subject}\", belongs to another schema."},
+    {DB_ERROR_VERSION_NOT_NEXT, 422,
+     "The next version of subject \"{subject}\" is {next_version}, not {version}."},
+    {DB_ERROR_IMPORT_NEEDS_FORCE, 422,
+     "Subject \"{subject}\" has versions. Use force=true to enter IMPORT mode."},
     {DB_ERROR_SCHEMA_IN_USE, 422, "Subject \"{subject}\" is referenced by other schemas."},
     {DB_ERROR_DELETED_ALREADY, 404,
      "The subject or version is already soft-deleted. Use permanent=true to delete it "

@@ -22,11 +22,13 @@ static const struct {
     {"no_mode", 40409},
     {"incompatible_schema", 40901},
     {"invalid_schema", 42201},
+    {"version_not_next", 42201},
     {"invalid_version", 42202},
     {"invalid_compatibility", 42203},
     {"invalid_mode", 42204},
     {"mode_forbids", 42205},
-    {"number_taken", 42207},
+    {"number_taken", 42205},
+    {"import_needs_force", 42205},
     {"schema_in_use", 42206},
     {"invalid_subject", 42208},
     {"failed", 50001},
@@ -69,23 +71,32 @@ static void write_error(struct api_call *call, unsigned status, const char *erro
   }
 #define FLAG(title, text) \
   { .name = title, .help = text, .type = DB_BOOL }
-#define FORMAT                                                                         \
-  {                                                                                    \
-    .name = "format",                                                                  \
-    .help = "`serialized` returns a Protobuf schema as a base64 `FileDescriptorProto`" \
+#define FORMAT                                                                           \
+  {                                                                                      \
+    .name = "format",                                                                    \
+    .help =                                                                              \
+        "`serialized` returns a Protobuf schema as a base64 `FileDescriptorProto`, and " \
+        "`resolved` an Avro schema with the types that it references"                    \
   }
 #define DELETED FLAG("deleted", "Include soft-deleted entries")
-#define COMPATIBILITY                                                                         \
-  {                                                                                           \
-    .name = "compatibility", .is_required = true,                                             \
-    .help = "`NONE`, `BACKWARD`, `FORWARD` or `FULL`, the last three also with `_TRANSITIVE`" \
+#define CONFIG                                                                                  \
+  {.name = "compatibility",                                                                     \
+   .help = "`NONE`, `BACKWARD`, `FORWARD` or `FULL`, the last three also with `_TRANSITIVE`"},  \
+      {.name = "normalize", .help = "`true` stores new schemas in normalized form"}, {          \
+    .name = "validateNewSchemas",                                                               \
+    .help =                                                                                     \
+        "`false` accepts invalid Avro defaults and namespaces, unless the schema is normalized" \
   }
-#define MODE                                                                         \
-  {                                                                                  \
-    .name = "mode",                                                                  \
-    .help = "`READWRITE`, `READONLY`, or `IMPORT` to import schemas with their IDs", \
-    .is_required = true                                                              \
-  }
+#define MODE                                                                                     \
+  {.name = "mode",                                                                               \
+   .help =                                                                                       \
+       "`READWRITE`, `READONLY`, `READONLY_OVERRIDE`, or `IMPORT` to import schemas with their " \
+       "IDs; `null` removes the setting"},                                                       \
+      FLAG("force", "Enter IMPORT mode although there are versions")
+#define PREFERRED_SUBJECT \
+  { .name = "subject", .help = "The subject to report, if it has the schema" }
+#define CONTEXT_SUBJECT \
+  { .name = "subject", .help = "A subject name, which must not name a context" }
 #define PAGE                                        \
   NUMBER("offset", "Number of results to skip", 0), \
       NUMBER("limit", "Maximum number of results (-1: all)", -1)
@@ -127,12 +138,18 @@ static const struct api_route routes[] = {
      .handle = schemas_show_versions},
     {"POST",
      "/subjects/{subject}/versions",
-     {OPERATION_REGISTER_SCHEMA, OPERATION_DESCRIBE_SUBJECT},
+     {OPERATION_REGISTER_SCHEMA, OPERATION_DESCRIBE_SUBJECT, OPERATION_ALTER_SUBJECT_CONFIGS},
      "Registers a schema as the next version, or returns its ID if it is already registered.",
      {SUBJECT,
       SCHEMA,
       NUMBER("id", "Schema ID to assign, in IMPORT mode", -1),
-      NUMBER("version", "Version to assign, in IMPORT mode", -1),
+      {.name = "version",
+       .help = "Version to assign. Outside IMPORT mode it must be the next, or -1 for the next "
+               "unless the latest has this schema",
+       .type = DB_INT8,
+       .minimum = -1,
+       .maximum = MAX_IMPORT_ID},
+      FLAG("force", "Skip the compatibility check"),
       {.name = "guid", .help = "GUID to assign, in IMPORT mode"},
       FLAG("deleted", "Store the version as soft-deleted, in IMPORT mode")},
      .handle = schemas_register_version},
@@ -179,25 +196,25 @@ static const struct api_route routes[] = {
      "/schemas/ids/{id}",
      {OPERATION_DESCRIBE_SUBJECT},
      "Returns the schema with this ID.",
-     {ID, FORMAT, FLAG("fetchMaxId", "Also return the highest schema ID")},
+     {ID, PREFERRED_SUBJECT, FORMAT, FLAG("fetchMaxId", "Also return the highest schema ID")},
      .handle = schemas_show_schema},
     {"GET",
      "/schemas/ids/{id}/schema",
      {OPERATION_DESCRIBE_SUBJECT},
      "Returns only the schema text.",
-     {ID},
+     {ID, CONTEXT_SUBJECT},
      .handle = schemas_show_schema_text},
     {"GET",
      "/schemas/ids/{id}/subjects",
      {OPERATION_DESCRIBE_SUBJECT},
      "Lists the subjects that use a schema.",
-     {ID, DELETED, PAGE},
+     {ID, CONTEXT_SUBJECT, DELETED, PAGE},
      .handle = schemas_show_schema_subjects},
     {"GET",
      "/schemas/ids/{id}/versions",
      {OPERATION_DESCRIBE_SUBJECT},
      "Lists the subject versions that use a schema.",
-     {ID, DELETED, PAGE},
+     {ID, CONTEXT_SUBJECT, DELETED, PAGE},
      .handle = schemas_show_schema_versions},
 
     {"GET",
@@ -229,35 +246,35 @@ static const struct api_route routes[] = {
     {"GET",
      "/config",
      {OPERATION_CONNECT},
-     "Returns the global compatibility level.",
+     "Returns the global configuration.",
      .handle = schemas_show_setting},
     {"PUT",
      "/config",
      {OPERATION_ALTER_CLUSTER_CONFIGS},
-     "Sets the global compatibility level.",
-     {COMPATIBILITY},
+     "Changes the global configuration. `null` resets a setting.",
+     {CONFIG},
      .handle = schemas_set_setting},
     {"DELETE",
      "/config",
      {OPERATION_ALTER_CLUSTER_CONFIGS},
-     "Resets the global compatibility level.",
+     "Resets the global configuration.",
      .handle = schemas_unset_setting},
     {"GET",
      "/config/{subject}",
      {OPERATION_DESCRIBE_SUBJECT},
-     "Returns the compatibility level of a subject.",
+     "Returns the configuration of a subject.",
      {SUBJECT, FLAG("defaultToGlobal", "Fall back to the global setting")},
      .handle = schemas_show_setting},
     {"PUT",
      "/config/{subject}",
      {OPERATION_ALTER_SUBJECT_CONFIGS},
-     "Sets the compatibility level of a subject.",
-     {SUBJECT, COMPATIBILITY},
+     "Changes the configuration of a subject. `null` removes a setting.",
+     {SUBJECT, CONFIG},
      .handle = schemas_set_setting},
     {"DELETE",
      "/config/{subject}",
      {OPERATION_ALTER_SUBJECT_CONFIGS},
-     "Removes the subject's override of the global setting.",
+     "Removes the subject's overrides of the global configuration.",
      {SUBJECT},
      .handle = schemas_unset_setting},
     {"GET",
@@ -275,6 +292,7 @@ static const struct api_route routes[] = {
      "/mode",
      {OPERATION_ADMINISTER},
      "Resets the global mode.",
+     {FLAG("recursive", "Also remove the modes of all subjects")},
      .handle = schemas_unset_setting},
     {"GET",
      "/mode/{subject}",
@@ -299,12 +317,23 @@ static const struct api_route routes[] = {
      "/contexts",
      {OPERATION_CONNECT},
      "Lists contexts. Only the default context exists.",
+     {PAGE},
      .handle = schemas_show_contexts},
     {"GET",
      "/v1/metadata/id",
      {OPERATION_CONNECT},
      "Returns the cluster ID.",
      .handle = schemas_show_cluster_id},
+    {"GET",
+     "/v1/metadata/version",
+     {OPERATION_CONNECT},
+     "Returns the broker's version.",
+     .handle = schemas_show_server_version},
+    {"GET",
+     "/v1/metadata/deployment",
+     {OPERATION_CONNECT},
+     "Reports no deployment attributes.",
+     .handle = schemas_show_deployment},
     {"GET",
      "/associations/resources/{namespace}/{resource}",
      {OPERATION_CONNECT},

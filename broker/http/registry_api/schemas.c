@@ -7,23 +7,33 @@
 #include <string.h>
 
 #include "base/text.h"
+#include "base/version.h"
 #include "db/array.h"
 #include "http/json.h"
+#include "registry/subjects.h"
 #include "server/access.h"
 #include "server/brokers.h"
 
 /* ------------------------------------------------------------------ request parsing */
 
+static bool authorize_subject(struct api_call *call, enum operation operation) {
+  struct slice subject = api_text(call, "subject");
+  if (access_may_on(&call->request, operation, ON_SUBJECT, subject)) return true;
+  api_reject(call, 403, "not_permitted", "Not authorized to access subject \"%.*s\".",
+             SLICE_PRINT(subject));
+  return false;
+}
+
+static void reject_subject(struct api_call *call, struct slice subject) {
+  api_reject(call, 422, "invalid_subject", "Invalid subject name \"%.*s\": %s.",
+             SLICE_PRINT(text_truncate(subject, 200)), registry_check_subject(subject));
+}
+
 bool schemas_check_subject(struct api_call *call) {
   struct slice subject = api_text(call, "subject");
-  if (!registry_name_is_valid(subject)) {
-    api_reject(call, 422, "invalid_subject", "Subject name must be 1 to 1000 bytes long.");
-  } else if (!access_allows(&call->request, ON_SUBJECT, subject)) {
-    api_reject(call, 403, "not_permitted", "Not authorized to access subject \"%.*s\".",
-               SLICE_PRINT(subject));
-  } else {
-    return true;
-  }
+  if (registry_check_subject(subject) == NULL)
+    return authorize_subject(call, call->request.operation);
+  reject_subject(call, subject);
   return false;
 }
 
@@ -81,13 +91,13 @@ static struct registry_draft *read_draft(struct api_call *call,
   struct slice type = api_text(call, "schemaType");
   struct json_object *references = json_object_object_get(call->body, "references");
   const char *given = find_given(call, unsupported);
+  if (json_object_get_boolean(json_object_object_get(call->body, "propagateSchemaTags")))
+    given = "propagateSchemaTags";
   draft->subject = api_text(call, "subject");
   draft->text = api_text(call, "schema");
   draft->keeps_normal_form = api_number(call, "normalize") != 0;
   draft->on_done = on_done;
-  if (draft->text.length == 0) {
-    api_reject(call, 422, "invalid_schema", "The request body contains no schema.");
-  } else if (given) {
+  if (given) {
     api_reject(call, 422, "invalid_schema", "Field \"%s\" is not supported.", given);
   } else if (!read_contract(call, &draft->contract)) {
     api_reject(call, 422, "invalid_schema",
@@ -102,6 +112,19 @@ static struct registry_draft *read_draft(struct api_call *call,
     return draft;
   }
   return NULL;
+}
+
+static bool check_no_rules(struct api_call *call) {
+  if (json_object_object_get(call->body, "ruleSet") == NULL) return true;
+  api_reject(call, 422, "invalid_schema",
+             "Rules are not supported: a ruleSet can only be imported.");
+  return false;
+}
+
+static bool check_text(struct api_call *call, const struct registry_draft *draft) {
+  if (draft->text.length) return true;
+  api_reject(call, 422, "invalid_schema", "The request body contains no schema.");
+  return false;
 }
 
 static void reject_draft(struct api_call *call, const struct registry_result *result) {
@@ -192,7 +215,7 @@ static void on_serialized(struct request *request, const struct registry_result 
   struct api_call *call = (struct api_call *)request;
   const struct reshaped *schema = request->state;
   if (result->outcome == REGISTRY_DONE) {
-    respond_schema(call, slice_text(schema_type_names[SCHEMA_PROTOBUF]), result->serialized,
+    respond_schema(call, slice_text(schema_type_names[schema->draft.type]), result->serialized,
                    schema->refers_to);
   } else {
     reject_draft(call, result);
@@ -202,15 +225,19 @@ static void on_serialized(struct request *request, const struct registry_result 
 /* Sends the schema in the requested `format`. */
 static void respond_schema_in_format(struct api_call *call, struct slice type, struct slice text,
                                      struct slice refers_to) {
-  if (!slice_equals_text(api_text(call, "format"), "serialized") ||
-      !slice_equals_text(type, schema_type_names[SCHEMA_PROTOBUF])) {
+  struct slice format = api_text(call, "format");
+  bool is_serialized = slice_equals_text(format, "serialized") &&
+                       slice_equals_text(type, schema_type_names[SCHEMA_PROTOBUF]);
+  bool is_resolved = slice_equals_text(format, "resolved") &&
+                     slice_equals_text(type, schema_type_names[SCHEMA_AVRO]) && refers_to.data;
+  if (!is_serialized && !is_resolved) {
     respond_schema(call, type, text, refers_to);
     return;
   }
   struct reshaped *schema = arena_allocate_zeroed(&call->request.arena, sizeof *schema);
   struct json_object *list =
       refers_to.data ? json_tokener_parse((const char *)refers_to.data) : NULL;
-  schema->draft.type = SCHEMA_PROTOBUF;
+  schema->draft.type = is_resolved ? SCHEMA_AVRO : SCHEMA_PROTOBUF;
   schema->draft.text = text;
   schema->draft.on_done = on_serialized;
   schema->refers_to = refers_to;
@@ -229,19 +256,27 @@ static void append_contract(struct buffer *out, struct slice object) {
   buffer_append_u8(out, ',');
 }
 
-/* Opens an object and appends the members that identify the version. */
-static void append_version(struct buffer *out, struct slice subject, const PGresult *rows,
-                           int row) {
+/* Opens an object and appends the members that describe a version of a subject. */
+static void begin_version(struct buffer *out, struct slice subject, int32_t version,
+                          bool is_deleted, int64_t registered_ms) {
   buffer_append_text(out, "{\"subject\":");
   text_append_json_string(out, subject);
-  buffer_append_format(out, ",\"version\":%d,\"id\":%d,\"guid\":\"%.*s\",",
-                       db_get_int4(rows, row, SCHEMA_VERSION), db_get_int4(rows, row, SCHEMA_ID),
+  buffer_append_format(out, ",\"version\":%d,\"deleted\":%s,\"ts\":%lld,", version,
+                       is_deleted ? "true" : "false", (long long)registered_ms);
+}
+
+/* Opens an object and appends all members but those of append_schema(). */
+static void append_version(struct buffer *out, const PGresult *rows, int row) {
+  begin_version(out, db_get_bytes(rows, row, SCHEMA_SUBJECT),
+                db_get_int4(rows, row, SCHEMA_VERSION), db_get_bool(rows, row, SCHEMA_IS_DELETED),
+                db_get_int8(rows, row, SCHEMA_REGISTERED_MS));
+  buffer_append_format(out, "\"id\":%d,\"guid\":\"%.*s\",", db_get_int4(rows, row, SCHEMA_ID),
                        SLICE_PRINT(db_get_bytes(rows, row, SCHEMA_GUID)));
   append_contract(out, db_get_bytes(rows, row, SCHEMA_CONTRACT));
 }
 
 static void respond_version(struct api_call *call, const PGresult *rows) {
-  append_version(&call->reply.body, api_text(call, "subject"), rows, 0);
+  append_version(&call->reply.body, rows, 0);
   respond_schema_in_format(call, db_get_bytes(rows, 0, SCHEMA_TYPE),
                            db_get_bytes(rows, 0, SCHEMA_TEXT),
                            db_get_bytes(rows, 0, SCHEMA_REFERS_TO));
@@ -274,6 +309,10 @@ static void query_subjects(struct api_call *call,
   if (prefix.length >= 3 && memcmp(prefix.data, ":*:", 3) == 0) {
     prefix = slice_of(prefix.data + 3, prefix.length - 3);
   }
+  if (registry_has_context(prefix)) {
+    reject_subject(call, prefix);
+    return;
+  }
   request_query(
       &call->request, &list_subjects,
       DB_VALUES(db_text(prefix.data ? prefix : slice_text("")),
@@ -293,7 +332,7 @@ static void respond_schemas(struct request *request, const struct control_result
   buffer_append_u8(out, '[');
   for (int row = 0; row < PQntuples(rows); row++) {
     if (row) buffer_append_u8(out, ',');
-    append_version(out, db_get_bytes(rows, row, SCHEMA_SUBJECT), rows, row);
+    append_version(out, rows, row);
     append_schema(out, db_get_bytes(rows, row, SCHEMA_TYPE), db_get_bytes(rows, row, SCHEMA_TEXT),
                   db_get_bytes(rows, row, SCHEMA_REFERS_TO));
   }
@@ -320,6 +359,10 @@ static void on_subjects_to_show(struct request *request, const struct control_re
 }
 
 void schemas_show_schemas(struct api_call *call) {
+  if (exchange_query(call->exchange, "ruleType")) {
+    api_reject(call, 400, "invalid_parameter", "Parameter \"ruleType\" is not supported.");
+    return;
+  }
   query_subjects(call, on_subjects_to_show);
 }
 
@@ -377,8 +420,11 @@ static void query_delete(struct api_call *call, struct db_value version,
                 on_done);
 }
 
+/* A subject from version 0.1.0 can be deleted even if its name is no longer accepted. */
 static bool check_deletion(struct api_call *call) {
   if (api_number(call, "permanent")) call->request.operation = OPERATION_PURGE_SUBJECT;
+  if (registry_name_is_valid(api_text(call, "subject")))
+    return authorize_subject(call, call->request.operation);
   return schemas_check_subject(call);
 }
 
@@ -444,25 +490,50 @@ static int32_t read_optional_number(const struct api_call *call, const char *nam
   return number > 0 ? (int32_t)number : 0;
 }
 
+/* A registration without a schema changes the metadata of the latest one. */
+static void on_latest_schema(struct request *request, const struct control_result *result) {
+  struct registry_draft *draft = request->state;
+  struct api_call *call = (struct api_call *)request;
+  if (result->status == CONTROL_OK) {
+    struct slice refers_to = db_get_bytes(result->rows, 0, SCHEMA_REFERS_TO);
+    struct json_object *list =
+        refers_to.data ? json_tokener_parse((const char *)refers_to.data) : NULL;
+    schema_type_find(db_get_bytes(result->rows, 0, SCHEMA_TYPE), &draft->type);
+    if (registry_read_references(request, list, &draft->references, &draft->reference_count)) {
+      draft->text = db_get_bytes(result->rows, 0, SCHEMA_TEXT);
+    }
+    json_object_put(list);
+  } else if (result->status != CONTROL_REJECTED) {
+    api_reject_result(call, result);
+    return;
+  }
+  if (check_text(call, draft)) registry_register(request, draft);
+}
+
 /* In IMPORT mode, the client supplies the ID, version and GUID from the source registry. */
 void schemas_register_version(struct api_call *call) {
+  bool is_forced = api_number(call, "force") != 0;
   if (!schemas_check_subject(call)) return;
+  if (is_forced && !authorize_subject(call, OPERATION_ALTER_SUBJECT_CONFIGS)) return;
+  if (read_optional_number(call, "id") == 0 && !check_no_rules(call)) return;
   struct registry_draft *draft = read_draft(call, on_registered);
   if (draft == NULL) return;
+  draft->is_forced = is_forced;
   draft->schema_id = read_optional_number(call, "id");
-  draft->version = read_optional_number(call, "version");
+  draft->version = draft->schema_id ? read_optional_number(call, "version")
+                                    : (int32_t)api_number(call, "version");
   draft->is_deleted = api_number(call, "deleted") != 0;
   if (!read_guid(call, &draft->guid)) {
     api_reject(call, 422, "invalid_schema", "Invalid guid \"%.*s\": expected a UUID.",
                SLICE_PRINT(api_text(call, "guid")));
-  } else if (!draft->schema_id && draft->version) {
-    api_reject(call, 422, "invalid_version",
-               "A version can be specified only together with an id.");
-  } else if (!draft->schema_id &&
-             (draft->is_deleted || json_object_object_get(call->body, "ruleSet"))) {
+  } else if (!draft->schema_id && (draft->is_deleted || draft->guid.data)) {
     api_reject(call, 422, "invalid_schema",
-               "ruleSet and deleted can be specified only together with an id, in IMPORT mode.");
-  } else {
+               "guid and deleted can be specified only together with an id, in IMPORT mode.");
+  } else if (!draft->schema_id && draft->text.length == 0 &&
+             json_object_object_get(call->body, "metadata")) {
+    call->request.state = draft;
+    subjects_find_version(&call->request, draft->subject, REGISTRY_LATEST, on_latest_schema);
+  } else if (check_text(call, draft)) {
     registry_register(&call->request, draft);
   }
 }
@@ -479,7 +550,7 @@ static void on_found(struct request *request, const struct registry_result *resu
 void schemas_find_version(struct api_call *call) {
   if (!schemas_check_subject(call)) return;
   struct registry_draft *draft = read_draft(call, on_found);
-  if (draft == NULL) return;
+  if (draft == NULL || !check_text(call, draft)) return;
   draft->with_deleted = api_number(call, "deleted") != 0;
   registry_find(&call->request, draft);
 }
@@ -499,6 +570,9 @@ static void on_compared(struct request *request, const struct registry_result *r
   if (is_verbose) {
     struct slice rest = result->reason, line;
     const char *separator = ",\"messages\":[";
+    if (result->outcome == REGISTRY_INVALID) {
+      rest = slice_text(arena_format(&request->arena, "Invalid schema: %.*s", SLICE_PRINT(rest)));
+    }
     if (rest.length == 0) buffer_append_text(out, separator);
     while (text_take_item(&rest, '\n', &line)) {
       buffer_append_text(out, separator);
@@ -512,16 +586,17 @@ static void on_compared(struct request *request, const struct registry_result *r
 }
 
 void schemas_compare_with_all(struct api_call *call) {
-  if (!schemas_check_subject(call)) return;
+  if (!schemas_check_subject(call) || !check_no_rules(call)) return;
   struct registry_draft *draft = read_draft(call, on_compared);
-  if (draft) registry_compare(&call->request, draft);
+  if (draft && check_text(call, draft)) registry_compare(&call->request, draft);
 }
 
 void schemas_compare_with_version(struct api_call *call) {
   int32_t version;
-  if (!schemas_check_subject(call) || !read_version(call, &version)) return;
+  if (!schemas_check_subject(call) || !read_version(call, &version) || !check_no_rules(call))
+    return;
   struct registry_draft *draft = read_draft(call, on_compared);
-  if (draft == NULL) return;
+  if (draft == NULL || !check_text(call, draft)) return;
   draft->version = version;
   registry_compare(&call->request, draft);
 }
@@ -533,6 +608,7 @@ struct holders {
   struct cursor subjects, versions;
   struct slice subject;
   int32_t version;
+  int32_t position; /* of that version among all, from 1 */
 };
 
 static struct holders holders_of(const PGresult *rows) {
@@ -545,6 +621,7 @@ static struct holders holders_of(const PGresult *rows) {
 static bool holders_next(struct request *request, struct holders *holders) {
   while (db_array_read_bytes(&holders->subjects, &holders->subject)) {
     holders->version = db_array_next_int4(&holders->versions);
+    holders->position++;
     if (access_allows(request, ON_SUBJECT, holders->subject)) return true;
   }
   return false;
@@ -552,6 +629,10 @@ static bool holders_next(struct request *request, struct holders *holders) {
 
 static void query_id(struct api_call *call, bool with_deleted,
                      void (*on_done)(struct request *, const struct control_result *)) {
+  if (registry_has_context(api_text(call, "subject"))) {
+    reject_subject(call, api_text(call, "subject"));
+    return;
+  }
   request_query(&call->request, &schema_of_id,
                 DB_VALUES(db_number(api_number(call, "id")), db_number(with_deleted)), on_done);
 }
@@ -568,11 +649,26 @@ static struct api_call *call_of_holder(struct request *request,
   return NULL;
 }
 
+/* Prefers the subject that the request names. Deserializers name their topic's, which may lack the
+ * schema. */
+static struct holders choose_holder(struct api_call *call, const PGresult *rows) {
+  struct holders holders = holders_of(rows), first = {0};
+  while (holders_next(&call->request, &holders)) {
+    if (slice_equals(holders.subject, api_text(call, "subject"))) return holders;
+    if (first.position == 0) first = holders;
+    if (api_text(call, "subject").length == 0) break;
+  }
+  return first;
+}
+
 static void on_schema(struct request *request, const struct control_result *result) {
   struct api_call *call = call_of_holder(request, result);
   if (call == NULL) return;
   struct buffer *out = &call->reply.body;
-  buffer_append_u8(out, '{');
+  const struct holders holder = choose_holder(call, result->rows);
+  begin_version(out, holder.subject, holder.version,
+                holder.position > db_get_int4(result->rows, 0, BY_ID_LIVE_COUNT),
+                db_get_int8(result->rows, 0, BY_ID_REGISTERED_MS));
   if (api_number(call, "fetchMaxId")) {
     buffer_append_format(out, "\"maxId\":%d,", db_get_int4(result->rows, 0, BY_ID_MAX_ID));
   }
@@ -659,7 +755,9 @@ void schemas_show_types(struct api_call *call) {
 }
 
 void schemas_show_contexts(struct api_call *call) {
-  respond_text(call, slice_text("[\".\"]"));
+  struct page page = page_begin(call);
+  if (page_has_next(&page)) buffer_append_text(page.out, "\".\"");
+  page_respond(call);
 }
 
 void schemas_show_cluster_id(struct api_call *call) {
@@ -669,6 +767,15 @@ void schemas_show_cluster_id(struct api_call *call) {
       "\"schema-registry-cluster\":\"schema-registry\"}}}",
       SLICE_PRINT(brokers_cluster_id(&call->request)));
   api_respond(call);
+}
+
+void schemas_show_server_version(struct api_call *call) {
+  buffer_append_format(&call->reply.body, "{\"version\":\"%s\"}", version_text);
+  api_respond(call);
+}
+
+void schemas_show_deployment(struct api_call *call) {
+  respond_text(call, slice_text("{\"attributes\":[]}"));
 }
 
 void schemas_show_associations(struct api_call *call) {

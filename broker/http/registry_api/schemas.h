@@ -34,6 +34,8 @@ void schemas_compare_with_all(struct api_call *call);
 void schemas_compare_with_version(struct api_call *call);
 void schemas_show_contexts(struct api_call *call);
 void schemas_show_cluster_id(struct api_call *call);
+void schemas_show_server_version(struct api_call *call);
+void schemas_show_deployment(struct api_call *call);
 void schemas_show_associations(struct api_call *call);
 
 /* settings.c */

@@ -13,8 +13,9 @@
 
 /* Validates and authorizes the subject. On failure, responds and returns false. */
 static bool schema_check(struct srwv_call *call, struct slice subject) {
-  if (registry_name_is_valid(subject)) return srwv_authorize(call, ON_SUBJECT, subject);
-  srwv_fail(call, SRWV_INVALID_REQUEST, "invalid subject name");
+  const char *problem = registry_check_subject(subject);
+  if (problem == NULL) return srwv_authorize(call, ON_SUBJECT, subject);
+  srwv_fail(call, SRWV_INVALID_REQUEST, "invalid subject name: %s", problem);
   return false;
 }
 

@@ -83,6 +83,10 @@ struct schema *schema_parse(enum schema_type type, struct slice text,
   return NULL;
 }
 
+const char *schema_defect(const struct schema *schema) {
+  return schema->defect;
+}
+
 size_t schema_memory(const struct schema *schema) {
   return schema->arena.allocated + schema->json_bytes;
 }

@@ -41,6 +41,10 @@ struct schema *schema_parse(enum schema_type type, struct slice text,
                             const struct schema_import *imports, size_t import_count, char *problem,
                             size_t problem_size) __attribute__((warn_unused_result));
 
+/* Describes an error that the schema's own text has and that parsing tolerates, because older
+ * schemas have it: an invalid Avro default or namespace. NULL if there is none. */
+const char *schema_defect(const struct schema *schema);
+
 /* The approximate number of bytes that the schema occupies. */
 size_t schema_memory(const struct schema *schema);
 
@@ -52,8 +56,9 @@ void schema_free(struct schema *schema);
  * name, so an equality check must also compare what they refer to. */
 void schema_write_normal(const struct schema *schema, struct buffer *out);
 
-/* Appends a Protobuf schema as a base64 FileDescriptorProto, a form that schema_parse() also
- * accepts. Options that no import defines are omitted. Appends nothing for other schema types. */
+/* Appends a second form that schema_parse() also accepts. For Protobuf it is a base64
+ * FileDescriptorProto, without the options that no import defines. For Avro it is the normalized
+ * text with the definitions of the imported types. Appends nothing for a JSON Schema. */
 void schema_write_serialized(const struct schema *schema, struct buffer *out);
 
 /* Appends the JSON type description that the SQL function decode_payload() interprets. It includes

@@ -23,6 +23,7 @@ struct schema {
   struct json_document *documents; /* parsed JSON that the schema points into */
   unsigned containers;             /* objects and arrays in them */
   size_t json_bytes;               /* their estimated memory */
+  const char *defect;              /* see schema_defect() */
 };
 
 struct schema_language {

@@ -1,5 +1,5 @@
 /* Copies a schema registry: versions with their IDs and references, soft deletions, and
- * compatibility levels. See import.h.
+ * configurations. See import.h.
  *
  * The target is written through a broker's REST API, because only brokers can parse schemas. */
 #include <stdlib.h>
@@ -13,8 +13,8 @@
 struct contents {
   /* By "VERSION SUBJECT": the response for that version, with a member "deleted". */
   struct json_object *versions;
-  /* By subject, or "" for the global setting. */
-  struct json_object *levels;
+  /* By subject, or "" for the global one: the response of GET /config. */
+  struct json_object *configs;
 };
 
 struct transfer {
@@ -64,13 +64,11 @@ static int get(struct registry_client *client, const char *prefix, const char *s
   return registry_client_call(client, request, response);
 }
 
-/* `subject` is NULL for the global level. */
-static int load_level(struct registry_client *client, const char *subject, struct contents *into) {
+/* `subject` is NULL for the global configuration. */
+static int load_config(struct registry_client *client, const char *subject, struct contents *into) {
   struct json_object *config;
   int status = get(client, "/config", subject, NULL, &config);
-  struct json_object *level = json_object_object_get(config, "compatibilityLevel");
-  if (level) json_object_object_add(into->levels, subject ? subject : "", json_object_get(level));
-  json_object_put(config);
+  if (config) json_object_object_add(into->configs, subject ? subject : "", config);
   return status;
 }
 
@@ -104,7 +102,7 @@ static int load_subject(struct registry_client *client, const char *subject,
   }
   json_object_put(all);
   json_object_put(live);
-  return status == EXIT_DONE ? load_level(client, subject, into) : status;
+  return status == EXIT_DONE ? load_config(client, subject, into) : status;
 }
 
 static int load(struct registry_client *client, struct contents *into) {
@@ -115,17 +113,18 @@ static int load(struct registry_client *client, struct contents *into) {
     if (subject) status = load_subject(client, subject, into);
   }
   json_object_put(subjects);
-  return status == EXIT_DONE ? load_level(client, NULL, into) : status;
+  return status == EXIT_DONE ? load_config(client, NULL, into) : status;
 }
 
 /* ---- writing --------------------------------------------------------------------------------- */
 
+/* Releases `value`. */
 static int put_setting(struct registry_client *client, const char *prefix, const char *subject,
-                       const char *name, const char *value) {
+                       const char *suffix, const char *name, struct json_object *value) {
   struct json_object *body = json_object_new_object();
-  json_object_object_add(body, name, json_object_new_string(value));
+  json_object_object_add(body, name, value);
   int status = registry_client_call(
-      client, (struct registry_request){"PUT", prefix, subject, .body = body}, NULL);
+      client, (struct registry_request){"PUT", prefix, subject, suffix, .body = body}, NULL);
   json_object_put(body);
   return status;
 }
@@ -154,7 +153,8 @@ static struct json_object *describe_version(struct json_object *version, bool ha
 /* Registries format schemas differently, so the target decides whether two texts are equal. */
 static int is_present(struct transfer *transfer, struct json_object *version, bool *is_equal) {
   struct json_object *present = find_version(&transfer->present, version);
-  *is_equal = present && number_of(present, "id") == number_of(version, "id");
+  *is_equal = present && number_of(present, "id") == number_of(version, "id") &&
+              (!is_deleted(present) || is_deleted(version));
   if (!*is_equal ||
       strcmp(import_text_of(present, "schema"), import_text_of(version, "schema")) == 0) {
     return EXIT_DONE;
@@ -174,9 +174,16 @@ static int is_present(struct transfer *transfer, struct json_object *version, bo
 static int register_version(struct transfer *transfer, struct json_object *version) {
   struct json_object *body = describe_version(version, true);
   const char *subject = import_text_of(version, "subject");
-  int status = registry_client_call(
-      &transfer->target,
-      (struct registry_request){"POST", "/subjects", subject, "/versions", .body = body}, NULL);
+  struct json_object *present = find_version(&transfer->present, version);
+  int status = EXIT_REJECTED;
+  /* The target would replace a soft-deleted version, whose ID its own records may still use. */
+  if (present && number_of(present, "id") != number_of(version, "id")) {
+    (void)cli_error("the target has that version with ID %d", number_of(present, "id"));
+  } else {
+    status = registry_client_call(
+        &transfer->target,
+        (struct registry_request){"POST", "/subjects", subject, "/versions", .body = body}, NULL);
+  }
   if (status != EXIT_DONE) {
     (void)cli_error("cannot import version %d of subject \"%s\" with ID %d",
                     number_of(version, "version"), subject, number_of(version, "id"));
@@ -234,16 +241,29 @@ static int copy_versions(struct transfer *transfer) {
   return status;
 }
 
-static int copy_levels(struct transfer *transfer) {
+static int copy_config(struct transfer *transfer, const char *subject, struct json_object *config) {
+  static const struct {
+    const char *shown, *name, *title;
+  } settings[] = {{"compatibilityLevel", "compatibility", "the compatibility level"},
+                  {"normalize", "normalize", "the setting normalize"},
+                  {"validateNewSchemas", "validateNewSchemas", "the setting validateNewSchemas"}};
+  struct json_object *present = json_object_object_get(transfer->present.configs, subject);
   int status = EXIT_DONE;
-  json_object_object_foreach(transfer->wanted.levels, subject, value) {
-    const char *level = json_object_get_string(value);
-    if (status == EXIT_DONE &&
-        strcmp(level, import_text_of(transfer->present.levels, subject)) != 0 &&
-        note_difference(transfer, "the compatibility level", subject)) {
-      status = put_setting(&transfer->target, "/config", *subject ? subject : NULL, "compatibility",
-                           level);
+  for (size_t i = 0; i < sizeof settings / sizeof *settings && status == EXIT_DONE; i++) {
+    struct json_object *value = json_object_object_get(config, settings[i].shown);
+    if (value && !json_object_equal(value, json_object_object_get(present, settings[i].shown)) &&
+        note_difference(transfer, settings[i].title, subject)) {
+      status = put_setting(&transfer->target, "/config", *subject ? subject : NULL, NULL,
+                           settings[i].name, json_object_get(value));
     }
+  }
+  return status;
+}
+
+static int copy_configs(struct transfer *transfer) {
+  int status = EXIT_DONE;
+  json_object_object_foreach(transfer->wanted.configs, subject, config) {
+    if (status == EXIT_DONE) status = copy_config(transfer, subject, config);
   }
   return status;
 }
@@ -253,7 +273,7 @@ static int set_mode(struct registry_client *target, const char *from, const char
   struct json_object *current;
   int status = get(target, "/mode", NULL, NULL, &current);
   if (status == EXIT_DONE && strcmp(import_text_of(current, "mode"), from) == 0) {
-    status = put_setting(target, "/mode", NULL, "mode", to);
+    status = put_setting(target, "/mode", NULL, "?force=true", "mode", json_object_new_string(to));
   }
   json_object_put(current);
   return status;
@@ -309,16 +329,16 @@ static int run_transfer(struct import *import, bool is_writing) {
   if (status == EXIT_DONE && is_writing) status = begin_writing(&transfer);
   if (status == EXIT_DONE) status = load(&transfer.target, &transfer.present);
   if (status == EXIT_DONE) status = copy_versions(&transfer);
-  if (status == EXIT_DONE) status = copy_levels(&transfer);
+  if (status == EXIT_DONE) status = copy_configs(&transfer);
   if (status == EXIT_DONE) {
     import_report_once(import, false, "schema versions: %d",
                        json_object_object_length(transfer.wanted.versions));
   }
   if (status == EXIT_DONE && transfer.differs) status = EXIT_REJECTED;
   json_object_put(transfer.wanted.versions);
-  json_object_put(transfer.wanted.levels);
+  json_object_put(transfer.wanted.configs);
   json_object_put(transfer.present.versions);
-  json_object_put(transfer.present.levels);
+  json_object_put(transfer.present.configs);
   registry_client_close(&transfer.source);
   registry_client_close(&transfer.target);
   return status;

@@ -3,6 +3,7 @@
 import contextlib
 import http.server
 import json
+import re
 import threading
 import urllib.error
 import urllib.request
@@ -303,7 +304,7 @@ def test_schemas_keep_their_ids_references_deletions_and_levels(start_broker, cl
         assert there.register(subject, text, **fields)[0] == 200
     there.request("DELETE", "/subjects/gone")
     there.request("PUT", "/config", {"compatibility": "FULL"})
-    there.request("PUT", "/config/a-value", {"compatibility": "NONE"})
+    there.request("PUT", "/config/a-value", {"compatibility": "NONE", "normalize": True})
 
     options = (old.listen, target, "--registry", f"http://{old.http}", "--target-registry", f"http://{target.http}")
     assert run_import(*options, "--dry-run")[0] == 0 and here.get("/subjects?deleted=true") == []
@@ -311,12 +312,29 @@ def test_schemas_keep_their_ids_references_deletions_and_levels(start_broker, cl
     assert run_import(*options)[0] == 0 and here.get("/mode") == {"mode": "IMPORT"}
     assert run_import(*options, "--cut-over", "--verify")[0] == 0
     for path in ("/subjects", "/schemas?deleted=true", "/schemas/ids/7", "/config", "/config/a-value"):
-        assert here.get(path) == there.get(path)
+        assert len({re.sub(r'"ts": \d+', "", json.dumps(side.get(path))) for side in (here, there)}) == 1
     assert here.register("new", '"long"')[1]["id"] == 91
 
     assert there.register("other", '"int"', id=91, version=1)[0] == 200
     status, _, errors = run_import(*options)
     assert status == 1 and 'cannot import version 1 of subject "other" with ID 91' in errors
+
+
+@pytest.mark.slow
+def test_an_import_restores_a_soft_deleted_version_but_keeps_another_id(start_broker, cluster, target):
+    old = start_broker(cluster.create_database())
+    there, here = Registry(old), Registry(target)
+    options = (old.listen, target, "--registry", f"http://{old.http}", "--target-registry", f"http://{target.http}")
+    for side in there, here:
+        side.register("a", '"int"')
+    here.register("b", '"long"')
+    for subject in "ab":
+        here.request("DELETE", f"/subjects/{subject}")
+    assert run_import(*options)[0] == 0 and here.get("/subjects") == ["a"]
+    there.register("b", '"int"')
+    status, _, errors = run_import(*options)
+    assert status == 1 and "the target has that version with ID 2" in errors
+    assert here.get("/schemas/ids/2")["schema"] == '"long"'
 
 
 @pytest.mark.slow

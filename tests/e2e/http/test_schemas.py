@@ -7,6 +7,7 @@ import http.client
 import json
 import select
 import uuid
+from unittest.mock import ANY
 
 import pytest
 
@@ -40,6 +41,11 @@ def guid(text, *references):
     return str(uuid.UUID(hashlib.md5(text.encode() + b"".join(parts)).hexdigest()))
 
 
+def held_by(subject, version, deleted=False):
+    """Returns the members of a response that describe a version."""
+    return {"subject": subject, "version": version, "deleted": deleted, "ts": ANY}
+
+
 @pytest.fixture
 def registry(broker):
     return Registry(broker)
@@ -65,6 +71,8 @@ def test_every_protocol_sees_the_same_schemas(broker, registry, surgewave, new_n
     assert registry.get(f"/subjects/{subject}/versions/latest") == {
         "subject": subject,
         "version": 2,
+        "deleted": False,
+        "ts": ANY,
         "id": second["schema_id"],
         "guid": guid(record(a="int", b=("int", 0))),
         "schema": record(a="int", b=("int", 0)),
@@ -141,7 +149,7 @@ def test_schema_references_are_resolved(registry, new_name):
     status, registered = registry.register(whole, text, references=references)
     assert status == 200
     meaning = {"guid": guid(text, *references), "schema": text, "references": references}
-    assert registry.get(f"/schemas/ids/{registered['id']}") == meaning
+    assert registry.get(f"/schemas/ids/{registered['id']}?subject={whole}") == meaning | held_by(whole, 1)
     assert registry.get(f"/subjects/{part}/versions/1/referencedby") == [registered["id"]]
     assert registry.error_code("DELETE", f"/subjects/{part}") == 42206
     wider = [{"name": "R", "subject": part, "version": registry.register(part, record(a="long"))[1]["version"]}]
@@ -154,7 +162,7 @@ def test_a_schema_is_found_by_its_guid(registry, new_name):
     registered = registry.register(new_name(), text)[1]
     assert registered["guid"] == guid(text)
     path = f"/schemas/guids/{registered['guid']}"
-    assert registry.get(path) == {"guid": guid(text), "schema": text}
+    assert registry.get(path) == {"guid": guid(text), "schema": text} | held_by(ANY, 1)
     assert registry.get(f"{path}/ids") == [{"context": ".", "id": registered["id"]}]
     # Registering an existing schema returns the same GUID.
     assert registry.register(new_name(), text)[1]["guid"] == registered["guid"]
@@ -201,7 +209,7 @@ def test_error_codes_match_the_confluent_schema_registry(registry, new_name):
         assert registry.error_code("DELETE", path + "?permanent=true") == numbers[0]
         assert registry.request("DELETE", path)[0] == 200
         assert registry.error_code("DELETE", path) == numbers[1]
-    assert registry.request("DELETE", f"/subjects/{subject}?permanent=true") == (200, [1, 2])
+    assert registry.request("DELETE", f"/subjects/{subject}?permanent=true") == (200, [2])
 
 
 def test_imported_schemas_keep_their_ids(registry, new_name, start_broker, database):
@@ -214,10 +222,10 @@ def test_imported_schemas_keep_their_ids(registry, new_name, start_broker, datab
     assert copy.request("PUT", "/mode", {"mode": "IMPORT"})[0] == 200
     for schema in old[::-1]:
         assert copy.request("POST", path, schema) == (200, {name: schema[name] for name in ("id", "version", "guid")})
-    assert copy.error_code("POST", path, old[0] | {"id": old[1]["id"]}) == 42207
+    assert copy.error_code("POST", path, old[0] | {"id": old[1]["id"]}) == 42205
     assert copy.error_code("POST", path, old[0] | {"id": 2**31 - 1}) == 400, "no ids would be left for new schemas"
     assert copy.request("DELETE", "/mode")[0] == 200
-    assert [copy.get(f"{path}/{version}") for version in (1, 2)] == old
+    assert [copy.get(f"{path}/{version}") for version in (1, 2)] == [schema | {"ts": ANY} for schema in old]
     new = copy.register(subject, record(a="double"))[1]
     assert (new["id"], new["version"]) == (max(s["id"] for s in old) + 1, 3)
 
@@ -239,9 +247,10 @@ def test_an_import_keeps_what_other_registries_hold(start_broker, database):
         version = schema | {"subject": f"s{number}", "id": number, "version": 3}
         for _ in range(2):
             assert registry.request("POST", f"/subjects/s{number}/versions", version)[0] == 200
-        assert registry.get(f"/subjects/s{number}/versions/3") == version
-        assert registry.get(f"/schemas/ids/{number}") == registry.get(f"/schemas/guids/{schema['guid']}") == schema
-    assert registry.register("other", '"long"', id=105, guid=held[0]["guid"])[1]["error_code"] == 42207
+        assert registry.get(f"/subjects/s{number}/versions/3") == version | held_by(f"s{number}", 3)
+        for path in f"/schemas/ids/{number}", f"/schemas/guids/{schema['guid']}":
+            assert registry.get(path) == schema | held_by(f"s{number}", 3)
+    assert registry.register("other", '"long"', id=105, guid=held[0]["guid"])[1]["error_code"] == 42205
     assert registry.register("gone", '"long"', id=106, deleted=True)[0] == 200
     assert "gone" in set(registry.get("/subjects?deleted=true")) - set(registry.get("/subjects"))
     missing = [{"name": "R", "subject": "missing", "version": 1}]
@@ -261,6 +270,8 @@ def test_metadata_is_part_of_a_schema_and_is_inherited(registry, new_name):
     plain = registry.register(subject, record(a="int"))[1]
     owned = registry.register(subject, record(a="int"), metadata=metadata)[1]
     assert owned["version"] == 2 and owned["id"] != plain["id"] and owned["guid"] != plain["guid"]
+    assert registry.register(subject, record(a="int"))[1] == plain
+    assert registry.request("DELETE", f"/subjects/{subject}/versions/1")[0] == 200
     assert registry.register(subject, record(a="int"))[1] == owned
     registry.register(subject, record(a="long"))
     assert registry.get(f"/subjects/{subject}/versions/3")["metadata"] == metadata
@@ -268,7 +279,169 @@ def test_metadata_is_part_of_a_schema_and_is_inherited(registry, new_name):
         assert registry.register(subject, record(a="long"), metadata=invalid)[0] in (400, 422)
 
 
-def test_the_registry_reports_the_cluster_id(registry):
+def test_metadata_can_be_registered_without_a_schema(registry, new_name):
+    path, metadata = f"/subjects/{new_name()}/versions", {"properties": {"owner": "ann"}}
+    assert registry.error_code("POST", path, {"metadata": metadata}) == 42201
+    registry.request("POST", path, {"schema": "{}", "schemaType": "JSON"})
+    assert registry.request("POST", path, {"metadata": metadata})[1]["version"] == 2
+    assert registry.get(f"{path}/2").items() >= {"schema": "{}", "schemaType": "JSON"}.items()
+    assert registry.get(f"{path}/2")["metadata"] == metadata
+
+
+def test_a_registration_can_name_the_next_version(registry, new_name):
+    subject = new_name()
+
+    def register(**fields):
+        response = registry.register(subject, '"int"', **fields)[1]
+        return response.get("version") or response["error_code"]
+
+    def numbered(text):
+        return {"properties": {"confluent:version": text}}
+
+    assert [register(version=v) for v in (None, -1, 3, 2, -1, 2, None)] == [1, 1, 42201, 2, 2, 42201, 1]
+    assert registry.get(f"/subjects/{subject}/versions/2")["metadata"] == numbered("2")
+    assert [register(metadata=numbered(text)) for text in "120"] == [1, 2, 3]
+    assert [register(metadata={"properties": {"a": "b"}}), register(version=-1)] == [4, 5]
+
+
+def test_force_skips_the_compatibility_check(registry, new_name):
+    path = f"/subjects/{new_name()}/versions"
+    registry.request("POST", path, {"schema": '"int"'})
+    assert registry.error_code("POST", path, {"schema": '"string"'}) == 40901
+    assert registry.request("POST", f"{path}?force=true", {"schema": '"string"'})[1]["version"] == 2
+
+
+def test_responses_mark_soft_deleted_versions(registry, new_name):
+    live, gone = new_name(), new_name()
+    text = json.dumps({"type": "fixed", "name": "F", "size": 1, "doc": live})
+    (schema_id,) = {registry.register(subject, text)[1]["id"] for subject in (live, gone)}
+    registry.request("DELETE", f"/subjects/{gone}")
+    for subject, deleted in (live, False), (gone, True):
+        for response in (
+            registry.get(f"/subjects/{subject}/versions/1?deleted=true"),
+            registry.get(f"/schemas?subjectPrefix={subject}&deleted=true")[0],
+            registry.get(f"/schemas/ids/{schema_id}?subject={subject}"),
+            registry.request("POST", f"/subjects/{subject}?deleted=true", {"schema": text})[1],
+        ):
+            assert (response["subject"], response["deleted"]) == (subject, deleted) and response["ts"] > 1e12
+    assert registry.get(f"/schemas/ids/{schema_id}?subject=other")["subject"] == live
+
+
+def test_versions_start_again_after_a_permanent_delete(registry, new_name):
+    subject = new_name()
+    for _ in range(2):
+        assert registry.register(subject, '"int"')[1]["version"] == 1
+        for query in "", "?permanent=true":
+            assert registry.request("DELETE", f"/subjects/{subject}{query}") == (200, [1])
+
+
+def test_references_match_in_any_order_and_as_definitions(registry, new_name):
+    parts = [{"type": "record", "name": name, "namespace": "n", "fields": []} for name in "AB"]
+    references = [{"name": f"n.{part['name']}", "subject": new_name(), "version": 1} for part in parts]
+    for part, reference in zip(parts, references):
+        registry.register(reference["subject"], json.dumps(part))
+    subject, text = new_name(), record(a="n.A", b="n.B", c="n.A")
+    first = registry.register(subject, text, references=references[::-1])[1]
+    assert registry.register(subject, text, references=references)[1] == first
+    resolved = record(a=parts[0], b=parts[1], c="n.A")
+    for body in {"schema": text, "references": references}, {"schema": resolved}:
+        found = registry.request("POST", f"/subjects/{subject}?normalize=true", body)[1]
+        assert (found["id"], found["references"]) == (first["id"], references[::-1])
+    assert json.loads(registry.get(f"/schemas/ids/{first['id']}?format=resolved")["schema"]) == json.loads(resolved)
+
+
+def test_invalid_avro_defaults_and_namespaces_need_a_setting(registry, new_name):
+    for text in record(a=("string", None)), '{"type": "fixed", "name": "F", "namespace": "a-b.c", "size": 1}':
+        subject, body = new_name(), {"schema": text}
+        for path in f"/subjects/{subject}/versions", f"/compatibility/subjects/{subject}/versions":
+            assert registry.error_code("POST", path, body) == 42201
+        registry.request("PUT", f"/config/{subject}", {"validateNewSchemas": False})
+        assert registry.error_code("POST", f"/subjects/{subject}/versions?normalize=true", body) == 42201
+        registered = registry.register(subject, text)
+        assert registry.request("DELETE", f"/config/{subject}") == (200, {"validateNewSchemas": False})
+        assert registered[0] == 200 and registry.register(subject, text) == registered
+
+
+def test_contexts_and_unsupported_settings_are_rejected(registry, surgewave, new_name):
+    for name in ":.ctx:s", ":.ctx:", ":.__GLOBAL:", "a%0Ab", "a%09b":
+        assert registry.error_code("POST", f"/subjects/{name}/versions", {"schema": '"int"'}) == 42208
+        assert registry.error_code("PUT", f"/mode/{name}", {"mode": "READONLY"}) == 42208
+        assert registry.error_code("PUT", f"/config/{name}", {"compatibility": "NONE"}) == 42208
+    for path in "/subjects?subjectPrefix", "/schemas?subjectPrefix", "/schemas/ids/1?subject":
+        assert registry.error_code("GET", f"{path}=:.ctx:") == 42208
+    with pytest.raises(Rejected, match="contexts are not supported"):
+        surgewave.call("register_schema", subject=":.ctx:s", schema='"int"')
+    for name, value in ("alias", "x"), ("defaultRuleSet", {}), ("normalize", "yes"):
+        response = registry.request("PUT", f"/config/{new_name()}", {name: value})[1]
+        assert response["error_code"] == 42203 and name in response["message"]
+    assert registry.error_code("PUT", f"/mode/{new_name()}", {"mode": "FORWARD"}) == 42204
+    for fields in {"guid": str(uuid.uuid4())}, {"propagateSchemaTags": True}:
+        assert registry.register(new_name(), '"int"', **fields)[0] == 422
+    assert (
+        registry.error_code("POST", "/compatibility/subjects/s/versions", {"schema": '"int"', "ruleSet": {}}) == 42201
+    )
+    assert registry.error_code("GET", "/schemas?ruleType=ENCRYPT") == 400
+
+
+@pytest.mark.slow
+def test_an_import_replaces_a_soft_deleted_version(start_broker, database):
+    registry = Registry(start_broker(database))
+    registry.register("a", '"int"')
+    for path in "/mode", "/mode/a":
+        assert registry.error_code("PUT", path, {"mode": "IMPORT"}) == 42205
+    assert registry.request("PUT", "/mode?force=true", {"mode": "IMPORT"})[0] == 200
+    for fields in {"id": 1}, {"id": 1, "metadata": {"properties": {"a": "b"}}}, {"id": 2}:
+        assert registry.request("DELETE", "/subjects/a") == (200, [1])
+        assert registry.register("a", '"int"', version=1, **fields)[0] == 200
+        version = registry.get("/subjects/a/versions/1")
+        assert {name: version[name] for name in fields} == fields
+    references = [{"name": "x", "subject": "a", "version": 1}]
+    assert registry.register("b", '"long"', id=3, references=references, deleted=True)[0] == 200
+    assert registry.request("DELETE", "/subjects/a")[0] == 200
+    assert registry.register("a", '"string"', id=4, version=1)[1]["error_code"] == 42206
+    assert registry.register("b", '"string"', id=3, version=1)[1]["error_code"] == 42205
+
+
+@pytest.mark.slow
+def test_subjects_inherit_each_setting(start_broker, database):
+    registry = Registry(start_broker(database))
+
+    def put(path, **settings):
+        assert registry.request("PUT", path, settings) == (200, settings)
+
+    def stored(subject, kind, **fields):
+        assert registry.register(subject, f'{{"type": "{kind}"}}', **fields)[0] == 200
+        return registry.get(f"/subjects/{subject}/versions/latest/schema")
+
+    put("/config", normalize=True)
+    put("/config/a", compatibility="NONE")
+    assert registry.get("/config") == {"compatibilityLevel": "BACKWARD", "normalize": True}
+    assert registry.get("/config/a") == {"compatibilityLevel": "NONE"}
+    assert registry.get("/config/a?defaultToGlobal=true") == {"compatibilityLevel": "NONE", "normalize": True}
+    assert stored("a", "int") == "int"
+    put("/config/a", normalize=False)
+    assert stored("a", "string") == {"type": "string"}
+    put("/config/a", normalize=None)
+    assert stored("a", "long") == "long"
+    put("/mode/b", mode="IMPORT")
+    assert stored("b", "bytes", id=9, normalize=True) == {"type": "bytes"}
+
+    put("/mode/a", mode="READWRITE")
+    put("/mode", mode="READONLY_OVERRIDE")
+    assert registry.get("/mode/a?defaultToGlobal=true") == {"mode": "READONLY_OVERRIDE"}
+    assert registry.register("a", '"null"')[1]["error_code"] == 42205
+    assert registry.error_code("PUT", "/config/a", {"compatibility": "FULL"}) == 42205
+    put("/mode", mode=None)
+    assert registry.request("DELETE", "/mode?recursive=true") == (200, {"mode": "READWRITE"})
+    assert [registry.error_code("GET", f"/mode/{subject}") for subject in "ab"] == [40409, 40409]
+    assert registry.request("DELETE", "/config") == (200, {"compatibilityLevel": "BACKWARD", "normalize": True})
+    assert registry.get("/config") == {"compatibilityLevel": "BACKWARD"}
+
+
+def test_the_registry_describes_itself(registry):
+    assert registry.get("/v1/metadata/version")["version"]
+    assert registry.get("/v1/metadata/deployment") == {"attributes": []}
+    assert [registry.get(f"/contexts?offset={offset}") for offset in (0, 1)] == [["."], []]
     assert len(registry.get("/v1/metadata/id")["scope"]["clusters"]["kafka-cluster"]) >= 22
 
 
@@ -333,6 +506,7 @@ def test_subjects_obey_permissions_and_acls(start_broker, database):
     registered = writer.register("orders-value", record(a="int"))[1]
     assert reader.get("/subjects") == ["orders-value"]
     assert writer.request("PUT", "/config", {"compatibility": "NONE"})[0] == 403
+    assert writer.register("orders-value", record(a="string"), force=True)[0] == 403
     assert boss.request("PUT", "/config", {"compatibility": "NONE"})[0] == 200
     # An ACL on the subject denies every user that no ACL allows.
     sql(

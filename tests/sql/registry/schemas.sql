@@ -63,16 +63,16 @@ SELECT is(array[pg_temp.error_of($$SELECT pg_temp.deleted('a', 2)$$) ->> 'code',
 SELECT is(pg_temp.error_of($$SELECT pg_temp.register('e', 'refers', '{a 2}')$$) ->> 'code', 'reference_not_found', 'and_no_other_may_refer_to_it_from_now_on');
 SELECT is(pg_temp.register('a', 'two'), '2/3', 'deleted_versions_do_not_come_back');
 SELECT is(array[pg_temp.deleted('d', NULL, true, true), pg_temp.deleted('c', NULL, true, true), pg_temp.deleted('a', NULL, true, true)],
-          '{1,1,"1 2 3"}', 'deleting_a_subject_deletes_all_its_versions');
+          '{1,1,"1 3"}', 'deleting_a_subject_deletes_all_its_versions');
 SELECT is(array[pg_temp.error_of($$SELECT schema_of_id(1, true)$$) ->> 'code', (SELECT s.subjects::text FROM schema_of_id(2, true) s)],
           '{schema_not_found,"{b}"}', 'deleting_a_subject_deletes_its_unshared_schemas');
-SELECT is(pg_temp.register('a', 'one'), '8/4', 'numbers_are_never_reused');
+SELECT is(pg_temp.register('a', 'one'), '8/1', 'versions_start_again_but_ids_are_never_reused');
 SELECT is((SELECT s.own_compatibility FROM read_subject_settings('a') s), NULL, 'its_settings_are_gone_too');
 
 SELECT is((SELECT string_agg(concat_ws(' ', s.subject, s.versions, s.latest_version, s.compatibility, s.mode), ', ' ORDER BY s.subject) FROM subjects s),
-          'a 1 4 FULL_TRANSITIVE READWRITE, b 1 1 FULL_TRANSITIVE READWRITE, large 3 3 FULL_TRANSITIVE READWRITE', 'subjects_are_shown');
+          'a 1 1 FULL_TRANSITIVE READWRITE, b 1 1 FULL_TRANSITIVE READWRITE, large 3 3 FULL_TRANSITIVE READWRITE', 'subjects_are_shown');
 SELECT is((SELECT string_agg(concat_ws(' ', s.subject, s.version, s.schema_id, s.schema_text), ', ' ORDER BY s.subject) FROM schemas s WHERE s.is_latest AND s.subject < 'c'),
-          'a 4 8 one, b 1 2 two', 'schemas_are_shown');
+          'a 1 8 one, b 1 2 two', 'schemas_are_shown');
 SELECT set_subject_settings('old', '{"mode": "IMPORT"}') \g /dev/null
 CREATE FUNCTION pg_temp.import(_id int, _version int, _text text) RETURNS text LANGUAGE sql AS $$
   SELECT i.schema_id || '/' || i.version
@@ -86,6 +86,12 @@ SELECT is(array[pg_temp.error_of($$SELECT pg_temp.import(900, 9, 'new')$$) ->> '
 SELECT set_subject_settings('old', '{"mode": null}') \g /dev/null
 SELECT is(array[pg_temp.register('old', 'old'), pg_temp.register('old', 'new'), pg_temp.register('b', 'old')], '{901/8,902/9,900/2}',
           'new_ids_follow_the_imported_ones');
+
+-- Version 0.1.0 hashed the references in the client's order.
+SELECT is((SELECT f.version FROM find_schema('b', NULL, 'sorted', false, '{}', sha256('two{}')) f), 1,
+          'a_schema_is_found_by_its_unsorted_fingerprint');
+SELECT pg_temp.register('gone', 'one'), pg_temp.register('gone', 'two'), pg_temp.deleted('gone') \g /dev/null
+SELECT is(pg_temp.deleted('gone', -1, true), '2', 'deleting_the_latest_version_permanently_keeps_the_others');
 
 SELECT pg_temp.register('long', repeat(n::text, 3000000)) FROM generate_series(1, 4) n \g /dev/null
 SELECT is(array(SELECT s.version FROM list_schemas('{long}', false, false, 0, -1) s), '{1,2,3}', 'a_list_ends_after_about_eight_megabytes');

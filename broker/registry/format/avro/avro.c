@@ -19,6 +19,7 @@ const struct schema_language avro_language = {
     .size = sizeof(struct avro_schema),
     .parse = avro_parse,
     .write_normal = avro_write_normal,
+    .write_serialized = avro_write_resolved,
     .write_description = avro_write_description,
     .reads = avro_reads,
     .decode = avro_decode,

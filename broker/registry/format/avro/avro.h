@@ -28,14 +28,16 @@ enum avro_kind {
 
 extern const char *const avro_kind_names[AVRO_KINDS];
 
+/* For a schema and its imports together; far above any real schema. */
+#define AVRO_MAX_NAMED_TYPES 20000
+
 struct avro_type {
   struct slice name; /* full name; distinguishes union branches */
   enum avro_kind kind;
   const struct slice *aliases; /* full names */
   size_t alias_count;
-  /* Named types of the main schema are numbered from 1 in definition order. Imported and unnamed
-   * types have 0. */
-  unsigned number;
+  unsigned number; /* of a named type, from 0 in definition order */
+  bool is_imported;
   struct json_object *definition; /* NULL: no attributes */
   union {
     const struct avro_type *items; /* array items or map values */
@@ -100,6 +102,7 @@ extern const char *const avro_duration_parts[3];
 
 bool avro_parse(struct schema *schema, const struct schema_source *source);
 void avro_write_normal(const struct schema *schema, struct buffer *out);
+void avro_write_resolved(const struct schema *schema, struct buffer *out);
 void avro_write_description(const struct schema *schema, struct buffer *out);
 bool avro_reads(struct comparison *comparison);
 bool avro_decode(struct conversion *conversion, const struct payload *payload);

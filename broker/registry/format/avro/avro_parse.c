@@ -8,8 +8,6 @@
 #include "registry/format/avro/avro.h"
 #include "registry/format/json_text.h"
 
-/* For a schema and its imports together; far above any real schema. */
-#define MAX_NAMED_TYPES 20000
 /* Bytes in the full name of a type. */
 #define MAX_NAME 1000
 
@@ -24,7 +22,6 @@ struct parser {
   struct named_type *named;
   bool *is_import_used; /* for each import */
   bool is_in_import;
-  unsigned defined;           /* named types in the main schema */
   struct slice record, field; /* current location, for messages */
   unsigned default_steps;
 };
@@ -79,6 +76,16 @@ static bool is_name(struct slice name) {
 /* An alias may be any string. */
 static bool is_text(struct slice name) {
   return name.data != NULL;
+}
+
+static bool is_namespace(struct slice space) {
+  while (space.length && is_name(schema_simple_name(space))) space = schema_namespace(space);
+  return space.length == 0;
+}
+
+/* schema_defect() reports only the first defect, and none of an import. */
+static bool seeks_defect(const struct parser *parser) {
+  return !parser->is_in_import && parser->schema->defect == NULL;
 }
 
 /* Like Avro for Java up to 1.11, this does not restrict the namespace, which often contains a host
@@ -182,8 +189,8 @@ static bool define_type(struct parser *parser, struct avro_type *type, struct sl
     return parse_error(parser, "\"%.*s\" cannot be the name of a type", SLICE_PRINT(type->name));
   if (find_defined(parser, type->name))
     return parse_error(parser, "the type \"%.*s\" is defined twice", SLICE_PRINT(type->name));
-  if (HASH_COUNT(parser->named) >= MAX_NAMED_TYPES)
-    return parse_error(parser, "the schema has more than %d named types", MAX_NAMED_TYPES);
+  if (HASH_COUNT(parser->named) >= AVRO_MAX_NAMED_TYPES)
+    return parse_error(parser, "the schema has more than %d named types", AVRO_MAX_NAMED_TYPES);
 
   if (!parse_names(parser, json_member(type->definition, "aliases"), is_text, &aliases,
                    &type->alias_count))
@@ -195,8 +202,12 @@ static bool define_type(struct parser *parser, struct avro_type *type, struct sl
 
   struct named_type *named = arena_allocate_zeroed(&parser->schema->arena, sizeof *named);
   named->type = type;
+  type->number = HASH_COUNT(parser->named);
+  type->is_imported = parser->is_in_import;
   HASH_ADD_KEYPTR(hh, parser->named, type->name.data, type->name.length, named);
-  if (!parser->is_in_import) type->number = ++parser->defined;
+  if (seeks_defect(parser) && !is_namespace(schema_namespace(type->name)))
+    parser->schema->defect = arena_format(
+        &parser->schema->arena, "the namespace of \"%.*s\" is invalid", SLICE_PRINT(type->name));
   return true;
 }
 
@@ -259,9 +270,13 @@ static bool parse_field(struct parser *parser, struct json_object *value, struct
   if (!field->type) return false;
   struct json_object *other = NULL;
   field->has_default = json_object_object_get_ex(value, "default", &other);
-  /* Other registries accept an invalid default, but a reader cannot use it. */
   field->is_default_valid =
       field->has_default && avro_is_value(field->type, other, &parser->default_steps);
+  if (seeks_defect(parser) && field->has_default && !field->is_default_valid)
+    parser->schema->defect = arena_format(
+        &parser->schema->arena, "field \"%.*s\" of record \"%.*s\" has the invalid default %.100s",
+        SLICE_PRINT(field->name), SLICE_PRINT(parser->record),
+        json_object_to_json_string_ext(other, JSON_C_TO_STRING_PLAIN));
   return true;
 }
 

@@ -4,9 +4,14 @@
 #include "registry/format/avro/avro.h"
 #include "registry/format/json_text.h"
 
+/* Imported types can form a chain of any length. Deeper ones are written by name. */
+#define MAX_RESOLVED_DEPTH 200
+
 struct writer {
   struct buffer *out;
-  unsigned defined; /* number of the last named type written */
+  unsigned depth;
+  unsigned resolved_depth;               /* imported types are defined above this depth */
+  bool is_defined[AVRO_MAX_NAMED_TYPES]; /* by number */
 };
 
 static void write_type(struct writer *writer, const struct avro_type *type, struct slice space);
@@ -61,7 +66,7 @@ static void write_definition(struct writer *writer, const struct avro_type *type
   buffer_append_text(out, "{\"type\":");
   json_write_sorted(out, json_member(type->definition, "type"));
   size_t without_attributes = out->length;
-  if (type->number) write_name(out, type, space);
+  if (type->kind >= AVRO_FIXED) write_name(out, type, space);
   switch (type->kind) {
     case AVRO_ARRAY:
     case AVRO_MAP:
@@ -98,14 +103,22 @@ static void write_union(struct writer *writer, const struct avro_type *type, str
 
 static void write_type(struct writer *writer, const struct avro_type *type, struct slice space) {
   bool has_name = type->kind >= AVRO_FIXED;
+  bool is_external = type->is_imported && writer->depth >= writer->resolved_depth;
+  writer->depth++;
   if (type->kind == AVRO_UNION) {
     write_union(writer, type, space);
-  } else if (!type->definition || (has_name && type->number <= writer->defined)) {
+  } else if (!type->definition || is_external || (has_name && writer->is_defined[type->number])) {
     text_append_json_string(writer->out, type->name);
   } else {
-    if (has_name) writer->defined = type->number;
+    if (has_name) writer->is_defined[type->number] = true;
     write_definition(writer, type, space);
   }
+  writer->depth--;
+}
+
+void avro_write_resolved(const struct schema *schema, struct buffer *out) {
+  struct writer writer = {.out = out, .resolved_depth = MAX_RESOLVED_DEPTH};
+  write_type(&writer, ((const struct avro_schema *)schema)->top, slice_of(NULL, 0));
 }
 
 void avro_write_normal(const struct schema *schema, struct buffer *out) {

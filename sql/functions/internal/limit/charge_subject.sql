@@ -4,8 +4,8 @@
 -- Tables:    subject_settings (written), subject_versions (read), and as charge_principal().
 --
 -- A subject is in use while it has settings or versions, including soft-deleted ones. The caller holds the registry's
--- lock and has made its change. The rows of the 10,000 subjects that were released last stay, with their last version
--- numbers.
+-- lock and has made its change. The rows of the 10,000 subjects that were released last stay, so that their revisions keep
+-- increasing.
 CREATE OR REPLACE FUNCTION pgcursus_internal.charge_subject(_subject text)
 RETURNS void
 LANGUAGE plpgsql VOLATILE
@@ -15,7 +15,7 @@ DECLARE
   _is_used    boolean;
   _created_by text;
 BEGIN
-  SELECT s.compatibility IS NOT NULL OR s.mode IS NOT NULL
+  SELECT s.compatibility IS NOT NULL OR s.mode IS NOT NULL OR s.normalizes IS NOT NULL OR s.validates IS NOT NULL
          OR EXISTS (SELECT FROM subject_versions v WHERE v.subject = _subject), s.created_by
     INTO _is_used, _created_by
     FROM subject_settings s

@@ -1,13 +1,13 @@
 -- delete_subject_versions: soft-deletes or permanently deletes versions of a subject, and returns their numbers.
 --
--- Arguments: _version       -1: the latest; NULL: all;
+-- Arguments: _version       -1: the latest live one, or else the latest; NULL: all;
 --            _is_permanent  also delete schemas that no subject uses any more, which makes their records undecodable;
 --            _at_once       allow a permanent delete without a preceding soft delete.
 -- Errors:    PC001 subject_not_found, version_not_found, deleted_already, not_deleted_yet and schema_in_use, each
 --            {subject, version} (version unless NULL); mode_forbids {subject, mode}.
 -- Tables:    subject_settings, subject_versions, schema_texts, schema_references (written).
 --
--- A subject without versions loses its settings but keeps its last version number.
+-- A subject without live versions loses its settings.
 CREATE OR REPLACE FUNCTION pgcursus_internal.delete_subject_versions(
   _subject text, _version int, _is_permanent boolean, _at_once boolean)
 RETURNS SETOF int
@@ -22,7 +22,7 @@ DECLARE
 BEGIN
   PERFORM lock_subject(_subject, '{READWRITE,IMPORT}');
   IF _version = -1 THEN
-    SELECT max(v.version) INTO _version FROM subject_versions v WHERE v.subject = _subject AND NOT v.is_deleted;
+    SELECT v.version INTO _version FROM subject_versions v WHERE v.subject = _subject ORDER BY v.is_deleted, v.version DESC LIMIT 1;
   END IF;
   _fields := jsonb_strip_nulls(jsonb_build_object('subject', _subject, 'version', _version));
   SELECT array_agg(v.version ORDER BY v.version), array_agg(v.version ORDER BY v.version) FILTER (WHERE NOT v.is_deleted),
@@ -56,7 +56,9 @@ BEGIN
   UPDATE subject_settings s
      SET revision = s.revision + 1,
          compatibility = CASE WHEN u.is_used THEN s.compatibility END,
-         mode = CASE WHEN u.is_used THEN s.mode END
+         mode = CASE WHEN u.is_used THEN s.mode END,
+         normalizes = CASE WHEN u.is_used THEN s.normalizes END,
+         validates = CASE WHEN u.is_used THEN s.validates END
     FROM (SELECT EXISTS (SELECT FROM subject_versions v WHERE v.subject = _subject AND NOT v.is_deleted) AS is_used) u
    WHERE s.subject = _subject;
   PERFORM charge_subject(_subject);

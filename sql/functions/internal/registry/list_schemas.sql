@@ -6,16 +6,17 @@
 CREATE OR REPLACE FUNCTION pgcursus_internal.list_schemas(
   _subjects text[], _with_deleted boolean, _only_latest boolean, _offset int, _limit int)
 RETURNS TABLE (
-  schema_id int, version int, schema_type text, schema_text text, refers_to text, guid text, contract text, subject text)
+  schema_id int, version int, schema_type text, schema_text text, refers_to text, guid text, contract text, subject text,
+  is_deleted boolean, registered_ms bigint)
 LANGUAGE sql STABLE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
   SELECT c.schema_id, c.version, t.schema_type, t.schema_text, references_of(c.schema_id)::text, t.guid, t.contract::text,
-         c.subject
+         c.subject, c.is_deleted, (extract(epoch FROM c.registered_at) * 1000)::bigint
     FROM (
       SELECT p.*, sum(octet_length(t.schema_text)) OVER (ORDER BY p.subject, p.version) - octet_length(t.schema_text) AS bytes_before
         FROM (
-          SELECT v.subject, v.version, v.schema_id
+          SELECT v.subject, v.version, v.schema_id, v.is_deleted, v.registered_at
             FROM subject_versions v
            WHERE v.subject = ANY (_subjects) AND (_with_deleted OR NOT v.is_deleted)
              AND NOT (_only_latest AND EXISTS (SELECT

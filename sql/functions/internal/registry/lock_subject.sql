@@ -1,6 +1,6 @@
--- lock_subject: locks the registry for changes and checks that the subject's mode is one of _modes.
+-- lock_subject: locks the registry for changes and checks that the subject's mode is one of _modes (NULL: any).
 --
--- Returns:   as subject_rules().
+-- Returns:   as in subject_rules().
 -- Errors:    PC001 mode_forbids {subject, mode}.
 -- Tables:    subject_settings (locked, written).
 --
@@ -13,7 +13,7 @@ AS $$
 BEGIN
   PERFORM FROM subject_settings s WHERE s.subject = '' FOR UPDATE;
   INSERT INTO subject_settings (subject) VALUES (_subject) ON CONFLICT DO NOTHING;
-  SELECT r.* INTO compatibility, mode, revision FROM subject_rules(_subject) r;
+  SELECT r.compatibility, r.mode, r.revision INTO compatibility, mode, revision FROM subject_rules(_subject) r;
   IF mode <> ALL (_modes) THEN
     PERFORM raise_error('mode_forbids', jsonb_build_object('subject', _subject, 'mode', mode));
   END IF;

@@ -3,13 +3,13 @@
 -- Arguments: _version  NULL: as the subject's compatibility level requires; otherwise only this one (-1: the latest);
 --            _below    only versions below this one, for paging; NULL: from the latest.
 -- Returns:   newest first, about 1 MiB per call; one row without a version if none remains. import_names and
---            import_texts are the result of referenced_schemas().
+--            import_texts are the result of referenced_schemas(). normalizes and validates are the subject's settings.
 -- Errors:    PC001 version_not_found {subject, version}.
 -- Tables:    subject_settings, subject_versions, schema_texts, schema_references (read).
 CREATE OR REPLACE FUNCTION pgcursus_internal.schemas_to_compare(_subject text, _version int, _below int)
 RETURNS TABLE (
   compatibility text, revision bigint, version int, schema_type text, schema_text text, import_names text[],
-  import_texts text[])
+  import_texts text[], normalizes boolean, validates boolean)
 LANGUAGE plpgsql STABLE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
@@ -22,7 +22,8 @@ BEGIN
     PERFORM raise_error('version_not_found', jsonb_build_object('subject', _subject, 'version', _version));
   END IF;
   RETURN QUERY
-    SELECT _rules.compatibility, _rules.revision, c.version, c.schema_type, c.schema_text, i.names, i.texts
+    SELECT _rules.compatibility, _rules.revision, c.version, c.schema_type, c.schema_text, i.names, i.texts,
+           coalesce(_rules.normalizes, false), coalesce(_rules.validates, true)
       FROM (VALUES (1)) AS always
       LEFT JOIN (
         SELECT v.version, v.schema_id, t.schema_type, t.schema_text,

@@ -6,13 +6,13 @@
 -- Without a contract, it equals that of other registries.
 CREATE OR REPLACE FUNCTION pgcursus_internal.store_schema_text(
   _schema_id int, _schema_type text, _schema_text text, _fingerprint bytea, _names text[], _subjects text[], _versions int[],
-  _description jsonb, _contract jsonb, _guid text)
+  _description jsonb, _contract jsonb, _guid text, _resolved_fingerprint bytea)
 RETURNS void
 LANGUAGE sql VOLATILE
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
-  INSERT INTO schema_texts (schema_id, schema_type, fingerprint, schema_text, description, contract, guid)
-  SELECT _schema_id, _schema_type, _fingerprint, _schema_text, _description, _contract,
+  INSERT INTO schema_texts (schema_id, schema_type, fingerprint, schema_text, description, contract, resolved_fingerprint, guid)
+  SELECT _schema_id, _schema_type, _fingerprint, _schema_text, _description, _contract, _resolved_fingerprint,
          coalesce(_guid, md5(
            convert_to(_schema_text, 'UTF8')
            || coalesce(string_agg(convert_to(r.name || r.subject, 'UTF8') || int4send(r.version), '' ORDER BY r.ordinal), '')
