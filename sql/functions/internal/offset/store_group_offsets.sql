@@ -17,6 +17,9 @@ AS $$
 BEGIN
   IF (0 <= ALL (_offsets)) IS NOT TRUE THEN
     PERFORM FROM offset_trim_progress FOR SHARE;
+    PERFORM record_lost_offsets(_group_id, array_agg(p.log_id), array_agg(p.partition))
+       FROM unnest(_log_ids, _partitions, _offsets) AS p (log_id, partition, next_offset)
+      WHERE coalesce(p.next_offset, -1) < 0;
     DELETE FROM offset_commits o
      USING unnest(_log_ids, _partitions, _offsets) AS p (log_id, partition, next_offset)
      WHERE o.group_id = _group_id AND o.log_id = p.log_id AND o.partition IN (p.partition, -1 - p.partition)
@@ -30,10 +33,6 @@ BEGIN
     LIMIT 1;
   IF FOUND THEN
     PERFORM FROM offset_trim_progress FOR SHARE;
-    PERFORM record_lost_offsets(_group_id, array_agg(p.log_id), array_agg(p.partition))
-       FROM unnest(_log_ids, _partitions, _offsets) AS p (log_id, partition, next_offset)
-      WHERE coalesce(p.next_offset, -1) < 0
-     HAVING count(*) > 0;
     DELETE FROM offset_commits o
      USING unnest(_log_ids, _partitions, _offsets) AS p (log_id, partition, next_offset)
      WHERE o.group_id = _group_id AND o.log_id = p.log_id AND o.partition = p.partition

@@ -1,7 +1,7 @@
 -- trim_offset_commits: housekeeping step that deletes superseded offsets, and those of deleted groups and logs.
 --
 -- Returns:   done  the number of rows deleted; more  whether the pass continues.
--- Tables:    offset_commits, offset_trim_progress (written), group_definitions, topic_definitions (read).
+-- Tables:    offset_commits, offset_trim_progress (written), group_definitions, assignable_topics (read).
 --
 -- Each step scans a fixed number of rows in key order and saves its position. The last row is scanned again, because
 -- the next row may supersede it.
@@ -44,7 +44,7 @@ BEGIN
                                      ORDER BY l.next_offset) IS NOT NULL
              OR NOT EXISTS (SELECT FROM group_definitions g
                              WHERE g.group_id = l.group_id AND g.registered)
-             OR NOT EXISTS (SELECT FROM topic_definitions t WHERE t.log_id = l.log_id) AS is_dead
+             OR NOT EXISTS (SELECT FROM assignable_topics t WHERE t.log_id = l.log_id) AS is_dead
       FROM scanned l
   ), removed AS (
     DELETE FROM offset_commits d
