@@ -220,11 +220,11 @@ $(BUILD)/pgcursusd-toy: $(call object,$(wildcard tests/toy/*.c)) $(BUILD)/obj/br
 
 # libbroker.a supplies the buffers and codecs that the client library does not export.
 $(BUILD)/pgcursus: $(CLI_OBJECTS) $(BUILD)/libpgcursus.a $(BUILD)/libbroker.a
-	$(call say,LD,$@)$(CC) $(ALL_LDFLAGS) $^ $(CLIENT_LIBS) -lpq -ljson-c -lpcre2-8 -lrdkafka -lcurl -o $@
+	$(call say,LD,$@)$(CC) $(ALL_LDFLAGS) $^ $(CLIENT_LIBS) -lev -lpq -ljson-c -lpcre2-8 -lrdkafka -lcurl -o $@
 
 $(BUILD)/pgcursus-bench: $(call object,$(wildcard bench/load/*.c)) $(filter-out %/main.o %/import.o $(BUILD)/obj/client/cli/import/%,$(CLI_OBJECTS)) \
                          $(BUILD)/libpgcursus.a $(BUILD)/libbroker.a
-	$(call say,LD,$@)$(CC) $(ALL_LDFLAGS) $^ $(CLIENT_LIBS) -lpq -ljson-c -lpcre2-8 -o $@
+	$(call say,LD,$@)$(CC) $(ALL_LDFLAGS) $^ $(CLIENT_LIBS) -lev -lpq -ljson-c -lpcre2-8 -o $@
 
 $(BUILD)/kafka-load: $(call object,bench/kafka_load.c) $(BUILD)/libbroker.a
 	$(call say,LD,$@)$(CC) $(ALL_LDFLAGS) $^ $(BROKER_LIBS) -lrdkafka -o $@

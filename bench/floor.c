@@ -16,6 +16,7 @@
 #include "base/buffer.h"
 #include "base/clock.h"
 #include "base/memory.h"
+#include "db/server.h"
 #include "db/values.h"
 
 #include "cli/bench/filler.h"
@@ -158,6 +159,8 @@ static void open_writer(struct floor_run *run, struct writer *writer, long index
       DB_INT8_ARRAY, DB_INT8_ARRAY, DB_TEXT_ARRAY, DB_TEXT_ARRAY,  DB_TEXT_ARRAY};
   writer->connection = PQconnectdb(run->options.database);
   if (PQstatus(writer->connection) != CONNECTION_OK) die("%s", PQerrorMessage(writer->connection));
+  char *problem = server_find_problem(writer->connection);
+  if (problem) die("%s", problem);
   const char *const values[] = {run->options.synchronous_commit};
   PQclear(
       query(writer->connection, "SELECT set_config('synchronous_commit', $1, false)", 1, values));

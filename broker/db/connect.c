@@ -14,6 +14,7 @@
 #include "db/database.h"
 #include "db/hosts.h"
 #include "db/race.h"
+#include "db/server.h"
 #include "db/session_settings.h"
 #include "db/timed_wait.h"
 
@@ -156,15 +157,20 @@ static PGconn *connect_to_any(struct db_hosts *hosts, const struct db_wait_limit
                               struct primary *primary, struct db_server_identity *server,
                               char **error) {
   char *preferred = primary ? primary_host(primary) : NULL;
+  bool has_primary = preferred != NULL;
   db_hosts_prefer(hosts, preferred);
   free(preferred);
   struct db_race *race = db_race_start(hosts, wait_limit);
   unsigned number;
   PGconn *pg;
   while ((pg = db_race_next(race, &number)) != NULL && primary) {
-    const char *problem = check_primary(pg, &hosts->list[number], wait_limit, primary, server);
+    /* The migrator has checked the first primary for a pooler. */
+    char *unusable = has_primary && number != 0 ? server_find_problem(pg) : NULL;
+    const char *problem =
+        unusable ? unusable : check_primary(pg, &hosts->list[number], wait_limit, primary, server);
     if (problem == NULL) break;
     db_race_reject(race, number, problem);
+    free(unusable);
     PQfinish(pg);
   }
   char *errors = db_race_end(race);
@@ -204,12 +210,13 @@ static PGconn *connect_to_standby(struct db_connect *connect, struct db_hosts *h
   if (pg == NULL && has_primary) {
     free(connect->error);
     connect->error = memory_copy_text(db_host_is_primary);
-  } else if (pg && !run_sql(pg, session_settings_sql, wait_limit)) {
-    connect->error = describe_failure(PQerrorMessage(pg));
-    PQfinish(pg);
-    pg = NULL;
   }
-  return pg;
+  if (pg == NULL) return NULL;
+  connect->error = server_find_problem(pg);
+  if (connect->error == NULL && run_sql(pg, session_settings_sql, wait_limit)) return pg;
+  if (connect->error == NULL) connect->error = describe_failure(PQerrorMessage(pg));
+  PQfinish(pg);
+  return NULL;
 }
 
 /* ------------------------------------------------------------------ event loop connections */

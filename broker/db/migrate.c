@@ -425,7 +425,7 @@ static bool pin_settings(struct migration *migration, PGconn *pg) {
 static bool open_connections(struct migration *migration, const char *conninfo) {
   migration->pg = migration->wait.session = open_connection(migration, conninfo);
   if (migration->pg == NULL) return false;
-  char *problem = server_find_problem(migration->pg, conninfo);
+  char *problem = server_find_problem(migration->pg);
   if (problem) {
     fail(migration, "%s", problem);
     free(problem);

@@ -6,17 +6,18 @@
 #include <stdint.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 
 #include "base/clock.h"
 #include "base/memory.h"
 #include "base/report.h"
-#include "db/connect.h"
 #include "db/timed_wait.h"
 
 #define OLDEST_SERVER 150000
 
 #define RESPONSE_TIMEOUT_US 5000000
-#define ROUNDS 10 /* other clients of the pool may mask the symptom */
+#define ROUNDS 10       /* other clients of the pool may mask the symptom */
+#define MAX_OPTIONS 100 /* libpq 18 has about 50 */
 
 /* ------------------------------------------------------------------ settings */
 
@@ -83,34 +84,56 @@ static char *describe(enum finding finding, const char *error) {
     case NO_RESPONSE:
       break;
   }
+  const char *reason = *error ? error : "no response";
   return memory_format(
       "PostgreSQL is behind a connection pooler that does not serve two connections at once "
-      "(%s); its pool must be large enough for all of the broker's connections; %s",
-      error && *error ? error : "no response", advice);
+      "(%.*s); its pool must be large enough for all of pgcursus's connections; %s",
+      (int)strcspn(reason, "\n"), reason, advice);
 }
 
-static char *find_pooling(PGconn *pg, const char *conninfo) {
+/* Opens a second connection with the options of `pg`, to the address that it is connected to. */
+static PGconn *connect_again(PGconn *pg) {
+  const char *const overrides[][2] = {{"host", PQhost(pg)},
+                                      {"hostaddr", PQhostaddr(pg)},
+                                      {"port", PQport(pg)},
+                                      {"connect_timeout", "5"}};
+  const char *keywords[MAX_OPTIONS + 1] = {0}, *values[MAX_OPTIONS + 1] = {0};
+  PQconninfoOption *options = PQconninfo(pg);
+  for (size_t i = 0; options && options[i].keyword && i < MAX_OPTIONS; i++) {
+    keywords[i] = options[i].keyword;
+    values[i] = options[i].val;
+    for (size_t k = 0; k < sizeof overrides / sizeof *overrides; k++) {
+      if (strcmp(keywords[i], overrides[k][0]) == 0) values[i] = overrides[k][1];
+    }
+  }
+  PGconn *other = PQconnectdbParams(keywords, values, 0);
+  PQconninfoFree(options);
+  return other;
+}
+
+static char *find_pooling(PGconn *pg) {
   /* A pooler generates its own cancel key, so the PID it reports differs from the backend's. */
   int process = query_int(pg, backend_pid_sql);
-  if (process <= 0 || process == PQbackendPID(pg)) return NULL;
-  char *error;
-  PGconn *other =
-      db_connect_blocking(conninfo, "pgcursusd pooler check", RESPONSE_TIMEOUT_US / 1000, &error);
-  enum finding finding = other ? SESSIONS_ARE_DEDICATED : NO_RESPONSE;
+  if (process < 0) {
+    const char *reason = *PQerrorMessage(pg) ? PQerrorMessage(pg) : "no response";
+    return memory_format("could not query PostgreSQL: %.*s", (int)strcspn(reason, "\n"), reason);
+  }
+  if (process == PQbackendPID(pg)) return NULL;
+  PGconn *other = connect_again(pg);
+  enum finding finding = PQstatus(other) == CONNECTION_OK ? SESSIONS_ARE_DEDICATED : NO_RESPONSE;
   for (int round = 0; round < ROUNDS && finding == SESSIONS_ARE_DEDICATED; round++) {
     finding = probe_pooling(pg, other);
   }
-  char *text = describe(finding, other ? PQerrorMessage(other) : error);
-  free(error);
+  char *text = describe(finding, PQerrorMessage(other));
   PQfinish(other);
   return text;
 }
 
-char *server_find_problem(PGconn *pg, const char *conninfo) {
+char *server_find_problem(PGconn *pg) {
   int version = PQserverVersion(pg);
   if (version < OLDEST_SERVER) {
     return memory_format("PostgreSQL %d is too old: version %d or later is needed", version / 10000,
                          OLDEST_SERVER / 10000);
   }
-  return find_pooling(pg, conninfo);
+  return find_pooling(pg);
 }

@@ -6,10 +6,10 @@
 
 #include <libpq-fe.h>
 
-/* `pg` must be connected with `conninfo` and outside a transaction. Blocks for at most a few
- * seconds, and opens a second connection if there is a pooler. Returns NULL, or an error message
- * with advice that the caller frees. */
-char *server_find_problem(PGconn *pg, const char *conninfo) __attribute__((warn_unused_result));
+/* Call it before changing the session, which a pooler may share with the application. `pg` must be
+ * outside a transaction. Blocks for at most a few seconds, and opens a second connection if there
+ * is a pooler. Returns NULL, or an error message with advice that the caller frees. */
+char *server_find_problem(PGconn *pg) __attribute__((warn_unused_result));
 
 /* Logs a warning for each server setting that endangers data, and for a release with a known bug.
  * Blocks. The schema must be installed. `pg` is outside a transaction and has its settings pinned

@@ -2,8 +2,10 @@
 #include "database.h"
 
 #include <json-c/json.h>
+#include <stdlib.h>
 #include <string.h>
 
+#include "db/server.h"
 #include "db/session_settings.h"
 #include "db/sqlstate.h"
 #include "settings.h"
@@ -25,15 +27,27 @@ PGresult *database_change(PGconn *database, const char *sql, int count, const ch
   return NULL;
 }
 
+static int set_up_session(PGconn *database) {
+  char *problem = server_find_problem(database);
+  if (problem) {
+    int status = cli_error("database: %s", problem);
+    free(problem);
+    return status;
+  }
+  PGresult *result = PQexec(database, session_settings_sql);
+  int status =
+      PQresultStatus(result) == PGRES_COMMAND_OK ? EXIT_DONE : database_report(database, result);
+  PQclear(result);
+  return status;
+}
+
 PGconn *database_connect(struct cli *cli, int *status) {
   *status = settings_complete(cli);
   if (*status != EXIT_DONE) return NULL;
   PGconn *database = PQconnectdb(cli->database ? cli->database : "");
   if (PQstatus(database) == CONNECTION_OK) {
     PQsetNoticeReceiver(database, take_notice, NULL);
-    PGresult *result = PQexec(database, session_settings_sql);
-    if (PQresultStatus(result) != PGRES_COMMAND_OK) *status = database_report(database, result);
-    PQclear(result);
+    *status = set_up_session(database);
     if (*status == EXIT_DONE) return database;
     PQfinish(database);
     return NULL;

@@ -4,6 +4,7 @@ import http.client
 import re
 import signal
 import socket
+import subprocess
 import time
 
 import pytest
@@ -12,7 +13,7 @@ import deployment
 import srwv_wire
 from crs2client import BrokerError
 from deployment import PgBouncer, Producers
-from harness import ROOT, SLOWNESS, SqlSession, metric_of, sql, status_of, wait_for_database, wait_until
+from harness import BROKER, CLI, ROOT, SLOWNESS, SqlSession, metric_of, sql, status_of, wait_for_database, wait_until
 
 pytestmark = pytest.mark.slow
 
@@ -262,6 +263,37 @@ def test_an_exhausted_pool_is_distinguished_from_transaction_pooling(database, s
         broker.process.returncode = -9  # the exit is expected; skip the teardown check
 
 
+def test_no_program_leaves_settings_in_a_transaction_pool(database, broker, scratch):
+    settings = "SELECT name, setting FROM pg_catalog.pg_settings WHERE source = 'session'; SELECT current_user"
+    commands = (
+        [CLI, "user", "list"],
+        [CLI, "user", "remove", "u"],
+        [CLI, "import", "--from", broker.listen],
+        [BROKER, "migrate"],
+    )
+    with PgBouncer(database, scratch, "transaction", pool_size=1) as pooler:
+        before = sql(pooler.dsn, settings)
+        for command in commands:
+            done = subprocess.run([*command, "--database", pooler.dsn], capture_output=True, text=True)
+            assert done.returncode != 0 and "transaction mode" in done.stderr, command
+        script = subprocess.check_output([BROKER, "migrate", "--print"], text=True)
+        sql(pooler.dsn, script)
+        sql(database, "INSERT INTO pgcursus_internal.schema_migrations VALUES (9999, 'migrations/9999_x.sql', 'x')")
+        with pytest.raises(RuntimeError, match="newer"):
+            sql(pooler.dsn, script)
+        assert sql(pooler.dsn, settings) == before
+
+
+def test_a_standby_behind_a_transaction_pool_is_not_used(pair, start_broker, scratch):
+    with PgBouncer(pair.standby.dsn, scratch, "transaction", pool_size=1) as pooler:
+        hosts = ",".join(f"127.0.0.1:{port}" for port in (deployment.port_of_dsn(pair.primary.dsn), pooler.port))
+        before = sql(pooler.dsn, "SHOW search_path")
+        broker = start_broker(f"postgresql://postgres@{hosts}/pgcursus", read_from_standbys=True)
+        wait_until(lambda: "transaction mode" in broker.log_text(), what="the rejection")
+        assert sql(pooler.dsn, "SHOW search_path") == before
+        broker.stop()
+
+
 def test_session_pooling_works(database, start_broker, scratch):
     with PgBouncer(database, scratch, "session") as pooler:
         broker = start_broker(pooler.dsn)
@@ -280,6 +312,7 @@ def test_session_pooling_works(database, start_broker, scratch):
 
             # The broker learns of the new partition by a notification.
             wait_until(knows_the_new_partition, 5 * SLOWNESS, what="the new definition")
+        subprocess.run([CLI, "user", "list", "--database", pooler.dsn], check=True, capture_output=True)
         broker.stop()
         pooler.check()
 
