@@ -29,7 +29,12 @@ const char session_settings_sql[] =
     SESSION_SYNTAX_SETTINGS(SET)
     "COMMIT;"
     "DO $$ BEGIN\n"
-    SESSION_ENCODING_CHECK
+    /* tools/schema-script has the same check. */
+    "  IF current_setting('server_encoding') <> 'UTF8' THEN"
+    "    RAISE EXCEPTION 'the database has the encoding %, but pgcursus needs UTF8',"
+    "      current_setting('server_encoding')"
+    "      USING HINT = 'Use a database created with ENCODING UTF8.';"
+    "  END IF;"
     /* remote_apply is the only level that is stronger than on. */
     "  PERFORM set_config('synchronous_commit', CASE current_setting('synchronous_commit')"
     "    WHEN 'remote_apply' THEN 'remote_apply' ELSE 'on' END, false);"

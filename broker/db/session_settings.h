@@ -21,14 +21,6 @@
   X("plpgsql.extra_errors", "'none'")    \
   X("plpgsql.extra_warnings", "'none'")
 
-/* A PL/pgSQL statement that fails unless the database encoding can store any Unicode text. */
-#define SESSION_ENCODING_CHECK                                                    \
-  "  IF current_setting('server_encoding') NOT IN ('UTF8', 'SQL_ASCII') THEN\n"   \
-  "    RAISE EXCEPTION USING MESSAGE = 'the database has the encoding '\n"        \
-  "      || current_setting('server_encoding') || ', but pgcursus needs UTF8',\n" \
-  "      HINT = 'Use a database created with ENCODING UTF8.';\n"                  \
-  "  END IF;\n"
-
 /* Pins the settings for the session and disables all timeouts. Run it as one simple query, outside
  * a transaction. It fails with a message for the operator if the database cannot be used. Do not
  * RESET these settings later, since that restores the database's default; use SET or SET LOCAL. */

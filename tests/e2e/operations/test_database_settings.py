@@ -5,7 +5,7 @@ import subprocess
 
 import pytest
 
-from harness import BROKER, CLI, dsn_with, sql, wait_until
+from harness import BROKER, CLI, SLOWNESS, dsn_with, sql, wait_until
 
 UNUSUAL = {
     "synchronous_commit": "off",
@@ -110,15 +110,17 @@ def test_the_printed_schema_does_not_depend_on_the_defaults_of_the_database(empt
     start_broker(empty_database, no_migrate=True)
 
 
-@pytest.mark.parametrize(
-    "encoding, works", [("LATIN1", False), pytest.param("SQL_ASCII", True, marks=pytest.mark.slow)]
-)
-def test_the_database_encoding_must_be_able_to_store_any_text(cluster, encoding, works):
+@pytest.mark.parametrize("encoding", ["LATIN1", "SQL_ASCII"])
+def test_a_database_whose_encoding_is_not_utf8_is_rejected(cluster, encoding):
     name = f"encoded_{encoding.lower()}"
     sql(cluster.dsn, f"CREATE DATABASE {name} TEMPLATE template0 ENCODING '{encoding}' LOCALE 'C'")
-    done = migrate(dsn_with(cluster.dsn, dbname=name))
-    assert (done.returncode == 0) == works
-    assert works or "encoding LATIN1" in done.stderr
+    dsn = dsn_with(cluster.dsn, dbname=name)
+    for command in [BROKER, "migrate"], [BROKER], [BROKER, "--no-migrate"], [CLI, "user", "list"]:
+        done = subprocess.run([*command, "--database", dsn], capture_output=True, text=True, timeout=30 * SLOWNESS)
+        assert done.returncode != 0 and f"encoding {encoding}" in done.stderr, command
+    with pytest.raises(RuntimeError, match=f"encoding {encoding}"):
+        sql(dsn, subprocess.check_output([BROKER, "migrate", "--print"], text=True))
+    assert sql(dsn, "SELECT to_regnamespace('pgcursus')") == [[""]]
 
 
 @pytest.mark.parametrize(

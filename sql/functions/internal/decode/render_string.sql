@@ -1,6 +1,6 @@
 -- render_string: returns the JSON text of a UTF-8 string. NUL, which jsonb cannot store, becomes U+FFFD.
 --
--- Errors:    22021 if it is not UTF-8; 22P05 if the database's encoding lacks one of its characters.
+-- Errors:    22021 if it is not UTF-8.
 CREATE OR REPLACE FUNCTION pgcursus_internal.render_string(_bytes bytea)
 RETURNS text
 LANGUAGE plpgsql STABLE
