@@ -1,8 +1,9 @@
 -- All privileges on both schemas, as a query that returns the missing GRANT and REVOKE statements.
 --
 -- A broker runs the query at startup, after applying functions and views, and executes the result as the schema's
--- owner. This restores privileges after a restore without them, and keeps the grants that an administrator has made to
--- other roles. To run it by hand, use psql and append \gexec.
+-- owner. This restores privileges after a restore without them, and removes those that ALTER DEFAULT PRIVILEGES has
+-- added. An administrator's grants are kept, unless the object is private: internal, and not listed here. To run it by
+-- hand, use psql and append \gexec.
 --
 -- A function name stands for all its overloads, because brokers of two versions may call it with different arguments.
 -- Role names stand for this installation's roles (see roles.sql); roles that do not exist are skipped.
@@ -264,51 +265,98 @@ WITH wanted (role, privilege, kind, names) AS (VALUES
   pgcursus_internal.append_batch_now, pgcursus_internal.append_to_stream, pgcursus_internal.lock_stream_partitions, pgcursus_internal.put_value,
   pgcursus_internal.check_outbox, pgcursus_internal.collect_rows, pgcursus_internal.publish_rows
 ')
-), roles (role, wanted) AS (
-  SELECT r.rolname, 'pgcursus' || right(r.rolname, -length(p.prefix))
-    FROM pg_namespace n
-   CROSS JOIN LATERAL (
-     SELECT CASE WHEN pg_get_userbyid(n.nspowner) ~ '^pgcursus(_.+)?_owner$' THEN left(pg_get_userbyid(n.nspowner), -6)
-                 WHEN octet_length(current_database()) <= 40 THEN 'pgcursus_' || current_database()
-                 ELSE 'pgcursus_' || md5(current_database())
-            END AS prefix) p
-    JOIN pg_roles r ON r.rolname IN (p.prefix || '_broker', p.prefix || '_reader', p.prefix || '_writer')
-   WHERE n.nspname = 'pgcursus'
 ), schemas AS (
-  SELECT n.oid, n.nspname, n.nspowner, n.nspacl FROM pg_namespace n WHERE n.nspname IN ('pgcursus', 'pgcursus_internal')
-), objects (kind, name, identity, acl) AS (
-  SELECT 'SCHEMA', n.nspname::text, n.nspname::text, coalesce(n.nspacl, acldefault('n', n.nspowner))
+  SELECT n.oid, n.nspname, n.nspowner, n.nspacl, pg_get_userbyid(n.nspowner) AS owner,
+         obj_description(n.oid, 'pg_namespace') AS comment
+    FROM pg_namespace n
+   WHERE n.nspname IN ('pgcursus', 'pgcursus_internal')
+), known_roles AS (
+  SELECT r.oid, r.rolname, m[1] AS prefix, 'pgcursus' || m[2] AS wanted
+    FROM pg_roles r, regexp_match(r.rolname, '^(pgcursus(?:_.+)?)(_broker|_reader|_writer)$') m
+   WHERE m IS NOT NULL
+), choice AS (
+  -- The choice is recorded in a comment, which a dump has even without data and privileges. It does not apply to a copy
+  -- that an unrelated user has restored.
+  SELECT k.prefix, format('Roles: %s_*. Owner: %s', k.prefix, n.owner) AS comment
     FROM schemas n
-  UNION ALL
-  SELECT CASE c.relkind WHEN 'S' THEN 'SEQUENCE' ELSE 'TABLE' END, format('%I.%I', n.nspname, c.relname),
-         format('%I.%I', n.nspname, c.relname),
-         coalesce(c.relacl, acldefault(CASE c.relkind WHEN 'S' THEN 's' ELSE 'r' END::"char", c.relowner))
-    FROM pg_class c
-    JOIN schemas n ON n.oid = c.relnamespace
-   WHERE c.relkind IN ('r', 'p', 'v', 'S')
-  UNION ALL
-  SELECT CASE p.prokind WHEN 'p' THEN 'PROCEDURE' ELSE 'FUNCTION' END, format('%I.%I', n.nspname, p.proname),
-         p.oid::regprocedure::text,
-         coalesce(p.proacl, acldefault('f', p.proowner))
-    FROM pg_proc p
-    JOIN schemas n ON n.oid = p.pronamespace
+   CROSS JOIN known_roles k
+   CROSS JOIN LATERAL (
+     SELECT CASE WHEN n.owner ~ '^pgcursus(_.+)?_owner$' THEN CASE WHEN n.owner = k.prefix || '_owner' THEN 1 END
+                 WHEN EXISTS (SELECT FROM pg_roles o
+                               WHERE n.comment = format('Roles: %s_*. Owner: %s', k.prefix, o.rolname)
+                                 AND pg_has_role(n.nspowner, o.oid, 'MEMBER')) THEN 2
+                 WHEN k.prefix = 'pgcursus_' || CASE WHEN octet_length(current_database()) <= 40 THEN current_database()
+                                                     ELSE md5(current_database()) END THEN 3
+                 -- Without a comment, the roles that have privileges, unless they belong to another installation.
+                 WHEN k.oid IN (SELECT a.grantee FROM aclexplode(n.nspacl) a)
+                      AND pg_has_role(n.nspowner, to_regrole(quote_ident(k.prefix || '_owner')), 'MEMBER') IS NOT FALSE THEN 4
+            END AS priority) p
+   WHERE n.nspname = 'pgcursus_internal' AND p.priority IS NOT NULL
+   ORDER BY p.priority, k.prefix
+   LIMIT 1
+), listed AS (
+  SELECT w.role, w.privilege, w.kind, n.name
+    FROM wanted w, unnest(regexp_split_to_array(btrim(w.names, E' \n'), E'[, \n]+')) AS n (name)
+), objects AS (
+  SELECT o.kind, format('%I.%I', n.nspname, o.name) AS name, o.identity, o.acl, n.nspowner AS owner,
+         o.kind = 'TYPE' OR n.nspname = 'pgcursus_internal' AND format('%I.%I', n.nspname, o.name) NOT IN (SELECT l.name FROM listed l)
+           AS is_private,
+         -- Created by this transaction; see prepare.sql.
+         coalesce(current_setting('pgcursus.old_objects', true), '') <> ''
+           AND o.oid NOT IN (SELECT unnest(nullif(current_setting('pgcursus.old_objects', true), '')::oid[])) AS is_new
+    FROM (SELECT CASE c.relkind WHEN 'S' THEN 'SEQUENCE' ELSE 'TABLE' END, c.oid, c.relnamespace, c.relname, c.oid::regclass::text, c.relacl
+            FROM pg_class c
+           WHERE c.relkind IN ('r', 'p', 'v', 'm', 'S') AND c.relnamespace = ANY (ARRAY(SELECT n.oid FROM schemas n))
+           UNION ALL
+          SELECT CASE p.prokind WHEN 'p' THEN 'PROCEDURE' ELSE 'FUNCTION' END, p.oid, p.pronamespace, p.proname,
+                 p.oid::regprocedure::text, coalesce(p.proacl, acldefault('f', p.proowner))
+            FROM pg_proc p
+           WHERE p.pronamespace = ANY (ARRAY(SELECT n.oid FROM schemas n))
+           UNION ALL
+          SELECT 'TYPE', t.oid, t.typnamespace, t.typname, t.oid::regtype::text, t.typacl
+            FROM pg_type t
+           WHERE t.typacl IS NOT NULL) o (kind, oid, schema, name, identity, acl)
+    JOIN schemas n ON n.oid = o.schema
+   UNION ALL
+  SELECT 'SCHEMA', n.nspname, n.nspname, n.nspacl, n.nspowner, false, false FROM schemas n
+), held AS (
+  SELECT o.*, a.grantee, a.privilege_type AS privilege FROM objects o, aclexplode(o.acl) a WHERE a.grantee <> o.owner
+), needed AS (
+  SELECT l.kind, l.name, r.oid AS grantee, l.privilege
+    FROM listed l
+    JOIN known_roles r ON r.wanted = l.role AND r.prefix = (SELECT c.prefix FROM choice c)
+   UNION ALL
+  SELECT o.kind, o.name, 0, 'USAGE' FROM objects o WHERE o.kind = 'TYPE'
+), inherited AS (
+  -- A privilege on most private tables or functions comes from the default privileges of an earlier installation or a
+  -- restore. The role then has it on the public objects for the same reason.
+  SELECT h.grantee, h.privilege
+    FROM held h
+   WHERE h.is_private AND NOT h.is_new AND h.kind IN ('TABLE', 'FUNCTION')
+   GROUP BY h.grantee, h.privilege, h.kind
+  HAVING count(*) * 2 > (SELECT count(*) FROM objects o WHERE o.is_private AND NOT o.is_new AND o.kind = h.kind)
+), extra AS (
+  SELECT h.kind, h.identity, h.grantee, h.privilege,
+         h.grantee = 0 OR h.is_private OR h.is_new OR (h.grantee, h.privilege) IN (TABLE inherited)
+           -- Roles of an installation that this schema used to belong to.
+           OR h.grantee IN (SELECT r.oid FROM known_roles r WHERE r.prefix NOT IN (SELECT c.prefix FROM choice c)) AS is_wrong
+    FROM held h
+   WHERE (h.kind, h.name, h.grantee, h.privilege) NOT IN (TABLE needed)
 )
-SELECT format('REVOKE ALL ON %s %s FROM PUBLIC', o.kind, o.identity) AS statement
-  FROM objects o
- WHERE EXISTS (SELECT FROM aclexplode(o.acl) a WHERE a.grantee = 0)
+SELECT format('REVOKE %s ON %s %s FROM %s CASCADE', string_agg(DISTINCT e.privilege, ', '), e.kind, e.identity,
+              CASE e.grantee WHEN 0 THEN 'PUBLIC' ELSE e.grantee::regrole::text END) AS statement
+  FROM extra e
+ WHERE e.is_wrong
+    OR e.kind = 'SCHEMA' AND e.grantee IN (SELECT i.grantee FROM inherited i
+                                           EXCEPT SELECT k.grantee FROM extra k WHERE k.kind <> 'SCHEMA' AND NOT k.is_wrong)
+ GROUP BY e.kind, e.identity, e.grantee
  UNION ALL
--- Roles of an installation that this schema used to belong to.
-SELECT DISTINCT format('REVOKE ALL ON %s %s FROM %I', o.kind, o.identity, g.rolname)
-  FROM objects o
- CROSS JOIN LATERAL aclexplode(o.acl) a
-  JOIN pg_roles g ON g.oid = a.grantee
- WHERE g.rolname ~ '^pgcursus(_.+)?_(broker|reader|writer)$' AND g.rolname NOT IN (SELECT r.role FROM roles r)
- UNION ALL
-SELECT format('GRANT %s ON %s %s TO %I', w.privilege, w.kind, coalesce(o.identity, n.name), r.role)
-  FROM wanted w
-  JOIN roles r ON r.wanted = w.role
- CROSS JOIN LATERAL regexp_split_to_table(btrim(w.names, E' \n'), '[,[:space:]]+') AS n (name)
+SELECT format('GRANT %s ON %s %s TO %s', n.privilege, n.kind, coalesce(o.identity, n.name),
+              CASE n.grantee WHEN 0 THEN 'PUBLIC' ELSE n.grantee::regrole::text END)
+  FROM needed n
   LEFT JOIN objects o USING (kind, name)  -- for an unknown name, the GRANT fails and names it
- WHERE NOT EXISTS (SELECT
-                     FROM aclexplode(o.acl) a
-                    WHERE a.grantee = to_regrole(quote_ident(r.role)) AND a.privilege_type = w.privilege);
+ WHERE NOT EXISTS (SELECT FROM aclexplode(o.acl) a WHERE a.grantee = n.grantee AND a.privilege_type = n.privilege)
+ UNION ALL
+SELECT format('COMMENT ON SCHEMA %I IS %L', n.nspname, c.comment)
+  FROM schemas n, choice c
+ WHERE n.nspname = 'pgcursus_internal' AND n.comment IS DISTINCT FROM c.comment;

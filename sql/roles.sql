@@ -7,7 +7,7 @@
 -- * pgcursus_DATABASE_owner: the same with the database name. It is used when the plain names belong to another
 --   installation, because roles are cluster-wide and installations must be isolated.
 -- * Any other name: the installing user could not create roles. pgcursus_DATABASE_broker, _reader and _writer are used
---   if an administrator has created them.
+--   if an administrator has created them. grants.sql records that choice, because the database can be renamed.
 --
 -- Once chosen, the owner does not change with the migrating user. A schema owned by a user that could have roles was
 -- restored without its owner, and is reassigned. ownership_sql in migrate.c implements the same rule. The migrator
@@ -19,6 +19,7 @@ DECLARE
                                                  ELSE md5(current_database()) END;
   _owner  pg_roles;
   _prefix text;  -- NULL: no roles
+  _kept   text;  -- the prefix of a restored schema
   _role   text;
   _schema text;
 BEGIN
@@ -32,9 +33,15 @@ BEGIN
     SELECT FROM pg_roles r
      WHERE r.rolname IN ('pgcursus_owner', _database || '_owner')
        AND pg_has_role(_owner.oid, r.oid, 'MEMBER')) THEN
+    SELECT left(r.rolname, -7) INTO _kept
+      FROM pg_namespace n, pg_roles r
+     WHERE n.nspname = 'pgcursus_internal' AND r.rolname ~ '^pgcursus(_.+)?_broker$'
+       AND pg_has_role(_owner.oid, r.oid, 'MEMBER')
+       AND (r.oid IN (SELECT a.grantee FROM aclexplode(n.nspacl) a)
+            OR starts_with(obj_description(n.oid, 'pg_namespace'), format('Roles: %s_*.', left(r.rolname, -7))));
     -- Use the first prefix whose roles do not exist or are already granted to this user.
     SELECT c.prefix INTO _prefix
-      FROM unnest(ARRAY['pgcursus', _database]) WITH ORDINALITY AS c (prefix, priority)
+      FROM unnest(array_remove(ARRAY[_kept, 'pgcursus', _database], NULL)) WITH ORDINALITY AS c (prefix, priority)
      CROSS JOIN LATERAL (
        SELECT count(*) AS present, bool_and(pg_has_role(current_user, r.oid, 'MEMBER')) AS is_member
          FROM pg_roles r
@@ -109,6 +116,13 @@ BEGIN
   FOREACH _schema IN ARRAY ARRAY['pgcursus', 'pgcursus_internal'] LOOP
     IF to_regnamespace(_schema) IS NULL THEN
       EXECUTE format('CREATE SCHEMA %I AUTHORIZATION %I', _schema, _owner.rolname);
+      FOR _role IN  -- undo ALTER DEFAULT PRIVILEGES; grants.sql handles PUBLIC
+        SELECT a.grantee::regrole
+          FROM pg_namespace n, aclexplode(n.nspacl) a
+         WHERE n.nspname = _schema AND a.grantee NOT IN (0, n.nspowner)
+      LOOP
+        EXECUTE format('REVOKE ALL ON SCHEMA %I FROM %s', _schema, _role);
+      END LOOP;
     ELSIF (SELECT pg_get_userbyid(n.nspowner) <> _owner.rolname FROM pg_namespace n WHERE n.nspname = _schema) THEN
       EXECUTE format('ALTER SCHEMA %I OWNER TO %I', _schema, _owner.rolname);
     END IF;
@@ -142,6 +156,10 @@ BEGIN
     SELECT format('ROUTINE %s', p.oid::regprocedure)
       FROM pg_proc p
      WHERE p.pronamespace = ANY (_schemas) AND p.proowner <> _owner
+    UNION ALL
+    SELECT format('TYPE %s', t.oid::regtype)
+      FROM pg_type t
+     WHERE t.typnamespace = ANY (_schemas) AND t.typtype IN ('d', 'e') AND t.typowner <> _owner
   LOOP
     EXECUTE format('ALTER %s OWNER TO %I', _object.name, pg_get_userbyid(_owner));
   END LOOP;

@@ -363,14 +363,16 @@ static bool is_missing(const struct history *history, const struct embedded_file
 }
 
 /* Creates all objects as the schema's owner. The files qualify every name with the schema. */
-static bool apply_all(struct migration *migration, const struct history *history) {
+static bool apply_all(struct migration *migration, struct history *history) {
   const char *limit = lock_wait_limit(&migration->wait);
   lock_wait_release(&migration->wait);
   if (!apply_roles(migration, limit) || !begin(migration, limit) ||
-      !execute(migration,
-               "SELECT set_config('role', pg_get_userbyid(nspowner), true)"
-               "  FROM pg_namespace WHERE nspname = 'pgcursus'",
-               "could not switch to the schema owner")) {
+      !execute_file(migration, &embedded_prepare)) {
+    return false;
+  }
+  /* prepare.sql has restored the history of a schema-only dump. */
+  if (history->exists && PQntuples(history->applied) == 0 &&
+      (!history_read(migration, history) || !check_history(migration, history))) {
     return false;
   }
   unsigned missing = 0;
@@ -494,6 +496,9 @@ static bool reject_outdated(struct migration *migration, const struct history *h
   if (!history->owned) {
     return fail(migration,
                 "roles are missing, or objects in schema pgcursus have the wrong owner: %s", hint);
+  }
+  if (PQntuples(history->applied) == 0) {
+    return fail(migration, "the tables of pgcursus are empty, as in a schema-only dump: %s", hint);
   }
   const struct embedded_file *missing = next_migration(history);
   const char *different = missing ? missing->name : different_file(history);

@@ -1,10 +1,12 @@
 """The migrator: empty, current, modified, newer and restored databases; concurrent runs; privileges."""
 
+import itertools
+import lzma
 import subprocess
 
 import pytest
 
-from harness import BROKER, SLOWNESS, SqlSession, dsn_with, sql
+from harness import BROKER, ROOT, SLOWNESS, SqlSession, dsn_with, sql
 
 TIMEOUT = 30 * SLOWNESS
 SCHEMAS = "('pgcursus'::regnamespace, 'pgcursus_internal'::regnamespace)"
@@ -63,7 +65,7 @@ def create_topic(topic):
 
 def apply_printed_script(dsn):
     script = subprocess.check_output([BROKER, "migrate", "--print"], text=True, timeout=TIMEOUT)
-    command = ["psql", "-X", "-q", "-1", "-v", "ON_ERROR_STOP=1", "-f", "-", dsn]
+    command = ["psql", "-X", "-q", "-v", "ON_ERROR_STOP=1", "-f", "-", dsn]
     return subprocess.run(command, input=script, text=True, capture_output=True, timeout=TIMEOUT)
 
 
@@ -298,3 +300,172 @@ def test_changing_the_owner_of_the_schema_moves_an_installation_to_roles_of_its_
     assert sorted(sql(database, users)) == [
         [f"pgcursus_apart_{role}"] for role in ("broker", "owner", "reader", "writer")
     ]
+
+
+# ---- default privileges, renamed databases and schema-only dumps ---------------------------------
+
+
+def run_script(dsn):
+    done = apply_printed_script(dsn)
+    assert done.returncode == 0, done.stderr
+
+
+ROLE_NAMES = (f"role_{number}" for number in itertools.count())
+in_both_ways = pytest.mark.parametrize("install", [migrate, run_script])
+
+
+def owned_database(cluster, name, owner=None, attributes=""):
+    """Creates a database, and by default a role of the same name that owns it. Returns the owner's connection."""
+    if owner is None:
+        sql(cluster.dsn, f"CREATE ROLE {name} LOGIN {attributes}")
+    sql(cluster.dsn, f"CREATE DATABASE {name} OWNER {owner or name}")
+    return dsn_with(cluster.dsn, dbname=name, user=owner or name)
+
+
+def dump_of(dsn, *options):
+    return subprocess.check_output(["pg_dump", *options, dsn], text=True, timeout=TIMEOUT)
+
+
+def first_release():
+    """The dump of a populated database of release 0.1.0."""
+    return lzma.decompress((ROOT / "tests/vectors/schema-0.1.0.sql.xz").read_bytes()).decode()
+
+
+def grant_by_default(dsn, owner, role):
+    for kind in "SCHEMAS", "TABLES", "SEQUENCES", "FUNCTIONS", "TYPES":
+        sql(dsn, f"ALTER DEFAULT PRIVILEGES FOR ROLE {owner} GRANT ALL ON {kind} TO {role} WITH GRANT OPTION")
+
+
+def granted_objects(dsn, role):
+    query = f"""SELECT o.identity FROM pg_shdepend d, pg_identify_object(classid, objid, 0) o
+                 WHERE refobjid = '{role}'::regrole AND deptype = 'a' AND o.identity ~ '^pgcursus'
+                   AND dbid = (SELECT oid FROM pg_database WHERE datname = current_database())"""
+    return {name for [name] in sql(dsn, query)}
+
+
+@pytest.mark.slow
+@in_both_ways
+def test_new_objects_do_not_inherit_default_privileges(cluster, outsider, install):
+    dsn = owned_database(cluster, next(ROLE_NAMES))
+    grant_by_default(dsn, "CURRENT_USER", outsider)
+    sql(dsn, "ALTER DEFAULT PRIVILEGES REVOKE USAGE ON TYPES FROM PUBLIC")
+    install(dsn)
+    assert granted_objects(dsn, outsider) == set()
+    assert sql(dsn, f"SELECT has_type_privilege('{outsider}', 'pgcursus.log_record', 'USAGE')") == [["t"]]
+    sql(dsn, "SELECT pgcursus_internal.create_disk_reserve(8192)")
+    assert granted_objects(dsn, outsider) == set()
+
+    sql(
+        dsn,
+        f"""GRANT USAGE ON SCHEMA pgcursus TO {outsider}; GRANT SELECT ON pgcursus.audit_log TO {outsider};
+            GRANT EXECUTE ON FUNCTION pgcursus.list_users TO {outsider};
+            DROP FUNCTION pgcursus.remove_user; {OUTDATE_A_FUNCTION}""",
+    )
+    install(dsn)  # an upgrade that adds a public function
+    assert granted_objects(dsn, outsider) == {"pgcursus", "pgcursus.audit_log", "pgcursus.list_users()"}
+
+
+@pytest.mark.slow
+@in_both_ways
+def test_inherited_privileges_are_revoked_and_documented_grants_are_kept(empty_database, outsider, install):
+    auditor = next(ROLE_NAMES)
+    grant_by_default(empty_database, "postgres", f"{outsider}, pgcursus_reader")
+    sql(empty_database, first_release())
+    sql(
+        empty_database,
+        f"""CREATE ROLE {auditor}; GRANT USAGE ON SCHEMA pgcursus TO {auditor};
+            GRANT SELECT ON pgcursus.audit_log TO {auditor}; GRANT EXECUTE ON FUNCTION pgcursus.list_users TO {auditor}""",
+    )
+    assert "pgcursus_internal.cluster_settings" in granted_objects(empty_database, outsider)
+    install(empty_database)
+    assert granted_objects(empty_database, outsider) == set()
+    assert granted_objects(empty_database, auditor) == {"pgcursus", "pgcursus.audit_log", "pgcursus.list_users()"}
+    readable = granted_objects(empty_database, "pgcursus_reader")
+    assert "pgcursus.records" in readable
+    assert not readable & {"pgcursus.audit_log", "pgcursus.list_users()", "pgcursus_internal.cluster_settings"}
+    assert "schema migrated" not in migrate(empty_database)
+
+
+def may_publish(dsn, role):
+    statement = f"SET ROLE {role}; SELECT pgcursus.publish('t', payload => 'a')"
+    return is_permitted(dsn_with(dsn, user="postgres"), statement)
+
+
+@pytest.mark.slow
+@in_both_ways
+def test_the_roles_keep_their_privileges_when_the_database_is_renamed(cluster, install):
+    name = next(ROLE_NAMES)
+    dsn, writer = owned_database(cluster, name), f"pgcursus_{name}_writer"
+    sql(cluster.dsn, f"CREATE ROLE {writer}")
+    install(dsn)
+    sql(dsn, create_topic("t") + "COMMENT ON SCHEMA pgcursus_internal IS NULL")  # as in release 0.1.0
+    sql(cluster.dsn, f"ALTER DATABASE {name} RENAME TO {name}_old")
+    dsn = dsn_with(dsn, dbname=f"{name}_old")
+    install(dsn)
+    assert may_publish(dsn, writer)
+
+    sql(cluster.dsn, f"CREATE ROLE pgcursus_{name}_old_writer")
+    install(dsn)
+    assert may_publish(dsn, writer) and not may_publish(dsn, f"pgcursus_{name}_old_writer")
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("attributes", ["NOCREATEROLE", "CREATEROLE"])
+def test_a_restore_under_another_name_keeps_the_roles_only_for_the_same_user(cluster, attributes):
+    name = attributes.lower() + "_shop"
+    dsn, writer = owned_database(cluster, name, attributes=attributes), f"pgcursus_{name}_writer"
+    sql(cluster.dsn, f"CREATE ROLE {writer}")
+    migrate(dsn)
+    sql(dsn, create_topic("t"))
+    dump = dump_of(dsn, "--no-owner", "--no-privileges")
+    for owner in name, None:
+        copy = owned_database(cluster, f"{name}_{'copy' if owner else 'foreign'}", owner, attributes)
+        sql(copy, dump)
+        migrate(copy)
+        assert may_publish(copy, writer) == (owner == name)
+
+
+def row_counts(dsn):
+    query = """SELECT format('SELECT %L, count(*) FROM %s', relname, oid::regclass) FROM pg_class
+                WHERE relnamespace = 'pgcursus_internal'::regnamespace AND relkind IN ('r', 'm') \\gexec"""
+    return dict(sql(dsn, query))
+
+
+@pytest.mark.slow
+@in_both_ways
+@pytest.mark.parametrize("is_old, options", [(False, []), (False, ["-Ox", "--no-comments"]), (True, ["-Ox"])])
+def test_a_schema_only_dump_becomes_a_new_installation(cluster, database, start_broker, install, is_old, options):
+    fresh, source, copy = row_counts(database), database, cluster.create_database(template=None)
+    if is_old:
+        source = cluster.create_database(template=None)
+        sql(source, first_release())
+    sql(source, "CREATE OR REPLACE VIEW pgcursus_internal.newest_batches AS TABLE pgcursus_internal.record_batches_3")
+    sql(copy, dump_of(source, "--schema-only", *options))
+    install(copy)
+    assert row_counts(copy) == fresh
+    assert sql(copy, "SELECT table_number FROM pgcursus_internal.storage_tables WHERE state = 'newest'") == [["3"]]
+    with start_broker(copy, no_migrate=True).client() as client:
+        client.call("CREATE", topic="t", partitions=1)
+        assert client.publish("t", "x")["last_offset"] == 0
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    "change, option, error",
+    [
+        ("", "--section=pre-data", "not a complete schema-only dump"),
+        ("", "--exclude-table-data=*.schema_migrations", "not a complete schema-only dump"),
+        (
+            "CREATE OR REPLACE VIEW pgcursus_internal.applied_migrations (version, name, checksum) AS"
+            " VALUES (9999, 'migrations/9999_future.sql', 'x')",
+            "--schema-only",
+            "newer",
+        ),
+    ],
+)
+def test_a_partial_or_newer_dump_is_rejected(database, empty_database, change, option, error):
+    sql(database, change)
+    sql(empty_database, dump_of(database, option))
+    assert error in rejection(empty_database)
+    assert error in apply_printed_script(empty_database).stderr
+    assert sql(empty_database, "TABLE pgcursus_internal.schema_migrations") == []

@@ -14,12 +14,21 @@ LANGUAGE plpgsql VOLATILE
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 SET default_tablespace = ''
 AS $$
+DECLARE
+  _role text;
 BEGIN
   IF to_regclass('disk_reserve') IS NOT NULL THEN
     DROP MATERIALIZED VIEW disk_reserve;
   END IF;
   EXECUTE format('CREATE MATERIALIZED VIEW disk_reserve WITH (fillfactor = 10, autovacuum_enabled = off) AS'
                  ' SELECT %L::char(420) AS filler FROM generate_series(1, %s)', '', _bytes / 8192);
+  FOR _role IN  -- undo ALTER DEFAULT PRIVILEGES
+    SELECT CASE a.grantee WHEN 0 THEN 'public' ELSE pg_get_userbyid(a.grantee)::text END
+      FROM pg_class c, aclexplode(c.relacl) a
+     WHERE c.oid = to_regclass('disk_reserve') AND a.grantee <> c.relowner
+  LOOP
+    EXECUTE format('REVOKE ALL ON disk_reserve FROM %I', _role);
+  END LOOP;
   RETURN true;
 EXCEPTION WHEN disk_full OR lock_not_available THEN
   RETURN false;
