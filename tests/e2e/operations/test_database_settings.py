@@ -123,6 +123,24 @@ def test_a_database_whose_encoding_is_not_utf8_is_rejected(cluster, encoding):
     assert sql(dsn, "SELECT to_regnamespace('pgcursus')") == [[""]]
 
 
+@pytest.mark.slow
+def test_keywords_in_upper_case_work_in_a_turkish_database(cluster):
+    if not sql(cluster.dsn, "SELECT 1 FROM pg_collation WHERE collname = 'tr-x-icu'"):
+        pytest.skip("the server was built without ICU")
+    sql(cluster.dsn, "CREATE DATABASE turkish TEMPLATE template0 LOCALE_PROVIDER icu ICU_LOCALE 'tr-TR'")
+    dsn = dsn_with(cluster.dsn, dbname="turkish")
+    assert migrate(dsn).returncode == 0
+    sql(dsn, "SELECT pgcursus.create_topic('t'); SELECT pgcursus.read('t', 0, isolation => 'READ_COMMITTED')")
+    add = [CLI, "user", "add", "u", "--permissions", "ADMIN", "--database", dsn]
+    subprocess.run(add, input=b"a long enough password\n", check=True, capture_output=True)
+    configure = """SELECT pgcursus_internal.set_group_configs('q', '{"share.isolation.level": "READ_UNCOMMITTED"}',
+                                                              false, false);
+                   SET search_path = pgcursus_internal; SELECT reads_uncommitted FROM queue_policy('q')"""
+    assert sql(dsn, configure) == [[""], ["t"]]
+    hidden = """SELECT pgcursus_internal.changed_fields('{}', '{"CREDENTIAL": "secret"}')"""
+    assert "secret" not in str(sql(dsn, hidden))
+
+
 @pytest.mark.parametrize(
     "setting, value", [("session_replication_role", "replica"), ("default_transaction_read_only", "on")]
 )

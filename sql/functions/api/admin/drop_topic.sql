@@ -25,7 +25,7 @@ BEGIN
   -- An older snapshot would hide the groups, transactions and outboxes that use the topic.
   IF current_setting('transaction_isolation') IN ('repeatable read', 'serializable') THEN
     RAISE EXCEPTION USING ERRCODE = 'invalid_transaction_state',
-      MESSAGE = format('cannot drop topic "%s" at isolation level %s', topic, upper(current_setting('transaction_isolation'))),
+      MESSAGE = format('cannot drop topic "%s" at isolation level %s', topic, upper(current_setting('transaction_isolation') COLLATE "C")),
       HINT = 'Use a READ COMMITTED transaction.';
   END IF;
   PERFORM force_synchronous_commit();

@@ -13,5 +13,6 @@ SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
   SELECT a.resource_type, a.resource_name, a.pattern_type, a.principal, a.host, a.operation, a.permission
     FROM acl_entries a
-   ORDER BY a.resource_type, a.resource_name, a.pattern_type, a.principal, a.host, a.operation, a.permission
+   ORDER BY a.resource_type COLLATE "C", a.resource_name, a.pattern_type COLLATE "C", a.principal, a.host,
+            a.operation COLLATE "C", a.permission COLLATE "C"
 $$;

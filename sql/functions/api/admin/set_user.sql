@@ -21,7 +21,7 @@ LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
 DECLARE
-  _granted      text[] := ARRAY(SELECT DISTINCT lower(p.name) FROM unnest(_permissions) AS p (name) ORDER BY 1);
+  _granted      text[] := ARRAY(SELECT DISTINCT lower(p.name COLLATE "C") FROM unnest(_permissions) AS p (name) ORDER BY 1);
   _has_password boolean := num_nonnulls(_scram_sha256, _scram_sha512) > 0;
   _is_new       boolean;
 BEGIN

@@ -37,8 +37,8 @@ DECLARE
   _stable     bigint;
   _committed  boolean;
 BEGIN
-  _committed := lower(read.isolation) = 'read_committed';
-  IF lower(read.isolation) IS DISTINCT FROM 'read_uncommitted' AND _committed IS NOT TRUE THEN
+  _committed := lower(read.isolation COLLATE "C") = 'read_committed';
+  IF lower(read.isolation COLLATE "C") IS DISTINCT FROM 'read_uncommitted' AND _committed IS NOT TRUE THEN
     RAISE EXCEPTION USING ERRCODE = 'invalid_parameter_value',
       MESSAGE = format('invalid isolation level "%s"', read.isolation),
       HINT = 'Use read_committed or read_uncommitted.';

@@ -41,7 +41,7 @@ BEGIN
     _offset := reset_offset.target::bigint;
   ELSIF reset_offset.target ~ '^[0-9]{1,2}:[0-9]{2}(:[0-9]{2})?$' THEN
     _time := (current_date + reset_offset.target::time)::timestamptz;
-  ELSIF reset_offset.target ~* ' ago$' THEN
+  ELSIF reset_offset.target COLLATE "C" ~* ' ago$' THEN
     _time := now() + reset_offset.target::interval;
   ELSIF reset_offset.target IS NULL THEN
     RAISE EXCEPTION USING ERRCODE = 'invalid_parameter_value', MESSAGE = 'target must not be null';

@@ -7,7 +7,7 @@ RETURNS jsonb
 LANGUAGE sql STABLE
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
-  SELECT coalesce(jsonb_object_agg(k.name, CASE WHEN k.name ~* 'passw|secret|token|credential|jaas|key|user.info'
+  SELECT coalesce(jsonb_object_agg(k.name, CASE WHEN k.name COLLATE "C" ~* 'passw|secret|token|credential|jaas|key|user.info'
                                                 THEN '"[hidden]"' ELSE _new -> k.name END), '{}')
     FROM jsonb_object_keys(_old || _new) AS k (name)
    WHERE coalesce(_old -> k.name, 'null') <> coalesce(_new -> k.name, 'null')

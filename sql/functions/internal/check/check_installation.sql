@@ -23,7 +23,7 @@ AS $$
    UNION ALL
   SELECT 'connection_limit', 'warning',
          format('The %s %s allows %s connections, but the brokers may open %s.', l.kind, l.name, l.maximum, _connections),
-         format('Lower max_database_connections, or run: ALTER %s %I CONNECTION LIMIT -1;', upper(l.kind), l.name)
+         format('Lower max_database_connections, or run: ALTER %s %I CONNECTION LIMIT -1;', upper(l.kind COLLATE "C"), l.name)
     FROM pg_roles r, pg_database d,
          LATERAL (VALUES ('role', r.rolname, r.rolconnlimit), ('database', d.datname, d.datconnlimit)) AS l (kind, name, maximum)
    WHERE r.rolname = session_user AND NOT r.rolsuper AND d.datname = current_database()

@@ -55,7 +55,7 @@ AS $$
    WHERE coalesce(r.is_bad, s.reset_val = r.bad_value)
    UNION ALL
   SELECT 'pending_restart', 'notice',
-         format('Changed settings have not taken effect: %s.', string_agg(s.name, ', ' ORDER BY s.name)), 'Restart PostgreSQL.'
+         format('Changed settings have not taken effect: %s.', string_agg(s.name, ', ' ORDER BY s.name COLLATE "C")), 'Restart PostgreSQL.'
     FROM pg_settings s
    WHERE s.pending_restart
   HAVING count(*) > 0

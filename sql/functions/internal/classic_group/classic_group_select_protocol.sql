@@ -28,6 +28,6 @@ AS $$
           ORDER BY p.ordinal
           LIMIT 1) b
    GROUP BY b.name
-   ORDER BY count(*) DESC, bool_or(v.member_id = _leader_id) DESC, b.name
+   ORDER BY count(*) DESC, bool_or(v.member_id = _leader_id) DESC, b.name COLLATE "C"
    LIMIT 1
 $$;

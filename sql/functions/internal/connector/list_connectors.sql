@@ -14,7 +14,7 @@ BEGIN
   RETURN QUERY
   SELECT c.name, c.type, c.state, c.error, c.broker, f.names, f.texts, c.records, c.skipped, c.failures, c.last_step_at
     FROM connectors c
-   CROSS JOIN LATERAL (SELECT array_agg(e.key ORDER BY e.key) AS names, array_agg(e.value ORDER BY e.key) AS texts
+   CROSS JOIN LATERAL (SELECT array_agg(e.key ORDER BY e.key COLLATE "C") AS names, array_agg(e.value ORDER BY e.key COLLATE "C") AS texts
                          FROM jsonb_each_text(c.config) e) f
    WHERE _name IS NULL OR c.name = _name
    ORDER BY c.name COLLATE "C";

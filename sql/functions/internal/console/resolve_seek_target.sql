@@ -21,7 +21,7 @@ BEGIN
   END IF;
   BEGIN
     _time := CASE WHEN _at ~ '^[0-9]{1,2}:[0-9]{2}(:[0-9]{2})?$' THEN (current_date + _at::time)::timestamptz
-                  WHEN _at ~* ' ago$' THEN now() + _at::interval
+                  WHEN _at COLLATE "C" ~* ' ago$' THEN now() + _at::interval
                   ELSE _at::timestamptz END;
   EXCEPTION WHEN data_exception THEN
     PERFORM raise_error('offsets_rejected', jsonb_build_object('reason', format(

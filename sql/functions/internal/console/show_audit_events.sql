@@ -29,7 +29,8 @@ BEGIN
            WHERE a.event_id >= _first AND a.event_id < _end
              AND (_principal IS NULL OR a.principal = _principal) AND (_outcome IS NULL OR a.outcome = _outcome)
              AND (_search IS NULL
-                  OR strpos(lower(concat_ws(' ', a.operation, a.object_type, a.object_name, a.address)), lower(_search)) > 0)
+                  OR strpos(lower(concat_ws(' ', a.operation, a.object_type, a.object_name, a.address) COLLATE "C"),
+                            lower(_search COLLATE "C")) > 0)
            ORDER BY a.event_id DESC
            LIMIT _limit) p;
   IF NOT EXISTS (SELECT FROM audit_events e WHERE e.event_id < older) THEN

@@ -30,7 +30,7 @@ AS $$
         JOIN topic_definitions t ON t.name = p.topic
        WHERE p."group" = g."group") l
    WHERE (_names IS NULL OR g."group" IN (SELECT unnest(_names)))
-     AND (_search IS NULL OR position(lower(_search) IN lower(g."group")) > 0)
+     AND (_search IS NULL OR position(lower(_search COLLATE "C") IN lower(g."group" COLLATE "C")) > 0)
      AND (_type IS NULL OR g.type = _type)
      AND (_hidden IS NULL OR NOT g.topics && string_to_array(_hidden, ','))
    ORDER BY CASE WHEN NOT _by_name THEN l.lag END DESC, g."group"

@@ -16,6 +16,6 @@ AS $$
                              'is_synchronous', r.sync_state IN ('sync', 'quorum'),
                              'delay_seconds', coalesce(extract(epoch FROM r.replay_lag), 0),
                              'lag_bytes', pg_wal_lsn_diff(pg_current_wal_lsn(), r.replay_lsn))
-                             ORDER BY r.application_name), '[]')
+                             ORDER BY r.application_name COLLATE "C"), '[]')
                       FROM pg_stat_replication r) END
 $$;

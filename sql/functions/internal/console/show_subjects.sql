@@ -12,7 +12,7 @@ AS $$
   SELECT v.subject, t.schema_type, v.version, v.schema_id, s.count, r.compatibility, v.registered_at
     FROM (SELECT v.subject, max(v.version) AS latest, count(*) AS count
             FROM subject_versions v
-           WHERE NOT v.is_deleted AND strpos(lower(v.subject COLLATE "default"), lower(coalesce(_search, ''))) > 0
+           WHERE NOT v.is_deleted AND strpos(lower(v.subject COLLATE "C"), lower(coalesce(_search, '') COLLATE "C")) > 0
            GROUP BY v.subject) s
     JOIN subject_versions v ON v.subject = s.subject AND v.version = s.latest
     JOIN schema_texts t USING (schema_id)

@@ -18,7 +18,7 @@ AS $$
              WHERE NOT _configured ? u.principal
             UNION ALL
             SELECT c.key, c.value, 'configuration', NULL FROM jsonb_each(_configured) c) a
-     WHERE strpos(lower(a.principal), lower(coalesce(_search, '') COLLATE "C")) > 0)
+     WHERE strpos(lower(a.principal COLLATE "C"), lower(coalesce(_search, '') COLLATE "C")) > 0)
   SELECT (SELECT coalesce(json_agg(p ORDER BY p.principal), '[]')
             FROM (SELECT * FROM found f ORDER BY f.principal LIMIT _limit OFFSET greatest(_skip, 0)) p),
          (SELECT count(*) FROM found)

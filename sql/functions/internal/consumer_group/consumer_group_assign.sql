@@ -17,7 +17,7 @@ DECLARE
   _pool_count int := 0;
   _has_moved  boolean;
 BEGIN
-  SELECT coalesce(mode() WITHIN GROUP (ORDER BY m.server_assignor DESC), 'uniform') INTO _g.protocol
+  SELECT coalesce(mode() WITHIN GROUP (ORDER BY m.server_assignor COLLATE "C" DESC), 'uniform') INTO _g.protocol
     FROM group_members m
    WHERE m.group_id = _g.group_id;
   _g.subscribed_topics := ARRAY(SELECT DISTINCT unnest(m.topics || m.regex_topics)

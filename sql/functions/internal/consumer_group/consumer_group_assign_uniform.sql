@@ -32,7 +32,7 @@ BEGIN
     ), slots AS (
       (SELECT l.id, l.held, k
          FROM loads l, generate_series(1, least(_size, l.max_cost - l.other)) AS k
-        ORDER BY l.other + k, k > l.held, l.id
+        ORDER BY l.other + k, k > l.held, l.id COLLATE "C"
         LIMIT _size)
       UNION ALL
       SELECT l.id, l.held, 0 FROM loads l
@@ -53,7 +53,7 @@ BEGIN
   END LOOP;
 
   -- Members take turns, which spreads each topic over them.
-  _vacancies := ARRAY(SELECT v.id FROM unnest(_vacancies, _turns) AS v (id, turn) ORDER BY v.turn, v.id);
+  _vacancies := ARRAY(SELECT v.id FROM unnest(_vacancies, _turns) AS v (id, turn) ORDER BY v.turn, v.id COLLATE "C");
   FOR _row IN
     SELECT a.ctid
       FROM group_assignments a

@@ -12,7 +12,7 @@ BEGIN
   FOR _config IN
     SELECT c.key, btrim(c.value) AS value, r.* FROM jsonb_each_text(_configs) c JOIN group_config_rules() r ON r.name = c.key
   LOOP
-    IF (CASE WHEN _config.min IS NULL THEN _config.value !~* ('^(' || _config.pattern || ')$')
+    IF (CASE WHEN _config.min IS NULL THEN _config.value COLLATE "C" !~* ('^(' || _config.pattern || ')$')
              WHEN _config.value !~ '^[-+]?[0-9]{1,18}$' THEN true
              ELSE _config.value::bigint NOT BETWEEN _config.min AND _config.max END) THEN
       RETURN format('invalid value "%s" for group config "%s": expected %s', left(_config.value, 100), _config.name,

@@ -7,5 +7,5 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.required_standbys(_names text)
 RETURNS int
 LANGUAGE sql IMMUTABLE
 AS $$
-  SELECT coalesce(substring(_names FROM E'^\\s*(?:(?:[Ff][Ii][Rr][Ss][Tt]|[Aa][Nn][Yy])\\s+)?(\\d+)\\s*\\(')::int, 1)
+  SELECT coalesce(substring(_names COLLATE "C" FROM E'^\\s*(?:(?:[Ff][Ii][Rr][Ss][Tt]|[Aa][Nn][Yy])\\s+)?(\\d+)\\s*\\(')::int, 1)
 $$;

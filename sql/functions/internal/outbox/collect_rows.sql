@@ -118,7 +118,7 @@ BEGIN
   ELSIF current_setting('transaction_isolation') IN ('repeatable read', 'serializable') THEN
     RAISE EXCEPTION USING ERRCODE = 'feature_not_supported', HINT = 'Use READ COMMITTED, or DELETE.',
       MESSAGE = format('cannot truncate table %s at isolation level %s because it has an outbox', TG_RELID::regclass,
-                       upper(current_setting('transaction_isolation'))),
+                       upper(current_setting('transaction_isolation') COLLATE "C")),
       DETAIL = 'TRUNCATE would also remove rows that the snapshot does not show, and they would get no tombstones.';
   ELSE
     -- The table itself, and partitions that were added after outbox() and so have no TRUNCATE triggers.

@@ -9,8 +9,8 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.queue_policy(_group text)
 RETURNS SETOF pgcursus_internal.queue_settings
 LANGUAGE sql STABLE ROWS 1
 AS $$
-  SELECT btrim(c.configs ->> 'share.auto.offset.reset') ILIKE 'latest',
-         upper(nullif(split_part(btrim(c.configs ->> 'share.auto.offset.reset'), ':', 2), ''))::interval,
+  SELECT btrim(c.configs ->> 'share.auto.offset.reset') COLLATE "C" ILIKE 'latest',
+         upper(nullif(split_part(btrim(c.configs ->> 'share.auto.offset.reset'), ':', 2), '') COLLATE "C")::interval,
          coalesce(c.configs ->> 'share.delivery.count.limit',
                   pgcursus_internal.group_config_default('share.delivery.count.limit'))::int,
          coalesce(c.configs ->> 'share.record.lock.duration.ms',
@@ -23,7 +23,7 @@ AS $$
                   pgcursus_internal.group_config_default('share.retention.hold.max.ms'))::bigint,
          (c.configs ->> 'share.partition.max.record.locks')::int,
          (c.configs ->> 'share.renew.acknowledge.enable')::boolean IS NOT FALSE,
-         (btrim(c.configs ->> 'share.isolation.level') ILIKE 'read_uncommitted') IS TRUE
+         (btrim(c.configs ->> 'share.isolation.level') COLLATE "C" ILIKE 'read_uncommitted') IS TRUE
     FROM (SELECT) one
     LEFT JOIN pgcursus_internal.group_configs c ON c.group_name = _group
 $$;

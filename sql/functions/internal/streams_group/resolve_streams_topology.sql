@@ -41,7 +41,7 @@ BEGIN
     RETURN;
   END IF;
 
-  SELECT 'internal topics are missing: ' || string_agg(i.name, ', ' ORDER BY i.name) INTO detail
+  SELECT 'internal topics are missing: ' || string_agg(i.name, ', ' ORDER BY i.name COLLATE "C") INTO detail
     FROM streams_internal_topics(_subtopologies) i
    WHERE NOT EXISTS (SELECT FROM topic_definitions t WHERE t.name = i.name);
   status := CASE WHEN detail IS NOT NULL THEN 'missing_internal_topics' END;

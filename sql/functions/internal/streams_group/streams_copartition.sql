@@ -18,7 +18,7 @@ BEGIN
     SELECT coalesce(max(t.count) FILTER (WHERE t.is_fixed), max(t.count)),
            CASE WHEN count(DISTINCT t.count) FILTER (WHERE t.is_fixed) > 1
                 THEN 'co-partitioned topics have different numbers of partitions: '
-                     || string_agg(format('%s has %s', t.name, t.count), ', ' ORDER BY t.name) FILTER (WHERE t.is_fixed) END
+                     || string_agg(format('%s has %s', t.name, t.count), ', ' ORDER BY t.name COLLATE "C") FILTER (WHERE t.is_fixed) END
       INTO _count, mismatch
       FROM (SELECT DISTINCT n.name, (counts -> n.name)::int, NOT _flexible ? n.name
               FROM jsonb_array_elements_text(_topics) AS n (name)) AS t (name, count, is_fixed);

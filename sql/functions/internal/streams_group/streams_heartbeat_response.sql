@@ -33,7 +33,7 @@ BEGIN
       SELECT i.definition || jsonb_build_object('partitions', _s.partition_counts -> i.name)
         FROM streams_internal_topics(streams_topology(_g.group_id)) i
        WHERE NOT EXISTS (SELECT FROM topic_definitions t WHERE t.name = i.name)
-       ORDER BY i.name
+       ORDER BY i.name COLLATE "C"
        LIMIT 100));
   END IF;
   RETURN _response;

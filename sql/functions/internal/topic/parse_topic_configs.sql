@@ -24,7 +24,7 @@ BEGIN
     SELECT s.key, s.value, jsonb_typeof(s.value) AS json_type, r.name, r.type, r.column_name
       FROM jsonb_each(_settings) s
       LEFT JOIN topic_config_rules() r ON r.name = s.key OR (r.column_name = s.key AND s.key = ANY (_aliases))
-     ORDER BY s.key
+     ORDER BY s.key COLLATE "C"
   LOOP
     _reason := CASE
       -- As in IncrementalAlterConfigs, an unknown config that was set through another protocol can be removed.

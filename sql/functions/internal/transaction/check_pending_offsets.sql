@@ -43,7 +43,7 @@ BEGIN
       _fence.fields := jsonb_build_object('group', _transaction.group_name);
     END IF;
     IF _fence.code IS NOT NULL THEN
-      RETURN _fence.code || (SELECT coalesce(string_agg(format(' %s=%s', f.key, f.value), '' ORDER BY f.key), '')
+      RETURN _fence.code || (SELECT coalesce(string_agg(format(' %s=%s', f.key, f.value), '' ORDER BY f.key COLLATE "C"), '')
                                FROM jsonb_each_text(_fence.fields) AS f (key, value));
     END IF;
     _regression := coalesce(_regression, _pending.regression);
