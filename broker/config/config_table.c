@@ -191,8 +191,11 @@ const struct config_setting config_settings[] = {
            "Time allowed for in-flight requests to finish after SIGTERM."),
     NUMBER(NULL, wait_poll_interval_ms, "500", 1, MAX_MS,
            "Interval at which waiting fetches poll PostgreSQL in case a notification was lost."),
-    NUMBER(NULL, sql_listen_interval_ms, "200", 1, MAX_MS,
-           "Interval between checks for new records in topics that SQL sessions listen() to."),
+    NUMBER(
+        NULL, sql_listen_interval_ms, "200", 1, MAX_MS,
+        "Interval between checks for new records in topics that SQL sessions listen() to. If "
+        "max_prepared_transactions is above 0, brokers also learn of changes made in SQL at this "
+        "interval."),
     NUMBER(NULL, high_watermark_check_interval_ms, "1000", 1, MAX_MS,
            "Interval between checks for high watermarks that a synchronous standby has caught up "
            "with."),

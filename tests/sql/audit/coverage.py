@@ -21,7 +21,7 @@ DATA_PLANE = set(
     end_transaction end_transaction_and_bump enqueue_record enqueue_record_batch expire_audit_events expire_buckets
     expire_dead_brokers expire_delegation_tokens expire_group_members expire_groups expire_producers
     expire_published_keys expire_srwv_transactions expire_transactional_ids extend fail_overdue_connector
-    find_unreplicated finish_object
+    find_unreplicated finish_object notify_brokers wake_listeners
     hold_high_watermarks join_group keep_group_offsets kv_delete kv_purge kv_put leave_group maintain_storage_tables nack_record
     object_append object_begin object_delete object_finish object_put publish publish_batch publish_batch_now
     publish_now publish_rows put_object put_value queue_worker_acquire queue_worker_settle record_audit_events

@@ -11,9 +11,10 @@ LANGUAGE plpgsql VOLATILE SECURITY DEFINER ROWS 5
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
 BEGIN
-  IF NOT EXISTS (SELECT FROM pg_locks l
-                  WHERE l.locktype = 'advisory' AND l.classid = 1885823845 AND l.objsubid = 2
-                    AND l.database = (SELECT d.oid FROM pg_database d WHERE d.datname = current_database())) THEN
+  IF current_setting('max_prepared_transactions') = '0'  -- see notify_brokers()
+     AND NOT EXISTS (SELECT FROM pg_locks l
+                      WHERE l.locktype = 'advisory' AND l.classid = 1885823845 AND l.objsubid = 2
+                        AND l.database = (SELECT d.oid FROM pg_database d WHERE d.datname = current_database())) THEN
     RETURN NEXT 'sql_listeners'::text;
   END IF;
   IF NOT EXISTS (SELECT FROM pg_locks l WHERE l.locktype = 'advisory' AND l.classid = 1885823846 AND l.objsubid = 2) THEN

@@ -1,9 +1,11 @@
--- wake_listeners: a housekeeping step that notifies the SQL sessions that have called listen() or kv_listen().
+-- wake_listeners: a housekeeping step that notifies the SQL sessions that have called listen() or kv_listen(),
+-- and sends the deferred notifications for brokers.
 --
 -- Arguments: none.
--- Returns:   done  topics and key-value buckets notified; more  always false.
+-- Returns:   done  topics and key-value buckets notified; more  as send_deferred_notifications().
 -- Errors:    none.
--- Tables:    pg_locks, topic_definitions, partition_states, record_batches, kv_buckets, kv_entries (read).
+-- Tables:    pg_locks, topic_definitions, partition_states, record_batches, kv_buckets, kv_entries (read), and as
+--            send_deferred_notifications().
 --
 -- Appends do not notify, because NOTIFY serializes the commits of all transactions that use it. The offsets of the last
 -- check are kept in a session setting to avoid writes, so a new session first notifies every listener once.
@@ -19,7 +21,7 @@ DECLARE
   _source   record;
 BEGIN
   done := 0::bigint;
-  more := false;
+  more := send_deferred_notifications();
   SELECT array_agg(DISTINCT l.objid::int) INTO _listened
     FROM pg_locks l
    WHERE l.locktype = 'advisory' AND l.classid = 1885823845 AND l.objsubid = 2
