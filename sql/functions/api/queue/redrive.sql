@@ -8,7 +8,7 @@
 -- Tables:    as redrive_queue().
 --
 -- Each dead letter is returned once, even by concurrent calls, and even if the source topic no longer has the record.
--- Workers receive no jobs of the topic until the caller commits. If the queue was rewound or the topic re-created, a
+-- Workers receive no jobs of their partitions until the caller commits. If the queue was rewound or the topic re-created, a
 -- dead letter is left in place, with a warning, until the queue has settled its offset. A record that a client has
 -- written to the dead-letter topic is never returned.
 CREATE OR REPLACE FUNCTION pgcursus.redrive("group" text, topic text)

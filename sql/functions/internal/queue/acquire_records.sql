@@ -11,7 +11,7 @@
 -- Errors:    as dead_letter_records().
 -- Tables:    queue_positions, queue_deliveries (written), partition_states, record_batches, transaction_states (read).
 --
--- The caller holds lock_queue() and the partition's consumer_lock_key().
+-- The caller holds lock_queue() and lock_queue_partition().
 CREATE OR REPLACE FUNCTION pgcursus_internal.acquire_records(
   _group_id bigint, _log_id bigint, _partition int, _holder text, _max_count bigint, _max_bytes bigint, _until timestamptz,
   _from_end boolean, _policy pgcursus_internal.queue_settings, _taken bigint)

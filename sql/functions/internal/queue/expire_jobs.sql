@@ -20,7 +20,7 @@ DECLARE
 BEGIN
   IF NOT pg_try_advisory_xact_lock_shared(group_lock_key(_group)) THEN
     RETURN _count;
-  ELSIF NOT pg_try_advisory_xact_lock(consumer_lock_key(_group_id, _log_id, _partition)) THEN
+  ELSIF NOT lock_queue_partition(_group_id, _log_id, _partition, 0) THEN
     RETURN _count;
   ELSIF NOT EXISTS (SELECT FROM unsettled_queues(_log_id, _partition, _end) q WHERE q.group_id = _group_id) THEN
     RETURN _count;  -- settled or deleted before the locks were acquired

@@ -24,9 +24,8 @@ DECLARE
   _step    record;
 BEGIN
   redriven := 0;
-  -- These locks also serialize concurrent calls.
-  PERFORM pg_advisory_xact_lock(consumer_lock_key(_group.group_id, _topic.log_id, n))
-     FROM generate_series(0, _topic.partition_count - 1) n;
+  -- This lock serializes concurrent calls, and covers the partitions without a position; see lock_queue_partition().
+  PERFORM pg_advisory_xact_lock(consumer_lock_key(_group.group_id, _topic.log_id, -1));
   _done := coalesce((SELECT p.offsets FROM redrive_progress p WHERE p.log_id = _letters_log_id AND p.group_name = _group.name), '{}');
   _before := coalesce((SELECT least(t.committed_limit, _before) FROM partition_tail(_letters_log_id, 0) t), 0);
   <<ranges>>

@@ -7,7 +7,7 @@
 --            insert_redriven_deliveries().
 --
 -- A dead letter keeps its source offset, so the queue must have passed that offset and have no job there. That holds
--- unless the queue was rewound or the topic re-created. The caller holds the consumer locks of all partitions.
+-- unless the queue was rewound or the topic re-created. Only the partitions that have dead letters are locked.
 CREATE OR REPLACE FUNCTION pgcursus_internal.redrive_records(
   _group pgcursus_internal.group_definitions, _topic pgcursus_internal.topic_definitions, _letters_log_id bigint,
   _offsets int8multirange, OUT redriven bigint, OUT skipped int8multirange)
@@ -19,6 +19,12 @@ DECLARE
 BEGIN
   redriven := 0;
   skipped := '{}';
+  PERFORM pg_advisory_xact_lock(consumer_lock_key(_group.group_id, _topic.log_id, p.partition))
+     FROM (SELECT DISTINCT substring(h ->> '__dlq.errors.partition' FROM '^[0-9]{1,9}$')::int AS partition
+             FROM stored_records(_letters_log_id, 0, _offsets) r, headers_of(r.headers) h
+            WHERE h ->> '__dlq.errors.group' = _group.name AND h ->> '__dlq.errors.topic' = _topic.name
+            ORDER BY 1) p
+    WHERE p.partition < _topic.partition_count;
   FOR _part IN
     WITH letters AS MATERIALIZED (
       SELECT r.*, drop_last_headers(r.headers, 1) AS signed_headers,

@@ -2,7 +2,7 @@
 --
 -- Tables:    queue_positions (written).
 --
--- The caller holds the partition's consumer_lock_key() or lock_group().
+-- The caller holds lock_queue_partition() or lock_group().
 CREATE OR REPLACE FUNCTION pgcursus_internal.store_queue_position(_position pgcursus_internal.queue_positions)
 RETURNS void
 LANGUAGE plpgsql VOLATILE

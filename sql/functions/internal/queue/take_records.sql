@@ -28,6 +28,7 @@ DECLARE
   _until           timestamptz := _now + _lease_ms * interval '1 millisecond';
   _partition_state record;
   _busy            int;  -- array index of a partition that another worker has locked
+  _is_locked       boolean := false;
   _taken           bigint := 0::bigint;
   _bytes           bigint;
   _room            bigint;
@@ -66,7 +67,7 @@ BEGIN
     IF _policy.max_leased IS NOT NULL THEN  -- an acknowledgement may make room, and sends no notification
       _next := least(_next, _now + interval '100 ms');
     END IF;
-    IF NOT pg_try_advisory_xact_lock(consumer_lock_key(_group_id, _partition_state.log_id, _partition_state.partition)) THEN
+    IF NOT lock_queue_partition(_group_id, _partition_state.log_id, _partition_state.partition, 0) THEN
       _busy := _partition_state.ordinal;
       CONTINUE;
     END IF;
@@ -85,8 +86,10 @@ BEGIN
     END LOOP;
   END LOOP;
 
-  IF (CASE WHEN _taken = 0 AND _busy IS NOT NULL
-           THEN await_queue_lock(_group_id, _log_ids[_busy], _partitions[_busy], _timeout_ms) END) THEN
+  IF _taken = 0 AND _busy IS NOT NULL THEN
+    _is_locked := lock_queue_partition(_group_id, _log_ids[_busy], _partitions[_busy], _timeout_ms);
+  END IF;
+  IF _is_locked THEN
     log_id := _log_ids[_busy];
     partition := _partitions[_busy];
     FOR offsets, delivery_count, is_redriven IN
