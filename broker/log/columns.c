@@ -196,6 +196,7 @@ void columns_add(struct columns *columns, const struct log_record *record) {
     begin_column(columns, COLUMN_PAYLOADS, 0);
   }
   add_nullable_bytes(columns, COLUMN_PAYLOADS, record->payload);
+  columns->has_payload = columns->has_payload || record->payload.data != NULL;
   add_nullable_bytes(columns, COLUMN_KEYS, record->key);
   add_optional_number(columns, COLUMN_TIMESTAMPS, record->has_timestamp, record->timestamp);
   raise_max_timestamp(columns, record->timestamp);
@@ -324,6 +325,7 @@ static void copy_all(struct columns *columns, const struct columns *other) {
 }
 
 void columns_merge(struct columns *columns, const struct columns *other) {
+  columns->has_payload = columns->has_payload || other->has_payload;
   if (columns->record_count == 0) {
     copy_all(columns, other);
     return;

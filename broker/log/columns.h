@@ -50,6 +50,7 @@ struct columns {
   size_t stored_bytes;                /* including the other variable-length fields */
   int64_t max_timestamp;              /* maximum of COLUMN_TIMESTAMPS, unless `lacks_timestamp` */
   bool lacks_timestamp;               /* some record has none and uses the append time */
+  bool has_payload;                   /* some record in `arrays` is not a tombstone */
   struct buffer arrays[COLUMN_COUNT]; /* empty: the column is NULL */
   struct buffer deliver_times; /* like `arrays`, but not stored; such a row cannot be merged */
   struct buffer producer_id;   /* of every record, unless COLUMN_PRODUCER_IDS is used */

@@ -1,4 +1,4 @@
--- Notifications from transactions that may be prepared.
+-- Notifications from transactions that may be prepared, and tombstones at the storage limit.
 
 -- The notifications of SQL clients while max_prepared_transactions is above 0, until a broker sends
 -- them; see notify_brokers().
@@ -11,3 +11,7 @@ CREATE TABLE pgcursus_internal.deferred_notifications (
 -- drop_topic() must work on a full disk. Allocate the first page, as for removed_logs.
 INSERT INTO pgcursus_internal.deferred_notifications (kind, payload) VALUES ('', '');
 DELETE FROM pgcursus_internal.deferred_notifications;
+
+-- The first value of storage_over_limit since usage last exceeded the limit; see
+-- is_exempt_from_storage_limit().
+CREATE SEQUENCE pgcursus_internal.storage_first_over_limit MINVALUE 0;

@@ -139,6 +139,8 @@ static bool may_merge(struct append_item *const *row, unsigned count,
   }
   if (first->rows->deliver_times.length || item->rows->deliver_times.length) return false;
   if (first->rows->is_packed || item->rows->is_packed) return false;
+  /* At the storage limit, a row is accepted only if it has nothing but tombstones. */
+  if (first->rows->has_payload != item->rows->has_payload) return false;
   if (!compression_allows_merge(first->rows, item->rows)) return false;
   return !first->rows->idempotent && !item->rows->idempotent && item->row_count == 1 &&
          item->log_id == first->log_id && item->partition == first->partition &&

@@ -1,5 +1,6 @@
 """max_storage_bytes. See docs/operations/storage-limit.md."""
 
+import contextlib
 import os
 import re
 import urllib.request
@@ -17,6 +18,7 @@ LIMIT = 12 << 20
 MESSAGE = rf"storage limit exceeded: \d+ bytes are in use, and max_storage_bytes is {LIMIT}"
 SETTINGS = dict(max_storage_bytes=LIMIT, removal_check_interval_ms=50)
 POLICY_VIOLATION = 44
+CREATE_COMPACTED = """SELECT pgcursus.create_topic('state', settings => '{"cleanup.policy": "compact"}')"""
 RANDOM_100_KB = "(SELECT string_agg(sha256(uuid_send(gen_random_uuid())), '') FROM generate_series(1, 3200))"
 
 
@@ -143,12 +145,63 @@ def test_the_limit_rejects_new_data_and_nothing_else(database, start_broker):
 
 
 @pytest.mark.slow
+def test_tombstones_for_a_compacted_topic_are_accepted_at_the_limit(database, start_broker):
+    broker = start_broker(database, **SETTINGS)
+    sql(database, f"SELECT pgcursus.create_topic('t'); {CREATE_COMPACTED}")
+    exceed_with_an_object(database, 120)
+    with contextlib.closing(kafka_wire.Client(broker.listen)) as kafka:
+        for topic, records, error in (
+            ("state", [("a", None), ("b", None)], 0),
+            ("state", [("a", None), ("b", "")], POLICY_VIOLATION),
+            ("t", [("a", None)], POLICY_VIOLATION),
+        ):
+            assert kafka.produce_batch(topic, kafka_wire.encode_batch(records))["error_code"] == error
+    assert Api(broker).post("/topics/state/records", {"records": [{"key": "k", "value": None}]})[0] == 200
+    assert cli_command.run(broker, "produce", "state", "-Z", "-K:", data=b"k:\n")[0] == 0  # CRS2
+    with srwv_wire.Client(broker.listen) as srwv:  # concurrent requests, which the broker could merge
+        values = [b"x", None] * 10
+        requests = [srwv.begin("produce", topic="state", records=[(b"k", value)]) for value in values]
+        for request, value in zip(requests, values):
+            with pytest.raises(srwv_wire.Rejected, match=MESSAGE) if value else contextlib.nullcontext():
+                srwv.finish(request)
+    for call in (
+        "publish('{}', 'k', NULL::text)",
+        "publish_now('{}', 'k', NULL::text)",
+        "publish_batch('{}', ARRAY['k'], ARRAY[NULL::text])",
+        "publish_batch_now('{}', ARRAY['k'], ARRAY[NULL::text])",
+    ):
+        sql(database, "SELECT pgcursus." + call.format("state"))
+        with pytest.raises(RuntimeError, match=MESSAGE):
+            sql(database, "SELECT pgcursus." + call.format("t"))
+
+
+@pytest.mark.slow
 def test_triggers_are_rejected_a_quarter_above_the_limit(database, start_broker):
     start_broker(database, **SETTINGS)
     sql(database, "SELECT pgcursus.create_topic('t'); CREATE TABLE o (id int); SELECT pgcursus.outbox('o', 't')")
     exceed_with_an_object(database, 200)
     with pytest.raises(RuntimeError, match=MESSAGE):
         sql(database, "INSERT INTO o VALUES (1)")
+
+
+@pytest.mark.slow
+def test_tombstones_can_add_only_a_quarter_of_the_limit(database, start_broker):
+    start_broker(database, **SETTINGS)
+    sql(database, CREATE_COMPACTED)
+    exceed_with_an_object(database, 200)
+    sql(
+        database,
+        "SELECT pgcursus.publish_batch_now('state', array_agg(r || int4send(n)), array_agg(NULL::bytea))"
+        f"  FROM (SELECT {RANDOM_100_KB} AS r) s, generate_series(1, 60) n",
+    )
+
+    def is_rejected():
+        try:
+            sql(database, "SELECT pgcursus.publish('state', 'k', NULL::text)")
+        except RuntimeError as error:
+            return re.search(MESSAGE, str(error))
+
+    wait_for(is_rejected, "the end of the allowance")
 
 
 @pytest.mark.slow

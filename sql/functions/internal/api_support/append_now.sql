@@ -17,15 +17,15 @@ DECLARE
   _chosen            int;
   _result            append_result;
 BEGIN
-  IF pg_sequence_last_value('storage_over_limit') > 0 THEN
-    PERFORM check_storage_limit();
-  END IF;
   PERFORM FROM batch_storage_guard;
   LOOP
     _found := publishable_topic(_topic, _partition, sql_role());
     PERFORM check_record_size(
       coalesce(octet_length(_payload), 0) + coalesce(octet_length(_key), 0) + coalesce(octet_length(_event_type), 0)
       + coalesce(octet_length(_metadata), 0) + coalesce(octet_length(_block), 0), _found.name, _found.max_batch_bytes);
+    IF pg_sequence_last_value('storage_over_limit') > 0 THEN
+      PERFORM check_storage_limit() WHERE NOT is_exempt_from_storage_limit(_found.log_id, ARRAY[_key], ARRAY[_payload]);
+    END IF;
     _chosen := choose_partition(_found.partitioner, _found.partition_count, _partition, _key);
     IF NOT _is_read_committed THEN
       -- The snapshot may be stale. This lock detects that the topic's log was replaced, and the primary key detects

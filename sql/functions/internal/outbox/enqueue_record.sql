@@ -36,7 +36,7 @@ BEGIN
     PERFORM check_log_not_removed(_log_id, _topic);
   END IF;
   IF pg_sequence_last_value('storage_over_limit') > 0 THEN
-    PERFORM check_storage_limit();
+    PERFORM check_storage_limit() WHERE NOT is_exempt_from_storage_limit(_log_id, ARRAY[_key], ARRAY[_payload]);
   END IF;
   IF _headers IS NOT NULL THEN
     _block := header_block(_headers);

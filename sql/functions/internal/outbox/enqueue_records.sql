@@ -23,7 +23,9 @@ BEGIN
     RAISE EXCEPTION USING ERRCODE = 'invalid_parameter_value',
       MESSAGE = format('each array must be null or have the same length as payloads (%s)', _count);
   END IF;
-  PERFORM check_storage_limit();
+  IF pg_sequence_last_value('storage_over_limit') > 0 THEN
+    PERFORM check_storage_limit() WHERE NOT is_exempt_from_storage_limit(_found.log_id, _keys, _payloads);
+  END IF;
   PERFORM check_log_not_removed(_found.log_id, _found.name);
   WITH staged AS (
     INSERT INTO outbox_records (

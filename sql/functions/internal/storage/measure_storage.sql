@@ -2,7 +2,8 @@
 --
 -- Arguments: _limit  max_storage_bytes; 0: none.
 -- Errors:    a warning when the limit is exceeded and when usage is back under it, which brokers write to their log.
--- Tables:    storage_used, storage_over_limit (written), broker_limits (locked), and as sample_table().
+-- Tables:    storage_used, storage_over_limit, storage_first_over_limit (written), broker_limits (locked), and as
+--            sample_table().
 --
 -- Storage tables count with their file size, so the limit also holds while an old snapshot prevents their truncation;
 -- reclaim_storage() shrinks them. The other tables do not shrink when rows are deleted, but reuse the space, so they
@@ -39,6 +40,9 @@ BEGIN
       IF NOT FOUND THEN
         RETURN;
       END IF;
+    END IF;
+    IF _was_over = 0 OR pg_sequence_last_value('storage_first_over_limit') IS NULL THEN
+      PERFORM setval('storage_first_over_limit', _over) WHERE _over > 0;
     END IF;
     PERFORM setval('storage_used', _used), setval('storage_over_limit', _over);
   END IF;
