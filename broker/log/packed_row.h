@@ -11,9 +11,6 @@
 #define PACKED_ROW_MAX_PLAIN (8u << 20)
 #define PACKED_ROW_MAX_RECORDS 50000
 
-/* For records that arrive uncompressed, unless the topic sets compression.type. */
-#define PACKED_ROW_COMPRESSION ((struct compression_choice){.codec = COMPRESSION_LZ4})
-
 /* Whether packed_row_pack() accepts the row. A small row stays in arrays, where it can be merged
  * with others, and so does one with fields that packed records lack. */
 bool packed_row_is_packable(const struct columns *row);

@@ -52,8 +52,7 @@ static void produce_build_rows(struct worker_job *job) {
 static struct compression_choice produce_compression(const struct produce *produce,
                                                      const struct columns *row) {
   if (produce->sets_compression) return produce->compression;
-  return row->compression ? (struct compression_choice){.codec = row->compression}
-                          : PACKED_ROW_COMPRESSION;
+  return (struct compression_choice){.codec = row->compression};
 }
 
 static void produce_pack_rows(struct worker_job *job) {

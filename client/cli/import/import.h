@@ -12,6 +12,7 @@
 #include <libpq-fe.h>
 #include <regex.h>
 
+#include "base/compress.h"
 #include "import/source.h"
 
 struct import_options {
@@ -42,6 +43,7 @@ struct import_topic {
   struct import_partition *partitions;
   int64_t log_id; /* 0: it is not an import from this source */
   bool is_importing, is_compacted, is_packed;
+  enum compression codec; /* from compression.type; librdkafka does not report the producer's */
   int64_t records, bytes; /* copied by this process */
 };
 

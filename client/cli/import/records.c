@@ -82,7 +82,7 @@ static int store_row(struct import *import, const struct import_partition *parti
   struct columns *columns = row->columns;
   bool is_dense = row->last_offset - row->base_offset + 1 == columns->record_count;
   if (partition->topic->is_packed && is_dense && packed_row_is_packable(columns)) {
-    packed_row_pack(columns, PACKED_ROW_COMPRESSION);
+    packed_row_pack(columns, (struct compression_choice){.codec = partition->topic->codec});
   }
   if (columns->is_packed) return store_packed_row(import, partition, row);
   columns_finish(columns);

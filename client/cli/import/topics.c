@@ -102,7 +102,9 @@ static bool flag_at(const PGresult *rows, int row, const char *column) {
 int import_load_positions(struct import *import, struct import_topic *topic) {
   PGresult *rows;
   int status =
-      import_query(import, &rows, "SELECT * FROM pgcursus_internal.import_positions($1, $2)",
+      import_query(import, &rows,
+                   "SELECT *, greatest((pgcursus_internal.record_rules(log_id))[6], 0) AS codec"
+                   "  FROM pgcursus_internal.import_positions($1, $2)",
                    IMPORT_VALUES(topic->name, import->source.cluster_id));
   if (status != EXIT_DONE) return status;
   bool exists = PQntuples(rows) > 0;
@@ -110,6 +112,7 @@ int import_load_positions(struct import *import, struct import_topic *topic) {
   topic->is_importing = exists && flag_at(rows, 0, "is_importing");
   topic->is_compacted = exists && flag_at(rows, 0, "is_compacted");
   topic->is_packed = exists && flag_at(rows, 0, "is_packed");
+  topic->codec = exists ? (enum compression)number_at(rows, 0, "codec") : COMPRESSION_NONE;
   for (int p = 0; p < PQntuples(rows) && p < topic->partition_count; p++) {
     struct import_partition *partition = &topic->partitions[p];
     partition->earliest_offset = number_at(rows, p, "earliest_offset");

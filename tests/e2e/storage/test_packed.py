@@ -20,7 +20,7 @@ from harness import sql, wait_until
 from kafka_wire import sized, varint
 
 FORMAT = "pgcursus.storage.format"
-GZIP, LZ4, ZSTD, TRANSACTIONAL = 1, 3, 4, 16
+GZIP, ZSTD, TRANSACTIONAL = 1, 4, 16
 INVALID_CONFIG, INVALID_REQUEST, INVALID_RECORD = 40, 42, 87
 NOW = int(time.time() * 1000)
 
@@ -158,7 +158,7 @@ def test_the_broker_packs_large_batches_of_every_protocol_with_the_topics_codec(
     value = "x" * 5000
     kafka.create("z", compression_type="zstd")
     kafka.create("u", compression_type="uncompressed")
-    for topic, codec in (packed, LZ4), ("z", ZSTD), ("u", 0):
+    for topic, codec in (packed, 0), ("z", ZSTD), ("u", 0):
         kafka.write(topic, dict(records=[("k", value)]))
         with broker.client() as crs2, srwv_wire.Client(broker.listen) as srwv:
             crs2.publish(topic, value)
