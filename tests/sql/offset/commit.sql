@@ -99,5 +99,8 @@ SELECT g.group_id, 1, p, o FROM group_definitions g, generate_series(0, 2) p, ge
 SELECT is(trim_offset_commits()::text, r, 'a_pass_takes_several_steps_and_remembers_where_it_is')
   FROM unnest('{"(3998,t)","(3998,t)","(1001,f)"}'::text[]) r;
 SELECT is((SELECT array_agg(o.next_offset) FROM offset_commits o), '{3000,3000,3000}', 'the_current_ones_stay');
+INSERT INTO offset_commits (group_id, log_id, partition, next_offset)
+SELECT g.group_id, t.log_id, 0, 0 FROM group_definitions g, assignable_topics t WHERE g.name = 'g' AND t.name = '__consumer_offsets';
+SELECT is(trim_offset_commits()::text, '(0,f)', 'an_offset_in_the_offsets_topic_stays');
 SELECT * FROM finish();
 ROLLBACK;
