@@ -18,7 +18,7 @@ def stored_records(session):
     """Yields the topic, partition, offset and payload of each record. No transaction writes to these topics."""
     for topic, partition, base, count, payloads, deltas, packed, codec, skip in session.execute(ROWS, binary=True):
         if packed is not None:
-            reader = kafka_wire.Reader(kafka_codecs.decompress(codec, bytes(packed)))
+            reader = kafka_wire.Reader(kafka_codecs.decompress(codec, bytes(packed)) if codec else bytes(packed))
             header = dict(base_offset=0, base_timestamp=0, attributes=0)
             payloads = [bytes.fromhex(kafka_wire.decode_record(reader, header)["value"]) for _ in range(skip + count)][
                 skip:

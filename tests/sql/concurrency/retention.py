@@ -79,7 +79,7 @@ with Session() as first, Session() as second, Session() as cleaner, Session() as
     equal(first.run("SELECT count(*) FROM read('t', 0, 4)"), "5", "the_reader_continues_in_its_snapshot")
     equal(first.run("SELECT count(*) FROM records"), "5", "in_the_view_too")
     first.run("COMMIT")
-    equal(first.run("SELECT count(*) FROM read('t', 0, 4)"), "1", "others_do_not")
+    equal(first.run("SELECT count(*) FROM read('t', 0, 0)"), "1", "others_do_not")
 
     # Dead rows that vacuum cannot remove yet do not slow down retention.
     psql(create_topic("old", "_partitions => 1"))

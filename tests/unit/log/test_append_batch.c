@@ -245,8 +245,9 @@ static void a_row_is_sent_with_all_its_values(void **state) {
   assert_int_equal(number(0, MAX_TIMESTAMP), 77);
   assert_int_equal(number(0, MAX_TIMESTAMP + 1), true);
   assert_true(db_fixture_is_null(&view, 0, MAX_TIMESTAMP + 2)); /* no codec */
-  assert_true(db_fixture_is_null(&view, 0, MAX_TIMESTAMP + 3)); /* no record is delayed */
-  assert_int_equal(count_parameters(STATEMENT_APPEND), MAX_TIMESTAMP + 4);
+  assert_int_equal(number(0, MAX_TIMESTAMP + 3), false);        /* follows no failure */
+  assert_true(db_fixture_is_null(&view, 0, MAX_TIMESTAMP + 4)); /* no record is delayed */
+  assert_int_equal(count_parameters(STATEMENT_APPEND), MAX_TIMESTAMP + 5);
 }
 
 static void a_missing_producer_is_null(void **state) {
