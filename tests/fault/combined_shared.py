@@ -409,8 +409,12 @@ class ShareConsumer(KafkaWire):
 
 class Crs2Events(Crs2):
     def is_expected(self, error):
-        is_conflict = isinstance(error, crs2.BrokerError) and error.code == "version_conflict"
-        return is_conflict or super().is_expected(error)
+        """An append with an unknown outcome is not retriable: the writer has to read the stream's version."""
+        if isinstance(error, crs2.BrokerError) and (
+            error.code == "version_conflict" or "outcome unknown" in str(error)
+        ):
+            return True
+        return super().is_expected(error)
 
     def append(self, versions):
         """The requests are pipelined, so that their events share a row."""
