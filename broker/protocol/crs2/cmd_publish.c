@@ -137,10 +137,10 @@ static enum produce_verdict publish_check_topic(struct produce *produce,
                            publish->call->request.front_end->services.config->enable_idempotence ||
                            topic->idempotent;
   enum produce_verdict verdict = publish->check(publish, topic);
+  if (verdict != PRODUCE_PASSED) return verdict; /* a rejection may have freed the call */
   struct request *request = &publish->call->request;
   int64_t limit = topic_max_message_bytes(topic, request->config->message_max_bytes);
-  if (verdict != PRODUCE_PASSED || limit < 0 || publish->largest_record_bytes <= (size_t)limit)
-    return verdict;
+  if (limit < 0 || publish->largest_record_bytes <= (size_t)limit) return PRODUCE_PASSED;
   PUBLISH_REJECT(
       publish, "broker_error",
       FIELD_TEXT("reason",
