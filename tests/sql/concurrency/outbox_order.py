@@ -61,4 +61,37 @@ with Session() as one, Session() as two, Session() as relay:
     one.run("COMMIT")
     equal(appended(), "1 2 3", "a_record_that_the_relay_puts_back_is_not_overtaken")
 
+    # A flush has used an idempotency key, and another session has published it again.
+    for ending, expected in ("COMMIT", "1 2 4"), ("ROLLBACK", "3 4"):
+        name, key = f"_before_a_{ending.lower()}", f", idempotency_key => '{ending}'"
+        one.run(f"BEGIN; {publish(1, more=key)}; {now(2)}")
+        two.run(";".join([publish(3, more=key), publish(4), publish("other", "u")]))
+        equal(relay.run(RELAY), "1|t", "the_relay_does_not_wait_for_a_key" + name)
+        equal(relay.run(HELD), "0|t", "its_partition_is_held" + name)
+        one.run(ending)
+        relay.run(HELD)
+        equal(appended(), expected, "the_key_is_used_once" + name)
+
+    psql(create_topic("two", "_partitions => 2"))
+    keyed = "SELECT count(publish('two', 'k', 'v', {}, idempotency_key => 'key'))"
+    one.run(f"BEGIN; {keyed.format(0)}; SELECT publish_now('two', 'k', 'v', 0)")
+    two.run(keyed.format(1))
+    equal([relay.run(RELAY), relay.run(HELD)], ["0|t", "0|t"], "nor_does_it_wait_for_a_key_in_a_free_partition")
+    one.run("ROLLBACK")
+    equal(relay.run(HELD), "1|f", "the_record_is_appended_when_the_key_is_free")
+
+    # The outer statement's record has a lower ID than the trigger's, but arrives after the flush.
+    psql(
+        """CREATE TABLE public.drafts (id int PRIMARY KEY, v text);
+           SELECT pgcursus.outbox('public.drafts', 't', payload => 'v', events => '{insert,update,delete}');
+           CREATE FUNCTION public.finish() RETURNS trigger LANGUAGE plpgsql AS $$
+             BEGIN UPDATE public.drafts SET v = 'final'; PERFORM pgcursus.publish_now('t', 'k', 'now'); RETURN NULL; END $$;
+           CREATE TRIGGER a AFTER INSERT ON public.drafts FOR EACH ROW EXECUTE FUNCTION public.finish();
+           INSERT INTO public.drafts VALUES (1, 'draft')"""
+    )
+    relay.run(RELAY)
+    equal(appended(), "now draft final", "a_flush_in_a_trigger_keeps_the_order_of_a_rows_versions")
+    one.run(f"BEGIN; UPDATE public.drafts SET v = '1'; {now(2)}; UPDATE public.drafts SET v = '3'; {now(4)}; COMMIT")
+    equal(appended(), "1 2 3 4", "a_flush_after_the_statement_includes_its_rows")
+
 finish()

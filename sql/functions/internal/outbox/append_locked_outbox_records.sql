@@ -4,7 +4,7 @@
 -- Returns:   the number of records appended, which excludes those with a duplicate idempotency key.
 -- Errors:    as fail_unexpected_status(); serialization_failure above READ COMMITTED if the relay has reached a record
 --            since the snapshot.
--- Tables:    outbox_records (locked), and as append_outbox_records().
+-- Tables:    outbox_records (locked), and as claim_published_keys() and append_outbox_records().
 --
 -- A broker keeps the relay's advisory lock for its whole session, so row locks exclude it instead. If it reaches a
 -- record first, it finds the partition locked and replaces the row with a held one, which the waiting statement cannot
@@ -24,6 +24,7 @@ BEGIN
     EXIT WHEN cardinality(_ids) = (
       SELECT count(*) FROM (SELECT FROM outbox_records o WHERE o.id = ANY (_ids) ORDER BY o.id FOR UPDATE) locked);
   END LOOP;
+  PERFORM claim_published_keys(_ids);
   FOR _result IN SELECT * FROM append_outbox_records(_ids) LOOP
     IF _result.is_held THEN
       PERFORM fail_unexpected_status(_result.log_id, _result.partition, _result.append_status);

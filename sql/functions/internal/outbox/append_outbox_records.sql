@@ -1,12 +1,12 @@
 -- append_outbox_records: deletes records from the outbox and appends them to the log.
 --
--- Arguments: _ids  the records' IDs;
+-- Arguments: _ids  the records' IDs, after claim_published_keys();
 --            _are_locked  the caller has locked their partitions. Otherwise records are marked as held if their
 --              partition is locked or already has held records.
 -- Returns:   a relay_result per batch, in partition and offset order, and one for any duplicates. `more` is NULL.
 -- Errors:    none.
--- Tables:    outbox_records, published_keys, outbox_key_states, and as append() (written), skipped_outbox_records
---            (read).
+-- Tables:    outbox_records, outbox_key_states, and as append() (written), published_keys,
+--            skipped_outbox_records (read).
 --
 -- Records with a used idempotency key are dropped, as are those of a truncated or deleted topic; the result counts
 -- both. Records that append() rejects for another reason are held. Batches are about 256 KiB, like a broker's. Building
@@ -26,11 +26,6 @@ BEGIN
   FOR _batch IN
     WITH taken AS (
       DELETE FROM outbox_records s WHERE s.id = ANY (_ids) RETURNING s.*
-    ), first_ones AS (
-      INSERT INTO published_keys (log_id, idempotency_key, record_id)
-      SELECT u.log_id, u.idempotency_key, u.id FROM taken u WHERE u.idempotency_key IS NOT NULL ORDER BY u.id
-          ON CONFLICT DO NOTHING
-      RETURNING record_id
     )
     -- The aggregates use the order of the subquery, which saves a sort for each.
     SELECT t.log_id, t.partition, t.batch = 0 AS is_first, count(*)::int AS record_count,
@@ -54,7 +49,9 @@ BEGIN
       FROM (SELECT u.*, (sum(u.byte_count) OVER (PARTITION BY u.log_id, u.partition ORDER BY u.id) - u.byte_count)
                         / 262144 AS batch
               FROM taken u
-             WHERE u.idempotency_key IS NULL OR u.id IN (SELECT f.record_id FROM first_ones f)
+             WHERE u.idempotency_key IS NULL
+                OR u.id = (SELECT k.record_id FROM published_keys k
+                            WHERE k.log_id = u.log_id AND k.idempotency_key = u.idempotency_key)
              ORDER BY u.log_id, u.partition, batch, u.id) t
      GROUP BY t.log_id, t.partition, t.batch
      ORDER BY t.log_id, t.partition, t.batch

@@ -5,6 +5,7 @@
 -- Tables:    outbox_records (read), and as append_locked_outbox_records().
 --
 -- A direct append would otherwise overtake records that were published before it, in this transaction or a committed one.
+-- In a trigger, the transaction's own row changes stay: enqueue_row_change() may yet put earlier ones before them.
 CREATE OR REPLACE FUNCTION pgcursus_internal.flush_outbox(
   _log_id bigint, _partition int, _before_id bigint DEFAULT 9223372036854775807)
 RETURNS void
@@ -17,7 +18,10 @@ DECLARE
   _ids bigint[];
 BEGIN
   PERFORM lock_partition(_log_id, _partition);
-  _ids := ARRAY(SELECT o.id FROM outbox_records o WHERE o.log_id = _log_id AND o.partition = _partition AND o.id < _before_id);
+  _ids := ARRAY(SELECT o.id
+                  FROM outbox_records o
+                 WHERE o.log_id = _log_id AND o.partition = _partition AND o.id < _before_id
+                   AND (pg_trigger_depth() = 0 OR o.key_state_id IS NULL OR o.xid <> pg_current_xact_id()));
   IF _ids <> '{}' THEN
     PERFORM append_locked_outbox_records(_ids);
   END IF;

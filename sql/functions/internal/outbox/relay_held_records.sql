@@ -60,11 +60,15 @@ BEGIN
                      ORDER BY r.id
                      LIMIT _max_records) s) m
      WHERE m.bytes_before < _max_bytes;
+    IF NOT try_claim_published_keys(_ids) THEN
+      _is_held := true;
+      _ids := NULL;
+    END IF;
   END IF;
   RETURN QUERY
   SELECT _held.log_id, _held.partition, max(m.end_offset), coalesce(sum(m.record_count), 0)::int,
          coalesce(bool_or(m.is_held), _is_held), NOT coalesce(bool_or(m.is_held), _is_held), min(m.topic),
-         coalesce(sum(m.dropped_count), 0)::int, 0, max(m.append_status)
+         coalesce(sum(m.dropped_count), 0)::int, coalesce(sum(m.duplicate_count), 0)::int, max(m.append_status)
     FROM append_outbox_records(_ids) m;
 END
 $$;

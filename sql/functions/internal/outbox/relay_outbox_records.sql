@@ -31,6 +31,7 @@ DECLARE
   _chunk          record;
   _more           boolean;
   _locked         bigint[];
+  _keyed          bigint[];  -- those with an idempotency key
 BEGIN
   _from := relay_position();
   IF _from.position = _everything THEN
@@ -91,8 +92,12 @@ BEGIN
     DELETE FROM outbox_progress p WHERE p.id = _from.id;
     PERFORM set_config('pgcursus.outbox_snapshot', _chunk.seen::text, false);
   END IF;
-  -- An application's transaction that has flushed a record must not stop the relay for all other partitions.
-  _locked := ARRAY(SELECT s.id FROM outbox_records s WHERE s.id = ANY (_chunk.ids) FOR UPDATE SKIP LOCKED);
+  -- An application's transaction that has flushed a record, or another with its key, must not stop the relay.
+  SELECT coalesce(array_agg(l.id), '{}'), array_agg(l.id) FILTER (WHERE l.idempotency_key IS NOT NULL) INTO _locked, _keyed
+    FROM (SELECT s.id, s.idempotency_key FROM outbox_records s WHERE s.id = ANY (_chunk.ids) FOR UPDATE SKIP LOCKED) l;
+  IF NOT try_claim_published_keys(_keyed) THEN
+    _locked := ARRAY(SELECT unnest(_locked) EXCEPT SELECT unnest(_keyed));
+  END IF;
   IF cardinality(_locked) < cardinality(_chunk.ids) THEN
     INSERT INTO skipped_outbox_records (log_id, partition, id)
     SELECT s.log_id, s.partition, s.id
