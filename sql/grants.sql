@@ -299,8 +299,8 @@ WITH wanted (role, privilege, kind, names) AS (VALUES
     FROM wanted w, unnest(regexp_split_to_array(btrim(w.names, E' \n'), E'[, \n]+')) AS n (name)
 ), objects AS (
   SELECT o.kind, format('%I.%I', n.nspname, o.name) AS name, o.identity, o.acl, n.nspowner AS owner,
-         o.kind = 'TYPE' OR n.nspname = 'pgcursus_internal' AND format('%I.%I', n.nspname, o.name) NOT IN (SELECT l.name FROM listed l)
-           AS is_private,
+         o.kind = 'TYPE' OR n.nspname = 'pgcursus_internal'
+           AND (o.kind, format('%I.%I', n.nspname, o.name)) NOT IN (SELECT l.kind, l.name FROM listed l) AS is_private,
          -- Created by this transaction; see prepare.sql.
          coalesce(current_setting('pgcursus.old_objects', true), '') <> ''
            AND o.oid NOT IN (SELECT unnest(nullif(current_setting('pgcursus.old_objects', true), '')::oid[])) AS is_new

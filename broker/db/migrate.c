@@ -344,9 +344,33 @@ static bool apply_files(struct migration *migration, const struct history *histo
   return done;
 }
 
-static bool apply_grants(struct migration *migration) {
+/* Returns the first statement of grants.sql that a broker cannot serve without, or NULL. The others
+ * take privileges from single roles, or update a comment. */
+static const char *find_required_grant(const PGresult *statements) {
+  for (int row = 0; row < PQntuples(statements); row++) {
+    const char *sql = PQgetvalue(statements, row, 0);
+    if (strncmp(sql, "GRANT ", 6) == 0 || strstr(sql, " FROM PUBLIC ")) return sql;
+  }
+  return NULL;
+}
+
+/* Logs the first statement that takes a privilege from a role. */
+static void report_revocation(const PGresult *statements, const char *message, const char *hint) {
+  for (int row = 0; row < PQntuples(statements); row++) {
+    const char *sql = PQgetvalue(statements, row, 0);
+    if (strncmp(sql, "REVOKE ", 7) != 0 || strstr(sql, " FROM PUBLIC ")) continue;
+    report_event(REPORT_WARN, message, "example", sql, "hint", hint, NULL);
+    return;
+  }
+}
+
+static bool apply_grants(struct migration *migration, bool is_new) {
   PGresult *missing = query(migration, embedded_grants.text, embedded_grants.name);
   if (missing == NULL) return false;
+  if (!is_new) {
+    report_revocation(missing, "revoking privileges on objects of pgcursus",
+                      "A role that makes backups needs pg_read_all_data instead.");
+  }
   struct buffer sql = {0};
   for (int row = 0; row < PQntuples(missing); row++) {
     buffer_append_format(&sql, "%s;\n", PQgetvalue(missing, row, 0));
@@ -384,7 +408,7 @@ static bool apply_all(struct migration *migration, struct history *history) {
   if ((missing || different_file(history)) && !apply_files(migration, history, missing > 0)) {
     return false;
   }
-  if (!apply_grants(migration) ||
+  if (!apply_grants(migration, !history->exists) ||
       !execute(migration, "COMMIT", "could not commit the schema upgrade")) {
     return false;
   }
@@ -485,9 +509,16 @@ static bool should_retry(struct migration *migration) {
   return true;
 }
 
-static bool is_current(const struct history *history) {
+static bool is_usable(const struct history *history) {
   return history->exists && history->owned && !next_migration(history) &&
-         !different_file(history) && PQntuples(history->grants) == 0;
+         !different_file(history) && !find_required_grant(history->grants);
+}
+
+/* A broker that may not change the schema still starts. Returns true. */
+static bool accept_surplus(const struct history *history) {
+  report_revocation(history->grants, "roles have privileges on internal objects of pgcursus",
+                    "Run `pgcursusd migrate` as the owner of the schema.");
+  return true;
 }
 
 static bool reject_outdated(struct migration *migration, const struct history *history) {
@@ -507,15 +538,17 @@ static bool reject_outdated(struct migration *migration, const struct history *h
                 missing ? "missing migration" : "changed file", different, hint);
   }
   return fail(migration, "privileges on schema pgcursus are incorrect (%s; ...): %s",
-              PQgetvalue(history->grants, 0, 0), hint);
+              find_required_grant(history->grants), hint);
 }
 
 static bool bring_up_to_date(struct migration *migration, const char *conninfo,
                              struct history *history) {
   for (;;) {
     if (!history_read(migration, history) || !check_history(migration, history)) return false;
-    if (is_current(history)) return true;
-    if (!migration->apply) return reject_outdated(migration, history);
+    bool was_usable = is_usable(history);
+    if (was_usable && PQntuples(history->grants) == 0) return true;
+    if (!migration->apply)
+      return was_usable ? accept_surplus(history) : reject_outdated(migration, history);
     if (!migration->has_lock) {
       /* Read the history again: the previous lock holder may have changed it. */
       if (!acquire_lock(migration)) return false;
@@ -527,6 +560,11 @@ static bool bring_up_to_date(struct migration *migration, const char *conninfo,
       if (!pin_settings(migration, migration->wait.observer)) return false;
     }
     if (apply_all(migration, history)) return true;
+    if (was_usable && strcmp(migration->sqlstate, "42501") == 0) { /* insufficient_privilege */
+      PQclear(PQexec(migration->pg, "ROLLBACK"));
+      migration->error[0] = migration->sqlstate[0] = '\0';
+      return accept_surplus(history);
+    }
     if (!should_retry(migration)) return false;
   }
 }

@@ -224,6 +224,9 @@ def test_the_broker_role_cannot_upgrade_and_a_superuser_keeps_the_owner(installa
     dsn = installations["first"]
     sql(dsn, "CREATE ROLE broker LOGIN IN ROLE pgcursus_first_broker")
     migrate(dsn_with(dsn, user="broker"))
+    sql(dsn, "GRANT SELECT ON pgcursus_internal.topic_configs TO broker; COMMENT ON SCHEMA pgcursus_internal IS 'ours'")
+    assert "REVOKE SELECT" in migrate(dsn_with(dsn, user="broker")), "a surplus privilege does not stop a broker"
+    assert "pg_read_all_data" in migrate(dsn), "its removal is reported"
     sql(dsn, "UPDATE pgcursus_internal.schema_files SET checksum = 'old' WHERE name = 'grants.sql'")
     rejection(dsn_with(dsn, user="broker"))
     migrate(dsn)
@@ -441,6 +444,9 @@ def test_a_schema_only_dump_becomes_a_new_installation(cluster, database, start_
         sql(source, first_release())
     sql(source, "CREATE OR REPLACE VIEW pgcursus_internal.newest_batches AS TABLE pgcursus_internal.record_batches_3")
     sql(copy, dump_of(source, "--schema-only", *options))
+    for call in [] if is_old else ["create_topic('t')", "set_test_database()", "set_audit_retention('1 day')"]:
+        with pytest.raises(RuntimeError, match="schema-only dump"):
+            sql(copy, f"SELECT pgcursus.{call}")
     install(copy)
     assert row_counts(copy) == fresh
     assert sql(copy, "SELECT table_number FROM pgcursus_internal.storage_tables WHERE state = 'newest'") == [["3"]]

@@ -12,6 +12,7 @@ LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
 BEGIN
+  PERFORM check_initial_rows();
   IF retention IS NULL OR retention NOT BETWEEN interval '1 day' AND interval '100 years' THEN
     RAISE EXCEPTION USING ERRCODE = 'invalid_parameter_value',
       MESSAGE = format('invalid audit retention "%s": expected 1 day to 100 years', retention);

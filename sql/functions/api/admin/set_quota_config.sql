@@ -11,6 +11,7 @@ LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
 BEGIN
+  PERFORM check_initial_rows();
   UPDATE cluster_settings s SET enforces_quotas = _enforces WHERE s.enforces_quotas <> _enforces;
   IF FOUND THEN
     PERFORM audit('set_quota_config', 'cluster', NULL, jsonb_build_object('enforces_quotas', _enforces));

@@ -10,6 +10,7 @@ LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
 BEGIN
+  PERFORM check_initial_rows();
   UPDATE cluster_settings s SET requires_authentication = false WHERE s.requires_authentication;
   IF FOUND THEN
     PERFORM audit('waive_authentication', 'cluster', NULL);

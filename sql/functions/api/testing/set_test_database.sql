@@ -18,6 +18,7 @@ AS $$
 DECLARE
   _mark CONSTANT text := CASE WHEN enabled THEN test_database_mark() END;
 BEGIN
+  PERFORM check_initial_rows();
   IF enabled IS NULL THEN
     RAISE EXCEPTION USING ERRCODE = 'invalid_parameter_value', MESSAGE = 'enabled must not be null';
   END IF;

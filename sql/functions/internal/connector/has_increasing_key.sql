@@ -8,6 +8,7 @@ RETURNS boolean
 LANGUAGE sql STABLE
 SET search_path = pg_catalog, pg_temp
 SET jit = off
+SET quote_all_identifiers = off
 AS $$
   SELECT EXISTS (
     SELECT

@@ -17,6 +17,7 @@ DECLARE
     WHEN _settings ? 'partitions' THEN 'partitions is an argument, not a setting'
   END;
 BEGIN
+  PERFORM check_initial_rows();
   IF _reason IS NOT NULL THEN
     PERFORM raise_error('invalid_topic_policy', jsonb_build_object('reason', _reason));
   END IF;
