@@ -204,3 +204,17 @@ def test_records_are_relayed_once_and_in_order_while_brokers_are_killed(database
         name, number, part = payload.split()
         assert last_seen.get((partition, name), (0, 0)) < (int(number), int(part))
         last_seen[partition, name] = int(number), int(part)
+
+
+def test_the_relay_catches_up_on_many_held_partitions_without_new_records(broker, new_name):
+    """At one partition for each periodic check, this would take minutes."""
+    topic = new_name()
+    each = f"SELECT count(pgcursus.%s('{topic}', 'k', 'v', p)) FROM generate_series(0, 199) p"
+    waiting = f"SELECT count(*), bool_and(is_held) FROM pgcursus_internal.outbox_records WHERE topic = '{topic}'"
+    sql(broker.dsn, f"SELECT pgcursus.create_topic('{topic}', 200)")
+    with SqlSession(broker.dsn) as application:
+        application.run("BEGIN; " + each % "publish_now")
+        sql(broker.dsn, each % "publish")
+        wait_until(lambda: sql(broker.dsn, waiting) == [["200", "t"]], what="the held records")
+        application.run("COMMIT")
+    wait_until(lambda: sql(broker.dsn, waiting)[0][0] == "0", what="an empty outbox")

@@ -43,6 +43,8 @@ SELECT is(pg_temp.commit_offsets(r.name, r.topic, r.member, r.generation, r.part
       "member": "' || :'b' || '"}', 'an_old_generation_is_rejected_before_the_owner'),
     ('g', 't', :'b', 2, '{2,1,0}', NULL, '{"code": "not_owner", "partition": 1, "group": "g", "generation": 2,
       "member": "' || :'b' || '"}', 'the_first_partition_of_another_is_named'),
+    ('g', 't', :'a', 2, '{1,2}', NULL, '{"code": "not_owner", "partition": 2, "group": "g", "generation": 2,
+      "member": "' || :'a' || '"}', 'the_partition_after_its_own_is_rejected'),
     ('g', 't', :'b', 2, '{4}', NULL, '{"code": "not_owner", "partition": 4, "group": "g", "generation": 2,
       "member": "' || :'b' || '"}', 'an_unknown_partition_has_no_owner'))
   AS r (name, topic, member, generation, partitions, epoch, error, code);

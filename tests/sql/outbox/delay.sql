@@ -39,6 +39,8 @@ SELECT is((SELECT (text_of(key), event_type, metadata, "timestamp" = '2020-01-02
 SELECT pg_temp.later('keys', 'second', 2, 'x'), pg_temp.later('keys', 'first', 1, 'x'),
        pg_temp.later('keys', 'no', 1, 'y'), pg_temp.later('keys', 'neither', 1, 'y') \g /dev/null
 SELECT ok(cancel_delayed('keys', idempotency_key => 'y'), 'records_are_cancelled_by_idempotency_key');
+SELECT is(sum(c.change), 2::bigint, 'none_of_them_counts_toward_the_limit')
+  FROM delayed_count_changes c JOIN topic_definition('keys') t USING (log_id);
 SELECT pg_temp.pass(2) \g /dev/null
 SELECT is(pg_temp.contents('keys'), '0:first', 'of_records_with_one_key_the_first_due_is_delivered');
 

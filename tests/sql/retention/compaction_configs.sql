@@ -98,5 +98,12 @@ SELECT pg_temp.alter('changed', '{"cleanup_policy": "delete,compact"}'), pg_temp
 SELECT is(pg_temp.bounds('changed'), '3-3', 'with_delete_even_the_newest_record_of_a_key_expires');
 SELECT pg_temp.put('changed', 'k=3', 'k=4'), pg_temp.retain() \g /dev/null
 SELECT is(pg_temp.after('2 minutes', 'changed'), 'k=4', 'compaction_continues_after_expiry');
+
+-- A key whose earlier record compaction has already seen.
+SELECT pg_temp.make_compacted('again', '{"delete_retention_ms": 3600000, "min_cleanable_dirty_ratio": 0}'),
+       pg_temp.put('again', 'revived', 'deleted=1') \g /dev/null
+SELECT pg_temp.after('1 second', 'again'), pg_temp.after('2 minutes', 'again'), pg_temp.put('again', 'deleted', 'revived=1') \g /dev/null
+SELECT pg_temp.after('1 second', 'again'), pg_temp.after('2 minutes', 'again'), pg_temp.after('2 hours', 'again') \g /dev/null
+SELECT is(pg_temp.forced('again'), 'revived=1', 'only_the_latest_record_decides_whether_a_key_expires_as_deleted');
 SELECT * FROM finish();
 ROLLBACK;
