@@ -11,7 +11,7 @@
 
 /* Like share_acquire() on all partitions of a topic, which must outlive the request. It sets the
  * worker and the sources. An unknown group becomes a queue that starts at the earliest offset.
- * Errors: not_a_queue, limit_exceeded. */
+ * Errors: not_a_queue, position_lost, limit_exceeded. */
 void queue_worker_take(struct request *request, struct share_acquire *acquire,
                        const struct topic *topic);
 

@@ -23,11 +23,16 @@ ALTER TABLE pgcursus_internal.group_definitions ADD COLUMN has_lost_topic boolea
 COMMENT ON COLUMN pgcursus_internal.group_definitions.has_lost_topic IS
   'A topic of the subscription was deleted, so register_group() accepts another subscription.';
 
+-- For trim_group_tombstones().
+DROP INDEX pgcursus_internal.group_definitions_tombstones;
+CREATE INDEX group_definitions_tombstones ON pgcursus_internal.group_definitions (registered_in_sql, registered_at)
+ WHERE NOT registered;
+
 -- For flush_outbox().
 CREATE INDEX outbox_records_partition ON pgcursus_internal.outbox_records (log_id, partition, id);
 
--- Outbox records that the relay could not mark as held, because flush_outbox() had locked them. That transaction may
--- still roll back. They count as held until relay_held_records() has the partition's lock.
+-- Outbox records that the relay could not mark as held, because flush_outbox() had locked them or an idempotency key.
+-- That transaction may still roll back. They count as held until relay_held_records() has the partition's lock.
 CREATE TABLE pgcursus_internal.skipped_outbox_records (
   log_id    bigint NOT NULL,  -- Log ID.
   partition int    NOT NULL,  -- Partition number.
@@ -85,6 +90,7 @@ UPDATE pgcursus_internal.topic_definitions SET retention_ms = -1
  WHERE event_sourcing AND retention_ms IS NULL AND retention_hours = 0;
 
 -- Repairs the index entries of events whose row was cut by DeleteRecords. Only a partition's first row can be one.
+-- Then deletes the entries of removed events, as unindex_events() does from now on.
 UPDATE pgcursus_internal.stream_versions v
    SET base_offset = b.base_offset
   FROM pgcursus_internal.topic_definitions t
@@ -95,6 +101,11 @@ UPDATE pgcursus_internal.stream_versions v
  WHERE t.event_sourcing AND v.log_id = b.log_id AND v.version = e.version
    AND v.stream_key = CASE WHEN octet_length(e.key) < 1000 THEN e.key ELSE substr(e.key, 1, 968) || sha256(e.key) END
    AND v.partition = b.partition AND v.base_offset < b.base_offset AND v.record_offset >= b.base_offset;
+DELETE FROM pgcursus_internal.stream_versions v
+ USING pgcursus_internal.partition_states p
+ WHERE p.log_id = v.log_id AND p.partition = v.partition AND v.record_offset < p.earliest_offset
+   AND EXISTS (SELECT FROM pgcursus_internal.stream_versions n
+                WHERE n.log_id = v.log_id AND n.stream_key = v.stream_key AND n.version > v.version);
 COMMENT ON COLUMN pgcursus_internal.stream_versions.base_offset IS
   'Base offset of the record''s batch. cut_batch() updates it; these topics are never compacted or merged.';
 COMMENT ON TABLE pgcursus_internal.stream_versions IS

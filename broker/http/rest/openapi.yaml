@@ -281,7 +281,7 @@ components:
         | 403 | `not_permitted`, `topic_access_denied`, `limit_exceeded`, `not_here` (address, TLS, origin, ...) |
         | 404 | `topic_not_found`, `partition_not_found` |
         | 405 | `no_such_request` |
-        | 409 | `lease_lost`, `not_a_queue`, `offset_out_of_range`, `log_truncated` |
+        | 409 | `lease_lost`, `not_a_queue`, `position_lost`, `offset_out_of_range`, `log_truncated` |
         | 413 | `body_too_large`, `records_too_large` |
         | 429 | `request_rate_exceeded`, `quota_exceeded`, `too_many_waiting_requests` |
         | 500 | `outcome_unknown`, `failed` |

@@ -262,6 +262,14 @@ def test_extend_retry_and_reject(rest, shared, topic):
     assert redriven["value"] == 2 and rest.settle("acknowledge", topic, topic, redriven, kept).status == 204
 
 
+def test_a_deleted_queue_does_not_deliver_its_finished_jobs_again(shared, rest, topic):
+    sql(shared.dsn, f"SELECT pgcursus.publish_now('{topic}', 'k', '1', 0)")
+    [job] = rest.take(topic, topic).records
+    assert rest.settle("acknowledge", topic, topic, job).status == 204
+    sql(shared.dsn, f"SELECT pgcursus_internal.remove_group('{topic}')")
+    assert rest.take(topic, topic).error == (409, "position_lost")
+
+
 def test_invalid_queue_requests(rest, client, topic, new_name):
     group = new_name()
     client.call("REGISTER_GROUP", group=group, topic=topic)

@@ -42,7 +42,30 @@ SELECT alike(pg_temp.got('reset'), '%its committed offset 3 expired or was delet
 SELECT count(*) FROM reset_offset('reset', 't', NULL, 'earliest') \g /dev/null
 SELECT is(pg_temp.got('reset'), 'a b c', 'an_administrator_can_replay_the_topic');
 
+SELECT pg_temp.kafka_commit(g, 1, t) FROM unnest('{by_commit,by_reset}'::text[]) g, unnest('{t,other}'::text[]) t \g /dev/null
+SELECT remove_group('by_commit'), remove_group('by_reset') \g /dev/null
+SELECT commit_offset('by_commit', t, 0, 2), reset_offset('by_reset', t, NULL, '2') FROM unnest('{t,other}'::text[]) t \g /dev/null
+SELECT is(pg_temp.got(g) || pg_temp.got(g, 'other'), 'cc', 'a_deleted_group_gets_all_its_topics_back_' || g)
+  FROM unnest('{by_commit,by_reset}'::text[]) g;
+SELECT throws_ok($$SELECT reset_offset('by_reset', 'gaps', NULL, '2')$$, '22023', NULL, 'but_no_others');
+SELECT pg_temp.kafka_commit('ahead', 4) \g /dev/null
+SELECT alike(pg_temp.got('ahead'), '%its committed offset 4 is beyond the log end offset 3', 'an_offset_of_another_log_is_reported');
+
+SAVEPOINT tombstones;
+SELECT pg_temp.got('long_lived'), pg_temp.kafka_commit('older', 1), pg_temp.kafka_commit('newer', 1) \g /dev/null
+DELETE FROM group_definitions WHERE NOT registered;
+SELECT remove_group(g) FROM unnest('{long_lived,newer,older}'::text[]) g \g /dev/null
+SELECT trim_group_tombstones(2) \g /dev/null
+SELECT string_agg(name, ' ' ORDER BY name) AS remembered FROM group_definitions WHERE NOT registered \gset
+ROLLBACK TO tombstones;
+SELECT is(:'remembered', 'long_lived older'::text, 'groups_of_sql_workers_and_recent_deletions_are_remembered_longest');
+
 -- Gaps.
+SELECT pg_temp.create_topic('grown', 1) \g /dev/null
+SELECT pg_temp.got('early', 'grown') \g /dev/null
+SELECT alter_topic('grown', partitions => 2) \g /dev/null
+SELECT publish_now('grown', 'k', 'v', 1), trim_partition(pg_temp.log('grown'), 1, 1) \g /dev/null
+SELECT alike(pg_temp.got('early', 'grown'), '%partition 1 %offsets 0 to 0 were removed%', 'a_gap_in_a_new_partition_is_reported');
 SELECT pg_temp.got('behind', 'gaps', 1), pg_temp.got('idle', 'gaps', 0), pg_temp.got('level', 'gaps', 2) \g /dev/null
 SELECT trim_partition(pg_temp.log('gaps'), 0, 2) \g /dev/null
 SELECT is(pg_temp.got('behind', 'gaps'),
@@ -65,6 +88,15 @@ SELECT acknowledge(j.receipt) FROM unnest('{deleted,emptied}'::text[]) q, take(q
 SELECT remove_group('deleted'), (SELECT count(*) FROM alter_queue_offsets('emptied', '{t}', '{NULL}', '{NULL}', false)) \g /dev/null
 SELECT throws_like(format($$SELECT * FROM take(%L, 't')$$, q), '%its start offset 2 was deleted%', q || '_queue_does_not_start_again')
   FROM unnest('{deleted,emptied}'::text[]) q;
+SELECT is(pg_temp.error_of(format($$SELECT queue_worker_acquire('deleted', 'w', '{%s}', '{0}', 1, 1, false, 0, 0)$$,
+                                  pg_temp.log('t'))) ->> 'code', 'position_lost', 'nor_does_it_for_a_worker_of_a_broker');
+SELECT count(*) FROM queue_policy('emptied') p,
+       take_records(lock_queue('emptied', '{t}'), ARRAY[pg_temp.log('t')], '{0}', 'member', 1, 1, 1000, true, 0, p) \g /dev/null
+SELECT throws_like($$SELECT * FROM take('emptied', 't')$$, '%its start offset 2 was deleted%',
+                   'a_share_consumer_that_starts_at_the_end_does_not_hide_the_loss');
+SELECT remove_group('emptied') \g /dev/null
+SELECT count(*) FROM reset_offset('emptied', 't', NULL, '2') \g /dev/null
+SELECT is((SELECT array_agg("offset") FROM take('emptied', 't', 9)), '{2}', 'a_reset_brings_a_deleted_queue_back');
 SELECT configure_queue('deleted', topic => 't') \g /dev/null
 SELECT is((SELECT count(*) FROM take('deleted', 't', 9)), 3::bigint, 'until_it_is_configured_again');
 

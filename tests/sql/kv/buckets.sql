@@ -139,5 +139,9 @@ SELECT is(pg_temp.history('history', 'k'), '1:put 1, 2:delete', 'without_a_time_
 SELECT create_bucket('eternal', max_value_bytes => 2000000000, ttl => '10000 years'), kv_put('eternal', 'k', 'v') \g /dev/null
 SELECT is(text_of(kv_get('eternal', 'k')), 'v', 'no_time_is_too_long');
 SELECT is((SELECT b.max_value_bytes FROM kv_buckets b WHERE b.name = 'eternal'), 104791600, 'every_protocol_can_carry_a_value');
+
+SELECT is_empty($$SELECT FROM kv_changes('eternal', 1)$$, 'no_change_follows_the_last_revision');
+SELECT throws_ok($$SELECT FROM kv_changes('eternal', 2)$$, '22023', 'revision 2 is beyond the last revision of bucket "eternal" (1)',
+                 'a_revision_of_an_earlier_bucket_is_rejected');
 SELECT * FROM finish();
 ROLLBACK;

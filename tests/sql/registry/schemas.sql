@@ -98,5 +98,10 @@ SELECT is(array(SELECT s.version FROM list_schemas('{long}', false, false, 0, -1
 
 SELECT is(array(SELECT schema_id_of(p) FROM unnest('{"\\x000000010203","\\x0000000102","\\x00000001","\\x0100000102",""}'::bytea[]) p),
           '{258,258,NULL,NULL,NULL}', 'a_record_names_its_schema');
+
+SELECT last_number AS last_id FROM subject_settings WHERE subject = '' \gset
+SELECT after_restore() \g /dev/null
+SELECT cmp_ok((register_schema('restored', (subject_rules('restored')).revision, 'JSON', '{}', 'r', '{}', '{}', '{}')).schema_id,
+              '>', :last_id + 10000, 'the_ids_that_a_restore_has_lost_are_not_used_again');
 SELECT * FROM finish();
 ROLLBACK;

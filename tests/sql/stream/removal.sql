@@ -47,5 +47,7 @@ SELECT is(pg_temp.bounds('e') || ' ' || pg_temp.indexed(), '11-11 a4 b3 c3', 're
 
 SELECT pg_temp.create_topic('brief', 1, _event_sourcing => true, _retention_hours => 1) \g /dev/null
 SELECT is((SELECT retention_ms FROM topic_configs('{brief}')), NULL, 'a_retention_that_is_given_applies');
+SELECT pg_temp.alter('e', '{"retention_ms": null}'), set_topic_configs('brief', '{}', '{}', 'delete', true, false) \g /dev/null
+SELECT is((SELECT array_agg(retention_ms) FROM topic_configs('{brief,e}')), '{-1,-1}', 'without_one_events_are_kept_again');
 SELECT * FROM finish();
 ROLLBACK;

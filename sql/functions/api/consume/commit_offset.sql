@@ -69,6 +69,10 @@ BEGIN
 
   IF commit_offset.member IS NULL THEN
     _fence := check_standalone_commit(commit_offset."group", _topic.name);
+    IF _fence.code = 'topic_not_assigned_to_group' THEN
+      PERFORM restore_group_topic(commit_offset."group", _topic.name);
+      _fence := check_standalone_commit(commit_offset."group", _topic.name);
+    END IF;
   ELSE
     _fence := check_commit_fence(commit_offset."group", _topic.name, commit_offset.member,
                                  commit_offset.generation, ARRAY[commit_offset.partition]);

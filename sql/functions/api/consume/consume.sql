@@ -10,7 +10,7 @@
 -- Errors:    undefined_object for an unknown topic; insufficient_privilege if the role may not read the topic;
 --            invalid_parameter_value for an invalid argument or a topic that the group does not consume; object_in_use
 --            while the group has members; object_not_in_prerequisite_state above READ COMMITTED, or if the group's
---            offset was deleted or is below the log start offset; wrong_object_type for a packed topic.
+--            offset was deleted or is outside the log; wrong_object_type for a packed topic.
 -- Tables:    offset_commits (written), group_definitions (written on first use), group_members, lost_offsets,
 --            partition_states, record_batches, transaction_states, transaction_partitions (read).
 --
@@ -44,7 +44,6 @@ DECLARE
   _fence        commit_fence;
   _setting_name text;  -- name of the transaction-local setting that holds the caller's partition
   _partition    int;
-  _has_offset   boolean;
   _has_started  boolean;  -- the result of start_partitions()
   _earliest     bigint;
   _from         bigint;
@@ -68,12 +67,15 @@ BEGIN
 
   PERFORM keep_group_for_sql(consume."group");
   _setting_name := format('pgcursus.consumes_%s_%s', _fence.group_id, _fence.log_id);
-  FOR _partition, _has_offset IN
+  FOR _partition, _from, _end IN
     SELECT w.* FROM lagging_partitions(_fence.group_id, _fence.log_id,
                                        nullif(current_setting(_setting_name, true), '')::int) w
   LOOP
-    IF NOT _has_offset AND _has_started IS NULL THEN
+    IF _from IS NULL AND _has_started IS NULL THEN
       _has_started := start_partitions(consume."group", _fence.group_id, _topic);
+    ELSIF _from > _end THEN
+      PERFORM fail_lost_position(consume."group", _topic.name, _partition, format(
+        'its committed offset %s is beyond the log end offset %s', _from, _end));
     END IF;
     EXIT WHEN consume.max_records = 0;
     SELECT c.from_offset, c.end_offset INTO _from, _end

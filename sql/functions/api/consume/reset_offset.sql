@@ -17,6 +17,7 @@
 --            topic_definitions, partition_states, record_batches (read).
 --
 -- For administrators; not granted by default. It starts a new generation, which fences commits based on the old offset.
+-- A deleted group that had offsets for the topic is registered again.
 CREATE OR REPLACE FUNCTION pgcursus.reset_offset(
   "group" text, topic text, partition int, target text, force boolean DEFAULT false,
   preview boolean DEFAULT false)
@@ -52,6 +53,7 @@ BEGIN
   IF reset_offset.preview THEN
     SELECT g.* INTO _group FROM group_definitions g WHERE g.name = reset_offset."group";
   ELSE
+    PERFORM restore_group_topic(reset_offset."group", reset_offset.topic);
     _group := lock_group(reset_offset."group");
   END IF;
   PERFORM FROM batch_storage_guard;

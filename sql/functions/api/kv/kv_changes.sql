@@ -7,7 +7,7 @@
 --            and earlier ones within the bucket's history limit. Purges, and deletes older than the bucket's TTL, are
 --            removed after a minute.
 -- Example:   SELECT revision, key, pgcursus.text_of(value) FROM pgcursus.kv_changes('settings', after => 41);
--- Errors:    as kv_get().
+-- Errors:    as kv_get(); invalid_parameter_value if after is beyond the bucket's last revision.
 -- Tables:    kv_buckets, kv_entries (read).
 --
 -- Writers lock the bucket, so revisions become visible in order.
@@ -20,7 +20,13 @@ SET enable_bitmapscan = off
 AS $$
 DECLARE
   _found kv_buckets := bucket_for_role(kv_changes.bucket, 'read');
+  _last  CONSTANT bigint := coalesce((SELECT t.revision FROM kv_tail(_found.bucket_id) t), 0);
 BEGIN
+  IF kv_changes.after > _last THEN
+    RAISE EXCEPTION USING ERRCODE = 'invalid_parameter_value',
+      MESSAGE = format('revision %s is beyond the last revision of bucket "%s" (%s)', kv_changes.after, _found.name, _last),
+      HINT = 'If the bucket was created again or restored, read it from revision 0.';
+  END IF;
   RETURN QUERY
   SELECT e.revision, convert_from(coalesce(e.whole_key, e.key), 'UTF8'),
          CASE e.operation WHEN 0 THEN 'put' ELSE 'delete' END, e.value, e.created_at

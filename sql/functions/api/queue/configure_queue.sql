@@ -14,7 +14,7 @@
 -- Errors:    invalid_parameter_value for a value out of range, or if the group is not a queue; insufficient_privilege
 --            unless the role may read all topics of the queue and set this max_hold; undefined_object for an unknown
 --            topic.
--- Tables:    group_configs, group_definitions, queue_positions (written).
+-- Tables:    group_configs, group_definitions, queue_positions, lost_offsets (written).
 --
 -- The settings are also the share group's Kafka configs, and the view queue_configs shows them. They apply to all
 -- topics of the queue, from the next delivery or failure on.
@@ -69,6 +69,7 @@ BEGIN
                          array_fill(_topic.log_id, ARRAY[_topic.partition_count]),
                          ARRAY(SELECT generate_series(0, _topic.partition_count - 1)),
                          '', 0, 0, p.lease_ms, false, 0, p);
+    DELETE FROM lost_offsets l WHERE l.group_name = configure_queue."group" AND l.log_id = _topic.log_id;
   END IF;
   RETURN configure_queue."group";
 END

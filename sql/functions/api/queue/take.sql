@@ -10,7 +10,7 @@
 --            reject() and extend(); no rows if all records are acknowledged, leased or waiting for a retry.
 -- Example:   SELECT "offset", payload, receipt FROM pgcursus.take('mailers', 'mails', 10);
 -- Errors:    as consume(); also invalid_parameter_value if the group is not a queue. After the queue or its
---            offsets were deleted, configure_queue() with the topic starts it again.
+--            offsets were deleted, reset_offset() or configure_queue() with the topic starts it again.
 -- Tables:    queue_positions, queue_deliveries (written), group_definitions (written when the group is new),
 --            partition_states, record_batches, transaction_states, transaction_partitions (read).
 --
@@ -42,7 +42,7 @@ DECLARE
   _group_id   bigint;
   _job        queued_record;
   _taken      record;
-  _lost       lost_offsets;
+  _loss       text;
 BEGIN
   IF coalesce(take.max_records, 0) < 1 OR coalesce(take.max_bytes, -1) < 0 THEN
     RAISE EXCEPTION USING ERRCODE = 'invalid_parameter_value',
@@ -54,6 +54,11 @@ BEGIN
     RAISE EXCEPTION USING ERRCODE = 'invalid_parameter_value',
       MESSAGE = format('group "%s" is not a work queue', take."group"),
       HINT = 'It is a consumer group. Use consume(), or choose another group name.';
+  END IF;
+  _loss := lost_queue_position(take."group", ARRAY[_topic.log_id]);
+  IF _loss IS NOT NULL THEN
+    RAISE EXCEPTION USING ERRCODE = 'object_not_in_prerequisite_state', MESSAGE = _loss,
+      HINT = 'Choose where it continues with reset_offset(), or call configure_queue() with the topic.';
   END IF;
 
   FOR _job IN
@@ -67,18 +72,6 @@ BEGIN
   END LOOP;
   IF FOUND THEN
     RETURN;
-  END IF;
-
-  SELECT l.* INTO _lost
-    FROM lost_offsets l
-   WHERE l.group_name = take."group" AND l.log_id = _topic.log_id
-     AND NOT EXISTS (SELECT FROM queue_position(_group_id, l.log_id, l.partition))
-   LIMIT 1;
-  IF FOUND THEN
-    RAISE EXCEPTION USING ERRCODE = 'object_not_in_prerequisite_state',
-      MESSAGE = format('queue "%s" cannot continue in partition %s of topic "%s": its start offset %s was deleted at %s',
-                       take."group", _lost.partition, _topic.name, _lost.next_offset, date_trunc('second', _lost.lost_at)),
-      HINT = 'Call configure_queue() with the topic to start again, and then reset_offset() to skip finished jobs.';
   END IF;
 
   FOR _taken IN

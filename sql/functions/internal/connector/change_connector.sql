@@ -3,7 +3,7 @@
 -- Arguments: _action  create, alter, delete, pause, resume or restart; _name;
 --            _config  for create and alter: all configs.
 -- Errors:    PC001 connector_not_found {connector}, connector_exists {connector}, and as check_connector().
--- Tables:    connector_definitions (written).
+-- Tables:    connector_definitions, lost_offsets (written).
 --
 -- It does not wait for a step in progress. Only resume ends a pause; alter, resume and restart end a failure.
 CREATE OR REPLACE FUNCTION pgcursus_internal.change_connector(_action text, _name text, _config jsonb)
@@ -17,6 +17,7 @@ BEGIN
   IF _action = 'create' THEN
     PERFORM check_connector(_name, _config);
     LOCK TABLE connector_definitions IN SHARE ROW EXCLUSIVE MODE;  -- for the limit
+    DELETE FROM lost_offsets l WHERE l.group_name = 'connect-' || _name;  -- those of an earlier connector
     INSERT INTO connector_definitions (name, config) VALUES (_name, _config) ON CONFLICT DO NOTHING;
     IF NOT FOUND THEN
       PERFORM raise_error('connector_exists', jsonb_build_object(

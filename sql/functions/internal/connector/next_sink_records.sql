@@ -2,7 +2,7 @@
 --
 -- Returns:   committed records of one partition, in offset order; NULL if there are none.
 -- Errors:    as consume().
--- Tables:    offset_commits (written), and as add_group_topics() and consume().
+-- Tables:    as add_group_topics() and consume().
 --
 -- The group is a classic one, which keeps the offsets of its other topics when one is deleted.
 CREATE OR REPLACE FUNCTION pgcursus_internal.next_sink_records(_group text, _topics text[], _max_records int)
@@ -20,11 +20,9 @@ BEGIN
     PERFORM add_group_topics(_group, _topics);
     RETURN NULL;
   END IF;
-  INSERT INTO offset_commits (group_id, log_id, partition, next_offset)
-  SELECT p.group_id, p.log_id, p.partition, p.earliest
-    FROM sink_positions(_group, _topics) p
-   WHERE p.committed IS NULL AND p.group_id IS NOT NULL
-      ON CONFLICT DO NOTHING;
+  FOR _topic IN SELECT DISTINCT p.topic FROM sink_positions(_group, _topics) p WHERE p.committed IS NULL LOOP
+    PERFORM FROM consume(_group, _topic, 0);  -- commits the first offsets, or reports that they were lost
+  END LOOP;
   FOR _topic IN SELECT p.topic FROM sink_positions(_group, _topics) p GROUP BY p.topic ORDER BY max(p.committed_at) LOOP
     SELECT array_agg(r ORDER BY r."offset") INTO _records FROM consume(_group, _topic, _max_records) r;
     EXIT WHEN _records IS NOT NULL;

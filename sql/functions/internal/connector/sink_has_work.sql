@@ -8,9 +8,9 @@ SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
 BEGIN
   RETURN EXISTS (
-    SELECT FROM sink_positions(_group, _topics) p
+    SELECT FROM sink_positions(_group, _topics) p LEFT JOIN LATERAL partition_tail(p.log_id, p.partition) t ON true
      WHERE CASE WHEN p.committed IS NULL OR p.committed < p.earliest THEN true
-                WHEN p.committed >= (SELECT t.high_watermark FROM partition_tail(p.log_id, p.partition) t) THEN false
+                WHEN p.committed >= t.high_watermark THEN p.committed > t.end_offset
                 ELSE (claim_partition(p.group_id, p.log_id, p.partition)).from_offset IS NOT NULL END);
 END
 $$;

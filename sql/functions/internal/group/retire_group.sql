@@ -3,7 +3,7 @@
 -- Tables:    group_definitions, queue_positions, queue_deliveries, streams_groups, lost_offsets (written).
 --
 -- The row stays, with an incremented registration epoch. The offsets belong to the old group ID and become invisible;
--- trim_offset_commits() deletes them.
+-- trim_offset_commits() deletes them. registered_at and registered_in_sql now rank the row for trim_group_tombstones().
 CREATE OR REPLACE FUNCTION pgcursus_internal.retire_group(_group text)
 RETURNS void
 LANGUAGE plpgsql VOLATILE
@@ -13,7 +13,8 @@ DECLARE
   _gone group_definitions;
 BEGIN
   UPDATE group_definitions g
-     SET registered = false, registration_epoch = g.registration_epoch + 1, kept_until = NULL, has_lost_topic = false
+     SET registered = false, registration_epoch = g.registration_epoch + 1, kept_until = NULL, has_lost_topic = false,
+         registered_at = clock_timestamp(), registered_in_sql = g.kept_until IS NOT DISTINCT FROM 'infinity' OR g.selector = 'queue'
    WHERE g.name = _group
   RETURNING g.* INTO _gone;
   PERFORM record_lost_offsets(_gone.group_id, NULL, NULL);

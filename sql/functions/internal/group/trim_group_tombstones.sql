@@ -1,7 +1,9 @@
--- trim_group_tombstones: deletes the rows of deleted groups, except for the newest _kept.
+-- trim_group_tombstones: deletes the rows of deleted groups, except for _kept.
 --
 -- Returns:   whether more may be due.
 -- Tables:    group_definitions, lost_offsets (written).
+--
+-- Queues and groups of SQL workers stay longest, because their lost offsets are reported; then the last deleted.
 --
 -- store_group() starts a new name above forgotten_group_epoch, so the registration epoch of a name still never
 -- decreases. A sequence is not transactional, so its new value is visible before the row disappears.
@@ -20,7 +22,10 @@ BEGIN
   IF NOT pg_try_advisory_xact_lock(group_lock_key('')) THEN
     RETURN false;
   END IF;
-  FOR _name IN SELECT g.name FROM group_definitions g WHERE NOT g.registered ORDER BY g.group_id DESC OFFSET _kept LIMIT _limit LOOP
+  FOR _name IN
+    SELECT g.name FROM group_definitions g WHERE NOT g.registered
+     ORDER BY g.registered_in_sql DESC, g.registered_at DESC OFFSET _kept LIMIT _limit
+  LOOP
     CONTINUE WHEN NOT pg_try_advisory_xact_lock(group_lock_key(_name));
     SELECT g.registration_epoch INTO _epoch FROM group_definitions g WHERE g.name = _name AND NOT g.registered FOR UPDATE SKIP LOCKED;
     CONTINUE WHEN NOT FOUND;

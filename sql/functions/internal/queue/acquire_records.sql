@@ -87,6 +87,11 @@ BEGIN
   END LOOP;
 
   IF _max_count > 0 AND _max_bytes > 0 AND _new.next_offset < _end THEN
+    IF _new.next_offset < _earliest THEN  -- DeleteRecords is how an administrator purges a queue
+      RAISE WARNING 'queue "%" skips offsets % to %, which were deleted from partition % of topic "%"',
+        (SELECT g.name FROM group_definitions g WHERE g.group_id = _group_id), _new.next_offset, _earliest - 1, _partition,
+        topic_of_log(_log_id);
+    END IF;
     SELECT v.* INTO _seen
       FROM visible_offsets(_log_id, _partition, greatest(_new.next_offset, _earliest), _end, _max_count, _max_bytes,
                            _policy.reads_uncommitted) v;

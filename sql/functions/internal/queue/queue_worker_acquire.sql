@@ -3,7 +3,7 @@
 -- Arguments: as in share_member_acquire(); _holder is random, and becomes part of the receipts;
 --            _lease_ms  0: the queue's lease.
 -- Returns:   as share_member_acquire(), with the group ID for the receipts.
--- Errors:    PC001 not_a_queue {group}; and as lock_queue() and take_records().
+-- Errors:    PC001 not_a_queue {group}, position_lost {reason}; and as lock_queue() and take_records().
 -- Tables:    topic_definitions, group_configs (read), and as lock_queue() and take_records().
 --
 -- The commit is asynchronous. If a crash loses the lease, the records are redelivered and the acknowledgement fails.
@@ -19,6 +19,7 @@ AS $$
 DECLARE
   _topics   CONSTANT text[] := ARRAY(SELECT t.name FROM topic_definitions t WHERE t.log_id = ANY (_log_ids));
   _group_id bigint;
+  _loss     text;
 BEGIN
   IF _topics = '{}' THEN  -- deleted or truncated during the wait
     SELECT p.lease_ms INTO lease_ms FROM queue_policy(_group) p;
@@ -30,6 +31,10 @@ BEGIN
   _group_id := lock_queue(_group, _topics);
   IF _group_id IS NULL THEN
     PERFORM raise_error('not_a_queue', jsonb_build_object('group', _group));
+  END IF;
+  _loss := lost_queue_position(_group, _log_ids);
+  IF _loss IS NOT NULL THEN
+    PERFORM raise_error('position_lost', jsonb_build_object('reason', _loss));
   END IF;
   RETURN QUERY
   SELECT t.log_id, t.partition, lower(r.r), upper(r.r) - 1, t.delivery_count, t.is_redriven, t.wait_ms, p.lease_ms,

@@ -35,6 +35,8 @@ BEGIN
   DELETE FROM queue_holds h WHERE h.log_id = _log_id AND h.partition = _partition AND h.group_id = _group_id;
   DELETE FROM queue_positions q WHERE q.log_id = _log_id AND q.partition = _partition AND q.group_id = _group_id;
   IF _offset IS NOT NULL THEN
+    DELETE FROM lost_offsets l USING group_definitions g
+     WHERE g.group_id = _group_id AND l.group_name = g.name AND l.log_id = _log_id AND l.partition = _partition;
     PERFORM store_queue_position(
       ROW(_log_id, _partition, _group_id, coalesce(_version, 0), _offset, 'infinity', now())::queue_positions);
   END IF;

@@ -3,7 +3,7 @@
 -- Arguments: _topic;
 --            _columns  an object with any of these fields:
 --              cleanup_policy        a comma-separated list in any order, which may be empty; null: _default_cleanup_policy;
---              retention_ms          null: broker default; -1: unlimited. Replaces retention_hours;
+--              retention_ms          null: broker default, or -1 for event streams; -1: unlimited. Replaces retention_hours;
 --              retention_bytes       null: broker default; -1: unlimited; 0: nothing is kept;
 --              stamps_on_append      null: false;
 --              max_ahead_ms          null: an hour;
@@ -69,6 +69,7 @@ BEGIN
   _wanted.stamps_on_append := coalesce(_wanted.stamps_on_append, false);
   IF _columns ? 'retention_ms' THEN
     _wanted.retention_hours := 0;
+    _wanted.retention_ms := coalesce(_wanted.retention_ms, CASE WHEN _wanted.event_sourcing THEN -1 END);
   END IF;
 
   -- Kafka accepts a minimum above the replication factor (see required_replicas()), and CRS2 does not.
