@@ -28,6 +28,7 @@ CALLS = {
     "outbox": "'public.source', 't'",
     "remove_outbox": "'public.source'",
     "append_stream": "'events', 'k', 1, 'created', 'v'",
+    "lock_streams": "'events', ARRAY['k']",
     "read_stream": "'events', 'k'",
     **dict.fromkeys(["read", "read_json", "read_text", "records"], "'t', 0"),
     **dict.fromkeys(["decode_payload", "json_of", "schema_id_of", "text_of"], "'1'"),
