@@ -228,6 +228,7 @@ def populate(broker):
     )
     transient = {
         "stream_claims",
+        "deferred_notifications",
         "removed_logs",
         "outbox_records",
         "outbox_key_states",
