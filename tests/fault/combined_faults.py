@@ -137,8 +137,8 @@ def crash(round, random):
 def standby_outage(round, random, seconds):
     """The standby is paused or cut off; the block runs at the end of that time.
 
-    Sometimes clients lose their connections meanwhile, and SQL clients have their waits for the standby canceled. The
-    brokers' sessions are left alone: docs/operations/failover.md says that the high watermark does not cover interrupting those.
+    Sometimes clients lose their connections meanwhile, and SQL clients have their waits for the standby canceled. Sessions
+    that have appended are left alone: docs/operations/failover.md says that the high watermark does not cover interrupting those.
     """
     cluster = round.cluster
     with cluster.standby.stopped_receiver():
@@ -149,7 +149,7 @@ def standby_outage(round, random, seconds):
         if random.random() < 0.5:
             cluster.query(
                 "SELECT pg_cancel_backend(pid) FROM pg_stat_activity WHERE wait_event = 'SyncRep'"
-                " AND application_name = 'checker'"
+                " AND application_name = 'checker' AND pid NOT IN (SELECT pid FROM pgcursus.partition_holders)"
             )
             for _ in range(3):
                 disconnect_clients(round, random)
