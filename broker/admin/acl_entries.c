@@ -3,8 +3,8 @@
 #include <strings.h>
 #include "base/subnet.h"
 
-#include "coordinator/classic_group.h"
 #include "db/control.h"
+#include "group/classic_group.h"
 #include "server/rows.h"
 
 static CONTROL_STATEMENT(listed_acls,

@@ -3,7 +3,7 @@
 #include <string.h>
 
 #include "admin/broker_settings.h"
-#include "coordinator/classic_group.h"
+#include "group/classic_group.h"
 #include "server/rows.h"
 #include "server/topic_set.h"
 

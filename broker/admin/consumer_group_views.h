@@ -3,7 +3,7 @@
 #ifndef PGCURSUS_ADMIN_CONSUMER_GROUP_VIEWS_H
 #define PGCURSUS_ADMIN_CONSUMER_GROUP_VIEWS_H
 
-#include "coordinator/consumer_group.h"
+#include "group/consumer_group.h"
 
 struct consumer_member_view {
   struct slice id, instance_id, rack_id, client_id, client_host;

@@ -5,7 +5,7 @@
 #include "admin/scram_credentials.h"
 #include "auth/users.h"
 #include "base/base64.h"
-#include "coordinator/classic_group.h"
+#include "group/classic_group.h"
 #include "server/access.h"
 #include "server/front_end.h"
 #include "server/rows.h"

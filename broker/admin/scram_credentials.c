@@ -1,6 +1,6 @@
 #include "admin/scram_credentials.h"
 
-#include "coordinator/classic_group.h"
+#include "group/classic_group.h"
 #include "server/rows.h"
 
 static CONTROL_STATEMENT(user_credentials,

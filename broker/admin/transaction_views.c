@@ -1,9 +1,9 @@
 #include "admin/transaction_views.h"
 
-#include "coordinator/classic_group.h"
-#include "coordinator/transaction.h"
 #include "db/array.h"
+#include "group/classic_group.h"
 #include "server/rows.h"
+#include "transaction/transaction.h"
 
 static CONTROL_STATEMENT(producer_sessions,
                          .base.sql =

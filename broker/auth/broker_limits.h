@@ -1,5 +1,6 @@
 /* The limits on groups, members, transactional IDs, subjects and topics. SQL functions enforce them
- * (sql/functions/internal/limit/). The broker stores its settings there and reports rejections. */
+ * (sql/functions/internal/auth/limit/). The broker stores its settings there and reports
+ * rejections. */
 #ifndef PGCURSUS_AUTH_BROKER_LIMITS_H
 #define PGCURSUS_AUTH_BROKER_LIMITS_H
 

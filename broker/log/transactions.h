@@ -19,7 +19,7 @@ struct notifier;
 extern const struct control_statement transaction_init_producer, transaction_begin,
     transaction_stage_offsets, transaction_end, transaction_status;
 
-/* For producers that may run several transactions per epoch (coordinator/transaction.h). */
+/* For producers that may run several transactions per epoch (transaction/transaction.h). */
 extern const struct control_statement transaction_init_epoch, transaction_begin_next,
     transaction_add_offsets, transaction_end_producer, transaction_end_and_bump,
     transaction_abort_for_operator;

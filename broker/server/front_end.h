@@ -86,7 +86,7 @@ struct front_end {
   unsigned unfinished;
   /* private to server/ */
   struct client *clients;
-  struct parked *parked; /* see coordinator/park.h */
+  struct parked *parked; /* see group/park.h */
   bool is_draining;
   struct front_end *next;
 };

@@ -2,10 +2,10 @@
  * path, because browsers would resolve names such as "..". */
 #include <string.h>
 
-#include "admin/buckets.h"
-#include "admin/objects.h"
 #include "http/console/routes.h"
 #include "http/json.h"
+#include "kv/buckets.h"
+#include "kv/objects.h"
 #include "server/access.h"
 
 /* Values are batched with those of other clients, which larger ones would delay. */

@@ -7,7 +7,7 @@
 
 #include "admin/topic_admin.h"
 #include "admin/topic_definitions.h"
-#include "coordinator/assigned_group.h"
+#include "group/assigned_group.h"
 #include "http/console/console_private.h"
 #include "http/console/history.h"
 #include "http/json.h"

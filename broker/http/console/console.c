@@ -13,7 +13,7 @@
 #include "auth/users.h"
 #include "base/memory.h"
 #include "base/text.h"
-#include "coordinator/park.h"
+#include "group/park.h"
 #include "http/console/api.h"
 #include "http/console/console_private.h"
 #include "http/console/history.h"

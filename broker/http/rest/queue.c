@@ -4,11 +4,11 @@
 #include <json-c/json.h>
 
 #include "base/text.h"
-#include "coordinator/queue_worker.h"
-#include "coordinator/share_group.h"
 #include "http/rest/long_poll.h"
 #include "http/rest/rest.h"
 #include "log/read/fetcher.h"
+#include "queue/queue_worker.h"
+#include "queue/share_group.h"
 
 /* The rule of check_group_name.sql. */
 static bool check_group(struct api_call *call) {

@@ -6,7 +6,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include "coordinator/event_stream.h"
+#include "event_stream/event_stream.h"
 #include "protocol/crs2/call.h"
 #include "topic/topics.h"
 

@@ -3,11 +3,11 @@
 #include <openssl/evp.h>
 #include <stdlib.h>
 
-#include "coordinator/single_transaction.h"
 #include "protocol/crs2/commands.h"
 #include "protocol/crs2/crs2.h"
 #include "protocol/crs2/handlers.h"
 #include "protocol/crs2/publish.h"
+#include "transaction/single_transaction.h"
 
 #define DIGEST_BYTES 32u
 

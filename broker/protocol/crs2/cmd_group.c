@@ -2,8 +2,8 @@
  * part 2, section 2). Group state is in PostgreSQL; the broker caches only the generation, for
  * heartbeats. */
 #include "config/config.h"
-#include "coordinator/assigned_group.h"
-#include "coordinator/heartbeats.h"
+#include "group/assigned_group.h"
+#include "group/heartbeats.h"
 #include "protocol/crs2/call.h"
 #include "protocol/crs2/commands.h"
 #include "protocol/crs2/crs2.h"

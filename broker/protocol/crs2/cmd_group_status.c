@@ -4,7 +4,7 @@
 #include <string.h>
 #include <time.h>
 
-#include "coordinator/assigned_group.h"
+#include "group/assigned_group.h"
 #include "protocol/crs2/call.h"
 #include "protocol/crs2/handlers.h"
 #include "protocol/crs2/json.h"

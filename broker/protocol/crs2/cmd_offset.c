@@ -3,8 +3,8 @@
 #include <stddef.h>
 #include <string.h>
 
-#include "coordinator/assigned_group.h"
-#include "coordinator/commit_batch.h"
+#include "group/assigned_group.h"
+#include "group/commit_batch.h"
 #include "protocol/crs2/call.h"
 #include "protocol/crs2/commands.h"
 #include "protocol/crs2/crs2.h"

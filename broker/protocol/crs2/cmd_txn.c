@@ -1,6 +1,5 @@
 /* INIT_PRODUCER_ID, BEGIN_TXN, SEND_OFFSETS_TO_TXN, END_TXN and TXN_STATUS (CRS2 command
  * specification, part 2, section 4). The state machine is implemented in SQL. */
-#include "coordinator/single_transaction.h"
 #include "protocol/crs2/call.h"
 #include "protocol/crs2/commands.h"
 #include "protocol/crs2/crs2.h"
@@ -8,6 +7,7 @@
 #include "protocol/crs2/json.h"
 #include "protocol/crs2/offset_list.h"
 #include "protocol/crs2/session.h"
+#include "transaction/single_transaction.h"
 
 #define LIST_DEFAULT 1000
 

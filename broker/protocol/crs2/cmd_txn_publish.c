@@ -3,11 +3,11 @@
 #include <string.h>
 
 #include "base/hash.h"
-#include "coordinator/single_transaction.h"
 #include "protocol/crs2/commands.h"
 #include "protocol/crs2/crs2.h"
 #include "protocol/crs2/handlers.h"
 #include "protocol/crs2/publish.h"
+#include "transaction/single_transaction.h"
 
 /* ------------------------------------------------------------------ responses */
 

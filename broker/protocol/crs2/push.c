@@ -17,7 +17,7 @@
 #include "base/text.h"
 #include "base/worker.h"
 #include "cluster/broker_registry.h"
-#include "coordinator/stream_claim.h"
+#include "group/stream_claim.h"
 #include "log/read/fetcher.h"
 #include "net/budget.h"
 #include "protocol/crs2/call.h"

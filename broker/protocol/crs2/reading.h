@@ -6,8 +6,8 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#include "coordinator/offset_lookups.h"
 #include "db/control.h"
+#include "group/offset_lookups.h"
 #include "log/read/fetcher.h"
 #include "topic/topics.h"
 

@@ -1,9 +1,8 @@
 /* OffsetCommit, TxnOffsetCommit (KIP-98, KIP-447) and OffsetFetch. Committed offsets are shared by
  * all protocols; each has an optional metadata string. */
 #include "base/storable_text.h"
-#include "coordinator/committed_offsets.h"
-#include "coordinator/offset_commit.h"
-#include "coordinator/transaction.h"
+#include "group/committed_offsets.h"
+#include "group/offset_commit.h"
 #include "protocol/kafka/apis.h"
 #include "protocol/kafka/group_error.h"
 #include "protocol/kafka/kafka.h"
@@ -11,6 +10,7 @@
 #include "protocol/kafka/topics.h"
 #include "protocol/kafka/transaction_error.h"
 #include "server/brokers.h"
+#include "transaction/transaction.h"
 
 #define MAX_METADATA 4096u
 

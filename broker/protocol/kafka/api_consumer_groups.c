@@ -1,5 +1,5 @@
 /* ConsumerGroupHeartbeat and ConsumerGroupDescribe (KIP-848). The coordinator is in
- * coordinator/consumer_group.h. */
+ * group/consumer_group.h. */
 #include "admin/consumer_group_views.h"
 #include "protocol/kafka/apis.h"
 #include "protocol/kafka/group_error.h"

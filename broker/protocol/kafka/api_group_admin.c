@@ -1,7 +1,7 @@
 /* DeleteGroups (KIP-229) and OffsetDelete (KIP-496). */
 #include "admin/group_views.h"
-#include "coordinator/committed_offsets.h"
 #include "db/error_code.h"
+#include "group/committed_offsets.h"
 #include "protocol/kafka/apis.h"
 #include "protocol/kafka/changes.h"
 #include "protocol/kafka/group_error.h"

@@ -1,8 +1,8 @@
 /* JoinGroup, SyncGroup, Heartbeat and LeaveGroup: the classic rebalance protocol, including static
  * membership (KIP-345) and MEMBER_ID_REQUIRED (KIP-394). The coordinator is in
- * coordinator/classic_group.h. */
+ * group/classic_group.h. */
 #include "base/report.h"
-#include "coordinator/classic_group.h"
+#include "group/classic_group.h"
 #include "protocol/kafka/apis.h"
 #include "protocol/kafka/group_error.h"
 #include "protocol/kafka/kafka.h"

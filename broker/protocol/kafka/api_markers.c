@@ -1,12 +1,12 @@
 /* WriteTxnMarkers, as Admin.abortTransaction() sends it (KIP-664). In Kafka, a marker ends a
  * transaction in one partition only. Here an abort marker aborts the whole transaction, and a
  * commit marker is rejected, so that a transaction never commits in part. */
-#include "coordinator/transaction.h"
 #include "protocol/kafka/apis.h"
 #include "protocol/kafka/changes.h"
 #include "protocol/kafka/kafka.h"
 #include "protocol/kafka/rights.h"
 #include "protocol/kafka/topics.h"
+#include "transaction/transaction.h"
 
 /* One marker in one partition. */
 struct marker_target {

@@ -5,7 +5,6 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "coordinator/share_group.h"
 #include "log/read/fetcher.h"
 #include "protocol/kafka/apis.h"
 #include "protocol/kafka/fetch.h"
@@ -15,6 +14,7 @@
 #include "protocol/kafka/share_session.h"
 #include "protocol/kafka/topics.h"
 #include "protocol/kafka/wire/record_batch.h"
+#include "queue/share_group.h"
 #include "server/brokers.h"
 
 /* Caps on a response, regardless of the limits in the request. */

@@ -1,11 +1,11 @@
 /* ShareGroupHeartbeat and ShareGroupDescribe (KIP-932). */
-#include "coordinator/share_members.h"
 #include "db/error_code.h"
 #include "protocol/kafka/apis.h"
 #include "protocol/kafka/group_error.h"
 #include "protocol/kafka/kafka.h"
 #include "protocol/kafka/rights.h"
 #include "protocol/kafka/topics.h"
+#include "queue/share_members.h"
 #include "server/brokers.h"
 
 struct share_group_call {

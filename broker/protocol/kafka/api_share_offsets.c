@@ -1,5 +1,4 @@
 /* DescribeShareGroupOffsets, AlterShareGroupOffsets and DeleteShareGroupOffsets (KIP-932). */
-#include "coordinator/share_offsets.h"
 #include "protocol/kafka/apis.h"
 #include "protocol/kafka/changes.h"
 #include "protocol/kafka/group_error.h"
@@ -7,6 +6,7 @@
 #include "protocol/kafka/repeats.h"
 #include "protocol/kafka/rights.h"
 #include "protocol/kafka/topics.h"
+#include "queue/share_offsets.h"
 #include "server/brokers.h"
 
 static enum kafka_error offsets_error(enum share_offset_status status) {

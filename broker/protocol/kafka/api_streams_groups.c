@@ -1,7 +1,7 @@
 /* StreamsGroupHeartbeat and StreamsGroupDescribe (KIP-1071), and
  * StreamsGroupTopologyDescriptionUpdate (KIP-1331). */
 #include "admin/group_views.h"
-#include "coordinator/streams_group.h"
+#include "group/streams_group.h"
 #include "protocol/kafka/apis.h"
 #include "protocol/kafka/group_error.h"
 #include "protocol/kafka/kafka.h"
@@ -15,7 +15,7 @@
 #define TOPOLOGY_DESCRIPTION_NOT_STORED 1
 
 /* The messages repeat their common structs under different C types, so these are macros. A READ_
- * macro fills a list of coordinator/streams_model.h, and a WRITE_ macro an array of a message. */
+ * macro fills a list of group/streams_model.h, and a WRITE_ macro an array of a message. */
 #define CONVERT(call, to, from, ...)                        \
   do {                                                      \
     STREAMS_LIST(&(call)->request.arena, to, (from).count); \

@@ -4,7 +4,7 @@
 #include "admin/telemetry.h"
 #include "base/base64.h"
 #include "base/clock.h"
-#include "coordinator/classic_group.h"
+#include "group/classic_group.h"
 #include "protocol/kafka/apis.h"
 #include "protocol/kafka/changes.h"
 #include "protocol/kafka/kafka.h"

@@ -2,7 +2,6 @@
  * transactional producers of all protocols. */
 #include "admin/transaction_views.h"
 #include "base/regex.h"
-#include "coordinator/transaction.h"
 #include "db/control.h"
 #include "protocol/kafka/apis.h"
 #include "protocol/kafka/kafka.h"
@@ -10,6 +9,7 @@
 #include "protocol/kafka/topics.h"
 #include "protocol/kafka/transaction_error.h"
 #include "server/brokers.h"
+#include "transaction/transaction.h"
 
 /* ------------------------------------------------------------------ ListTransactions */
 

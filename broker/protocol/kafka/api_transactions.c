@@ -1,7 +1,6 @@
 /* InitProducerId, AddPartitionsToTxn, AddOffsetsToTxn and EndTxn (KIP-98, KIP-360, KIP-890). The
  * state machine is implemented in SQL, so any broker can act as the coordinator. See api_produce.c
  * for transactional records and api_commits.c for TxnOffsetCommit. */
-#include "coordinator/transaction.h"
 #include "db/error_code.h"
 #include "protocol/kafka/apis.h"
 #include "protocol/kafka/group_error.h"
@@ -9,6 +8,7 @@
 #include "protocol/kafka/rights.h"
 #include "protocol/kafka/topics.h"
 #include "protocol/kafka/transaction_error.h"
+#include "transaction/transaction.h"
 
 enum { INIT_PRODUCER_ID = 22, END_TXN = 26, TXN_OFFSET_COMMIT = 28 }; /* API keys */
 

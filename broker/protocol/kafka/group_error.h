@@ -2,9 +2,9 @@
 #ifndef PGCURSUS_PROTOCOL_KAFKA_GROUP_ERROR_H
 #define PGCURSUS_PROTOCOL_KAFKA_GROUP_ERROR_H
 
-#include "coordinator/classic_group.h"
-#include "coordinator/consumer_group.h"
 #include "db/control.h"
+#include "group/classic_group.h"
+#include "group/consumer_group.h"
 #include "protocol/kafka/wire/error.h"
 
 struct kafka_call;

@@ -5,7 +5,7 @@
 #include "base/report.h"
 #include "base/storable_text.h"
 #include "base/text.h"
-#include "coordinator/park.h"
+#include "group/park.h"
 #include "net/connection.h"
 #include "protocol/kafka/fetch.h"
 #include "protocol/kafka/fetch_session.h"

@@ -4,8 +4,8 @@
 
 #include <stdbool.h>
 
-#include "coordinator/classic_group.h"
-#include "coordinator/consumer_group.h"
+#include "group/classic_group.h"
+#include "group/consumer_group.h"
 #include "protocol/srwv/srwv.h"
 #include "server/access.h"
 

@@ -2,7 +2,7 @@
  * and returned, but have no effect. */
 #include "admin/config_overrides.h"
 #include "base/text.h"
-#include "coordinator/classic_group.h"
+#include "group/classic_group.h"
 #include "protocol/srwv/configs.h"
 #include "protocol/srwv/handlers.h"
 #include "protocol/srwv/srwv.h"

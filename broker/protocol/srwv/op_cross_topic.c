@@ -3,11 +3,11 @@
  * continue on another broker, and a retried commit returns the original outcome. */
 #include <ctype.h>
 
-#include "coordinator/classic_group.h"
-#include "coordinator/cross_topic.h"
 #include "db/control.h"
+#include "group/classic_group.h"
 #include "protocol/srwv/handlers.h"
 #include "protocol/srwv/srwv.h"
+#include "transaction/cross_topic.h"
 
 #define DEFAULT_TIMEOUT_S 60
 #define MAX_TIMEOUT_S 900

@@ -1,7 +1,7 @@
 /* JoinGroup, SyncGroup, LeaveGroup and Heartbeat (SRWV specification, section 8), on top of
- * coordinator/classic_group.h. Some errors that Kafka clients retry are fatal to SRWV clients, so
+ * group/classic_group.h. Some errors that Kafka clients retry are fatal to SRWV clients, so
  * these handlers are more lenient than Kafka's. */
-#include "coordinator/classic_group.h"
+#include "group/classic_group.h"
 #include "protocol/srwv/groups.h"
 #include "protocol/srwv/handlers.h"
 #include "protocol/srwv/srwv.h"

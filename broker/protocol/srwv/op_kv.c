@@ -2,9 +2,9 @@
  * values are batched across clients; large values get their own query. */
 #include <ev.h>
 
-#include "admin/buckets.h"
 #include "base/text.h"
 #include "db/control.h"
+#include "kv/buckets.h"
 #include "kv/read.h"
 #include "kv/write.h"
 #include "protocol/srwv/handlers.h"

@@ -7,9 +7,9 @@
 #include <sys/random.h>
 #include <utlist.h>
 
-#include "admin/buckets.h"
 #include "base/memory.h"
 #include "db/control.h"
+#include "kv/buckets.h"
 #include "kv/watch.h"
 #include "log/wake.h"
 #include "net/budget.h"

@@ -3,9 +3,9 @@
  * requires write access to the dead-letter topic. */
 #include <endian.h>
 
-#include "coordinator/nack.h"
 #include "protocol/srwv/handlers.h"
 #include "protocol/srwv/srwv.h"
+#include "queue/nack.h"
 
 #define SUFFIX ".DLQ"
 #define COUNT_HEADER "surgewave-retry-count"

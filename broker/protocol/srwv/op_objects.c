@@ -3,9 +3,9 @@
  * one piece. */
 #include <ev.h>
 
-#include "admin/objects.h"
 #include "base/clock.h"
 #include "db/control.h"
+#include "kv/objects.h"
 #include "net/budget.h"
 #include "protocol/srwv/handlers.h"
 #include "protocol/srwv/srwv.h"

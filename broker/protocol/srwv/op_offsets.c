@@ -3,8 +3,8 @@
 #include <stddef.h>
 
 #include "admin/partition_logs.h"
-#include "coordinator/offset_commit.h"
-#include "coordinator/offset_lookups.h"
+#include "group/offset_commit.h"
+#include "group/offset_lookups.h"
 #include "protocol/srwv/groups.h"
 #include "protocol/srwv/handlers.h"
 #include "protocol/srwv/srwv.h"

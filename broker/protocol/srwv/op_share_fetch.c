@@ -2,12 +2,12 @@
  *
  * ShareFetch applies its acknowledgements first. A partition whose acknowledgements fail returns
  * that error instead of records, so that the member notices before it continues. */
-#include "coordinator/share_group.h"
 #include "log/read/fetcher.h"
 #include "protocol/srwv/groups.h"
 #include "protocol/srwv/handlers.h"
 #include "protocol/srwv/srwv.h"
 #include "protocol/srwv/wire/records.h"
+#include "queue/share_group.h"
 
 #define MAX_RECORDS 100
 #define DEFAULT_BYTES (1 << 20)

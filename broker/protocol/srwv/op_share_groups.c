@@ -1,9 +1,9 @@
 /* ShareGroupHeartbeat, ShareGroupJoin, ShareGroupLeave and ShareGroupDescribe (SRWV specification,
  * section 15). */
-#include "coordinator/share_members.h"
 #include "protocol/srwv/groups.h"
 #include "protocol/srwv/handlers.h"
 #include "protocol/srwv/srwv.h"
+#include "queue/share_members.h"
 #include "server/brokers.h"
 
 /* Assigns all partitions of the `number` topics that start at index `first` of call->topics,

@@ -1,9 +1,9 @@
 /* DescribeShareGroupOffsets, AlterShareGroupOffsets and DeleteShareGroupOffsets (SRWV
  * specification, section 15). */
-#include "coordinator/share_offsets.h"
 #include "protocol/srwv/groups.h"
 #include "protocol/srwv/handlers.h"
 #include "protocol/srwv/srwv.h"
+#include "queue/share_offsets.h"
 
 typedef struct srwv_describe_share_group_offsets_response offsets_response;
 typedef struct srwv_describe_share_group_offsets_response_groups_topics offsets_topic;

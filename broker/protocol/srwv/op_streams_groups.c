@@ -4,7 +4,7 @@
 #include <stdlib.h>
 
 #include "admin/group_views.h"
-#include "coordinator/streams_group.h"
+#include "group/streams_group.h"
 #include "protocol/srwv/groups.h"
 #include "protocol/srwv/handlers.h"
 #include "protocol/srwv/srwv.h"

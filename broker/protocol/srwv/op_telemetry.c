@@ -3,7 +3,7 @@
 #include <string.h>
 
 #include "admin/telemetry.h"
-#include "coordinator/classic_group.h"
+#include "group/classic_group.h"
 #include "protocol/srwv/handlers.h"
 #include "protocol/srwv/srwv.h"
 

@@ -2,8 +2,8 @@
  * owner for a limited time, over any protocol. */
 #include "admin/delegation_tokens.h"
 #include "auth/users.h"
-#include "coordinator/classic_group.h"
 #include "db/control.h"
+#include "group/classic_group.h"
 #include "protocol/srwv/handlers.h"
 #include "protocol/srwv/srwv.h"
 

@@ -12,12 +12,12 @@
 
 #include "admin/transaction_views.h"
 #include "base/memory.h"
-#include "coordinator/offset_commit.h"
-#include "coordinator/transaction.h"
 #include "db/error_code.h"
+#include "group/offset_commit.h"
 #include "protocol/srwv/groups.h"
 #include "protocol/srwv/handlers.h"
 #include "protocol/srwv/srwv.h"
+#include "transaction/transaction.h"
 
 /* ------------------------------------------------------------------ errors */
 

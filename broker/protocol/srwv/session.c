@@ -6,7 +6,7 @@
 
 #include "auth/table_cache.h"
 #include "base/text.h"
-#include "coordinator/park.h"
+#include "group/park.h"
 #include "net/connection.h"
 #include "protocol/srwv/handlers.h"
 #include "protocol/srwv/srwv.h"

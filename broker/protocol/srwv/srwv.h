@@ -6,7 +6,6 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include "coordinator/transaction.h"
 #include "protocol/srwv/wire/error.h"
 #include "protocol/srwv/wire/frame.h"
 #include "server/client.h"
@@ -14,6 +13,7 @@
 #include "server/request.h"
 #include "server/topic_set.h"
 #include "srwv_messages.h"
+#include "transaction/transaction.h"
 
 struct control_result;
 struct srwv_call;

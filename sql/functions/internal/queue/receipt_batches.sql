@@ -3,7 +3,7 @@
 -- Returns:   one row per queue partition and holder, in lock order, with one of its receipts. Invalid receipts form a
 --            row whose holder is NULL.
 --
--- A receipt is GROUP_ID-LOG_ID-PARTITION-OFFSET-HOLDER. format_receipt() and broker/coordinator/queue_worker.c write them.
+-- A receipt is GROUP_ID-LOG_ID-PARTITION-OFFSET-HOLDER. format_receipt() and broker/queue/queue_worker.c write them.
 CREATE OR REPLACE FUNCTION pgcursus_internal.receipt_batches(_receipts text[])
 RETURNS TABLE (group_id bigint, log_id bigint, partition int, holder text, offsets bigint[], records int, receipt text)
 LANGUAGE sql IMMUTABLE

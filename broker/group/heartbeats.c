@@ -1,0 +1,311 @@
+#include "group/heartbeats.h"
+
+#include <ev.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <uthash.h>
+
+#include "base/clock.h"
+#include "base/memory.h"
+#include "base/metrics.h"
+#include "base/report.h"
+#include "db/array.h"
+#include "db/connection.h"
+#include "db/database.h"
+
+#define WRITE_SECONDS 1.0 /* member_expiry_delay() in SQL allows for this */
+
+struct member {
+  char *key; /* group, NUL, member */
+  size_t key_length;
+  size_t group_length;
+  char *detail; /* as confirmed */
+  int64_t group_id;
+  int64_t generation;
+  int64_t catalog_version; /* of a reconciled member */
+  int32_t interval_ms;     /* likewise */
+  bool is_confirmed;       /* the cached generation is valid */
+  bool has_heartbeat;      /* since the last write */
+  bool is_in_flight;       /* included in the write in flight */
+  unsigned idle_writes;
+  UT_hash_handle hh;
+};
+
+struct heartbeats {
+  struct db_batch batch; /* first: callbacks get it */
+  struct heartbeats_options options;
+  struct db_connection *connection;
+  struct member *members;
+  bool is_listening;
+  uint64_t changes;
+  int64_t catalog_version;
+  struct member **in_flight;
+  unsigned in_flight_count;
+  struct db_array group_ids, member_ids;
+  struct db_parameter parameters[2];
+  struct db_call call;
+  ev_timer timer;
+  struct metric_series *written_total;
+  struct metric_series *cached_total;
+};
+
+static const struct db_statement statements[] = {
+    {"record_heartbeats",
+     "SELECT current_generation, is_written FROM pgcursus_internal.record_heartbeats($1,$2)",
+     {DB_INT8_ARRAY, DB_TEXT_ARRAY}},
+};
+
+/* ------------------------------------------------------------------ members */
+
+static size_t make_key(char *key, struct slice group, struct slice member) {
+  memcpy(key, group.data, group.length);
+  key[group.length] = '\0';
+  memcpy(key + group.length + 1, member.data, member.length);
+  return group.length + 1 + member.length;
+}
+
+static struct member *find_member(struct heartbeats *heartbeats, struct slice group,
+                                  struct slice member) {
+  char key[2048]; /* a name has at most 1,000 bytes */
+  if (group.length + member.length + 1 > sizeof key) return NULL;
+  size_t length = make_key(key, group, member);
+  struct member *found;
+  HASH_FIND(hh, heartbeats->members, key, length, found);
+  return found;
+}
+
+static void free_member(struct member *member) {
+  free(member->key);
+  free(member->detail);
+  free(member);
+}
+
+static void remove_member(struct heartbeats *heartbeats, struct member *member) {
+  HASH_DEL(heartbeats->members, member);
+  free_member(member);
+}
+
+bool heartbeats_accept(struct heartbeats *heartbeats, struct slice group, struct slice member,
+                       struct slice detail, const int64_t *claimed, int64_t *generation) {
+  if (!heartbeats->is_listening) return false;
+  struct member *found = find_member(heartbeats, group, member);
+  if (found == NULL || !found->is_confirmed || !slice_equals_text(detail, found->detail))
+    return false;
+  if (claimed && *claimed != found->generation) return false; /* PostgreSQL decides */
+  *generation = found->generation;
+  found->has_heartbeat = true;
+  metric_add(heartbeats->cached_total, 1);
+  return true;
+}
+
+uint64_t heartbeats_changes(const struct heartbeats *heartbeats) {
+  return heartbeats->changes;
+}
+
+static struct member *add_member(struct heartbeats *heartbeats, struct slice group,
+                                 struct slice member) {
+  struct member *added = memory_allocate_zeroed(1, sizeof *added);
+  added->key = memory_allocate(group.length + member.length + 1);
+  added->key_length = make_key(added->key, group, member);
+  added->group_length = group.length;
+  HASH_ADD_KEYPTR(hh, heartbeats->members, added->key, added->key_length, added);
+  return added;
+}
+
+void heartbeats_learn(struct heartbeats *heartbeats, uint64_t changes, struct slice group,
+                      struct slice member, struct slice detail, int64_t group_id,
+                      int64_t generation) {
+  if (changes != heartbeats->changes || !heartbeats->is_listening) return;
+  struct member *known = find_member(heartbeats, group, member);
+  if (known == NULL) known = add_member(heartbeats, group, member);
+  free(known->detail);
+  known->detail = memory_copy_slice(detail);
+  known->group_id = group_id;
+  known->generation = generation;
+  known->is_confirmed = true;
+  known->idle_writes = 0;
+}
+
+bool heartbeats_accept_reconciled(struct heartbeats *heartbeats, struct slice group,
+                                  struct slice member, struct slice fingerprint, int64_t epoch,
+                                  int32_t *interval_ms) {
+  const struct member *found = find_member(heartbeats, group, member);
+  int64_t generation;
+  if (found == NULL || found->catalog_version != heartbeats->catalog_version ||
+      !heartbeats_accept(heartbeats, group, member, fingerprint, &epoch, &generation)) {
+    return false;
+  }
+  *interval_ms = found->interval_ms;
+  return true;
+}
+
+void heartbeats_learn_reconciled(struct heartbeats *heartbeats, uint64_t changes,
+                                 struct slice group, struct slice member, struct slice fingerprint,
+                                 int64_t group_id, int64_t epoch, int32_t interval_ms) {
+  if (changes != heartbeats->changes || !heartbeats->is_listening) return;
+  heartbeats_learn(heartbeats, changes, group, member, fingerprint, group_id, epoch);
+  struct member *known = find_member(heartbeats, group, member);
+  known->catalog_version = heartbeats->catalog_version;
+  known->interval_ms = interval_ms;
+}
+
+void heartbeats_note_catalog_change(struct heartbeats *heartbeats) {
+  heartbeats->changes++;
+  heartbeats->catalog_version++;
+}
+
+int64_t heartbeats_catalog_version(struct heartbeats *heartbeats) {
+  if (!heartbeats->is_listening) heartbeats_note_catalog_change(heartbeats);
+  return heartbeats->catalog_version;
+}
+
+void heartbeats_forget_group(struct heartbeats *heartbeats, struct slice group) {
+  heartbeats->changes++;
+  struct member *member, *next;
+  HASH_ITER(hh, heartbeats->members, member, next) {
+    if (slice_equals(group, slice_of(member->key, member->group_length)))
+      member->is_confirmed = false;
+  }
+}
+
+void heartbeats_set_listening(struct heartbeats *heartbeats, bool listening) {
+  heartbeats->is_listening = listening;
+  heartbeats_note_catalog_change(heartbeats);
+  struct member *member, *next;
+  HASH_ITER(hh, heartbeats->members, member, next) member->is_confirmed = false;
+}
+
+/* ------------------------------------------------------------------ batch writes */
+
+static bool is_idle(const struct heartbeats *heartbeats, const struct member *member) {
+  return (double)member->idle_writes * WRITE_SECONDS * 1000. >
+         (double)heartbeats->options.session_timeout_ms;
+}
+
+/* Collects the members with a new heartbeat, and evicts idle ones. */
+static void collect_heartbeats(struct heartbeats *heartbeats) {
+  db_array_begin(&heartbeats->group_ids, DB_INT8);
+  db_array_begin(&heartbeats->member_ids, DB_TEXT);
+  heartbeats->in_flight = memory_resize(
+      heartbeats->in_flight, (HASH_COUNT(heartbeats->members) + 1) * sizeof *heartbeats->in_flight);
+  heartbeats->in_flight_count = 0;
+  struct member *member, *next;
+  HASH_ITER(hh, heartbeats->members, member, next) {
+    if (!member->has_heartbeat) {
+      member->idle_writes++;
+      if (is_idle(heartbeats, member)) remove_member(heartbeats, member);
+      continue;
+    }
+    member->has_heartbeat = false;
+    member->idle_writes = 0;
+    member->is_in_flight = true;
+    heartbeats->in_flight[heartbeats->in_flight_count++] = member;
+    db_array_add_int8(&heartbeats->group_ids, member->group_id);
+    db_array_add_bytes(&heartbeats->member_ids,
+                       slice_of(member->key + member->group_length + 1,
+                                member->key_length - member->group_length - 1));
+  }
+}
+
+static bool has_heartbeats(const struct heartbeats *heartbeats) {
+  const struct member *member = heartbeats->members;
+  while (member && !member->has_heartbeat) member = member->hh.next;
+  return member != NULL;
+}
+
+static void write_heartbeats(struct heartbeats *heartbeats) {
+  if (db_connection_in_flight(heartbeats->connection) > 0) return;
+  if (has_heartbeats(heartbeats) && !db_connection_acquire(heartbeats->connection)) return;
+  collect_heartbeats(heartbeats);
+  if (heartbeats->in_flight_count == 0) return;
+  heartbeats->parameters[0] = db_array_parameter(&heartbeats->group_ids);
+  heartbeats->parameters[1] = db_array_parameter(&heartbeats->member_ids);
+  heartbeats->call = (struct db_call){.statement = 0, .parameters = heartbeats->parameters};
+  db_connection_send(heartbeats->connection, &heartbeats->batch, &heartbeats->call, 1);
+}
+
+static void heartbeats_on_timer(struct ev_loop *loop, ev_timer *timer, int events) {
+  (void)loop;
+  (void)events;
+  write_heartbeats(timer->data);
+}
+
+static void heartbeats_on_result(struct db_batch *batch, unsigned call, const PGresult *result) {
+  struct heartbeats *heartbeats = (struct heartbeats *)batch;
+  (void)call;
+  if (PQntuples(result) != (int)heartbeats->in_flight_count) return;
+  for (unsigned i = 0; i < heartbeats->in_flight_count; i++) {
+    struct member *member = heartbeats->in_flight[i];
+    int row = (int)i;
+    bool is_gone = db_is_null(result, row, 0);
+    member->is_in_flight = false;
+    /* If the generation changed, the next heartbeat must query PostgreSQL. */
+    if (is_gone || db_get_int8(result, row, 0) != member->generation) member->is_confirmed = false;
+    if (!is_gone && !db_get_bool(result, row, 1)) member->has_heartbeat = true; /* retry */
+  }
+  metric_add(heartbeats->written_total, heartbeats->in_flight_count);
+}
+
+/* Heartbeats that were not written are included in the next write. */
+static void heartbeats_on_done(struct db_batch *batch, enum db_outcome outcome,
+                               const struct db_failure *failure) {
+  struct heartbeats *heartbeats = (struct heartbeats *)batch;
+  if (outcome == DB_ROLLED_BACK) {
+    report_event(REPORT_WARN, "could not write heartbeats", "sqlstate", failure->sqlstate, "reason",
+                 failure->message, NULL);
+  }
+  for (unsigned i = 0; i < heartbeats->in_flight_count; i++) {
+    struct member *member = heartbeats->in_flight[i];
+    if (outcome != DB_COMMITTED || member->is_in_flight) member->has_heartbeat = true;
+    member->is_in_flight = false;
+  }
+  heartbeats->in_flight_count = 0;
+}
+
+static void heartbeats_on_state(struct db_connection *connection, void *owner, bool ready,
+                                const char *reason) {
+  struct heartbeats *heartbeats = owner;
+  (void)connection;
+  (void)reason;
+  if (ready) write_heartbeats(heartbeats);
+}
+
+/* ------------------------------------------------------------------ lifecycle */
+
+struct heartbeats *heartbeats_open(const struct heartbeats_options *options) {
+  struct heartbeats *heartbeats = memory_allocate_zeroed(1, sizeof *heartbeats);
+  heartbeats->options = *options;
+  heartbeats->catalog_version = clock_wall_us(); /* brokers start at different times */
+  heartbeats->batch.on_result = heartbeats_on_result;
+  heartbeats->batch.on_done = heartbeats_on_done;
+  heartbeats->written_total =
+      metric_with(metric_counter("pgcursus_heartbeats_written_total",
+                                 "Member heartbeats written to PostgreSQL.", NULL, NULL),
+                  NULL, NULL);
+  heartbeats->cached_total =
+      metric_with(metric_counter("pgcursus_heartbeats_from_memory_total",
+                                 "Heartbeats handled without a query.", NULL, NULL),
+                  NULL, NULL);
+  heartbeats->connection = db_connection_open(
+      &(struct db_connection_options){.database = options->database,
+                                      .statements = statements,
+                                      .statement_count = sizeof statements / sizeof *statements,
+                                      .on_state = heartbeats_on_state,
+                                      .owner = heartbeats});
+  ev_timer_init(&heartbeats->timer, heartbeats_on_timer, WRITE_SECONDS, WRITE_SECONDS);
+  heartbeats->timer.data = heartbeats;
+  ev_timer_start(options->database->loop, &heartbeats->timer);
+  return heartbeats;
+}
+
+void heartbeats_close(struct heartbeats *heartbeats) {
+  ev_timer_stop(heartbeats->options.database->loop, &heartbeats->timer);
+  db_connection_close(heartbeats->connection);
+  struct member *member, *next;
+  HASH_ITER(hh, heartbeats->members, member, next) remove_member(heartbeats, member);
+  db_array_release(&heartbeats->group_ids);
+  db_array_release(&heartbeats->member_ids);
+  free(heartbeats->in_flight);
+  free(heartbeats);
+}
