@@ -166,6 +166,11 @@ $(BUILD)/gen/pages.c: tools/embed-files $(addprefix $(BUILD)/console/,$(PAGE_FIL
 	  echo 'const size_t embedded_page_count = sizeof embedded_pages / sizeof *embedded_pages;') > $@.tmp
 	$(Q)mv $@.tmp $@
 
+$(call object,broker/topic/topic_configs.c): $(BUILD)/gen/topic_config_rows.h
+$(BUILD)/gen/topic_config_rows.h: tools/generate-topic-configs sql/functions/internal/topic/topic_config_rules.sql
+	$(call say,GEN,$@)mkdir -p $(@D)
+	$(Q)$^ > $@.tmp && mv $@.tmp $@
+
 $(BUILD)/gen/openapi.c: broker/http/rest/openapi.yaml tools/embed-files
 	$(call say,GEN,$@)mkdir -p $(@D)
 	$(Q)(echo '#include "base/embedded_file.h"'; echo 'const struct embedded_file embedded_openapi ='; \

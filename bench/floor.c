@@ -139,13 +139,11 @@ static void create_topic(struct floor_run *run, PGconn *connection) {
   char partitions[24];
   snprintf(partitions, sizeof partitions, "%ld", run->options.partitions);
   const char *const values[] = {run->options.topic, partitions};
-  PGresult *result =
-      query(connection,
-            "SELECT log_id FROM pgcursus_internal.upsert_topic($1, $2::int, NULL, NULL, "
-            "NULL, NULL, NULL, NULL, NULL, "
-            "NULL, NULL, NULL, NULL, NULL, 3, 'delete', 1000000, 1000000, 10000000)",
-            2, values);
-  if (PQntuples(result) != 1) die("upsert_topic() returned no row");
+  PGresult *result = query(connection,
+                           "SELECT log_id FROM pgcursus_internal.save_topic($1, 'upsert', "
+                           "jsonb_build_object('partitions', $2::int))",
+                           2, values);
+  if (PQntuples(result) != 1) die("save_topic() returned no row");
   run->log_id = strtoll(PQgetvalue(result, 0, 0), NULL, 10);
   PQclear(result);
 }

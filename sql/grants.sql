@@ -39,7 +39,7 @@ WITH wanted (role, privilege, kind, names) AS (VALUES
   pgcursus_internal.append_transactional, pgcursus_internal.lock_changes,
   pgcursus_internal.init_producer_id, pgcursus_internal.begin_transaction, pgcursus_internal.add_crs2_transaction_offsets,
   pgcursus_internal.end_transaction, pgcursus_internal.transaction_status, pgcursus_internal.list_transactions, pgcursus_internal.transactional_id_of,
-  pgcursus_internal.upsert_topic, pgcursus_internal.topic_definition, pgcursus_internal.describe_topic, pgcursus_internal.list_topics,
+  pgcursus_internal.topic_definition, pgcursus_internal.describe_topic, pgcursus_internal.list_topics,
   pgcursus_internal.register_group, pgcursus_internal.register_configured_group, pgcursus_internal.join_group, pgcursus_internal.sync_group, pgcursus_internal.leave_group,
   pgcursus_internal.require_acls, pgcursus_internal.group_topic_policies, pgcursus_internal.closed_topic_policies,
   pgcursus_internal.check_group_topic, pgcursus_internal.group_topics, pgcursus_internal.describe_group, pgcursus_internal.list_groups, pgcursus_internal.record_heartbeats,
@@ -49,13 +49,13 @@ WITH wanted (role, privilege, kind, names) AS (VALUES
 '),
 
 ('pgcursus_broker', 'EXECUTE', 'FUNCTION', '
-  pgcursus_internal.store_topic_defaults, pgcursus_internal.update_topic, pgcursus_internal.delete_topic, pgcursus_internal.truncate_topic
+  pgcursus_internal.store_topic_defaults, pgcursus_internal.delete_topic, pgcursus_internal.truncate_topic
 '),
 
 ('pgcursus_broker', 'EXECUTE', 'FUNCTION', '
   pgcursus_internal.classic_group_join_member, pgcursus_internal.classic_group_sync_member, pgcursus_internal.classic_group_sync_late, pgcursus_internal.classic_group_record_heartbeat, pgcursus_internal.classic_group_remove_members,
   pgcursus_internal.describe_groups_with_members, pgcursus_internal.group_generation, pgcursus_internal.list_group_offsets,
-  pgcursus_internal.find_offsets, pgcursus_internal.create_topic_with_configs, pgcursus_internal.add_partitions, pgcursus_internal.find_topics, pgcursus_internal.record_rules,
+  pgcursus_internal.find_offsets, pgcursus_internal.add_partitions, pgcursus_internal.find_topics, pgcursus_internal.record_rules,
   pgcursus_internal.preferred_leaders, pgcursus_internal.replica_assignments, pgcursus_internal.salted_log_id, pgcursus_internal.salted_log_ids
 '),
 
@@ -80,7 +80,7 @@ WITH wanted (role, privilege, kind, names) AS (VALUES
 
 -- Configs, ACLs, quotas, offsets and transactions for Kafka and SRWV.
 ('pgcursus_broker', 'EXECUTE', 'FUNCTION', '
-  pgcursus_internal.set_topic_configs, pgcursus_internal.topic_configs, pgcursus_internal.broker_number, pgcursus_internal.cluster_id,
+  pgcursus_internal.topic_configs, pgcursus_internal.broker_number, pgcursus_internal.cluster_id,
   pgcursus_internal.assign_replicas, pgcursus_internal.metadata_position, pgcursus_internal.groups_with_configs,
   pgcursus.list_acl_entries, pgcursus.add_acl_entries, pgcursus.remove_acl_entries,
   pgcursus_internal.list_metrics_subscriptions, pgcursus_internal.set_metrics_subscription,

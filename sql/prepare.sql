@@ -14,6 +14,25 @@ BEGIN
 END
 $$;
 
+-- A broker calls the functions of its own version. The caller has set pgcursus.schema_version to the new one.
+DO $$
+DECLARE
+  _brokers text;
+BEGIN
+  IF to_regprocedure('pgcursus_internal.live_broker_keys()') IS NOT NULL THEN
+    SELECT string_agg(b.broker_id, ', ' ORDER BY b.broker_id) INTO _brokers
+      FROM pgcursus_internal.broker_registrations b
+     WHERE b.lock_key = ANY (pgcursus_internal.live_broker_keys())
+       AND (SELECT max(m.version) FROM pgcursus_internal.schema_migrations m)
+           < current_setting('pgcursus.schema_version')::int;
+  END IF;
+  IF _brokers IS NOT NULL THEN
+    RAISE EXCEPTION 'cannot upgrade the schema while brokers of an older version are running: %', _brokers
+      USING ERRCODE = 'object_in_use', HINT = 'Stop all brokers, and then start those of the new version.';
+  END IF;
+END
+$$;
+
 -- A schema-only dump has the tables without their rows. Restore the history, and the rows that the migrations in it
 -- have inserted. The dump may be of an earlier release, so rows of a later migration need a test of the version.
 DO $$

@@ -8,42 +8,11 @@
 #include "server/topic_set.h"
 
 /* Returns one row per config, and a row with a NULL name for a topic that has none. */
-static CONTROL_STATEMENT(
-    topic_configs_read,
-    .base.sql =
-        "SELECT t.topic, s.name, s.value, t.cleanup_policy FROM "
-        "pgcursus_internal.topic_configs($1) t "
-        "LEFT JOIN LATERAL (SELECT * FROM (VALUES "
-        "('cleanup.policy', t.cleanup_policy_as_set), "
-        "('retention.ms', coalesce(t.retention_ms, "
-        "nullif(least(t.retention_hours, 2562047788015), 0) * 3600000)::text), "
-        "('retention.bytes', CASE WHEN t.retention_bytes <> 0 "
-        "OR t.retention_bytes_is_floor THEN t.retention_bytes::text END), "
-        "('segment.ms', t.segment_ms::text), "
-        "('segment.bytes', t.segment_bytes::text), "
-        "('segment.jitter.ms', t.segment_jitter_ms::text), "
-        "('min.compaction.lag.ms', t.min_compaction_lag_ms::text), "
-        "('max.compaction.lag.ms', t.max_compaction_lag_ms::text), "
-        "('min.cleanable.dirty.ratio', t.min_cleanable_dirty_ratio::text), "
-        "('max.decompressed.message.bytes', t.max_record_bytes::text), "
-        "('message.timestamp.before.max.ms', t.max_behind_ms::text), "
-        "('min.insync.replicas', t.min_in_sync_replicas::text), "
-        "('max.message.bytes', t.max_batch_bytes::text), "
-        "('message.timestamp.type', "
-        "CASE WHEN t.stamps_on_append THEN 'LogAppendTime' "
-        "WHEN t.timestamp_type_is_set THEN 'CreateTime' END), "
-        "('message.timestamp.after.max.ms', t.max_ahead_ms::text), "
-        "('delete.retention.ms', t.delete_retention_ms::text)) AS v (name, value) "
-        "WHERE v.value IS NOT NULL "
-        "UNION ALL SELECT * FROM jsonb_each_text(t.configs)) s ON true "
-        "ORDER BY t.topic COLLATE \"C\"",
-    .base.types = {DB_TEXT_ARRAY}, .isolation = CONTROL_SNAPSHOT, .is_read_only = true);
+static CONTROL_STATEMENT(topic_configs_read,
+                         .base.sql = "SELECT * FROM pgcursus_internal.topic_configs($1)",
+                         .base.types = {DB_TEXT_ARRAY}, .isolation = CONTROL_SNAPSHOT,
+                         .is_read_only = true);
 enum topic_configs_column { SETTING_TOPIC, SETTING_NAME, SETTING_VALUE, SETTING_CLEANUP_POLICY };
-static CONTROL_STATEMENT(
-    topic_configs_set,
-    .base.sql = "SELECT pgcursus_internal.set_topic_configs($1, $2::jsonb, $3::jsonb, $4, $5, $6)",
-    .base.types = {DB_TEXT, DB_TEXT, DB_TEXT, DB_TEXT, DB_BOOL, DB_BOOL},
-    .audit = {"alter_topic_configs", "topic", 1});
 
 void config_overrides_list(struct request *request, struct name_list topics,
                            request_callback on_done) {
@@ -94,23 +63,13 @@ struct effective_config topic_overrides_resolve(struct request *request,
     return (struct effective_config){topic_config_normalize(config, value, &request->arena),
                                      CONFIG_FROM_TOPIC};
   }
-  if (config->is_unlisted) return (struct effective_config){.source = CONFIG_FROM_DEFAULT};
+  if (config->initial == NULL) return (struct effective_config){.source = CONFIG_FROM_DEFAULT};
   bool is_stored =
       overrides && overrides->cleanup_policy.data && strcmp(config->name, "cleanup.policy") == 0;
   value = is_stored ? overrides->cleanup_policy
                     : slice_text(broker_settings_topic_default(request, config));
   return (struct effective_config){
       value, slice_equals_text(value, config->initial) ? CONFIG_FROM_DEFAULT : CONFIG_FROM_BROKER};
-}
-
-void config_overrides_set(struct request *request, struct slice topic, struct slice columns,
-                          struct slice others, bool replaces, bool validate_only,
-                          request_callback on_done) {
-  request_query(request, &topic_configs_set,
-                DB_VALUES(db_text(topic), db_text(columns), db_text(others),
-                          db_text(slice_text(request->config->log_cleanup_policy)),
-                          db_number(replaces), db_number(validate_only)),
-                on_done);
 }
 
 static CONTROL_STATEMENT(group_configs_list,

@@ -46,12 +46,6 @@ struct effective_config topic_overrides_resolve(struct request *request,
                                                 const struct topic_overrides *overrides,
                                                 const struct topic_config *config);
 
-/* `columns` and `others` are JSON objects (topic/topic_configs.h). With `replaces`, omitted configs
- * revert to their defaults. For rejections, see set_topic_configs.sql. */
-void config_overrides_set(struct request *request, struct slice topic, struct slice columns,
-                          struct slice others, bool replaces, bool validate_only,
-                          request_callback on_done);
-
 /* A share group's config (KIP-932). list_group_configs.sql defines the names and defaults. */
 struct group_config {
   const char *name;

@@ -4,26 +4,16 @@
 
 #include "base/clock.h"
 #include "base/hash.h"
-#include "server/create_topic.h"
 #include "server/front_end.h"
-#include "topic/topic_configs.h"
+#include "server/save_topic.h"
 
 void telemetry_create_topic(struct request *request, request_callback on_done) {
-  static const char *const configs[][2] = {{"cleanup.policy", "delete"},
-                                           {"retention.ms", "86400000"},
-                                           {"retention.bytes", "268435456"},
-                                           {"segment.ms", "3600000"},
-                                           {"segment.bytes", "16777216"}};
-  struct buffer columns = {0}, others = {0};
-  for (size_t i = 0; i < sizeof configs / sizeof *configs; i++) {
-    topic_config_append(topic_config_find(slice_text(configs[i][0])), slice_text(configs[i][1]),
-                        &columns, &others);
-  }
-  const struct new_topic topic = {.name = TELEMETRY_TOPIC,
-                                  .partitions = 1,
-                                  .columns = topic_config_end(&columns, &request->arena),
-                                  .configs = topic_config_end(&others, &request->arena)};
-  create_topic(request, &topic, on_done);
+  static const char configs[] =
+      "{\"cleanup.policy\": \"delete\", \"retention.ms\": 86400000, \"retention.bytes\": 268435456,"
+      " \"segment.ms\": 3600000, \"segment.bytes\": 16777216}";
+  const struct topic_change topic = {
+      .name = TELEMETRY_TOPIC, .partitions = 1, .configs = slice_text(configs)};
+  save_topic(request, &topic, on_done);
 }
 
 static void push_end(struct telemetry_push *push, enum telemetry_outcome outcome) {
@@ -80,7 +70,7 @@ static void push_on_no_topic(struct produce *produce, enum control_status status
 
 static void push_on_appended(struct append_item *item, const struct append_result *result) {
   push_end((struct telemetry_push *)item,
-           result->status == APPEND_OK ? TELEMETRY_DONE : TELEMETRY_UNAVAILABLE);
+           result->status == APPEND_APPENDED ? TELEMETRY_DONE : TELEMETRY_UNAVAILABLE);
 }
 
 void telemetry_store(struct request *request, struct telemetry_push *push) {

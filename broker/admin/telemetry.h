@@ -31,7 +31,7 @@ struct telemetry_push {
 /* The caller sets the public members of a zeroed struct, which must live until `on_done`. */
 void telemetry_store(struct request *request, struct telemetry_push *push);
 
-/* Creates the topic with a bounded retention, as create_topic() does. */
+/* Creates the topic with a bounded retention, as save_topic() does. */
 void telemetry_create_topic(struct request *request, request_callback on_done);
 
 #endif

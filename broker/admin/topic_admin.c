@@ -9,16 +9,6 @@ struct topic *topic_admin_created(const struct control_result *result) {
   return topic_from_row(result->rows, 0);
 }
 
-void topic_admin_add_partitions(struct request *request, struct slice topic, int32_t total,
-                                struct slice assignments, bool validate_only,
-                                request_callback on_done) {
-  request_query(request, &topic_add_partitions,
-                DB_VALUES(db_text(topic), db_number(total), db_number(validate_only),
-                          db_number(request->config->max_partitions_per_topic),
-                          db_number(request->config->max_partitions), db_text(assignments)),
-                on_done);
-}
-
 void topic_admin_append_assignment(struct buffer *members, int32_t partition,
                                    struct broker_ids replicas) {
   buffer_append_format(members, "%c\"%d\":[", members->length ? ',' : '{', partition);

@@ -3,53 +3,13 @@
 #include <stdlib.h>
 
 #include "base/memory.h"
-#include "db/array.h"
 #include "server/rows.h"
 
 static struct db_value optional(int64_t number) {
   return db_number_if(number != TOPIC_UNSET, number);
 }
 
-/* Converts a comma-separated list to a text array, and a null slice to NULL. */
-static struct db_value optional_list(struct request *request, struct slice csv) {
-  struct db_array array = {0};
-  if (csv.data == NULL) return DB_NULL;
-  db_array_begin(&array, DB_TEXT);
-  for (size_t start = 0; start < csv.length;) {
-    const uint8_t *comma = memchr(csv.data + start, ',', csv.length - start);
-    size_t end = comma ? (size_t)(comma - csv.data) : csv.length;
-    db_array_add_bytes(&array, slice_of(csv.data + start, end - start));
-    start = end + 1;
-  }
-  return db_text(db_array_keep(&array, &request->arena));
-}
-
 /* ------------------------------------------------------------------ changes */
-
-void topic_definitions_create(struct request *request, struct slice name,
-                              const struct topic_settings *settings, request_callback on_done) {
-  const struct config *config = request->config;
-  request_query(
-      request, &topic_create,
-      DB_VALUES(db_text(name), optional(settings->partitions),
-                optional(settings->replication_factor), optional(settings->idempotent),
-                optional(settings->event_sourcing), optional(settings->aggregate_replay),
-                optional(settings->min_in_sync_replicas), db_text(settings->cleanup_policy),
-                optional(settings->retention_hours), optional(settings->retention_bytes),
-                db_text(settings->partitioner), db_text(settings->auth_policy),
-                optional_list(request, settings->read_acl),
-                optional_list(request, settings->write_acl),
-                db_number(config->default_replication_factor),
-                db_text(slice_text(config->log_cleanup_policy)), db_number(config->max_topics),
-                db_number(config->max_partitions_per_topic), db_number(config->max_partitions),
-                db_number(settings->default_partitions), db_text(settings->default_partitioner)),
-      on_done);
-}
-
-void topic_definitions_set_min_in_sync(struct request *request, struct slice name, int64_t replicas,
-                                       request_callback on_done) {
-  request_query(request, &topic_alter, DB_VALUES(db_text(name), optional(replicas)), on_done);
-}
 
 void topic_definitions_truncate(struct request *request, struct slice name,
                                 uint64_t expected_revision, request_callback on_done) {

@@ -1,5 +1,5 @@
-/* Creates, changes, describes and lists topics by their native definition (struct topic), bypassing
- * the topic cache. After a change, the caller must invalidate the cached topic.
+/* Truncates, deletes, describes and lists topics, bypassing the topic cache.
+ * After a change, the caller must invalidate the cached topic.
  *
  * Rejections carry a code from db/error_code.h. The decoders take a successful result. */
 #ifndef PGCURSUS_ADMIN_TOPIC_DEFINITIONS_H
@@ -12,26 +12,6 @@
 /* The value of an omitted optional number. */
 #define TOPIC_UNSET INT64_MIN
 
-/* A member is omitted by setting it to TOPIC_UNSET or a null slice. It then takes its default in a
- * new topic, and keeps its value in an existing one. */
-struct topic_settings {
-  int64_t partitions, replication_factor, min_in_sync_replicas, retention_hours, retention_bytes;
-  int64_t idempotent, event_sourcing, aggregate_replay; /* booleans */
-  struct slice cleanup_policy, partitioner, auth_policy;
-  struct slice read_acl, write_acl; /* comma-separated */
-  /* Required: the defaults of a new topic, which depend on the protocol. */
-  int64_t default_partitions;
-  struct slice default_partitioner;
-};
-
-/* Creates the topic, or applies the settings to an existing one. */
-void topic_definitions_create(struct request *request, struct slice name,
-                              const struct topic_settings *settings, request_callback on_done);
-
-/* TOPIC_UNSET restores the broker's default. */
-void topic_definitions_set_min_in_sync(struct request *request, struct slice name, int64_t replicas,
-                                       request_callback on_done);
-
 /* Removes all records. Rejected if the topic's revision is not `expected_revision`. */
 void topic_definitions_truncate(struct request *request, struct slice name,
                                 uint64_t expected_revision, request_callback on_done);
@@ -41,8 +21,8 @@ void topic_definitions_truncate(struct request *request, struct slice name,
 void topic_definitions_describe(struct request *request, struct slice name, int64_t partition,
                                 int64_t since_ms, request_callback on_done);
 
-/* Decodes the topic from the result of any function above; NULL if it does not exist. The caller
- * owns one reference and must not cache it. */
+/* Decodes the topic from the result of save_topic() or a function above; NULL if it does not exist.
+ * The caller owns one reference and must not cache it. */
 struct topic *topic_definitions_topic(const struct control_result *result)
     __attribute__((warn_unused_result));
 

@@ -389,8 +389,12 @@ static bool is_missing(const struct history *history, const struct embedded_file
 /* Creates all objects as the schema's owner. The files qualify every name with the schema. */
 static bool apply_all(struct migration *migration, struct history *history) {
   const char *limit = lock_wait_limit(&migration->wait);
+  char version[64];
+  snprintf(version, sizeof version, "SET LOCAL pgcursus.schema_version = %d",
+           schema_newest_version());
   lock_wait_release(&migration->wait);
   if (!apply_roles(migration, limit) || !begin(migration, limit) ||
+      !execute(migration, version, embedded_prepare.name) ||
       !execute_file(migration, &embedded_prepare)) {
     return false;
   }

@@ -2,7 +2,7 @@
 
 #include "db/error_code.h"
 #include "server/access.h"
-#include "server/create_topic.h"
+#include "server/save_topic.h"
 #include "server/topic_set.h"
 #include "topic/topic_configs.h"
 
@@ -132,22 +132,17 @@ static const char *creation_begin(struct request *request,
     return "permission denied: creating topics requires the admin permission or a Create ACL";
   }
   if (memchr(topic->name.data, '=', topic->name.length)) return "the name contains \"=\"";
-  struct buffer columns = {0}, others = {0};
+  struct buffer configs = {0};
   const char *error = NULL;
   for (int32_t i = 0; i < topic->configs.count && !error; i++) {
     const struct streams_pair *pair = &topic->configs.items[i];
-    const struct topic_config *config = topic_config_find(pair->key);
-    error = config
-                ? topic_config_check(config, pair->value, arena)
-                : arena_format(arena, "unrecognized topic config \"%.*s\"", SLICE_PRINT(pair->key));
-    if (!error) topic_config_append(config, pair->value, &columns, &others);
+    error = topic_config_append(&configs, pair->key, pair->value, arena);
   }
-  const struct new_topic wanted = {.name = topic->name,
-                                   .partitions = topic->partitions,
-                                   .replication_factor = topic->replication_factor,
-                                   .columns = topic_config_end(&columns, arena),
-                                   .configs = topic_config_end(&others, arena)};
-  if (!error) create_topic(request, &wanted, creation_on_result);
+  const struct topic_change wanted = {.name = topic->name,
+                                      .partitions = topic->partitions,
+                                      .replication_factor = topic->replication_factor,
+                                      .configs = topic_config_end(&configs, arena)};
+  if (!error) save_topic(request, &wanted, creation_on_result);
   return error;
 }
 

@@ -5,8 +5,8 @@
 
 #include "db/error_code.h"
 #include "server/brokers.h"
-#include "server/create_topic.h"
 #include "server/request.h"
+#include "server/save_topic.h"
 
 #define TOPIC_NAME_LENGTH 249u
 
@@ -245,7 +245,7 @@ static void topic_set_create_next(struct topic_set *set) {
       item->error = set->errors->denied;
       continue;
     }
-    create_topic(set->request, &(struct new_topic){.name = item->name}, topic_set_on_created);
+    save_topic(set->request, &(struct topic_change){.name = item->name}, topic_set_on_created);
     return;
   }
   set->on_done(set->request);

@@ -1,4 +1,5 @@
-/* Kafka's topic configs: their types, defaults, valid values and effect in pgcursus. */
+/* Kafka's topic configs: their types, defaults and effect. The table is generated from
+ * topic_config_rules.sql, and the SQL function save_topic() validates the values. */
 #ifndef PGCURSUS_TOPIC_TOPIC_CONFIGS_H
 #define PGCURSUS_TOPIC_TOPIC_CONFIGS_H
 
@@ -30,14 +31,12 @@ struct topic_config {
   const char *name;
   enum topic_config_effect effect;
   enum topic_config_type type;
-  const char *initial; /* Kafka's default; see broker_settings_topic_default() */
+  /* Kafka's default; see broker_settings_topic_default(). NULL: described only if it is set. */
+  const char *initial;
   const char *choices; /* allowed values, comma-separated; NULL: any */
-  int64_t min, max;    /* integer range; max 0: the type's maximum */
-  const char *column;  /* its name for set_topic_configs(); NULL: kept in topic_configs */
-  const char *synonym; /* the broker config that supplies the default (KIP-226); may be NULL */
-  bool synonym_lacks_default; /* Kafka lists the synonym only if the broker sets it */
-  bool is_unlisted;           /* not in Kafka 4, and described only if it is set */
-  const char *hint;           /* DEFAULT_ONLY: why other values are rejected */
+  /* The broker config that supplies the default (KIP-226), or NULL. For DEFAULT_ONLY, the reason.
+   */
+  const char *remark;
 };
 
 extern const struct topic_config topic_configs[];
@@ -46,20 +45,15 @@ extern const unsigned topic_config_count;
 /* NULL if the name is unknown. */
 const struct topic_config *topic_config_find(struct slice name);
 
-/* Validates a value for a config. Returns NULL, or an error message in `arena` that names the
- * config and the value. */
-const char *topic_config_check(const struct topic_config *config, struct slice value,
-                               struct arena *arena);
-
 /* A valid value as Kafka describes it: without white space, plus signs, leading zeros or repeated
  * choices, and with booleans in lower case. */
 struct slice topic_config_normalize(const struct topic_config *config, struct slice value,
                                     struct arena *arena);
 
-/* Adds a config to one of the two JSON objects that set_topic_configs() takes. A value without data
- * becomes null, which restores the default. */
-void topic_config_append(const struct topic_config *config, struct slice value,
-                         struct buffer *columns, struct buffer *others);
+/* Adds a member to a JSON object of configs. A value without data becomes null, which restores the
+ * default. Returns NULL, or a message in `arena` if the name or the value is not text. */
+const char *topic_config_append(struct buffer *members, struct slice name, struct slice value,
+                                struct arena *arena);
 
 /* Wraps the members in a JSON object in the arena, and releases the buffer. */
 struct slice topic_config_end(struct buffer *members, struct arena *arena);

@@ -55,18 +55,6 @@ struct topics {
 
 /* ------------------------------------------------------------------ statements */
 
-CONTROL_STATEMENT(
-    topic_create,
-    .base.sql = "SELECT " TOPIC_COLUMNS
-                " FROM pgcursus_internal.upsert_topic($1,$2,$3,$4,$5,$6,$7,$8,$9,$10,$11,"
-                "$12,$13,$14,$15,$16,$17,$18,$19,$20,$21)",
-    .base.types = {DB_TEXT, DB_INT4, DB_INT4, DB_BOOL, DB_BOOL, DB_BOOL,       DB_INT8,
-                   DB_TEXT, DB_INT8, DB_INT8, DB_TEXT, DB_TEXT, DB_TEXT_ARRAY, DB_TEXT_ARRAY,
-                   DB_INT4, DB_TEXT, DB_INT8, DB_INT8, DB_INT8, DB_INT4,       DB_TEXT},
-    .is_repeatable = true, .audit = {"create_topic", "topic", 1});
-CONTROL_STATEMENT(topic_alter,
-                  .base.sql = "SELECT " TOPIC_COLUMNS " FROM pgcursus_internal.update_topic($1,$2)",
-                  .base.types = {DB_TEXT, DB_INT8}, .audit = {"alter_topic", "topic", 1});
 CONTROL_STATEMENT(topic_truncate,
                   .base.sql = "SELECT " TOPIC_COLUMNS
                               " FROM pgcursus_internal.truncate_topic($1,$2::numeric)",
@@ -75,10 +63,6 @@ CONTROL_STATEMENT(topic_truncate,
 CONTROL_STATEMENT(topic_delete, .base.sql = "SELECT pgcursus_internal.delete_topic($1,$2)",
                   .base.types = {DB_TEXT, DB_BOOL}, .isolation = CONTROL_READ_COMMITTED,
                   .audit = {"delete_topic", "topic", 1});
-CONTROL_STATEMENT(topic_add_partitions,
-                  .base.sql = "SELECT pgcursus_internal.add_partitions($1,$2,$3,$4,$5,$6::jsonb)",
-                  .base.types = {DB_TEXT, DB_INT4, DB_BOOL, DB_INT8, DB_INT8, DB_TEXT},
-                  .audit = {"add_partitions", "topic", 1});
 CONTROL_STATEMENT(topic_describe,
                   .base.sql = "SELECT " TOPIC_DESCRIBE_COLUMNS
                               " FROM pgcursus_internal.describe_topic($1,$2)",

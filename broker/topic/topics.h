@@ -16,9 +16,8 @@
 struct ev_loop;
 struct topics;
 
-/* Topic statements. All but the last three return the columns of enum topic_column. */
-extern const struct control_statement topic_create, topic_alter, topic_truncate, topic_describe,
-    topic_list, topic_delete, topic_add_partitions;
+/* Topic statements. The first two return the columns of enum topic_column. */
+extern const struct control_statement topic_truncate, topic_describe, topic_list, topic_delete;
 
 #define TOPIC_BASE_COLUMNS                                                                     \
   "topic, log_id, partition_count, replication_factor, idempotent, event_sourcing, "           \

@@ -12,9 +12,8 @@
 --   aggregate_replay      whether events carry the data needed to verify that a stream is complete
 --   min_in_sync_replicas  in-sync replicas required by acks=all; NULL: the broker default
 --   cleanup_policy        delete (by age and size), compact (by key), both, or none
---   retention_hours       retention time, unless retention_ms is set; 0: the broker default
---   retention_bytes       maximum size of a partition; -1: unlimited; 0: the broker default, unless the topic config
---                         retention.bytes is 0
+--   retention_hours       retention_ms, rounded up to hours; 0 if that is not positive
+--   retention_bytes       retention.bytes, the size to which a partition is reduced; -1: unlimited; 0 if it is not set
 --   partitioner           hash_key or murmur2 (by key), or round_robin
 --   auth_policy           open, deny_write, deny_read, or acl (read_acl and write_acl apply)
 --   read_acl              allowed readers: principals, role:NAME for a database role, or *
@@ -25,7 +24,7 @@
 --   log_id                internal ID of the topic's log; changes when the topic is truncated
 --   records_upper_bound   upper bound on the number of records
 --   bytes                 total size of keys and payloads; packed records count with their compressed size
---   retention_ms          retention time in milliseconds; -1: unlimited; NULL: retention_hours applies
+--   retention_ms          retention.ms; -1: unlimited; NULL: the broker default
 --   max_batch_bytes       max.message.bytes; NULL: the broker setting message_max_bytes applies
 --   storage_format        pgcursus.storage.format: arrays, or packed if SQL cannot read the records
 CREATE OR REPLACE VIEW pgcursus.topics AS
@@ -37,8 +36,8 @@ SELECT t.name AS topic,
        t.aggregate_replay,
        t.min_in_sync_replicas,
        t.cleanup_policy,
-       t.retention_hours,
-       t.retention_bytes,
+       ceil(greatest((t.configs ->> 'retention.ms')::numeric, 0) / 3600000)::bigint AS retention_hours,
+       coalesce(t.retention_bytes, 0) AS retention_bytes,
        t.partitioner,
        t.auth_policy,
        t.read_acl,

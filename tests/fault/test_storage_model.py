@@ -199,7 +199,10 @@ class Storage(stateful.RuleBasedStateMachine):
                 None if expires else HUGE,
             ).log_id
             self.logs.update({(topic, p): Log(topic, p, log_id, start) for p in partitions})
-        self.rows("UPDATE topic_definitions SET delete_retention_ms = 0, is_packed = name = 'packed'")
+        self.rows(
+            "UPDATE topic_definitions"
+            " SET configs = configs || jsonb_build_object('delete.retention.ms', '0'), is_packed = name = 'packed'"
+        )
         self.rows("UPDATE partition_states SET (earliest_offset, end_offset) = (%s, %s)", start, start)
         for _ in range(tables):
             self.append_everywhere_and_rotate(batch)

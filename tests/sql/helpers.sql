@@ -2,7 +2,7 @@
 
 SET search_path = pgcursus_internal, pgcursus, public;
 
--- upsert_topic() with every field absent unless it is named.
+-- Creates or changes a topic as CRS2's CREATE does, with every field absent unless it is named.
 CREATE FUNCTION pg_temp.create_topic(
   _topic text, _partitions int DEFAULT NULL, _replication_factor int DEFAULT NULL,
   _idempotent boolean DEFAULT NULL, _event_sourcing boolean DEFAULT NULL,
@@ -12,17 +12,19 @@ CREATE FUNCTION pg_temp.create_topic(
   _auth_policy text DEFAULT NULL, _read_acl text[] DEFAULT NULL, _write_acl text[] DEFAULT NULL,
   _max_topics bigint DEFAULT 10000, _max_partitions_per_topic bigint DEFAULT 1024,
   _max_partitions bigint DEFAULT 100000)
-RETURNS TABLE (
-  topic text, log_id bigint, partition_count int, replication_factor int, idempotent boolean,
-  event_sourcing boolean, aggregate_replay boolean, min_in_sync_replicas int, cleanup_policy text,
-  retention_hours bigint, retention_bytes bigint, partitioner text, auth_policy text,
-  read_acl text, write_acl text, revision bigint, lifecycle_epoch bigint)
+RETURNS SETOF pgcursus_internal.topic_description
 LANGUAGE sql AS $$
-  SELECT * FROM pgcursus_internal.upsert_topic(
-    _topic, _partitions, _replication_factor, _idempotent, _event_sourcing, _aggregate_replay,
-    _min_in_sync_replicas, _cleanup_policy, _retention_hours, _retention_bytes, _partitioner,
-    _auth_policy, _read_acl, _write_acl, 3, 'delete', _max_topics, _max_partitions_per_topic,
-    _max_partitions)
+  SELECT * FROM pgcursus_internal.save_topic(
+    _topic, 'upsert',
+    jsonb_strip_nulls(jsonb_build_object(
+      'partitions', _partitions, 'replication_factor', _replication_factor, 'idempotent', _idempotent,
+      'event_sourcing', _event_sourcing, 'aggregate_replay', _aggregate_replay, 'min_in_sync_replicas', _min_in_sync_replicas,
+      'pgcursus.min.insync.strict', nullif(_min_in_sync_replicas > 1, false), 'cleanup_policy', _cleanup_policy,
+      'retention_hours', _retention_hours, 'retention_bytes', _retention_bytes, 'partitioner', _partitioner,
+      'auth_policy', _auth_policy, 'read_acl', _read_acl, 'write_acl', _write_acl)),
+    _defaults => jsonb_build_object(
+      'partitions', 4, 'replication_factor', 3, 'cleanup_policy', 'delete', 'partitioner', 'hash_key',
+      'max_topics', _max_topics, 'max_partitions_per_topic', _max_partitions_per_topic, 'max_partitions', _max_partitions))
 $$;
 
 -- append() of text payloads to a topic by name. A producer makes it idempotent; sequences may be given

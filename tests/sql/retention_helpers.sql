@@ -97,9 +97,7 @@ LANGUAGE sql AS $$
 $$;
 
 -- Create a topic with one partition as CreateTopics does, and alter its configs.
-CREATE FUNCTION pg_temp.make(_topic text, _columns jsonb DEFAULT '{}') RETURNS void
-LANGUAGE sql AS $$
-  SELECT FROM pgcursus_internal.create_topic_with_configs(_topic, 1, 1, _columns, '{}', false, 1, 'delete', 1000, 10, 1000)
-$$;
-CREATE FUNCTION pg_temp.alter(_topic text, _columns jsonb) RETURNS void
-LANGUAGE sql AS $$ SELECT pgcursus_internal.set_topic_configs(_topic, _columns, '{}', 'delete', false, false) $$;
+CREATE FUNCTION pg_temp.make(_topic text, _configs jsonb DEFAULT '{}') RETURNS void
+LANGUAGE sql AS $$ SELECT pgcursus_internal.save_topic(_topic, 'create', '{"partitions": 1, "replication_factor": 1}', _configs) $$;
+CREATE FUNCTION pg_temp.alter(_topic text, _configs jsonb) RETURNS void
+LANGUAGE sql AS $$ SELECT pgcursus_internal.save_topic(_topic, 'alter', _configs => _configs) $$;

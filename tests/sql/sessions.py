@@ -155,30 +155,14 @@ def psql(statements, uri=None):
 
 def create_topic(topic, fields=""):
     """The statement that creates or patches a topic; fields as `_partitions => 2`."""
-    absent = dict.fromkeys(
-        [
-            "_partitions",
-            "_replication_factor",
-            "_idempotent",
-            "_event_sourcing",
-            "_aggregate_replay",
-            "_min_in_sync_replicas",
-            "_cleanup_policy",
-            "_retention_hours",
-            "_retention_bytes",
-            "_partitioner",
-            "_auth_policy",
-            "_read_acl",
-            "_write_acl",
-        ],
-        "NULL",
-    )
-    absent.update(part.strip().split(" => ", 1) for part in fields.split(";") if part.strip())
-    given = ", ".join(f"{name} => {value}" for name, value in absent.items())
+    given = dict(part.strip().removeprefix("_").split(" => ", 1) for part in fields.split(";") if part.strip())
+    if "min_in_sync_replicas" in given:
+        given["pgcursus.min.insync.strict"] = "true"
+    settings = ", ".join(f"'{name}', {value}" for name, value in given.items())
+    defaults = dict(partitions=4, replication_factor=3, cleanup_policy="delete", partitioner="hash_key", max_topics=100)
     return (
-        f"SELECT revision FROM pgcursus_internal.upsert_topic(_topic => '{topic}', {given}, _default_replication_factor => 3,"
-        " _default_cleanup_policy => 'delete', _max_topics => 100, _max_partitions_per_topic => 100,"
-        " _max_partitions => 1000)"
+        f"SELECT revision FROM pgcursus_internal.save_topic('{topic}', 'upsert', jsonb_build_object({settings}),"
+        f" _defaults => '{json.dumps(defaults)}')"
     )
 
 

@@ -151,7 +151,7 @@ def populate(broker):
         sql(
             broker.dsn,
             """
-            SELECT pgcursus_internal.set_topic_configs('plain', '{}', '{"color": "red"}', 'delete', false, false),
+            SELECT pgcursus_internal.save_topic('plain', 'alter', _configs => '{"color": "red"}', _keeps_unknown => true),
                    pgcursus_internal.assign_replicas('plain', '{"0": [1]}'),
                    pgcursus.add_acl_entries('{topic}', '{plain}', '{literal}', '{User:billing}', '{*}', '{read}', '{allow}'),
                    pgcursus.set_client_quota('billing', '', '{"producer_byte_rate": 1000000}'),
@@ -288,34 +288,6 @@ def shown(dsn, columns):
     queries = {view: f"SELECT {names} FROM pgcursus.{view}" for view, names in columns.items()}
     queries["users"] = "SELECT principal, permissions, scram_sha256, scram_sha512 FROM pgcursus_internal.users"
     return {name: sorted(sql(dsn, query)) for name, query in queries.items()}
-
-
-def broker_functions(dsn):
-    """Returns (name, argument types, number of defaults, result types) of each function that brokers may call."""
-    return sql(
-        dsn,
-        """
-        SELECT p.proname, array_to_string(p.proargtypes::regtype[], ','), p.pronargdefaults,
-               coalesce((SELECT string_agg(format_type(a.type, NULL), ',' ORDER BY a.place)
-                           FROM unnest(p.proallargtypes, p.proargmodes) WITH ORDINALITY AS a (type, mode, place)
-                          WHERE a.mode IN ('o', 't', 'b')), format_type(p.prorettype, NULL))
-          FROM pg_proc p
-         WHERE p.pronamespace IN ('pgcursus'::regnamespace, 'pgcursus_internal'::regnamespace)
-           AND has_function_privilege('pgcursus_broker', p.oid, 'EXECUTE')
-         ORDER BY 1, 2""",
-    )
-
-
-def serves(new, old):
-    """Returns whether `new` accepts every call of `old`: added arguments and result columns must come last."""
-
-    def begins_with(these, those):
-        return these.split(",")[: len(those.split(","))] == those.split(",") or not those
-
-    name, arguments, defaults, result = new
-    needed = len([a for a in arguments.split(",") if a]) - int(defaults)
-    given = len([a for a in old[1].split(",") if a]) - int(old[2])
-    return name == old[0] and needed <= given and begins_with(arguments, old[1]) and begins_with(result, old[3])
 
 
 # ---- resuming ------------------------------------------------------------------------------------

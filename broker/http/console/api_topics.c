@@ -17,13 +17,9 @@
 #include "http/console/history.h"
 #include "http/json.h"
 #include "server/access.h"
+#include "server/save_topic.h"
 #include "topic/topics.h"
 
-static CONTROL_STATEMENT(
-    save_topic,
-    .base.sql = "SELECT pgcursus_internal.save_topic($1,$2,$3::jsonb,$4,$5,$6,$7,$8,$9)",
-    .base.types = {DB_TEXT, DB_BOOL, DB_TEXT, DB_INT4, DB_TEXT, DB_INT8, DB_INT8, DB_INT8, DB_INT4},
-    .audit = {"alter_topic", "topic", 1});
 static CONTROL_STATEMENT(
     topic_ages,
     .base.sql = "SELECT topic, oldest_at, newest_at FROM pgcursus_internal.topic_ages($1)",
@@ -317,18 +313,13 @@ static bool authorize_settings(struct api_call *call, bool is_new) {
 
 /* Passes the body, without the topic name, to save_topic() as its settings. */
 static void save(struct api_call *call, bool is_new) {
-  const struct config *config = call->request.config;
   if (!authorize_settings(call, is_new)) return;
   if (call->body) json_object_object_del(call->body, "topic");
   struct slice settings = slice_text(call->body ? json_object_to_json_string(call->body) : "{}");
-  request_query(
-      &call->request, &save_topic,
-      DB_VALUES(db_text(api_text(call, "topic")), db_number(is_new), db_text(settings),
-                db_number(config->default_replication_factor),
-                db_text(slice_text(config->log_cleanup_policy)), db_number(config->max_topics),
-                db_number(config->max_partitions_per_topic), db_number(config->max_partitions),
-                db_number(config->default_partitions)),
-      on_topic_changed);
+  const struct topic_change change = {.name = api_text(call, "topic"),
+                                      .mode = is_new ? TOPIC_CREATE : TOPIC_ALTER,
+                                      .settings = settings};
+  save_topic(&call->request, &change, on_topic_changed);
 }
 
 void api_create_topic(struct api_call *call) {

@@ -135,7 +135,7 @@ static void on_appended(struct append_item *item, const struct append_result *re
   struct part *part = (struct part *)item;
   struct batch *batch = part->batch;
   struct arena *arena = &batch->call->request.arena;
-  if (result->status == APPEND_OK) {
+  if (result->status == APPEND_APPENDED) {
     part->state = PART_STORED;
     part->next_offset = append_base_offset(result, (int32_t)part->count);
   } else {

@@ -47,14 +47,14 @@ void append_requeue(struct append *append, struct append_item *item) {
  * arose. */
 static bool append_is_certain(enum append_status status) {
   switch (status) {
-    case APPEND_OK:
+    case APPEND_APPENDED:
     case APPEND_DUPLICATE:
     case APPEND_ORIGINAL_UNKNOWN:
     case APPEND_SEQUENCE_GAP:
     case APPEND_WRONG_FIRST_SEQUENCE:
     case APPEND_VERSION_TAKEN:
     case APPEND_EVENT_ID_TAKEN:
-    case APPEND_ORIGINAL_GONE:
+    case APPEND_ORIGINAL_REMOVED:
       return true;
     default:
       return false;
@@ -66,7 +66,7 @@ void append_complete(struct append *append, struct append_item *item,
   assert(append->pending > 0);
   assert(result->reason != NULL);
   /* These statuses always lead to a retry. */
-  assert(result->status != APPEND_BUSY && result->status != APPEND_HELD_BACK &&
+  assert(result->status != APPEND_PARTITION_LOCKED && result->status != APPEND_STANDBY_MISSING &&
          result->status != APPEND_OTHER_PARTITION);
   if (result->status == APPEND_STORAGE_LIMIT) metric_add(append->out_of_space_total, 1);
   struct append_result known = *result;
@@ -370,7 +370,7 @@ void append_submit(struct append *append, struct append_item *item) {
   item->alone = false;
   item->conflicts = 0;
   item->renewals = 0;
-  item->retry_cause = APPEND_OK;
+  item->retry_cause = APPEND_APPENDED;
   item->maybe_appended = false;
   append_requeue(append, item);
   append->pending++;

@@ -37,37 +37,37 @@ struct topic;
 struct topics;
 
 enum append_status {
-  APPEND_OK,
-  APPEND_DUPLICATE, /* all records already stored; last_offset is the original one */
-  APPEND_STALE,     /* the topic changed and the item has no `on_renew` */
+  APPEND_APPENDED,
+  APPEND_DUPLICATE,   /* all records already stored; last_offset is the original one */
+  APPEND_STALE_TOPIC, /* the topic changed and the item has no `on_renew` */
   APPEND_NO_PARTITION,
-  APPEND_TOO_FEW_REPLICAS,     /* current, expected */
-  APPEND_STALE_EPOCH,          /* current is the recorded epoch */
-  APPEND_SEQUENCE_GAP,         /* expected; current is the received sequence */
-  APPEND_WRONG_FIRST_SEQUENCE, /* likewise */
-  APPEND_ORIGINAL_UNKNOWN,     /* a duplicate whose offset is no longer known */
-  APPEND_HELD_BACK,            /* internal: waiting for a synchronous standby */
-  APPEND_BUSY,                 /* internal: another transaction has locked the partition */
-  APPEND_ENDING,               /* internal: the item's transaction is being modified */
-  APPEND_NO_TRANSACTION,       /* the transactional id is not initialized */
-  APPEND_FENCED,               /* current is the transactional id's epoch */
-  APPEND_NOT_OPEN,             /* current is an enum append_transaction_state */
-  APPEND_OVERDUE,              /* the transaction must be aborted first */
-  APPEND_CONFLICTING,          /* the same request sequence had different content */
-  APPEND_OVER_CAPACITY,        /* expected is the record or byte limit */
-  APPEND_RESERVED,             /* event: stream reserved by transaction `current` (0: open) */
-  APPEND_VERSION_CONFLICT,     /* event: current is the stream's version */
-  APPEND_OTHER_PARTITION,      /* internal: the event's stream is in partition `current` */
-  APPEND_VERSION_TAKEN,        /* identified event: another event has its version */
-  APPEND_EVENT_ID_TAKEN,       /* identified event: another event has its id */
-  APPEND_ORIGINAL_GONE,        /* identified event: the event at its version was removed */
-  APPEND_TOO_MANY_DELAYED,     /* expected is max_delayed_records_per_topic */
-  APPEND_IMPORTING,            /* the topic is read-only until the cut-over of its import */
-  APPEND_STORAGE_LIMIT,        /* current bytes are in use; expected is max_storage_bytes */
-  APPEND_UNAVAILABLE,          /* not appended; retriable */
-  APPEND_UNKNOWN,              /* connection lost; may have been appended */
-  APPEND_TIMED_OUT,            /* not appended; the deadline passed in the queue */
-  APPEND_FAILED,               /* rejected by PostgreSQL; not retriable */
+  APPEND_TOO_FEW_REPLICAS,      /* current, expected */
+  APPEND_STALE_EPOCH,           /* current is the recorded epoch */
+  APPEND_SEQUENCE_GAP,          /* expected; current is the received sequence */
+  APPEND_WRONG_FIRST_SEQUENCE,  /* likewise */
+  APPEND_ORIGINAL_UNKNOWN,      /* a duplicate whose offset is no longer known */
+  APPEND_STANDBY_MISSING,       /* internal: waiting for a synchronous standby */
+  APPEND_PARTITION_LOCKED,      /* internal: another transaction has locked the partition */
+  APPEND_TRANSACTION_LOCKED,    /* internal: the item's transaction is being modified */
+  APPEND_NO_TRANSACTION,        /* the transactional id is not initialized */
+  APPEND_FENCED,                /* current is the transactional id's epoch */
+  APPEND_NOT_OPEN,              /* current is an enum append_transaction_state */
+  APPEND_TRANSACTION_TIMED_OUT, /* the transaction must be aborted first */
+  APPEND_CONTENT_DIFFERS,       /* the same request sequence had different content */
+  APPEND_OVER_CAPACITY,         /* expected is the record or byte limit */
+  APPEND_STREAM_RESERVED,       /* event: stream reserved by transaction `current` (0: open) */
+  APPEND_VERSION_CONFLICT,      /* event: current is the stream's version */
+  APPEND_OTHER_PARTITION,       /* internal: the event's stream is in partition `current` */
+  APPEND_VERSION_TAKEN,         /* identified event: another event has its version */
+  APPEND_EVENT_ID_TAKEN,        /* identified event: another event has its id */
+  APPEND_ORIGINAL_REMOVED,      /* identified event: the event at its version was removed */
+  APPEND_TOO_MANY_DELAYED,      /* expected is max_delayed_records_per_topic */
+  APPEND_IMPORTING,             /* the topic is read-only until the cut-over of its import */
+  APPEND_STORAGE_LIMIT,         /* current bytes are in use; expected is max_storage_bytes */
+  APPEND_UNAVAILABLE,           /* not appended; retriable */
+  APPEND_UNKNOWN,               /* connection lost; may have been appended */
+  APPEND_TIMED_OUT,             /* not appended; the deadline passed in the queue */
+  APPEND_FAILED,                /* rejected by PostgreSQL; not retriable */
 };
 
 /* The states in which a transaction accepts no records. */
@@ -126,7 +126,7 @@ struct append_item {
   /* If not empty, the transactional id of a producer that may run several transactions per epoch.
    * The rows join its open transaction and carry the client-visible producer id and epoch
    * (append_in_transaction.sql). */
-  struct slice session;
+  struct slice transactional_id;
   bool may_begin; /* may start the epoch's first transaction */
   /* If not empty, the item is an event of the stream with this key: a single record with its
    * intended version and, if the topic identifies events, an event id (append_events.sql). */

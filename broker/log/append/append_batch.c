@@ -15,60 +15,66 @@
   DB_INT8, DB_INT8, DB_INT4, DB_INT4, DB_INT4, DB_BOOL, DB_BOOL, DB_INT4, DB_BOOL, DB_TEXT, \
       DB_INT8, DB_INT8, DB_INT8, DB_INT8_ARRAY, DB_INT4_ARRAY, DB_BYTEA, DB_INT8, DB_INT8,  \
       DB_BOOL, DB_INT4, DB_BOOL
-#define PACKED_ARGUMENTS                                                                         \
-  "$1,$2,$3,$4,$5,$6,$7,$8,$9,$10,$11,$12,$13,NULL,NULL,$14,NULL,NULL,NULL,NULL,NULL,NULL,NULL," \
-  "NULL,NULL, _headers => NULL, _timestamp_starts => $15, _packed => $16, "                      \
-  "_packed_timestamp => $17, _max_timestamp => $18, _whole => $19, _compression => $20, "        \
-  "_follows_failure => $21)"
+
+#define RESULT(details)                                                                   \
+  "SELECT status, base_offset, last_offset, appended_count, appended_at, current_value, " \
+  "expected_value, " details ", log_epoch, is_above_watermark FROM pgcursus_internal."
+#define APPEND_RESULT RESULT("earliest_offset")
+#define BATCH_ARGUMENTS                                                                            \
+  "_log_id => $1, _revision => $2, _partition => $3, _record_count => $4, _byte_count => $5, "     \
+  "_idempotent => $6, _require_isr => $7, _min_insync => $8, _strict => $9, _producer_id => $10, " \
+  "_producer_epoch => $11, _first_sequence => $12, _last_sequence => $13, "
+#define ARRAY_ARGUMENTS                                                                            \
+  BATCH_ARGUMENTS                                                                                  \
+  "_payloads => $14, _keys => $15, _timestamps => $16, _sequences => $17, _producer_ids => $18, "  \
+  "_producer_epochs => $19, _event_types => $20, _schema_versions => $21, _aggregate_versions => " \
+  "$22, _metadata => $23, _event_ids => $24, _payload_digests => $25, _headers => $26, "           \
+  "_max_timestamp => $27, _whole => $28, _compression => $29, _follows_failure => $30"
+#define PACKED_ARGUMENTS                                                                     \
+  BATCH_ARGUMENTS                                                                            \
+  "_timestamps => $14, _timestamp_starts => $15, _packed => $16, _packed_timestamp => $17, " \
+  "_max_timestamp => $18, _whole => $19, _compression => $20, _follows_failure => $21"
 
 const struct db_statement append_statements[APPEND_STATEMENT_COUNT] = {
-    [STATEMENT_APPEND] =
-        {.name = "append",
-         .sql = "SELECT status, base_offset, last_offset, appended_count, "
-                "appended_at, current_value, expected_value, earliest_offset FROM "
-                "pgcursus_internal.append($1,$2,$3,$4,$5,$6,$7,$8,$9,$10,$11,$12,$13,$14,"
-                "$15,$16,$17,$18,$19,$20,$21,$22,$23,$24,$25,"
-                "_headers => $26, _max_timestamp => $27, _whole => $28, _compression => $29, "
-                "_follows_failure => $30, _deliver_times => $31)",
-         .types = {APPEND_TYPES, DB_INT8_ARRAY}},
+    [STATEMENT_APPEND] = {.name = "append",
+                          .sql = APPEND_RESULT "append(" ARRAY_ARGUMENTS ", _deliver_times => $31)",
+                          .types = {APPEND_TYPES, DB_INT8_ARRAY}},
     [STATEMENT_NOTE_STANDBYS] = {.name = "begin_durable_appends",
                                  .sql = "SELECT pgcursus_internal.begin_durable_appends()"},
     [STATEMENT_APPEND_TRANSACTIONAL] =
         {.name = "append_transactional",
-         .sql = "SELECT status, base_offset, last_offset, appended_count, appended_at, "
-                "current_value, expected_value, earliest_offset FROM "
-                "pgcursus_internal.append_transactional($1,$2,$3,$4,$5,"
-                "$6,$7,$8,$9,$10,$11,$12,$13,$14,$15,$16)",
+         .sql = APPEND_RESULT
+         "append_transactional(_log_id => $1, _revision => $2, _partition => $3, _min_insync => "
+         "$4, _transactional_id => $5, _producer_id => $6, _producer_epoch => $7, "
+         "_requested_partition => $8, _client_sequence => $9, _payloads => $10, _keys => $11, "
+         "_event_types => $12, _schema_versions => $13, _aggregate_versions => $14, _metadata => "
+         "$15, _headers => $16)",
          .types = {DB_INT8, DB_INT8, DB_INT4, DB_INT4, DB_TEXT, DB_TEXT, DB_INT8, DB_INT4, DB_INT8,
                    DB_BYTEA_ARRAY, DB_BYTEA_ARRAY, DB_TEXT_ARRAY, DB_INT8_ARRAY, DB_INT8_ARRAY,
                    DB_TEXT_ARRAY, DB_BYTEA_ARRAY}},
-    [STATEMENT_APPEND_IN_TRANSACTION] =
-        {.name = "append_in_transaction",
-         .sql = "SELECT status, base_offset, last_offset, appended_count, appended_at, "
-                "current_value, expected_value, earliest_offset FROM "
-                "pgcursus_internal.append_in_transaction($31,$32,$1,$2,"
-                "$3,$4,$5,$6,$7,$8,$9,$10,$11,$12,$13,$14,$15,$16,$17,$18,$19,$20,$21,$22,$23,$24,"
-                "$25,$26,$27,$28,$29, _follows_failure => $30)",
-         .types = {APPEND_TYPES, DB_TEXT, DB_BOOL}},
-    [STATEMENT_APPEND_PACKED] =
-        {.name = "append_packed",
-         .sql = "SELECT status, base_offset, last_offset, appended_count, appended_at, "
-                "current_value, expected_value, earliest_offset FROM "
-                "pgcursus_internal.append(" PACKED_ARGUMENTS,
-         .types = {PACKED_TYPES}},
-    [STATEMENT_APPEND_PACKED_IN_TRANSACTION] =
-        {.name = "append_packed_in_transaction",
-         .sql = "SELECT status, base_offset, last_offset, appended_count, appended_at, "
-                "current_value, expected_value, earliest_offset FROM "
-                "pgcursus_internal.append_in_transaction($22,$23," PACKED_ARGUMENTS,
-         .types = {PACKED_TYPES, DB_TEXT, DB_BOOL}},
+    [STATEMENT_APPEND_IN_TRANSACTION] = {.name = "append_in_transaction",
+                                         .sql = APPEND_RESULT
+                                         "append_in_transaction($31, $32, " ARRAY_ARGUMENTS ")",
+                                         .types = {APPEND_TYPES, DB_TEXT, DB_BOOL}},
+    [STATEMENT_APPEND_PACKED] = {.name = "append_packed",
+                                 .sql = APPEND_RESULT "append(" PACKED_ARGUMENTS ")",
+                                 .types = {PACKED_TYPES}},
+    [STATEMENT_APPEND_PACKED_IN_TRANSACTION] = {.name = "append_packed_in_transaction",
+                                                .sql = APPEND_RESULT
+                                                "append_in_transaction($22, $23, " PACKED_ARGUMENTS
+                                                ")",
+                                                .types = {PACKED_TYPES, DB_TEXT, DB_BOOL}},
     [STATEMENT_APPEND_EVENTS] =
         {.name = "append_events",
          .sql =
-             "SELECT status, base_offset, last_offset, appended_count, appended_at, current_value, "
-             "expected_value, event_statuses, event_values FROM "
-             "pgcursus_internal.append_events($1,$2,$3,$4,$5,$6,$7,$8,$9,$10,$11,$12,$13,$14,$15,$"
-             "16,$17)",
+             RESULT("event_statuses, event_values") "append_events(_log_id => $1, _revision => $2, "
+                                                    "_partition => $3, _byte_count => $4, "
+                                                    "_require_isr => $5, _min_insync => $6, _keys "
+                                                    "=> $7, _versions => $8, _payloads => $9, "
+                                                    "_event_types => $10, _schema_versions => $11, "
+                                                    "_metadata => $12, _event_ids => $13, "
+                                                    "_payload_digests => $14, _producer_id => $15, "
+                                                    "_producer_epoch => $16, _sequence => $17)",
          .types = {DB_INT8, DB_INT8, DB_INT4, DB_INT4, DB_BOOL, DB_INT4, DB_BYTEA_ARRAY,
                    DB_INT8_ARRAY, DB_BYTEA_ARRAY, DB_TEXT_ARRAY, DB_INT8_ARRAY, DB_TEXT_ARRAY,
                    DB_TEXT_ARRAY, DB_TEXT_ARRAY, DB_TEXT, DB_INT8, DB_INT8}},
@@ -228,8 +234,8 @@ static void encode_row(struct append_row *row, const struct append_item *item,
   *p++ = db_bool(s++, item->is_whole);
   *p++ = columns->has_compression ? db_int4(s++, (int32_t)columns->compression) : db_null();
   *p++ = db_bool(s++, item->follows_failure && item->follows_failure(item));
-  if (item->session.length) {
-    *p++ = db_bytes(item->session);
+  if (item->transactional_id.length) {
+    *p++ = db_bytes(item->transactional_id);
     *p++ = db_bool(s++, item->may_begin);
   } else {
     *p++ = bytes_or_null(&columns->deliver_times);
@@ -281,7 +287,7 @@ static struct db_call row_call(struct append_row *row, const struct append_item 
     return (struct db_call){.statement = STATEMENT_APPEND_EVENTS, .parameters = row->parameters};
   }
   encode_row(row, item, min_insync_replicas);
-  bool in_transaction = item->session.length > 0;
+  bool in_transaction = item->transactional_id.length > 0;
   enum append_statement statement =
       in_transaction ? STATEMENT_APPEND_IN_TRANSACTION : STATEMENT_APPEND;
   if (row->columns->is_packed) {
@@ -316,33 +322,33 @@ static const struct {
   const char *label;
   enum append_status status;
 } status_labels[] = {
-    {"appended", APPEND_OK},
+    {"appended", APPEND_APPENDED},
     {"duplicate", APPEND_DUPLICATE},
-    {"stale_topic", APPEND_STALE},
+    {"stale_topic", APPEND_STALE_TOPIC},
     {"no_partition", APPEND_NO_PARTITION},
     {"too_few_replicas", APPEND_TOO_FEW_REPLICAS},
     {"stale_epoch", APPEND_STALE_EPOCH},
     {"sequence_gap", APPEND_SEQUENCE_GAP},
     {"wrong_first_sequence", APPEND_WRONG_FIRST_SEQUENCE},
     {"original_unknown", APPEND_ORIGINAL_UNKNOWN},
-    {"standby_missing", APPEND_HELD_BACK},
+    {"standby_missing", APPEND_STANDBY_MISSING},
     {"no_transaction", APPEND_NO_TRANSACTION},
     {"fenced", APPEND_FENCED},
     {"not_open", APPEND_NOT_OPEN},
-    {"transaction_timed_out", APPEND_OVERDUE},
-    {"content_differs", APPEND_CONFLICTING},
+    {"transaction_timed_out", APPEND_TRANSACTION_TIMED_OUT},
+    {"content_differs", APPEND_CONTENT_DIFFERS},
     {"over_capacity", APPEND_OVER_CAPACITY},
     {"importing", APPEND_IMPORTING},
     {"storage_limit", APPEND_STORAGE_LIMIT},
-    {"stream_reserved", APPEND_RESERVED},
+    {"stream_reserved", APPEND_STREAM_RESERVED},
     {"other_partition", APPEND_OTHER_PARTITION},
     {"version_conflict", APPEND_VERSION_CONFLICT},
-    {"partition_locked", APPEND_BUSY},
-    {"transaction_locked", APPEND_ENDING},
+    {"partition_locked", APPEND_PARTITION_LOCKED},
+    {"transaction_locked", APPEND_TRANSACTION_LOCKED},
     {"too_many_delayed", APPEND_TOO_MANY_DELAYED},
     {"version_taken", APPEND_VERSION_TAKEN},
     {"event_id_taken", APPEND_EVENT_ID_TAKEN},
-    {"original_removed", APPEND_ORIGINAL_GONE},
+    {"original_removed", APPEND_ORIGINAL_REMOVED},
 };
 
 enum append_status append_status_of_label(struct slice label) {
@@ -370,6 +376,8 @@ void append_batch_read_result(struct append_batch *batch, unsigned call, const P
   row->appended_at = db_get_int8(result, 0, 4) + DB_EPOCH_US;
   row->current = db_get_int8(result, 0, 5);
   row->expected = db_get_int8(result, 0, 6);
+  row->log_epoch = db_get_int4(result, 0, PQnfields(result) - 2);
+  row->is_above_watermark = db_get_bool(result, 0, PQnfields(result) - 1);
   if (append_item_is_event(batch->items[row->first_item])) {
     row->has_result = append_event_read_results(row, result);
     row->earliest_offset = -1;

@@ -54,6 +54,8 @@ struct append_row {
   int64_t earliest_offset; /* -1: unknown */
   int64_t current;
   int64_t expected;
+  int32_t log_epoch;
+  bool is_above_watermark;
   struct event_result *event_results; /* one per item; NULL: `status` applies to all */
 };
 
@@ -96,7 +98,7 @@ void append_batch_add(struct append_batch *batch, struct append_item *item);
 
 /* True if the item's records belong to a transaction, whose outcome is not yet known. */
 static inline bool append_item_is_undecided(const struct append_item *item) {
-  return item->transaction || item->session.length > 0;
+  return item->transaction || item->transactional_id.length > 0;
 }
 
 /* ---- events (append_event.c) ---- */

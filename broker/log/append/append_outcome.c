@@ -13,7 +13,7 @@
 #include "log/watermarks.h"
 
 #define PAUSE_US 200000   /* retry delay after a missing standby or a failed check */
-#define ENDING_US 1000    /* initial retry delay for APPEND_ENDING; doubles */
+#define ENDING_US 1000    /* initial retry delay for APPEND_TRANSACTION_LOCKED; doubles */
 #define MAX_CONFLICTS 10u /* consecutive transaction conflicts per item */
 
 /* ------------------------------------------------------------------ retries */
@@ -43,18 +43,19 @@ static void note_missing_standby(struct append *append) {
  * version conflict. It must not be reported until the synchronous standbys have that data. */
 static bool needs_standby(enum append_status status) {
   return status != APPEND_TOO_FEW_REPLICAS && status != APPEND_NO_PARTITION &&
-         status != APPEND_STALE && status != APPEND_BUSY && status != APPEND_ENDING;
+         status != APPEND_STALE_TOPIC && status != APPEND_PARTITION_LOCKED &&
+         status != APPEND_TRANSACTION_LOCKED;
 }
 
 /* Whether the item must be retried after this status. */
 static bool needs_retry(struct append_item *item, enum append_status status, int64_t current) {
   switch (status) {
-    case APPEND_BUSY:
-    case APPEND_HELD_BACK:
+    case APPEND_PARTITION_LOCKED:
+    case APPEND_STANDBY_MISSING:
       return true;
-    case APPEND_ENDING:
+    case APPEND_TRANSACTION_LOCKED:
       return ++item->conflicts < MAX_CONFLICTS;
-    case APPEND_STALE:
+    case APPEND_STALE_TOPIC:
       return item->on_renew != NULL;
     case APPEND_OTHER_PARTITION: /* partitions were added after the stream began */
       item->partition = (int32_t)current;
@@ -70,16 +71,16 @@ static void hold_queue(struct append *append, const struct append_item *item) {
   struct order_queue *queue = order_find(&append->order, &key);
   if (queue == NULL || queue->head != item) return; /* handled for an earlier item */
   switch (item->retry_cause) {
-    case APPEND_BUSY:
+    case APPEND_PARTITION_LOCKED:
       append_busy_add(append->busy, queue);
       break;
-    case APPEND_STALE:
+    case APPEND_STALE_TOPIC:
       append_renew(append, queue);
       break;
-    case APPEND_ENDING:
+    case APPEND_TRANSACTION_LOCKED:
       queue->not_before_us = clock_monotonic_us() + (ENDING_US << item->conflicts);
       break;
-    case APPEND_HELD_BACK:
+    case APPEND_STANDBY_MISSING:
       note_missing_standby(append);
       pause_connection(append, item);
       break;
@@ -98,13 +99,10 @@ static void retry_items(struct append *append, struct append_item **items, unsig
 static void publish_row(struct append_connection *conn, const struct append_row *row,
                         const struct append_item *item) {
   struct append *append = conn->append;
-  if (row->status != APPEND_OK || row->appended_count == 0) return;
+  if (row->status != APPEND_APPENDED || row->appended_count == 0) return;
   metric_add(append->records_total, row->appended_count);
   metric_add(append->bytes_total, (double)row->columns->byte_count);
-  /* For APPEND_OK, `expected` is nonzero if the records are above the high watermark, and `current`
-   * is the log epoch (append.sql). Such records are not cached, because consumers may not read them
-   * yet. */
-  if (row->expected != 0) {
+  if (row->is_above_watermark) { /* not cached, because consumers may not read them yet */
     watermarks_advance(append->options.watermarks, item->log_id, item->partition);
     return;
   }
@@ -115,8 +113,7 @@ static void publish_row(struct append_connection *conn, const struct append_row 
       tail_cache_takes(append->options.cache, columns_memory(row->columns))) {
     struct log_batch *stored = log_batch_from_columns(row->columns, item->log_id, item->partition,
                                                       row->base_offset, row->appended_at);
-    stored->log_epoch =
-        row->current > append->log_epoch ? (int32_t)row->current : append->log_epoch;
+    stored->log_epoch = row->log_epoch > append->log_epoch ? row->log_epoch : append->log_epoch;
     tail_cache_insert(append->options.cache, stored, row->base_offset);
     log_batch_release(stored);
   }
@@ -135,16 +132,17 @@ static struct append_result result_of_rows(const struct append_row *rows, unsign
       return (struct append_result){.status = APPEND_FAILED,
                                     .reason = "the append function returned no result"};
     }
-    if (row->status != APPEND_OK && rows[i].status == APPEND_OK) row = &rows[i];
+    if (row->status != APPEND_APPENDED && rows[i].status == APPEND_APPENDED) row = &rows[i];
     has_delayed = has_delayed || rows[i].last_offset == APPEND_NO_OFFSET;
   }
-  return (struct append_result){.status = row->status,
-                                .last_offset = has_delayed ? APPEND_NO_OFFSET : row->last_offset,
-                                .appended_at = row->status == APPEND_OK ? row->appended_at : 0,
-                                .earliest_offset = row->earliest_offset,
-                                .current = row->current,
-                                .expected = row->expected,
-                                .reason = ""};
+  return (struct append_result){
+      .status = row->status,
+      .last_offset = has_delayed ? APPEND_NO_OFFSET : row->last_offset,
+      .appended_at = row->status == APPEND_APPENDED ? row->appended_at : 0,
+      .earliest_offset = row->earliest_offset,
+      .current = row->current,
+      .expected = row->expected,
+      .reason = ""};
 }
 
 /* Completes the items that share one row, or the one item that spans several rows. Items to retry
@@ -162,20 +160,20 @@ static unsigned complete_items(struct append_connection *conn, const struct appe
     struct append_result result = shared;
     if (rows->event_results) result = append_event_result(&rows->event_results[i]);
     if (conn->batch.standby_is_missing && needs_standby(result.status)) {
-      result.status = APPEND_HELD_BACK;
+      result.status = APPEND_STANDBY_MISSING;
     }
     if (needs_retry(item, result.status, result.current)) {
       item->retry_cause = result.status;
       items[retries++] = item;
       continue;
     }
-    if (result.status == APPEND_OK && (rows->item_count > 1 || rows->event_results)) {
+    if (result.status == APPEND_APPENDED && (rows->item_count > 1 || rows->event_results)) {
       offset += item->rows->record_count;
       result.last_offset = offset - 1;
     }
     bool is_elsewhere = result.status == APPEND_DUPLICATE && item->transaction;
     result.partition = is_elsewhere ? (int32_t)result.current : item->partition;
-    if (result.status == APPEND_ENDING) {
+    if (result.status == APPEND_TRANSACTION_LOCKED) {
       append_complete_failed(conn->append, item, APPEND_UNAVAILABLE,
                              "timed out waiting for a concurrent operation on the transaction");
     } else {

@@ -40,8 +40,8 @@ static void renew_queue(struct append *append, struct order_queue *queue,
   queue->head = queue->last = NULL;
   while (item != NULL) {
     struct append_item *next = item->next;
-    if (item->retry_cause == APPEND_STALE) item->renewals++;
-    item->retry_cause = APPEND_OK;
+    if (item->retry_cause == APPEND_STALE_TOPIC) item->renewals++;
+    item->retry_cause = APPEND_APPENDED;
     /* An item that may already have been appended is not revalidated, because a rejection would say
      * nothing about the earlier attempt. If the log still exists, the retry detects whether the
      * records were stored. */
@@ -93,7 +93,7 @@ static void on_loaded(struct topic_load *load, enum control_status status, struc
 
 void append_renew(struct append *append, struct order_queue *queue) {
   const struct append_item *item = queue->head;
-  assert(item != NULL && item->retry_cause == APPEND_STALE);
+  assert(item != NULL && item->retry_cause == APPEND_STALE_TOPIC);
   struct renewal *renewal = find(append, item->topic);
   if (renewal == NULL) {
     renewal = memory_allocate_zeroed(1, sizeof *renewal);

@@ -194,7 +194,7 @@ const char *produce_describe(const struct append_item *item, const struct append
     case APPEND_IMPORTING:
       return arena_format(arena, "topic \"%.*s\" is read-only until the cut-over of its import",
                           SLICE_PRINT(item->topic));
-    case APPEND_OVERDUE:
+    case APPEND_TRANSACTION_TIMED_OUT:
       return "the transaction timed out and was aborted";
     case APPEND_NO_TRANSACTION:
       return arena_format(arena, "the transactional id is not assigned to producer id %.*s",

@@ -22,11 +22,11 @@ static void respond_reserved(struct call *call, const struct control_result *res
 }
 
 static bool respond_append(struct publish *publish, const struct append_result *result) {
-  if (result->status == APPEND_OK || result->status == APPEND_DUPLICATE) {
+  if (result->status == APPEND_APPENDED || result->status == APPEND_DUPLICATE) {
     call_reply_format(publish->call, "OK version=%lld offset=%lld partition=%d",
                       (long long)publish->record.aggregate_version, (long long)result->last_offset,
                       publish->produce.item.partition);
-  } else if (result->status == APPEND_RESERVED) {
+  } else if (result->status == APPEND_STREAM_RESERVED) {
     single_txn_find_id(&publish->call->request, result->current,
                        call_then(publish->call, respond_reserved));
   } else {

@@ -82,7 +82,7 @@ static void publish_acknowledge(struct publish *publish, int64_t last_offset) {
 static void publish_on_appended(struct append_item *item, const struct append_result *result) {
   struct publish *publish = (struct publish *)item;
   if (publish->respond && publish->respond(publish, result)) return;
-  if (result->status == APPEND_OK || result->status == APPEND_DUPLICATE) {
+  if (result->status == APPEND_APPENDED || result->status == APPEND_DUPLICATE) {
     publish_acknowledge(publish, result->last_offset);
   } else {
     publish_fail(publish, result);

@@ -1,14 +1,15 @@
 /* CREATE, ALTER_TOPIC_CONFIG, DELETE and TRUNCATE (CRS2 command specification, part 1, sections 2.1
  * to 2.4). Checks beyond single fields are done by the SQL functions. */
+#include <json-c/json.h>
+
 #include "admin/topic_definitions.h"
 #include "protocol/crs2/call.h"
 #include "protocol/crs2/crs2.h"
 #include "protocol/crs2/handlers.h"
+#include "protocol/crs2/json.h"
 #include "server/access.h"
+#include "server/save_topic.h"
 #include "topic/topics.h"
-
-/* NOLINTNEXTLINE(misc-redundant-expression) */
-_Static_assert(ABSENT == TOPIC_UNSET, "omitted fields are passed on unchanged");
 
 /* Invalidates the cached topic whatever the outcome. The result is not cached either, since a
  * concurrent change may already have superseded it. */
@@ -24,6 +25,25 @@ static request_callback after_change(struct call *call,
                                                         const struct control_result *result)) {
   call->on_success = on_success;
   return topic_on_changed;
+}
+
+/* Unlike Kafka's, the minimum of CRS2 must be met even if fewer replicas exist. ABSENT resets it.
+ */
+static void add_minimum(struct json_object *settings, int64_t replicas) {
+  json_object_object_add(settings, "min.insync.replicas",
+                         replicas == ABSENT ? NULL : json_object_new_int64(replicas));
+  json_object_object_add(settings, "pgcursus.min.insync.strict",
+                         replicas > 1 ? json_object_new_boolean(true) : NULL);
+}
+
+/* Frees the settings. */
+static void save(struct call *call, struct topic_change change, struct json_object *settings,
+                 void (*on_success)(struct call *call, const struct control_result *result)) {
+  change.name = call->arguments.topic;
+  change.settings = slice_text(
+      arena_copy_text(&call->request.arena, slice_text(json_object_to_json_string(settings))));
+  json_object_put(settings);
+  save_topic(&call->request, &change, after_change(call, on_success));
 }
 
 /* ------------------------------------------------------------------ CREATE */
@@ -53,6 +73,42 @@ static void respond_create(struct call *call, const struct control_result *resul
   topic_release(topic);
 }
 
+/* The given fields. The retention limits are those of the view topics, where 0 is the default too.
+ */
+static struct json_object *settings_of(const struct arguments *given) {
+  const struct {
+    const char *name;
+    int64_t value;
+  } numbers[] = {{"partitions", given->partitions},
+                 {"replication_factor", given->replication_factor},
+                 {"retention_hours", given->retention_hours},
+                 {"retention_bytes", given->retention_bytes}},
+    flags[] = {{"idempotent", given->idempotent},
+               {"event_sourcing", given->event_sourcing},
+               {"aggregate_replay", given->aggregate_replay}};
+  struct json_object *settings = json_object_new_object();
+  for (size_t i = 0; i < sizeof numbers / sizeof *numbers; i++) {
+    if (numbers[i].value != ABSENT) json_add_number(settings, numbers[i].name, numbers[i].value);
+  }
+  for (size_t i = 0; i < sizeof flags / sizeof *flags; i++) {
+    if (flags[i].value != ABSENT)
+      json_add_text(settings, flags[i].name, flags[i].value ? "true" : "false");
+  }
+  if (given->min_in_sync_replicas != ABSENT) add_minimum(settings, given->min_in_sync_replicas);
+  if (given->cleanup_policy.data) json_add_slice(settings, "cleanup.policy", given->cleanup_policy);
+  if (given->partitioner.data) json_add_slice(settings, "partitioner", given->partitioner);
+  if (given->auth_policy.data) json_add_slice(settings, "auth_policy", given->auth_policy);
+  if (given->read_acl.data)
+    json_object_object_add(settings, "read_acl", json_list_of_csv(given->read_acl));
+  if (given->write_acl.data)
+    json_object_object_add(settings, "write_acl", json_list_of_csv(given->write_acl));
+  return settings;
+}
+
+static bool is_negative(int64_t number) {
+  return number < 0 && number != ABSENT;
+}
+
 void handle_create(struct call *call) {
   const struct arguments *given = &call->arguments;
   bool sets_policy = given->auth_policy.data || given->read_acl.data || given->write_acl.data;
@@ -62,27 +118,19 @@ void handle_create(struct call *call) {
               FIELD_TEXT("permission", "admin"));
     return;
   }
-  struct topic_settings settings = {.partitions = given->partitions,
-                                    .replication_factor = given->replication_factor,
-                                    .idempotent = given->idempotent,
-                                    .event_sourcing = given->event_sourcing,
-                                    .aggregate_replay = given->aggregate_replay,
-                                    .min_in_sync_replicas = given->min_in_sync_replicas,
-                                    .retention_hours = given->retention_hours,
-                                    .retention_bytes = given->retention_bytes,
-                                    .cleanup_policy = given->cleanup_policy,
-                                    .partitioner = given->partitioner,
-                                    .auth_policy = given->auth_policy,
-                                    .read_acl = given->read_acl,
-                                    .write_acl = given->write_acl,
-                                    .default_partitions = SPECIFIED_PARTITIONS,
-                                    .default_partitioner = slice_text("hash_key")};
-  if (given->broker_defaults) { /* an extension: the defaults of the other protocols */
-    settings.default_partitions = call->request.config->default_partitions;
-    settings.default_partitioner = slice_text("murmur2");
+  if (is_negative(given->retention_hours) || is_negative(given->retention_bytes)) {
+    call_fail(call, "invalid_topic_policy",
+              FIELD_TEXT("reason", is_negative(given->retention_hours)
+                                       ? "retention_hours must not be negative"
+                                       : "retention_bytes must not be negative"));
+    return;
   }
-  topic_definitions_create(&call->request, given->topic, &settings,
-                           after_change(call, respond_create));
+  struct topic_change change = {.mode = TOPIC_UPSERT};
+  if (!given->broker_defaults) { /* an extension: the defaults of the other protocols */
+    change.default_partitions = SPECIFIED_PARTITIONS;
+    change.default_partitioner = "hash_key";
+  }
+  save(call, change, settings_of(given), respond_create);
 }
 
 /* ------------------------------------------------------------------ ALTER_TOPIC_CONFIG */
@@ -104,9 +152,9 @@ static void respond_alter(struct call *call, const struct control_result *result
 }
 
 void handle_alter_topic_config(struct call *call) {
-  const struct arguments *given = &call->arguments; /* ABSENT resets the minimum */
-  topic_definitions_set_min_in_sync(&call->request, given->topic, given->min_in_sync_replicas,
-                                    after_change(call, respond_alter));
+  struct json_object *settings = json_object_new_object();
+  add_minimum(settings, call->arguments.min_in_sync_replicas);
+  save(call, (struct topic_change){.mode = TOPIC_ALTER}, settings, respond_alter);
 }
 
 /* ------------------------------------------------------------------ DELETE */

@@ -36,9 +36,9 @@ static void respond_appended(struct publish *publish, const struct append_result
 }
 
 bool txn_publish_respond(struct publish *publish, const struct append_result *result) {
-  if (result->status == APPEND_OK || result->status == APPEND_DUPLICATE) {
+  if (result->status == APPEND_APPENDED || result->status == APPEND_DUPLICATE) {
     respond_appended(publish, result);
-  } else if (result->status == APPEND_OVERDUE) {
+  } else if (result->status == APPEND_TRANSACTION_TIMED_OUT) {
     end_overdue(publish);
   } else {
     return false;

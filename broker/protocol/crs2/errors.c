@@ -267,18 +267,19 @@ static const struct {
     /* events */
     {APPEND_VERSION_CONFLICT, COMMAND_APPEND_STREAM, "version_conflict|current|expected={version}"},
     {APPEND_VERSION_CONFLICT, 0, "stream_version_conflict|current|expected={version}"},
-    {APPEND_RESERVED, 0,
+    {APPEND_STREAM_RESERVED, 0,
      "|reason=the stream is reserved: a transaction has appended to it and has not ended"},
     {APPEND_VERSION_TAKEN, 0, "aggregate_identity_conflict|sequence={version}"},
     {APPEND_EVENT_ID_TAKEN, 0, "aggregate_identity_conflict|event_id"},
-    {APPEND_ORIGINAL_GONE, 0, "aggregate_proof_unavailable|sequence={version}"},
+    {APPEND_ORIGINAL_REMOVED, 0, "aggregate_proof_unavailable|sequence={version}"},
     /* in a transaction */
     {APPEND_NO_TRANSACTION, 0,
      "transaction_not_found|reason=transactional id {transactional_id} is not initialized"},
     {APPEND_FENCED, 0,
      "producer_fenced|transactional_id|current_epoch={current}|requested_epoch={epoch}"},
     {APPEND_NOT_OPEN, 0, "|reason=transaction {transactional_id} is {state}"},
-    {APPEND_CONFLICTING, 0, "|reason=seqNum {sequence} conflicts with existing client sequence"},
+    {APPEND_CONTENT_DIFFERS, 0,
+     "|reason=seqNum {sequence} conflicts with existing client sequence"},
     {APPEND_OVER_CAPACITY, 0,
      "transaction_publish_failed|reason=transaction capacity exceeded: {expected} {unit}"},
     /* failures */

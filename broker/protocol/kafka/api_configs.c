@@ -15,6 +15,7 @@
 #include "protocol/kafka/metrics_configs.h"
 #include "protocol/kafka/rights.h"
 #include "protocol/kafka/topics.h"
+#include "server/save_topic.h"
 #include "topic/topic_configs.h"
 
 /* An empty key list selects all configs. */
@@ -62,15 +63,15 @@ static void list_synonyms(struct kafka_call *call, const struct topic_config *co
         .name = row->name, .value = row->value, .source = KAFKA_SOURCE_TOPIC};
   }
   const struct kafka_config_value inherited = kafka_topic_config(call, config, is_set ? NULL : set);
-  if (config->synonym && inherited.source == KAFKA_SOURCE_BROKER) {
+  const char *synonym = config->effect == TOPIC_CONFIG_DEFAULT_ONLY ? NULL : config->remark;
+  if (synonym && inherited.source == KAFKA_SOURCE_BROKER) {
     *next++ = (struct describe_configs_response_results_configs_synonyms){
-        .name = slice_text(config->synonym),
-        .value = inherited.value,
-        .source = KAFKA_SOURCE_BROKER};
+        .name = slice_text(synonym), .value = inherited.value, .source = KAFKA_SOURCE_BROKER};
   }
-  if (config->synonym && !config->synonym_lacks_default) {
+  /* In Kafka, the defaults of these two come from further synonyms, in hours. */
+  if (synonym && strcmp(synonym, "log.retention.ms") != 0 && strcmp(synonym, "log.roll.ms") != 0) {
     *next++ = (struct describe_configs_response_results_configs_synonyms){
-        .name = slice_text(config->synonym),
+        .name = slice_text(synonym),
         .value = slice_text(config->initial),
         .source = KAFKA_SOURCE_DEFAULT};
   }
@@ -82,7 +83,8 @@ static const char *document_effect(struct kafka_call *call, const struct topic_c
     case TOPIC_CONFIG_ENFORCED:
       return "Enforced. The guide to Kafka clients has the details.";
     case TOPIC_CONFIG_DEFAULT_ONLY:
-      return arena_format(&call->request.arena, "Only the default is accepted: %s.", config->hint);
+      return arena_format(&call->request.arena, "Only the default is accepted: %s.",
+                          config->remark);
     default:
       return "Stored without effect, because PostgreSQL stores and replicates the records.";
   }
@@ -377,32 +379,19 @@ static struct slice alter_edit(struct kafka_call *call, struct slice topic,
   return topic_config_edit_list(list, items, removes, &call->request.arena);
 }
 
-static enum kafka_error alter_add(
+/* Adds a change to the members of a JSON object. Returns NULL, or the reason for INVALID_CONFIG. */
+static const char *alter_add(
     struct kafka_call *call, struct slice topic,
     const struct incremental_alter_configs_request_resources_configs *change,
-    struct buffer *columns, struct buffer *others, const char **reason) {
+    struct buffer *members) {
   const struct topic_config *config = topic_config_find(change->name);
-  bool resets = change->config_operation == ALTER_RESET;
-  struct slice value = resets ? slice_of(NULL, 0) : change->value;
-  *reason = arena_format(&call->request.arena, "unrecognized topic config \"%.*s\"",
-                         SLICE_PRINT(change->name));
-  if (config == NULL) {
-    /* An unknown config set through another protocol can still be deleted. */
-    const struct topic_config unknown = {.name =
-                                             arena_copy_text(&call->request.arena, change->name)};
-    if (!resets || !kafka_text_is_valid(change->name)) return KAFKA_INVALID_CONFIG;
-    topic_config_append(&unknown, value, columns, others);
-    return KAFKA_NONE;
-  }
-  if (change->config_operation > ALTER_RESET) {
-    *reason = arena_format(&call->request.arena, "topic config \"%s\" is not a list", config->name);
-    if (config->type != TOPIC_CONFIG_LIST) return KAFKA_INVALID_CONFIG;
+  struct slice value = change->config_operation == ALTER_RESET ? slice_of(NULL, 0) : change->value;
+  if (config && change->config_operation > ALTER_RESET) {
+    if (config->type != TOPIC_CONFIG_LIST)
+      return arena_format(&call->request.arena, "topic config \"%s\" is not a list", config->name);
     value = alter_edit(call, topic, config, value, change->config_operation == ALTER_SUBTRACT);
   }
-  *reason = value.data ? topic_config_check(config, value, &call->request.arena) : NULL;
-  if (*reason) return KAFKA_INVALID_CONFIG;
-  topic_config_append(config, value, columns, others);
-  return KAFKA_NONE;
+  return topic_config_append(members, change->name, value, &call->request.arena);
 }
 
 /* Checks the form of the changes. Returns NULL, or the reason for INVALID_REQUEST. */
@@ -499,18 +488,16 @@ static enum kafka_error alter_add_group_config(
     const struct incremental_alter_configs_request_resources_configs *change,
     struct buffer *members, const char **reason) {
   bool resets = change->config_operation == ALTER_RESET;
-  if (!kafka_text_is_valid(change->name) ||
-      (!resets && (change->config_operation != ALTER_SET || change->value.data == NULL ||
-                   !kafka_text_is_valid(change->value)))) {
+  if (!resets && (change->config_operation != ALTER_SET || change->value.data == NULL)) {
     *reason = arena_format(
         &call->request.arena,
         "invalid change of group config \"%.*s\": expected SET with a value, or DELETE",
         SLICE_PRINT(change->name));
     return KAFKA_INVALID_CONFIG;
   }
-  const struct topic_config config = {.name = arena_copy_text(&call->request.arena, change->name)};
-  topic_config_append(&config, resets ? slice_of(NULL, 0) : change->value, members, members);
-  return KAFKA_NONE;
+  *reason = topic_config_append(members, change->name, resets ? slice_of(NULL, 0) : change->value,
+                                &call->request.arena);
+  return *reason ? KAFKA_INVALID_CONFIG : KAFKA_NONE;
 }
 
 static bool alter_begin_group(struct kafka_call *call,
@@ -572,20 +559,21 @@ static bool alter_begin(struct kafka_call *call, int32_t index) {
   }
   if (!error && resource->resource_type == RESOURCE_BROKER)
     return alter_begin_broker(call, resource, row);
-  struct buffer columns = {0}, others = {0};
+  struct buffer members = {0};
   for (int32_t i = 0; error == KAFKA_NONE && i < resource->configs.count; i++) {
-    error = alter_add(call, resource->resource_name, &resource->configs.items[i], &columns, &others,
-                      &reason);
+    reason = alter_add(call, resource->resource_name, &resource->configs.items[i], &members);
+    if (reason) error = KAFKA_INVALID_CONFIG;
   }
-  struct slice column_object = topic_config_end(&columns, &call->request.arena);
-  struct slice other_object = topic_config_end(&others, &call->request.arena);
+  const struct topic_change change = {.name = resource->resource_name,
+                                      .mode = alter->replaces ? TOPIC_REPLACE : TOPIC_ALTER,
+                                      .configs = topic_config_end(&members, &call->request.arena),
+                                      .validate_only = alter->request->validate_only};
   if (error) {
     row->error_code = (int16_t)error;
     row->error_message = slice_text(reason);
     return false;
   }
-  config_overrides_set(&call->request, resource->resource_name, column_object, other_object,
-                       alter->replaces, alter->request->validate_only, alter_on_done);
+  save_topic(&call->request, &change, alter_on_done);
   return true;
 }
 

@@ -153,17 +153,17 @@ static void produce_reject(struct produced *part, enum kafka_error error, const 
 
 static enum kafka_error produce_error(const struct kafka_call *call, enum append_status status) {
   switch (status) {
-    case APPEND_OK:
+    case APPEND_APPENDED:
     case APPEND_DUPLICATE:
       return KAFKA_NONE;
-    case APPEND_STALE:
+    case APPEND_STALE_TOPIC:
     case APPEND_NO_PARTITION:
       return KAFKA_UNKNOWN_TOPIC_OR_PARTITION;
     case APPEND_TOO_FEW_REPLICAS:
       return KAFKA_NOT_ENOUGH_REPLICAS;
     case APPEND_STALE_EPOCH:
     case APPEND_FENCED:
-    case APPEND_OVERDUE:
+    case APPEND_TRANSACTION_TIMED_OUT:
       return KAFKA_INVALID_PRODUCER_EPOCH;
     case APPEND_NO_TRANSACTION:
       return KAFKA_INVALID_PRODUCER_ID_MAPPING;
@@ -309,7 +309,7 @@ static void produce_validate_record(struct produced *part, int32_t index,
     field = "size";
     value = (int64_t)encoded_bytes;
   } else if (record->deliver_at) {
-    text = produce_check_delay(record, part->base.item.session.length == 0);
+    text = produce_check_delay(record, part->base.item.transactional_id.length == 0);
     if (text) error = KAFKA_INVALID_RECORD;
   }
   if (error == KAFKA_NONE) return;
@@ -383,7 +383,7 @@ static bool produce_fits_packed_row(const struct produced *part) {
 static bool produce_read_records(struct produced *part, bool as_sent) {
   const struct record_batch *batch = &part->batch;
   bool is_transactional =
-      part->base.item.session.length > 0; /* stored under its bare producer ID */
+      part->base.item.transactional_id.length > 0; /* stored under its bare producer ID */
   char producer[40];
   snprintf(producer, sizeof producer, is_transactional ? "%lld" : "producer %lld",
            (long long)batch->producer_id);
@@ -586,7 +586,7 @@ static void produce_begin_part(struct produced *part, const struct topic_set_ite
       .on_no_topic = produce_on_no_topic,
   };
   if (part->batch.attributes & RECORD_BATCH_TRANSACTIONAL) {
-    part->base.item.session = request->transactional_id;
+    part->base.item.transactional_id = request->transactional_id;
     part->base.item.may_begin = call->version >= BEGINS_TRANSACTIONS;
     if (!part->base.item.may_begin) part->base.item.is_abandoned = produce_is_abandoned;
   }

@@ -12,7 +12,7 @@
 #include "protocol/kafka/rights.h"
 #include "protocol/kafka/topics.h"
 #include "server/brokers.h"
-#include "server/create_topic.h"
+#include "server/save_topic.h"
 #include "topic/topic_configs.h"
 
 /* A topic of a CreateTopics request. */
@@ -98,20 +98,20 @@ static const char *create_check_assignments(struct kafka_call *call,
   return NULL;
 }
 
-/* Returns NULL, or the reason for INVALID_CONFIG. */
-static const char *create_check_configs(struct kafka_call *call,
-                                        const struct create_topics_request_topics *topic) {
+/* Converts the configs to a JSON object. Returns NULL, or the reason for INVALID_CONFIG. */
+static const char *create_read_configs(struct kafka_call *call,
+                                       const struct create_topics_request_topics *topic,
+                                       struct slice *configs) {
   struct arena *arena = &call->request.arena;
+  struct buffer members = {0};
   const char *reason = NULL;
   for (int32_t i = 0; i < topic->configs.count && !reason; i++) {
     struct slice name = topic->configs.items[i].name, value = topic->configs.items[i].value;
-    const struct topic_config *config = topic_config_find(name);
-    if (config == NULL)
-      return arena_format(arena, "unrecognized topic config \"%.*s\"", SLICE_PRINT(name));
-    reason = value.data
-                 ? topic_config_check(config, value, arena)
-                 : arena_format(arena, "missing value for topic config \"%s\"", config->name);
+    reason = value.data ? topic_config_append(&members, name, value, arena)
+                        : arena_format(arena, "missing value for topic config \"%.*s\"",
+                                       SLICE_PRINT(name));
   }
+  *configs = topic_config_end(&members, arena);
   return reason;
 }
 
@@ -171,8 +171,7 @@ static enum kafka_error create_check(struct kafka_call *call, const struct wante
                      topic->replication_factor, TOPIC_MAX_REPLICAS);
     return KAFKA_INVALID_REPLICATION_FACTOR;
   }
-  *reason = create_check_configs(call, topic);
-  return *reason ? KAFKA_INVALID_CONFIG : KAFKA_NONE;
+  return KAFKA_NONE;
 }
 
 /* Reports all configs that the topic will have (KIP-525). */
@@ -202,19 +201,13 @@ static void create_list_configs(struct kafka_call *call,
   }
 }
 
-static struct new_topic create_define(struct kafka_call *call,
-                                      const struct create_topics_request_topics *topic) {
+static struct topic_change create_define(struct kafka_call *call,
+                                         const struct create_topics_request_topics *topic) {
   struct arena *arena = &call->request.arena;
-  struct buffer columns = {0}, others = {0}, assignments = {0};
-  for (int32_t i = 0; i < topic->configs.count; i++) {
-    const struct create_topics_request_topics_configs *config = &topic->configs.items[i];
-    topic_config_append(topic_config_find(config->name), config->value, &columns, &others);
-  }
-  struct new_topic definition = {.name = topic->name,
-                                 .partitions = topic->num_partitions,
-                                 .replication_factor = topic->replication_factor,
-                                 .columns = topic_config_end(&columns, arena),
-                                 .configs = topic_config_end(&others, arena)};
+  struct buffer assignments = {0};
+  struct topic_change definition = {.name = topic->name,
+                                    .partitions = topic->num_partitions,
+                                    .replication_factor = topic->replication_factor};
   if (topic->assignments.count <= 0) return definition;
   for (int32_t i = 0; i < topic->assignments.count; i++) {
     const struct create_topics_request_topics_assignments *item = &topic->assignments.items[i];
@@ -238,10 +231,12 @@ static bool create_begin(struct kafka_call *call, int32_t index) {
   enum kafka_error error = create_check(call, wanted, &reason);
   row->name = topic->name;
   if (error) return create_reject(row, error, reason);
+  struct topic_change definition = create_define(call, topic);
+  reason = create_read_configs(call, topic, &definition.configs);
+  if (reason) return create_reject(row, KAFKA_INVALID_CONFIG, reason);
   if (call->version >= 5) create_list_configs(call, topic, row);
-  struct new_topic definition = create_define(call, topic);
   definition.validate_only = request->validate_only;
-  create_topic(&call->request, &definition, create_on_done);
+  save_topic(&call->request, &definition, create_on_done);
   return true;
 }
 
@@ -383,8 +378,11 @@ static bool partitions_begin(struct kafka_call *call, int32_t index) {
     row->error_message = slice_text(reason);
     return false;
   }
-  topic_admin_add_partitions(&call->request, topic->name, topic->count, assignments,
-                             request->validate_only, partitions_on_done);
+  const struct topic_change change = {.name = topic->name,
+                                      .partitions = topic->count,
+                                      .assignments = assignments,
+                                      .validate_only = request->validate_only};
+  add_partitions(&call->request, &change, partitions_on_done);
   return true;
 }
 

@@ -1,8 +1,11 @@
 #include "protocol/kafka/broker_configs.h"
 
+#include <errno.h>
 #include <stdio.h>
+#include <stdlib.h>
 
 #include "admin/broker_settings.h"
+#include "base/text.h"
 #include "protocol/kafka/configs.h"
 #include "server/brokers.h"
 
@@ -21,6 +24,14 @@ static const struct topic_config *find_throttle(struct slice name) {
   return NULL;
 }
 
+static bool is_rate(struct slice value, struct arena *arena) {
+  const char *text = arena_copy_text(arena, text_trim(value));
+  char *end;
+  errno = 0;
+  long long rate = strtoll(text, &end, 10);
+  return end > text && end == text + text_trim(value).length && errno == 0 && rate >= 0;
+}
+
 /* As in Kafka, deleting a config that is not dynamic succeeds, since it is not overridden. */
 static const char *add_change(
     struct arena *arena, const struct incremental_alter_configs_request_resources_configs *change,
@@ -33,7 +44,7 @@ static const char *add_change(
                           "cannot update broker config \"%.*s\" dynamically: it is set at startup",
                           SLICE_PRINT(change->name));
     }
-    if (change->config_operation != ALTER_SET || topic_config_check(config, change->value, arena)) {
+    if (change->config_operation != ALTER_SET || !is_rate(change->value, arena)) {
       return arena_format(arena,
                           "invalid value \"%.*s\" for broker config \"%s\": expected SET with an "
                           "integer of at least 0",
@@ -41,8 +52,7 @@ static const char *add_change(
     }
     value = topic_config_normalize(config, change->value, arena);
   }
-  if (config) topic_config_append(config, value, members, members);
-  return NULL;
+  return config ? topic_config_append(members, change->name, value, arena) : NULL;
 }
 
 const char *kafka_read_broker_changes(

@@ -1,4 +1,4 @@
-/* Validation and encoding of the topic configs in a request. */
+/* Encoding of the topic configs in a request. */
 #ifndef PGCURSUS_PROTOCOL_SRWV_CONFIGS_H
 #define PGCURSUS_PROTOCOL_SRWV_CONFIGS_H
 
@@ -11,10 +11,10 @@ struct srwv_call;
 
 /* Zero-initialize, call srwv_configs_add() for each config, then srwv_configs_end(). */
 struct srwv_configs {
-  struct buffer column_members, other_members;
-  const char *error;            /* for the first invalid config; in the call's arena */
-  bool is_unreplicated;         /* an unsupported storage.mode was requested */
-  struct slice columns, others; /* output: JSON objects for topic/topic_configs.h */
+  struct buffer members;
+  const char *error;    /* for the first invalid config; in the call's arena */
+  bool is_unreplicated; /* an unsupported storage.mode was requested */
+  struct slice object;  /* output: JSON for struct topic_change */
 };
 
 void srwv_configs_add(struct srwv_call *call, struct srwv_configs *configs, struct slice name,

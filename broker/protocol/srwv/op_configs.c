@@ -1,45 +1,24 @@
 /* AlterConfig and DescribeConfig (SRWV specification, section 9). Unrecognized configs are stored
  * and returned, but have no effect. */
 #include "admin/config_overrides.h"
-#include "base/text.h"
-#include "group/classic_group.h"
 #include "protocol/srwv/configs.h"
 #include "protocol/srwv/handlers.h"
 #include "protocol/srwv/srwv.h"
+#include "server/save_topic.h"
 #include "topic/topic_configs.h"
 
 void srwv_configs_add(struct srwv_call *call, struct srwv_configs *configs, struct slice name,
                       struct slice value) {
   if (name.length == 0 || configs->error) return;
   if (value.data == NULL) value = slice_text("");
-  const struct topic_config *known = topic_config_find(name);
-  bool is_text = classic_name_is_valid(name) && text_is_utf8(value) &&
-                 (value.length == 0 || memchr(value.data, 0, value.length) == NULL);
-  if (!is_text) {
-    configs->error = arena_format(&call->request.arena,
-                                  "invalid topic config \"%.*s\": expected UTF-8 text without NUL",
-                                  SLICE_PRINT(name));
-  } else if (known) {
-    configs->error = topic_config_check(known, value, &call->request.arena);
-  }
-  if (configs->error) return;
+  configs->error = topic_config_append(&configs->members, name, value, &call->request.arena);
   if (slice_equals_text(name, "storage.mode") && !slice_equals_text(value, "replicated")) {
     configs->is_unreplicated = true;
   }
-  if (known) {
-    topic_config_append(known, value, &configs->column_members, &configs->other_members);
-    return;
-  }
-  char text[1001];
-  memcpy(text, name.data, name.length);
-  text[name.length] = '\0';
-  topic_config_append(&(struct topic_config){.name = text}, value, &configs->column_members,
-                      &configs->other_members);
 }
 
 bool srwv_configs_end(struct srwv_call *call, struct srwv_configs *configs) {
-  configs->columns = topic_config_end(&configs->column_members, &call->request.arena);
-  configs->others = topic_config_end(&configs->other_members, &call->request.arena);
+  configs->object = topic_config_end(&configs->members, &call->request.arena);
   if (configs->error) {
     srwv_fail(call, SRWV_INVALID_CONFIG, "%s", configs->error);
   } else if (configs->is_unreplicated) {
@@ -68,8 +47,11 @@ static void alter_on_topic(struct srwv_call *call, struct topic *topic) {
                      request->configs.items[i].value);
   }
   if (!srwv_configs_end(call, &configs)) return;
-  config_overrides_set(&call->request, slice_text(topic->name), configs.columns, configs.others,
-                       false, false, alter_on_done);
+  const struct topic_change change = {.name = slice_text(topic->name),
+                                      .mode = TOPIC_ALTER,
+                                      .configs = configs.object,
+                                      .keeps_unknown = true};
+  save_topic(&call->request, &change, alter_on_done);
 }
 
 void srwv_handle_alter_config(struct srwv_call *call) {

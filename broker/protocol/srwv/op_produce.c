@@ -45,10 +45,10 @@ static void produce_fail(struct srwv_call *call, enum srwv_error error, const ch
 
 static enum srwv_error produce_error(enum append_status status) {
   switch (status) {
-    case APPEND_OK:
+    case APPEND_APPENDED:
     case APPEND_DUPLICATE:
       return SRWV_NONE;
-    case APPEND_STALE:
+    case APPEND_STALE_TOPIC:
       return SRWV_TOPIC_NOT_FOUND;
     case APPEND_NO_PARTITION:
       return SRWV_PARTITION_NOT_FOUND;
@@ -63,7 +63,7 @@ static enum srwv_error produce_error(enum append_status status) {
       return SRWV_UNKNOWN_PRODUCER_ID;
     case APPEND_NOT_OPEN:
       return SRWV_INVALID_TXN_STATE;
-    case APPEND_OVERDUE:
+    case APPEND_TRANSACTION_TIMED_OUT:
       return SRWV_TRANSACTION_TIMEOUT;
     default:
       return SRWV_UNKNOWN_ERROR;
@@ -150,10 +150,11 @@ static void produce_build(struct produce *produce) {
       return;
     }
     if (record.deliver_at) {
-      produced->build_error = produce_check_delay(&record, produced->base.item.session.length == 0);
+      produced->build_error =
+          produce_check_delay(&record, produced->base.item.transactional_id.length == 0);
       if (produced->build_error) return;
     }
-    if (produced->base.item.session.length) {
+    if (produced->base.item.transactional_id.length) {
       record.producer_id = slice_text(producer);
       record.producer_epoch = produced->call->session.epoch;
     }
@@ -195,10 +196,11 @@ static void produce_on_topic(struct srwv_call *call, struct topic *topic) {
                                              .partition = request->partition,
                                              .deadline_us = call->request.deadline_us,
                                              .wait_for_replicas = true,
-                                             .session = call->session.transactional_id,
+                                             .transactional_id = call->session.transactional_id,
                                              .may_begin = call->may_begin,
                                              .on_done = produce_on_appended};
-  if (produced->base.item.session.length) produced->base.item.is_abandoned = produce_is_abandoned;
+  if (produced->base.item.transactional_id.length)
+    produced->base.item.is_abandoned = produce_is_abandoned;
   produced->base.topics = call->request.front_end->services.topics;
   produced->base.append = call->request.front_end->services.append;
   produced->base.workers = call->request.front_end->services.workers;

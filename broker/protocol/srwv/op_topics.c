@@ -8,7 +8,7 @@
 #include "protocol/srwv/handlers.h"
 #include "protocol/srwv/srwv.h"
 #include "server/brokers.h"
-#include "server/create_topic.h"
+#include "server/save_topic.h"
 
 static void topic_on_changed(struct request *request, const struct control_result *result) {
   struct srwv_call *call = (struct srwv_call *)request;
@@ -47,12 +47,12 @@ void srwv_handle_create_topic(struct srwv_call *call) {
                      request->configs.items[i].value);
   }
   if (!srwv_configs_end(call, &configs)) return;
-  const struct new_topic topic = {.name = request->name,
-                                  .partitions = request->partitions,
-                                  .replication_factor = request->replication_factor,
-                                  .columns = configs.columns,
-                                  .configs = configs.others};
-  create_topic(&call->request, &topic, topic_on_changed);
+  const struct topic_change topic = {.name = request->name,
+                                     .partitions = request->partitions,
+                                     .replication_factor = request->replication_factor,
+                                     .configs = configs.object,
+                                     .keeps_unknown = true};
+  save_topic(&call->request, &topic, topic_on_changed);
 }
 
 /* ------------------------------------------------------------------ DeleteTopic */
@@ -145,8 +145,9 @@ void srwv_handle_describe_topic(struct srwv_call *call) {
 
 static void partitions_on_topic(struct srwv_call *call, struct topic *topic) {
   const struct srwv_create_partitions_request *request = call->body;
-  topic_admin_add_partitions(&call->request, slice_text(topic->name), request->total_partitions,
-                             slice_of(NULL, 0), false, delete_on_done);
+  const struct topic_change change = {.name = slice_text(topic->name),
+                                      .partitions = request->total_partitions};
+  add_partitions(&call->request, &change, delete_on_done);
 }
 
 void srwv_handle_create_partitions(struct srwv_call *call) {

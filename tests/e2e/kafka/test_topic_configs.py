@@ -84,11 +84,11 @@ def documented_classes():
     return {name: kind for names, kind in rows for name in re.findall("`(.*?)`", names)}
 
 
-def test_every_kafka_topic_config_is_classified_and_documented():
-    macros = {"ENFORCED": "enforced", "DEFAULT_ONLY": "default only", "STORAGE_ONLY": "no effect"}
-    rows = re.findall(rf'({"|".join(macros)})\(\s*"([a-z.0-9]+)"', (ROOT / "broker/topic/topic_configs.c").read_text())
-    assert {name: macros[macro] for macro, name in rows} == documented_classes()
-    assert documented_classes().keys() == KAFKA_CONFIGS.keys() | {"pgcursus.storage.format"}
+def test_every_kafka_topic_config_is_classified_and_documented(broker):
+    effects = {"enforced": "enforced", "default_only": "default only", "storage_only": "no effect"}
+    rows = sql(broker.dsn, "SELECT name, effect FROM pgcursus_internal.topic_config_rules()")
+    assert {name: effects[effect] for name, effect in rows} == documented_classes()
+    assert documented_classes().keys() == KAFKA_CONFIGS.keys() | {"pgcursus.storage.format", "pgcursus.min.insync.strict"}
 
 
 def test_each_config_is_either_rejected_or_described_as_set(kafka, new_name):

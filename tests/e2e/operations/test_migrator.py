@@ -57,10 +57,7 @@ def is_permitted(dsn, statement):
 
 def create_topic(topic):
     """The statement with which a broker creates a topic."""
-    return (
-        "SELECT FROM pgcursus_internal.create_topic_with_configs("
-        f"'{topic}', 1, 1, '{{}}', '{{}}', false, 1, 'delete', 1000, 10, 1000);"
-    )
+    return f"SELECT FROM pgcursus_internal.save_topic('{topic}', 'create');"
 
 
 def apply_printed_script(dsn):
@@ -224,7 +221,7 @@ def test_the_broker_role_cannot_upgrade_and_a_superuser_keeps_the_owner(installa
     dsn = installations["first"]
     sql(dsn, "CREATE ROLE broker LOGIN IN ROLE pgcursus_first_broker")
     migrate(dsn_with(dsn, user="broker"))
-    sql(dsn, "GRANT SELECT ON pgcursus_internal.topic_configs TO broker; COMMENT ON SCHEMA pgcursus_internal IS 'ours'")
+    sql(dsn, "GRANT SELECT ON pgcursus_internal.topic_defaults TO broker; COMMENT ON SCHEMA pgcursus_internal IS 'ours'")
     assert "REVOKE SELECT" in migrate(dsn_with(dsn, user="broker")), "a surplus privilege does not stop a broker"
     assert "pg_read_all_data" in migrate(dsn), "its removal is reported"
     sql(dsn, "UPDATE pgcursus_internal.schema_files SET checksum = 'old' WHERE name = 'grants.sql'")

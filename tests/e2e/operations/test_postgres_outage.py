@@ -153,7 +153,7 @@ def test_a_queued_create_survives_a_configuration_reload(start_broker, database)
         other.run("BEGIN; LOCK TABLE pgcursus_internal.topic_definitions IN ACCESS EXCLUSIVE MODE")
         for number, client in enumerate(clients):
             client.send("CREATE", dict(topic=f"t{number}"))
-        waiting = "SELECT count(*) FROM pg_stat_activity WHERE wait_event_type = 'Lock' AND query ~ 'upsert_topic'"
+        waiting = "SELECT count(*) FROM pg_stat_activity WHERE wait_event_type = 'Lock' AND query ~ 'save_topic'"
         wait_until(lambda: sql(database, waiting) == [["1"]], what="one blocked CREATE with two queued behind it")
         for number in range(1, 3):
             broker.process.send_signal(signal.SIGHUP)

@@ -1,11 +1,10 @@
-"""Schema upgrades: from earlier releases, and to a later one while brokers of this one are running.
+"""Schema upgrades: from earlier releases, and to a later one.
 
 Each earlier release is a dump in tests/vectors (see populated.py). The later release is this one with two more migrations,
 a changed function body and an added overload. A table named public.blocker makes its last file fail.
 """
 
 import lzma
-import os
 import re
 import shutil
 import socket
@@ -14,8 +13,7 @@ import subprocess
 import pytest
 
 import populated
-from crs2client import Batch, Record
-from harness import BROKER, ROOT, SANITIZED, SANITIZER_REPORT, SLOWNESS, Load, dsn_with, sql, wait_until
+from harness import BROKER, ROOT, SANITIZED, SANITIZER_REPORT, SLOWNESS, dsn_with, sql, wait_until
 from proxy import Proxy
 
 pytestmark = pytest.mark.slow
@@ -69,25 +67,34 @@ def migrate(daemon, database, *options):
     return process.returncode, output
 
 
-def test_an_upgrade_is_atomic_and_old_brokers_keep_serving(start_broker, database, later_release):
-    brokers = [start_broker(database) for _ in range(2)]
-    with brokers[0].client() as client:
-        client.call("CREATE", topic="t", partitions=2)
+@pytest.mark.parametrize("way", ["migrate", "script"])
+def test_an_upgrade_is_refused_while_an_older_broker_runs(start_broker, database, later_release, way):
+    broker = start_broker(database, broker_id="older")
+    wait_until(lambda: sql(database, "SELECT pgcursus_internal.live_broker_keys() <> '{}'") == [["t"]])
+    if way == "migrate":
+        status, output = migrate(later_release, database)
+        assert status != 0 and "brokers of an older version are running: older" in output
+    else:
+        script = subprocess.run([later_release, "migrate", "--print"], check=True, capture_output=True, text=True).stdout
+        with pytest.raises(RuntimeError, match="brokers of an older version are running: older"):
+            sql(database, script)
+    sql(database, "UPDATE pgcursus_internal.schema_files SET checksum = 'old' WHERE name = 'grants.sql'")
+    assert migrate(BROKER, database)[0] == 0, "a repair of the same version needs no stop"
+    with broker.client() as client:
+        client.call("CREATE", topic="t")
+
+
+def test_an_upgrade_is_atomic_and_old_brokers_reject_it(database, later_release):
     history = "SELECT * FROM pgcursus_internal.schema_migrations ORDER BY version"
     before = sql(database, history)
-    with Load(brokers, "t", 2) as load:
-        load.wait_for_acks(20)
-        sql(database, "CREATE TABLE public.blocker ()")
-        status, output = migrate(later_release, database)
-        assert status != 0 and "functions/zz_last.sql" in output
-        assert sql(database, history) == before
-        assert migrate(BROKER, database)[0] == 0, "the failed upgrade left a schema that this release rejects"
-        sql(database, "DROP TABLE public.blocker")
-        status, output = migrate(later_release, database)
-        assert status == 0, output
-        load.wait_for_acks(20)
-    assert not load.rejections
-    load.verify(brokers[1])
+    sql(database, "CREATE TABLE public.blocker ()")
+    status, output = migrate(later_release, database)
+    assert status != 0 and "functions/zz_last.sql" in output
+    assert sql(database, history) == before
+    assert migrate(BROKER, database)[0] == 0, "the failed upgrade left a schema that this release rejects"
+    sql(database, "DROP TABLE public.blocker")
+    status, output = migrate(later_release, database)
+    assert status == 0, output
     assert sql(
         database,
         "SELECT count(*), bool_and(has_function_privilege('pgcursus_broker', oid, 'EXECUTE'))"
@@ -98,15 +105,11 @@ def test_an_upgrade_is_atomic_and_old_brokers_keep_serving(start_broker, databas
     assert status != 0 and "newer than this pgcursusd" in output
 
 
-def test_an_upgrade_waiting_for_pg_dump_does_not_block_producers(start_broker, database, later_release):
-    broker = start_broker(database)
-    with broker.client() as client:
-        client.call("CREATE", topic="t", partitions=2)
-        client.call("CREATE", topic="large", partitions=1)
-        for _ in range(8):
-            client.publish_batch(Batch("large", records=[Record(os.urandom(1 << 17))]))
+def test_an_upgrade_waiting_for_pg_dump_does_not_block_the_application(database, later_release):
+    publish = "SELECT count(pgcursus.publish_now('t', 'k', repeat(md5(n::text), 100))) FROM generate_series(1, 100) n"
+    sql(database, f"SELECT pgcursus.create_topic('t'); {publish}")
     # pg_dump blocks, holding its locks, until its output is read.
-    with subprocess.Popen(["pg_dump", database], stdout=subprocess.PIPE) as dump, Load([broker], "t", 2) as load:
+    with subprocess.Popen(["pg_dump", database], stdout=subprocess.PIPE) as dump:
         dump.stdout.read(1)
         status, output = migrate(later_release, database, "--migration-wait-ms", "0")
         assert status != 0 and "lock timeout" in output, "the dump outlasts --migration-wait-ms"
@@ -114,19 +117,18 @@ def test_an_upgrade_waiting_for_pg_dump_does_not_block_producers(start_broker, d
         assert any(
             "pg_dump" in line and "pid=" in line for line in upgrade.stderr
         ), "the upgrade did not name the blocking dump"
-        load.wait_for_acks(100)
-        assert upgrade.poll() is None, "the records were acknowledged while the upgrade was waiting"
+        sql(database, publish)
+        assert upgrade.poll() is None, "the records were appended while the upgrade was waiting"
         dump.stdout.read()
         assert dump.wait(60 * SLOWNESS) == 0
         output = upgrade.communicate(timeout=15 * SLOWNESS)[1]
         assert upgrade.returncode == 0, output
-        load.wait_for_acks(20)
-    load.verify(broker)
+    assert sql(database, "SELECT count(*) FROM pgcursus.records") == [["200"]]
 
 
 @pytest.mark.parametrize("way", ["migrate", "script"])
 def test_an_upgrade_holds_its_locks_for_few_round_trips(database, later_release, way):
-    """Producers wait for these locks, and each round trip may take milliseconds."""
+    """Applications wait for these locks, and each round trip may take milliseconds."""
     sql(
         database, "REVOKE ALL ON ALL FUNCTIONS IN SCHEMA pgcursus, pgcursus_internal FROM pgcursus_broker"
     )  # as if they were new
@@ -150,21 +152,29 @@ def restore(cluster, dump):
 
 
 @pytest.mark.parametrize("dump", RELEASE_DUMPS, ids=str)
-def test_an_upgrade_from_an_earlier_release_keeps_data_and_broker_functions(start_broker, cluster, dump):
+def test_an_upgrade_from_an_earlier_release_keeps_the_data(start_broker, cluster, dump):
     database = restore(cluster, dump)
-    columns, functions = populated.public_columns(database), populated.broker_functions(database)
-    # The one intended change: event streams without a retention time are now kept.
-    kept = "CASE WHEN event_sourcing AND retention_hours = 0 THEN coalesce(retention_ms, -1) ELSE retention_ms END"
-    before = populated.shown(database, columns | {"topics": columns["topics"].replace("retention_ms", kept)})
+    columns = populated.public_columns(database)
+    sql(
+        database,
+        """UPDATE pgcursus_internal.topic_definitions SET retention_hours = 5, min_in_sync_replicas = 2
+            WHERE name = (SELECT min(topic) FROM pgcursus.topics WHERE NOT event_sourcing AND retention_ms IS NULL);
+           CREATE VIEW public.own_view AS SELECT topic, retention_hours FROM pgcursus.topics""",
+    )
+    # The intended changes: both columns show one retention time, and event streams without one are kept.
+    ms = "coalesce(retention_ms, nullif(retention_hours, 0) * 3600000, CASE WHEN event_sourcing THEN -1 END)"
+    converted = {"retention_ms": ms, "retention_hours": f"ceil(greatest({ms}, 0) / 3600000.0)::bigint"}
+    expected = re.sub("|".join(converted), lambda name: converted[name[0]], columns["topics"])
+    before = populated.shown(database, columns | {"topics": expected})
     status, output = migrate(BROKER, database)
     assert status == 0, output
     after = populated.shown(database, columns)
     for view, rows in before.items():
         assert after[view] == rows, f"the rows of {view} changed"
-    lost = [
-        old for old in functions if not any(populated.serves(new, old) for new in populated.broker_functions(database))
-    ]
-    assert not lost, "brokers of the previous release call these"
+    [[changed]] = sql(database, "SELECT topic FROM public.own_view WHERE retention_hours = 5")
+    sql(database, f"""SELECT pgcursus.alter_topic('{changed}', settings => '{{"min.insync.replicas": null}}')""")
+    functions = "SELECT oid::regprocedure::text FROM pg_proc WHERE pronamespace::regnamespace::text ~ '^pgcursus' ORDER BY 1"
+    assert sql(database, functions) == sql(cluster.create_database(), functions), "obsolete functions remain"
     populated.resume_clients(start_broker(database, **populated.NO_EXPIRY))
     sql(database, "INSERT INTO public.mails DEFAULT VALUES; SELECT pgcursus.resume_connector('mails')")
     wait_until(lambda: not sql(database, "TABLE public.mails"), what="the connector to use its old gateway")

@@ -21,7 +21,7 @@ SELECT is(pg_temp.shown('t'), '3 murmur2 delete  open {}', 'null_restores_the_de
 
 SELECT throws_ok(format('SELECT alter_topic(''t'', %s, %L)', partitions, settings), '22023', 'cannot alter topic "t": ' || reason, reason)
   FROM (VALUES (2, '{}', 'partitions cannot be decreased from 3 to 2'),
-               (0, '{}', 'invalid number of partitions 0: expected an integer between 1 and 65536'),
+               (0, '{}', 'invalid number of partitions 0: expected a positive integer'),
                (4, '[]', 'settings must be a JSON object, not []'),
                (4, '{"partitions": 9}', 'partitions is an argument, not a setting'),
                (4, '{"retention.ms": 1, "retention_ms": 2}', 'duplicate topic config "retention.ms"'),

@@ -9,19 +9,20 @@ CREATE FUNCTION pg_temp.events() RETURNS text LANGUAGE sql AS $$
 $$;
 DELETE FROM audit_events;
 
-SELECT pgcursus.create_topic('orders', 2, '{"retention_ms": 5000}');
-SELECT is((SELECT a.details FROM audit_log a WHERE a.operation = 'alter_topic_configs'), '{"retention_ms": 5000}',
+SELECT pgcursus.create_topic('orders', 2, '{"retention.ms": 5000}');
+SELECT alter_topic('orders', 2, '{"retention.ms": 6000}') \g /dev/null
+SELECT is((SELECT a.details FROM audit_log a WHERE a.operation = 'alter_topic_configs'), '{"retention.ms": "6000"}',
           'details_name_only_what_changed');
 SELECT is((SELECT array_agg(DISTINCT a.principal || ' ' || a.protocol || ' ' || a.outcome) FROM audit_log a),
           ARRAY['role:' || session_user || ' sql ok'], 'an_sql_session_is_recorded_as_its_role');
 SELECT is(pg_temp.events(), 'create_topic topic orders; alter_topic_configs topic orders', 'creation_is_recorded');
-SELECT pgcursus.create_topic('orders', if_not_exists => true), add_partitions('orders', 5, true, 100, 100),
+SELECT pgcursus.create_topic('orders', if_not_exists => true), add_partitions('orders', 5, true, NULL, NULL),
        pgcursus.publish_now('orders', payload => 'v'::text, key => 'k'::text, partition => 0);
 SELECT is(pg_temp.events(), NULL, 'validation_and_publishing_and_calls_without_effect_are_not_recorded');
 
-SELECT set_topic_configs('orders', '{}', '{"sasl.jaas.config": "hunter2", "team": "shop"}', 'delete', false, false);
+SELECT save_topic('orders', 'alter', _configs => '{"sasl.jaas.config": "hunter2", "team": "shop"}', _keeps_unknown => true);
 SELECT is((SELECT a.details FROM audit_log a), '{"sasl.jaas.config": "[hidden]", "team": "shop"}', 'secrets_are_hidden');
-SELECT set_topic_configs('orders', '{}', jsonb_build_object('team', repeat('é', 9000)), 'delete', false, false);
+SELECT save_topic('orders', 'alter', _configs => jsonb_build_object('team', repeat('é', 9000)), _keeps_unknown => true);
 SELECT ok((SELECT max(octet_length(a.details::text)) FROM audit_log a) <= 4096, 'details_are_bounded');
 DELETE FROM audit_events;
 

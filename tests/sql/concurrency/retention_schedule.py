@@ -39,7 +39,7 @@ def create_idle_topic(topic, *settings):
 
 
 def configure(topic, columns):
-    client.run(f"SELECT set_topic_configs('{topic}', '{json.dumps(columns)}', '{{}}', 'delete', false, false)")
+    client.run(f"SELECT save_topic('{topic}', 'alter', '{json.dumps(columns)}')")
     retain()
 
 
@@ -121,10 +121,10 @@ with Session() as cleaner, Session() as client:
     equal(after_retention("measured_offset", "limited"), "4", "is_found_by_the_daily_review")
 
     create_idle_topic("configured")
-    configure("configured", {"retention_bytes": 15})
+    configure("configured", {"retention.bytes": 15})
     equal(after_retention("earliest_offset", "configured"), "1", "retention_bytes_acts_on_a_quiet_topic")
     equal(due("configured"), "0", "a_partition_that_stays_above_retention_bytes_is_not_due")
-    configure("configured", {"retention_ms": 3600000})
+    configure("configured", {"retention.ms": 3600000})
     advance_clock("1 hour")
     equal(after_retention("earliest_offset", "configured"), "3", "retention_ms_acts_on_a_quiet_topic")
     client.run(append("configured", "x"))

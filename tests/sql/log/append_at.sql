@@ -56,7 +56,7 @@ SELECT is(ARRAY(SELECT b.timestamps IS NULL FROM record_batches b WHERE b.log_id
 
 -- ---- retention
 
-SELECT pg_temp.make('r', '{"retention_ms": 86400000, "segment_ms": 3600000}') \g /dev/null
+SELECT pg_temp.make('r', '{"retention.ms": 86400000, "segment.ms": 3600000}') \g /dev/null
 SELECT skip_to_offset(pg_temp.log('r'), 0, 10, true), pg_temp.put('r', '{10,12}', '3 days'),
        skip_to_offset(pg_temp.log('r'), 0, 15, false), pg_temp.put('r', '{20,22}', '20 hours') \g /dev/null
 SELECT pg_temp.retained() \g /dev/null
@@ -69,7 +69,7 @@ SELECT is(pg_temp.bounds('r'), '32-32', 'an_old_record_wakes_the_retention_of_an
 
 -- ---- compaction
 
-SELECT pg_temp.make('c', '{"cleanup_policy": "compact"}') \g /dev/null
+SELECT pg_temp.make('c', '{"cleanup.policy": "compact"}') \g /dev/null
 SELECT pg_temp.put('c', '{3,9}', '1 hour', 'a'), skip_to_offset(pg_temp.log('c'), 0, 12, false),
        pg_temp.put('c', '{20,25,26}', '1 hour', 'b'), pg_temp.put('c', '{40}', '1 hour', 'a'),
        skip_to_offset(pg_temp.log('c'), 0, 50, false) \g /dev/null

@@ -64,7 +64,7 @@ SELECT is(redrive('other', 't'), 1350::bigint, 'redrive_has_no_limit');
 SELECT is((SELECT count(*) FROM take('other', 't', 9999)), 1350::bigint, 'all_are_delivered');
 SELECT pg_temp.append('t', '{new}'), pg_sleep(0.01), pg_temp.clean() \g /dev/null
 SELECT is(pg_temp.start('t'), 1355::bigint, 'a_later_hold_has_its_own_max_hold');
-UPDATE topic_definitions SET retention_bytes = 0 WHERE name = 't';
+UPDATE topic_definitions SET configs = configs - 'retention.bytes' WHERE name = 't';
 SELECT pg_temp.clean() \g /dev/null
 SELECT is_empty('SELECT FROM queue_holds', 'a_hold_ends_when_the_limit_is_raised');
 

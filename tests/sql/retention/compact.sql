@@ -93,12 +93,12 @@ SELECT pg_temp.close('x') \g /dev/null
 SELECT is(pg_temp.compacted(0.001, 900), '1 1 2', 'ordinary_records_around_transactional_ones_are_removed');
 SELECT is((SELECT array_agg(r."offset") FROM read('x', 0) r WHERE r.key = 'k'), '{1,2,6}', 'transactional_records_and_the_newest_ordinary_one_stay');
 
--- Dirty ratio: the closed segments hold 20 bytes, 10 of them keyed, of which 8 are removable.
+-- Dirty ratio: no pass has seen any byte of the closed segments.
 SELECT count(*) FROM pg_temp.create_topic('r', 1, _cleanup_policy => 'compact') \g /dev/null
 SELECT pg_temp.keyed('r', '{k=1,k=2,k=3,k=4,k=5,-=0123456789}') \g /dev/null
 SELECT pg_temp.close('r') \g /dev/null
-SELECT is(pg_temp.compacted(0.41, 900), '0 0 0', 'below_the_ratio_nothing_is_removed');
-SELECT is(pg_temp.compacted(0.4, 900), '4 4 8', 'at_the_ratio_it_does');
+SELECT is(pg_temp.compacted(1, 900), '0 0 0', 'at_the_ratio_nothing_is_removed');
+SELECT is(pg_temp.compacted(0.99, 900), '4 4 8', 'above_the_ratio_it_is');
 SELECT count(*) FROM pg_temp.create_topic('ra', 1, _cleanup_policy => 'compact') \g /dev/null
 SELECT pg_temp.append('ra', '{1}', 0, 'p', 1, 1, _keys => '{k}') \g /dev/null
 SELECT pg_temp.append('ra', '{2}', _keys => '{k}') \g /dev/null
@@ -147,7 +147,7 @@ SELECT is((SELECT string_agg(r."offset" || ':' || coalesce(length(r.payload)::te
 
 -- A tombstone is removed after consumers have had time to read it.
 SELECT count(*) FROM pg_temp.create_topic('g', 1, _cleanup_policy => 'compact') \g /dev/null
-SELECT set_topic_configs('g', '{"delete_retention_ms": 3600000}', '{}', 'delete', false, false) \g /dev/null
+SELECT pg_temp.alter('g', '{"delete.retention.ms": 3600000}') \g /dev/null
 SELECT pg_temp.append('g', '{1,2,3}', _keys => '{a,b,a}'), pg_temp.append('g', '{NULL,NULL}', _keys => '{a,c}') \g /dev/null
 SELECT pg_temp.close('g') \g /dev/null
 SELECT is(pg_temp.compacted(0.01, 900), '1 2 4', 'deleted_keys_are_removed');
@@ -189,7 +189,7 @@ SELECT pg_temp.close('k') \g /dev/null
 SELECT is(pg_temp.compacted(0.01, 900), '2 2 4', 'changelogs_of_transactions_shrink');
 SELECT is((SELECT string_agg(convert_from(r.payload, 'UTF8'), ' ') FROM read('k', 0) r WHERE r.key = 'a'), '2',
           'to_the_newest_that_was_committed');
-UPDATE topic_definitions SET cleanup_policy = 'delete', retention_bytes = -1 WHERE name = 'k';  -- the final checks do not cover these records
+UPDATE topic_definitions SET cleanup_policy = 'delete', configs = '{"retention.bytes": "-1"}' WHERE name = 'k';  -- the final checks do not cover these records
 DELETE FROM latest_keys k WHERE k.log_id = (SELECT log_id FROM topic_definition('k'));
 DELETE FROM cleaner_states u WHERE u.log_id = (SELECT log_id FROM topic_definition('k'));
 DELETE FROM log_segments s WHERE s.log_id = (SELECT log_id FROM topic_definition('k'));

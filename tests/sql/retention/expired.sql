@@ -11,7 +11,7 @@ SELECT publish_now('t', 'k', 'expired') FROM generate_series(1, 3) \g /dev/null
 SELECT append_stream('e', 'k', 1, 'T', 'expired') \g /dev/null
 SELECT release(t.receipt) FROM take('released', 't') t \g /dev/null
 SELECT t.receipt FROM take('rejected', 't') t \gset
-SELECT pg_temp.alter(t, '{"retention_ms": 60000}') FROM unnest('{t,e}'::text[]) t \g /dev/null
+SELECT pg_temp.alter(t, '{"retention.ms": 60000}') FROM unnest('{t,e}'::text[]) t \g /dev/null
 SELECT pg_temp.let_pass('2 minutes'), pg_temp.retain(), publish_now('t', 'k', 'kept') \g /dev/null
 -- Only DeleteRecords removes the queues' unsettled jobs.
 SELECT trim_partition(t.log_id, 0, 3), pg_temp.retain() FROM topic_definition('t') t \g /dev/null

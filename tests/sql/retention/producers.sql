@@ -4,7 +4,7 @@ BEGIN;
 \ir ../retention_helpers.sql
 \ir ../transaction_helpers.sql
 SELECT no_plan();
-SELECT pg_temp.make(t, '{"cleanup_policy": "compact", "delete_retention_ms": 3600000, "min_cleanable_dirty_ratio": 0}')
+SELECT pg_temp.make(t, '{"cleanup.policy": "compact", "delete.retention.ms": 3600000, "min.cleanable.dirty.ratio": 0}')
   FROM unnest('{c,changelog}'::text[]) t \g /dev/null
 SELECT pg_temp.make('d') \g /dev/null
 

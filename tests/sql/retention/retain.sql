@@ -39,20 +39,20 @@ UPDATE log_segments SET last_appended_at = last_appended_at - interval '10 days'
  WHERE base_offset = 0 AND log_id = (SELECT log_id FROM topic_definition('slow'));
 SELECT is(pg_temp.retained(_hours => 250), '0 0 0', 'the_limit_is_in_hours');
 SELECT is(pg_temp.retained(_hours => 239), '6 6 6', 'old_segments_are_removed_oldest_first');
-SELECT is(pg_temp.bounds('slow') || ' ' || pg_temp.contents('slow'), '6-7 6:b', 'the_active_one_stays_however_old');
+SELECT is(pg_temp.bounds('slow') || ' ' || pg_temp.contents('slow'), '6-7 6:b', 'the_active_one_has_not_expired');
 SELECT is(pg_temp.batches('slow'), '6-6:1', 'only_the_rows_of_the_active_segment_stay');
 SELECT is(pg_temp.segments('t'), '0-4:100 4-8:100 8-10:50 10-11:500 11+1', 'other_topics_keep_their_records');
 
 -- By size.
-SELECT is(pg_temp.retained(_bytes => 751), '0 0 0', 'records_within_the_size_limit_are_kept');
-SELECT is(pg_temp.retained(_bytes => 750), '2 4 100', 'segments_are_removed_while_the_partition_exceeds_its_size_limit');
+SELECT is(pg_temp.retained(_bytes => 652), '0 0 0', 'a_partition_is_not_reduced_below_its_size_limit');
+SELECT is(pg_temp.retained(_bytes => 651), '2 4 100', 'segments_are_removed_down_to_the_size_limit');
 SELECT is(pg_temp.bounds('t'), '4-12', 'the_earliest_offset_is_the_first_remaining_segments');
-SELECT count(*) FROM pg_temp.create_topic('t', _retention_bytes => 550) \g /dev/null
+SELECT count(*) FROM pg_temp.create_topic('t', _retention_bytes => 501) \g /dev/null
 SELECT is(pg_temp.retained(), '3 6 150', 'the_topic_limit_takes_precedence');
-SELECT is(pg_temp.retained(_bytes => 0), '0 0 0', 'regardless_of_the_broker_default');
+SELECT is(pg_temp.retained(_bytes => 1), '0 0 0', 'regardless_of_the_broker_default');
 SELECT count(*) FROM pg_temp.create_topic('t', _retention_bytes => 0) \g /dev/null
-SELECT is(pg_temp.retained(_bytes => 0), '1 1 500', 'otherwise_the_broker_limit_applies');
-SELECT is(pg_temp.bounds('t') || ' ' || pg_temp.bounds('t', 1), '11-12 0-0', 'the_active_segment_stays_despite_the_broker_limit');
+SELECT is(pg_temp.retained(_bytes => 1), '1 1 500', 'otherwise_the_broker_limit_applies');
+SELECT is(pg_temp.bounds('t') || ' ' || pg_temp.bounds('t', 1), '11-12 0-0', 'the_active_segment_is_needed_for_the_limit');
 SELECT count(*) FROM pg_temp.create_topic('t', _retention_hours => 1) \g /dev/null
 SELECT pg_temp.age('t', '2 hours') \g /dev/null
 SELECT pg_temp.append('t', ARRAY[repeat('n', 100)]) \g /dev/null
@@ -68,7 +68,7 @@ UPDATE log_segments SET last_appended_at = last_appended_at - interval '2 hours'
  WHERE log_id = (SELECT log_id FROM topic_definition('ms'));
 CREATE FUNCTION pg_temp.retained_after(_ms bigint) RETURNS text LANGUAGE plpgsql AS $$
 BEGIN
-  PERFORM set_topic_configs('ms', jsonb_build_object('retention_ms', _ms), '{}', 'delete', false, false);
+  PERFORM pg_temp.alter('ms', jsonb_build_object('retention.ms', _ms));
   RETURN pg_temp.retained(_hours => 1);
 END
 $$;
@@ -80,13 +80,13 @@ DELETE FROM topic_definitions WHERE name = 'ms';
 -- Policies.
 SELECT count(*) FROM pg_temp.create_topic('c', 1, _cleanup_policy => 'compact') \g /dev/null
 SELECT count(pg_temp.append('c', ARRAY[repeat('x', 60)])) FROM generate_series(1, 3) \g /dev/null
-SELECT is(pg_temp.retained(_bytes => 0), '0 0 0', 'without_the_delete_policy_nothing_is_removed');
+SELECT is(pg_temp.retained(_bytes => 1), '0 0 0', 'without_the_delete_policy_nothing_is_removed');
 SELECT is(pg_temp.segments('c'), '0-1:60 1-2:60 2+60', 'without_the_delete_policy_segments_are_still_closed');
 SELECT alter_topic('c', settings => '{"cleanup.policy": ""}') \g /dev/null
-SELECT is(pg_temp.retained(_bytes => 0), '0 0 0', 'with_an_empty_policy_nothing_is_removed');
+SELECT is(pg_temp.retained(_bytes => 1), '0 0 0', 'with_an_empty_policy_nothing_is_removed');
 SELECT is_empty($$SELECT * FROM compaction_status('{c}')$$, 'with_an_empty_policy_nothing_is_compacted');
 SELECT count(*) FROM pg_temp.create_topic('c', _cleanup_policy => 'delete,compact') \g /dev/null
-SELECT is(pg_temp.retained(_bytes => 0), '2 2 120', 'with_both_policies_segments_are_removed');
+SELECT is(pg_temp.retained(_bytes => 1), '2 2 120', 'with_both_policies_segments_are_removed');
 
 -- Deleting all records.
 SELECT count(*) FROM pg_temp.create_topic('all', 1) \g /dev/null
@@ -143,11 +143,11 @@ SELECT pg_temp.init('id') \g /dev/null
 SELECT begin_transaction('id', pg_temp.producer('id'), 0, 60000) \g /dev/null
 SELECT is(pg_temp.add('id', 0, 'x', 0, 1, repeat('t', 90)), 'appended 1-1', 'a_transaction_is_open');
 SELECT count(pg_temp.append('x', ARRAY[repeat('a', 90)])) FROM generate_series(1, 2) \g /dev/null
-SELECT is(pg_temp.retained(_bytes => 0), '1 1 90', 'segments_below_the_last_stable_offset_are_removed');
+SELECT is(pg_temp.retained(_bytes => 1), '1 1 90', 'segments_below_the_last_stable_offset_are_removed');
 SELECT is(pg_temp.bounds('x') || ' ' || pg_temp.stable('x', 0), '1-4 1 of 4', 'an_open_transaction_keeps_the_rest');
 SELECT is(pg_temp.add('id', 0, 'x', 0, 2, repeat('u', 90)), 'appended 4-4', 'the_transactional_producer_continues');
 SELECT is(pg_temp.finish('id', 0, true), 'committed 2 0', 'it_is_committed');
-SELECT is(pg_temp.retained(_bytes => 150), '3 3 270', 'its_records_are_removed_like_others');
+SELECT is(pg_temp.retained(_bytes => 100), '3 3 270', 'its_records_are_removed_like_others');
 SELECT is((SELECT string_agg(r."offset" || r.transaction_state, ' ') FROM read('x', 0) r), '4committed',
           'a_record_that_stays_is_still_committed');
 UPDATE transaction_states SET begun_at = begun_at - interval '2 minutes';
@@ -155,7 +155,7 @@ SELECT clean_transactions() \g /dev/null
 SELECT is(pg_temp.status('id'), 'committed 2 1 0', 'the_transaction_decision_is_kept');
 
 -- Event streams.
-SELECT count(*) FROM pg_temp.create_topic('e', 1, _event_sourcing => true, _retention_bytes => 70) \g /dev/null
+SELECT count(*) FROM pg_temp.create_topic('e', 1, _event_sourcing => true, _retention_bytes => 61) \g /dev/null
 SELECT count(append_stream('e', 'k', n, 'T', convert_to(repeat('e', 60), 'UTF8'))) FROM generate_series(1, 3) n \g /dev/null
 SELECT is(pg_temp.retained(), '2 2 122', 'events_are_removed_like_records');
 SELECT is((SELECT array_agg(s.version) FROM read_stream('e', 'k', 3) s), '{3}', 'the_retained_event_is_read');

@@ -32,8 +32,7 @@ SELECT is(pg_temp.permitted_roles($$SELECT pgcursus_internal.append(1, NULL, 0, 
   NULL, NULL, '{a}', NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL)$$), 'broker',
           'only_brokers_append');
 SELECT is(pg_temp.permitted_roles($$SELECT pgcursus_internal.check_standbys()$$), 'broker', 'only_brokers_may_check_standbys');
-SELECT is(pg_temp.permitted_roles($$SELECT pgcursus_internal.upsert_topic('u', 1, NULL, NULL, NULL, NULL, NULL, NULL, NULL,
-  NULL, NULL, NULL, NULL, NULL, 3, 'delete', 10, 10, 10)$$), 'broker', 'only_brokers_create_topics');
+SELECT is(pg_temp.permitted_roles($$SELECT pgcursus_internal.save_topic('u', 'upsert')$$), 'broker', 'only_brokers_create_topics');
 SELECT is(pg_temp.permitted_roles($$SELECT * FROM pgcursus.records$$), 'reader', 'only_readers_see_records');
 SELECT is(pg_temp.permitted_roles(format('SELECT * FROM pgcursus.%I', v)), 'reader', 'only_readers_see_' || v)
   FROM unnest('{topics,partitions,partition_holders,groups,members,group_lag,queues,queue_configs,dead_letters,transactions,streams,brokers,help}'::text[]) v;

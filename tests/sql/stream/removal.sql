@@ -20,7 +20,7 @@ $$;
 
 SELECT pg_temp.let_pass('1 year'), pg_temp.retained(168, -1, 1), pg_temp.retained(168, -1, 1) \g /dev/null
 SELECT is(pg_temp.bounds('e'), '0-9', 'events_are_kept_by_default');
-SELECT is((SELECT retention_ms FROM topic_configs('{e}')), -1::bigint, 'the_configs_say_so');
+SELECT is((SELECT retention_ms FROM topics WHERE topic = 'e'), -1::bigint, 'the_configs_say_so');
 
 SELECT trim_partition(:log, 0, 1) \g /dev/null
 SELECT is(pg_temp.versions('b'), '1@1 2@4 3@7', 'delete_records_leaves_the_rest_of_a_row_in_its_streams');
@@ -41,13 +41,13 @@ UPDATE storage_tables SET opened_at = now() WHERE state = 'newest';  -- as if th
 SELECT pg_temp.retained() \g /dev/null
 SELECT is(pg_temp.indexed(), 'a3 b3 c3', 'the_index_keeps_only_the_last_version_of_removed_events');
 SELECT is(pg_temp.events_outcome(pg_temp.append_events('e', '{a}', '{4}')), 'appended 9-9', 'the_stream_continues');
-SELECT pg_temp.append('e', '{x}', _keys => '{b}'), pg_temp.alter('e', '{"retention_ms": 1000}') \g /dev/null
+SELECT pg_temp.append('e', '{x}', _keys => '{b}'), pg_temp.alter('e', '{"retention.ms": 1000}') \g /dev/null
 SELECT pg_temp.let_pass('1 year'), pg_temp.retained(), pg_temp.retained() \g /dev/null
 SELECT is(pg_temp.bounds('e') || ' ' || pg_temp.indexed(), '11-11 a4 b3 c3', 'retention_trims_the_index_too');
 
 SELECT pg_temp.create_topic('brief', 1, _event_sourcing => true, _retention_hours => 1) \g /dev/null
-SELECT is((SELECT retention_ms FROM topic_configs('{brief}')), NULL, 'a_retention_that_is_given_applies');
-SELECT pg_temp.alter('e', '{"retention_ms": null}'), set_topic_configs('brief', '{}', '{}', 'delete', true, false) \g /dev/null
-SELECT is((SELECT array_agg(retention_ms) FROM topic_configs('{brief,e}')), '{-1,-1}', 'without_one_events_are_kept_again');
+SELECT is((SELECT retention_ms FROM topics WHERE topic = 'brief'), 3600000::bigint, 'a_retention_that_is_given_applies');
+SELECT pg_temp.alter('e', '{"retention.ms": null}'), save_topic('brief', 'replace') \g /dev/null
+SELECT is((SELECT array_agg(retention_ms) FROM topics WHERE topic IN ('brief', 'e')), '{-1,-1}', 'without_one_events_are_kept_again');
 SELECT * FROM finish();
 ROLLBACK;

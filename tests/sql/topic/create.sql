@@ -1,4 +1,4 @@
--- upsert_topic(): the defaults of a new topic, and patches of an existing one.
+-- save_topic(): the defaults of a new topic, and patches of an existing one.
 BEGIN;
 \ir ../helpers.sql
 SELECT no_plan();

@@ -1,4 +1,4 @@
--- upsert_topic(): errors, their fields and their precedence.
+-- save_topic(): errors, their fields and their precedence.
 BEGIN;
 \ir ../helpers.sql
 SELECT no_plan();
@@ -28,13 +28,11 @@ SELECT is(pg_temp.code($$'old', _replication_factor => 2$$), 'topic_rejected',
           'another_replication_factor_is_rejected');
 SELECT alike(pg_temp.reason(format($$%L, _%s => %s$$, topic, field, value)), '%' || field || '%', 'the_reason_names_' || field)
   FROM (VALUES ('old', 'replication_factor', '2'), ('old', 'idempotent', 'true'), ('old', 'event_sourcing', 'true'),
-               ('old', 'aggregate_replay', 'true'), ('z', 'retention_hours', '-1'), ('z', 'retention_bytes', '-1')
-       ) AS v (topic, field, value);
+               ('old', 'aggregate_replay', 'true')) AS v (topic, field, value);
 SELECT is(pg_temp.code($$'matches', _partitions => 3$$), 'topic_rejected',
           'partitions_of_a_replay_topic_are_fixed');
 
-SELECT is(pg_temp.code($$'z', _retention_hours => -1$$), 'invalid_topic_policy',
-          'negative_retention_hours_are_rejected');
+SELECT is(pg_temp.code($$'z', _retention_hours => -2$$), 'invalid_topic_policy', 'an_invalid_retention_is_rejected');
 SELECT is(pg_temp.create_error($$'z', _event_sourcing => true, _cleanup_policy => 'compact'$$) - 'reason',
           '{"code": "invalid_topic_policy", "field": "cleanup_policy"}',
           'an_event_sourced_topic_cannot_be_compacted');
@@ -58,8 +56,6 @@ SELECT is(pg_temp.code($$'old', _partitions => 1, _min_in_sync_replicas => 9$$),
           'invalid_min_in_sync_replicas', 'the_minimum_is_checked_before_partitions');
 SELECT alike(pg_temp.reason($$'old', _partitions => 1, _idempotent => true$$), '%partitions%',
              'partitions_are_checked_before_immutable_fields');
-SELECT is(pg_temp.code($$'old', _idempotent => true, _retention_hours => -1$$), 'topic_rejected',
-          'immutable_fields_are_checked_before_retention');
 
 SELECT is((SELECT count(*) FROM topic_definition('z')), 0::bigint, 'a_rejected_topic_is_not_created');
 SELECT is((SELECT t.revision FROM topic_definition('matches') t), 1::bigint,

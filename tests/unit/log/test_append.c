@@ -99,7 +99,7 @@ static void a_batch_is_limited_by_bytes_but_takes_at_least_one_item(void **state
   run_iteration();
   assert_int_equal(rows_in_flight(), 1);
   commit();
-  assert_completed(large, APPEND_OK);
+  assert_completed(large, APPEND_APPENDED);
   assert_int_equal(rows_in_flight(), 1);
 }
 
@@ -114,7 +114,7 @@ static void a_multi_row_item_is_sent_alone(void **state) {
   assert_int_equal(completions, 2);
   assert_int_equal(rows_in_flight(), 2);
   commit();
-  assert_completed(rows, APPEND_OK);
+  assert_completed(rows, APPEND_APPENDED);
   assert_int_equal(rows->last_offset, 100); /* of its last row */
 }
 
@@ -128,7 +128,7 @@ static void the_last_offset_is_that_of_the_last_record_that_was_appended(void **
     PGresult *results[2] = {append_result_row(cases[i][0], 10, 1),
                             append_result_row(cases[i][1], 20, 1)};
     db_fixture_commit(current_connection, results, 2);
-    assert_completed(rows, i == 2 ? APPEND_DUPLICATE : APPEND_OK);
+    assert_completed(rows, i == 2 ? APPEND_DUPLICATE : APPEND_APPENDED);
     assert_int_equal(rows->last_offset, i == 0 ? 10 : 20);
   }
 }
@@ -187,9 +187,9 @@ static void items_delayed_by_a_missing_standby_are_resent_in_order(void **state)
   assert_int_equal(rows_in_flight(), 2); /* items of one partition share a row */
   commit();
   assert_false(append_waits_for_standby(append));
-  assert_completed(&publishes[0], APPEND_OK);
-  assert_completed(&publishes[2], APPEND_OK);
-  assert_completed(&publishes[4], APPEND_OK);
+  assert_completed(&publishes[0], APPEND_APPENDED);
+  assert_completed(&publishes[2], APPEND_APPENDED);
+  assert_completed(&publishes[4], APPEND_APPENDED);
   assert_true(publishes[0].order < publishes[4].order);
 }
 
@@ -205,7 +205,7 @@ static void a_delayed_multi_row_item_is_resent(void **state) {
   assert_int_equal(completions, 0);
   wait_until_sent();
   commit();
-  assert_completed(rows, APPEND_OK);
+  assert_completed(rows, APPEND_APPENDED);
 }
 
 static void an_item_delayed_past_its_deadline_times_out(void **state) {
@@ -272,7 +272,7 @@ static void small_batches_of_all_connections_share_a_transaction(void **state) {
     commit();
     run_iteration();
   }
-  for (unsigned i = 0; i < used; i++) assert_completed(&publishes[i], APPEND_OK);
+  for (unsigned i = 0; i < used; i++) assert_completed(&publishes[i], APPEND_APPENDED);
 }
 
 static void light_load_does_not_block_other_connections(void **state) {
@@ -326,7 +326,7 @@ static void an_oversized_publish_is_not_cached(void **state) {
   submit(publish);
   run_iteration();
   commit();
-  assert_completed(publish, APPEND_OK);
+  assert_completed(publish, APPEND_APPENDED);
   assert_int_equal(tail_cache_memory(cache), 0);
 }
 
@@ -338,15 +338,15 @@ static void a_partially_stored_row_is_not_cached(void **state) {
   run_iteration();
   PGresult *results[1] = {append_result_row("appended", 0, 2)};
   db_fixture_commit(current_connection, results, 1);
-  assert_completed(publish, APPEND_OK);
+  assert_completed(publish, APPEND_APPENDED);
   assert_int_equal(tail_cache_memory(cache), 0);
 }
 
 static void sql_statuses_reach_their_items(void **state) {
   (void)state;
-  static const enum append_status want[] = {APPEND_OK,
+  static const enum append_status want[] = {APPEND_APPENDED,
                                             APPEND_DUPLICATE,
-                                            APPEND_STALE,
+                                            APPEND_STALE_TOPIC,
                                             APPEND_NO_PARTITION,
                                             APPEND_TOO_FEW_REPLICAS,
                                             APPEND_STALE_EPOCH,
@@ -356,10 +356,10 @@ static void sql_statuses_reach_their_items(void **state) {
                                             APPEND_NO_TRANSACTION,
                                             APPEND_FENCED,
                                             APPEND_NOT_OPEN,
-                                            APPEND_OVERDUE,
-                                            APPEND_CONFLICTING,
+                                            APPEND_TRANSACTION_TIMED_OUT,
+                                            APPEND_CONTENT_DIFFERS,
                                             APPEND_OVER_CAPACITY,
-                                            APPEND_RESERVED,
+                                            APPEND_STREAM_RESERVED,
                                             APPEND_VERSION_CONFLICT,
                                             APPEND_FAILED};
   enum { CASES = sizeof want / sizeof *want };
@@ -392,7 +392,7 @@ static void sql_statuses_reach_their_items(void **state) {
   for (unsigned i = 0; i < CASES; i++) {
     assert_completed(&publishes[i], want[i]);
     assert_int_equal(publishes[i].current, 33);
-    assert_int_equal(publishes[i].expected, want[i] == APPEND_OK ? 0 : 44);
+    assert_int_equal(publishes[i].expected, want[i] == APPEND_APPENDED ? 0 : 44);
   }
   assert_int_equal(publishes[1].last_offset, 100);
 }
@@ -415,7 +415,7 @@ static void a_slow_transaction_end_is_retried_a_bounded_number_of_times(void **s
   struct publish *held = submit(transactional(1));
   run_iteration();
   commit_with((const char *[]){"appended", "transaction_locked"});
-  assert_completed(other, APPEND_OK);
+  assert_completed(other, APPEND_APPENDED);
   for (unsigned attempts = 1; held->completions == 0; attempts++) {
     assert_true(attempts < 20);
     run_until(current_connection->in_flight);
@@ -432,7 +432,7 @@ static void transactional_records_wake_waiters_but_are_not_cached(void **state) 
   run_iteration();
   PGresult *result = append_result_row("appended", 0, 1);
   db_fixture_commit(current_connection, &result, 1);
-  assert_completed(publish, APPEND_OK);
+  assert_completed(publish, APPEND_APPENDED);
   assert_int_equal(publish->partition, 0);
   assert_int_equal(waiter.offset, -1);
   assert_int_equal(tail_cache_memory(cache), 0);
@@ -470,7 +470,7 @@ static void the_other_items_of_a_failed_batch_are_retried(void **state) {
   assert_int_equal(rows_in_flight(), 4);
   commit();
   for (unsigned i = 0; i < 5; i++) {
-    if (i != 2) assert_completed(&publishes[i], APPEND_OK);
+    if (i != 2) assert_completed(&publishes[i], APPEND_APPENDED);
   }
 }
 
@@ -495,7 +495,7 @@ static void items_of_a_failed_shared_row_are_retried_singly(void **state) {
     commit();
   }
   for (unsigned i = 0; i < 5; i++) {
-    assert_completed(&publishes[i], i == 2 ? APPEND_FAILED : APPEND_OK);
+    assert_completed(&publishes[i], i == 2 ? APPEND_FAILED : APPEND_APPENDED);
   }
   assert_int_equal(batches, 4); /* the others together, then three singly */
   assert_true(publishes[1].order < publishes[2].order && publishes[2].order < publishes[3].order);
@@ -510,7 +510,7 @@ static void items_are_retried_singly_after_a_commit_error(void **state) {
     assert_int_equal(rows_in_flight(), 1);
     commit();
   }
-  for (unsigned i = 0; i < 3; i++) assert_completed(&publishes[i], APPEND_OK);
+  for (unsigned i = 0; i < 3; i++) assert_completed(&publishes[i], APPEND_APPENDED);
 }
 
 static void a_transient_item_error_is_reported_as_unavailable(void **state) {
@@ -530,8 +530,8 @@ static void a_conflicting_item_is_retried_alone_a_bounded_number_of_times(void *
   run_iteration();
   db_fixture_fail(current_connection, 1, "40001", "m", "");
   commit(); /* the others */
-  assert_completed(before, APPEND_OK);
-  assert_completed(after, APPEND_OK);
+  assert_completed(before, APPEND_APPENDED);
+  assert_completed(after, APPEND_APPENDED);
   for (unsigned i = 0; i < 8; i++) {
     assert_int_equal(rows_in_flight(), 1);
     db_fixture_fail(current_connection, 0, i % 2 ? "40001" : "40P01", "m", "");
@@ -577,7 +577,7 @@ static void items_are_retried_after_connection_termination(void **state) {
     assert_int_equal(publish->completions, 0);
     assert_int_equal(append_pending(append), 1);
     commit();
-    assert_completed(publish, APPEND_OK);
+    assert_completed(publish, APPEND_APPENDED);
   }
 }
 
@@ -595,7 +595,7 @@ static void a_strict_mode_rejection_reports_current_and_expected_values(void **s
   run_iteration();
   db_fixture_fail(current_connection, 0, "PC002", "stale_topic",
                   "{\"current\": null, \"expected\": null}");
-  assert_completed(stale, APPEND_STALE);
+  assert_completed(stale, APPEND_STALE_TOPIC);
 }
 
 /* ---- unknown outcomes ---- */
@@ -679,7 +679,7 @@ static void an_item_that_expires_in_the_queue_times_out(void **state) {
   commit();
   assert_int_equal(rows_in_flight(), 1);
   commit();
-  assert_completed(patient, APPEND_OK);
+  assert_completed(patient, APPEND_APPENDED);
 }
 
 static void items_wait_while_connecting_and_fail_when_the_connection_is_down(void **state) {
@@ -697,7 +697,7 @@ static void items_wait_while_connecting_and_fail_when_the_connection_is_down(voi
   struct publish *again = submit(plain(0));
   run_iteration();
   commit();
-  assert_completed(again, APPEND_OK);
+  assert_completed(again, APPEND_APPENDED);
 }
 
 /* ---- reentrant callbacks ---- */
@@ -716,11 +716,11 @@ static void an_item_may_be_resubmitted_from_its_callback(void **state) {
   run_iteration();
   PGresult *results[1] = {append_result_row("stale_topic", 0, 0)};
   db_fixture_commit(current_connection, results, 1);
-  assert_int_equal(publish->status, APPEND_STALE);
+  assert_int_equal(publish->status, APPEND_STALE_TOPIC);
   run_iteration();
   commit();
   assert_int_equal(publish->completions, 2);
-  assert_int_equal(publish->status, APPEND_OK);
+  assert_int_equal(publish->status, APPEND_APPENDED);
   assert_int_equal(append_pending(append), 0);
 
   db_fixture_make_down(current_connection);

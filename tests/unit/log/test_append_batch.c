@@ -106,13 +106,13 @@ static void a_transactional_record_carries_its_transaction_and_request(void **st
 static void a_transactional_producer_may_begin_its_transaction_with_an_append(void **state) {
   (void)state;
   struct append_item *item = add(1, 0, plain("a"));
-  item->session = slice_text("tx");
+  item->transactional_id = slice_text("tx");
   item->may_begin = true;
   append_batch_encode(&current_batch, NULL, false, 1);
   assert_int_equal(current_batch.calls[0].statement, STATEMENT_APPEND_IN_TRANSACTION);
   struct sent view = sent();
   unsigned count = count_parameters(STATEMENT_APPEND_IN_TRANSACTION);
-  assert_slices(db_fixture_bytes(&view, 0, count - 2), item->session);
+  assert_slices(db_fixture_bytes(&view, 0, count - 2), item->transactional_id);
   assert_int_equal(number(0, count - 1), 1);
 }
 
@@ -303,8 +303,8 @@ static PGresult *result_row(const char *status, int64_t base_offset) {
 static void results_are_matched_to_their_rows(void **state) {
   (void)state;
   static const char *const labels[] = {"appended", "duplicate", "stale_topic", "no_partition"};
-  static const enum append_status statuses[] = {APPEND_OK, APPEND_DUPLICATE, APPEND_STALE,
-                                                APPEND_NO_PARTITION};
+  static const enum append_status statuses[] = {APPEND_APPENDED, APPEND_DUPLICATE,
+                                                APPEND_STALE_TOPIC, APPEND_NO_PARTITION};
   for (unsigned notes = 0; notes < 2; notes++) {
     for (int i = 0; i < 3; i++) add(1, i, plain("x"));
     append_batch_encode(&current_batch, NULL, notes, 1);
@@ -454,7 +454,7 @@ static void set_array(PGresult *result, int column, const struct slice *elements
 
 static void each_event_has_its_own_result(void **state) {
   (void)state;
-  static const enum append_status statuses[] = {APPEND_OK, APPEND_VERSION_CONFLICT,
+  static const enum append_status statuses[] = {APPEND_APPENDED, APPEND_VERSION_CONFLICT,
                                                 APPEND_OTHER_PARTITION};
   static const int64_t values[] = {0, 41, 7};
   const struct slice labels[] = {slice_text("appended"), slice_text("version_conflict"),
@@ -491,7 +491,7 @@ static void events_without_results_take_the_status_of_their_row(void **state) {
   append_batch_read_result(&current_batch, 0, result);
   PQclear(result);
   assert_true(current_batch.rows[0].has_result);
-  assert_int_equal(current_batch.rows[0].status, APPEND_STALE);
+  assert_int_equal(current_batch.rows[0].status, APPEND_STALE_TOPIC);
   assert_null(current_batch.rows[0].event_results);
 }
 

@@ -34,13 +34,13 @@ static void an_oversized_item_blocks_only_its_own_partition(void **state) {
   run_iteration();
   assert_int_equal(rows_in_flight(), 2);
   commit();
-  assert_completed(other, APPEND_OK);
+  assert_completed(other, APPEND_APPENDED);
   assert_int_equal(large->completions + behind->completions, 0);
   commit();
-  assert_completed(large, APPEND_OK);
+  assert_completed(large, APPEND_APPENDED);
   assert_int_equal(behind->completions, 0);
   commit();
-  assert_completed(behind, APPEND_OK);
+  assert_completed(behind, APPEND_APPENDED);
 }
 
 /* ---- small items beside large ones ---- */
@@ -64,13 +64,13 @@ static void small_items_do_not_wait_for_large_ones_of_other_partitions(void **st
   assert_int_equal(rows_in_flight(), 1);
   struct publish *later = submit(plain(1));
   commit_express();
-  assert_completed(together, APPEND_OK);
+  assert_completed(together, APPEND_APPENDED);
   run_until(express->in_flight);
   commit_express();
-  assert_completed(later, APPEND_OK);
+  assert_completed(later, APPEND_APPENDED);
   assert_int_equal(large->completions, 0);
   commit();
-  assert_completed(large, APPEND_OK);
+  assert_completed(large, APPEND_APPENDED);
 }
 
 static void a_small_item_does_not_overtake_a_large_one_of_its_partition(void **state) {
@@ -83,7 +83,7 @@ static void a_small_item_does_not_overtake_a_large_one_of_its_partition(void **s
   assert_int_equal(express->in_flight, 0);
   commit();
   commit();
-  assert_completed(small, APPEND_OK);
+  assert_completed(small, APPEND_APPENDED);
   assert_true(large->order < small->order);
 }
 
@@ -99,7 +99,7 @@ static void a_large_item_waits_for_its_partitions_express_transaction(void **sta
   run_until(current_connection->in_flight);
   assert_int_equal(express->in_flight, 0);
   commit();
-  assert_completed(large, APPEND_OK);
+  assert_completed(large, APPEND_APPENDED);
 }
 
 /* The first transaction is small enough to be shared, but its item is not a small one. */
@@ -115,7 +115,7 @@ static void small_items_are_not_handed_to_a_connection_with_a_large_one(void **s
   current_connection = busy == first ? second : first;
   assert_int_equal(rows_in_flight(), 1);
   commit();
-  assert_completed(small, APPEND_OK);
+  assert_completed(small, APPEND_APPENDED);
   assert_int_equal(large->completions, 0);
 }
 
@@ -177,7 +177,7 @@ static void a_changed_topic_is_reloaded_once_and_its_items_resume_in_order(void 
   assert_true(old[0]->last_offset < old[1]->last_offset);
   assert_true(old[1]->last_offset < queued->last_offset);
   assert_true(queued->last_offset < fresh->last_offset);
-  assert_completed(old[3], APPEND_OK);
+  assert_completed(old[3], APPEND_APPENDED);
 }
 
 static void items_of_different_revisions_never_share_a_batch(void **state) {
@@ -192,7 +192,7 @@ static void items_of_different_revisions_never_share_a_batch(void **state) {
   commit();
   assert_int_equal(rows_in_flight(), 1);
   commit();
-  assert_completed(fresh, APPEND_OK);
+  assert_completed(fresh, APPEND_APPENDED);
 }
 
 static void an_item_rejected_after_a_reload_does_not_block_others(void **state) {
@@ -204,7 +204,7 @@ static void an_item_rejected_after_a_reload_does_not_block_others(void **state) 
   complete_query(definition(1, 2, 3));
   run_iteration();
   commit();
-  assert_completed(passes, APPEND_OK);
+  assert_completed(passes, APPEND_APPENDED);
   assert_int_equal(rejected->completions, 0); /* on_renew has completed it */
   assert_int_equal(rejected->status, APPEND_NO_PARTITION);
   assert_int_equal(append_pending(append), 0);
@@ -230,7 +230,7 @@ static void an_event_follows_its_stream_to_another_partition(void **state) {
   run_iteration();
   assert_int_equal(value(0, 2), 33);
   commit_with((const char *[]){"appended"});
-  assert_completed(event, APPEND_OK);
+  assert_completed(event, APPEND_APPENDED);
   assert_int_equal(event->partition, 33);
 }
 
@@ -248,14 +248,14 @@ static void a_locked_partition_moves_to_a_waiting_connection(void **state) {
   struct publish *busy = submit(idempotent(0)), *neighbour = submit(idempotent(1));
   run_iteration();
   commit_with((const char *[]){"partition_locked", "appended"});
-  assert_completed(neighbour, APPEND_OK);
+  assert_completed(neighbour, APPEND_APPENDED);
   assert_int_equal(db_fixture_number(&waiting->sent[0], 0, 1), 0);
   struct publish *later = submit(idempotent(0));
   neighbour = submit(idempotent(1));
   run_iteration();
   assert_int_equal(rows_in_flight(), 1);
   commit();
-  assert_completed(neighbour, APPEND_OK);
+  assert_completed(neighbour, APPEND_APPENDED);
   assert_int_equal(busy->completions + later->completions, 0);
 
   struct db_connection *home = current_connection;
@@ -264,7 +264,7 @@ static void a_locked_partition_moves_to_a_waiting_connection(void **state) {
   assert_int_equal(current_connection->sent[0].calls[0].statement, STATEMENT_KEEP_PARTITION);
   assert_int_equal(rows_in_flight(), 2);
   commit();
-  assert_completed(busy, APPEND_OK);
+  assert_completed(busy, APPEND_APPENDED);
   assert_true(busy->last_offset < later->last_offset);
 
   current_connection = home; /* back on its regular connection */
@@ -285,7 +285,7 @@ static void a_contended_partition_stays_on_the_waiting_connection(void **state) 
   assert_int_equal(next->completions, 0);
   complete_wait(false);
   commit();
-  assert_completed(next, APPEND_OK);
+  assert_completed(next, APPEND_APPENDED);
   assert_int_equal(waiting->in_flight, 0);
 }
 
@@ -303,7 +303,7 @@ static void locked_partitions_are_polled_when_no_waiting_connection_is_free(void
   assert_int_equal(rows_in_flight(), 1);
   assert_int_equal(value(0, 2), 2); /* the first is awaited, so it is not polled */
   commit();
-  assert_completed(&publishes[2], APPEND_OK);
+  assert_completed(&publishes[2], APPEND_APPENDED);
 }
 
 static void an_item_that_expires_on_a_locked_partition_is_unavailable(void **state) {
@@ -348,7 +348,7 @@ static void a_waiting_connection_does_not_spin_on_a_missing_standby(void **state
   run_until(home->in_flight); /* after a backoff */
   current_connection = home;
   commit();
-  assert_completed(publish, APPEND_OK);
+  assert_completed(publish, APPEND_APPENDED);
 }
 
 /* ---- randomized faults ---- */
@@ -451,7 +451,7 @@ static void submit_and_check_order(unsigned connections) {
   for (unsigned i = 0; i < used; i++) {
     const struct publish *publish = &publishes[i];
     assert_int_equal(publish->completions, 1);
-    assert_true(publish->status == APPEND_OK ||
+    assert_true(publish->status == APPEND_APPENDED ||
                 (publish->status == APPEND_DUPLICATE && publish->item.maybe_appended));
   }
 }

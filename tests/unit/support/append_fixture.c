@@ -115,7 +115,7 @@ struct publish *idempotent(int32_t partition) {
 
 PGresult *append_result_row(const char *status, int64_t base_offset, int count) {
   bool is_appended = strcmp(status, "appended") == 0;
-  PGresult *result = db_fixture_result(8);
+  PGresult *result = db_fixture_result(10);
   db_fixture_set_bytes(result, 0, 0, slice_text(status));
   db_fixture_set_int8(result, 0, 1, base_offset);
   db_fixture_set_int8(result, 0, 2, base_offset + count - 1);

@@ -1,71 +1,37 @@
-/* The table of topic configs, and the validation of values. */
+/* The generated table of topic configs, and their encoding. */
 #include "topic/topic_configs.h"
 
 #include "unit.h"
 
-static const char *check(struct arena *arena, const char *name, const char *value) {
-  return topic_config_check(topic_config_find(slice_text(name)), slice_text(value), arena);
+static void the_table_has_every_kind_of_row(void **state) {
+  (void)state;
+  const struct topic_config *type = topic_config_find(slice_text("message.timestamp.type"));
+  assert_int_equal(type->effect, TOPIC_CONFIG_ENFORCED);
+  assert_int_equal(type->type, TOPIC_CONFIG_STRING);
+  assert_string_equal(type->initial, "CreateTime");
+  assert_string_equal(type->remark, "log.message.timestamp.type");
+  assert_int_equal(topic_config_find(slice_text("remote.storage.enable"))->effect,
+                   TOPIC_CONFIG_DEFAULT_ONLY);
+  assert_int_equal(topic_configs[topic_config_count - 1].effect, TOPIC_CONFIG_STORAGE_ONLY);
+  assert_null(topic_config_find(slice_text("no.such.config")));
 }
 
-static void every_config_is_classified_and_accepts_its_default(void **state) {
+static void only_text_is_encoded(void **state) {
   (void)state;
   struct arena arena = {0};
-  for (unsigned i = 0; i < topic_config_count; i++) {
-    const struct topic_config *config = &topic_configs[i];
-    assert_ptr_equal(topic_config_find(slice_text(config->name)), config);
-    assert_in_range(config->effect, TOPIC_CONFIG_ENFORCED, TOPIC_CONFIG_STORAGE_ONLY);
-    assert_true(config->effect == TOPIC_CONFIG_ENFORCED || config->column == NULL);
-    assert_int_equal(config->effect == TOPIC_CONFIG_DEFAULT_ONLY, config->hint != NULL);
-    assert_null(check(&arena, config->name, config->initial));
-  }
-  arena_release(&arena);
-}
-
-static void values_are_parsed_as_kafka_parses_them(void **state) {
-  (void)state;
-  static const char *const valid[][2] = {
-      {"cleanup.policy", "compact, delete"},     {"cleanup.policy", ""},
-      {"retention.ms", " 9223372036854775807 "}, {"min.cleanable.dirty.ratio", "1e-2"},
-      {"remote.storage.enable", "FALSE"},        {"compression.zstd.level", "-5"}};
-  static const char *const invalid[][2] = {{"cleanup.policy", ","},
-                                           {"cleanup.policy", "compact,"},
-                                           {"retention.ms", "-2"},
-                                           {"retention.ms", ""},
-                                           {"retention.ms", "9223372036854775808"},
-                                           {"retention.ms", "00000000000000000000000000000000001"},
-                                           {"segment.bytes", "2147483648"},
-                                           {"min.compaction.lag.ms", "-1"},
-                                           {"max.compaction.lag.ms", "0"},
-                                           {"min.cleanable.dirty.ratio", "nan"},
-                                           {"min.cleanable.dirty.ratio", "0x0.8"},
-                                           {"min.cleanable.dirty.ratio", "1.1"},
-                                           {"preallocate", "yes"},
-                                           {"message.format.version", "\xff"}};
-  struct arena arena = {0};
-  for (size_t i = 0; i < sizeof valid / sizeof *valid; i++)
-    assert_null(check(&arena, valid[i][0], valid[i][1]));
-  for (size_t i = 0; i < sizeof invalid / sizeof *invalid; i++)
-    assert_non_null(check(&arena, invalid[i][0], invalid[i][1]));
-  arena_release(&arena);
-}
-
-static void an_error_names_the_config_and_the_value(void **state) {
-  (void)state;
-  struct arena arena = {0};
-  assert_string_equal(check(&arena, "segment.ms", "0"),
-                      "invalid value \"0\" for topic config \"segment.ms\": "
-                      "expected an integer between 1 and 9223372036854775807");
-  assert_string_equal(check(&arena, "remote.storage.enable", "true"),
-                      "unsupported value \"true\" for topic config \"remote.storage.enable\": "
-                      "tiered storage is not supported");
+  struct buffer members = {0};
+  assert_null(topic_config_append(&members, slice_text("a\""), slice_text("1"), &arena));
+  assert_null(topic_config_append(&members, slice_text("b"), slice_of(NULL, 0), &arena));
+  assert_non_null(topic_config_append(&members, slice_text("c"), slice_text("\xff"), &arena));
+  assert_non_null(topic_config_append(&members, slice_of("d\0", 2), slice_text("1"), &arena));
+  assert_slice_text(topic_config_end(&members, &arena), "{\"a\\\"\":\"1\",\"b\":null}");
   arena_release(&arena);
 }
 
 int main(void) {
   const struct CMUnitTest tests[] = {
-      cmocka_unit_test(every_config_is_classified_and_accepts_its_default),
-      cmocka_unit_test(values_are_parsed_as_kafka_parses_them),
-      cmocka_unit_test(an_error_names_the_config_and_the_value),
+      cmocka_unit_test(the_table_has_every_kind_of_row),
+      cmocka_unit_test(only_text_is_encoded),
   };
   return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -9,7 +9,7 @@
 -- Errors:    undefined_object if the topic does not exist; invalid_parameter_value for an invalid setting or fewer
 --            partitions; object_in_use if the access policy would reject a table's outbox; serialization_failure above
 --            READ COMMITTED if the topic is changed concurrently.
--- Tables:    as save_topic_from_sql().
+-- Tables:    as save_topic().
 --
 -- Administrators can grant it to other roles, which can then change any topic, including its access policy. Brokers
 -- see the change when the caller commits. A call that changes nothing succeeds. Changing the number of partitions or
@@ -24,7 +24,7 @@ DECLARE
   _detail text;
 BEGIN
   PERFORM force_synchronous_commit();
-  PERFORM save_topic_from_sql(topic, false, partitions, settings);
+  PERFORM save_topic(topic, 'alter', with_partitions(settings, partitions));
   RETURN true;
 EXCEPTION WHEN SQLSTATE 'PC001' THEN
   GET STACKED DIAGNOSTICS _detail = PG_EXCEPTION_DETAIL;

@@ -5,13 +5,14 @@
 --            settings  an object of Kafka topic configs, such as retention.ms and cleanup.policy, as strings, numbers
 --              or booleans. It may also contain partitioner ('murmur2', the default, 'hash_key' or 'round_robin'),
 --              auth_policy ('open', the default, 'deny_write', 'deny_read' or 'acl') and the arrays read_acl and
---              write_acl;
+--              write_acl. replication_factor, idempotent, event_sourcing and aggregate_replay, as in the view topics,
+--              cannot be changed later;
 --            if_not_exists  do nothing if the topic exists, even if its settings differ.
 -- Returns:   true if the topic was created.
 -- Example:   SELECT pgcursus.create_topic('orders', 4, '{"retention.ms": 604800000}');
 -- Errors:    duplicate_object if the topic exists; invalid_parameter_value for an invalid name or setting;
 --            serialization_failure above READ COMMITTED if it is created concurrently.
--- Tables:    topic_definitions (read), and as save_topic_from_sql().
+-- Tables:    topic_definitions (read), and as save_topic().
 --
 -- Administrators can grant it to other roles, such as one that runs application migrations. Brokers see the topic
 -- when the caller commits; until then, other sessions wait to create topics. The brokers' limits on topics and
@@ -29,7 +30,7 @@ BEGIN
   IF if_not_exists AND EXISTS (SELECT FROM topic_definitions t WHERE t.name = create_topic.topic) THEN
     RETURN false;
   END IF;
-  PERFORM save_topic_from_sql(topic, true, partitions, settings);
+  PERFORM save_topic(topic, 'create', with_partitions(settings, partitions));
   RETURN true;
 EXCEPTION WHEN SQLSTATE 'PC001' THEN
   GET STACKED DIAGNOSTICS _detail = PG_EXCEPTION_DETAIL;

@@ -1,7 +1,7 @@
 -- version: returns the version of pgcursus that installed the schema.
 --
 -- Arguments: none.
--- Returns:   MAJOR.MINOR.PATCH. During a rolling upgrade, some brokers may still be older.
+-- Returns:   MAJOR.MINOR.PATCH.
 -- Example:   SELECT pgcursus.version();
 -- Tables:    none.
 CREATE OR REPLACE FUNCTION pgcursus.version()

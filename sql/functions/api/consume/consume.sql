@@ -117,9 +117,7 @@ BEGIN
 
     -- The offset also advances over control records and aborted records.
     IF _end > _from THEN
-      INSERT INTO offset_commits (group_id, log_id, partition, next_offset)
-      VALUES (_fence.group_id, _fence.log_id, _partition, _end)
-      ON CONFLICT DO NOTHING;
+      PERFORM store_offsets(_fence.group_id, ARRAY[_fence.log_id], ARRAY[_partition], ARRAY[_end]);
     END IF;
     IF _count > 0 THEN
       PERFORM set_config(_setting_name, _partition::text, true);

@@ -107,7 +107,8 @@ BEGIN
       IF _group.selector = 'queue' THEN
         PERFORM reset_queue_partition(_group.group_id, _topic.log_id, _reset.partition, _reset.next_offset);
       ELSE
-        PERFORM move_committed_offset(_group.group_id, _topic.log_id, _reset.partition, _reset.next_offset);
+        PERFORM store_offsets(_group.group_id, ARRAY[_topic.log_id], ARRAY[_reset.partition], ARRAY[_reset.next_offset],
+                              _may_rewind => true);
       END IF;
       PERFORM audit('reset_offset', 'group', _group.name,
                     to_jsonb(_reset) || jsonb_build_object('topic', _topic.name, 'force', reset_offset.force));

@@ -17,8 +17,7 @@ SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 SET jit = off
 AS $$
   SELECT t.name, t.partition_count, s.records, s.bytes, s.appended, s.record_bytes, t.cleanup_policy, t.auth_policy,
-         array_to_string(t.read_acl, ','), coalesce(t.retention_ms, nullif(least(t.retention_hours, 2562047788015), 0) * 3600000),
-         CASE WHEN t.retention_bytes <> 0 OR t.retention_bytes_is_floor THEN t.retention_bytes END
+         array_to_string(t.read_acl, ','), t.retention_ms, t.retention_bytes
     FROM topic_definitions t
    CROSS JOIN LATERAL (
       SELECT sum(tail.end_offset - p.earliest_offset)::bigint AS records,

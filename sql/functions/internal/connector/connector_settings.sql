@@ -22,7 +22,7 @@ BEGIN
     _optional := '{key.column,payload.column,order.column}'::text[];
   ELSIF _class = 'pgcursus.FunctionSink' THEN
     _settings.type := 'sink';
-    _settings.topics := ARRAY(SELECT DISTINCT btrim(t) COLLATE "C" FROM string_to_table(_config ->> 'topics', ',') t ORDER BY 1);
+    _settings.topics := sink_topics(_config);
     _required := '{function,topics}'::text[];
   ELSE
     PERFORM reject_connector('invalid value "%s" for connector config "connector.class": expected %s', _class,

@@ -10,15 +10,16 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.sink_batch(
 LANGUAGE plpgsql VOLATILE
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
+DECLARE
+  _gaps record;
 BEGIN
-  WITH overtaken AS (
-    SELECT p.* FROM sink_positions(_group, _topics) p WHERE p.committed < p.earliest
-  ), advanced AS (
-    INSERT INTO offset_commits (group_id, log_id, partition, next_offset)
-    SELECT o.group_id, o.log_id, o.partition, o.earliest FROM overtaken o
-        ON CONFLICT DO NOTHING
-  )
-  SELECT coalesce(sum(o.earliest - o.committed), 0)::bigint INTO skipped FROM overtaken o;
+  SELECT coalesce(sum(p.earliest - p.committed), 0)::bigint AS count, min(p.group_id) AS group_id,
+         array_agg(p.log_id) AS log_ids, array_agg(p.partition) AS partitions, array_agg(p.earliest) AS offsets
+    INTO _gaps
+    FROM sink_positions(_group, _topics) p
+   WHERE p.committed < p.earliest;
+  PERFORM store_offsets(_gaps.group_id, _gaps.log_ids, _gaps.partitions, _gaps.offsets);
+  skipped := _gaps.count;
   records := next_sink_records(_group, _topics, _max_records);
 END
 $$;

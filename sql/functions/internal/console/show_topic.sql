@@ -14,8 +14,7 @@ SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 SET jit = off
 AS $$
   SELECT t.name, t.partition_count, t.replication_factor, t.idempotent, t.event_sourcing, t.aggregate_replay,
-         t.min_in_sync_replicas, t.cleanup_policy,
-         coalesce(t.retention_ms, nullif(least(t.retention_hours, 2562047788015), 0) * 3600000), CASE WHEN t.retention_bytes <> 0 OR t.retention_bytes_is_floor THEN t.retention_bytes END,
+         t.min_in_sync_replicas, t.cleanup_policy, t.retention_ms, t.retention_bytes,
          t.partitioner, t.auth_policy, to_json(t.read_acl), to_json(t.write_acl), t.revision, t.created_at,
          (SELECT json_agg(json_build_object(
                    'partition', p.partition, 'earliest_offset', p.earliest_offset, 'end_offset', p.end_offset,

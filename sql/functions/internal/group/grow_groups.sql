@@ -27,9 +27,8 @@ BEGIN
     IF _current.selector = 'queue' THEN
       PERFORM reset_queue_partition(_current.group_id, _log_id, n, 0) FROM generate_series(_first, _partition_count - 1) n;
     ELSIF _current.kept_until = 'infinity' THEN
-      PERFORM move_committed_offset(_current.group_id, _log_id, n, 0)
-         FROM generate_series(_first, _partition_count - 1) n
-        WHERE committed_offset(_current.group_id, _log_id, n) IS NULL;
+      PERFORM store_offsets(_current.group_id, array_agg(_log_id), array_agg(n), array_agg(0::bigint))
+         FROM generate_series(_first, _partition_count - 1) n;
     END IF;
     UPDATE group_definitions g
        SET partition_counts[array_position(g.topics, _topic)] = _partition_count

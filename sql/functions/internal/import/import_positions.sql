@@ -20,7 +20,7 @@ AS $$
          CASE WHEN i.last_offset < l.end_offset THEN i.last_offset ELSE -1 END,  -- the topic may have been truncated
          i.last_digest, coalesce(u.cleaned_offset, 0),
          CASE WHEN t.cleanup_policy NOT LIKE 'delete%' THEN -1
-              WHEN t.retention_bytes >= 0 OR t.retention_ms IS NULL THEN 9223372036854775807
+              WHEN coalesce(t.retention_bytes, 0) >= 0 OR t.retention_ms IS NULL THEN 9223372036854775807
               WHEN t.retention_ms = -1 THEN -1
               ELSE unix_ms(clock_timestamp()) - t.retention_ms END,
          t.is_packed

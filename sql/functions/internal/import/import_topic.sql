@@ -7,7 +7,7 @@
 -- Returns:   the configs that were dropped: an object of names and reasons.
 -- Errors:    object_in_use if the topic exists and is not an import from that cluster, or has more partitions;
 --            as fail_topic_change().
--- Tables:    topic_definitions, topic_imports, partition_imports (written), and as create_topic_with_configs().
+-- Tables:    topic_definitions, topic_imports, partition_imports (written), and as save_topic().
 CREATE OR REPLACE FUNCTION pgcursus_internal.import_topic(
   _topic text, _source_cluster text, _partitions int, _replication_factor int, _configs jsonb,
   _prefers_packed boolean DEFAULT false)
@@ -16,7 +16,6 @@ LANGUAGE plpgsql VOLATILE
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
 DECLARE
-  _no_limit CONSTANT bigint := 2147483647::bigint;
   _packs    CONSTANT boolean := (_prefers_packed OR _configs #>> '{pgcursus.storage.format,value}' = 'packed')
                                 AND _configs #>> '{cleanup.policy,value}' = 'delete'
                                 AND dead_letter_topic_name(_topic, '') IS NOT NULL;
@@ -25,12 +24,11 @@ DECLARE
   _problem  text;
   _detail   text;
 BEGIN
-  PERFORM pg_advisory_xact_lock(partition_lock_key(0, 0));  -- as upsert_topic()
+  PERFORM pg_advisory_xact_lock(partition_lock_key(0, 0));  -- as save_topic()
   IF NOT EXISTS (SELECT FROM topic_definitions t WHERE t.name = _topic) THEN
-    PERFORM FROM topic_defaults d, create_topic_with_configs(
-      _topic, _partitions, _replication_factor, '{}',
-      CASE WHEN _packs THEN jsonb '{"pgcursus.storage.format": "packed"}' ELSE '{}' END, false, d.replication_factor,
-      CASE WHEN _packs THEN 'delete' ELSE d.cleanup_policy END, _no_limit, _no_limit, _no_limit);
+    PERFORM save_topic(
+      _topic, 'create', jsonb_build_object('partitions', _partitions, 'replication_factor', _replication_factor),
+      CASE WHEN _packs THEN jsonb '{"pgcursus.storage.format": "packed", "cleanup.policy": "delete"}' ELSE '{}' END);
     UPDATE topic_definitions t SET is_importing = true WHERE t.name = _topic RETURNING t.* INTO _found;
     INSERT INTO topic_imports (topic_id, source_cluster) VALUES (_found.topic_id, _source_cluster);
     PERFORM audit('begin_import', 'topic', _topic, jsonb_build_object('source_cluster', _source_cluster));
@@ -51,7 +49,7 @@ BEGIN
     RETURN _import.dropped_configs;
   END IF;
   IF _found.partition_count < _partitions THEN
-    PERFORM add_partitions(_topic, _partitions, false, _no_limit, _no_limit);
+    PERFORM save_topic(_topic, 'alter', jsonb_build_object('partitions', _partitions));
   END IF;
   INSERT INTO partition_imports (topic_id, partition)
   SELECT _found.topic_id, generate_series(0, _partitions - 1)

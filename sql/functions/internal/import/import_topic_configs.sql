@@ -5,7 +5,7 @@
 --              of the source's brokers, or 'default'.
 -- Returns:   the configs that were dropped: an object of names and reasons.
 -- Errors:    none.
--- Tables:    topic_imports (written), and as save_topic_from_sql().
+-- Tables:    topic_imports (written), and as save_topic().
 --
 -- An inherited config becomes the topic's own if it decides which records the topic accepts and keeps, because these
 -- brokers may have other defaults. min.insync.replicas and the like describe the source's brokers instead.
@@ -27,7 +27,7 @@ BEGIN
    WHERE c.value ->> 'origin' = 'topic'
       OR c.key IN ('cleanup.policy', 'retention.ms', 'retention.bytes')
       OR (c.key = 'message.timestamp.after.max.ms' AND c.value ->> 'value' <> '3600000')  -- unlimited before Kafka 4.0
-      OR (c.value ->> 'origin' = 'broker' AND r.column_name IS NOT NULL AND c.key <> 'min.insync.replicas');
+      OR (c.value ->> 'origin' = 'broker' AND r.effect = 'enforced' AND c.key !~ '^(min[.]insync|compression)');
   IF _wanted = _import.source_configs THEN
     RETURN _dropped;
   END IF;
@@ -38,7 +38,7 @@ BEGIN
   LOOP
     _dropped := _dropped - _name;
     BEGIN
-      PERFORM save_topic_from_sql(_topic, false, NULL, jsonb_build_object(_name, _wanted -> _name));
+      PERFORM save_topic(_topic, 'alter', _configs => jsonb_build_object(_name, _wanted -> _name));
     EXCEPTION WHEN SQLSTATE 'PC001' THEN
       GET STACKED DIAGNOSTICS _detail = PG_EXCEPTION_DETAIL;
       _dropped := _dropped || jsonb_build_object(_name, coalesce(_detail::jsonb ->> 'reason', SQLERRM || ' ' || _detail));

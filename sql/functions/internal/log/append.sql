@@ -29,29 +29,28 @@
 --              duplicate             last_offset is the original offset of the last record, or -1 if it had none;
 --              too_many_delayed      expected_value is max_delayed_records_per_topic;
 --              storage_limit         current_value bytes are in use, and max_storage_bytes is expected_value;
---              appended              base_offset, last_offset, appended_count, appended_at; current_value is the
---                                    session's log epoch, and expected_value is 1 if the records are above the high
---                                    watermark. last_offset is -1 if a record was delayed (delay_records()).
+--              appended              base_offset, last_offset, appended_count, appended_at, is_above_watermark, and
+--                                    the session's log_epoch. last_offset is -1 if a record was delayed (delay_records()).
 --                                    earliest_offset is the log start offset, or NULL if all records were delayed.
 -- Errors:    PC002 if _strict, for any status but appended, duplicate and partition_locked: MESSAGE = status,
 --            DETAIL = JSON {"current", "expected"};
 --            invalid_parameter_value if _payloads does not have _record_count elements, or the log or partition is
---            NULL; as fail_below_log_start() and fail_disk_full().
+--            NULL; as prepare_append().
 -- Tables:    topic_definitions, partition_states, producer_states (read), newest_batches (read, written),
---            record_batches (read), retention_schedule (written if the partition was idle), and as
---            record_epoch_end() and set_watermark().
+--            record_batches (read), and as prepare_append().
 --
 -- At READ COMMITTED each statement of a VOLATILE function takes a new snapshot, so statements after the partition lock
 -- see the commit of its previous holder. The lock is held until the commit is visible, so offsets are dense and become
 -- visible in order. No row is updated or locked, except by delay_records().
 CREATE OR REPLACE FUNCTION pgcursus_internal.append(
   _log_id bigint, _revision bigint, _partition int, _record_count int, _byte_count int,
-  _idempotent boolean, _require_isr boolean, _min_insync int, _strict boolean,
-  _producer_id text, _producer_epoch bigint, _first_sequence bigint, _last_sequence bigint,
-  _payloads bytea[], _keys bytea[], _timestamps bigint[], _sequences bigint[],
-  _producer_ids text[], _producer_epochs bigint[], _event_types text[],
-  _schema_versions bigint[], _aggregate_versions bigint[], _metadata text[],
-  _event_ids text[], _payload_digests text[], _transaction_id bigint DEFAULT NULL,
+  _idempotent boolean DEFAULT false, _require_isr boolean DEFAULT false, _min_insync int DEFAULT 1,
+  _strict boolean DEFAULT false, _producer_id text DEFAULT NULL, _producer_epoch bigint DEFAULT NULL,
+  _first_sequence bigint DEFAULT NULL, _last_sequence bigint DEFAULT NULL, _payloads bytea[] DEFAULT NULL,
+  _keys bytea[] DEFAULT NULL, _timestamps bigint[] DEFAULT NULL, _sequences bigint[] DEFAULT NULL,
+  _producer_ids text[] DEFAULT NULL, _producer_epochs bigint[] DEFAULT NULL, _event_types text[] DEFAULT NULL,
+  _schema_versions bigint[] DEFAULT NULL, _aggregate_versions bigint[] DEFAULT NULL, _metadata text[] DEFAULT NULL,
+  _event_ids text[] DEFAULT NULL, _payload_digests text[] DEFAULT NULL, _transaction_id bigint DEFAULT NULL,
   _headers bytea[] DEFAULT NULL, _whole boolean DEFAULT false, _max_timestamp bigint DEFAULT NULL,
   _deliver_times bigint[] DEFAULT NULL, _compression int DEFAULT NULL, _packed bytea DEFAULT NULL,
   _packed_timestamp bigint DEFAULT NULL, _timestamp_starts int[] DEFAULT NULL, _follows_failure boolean DEFAULT false)
@@ -82,8 +81,7 @@ DECLARE
   _first_epoch      int;
   _delayed_count    int;
   _packed_skip      int;
-  -- Set by check_log_epoch() on a broker's connection; NULL on any other.
-  _log_epoch        CONSTANT int := nullif(current_setting('pgcursus.log_epoch', true), '')::int;
+  _is_above         boolean;
 BEGIN
   IF (cardinality(_payloads) IS DISTINCT FROM _record_count AND _packed IS NULL) OR _record_count < 1 THEN
     RAISE EXCEPTION USING ERRCODE = 'invalid_parameter_value',
@@ -99,11 +97,11 @@ BEGIN
       RAISE EXCEPTION USING ERRCODE = 'invalid_parameter_value',
         MESSAGE = 'log and partition must not be null';
     END IF;
-    RETURN ROW('partition_locked', NULL, NULL, 0, NULL, NULL, NULL, NULL)::append_result;
+    RETURN not_appended('partition_locked');
   END IF;
 
   SELECT t.revision, t.partition_count, t.replication_factor,
-         CASE WHEN t.uses_configs AND t.min_in_sync_replicas > 1
+         CASE WHEN t.min_in_sync_replicas > 1 AND NOT t.has_strict_minimum
               THEN required_replicas(t.min_in_sync_replicas, t.replication_factor, _min_insync)
               ELSE coalesce(t.min_in_sync_replicas, _min_insync) END,
          t.stamps_on_append, t.is_importing
@@ -232,7 +230,8 @@ BEGIN
 
   -- Callers without a revision move records that were accepted earlier, or have called check_storage_limit().
   IF pg_sequence_last_value('storage_over_limit') > 0 AND _revision IS NOT NULL AND _status = 'appended' THEN
-    IF NOT is_exempt_from_storage_limit(_log_id, _keys, _payloads) THEN
+    -- Compaction ignores the tombstones of a transaction that is not idempotent.
+    IF (_transaction_id IS NOT NULL AND NOT _idempotent) OR NOT is_exempt_from_storage_limit(_log_id, _keys, _payloads) THEN
       _status := 'storage_limit';
       SELECT pg_sequence_last_value('storage_used'), l.max_storage_bytes INTO _current_value, _expected_value FROM broker_limits l;
     END IF;
@@ -242,32 +241,20 @@ BEGIN
       RAISE EXCEPTION USING ERRCODE = 'PC002', MESSAGE = _status::text,
         DETAIL = jsonb_build_object('current', _current_value, 'expected', _expected_value)::text;
     END IF;
-    RETURN ROW(_status, NULL, _last_offset, 0, NULL, _current_value, _expected_value, NULL)::append_result;
+    RETURN not_appended(_status, _current_value, _expected_value, _last_offset);
   END IF;
 
-  IF to_regclass('pgcursus_internal.disk_reserve') IS NULL THEN
-    PERFORM fail_disk_full();
-  END IF;
   IF _delayed_count > 0 THEN
     RETURN delay_records(
-      _log_id, _revision, _partition, _deliver_times, CASE WHEN _idempotent THEN _producer_id END, _producer_epoch,
-      _first_sequence, _last_sequence, _payloads, _keys, _timestamps, _event_types, _schema_versions, _aggregate_versions,
-      _metadata, _event_ids, _payload_digests, _headers);
+      _log_id, _revision, _partition, _deliver_times, _producer_id => CASE WHEN _idempotent THEN _producer_id END,
+      _producer_epoch => _producer_epoch, _first_sequence => _first_sequence, _last_sequence => _last_sequence,
+      _payloads => _payloads, _keys => _keys, _timestamps => _timestamps, _event_types => _event_types,
+      _schema_versions => _schema_versions, _aggregate_versions => _aggregate_versions, _metadata => _metadata,
+      _event_ids => _event_ids, _payload_digests => _payload_digests, _headers => _headers);
   END IF;
-  IF _base_offset < _earliest_offset THEN
-    PERFORM fail_below_log_start(_log_id, _partition, _base_offset, _earliest_offset);
-  END IF;
-  IF _log_epoch IS NULL THEN
-    PERFORM record_epoch_end(_log_id, _partition, _base_offset);
-  END IF;
-  IF current_setting('synchronous_standby_names') <> '' THEN
-    _expected_value := set_watermark(_log_id, _partition, _base_offset)::int::bigint;
-  END IF;
+  _is_above := prepare_append(_log_id, _partition, _base_offset, _earliest_offset, _last_at);
   _last_offset := _base_offset + _record_count - 1;
   _appended_at := clock_timestamp();
-  IF is_partition_idle(_last_at, _appended_at) THEN
-    PERFORM schedule_retention(_log_id, _partition);
-  END IF;
   -- LogAppendTime. A broker, which passes a revision, has already dropped the timestamps, because it caches the records
   -- as it sent them.
   IF _is_stamped AND _revision IS NULL THEN
@@ -292,7 +279,7 @@ BEGIN
     _aggregate_versions, _metadata, _event_ids, _payload_digests, _transaction_id, _headers,
     _max_timestamp, greatest(_peak_timestamp, _max_timestamp), _compression::smallint, _packed, _packed_timestamp,
     _packed_skip, _timestamp_starts);
-  RETURN ROW('appended', _base_offset, _last_offset, _record_count, _appended_at,
-             greatest(_log_epoch, _first_epoch), _expected_value, _earliest_offset)::append_result;
+  RETURN ROW('appended', _base_offset, _last_offset, _record_count, _appended_at, NULL, NULL, _earliest_offset,
+             greatest(nullif(current_setting('pgcursus.log_epoch', true), '')::int, _first_epoch), _is_above)::append_result;
 END
 $$;

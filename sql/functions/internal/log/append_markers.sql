@@ -4,9 +4,9 @@
 --            _commit  true: commit markers; false: abort markers;
 --            _resolved  whether these markers complete the transaction.
 -- Returns:   the new end offset of each partition; 0 if its log has been removed.
--- Errors:    as fail_below_log_start().
+-- Errors:    as prepare_append().
 -- Tables:    topic_definitions, partition_states (read), record_batches (read, written),
---            transaction_partitions, stable_offset_floors, retention_schedule (written).
+--            transaction_partitions, stable_offset_floors (written), and as prepare_append().
 --
 -- Readers build the control record from the stored kind, transaction and producer epoch, which is also the coordinator
 -- epoch.
@@ -22,7 +22,6 @@ DECLARE
                               _transaction.producer_epoch,
                               CASE WHEN _commit THEN 'commit' ELSE 'abort' END);
   _end_offsets bigint[];
-  _paused      int[];  -- array indexes
 BEGIN
   FOR _i IN 1 .. cardinality(_log_ids) LOOP
     PERFORM pg_advisory_xact_lock(partition_lock_key(_log_ids[_i], _partitions[_i]));
@@ -35,13 +34,13 @@ BEGIN
   -- One statement after all locks, so that it sees the commits of their previous holders.
   WITH ends AS MATERIALIZED (
     SELECT u.ordinal, u.log_id, u.partition,
-           CASE WHEN (SELECT t.log_id FROM topic_definitions t WHERE t.log_id = u.log_id) IS NULL THEN -1
-                WHEN l.end_offset < l.earliest_offset
-                THEN fail_below_log_start(u.log_id, u.partition, l.end_offset, l.earliest_offset)
-                ELSE l.end_offset
-           END AS marker_offset,
-           l.peak_timestamp, clock_timestamp() AS appended_at, l.appended_at AS last_at
+           CASE WHEN t.log_id IS NULL THEN -1 ELSE l.end_offset END AS marker_offset,
+           CASE WHEN t.log_id IS NOT NULL
+                THEN prepare_append(u.log_id, u.partition, l.end_offset, l.earliest_offset, l.appended_at,
+                                    _uses_reserve => true) END,
+           l.peak_timestamp, clock_timestamp() AS appended_at
       FROM unnest(_log_ids, _partitions) WITH ORDINALITY AS u (log_id, partition, ordinal)
+      LEFT JOIN LATERAL (SELECT d.log_id FROM topic_definitions d WHERE d.log_id = u.log_id LIMIT 1) t ON true
       LEFT JOIN LATERAL partition_tail(u.log_id, u.partition) l ON true),
   markers AS (
     INSERT INTO newest_batches (
@@ -62,18 +61,7 @@ BEGIN
       FROM ends e
      WHERE p.transaction_id = _transaction.transaction_id AND p.log_id = e.log_id
        AND p.partition = e.partition)
-  SELECT array_agg(e.marker_offset + 1 ORDER BY e.ordinal),
-         array_agg(e.ordinal::int) FILTER (WHERE e.marker_offset >= 0 AND is_partition_idle(e.last_at, e.appended_at))
-    INTO _end_offsets, _paused
-    FROM ends e;
-  IF current_setting('synchronous_standby_names') <> '' THEN
-    PERFORM set_watermark(m.log_id, m.partition, m.end_offset - 1)
-       FROM unnest(_log_ids, _partitions, _end_offsets) AS m (log_id, partition, end_offset)
-      WHERE m.end_offset > 0;
-  END IF;
-  IF _paused IS NOT NULL THEN
-    PERFORM schedule_retention(_log_ids[p], _partitions[p]) FROM unnest(_paused) p;
-  END IF;
+  SELECT array_agg(e.marker_offset + 1 ORDER BY e.ordinal) INTO _end_offsets FROM ends e;
   RETURN _end_offsets;
 END
 $$;

@@ -1,9 +1,9 @@
--- required_replicas: the in-sync replicas that acks=all requires on a topic with Kafka's configs.
+-- required_replicas: the in-sync replicas that acks=all requires on a topic, unless it sets pgcursus.min.insync.strict.
 --
 -- Arguments: _minimum, _replication_factor  the topic's own min.insync.replicas and replication factor;
 --            _broker_minimum  the broker's min_insync_replicas.
 -- Returns:   the minimum, but at most the number of replicas that exist, as in Kafka 4 (KIP-966). A database without
---            synchronous standbys has one; set_topic_configs() warns about that. An operator who has raised
+--            synchronous standbys has one; warn_of_unmet_minimum() warns about that. An operator who has raised
 --            _broker_minimum expects a standby, so that much is required even then.
 CREATE OR REPLACE FUNCTION pgcursus_internal.required_replicas(_minimum int, _replication_factor int, _broker_minimum int)
 RETURNS int

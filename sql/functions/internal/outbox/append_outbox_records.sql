@@ -72,10 +72,11 @@ BEGIN
     END IF;
     IF NOT _is_held THEN
       _result := append(
-        _batch.log_id, NULL, _batch.partition, _batch.record_count, _batch.byte_count, false, false, 1, false,
-        NULL, NULL, NULL, NULL, _batch.payloads, _batch.keys, _batch.timestamps, NULL, NULL, NULL,
-        _batch.event_types, _batch.schema_versions, _batch.aggregate_versions, _batch.metadata, _batch.event_ids,
-        _batch.payload_digests, _headers => _batch.headers);
+        _batch.log_id, NULL, _batch.partition, _batch.record_count, _batch.byte_count, _payloads => _batch.payloads,
+        _keys => _batch.keys, _timestamps => _batch.timestamps, _event_types => _batch.event_types,
+        _schema_versions => _batch.schema_versions, _aggregate_versions => _batch.aggregate_versions,
+        _metadata => _batch.metadata, _event_ids => _batch.event_ids, _payload_digests => _batch.payload_digests,
+        _headers => _batch.headers);
       IF _result.status = 'appended' THEN
         _moved.end_offset := _result.last_offset + 1;
         _moved.record_count := _result.appended_count;

@@ -5,8 +5,9 @@
 -- Errors:    as publish_batch().
 -- Tables:    as enqueue_records().
 CREATE OR REPLACE FUNCTION pgcursus_internal.enqueue_record_batch(
-  _topic text, _keys bytea[], _payloads bytea[], _partition int, _event_types text[], _metadata text[],
-  _created_at timestamptz[], _headers jsonb[], _idempotency_keys text[])
+  _topic text, _keys bytea[], _payloads bytea[], _partition int DEFAULT NULL, _event_types text[] DEFAULT NULL,
+  _metadata text[] DEFAULT NULL, _created_at timestamptz[] DEFAULT NULL, _headers jsonb[] DEFAULT NULL,
+  _idempotency_keys text[] DEFAULT NULL)
 RETURNS bigint
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp

@@ -56,12 +56,13 @@ BEGIN
     END IF;
     IF _is_now THEN
       _result := append(
-        _target, NULL, 0, 1, _letter.byte_count, false, false, 1, false, NULL, NULL, NULL, NULL, ARRAY[_letter.payload],
-        nullif(ARRAY[_letter.key], '{NULL}'), ARRAY[_letter.unix_ms], NULL, NULL, NULL,
-        nullif(ARRAY[_letter.event_type], '{NULL}'), nullif(ARRAY[_letter.schema_version], '{NULL}'),
-        nullif(ARRAY[_letter.aggregate_version], '{NULL}'), nullif(ARRAY[_letter.metadata], '{NULL}'),
-        nullif(ARRAY[_letter.event_id], '{NULL}'), nullif(ARRAY[_letter.payload_digest], '{NULL}'),
-        _headers => ARRAY[_letter.headers]);
+        _target, NULL, 0, 1, _letter.byte_count, _payloads => ARRAY[_letter.payload], _headers => ARRAY[_letter.headers],
+        _keys => nullif(ARRAY[_letter.key], '{NULL}'), _timestamps => ARRAY[_letter.unix_ms],
+        _event_types => nullif(ARRAY[_letter.event_type], '{NULL}'), _metadata => nullif(ARRAY[_letter.metadata], '{NULL}'),
+        _schema_versions => nullif(ARRAY[_letter.schema_version], '{NULL}'),
+        _aggregate_versions => nullif(ARRAY[_letter.aggregate_version], '{NULL}'),
+        _event_ids => nullif(ARRAY[_letter.event_id], '{NULL}'),
+        _payload_digests => nullif(ARRAY[_letter.payload_digest], '{NULL}'));
       _is_now := _result.status = 'appended';  -- after a rejection, use the outbox
     END IF;
     IF NOT _is_now THEN

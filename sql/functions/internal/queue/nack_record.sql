@@ -51,7 +51,7 @@ BEGIN
       RETURN;
     END IF;
     IF NOT EXISTS (SELECT FROM topic_definitions t WHERE t.name = _target) THEN
-      PERFORM pg_advisory_xact_lock(partition_lock_key(0, 0));  -- as upsert_topic(), for the limits
+      PERFORM pg_advisory_xact_lock(partition_lock_key(0, 0));  -- as save_topic(), for the limits
     END IF;
     PERFORM set_config('pgcursus.ends_soon', 'on', true);
     PERFORM copy_dead_letters(_log_id, _partition, int8multirange(int8range(_offset, _offset + 1)), _suffix, _headers);

@@ -17,7 +17,7 @@ BEGIN
     RETURN true;
   END IF;
   _segment := segment_at(_topic.log_id, _partition, _offset);
-  IF segment_time(_segment, true, _now) > _now - bounded_interval(_topic.min_compaction_lag_ms) THEN
+  IF segment_time(_segment, _now) > _now - bounded_interval(_topic.min_compaction_lag_ms) THEN
     PERFORM record_clock_step(_segment);
     RETURN false;
   END IF;

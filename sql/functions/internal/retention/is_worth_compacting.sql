@@ -5,11 +5,9 @@
 -- Returns:   true when tombstones are overdue; or when there is something to remove, and either the dirty ratio or
 --            max.compaction.lag.ms is reached.
 -- Errors:    none.
--- Tables:    log_segments, record_batches, latest_keys, latest_producers (read).
+-- Tables:    log_segments, record_batches (read).
 --
--- If the topic uses Kafka's configs or sets the ratio, the ratio is the share of bytes that no pass has seen yet. For
--- other topics it is the share of removable bytes: the newest record of each key stays, and so does the newest of each
--- producer.
+-- As in Kafka, the dirty ratio is the share of bytes that no pass has seen yet.
 CREATE OR REPLACE FUNCTION pgcursus_internal.is_worth_compacting(
   _topic pgcursus_internal.topic_definitions, _cleaner pgcursus_internal.cleaner_states, _dirty_ratio double precision)
 RETURNS boolean
@@ -20,7 +18,7 @@ DECLARE
   _now       CONSTANT timestamptz := clock_timestamp();
   _ratio     CONSTANT double precision := coalesce(_topic.min_cleanable_dirty_ratio, _dirty_ratio);
   _is_dirty  CONSTANT boolean := _cleaner.cleaned_offset < _cleaner.indexed_offset;
-  _removable bigint := _cleaner.keyed_bytes - _cleaner.latest_bytes;
+  _removable CONSTANT bigint := _cleaner.keyed_bytes - _cleaner.latest_bytes;
   _cleanable bigint;
   _dirty     bigint;
 BEGIN
@@ -43,23 +41,10 @@ BEGIN
   SELECT _cleaner.closed_bytes - coalesce(sum(s.byte_count), 0)::bigint INTO _cleanable
     FROM log_segments s
    WHERE s.log_id = _cleaner.log_id AND s.partition = _cleaner.partition AND s.base_offset >= _cleaner.indexed_offset;
-  IF _topic.uses_configs OR _topic.min_cleanable_dirty_ratio IS NOT NULL THEN
-    SELECT coalesce(sum(s.byte_count), 0)::bigint INTO _dirty
-      FROM log_segments s
-     WHERE s.log_id = _cleaner.log_id AND s.partition = _cleaner.partition
-       AND _is_dirty AND s.end_offset > _cleaner.cleaned_offset AND s.base_offset < _cleaner.indexed_offset;
-    RETURN _dirty > _ratio * _cleanable;
-  END IF;
-  IF _removable < _ratio * _cleanable THEN
-    RETURN false;
-  END IF;
-  SELECT _removable - coalesce(sum(p.byte_count), 0) INTO _removable
-    FROM latest_producers p
-   WHERE p.log_id = _cleaner.log_id AND p.partition = _cleaner.partition AND p.record_key IS NOT NULL
-     AND EXISTS (SELECT
-                   FROM latest_keys k
-                  WHERE k.log_id = _cleaner.log_id AND k.partition = _cleaner.partition
-                    AND k.record_key = p.record_key AND k.record_offset > p.record_offset);
-  RETURN _removable > 0 AND _removable >= _ratio * _cleanable;
+  SELECT coalesce(sum(s.byte_count), 0)::bigint INTO _dirty
+    FROM log_segments s
+   WHERE s.log_id = _cleaner.log_id AND s.partition = _cleaner.partition
+     AND _is_dirty AND s.end_offset > _cleaner.cleaned_offset AND s.base_offset < _cleaner.indexed_offset;
+  RETURN _dirty > _ratio * _cleanable;
 END
 $$;

@@ -29,7 +29,7 @@ BEGIN
     SELECT b.last_offset, b.byte_count, b.appended_at,
            CASE WHEN b.timestamps IS NOT NULL AND b.max_timestamp > 0
                 THEN least(b.max_timestamp - (date_part('epoch', b.appended_at) * 1000)::bigint,
-                           coalesce(_topic.max_ahead_ms, 3600000)) END AS lead_ms
+                           coalesce((_topic.configs ->> 'message.timestamp.after.max.ms')::bigint, 3600000)) END AS lead_ms
       FROM record_batches b
      WHERE b.log_id = cleaner.log_id AND b.partition = cleaner.partition
        AND b.base_offset >= cleaner.measured_offset

@@ -22,13 +22,12 @@ AS $$
                     OR (u.active_since IS NOT NULL AND u.last_appended_at > _now)
                     OR EXISTS (SELECT FROM pgcursus_internal.queue_holds h WHERE h.log_id = _log_id AND h.partition = _partition)
                     OR (oldest.byte_count IS NOT NULL
-                        AND (pgcursus_internal.exceeds_size_limit(u.closed_bytes + u.active_bytes, oldest.byte_count,
-                                                         r.size_limit, r.size_is_floor)
+                        AND (u.closed_bytes + u.active_bytes - oldest.byte_count >= r.size_limit
                              OR pgcursus_internal.has_clock_stepped(oldest.segment, _now)))
                   THEN '-infinity'
                   ELSE least(pgcursus_internal.roll_time(t, u, _roll_ms),
-                             pgcursus_internal.active_expiry(u, r.period, r.by_record_time, r.size_limit, r.size_is_floor),
-                             pgcursus_internal.segment_time(oldest.segment, r.by_record_time, _now) + r.period)
+                             pgcursus_internal.active_expiry(u, r.period, r.size_limit),
+                             pgcursus_internal.segment_time(oldest.segment, _now) + r.period)
              END),
          max(l.appended_at),
          ARRAY(SELECT a.due_at

@@ -7,8 +7,8 @@
 -- Tables:    log_segments (written), transaction_partitions (read), and as partition_tail(), advance_log_start(),
 --            record_clock_step() and hold_for_queues().
 --
--- It never passes the last stable offset, the high watermark or a queue's unsettled job. If the limits are Kafka topic
--- configs, an active segment that has expired as a whole is rolled and removed too.
+-- It never passes the last stable offset, the high watermark or a queue's unsettled job. An active segment that
+-- has expired as a whole is rolled and removed too.
 CREATE OR REPLACE FUNCTION pgcursus_internal.retire_segments(
   _topic pgcursus_internal.topic_definitions, _cleaner pgcursus_internal.cleaner_states, _earliest bigint, _hours bigint, _bytes bigint,
   _is_measured boolean, OUT cleaner pgcursus_internal.cleaner_states, OUT earliest bigint, OUT more boolean)
@@ -35,8 +35,7 @@ BEGIN
     PERFORM end_queue_holds(cleaner.log_id, cleaner.partition, 'retention');
     RETURN;
   END IF;
-  IF _is_measured
-     AND active_expiry(cleaner, _rules.period, _rules.by_record_time, _rules.size_limit, _rules.size_is_floor) < _now THEN
+  IF _is_measured AND active_expiry(cleaner, _rules.period, _rules.size_limit) < _now THEN
     cleaner := close_segment(cleaner);
   END IF;
   _stable := least((SELECT x.first_offset FROM first_unstable_offset(cleaner.log_id, cleaner.partition) x),
@@ -51,8 +50,8 @@ BEGIN
      LIMIT _limit
   LOOP
     IF _segment.end_offset > _stable
-       OR (segment_time(_segment, _rules.by_record_time, _now) + _rules.period >= _now
-           AND NOT exceeds_size_limit(_size, _segment.byte_count, _rules.size_limit, _rules.size_is_floor)) THEN
+       OR (segment_time(_segment, _now) + _rules.period >= _now
+           AND (_size - _segment.byte_count >= _rules.size_limit) IS NOT TRUE) THEN
       PERFORM record_clock_step(_segment);
       EXIT;
     END IF;

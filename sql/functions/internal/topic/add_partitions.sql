@@ -1,14 +1,13 @@
 -- add_partitions: increases a topic's partition count.
 --
 -- Arguments: _topic; _partitions  the new count; _validate_only  check the request but change nothing;
---            _max_partitions_per_topic, _max_partitions  the broker's limits;
+--            _defaults  as in save_topic();
 --            _assignments  as in assign_replicas(), for the new partitions; or NULL.
 -- Returns:   nothing.
--- Errors:    PC001 topic_not_found {topic}, topic_rejected {topic, reason}, and as upsert_topic().
--- Tables:    as upsert_topic().
+-- Errors:    PC001 topic_not_found {topic}, topic_rejected {topic, reason}, and as save_topic().
+-- Tables:    as save_topic().
 CREATE OR REPLACE FUNCTION pgcursus_internal.add_partitions(
-  _topic text, _partitions int, _validate_only boolean, _max_partitions_per_topic bigint, _max_partitions bigint,
-  _assignments jsonb DEFAULT NULL)
+  _topic text, _partitions int, _validate_only boolean, _defaults jsonb, _assignments jsonb)
 RETURNS void
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
@@ -33,17 +32,7 @@ BEGIN
   IF _reason IS NOT NULL THEN
     PERFORM raise_error('topic_rejected', jsonb_build_object('topic', _topic, 'field', 'assignments', 'reason', _reason));
   END IF;
-  BEGIN
-    PERFORM FROM upsert_topic(_topic, _partitions, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL,
-                              NULL, 1, 'delete', 9223372036854775807, _max_partitions_per_topic, _max_partitions);
-    IF _assignments IS NOT NULL THEN
-      PERFORM assign_replicas(_topic, _assignments);
-    END IF;
-    IF _validate_only THEN
-      RAISE EXCEPTION USING ERRCODE = 'PC003';  -- rolls back the block
-    END IF;
-  EXCEPTION WHEN SQLSTATE 'PC003' THEN
-    NULL;
-  END;
+  PERFORM save_topic(_topic, 'alter', jsonb_build_object('partitions', _partitions), _defaults => _defaults,
+                     _assignments => _assignments, _validate_only => _validate_only);
 END
 $$;

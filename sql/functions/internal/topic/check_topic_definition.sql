@@ -1,74 +1,82 @@
--- check_topic_definition: validates the definition that a CREATE request would produce.
+-- check_topic_definition: checks that the settings of a topic fit each other, and what exists.
 --
--- Arguments: _current  the existing definition, or NULL; _wanted  the new one;
---            _given_minimum  the request's min_in_sync_replicas, or NULL.
--- Returns:   nothing.
--- Errors:    PC001, in this order: invalid_min_in_sync_replicas, topic_rejected (from check_no_leftovers(), fewer
---            partitions, a changed immutable field, a new key mapping with aggregate_replay), invalid_topic_policy
---            (negative retention, compaction of an event-sourced or packed topic), topic_rejected
---            (aggregate_replay without event_sourcing and idempotent).
--- Tables:    as check_no_leftovers().
+-- Arguments: _current  the existing definition, or NULL; _wanted  the new one, without its generated columns.
+-- Errors:    PC001, in this order: invalid_min_in_sync_replicas {value, replication_factor}, topic_rejected {topic, reason},
+--            and as reject_topic_setting().
+-- Tables:    group_definitions, group_members, connector_definitions (read).
 CREATE OR REPLACE FUNCTION pgcursus_internal.check_topic_definition(
-  _current pgcursus_internal.topic_definitions, _wanted pgcursus_internal.topic_definitions, _given_minimum bigint)
+  _current pgcursus_internal.topic_definitions, _wanted pgcursus_internal.topic_definitions)
 RETURNS void
 LANGUAGE plpgsql STABLE
-SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
 DECLARE
-  _changed text;
+  _configs CONSTANT jsonb := _wanted.configs;
+  _is_new  CONSTANT boolean := _current.topic_id IS NULL;
+  _format  CONSTANT text := 'pgcursus.storage.format';
   _reason  text;
-  _replicas int;
 BEGIN
-  _replicas := _wanted.replication_factor;
-  IF _given_minimum > _replicas THEN
+  -- Kafka accepts a minimum above the replication factor; see required_replicas().
+  IF (_configs ->> 'pgcursus.min.insync.strict')::boolean
+     AND (_configs ->> 'min.insync.replicas')::int > _wanted.replication_factor THEN
     PERFORM raise_error('invalid_min_in_sync_replicas', jsonb_build_object(
-      'value', _given_minimum, 'replication_factor', _replicas));
-  END IF;
-  IF _current.topic_id IS NULL THEN
-    PERFORM check_no_leftovers(_wanted.name);
+      'value', (_configs ->> 'min.insync.replicas')::int, 'replication_factor', _wanted.replication_factor));
   END IF;
 
-  _changed := CASE
-    WHEN _wanted.replication_factor <> _current.replication_factor THEN 'replication_factor'
-    WHEN _wanted.idempotent <> _current.idempotent THEN 'idempotent'
-    WHEN _wanted.event_sourcing <> _current.event_sourcing THEN 'event_sourcing'
-    WHEN _wanted.aggregate_replay <> _current.aggregate_replay THEN 'aggregate_replay'
-  END;
   _reason := CASE
+    -- Deletion leaves no such group, but a restored or repaired database may have one.
+    WHEN _is_new THEN
+      (SELECT format('lifecycle cleanup is pending: group %s belongs to a deleted topic of this name', min(g.name))
+         FROM group_definitions g
+        WHERE g.registered AND g.topics @> ARRAY[_wanted.name]
+       HAVING count(*) > 0)
     WHEN _wanted.partition_count < _current.partition_count THEN
-      format('partitions cannot be decreased from %s to %s', _current.partition_count,
-             _wanted.partition_count)
-    WHEN _changed IS NOT NULL THEN
-      format('%s cannot be changed after creation', _changed)
+      format('partitions cannot be decreased from %s to %s', _current.partition_count, _wanted.partition_count)
+    WHEN _wanted.replication_factor <> _current.replication_factor THEN 'replication_factor cannot be changed after creation'
+    WHEN _wanted.idempotent <> _current.idempotent THEN 'idempotent cannot be changed after creation'
+    WHEN _wanted.event_sourcing <> _current.event_sourcing THEN 'event_sourcing cannot be changed after creation'
+    WHEN _wanted.aggregate_replay <> _current.aggregate_replay THEN 'aggregate_replay cannot be changed after creation'
     WHEN _current.aggregate_replay AND _wanted.partition_count <> _current.partition_count THEN
       'partitions of an aggregate_replay topic cannot be changed'
     WHEN _current.aggregate_replay AND (_wanted.partitioner = 'murmur2') <> (_current.partitioner = 'murmur2') THEN
       'the partitioner of an aggregate_replay topic cannot be changed to or from murmur2'
   END;
   IF _reason IS NOT NULL THEN
-    PERFORM raise_error('topic_rejected',
-                   jsonb_build_object('topic', _wanted.name, 'reason', _reason));
+    PERFORM raise_error('topic_rejected', jsonb_build_object('topic', _wanted.name, 'reason', _reason));
+  ELSIF _wanted.is_packed <> _current.is_packed THEN
+    PERFORM reject_topic_setting(_format, '%s of topic "%s" cannot be changed after creation', _format, _wanted.name);
+  ELSIF _wanted.cleanup_policy <> 'delete' AND (_wanted.event_sourcing OR _wanted.is_packed) THEN
+    PERFORM reject_topic_setting('cleanup_policy', 'cleanup_policy of %s must be delete', CASE
+      WHEN _wanted.is_packed THEN format('a topic with %s=packed', _format) ELSE 'an event_sourcing topic' END);
+  ELSIF _wanted.aggregate_replay AND NOT (_wanted.event_sourcing AND _wanted.idempotent) THEN
+    PERFORM raise_error('topic_rejected', jsonb_build_object(
+      'topic', _wanted.name, 'reason', 'aggregate_replay requires event_sourcing and idempotent'));
+  ELSIF (_configs ->> 'min.compaction.lag.ms')::bigint > (_configs ->> 'max.compaction.lag.ms')::bigint THEN
+    PERFORM reject_topic_setting(
+      'min.compaction.lag.ms', 'min.compaction.lag.ms (%s) must not be greater than max.compaction.lag.ms (%s)',
+      _configs ->> 'min.compaction.lag.ms', _configs ->> 'max.compaction.lag.ms');
+  ELSIF octet_length(_configs::text) > greatest(octet_length(_current.configs::text), 65536)
+        OR EXISTS (SELECT FROM jsonb_object_keys(_configs) k WHERE octet_length(k) NOT BETWEEN 1 AND 249) THEN
+    PERFORM reject_topic_setting('configs', 'configs must have names of 1 to 249 bytes and a total size of at most 64 KiB');
   END IF;
 
-  -- Other protocols can set retention_bytes to -1, so an unchanged negative value is allowed.
-  IF _wanted.retention_hours < 0
-     OR (_wanted.retention_bytes < 0 AND _wanted.retention_bytes IS DISTINCT FROM _current.retention_bytes) THEN
-    PERFORM raise_error('invalid_topic_policy', jsonb_build_object('reason', format(
-      '%s must not be negative',
-      CASE WHEN _wanted.retention_hours < 0 THEN 'retention_hours' ELSE 'retention_bytes' END)));
-  END IF;
-  IF _wanted.event_sourcing AND _wanted.cleanup_policy <> 'delete' THEN
-    PERFORM raise_error('invalid_topic_policy', jsonb_build_object(
-      'field', 'cleanup_policy', 'reason', 'an event_sourcing topic cannot be compacted'));
-  END IF;
-  IF _current.is_packed AND _wanted.cleanup_policy <> 'delete' THEN
-    PERFORM raise_error('invalid_topic_policy', jsonb_build_object(
-      'field', 'cleanup_policy', 'reason', 'a topic with pgcursus.storage.format=packed cannot be compacted'));
-  END IF;
-  IF _wanted.aggregate_replay AND NOT (_wanted.event_sourcing AND _wanted.idempotent) THEN
-    PERFORM raise_error('topic_rejected', jsonb_build_object(
-      'topic', _wanted.name,
-      'reason', 'aggregate_replay requires event_sourcing and idempotent'));
+  -- Share consumers and sinks can name a topic that does not exist yet. ensure_queue() and check_connector() reject them
+  -- if the topic comes first.
+  IF _is_new AND _wanted.is_packed THEN
+    _reason := coalesce(
+      CASE WHEN _wanted.event_sourcing THEN 'it holds event streams'
+           WHEN dead_letter_topic_name(_wanted.name, '') IS NULL THEN 'it is a dead-letter topic' END,
+      (SELECT format('share group "%s" subscribes to it', min(g.name))
+         FROM group_definitions g
+         JOIN group_members m USING (group_id)
+        WHERE g.selector = 'queue' AND _wanted.name = ANY (m.topics)
+       HAVING count(*) > 0),
+      (SELECT format('sink connector "%s" reads it', min(c.name))
+         FROM connector_definitions c
+        WHERE _wanted.name = ANY (sink_topics(c.config))
+       HAVING count(*) > 0));
+    IF _reason IS NOT NULL THEN
+      PERFORM reject_topic_setting(_format, 'topic "%s" cannot have %s=packed, because %s', _wanted.name, _format, _reason);
+    END IF;
   END IF;
 END
 $$;

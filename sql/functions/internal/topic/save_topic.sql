@@ -1,52 +1,99 @@
--- save_topic: creates or alters a topic from a settings object, for the console and the SQL API.
+-- save_topic: creates or changes a topic, for every protocol and the SQL API.
 --
--- Arguments: _is_new    true: the topic must not exist; false: it must exist;
---            _settings  partitions, partitioner, auth_policy, read_acl, write_acl, and the topic configs of
---              parse_topic_configs(). null restores the default, and omitted keys are unchanged;
---            the remaining arguments are as in upsert_topic().
--- Errors:    PC001 topic_exists {topic}, topic_not_found {topic}, topic_rejected {topic, reason},
---            invalid_topic_policy {reason}, and as upsert_topic() and set_topic_configs().
--- Tables:    as upsert_topic() and set_topic_configs().
+-- Arguments: _mode      create: the topic must not exist; alter: it must; replace: likewise, and omitted configs are
+--                       removed; upsert: either;
+--            _settings  as in create_topic(), and partitions. Omitted keys are unchanged, and null restores a default;
+--            _configs   further configs. Its keys never name a setting of another kind;
+--            _defaults  a broker's partitions, replication_factor, cleanup_policy and partitioner for a new topic, and
+--                       its max_topics, max_partitions_per_topic and max_partitions. NULL: topic_defaults, and no limits;
+--            _assignments    as in assign_replicas(), or NULL;
+--            _keeps_unknown  store configs that topic_config_rules() does not have;
+--            _validate_only  check the request but change nothing.
+-- Returns:   as topic_definition().
+-- Errors:    PC001 topic_exists {topic}, topic_not_found {topic}, topic_rejected {topic, reason}; as
+--            parse_topic_settings(), check_topic_definition(), check_topic_limits() and store_topic().
+-- Tables:    topic_defaults (read), topic_definitions (locked), and as store_topic().
+--
+-- A request that changes anything increments the revision. An advisory lock serializes those that can add partitions.
 CREATE OR REPLACE FUNCTION pgcursus_internal.save_topic(
-  _topic text, _is_new boolean, _settings jsonb, _default_replication_factor int, _default_cleanup_policy text,
-  _max_topics bigint, _max_partitions_per_topic bigint, _max_partitions bigint, _default_partitions int)
-RETURNS void
+  _topic text, _mode text, _settings jsonb DEFAULT '{}', _configs jsonb DEFAULT '{}', _defaults jsonb DEFAULT NULL,
+  _assignments jsonb DEFAULT NULL, _keeps_unknown boolean DEFAULT false, _validate_only boolean DEFAULT false)
+RETURNS SETOF pgcursus_internal.topic_description
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
 DECLARE
-  _partitions  CONSTANT text := _settings ->> 'partitions';
-  _partitioner CONSTANT text := topic_choice_setting(_settings, 'partitioner', '{murmur2,hash_key,round_robin}');
-  _auth_policy CONSTANT text := topic_choice_setting(_settings, 'auth_policy', '{open,deny_write,deny_read,acl}');
-  _read_acl    CONSTANT text[] := topic_acl_setting(_settings, 'read_acl');
-  _write_acl   CONSTANT text[] := topic_acl_setting(_settings, 'write_acl');
-  _parsed      record;
+  _change  record;
+  _current topic_definitions;
+  _wanted  topic_definitions;
+  _is_new  boolean;
 BEGIN
-  SELECT p.* INTO _parsed
-    FROM parse_topic_configs(_settings - '{partitions,partitioner,auth_policy,read_acl,write_acl}'::text[], _is_new) p;
-  IF _topic !~ '^[A-Za-z0-9._=-]{1,249}$' OR _topic IN ('.', '..') THEN
-    PERFORM raise_error('topic_rejected', jsonb_build_object(
-      'topic', _topic, 'reason', 'a topic name must have 1 to 249 characters from A-Z a-z 0-9 . _ - ='));
-  ELSIF _partitions !~ '^[1-9][0-9]{0,8}$' THEN
-    PERFORM raise_error('topic_rejected', jsonb_build_object('topic', _topic, 'reason', format(
-      'invalid number of partitions %s: expected an integer between 1 and %s', left(_partitions, 100),
-      least(_max_partitions_per_topic, 65536))));
+  PERFORM check_initial_rows();
+  _defaults := coalesce(_defaults, (SELECT to_jsonb(d) FROM topic_defaults d));
+  _change := parse_topic_settings(_topic, _settings, _configs, _mode = 'create', _keeps_unknown);
+  IF (_topic ~ '^[A-Za-z0-9._=-]{1,249}$' AND _topic NOT IN ('.', '..', '__consumer_offsets')) IS NOT TRUE THEN
+    PERFORM raise_error('topic_rejected', jsonb_build_object('topic', _topic, 'reason', CASE
+      WHEN _topic IS NULL THEN 'the topic name must not be null'
+      WHEN _topic = '__consumer_offsets' THEN 'the name is reserved for the broker'
+      ELSE 'a topic name must have 1 to 249 characters from A-Z a-z 0-9 . _ - =' END));
   END IF;
 
-  PERFORM pg_advisory_xact_lock(partition_lock_key(0, 0));  -- as in upsert_topic()
-  -- The row lock keeps a concurrent deletion from turning a change into a creation.
-  PERFORM FROM topic_definitions t WHERE t.name = _topic FOR NO KEY UPDATE;
-  IF FOUND = _is_new THEN
-    PERFORM raise_error(CASE WHEN _is_new THEN 'topic_exists' ELSE 'topic_not_found' END, jsonb_build_object('topic', _topic));
+  IF _mode IN ('create', 'upsert') OR _change.fields ? 'partition_count' THEN
+    PERFORM pg_advisory_xact_lock(partition_lock_key(0, 0));
   END IF;
-  PERFORM FROM upsert_topic(
-    _topic, _partitions::int, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, _partitioner, _auth_policy, _read_acl,
-    _write_acl, _default_replication_factor, _default_cleanup_policy, _max_topics, _max_partitions_per_topic,
-    _max_partitions, _default_partitions, 'murmur2');
-  IF _is_new THEN
-    PERFORM init_topic_configs(_topic, _parsed.columns, _parsed.configs, _default_cleanup_policy);
-  ELSE
-    PERFORM set_topic_configs(_topic, _parsed.columns, _parsed.configs, _default_cleanup_policy, false, false);
+  IF _mode = 'create' AND EXISTS (SELECT FROM topic_definitions t WHERE t.name = _topic) THEN
+    PERFORM raise_error('topic_exists', jsonb_build_object('topic', _topic));
   END IF;
+  SELECT t.* INTO _current FROM topic_definitions t WHERE t.name = _topic AND _mode <> 'create' FOR NO KEY UPDATE;
+  _is_new := NOT FOUND;
+  IF _is_new AND _mode IN ('alter', 'replace') THEN
+    PERFORM raise_error('topic_not_found', jsonb_build_object('topic', _topic));
+  ELSIF _is_new THEN
+    _change.fields := jsonb_build_object(
+      'name', _topic, 'partition_count', _defaults -> 'partitions', 'replication_factor', _defaults -> 'replication_factor',
+      'idempotent', false, 'event_sourcing', false, 'aggregate_replay', false, 'auth_policy', 'open', 'read_acl', '{}',
+      'write_acl', '{}', 'partitioner', coalesce(_defaults ->> 'partitioner', 'murmur2'), 'configs', jsonb '{}')
+      || _change.fields;
+  ELSIF _mode = 'upsert' AND _change.configs ->> 'cleanup.policy' = _current.cleanup_policy THEN
+    _change.configs := _change.configs - 'cleanup.policy';  -- restating an inherited policy changes nothing
+  END IF;
+
+  _wanted := jsonb_populate_record(_current, _change.fields);
+  IF _mode = 'replace' THEN
+    _wanted.configs := jsonb_build_object('pgcursus.storage.format', CASE WHEN _current.is_packed THEN 'packed' END);
+  END IF;
+  _wanted.configs := jsonb_strip_nulls(_wanted.configs || _change.configs);
+  IF _wanted.event_sourcing THEN  -- an aggregate is rebuilt from all its events
+    _wanted.configs := '{"retention.ms": "-1"}' || _wanted.configs;
+  END IF;
+  _wanted.is_packed := _wanted.configs @> '{"pgcursus.storage.format": "packed"}';
+  IF _is_new OR _mode = 'replace' OR _change.configs ? 'cleanup.policy' THEN
+    _wanted.cleanup_policy := CASE
+      WHEN NOT _wanted.configs ? 'cleanup.policy' THEN _defaults ->> 'cleanup_policy'
+      ELSE coalesce(nullif(concat_ws(',', substring(_wanted.configs ->> 'cleanup.policy' FROM 'delete'),
+                                     substring(_wanted.configs ->> 'cleanup.policy' FROM 'compact')), ''), 'none') END;
+  END IF;
+  PERFORM check_topic_definition(_current, _wanted);
+  IF _wanted.partition_count IS DISTINCT FROM _current.partition_count THEN
+    PERFORM check_topic_limits(
+      _topic, _is_new, _wanted.partition_count, _added => _wanted.partition_count - coalesce(_current.partition_count, 0),
+      _max_topics => (_defaults ->> 'max_topics')::bigint, _max_partitions => (_defaults ->> 'max_partitions')::bigint,
+      _max_partitions_per_topic => (_defaults ->> 'max_partitions_per_topic')::bigint);
+  END IF;
+
+  BEGIN
+    IF _wanted IS DISTINCT FROM _current THEN
+      PERFORM store_topic(_current, _wanted);
+    END IF;
+    IF _assignments IS NOT NULL THEN
+      PERFORM assign_replicas(_topic, _assignments);
+    END IF;
+    RETURN QUERY SELECT d.* FROM topic_definition(_topic) d;
+    IF _validate_only THEN
+      RAISE EXCEPTION USING ERRCODE = 'PC003';  -- rolls back the block but keeps the result
+    END IF;
+  EXCEPTION WHEN SQLSTATE 'PC003' THEN
+    NULL;
+  END;
 END
 $$;

@@ -9,11 +9,7 @@
 -- The topic gets a new log, whose partitions start at offset 0 in the next leader epoch. Locking is as in
 -- delete_topic().
 CREATE OR REPLACE FUNCTION pgcursus_internal.truncate_topic(_topic text, _expected_revision numeric)
-RETURNS TABLE (
-  topic text, log_id bigint, partition_count int, replication_factor int, idempotent boolean,
-  event_sourcing boolean, aggregate_replay boolean, min_in_sync_replicas int, cleanup_policy text,
-  retention_hours bigint, retention_bytes bigint, partitioner text, auth_policy text,
-  read_acl text, write_acl text, revision bigint, lifecycle_epoch bigint)
+RETURNS SETOF pgcursus_internal.topic_description
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER ROWS 1
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$

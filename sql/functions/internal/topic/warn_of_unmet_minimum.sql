@@ -9,7 +9,7 @@ AS $$
 DECLARE
   _required CONSTANT int := required_replicas(_topic.min_in_sync_replicas, _topic.replication_factor, 1);
 BEGIN
-  IF _topic.uses_configs AND _required < _topic.min_in_sync_replicas THEN
+  IF NOT _topic.has_strict_minimum AND _required < _topic.min_in_sync_replicas THEN
     RAISE WARNING 'topic "%" has min.insync.replicas=%, but acks=all requires only %: %', _topic.name,
       _topic.min_in_sync_replicas, _required,
       CASE WHEN has_synchronous_standbys() THEN 'that is its replication factor'

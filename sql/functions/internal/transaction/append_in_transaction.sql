@@ -19,10 +19,11 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.append_in_transaction(
   _log_id bigint, _revision bigint, _partition int, _record_count int, _byte_count int,
   _idempotent boolean, _require_isr boolean, _min_insync int, _strict boolean,
   _producer_id text, _producer_epoch bigint, _first_sequence bigint, _last_sequence bigint,
-  _payloads bytea[], _keys bytea[], _timestamps bigint[], _sequences bigint[],
-  _producer_ids text[], _producer_epochs bigint[], _event_types text[],
-  _schema_versions bigint[], _aggregate_versions bigint[], _metadata text[],
-  _event_ids text[], _payload_digests text[], _headers bytea[], _max_timestamp bigint, _whole boolean,
+  _payloads bytea[] DEFAULT NULL, _keys bytea[] DEFAULT NULL, _timestamps bigint[] DEFAULT NULL,
+  _sequences bigint[] DEFAULT NULL, _producer_ids text[] DEFAULT NULL, _producer_epochs bigint[] DEFAULT NULL,
+  _event_types text[] DEFAULT NULL, _schema_versions bigint[] DEFAULT NULL, _aggregate_versions bigint[] DEFAULT NULL,
+  _metadata text[] DEFAULT NULL, _event_ids text[] DEFAULT NULL, _payload_digests text[] DEFAULT NULL,
+  _headers bytea[] DEFAULT NULL, _max_timestamp bigint DEFAULT NULL, _whole boolean DEFAULT false,
   _compression int DEFAULT NULL, _packed bytea DEFAULT NULL, _packed_timestamp bigint DEFAULT NULL,
   _timestamp_starts int[] DEFAULT NULL, _follows_failure boolean DEFAULT false)
 RETURNS pgcursus_internal.append_result
@@ -39,7 +40,7 @@ DECLARE
      WHERE t.timed_out OR t.state NOT IN ('committed', 'aborted'));
 BEGIN
   IF NOT lock_transaction(_transactional_id, _log_id, _partition, _begins) THEN
-    RETURN ROW('transaction_locked', NULL, NULL, 0, NULL, NULL, NULL, NULL)::append_result;
+    RETURN not_appended('transaction_locked');
   END IF;
   SELECT p.producer_id, coalesce(p.session_epoch, p.producer_epoch) AS epoch, p.fenced, t.transaction_id, t.state,
          t.timed_out OR (t.state = 'open' AND t.deadline <= clock_timestamp()) AS is_late
@@ -71,10 +72,14 @@ BEGIN
   END IF;
 
   _result := append(
-    _log_id, _revision, _partition, _record_count, _byte_count, _idempotent, _require_isr, _min_insync, _strict,
-    _known.producer_id, _known.epoch, _first_sequence, _last_sequence, _payloads, _keys, _timestamps, _sequences,
-    _producer_ids, _producer_epochs, _event_types, _schema_versions, _aggregate_versions, _metadata, _event_ids,
-    _payload_digests, _known.transaction_id, _headers, _whole, _max_timestamp, _compression => _compression,
+    _log_id, _revision, _partition, _record_count, _byte_count, _transaction_id => _known.transaction_id,
+    _idempotent => _idempotent, _require_isr => _require_isr, _min_insync => _min_insync, _strict => _strict,
+    _producer_id => _known.producer_id, _producer_epoch => _known.epoch, _first_sequence => _first_sequence,
+    _last_sequence => _last_sequence, _payloads => _payloads, _keys => _keys, _timestamps => _timestamps,
+    _sequences => _sequences, _producer_ids => _producer_ids, _producer_epochs => _producer_epochs,
+    _event_types => _event_types, _schema_versions => _schema_versions, _aggregate_versions => _aggregate_versions,
+    _metadata => _metadata, _event_ids => _event_ids, _payload_digests => _payload_digests, _headers => _headers,
+    _whole => _whole, _max_timestamp => _max_timestamp, _compression => _compression,
     _packed => _packed, _packed_timestamp => _packed_timestamp, _timestamp_starts => _timestamp_starts,
     _follows_failure => _follows_failure);
   IF _result.status = 'appended' THEN

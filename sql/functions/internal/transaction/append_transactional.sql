@@ -21,9 +21,8 @@
 --              transaction_locked     this session does not wait for the lock (lock_partition()).
 -- Errors:    as append(); serialization_failure if the same request is concurrently appended to another partition:
 --            retry.
--- Tables:    producers, transaction_states, topic_definitions, partition_states (read), record_batches,
---            transaction_requests, transaction_partitions, stream_reservations (read, written),
---            stream_versions (read), retention_schedule (written if the partition was idle).
+-- Tables:    producers, transaction_states, stream_versions (read), transaction_requests, transaction_partitions,
+--            stream_reservations (read, written), and as append().
 --
 -- It takes the transaction's advisory lock shared, and ending the transaction takes it exclusively. The stored sequence
 -- counts the transaction's records in the partition, under the partition lock.
@@ -40,11 +39,8 @@ DECLARE
   _known         record;
   _status        append_status;
   _current       bigint;
-  _expected      bigint;
   _sequence      bigint;
-  _offset        bigint;
-  _appended_at   timestamptz;
-  _max_timestamp bigint;
+  _result        append_result;
   _bytes         bigint := (coalesce(octet_length(_payloads[1]), 0)
                             + coalesce(octet_length(_keys[1]), 0))::bigint;
   _total         bigint;
@@ -63,20 +59,14 @@ BEGIN
     -- As in lock_partition(): later records for this partition are skipped too.
     PERFORM set_config('pgcursus.busy_partition',
                        partition_lock_key(_log_id, _partition)::text, true);
-    RETURN ROW('transaction_locked', NULL, NULL, 0, NULL, NULL, NULL, NULL)::append_result;
+    RETURN not_appended('transaction_locked');
   END IF;
   IF NOT lock_partition(_log_id, _partition) THEN
-    RETURN ROW('partition_locked', NULL, NULL, 0, NULL, NULL, NULL, NULL)::append_result;
+    RETURN not_appended('partition_locked');
   END IF;
 
-  -- This runs once per record, so it reads everything in one query instead of calling append().
   SELECT p.producer_id, p.producer_epoch, t.transaction_id, t.state, t.deadline,
-         r.partition AS request_partition, r.record_offset AS request_offset, l.sequence, l.byte_total,
-         d.revision, d.partition_count, d.replication_factor, d.is_importing,
-         CASE WHEN d.uses_configs AND d.min_in_sync_replicas > 1
-              THEN required_replicas(d.min_in_sync_replicas, d.replication_factor, _min_insync)
-              ELSE coalesce(d.min_in_sync_replicas, _min_insync) END AS minimum,
-         e.end_offset, e.peak_timestamp, e.appended_at, e.earliest_offset
+         r.partition AS request_partition, r.record_offset AS request_offset, l.sequence, l.byte_total
     INTO _known
     FROM current_producer(_transactional_id) p
     LEFT JOIN transaction_states t
@@ -91,38 +81,29 @@ BEGIN
               AND q.partition = _partition
             ORDER BY q.sequence DESC
             LIMIT 1) l ON true
-    LEFT JOIN topic_definitions d ON d.log_id = _log_id
-    LEFT JOIN LATERAL partition_tail(_log_id, _partition) e ON true
    WHERE NOT p.expired;
   IF NOT FOUND THEN
-    _status := 'no_transaction';
+    RETURN not_appended('no_transaction');
   ELSIF _known.producer_id <> _producer_id OR _known.producer_epoch <> _producer_epoch THEN
-    _status := 'fenced';
-    _current := _known.producer_epoch;
+    RETURN not_appended('fenced', _known.producer_epoch);
   ELSIF _known.state IS DISTINCT FROM 'open' THEN
-    _status := 'not_open';
-    _current := coalesce(array_position(
-      ARRAY['prepare_commit', 'prepare_abort', 'committed', 'aborted'], _known.state), 0)::bigint;
+    RETURN not_appended('not_open', coalesce(array_position(
+      ARRAY['prepare_commit', 'prepare_abort', 'committed', 'aborted'], _known.state), 0));
   ELSIF _known.deadline <= clock_timestamp() THEN
-    _status := 'transaction_timed_out';
+    RETURN not_appended('transaction_timed_out');
   ELSIF _known.request_offset IS NOT NULL THEN
-    _current := _known.request_partition::bigint;
-    _offset := _known.request_offset;
-    _status := CASE WHEN is_same_record(_log_id, _known.request_partition, _offset, _payloads[1],
-                                        _keys[1], _event_types[1], _schema_versions[1],
-                                        _aggregate_versions[1], _metadata[1], _headers[1])
-                    THEN 'duplicate' ELSE 'content_differs' END::append_status;
-  END IF;
-  IF _status IS NOT NULL THEN
-    RETURN ROW(_status, NULL, CASE WHEN _status = 'duplicate' THEN _offset END, 0, NULL, _current,
-               NULL, NULL)::append_result;
+    IF is_same_record(_log_id, _known.request_partition, _known.request_offset, _payloads[1], _keys[1], _event_types[1],
+                      _schema_versions[1], _aggregate_versions[1], _metadata[1], _headers[1]) THEN
+      RETURN not_appended('duplicate', _known.request_partition, _last_offset => _known.request_offset);
+    END IF;
+    RETURN not_appended('content_differs', _known.request_partition);
   END IF;
 
   IF _aggregate_versions IS NOT NULL THEN
     SELECT e.status, e.value INTO _status, _current
       FROM check_reservation(_log_id, _partition, _keys[1], _aggregate_versions[1]) e;
     IF _status <> 'appended' THEN
-      RETURN ROW(_status, NULL, NULL, 0, NULL, _current, NULL, NULL)::append_result;
+      RETURN not_appended(_status, _current);
     END IF;
   END IF;
   _sequence := coalesce(_known.sequence, 0) + 1;
@@ -145,64 +126,25 @@ BEGIN
   END IF;
 
   IF _sequence + _other_records > 10000 THEN
-    _status := 'over_capacity';
-    _expected := 10000::bigint;
+    RETURN not_appended('over_capacity', _expected_value => 10000);
   ELSIF _total + _other_bytes > 67108864 THEN
-    _status := 'over_capacity';
-    _expected := 67108864::bigint;
-  ELSIF _known.revision IS NULL OR _known.revision <> _revision THEN
-    _status := 'stale_topic';
-  ELSIF _partition < 0 OR _partition >= _known.partition_count THEN
-    _status := 'no_partition';
-  ELSIF _known.is_importing THEN
-    _status := 'importing';
-  ELSIF _known.minimum > 1 AND least(in_sync_replicas(), _known.replication_factor) < _known.minimum THEN
-    _status := 'too_few_replicas';
-    _current := least(in_sync_replicas(), _known.replication_factor)::bigint;
-    _expected := _known.minimum::bigint;
-  ELSIF current_setting('pgcursus.standby_is_missing', true) = 'on' THEN
-    _status := 'standby_missing';
-  ELSIF pg_sequence_last_value('storage_over_limit') > 0 THEN
-    _status := 'storage_limit';
-    SELECT pg_sequence_last_value('storage_used'), l.max_storage_bytes INTO _current, _expected FROM broker_limits l;
-  ELSE
-    _status := 'appended';
+    RETURN not_appended('over_capacity', _expected_value => 67108864);
   END IF;
-  IF _status <> 'appended' THEN
-    RETURN ROW(_status, NULL, NULL, 0, NULL, _current, _expected, NULL)::append_result;
+  _result := append(
+    _log_id, _revision, _partition, 1, _bytes::int, _transaction_id => _known.transaction_id, _require_isr => true,
+    _min_insync => _min_insync, _producer_id => _producer_id, _producer_epoch => _producer_epoch,
+    _first_sequence => _sequence, _last_sequence => _sequence, _payloads => _payloads, _keys => _keys,
+    _event_types => _event_types, _schema_versions => _schema_versions, _aggregate_versions => _aggregate_versions,
+    _metadata => _metadata, _headers => _headers);
+  IF _result.status <> 'appended' THEN
+    RETURN _result;
   END IF;
-
-  IF to_regclass('pgcursus_internal.disk_reserve') IS NULL THEN
-    PERFORM fail_disk_full();
-  END IF;
-  IF _known.end_offset < _known.earliest_offset THEN
-    PERFORM fail_below_log_start(_log_id, _partition, _known.end_offset, _known.earliest_offset);
-  END IF;
-  IF current_setting('synchronous_standby_names') <> '' THEN
-    PERFORM set_watermark(_log_id, _partition, _known.end_offset);
-  END IF;
-  _offset := _known.end_offset;
-  _appended_at := clock_timestamp();
-  IF is_partition_idle(_known.appended_at, _appended_at) THEN
-    PERFORM schedule_retention(_log_id, _partition);
-  END IF;
-  _max_timestamp := max_timestamp_of(NULL, _appended_at);
-  INSERT INTO newest_batches (
-    log_id, base_offset, last_offset, appended_at, partition, record_count, byte_count, kind,
-    idempotent, producer_epoch, first_sequence, last_sequence, producer_id, transaction_id, payloads,
-    keys, event_types, schema_versions, aggregate_versions, metadata, headers,
-    max_timestamp, peak_timestamp)
-  VALUES (
-    _log_id, _offset, _offset, _appended_at, _partition, 1, _bytes, 0, false, _producer_epoch,
-    _sequence, _sequence, _producer_id, _known.transaction_id, _payloads, _keys, _event_types,
-    _schema_versions, _aggregate_versions, _metadata, _headers, _max_timestamp,
-    greatest(_known.peak_timestamp, _max_timestamp));
   INSERT INTO transaction_requests (
     transaction_id, log_id, partition, sequence, requested_partition, client_sequence,
     record_offset, byte_total)
   VALUES (
     _known.transaction_id, _log_id, _partition, _sequence, _requested_partition, _client_sequence,
-    _offset, _total)
+    _result.base_offset, _total)
   ON CONFLICT (transaction_id, log_id, requested_partition, client_sequence) DO NOTHING;
   IF NOT FOUND THEN
     RAISE EXCEPTION USING ERRCODE = 'serialization_failure',
@@ -212,13 +154,13 @@ BEGIN
     INSERT INTO stream_reservations (
       log_id, stream_key, version, transaction_id, partition, record_offset, byte_count)
     VALUES (
-      _log_id, short_key(_keys[1]), _aggregate_versions[1], _known.transaction_id, _partition, _offset,
+      _log_id, short_key(_keys[1]), _aggregate_versions[1], _known.transaction_id, _partition, _result.base_offset,
       (_bytes + coalesce(octet_length(_event_types[1]), 0) + coalesce(octet_length(_metadata[1]), 0))::int);
   END IF;
   IF _sequence = 1 THEN
     INSERT INTO transaction_partitions (transaction_id, log_id, partition, first_offset, transactional_id)
-    VALUES (_known.transaction_id, _log_id, _partition, _offset, _transactional_id);
+    VALUES (_known.transaction_id, _log_id, _partition, _result.base_offset, _transactional_id);
   END IF;
-  RETURN ROW('appended', _offset, _offset, 1, _appended_at, NULL, NULL, NULL)::append_result;
+  RETURN _result;
 END
 $$;

@@ -47,26 +47,20 @@ BEGIN
                                           _transaction.state = 'open' AND NOT _result.more);
   END IF;
 
-  IF _commit AND _transaction.state = 'open' AND _transaction.group_id IS NOT NULL THEN
-    -- Committed offsets only increase, so one that an ordinary commit has overtaken has no effect.
-    INSERT INTO offset_commits (group_id, log_id, partition, next_offset)
-    SELECT _transaction.group_id, o.log_id, o.partition, o.next_offset
-      FROM transaction_offsets o
-     WHERE o.transaction_id = _transaction.transaction_id
-        ON CONFLICT DO NOTHING;
-  ELSIF _commit AND _transaction.state = 'open' THEN
-    -- Offsets from add_transaction_offsets().
+  IF _commit AND _transaction.state = 'open' THEN
+    -- A transaction with one group only advances its offsets, so one that an ordinary commit has overtaken has no effect.
     FOR _pending IN
-      SELECT o.group_id, array_agg(o.log_id) AS log_ids, array_agg(o.partition) AS partitions,
-             array_agg(o.next_offset) AS offsets, array_agg(o.leader_epoch) AS leader_epochs,
-             array_agg(o.metadata) AS metadata
+      SELECT coalesce(_transaction.group_id, o.group_id) AS group_id, array_agg(o.log_id) AS log_ids,
+             array_agg(o.partition) AS partitions, array_agg(o.next_offset) AS offsets,
+             array_agg(o.leader_epoch) AS leader_epochs, array_agg(o.metadata) AS metadata
         FROM transaction_offsets o
        WHERE o.transaction_id = _transaction.transaction_id
-       GROUP BY o.group_id
-       ORDER BY o.group_id
+       GROUP BY 1
+       ORDER BY 1
     LOOP
-      PERFORM store_group_offsets(_pending.group_id, _pending.log_ids, _pending.partitions, _pending.offsets,
-                              _pending.leader_epochs, _pending.metadata);
+      PERFORM store_offsets(_pending.group_id, _pending.log_ids, _pending.partitions, _pending.offsets,
+                            _may_rewind => _transaction.group_id IS NULL, _leader_epochs => _pending.leader_epochs,
+                            _metadata => _pending.metadata);
     END LOOP;
   END IF;
   IF _result.more THEN

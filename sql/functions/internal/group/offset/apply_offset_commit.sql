@@ -9,33 +9,22 @@ LANGUAGE plpgsql VOLATILE
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
 DECLARE
-  _group_id  bigint := _fence.group_id;
-  _log_id    bigint := _fence.log_id;
-  _partition int := _partitions[1];
-  _offset    bigint := _offsets[1];
-  _error     jsonb;
+  _error jsonb;
 BEGIN
-  IF cardinality(_partitions) = 1 THEN
-    -- Fast path: the offset advances and is within the log.
-    INSERT INTO offset_commits (group_id, log_id, partition, next_offset)
-    SELECT _group_id, _log_id, _partition, _offset
-     WHERE NOT EXISTS (SELECT FROM offset_commits o
-                        WHERE o.group_id = _group_id AND o.log_id = _log_id
-                          AND o.partition = _partition AND o.next_offset >= _offset)
-       AND _offset <= (SELECT t.end_offset FROM partition_tail(_log_id, _partition) t)
-    ON CONFLICT DO NOTHING;
-    IF FOUND THEN
-      RETURN NULL;
-    END IF;
+  -- Fast path: one offset, which advances and is within the log.
+  PERFORM store_offsets(_fence.group_id, ARRAY[_fence.log_id], _partitions, _offsets)
+    WHERE cardinality(_partitions) = 1
+      AND NOT EXISTS (SELECT FROM offset_commits o
+                       WHERE o.group_id = _fence.group_id AND o.log_id = _fence.log_id AND o.partition = _partitions[1]
+                         AND o.next_offset >= _offsets[1])
+      AND _offsets[1] <= (SELECT t.end_offset FROM partition_tail(_fence.log_id, _partitions[1]) t);
+  IF FOUND THEN
+    RETURN NULL;
   END IF;
   _error := offset_commit_error(_fence, _group, _topic, _partitions, _offsets);
   IF _error IS NULL THEN
-    INSERT INTO offset_commits (group_id, log_id, partition, next_offset)
-    SELECT _group_id, _log_id, c.partition, c.next_offset
-      FROM unnest(_partitions, _offsets) AS c (partition, next_offset)
-     WHERE committed_offset(_group_id, _log_id, c.partition) IS DISTINCT FROM c.next_offset
-     ORDER BY c.partition
-    ON CONFLICT DO NOTHING;
+    PERFORM store_offsets(_fence.group_id, array_agg(_fence.log_id), array_agg(c.partition), array_agg(c.next_offset))
+       FROM (SELECT u.* FROM unnest(_partitions, _offsets) AS u (partition, next_offset) ORDER BY u.partition) c;
   END IF;
   RETURN _error;
 END

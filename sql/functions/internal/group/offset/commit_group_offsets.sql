@@ -11,7 +11,7 @@
 -- Returns:   status   committed; rejected (group_not_found, instance_fenced, member_not_found, member_epoch_needed,
 --            stale_member_epoch, wrong_generation or group_rebalancing, in that order); busy: the group is locked, retry;
 --            unknown  the 1-based array indexes of partitions that do not exist.
--- Tables:    as check_group_offsets() and store_group_offsets().
+-- Tables:    as check_group_offsets() and store_offsets().
 --
 -- Like commit_offsets(), it runs at READ COMMITTED and never waits for a group.
 CREATE OR REPLACE FUNCTION pgcursus_internal.commit_group_offsets(
@@ -37,7 +37,8 @@ BEGIN
     error_code := 'group_rebalancing';
     fields := jsonb_build_object('group', _group)::text;
   ELSIF _checked.group_id IS NOT NULL THEN
-    PERFORM store_group_offsets(_checked.group_id, _log_ids, _partitions, _offsets, _leader_epochs, _metadata);
+    PERFORM store_offsets(_checked.group_id, _log_ids, _partitions, _offsets, _may_rewind => true,
+                          _leader_epochs => _leader_epochs, _metadata => _metadata);
   END IF;
 END
 $$;

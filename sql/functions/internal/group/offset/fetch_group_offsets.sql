@@ -2,7 +2,7 @@
 --
 -- Arguments: _log_ids, _partitions  parallel arrays; NULL: all partitions.
 -- Returns:   one row per partition with a committed or pending offset. is_staged: an open transaction has an offset
---            pending (KIP-447). The offset may be negative; see store_group_offsets().
+--            pending (KIP-447). The offset may be negative; see store_offsets().
 -- Tables:    group_definitions, offset_commits, assignable_topics, transaction_offsets, transaction_states,
 --            transaction_cleanup (read).
 CREATE OR REPLACE FUNCTION pgcursus_internal.fetch_group_offsets(_group text, _log_ids bigint[], _partitions int[])

@@ -28,12 +28,9 @@ BEGIN
     PERFORM fail_lost_position(_group, _topic.name, _lost.partition, format(
       'its committed offset %s expired or was deleted at %s', _lost.next_offset, date_trunc('second', _lost.lost_at)));
   END IF;
-  INSERT INTO offset_commits (group_id, log_id, partition, next_offset)
-  SELECT _group_id, p.log_id, p.partition, p.earliest_offset
-    FROM partition_states p
-   WHERE p.log_id = _topic.log_id AND committed_offset(_group_id, p.log_id, p.partition) IS NULL
-   ORDER BY p.partition
-      ON CONFLICT DO NOTHING;
+  PERFORM store_offsets(_group_id, array_agg(p.log_id), array_agg(p.partition), array_agg(p.earliest_offset))
+     FROM (SELECT s.* FROM partition_states s WHERE s.log_id = _topic.log_id ORDER BY s.partition) p
+    WHERE committed_offset(_group_id, p.log_id, p.partition) IS NULL;
   RETURN true;
 END
 $$;

@@ -21,8 +21,12 @@ DECLARE
   _topic  CONSTANT text := (SELECT t.name FROM topic_definitions t WHERE t.log_id = _log_id);
   _is_due CONSTANT boolean[] := ARRAY(SELECT d IS NULL FROM unnest(_deliver_times) d);
   _count  int;
-  _result append_result := ROW('appended', NULL, NULL, 0, clock_timestamp(), NULL, NULL, NULL)::append_result;
+  _result append_result := not_appended('appended');
 BEGIN
+  IF to_regclass('pgcursus_internal.disk_reserve') IS NULL THEN
+    PERFORM fail_disk_full();
+  END IF;
+  _result.appended_at := clock_timestamp();
   INSERT INTO delayed_records (
     deliver_at, log_id, partition, topic, byte_count, created_at, key, payload, event_type, metadata, headers,
     schema_version, aggregate_version, event_id, payload_digest)
@@ -51,11 +55,12 @@ BEGIN
     _payloads := keep_elements(_payloads, _is_due);
     _keys := keep_elements(_keys, _is_due);
     _result := append(
-      _log_id, _revision, _partition, cardinality(_payloads), byte_count_of(_payloads, _keys), false, false, 1, true,
-      NULL, NULL, NULL, NULL, _payloads, _keys, keep_elements(_timestamps, _is_due), NULL, NULL, NULL,
-      keep_elements(_event_types, _is_due), keep_elements(_schema_versions, _is_due),
-      keep_elements(_aggregate_versions, _is_due), keep_elements(_metadata, _is_due), keep_elements(_event_ids, _is_due),
-      keep_elements(_payload_digests, _is_due), _headers => keep_elements(_headers, _is_due));
+      _log_id, _revision, _partition, cardinality(_payloads), byte_count_of(_payloads, _keys), _strict => true,
+      _payloads => _payloads, _keys => _keys, _timestamps => keep_elements(_timestamps, _is_due),
+      _event_types => keep_elements(_event_types, _is_due), _schema_versions => keep_elements(_schema_versions, _is_due),
+      _aggregate_versions => keep_elements(_aggregate_versions, _is_due), _metadata => keep_elements(_metadata, _is_due),
+      _event_ids => keep_elements(_event_ids, _is_due), _payload_digests => keep_elements(_payload_digests, _is_due),
+      _headers => keep_elements(_headers, _is_due));
     IF _result.status <> 'appended' THEN
       PERFORM fail_unexpected_status(_log_id, _partition, _result.status);
     END IF;

@@ -1,4 +1,4 @@
--- set_watermark: maintains a partition's high watermark for an append. Every function that appends calls it while
+-- set_watermark: maintains a partition's high watermark for an append. prepare_append() calls it while
 -- synchronous_standby_names is set.
 --
 -- Arguments: _log_id, _partition  a partition that the caller has locked; _end_offset  its end before the append.

@@ -12,15 +12,9 @@ AS $$
   SELECT flush_outbox(_log_id, _partition);
   SELECT a.*
     FROM append(
-           _log_id, NULL, _partition, 1,
-           coalesce(octet_length(_payload), 0) + coalesce(octet_length(_key), 0),
-           false, false, 1, false, NULL, NULL, NULL, NULL, ARRAY[_payload],
-           CASE WHEN _key IS NOT NULL THEN ARRAY[_key] END,
-           CASE WHEN _timestamp IS NOT NULL
-                THEN ARRAY[floor(extract(epoch FROM _timestamp) * 1000)::bigint] END,
-           NULL, NULL, NULL,
-           CASE WHEN _event_type IS NOT NULL THEN ARRAY[_event_type] END,
-           NULL, NULL,
-           CASE WHEN _metadata IS NOT NULL THEN ARRAY[_metadata] END,
-           NULL, NULL, _headers => CASE WHEN _headers IS NOT NULL THEN ARRAY[_headers] END) a
+           _log_id, NULL, _partition, 1, coalesce(octet_length(_payload), 0) + coalesce(octet_length(_key), 0),
+           _payloads => ARRAY[_payload], _keys => nullif(ARRAY[_key], '{NULL}'),
+           _timestamps => nullif(ARRAY[floor(extract(epoch FROM _timestamp) * 1000)::bigint], '{NULL}'),
+           _event_types => nullif(ARRAY[_event_type], '{NULL}'), _metadata => nullif(ARRAY[_metadata], '{NULL}'),
+           _headers => nullif(ARRAY[_headers], '{NULL}')) a
 $$;

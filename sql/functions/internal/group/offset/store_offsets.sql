@@ -1,20 +1,32 @@
--- store_group_offsets: stores the offsets of commit_group_offsets(), skipping unknown partitions.
+-- store_offsets: the only function that commits offsets. The caller holds the group's advisory lock.
 --
--- Tables:    offset_commits (written), assignable_topics (read), offset_trim_progress (locked).
+-- Arguments: _group_id; _log_ids, _partitions, _offsets, _leader_epochs, _metadata  parallel arrays;
+--            _may_rewind  false: an offset at or below the committed one has no effect, and the partitions must exist.
+--              true: the last entry of a partition counts, NULL deletes its offset, and unknown partitions are skipped.
+-- Tables:    offset_commits (written), assignable_topics (read), offset_trim_progress (locked), and as
+--            record_lost_offsets().
 --
--- Moving an offset backward works as in move_committed_offset(). An unchanged offset is rewritten once a day, so that
--- expire_groups() sees the group as active.
+-- The highest stored offset is the committed one, so rewinding deletes higher rows. The lock on offset_trim_progress keeps
+-- trim_offset_commits() from deleting the same rows in another order, which could deadlock. An unchanged offset is
+-- rewritten once a day, so that expire_groups() sees the group as active.
 --
 -- Kafka reads back a negative offset, which to every other reader must mean that there is none. It is therefore stored
 -- under the partition number -1 - N, where only fetch_group_offsets() looks. It replaces the partition's earlier rows, and
 -- any later offset is greater.
-CREATE OR REPLACE FUNCTION pgcursus_internal.store_group_offsets(
-  _group_id bigint, _log_ids bigint[], _partitions int[], _offsets bigint[], _leader_epochs int[], _metadata text[])
+CREATE OR REPLACE FUNCTION pgcursus_internal.store_offsets(
+  _group_id bigint, _log_ids bigint[], _partitions int[], _offsets bigint[], _may_rewind boolean DEFAULT false,
+  _leader_epochs int[] DEFAULT NULL, _metadata text[] DEFAULT NULL)
 RETURNS void
 LANGUAGE plpgsql VOLATILE
-SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
 BEGIN
+  IF NOT _may_rewind THEN
+    INSERT INTO offset_commits (group_id, log_id, partition, next_offset)
+    SELECT _group_id, unnest(_log_ids), unnest(_partitions), unnest(_offsets)
+        ON CONFLICT DO NOTHING;
+    RETURN;
+  END IF;
+
   IF (0 <= ALL (_offsets)) IS NOT TRUE THEN
     PERFORM FROM offset_trim_progress FOR SHARE;
     PERFORM record_lost_offsets(_group_id, array_agg(p.log_id), array_agg(p.partition))

@@ -1,0 +1,42 @@
+/* Creates and changes topics, for all protocols. The SQL function save_topic() validates the
+ * request and lists the rejections. After a change, the caller must invalidate the cached topic. */
+#ifndef PGCURSUS_SERVER_SAVE_TOPIC_H
+#define PGCURSUS_SERVER_SAVE_TOPIC_H
+
+#include <stdbool.h>
+#include <stdint.h>
+
+#include "base/slice.h"
+#include "server/request.h"
+
+enum topic_mode {
+  TOPIC_CREATE,  /* the topic must not exist */
+  TOPIC_ALTER,   /* it must exist */
+  TOPIC_REPLACE, /* likewise, and omitted configs are removed */
+  TOPIC_UPSERT,
+};
+
+struct topic_change {
+  struct slice name;
+  enum topic_mode mode;
+  int32_t partitions, replication_factor; /* below 1: the default, or unchanged */
+  /* JSON objects, or null slices. `settings` can change the access policy, so a client's configs
+   * belong in `configs`. See topic/topic_configs.h and admin/topic_admin.h. */
+  struct slice settings, configs, assignments;
+  /* For a new topic. 0 and NULL: the broker's. */
+  int32_t default_partitions;
+  const char *default_partitioner;
+  bool keeps_unknown; /* store configs that Kafka does not define */
+  bool validate_only;
+};
+
+/* The result has the columns of enum topic_column. */
+void save_topic(struct request *request, const struct topic_change *change,
+                request_callback on_done);
+
+/* Raises the partition count to `change->partitions` (KIP-195). Its assignments, if any, cover the
+ * new partitions. */
+void add_partitions(struct request *request, const struct topic_change *change,
+                    request_callback on_done);
+
+#endif
