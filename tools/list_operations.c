@@ -16,7 +16,7 @@
 #include <string.h>
 
 #include "auth/operations.h"
-#include "http/console/api.h"
+#include "http/api/api.h"
 #include "protocol/crs2/commands.h"
 #include "protocol/kafka/kafka.h"
 #include "protocol/srwv/srwv.h"

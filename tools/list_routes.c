@@ -4,7 +4,7 @@
 #include <string.h>
 
 #include "config/config.h"
-#include "http/console/api.h"
+#include "http/api/api.h"
 #include "print_operations.h"
 
 static void print_parameters(const struct api_route *route) {

@@ -9,7 +9,7 @@
 #include "cluster/stats.h"
 #include "db/health.h"
 #include "db/standbys.h"
-#include "http/console/api.h"
+#include "http/api/api.h"
 #include "http/console/console_private.h"
 #include "http/console/handlers.h"
 #include "http/console/history.h"

@@ -11,7 +11,7 @@
 #include "base/clock.h"
 #include "base/text.h"
 #include "cluster/stats.h"
-#include "http/console/api.h"
+#include "http/api/api.h"
 #include "http/console/console_private.h"
 #include "http/console/handlers.h"
 #include "http/console/history.h"

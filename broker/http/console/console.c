@@ -14,13 +14,13 @@
 #include "base/memory.h"
 #include "base/text.h"
 #include "group/park.h"
-#include "http/console/api.h"
+#include "http/api/api.h"
+#include "http/api/long_poll.h"
 #include "http/console/console_private.h"
 #include "http/console/history.h"
 #include "http/console/pages.h"
 #include "http/exchange.h"
 #include "http/rest/exposure.h"
-#include "http/rest/long_poll.h"
 #include "net/budget.h"
 
 /* ------------------------------------------------------------------ origin checks */

@@ -7,7 +7,7 @@
 #include <string.h>
 
 #include "base/memory.h"
-#include "http/console/api.h"
+#include "http/api/api.h"
 #include "http/console/console_private.h"
 #include "server/api_relay.h"
 

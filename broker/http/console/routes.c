@@ -2,8 +2,8 @@
 #include "http/console/routes.h"
 
 #include "base/text.h"
+#include "http/api/login.h"
 #include "http/console/handlers.h"
-#include "http/console/login.h"
 #include "http/rest/rest.h"
 
 static CONTROL_STATEMENT(show_blockers,

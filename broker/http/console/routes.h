@@ -2,7 +2,7 @@
 #ifndef PGCURSUS_HTTP_CONSOLE_ROUTES_H
 #define PGCURSUS_HTTP_CONSOLE_ROUTES_H
 
-#include "http/console/api.h"
+#include "http/api/api.h"
 
 /* Required and optional parameters. */
 #define REQUIRED(title, text) \

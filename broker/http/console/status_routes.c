@@ -1,5 +1,5 @@
 /* /health and /metrics as API routes, for require_metrics_auth. */
-#include "http/console/api.h"
+#include "http/api/api.h"
 #include "http/http.h"
 
 static void show_status(struct api_call *call) {

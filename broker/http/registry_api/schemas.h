@@ -2,7 +2,7 @@
 #ifndef PGCURSUS_HTTP_REGISTRY_API_SCHEMAS_H
 #define PGCURSUS_HTTP_REGISTRY_API_SCHEMAS_H
 
-#include "http/console/api.h"
+#include "http/api/api.h"
 #include "registry/registry.h"
 
 /* Sends an error and returns false if the subject name is invalid or the client is not

@@ -4,7 +4,7 @@
 #include <json-c/json.h>
 
 #include "base/text.h"
-#include "http/rest/long_poll.h"
+#include "http/api/long_poll.h"
 #include "http/rest/rest.h"
 #include "log/read/fetcher.h"
 #include "queue/queue_worker.h"

@@ -3,7 +3,7 @@
 
 #include "base/clock.h"
 #include "base/json_scan.h"
-#include "http/rest/long_poll.h"
+#include "http/api/long_poll.h"
 #include "http/rest/rest.h"
 #include "log/read/fetcher.h"
 

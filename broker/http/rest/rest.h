@@ -1,11 +1,11 @@
 /* The REST API: produce, consume and work queues for clients that cannot keep a connection.
  * openapi.yaml specifies it, and routes.c has its table. Requests use the pipeline of
- * http/console/api.h. This header has the handlers and the steps that they share. */
+ * http/api/api.h. This header has the handlers and the steps that they share. */
 #ifndef PGCURSUS_HTTP_REST_REST_H
 #define PGCURSUS_HTTP_REST_REST_H
 
 #include "base/embedded_file.h"
-#include "http/console/api.h"
+#include "http/api/api.h"
 #include "http/rest/record_json.h"
 
 struct topic;

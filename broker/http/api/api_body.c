@@ -1,5 +1,5 @@
 /* Receives the body of a call, charges it to the memory budget and parses it. */
-#include "http/console/api.h"
+#include "http/api/api.h"
 #include "http/json_body.h"
 #include "net/budget.h"
 

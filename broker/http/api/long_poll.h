@@ -2,8 +2,8 @@
  * disconnect, on shutdown, and when the client loses its rights.
  *
  * They have their own slots (rest_max_waiting_requests), of which one principal gets half. */
-#ifndef PGCURSUS_HTTP_REST_LONG_POLL_H
-#define PGCURSUS_HTTP_REST_LONG_POLL_H
+#ifndef PGCURSUS_HTTP_API_LONG_POLL_H
+#define PGCURSUS_HTTP_API_LONG_POLL_H
 
 #include <ev.h>
 #include <stdbool.h>

@@ -1,5 +1,5 @@
 /* Routing, parameter validation, authorization, and conversion of query results to responses. */
-#include "http/console/api.h"
+#include "http/api/api.h"
 
 #include <errno.h>
 #include <json-c/json.h>
@@ -13,8 +13,8 @@
 #include "base/memory.h"
 #include "base/text.h"
 #include "db/error_code.h"
+#include "http/api/login.h"
 #include "http/console/console_private.h"
-#include "http/console/login.h"
 #include "http/json.h"
 #include "http/rest/rest.h"
 #include "server/access.h"

@@ -3,8 +3,8 @@
  * A cookie holds the user name and a random secret. The database stores only a hash of it, so every
  * broker accepts the cookie and a dump does not reveal it. The session and the permissions are
  * looked up on every request. */
-#ifndef PGCURSUS_HTTP_CONSOLE_LOGIN_H
-#define PGCURSUS_HTTP_CONSOLE_LOGIN_H
+#ifndef PGCURSUS_HTTP_API_LOGIN_H
+#define PGCURSUS_HTTP_API_LOGIN_H
 
 struct api_call;
 

@@ -1,4 +1,4 @@
-#include "http/rest/long_poll.h"
+#include "http/api/long_poll.h"
 
 #include <errno.h>
 #include <string.h>
@@ -8,7 +8,7 @@
 #include "auth/broker_limits.h"
 #include "base/clock.h"
 #include "base/metrics.h"
-#include "http/console/api.h"
+#include "http/api/api.h"
 #include "http/console/console_private.h"
 #include "server/access.h"
 

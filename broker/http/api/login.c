@@ -1,5 +1,5 @@
 /* Never log a cookie or a password. */
-#include "http/console/login.h"
+#include "http/api/login.h"
 
 #include <json-c/json.h>
 #include <openssl/crypto.h>
@@ -11,7 +11,7 @@
 #include "base/text.h"
 #include "base/version.h"
 #include "cluster/broker_registry.h"
-#include "http/console/api.h"
+#include "http/api/api.h"
 #include "http/console/console_private.h"
 #include "http/credentials.h"
 #include "http/json.h"

@@ -5,8 +5,8 @@
  * path, operations, parameters, and either an SQL statement or a handler. Dispatch, validation and
  * the reference pages are all derived from that row. A call embeds a request (server/request.h), so
  * authorization and database queries work as in the other protocols. */
-#ifndef PGCURSUS_HTTP_CONSOLE_API_H
-#define PGCURSUS_HTTP_CONSOLE_API_H
+#ifndef PGCURSUS_HTTP_API_API_H
+#define PGCURSUS_HTTP_API_API_H
 
 #include <stdbool.h>
 #include <stddef.h>
