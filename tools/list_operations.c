@@ -16,7 +16,9 @@
 #include <string.h>
 
 #include "auth/operations.h"
-#include "http/api/api.h"
+#include "http/console/console.h"
+#include "http/registry_api/schemas.h"
+#include "http/rest/rest.h"
 #include "protocol/crs2/commands.h"
 #include "protocol/kafka/kafka.h"
 #include "protocol/srwv/srwv.h"

@@ -4,7 +4,8 @@
 #include <string.h>
 
 #include "config/config.h"
-#include "http/api/api.h"
+#include "http/console/console.h"
+#include "http/registry_api/schemas.h"
 #include "print_operations.h"
 
 static void print_parameters(const struct api_route *route) {

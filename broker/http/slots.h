@@ -18,7 +18,7 @@ enum slot_activity {
   SLOT_LOGIN,   /* an unauthenticated request waits for the broker */
   SLOT_UPLOAD,  /* the body of an authorized request is arriving */
   SLOT_WORKING, /* a user's request is being processed */
-  SLOT_POLLING, /* a user's request waits for records; limited by http/rest/long_poll.c */
+  SLOT_POLLING, /* a user's request waits for records; limited by http/api/long_poll.c */
 };
 
 /* The limit for each activity except SLOT_IDLE and SLOT_POLLING. */

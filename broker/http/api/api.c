@@ -14,9 +14,7 @@
 #include "base/text.h"
 #include "db/error_code.h"
 #include "http/api/login.h"
-#include "http/console/console_private.h"
 #include "http/json.h"
-#include "http/rest/rest.h"
 #include "server/access.h"
 #include "server/request_audit.h"
 
@@ -88,6 +86,16 @@ void api_reject(struct api_call *call, unsigned status, const char *error, const
   }
   call->api->write_error(call, status, error, slice_text(text));
   finish(call);
+}
+
+void api_write_error(struct api_call *call, unsigned status, const char *error, struct slice text) {
+  struct buffer *body = &call->reply.body;
+  (void)status;
+  buffer_append_text(body, "{\"error\":");
+  text_append_json_string(body, slice_text(error));
+  buffer_append_text(body, ",\"message\":");
+  text_append_json_string(body, text);
+  buffer_append_u8(body, '}');
 }
 
 void api_set_retry_after(struct api_call *call, int32_t wait_ms) {
@@ -380,11 +388,21 @@ static void check_rights(struct api_call *call) {
   access_check(&call->request, &claim, on_checked);
 }
 
+bool api_check_quota(struct api_call *call, enum quota_direction direction) {
+  int32_t wait_ms = request_charge_quota(&call->request, direction, 0);
+  if (wait_ms == 0) return true;
+  api_set_retry_after(call, wait_ms);
+  api_reject(call, MHD_HTTP_TOO_MANY_REQUESTS, "quota_exceeded",
+             "The %s quota is exceeded. Retry in %d ms.",
+             direction == QUOTA_SENT ? "producer_byte_rate" : "consumer_byte_rate", wait_ms);
+  return false;
+}
+
 /* An HTTP client cannot be throttled, so a request above its rate is rejected (RFC 6585). */
 static void check_rate(struct api_call *call) {
   int32_t wait_ms = request_admit(&call->request);
   if (wait_ms == 0) {
-    if (!call->route->is_metered || rest_check_quota(call, direction_of(call->route)))
+    if (!call->route->is_metered || api_check_quota(call, direction_of(call->route)))
       check_rights(call);
     return;
   }
@@ -608,14 +626,14 @@ static void on_displace(void *owner) {
 }
 
 /* Takes over the reference to the client's identity. */
-static struct api_call *begin_call(struct console *console, const struct api *api,
+static struct api_call *begin_call(struct api_server *server, const struct api *api,
                                    struct exchange *exchange, struct client client,
                                    struct memory_account *account) {
   struct api_call *call = (struct api_call *)request_begin_detached(&client, account, sizeof *call);
   call->actor = client;
   call->actor.peer = exchange->peer;
   call->request.client = &call->actor;
-  call->console = console;
+  call->server = server;
   call->exchange = exchange;
   call->api = api;
   call->content_type = api->content_type;
@@ -636,14 +654,14 @@ static bool choose_route(struct api_call *call) {
   return false;
 }
 
-void api_handle(struct console *console, const struct api *api, struct exchange *exchange) {
-  const struct client client = {.front_end = &console->front_end,
+void api_handle(struct api_server *server, const struct api *api, struct exchange *exchange) {
+  const struct client client = {.front_end = &server->front_end,
                                 .identity = identity_create(exchange->peer)};
-  struct api_call *call = begin_call(console, api, exchange, client, console->account);
+  struct api_call *call = begin_call(server, api, exchange, client, server->account);
   call->request.cancellation.socket = exchange_socket(exchange);
   exchange->on_displace = on_displace;
   if (!choose_route(call)) return;
-  if (console->front_end.is_draining && !exchange->is_status) {
+  if (server->front_end.is_draining && !exchange->is_status) {
     /* The broker waits until no request is in progress, which busy clients would prevent. */
     exchange_add_header(&call->reply, MHD_HTTP_HEADER_CONNECTION, "close");
     api_reject(call, MHD_HTTP_SERVICE_UNAVAILABLE, "busy", "The broker is stopping.");
@@ -653,12 +671,13 @@ void api_handle(struct console *console, const struct api *api, struct exchange 
 }
 
 /* The carrier is charged to the request rate, so check_rate() is skipped. */
-void api_handle_relayed(struct console *console, struct front_end *front_end,
-                        struct exchange *exchange, struct request *carrier) {
+void api_handle_relayed(struct api_server *server, const struct api *api,
+                        struct front_end *front_end, struct exchange *exchange,
+                        struct request *carrier) {
   const struct client client = {.front_end = front_end,
                                 .identity = identity_retain(carrier->identity)};
-  struct api_call *call = begin_call(console, &console_api, exchange, client, carrier->account);
-  const char *path = exchange->path + strlen(API_PATH);
+  struct api_call *call = begin_call(server, api, exchange, client, carrier->account);
+  const char *path = exchange->path + strlen(api->path);
   call->carrier = carrier;
   call->request.endpoint = carrier->endpoint;
   if (*path != '/' || strchr(path, '?') || strstr(path, "%00")) {

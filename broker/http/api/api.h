@@ -17,8 +17,8 @@
 #include "server/request.h"
 
 struct api_call;
-struct console;
 struct json_object;
+struct long_poll;
 
 #define API_PATH "/api/v1"
 #define API_MAX_PARAMETERS 12
@@ -69,16 +69,21 @@ struct api {
   /* Writes the body of an error response. */
   void (*write_error)(struct api_call *call, unsigned status, const char *error, struct slice text);
 };
-extern const struct api console_api;  /* console/routes.c */
-extern const struct api registry_api; /* registry_api/routes.c */
-extern const struct api rest_api;     /* rest/routes.c */
-extern const struct api status_api;   /* console/status_routes.c */
+
+/* The state that the calls of all APIs share. */
+struct api_server {
+  struct front_end front_end; /* lets calls use the common request pipeline */
+  struct memory_account *account;
+  struct long_poll *long_polls;
+};
+
+extern const struct protocol api_protocol;
 
 struct api_call {
   struct request request;  /* first */
   struct client actor;     /* the request's client */
   struct request *carrier; /* of a relayed call; otherwise NULL */
-  struct console *console;
+  struct api_server *server;
   struct exchange *exchange;
   const struct api *api;
   const struct api_route *route;
@@ -113,11 +118,12 @@ enum api_match { API_NO_PATH, API_OTHER_METHOD, API_ROUTE };
 enum api_match api_match(const struct api *api, const struct exchange *exchange);
 
 /* Handles a request for such a path. The caller has checked the client's origin. */
-void api_handle(struct console *console, const struct api *api, struct exchange *exchange);
+void api_handle(struct api_server *server, const struct api *api, struct exchange *exchange);
 
-/* Handles a relayed request for the console's API with the identity of `carrier`. */
-void api_handle_relayed(struct console *console, struct front_end *front_end,
-                        struct exchange *exchange, struct request *carrier);
+/* Handles a relayed request with the identity of `carrier`. */
+void api_handle_relayed(struct api_server *server, const struct api *api,
+                        struct front_end *front_end, struct exchange *exchange,
+                        struct request *carrier);
 
 /* The outcome label of pgcursus_requests_total for an HTTP status; NULL for success. */
 const char *api_outcome(unsigned status);
@@ -149,7 +155,15 @@ void api_respond_empty(struct request *request, const struct control_result *res
 /* Runs the route's statement and responds with its result, as for a route without a handler. */
 void api_run_statement(struct api_call *call);
 
+/* An api.write_error that writes a JSON object with `error` and `message`. */
+void api_write_error(struct api_call *call, unsigned status, const char *error, struct slice text);
+
 void api_set_retry_after(struct api_call *call, int32_t wait_ms);
+
+/* Sends an error and returns false if the client has exceeded its byte quota in earlier requests.
+ */
+bool api_check_quota(struct api_call *call, enum quota_direction direction)
+    __attribute__((warn_unused_result));
 
 /* The authenticated user, or NULL. */
 static inline const char *api_principal(const struct api_call *call) {

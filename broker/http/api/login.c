@@ -12,7 +12,6 @@
 #include "base/version.h"
 #include "cluster/broker_registry.h"
 #include "http/api/api.h"
-#include "http/console/console_private.h"
 #include "http/credentials.h"
 #include "http/json.h"
 #include "server/access.h"

@@ -1,4 +1,4 @@
-/* Console authentication against the broker's users, and session cookies.
+/* HTTP authentication against the broker's users, and the console's session cookies.
  *
  * A cookie holds the user name and a random secret. The database stores only a hash of it, so every
  * broker accepts the cookie and a dump does not reveal it. The session and the permissions are

@@ -9,7 +9,6 @@
 #include "base/clock.h"
 #include "base/metrics.h"
 #include "http/api/api.h"
-#include "http/console/console_private.h"
 #include "server/access.h"
 
 enum { RETRY_AFTER_MS = 1000 };
@@ -50,7 +49,7 @@ static const char *owner_of(const struct api_call *call) {
 static bool has_room(const struct api_call *call) {
   const char *owner = owner_of(call);
   unsigned all = 0, own = 0, limit = call->request.config->rest_max_waiting_requests;
-  for (const struct long_poll *poll = call->console->long_polls; poll; poll = poll->next) {
+  for (const struct long_poll *poll = call->server->long_polls; poll; poll = poll->next) {
     all++;
     own += strcmp(owner_of(poll->call), owner) == 0;
   }
@@ -68,7 +67,7 @@ int64_t long_poll_begin(struct long_poll *poll, struct api_call *call) {
   poll->is_over_limit = request->front_end->is_draining || !has_room(call);
   if (poll->is_over_limit) return 0;
   poll->call = call;
-  DL_APPEND(call->console->long_polls, poll);
+  DL_APPEND(call->server->long_polls, poll);
   metric_add(waiting, 1);
   exchange_begin_long_poll(call->exchange);
   ev_io_init(&poll->watcher, on_readable, exchange_socket(call->exchange), EV_READ);
@@ -95,7 +94,7 @@ bool long_poll_reject_empty(const struct long_poll *poll, struct api_call *call)
 void long_poll_end(struct long_poll *poll) {
   if (poll->call == NULL) return;
   ev_io_stop(poll->call->request.front_end->services.loop, &poll->watcher);
-  DL_DELETE(poll->call->console->long_polls, poll);
+  DL_DELETE(poll->call->server->long_polls, poll);
   metric_add(waiting, -1);
 }
 

@@ -22,7 +22,7 @@ struct checks {
 /* Each finding in the body is followed by a comma until the response is complete. */
 static void respond(struct api_call *call) {
   struct buffer *body = &call->reply.body;
-  warnings_append(call->console, SEVERITY_NOTICE, body);
+  warnings_append(console_of(call), SEVERITY_NOTICE, body);
   if (body->data[body->length - 1] == ',') buffer_cut(body, body->length - 1);
   buffer_append_text(body, "]}");
   api_respond(call);
@@ -94,7 +94,7 @@ static void run_checks(struct api_call *call) {
   buffer_append_u8(body, ',');
   append_brokers(call);
   buffer_append_text(body, ",\"findings\":[");
-  if (!db_health_is_ready(call->console->options.health)) {
+  if (!db_health_is_ready(console_of(call)->options.health)) {
     respond(call); /* a warning says so */
     return;
   }

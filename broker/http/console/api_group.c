@@ -191,8 +191,8 @@ static void describe_group(struct api_call *call) {
 }
 
 static void show_history(struct api_call *call) {
-  history_watch(call->console->history);
-  history_append_group(call->console->history, &call->reply.body, api_text(call, "group"),
+  history_watch(console_of(call)->history);
+  history_append_group(console_of(call)->history, &call->reply.body, api_text(call, "group"),
                        shows_topic, &call->request);
   api_respond(call);
 }

@@ -50,13 +50,13 @@ static void append_brokers(struct api_call *call, struct buffer *out) {
 }
 
 static void append_database(const struct api_call *call, struct buffer *out) {
-  const struct db_health *health = call->console->options.health;
+  const struct db_health *health = console_of(call)->options.health;
   buffer_append_format(out, "\"postgresql\":{\"is_ready\":%s,\"state\":",
                        db_health_is_ready(health) ? "true" : "false");
   text_append_json_string(out, slice_text(db_health_text(health)));
   buffer_append_text(out, ",\"server\":");
-  if (call->console->server.length) {
-    buffer_append_slice(out, buffer_slice(&call->console->server));
+  if (console_of(call)->server.length) {
+    buffer_append_slice(out, buffer_slice(&console_of(call)->server));
   } else {
     buffer_append_text(out, "null");
   }
@@ -185,7 +185,7 @@ static void append_behind(struct buffer *out, const struct stats_results *stats)
 }
 
 static void respond_overview(struct api_call *call) {
-  const struct console *console = call->console;
+  const struct console *console = console_of(call);
   struct buffer *body = &call->reply.body;
   buffer_append_u8(body, '{');
   append_brokers(call, body);
@@ -216,7 +216,7 @@ static void respond_overview(struct api_call *call) {
 
 static void on_server(struct request *request, const struct control_result *result) {
   struct api_call *call = (struct api_call *)request;
-  struct console *console = call->console;
+  struct console *console = console_of(call);
   console->is_querying_server = false;
   if (result->status == CONTROL_OK) {
     buffer_cut(&console->server, 0);
@@ -228,7 +228,7 @@ static void on_server(struct request *request, const struct control_result *resu
 
 /* Only one request at a time refreshes the server status; the others use the cached copy. */
 void api_show_overview(struct api_call *call) {
-  struct console *console = call->console;
+  struct console *console = console_of(call);
   bool is_old = !console->server_us || clock_monotonic_us() - console->server_us > SERVER_AGE_US;
   history_watch(console->history);
   if (is_old && !console->is_querying_server && db_health_is_ready(console->options.health)) {

@@ -65,8 +65,8 @@ static void show_configs(struct api_call *call) {
 
 static void show_history(struct api_call *call) {
   if (!rest_check_topic_name(call)) return;
-  history_watch(call->console->history);
-  history_append_topic(call->console->history, &call->reply.body, api_text(call, "topic"));
+  history_watch(console_of(call)->history);
+  history_append_topic(console_of(call)->history, &call->reply.body, api_text(call, "topic"));
   api_respond(call);
 }
 

@@ -231,8 +231,8 @@ void api_list_topics(struct api_call *call) {
   list->call = call;
   list->wait.on_done = on_stats;
   call->request.state = list;
-  history_watch(call->console->history);
-  stats_wait(call->request.front_end->services.stats, &list->wait, call->console->changed_us);
+  history_watch(console_of(call)->history);
+  stats_wait(call->request.front_end->services.stats, &list->wait, console_of(call)->changed_us);
 }
 
 /* ------------------------------------------------------------------ one topic */
@@ -279,7 +279,7 @@ void api_show_topic(struct api_call *call) {
 static void on_topic_changed(struct request *request, const struct control_result *result) {
   struct api_call *call = (struct api_call *)request;
   topics_forget(call->request.front_end->services.topics, api_text(call, "topic"));
-  call->console->changed_us = clock_monotonic_us();
+  console_of(call)->changed_us = clock_monotonic_us();
   api_respond_empty(request, result);
 }
 

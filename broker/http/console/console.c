@@ -20,7 +20,9 @@
 #include "http/console/history.h"
 #include "http/console/pages.h"
 #include "http/exchange.h"
+#include "http/registry_api/schemas.h"
 #include "http/rest/exposure.h"
+#include "http/rest/rest.h"
 #include "net/budget.h"
 
 /* ------------------------------------------------------------------ origin checks */
@@ -99,8 +101,8 @@ static bool came_by_proxy(const struct exchange *exchange) {
 
 /* Returns NULL, or the reason for denying access. */
 static const char *check_origin(const struct console *console, struct exchange *exchange) {
-  const struct config *config = console->front_end.services.config;
-  const struct users *users = console->front_end.services.users;
+  const struct config *config = console->api.front_end.services.config;
+  const struct users *users = console->api.front_end.services.users;
   if (came_by_url(exchange, config->console_url)) {
     if (!is_https(config->console_url)) return NULL;
     exchange->is_encrypted = true;
@@ -137,7 +139,7 @@ static bool is_cross_site(const struct console *console, const struct exchange *
   if (exchange->has_body && !is_json(type)) return true;
   if (origin == NULL) return false;
   struct slice authority = authority_of(origin);
-  const char *url = console->front_end.services.config->console_url;
+  const char *url = console->api.front_end.services.config->console_url;
   return !is_authority(exchange_header(exchange, MHD_HTTP_HEADER_HOST), authority) &&
          !(*url && slice_equals(authority_of(url), authority));
 }
@@ -172,20 +174,20 @@ static void send_to_pages(struct exchange *exchange) {
  * Origin, so without TLS or a login only the host name reveals DNS rebinding. */
 static void serve_clients(struct console *console, const struct api *api,
                           struct exchange *exchange) {
-  const struct config *config = console->front_end.services.config;
+  const struct config *config = console->api.front_end.services.config;
   bool is_from_page = exchange_header(exchange, MHD_HTTP_HEADER_ORIGIN);
   if (is_cross_site(console, exchange) || (is_from_page && check_origin(console, exchange))) {
     reject(exchange, MHD_HTTP_FORBIDDEN,
            "Requests must have Content-Type: application/json and must not be cross-origin.");
-  } else if (!config->http_use_tls && !users_must_log_in(console->front_end.services.users) &&
+  } else if (!config->http_use_tls && !users_must_log_in(console->api.front_end.services.users) &&
              !is_known_host(config, exchange_header(exchange, MHD_HTTP_HEADER_HOST))) {
     reject(exchange,
-           users_are_read(console->front_end.services.users) ? MHD_HTTP_FORBIDDEN
-                                                             : MHD_HTTP_SERVICE_UNAVAILABLE,
+           users_are_read(console->api.front_end.services.users) ? MHD_HTTP_FORBIDDEN
+                                                                 : MHD_HTTP_SERVICE_UNAVAILABLE,
            "The name in the Host header is unknown. Add it to http_allowed_hosts, or set "
            "enable_sasl.");
   } else {
-    api_handle(console, api, exchange);
+    api_handle(&console->api, api, exchange);
   }
 }
 
@@ -209,11 +211,11 @@ static bool is_for_rest_api(const struct config *config, const struct exchange *
 }
 
 void console_handle(struct console *console, struct exchange *exchange) {
-  struct services *parts = (struct services *)&console->front_end;
+  struct services *parts = (struct services *)&console->api.front_end;
   *parts = *console->options.parts; /* the configuration may have been reloaded */
   const char *path = exchange->path;
   if (exchange->is_status) {
-    api_handle(console, &status_api, exchange);
+    api_handle(&console->api, &status_api, exchange);
     return;
   }
   if (parts->config->enable_schema_registry && api_has(&registry_api, path)) {
@@ -248,7 +250,7 @@ void console_handle(struct console *console, struct exchange *exchange) {
     reject(exchange, MHD_HTTP_FORBIDDEN,
            "Requests must have Content-Type: application/json and must not be cross-origin.");
   } else if (is_api) {
-    api_handle(console, &console_api, exchange);
+    api_handle(&console->api, &console_api, exchange);
   } else if (strcmp(exchange->method, "GET") != 0 && strcmp(exchange->method, "HEAD") != 0) {
     reject(exchange, MHD_HTTP_METHOD_NOT_ALLOWED, "method not allowed");
   } else if (is_page) {
@@ -263,8 +265,8 @@ void console_handle(struct console *console, struct exchange *exchange) {
 struct console *console_open(const struct console_options *options) {
   struct console *console = memory_allocate_zeroed(1, sizeof *console);
   console->options = *options;
-  console->front_end.protocol = &api_protocol;
-  console->account = memory_account_open(options->parts->budget);
+  console->api.front_end.protocol = &api_protocol;
+  console->api.account = memory_account_open(options->parts->budget);
   long_polls_register_metrics();
   console->pages = pages_open();
   console->history = history_open(options);
@@ -274,22 +276,22 @@ struct console *console_open(const struct console_options *options) {
 void console_notify(struct console *console, const char *text) {
   static const struct notification_handler handlers[] = {{"group ", parked_on_notification},
                                                          {NULL, NULL}};
-  notification_dispatch(handlers, &console->front_end, text);
+  notification_dispatch(handlers, &console->api.front_end, text);
 }
 
 void console_check_users(struct console *console) {
-  long_polls_check_rights(console->long_polls);
+  long_polls_check_rights(console->api.long_polls);
 }
 
 void console_drain(struct console *console) {
-  console->front_end.is_draining = true;
-  long_polls_stop(console->long_polls);
+  console->api.front_end.is_draining = true;
+  long_polls_stop(console->api.long_polls);
 }
 
 void console_close(struct console *console) {
   if (console == NULL) return;
   history_close(console->history);
-  memory_account_close(console->account);
+  memory_account_close(console->api.account);
   pages_close(console->pages);
   buffer_release(&console->server);
   free(console);

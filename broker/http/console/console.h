@@ -11,6 +11,9 @@ struct listener;
 struct relayed_request;
 struct services;
 
+extern const struct api console_api; /* routes.c */
+extern const struct api status_api;  /* status_routes.c */
+
 /* The referenced objects may be initialized later, but before the event loop starts. */
 struct console_options {
   const struct services *parts;

@@ -41,10 +41,11 @@ static bool is_loopback(const char *address) {
 
 /* The calls have a front end of their own, so that the audit log names the client's protocol. */
 static struct front_end *prepare_front_end(struct console *console, const struct request *carrier) {
-  console->front_end.services = *console->options.parts; /* the configuration may have changed */
+  console->api.front_end.services =
+      *console->options.parts; /* the configuration may have changed */
   console->relay_protocol = api_protocol;
   console->relay_protocol.name = carrier->front_end->protocol->name;
-  console->relay_front_end.services = console->front_end.services;
+  console->relay_front_end.services = console->api.front_end.services;
   console->relay_front_end.protocol = &console->relay_protocol;
   return &console->relay_front_end;
 }
@@ -62,5 +63,6 @@ void console_relay(struct console *console, const struct relayed_request *relaye
   exchange->is_local = is_loopback(carrier->identity->address);
   carrier->state = relay;
   carrier->on_cancel = on_cancel;
-  api_handle_relayed(console, prepare_front_end(console, carrier), exchange, carrier);
+  api_handle_relayed(&console->api, &console_api, prepare_front_end(console, carrier), exchange,
+                     carrier);
 }

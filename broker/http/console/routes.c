@@ -1,8 +1,8 @@
 /* The console API's route tables. They drive dispatch, validation and docs/reference/api.md. */
 #include "http/console/routes.h"
 
-#include "base/text.h"
 #include "http/api/login.h"
+#include "http/console/console.h"
 #include "http/console/handlers.h"
 #include "http/rest/rest.h"
 
@@ -145,17 +145,6 @@ static const struct api_route api_routes[] = {
     {0},
 };
 
-static void write_error(struct api_call *call, unsigned status, const char *error,
-                        struct slice text) {
-  struct buffer *body = &call->reply.body;
-  (void)status;
-  buffer_append_text(body, "{\"error\":");
-  text_append_json_string(body, slice_text(error));
-  buffer_append_text(body, ",\"message\":");
-  text_append_json_string(body, text);
-  buffer_append_u8(body, '}');
-}
-
 static const struct api_route *const tables[] = {
     api_routes, /* sessions, the overview and topics */
     topic_detail_routes, group_routes, queue_routes, check_routes, schema_routes, bucket_routes,
@@ -165,4 +154,4 @@ static const struct api_route *const tables[] = {
 const struct api console_api = {.path = API_PATH,
                                 .tables = tables,
                                 .content_type = "application/json",
-                                .write_error = write_error};
+                                .write_error = api_write_error};

@@ -1,5 +1,6 @@
 /* /health and /metrics as API routes, for require_metrics_auth. */
 #include "http/api/api.h"
+#include "http/console/console.h"
 #include "http/http.h"
 
 static void show_status(struct api_call *call) {

@@ -5,6 +5,8 @@
 #include "http/api/api.h"
 #include "registry/registry.h"
 
+extern const struct api registry_api; /* routes.c */
+
 /* Sends an error and returns false if the subject name is invalid or the client is not
  * authorized. */
 bool schemas_check_subject(struct api_call *call);

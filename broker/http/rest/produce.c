@@ -351,7 +351,7 @@ static void free_batch(struct api_call *call) {
 void rest_produce(struct api_call *call) {
   struct request *request = &call->request;
   struct batch *batch = request->state;
-  if (!rest_check_topic_name(call) || !rest_check_quota(call, QUOTA_SENT)) return;
+  if (!rest_check_topic_name(call) || !api_check_quota(call, QUOTA_SENT)) return;
   request_charge_quota(request, QUOTA_SENT, call->exchange->body.length);
   batch->call = call;
   batch->part_of =

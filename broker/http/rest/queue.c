@@ -111,7 +111,7 @@ void rest_take(struct api_call *call) {
   struct take *take = arena_allocate_zeroed(&call->request.arena, sizeof *take);
   call->request.state = take;
   if (check_group(call) && rest_read_format(call, &take->format) &&
-      rest_check_quota(call, QUOTA_FETCHED)) {
+      api_check_quota(call, QUOTA_FETCHED)) {
     rest_find_topic(call, 0, take_from_topic);
   }
 }

@@ -140,7 +140,7 @@ void rest_read(struct api_call *call) {
                SLICE_PRINT(offset));
     return;
   }
-  if (!rest_read_format(call, &reading->format) || !rest_check_quota(call, QUOTA_FETCHED)) return;
+  if (!rest_read_format(call, &reading->format) || !api_check_quota(call, QUOTA_FETCHED)) return;
   reading->call = call;
   reading->source.partition = (int32_t)api_number(call, "partition");
   call->request.state = reading;

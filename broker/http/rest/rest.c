@@ -7,16 +7,6 @@
 /* Larger responses are written on a worker thread. */
 enum { LARGE_BYTES = 32 << 10 };
 
-bool rest_check_quota(struct api_call *call, enum quota_direction direction) {
-  int32_t wait_ms = request_charge_quota(&call->request, direction, 0);
-  if (wait_ms == 0) return true;
-  api_set_retry_after(call, wait_ms);
-  api_reject(call, MHD_HTTP_TOO_MANY_REQUESTS, "quota_exceeded",
-             "The %s quota is exceeded. Retry in %d ms.",
-             direction == QUOTA_SENT ? "producer_byte_rate" : "consumer_byte_rate", wait_ms);
-  return false;
-}
-
 bool rest_read_format(struct api_call *call, enum record_format *format) {
   static const char *const names[RECORD_FORMATS] = {
       [RECORD_AS_JSON] = "json", [RECORD_AS_TEXT] = "text", [RECORD_AS_BASE64] = "base64"};

@@ -10,6 +10,7 @@
 
 struct topic;
 
+extern const struct api rest_api; /* routes.c */
 extern const struct embedded_file embedded_openapi;
 
 /* produce.c */
@@ -28,10 +29,6 @@ void rest_extend(struct api_call *call);
 void rest_retry(struct api_call *call);
 
 /* rest.c. The functions that return false have sent an error and freed the call. */
-
-/* Rejects a client that has exceeded its byte quota in earlier requests. */
-bool rest_check_quota(struct api_call *call, enum quota_direction direction)
-    __attribute__((warn_unused_result));
 
 bool rest_check_topic_name(struct api_call *call) __attribute__((warn_unused_result));
 

@@ -71,7 +71,7 @@ static void write_error(struct api_call *call, unsigned status, const char *erro
   if (status == MHD_HTTP_UNAUTHORIZED && !exchange_header(call->exchange, MHD_HTTP_HEADER_ORIGIN)) {
     exchange_add_header(&call->reply, MHD_HTTP_HEADER_WWW_AUTHENTICATE, "Basic realm=\"pgcursus\"");
   }
-  console_api.write_error(call, status, error, text);
+  api_write_error(call, status, error, text);
 }
 
 const struct api rest_api = {.path = API_PATH,

@@ -126,9 +126,9 @@ static void export_metrics(void) {
  * "severity check: message", or NULL if there must be none. */
 static void expect_from(enum severity minimum, const char *wanted) {
   struct listener *listener = NULL;
-  const struct console console = {.front_end.services = {.config = &world.config,
-                                                         .budget = &world.budget,
-                                                         .endpoints = &world.endpoint},
+  const struct console console = {.api.front_end.services = {.config = &world.config,
+                                                             .budget = &world.budget,
+                                                             .endpoints = &world.endpoint},
                                   .options = {.health = &world.health, .listener = &listener}};
   struct buffer out = {0};
   export_metrics();
