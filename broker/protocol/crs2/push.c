@@ -17,7 +17,7 @@
 #include "base/text.h"
 #include "base/worker.h"
 #include "cluster/broker_registry.h"
-#include "group/stream_claim.h"
+#include "group/push_claim.h"
 #include "log/read/fetcher.h"
 #include "net/budget.h"
 #include "protocol/crs2/call.h"
@@ -61,7 +61,7 @@ struct push {
   bool is_extended; /* see consume_response_build() */
   char *group;      /* empty if standalone: such streams do not replace each other */
   char *topic;
-  struct stream_claim claim;
+  struct push_claim claim;
   enum push_step step;
   int64_t begun_at_us;
 
@@ -314,7 +314,7 @@ static bool push_is_of(const struct push *push, struct slice topic, int64_t part
          slice_equals_text(topic, push->source.topic->name);
 }
 
-static void push_on_claim(struct stream_claim *claim, bool is_superseded) {
+static void push_on_claim(struct push_claim *claim, bool is_superseded) {
   struct push *push = (struct push *)((char *)claim - offsetof(struct push, claim));
   if (push->client == NULL) {
     push_free_when_idle(push);
@@ -328,14 +328,14 @@ static void push_on_claim(struct stream_claim *claim, bool is_superseded) {
 /* Makes other brokers close their older pushes. Starts at once if there are no other brokers. */
 static void push_claim(struct push *push) {
   const struct services *services = &push->crs2->base.services;
-  push->claim = (struct stream_claim){.control = services->control,
-                                      .topic = push->topic,
-                                      .group = push->group,
-                                      .partition = push->source.partition,
-                                      .since_us = push->begun_at_us,
-                                      .on_done = push_on_claim};
+  push->claim = (struct push_claim){.control = services->control,
+                                    .topic = push->topic,
+                                    .group = push->group,
+                                    .partition = push->source.partition,
+                                    .since_us = push->begun_at_us,
+                                    .on_done = push_on_claim};
   if (*push->group && broker_registry_has_others(services->broker_registry)) {
-    stream_claim_take(&push->claim);
+    push_claim_take(&push->claim);
   } else {
     push_start_fetching(push);
   }
@@ -352,8 +352,7 @@ void push_on_notification(void *front_end, const char *text) {
   long partition = strtol((const char *)words[PARTITION].data, NULL, 10);
   struct push *push;
   DL_FOREACH(crs2->pushes, push) {
-    if (push_is_of(push, words[TOPIC], partition, group))
-      stream_claim_check(&push->claim, claim_id);
+    if (push_is_of(push, words[TOPIC], partition, group)) push_claim_check(&push->claim, claim_id);
   }
 }
 

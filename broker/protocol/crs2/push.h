@@ -14,7 +14,7 @@ struct crs2;
 
 /* Handles the notification that a broker has started a push. `text` is the payload after the
  * prefix. An older push for the same topic, partition and group is closed as "removed" once
- * PostgreSQL has confirmed the newer one (group/stream_claim.h). */
+ * PostgreSQL has confirmed the newer one (group/push_claim.h). */
 #define PUSH_NOTIFICATION_PREFIX "stream "
 void push_on_notification(void *front_end, const char *text);
 

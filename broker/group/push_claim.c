@@ -1,4 +1,4 @@
-#include "group/stream_claim.h"
+#include "group/push_claim.h"
 
 #include "base/clock.h"
 
@@ -13,16 +13,15 @@ static CONTROL_STATEMENT(latest_stream_claim,
                          .base.types = {DB_TEXT, DB_INT4, DB_TEXT, DB_INT8},
                          .isolation = CONTROL_READ_COMMITTED, .is_read_only = true);
 
-static void stream_claim_on_result(struct control_call *call, const struct control_result *result);
+static void push_claim_on_result(struct control_call *call, const struct control_result *result);
 
-static void stream_claim_query(struct stream_claim *claim,
-                               const struct control_statement *statement) {
+static void push_claim_query(struct push_claim *claim, const struct control_statement *statement) {
   claim->is_querying = true;
   claim->checks_again = false;
   claim->call = (struct control_call){.statement = statement,
                                       .deadline_us = clock_monotonic_us() + TIMEOUT_US,
-                                      .on_done = stream_claim_on_result};
-  /* Only latest_stream_claim takes this. A stream without an id is compared by its age. */
+                                      .on_done = push_claim_on_result};
+  /* Only latest_stream_claim takes this. A push without an id is compared by its age. */
   struct db_value max_age_us =
       claim->id ? DB_NULL : db_number(clock_monotonic_us() - claim->since_us);
   control_submit(claim->control, &claim->call,
@@ -30,8 +29,8 @@ static void stream_claim_query(struct stream_claim *claim,
                            db_text(slice_text(claim->group)), max_age_us));
 }
 
-static void stream_claim_on_result(struct control_call *call, const struct control_result *result) {
-  struct stream_claim *claim = (struct stream_claim *)call;
+static void push_claim_on_result(struct control_call *call, const struct control_result *result) {
+  struct push_claim *claim = (struct push_claim *)call;
   bool is_ok = result->status == CONTROL_OK;
   int64_t latest = is_ok ? db_get_int8(result->rows, 0, 0) : 0;
   if (call->statement == &claim_stream) {
@@ -41,20 +40,20 @@ static void stream_claim_on_result(struct control_call *call, const struct contr
   claim->is_querying = false;
   bool is_superseded = latest > claim->id;
   if (is_ok && !is_superseded && claim->checks_again) {
-    stream_claim_query(claim, &latest_stream_claim);
+    push_claim_query(claim, &latest_stream_claim);
   }
   claim->on_done(claim, is_superseded);
 }
 
-void stream_claim_take(struct stream_claim *claim) {
-  stream_claim_query(claim, &claim_stream);
+void push_claim_take(struct push_claim *claim) {
+  push_claim_query(claim, &claim_stream);
 }
 
-void stream_claim_check(struct stream_claim *claim, int64_t notified_id) {
+void push_claim_check(struct push_claim *claim, int64_t notified_id) {
   if (notified_id <= claim->id) return;
   if (claim->is_querying) {
     claim->checks_again = true;
   } else {
-    stream_claim_query(claim, &latest_stream_claim);
+    push_claim_query(claim, &latest_stream_claim);
   }
 }
