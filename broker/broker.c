@@ -73,8 +73,8 @@
 #define OWN_DESCRIPTORS 32u
 
 struct broker_process {
-  struct services parts; /* first */
-  char *conninfo;        /* a copy that survives reloads */
+  struct services parts;
+  char *conninfo; /* a copy that survives reloads */
   struct database database;
   struct worker_pool *login_workers;
   struct memory_budget memory;
@@ -185,8 +185,7 @@ static CONTROL_STATEMENT(current_log_epoch,
                          .is_read_only = true);
 
 static void on_epoch_read(struct table_cache *cache, const PGresult *rows) {
-  struct broker_process *broker =
-      (struct broker_process *)((char *)cache - offsetof(struct broker_process, epoch_cache));
+  struct broker_process *broker = container_of(cache, struct broker_process, epoch_cache);
   if (rows == NULL || db_get_int4(rows, 0, 0) == broker->log_epoch) return;
   broker->log_epoch = db_get_int4(rows, 0, 0);
   append_set_log_epoch(broker->parts.append, broker->log_epoch);

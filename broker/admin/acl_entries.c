@@ -253,7 +253,7 @@ static void change_end(struct acl_change *change) {
 }
 
 static void change_on_known(struct table_wait *wait) {
-  change_end((struct acl_change *)wait);
+  change_end(container_of(wait, struct acl_change, wait));
 }
 
 static void change_on_stored(struct request *request, const struct control_result *result) {

@@ -73,7 +73,7 @@ struct acl_entries acl_entries_listed(struct request *request, const struct cont
 
 /* Entries to create or delete, in a request's arena. */
 struct acl_change {
-  struct table_wait wait; /* first */
+  struct table_wait wait;
   struct request *request;
   struct db_array parts[ACL_PARTS];
   void (*on_done)(struct request *request, const struct control_result *result);

@@ -88,7 +88,7 @@ const char *metrics_subscription_parse(struct metrics_subscription *subscription
 /* ------------------------------------------------------------------ the cache */
 
 static void on_read(struct table_cache *table, const PGresult *rows) {
-  struct metrics_subscriptions *cache = (struct metrics_subscriptions *)table;
+  struct metrics_subscriptions *cache = container_of(table, struct metrics_subscriptions, table);
   if (rows == NULL) return;
   arena_release(&cache->arena);
   cache->arena = (struct arena){0};

@@ -38,7 +38,7 @@ struct metrics_subscription {
 };
 
 struct metrics_subscriptions {
-  struct table_cache table; /* first */
+  struct table_cache table;
   struct arena arena;
   struct metrics_subscription *items; /* valid until control returns to the event loop */
   size_t count;

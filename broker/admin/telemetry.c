@@ -24,7 +24,7 @@ static void push_end(struct telemetry_push *push, enum telemetry_outcome outcome
 
 /* Partitions by client instance ID, so that each client's metrics stay in order. */
 static enum produce_verdict push_check(struct produce *produce, const struct topic *topic) {
-  struct telemetry_push *push = (struct telemetry_push *)produce;
+  struct telemetry_push *push = container_of(produce, struct telemetry_push, produce);
   struct slice id = slice_of(push->instance_id.bytes, sizeof push->instance_id);
   produce->item.partition = (int32_t)(hash_fnv1a64(id) % (uint32_t)topic->partition_count);
   if (!topic->aggregate_replay) return PRODUCE_PASSED;
@@ -41,7 +41,7 @@ static void push_add_header(struct buffer *headers, const char *name, int number
 }
 
 static void push_build(struct produce *produce) {
-  struct telemetry_push *push = (struct telemetry_push *)produce;
+  struct telemetry_push *push = container_of(produce, struct telemetry_push, produce);
   if (produce->item.rows) return;
   buffer_append_u32(&push->headers, 3);
   push_add_header(&push->headers, "subscription", push->subscription_id);
@@ -64,12 +64,12 @@ static bool push_on_built(struct produce *produce) {
 static void push_on_no_topic(struct produce *produce, enum control_status status,
                              const char *reason) {
   (void)reason;
-  push_end((struct telemetry_push *)produce,
+  push_end(container_of(produce, struct telemetry_push, produce),
            status == CONTROL_OK ? TELEMETRY_DONE : TELEMETRY_UNAVAILABLE);
 }
 
 static void push_on_appended(struct append_item *item, const struct append_result *result) {
-  push_end((struct telemetry_push *)item,
+  push_end(container_of(item, struct telemetry_push, produce.item),
            result->status == APPEND_APPENDED ? TELEMETRY_DONE : TELEMETRY_UNAVAILABLE);
 }
 

@@ -17,7 +17,7 @@ enum telemetry_outcome {
 };
 
 struct telemetry_push {
-  struct produce produce; /* first; private, as are the next two */
+  struct produce produce; /* private, as are the next two */
   struct request *request;
   struct buffer headers;
   struct message_uuid instance_id;

@@ -70,7 +70,7 @@ struct acl_subject {
 };
 
 struct acls {
-  struct table_cache table; /* first */
+  struct table_cache table;
   struct acls_options options;
   bool are_required;                        /* by the database */
   struct acl_subject *names[ACL_RESOURCES]; /* "*" matches every name */
@@ -149,7 +149,7 @@ static void add_row(struct acls *acls, const PGresult *rows, int row) {
 }
 
 static void on_read(struct table_cache *table, const PGresult *rows) {
-  struct acls *acls = (struct acls *)table;
+  struct acls *acls = container_of(table, struct acls, table);
   if (rows == NULL) return;
   drop_all(acls);
   for (int row = 0; row < PQntuples(rows); row++) add_row(acls, rows, row);

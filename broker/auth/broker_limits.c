@@ -16,7 +16,7 @@ static CONTROL_STATEMENT(store_broker_limits,
 
 static void on_stored(struct table_cache *table, const PGresult *rows) {
   (void)rows;
-  ((struct broker_limits *)table)->is_settled = true;
+  container_of(table, struct broker_limits, table)->is_settled = true;
 }
 
 void broker_limits_store(struct broker_limits *limits, struct ev_loop *loop,

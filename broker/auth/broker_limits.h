@@ -14,9 +14,9 @@ struct config;
 
 /* Embedded, zeroed, in the owner's struct. */
 struct broker_limits {
-  struct table_cache table; /* first */
-  bool is_settled;          /* the first attempt to store them has ended */
-  struct buffer json;       /* the broker's ID and its limits */
+  struct table_cache table;
+  bool is_settled;    /* the first attempt to store them has ended */
+  struct buffer json; /* the broker's ID and its limits */
 };
 
 /* Stores the limits of `config` in PostgreSQL, retrying until that succeeds. */

@@ -17,7 +17,7 @@
 #define FETCH_TIMEOUT_MS 5000L
 
 struct jwks_cache {
-  struct worker_job job; /* first */
+  struct worker_job job;
   struct jwks_cache_options options;
   struct worker_pool *thread;
   ev_timer timer;
@@ -80,7 +80,7 @@ static CURLcode download(struct jwks_cache *cache, struct buffer *body, long *st
 }
 
 static void run_fetch(struct worker_job *job) {
-  struct jwks_cache *cache = (struct jwks_cache *)job;
+  struct jwks_cache *cache = container_of(job, struct jwks_cache, job);
   struct buffer body = {0};
   const char *error = NULL;
   long status = 0; /* stays 0 for a file */
@@ -116,7 +116,7 @@ static void replace_keys(struct jwks_cache *cache, struct jwks *keys) {
 }
 
 static void on_fetch_done(struct worker_job *job) {
-  struct jwks_cache *cache = (struct jwks_cache *)job;
+  struct jwks_cache *cache = container_of(job, struct jwks_cache, job);
   const struct jwks_cache_options *options = &cache->options;
   if (cache->is_closing) return;
   if (cache->fetched) {

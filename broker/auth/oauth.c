@@ -85,7 +85,7 @@ static void on_fetched(void *owner) {
 /* ------------------------------------------------------------------ verification */
 
 static void run_verification(struct worker_job *job) {
-  struct oauth_login *login = (struct oauth_login *)job;
+  struct oauth_login *login = container_of(job, struct oauth_login, job);
   int64_t started_us = clock_monotonic_us();
   login->verdict = jwt_verify(login->token, login->keys, &login->oauth->rules,
                               clock_wall_us() / 1000, &login->claims);
@@ -97,7 +97,7 @@ static void run_verification(struct worker_job *job) {
 }
 
 static void on_verified(struct worker_job *job) {
-  struct oauth_login *login = (struct oauth_login *)job;
+  struct oauth_login *login = container_of(job, struct oauth_login, job);
   struct oauth *oauth = login->oauth;
   assert(login->state == OAUTH_VERIFYING);
   bool keys_have_changed = oauth->cache && login->keys != jwks_cache_keys(oauth->cache);
@@ -120,7 +120,7 @@ static void on_verified(struct worker_job *job) {
 static struct oauth_login *take_next(struct oauth *oauth) {
   struct login_ticket *ticket = login_queue_take(oauth->queue);
   if (ticket == NULL) return NULL;
-  return (struct oauth_login *)((char *)ticket - offsetof(struct oauth_login, ticket));
+  return container_of(ticket, struct oauth_login, ticket);
 }
 
 static void choose_next(struct oauth *oauth) {

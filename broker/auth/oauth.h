@@ -28,7 +28,7 @@ enum oauth_outcome {
 
 /* Embedded, zeroed, in the caller's struct. The strings must stay valid until `on_done`. */
 struct oauth_login {
-  struct worker_job job; /* first; private to auth/oauth.c */
+  struct worker_job job; /* private to auth/oauth.c */
   struct slice token;
   struct slice authorization_id; /* of SASL; if not empty, it must name the token's subject */
   const char *address;           /* of the client, without its port */

@@ -44,7 +44,7 @@ struct bucket {
 };
 
 struct quotas {
-  struct table_cache table; /* first */
+  struct table_cache table;
   struct quota *quotas;
   struct bucket *buckets[QUOTA_DIRECTIONS];
   double default_request_rate;
@@ -86,7 +86,7 @@ static void drop_quotas(struct quotas *quotas) {
 }
 
 static void on_read(struct table_cache *table, const PGresult *rows) {
-  struct quotas *quotas = (struct quotas *)table;
+  struct quotas *quotas = container_of(table, struct quotas, table);
   if (rows == NULL) return;
   drop_quotas(quotas);
   quotas->is_suspended = PQntuples(rows) > 0 && !db_get_bool(rows, 0, QUOTA_IS_ENFORCED);

@@ -23,8 +23,7 @@ static void table_cache_read_later(struct table_cache *cache, double seconds) {
 }
 
 static void table_cache_on_rows(struct control_call *call, const struct control_result *result) {
-  struct table_cache *cache =
-      (struct table_cache *)((char *)call - offsetof(struct table_cache, call));
+  struct table_cache *cache = container_of(call, struct table_cache, call);
   bool is_good = result->status == CONTROL_OK && !cache->is_stopped;
   cache->is_reading = false;
   cache->is_read = cache->is_read || is_good;

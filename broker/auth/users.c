@@ -55,7 +55,7 @@ struct user {
 };
 
 struct users {
-  struct table_cache table; /* first */
+  struct table_cache table;
   struct users_options options;
   struct user *configured;
   struct user *stored;
@@ -290,7 +290,7 @@ static void end_waits(struct users *users) {
 }
 
 static void on_table_read(struct table_cache *table, const PGresult *rows) {
-  struct users *users = (struct users *)table;
+  struct users *users = container_of(table, struct users, table);
   if (rows) {
     replace_table(users, rows);
     users->options.on_change(users->options.owner);
@@ -405,7 +405,7 @@ static void prepare_hash(const struct users *users, struct user_login *login,
 static void choose_next(struct users *users);
 
 static struct user_login *of_job(struct worker_job *job) {
-  return (struct user_login *)((char *)job - offsetof(struct user_login, job));
+  return container_of(job, struct user_login, job);
 }
 
 static void run_hash(struct worker_job *job) {
@@ -457,8 +457,7 @@ static void choose_next(struct users *users) {
   users->is_choosing = true;
   struct login_ticket *ticket;
   while (!users->is_hashing && (ticket = login_queue_take(users->queue)) != NULL) {
-    struct user_login *login =
-        (struct user_login *)((char *)ticket - offsetof(struct user_login, ticket));
+    struct user_login *login = container_of(ticket, struct user_login, ticket);
     login->is_waiting = false;
     if (users->table.is_stopped || clock_monotonic_us() > login->deadline_us) {
       finish(login, LOGIN_TIMED_OUT);

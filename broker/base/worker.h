@@ -9,6 +9,8 @@
 #include <stdbool.h>
 #include <stddef.h>
 
+#include "base/container_of.h"
+
 struct ev_loop;
 struct worker_pool;
 

@@ -71,7 +71,7 @@ static const struct db_statement statements[] = {
 };
 
 struct broker_registry {
-  struct db_batch batch; /* first */
+  struct db_batch batch;
   struct broker_registry_options options;
   struct db_connection *connection;
   struct db_parameter parameters[3];
@@ -316,7 +316,7 @@ static void report_terminations(const PGresult *rows) {
 
 static void broker_registry_on_result(struct db_batch *batch, unsigned call,
                                       const PGresult *result) {
-  struct broker_registry *registry = (struct broker_registry *)batch;
+  struct broker_registry *registry = container_of(batch, struct broker_registry, batch);
   (void)call;
   if (registry->sent_statement == STATEMENT_LIST) {
     take_list(registry, result);
@@ -329,7 +329,7 @@ static void broker_registry_on_result(struct db_batch *batch, unsigned call,
 
 static void broker_registry_on_done(struct db_batch *batch, enum db_outcome outcome,
                                     const struct db_failure *failure) {
-  struct broker_registry *registry = (struct broker_registry *)batch;
+  struct broker_registry *registry = container_of(batch, struct broker_registry, batch);
   if (registry->sent_statement == STATEMENT_LEAVE) registry->is_registered = false;
   if (outcome == DB_ROLLED_BACK) {
     registry->has_failed = true;

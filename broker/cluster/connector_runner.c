@@ -28,7 +28,7 @@ static const struct db_statement statements[STATEMENTS] = {
 enum column { COLUMN_CONNECTOR, COLUMN_RECORDS, COLUMN_SKIPPED, COLUMN_ERROR, COLUMN_HAS_FAILED };
 
 struct lane {
-  struct db_batch batch; /* first: callbacks get it */
+  struct db_batch batch;
   struct connector_runner *runner;
   struct db_connection *connection;
   bool is_busy;
@@ -93,7 +93,7 @@ static void lane_on_state(struct db_connection *connection, void *owner, bool re
 }
 
 static void lane_on_result(struct db_batch *batch, unsigned call, const PGresult *result) {
-  struct lane *lane = (struct lane *)batch;
+  struct lane *lane = container_of(batch, struct lane, batch);
   if (PQntuples(result) != 1) return;
   if (call == CLAIM) {
     lane->wait_ms = db_is_null(result, 0, 0) ? -1 : db_get_int8(result, 0, 0);
@@ -128,7 +128,7 @@ static void runner_report_step(struct connector_runner *runner, const PGresult *
 
 static void lane_on_done(struct db_batch *batch, enum db_outcome outcome,
                          const struct db_failure *failure) {
-  struct lane *lane = (struct lane *)batch;
+  struct lane *lane = container_of(batch, struct lane, batch);
   struct connector_runner *runner = lane->runner;
   lane->is_busy = false;
   if (outcome == DB_COMMITTED && lane->step) runner_report_step(runner, lane->step);

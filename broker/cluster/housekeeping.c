@@ -57,7 +57,7 @@ struct task_state {
 enum activity { IDLE, LOCKING, PINGING, STEPPING };
 
 struct housekeeping {
-  struct db_batch batch; /* first: callbacks get it */
+  struct db_batch batch;
   struct housekeeping_options options;
   struct db_connection *connection;
   struct db_statement *statements;
@@ -241,7 +241,7 @@ static void note_dormant_tasks(struct housekeeping *housekeeping, const PGresult
 }
 
 static void housekeeping_on_result(struct db_batch *batch, unsigned call, const PGresult *result) {
-  struct housekeeping *housekeeping = (struct housekeeping *)batch;
+  struct housekeeping *housekeeping = container_of(batch, struct housekeeping, batch);
   (void)call;
   if (housekeeping->activity == PINGING) note_dormant_tasks(housekeeping, result);
   if (PQntuples(result) != 1) return;
@@ -315,7 +315,7 @@ static void finish_step(struct housekeeping *housekeeping, enum db_outcome outco
 
 static void housekeeping_on_done(struct db_batch *batch, enum db_outcome outcome,
                                  const struct db_failure *failure) {
-  struct housekeeping *housekeeping = (struct housekeeping *)batch;
+  struct housekeeping *housekeeping = container_of(batch, struct housekeeping, batch);
   enum activity activity = housekeeping->activity;
   housekeeping->activity = IDLE;
   if (activity == STEPPING) finish_step(housekeeping, outcome, failure);

@@ -71,7 +71,7 @@ static const struct control_statement *const statements[QUERY_COUNT] = {
     [SUMMARIES] = &stats_summaries};
 
 struct stats {
-  struct control_call call; /* first: callbacks get it */
+  struct control_call call;
   struct control *control;
   int64_t limit;
   bool is_collecting;
@@ -224,7 +224,7 @@ void stats_wait(struct stats *stats, struct stats_wait *wait, int64_t since_us) 
 }
 
 static void stats_on_result(struct control_call *call, const struct control_result *result) {
-  struct stats *stats = (struct stats *)call;
+  struct stats *stats = container_of(call, struct stats, call);
   bool has_succeeded = result->status == CONTROL_OK;
   if (has_succeeded) stats->pending[stats->current] = result->rows;
   if (has_succeeded && stats->current + 1 < QUERY_COUNT) {

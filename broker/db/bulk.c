@@ -73,7 +73,7 @@ static bool receive_results(struct db_bulk *bulk) {
 }
 
 void db_bulk_run(struct worker_job *job) {
-  struct db_bulk *bulk = (struct db_bulk *)job;
+  struct db_bulk *bulk = container_of(job, struct db_bulk, job);
   bulk->is_broken = (bulk->calls && !send_calls(bulk)) || !receive_results(bulk);
   if (PQstatus(bulk->pg) != CONNECTION_OK) bulk->is_broken = true;
 }

@@ -13,7 +13,7 @@
 
 /* Filled in by the db_connection, which does not touch its PGconn until the job is done. */
 struct db_bulk {
-  struct worker_job job; /* first */
+  struct worker_job job;
   PGconn *pg;
   struct db_batch *batch;
   const struct db_statement *statements;

@@ -303,7 +303,7 @@ static PGconn *connect_to_server(struct db_connect *connect) {
 }
 
 static void run_connect(struct worker_job *job) {
-  struct db_connect *connect = (struct db_connect *)job;
+  struct db_connect *connect = container_of(job, struct db_connect, job);
   const struct database *database = connect->database;
   int lost_process = PQbackendPID(connect->lost); /* 0 if that connection broke */
   PQfinish(connect->lost);
@@ -324,7 +324,7 @@ static void run_connect(struct worker_job *job) {
 }
 
 static void connect_finished(struct worker_job *job) {
-  struct db_connect *connect = (struct db_connect *)job;
+  struct db_connect *connect = container_of(job, struct db_connect, job);
   connect->done(connect);
 }
 

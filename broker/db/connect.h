@@ -12,7 +12,7 @@
 #include "db/primary.h"
 
 struct db_connect {
-  struct worker_job job; /* first */
+  struct worker_job job;
   const struct database *database;
   const char *const *setup;
   const struct db_statement *statements;

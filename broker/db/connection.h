@@ -13,6 +13,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
+#include "base/container_of.h"
 #include "db/sqlstate.h"
 
 struct database;

@@ -29,7 +29,7 @@ static CONTROL_STATEMENT(client_audit_events,
 /* The calls in one transaction, usually just one. Calls that declare their locks can share a batch,
  * because all locks are then acquired up front in the global lock order. */
 struct control_batch {
-  struct db_batch sent; /* first, so callbacks can cast it */
+  struct db_batch sent;
   struct control_pool *pool;
   struct db_connection *connection;
   struct control_batch *prev, *next; /* in pool->running */
@@ -111,7 +111,7 @@ static void control_choose_calls(struct control_batch *batch) {
   struct db_queue *queue = batch->pool->queue;
   struct db_queue_item *queued = db_queue_next(queue, NULL), *next;
   for (; queued && batch->count < CONTROL_BATCH_MAX; queued = next) {
-    struct control_call *call = (struct control_call *)queued;
+    struct control_call *call = container_of(queued, struct control_call, queued);
     bool shares = call->statement->lock && !call->runs_alone;
     next = db_queue_next(queue, queued);
     if ((batch->count > 0 && !shares) || control_must_wait(batch, call)) continue;
@@ -175,7 +175,7 @@ static struct control_call *control_find_member(const struct control_batch *batc
 }
 
 static void control_on_result(struct db_batch *sent, unsigned index, const PGresult *result) {
-  struct control_batch *batch = (struct control_batch *)sent;
+  struct control_batch *batch = container_of(sent, struct control_batch, sent);
   PGresult **kept = batch->results[index];
   if (kept == NULL) return;
   struct control_call *call = control_find_member(batch, kept);
@@ -298,7 +298,7 @@ static void control_confirm_rejection(struct control_batch *batch,
 
 static void control_on_done(struct db_batch *sent, enum db_outcome outcome,
                             const struct db_failure *failure) {
-  struct control_batch *batch = (struct control_batch *)sent;
+  struct control_batch *batch = container_of(sent, struct control_batch, sent);
   struct control_pool *pool = batch->pool;
   for (unsigned i = 0; i < batch->count && outcome != DB_COMMITTED; i++) {
     control_discard_rows(batch->members[i]);
@@ -331,7 +331,7 @@ static void control_on_done(struct db_batch *sent, enum db_outcome outcome,
 static void control_on_end(void *owner, struct db_queue_item *queued, enum db_queue_end end,
                            const char *reason) {
   (void)owner;
-  control_finish_call((struct control_call *)queued,
+  control_finish_call(container_of(queued, struct control_call, queued),
                       end == DB_QUEUE_TIMED_OUT ? CONTROL_TIMED_OUT : CONTROL_UNAVAILABLE, reason,
                       NULL);
 }
@@ -349,7 +349,8 @@ static void control_on_backlog(void *owner) {
   if (!is_occupied || pool->bypass == NULL) return;
   for (struct db_queue_item *queued = db_queue_next(pool->queue, NULL), *next; queued;
        queued = next) {
-    const struct control_statement *statement = ((struct control_call *)queued)->statement;
+    const struct control_statement *statement =
+        container_of(queued, struct control_call, queued)->statement;
     next = db_queue_next(pool->queue, queued);
     if (statement->isolation == CONTROL_SERIALIZABLE ? statement->is_read_only
                                                      : statement->is_urgent) {
@@ -413,7 +414,7 @@ struct control *control_open(const struct control_options *options) {
   unsigned count = (unsigned)(end_of_statements - first_statement);
   struct db_statement *prepared = memory_allocate_zeroed(count, sizeof *prepared);
   for (unsigned i = 0; i < count; i++) {
-    prepared[i] = *(const struct db_statement *)&first_statement[i];
+    prepared[i] = first_statement[i].base;
   }
   for (unsigned i = 0; i < POOL_COUNT; i++) {
     control_open_pool(&control->pools[i], options, i, prepared, count);

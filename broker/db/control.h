@@ -46,7 +46,7 @@ struct control_audit {
 };
 
 struct control_statement {
-  struct db_statement base; /* first */
+  struct db_statement base;
   enum control_isolation isolation;
   /* After a lost connection, a call is retried if it is read-only or repeatable (idempotent: a
    * second run changes nothing and returns the same result). */
@@ -126,7 +126,7 @@ enum control_client_field {
 /* Embedded in the caller's struct. Parameter data must stay valid until `on_done`, which is called
  * exactly once, never before control_submit() has returned. */
 struct control_call {
-  struct db_queue_item queued; /* first; private to db/control.c */
+  struct db_queue_item queued; /* private to db/control.c */
   const struct control_statement *statement;
   int64_t deadline_us; /* monotonic */
   void (*on_done)(struct control_call *call, const struct control_result *result);

@@ -36,7 +36,7 @@ static const struct db_statement statements[STATEMENT_COUNT] = {
 static const struct db_call calls[STATEMENT_COUNT] = {{.statement = LISTEN}, {.statement = PING}};
 
 struct listen {
-  struct db_batch batch; /* first */
+  struct db_batch batch;
   struct listen_options options;
   struct db_connection *connection;
   ev_timer timer;
@@ -66,7 +66,7 @@ static void report_sharing(struct listen *listen) {
 }
 
 static void listen_on_result(struct db_batch *batch, unsigned call, const PGresult *result) {
-  struct listen *listen = (struct listen *)batch;
+  struct listen *listen = container_of(batch, struct listen, batch);
   (void)call;
   if (PQntuples(result) != 1 || PQnfields(result) != 2) return; /* the result of LISTEN */
   metric_set(listen->queue_usage, db_get_int4(result, 0, 0) / 1e6);
@@ -77,7 +77,7 @@ static void listen_on_result(struct db_batch *batch, unsigned call, const PGresu
 
 static void listen_on_done(struct db_batch *batch, enum db_outcome outcome,
                            const struct db_failure *failure) {
-  struct listen *listen = (struct listen *)batch;
+  struct listen *listen = container_of(batch, struct listen, batch);
   if (!listen->is_listen_in_flight) return;
   if (outcome == DB_COMMITTED && listen->is_connected) {
     listen->was_rejected = false;

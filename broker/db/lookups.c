@@ -7,7 +7,7 @@
 #include "base/report.h"
 
 struct db_lookups {
-  struct db_batch batch; /* first: callbacks get it */
+  struct db_batch batch;
   const struct db_lookup_kind *kind;
   struct db_queue *queue;
   struct db_queue_item *in_flight[DB_LOOKUPS_MAX_BATCH];
@@ -41,7 +41,7 @@ static bool send_batch(void *owner, struct db_connection *connection) {
 }
 
 static void on_result(struct db_batch *batch, unsigned call, const PGresult *result) {
-  struct db_lookups *lookups = (struct db_lookups *)batch;
+  struct db_lookups *lookups = container_of(batch, struct db_lookups, batch);
   (void)call;
   if (PQntuples(result) != (int)lookups->in_flight_count) return;
   lookups->rows = PQcopyResult(result, PG_COPYRES_ATTRS | PG_COPYRES_TUPLES);
@@ -49,7 +49,7 @@ static void on_result(struct db_batch *batch, unsigned call, const PGresult *res
 
 static void on_done(struct db_batch *batch, enum db_outcome outcome,
                     const struct db_failure *failure) {
-  struct db_lookups *lookups = (struct db_lookups *)batch;
+  struct db_lookups *lookups = container_of(batch, struct db_lookups, batch);
   const struct db_lookup_kind *kind = lookups->kind;
   /* Move the batch out, so that the next query can run while these results are delivered. */
   struct db_queue_item *items[DB_LOOKUPS_MAX_BATCH];

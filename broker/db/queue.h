@@ -11,12 +11,13 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+#include "base/container_of.h"
 #include "db/connection.h"
 
 struct database;
 struct db_queue;
 
-/* The first member of every queued struct. */
+/* Embedded in every queued struct. */
 struct db_queue_item {
   int64_t deadline_us; /* monotonic */
   /* private to db/queue.c */

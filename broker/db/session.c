@@ -51,7 +51,7 @@ struct prepared {
 /* The transaction that readies a shared session for a batch. The batch is held back until it has
  * committed, because it must never run with the previous sender's isolation level or durability. */
 struct preamble {
-  struct db_batch batch; /* first */
+  struct db_batch batch;
   struct db_session *session;
   struct db_batch *held; /* NULL if no preamble is in flight */
   const struct db_call *calls;
@@ -301,7 +301,7 @@ static bool take_bulk_results(struct db_session *session, struct db_batch *batch
 }
 
 static struct db_session *session_of_job(struct worker_job *job) {
-  return (struct db_session *)((char *)job - offsetof(struct db_session, bulk));
+  return container_of(job, struct db_session, bulk.job);
 }
 
 static void bulk_done(struct worker_job *job) {
@@ -450,7 +450,7 @@ static void forget_prepared(struct db_session *session) {
 
 static void on_preamble_done(struct db_batch *batch, enum db_outcome outcome,
                              const struct db_failure *failure) {
-  struct preamble *preamble = (struct preamble *)batch;
+  struct preamble *preamble = container_of(batch, struct preamble, batch);
   struct db_session *session = preamble->session;
   struct db_batch *held = preamble->held;
   preamble->held = NULL;
@@ -521,8 +521,7 @@ void db_session_send(struct db_session *session, const struct db_sender *sender,
 
 /* Drops a connection to a former primary without waiting, since it may never respond. */
 static void leave_old_primary(struct primary_observer *observer) {
-  struct db_session *session =
-      (struct db_session *)((char *)observer - offsetof(struct db_session, observer));
+  struct db_session *session = container_of(observer, struct db_session, observer);
   if (primary_is(session->options->database->primary, session->server)) return;
   if (session->state == DB_BULK) {
     atomic_store(&session->bulk.is_cancelled, true);

@@ -144,7 +144,7 @@ static enum standby_result result_of_failure(enum db_outcome outcome,
 
 static void standby_on_query_done(struct db_batch *batch, enum db_outcome outcome,
                                   const struct db_failure *failure) {
-  struct standby_query *query = (struct standby_query *)batch;
+  struct standby_query *query = container_of(batch, struct standby_query, batch);
   struct standby *standby = query->standby;
   int64_t lag_records = -1, now_us = clock_monotonic_us();
   enum standby_result result = outcome == DB_COMMITTED ? query->check(query, &lag_records)

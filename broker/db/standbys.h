@@ -39,7 +39,7 @@ extern const char *const standby_result_names[STANDBY_RESULT_COUNT];
 
 /* Embedded in the caller's struct, which must stay valid until `on_done`. */
 struct standby_query {
-  struct db_batch batch; /* first; the caller sets on_result and results_on_worker */
+  struct db_batch batch; /* the caller sets on_result and results_on_worker */
   struct db_call call;
   /* Judges the rows of a query that succeeded. May set `*lag_records`. */
   enum standby_result (*check)(struct standby_query *query, int64_t *lag_records);

@@ -179,8 +179,8 @@ static void join_on_result(struct request *request, const struct control_result 
   if (result->status == CONTROL_OK) {
     join->member = not_null(db_get_bytes(result->rows, 0, CLASSIC_COLUMN_MEMBER_ID));
   }
-  if (classic_must_wait((struct parked *)join, result)) return;
-  parked_end((struct parked *)join);
+  if (classic_must_wait(&join->base, result)) return;
+  parked_end(&join->base);
   if (join->leaves_if_disconnected && (join->base.is_cancelled || request_is_abandoned(request))) {
     join_cancel(request);
     return;
@@ -249,7 +249,7 @@ static void join_on_filtered(struct request *request, const struct control_resul
   join->base.request = request;
   join->base.query = join_query;
   join->base.cancel = join_cancel;
-  parked_begin((struct parked *)join);
+  parked_begin(&join->base);
 }
 
 void classic_group_join(struct request *request, struct classic_join *join) {
@@ -275,11 +275,11 @@ static void sync_cancel(struct request *request) {
 
 static void sync_on_result(struct request *request, const struct control_result *result) {
   struct classic_sync *sync = request->state;
-  if (classic_must_wait((struct parked *)sync, result)) {
+  if (classic_must_wait(&sync->base, result)) {
     sync->has_waited = true;
     return;
   }
-  parked_end((struct parked *)sync);
+  parked_end(&sync->base);
   if (result->status != CONTROL_OK) {
     sync_end(request, classic_status_of_failure(result));
     return;
@@ -314,7 +314,7 @@ void classic_group_sync(struct request *request, struct classic_sync *sync) {
   sync->base.query = sync_query;
   sync->base.cancel = sync_cancel;
   request->state = sync;
-  parked_begin((struct parked *)sync);
+  parked_begin(&sync->base);
 }
 
 /* ------------------------------------------------------------------ Heartbeat */

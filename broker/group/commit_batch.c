@@ -20,7 +20,7 @@ struct commit_outcome {
 };
 
 struct offset_commits {
-  struct db_batch batch; /* first: callbacks get it */
+  struct db_batch batch;
   struct db_queue *queue;
   struct offset_commit *items[BATCH_MAX_ITEMS]; /* in flight, sorted by group */
   struct db_call calls[1 + BATCH_MAX_ITEMS];    /* begin_durable_change, then the items */
@@ -78,7 +78,7 @@ static void offset_commits_complete(struct offset_commit *item, enum control_sta
 static void offset_commits_on_end(void *owner, struct db_queue_item *queued, enum db_queue_end end,
                                   const char *reason) {
   (void)owner;
-  offset_commits_complete((struct offset_commit *)queued,
+  offset_commits_complete(container_of(queued, struct offset_commit, queued),
                           end == DB_QUEUE_TIMED_OUT ? CONTROL_TIMED_OUT : CONTROL_UNAVAILABLE,
                           reason, "");
 }
@@ -102,7 +102,7 @@ static int compare_items(const void *a, const void *b) {
 static void offset_commits_choose_items(struct offset_commits *commits) {
   struct db_queue_item *queued = db_queue_next(commits->queue, NULL), *next;
   for (; queued && commits->item_count < BATCH_MAX_ITEMS; queued = next) {
-    struct offset_commit *item = (struct offset_commit *)queued;
+    struct offset_commit *item = container_of(queued, struct offset_commit, queued);
     next = db_queue_next(commits->queue, queued);
     if (item->alone && commits->item_count > 0) continue;
     db_queue_take(commits->queue, queued);
@@ -148,7 +148,7 @@ enum commit_status commit_status_of_label(struct slice label) {
 
 static void offset_commits_on_result(struct db_batch *batch, unsigned call,
                                      const PGresult *result) {
-  struct offset_commits *commits = (struct offset_commits *)batch;
+  struct offset_commits *commits = container_of(batch, struct offset_commits, batch);
   if (call == 0 || call > commits->item_count || PQntuples(result) != 1) return;
   struct commit_outcome *outcome = &commits->outcomes[call - 1];
   outcome->is_set = true;
@@ -213,7 +213,7 @@ static void batch_unknown(struct offset_commits *commits) {
 
 static void offset_commits_on_done(struct db_batch *batch, enum db_outcome outcome,
                                    const struct db_failure *failure) {
-  struct offset_commits *commits = (struct offset_commits *)batch;
+  struct offset_commits *commits = container_of(batch, struct offset_commits, batch);
   assert(commits->item_count > 0);
   if (outcome == DB_COMMITTED) {
     batch_committed(commits);

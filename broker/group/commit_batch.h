@@ -25,7 +25,7 @@ struct offset_commits;
  * offset_commits_submit(). The result has no rows; a rejection carries the code and detail from
  * SQL. */
 struct offset_commit {
-  struct db_queue_item queued; /* first; private to group/commit_batch.c */
+  struct db_queue_item queued; /* private to group/commit_batch.c */
   struct slice group, topic, member;
   int64_t generation;
   int64_t registration_epoch; /* 0: any */

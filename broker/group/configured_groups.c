@@ -23,7 +23,7 @@ static CONTROL_STATEMENT(register_configured_group,
 enum state { WAITING, IN_FLIGHT, REGISTERED, REJECTED };
 
 struct configured_group {
-  struct control_call call; /* first: callbacks get it */
+  struct control_call call;
   struct configured_groups *owner;
   char *name;
   struct db_array topics, partitions;
@@ -52,7 +52,7 @@ static void report(const struct configured_group *group, const struct control_re
 }
 
 static void on_done(struct control_call *call, const struct control_result *result) {
-  struct configured_group *group = (struct configured_group *)call;
+  struct configured_group *group = container_of(call, struct configured_group, call);
   struct configured_groups *configured = group->owner;
   bool needs_retry = group->needs_retry;
   group->needs_retry = false;

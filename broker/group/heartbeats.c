@@ -33,7 +33,7 @@ struct member {
 };
 
 struct heartbeats {
-  struct db_batch batch; /* first: callbacks get it */
+  struct db_batch batch;
   struct heartbeats_options options;
   struct db_connection *connection;
   struct member *members;
@@ -232,7 +232,7 @@ static void heartbeats_on_timer(struct ev_loop *loop, ev_timer *timer, int event
 }
 
 static void heartbeats_on_result(struct db_batch *batch, unsigned call, const PGresult *result) {
-  struct heartbeats *heartbeats = (struct heartbeats *)batch;
+  struct heartbeats *heartbeats = container_of(batch, struct heartbeats, batch);
   (void)call;
   if (PQntuples(result) != (int)heartbeats->in_flight_count) return;
   for (unsigned i = 0; i < heartbeats->in_flight_count; i++) {
@@ -250,7 +250,7 @@ static void heartbeats_on_result(struct db_batch *batch, unsigned call, const PG
 /* Heartbeats that were not written are included in the next write. */
 static void heartbeats_on_done(struct db_batch *batch, enum db_outcome outcome,
                                const struct db_failure *failure) {
-  struct heartbeats *heartbeats = (struct heartbeats *)batch;
+  struct heartbeats *heartbeats = container_of(batch, struct heartbeats, batch);
   if (outcome == DB_ROLLED_BACK) {
     report_event(REPORT_WARN, "could not write heartbeats", "sqlstate", failure->sqlstate, "reason",
                  failure->message, NULL);

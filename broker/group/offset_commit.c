@@ -56,10 +56,10 @@ static void commit_on_done(struct request *request, const struct control_result 
           ? commit_status_of_label(db_get_bytes(result->rows, 0, COMMIT_STATUS))
           : COMMIT_DONE;
   if (status == COMMIT_BUSY && clock_monotonic_us() < commit->until_us) {
-    parked_wait((struct parked *)commit, RETRY_MS);
+    parked_wait(&commit->base, RETRY_MS);
     return;
   }
-  parked_end((struct parked *)commit);
+  parked_end(&commit->base);
   if (result->status != CONTROL_OK) {
     commit->on_done(request, classic_status_of_failure(result));
   } else if (status == COMMIT_REJECTED) {
@@ -140,7 +140,7 @@ void group_offsets_commit(struct request *request, struct group_offsets *commit)
   if (commit->base.query == NULL) commit->base.query = commit_query;
   commit->base.cancel = commit_cancel;
   request->state = commit;
-  parked_begin((struct parked *)commit);
+  parked_begin(&commit->base);
 }
 
 static CONTROL_STATEMENT(check_fetch_statement,

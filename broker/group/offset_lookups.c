@@ -1,7 +1,7 @@
 #include "group/offset_lookups.h"
 
 static void add_keys(const struct db_queue_item *item, struct db_array *keys) {
-  const struct offset_lookup *lookup = (const struct offset_lookup *)item;
+  const struct offset_lookup *lookup = container_of(item, struct offset_lookup, queued);
   db_array_add_bytes(&keys[0], lookup->group);
   db_array_add_int8(&keys[1], lookup->log_id);
   db_array_add_int4(&keys[2], lookup->partition);
@@ -9,7 +9,7 @@ static void add_keys(const struct db_queue_item *item, struct db_array *keys) {
 
 static void finish(struct db_queue_item *item, const struct control_result *result,
                    const PGresult *rows, int row) {
-  struct offset_lookup *lookup = (struct offset_lookup *)item;
+  struct offset_lookup *lookup = container_of(item, struct offset_lookup, queued);
   int64_t offset = rows && !db_is_null(rows, row, 0) ? db_get_int8(rows, row, 0) : -1;
   lookup->on_done(lookup, result->status, offset, result->code);
 }

@@ -12,7 +12,7 @@
 /* Embedded in the caller's struct. It and its data must stay valid until `on_done`, which is called
  * exactly once and never from within offset_lookups_submit(). */
 struct offset_lookup {
-  struct db_queue_item queued; /* first; private to db/lookups.c */
+  struct db_queue_item queued; /* private to db/lookups.c */
   struct slice group;
   int64_t log_id;
   int32_t partition;

@@ -30,7 +30,7 @@ static void push_claim_query(struct push_claim *claim, const struct control_stat
 }
 
 static void push_claim_on_result(struct control_call *call, const struct control_result *result) {
-  struct push_claim *claim = (struct push_claim *)call;
+  struct push_claim *claim = container_of(call, struct push_claim, call);
   bool is_ok = result->status == CONTROL_OK;
   int64_t latest = is_ok ? db_get_int8(result->rows, 0, 0) : 0;
   if (call->statement == &claim_stream) {

@@ -12,7 +12,7 @@
 
 /* Embedded, zeroed, in the push, which must not be freed while `is_querying`. */
 struct push_claim {
-  struct control_call call; /* first; private */
+  struct control_call call; /* private */
   struct control *control;
   const char *topic, *group;
   int32_t partition;

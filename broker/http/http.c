@@ -18,6 +18,7 @@
 #include <utlist.h>
 
 #include "base/buffer.h"
+#include "base/container_of.h"
 #include "base/memory.h"
 #include "http/exchange.h"
 #include "http/slots.h"
@@ -35,7 +36,7 @@ enum {
 
 /* Lives until both the daemon and the tunnel have closed their sockets. */
 struct http_client {
-  struct slot slot; /* first; in the port's list unless evicted */
+  struct slot slot; /* in the port's list unless evicted */
   struct http_server *server;
   int fd;                /* owned by the daemon; -1 once closed */
   struct tunnel *tunnel; /* NULL without TLS, and once closed */
@@ -228,7 +229,7 @@ static void evict_slow_readers(struct http_server *server, const struct http_cli
   size_t limit = server->port.budget->limit / UNTRUSTED_BUDGET_DIVISOR;
   struct slot *slot;
   while ((slot = slots_choose_slow_reader(server->port.slots, limit, &spared->slot))) {
-    evict((struct http_client *)slot);
+    evict(container_of(slot, struct http_client, slot));
   }
 }
 
@@ -336,7 +337,7 @@ static void close_tunnel(void *owner) {
 /* The client whose socket was just passed to the daemon, or NULL. */
 static struct http_client *find_new_client(const struct http_server *server, int fd) {
   for (struct slot *slot = server->port.slots; slot; slot = slot->next) {
-    struct http_client *client = (struct http_client *)slot;
+    struct http_client *client = container_of(slot, struct http_client, slot);
     if (client->fd == fd && !client->is_started) return client;
   }
   return NULL;
@@ -375,7 +376,7 @@ static void on_accept(void *owner, int fd, const struct sockaddr_storage *addres
       close(fd);
       return;
     }
-    evict((struct http_client *)idle);
+    evict(container_of(idle, struct http_client, slot));
     MHD_run(server->daemon);
   }
   struct http_client *client = memory_allocate_zeroed(1, sizeof *client);

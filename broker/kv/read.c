@@ -1,7 +1,7 @@
 #include "kv/read.h"
 
 static void add_keys(const struct db_queue_item *item, struct db_array *keys) {
-  const struct bucket_lookup *lookup = (const struct bucket_lookup *)item;
+  const struct bucket_lookup *lookup = container_of(item, struct bucket_lookup, queued);
   db_array_add_bytes(&keys[0], lookup->bucket);
   db_array_add_bytes(&keys[1], lookup->key);
 }
@@ -9,7 +9,7 @@ static void add_keys(const struct db_queue_item *item, struct db_array *keys) {
 static void finish(struct db_queue_item *item, const struct control_result *result,
                    const PGresult *rows, int row) {
   enum { HAS_BUCKET, REVISION, CREATED_AT, BYTE_COUNT, VALUE };
-  struct bucket_lookup *lookup = (struct bucket_lookup *)item;
+  struct bucket_lookup *lookup = container_of(item, struct bucket_lookup, queued);
   if (!rows) {
     lookup->on_done(lookup, result, NULL);
     return;

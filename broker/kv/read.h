@@ -24,7 +24,7 @@ struct bucket_entry {
 /* Embedded in the caller's struct. It and its data must stay valid until `on_done`, which is called
  * exactly once and never from within bucket_lookups_submit(). */
 struct bucket_lookup {
-  struct db_queue_item queued; /* first; private to db/lookups.c */
+  struct db_queue_item queued; /* private to db/lookups.c */
   struct slice bucket, key;
   int64_t deadline_us; /* monotonic */
   /* The result has no rows. `entry` is valid only with CONTROL_OK. */

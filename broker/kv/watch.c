@@ -14,7 +14,7 @@
 #define TIMEOUT_US 10000000
 
 struct bucket_read {
-  struct control_call call; /* first */
+  struct control_call call;
   struct bucket_watch *watch;
   unsigned iteration;           /* loop iteration in which it was submitted */
   struct bucket_query *queries; /* never empty; the first defines the read */
@@ -72,7 +72,7 @@ static struct bucket_rows *bucket_rows_take(PGresult *result) {
 }
 
 static void bucket_watch_on_done(struct control_call *call, const struct control_result *result) {
-  struct bucket_read *read = (struct bucket_read *)call;
+  struct bucket_read *read = container_of(call, struct bucket_read, call);
   struct bucket_query *query, *next;
   struct bucket_rows *rows = result->status == CONTROL_OK ? bucket_rows_take(result->rows) : NULL;
   DL_DELETE(read->watch->reads, read);

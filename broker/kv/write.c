@@ -37,7 +37,7 @@ struct waiting_bucket {
 };
 
 struct bucket_changes {
-  struct db_batch batch; /* first: callbacks get it */
+  struct db_batch batch;
   struct db_queue *queue;
   struct notifier *notifier;
   struct waiting_bucket *waiting;
@@ -95,7 +95,7 @@ static bool bucket_changes_may_send(struct bucket_changes *changes,
 
 static void bucket_changes_on_end(void *owner, struct db_queue_item *queued, enum db_queue_end end,
                                   const char *reason) {
-  struct bucket_change *change = (struct bucket_change *)queued;
+  struct bucket_change *change = container_of(queued, struct bucket_change, queued);
   bucket_changes_may_send(owner, change);
   bucket_change_complete(
       change, end == DB_QUEUE_TIMED_OUT ? CONTROL_TIMED_OUT : CONTROL_UNAVAILABLE, reason);
@@ -126,7 +126,7 @@ static void bucket_changes_choose(struct bucket_changes *changes) {
   size_t bytes = 0;
   while (changes->change_count < MAX_CHANGES && bytes < MAX_BYTES &&
          (queued = db_queue_next(changes->queue, passed)) != NULL) {
-    struct bucket_change *change = (struct bucket_change *)queued;
+    struct bucket_change *change = container_of(queued, struct bucket_change, queued);
     if (!bucket_changes_may_send(changes, change)) {
       passed = queued;
       continue;
@@ -187,7 +187,7 @@ static bool bucket_changes_send(void *owner, struct db_connection *connection) {
 
 static void bucket_changes_on_result(struct db_batch *batch, unsigned call,
                                      const PGresult *result) {
-  struct bucket_changes *changes = (struct bucket_changes *)batch;
+  struct bucket_changes *changes = container_of(batch, struct bucket_changes, batch);
   if (call >= changes->group_count || PQntuples(result) != 1) return;
   struct bucket_group *group = &changes->groups[call];
   group->has_result = true;
@@ -267,7 +267,7 @@ static void bucket_group_rolled_back(struct bucket_changes *changes, unsigned in
 /* A change with an unknown outcome is not retried, because it could overwrite a later change. */
 static void bucket_changes_on_done(struct db_batch *batch, enum db_outcome outcome,
                                    const struct db_failure *failure) {
-  struct bucket_changes *changes = (struct bucket_changes *)batch;
+  struct bucket_changes *changes = container_of(batch, struct bucket_changes, batch);
   if (outcome == DB_ROLLED_BACK && !db_fault_is_conflict(failure->fault)) {
     report_event(REPORT_WARN, "could not write key-value entries", "sqlstate", failure->sqlstate,
                  "reason", failure->message, NULL);

@@ -23,7 +23,7 @@ enum bucket_operation { BUCKET_PUT, BUCKET_DELETE, BUCKET_PURGE };
 /* The caller zeroes and fills it, and keeps it and its data valid until `on_done`, which is called
  * exactly once and never from within bucket_changes_submit(). */
 struct bucket_change {
-  struct db_queue_item queued; /* first; private to kv/write.c */
+  struct db_queue_item queued; /* private to kv/write.c */
   struct slice bucket;         /* name; valid PostgreSQL text */
   struct slice key, value;     /* the value is empty for delete and purge */
   enum bucket_operation operation;

@@ -62,7 +62,7 @@ struct payload {
 };
 
 struct notifier {
-  struct db_batch batch; /* first */
+  struct db_batch batch;
   struct notifier_options options;
   struct db_connection *connection;
   char sender[20]; /* random id of this process */
@@ -196,7 +196,7 @@ static void notifier_on_state(struct db_connection *connection, void *owner, boo
 
 static void notifier_on_done(struct db_batch *batch, enum db_outcome outcome,
                              const struct db_failure *failure) {
-  struct notifier *notifier = (struct notifier *)batch;
+  struct notifier *notifier = container_of(batch, struct notifier, batch);
   (void)outcome;
   (void)failure;
   notifier_proceed(notifier);

@@ -47,7 +47,7 @@ struct reported {
 };
 
 struct watermarks {
-  struct db_batch batch; /* first */
+  struct db_batch batch;
   const struct database *database;
   struct notifier *notifier;
   struct db_connection *connection;
@@ -101,7 +101,7 @@ static void watermarks_schedule(struct watermarks *watermarks, double seconds) {
 }
 
 static void watermarks_on_result(struct db_batch *batch, unsigned call, const PGresult *result) {
-  struct watermarks *watermarks = (struct watermarks *)batch;
+  struct watermarks *watermarks = container_of(batch, struct watermarks, batch);
   (void)call;
   if (watermarks->call.statement != STATEMENT_AWAIT) return;
   for (int i = 0; i < ARRAY_COUNT; i++) {
@@ -112,7 +112,7 @@ static void watermarks_on_result(struct db_batch *batch, unsigned call, const PG
 
 static void watermarks_on_done(struct db_batch *batch, enum db_outcome outcome,
                                const struct db_failure *failure) {
-  struct watermarks *watermarks = (struct watermarks *)batch;
+  struct watermarks *watermarks = container_of(batch, struct watermarks, batch);
   const struct buffer *replicated = watermarks->replicated;
   (void)failure;
   if (outcome == DB_COMMITTED && watermarks->call.statement == STATEMENT_ADVANCE) {

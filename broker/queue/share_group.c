@@ -113,7 +113,7 @@ static struct share_acquire *acquire_find_similar(const struct share_acquire *ac
                                                   bool is_querying) {
   struct parked *parked;
   DL_FOREACH(acquire->base.request->front_end->parked, parked) {
-    struct share_acquire *other = (struct share_acquire *)parked;
+    struct share_acquire *other = container_of(parked, struct share_acquire, base);
     if (parked->query == acquire_query && other != acquire && parked->is_querying == is_querying &&
         slice_equals(other->base.group, acquire->base.group) &&
         slice_equals(other->logs, acquire->logs) &&
@@ -125,10 +125,9 @@ static struct share_acquire *acquire_find_similar(const struct share_acquire *ac
 }
 
 static void acquire_on_wake(struct wake_waiter *waiter) {
-  struct share_source *source =
-      (struct share_source *)((char *)waiter - offsetof(struct share_source, waiter));
+  struct share_source *source = container_of(waiter, struct share_source, waiter);
   if (waiter->end_offset < INT64_MAX) source->known_end = waiter->end_offset;
-  parked_wake((struct parked *)source->acquire);
+  parked_wake(&source->acquire->base);
 }
 
 /* Registers for wake-ups before the query, so that no append is missed. */
@@ -154,7 +153,7 @@ static void acquire_end_wait(struct share_acquire *acquire) {
     wake_remove(acquire->base.request->front_end->services.wake, &acquire->sources[i].waiter);
   }
   struct share_acquire *next = acquire_find_similar(acquire, false);
-  if (next) parked_wake((struct parked *)next);
+  if (next) parked_wake(&next->base);
 }
 
 static void acquire_cancel(struct request *request) {
@@ -253,8 +252,7 @@ static void acquire_end_reading(struct share_acquire *acquire) {
 }
 
 static void acquire_on_read(struct read_request *read, const struct read_result *result) {
-  struct share_acquire *acquire =
-      (struct share_acquire *)((char *)read - offsetof(struct share_acquire, read));
+  struct share_acquire *acquire = container_of(read, struct share_acquire, read);
   static const enum control_status failures[] = {[READ_UNAVAILABLE] = CONTROL_UNAVAILABLE,
                                                  [READ_TIMED_OUT] = CONTROL_TIMED_OUT,
                                                  [READ_FAILED] = CONTROL_FAILED};
@@ -405,10 +403,10 @@ static void acquire_on_result(struct request *request, const struct control_resu
                           ? MAX_WAIT_MS
                           : db_get_int8(rows, 0, ACQUIRE_WAIT_MS);
     acquire->has_waited = true;
-    parked_wait((struct parked *)acquire, wait_ms < left_ms ? wait_ms : left_ms);
+    parked_wait(&acquire->base, wait_ms < left_ms ? wait_ms : left_ms);
     return;
   }
-  parked_end((struct parked *)acquire);
+  parked_end(&acquire->base);
   acquire_end_wait(acquire);
   if (result->status != CONTROL_OK || is_empty) {
     acquire_finish(acquire, result);
@@ -447,7 +445,7 @@ static void acquire_query(struct request *request) {
   acquire_watch(acquire);
   if (left_ms > 0 && acquire_find_similar(acquire, true)) {
     acquire->has_waited = true;
-    parked_wait((struct parked *)acquire, left_ms);
+    parked_wait(&acquire->base, left_ms);
     return;
   }
   request_query(
@@ -470,7 +468,7 @@ void share_acquire(struct request *request, struct share_acquire *acquire) {
   acquire->base.query = acquire_query;
   acquire->base.cancel = acquire_cancel;
   request->state = acquire;
-  parked_begin((struct parked *)acquire);
+  parked_begin(&acquire->base);
 }
 
 void share_acquire_release(struct share_acquire *acquire) {
@@ -528,14 +526,15 @@ void share_release_all(struct request *request, struct slice group, struct slice
 }
 
 struct abandoned {
-  struct control_call call; /* first */
+  struct control_call call;
   struct arena arena;
 };
 
 static void abandoned_on_done(struct control_call *call, const struct control_result *result) {
   (void)result;
-  arena_release(&((struct abandoned *)call)->arena);
-  free(call);
+  struct abandoned *abandoned = container_of(call, struct abandoned, call);
+  arena_release(&abandoned->arena);
+  free(abandoned);
 }
 
 void share_release_abandoned(struct front_end *front_end, struct slice group, struct slice worker,

@@ -27,7 +27,7 @@ static void access_complete_undecided(struct request *request, access_done *on_d
 /* ------------------------------------------------------------------ waiting for users and ACLs */
 
 struct access_wait {
-  struct users_wait wait; /* first */
+  struct users_wait wait;
   struct table_wait acls;
   struct request *request;
   access_done *on_done;
@@ -47,13 +47,12 @@ static void access_wait_is_over(struct access_wait *wait, bool is_known) {
 }
 
 static void access_on_users_read(struct users_wait *users_wait) {
-  struct access_wait *wait = (struct access_wait *)users_wait;
+  struct access_wait *wait = container_of(users_wait, struct access_wait, wait);
   access_wait_is_over(wait, users_are_read(wait->request->front_end->services.users));
 }
 
 static void access_on_acls_read(struct table_wait *acls_wait) {
-  struct access_wait *wait =
-      (struct access_wait *)((char *)acls_wait - offsetof(struct access_wait, acls));
+  struct access_wait *wait = container_of(acls_wait, struct access_wait, acls);
   access_wait_is_over(wait, acls_are_read(wait->request->front_end->services.acls));
 }
 
@@ -84,13 +83,13 @@ static void access_wait(const struct access_wait *wait) {
 /* ------------------------------------------------------------------ logins */
 
 struct access_login {
-  struct user_login login; /* first */
+  struct user_login login;
   struct request *request;
   access_done *on_done;
 };
 
 static void access_on_login(struct user_login *user_login, enum login_outcome outcome) {
-  struct access_login *login = (struct access_login *)user_login;
+  struct access_login *login = container_of(user_login, struct access_login, login);
   struct request *request = login->request;
   request->on_cancel = NULL;
   switch (outcome) {
@@ -462,7 +461,7 @@ static struct access_result access_check_names(const struct request *request,
 /* An asynchronous check of the named topics, then the group's topics, then those that match the
  * pattern or govern subjects. */
 struct access_lookup {
-  struct topic_load load; /* first */
+  struct topic_load load;
   struct request *request;
   struct access_claim claim;
   access_done *on_done;
@@ -515,7 +514,7 @@ static void access_end_undecided(const struct access_lookup *lookup, enum contro
 
 static void access_on_topic(struct topic_load *load, enum control_status status,
                             struct topic *topic, const char *reason) {
-  struct access_lookup *lookup = (struct access_lookup *)load;
+  struct access_lookup *lookup = container_of(load, struct access_lookup, load);
   if (status != CONTROL_OK) {
     access_end_undecided(lookup, status, reason);
   } else if (topic && !access_allows_found(lookup->request, lookup->is_listed, topic)) {

@@ -5,13 +5,13 @@
 #include "server/request_audit.h"
 
 struct bearer_login {
-  struct oauth_login login; /* first */
+  struct oauth_login login;
   struct request *request;
   access_done *on_done;
 };
 
 static void bearer_on_verified(struct oauth_login *login, enum oauth_outcome outcome) {
-  struct bearer_login *bearer = (struct bearer_login *)login;
+  struct bearer_login *bearer = container_of(login, struct bearer_login, login);
   struct request *request = bearer->request;
   struct access_result result = {.outcome = ACCESS_LOGIN_TIMED_OUT};
   request->on_cancel = NULL;

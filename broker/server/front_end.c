@@ -26,7 +26,7 @@ void front_ends_open(struct front_ends *front_ends, const struct protocol *const
   for (unsigned i = 0; i < count; i++) {
     const struct protocol *protocol = protocols[i];
     struct front_end *front_end = memory_allocate_zeroed(1, protocol->front_end_size);
-    *(struct services *)front_end = *services;
+    front_end->services = *services;
     front_end->protocol = protocol;
     LL_APPEND(front_ends->first, front_end);
     struct sniff_protocol *signature = &front_ends->signatures[i];

@@ -79,7 +79,7 @@ struct services {
 };
 
 struct front_end {
-  struct services services; /* first */
+  struct services services;
   const struct protocol *protocol;
   /* The number of requests in progress, including those of disconnected clients. A protocol also
    * counts here any other work that must finish before shutdown. */

@@ -83,7 +83,7 @@ void request_set_charge(struct request *request, size_t bytes) {
 /* ------------------------------------------------------------------ PostgreSQL */
 
 struct query {
-  struct control_call call; /* first */
+  struct control_call call;
   struct request *request;
   void (*on_done)(struct request *request, const struct control_result *result);
   PGresult *rows;
@@ -120,7 +120,7 @@ static void request_on_rejected(void *owner) {
 }
 
 static void request_on_result(struct control_call *call, const struct control_result *given) {
-  struct query *query = (struct query *)call;
+  struct query *query = container_of(call, struct query, call);
   struct request *request = query->request;
   struct control_result result = *given;
   query_set_rows(query, result.rows);
@@ -170,7 +170,7 @@ bool request_is_abandoned(const struct request *request) {
 }
 
 static bool query_is_abandoned(const struct control_call *call) {
-  return request_is_abandoned(((const struct query *)call)->request);
+  return request_is_abandoned(container_of(call, struct query, call)->request);
 }
 
 void request_query(struct request *request, const struct control_statement *statement,

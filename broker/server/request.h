@@ -101,7 +101,7 @@ void request_authenticate(struct request *request, const char *principal,
 
 /* The request whose `job` a worker pool runs. */
 static inline struct request *request_of_job(struct worker_job *job) {
-  return (struct request *)((char *)job - offsetof(struct request, job));
+  return container_of(job, struct request, job);
 }
 
 /* Moves the next `length` bytes of the client's input into the empty buffer `body` and charges the

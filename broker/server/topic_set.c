@@ -46,7 +46,7 @@ void topic_set_release(struct topic_set *set) {
 /* ------------------------------------------------------------------ lookup */
 
 struct topic_set_barrier {
-  struct control_call call; /* first */
+  struct control_call call;
   struct topic_set *set;
 };
 
@@ -56,7 +56,7 @@ static bool topic_set_is_unknown(const struct topic_set_item *item) {
 }
 
 static void topic_set_on_barrier(struct control_call *call, const struct control_result *result) {
-  struct topic_set *set = ((struct topic_set_barrier *)call)->set;
+  struct topic_set *set = container_of(call, struct topic_set_barrier, call)->set;
   for (unsigned i = 0; i < set->count && result->status != CONTROL_OK; i++) {
     if (topic_set_is_unknown(&set->items[i])) set->items[i].error = set->error_if_unavailable;
   }
@@ -98,8 +98,7 @@ static void topic_set_take(struct topic_set_item *item, struct topic *topic) {
 static struct topic_set_item *topic_set_take_loaded(struct topic_load *load,
                                                     enum control_status status,
                                                     struct topic *topic) {
-  struct topic_set_item *item =
-      (struct topic_set_item *)((char *)load - offsetof(struct topic_set_item, load));
+  struct topic_set_item *item = container_of(load, struct topic_set_item, load);
   const struct topic_set_errors *errors = item->set->errors;
   if (status != CONTROL_OK) {
     item->error = item->set->error_if_unavailable;

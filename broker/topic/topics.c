@@ -37,7 +37,7 @@ struct loading {
 
 /* One query for all names that were planned in the same loop iteration. */
 struct load_batch {
-  struct control_call call; /* first */
+  struct control_call call;
   struct topics *topics;
   struct loading *members; /* in the order of the arrays */
   struct db_array names, log_ids;
@@ -425,7 +425,7 @@ static void finish_loading(struct topics *topics, struct loading *loading,
 }
 
 static void on_loaded(struct control_call *call, const struct control_result *result) {
-  struct load_batch *batch = (struct load_batch *)call;
+  struct load_batch *batch = container_of(call, struct load_batch, call);
   const PGresult *rows = result->rows;
   int row = 0, row_count = result->status == CONTROL_OK ? PQntuples(rows) : 0;
   int64_t ordinal = 1;

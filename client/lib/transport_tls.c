@@ -13,6 +13,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "base/container_of.h"
 #include "base/memory.h"
 #include "internal.h"
 #include "net/tls_socket.h"
@@ -27,7 +28,7 @@ struct tls_transport {
 };
 
 static struct tls_transport *tls_of(struct pgcursus_transport *transport) {
-  return (struct tls_transport *)transport;
+  return container_of(transport, struct tls_transport, base);
 }
 
 /* ---- reading and writing --------------------------------------------------------------------- */
@@ -113,7 +114,7 @@ static ssize_t tls_write(struct pgcursus_transport *transport, const void *data,
 }
 
 static const char *tls_problem(const struct pgcursus_transport *transport) {
-  return ((const struct tls_transport *)transport)->problem;
+  return container_of(transport, struct tls_transport, base)->problem;
 }
 
 static void tls_close(struct pgcursus_transport *transport) {

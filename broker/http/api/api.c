@@ -217,7 +217,7 @@ void api_reject_result(struct api_call *call, const struct control_result *resul
 }
 
 void api_respond_empty(struct request *request, const struct control_result *result) {
-  struct api_call *call = (struct api_call *)request;
+  struct api_call *call = api_call_of(request);
   if (result->status == CONTROL_OK) {
     api_respond(call);
   } else {
@@ -250,7 +250,7 @@ struct json_object *api_parse_row(struct api_call *call, const struct control_re
 }
 
 static void respond_rows(struct request *request, const struct control_result *result) {
-  struct api_call *call = (struct api_call *)request;
+  struct api_call *call = api_call_of(request);
   const struct api_route *route = call->route;
   struct buffer *body = &call->reply.body;
   if (result->status != CONTROL_OK) {
@@ -279,7 +279,7 @@ void api_run_statement(struct api_call *call) {
 /* ------------------------------------------------------------------ authorization */
 
 struct policy_check {
-  struct topic_load load; /* first */
+  struct topic_load load;
   struct api_call *call;
 };
 
@@ -298,7 +298,7 @@ static void on_body(struct api_call *call);
 static void on_checked(struct request *request, const struct access_result *result);
 
 static void on_subjects_checked(struct request *request, const struct access_result *result) {
-  struct api_call *call = (struct api_call *)request;
+  struct api_call *call = api_call_of(request);
   if (result->outcome == ACCESS_GRANTED) {
     call->route->handle(call);
   } else {
@@ -322,7 +322,7 @@ static void run_route(struct api_call *call) {
 /* A cached policy may grant access, but a denial is confirmed against a freshly loaded topic. */
 static void on_topic(struct topic_load *load, enum control_status status, struct topic *topic,
                      const char *reason) {
-  struct api_call *call = ((struct policy_check *)load)->call;
+  struct api_call *call = container_of(load, struct policy_check, load)->call;
   if (status != CONTROL_OK) {
     api_reject_result(call, &(struct control_result){.status = status, .code = reason});
   } else if (topic && !access_allows_topic(&call->request, topic)) {
@@ -348,7 +348,7 @@ static void check_policy(struct api_call *call) {
 }
 
 static void on_checked(struct request *request, const struct access_result *result) {
-  struct api_call *call = (struct api_call *)request;
+  struct api_call *call = api_call_of(request);
   switch (result->outcome) {
     case ACCESS_GRANTED:
       if (call->route->reads_records) {
@@ -554,7 +554,7 @@ enum api_match api_match(const struct api *api, const struct exchange *exchange)
 }
 
 static void api_free_call(struct request *request) {
-  struct api_call *call = (struct api_call *)request;
+  struct api_call *call = api_call_of(request);
   if (call->on_free) call->on_free(call);
   json_object_put(call->body);
   identity_release(call->actor.identity);
@@ -629,7 +629,7 @@ static void on_displace(void *owner) {
 static struct api_call *begin_call(struct api_server *server, const struct api *api,
                                    struct exchange *exchange, struct client client,
                                    struct memory_account *account) {
-  struct api_call *call = (struct api_call *)request_begin_detached(&client, account, sizeof *call);
+  struct api_call *call = api_call_of(request_begin_detached(&client, account, sizeof *call));
   call->actor = client;
   call->actor.peer = exchange->peer;
   call->request.client = &call->actor;

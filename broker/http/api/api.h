@@ -100,6 +100,10 @@ struct api_call {
   void (*on_free)(struct api_call *call); /* frees handler state; may be NULL */
 };
 
+static inline struct api_call *api_call_of(struct request *request) {
+  return container_of(request, struct api_call, request);
+}
+
 /* A position in an API's tables. Only `api` is set at first. */
 struct api_cursor {
   const struct api *api;

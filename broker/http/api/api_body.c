@@ -26,14 +26,14 @@ bool api_admit(struct api_call *call) {
 }
 
 static void parse(struct worker_job *job) {
-  struct api_call *call = (struct api_call *)request_of_job(job);
+  struct api_call *call = api_call_of(request_of_job(job));
   struct slice text = buffer_slice(&call->exchange->body);
   call->body_problem =
       call->route->decode ? call->route->decode(call, text) : json_body_parse(text, &call->body);
 }
 
 static void on_parsed(struct worker_job *job) {
-  struct api_call *call = (struct api_call *)request_of_job(job);
+  struct api_call *call = api_call_of(request_of_job(job));
   if (!call->route->decode) buffer_release(&call->exchange->body);
   if (call->body_problem) {
     api_reject(call, MHD_HTTP_BAD_REQUEST, "invalid_body", "%s", call->body_problem);

@@ -104,7 +104,7 @@ static void set_cookie(struct api_call *call, const char *value, long long secon
 /* ------------------------------------------------------------------ authentication */
 
 static void on_login(struct request *request, const struct access_result *result) {
-  struct api_call *call = (struct api_call *)request;
+  struct api_call *call = api_call_of(request);
   switch (result->outcome) {
     case ACCESS_GRANTED:
       call->proceed(call);
@@ -124,7 +124,7 @@ static void on_login(struct request *request, const struct access_result *result
 
 /* RFC 6750, section 3. */
 static void on_bearer_login(struct request *request, const struct access_result *result) {
-  struct api_call *call = (struct api_call *)request;
+  struct api_call *call = api_call_of(request);
   if (result->outcome == ACCESS_LOGIN_FAILED) {
     exchange_add_header(&call->reply, MHD_HTTP_HEADER_WWW_AUTHENTICATE,
                         "Bearer error=\"invalid_token\"");
@@ -147,7 +147,7 @@ static bool read_bearer_token(struct api_call *call, struct slice *token) {
 }
 
 static void on_session_found(struct request *request, const struct control_result *result) {
-  struct api_call *call = (struct api_call *)request;
+  struct api_call *call = api_call_of(request);
   if (result->status != CONTROL_OK) {
     api_reject_result(call, result);
     return;
@@ -233,7 +233,7 @@ void login_show(struct api_call *call) {
 }
 
 static void on_session_stored(struct request *request, const struct control_result *result) {
-  struct api_call *call = (struct api_call *)request;
+  struct api_call *call = api_call_of(request);
   if (result->status != CONTROL_OK) {
     api_reject_result(call, result);
     return;
@@ -264,7 +264,7 @@ void login_begin(struct api_call *call) {
 }
 
 static void on_session_deleted(struct request *request, const struct control_result *result) {
-  struct api_call *call = (struct api_call *)request;
+  struct api_call *call = api_call_of(request);
   if (result->status == CONTROL_OK) {
     api_respond(call);
   } else {

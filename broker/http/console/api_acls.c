@@ -34,7 +34,7 @@ static void reject_entry(struct api_call *call, const char *problem) {
 }
 
 static void on_stored(struct request *request, const struct control_result *result) {
-  struct api_call *call = (struct api_call *)request;
+  struct api_call *call = api_call_of(request);
   if (result->status == CONTROL_OK) {
     api_respond(call);
   } else {
@@ -89,7 +89,7 @@ static void find_acls(struct api_call *call, request_callback on_rows) {
 }
 
 static void list_on_rows(struct request *request, const struct control_result *result) {
-  struct api_call *call = (struct api_call *)request;
+  struct api_call *call = api_call_of(request);
   if (result->status != CONTROL_OK) {
     api_reject_result(call, result);
     return;
@@ -113,7 +113,7 @@ static void list_acls(struct api_call *call) {
 }
 
 static void delete_on_rows(struct request *request, const struct control_result *result) {
-  struct api_call *call = (struct api_call *)request;
+  struct api_call *call = api_call_of(request);
   if (result->status != CONTROL_OK) {
     api_reject_result(call, result);
     return;

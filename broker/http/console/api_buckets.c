@@ -57,7 +57,7 @@ static void run_statement(struct api_call *call) {
 
 /* Pages after filtering, so that a page reveals nothing about the rows that are denied. */
 static void on_listed(struct request *request, const struct control_result *result) {
-  struct api_call *call = (struct api_call *)request;
+  struct api_call *call = api_call_of(request);
   struct buffer *body = &call->reply.body;
   if (result->status != CONTROL_OK) {
     api_reject_result(call, result);
@@ -119,12 +119,12 @@ static void delete_object(struct api_call *call) {
 /* ------------------------------------------------------------------ keys */
 
 struct key_change {
-  struct bucket_change change; /* first */
+  struct bucket_change change;
   struct api_call *call;
 };
 
 static void on_key_changed(struct bucket_change *change, const struct control_result *result) {
-  struct api_call *call = ((struct key_change *)change)->call;
+  struct api_call *call = container_of(change, struct key_change, change)->call;
   if (result->status == CONTROL_OK) {
     buffer_append_format(&call->reply.body, "{\"revision\":%lld}", (long long)change->revision);
     api_respond(call);

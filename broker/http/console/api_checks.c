@@ -15,7 +15,7 @@ static CONTROL_STATEMENT(check_installation,
                          .is_read_only = true);
 
 struct checks {
-  struct stats_wait wait; /* first */
+  struct stats_wait wait;
   struct api_call *call;
 };
 
@@ -40,7 +40,7 @@ static void append_failure(struct api_call *call, const char *reason) {
 }
 
 static void on_stats(struct stats_wait *wait, const struct stats_results *results) {
-  struct api_call *call = ((struct checks *)wait)->call;
+  struct api_call *call = container_of(wait, struct checks, wait)->call;
   if (results == NULL) append_failure(call, "the statistics could not be collected");
   respond(call);
 }
@@ -53,7 +53,7 @@ static void wait_for_stats(struct api_call *call) {
 }
 
 static void on_findings(struct request *request, const struct control_result *result) {
-  struct api_call *call = (struct api_call *)request;
+  struct api_call *call = api_call_of(request);
   if (result->status != CONTROL_OK) {
     append_failure(call, result->code);
     respond(call);

@@ -43,7 +43,7 @@ static void append_connector(struct buffer *out, const struct connector *connect
 }
 
 static void on_listed(struct request *request, const struct control_result *result) {
-  struct api_call *call = (struct api_call *)request;
+  struct api_call *call = api_call_of(request);
   struct buffer *body = &call->reply.body;
   if (result->status != CONTROL_OK) {
     api_reject_result(call, result);

@@ -33,7 +33,7 @@ static CONTROL_STATEMENT(drop_group, .base.sql = "SELECT pgcursus_internal.remov
 /* ------------------------------------------------------------------ lists */
 
 static void on_groups(struct request *request, const struct control_result *result) {
-  struct api_call *call = (struct api_call *)request;
+  struct api_call *call = api_call_of(request);
   struct buffer *body = &call->reply.body;
   if (result->status != CONTROL_OK) {
     api_reject_result(call, result);
@@ -61,7 +61,7 @@ struct group_listing {
 /* The groups are filtered before paging. Otherwise `total` and `is_end` would reveal whether a
  * search matches a hidden group. */
 static void on_names(struct request *request, const struct control_result *result) {
-  struct api_call *call = (struct api_call *)request;
+  struct api_call *call = api_call_of(request);
   const struct group_listing *listing = request->state;
   if (result->status != CONTROL_OK) {
     api_reject_result(call, result);
@@ -79,7 +79,7 @@ static void on_names(struct request *request, const struct control_result *resul
 
 /* Uses the current topics, because the stats lack recent topics and policy changes. */
 static void on_topics(struct request *request, const struct control_result *result) {
-  struct api_call *call = (struct api_call *)request;
+  struct api_call *call = api_call_of(request);
   struct group_listing *listing = request->state;
   if (result->status != CONTROL_OK) {
     api_reject_result(call, result);
@@ -179,7 +179,7 @@ struct json_object *api_parse_group(struct api_call *call, const struct control_
 }
 
 static void on_group_shown(struct request *request, const struct control_result *result) {
-  struct api_call *call = (struct api_call *)request;
+  struct api_call *call = api_call_of(request);
   struct json_object *group = api_parse_group(call, result);
   if (group == NULL) return;
   json_append_value(&call->reply.body, group);

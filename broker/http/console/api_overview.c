@@ -215,7 +215,7 @@ static void respond_overview(struct api_call *call) {
 /* ------------------------------------------------------------------ handlers */
 
 static void on_server(struct request *request, const struct control_result *result) {
-  struct api_call *call = (struct api_call *)request;
+  struct api_call *call = api_call_of(request);
   struct console *console = console_of(call);
   console->is_querying_server = false;
   if (result->status == CONTROL_OK) {

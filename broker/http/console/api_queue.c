@@ -42,7 +42,7 @@ static void list_queues(struct api_call *call) {
 
 /* The retry policy consists of group configs, which need a right of their own. */
 static void on_queue_shown(struct request *request, const struct control_result *result) {
-  struct api_call *call = (struct api_call *)request;
+  struct api_call *call = api_call_of(request);
   struct json_object *queue = api_parse_group(call, result);
   if (queue == NULL) return;
   if (!access_may_on(request, OPERATION_DESCRIBE_GROUP_CONFIGS, ON_GROUP,
@@ -64,7 +64,7 @@ enum { PARAMETER_GROUP, PARAMETER_TOPIC, PARAMETER_BEFORE };
 
 /* As in SQL, the client must also be allowed to read the dead-letter topic. */
 struct dead_letter_check {
-  struct topic_load load; /* first */
+  struct topic_load load;
   struct api_call *call;
   struct slice name; /* without data: the topic does not exist */
   void (*proceed)(struct api_call *call, struct db_value dead_letter_topic);
@@ -72,7 +72,7 @@ struct dead_letter_check {
 
 static void on_dead_letter_topic(struct topic_load *load, enum control_status status,
                                  struct topic *topic, const char *reason) {
-  const struct dead_letter_check *check = (struct dead_letter_check *)load;
+  const struct dead_letter_check *check = container_of(load, struct dead_letter_check, load);
   struct api_call *call = check->call;
   if (status != CONTROL_OK) {
     api_reject_result(call, &(struct control_result){.status = status, .code = reason});
@@ -108,7 +108,7 @@ static void check_dead_letter_topic(struct api_call *call,
 }
 
 static void respond_row(struct request *request, const struct control_result *result) {
-  struct api_call *call = (struct api_call *)request;
+  struct api_call *call = api_call_of(request);
   if (result->status != CONTROL_OK) {
     api_reject_result(call, result);
     return;

@@ -35,7 +35,7 @@ static void append_quota(struct buffer *out, const struct client_quota *quota) {
 }
 
 static void on_defaults(struct request *request, const struct control_result *result) {
-  struct api_call *call = (struct api_call *)request;
+  struct api_call *call = api_call_of(request);
   if (result->status != CONTROL_OK) {
     api_reject_result(call, result);
     return;
@@ -46,7 +46,7 @@ static void on_defaults(struct request *request, const struct control_result *re
 }
 
 static void on_quotas(struct request *request, const struct control_result *result) {
-  struct api_call *call = (struct api_call *)request;
+  struct api_call *call = api_call_of(request);
   struct buffer *out = &call->reply.body;
   if (result->status != CONTROL_OK) {
     api_reject_result(call, result);
@@ -103,7 +103,7 @@ static const char *read_values(struct api_call *call, struct client_quota *quota
 }
 
 static void on_stored(struct request *request, const struct control_result *result) {
-  struct api_call *call = (struct api_call *)request;
+  struct api_call *call = api_call_of(request);
   if (result->status == CONTROL_OK) {
     api_respond(call);
   } else {

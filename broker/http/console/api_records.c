@@ -170,7 +170,7 @@ static void add_rows(struct search *search) {
 /* ------------------------------------------------------------------ request */
 
 static void write_page(struct worker_job *job) {
-  struct api_call *call = (struct api_call *)request_of_job(job);
+  struct api_call *call = api_call_of(request_of_job(job));
   struct search *search = call->request.state;
   if (cancellation_is_due(&call->request.cancellation)) return;
   call->reply.body.limit = 0; /* limited by PAGE_BYTES */
@@ -178,7 +178,7 @@ static void write_page(struct worker_job *job) {
 }
 
 static void on_written(struct worker_job *job) {
-  struct api_call *call = (struct api_call *)request_of_job(job);
+  struct api_call *call = api_call_of(request_of_job(job));
   if (call->reply.body.length) {
     api_respond(call);
   } else {
@@ -191,7 +191,7 @@ static void on_schemas(struct request *request, const struct control_result *res
   const struct services *services = &request->front_end->services;
   const struct record_page *page = &((struct search *)request->state)->page;
   if (result->status != CONTROL_OK) {
-    api_reject_result((struct api_call *)request, result);
+    api_reject_result(api_call_of(request), result);
     return;
   }
   bool is_slow = page->schemas.count > 0 || page->filter.field.data;
@@ -212,7 +212,7 @@ static void on_candidates(struct worker_job *job) {
   struct request *request = request_of_job(job);
   struct search *search = request->state;
   if (search->is_corrupt) {
-    api_reject((struct api_call *)request, MHD_HTTP_INTERNAL_SERVER_ERROR, "failed",
+    api_reject(api_call_of(request), MHD_HTTP_INTERNAL_SERVER_ERROR, "failed",
                "The stored records cannot be read.");
     return;
   }
@@ -223,7 +223,7 @@ static void on_candidates(struct worker_job *job) {
 
 static void on_rows(struct request *request, const struct control_result *result) {
   if (result->status != CONTROL_OK) {
-    api_reject_result((struct api_call *)request, result);
+    api_reject_result(api_call_of(request), result);
     return;
   }
   ((struct search *)request->state)->rows = result->rows;

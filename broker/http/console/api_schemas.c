@@ -117,7 +117,7 @@ static void show_schema(struct api_call *call) {
 
 /* Runs on a worker thread. */
 static void encode(struct worker_job *job) {
-  struct api_call *call = (struct api_call *)request_of_job(job);
+  struct api_call *call = api_call_of(request_of_job(job));
   struct lookup *lookup = call->request.state;
   struct payload_schema *found = lookup->set.items;
   struct buffer bytes = {0};
@@ -137,7 +137,7 @@ static void encode(struct worker_job *job) {
 }
 
 static void on_encoded(struct worker_job *job) {
-  struct api_call *call = (struct api_call *)request_of_job(job);
+  struct api_call *call = api_call_of(request_of_job(job));
   const struct lookup *lookup = call->request.state;
   if (*lookup->problem) {
     api_reject(call, 422, "invalid_value", "The value does not match schema %d: %s.",

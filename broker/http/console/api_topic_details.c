@@ -25,7 +25,7 @@ static void append_config(struct buffer *out, struct slice name, struct effectiv
 }
 
 static void on_overrides(struct request *request, const struct control_result *result) {
-  struct api_call *call = (struct api_call *)request;
+  struct api_call *call = api_call_of(request);
   struct buffer *body = &call->reply.body;
   if (result->status != CONTROL_OK) {
     api_reject_result(call, result);

@@ -38,7 +38,7 @@ struct listed {
 };
 
 struct topic_list {
-  struct stats_wait wait; /* first */
+  struct stats_wait wait;
   struct api_call *call;
   struct listed *rows;
   size_t count, from, to; /* the page is [from, to) */
@@ -167,7 +167,7 @@ static void append_topic(struct buffer *out, const struct listed *row, const PGr
 
 /* If the query failed, the record ages are null. */
 static void respond_list(struct request *request, const struct control_result *result) {
-  struct api_call *call = (struct api_call *)request;
+  struct api_call *call = api_call_of(request);
   const struct topic_list *list = call->request.state;
   struct buffer *body = &call->reply.body;
   buffer_append_text(body, "{\"topics\":[");
@@ -202,7 +202,7 @@ static void reject_without_stats(struct api_call *call) {
 }
 
 static void on_stats(struct stats_wait *wait, const struct stats_results *results) {
-  struct topic_list *list = (struct topic_list *)wait;
+  struct topic_list *list = container_of(wait, struct topic_list, wait);
   struct api_call *call = list->call;
   if (results == NULL) {
     reject_without_stats(call);
@@ -259,7 +259,7 @@ static void hide_configs(struct json_object *topic) {
 }
 
 static void on_topic_shown(struct request *request, const struct control_result *result) {
-  struct api_call *call = (struct api_call *)request;
+  struct api_call *call = api_call_of(request);
   struct json_object *topic = api_parse_row(call, result, "topic");
   if (topic == NULL) return;
   if (!api_sees_all(call)) hide_groups(request, topic);
@@ -277,7 +277,7 @@ void api_show_topic(struct api_call *call) {
 /* ------------------------------------------------------------------ changes */
 
 static void on_topic_changed(struct request *request, const struct control_result *result) {
-  struct api_call *call = (struct api_call *)request;
+  struct api_call *call = api_call_of(request);
   topics_forget(call->request.front_end->services.topics, api_text(call, "topic"));
   console_of(call)->changed_us = clock_monotonic_us();
   api_respond_empty(request, result);

@@ -43,7 +43,7 @@ static struct slice encode_configured(struct request *request) {
 }
 
 static void on_users(struct request *request, const struct control_result *result) {
-  struct api_call *call = (struct api_call *)request;
+  struct api_call *call = api_call_of(request);
   if (result->status != CONTROL_OK) {
     api_reject_result(call, result);
     return;
@@ -63,17 +63,17 @@ static void list_users(struct api_call *call) {
 /* ------------------------------------------------------------------ changing users */
 
 struct user_change {
-  struct table_wait wait; /* first */
+  struct table_wait wait;
   struct api_call *call;
 };
 
 static void on_known(struct table_wait *wait) {
-  api_respond(((struct user_change *)wait)->call);
+  api_respond(container_of(wait, struct user_change, wait)->call);
 }
 
 /* The response waits until this broker applies the change, so that the user can log in at once. */
 static void on_changed(struct request *request, const struct control_result *result) {
-  struct api_call *call = (struct api_call *)request;
+  struct api_call *call = api_call_of(request);
   if (result->status != CONTROL_OK) {
     api_reject_result(call, result);
     return;

@@ -211,7 +211,7 @@ static bool is_for_rest_api(const struct config *config, const struct exchange *
 }
 
 void console_handle(struct console *console, struct exchange *exchange) {
-  struct services *parts = (struct services *)&console->api.front_end;
+  struct services *parts = &console->api.front_end.services;
   *parts = *console->options.parts; /* the configuration may have been reloaded */
   const char *path = exchange->path;
   if (exchange->is_status) {

@@ -12,12 +12,12 @@
 #include "server/api_relay.h"
 
 struct relay {
-  struct exchange exchange; /* first */
+  struct exchange exchange;
   struct relayed_request relayed;
 };
 
 static void on_response(struct exchange *exchange, struct exchange_response *response) {
-  struct relay *relay = (struct relay *)exchange;
+  struct relay *relay = container_of(exchange, struct relay, exchange);
   struct request *carrier = relay->relayed.request;
   carrier->on_cancel = NULL;
   carrier->outcome = api_outcome(response->status);

@@ -280,7 +280,7 @@ static const struct {
 void warnings_append(const struct console *console, enum severity minimum, struct buffer *out) {
   static const char *const severities[] = {
       [SEVERITY_NOTICE] = "notice", [SEVERITY_WARNING] = "warning", [SEVERITY_ERROR] = "error"};
-  const struct services *parts = (const struct services *)&console->api.front_end;
+  const struct services *parts = &console->api.front_end.services;
   struct situation at = {
       .console = console, .parts = parts, .stats = stats_latest(parts->stats, INT64_MAX)};
   const char *separator = "";

@@ -143,7 +143,7 @@ static void reject_draft(struct api_call *call, const struct registry_result *re
 /* ------------------------------------------------------------------ responses */
 
 struct api_call *schemas_call_of(struct request *request, const struct control_result *result) {
-  struct api_call *call = (struct api_call *)request;
+  struct api_call *call = api_call_of(request);
   if (result->status == CONTROL_OK) return call;
   api_reject_result(call, result);
   return NULL;
@@ -212,7 +212,7 @@ struct reshaped {
 };
 
 static void on_serialized(struct request *request, const struct registry_result *result) {
-  struct api_call *call = (struct api_call *)request;
+  struct api_call *call = api_call_of(request);
   const struct reshaped *schema = request->state;
   if (result->outcome == REGISTRY_DONE) {
     respond_schema(call, slice_text(schema_type_names[schema->draft.type]), result->serialized,
@@ -459,7 +459,7 @@ void schemas_delete_version(struct api_call *call) {
 /* ------------------------------------------------------------------ registering */
 
 static void on_registered(struct request *request, const struct registry_result *result) {
-  struct api_call *call = (struct api_call *)request;
+  struct api_call *call = api_call_of(request);
   if (result->outcome != REGISTRY_DONE) {
     reject_draft(call, result);
     return;
@@ -493,7 +493,7 @@ static int32_t read_optional_number(const struct api_call *call, const char *nam
 /* A registration without a schema changes the metadata of the latest one. */
 static void on_latest_schema(struct request *request, const struct control_result *result) {
   struct registry_draft *draft = request->state;
-  struct api_call *call = (struct api_call *)request;
+  struct api_call *call = api_call_of(request);
   if (result->status == CONTROL_OK) {
     struct slice refers_to = db_get_bytes(result->rows, 0, SCHEMA_REFERS_TO);
     struct json_object *list =
@@ -539,7 +539,7 @@ void schemas_register_version(struct api_call *call) {
 }
 
 static void on_found(struct request *request, const struct registry_result *result) {
-  struct api_call *call = (struct api_call *)request;
+  struct api_call *call = api_call_of(request);
   if (result->outcome == REGISTRY_DONE) {
     respond_version(call, result->result->rows);
   } else {
@@ -558,7 +558,7 @@ void schemas_find_version(struct api_call *call) {
 /* With `verbose`, the response lists the reasons, and an invalid schema is reported among them
  * instead of as an error. */
 static void on_compared(struct request *request, const struct registry_result *result) {
-  struct api_call *call = (struct api_call *)request;
+  struct api_call *call = api_call_of(request);
   struct buffer *out = &call->reply.body;
   bool is_verbose = api_number(call, "verbose") != 0;
   if (result->outcome == REGISTRY_FAILED || (result->outcome == REGISTRY_INVALID && !is_verbose)) {

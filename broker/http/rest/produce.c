@@ -23,7 +23,7 @@ struct failure {
 };
 
 struct part {
-  struct produce produce; /* first */
+  struct produce produce;
   struct batch *batch;
   enum part_state state;
   size_t bytes;
@@ -33,7 +33,7 @@ struct part {
 };
 
 struct batch {
-  struct topic_load load; /* first */
+  struct topic_load load;
   struct api_call *call;
   struct new_records records;
   struct part **part_of;  /* by record; NULL: not assigned */
@@ -132,7 +132,7 @@ static void end_part(struct batch *batch) {
 }
 
 static void on_appended(struct append_item *item, const struct append_result *result) {
-  struct part *part = (struct part *)item;
+  struct part *part = container_of(item, struct part, produce.item);
   struct batch *batch = part->batch;
   struct arena *arena = &batch->call->request.arena;
   if (result->status == APPEND_APPENDED) {
@@ -153,7 +153,7 @@ static void on_appended(struct append_item *item, const struct append_result *re
 }
 
 static void on_no_topic(struct produce *produce, enum control_status status, const char *reason) {
-  struct part *part = (struct part *)produce;
+  struct part *part = container_of(produce, struct part, produce);
   part->state = PART_FAILED;
   note_failure(part->batch, describe_missing_topic(part->batch, status, reason));
   end_part(part->batch);
@@ -161,7 +161,7 @@ static void on_no_topic(struct produce *produce, enum control_status status, con
 
 /* A part that meets another definition stays pending for the next round. */
 static enum produce_verdict check_part(struct produce *produce, const struct topic *topic) {
-  struct batch *batch = ((struct part *)produce)->batch;
+  struct batch *batch = container_of(produce, struct part, produce)->batch;
   if (topic->log_id == batch->topic->log_id && topic->revision == batch->topic->revision &&
       topic->partition_count == batch->topic->partition_count) {
     return PRODUCE_PASSED;
@@ -171,7 +171,7 @@ static enum produce_verdict check_part(struct produce *produce, const struct top
 }
 
 static void build_rows(struct produce *produce) {
-  const struct part *part = (struct part *)produce;
+  const struct part *part = container_of(produce, struct part, produce);
   const struct batch *batch = part->batch;
   struct columns **last = &produce->item.rows;
   for (unsigned i = 0; i < batch->records.count; i++) {
@@ -184,7 +184,7 @@ static void build_rows(struct produce *produce) {
 }
 
 static bool on_built(struct produce *produce) {
-  struct request *request = &((struct part *)produce)->batch->call->request;
+  struct request *request = &container_of(produce, struct part, produce)->batch->call->request;
   request_set_charge(request, request->charged + produce->item.bytes);
   return true;
 }
@@ -321,7 +321,7 @@ static void begin_round(struct batch *batch, struct topic *topic) {
 
 static void on_topic(struct topic_load *load, enum control_status status, struct topic *topic,
                      const char *reason) {
-  struct batch *batch = (struct batch *)load;
+  struct batch *batch = container_of(load, struct batch, load);
   if (topic == NULL) {
     note_failure(batch, describe_missing_topic(batch, status, reason));
     respond(batch);

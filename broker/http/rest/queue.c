@@ -37,7 +37,7 @@ struct take {
 
 /* May run on a worker thread. */
 static void write_records(struct worker_job *job) {
-  struct api_call *call = (struct api_call *)request_of_job(job);
+  struct api_call *call = api_call_of(request_of_job(job));
   const struct take *take = call->request.state;
   struct buffer *out = &call->reply.body;
   const char *opening = "{";
@@ -62,14 +62,14 @@ static void write_records(struct worker_job *job) {
 
 static size_t measure_record(const struct share_acquire *acquire, const struct log_record *record) {
   struct buffer json = {0};
-  record_json_append(&json, record, 0, 0, ((const struct take *)acquire)->format);
+  record_json_append(&json, record, 0, 0, container_of(acquire, struct take, acquire)->format);
   size_t size = json.length + DELIVERY_JSON_BYTES;
   buffer_release(&json);
   return size;
 }
 
 static void on_acquired(struct request *request, const struct control_result *result) {
-  struct api_call *call = (struct api_call *)request;
+  struct api_call *call = api_call_of(request);
   const struct take *take = request->state;
   if (result->status != CONTROL_OK) {
     api_reject_result(call, result);
@@ -119,7 +119,7 @@ void rest_take(struct api_call *call) {
 /* ------------------------------------------------------------------ settling */
 
 static void on_settled(struct request *request, const struct control_result *result) {
-  struct api_call *call = (struct api_call *)request;
+  struct api_call *call = api_call_of(request);
   if (result->status == CONTROL_OK) {
     api_respond(call);
   } else {

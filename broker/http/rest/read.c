@@ -18,7 +18,7 @@ struct reading {
 
 /* May run on a worker thread. The fetcher returns whole batches, which can exceed the limits. */
 static void write_records(struct worker_job *job) {
-  struct api_call *call = (struct api_call *)request_of_job(job);
+  struct api_call *call = api_call_of(request_of_job(job));
   struct reading *reading = call->request.state;
   const struct fetcher_source *source = &reading->source;
   struct buffer *out = &call->reply.body;
@@ -80,7 +80,7 @@ static void reject_source(struct api_call *call, const struct reading *reading) 
 }
 
 static void on_ready(struct fetcher *fetcher) {
-  struct reading *reading = (struct reading *)fetcher;
+  struct reading *reading = container_of(fetcher, struct reading, fetcher);
   struct api_call *call = reading->call;
   call->request.on_cancel = NULL;
   call->request.waited_us = fetcher->waited_us;

@@ -30,7 +30,7 @@ bool rest_check_topic_name(struct api_call *call) {
 }
 
 struct topic_search {
-  struct topic_load load; /* first */
+  struct topic_load load;
   struct api_call *call;
   int64_t min_partitions;
   void (*proceed)(struct api_call *call, struct topic *topic);
@@ -38,7 +38,7 @@ struct topic_search {
 
 static void on_topic(struct topic_load *load, enum control_status status, struct topic *topic,
                      const char *reason) {
-  const struct topic_search *search = (struct topic_search *)load;
+  const struct topic_search *search = container_of(load, struct topic_search, load);
   struct api_call *call = search->call;
   if (status != CONTROL_OK) {
     api_reject_result(call, &(struct control_result){.status = status, .code = reason});
@@ -80,7 +80,7 @@ void rest_find_topic(struct api_call *call, int64_t min_partitions,
 /* ------------------------------------------------------------------ responses */
 
 static void on_written(struct worker_job *job) {
-  struct api_call *call = (struct api_call *)request_of_job(job);
+  struct api_call *call = api_call_of(request_of_job(job));
   request_charge_quota(&call->request, QUOTA_FETCHED, call->reply.body.length);
   api_respond(call);
 }

@@ -28,7 +28,7 @@
 #define RECENT_US 100000          /* how long a block counts as recent */
 
 struct waiter {
-  struct append_connection conn; /* first */
+  struct append_connection conn;
   struct append_busy *busy;
   struct db_batch wait;
   struct db_call wait_call;
@@ -42,7 +42,7 @@ struct waiter {
 
 /* The connection that polls the wait list. */
 struct poller {
-  struct append_connection conn; /* first; sends no batches */
+  struct append_connection conn; /* sends no batches */
   struct append_busy *busy;
   ev_timer timer;
   struct db_call call;
@@ -108,7 +108,7 @@ static void release_queues(struct waiter *waiter) {
 
 /* Starts waiting for the next partition. Nothing may be in flight. */
 static void waiter_resume(struct append_connection *conn) {
-  struct waiter *waiter = (struct waiter *)conn;
+  struct waiter *waiter = container_of(conn, struct waiter, conn);
   struct append_busy *busy = waiter->busy;
   if (conn->append->closing || waiter->is_waiting) return;
   release_queues(waiter);
@@ -134,7 +134,7 @@ static void waiter_resume(struct append_connection *conn) {
 }
 
 static struct waiter *waiter_of_wait(struct db_batch *transaction) {
-  return (struct waiter *)((char *)transaction - offsetof(struct waiter, wait));
+  return container_of(transaction, struct waiter, wait);
 }
 
 static void append_busy_on_wait_result(struct db_batch *transaction, unsigned call,
@@ -209,7 +209,7 @@ static void append_busy_on_wait_done(struct db_batch *transaction, enum db_outco
 
 static void append_busy_on_batch_done(struct db_batch *transaction, enum db_outcome outcome,
                                       const struct db_failure *failure) {
-  struct waiter *waiter = (struct waiter *)transaction;
+  struct waiter *waiter = container_of(transaction, struct waiter, conn.transaction);
   waiter->may_hold_lock = outcome == DB_ROLLED_BACK;
   append_on_batch_done(transaction, outcome, failure);
 }
@@ -230,7 +230,7 @@ static void set_timer(struct poller *poller) {
 }
 
 static void poller_resume(struct append_connection *conn) {
-  struct poller *poller = (struct poller *)conn;
+  struct poller *poller = container_of(conn, struct poller, conn);
   struct append_busy *busy = poller->busy;
   struct order_queue *queue;
   if (poller->conn.in_flight) return;
@@ -262,7 +262,7 @@ static void poller_resume(struct append_connection *conn) {
 
 static void append_busy_on_poll_result(struct db_batch *transaction, unsigned call,
                                        const PGresult *result) {
-  struct poller *poller = (struct poller *)transaction;
+  struct poller *poller = container_of(transaction, struct poller, conn.transaction);
   struct append_busy *busy = poller->busy;
   (void)call;
   for (int row = 0; row < PQntuples(result); row++) {
@@ -275,7 +275,7 @@ static void append_busy_on_poll_result(struct db_batch *transaction, unsigned ca
 
 static void append_busy_on_poll_done(struct db_batch *transaction, enum db_outcome outcome,
                                      const struct db_failure *failure) {
-  struct poller *poller = (struct poller *)transaction;
+  struct poller *poller = container_of(transaction, struct poller, conn.transaction);
   (void)outcome;
   (void)failure;
   assert(poller->conn.in_flight);

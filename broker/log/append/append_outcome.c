@@ -317,13 +317,13 @@ static void batch_unknown(struct append_connection *conn, const struct db_failur
 /* ------------------------------------------------------------------ callbacks */
 
 void append_on_batch_result(struct db_batch *transaction, unsigned call, const PGresult *result) {
-  struct append_connection *conn = (struct append_connection *)transaction;
+  struct append_connection *conn = container_of(transaction, struct append_connection, transaction);
   append_batch_read_result(&conn->batch, call, result);
 }
 
 void append_on_batch_done(struct db_batch *transaction, enum db_outcome outcome,
                           const struct db_failure *failure) {
-  struct append_connection *conn = (struct append_connection *)transaction;
+  struct append_connection *conn = container_of(transaction, struct append_connection, transaction);
   assert(conn->in_flight);
   switch (outcome) {
     case DB_COMMITTED:

@@ -22,7 +22,7 @@ enum append_connection_kind {
 
 /* A PostgreSQL connection that sends batches, and the queues that feed it. */
 struct append_connection {
-  struct db_batch transaction; /* first: callbacks get it */
+  struct db_batch transaction;
   struct append *append;
   struct db_connection *connection;
   bool in_flight;

@@ -13,8 +13,8 @@
 #define MAX_RENEWALS 50u
 
 struct renewal {
-  struct topic_load load; /* first */
-  struct append *append;  /* NULL: closed meanwhile */
+  struct topic_load load;
+  struct append *append; /* NULL: closed meanwhile */
   char *topic;
   struct order_list queues;
   struct renewal *prev, *next;
@@ -71,7 +71,7 @@ static void renew_queue(struct append *append, struct order_queue *queue,
 
 static void on_loaded(struct topic_load *load, enum control_status status, struct topic *topic,
                       const char *reason) {
-  struct renewal *renewal = (struct renewal *)load;
+  struct renewal *renewal = container_of(load, struct renewal, load);
   struct append *append = renewal->append;
   if (append) {
     DL_DELETE(append->renewals, renewal);

@@ -86,7 +86,7 @@ struct rejection {
 };
 
 struct outbox {
-  struct db_batch batch; /* first: callbacks get it */
+  struct db_batch batch;
   struct outbox_options options;
   struct db_connection *connection;
   ev_timer timer;
@@ -223,7 +223,7 @@ static void outbox_read_rejection(struct outbox *outbox, const PGresult *result,
 }
 
 static void outbox_on_result(struct db_batch *batch, unsigned call, const PGresult *result) {
-  struct outbox *outbox = (struct outbox *)batch;
+  struct outbox *outbox = container_of(batch, struct outbox, batch);
   (void)call;
   int rows = PQntuples(result);
   if (outbox->call.statement == CHECK) {
@@ -386,7 +386,7 @@ static void outbox_note_result(struct outbox *outbox, int64_t now) {
 
 static void outbox_on_done(struct db_batch *batch, enum db_outcome outcome,
                            const struct db_failure *failure) {
-  struct outbox *outbox = (struct outbox *)batch;
+  struct outbox *outbox = container_of(batch, struct outbox, batch);
   int64_t now = clock_monotonic_us();
   outbox->is_busy = false;
   if (outbox->call.statement == CHECK) {

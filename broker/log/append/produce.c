@@ -29,7 +29,7 @@ static void produce_unpack_rows(struct append_item *item) {
 }
 
 static bool produce_check_again(struct append_item *item, const struct topic *topic) {
-  struct produce *produce = (struct produce *)item;
+  struct produce *produce = container_of(item, struct produce, item);
   produce->is_fresh = true;
   if (topic && !topic->is_packed) produce_unpack_rows(item);
   if (topic) return produce_check_topic(produce, topic) == PRODUCE_PASSED;
@@ -38,7 +38,7 @@ static bool produce_check_again(struct append_item *item, const struct topic *to
 }
 
 static struct produce *produce_of_job(struct worker_job *job) {
-  return (struct produce *)((char *)job - offsetof(struct produce, job));
+  return container_of(job, struct produce, job);
 }
 
 static void produce_build_rows(struct worker_job *job) {
@@ -117,7 +117,7 @@ static void produce_build_and_append(struct produce *produce, const struct topic
 
 static void produce_on_topic(struct topic_load *load, enum control_status status,
                              struct topic *topic, const char *reason) {
-  struct produce *produce = (struct produce *)((char *)load - offsetof(struct produce, load));
+  struct produce *produce = container_of(load, struct produce, load);
   if (topic == NULL) {
     produce->on_no_topic(produce, status, reason);
   } else {

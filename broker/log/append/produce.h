@@ -21,7 +21,7 @@ enum produce_verdict {
  * for log, revision and rows. The struct must stay valid until the item's `on_done` or a
  * rejection. */
 struct produce {
-  struct append_item item; /* first */
+  struct append_item item;
   struct topics *topics;
   struct append *append;
   struct worker_pool *workers;

@@ -88,8 +88,7 @@ static void fetcher_watch(struct fetcher_source *source);
 
 /* A wake-up is recorded in any state, and resumes the fetcher if it is waiting. */
 static void fetcher_on_wake(struct wake_waiter *waiter) {
-  struct fetcher_source *source =
-      (struct fetcher_source *)((char *)waiter - offsetof(struct fetcher_source, waiter));
+  struct fetcher_source *source = container_of(waiter, struct fetcher_source, waiter);
   struct fetcher *fetcher = source->fetcher;
   source->was_woken = true;
   if (waiter->end_offset == INT64_MAX) {
@@ -255,7 +254,7 @@ static void fetcher_extend_bounds(struct fetcher_source *source, const struct re
 }
 
 static void fetcher_on_read(struct read_request *read, const struct read_result *result) {
-  struct fetcher *fetcher = (struct fetcher *)((char *)read - offsetof(struct fetcher, read));
+  struct fetcher *fetcher = container_of(read, struct fetcher, read);
   struct fetcher_source *source = &fetcher->sources[fetcher->current];
   assert(fetcher->state == FETCHER_READING);
   if (result->status == READ_STALE) {
@@ -350,7 +349,7 @@ static bool fetcher_apply_bounds(struct fetcher_source *source,
 
 static void fetcher_on_bounds(struct bounds_request *request, enum read_status status,
                               const char *reason) {
-  struct fetcher *fetcher = (struct fetcher *)((char *)request - offsetof(struct fetcher, bounds));
+  struct fetcher *fetcher = container_of(request, struct fetcher, bounds);
   const struct partition_bounds *next = request->partitions;
   bool is_complete = true;
   assert(fetcher->state == FETCHER_READING);
@@ -405,7 +404,7 @@ static bool fetcher_may_read(const struct fetcher *fetcher, const struct topic *
 
 static void fetcher_on_topic(struct topic_load *load, enum control_status status,
                              struct topic *topic, const char *reason) {
-  struct fetcher *fetcher = (struct fetcher *)((char *)load - offsetof(struct fetcher, load));
+  struct fetcher *fetcher = container_of(load, struct fetcher, load);
   assert(fetcher->state == FETCHER_LOADING_TOPIC);
   if (status != CONTROL_OK) {
     fetcher_fail(fetcher, status == CONTROL_TIMED_OUT ? FETCHER_TIMED_OUT : FETCHER_UNAVAILABLE,

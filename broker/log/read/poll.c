@@ -10,7 +10,7 @@
 #include "log/wake.h"
 
 struct read_poll {
-  struct db_batch batch; /* first */
+  struct db_batch batch;
   struct ev_loop *loop;
   struct db_queue *queue;
   struct wake *wake;
@@ -29,7 +29,7 @@ static void add_partition(void *context, int64_t log_id, int32_t partition) {
 }
 
 static void read_poll_on_result(struct db_batch *batch, unsigned call, const PGresult *result) {
-  struct wake *wake = ((struct read_poll *)batch)->wake;
+  struct wake *wake = container_of(batch, struct read_poll, batch)->wake;
   (void)call;
   for (int row = 0; row < PQntuples(result); row++) {
     if (PQgetisnull(result, row, 2)) {
@@ -43,7 +43,7 @@ static void read_poll_on_result(struct db_batch *batch, unsigned call, const PGr
 
 static void read_poll_on_done(struct db_batch *batch, enum db_outcome outcome,
                               const struct db_failure *failure) {
-  struct read_poll *poll = (struct read_poll *)batch;
+  struct read_poll *poll = container_of(batch, struct read_poll, batch);
   (void)outcome;
   (void)failure;
   poll->in_flight = false;

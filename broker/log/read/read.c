@@ -39,7 +39,7 @@ struct query_key {
 
 /* A fetch query, queued or in flight. */
 struct query {
-  struct db_queue_item queued; /* first; has the earliest deadline of its readers */
+  struct db_queue_item queued; /* has the earliest deadline of its readers */
   struct db_batch batch;
   struct read_pool *pool;
   struct query_key key;
@@ -321,7 +321,7 @@ static void fail_query(struct query *query, enum read_status status, const char 
 /* ------------------------------------------------------------------ results */
 
 static struct query *query_of_batch(struct db_batch *batch) {
-  return (struct query *)((char *)batch - offsetof(struct query, batch));
+  return container_of(batch, struct query, batch);
 }
 
 static void read_on_query_result(struct db_batch *batch, unsigned call, const PGresult *result) {
@@ -419,7 +419,7 @@ static void fall_back_to_primary(struct query *query, int64_t spent_us) {
 }
 
 static void read_on_standby_done(struct standby_read *read, bool is_served) {
-  struct query *query = (struct query *)((char *)read - offsetof(struct query, standby));
+  struct query *query = container_of(read, struct query, standby);
   if (query->is_ahead) close_query(query);
   fetch_rows_release(&query->fetched); /* keeps the primary's bounds */
   query->fetched.batches = read->fetched.batches;
@@ -576,7 +576,7 @@ static bool send_query(void *owner, struct db_connection *connection) {
   struct read_pool *pool = owner;
   struct db_queue_item *queued = db_queue_next(pool->queue, NULL);
   if (queued == NULL) return false;
-  struct query *query = (struct query *)queued;
+  struct query *query = container_of(queued, struct query, queued);
   db_queue_take(pool->queue, queued);
   if (query->bounds) {
     metric_add(pool->bounds_queries_total, 1);
@@ -662,7 +662,7 @@ static void expire_readers(struct query *query) {
 static void end_query(void *owner, struct db_queue_item *queued, enum db_queue_end end,
                       const char *reason) {
   struct read_pool *pool = owner;
-  struct query *query = (struct query *)queued;
+  struct query *query = container_of(queued, struct query, queued);
   if (query->bounds) {
     finish_bounds(query, end == DB_QUEUE_TIMED_OUT ? READ_TIMED_OUT : READ_UNAVAILABLE, reason);
     return;

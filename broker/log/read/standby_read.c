@@ -40,7 +40,7 @@ enum standby_permission standby_read_permission(struct tail_cache *cache,
 }
 
 static void standby_read_on_result(struct db_batch *batch, unsigned call, const PGresult *result) {
-  struct standby_read *read = (struct standby_read *)batch;
+  struct standby_read *read = container_of(batch, struct standby_read, query.batch);
   (void)call;
   fetch_read_result(result, read->position.log_id, read->position.partition, &read->fetched);
 }
@@ -66,7 +66,7 @@ static const struct log_batch *first_wanted_batch(const struct standby_read *rea
 }
 
 static enum standby_result standby_read_check(struct standby_query *query, int64_t *lag_records) {
-  struct standby_read *read = (struct standby_read *)query;
+  struct standby_read *read = container_of(query, struct standby_read, query);
   struct fetch_rows *fetched = &read->fetched;
   const struct log_position position = read->position;
   if (fetched->malformed) return STANDBY_ERROR;
@@ -91,7 +91,7 @@ static enum standby_result standby_read_check(struct standby_query *query, int64
 }
 
 static void standby_read_on_done(struct standby_query *query, enum standby_result result) {
-  struct standby_read *read = (struct standby_read *)query;
+  struct standby_read *read = container_of(query, struct standby_read, query);
   read->on_done(read, result == STANDBY_SERVED);
 }
 

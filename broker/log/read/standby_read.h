@@ -50,7 +50,7 @@ enum standby_permission standby_read_permission(struct tail_cache *cache,
 
 /* Set the public members and zero the rest. The struct must stay valid until `on_done`. */
 struct standby_read {
-  struct standby_query query; /* first; private */
+  struct standby_query query; /* private */
   struct tail_cache *cache;
   struct log_position position;
   int64_t max_records, max_bytes;

@@ -17,7 +17,7 @@ struct unpack_item {
 };
 
 struct unpack {
-  struct worker_job job; /* first */
+  struct worker_job job;
   struct read_request *request;
   struct read_result result;
   int64_t max_bytes;
@@ -38,7 +38,7 @@ bool unpack_is_needed(const struct read_request *request, const struct read_resu
 }
 
 static void unpack_run(struct worker_job *job) {
-  struct unpack *unpack = (struct unpack *)job;
+  struct unpack *unpack = container_of(job, struct unpack, job);
   int64_t bytes = 0;
   do {
     struct unpack_item *item = &unpack->items[unpack->usable_count];
@@ -58,7 +58,7 @@ static void report_corrupt(const struct log_batch *batch) {
 }
 
 static void unpack_on_done(struct worker_job *job) {
-  struct unpack *unpack = (struct unpack *)job;
+  struct unpack *unpack = container_of(job, struct unpack, job);
   struct read_result result = unpack->result;
   struct log_batch **batches = memory_allocate(result.batch_count * sizeof *batches);
   for (unsigned i = 0; i < unpack->usable_count; i++) {

@@ -72,7 +72,7 @@ static void aggregate_take_topic(struct aggregate *aggregate, const struct topic
 
 static void aggregate_on_topic(struct topic_load *load, enum control_status status,
                                struct topic *topic, const char *reason) {
-  struct aggregate *aggregate = (struct aggregate *)load;
+  struct aggregate *aggregate = container_of(load, struct aggregate, load);
   struct call *call = aggregate->call;
   if (status != CONTROL_OK) {
     call_fail_control_status(call, status, reason);

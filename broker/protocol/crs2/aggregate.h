@@ -15,7 +15,7 @@ _Static_assert(ABSENT == EVENT_STREAM_UNSET, "omitted fields are passed on uncha
 
 /* The first member of the handler's state. */
 struct aggregate {
-  struct topic_load load; /* first; private, as are the members after `stream` */
+  struct topic_load load; /* private, as are the members after `stream` */
   struct call *call;
   struct event_stream stream; /* by the current topic definition */
   void (*submit)(struct aggregate *aggregate);

@@ -120,7 +120,7 @@ static bool auth_claim_topics(struct call *call, struct access_claim *claim) {
 /* ------------------------------------------------------------------ checks */
 
 static void auth_on_checked(struct request *request, const struct access_result *result) {
-  struct call *call = (struct call *)request;
+  struct call *call = call_of(request);
   if (result->outcome == ACCESS_GRANTED) {
     call->proceed(call);
   } else {
@@ -134,7 +134,7 @@ static void auth_check_claim(struct call *call) {
 }
 
 static void auth_on_login(struct request *request, const struct access_result *result) {
-  struct call *call = (struct call *)request;
+  struct call *call = call_of(request);
   if (result->outcome == ACCESS_GRANTED) {
     auth_check_claim(call);
   } else {

@@ -21,7 +21,7 @@ void call_release_payload(struct call *call) {
 }
 
 void call_free_request(struct request *request) {
-  struct call *call = (struct call *)request;
+  struct call *call = call_of(request);
   if (call->on_free) call->on_free(call);
   call_release_payload(call);
   buffer_release(&call->text);
@@ -33,7 +33,7 @@ struct slice call_field(const struct call *call, const char *name) {
 }
 
 void call_on_result(struct request *request, const struct control_result *result) {
-  struct call *call = (struct call *)request;
+  struct call *call = call_of(request);
   if (result->status == CONTROL_OK) {
     call->on_success(call, result);
   } else {
@@ -88,11 +88,11 @@ static void build_frames(struct call *call) {
 }
 
 static void run_build(struct worker_job *job) {
-  build_frames((struct call *)((char *)job - offsetof(struct call, request.job)));
+  build_frames(call_of(request_of_job(job)));
 }
 
 static void build_done(struct worker_job *job) {
-  struct call *call = (struct call *)((char *)job - offsetof(struct call, request.job));
+  struct call *call = call_of(request_of_job(job));
   if (call->built) call->built(call);
   finish(call);
 }

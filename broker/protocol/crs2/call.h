@@ -8,6 +8,7 @@
 
 #include "base/compress.h"
 #include "protocol/crs2/arguments.h"
+#include "protocol/crs2/crs2.h"
 #include "protocol/crs2/wire/batch.h"
 #include "protocol/crs2/wire/error.h"
 #include "protocol/crs2/wire/frame.h"
@@ -15,7 +16,6 @@
 #include "server/request.h"
 
 struct command;
-struct crs2;
 struct session;
 
 struct call {
@@ -50,13 +50,15 @@ struct call {
   unsigned frame_index; /* being built */
 };
 
-/* The call's client connection; NULL if the client has disconnected. */
-static inline struct session *call_session(const struct call *call) {
-  return (struct session *)call->request.client;
+static inline struct call *call_of(struct request *request) {
+  return container_of(request, struct call, request);
 }
 
+/* The call's client connection; NULL if the client has disconnected. */
+struct session *call_session(const struct call *call);
+
 static inline struct crs2 *call_crs2(const struct call *call) {
-  return (struct crs2 *)call->request.front_end;
+  return container_of(call->request.front_end, struct crs2, base);
 }
 
 /* Responses. Each function completes the call, which may be freed before it returns. */

@@ -8,7 +8,7 @@ static void build_response(struct call *call, struct buffer *out) {
 }
 
 static void on_response(struct request *request, unsigned status, struct slice body) {
-  struct call *call = (struct call *)request;
+  struct call *call = call_of(request);
   buffer_append_format(&call->text, "{\"status\":%u,\"body\":", status);
   buffer_append_slice(&call->text, body.length ? body : slice_text("null"));
   buffer_append_u8(&call->text, '}');

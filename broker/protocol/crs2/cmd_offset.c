@@ -38,7 +38,7 @@ void handle_fetch_offset(struct call *call) {
 /* ------------------------------------------------------------------ committing */
 
 struct commit {
-  struct offset_commit item; /* first */
+  struct offset_commit item;
   struct call *call;
   unsigned entry_count;
   const int32_t *partitions;
@@ -57,7 +57,7 @@ static void advance_pushes(const struct commit *commit) {
 }
 
 static void commit_on_done(struct offset_commit *item, const struct control_result *result) {
-  struct commit *commit = (struct commit *)item;
+  struct commit *commit = container_of(item, struct commit, item);
   struct call *call = commit->call;
   if (result->status != CONTROL_OK) {
     call_fail_control(call, result);

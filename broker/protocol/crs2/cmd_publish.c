@@ -80,7 +80,7 @@ static void publish_acknowledge(struct publish *publish, int64_t last_offset) {
 }
 
 static void publish_on_appended(struct append_item *item, const struct append_result *result) {
-  struct publish *publish = (struct publish *)item;
+  struct publish *publish = container_of(item, struct publish, produce.item);
   if (publish->respond && publish->respond(publish, result)) return;
   if (result->status == APPEND_APPENDED || result->status == APPEND_DUPLICATE) {
     publish_acknowledge(publish, result->last_offset);
@@ -132,7 +132,7 @@ static size_t payload_memory(const struct call *call) {
 
 static enum produce_verdict publish_check_topic(struct produce *produce,
                                                 const struct topic *topic) {
-  struct publish *publish = (struct publish *)produce;
+  struct publish *publish = container_of(produce, struct publish, produce);
   publish->is_idempotent = publish->wants_idempotence ||
                            publish->call->request.front_end->services.config->enable_idempotence ||
                            topic->idempotent;
@@ -150,7 +150,7 @@ static enum produce_verdict publish_check_topic(struct produce *produce,
 }
 
 static void publish_build_rows(struct produce *produce) {
-  struct publish *publish = (struct publish *)produce;
+  struct publish *publish = container_of(produce, struct publish, produce);
   publish->error_reason = publish->build(publish);
   if (publish->error_reason == NULL && payload_memory(publish->call) > KEEP_PAYLOAD_BYTES) {
     call_release_payload(publish->call);
@@ -158,7 +158,7 @@ static void publish_build_rows(struct produce *produce) {
 }
 
 static bool publish_on_built(struct produce *produce) {
-  struct publish *publish = (struct publish *)produce;
+  struct publish *publish = container_of(produce, struct publish, produce);
   struct call *call = publish->call;
   if (publish->error_reason) {
     call_fail(call, publish->error_code, FIELD_TEXT("reason", publish->error_reason));
@@ -171,7 +171,7 @@ static bool publish_on_built(struct produce *produce) {
 
 static void publish_on_no_topic(struct produce *produce, enum control_status status,
                                 const char *reason) {
-  struct call *call = ((struct publish *)produce)->call;
+  struct call *call = container_of(produce, struct publish, produce)->call;
   if (status == CONTROL_OK) {
     call_fail(call, "topic_not_found", FIELD_SLICE("topic", produce->item.topic));
   } else {

@@ -178,7 +178,7 @@ static bool check_history(struct read_stream *read) {
 }
 
 static void read_stream_respond(struct aggregate *aggregate, const struct control_result *result) {
-  struct read_stream *read = (struct read_stream *)aggregate;
+  struct read_stream *read = container_of(aggregate, struct read_stream, aggregate);
   struct call *call = aggregate->call;
   if (!event_stream_page(&call->request, result, &read->page)) {
     call_fail(call, "stream_index_failed", FIELD_TEXT("reason", "the stored events are corrupt"));
@@ -207,7 +207,7 @@ static void choose_limits(struct read_stream *read, struct arguments *given) {
 static void submit_page(struct aggregate *aggregate) {
   struct arguments *given = &aggregate->call->arguments;
   bool is_all = !is_history(aggregate->call);
-  if (is_all) choose_limits((struct read_stream *)aggregate, given);
+  if (is_all) choose_limits(container_of(aggregate, struct read_stream, aggregate), given);
   struct event_page_limits limits = {
       .first_version = given->from,
       .last_version = is_all ? EVENT_STREAM_UNSET : given->to,

@@ -14,7 +14,7 @@
 /* Invalidates the cached topic whatever the outcome. The result is not cached either, since a
  * concurrent change may already have superseded it. */
 static void topic_on_changed(struct request *request, const struct control_result *result) {
-  struct call *call = (struct call *)request;
+  struct call *call = call_of(request);
   topics_forget(request->front_end->services.topics, call->arguments.topic);
   call_on_result(request, result);
 }

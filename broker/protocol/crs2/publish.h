@@ -9,7 +9,7 @@
 #include "protocol/crs2/call.h"
 
 struct publish {
-  struct produce produce; /* first */
+  struct produce produce;
   struct call *call;
   bool wants_idempotence; /* isIdempotent, or the batch's flag */
   bool is_idempotent;     /* requested, or required by topic or broker */

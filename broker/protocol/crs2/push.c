@@ -53,7 +53,7 @@ enum push_step {
 };
 
 struct push {
-  struct client_push client_push; /* first */
+  struct client_push client_push;
   struct crs2 *crs2;
   struct client *client; /* NULL once ended; a pending fetch or job frees it */
   struct push *prev, *next;
@@ -168,7 +168,7 @@ static void push_on_drained(struct push *push) {
 }
 
 static struct push *push_of_job(struct worker_job *job) {
-  return (struct push *)((char *)job - offsetof(struct push, job));
+  return container_of(job, struct push, job);
 }
 
 /* Runs on a worker thread for large results, so it must not touch shared state. */
@@ -209,7 +209,7 @@ static void push_start_building(struct push *push) {
 }
 
 static void push_on_ready(struct fetcher *fetcher) {
-  struct push *push = (struct push *)((char *)fetcher - offsetof(struct push, fetcher));
+  struct push *push = container_of(fetcher, struct push, fetcher);
   push->step = STEP_WRITING; /* no longer fetching; refined below */
   if (push->client == NULL) {
     push_free_when_idle(push);
@@ -243,7 +243,7 @@ static void push_start_fetching(struct push *push) {
 }
 
 static void push_on_event(struct client_push *client_push, enum push_event event) {
-  struct push *push = (struct push *)client_push;
+  struct push *push = container_of(client_push, struct push, client_push);
   switch (event) {
     case PUSH_DRAINED:
       push_on_drained(push);
@@ -315,7 +315,7 @@ static bool push_is_of(const struct push *push, struct slice topic, int64_t part
 }
 
 static void push_on_claim(struct push_claim *claim, bool is_superseded) {
-  struct push *push = (struct push *)((char *)claim - offsetof(struct push, claim));
+  struct push *push = container_of(claim, struct push, claim);
   if (push->client == NULL) {
     push_free_when_idle(push);
   } else if (is_superseded) {

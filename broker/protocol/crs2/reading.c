@@ -104,7 +104,7 @@ bool reading_is_done(struct reading *reading) {
 /* A committed offset overrides the offset in the request. */
 static void reading_on_committed(struct offset_lookup *request, enum control_status status,
                                  int64_t next_offset, const char *reason) {
-  struct reading_start *start = (struct reading_start *)request;
+  struct reading_start *start = container_of(request, struct reading_start, request);
   struct reading *reading = start->reading;
   struct call *call = reading->call;
   if (status != CONTROL_OK && reading->start_status == CONTROL_OK) {
@@ -189,7 +189,7 @@ static void reading_take_topics(struct reading *reading, struct topic **topics, 
 
 static void reading_on_topic(struct topic_load *load, enum control_status status,
                              struct topic *topic, const char *reason) {
-  struct reading *reading = (struct reading *)((char *)load - offsetof(struct reading, load));
+  struct reading *reading = container_of(load, struct reading, load);
   if (status != CONTROL_OK) {
     call_fail_control_status(reading->call, status, reason);
   } else if (topic == NULL) {

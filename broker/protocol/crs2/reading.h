@@ -52,7 +52,7 @@ void *reading_create(struct call *call, size_t size, void (*on_found)(struct rea
 void reading_find(struct reading *reading);
 
 static inline struct reading *reading_of(struct fetcher *fetcher) {
-  return (struct reading *)((char *)fetcher - offsetof(struct reading, fetcher));
+  return container_of(fetcher, struct reading, fetcher);
 }
 
 /* Call from the fetcher's on_ready(). Returns true on success. Otherwise it has failed the call, or

@@ -22,6 +22,11 @@ struct session {
   struct positions positions;
 };
 
+struct session *call_session(const struct call *call) {
+  struct client *client = call->request.client;
+  return client ? container_of(client, struct session, base) : NULL;
+}
+
 const char *session_principal(const struct session *session) {
   return session ? session->base.identity->principal : NULL;
 }
@@ -31,7 +36,7 @@ struct positions *session_positions(struct session *session) {
 }
 
 static void session_free(struct client *client) {
-  positions_release(&((struct session *)client)->positions);
+  positions_release(&container_of(client, struct session, base)->positions);
 }
 
 /* ------------------------------------------------------------------ handshake */
@@ -82,11 +87,11 @@ static void session_take_handshake(struct session *session) {
   struct buffer response = {0};
   const char *reason = session_negotiate(session, slice_of(encoded, length), &response);
   if (reason) {
-    client_disconnect((struct client *)session, reason);
+    client_disconnect(&session->base, reason);
   } else {
     connection_consume(session->base.connection, FRAME_HEADER_SIZE + length);
     connection_write(session->base.connection, &response);
-    client_handshake_done((struct client *)session);
+    client_handshake_done(&session->base);
   }
   buffer_release(&response);
 }
@@ -96,7 +101,7 @@ static void session_take_handshake(struct session *session) {
 /* Consumes the header, so that the payload is alone in its input block and can be taken without
  * copying. */
 static void session_peek(struct client *client, struct next_request *next) {
-  struct session *session = (struct session *)client;
+  struct session *session = container_of(client, struct session, base);
   struct frame_header *header = &session->header;
   if (session->base.state == CLIENT_HANDSHAKE) {
     session_peek_handshake(session, next);
@@ -157,7 +162,7 @@ static void session_dispatch(struct call *call) {
 }
 
 static struct call *session_call_of_job(struct worker_job *job) {
-  return (struct call *)((char *)job - offsetof(struct call, request.job));
+  return call_of(request_of_job(job));
 }
 
 static void session_run_read(struct worker_job *job) {
@@ -169,12 +174,12 @@ static void session_on_read(struct worker_job *job) {
 }
 
 static void session_begin(struct client *client) {
-  struct session *session = (struct session *)client;
+  struct session *session = container_of(client, struct session, base);
   if (session->base.state == CLIENT_HANDSHAKE) {
     session_take_handshake(session);
     return;
   }
-  struct call *call = (struct call *)request_begin(client, sizeof *call);
+  struct call *call = call_of(request_begin(client, sizeof *call));
   call->command = session->command;
   call->header = session->header;
   session->command = NULL;

@@ -64,7 +64,7 @@ static bool is_same_resource(const struct acl_entry *a, const struct acl_entry *
 
 /* Entries are sorted by resource. */
 static void describe_acls_on_rows(struct request *base, const struct control_result *result) {
-  struct kafka_call *call = (struct kafka_call *)base;
+  struct kafka_call *call = kafka_call_of(base);
   struct describe_acls_response *response = call->response;
   const struct acl_filter *filter = call->request.state;
   if (result->status != CONTROL_OK) {
@@ -128,7 +128,7 @@ void kafka_handle_describe_acls(struct kafka_call *call) {
 /* ------------------------------------------------------------------ CreateAcls */
 
 static void create_acls_on_done(struct request *request, const struct control_result *result) {
-  struct kafka_call *call = (struct kafka_call *)request;
+  struct kafka_call *call = kafka_call_of(request);
   struct create_acls_response *response = call->response;
   for (int32_t i = 0; result->status != CONTROL_OK && i < response->results.count; i++) {
     if (response->results.items[i].error_code) continue;
@@ -169,7 +169,7 @@ void kafka_handle_create_acls(struct kafka_call *call) {
 #define MAX_FILTER_COMPARISONS 10000000
 
 static void delete_acls_on_done(struct request *request, const struct control_result *result) {
-  struct kafka_call *call = (struct kafka_call *)request;
+  struct kafka_call *call = kafka_call_of(request);
   struct delete_acls_response *response = call->response;
   for (int32_t i = 0; result->status != CONTROL_OK && i < response->filter_results.count; i++) {
     response->filter_results.items[i].error_code = (int16_t)acls_failure(result);
@@ -206,7 +206,7 @@ static void delete_acls_list(struct kafka_call *call, struct acl_entries entries
 }
 
 static void delete_acls_on_rows(struct request *base, const struct control_result *result) {
-  struct kafka_call *call = (struct kafka_call *)base;
+  struct kafka_call *call = kafka_call_of(base);
   const struct delete_acls_request *request = call->body;
   struct delete_acls_response *response = call->response;
   if (result->status != CONTROL_OK) {

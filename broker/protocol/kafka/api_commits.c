@@ -79,7 +79,7 @@ static void commit_respond(struct kafka_call *call, enum kafka_error error) {
 }
 
 static void commit_on_done(struct request *request, enum classic_status status) {
-  struct kafka_call *call = (struct kafka_call *)request;
+  struct kafka_call *call = kafka_call_of(request);
   if (status == CLASSIC_UNKNOWN_GROUP) {
     commit_respond(call, call->version >= 9 ? KAFKA_GROUP_ID_NOT_FOUND : KAFKA_ILLEGAL_GENERATION);
   } else {
@@ -88,7 +88,7 @@ static void commit_on_done(struct request *request, enum classic_status status) 
 }
 
 static void commit_on_txn_result(struct request *request, const struct control_result *result) {
-  struct kafka_call *call = (struct kafka_call *)request;
+  struct kafka_call *call = kafka_call_of(request);
   parked_end(call->request.state);
   enum kafka_error error = kafka_transaction_error(call, result);
   /* Older versions do not know this error (KIP-1319). */
@@ -99,13 +99,13 @@ static void commit_on_txn_result(struct request *request, const struct control_r
 }
 
 static void commit_in_transaction(struct request *base) {
-  struct kafka_call *call = (struct kafka_call *)base;
+  struct kafka_call *call = kafka_call_of(base);
   const struct commit_call *commit = call->request.state;
   const struct txn_offset_commit_request *request = commit->txn_request;
   const struct txn_producer session = {request->transactional_id, request->producer_id,
                                        request->producer_epoch};
-  txn_producer_add_offsets(base, &session, call->version >= BEGINS_TRANSACTIONS,
-                           (const struct group_offsets *)commit, commit_on_txn_result);
+  txn_producer_add_offsets(base, &session, call->version >= BEGINS_TRANSACTIONS, &commit->base,
+                           commit_on_txn_result);
 }
 
 static enum kafka_error commit_add(struct commit_call *commit, const struct topic_set_item *topic,
@@ -117,13 +117,13 @@ static enum kafka_error commit_add(struct commit_call *commit, const struct topi
   if (storable_text_length(row->committed_metadata) > MAX_METADATA) {
     return KAFKA_OFFSET_METADATA_TOO_LARGE;
   }
-  group_offsets_add((struct group_offsets *)commit, topic->topic->log_id, row->partition_index,
+  group_offsets_add(&commit->base, topic->topic->log_id, row->partition_index,
                     row->committed_offset, row->committed_leader_epoch, row->committed_metadata);
   return KAFKA_NONE;
 }
 
 static void commit_on_topics(struct request *base) {
-  struct kafka_call *call = (struct kafka_call *)base;
+  struct kafka_call *call = kafka_call_of(base);
   const struct offset_commit_request *request = call->body;
   struct offset_commit_response *response = call->response;
   struct commit_call *commit = call->request.state;
@@ -135,7 +135,7 @@ static void commit_on_topics(struct request *base) {
       response->topics.items[t].partitions.items[p].error_code = (int16_t)error;
     }
   }
-  group_offsets_commit(&call->request, (struct group_offsets *)commit);
+  group_offsets_commit(&call->request, &commit->base);
 }
 
 static void commit_begin(struct kafka_call *call, bool by_id,
@@ -275,7 +275,7 @@ static void fetch_offsets_end_group(struct kafka_call *call) {
 
 /* Returns all committed offsets of the group, except for topics that the client may not read. */
 static void fetch_offsets_take_all(struct request *base) {
-  struct kafka_call *call = (struct kafka_call *)base;
+  struct kafka_call *call = kafka_call_of(base);
   struct fetch_offsets *fetch = call->request.state;
   struct offset_fetch_response_groups *out = &fetch->results[fetch->group];
   KAFKA_ARRAY(call, out->topics, offset_fetch_response_groups_topics, fetch->set.count);
@@ -334,7 +334,7 @@ static void fetch_offsets_take(struct kafka_call *call) {
 }
 
 static void fetch_offsets_on_result(struct request *base, const struct control_result *result) {
-  struct kafka_call *call = (struct kafka_call *)base;
+  struct kafka_call *call = kafka_call_of(base);
   struct fetch_offsets *fetch = call->request.state;
   if (result->status != CONTROL_OK) {
     fetch->results[fetch->group].error_code = (int16_t)kafka_group_failure(result);
@@ -396,7 +396,7 @@ static void fetch_offsets_query(struct kafka_call *call) {
 }
 
 static void fetch_offsets_on_checked(struct request *base, const struct control_result *result) {
-  struct kafka_call *call = (struct kafka_call *)base;
+  struct kafka_call *call = kafka_call_of(base);
   struct fetch_offsets *fetch = base->state;
   struct offset_fetch_response_groups *out = &fetch->results[fetch->group];
   out->error_code = (int16_t)kafka_group_error(group_offsets_fetch_status(result));
@@ -413,7 +413,7 @@ static void fetch_offsets_on_topics(struct request *base) {
   const struct fetch_offsets *fetch = base->state;
   const struct offset_fetch_request_groups *wanted = &fetch->wanted[fetch->group];
   if (wanted->member_id.data == NULL && wanted->member_epoch < 0) {
-    fetch_offsets_query((struct kafka_call *)base);
+    fetch_offsets_query(kafka_call_of(base));
     return;
   }
   struct slice member = kafka_text_is_valid(wanted->member_id) ? wanted->member_id : slice_text("");

@@ -56,7 +56,7 @@ static void resources_respond(struct kafka_call *call) {
 }
 
 static void resources_on_topics(struct request *request, const struct control_result *result) {
-  struct kafka_call *call = (struct kafka_call *)request;
+  struct kafka_call *call = kafka_call_of(request);
   if (result->status != CONTROL_OK) {
     resources_fail(call, KAFKA_REQUEST_TIMED_OUT);
     return;
@@ -74,7 +74,7 @@ static void resources_list_topics(struct kafka_call *call) {
 }
 
 static void resources_on_groups(struct request *request, const struct control_result *result) {
-  struct kafka_call *call = (struct kafka_call *)request;
+  struct kafka_call *call = kafka_call_of(request);
   if (result->status != CONTROL_OK) {
     resources_fail(call, KAFKA_REQUEST_TIMED_OUT);
     return;

@@ -286,7 +286,7 @@ static void describe_resource(struct kafka_call *call,
 }
 
 static void describe_on_groups(struct request *base, const struct control_result *settings) {
-  struct kafka_call *call = (struct kafka_call *)base;
+  struct kafka_call *call = kafka_call_of(base);
   const struct describe_configs_request *request = call->body;
   struct describe_configs_response *response = call->response;
   ((struct describe_call *)call->request.state)->groups = *settings;
@@ -313,7 +313,7 @@ static struct name_list describe_names(struct kafka_call *call, enum resource_ty
 }
 
 static void describe_on_throttles(struct request *base, const struct control_result *settings) {
-  struct kafka_call *call = (struct kafka_call *)base;
+  struct kafka_call *call = kafka_call_of(base);
   ((struct describe_call *)base->state)->throttles = *settings;
   const struct name_list groups = describe_names(call, RESOURCE_GROUP);
   if (groups.count > 0) {
@@ -327,7 +327,7 @@ static void describe_on_topics(struct request *base, const struct control_result
   struct describe_call *describe = base->state;
   describe->topics = *settings;
   if (settings->status == CONTROL_OK) describe->overrides = config_overrides_listed(base, settings);
-  if (describe_names((struct kafka_call *)base, RESOURCE_BROKER).count > 0) {
+  if (describe_names(kafka_call_of(base), RESOURCE_BROKER).count > 0) {
     broker_throttles_list(base, describe_on_throttles);
   } else {
     describe_on_throttles(base, settings);
@@ -452,7 +452,7 @@ static enum kafka_error alter_check(
 }
 
 static void alter_on_done(struct request *request, const struct control_result *result) {
-  struct kafka_call *call = (struct kafka_call *)request;
+  struct kafka_call *call = kafka_call_of(request);
   struct alter_call *alter = call->request.state;
   struct incremental_alter_configs_response_responses *row =
       &alter->response->responses.items[alter->base.next++];
@@ -467,7 +467,7 @@ static void alter_on_done(struct request *request, const struct control_result *
 }
 
 static void alter_on_group_done(struct request *request, const struct control_result *result) {
-  struct kafka_call *call = (struct kafka_call *)request;
+  struct kafka_call *call = kafka_call_of(request);
   struct alter_call *alter = call->request.state;
   struct incremental_alter_configs_response_responses *row =
       &alter->response->responses.items[alter->base.next++];
@@ -578,7 +578,7 @@ static bool alter_begin(struct kafka_call *call, int32_t index) {
 }
 
 static void alter_on_settings(struct request *request, const struct control_result *result) {
-  struct kafka_call *call = (struct kafka_call *)request;
+  struct kafka_call *call = kafka_call_of(request);
   struct alter_call *alter = call->request.state;
   const char *reason;
   if (result->status == CONTROL_OK) {

@@ -48,7 +48,7 @@ static void heartbeat_reject(struct kafka_call *call, enum kafka_error error, co
 }
 
 static void heartbeat_on_done(struct request *request, const struct consumer_membership *member) {
-  struct kafka_call *call = (struct kafka_call *)request;
+  struct kafka_call *call = kafka_call_of(request);
   struct consumer_group_heartbeat_response *response = call->response;
   if (member->status != CONSUMER_OK) {
     heartbeat_reject(call, heartbeat_errors[member->status], member->reason);
@@ -107,7 +107,7 @@ static void heartbeat_begin(struct kafka_call *call) {
 }
 
 static void heartbeat_on_loaded(struct request *base) {
-  struct kafka_call *call = (struct kafka_call *)base;
+  struct kafka_call *call = kafka_call_of(base);
   const struct consumer_group_heartbeat_request *request = call->body;
   enum kafka_error error = kafka_authorize_group(call, request->group_id);
   if (error) {
@@ -198,7 +198,7 @@ static void describe_group(struct kafka_call *call, const struct control_result 
 }
 
 static void describe_on_rows(struct request *request, const struct control_result *result) {
-  struct kafka_call *call = (struct kafka_call *)request;
+  struct kafka_call *call = kafka_call_of(request);
   struct consumer_group_describe_response *response = call->response;
   for (int32_t i = 0; i < response->groups.count && !request_is_over_limit(request); i++) {
     struct consumer_group_describe_response_groups *group = &response->groups.items[i];
@@ -213,7 +213,7 @@ static void describe_on_rows(struct request *request, const struct control_resul
 }
 
 static void describe_on_loaded(struct request *base) {
-  struct kafka_call *call = (struct kafka_call *)base;
+  struct kafka_call *call = kafka_call_of(base);
   const struct consumer_group_describe_request *request = call->body;
   struct consumer_group_describe_response *response = call->response;
   struct name_list names = name_list_create(&base->arena, request->group_ids.count);

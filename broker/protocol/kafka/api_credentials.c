@@ -70,7 +70,7 @@ static void credentials_list(struct kafka_call *call, const struct scram_user *u
 }
 
 static void credentials_on_rows(struct request *base, const struct control_result *result) {
-  struct kafka_call *call = (struct kafka_call *)base;
+  struct kafka_call *call = kafka_call_of(base);
   const struct describe_user_scram_credentials_request *request = call->body;
   struct describe_user_scram_credentials_response *response = call->response;
   if (result->status != CONTROL_OK) {
@@ -148,7 +148,7 @@ static bool credential_fail(struct kafka_call *call, enum kafka_error error, con
 static void credential_on_changed(struct request *request, const struct control_result *result) {
   if (result->status != CONTROL_OK) {
     credential_fail(
-        (struct kafka_call *)request,
+        kafka_call_of(request),
         result->status == CONTROL_FAILED ? KAFKA_UNACCEPTABLE_CREDENTIAL : KAFKA_REQUEST_TIMED_OUT,
         arena_copy_text(&request->arena, slice_text(result->code)));
   }
@@ -158,7 +158,7 @@ static void credential_on_changed(struct request *request, const struct control_
 
 static void credential_on_deleted(struct request *request, const struct control_result *result) {
   if (result->status == CONTROL_OK && !scram_credentials_deleted(result)) {
-    credential_fail((struct kafka_call *)request, KAFKA_RESOURCE_NOT_FOUND,
+    credential_fail(kafka_call_of(request), KAFKA_RESOURCE_NOT_FOUND,
                     "the user has no credential for this mechanism in the database");
   }
   credential_on_changed(request, result);
@@ -229,7 +229,7 @@ static bool credential_begin(struct kafka_call *call, int32_t index) {
 }
 
 static void alter_on_loaded(struct table_wait *wait) {
-  kafka_respond(((struct alteration *)((char *)wait - offsetof(struct alteration, wait)))->call);
+  kafka_respond(container_of(wait, struct alteration, wait)->call);
 }
 
 /* Responds once this broker has loaded the changes, so that the new password works immediately. */

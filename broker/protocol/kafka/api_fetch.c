@@ -29,7 +29,7 @@
 #define KNOWS_STORAGE_ERROR 6
 
 struct kafka_fetcher {
-  struct fetcher base; /* first */
+  struct fetcher base;
   struct kafka_call *call;
   struct fetcher_source *partitions;
   unsigned partition_count;
@@ -47,7 +47,7 @@ struct fetch_call {
 
 static void cached_fetcher_free(struct kafka_fetcher *fetcher) {
   if (fetcher == NULL) return;
-  fetcher_end((struct fetcher *)fetcher);
+  fetcher_end(&fetcher->base);
   free(fetcher->partitions);
   free(fetcher);
 }
@@ -170,15 +170,14 @@ static void fetch_fill(struct kafka_call *call, const struct fetcher_source *sou
 /* Caches the fetcher in the connection, unless it failed or was cancelled. A fetcher that did not
  * wait is not cached either, because it is not subscribed to notifications. */
 static void fetch_keep(struct kafka_call *call, struct kafka_fetcher *fetcher) {
-  struct kafka_client *client = (struct kafka_client *)call->request.client;
+  struct kafka_client *client = kafka_client_of(call);
   bool is_reusable = client != NULL && fetcher->base.until_us != 0 &&
                      !((struct fetch_call *)call->request.state)->is_hurried;
   for (unsigned i = 0; i < fetcher->partition_count; i++) {
     if (fetcher->partitions[i].status != FETCHER_OK) is_reusable = false;
   }
   if (is_reusable) {
-    fetcher_advance((struct fetcher *)fetcher,
-                    (struct fetcher_position){.source = fetcher->partition_count});
+    fetcher_advance(&fetcher->base, (struct fetcher_position){.source = fetcher->partition_count});
     client->fetcher = fetcher;
   } else {
     cached_fetcher_free(fetcher);
@@ -187,7 +186,7 @@ static void fetch_keep(struct kafka_call *call, struct kafka_fetcher *fetcher) {
 
 static void fetch_respond(struct kafka_call *call) {
   const struct fetch_request *request = call->body;
-  const struct kafka_client *client = (struct kafka_client *)call->request.client;
+  const struct kafka_client *client = kafka_client_of(call);
   if (client && request->session_id) fetch_session_filter(client->session, call->response);
   kafka_respond(call);
 }
@@ -230,13 +229,12 @@ static void fetch_rows(struct kafka_call *call) {
 /* ------------------------------------------------------------------ encoding */
 
 static void fetch_on_encoded(struct fetch_encoding *encoding) {
-  struct fetch_call *fetch =
-      (struct fetch_call *)((char *)encoding - offsetof(struct fetch_call, encoding));
+  struct fetch_call *fetch = container_of(encoding, struct fetch_call, encoding);
   fetch_rows(fetch->fetcher->call);
 }
 
 static void fetch_on_ready(struct fetcher *fetcher) {
-  struct kafka_call *call = ((struct kafka_fetcher *)fetcher)->call;
+  struct kafka_call *call = container_of(fetcher, struct kafka_fetcher, base)->call;
   struct fetch_encoding *encoding = &((struct fetch_call *)call->request.state)->encoding;
   call->request.on_cancel = NULL;
   call->request.waited_us = fetcher->waited_us;
@@ -263,9 +261,9 @@ static void fetch_on_ready(struct fetcher *fetcher) {
 }
 
 static void fetch_on_cancel(struct request *request) {
-  struct fetch_call *fetch = ((struct kafka_call *)request)->request.state;
+  struct fetch_call *fetch = request->state;
   fetch->is_hurried = true;
-  fetcher_stop_waiting((struct fetcher *)fetch->fetcher);
+  fetcher_stop_waiting(&fetch->fetcher->base);
 }
 
 /* ------------------------------------------------------------------ delayed fetch */
@@ -344,7 +342,7 @@ static struct kafka_fetcher *cached_fetcher_create(struct kafka_call *call,
 static void fetch_read(struct kafka_call *call, const struct fetcher_source *wanted, unsigned count,
                        bool may_wait) {
   const struct fetch_request *request = call->body;
-  struct kafka_client *client = (struct kafka_client *)call->request.client;
+  struct kafka_client *client = kafka_client_of(call);
   struct fetch_call *fetch = call->request.state;
   bool below_stable = request->isolation_level != 0;
   int64_t until_us = 0;
@@ -371,10 +369,10 @@ static void fetch_read(struct kafka_call *call, const struct fetcher_source *wan
   fetcher->base.until_us = until_us;
   call->request.on_cancel = fetch_on_cancel;
   if (resumes) {
-    fetcher_next((struct fetcher *)fetcher);
+    fetcher_next(&fetcher->base);
   } else {
     if (cached) cached_fetcher_link(cached, fetcher, &call->request.arena);
-    fetcher_begin((struct fetcher *)fetcher, call->request.identity);
+    fetcher_begin(&fetcher->base, call->request.identity);
     cached_fetcher_free(cached);
   }
 }
@@ -434,7 +432,7 @@ static const int32_t *fetch_find_last(struct kafka_call *call, const struct topi
 }
 
 static void fetch_on_topics(struct request *base) {
-  struct kafka_call *call = (struct kafka_call *)base;
+  struct kafka_call *call = kafka_call_of(base);
   const struct fetch_request *request = call->body;
   struct fetch_response *response = call->response;
   struct fetch_call *fetch = call->request.state;
@@ -491,7 +489,7 @@ static void fetch_on_topics(struct request *base) {
 }
 
 void kafka_handle_fetch(struct kafka_call *call) {
-  struct kafka_client *client = (struct kafka_client *)call->request.client;
+  struct kafka_client *client = kafka_client_of(call);
   struct fetch_request *request = arena_allocate(&call->request.arena, sizeof *request);
   struct fetch_response *response = call->response;
   *request = *(const struct fetch_request *)call->body;

@@ -31,7 +31,7 @@ enum kafka_error kafka_group_admin_error(const struct control_result *result) {
 /* ------------------------------------------------------------------ DeleteGroups */
 
 static void remove_on_done(struct request *request, const struct control_result *result) {
-  struct kafka_call *call = (struct kafka_call *)request;
+  struct kafka_call *call = kafka_call_of(request);
   struct delete_groups_response *response = call->response;
   struct changes *changes = call->request.state;
   response->results.items[changes->next++].error_code = (int16_t)kafka_group_admin_error(result);
@@ -39,7 +39,7 @@ static void remove_on_done(struct request *request, const struct control_result 
 }
 
 static void remove_on_checked(struct request *request, const struct access_result *result) {
-  struct kafka_call *call = (struct kafka_call *)request;
+  struct kafka_call *call = kafka_call_of(request);
   struct delete_groups_response *response = call->response;
   struct changes *changes = call->request.state;
   struct delete_groups_response_results *row = &response->results.items[changes->next];
@@ -95,7 +95,7 @@ static void offset_delete_reject(struct kafka_call *call, enum kafka_error error
 }
 
 static void offset_delete_on_done(struct request *request, const struct control_result *result) {
-  struct kafka_call *call = (struct kafka_call *)request;
+  struct kafka_call *call = kafka_call_of(request);
   if (result->status != CONTROL_OK) {
     offset_delete_reject(call, kafka_group_failure(result));
   } else if (!committed_offsets_were_deleted(result)) {
@@ -134,7 +134,7 @@ static enum kafka_error offset_delete_check_members(struct kafka_call *call,
 }
 
 static void offset_delete_on_members(struct request *base, const struct control_result *result) {
-  struct kafka_call *call = (struct kafka_call *)base;
+  struct kafka_call *call = kafka_call_of(base);
   const struct offset_delete_request *request = call->body;
   struct offset_delete_response *response = call->response;
   const struct topic_set *set = call->request.state;
@@ -166,7 +166,7 @@ static void offset_delete_on_members(struct request *base, const struct control_
 }
 
 static void offset_delete_on_topics(struct request *base) {
-  struct kafka_call *call = (struct kafka_call *)base;
+  struct kafka_call *call = kafka_call_of(base);
   const struct offset_delete_request *request = call->body;
   struct slice name = request->group_id;
   group_views_describe(base, (struct name_list){&name, 1}, offset_delete_on_members);

@@ -27,7 +27,7 @@ static bool list_passes(const struct slice *filters, int32_t count, struct slice
 
 /* Clients ask every broker and add up the lists, so each lists only the groups it coordinates. */
 static void list_on_rows(struct request *base, const struct control_result *result) {
-  struct kafka_call *call = (struct kafka_call *)base;
+  struct kafka_call *call = kafka_call_of(base);
   const struct list_groups_request *request = call->body;
   struct list_groups_response *response = call->response;
   if (result->status != CONTROL_OK) {
@@ -141,7 +141,7 @@ static void describe_group(struct kafka_call *call, const struct group_view *vie
 }
 
 static void describe_on_rows(struct request *base, const struct control_result *result) {
-  struct kafka_call *call = (struct kafka_call *)base;
+  struct kafka_call *call = kafka_call_of(base);
   const struct describe_groups_request *request = call->body;
   struct describe_groups_response *response = call->response;
   struct group_views groups = {0};
@@ -162,7 +162,7 @@ static void describe_on_rows(struct request *base, const struct control_result *
 }
 
 static void describe_on_loaded(struct request *base) {
-  struct kafka_call *call = (struct kafka_call *)base;
+  struct kafka_call *call = kafka_call_of(base);
   const struct describe_groups_request *request = call->body;
   struct describe_groups_response *response = call->response;
   struct name_list names = name_list_create(&call->request.arena, request->groups.count);

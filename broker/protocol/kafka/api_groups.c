@@ -83,7 +83,7 @@ static void join_reject(struct kafka_call *call, enum kafka_error error, struct 
 }
 
 static void join_on_done(struct request *request, const struct classic_result *result) {
-  struct kafka_call *call = (struct kafka_call *)request;
+  struct kafka_call *call = kafka_call_of(request);
   struct join_group_response *response = call->response;
   if (result->status != CLASSIC_OK) {
     join_reject(call, kafka_group_error(result->status), result->member_id);
@@ -134,7 +134,7 @@ static enum kafka_error join_check(const struct kafka_call *call) {
 }
 
 static void join_on_loaded(struct request *base) {
-  struct kafka_call *call = (struct kafka_call *)base;
+  struct kafka_call *call = kafka_call_of(base);
   const struct join_group_request *request = call->body;
   enum kafka_error error = join_check(call);
   if (error) {
@@ -184,7 +184,7 @@ static void sync_reject(struct kafka_call *call, enum kafka_error error) {
 }
 
 static void sync_on_done(struct request *request, const struct classic_result *result) {
-  struct kafka_call *call = (struct kafka_call *)request;
+  struct kafka_call *call = kafka_call_of(request);
   struct sync_group_response *response = call->response;
   if (result->status != CLASSIC_OK) {
     sync_reject(call, kafka_group_error(result->status));
@@ -235,7 +235,7 @@ static void heartbeat_respond(struct kafka_call *call, enum kafka_error error) {
 }
 
 static void heartbeat_on_done(struct request *request, enum classic_status status) {
-  heartbeat_respond((struct kafka_call *)request, kafka_group_error(status));
+  heartbeat_respond(kafka_call_of(request), kafka_group_error(status));
 }
 
 void kafka_handle_heartbeat(struct kafka_call *call) {
@@ -255,7 +255,7 @@ void kafka_handle_heartbeat(struct kafka_call *call) {
 /* Up to v2 a request has one member, whose error is the top-level error. */
 static void leave_on_done(struct request *base, enum classic_status status,
                           const enum classic_status *of_members) {
-  struct kafka_call *call = (struct kafka_call *)base;
+  struct kafka_call *call = kafka_call_of(base);
   const struct leave_group_request *request = call->body;
   struct leave_group_response *response = call->response;
   if (status == CLASSIC_OK && call->version < 3) status = of_members[0];
@@ -277,7 +277,7 @@ static void leave_on_done(struct request *base, enum classic_status status,
 }
 
 static void leave_on_loaded(struct request *base) {
-  struct kafka_call *call = (struct kafka_call *)base;
+  struct kafka_call *call = kafka_call_of(base);
   const struct leave_group_request *request = call->body;
   struct leave_group_response *response = call->response;
   enum kafka_error error =

@@ -19,7 +19,7 @@ struct trim_call {
 };
 
 static void trim_on_done(struct request *request, const struct control_result *result) {
-  struct kafka_call *call = (struct kafka_call *)request;
+  struct kafka_call *call = kafka_call_of(request);
   struct trim_call *trim = call->request.state;
   for (unsigned i = 0; i < trim->count; i++) {
     struct delete_records_response_topics_partitions *row = trim->rows[i];
@@ -51,7 +51,7 @@ static int trim_check(const struct topic_set_item *topic, int32_t partition, int
 }
 
 static void trim_on_topics(struct request *base) {
-  struct kafka_call *call = (struct kafka_call *)base;
+  struct kafka_call *call = kafka_call_of(base);
   const struct delete_records_request *request = call->body;
   struct delete_records_response *response = call->response;
   struct trim_call *trim = call->request.state;
@@ -135,7 +135,7 @@ static void sizes_fail(struct kafka_call *call) {
 }
 
 static void sizes_on_rows(struct request *base, const struct control_result *result) {
-  struct kafka_call *call = (struct kafka_call *)base;
+  struct kafka_call *call = kafka_call_of(base);
   const struct describe_log_dirs_request *request = call->body;
   struct describe_log_dirs_response *response = call->response;
   struct describe_log_dirs_response_results *directory = response->results.items;
@@ -162,7 +162,7 @@ static void sizes_on_found(struct request *request) {
   struct name_list names = name_list_create(&request->arena, (int32_t)set->count);
   for (unsigned i = 0; i < set->count; i++) {
     if (set->items[i].error == set->error_if_unavailable) {
-      sizes_fail((struct kafka_call *)request);
+      sizes_fail(kafka_call_of(request));
       return;
     }
     if (set->items[i].topic) names.items[names.count++] = set->items[i].name;
@@ -172,10 +172,10 @@ static void sizes_on_found(struct request *request) {
 
 static void sizes_on_list(struct request *request, const struct control_result *result) {
   if (result->status != CONTROL_OK) {
-    sizes_fail((struct kafka_call *)request);
+    sizes_fail(kafka_call_of(request));
     return;
   }
-  kafka_topics_from_list(request->state, (struct kafka_call *)request, result);
+  kafka_topics_from_list(request->state, kafka_call_of(request), result);
   partition_logs_measure(request, NULL, sizes_on_rows);
 }
 
@@ -204,7 +204,7 @@ void kafka_handle_describe_log_dirs(struct kafka_call *call) {
 
 /* A move to the only directory succeeds, because every partition is there already. */
 static void move_on_topics(struct request *base) {
-  struct kafka_call *call = (struct kafka_call *)base;
+  struct kafka_call *call = kafka_call_of(base);
   struct alter_replica_log_dirs_response *response = call->response;
   const struct topic_set *set = base->state;
   for (unsigned t = 0; t < set->count; t++) {

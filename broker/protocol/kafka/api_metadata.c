@@ -35,7 +35,7 @@ static bool has_other_brokers(const struct broker_list *cluster) {
  * connection first gets ready_grace_ms, so that clients do not lengthen their reconnect backoff
  * while PostgreSQL is down for all brokers. Returns true if the request has ended. */
 static bool disconnect_if_cut_off(struct kafka_call *call, const struct broker_list *cluster) {
-  struct kafka_client *client = (struct kafka_client *)call->request.client;
+  struct kafka_client *client = kafka_client_of(call);
   if (!db_health_is_down(call->request.front_end->services.health) || !has_other_brokers(cluster)) {
     client->outage_since_us = 0;
     return false;
@@ -71,7 +71,7 @@ static void metadata_describe(struct kafka_call *call, const struct broker_list 
 }
 
 static void metadata_respond(struct request *base) {
-  struct kafka_call *call = (struct kafka_call *)base;
+  struct kafka_call *call = kafka_call_of(base);
   const struct metadata_request *request = call->body;
   struct metadata_response *response = call->response;
   struct metadata *metadata = call->request.state;
@@ -106,7 +106,7 @@ static void metadata_respond(struct request *base) {
 /* ------------------------------------------------------------------ topic lookup */
 
 static void metadata_on_list(struct request *request, const struct control_result *result) {
-  struct kafka_call *call = (struct kafka_call *)request;
+  struct kafka_call *call = kafka_call_of(request);
   struct metadata *metadata = call->request.state;
   if (result->status != CONTROL_OK) {
     /* An empty topic list would make consumers drop their assignments. */
@@ -118,7 +118,7 @@ static void metadata_on_list(struct request *request, const struct control_resul
 }
 
 static void metadata_on_found(struct request *base) {
-  struct kafka_call *call = (struct kafka_call *)base;
+  struct kafka_call *call = kafka_call_of(base);
   const struct metadata_request *request = call->body;
   struct metadata *metadata = call->request.state;
   bool creates = call->version < HAS_AUTO_CREATE_FLAG || request->allow_auto_topic_creation;

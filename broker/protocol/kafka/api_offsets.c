@@ -111,7 +111,7 @@ static void list_offsets_fill(const struct kafka_call *call, struct log_offsets 
 }
 
 static void list_offsets_on_found(struct request *request, const struct control_result *result) {
-  struct kafka_call *call = (struct kafka_call *)request;
+  struct kafka_call *call = kafka_call_of(request);
   struct offsets_call *offsets = call->request.state;
   for (unsigned i = 0; i < offsets->count; i++) {
     struct list_offsets_response_topics_partitions *row = offsets->rows[i];
@@ -145,7 +145,7 @@ static void list_offsets_reject_repeated(struct offsets_call *offsets, struct ar
 }
 
 static void list_offsets_on_topics(struct request *base) {
-  struct kafka_call *call = (struct kafka_call *)base;
+  struct kafka_call *call = kafka_call_of(base);
   const struct list_offsets_request *request = call->body;
   struct list_offsets_response *response = call->response;
   struct offsets_call *offsets = call->request.state;
@@ -208,7 +208,7 @@ void kafka_handle_list_offsets(struct kafka_call *call) {
 /* A consumer whose position is beyond the end offset of its epoch has read records that were lost
  * in a failover, and seeks back to that offset. */
 static void epochs_on_found(struct request *request, const struct control_result *result) {
-  struct kafka_call *call = (struct kafka_call *)request;
+  struct kafka_call *call = kafka_call_of(request);
   struct offsets_call *offsets = call->request.state;
   for (unsigned i = 0; i < offsets->count; i++) {
     struct offset_for_leader_epoch_response_topics_partitions *row = offsets->rows[i];
@@ -230,7 +230,7 @@ static void epochs_on_found(struct request *request, const struct control_result
 }
 
 static void epochs_on_topics(struct request *base) {
-  struct kafka_call *call = (struct kafka_call *)base;
+  struct kafka_call *call = kafka_call_of(base);
   const struct offset_for_leader_epoch_request *request = call->body;
   struct offset_for_leader_epoch_response *response = call->response;
   struct offsets_call *offsets = call->request.state;

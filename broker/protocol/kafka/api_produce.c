@@ -38,7 +38,7 @@ struct produce_call;
 
 /* One partition of a request. */
 struct produced {
-  struct produce base; /* first */
+  struct produce base;
   struct produce_call *of;
   struct produce_response_responses_partition_responses *row;
   struct slice bytes;
@@ -93,7 +93,8 @@ static void produce_part_done(struct produce_call *produce) {
 }
 
 static struct failed_batches *produce_failures(const struct produced *part) {
-  return &((struct kafka_front_end *)part->of->call->request.front_end)->failed_batches;
+  return &container_of(part->of->call->request.front_end, struct kafka_front_end, base)
+              ->failed_batches;
 }
 
 /* The time until which the batches that a producer has sent by now can be in progress. */
@@ -102,7 +103,7 @@ static int64_t produce_in_flight_until_us(const struct kafka_call *call) {
 }
 
 static bool produce_follows_failure(const struct append_item *item) {
-  const struct produced *part = (const struct produced *)item;
+  const struct produced *part = container_of(item, struct produced, base.item);
   return failed_batches_precede(produce_failures(part), &part->source, part->batch.base_sequence);
 }
 
@@ -112,7 +113,7 @@ static bool produce_follows_failure(const struct append_item *item) {
  * For as long as those batches can be in progress, a gap is therefore reported as the retriable
  * NOT_ENOUGH_REPLICAS. */
 static enum kafka_error produce_soften_gap(const struct kafka_call *call, enum kafka_error error) {
-  struct kafka_client *client = (struct kafka_client *)call->request.client;
+  struct kafka_client *client = kafka_client_of(call);
   if (client == NULL) return error;
   if (error == KAFKA_OUT_OF_ORDER_SEQUENCE_NUMBER &&
       clock_monotonic_us() < client->expects_gaps_until_us) {
@@ -190,7 +191,7 @@ static enum kafka_error produce_error(const struct kafka_call *call, enum append
 }
 
 static void produce_on_appended(struct append_item *item, const struct append_result *result) {
-  struct produced *part = (struct produced *)item;
+  struct produced *part = container_of(item, struct produced, base.item);
   enum kafka_error error = produce_error(part->of->call, result->status);
   if (error) {
     produce_fail(part, error, produce_describe(item, result, &part->of->call->request.arena));
@@ -208,7 +209,7 @@ static void produce_on_appended(struct append_item *item, const struct append_re
 /* ------------------------------------------------------------------ one partition */
 
 static enum produce_verdict produce_check(struct produce *produce, const struct topic *topic) {
-  struct produced *part = (struct produced *)produce;
+  struct produced *part = container_of(produce, struct produced, base);
   struct kafka_call *call = part->of->call;
   enum kafka_error error = KAFKA_NONE;
   const char *reason = NULL;
@@ -253,7 +254,7 @@ static enum produce_verdict produce_check(struct produce *produce, const struct 
 
 static void produce_on_no_topic(struct produce *produce, enum control_status status,
                                 const char *reason) {
-  struct produced *part = (struct produced *)produce;
+  struct produced *part = container_of(produce, struct produced, base);
   enum kafka_error error = status == CONTROL_OK ? KAFKA_UNKNOWN_TOPIC_OR_PARTITION
                                                 : produce_error(part->of->call, APPEND_UNAVAILABLE);
   if (status == CONTROL_OK) reason = "topic does not exist";
@@ -429,7 +430,7 @@ static void produce_build_rows(struct produced *part) {
  * decompressed size also applies to the whole request, so that a small request cannot exhaust
  * memory. */
 static void produce_build(struct produce *produce) {
-  struct produced *part = (struct produced *)produce;
+  struct produced *part = container_of(produce, struct produced, base);
   static const char too_large[] = "decompressed size of the request exceeds 64 MiB";
   if (atomic_load(&part->of->decompressed) > PACKED_MAX_PLAIN) {
     part->build_error = KAFKA_MESSAGE_TOO_LARGE;
@@ -459,7 +460,7 @@ static void produce_build(struct produce *produce) {
 #define MAX_RATIO_WHEN_OVERDRAWN 20
 
 static bool produce_on_built(struct produce *produce) {
-  struct produced *part = (struct produced *)produce;
+  struct produced *part = container_of(produce, struct produced, base);
   if (part->build_error) {
     produce_reject(part, part->build_error, part->reason);
     return false;
@@ -544,7 +545,7 @@ static const char *produce_lookup_reason(struct kafka_call *call,
 
 /* Before v12, transactions share an epoch, so a late batch would join the next transaction. */
 static bool produce_is_abandoned(const struct append_item *item) {
-  return request_is_abandoned(&((const struct produced *)item)->of->call->request);
+  return request_is_abandoned(&container_of(item, struct produced, base.item)->of->call->request);
 }
 
 /* Identifies the producer before any validation, because every failure has to be remembered. */
@@ -568,7 +569,7 @@ static void produce_begin_part(struct produced *part, const struct topic_set_ite
     produce_reject(part, error, reason);
     return;
   }
-  *(struct produce *)part = (struct produce){
+  part->base = (struct produce){
       .item = {.topic = topic->name,
                .partition = part->row->index,
                .deadline_us = call->request.deadline_us,
@@ -590,13 +591,13 @@ static void produce_begin_part(struct produced *part, const struct topic_set_ite
     part->base.item.may_begin = call->version >= BEGINS_TRANSACTIONS;
     if (!part->base.item.may_begin) part->base.item.is_abandoned = produce_is_abandoned;
   }
-  produce_submit((struct produce *)part);
+  produce_submit(&part->base);
 }
 
 /* ------------------------------------------------------------------ request */
 
 static void produce_on_topics(struct request *base) {
-  struct kafka_call *call = (struct kafka_call *)base;
+  struct kafka_call *call = kafka_call_of(base);
   const struct produce_request *request = call->body;
   struct produce_response *response = call->response;
   struct produce_call *produce = call->request.state;

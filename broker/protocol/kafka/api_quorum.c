@@ -48,7 +48,7 @@ static void quorum_describe(struct kafka_call *call, struct cluster_position pos
 }
 
 static void quorum_on_position(struct request *request, const struct control_result *result) {
-  struct kafka_call *call = (struct kafka_call *)request;
+  struct kafka_call *call = kafka_call_of(request);
   struct describe_quorum_response *response = call->response;
   struct describe_quorum_response_topics_partitions *row = response->topics.items->partitions.items;
   if (result->status == CONTROL_OK) {

@@ -79,7 +79,7 @@ static void quota_list(struct kafka_call *call, const struct client_quota *quota
 }
 
 static void quotas_on_rows(struct request *base, const struct control_result *result) {
-  struct kafka_call *call = (struct kafka_call *)base;
+  struct kafka_call *call = kafka_call_of(base);
   struct describe_client_quotas_response *response = call->response;
   if (result->status != CONTROL_OK) {
     response->error_code = KAFKA_REQUEST_TIMED_OUT;
@@ -215,7 +215,7 @@ static void quota_reject(struct alter_client_quotas_response_entries *row, enum 
 }
 
 static void quota_on_set(struct request *request, const struct control_result *result) {
-  struct kafka_call *call = (struct kafka_call *)request;
+  struct kafka_call *call = kafka_call_of(request);
   struct alter_client_quotas_response *response = call->response;
   struct changes *changes = call->request.state;
   struct alter_client_quotas_response_entries *row = &response->entries.items[changes->next++];

@@ -46,7 +46,7 @@ static enum kafka_error reassign_check(
 }
 
 static void reassign_on_done(struct request *request, const struct control_result *result) {
-  struct kafka_call *call = (struct kafka_call *)request;
+  struct kafka_call *call = kafka_call_of(request);
   struct alter_partition_reassignments_response *response = call->response;
   struct reassign_call *reassign = request->state;
   struct alter_partition_reassignments_response_responses *topic =
@@ -152,7 +152,7 @@ static enum kafka_error elect_partition(const struct kafka_call *call,
 
 /* A request for all partitions omits those that need no election. */
 static void elect_respond(struct request *base) {
-  struct kafka_call *call = (struct kafka_call *)base;
+  struct kafka_call *call = kafka_call_of(base);
   const struct elect_leaders_request *request = call->body;
   struct elect_leaders_response *response = call->response;
   const struct topic_set *set = base->state;
@@ -183,7 +183,7 @@ static void elect_respond(struct request *base) {
 }
 
 static void elect_on_list(struct request *request, const struct control_result *result) {
-  struct kafka_call *call = (struct kafka_call *)request;
+  struct kafka_call *call = kafka_call_of(request);
   if (result->status == CONTROL_OK) {
     kafka_topics_from_list(request->state, call, result);
   } else {

@@ -33,7 +33,7 @@ enum login_step { LOGIN_BEGINS, LOGIN_AWAITS_PROOF, LOGIN_AWAITS_ACKNOWLEDGEMENT
 
 /* SASL state. Referenced by the connection and by the request in progress, which may outlive it. */
 struct kafka_login {
-  struct user_proof proof; /* first */
+  struct user_proof proof;
   unsigned references;
   enum login_mechanism mechanism;
   enum login_step step;
@@ -83,7 +83,7 @@ const char *kafka_login_report_expiry(void) {
 
 /* Also computes the server signature, because the credential is available only here. */
 static bool sasl_check_proof(struct user_proof *proof, const struct credential *credential) {
-  struct kafka_login *login = (struct kafka_login *)proof;
+  struct kafka_login *login = container_of(proof, struct kafka_login, proof);
   if (!scram_is_proved(&login->scram, credential)) return false;
   login->reply.length = 0;
   scram_prove(&login->scram, credential, &login->reply);
@@ -93,7 +93,7 @@ static bool sasl_check_proof(struct user_proof *proof, const struct credential *
 /* As in Kafka, only a session with a limited lifetime can be renewed, with the same mechanism and
  * not with SaslHandshake v0. */
 static bool sasl_may_begin(const struct kafka_call *call, struct slice mechanism) {
-  const struct kafka_client *client = (const struct kafka_client *)call->request.client;
+  const struct kafka_client *client = kafka_client_of(call);
   if (!client_session_is_limited(&client->base)) {
     return client->login == NULL || client->login->step != LOGIN_IS_DONE;
   }
@@ -104,7 +104,7 @@ static bool sasl_may_begin(const struct kafka_call *call, struct slice mechanism
 void kafka_handle_sasl_handshake(struct kafka_call *call) {
   const struct sasl_handshake_request *request = call->body;
   struct sasl_handshake_response *response = call->response;
-  struct kafka_client *client = (struct kafka_client *)call->request.client;
+  struct kafka_client *client = kafka_client_of(call);
   response->error_code = KAFKA_UNSUPPORTED_SASL_MECHANISM;
   if (!users_must_log_in(call->request.front_end->services.users) ||
       !sasl_may_begin(call, request->mechanism)) {
@@ -193,7 +193,7 @@ static void sasl_accept(struct kafka_call *call) {
 }
 
 static void sasl_on_decided(struct request *request, const struct access_result *result) {
-  struct kafka_call *call = (struct kafka_call *)request;
+  struct kafka_call *call = kafka_call_of(request);
   if (result->outcome == ACCESS_GRANTED && request->client) {
     sasl_accept(call);
   } else if (result->outcome == ACCESS_LOGIN_FAILED &&
@@ -267,7 +267,7 @@ static void sasl_free(struct kafka_call *call) {
 void kafka_handle_sasl_authenticate(struct kafka_call *call) {
   const struct sasl_authenticate_request *request = call->body;
   struct sasl_authenticate_response *response = call->response;
-  struct kafka_login *login = ((struct kafka_client *)call->request.client)->login;
+  struct kafka_login *login = kafka_client_of(call)->login;
   if (login) {
     login->references++;
     call->login = login;

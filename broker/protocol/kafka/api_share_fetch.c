@@ -71,7 +71,7 @@ static void share_abandon(struct front_end *front_end, struct share_session *ses
 /* If the client has disconnected, its records are released only now, after its acknowledgements. */
 static void share_free(struct kafka_call *call) {
   struct share_call *share = call->request.state;
-  struct kafka_client *client = (struct kafka_client *)call->request.client;
+  struct kafka_client *client = kafka_client_of(call);
   if (share->epoch == SHARE_SESSION_ENDS) {
     share_session_free(share->session);
   } else if (client) {
@@ -80,7 +80,7 @@ static void share_free(struct kafka_call *call) {
     share_abandon(call->request.front_end, share->session);
   }
   for (unsigned i = 0; i < share->part_count; i++) buffer_release(&share->parts[i].records);
-  share_acquire_release((struct share_acquire *)share);
+  share_acquire_release(&share->base);
   topic_set_release(&share->set);
 }
 
@@ -131,7 +131,7 @@ static void acks_add_batch(struct share_acks *all_acks, const struct share_part 
 
 static void share_on_released(struct request *request, const struct control_result *result) {
   (void)result; /* on failure the acquisition locks just expire */
-  struct kafka_call *call = (struct kafka_call *)request;
+  struct kafka_call *call = kafka_call_of(request);
   ((struct share_call *)call->request.state)->then(call);
 }
 
@@ -148,7 +148,7 @@ static void share_release(struct kafka_call *call) {
 }
 
 static void share_on_acknowledged(struct request *request, const struct control_result *result) {
-  struct kafka_call *call = (struct kafka_call *)request;
+  struct kafka_call *call = kafka_call_of(request);
   struct share_call *share = call->request.state;
   if (result && result->status == CONTROL_OK)
     share->base.lock_duration_ms = share_lock_duration_ms(result);
@@ -169,7 +169,7 @@ static void share_on_acknowledged(struct request *request, const struct control_
 }
 
 static void share_on_topics(struct request *request) {
-  struct kafka_call *call = (struct kafka_call *)request;
+  struct kafka_call *call = kafka_call_of(request);
   struct share_call *share = call->request.state;
   struct share_acks all_acks = {.group = share->base.base.group, .worker = share->base.worker};
   const struct topic_set_item *topic = share->set.items; /* one per topic ID, in part order */
@@ -258,7 +258,7 @@ static void share_find_topics(struct kafka_call *call) {
  * session's partitions to include in the call: either all of them or 0. */
 static void share_begin(struct kafka_call *call, const struct share_call *requested,
                         unsigned partition_count, const share_topic *topics, int32_t topic_count) {
-  struct kafka_client *client = (struct kafka_client *)call->request.client;
+  struct kafka_client *client = kafka_client_of(call);
   struct share_call *share = arena_allocate_zeroed(&call->request.arena, sizeof *share);
   *share = *requested;
   share->base.lock_duration_ms = SHARE_LOCK_DURATION_MS;
@@ -328,7 +328,7 @@ static void acknowledge_respond(struct kafka_call *call) {
 void kafka_handle_share_acknowledge(struct kafka_call *call) {
   const struct share_acknowledge_request *request = call->body;
   struct share_acknowledge_response *response = call->response;
-  struct kafka_client *client = (struct kafka_client *)call->request.client;
+  struct kafka_client *client = kafka_client_of(call);
   enum kafka_error error = kafka_check_share_member(call, request->group_id, request->member_id);
   if (!error) {
     error = request->share_session_epoch == SHARE_SESSION_BEGINS
@@ -446,7 +446,7 @@ static void fetch_encode(struct worker_job *job) {
 }
 
 static void fetch_on_encoded(struct worker_job *job) {
-  fetch_rows((struct kafka_call *)request_of_job(job));
+  fetch_rows(kafka_call_of(request_of_job(job)));
 }
 
 static void fetch_fail(struct share_call *share, const struct control_result *result) {
@@ -468,7 +468,7 @@ static const struct message_uuid *share_topic_id(const struct share_call *share,
 }
 
 static void fetch_on_acquired(struct request *request, const struct control_result *result) {
-  struct kafka_call *call = (struct kafka_call *)request;
+  struct kafka_call *call = kafka_call_of(request);
   struct share_call *share = call->request.state;
   size_t bytes = 0, cost = 0;
   if (result->status != CONTROL_OK) {
@@ -532,13 +532,13 @@ static void fetch_acquire(struct kafka_call *call) {
   share->base.from_end = true;
   share->base.may_join_late = true; /* its next heartbeat tells it to rejoin */
   share->base.on_done = fetch_on_acquired;
-  share_acquire(&call->request, (struct share_acquire *)share);
+  share_acquire(&call->request, &share->base);
 }
 
 /* Adds the request's partitions to the share session and removes the forgotten ones. */
 static enum kafka_error fetch_change_session(struct kafka_call *call) {
   const struct share_fetch_request *request = call->body;
-  struct kafka_client *client = (struct kafka_client *)call->request.client;
+  struct kafka_client *client = kafka_client_of(call);
   size_t capacity = 0;
   for (int32_t i = 0; i < request->topics.count; i++) {
     capacity += (size_t)request->topics.items[i].partitions.count;
@@ -576,7 +576,7 @@ static enum kafka_error fetch_change_session(struct kafka_call *call) {
 void kafka_handle_share_fetch(struct kafka_call *call) {
   const struct share_fetch_request *request = call->body;
   struct share_fetch_response *response = call->response;
-  struct kafka_client *client = (struct kafka_client *)call->request.client;
+  struct kafka_client *client = kafka_client_of(call);
   enum kafka_error error = kafka_check_share_member(call, request->group_id, request->member_id);
   /* A request that renews locks must not wait for records (KIP-1222). */
   if (!error && request->is_renew_ack &&

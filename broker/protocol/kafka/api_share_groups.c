@@ -80,7 +80,7 @@ static bool heartbeat_may_read(struct kafka_call *call) {
 
 /* Topics that do not exist yet are omitted from the assignment. */
 static void heartbeat_on_topics(struct request *request) {
-  struct kafka_call *call = (struct kafka_call *)request;
+  struct kafka_call *call = kafka_call_of(request);
   struct share_group_heartbeat_response *response = call->response;
   const struct topic_set *set = &((struct share_group_call *)call->request.state)->set;
   if (!heartbeat_may_read(call)) return;
@@ -113,7 +113,7 @@ static void heartbeat_find_topics(struct kafka_call *call, const struct slice *n
 }
 
 static void heartbeat_on_result(struct request *base, const struct control_result *result) {
-  struct kafka_call *call = (struct kafka_call *)base;
+  struct kafka_call *call = kafka_call_of(base);
   const struct share_group_heartbeat_request *request = call->body;
   struct share_group_heartbeat_response *response = call->response;
   if (result->status != CONTROL_OK) {
@@ -141,7 +141,7 @@ static void heartbeat_on_result(struct request *base, const struct control_resul
 
 /* A member can subscribe only to topics that it may read. */
 static void heartbeat_query(struct request *base) {
-  struct kafka_call *call = (struct kafka_call *)base;
+  struct kafka_call *call = kafka_call_of(base);
   const struct share_group_heartbeat_request *request = call->body;
   if (!heartbeat_may_read(call)) return;
   bool is_leaving = request->member_epoch == SHARE_LEAVE_EPOCH;
@@ -247,7 +247,7 @@ static void describe_member(struct kafka_call *call, const struct share_member_v
 }
 
 static void describe_on_topics(struct request *request) {
-  struct kafka_call *call = (struct kafka_call *)request;
+  struct kafka_call *call = kafka_call_of(request);
   struct share_group_describe_response *response = call->response;
   const struct share_group_call *own = call->request.state;
   struct share_group_views *groups = own->groups;
@@ -278,7 +278,7 @@ static void describe_on_topics(struct request *request) {
 }
 
 static void describe_on_rows(struct request *request, const struct control_result *result) {
-  struct kafka_call *call = (struct kafka_call *)request;
+  struct kafka_call *call = kafka_call_of(request);
   struct share_group_describe_response *response = call->response;
   if (result->status != CONTROL_OK) {
     for (int32_t i = 0; i < response->groups.count; i++) {
@@ -297,7 +297,7 @@ static void describe_on_rows(struct request *request, const struct control_resul
 }
 
 static void describe_on_loaded(struct request *base) {
-  struct kafka_call *call = (struct kafka_call *)base;
+  struct kafka_call *call = kafka_call_of(base);
   const struct share_group_describe_request *request = call->body;
   struct share_group_describe_response *response = call->response;
   struct name_list names = name_list_create(&call->request.arena, request->group_ids.count);

@@ -90,7 +90,7 @@ static void describe_group(struct kafka_call *call, struct share_offsets offsets
 }
 
 static void describe_on_rows(struct request *base, const struct control_result *result) {
-  struct kafka_call *call = (struct kafka_call *)base;
+  struct kafka_call *call = kafka_call_of(base);
   const struct describe_share_group_offsets_request *request = call->body;
   struct describe_share_group_offsets_response *response = call->response;
   struct changes *groups = call->request.state;
@@ -109,7 +109,7 @@ static void describe_on_rows(struct request *base, const struct control_result *
 }
 
 static void describe_on_topics(struct request *base) {
-  const struct describe_share_group_offsets_request *request = ((struct kafka_call *)base)->body;
+  const struct describe_share_group_offsets_request *request = kafka_call_of(base)->body;
   const struct changes *groups = base->state;
   share_offsets_describe(base, request->groups.items[groups->next].group_id, describe_on_rows);
 }
@@ -129,7 +129,7 @@ static void describe_find_topics(struct kafka_call *call) {
 }
 
 static void describe_on_checked(struct request *base, const struct access_result *result) {
-  struct kafka_call *call = (struct kafka_call *)base;
+  struct kafka_call *call = kafka_call_of(base);
   struct describe_share_group_offsets_response *response = call->response;
   struct changes *groups = call->request.state;
   offsets_group *group = &response->groups.items[groups->next];
@@ -198,7 +198,7 @@ static struct topic_set *offsets_begin_topics(struct kafka_call *call, int32_t c
 }
 
 static void alter_on_done(struct request *base, const struct control_result *result) {
-  struct kafka_call *call = (struct kafka_call *)base;
+  struct kafka_call *call = kafka_call_of(base);
   struct alter_share_group_offsets_response *response = call->response;
   response->error_code = (int16_t)kafka_group_admin_error(result);
   if (response->error_code) {
@@ -218,7 +218,7 @@ static void alter_on_done(struct request *base, const struct control_result *res
 }
 
 static void alter_on_topics(struct request *base) {
-  struct kafka_call *call = (struct kafka_call *)base;
+  struct kafka_call *call = kafka_call_of(base);
   const struct alter_share_group_offsets_request *request = call->body;
   struct alter_share_group_offsets_response *response = call->response;
   const struct topic_set *set = call->request.state;
@@ -263,7 +263,7 @@ void kafka_handle_alter_share_group_offsets(struct kafka_call *call) {
 /* ------------------------------------------------------------------ DeleteShareGroupOffsets */
 
 static void delete_on_done(struct request *base, const struct control_result *result) {
-  struct kafka_call *call = (struct kafka_call *)base;
+  struct kafka_call *call = kafka_call_of(base);
   struct delete_share_group_offsets_response *response = call->response;
   const struct topic_set *set = call->request.state;
   response->error_code = (int16_t)kafka_group_admin_error(result);
@@ -281,7 +281,7 @@ static void delete_on_done(struct request *base, const struct control_result *re
 }
 
 static void delete_on_topics(struct request *base) {
-  struct kafka_call *call = (struct kafka_call *)base;
+  struct kafka_call *call = kafka_call_of(base);
   const struct delete_share_group_offsets_request *request = call->body;
   struct delete_share_group_offsets_response *response = call->response;
   const struct topic_set *set = call->request.state;

@@ -123,7 +123,7 @@ static void heartbeat_write_hosts(struct kafka_call *call, struct streams_hosts 
 }
 
 static void heartbeat_on_done(struct request *base, const struct streams_result *result) {
-  struct kafka_call *call = (struct kafka_call *)base;
+  struct kafka_call *call = kafka_call_of(base);
   const struct streams_group_heartbeat_request *request = call->body;
   struct streams_group_heartbeat_response *response = call->response;
   if (result->status != CONSUMER_OK) {
@@ -326,7 +326,7 @@ static void describe_group(struct kafka_call *call, const struct streams_group_v
 }
 
 static void describe_on_rows(struct request *request, const struct control_result *result) {
-  struct kafka_call *call = (struct kafka_call *)request;
+  struct kafka_call *call = kafka_call_of(request);
   struct streams_group_describe_response *response = call->response;
   struct streams_group_views groups = {0};
   if (result->status == CONTROL_OK) groups = streams_groups_decode(request, result);
@@ -343,7 +343,7 @@ static void describe_on_rows(struct request *request, const struct control_resul
 }
 
 static void describe_on_loaded(struct request *base) {
-  struct kafka_call *call = (struct kafka_call *)base;
+  struct kafka_call *call = kafka_call_of(base);
   const struct streams_group_describe_request *request = call->body;
   struct streams_group_describe_response *response = call->response;
   struct name_list names = name_list_create(&base->arena, request->group_ids.count);

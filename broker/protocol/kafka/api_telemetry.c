@@ -28,7 +28,7 @@ static struct slice uuid_text(struct arena *arena, const struct message_uuid *id
 /* The client must still be connected. */
 static struct requested_metrics find_subscription(struct kafka_call *call,
                                                   const struct message_uuid *id) {
-  const struct kafka_client *client = (const struct kafka_client *)call->request.client;
+  const struct kafka_client *client = kafka_client_of(call);
   const char *port = strrchr(client_peer(&client->base), ':');
   const struct slice attributes[CLIENT_ATTRIBUTES] = {
       [CLIENT_INSTANCE_ID] = uuid_text(&call->request.arena, id),
@@ -91,7 +91,7 @@ static void push_respond(struct kafka_call *call, enum kafka_error error) {
 
 /* Most errors make a client stop pushing for good. After this one it tries again later. */
 static void push_on_stored(struct request *request, enum telemetry_outcome outcome) {
-  push_respond((struct kafka_call *)request,
+  push_respond(kafka_call_of(request),
                outcome == TELEMETRY_DONE ? KAFKA_NONE : KAFKA_THROTTLING_QUOTA_EXCEEDED);
 }
 
@@ -111,7 +111,7 @@ static bool is_well_formed(struct slice message, const uint32_t *path) {
 static void push_run_decode(struct worker_job *job) {
   /* MetricsData.resource_metrics, ResourceMetrics.scope_metrics, ScopeMetrics.metrics */
   static const uint32_t path[] = {1, 2, 2, 0};
-  struct kafka_call *call = (struct kafka_call *)request_of_job(job);
+  struct kafka_call *call = kafka_call_of(request_of_job(job));
   const struct push_telemetry_request *request = call->body;
   struct push_call *state = call->request.state;
   const char *problem =
@@ -129,7 +129,7 @@ static void push_on_decoded(struct worker_job *job) {
   struct request *request = request_of_job(job);
   struct push_call *state = request->state;
   if (state->error || state->plain.length == 0) {
-    push_respond((struct kafka_call *)request, state->error);
+    push_respond(kafka_call_of(request), state->error);
   } else {
     telemetry_store(request, &state->push);
   }
@@ -144,7 +144,7 @@ static void push_free(struct kafka_call *call) {
 static enum kafka_error push_admit(struct kafka_call *call,
                                    const struct requested_metrics *requested) {
   const struct push_telemetry_request *request = call->body;
-  struct kafka_client *client = (struct kafka_client *)call->request.client;
+  struct kafka_client *client = kafka_client_of(call);
   int64_t now_us = clock_monotonic_us();
   if (is_zero(&request->client_instance_id) || client->has_terminated) return KAFKA_INVALID_REQUEST;
   if (request->subscription_id != requested->id) return KAFKA_UNKNOWN_SUBSCRIPTION_ID;

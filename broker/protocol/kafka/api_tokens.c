@@ -48,7 +48,7 @@ static void create_fail(struct kafka_call *call, enum kafka_error error) {
 }
 
 static void create_on_row(struct request *request, const struct control_result *result) {
-  struct kafka_call *call = (struct kafka_call *)request;
+  struct kafka_call *call = kafka_call_of(request);
   struct create_delegation_token_response *response = call->response;
   struct delegation_token token = {0};
   enum kafka_error error = result->status == CONTROL_OK
@@ -131,9 +131,9 @@ static void change_on_row(struct request *request, const struct control_result *
                     ? outcome_errors[delegation_tokens_changed(result, change->expires_ms)]
                     : tokens_failure(result));
   if (*change->error_code) {
-    kafka_respond((struct kafka_call *)request);
+    kafka_respond(kafka_call_of(request));
   } else {
-    tokens_respond_when_known((struct kafka_call *)request);
+    tokens_respond_when_known(kafka_call_of(request));
   }
 }
 
@@ -212,7 +212,7 @@ static void describe_token(struct kafka_call *call, const struct delegation_toke
 }
 
 static void describe_on_rows(struct request *request, const struct control_result *result) {
-  struct kafka_call *call = (struct kafka_call *)request;
+  struct kafka_call *call = kafka_call_of(request);
   struct describe_delegation_token_response *response = call->response;
   struct delegation_tokens tokens = {0};
   if (result->status == CONTROL_OK) {

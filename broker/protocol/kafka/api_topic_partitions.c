@@ -43,7 +43,7 @@ static void page_end_at(struct kafka_call *call, struct slice topic, int32_t par
 }
 
 static void page_respond(struct request *base) {
-  struct kafka_call *call = (struct kafka_call *)base;
+  struct kafka_call *call = kafka_call_of(base);
   const struct describe_topic_partitions_request *request = call->body;
   struct describe_topic_partitions_response *response = call->response;
   const struct topic_set *set = base->state;
@@ -82,7 +82,7 @@ static void page_respond(struct request *base) {
 }
 
 static void page_on_list(struct request *request, const struct control_result *result) {
-  struct kafka_call *call = (struct kafka_call *)request;
+  struct kafka_call *call = kafka_call_of(request);
   if (result->status != CONTROL_OK) {
     kafka_disconnect(call, "could not list topics"); /* the response has no place for the error */
     return;

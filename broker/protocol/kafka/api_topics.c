@@ -53,7 +53,7 @@ static bool create_reject(struct create_topics_response_topics *row, enum kafka_
 }
 
 static void create_on_done(struct request *request, const struct control_result *result) {
-  struct kafka_call *call = (struct kafka_call *)request;
+  struct kafka_call *call = kafka_call_of(request);
   struct create_topics_response *response = call->response;
   struct topic_changes *changes = call->request.state;
   struct create_topics_response_topics *row = &response->topics.items[changes->base.next++];
@@ -254,7 +254,7 @@ void kafka_handle_create_topics(struct kafka_call *call) {
 /* ------------------------------------------------------------------ DeleteTopics */
 
 static void delete_on_done(struct request *request, const struct control_result *result) {
-  struct kafka_call *call = (struct kafka_call *)request;
+  struct kafka_call *call = kafka_call_of(request);
   struct delete_topics_response *response = call->response;
   struct topic_changes *changes = call->request.state;
   struct delete_topics_response_responses *row = &response->responses.items[changes->base.next++];
@@ -327,7 +327,7 @@ void kafka_handle_delete_topics(struct kafka_call *call) {
 /* ------------------------------------------------------------------ CreatePartitions */
 
 static void partitions_on_done(struct request *request, const struct control_result *result) {
-  struct kafka_call *call = (struct kafka_call *)request;
+  struct kafka_call *call = kafka_call_of(request);
   struct create_partitions_response *response = call->response;
   struct topic_changes *changes = call->request.state;
   struct create_partitions_response_results *row = &response->results.items[changes->base.next++];

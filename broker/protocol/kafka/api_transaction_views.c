@@ -19,7 +19,7 @@
 
 /* Removes the IDs that do not match the pattern, which is the request's state. */
 static void list_run_match(struct worker_job *job) {
-  struct kafka_call *call = (struct kafka_call *)request_of_job(job);
+  struct kafka_call *call = kafka_call_of(request_of_job(job));
   struct list_transactions_response *response = call->response;
   struct list_transactions_response_transaction_states *rows = response->transaction_states.items;
   int32_t count = response->transaction_states.count, kept = 0;
@@ -39,12 +39,12 @@ static void list_run_match(struct worker_job *job) {
 }
 
 static void list_on_matched(struct worker_job *job) {
-  kafka_respond((struct kafka_call *)request_of_job(job));
+  kafka_respond(kafka_call_of(request_of_job(job)));
 }
 
 /* Clients ask every broker and add up the lists, so each lists only the IDs it coordinates. */
 static void list_on_rows(struct request *base, const struct control_result *result) {
-  struct kafka_call *call = (struct kafka_call *)base;
+  struct kafka_call *call = kafka_call_of(base);
   struct list_transactions_response *response = call->response;
   if (result->status != CONTROL_OK) {
     response->error_code = (int16_t)kafka_transaction_error(call, result);
@@ -154,7 +154,7 @@ static void describe_fill(struct kafka_call *call, const struct txn_description 
 }
 
 static void describe_on_rows(struct request *base, const struct control_result *result) {
-  struct kafka_call *call = (struct kafka_call *)base;
+  struct kafka_call *call = kafka_call_of(base);
   struct describe_transactions_response *response = call->response;
   struct txn_descriptions found = {0};
   if (result->status == CONTROL_OK) found = transaction_views_described(base, result);
@@ -228,7 +228,7 @@ static void producers_fill(struct kafka_call *call, struct active_producers all,
 }
 
 static void producers_on_rows(struct request *base, const struct control_result *result) {
-  struct kafka_call *call = (struct kafka_call *)base;
+  struct kafka_call *call = kafka_call_of(base);
   const struct producers_call *producers = call->request.state;
   struct active_producers all = {0};
   if (result->status == CONTROL_OK) all = transaction_views_producers(base, result);
@@ -242,7 +242,7 @@ static void producers_on_rows(struct request *base, const struct control_result 
 }
 
 static void producers_on_topics(struct request *base) {
-  struct kafka_call *call = (struct kafka_call *)base;
+  struct kafka_call *call = kafka_call_of(base);
   struct producers_call *producers = call->request.state;
   struct describe_producers_response *response = call->response;
   for (int32_t t = 0; t < response->topics.count; t++) {

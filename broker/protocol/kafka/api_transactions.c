@@ -101,7 +101,7 @@ static void init_number(struct kafka_call *call) {
 }
 
 static void init_on_begun(struct request *base, const struct control_result *result) {
-  struct kafka_call *call = (struct kafka_call *)base;
+  struct kafka_call *call = kafka_call_of(base);
   enum kafka_error error = kafka_transaction_error(call, result);
   int64_t producer = -1, epoch = -1;
   if (error == KAFKA_NONE) txn_producer_read_epoch(result, &producer, &epoch);
@@ -151,7 +151,7 @@ static void add_partitions_respond(struct kafka_call *call, enum kafka_error err
 }
 
 static void add_partitions_on_begun(struct request *base, const struct control_result *result) {
-  struct kafka_call *call = (struct kafka_call *)base;
+  struct kafka_call *call = kafka_call_of(base);
   add_partitions_respond(call, kafka_transaction_error(call, result));
 }
 
@@ -164,7 +164,7 @@ static enum kafka_error add_partitions_check(const struct topic_set_item *topic,
 
 /* If any partition is invalid, the others get OPERATION_NOT_ATTEMPTED. */
 static void add_partitions_on_topics(struct request *base) {
-  struct kafka_call *call = (struct kafka_call *)base;
+  struct kafka_call *call = kafka_call_of(base);
   const struct add_partitions_to_txn_request *request = call->body;
   struct add_partitions_to_txn_response *response = call->response;
   const struct topic_set *set = call->request.state;
@@ -235,7 +235,7 @@ static void add_offsets_respond(struct kafka_call *call, enum kafka_error error)
 }
 
 static void add_offsets_on_begun(struct request *base, const struct control_result *result) {
-  struct kafka_call *call = (struct kafka_call *)base;
+  struct kafka_call *call = kafka_call_of(base);
   add_offsets_respond(call, kafka_transaction_error(call, result));
 }
 
@@ -263,7 +263,7 @@ static void end_respond(struct kafka_call *call, enum kafka_error error) {
 }
 
 static void end_on_done(struct request *base, const struct control_result *result) {
-  struct kafka_call *call = (struct kafka_call *)base;
+  struct kafka_call *call = kafka_call_of(base);
   struct end_txn_response *response = call->response;
   enum kafka_error error = kafka_transaction_error(call, result);
   if (error == KAFKA_NONE && call->version >= BUMPS_EPOCH) {

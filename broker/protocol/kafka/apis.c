@@ -201,7 +201,7 @@ static void list_features(struct kafka_call *call) {
 /* Subscriptions to client metrics can match these. */
 static void note_software(const struct kafka_call *call) {
   const struct api_versions_request *request = call->body;
-  struct kafka_client *client = (struct kafka_client *)call->request.client;
+  struct kafka_client *client = kafka_client_of(call);
   if (client == NULL || call->version < 3) return;
   snprintf(client->software_name, sizeof client->software_name, "%.*s",
            SLICE_PRINT(request->client_software_name));

@@ -14,7 +14,7 @@ void *changes_create(struct kafka_call *call, size_t size, int32_t count,
 }
 
 void changes_continue(struct request *request) {
-  struct kafka_call *call = (struct kafka_call *)request;
+  struct kafka_call *call = kafka_call_of(request);
   struct changes *changes = call->request.state;
   for (; changes->next < changes->count && !request_is_over_limit(request); changes->next++) {
     if (changes->begin(call, changes->next)) return;
@@ -23,13 +23,13 @@ void changes_continue(struct request *request) {
 }
 
 struct resumption {
-  struct table_wait wait; /* first */
+  struct table_wait wait;
   struct kafka_call *call;
   void (*resume)(struct kafka_call *call);
 };
 
 static void on_table_read(struct table_wait *wait) {
-  const struct resumption *resumption = (struct resumption *)wait;
+  const struct resumption *resumption = container_of(wait, struct resumption, wait);
   resumption->resume(resumption->call);
 }
 

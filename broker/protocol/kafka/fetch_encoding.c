@@ -56,7 +56,7 @@ static void encode_batch(struct fetch_batch *item) {
 }
 
 static void encode_claimed(struct worker_job *job) {
-  struct fetch_encoding *encoding = (struct fetch_encoding *)job;
+  struct fetch_encoding *encoding = container_of(job, struct fetch_encoding, job);
   for (unsigned i = 0; i < encoding->batch_count; i++) {
     if (encoding->batches[i].is_claimed) encode_batch(&encoding->batches[i]);
   }
@@ -86,7 +86,7 @@ static void publish_claimed(struct fetch_encoding *encoding) {
 }
 
 static void on_job_done(struct worker_job *job) {
-  struct fetch_encoding *encoding = (struct fetch_encoding *)job;
+  struct fetch_encoding *encoding = container_of(job, struct fetch_encoding, job);
   struct fetch_encoding *waiter = encoding->waiters;
   encoding->waiters = NULL;
   publish_claimed(encoding);

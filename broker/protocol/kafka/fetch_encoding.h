@@ -36,7 +36,7 @@ struct fetch_batch {
 
 /* The caller sets the public members, and `batch` and `compression` of each batch. */
 struct fetch_encoding {
-  struct worker_job job; /* first; private */
+  struct worker_job job; /* private */
   struct tail_cache *cache;
   struct worker_pool *workers;
   struct fetch_batch *batches;

@@ -71,6 +71,16 @@ struct kafka_call {
   bool is_bare;              /* see login.h */
 };
 
+static inline struct kafka_call *kafka_call_of(struct request *request) {
+  return container_of(request, struct kafka_call, request);
+}
+
+/* NULL if the client has disconnected. */
+static inline struct kafka_client *kafka_client_of(const struct kafka_call *call) {
+  struct client *client = call->request.client;
+  return client ? container_of(client, struct kafka_client, base) : NULL;
+}
+
 /* Sends the response, or closes the connection if the request has exceeded a memory limit. */
 void kafka_respond(struct kafka_call *call);
 

@@ -29,7 +29,7 @@ static void change_fail(struct kafka_call *call, enum kafka_error error, const c
 }
 
 static void change_on_stored(struct request *request, const struct control_result *result) {
-  struct kafka_call *call = (struct kafka_call *)request;
+  struct kafka_call *call = kafka_call_of(request);
   if (result->status == CONTROL_OK) {
     table_cache_wait(&request->front_end->services.metrics_subscriptions->table,
                      kafka_resume_later(call, change_end));
@@ -41,7 +41,7 @@ static void change_on_stored(struct request *request, const struct control_resul
 }
 
 static void change_on_topic(struct request *request, const struct control_result *result) {
-  struct kafka_call *call = (struct kafka_call *)request;
+  struct kafka_call *call = kafka_call_of(request);
   const struct subscription_change *change = request->state;
   const char *reason = NULL;
   enum kafka_error error =

@@ -68,7 +68,7 @@ static const char *kafka_peek_sasl_message(struct kafka_client *client) {
 /* Consumes the prefix, so that the rest of the request is alone in its input block and can be taken
  * without copying. */
 static void kafka_peek(struct client *base, struct next_request *next) {
-  struct kafka_client *client = (struct kafka_client *)base;
+  struct kafka_client *client = container_of(base, struct kafka_client, base);
   if (client->api == NULL) {
     struct slice input = connection_input(client->base.connection);
     bool is_bare = kafka_login_is_bare(client);
@@ -137,8 +137,8 @@ static const char *kafka_check_call(struct kafka_call *call) {
 }
 
 static void kafka_begin(struct client *base) {
-  struct kafka_client *client = (struct kafka_client *)base;
-  struct kafka_call *call = (struct kafka_call *)request_begin(base, sizeof *call);
+  struct kafka_client *client = container_of(base, struct kafka_client, base);
+  struct kafka_call *call = kafka_call_of(request_begin(base, sizeof *call));
   call->api = client->api;
   call->version = client->api_version;
   client->api = NULL;
@@ -270,20 +270,20 @@ bool kafka_text_is_valid(struct slice text) {
 /* ------------------------------------------------------------------ protocol interface */
 
 static void kafka_free_request(struct request *request) {
-  struct kafka_call *call = (struct kafka_call *)request;
+  struct kafka_call *call = kafka_call_of(request);
   if (call->on_free) call->on_free(call);
   buffer_release(&call->bytes);
 }
 
 static void kafka_free_front_end(struct front_end *front_end) {
-  failed_batches_release(&((struct kafka_front_end *)front_end)->failed_batches);
+  failed_batches_release(&container_of(front_end, struct kafka_front_end, base)->failed_batches);
 }
 
 static void kafka_free_client(struct client *client) {
-  kafka_end_fetcher((struct kafka_client *)client);
-  fetch_session_close(&((struct kafka_client *)client)->session);
-  kafka_end_share_session((struct kafka_client *)client);
-  kafka_login_end((struct kafka_client *)client);
+  kafka_end_fetcher(container_of(client, struct kafka_client, base));
+  fetch_session_close(&container_of(client, struct kafka_client, base)->session);
+  kafka_end_share_session(container_of(client, struct kafka_client, base));
+  kafka_login_end(container_of(client, struct kafka_client, base));
 }
 
 static const struct notification_handler kafka_notifications[] = {

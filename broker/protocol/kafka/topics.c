@@ -51,7 +51,7 @@ const char *kafka_invalid_topic_name(struct kafka_call *call, struct slice name)
 
 static int kafka_creation_error(struct request *request, const struct control_result *result) {
   const char *reason;
-  return kafka_topic_failure((struct kafka_call *)request, result, &reason);
+  return kafka_topic_failure(kafka_call_of(request), result, &reason);
 }
 
 #define LOOKUP_ERRORS(of_invalid_name)                                                \

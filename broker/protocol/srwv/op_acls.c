@@ -68,7 +68,7 @@ static void acls_find(struct srwv_call *call,
 }
 
 static void describe_on_rows(struct request *request, const struct control_result *result) {
-  struct srwv_call *call = (struct srwv_call *)request;
+  struct srwv_call *call = srwv_call_of(request);
   if (result->status != CONTROL_OK) {
     srwv_fail_with(call, result);
     return;
@@ -84,7 +84,7 @@ void srwv_handle_describe_acls(struct srwv_call *call) {
 /* ------------------------------------------------------------------ DeleteAcls */
 
 static void delete_on_done(struct request *request, const struct control_result *result) {
-  struct srwv_call *call = (struct srwv_call *)request;
+  struct srwv_call *call = srwv_call_of(request);
   struct srwv_describe_acls_response *response = call->response;
   if (result->status == CONTROL_OK) {
     srwv_respond(call);
@@ -95,7 +95,7 @@ static void delete_on_done(struct request *request, const struct control_result 
 }
 
 static void delete_on_rows(struct request *request, const struct control_result *result) {
-  struct srwv_call *call = (struct srwv_call *)request;
+  struct srwv_call *call = srwv_call_of(request);
   if (result->status != CONTROL_OK) {
     srwv_fail_with(call, result);
     return;
@@ -112,7 +112,7 @@ void srwv_handle_delete_acls(struct srwv_call *call) {
 /* ------------------------------------------------------------------ CreateAcls */
 
 static void create_on_done(struct request *request, const struct control_result *result) {
-  struct srwv_call *call = (struct srwv_call *)request;
+  struct srwv_call *call = srwv_call_of(request);
   struct srwv_create_acls_response *response = call->response;
   const char *text = NULL;
   enum srwv_error error =

@@ -9,7 +9,7 @@
 /* ------------------------------------------------------------------ ElectLeader */
 
 static void elect_on_topics(struct request *base) {
-  struct srwv_call *call = (struct srwv_call *)base;
+  struct srwv_call *call = srwv_call_of(base);
   const struct srwv_elect_leader_request *request = call->body;
   struct srwv_elect_leader_response *response = call->response;
   SRWV_ARRAY(call, response->results, elect_leader_response_results, call->topics.count);

@@ -22,7 +22,7 @@ static void metadata_describe(struct srwv_call *call, const struct broker_list *
 
 /* When all topics are requested, unauthorized topics are omitted. */
 static void metadata_respond(struct request *base) {
-  struct srwv_call *call = (struct srwv_call *)base;
+  struct srwv_call *call = srwv_call_of(base);
   const struct srwv_get_metadata_request *request = call->body;
   struct srwv_get_metadata_response *response = call->response;
   const struct broker_list *brokers = brokers_list(base);
@@ -87,7 +87,7 @@ void srwv_handle_list_brokers(struct srwv_call *call) {
 }
 
 static void info_respond(struct request *request) {
-  struct srwv_call *call = (struct srwv_call *)request;
+  struct srwv_call *call = srwv_call_of(request);
   struct srwv_get_cluster_info_response *response = call->response;
   const struct broker_list *brokers = brokers_list(request);
   response->broker_id = brokers->own->number;

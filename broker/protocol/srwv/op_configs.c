@@ -30,7 +30,7 @@ bool srwv_configs_end(struct srwv_call *call, struct srwv_configs *configs) {
 /* ------------------------------------------------------------------ AlterConfig */
 
 static void alter_on_done(struct request *request, const struct control_result *result) {
-  struct srwv_call *call = (struct srwv_call *)request;
+  struct srwv_call *call = srwv_call_of(request);
   topics_forget(call->request.front_end->services.topics, call->topics.items->name);
   if (result->status == CONTROL_OK) {
     srwv_respond(call);
@@ -62,7 +62,7 @@ void srwv_handle_alter_config(struct srwv_call *call) {
 /* ------------------------------------------------------------------ DescribeConfig */
 
 static void describe_on_rows(struct request *base, const struct control_result *result) {
-  struct srwv_call *call = (struct srwv_call *)base;
+  struct srwv_call *call = srwv_call_of(base);
   struct srwv_describe_config_response *response = call->response;
   if (result->status != CONTROL_OK) {
     srwv_fail_with(call, result);

@@ -26,7 +26,7 @@ static bool connector_name_is_text(struct srwv_call *call, enum srwv_error error
 /* ------------------------------------------------------------------ changing */
 
 static void change_on_done(struct request *request, const struct control_result *result) {
-  struct srwv_call *call = (struct srwv_call *)request;
+  struct srwv_call *call = srwv_call_of(request);
   if (result->status == CONTROL_OK) {
     srwv_respond(call);
   } else {
@@ -98,7 +98,7 @@ struct reading {
 };
 
 static void read_on_row(struct request *request, const struct control_result *result) {
-  struct srwv_call *call = (struct srwv_call *)request;
+  struct srwv_call *call = srwv_call_of(request);
   const struct reading *reading = request->state;
   if (result->status == CONTROL_OK) {
     reading->on_found(call, connectors_listed(request, result).items);
@@ -201,7 +201,7 @@ void srwv_handle_restart_connector_task(struct srwv_call *call) {
 }
 
 static void list_on_rows(struct request *request, const struct control_result *result) {
-  struct srwv_call *call = (struct srwv_call *)request;
+  struct srwv_call *call = srwv_call_of(request);
   struct srwv_list_connectors_response *response = call->response;
   if (result->status != CONTROL_OK) {
     srwv_fail_with(call, result);

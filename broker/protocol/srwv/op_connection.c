@@ -11,7 +11,7 @@ void srwv_handle_ping(struct srwv_call *call) {
 }
 
 static void authenticate_on_done(struct request *request, const struct access_result *result) {
-  struct srwv_call *call = (struct srwv_call *)request;
+  struct srwv_call *call = srwv_call_of(request);
   const struct srwv_authenticate_request *requested = call->body;
   struct srwv_authenticate_response *response = call->response;
   switch (result->outcome) {

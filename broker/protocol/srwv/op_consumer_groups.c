@@ -53,7 +53,7 @@ enum srwv_error srwv_membership_error(enum consumer_status status) {
 }
 
 static void heartbeat_on_done(struct request *request, const struct consumer_membership *member) {
-  struct srwv_call *call = (struct srwv_call *)request;
+  struct srwv_call *call = srwv_call_of(request);
   struct srwv_consumer_group_heartbeat_response *response = call->response;
   call->error = heartbeat_errors[member->status];
   response->error_code = (int16_t)call->error;
@@ -109,7 +109,7 @@ static void heartbeat_begin(struct srwv_call *call) {
 }
 
 static void heartbeat_on_loaded(struct request *base) {
-  struct srwv_call *call = (struct srwv_call *)base;
+  struct srwv_call *call = srwv_call_of(base);
   const struct srwv_consumer_group_heartbeat_request *request = call->body;
   const struct access_result access = {.outcome = access_check_group(base, request->group_id)};
   if (!srwv_view_is_denied(call, &access)) heartbeat_begin(call);
@@ -169,7 +169,7 @@ static enum srwv_error describe_group(struct srwv_call *call, const struct contr
 }
 
 static void describe_on_rows(struct request *base, const struct control_result *result) {
-  struct srwv_call *call = (struct srwv_call *)base;
+  struct srwv_call *call = srwv_call_of(base);
   const struct srwv_consumer_group_describe_request *request = call->body;
   struct srwv_consumer_group_describe_response *response = call->response;
   if (result->status != CONTROL_OK) {
@@ -187,7 +187,7 @@ static void describe_on_rows(struct request *base, const struct control_result *
 }
 
 static void describe_on_loaded(struct request *base) {
-  struct srwv_call *call = (struct srwv_call *)base;
+  struct srwv_call *call = srwv_call_of(base);
   const struct srwv_consumer_group_describe_request *request = call->body;
   struct name_list names = name_list_create(&base->arena, request->group_ids.count);
   for (int32_t i = 0; i < request->group_ids.count; i++) {

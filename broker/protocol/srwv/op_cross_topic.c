@@ -31,7 +31,7 @@ static bool cross_id_is_valid(struct slice id) {
 /* ------------------------------------------------------------------ Begin */
 
 static void begin_on_done(struct request *request, const struct control_result *result) {
-  struct srwv_call *call = (struct srwv_call *)request;
+  struct srwv_call *call = srwv_call_of(request);
   struct srwv_cross_topic_txn_begin_response *response = call->response;
   if (result->status != CONTROL_OK) {
     srwv_fail_with(call, result);
@@ -56,7 +56,7 @@ void srwv_handle_cross_topic_txn_begin(struct srwv_call *call) {
 /* ------------------------------------------------------------------ AddWrite */
 
 static void write_on_done(struct request *request, const struct control_result *result) {
-  struct srwv_call *call = (struct srwv_call *)request;
+  struct srwv_call *call = srwv_call_of(request);
   struct srwv_cross_topic_txn_add_write_response *response = call->response;
   if (result->status != CONTROL_OK) {
     srwv_fail_with(call, result);
@@ -117,7 +117,7 @@ static const char *commit_describe(enum srwv_error error) {
 }
 
 static void commit_on_done(struct request *request, const struct control_result *result) {
-  struct srwv_call *call = (struct srwv_call *)request;
+  struct srwv_call *call = srwv_call_of(request);
   struct srwv_cross_topic_txn_commit_response *response = call->response;
   if (result->status != CONTROL_OK) {
     commit_fail_with(call, result);
@@ -141,7 +141,7 @@ static void commit_on_done(struct request *request, const struct control_result 
 
 /* Rechecks write access. Losing it aborts the transaction; a database outage does not. */
 static void commit_on_topics(struct request *base) {
-  struct srwv_call *call = (struct srwv_call *)base;
+  struct srwv_call *call = srwv_call_of(base);
   const struct srwv_cross_topic_txn_commit_request *request = call->body;
   const char *denial = NULL;
   for (unsigned i = 0; i < call->topics.count; i++) {
@@ -160,7 +160,7 @@ static void commit_on_topics(struct request *base) {
 }
 
 static void commit_on_names(struct request *request, const struct control_result *result) {
-  struct srwv_call *call = (struct srwv_call *)request;
+  struct srwv_call *call = srwv_call_of(request);
   if (result->status != CONTROL_OK) {
     commit_fail_with(call, result);
     return;
@@ -185,7 +185,7 @@ void srwv_handle_cross_topic_txn_commit(struct srwv_call *call) {
 /* ------------------------------------------------------------------ Abort */
 
 static void abort_on_done(struct request *request, const struct control_result *result) {
-  struct srwv_call *call = (struct srwv_call *)request;
+  struct srwv_call *call = srwv_call_of(request);
   if (result->status == CONTROL_OK) {
     srwv_respond(call);
   } else {

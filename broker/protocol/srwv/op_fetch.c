@@ -35,7 +35,7 @@ struct srwv_fetcher {
 };
 
 static void cached_fetcher_free(struct srwv_fetcher *cached) {
-  fetcher_end((struct fetcher *)cached);
+  fetcher_end(&cached->base);
   free(cached);
 }
 
@@ -141,12 +141,12 @@ static void fetch_build(struct srwv_call *call, struct buffer *out) {
 
 static void fetch_free(struct srwv_call *call) {
   struct srwv_fetcher *cached = call->request.state;
-  fetcher_advance((struct fetcher *)cached, cached->rest);
+  fetcher_advance(&cached->base, cached->rest);
   cached_fetcher_put(cached);
 }
 
 static void fetch_on_ready(struct fetcher *fetcher) {
-  struct srwv_fetcher *cached = (struct srwv_fetcher *)fetcher;
+  struct srwv_fetcher *cached = container_of(fetcher, struct srwv_fetcher, base);
   struct srwv_call *call = cached->call;
   call->request.on_cancel = NULL;
   cached->delivered_us = fetcher->records > 0 ? clock_monotonic_us() : 0;
@@ -163,7 +163,7 @@ static void fetch_on_ready(struct fetcher *fetcher) {
 /* ------------------------------------------------------------------ request */
 
 static void fetch_on_cancel(struct request *request) {
-  fetcher_stop_waiting(((struct srwv_call *)request)->request.state);
+  fetcher_stop_waiting(request->state);
 }
 
 static struct srwv_fetcher *cached_fetcher_create(struct srwv_call *call, struct topic *topic) {
@@ -211,9 +211,9 @@ static void fetch_on_topic(struct srwv_call *call, struct topic *topic) {
   call->request.state = cached;
   call->on_free = fetch_free;
   if (resumes) {
-    fetcher_next((struct fetcher *)cached);
+    fetcher_next(&cached->base);
   } else {
-    fetcher_begin((struct fetcher *)cached, call->request.identity);
+    fetcher_begin(&cached->base, call->request.identity);
   }
   request_wait(&call->request, fetch_on_cancel);
 }

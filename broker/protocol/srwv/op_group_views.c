@@ -29,7 +29,7 @@ bool srwv_view_is_denied(struct srwv_call *call, const struct access_result *res
 /* ------------------------------------------------------------------ ListGroups */
 
 static void list_on_rows(struct request *request, const struct control_result *result) {
-  struct srwv_call *call = (struct srwv_call *)request;
+  struct srwv_call *call = srwv_call_of(request);
   struct srwv_list_groups_response *response = call->response;
   if (result->status != CONTROL_OK) {
     srwv_fail_with(call, result);
@@ -58,7 +58,7 @@ void srwv_handle_list_groups(struct srwv_call *call) {
 
 /* Member metadata and assignments of other protocols are omitted, since their encoding differs. */
 static void describe_on_rows(struct request *request, const struct control_result *result) {
-  struct srwv_call *call = (struct srwv_call *)request;
+  struct srwv_call *call = srwv_call_of(request);
   struct srwv_describe_group_response *response = call->response;
   if (result->status != CONTROL_OK) {
     srwv_fail_with(call, result);
@@ -89,7 +89,7 @@ static void describe_on_rows(struct request *request, const struct control_resul
 }
 
 static void describe_on_checked(struct request *base, const struct access_result *result) {
-  struct srwv_call *call = (struct srwv_call *)base;
+  struct srwv_call *call = srwv_call_of(base);
   const struct srwv_describe_group_request *request = call->body;
   if (srwv_view_is_denied(call, result)) return;
   struct slice name = request->group_id;
@@ -104,7 +104,7 @@ void srwv_handle_describe_group(struct srwv_call *call) {
 /* ------------------------------------------------------------------ DeleteGroup */
 
 static void delete_on_done(struct request *request, const struct control_result *result) {
-  struct srwv_call *call = (struct srwv_call *)request;
+  struct srwv_call *call = srwv_call_of(request);
   if (result->status == CONTROL_OK) {
     srwv_respond(call);
   } else {
@@ -113,7 +113,7 @@ static void delete_on_done(struct request *request, const struct control_result 
 }
 
 static void delete_on_checked(struct request *base, const struct access_result *result) {
-  struct srwv_call *call = (struct srwv_call *)base;
+  struct srwv_call *call = srwv_call_of(base);
   const struct srwv_delete_group_request *request = call->body;
   if (srwv_view_is_denied(call, result)) return;
   group_views_delete(base, request->group_id, delete_on_done);
@@ -159,7 +159,7 @@ static void lag_encode_topic(struct srwv_call *call, const struct topic_lag *top
 }
 
 static void lag_on_rows(struct request *base, const struct control_result *result) {
-  struct srwv_call *call = (struct srwv_call *)base;
+  struct srwv_call *call = srwv_call_of(base);
   const struct srwv_get_group_lag_request *request = call->body;
   struct srwv_get_group_lag_response *response = call->response;
   response->group_id = request->group_id;
@@ -186,7 +186,7 @@ static void lag_on_rows(struct request *base, const struct control_result *resul
 }
 
 static void lag_on_checked(struct request *base, const struct access_result *result) {
-  struct srwv_call *call = (struct srwv_call *)base;
+  struct srwv_call *call = srwv_call_of(base);
   const struct srwv_get_group_lag_request *request = call->body;
   if (srwv_view_is_denied(call, result)) return;
   struct slice name = request->group_id;
@@ -219,7 +219,7 @@ static void summary_add(struct srwv_get_lag_summary_response *response,
 }
 
 static void summary_on_rows(struct request *request, const struct control_result *result) {
-  struct srwv_call *call = (struct srwv_call *)request;
+  struct srwv_call *call = srwv_call_of(request);
   struct srwv_get_lag_summary_response *response = call->response;
   if (result->status != CONTROL_OK) {
     srwv_fail_with(call, result);

@@ -63,7 +63,7 @@ bool srwv_check_group(struct srwv_call *call, struct slice group, struct slice m
 /* ------------------------------------------------------------------ JoinGroup */
 
 static void join_on_done(struct request *request, const struct classic_result *result) {
-  struct srwv_call *call = (struct srwv_call *)request;
+  struct srwv_call *call = srwv_call_of(request);
   struct srwv_join_group_response *response = call->response;
   response->error_code = (uint16_t)srwv_group_error(result->status);
   if (result->status == CLASSIC_OK) {
@@ -118,7 +118,7 @@ static bool join_check(struct srwv_call *call) {
 
 /* An unknown member ID joins as a new member: clients reuse their ID after a session timeout. */
 static void join_on_checked(struct request *base, const struct access_result *result) {
-  struct srwv_call *call = (struct srwv_call *)base;
+  struct srwv_call *call = srwv_call_of(base);
   if (srwv_view_is_denied(call, result)) return;
   const struct srwv_join_group_request *request = call->body;
   if (!join_check(call)) return;
@@ -154,7 +154,7 @@ void srwv_handle_join_group(struct srwv_call *call) {
 /* ------------------------------------------------------------------ SyncGroup */
 
 static void sync_on_done(struct request *request, const struct classic_result *result) {
-  struct srwv_call *call = (struct srwv_call *)request;
+  struct srwv_call *call = srwv_call_of(request);
   struct srwv_sync_group_response *response = call->response;
   response->assignment = result->assignment;
   srwv_respond_group_status(call, result->status);
@@ -184,12 +184,11 @@ void srwv_handle_sync_group(struct srwv_call *call) {
 static void leave_on_done(struct request *request, enum classic_status status,
                           const enum classic_status *of_members) {
   bool is_unknown = status == CLASSIC_OK && of_members[0] == CLASSIC_UNKNOWN_GROUP;
-  srwv_respond_group_status((struct srwv_call *)request,
-                            is_unknown ? CLASSIC_UNKNOWN_GROUP : status);
+  srwv_respond_group_status(srwv_call_of(request), is_unknown ? CLASSIC_UNKNOWN_GROUP : status);
 }
 
 static void leave_on_checked(struct request *base, const struct access_result *result) {
-  struct srwv_call *call = (struct srwv_call *)base;
+  struct srwv_call *call = srwv_call_of(base);
   if (srwv_view_is_denied(call, result)) return;
   const struct srwv_leave_group_request *request = call->body;
   if (!srwv_check_group(call, request->group_id, request->member_id)) return;
@@ -204,7 +203,7 @@ void srwv_handle_leave_group(struct srwv_call *call) {
 }
 
 static void heartbeat_on_done(struct request *request, enum classic_status status) {
-  srwv_respond_group_status((struct srwv_call *)request, status);
+  srwv_respond_group_status(srwv_call_of(request), status);
 }
 
 void srwv_handle_heartbeat(struct srwv_call *call) {

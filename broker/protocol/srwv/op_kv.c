@@ -37,7 +37,7 @@ bool srwv_kv_check(struct srwv_call *call, struct slice bucket, struct slice key
 /* ------------------------------------------------------------------ buckets */
 
 static void kv_on_changed(struct request *request, const struct control_result *result) {
-  struct srwv_call *call = (struct srwv_call *)request;
+  struct srwv_call *call = srwv_call_of(request);
   if (result->status == CONTROL_OK) {
     srwv_respond(call);
   } else {
@@ -69,7 +69,7 @@ void srwv_handle_kv_delete_bucket(struct srwv_call *call) {
 }
 
 static void list_buckets_on_done(struct request *request, const struct control_result *result) {
-  struct srwv_call *call = (struct srwv_call *)request;
+  struct srwv_call *call = srwv_call_of(request);
   struct srwv_kv_list_buckets_response *response = call->response;
   if (result->status != CONTROL_OK) {
     srwv_fail_with(call, result);
@@ -93,7 +93,7 @@ void srwv_handle_kv_list_buckets(struct srwv_call *call) {
 /* ------------------------------------------------------------------ KvGet */
 
 struct kv_get {
-  struct bucket_lookup lookup; /* first */
+  struct bucket_lookup lookup;
   struct srwv_call *call;
 };
 
@@ -116,7 +116,7 @@ static void kv_get_respond(struct srwv_call *call, const struct bucket_entry *en
 }
 
 static void kv_get_on_long_entry(struct request *base, const struct control_result *result) {
-  struct srwv_call *call = (struct srwv_call *)base;
+  struct srwv_call *call = srwv_call_of(base);
   if (result->status != CONTROL_OK) {
     srwv_fail_with(call, result);
     return;
@@ -128,7 +128,7 @@ static void kv_get_on_long_entry(struct request *base, const struct control_resu
 
 static void kv_get_on_done(struct bucket_lookup *lookup, const struct control_result *result,
                            const struct bucket_entry *entry) {
-  struct srwv_call *call = ((struct kv_get *)lookup)->call;
+  struct srwv_call *call = container_of(lookup, struct kv_get, lookup)->call;
   if (result->status != CONTROL_OK) {
     srwv_fail_with(call, result);
   } else if (entry->length > BUCKET_SHARED_VALUE) {
@@ -153,7 +153,7 @@ void srwv_handle_kv_get(struct srwv_call *call) {
 /* ------------------------------------------------------------------ KvPut, KvDelete, KvPurge */
 
 struct kv_change {
-  struct bucket_change change; /* first */
+  struct bucket_change change;
   struct srwv_call *call;
   ev_timer timer; /* retries a large value while the bucket is locked */
 };
@@ -174,7 +174,7 @@ static void kv_change_respond(struct srwv_call *call, const struct bucket_change
 }
 
 static void kv_change_on_done(struct bucket_change *change, const struct control_result *result) {
-  struct srwv_call *call = ((struct kv_change *)change)->call;
+  struct srwv_call *call = container_of(change, struct kv_change, change)->call;
   if (result->status == CONTROL_OK) {
     kv_change_respond(call, change);
   } else {
@@ -183,7 +183,7 @@ static void kv_change_on_done(struct bucket_change *change, const struct control
 }
 
 static void kv_put_on_done(struct request *request, const struct control_result *result) {
-  struct srwv_call *call = (struct srwv_call *)request;
+  struct srwv_call *call = srwv_call_of(request);
   struct kv_change *put = request->state;
   struct bucket_change *change = &put->change;
   if (result->status != CONTROL_OK) {
@@ -259,7 +259,7 @@ static void kv_respond_list(struct srwv_call *call, size_t bytes) {
 }
 
 static void list_keys_on_done(struct request *request, const struct control_result *result) {
-  struct srwv_call *call = (struct srwv_call *)request;
+  struct srwv_call *call = srwv_call_of(request);
   struct srwv_kv_list_keys_response *response = call->response;
   if (result->status != CONTROL_OK) {
     srwv_fail_with(call, result);
@@ -280,7 +280,7 @@ void srwv_handle_kv_list_keys(struct srwv_call *call) {
 }
 
 static void kv_history_on_done(struct request *base, const struct control_result *result) {
-  struct srwv_call *call = (struct srwv_call *)base;
+  struct srwv_call *call = srwv_call_of(base);
   const struct srwv_kv_history_request *request = call->body;
   struct srwv_kv_history_response *response = call->response;
   if (result->status != CONTROL_OK) {

@@ -32,7 +32,7 @@ enum watch_step {
 };
 
 struct srwv_watch {
-  struct client_push base; /* first */
+  struct client_push base;
   struct front_end *front_end;
   struct srwv_client *client; /* NULL once ended; a pending query or job frees it */
   struct srwv_watch *client_prev, *client_next; /* the client's list */
@@ -71,7 +71,7 @@ static void watch_end(struct srwv_watch *watch, bool is_closed) {
   watch->client = NULL;
   ev_timer_stop(watch->front_end->services.loop, &watch->timer);
   wake_remove(watch->front_end->services.wake, &watch->waiter);
-  if (!is_closed) client_remove_push((struct client *)client, (struct client_push *)watch);
+  if (!is_closed) client_remove_push(&client->base, &watch->base);
   watch_free_when_idle(watch);
 }
 
@@ -127,7 +127,7 @@ static void watch_read(struct srwv_watch *watch) {
 
 /* Runs on a worker thread for large values, so it must not touch shared state. */
 static void watch_build(struct worker_job *job) {
-  struct srwv_watch *watch = (struct srwv_watch *)((char *)job - offsetof(struct srwv_watch, job));
+  struct srwv_watch *watch = container_of(job, struct srwv_watch, job);
   for (size_t i = 0; i < watch->rows->count; i++) {
     const struct bucket_event *change = &watch->rows->events[i];
     const struct srwv_kv_watch_event event = {
@@ -148,12 +148,12 @@ static void watch_build(struct worker_job *job) {
 }
 
 static void watch_on_built(struct worker_job *job) {
-  struct srwv_watch *watch = (struct srwv_watch *)((char *)job - offsetof(struct srwv_watch, job));
+  struct srwv_watch *watch = container_of(job, struct srwv_watch, job);
   watch->step = WATCH_WRITING;
   bucket_rows_release(watch->rows);
   watch->rows = NULL;
   if (watch->client) {
-    client_write((struct client *)watch->client, &watch->frames);
+    client_write(&watch->client->base, &watch->frames);
   } else {
     watch_free_when_idle(watch);
   }
@@ -161,8 +161,7 @@ static void watch_on_built(struct worker_job *job) {
 
 static void watch_on_changes(struct bucket_query *query, enum control_status status,
                              struct bucket_rows *rows) {
-  struct srwv_watch *watch =
-      (struct srwv_watch *)((char *)query - offsetof(struct srwv_watch, query));
+  struct srwv_watch *watch = container_of(query, struct srwv_watch, query);
   watch->step = WATCH_SLEEPING; /* no longer reading; refined below */
   watch->rows = rows;
   if (watch->client == NULL) {
@@ -191,7 +190,7 @@ static void watch_on_changes(struct bucket_query *query, enum control_status sta
   }
   wake_remove(watch->front_end->services.wake, &watch->waiter);
   watch->step = WATCH_BUILDING;
-  watch->compresses = srwv_compresses((struct client *)watch->client);
+  watch->compresses = srwv_compresses(&watch->client->base);
   watch->job.run = watch_build;
   watch->job.done = watch_on_built;
   if (rows->bytes > SRWV_LARGE_BYTES) {
@@ -203,8 +202,7 @@ static void watch_on_changes(struct bucket_query *query, enum control_status sta
 }
 
 static void watch_on_wake(struct wake_waiter *waiter) {
-  struct srwv_watch *watch =
-      (struct srwv_watch *)((char *)waiter - offsetof(struct srwv_watch, waiter));
+  struct srwv_watch *watch = container_of(waiter, struct srwv_watch, waiter);
   watch->is_notified = true;
   if (watch->step == WATCH_WAITING) watch_read(watch);
 }
@@ -216,7 +214,7 @@ static void watch_on_timer(struct ev_loop *loop, struct ev_timer *timer, int eve
 }
 
 static void watch_on_event(struct client_push *push, enum push_event event) {
-  struct srwv_watch *watch = (struct srwv_watch *)push;
+  struct srwv_watch *watch = container_of(push, struct srwv_watch, base);
   if (event != PUSH_DRAINED) {
     watch_end(watch, event == PUSH_CLOSED);
   } else if (watch->step == WATCH_WRITING) {
@@ -248,13 +246,13 @@ static void watch_begin(struct srwv_call *call, int64_t bucket_id, int64_t revis
   watch->timer.data = watch;
   watch->front_end->unfinished++;
   DL_APPEND2(watch->client->watches, watch, client_prev, client_next);
-  client_add_push(call->request.client, (struct client_push *)watch);
+  client_add_push(call->request.client, &watch->base);
   watch_sleep(watch, FIRST_PUSH_SECONDS);
 }
 
 /* The start revision is read before responding, so no later change is missed. */
 static void watch_on_start(struct request *request, const struct control_result *result) {
-  struct srwv_call *call = (struct srwv_call *)request;
+  struct srwv_call *call = srwv_call_of(request);
   struct srwv_kv_watch_response *response = call->response;
   struct srwv_watch *each;
   int64_t count = 0;

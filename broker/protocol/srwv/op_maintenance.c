@@ -17,7 +17,7 @@ static bool maintenance_is_late(const struct srwv_call *call) {
 /* ------------------------------------------------------------------ TriggerLogCompaction */
 
 static void compact_on_step(struct request *request, const struct control_result *result) {
-  struct srwv_call *call = (struct srwv_call *)request;
+  struct srwv_call *call = srwv_call_of(request);
   struct srwv_trigger_log_compaction_response *response = call->response;
   if (result->status != CONTROL_OK) {
     srwv_fail_with(call, result);
@@ -47,7 +47,7 @@ void srwv_handle_trigger_log_compaction(struct srwv_call *call) {
 /* ------------------------------------------------------------------ GetCompactionStatus */
 
 static void status_on_rows(struct request *request, const struct control_result *result) {
-  struct srwv_call *call = (struct srwv_call *)request;
+  struct srwv_call *call = srwv_call_of(request);
   struct srwv_get_compaction_status_response *response = call->response;
   if (result->status != CONTROL_OK) {
     srwv_fail_with(call, result);
@@ -68,7 +68,7 @@ static void status_on_rows(struct request *request, const struct control_result 
 }
 
 static void status_on_topics(struct request *request) {
-  struct srwv_call *call = (struct srwv_call *)request;
+  struct srwv_call *call = srwv_call_of(request);
   struct name_list names = name_list_create(&call->request.arena, (int32_t)call->topics.count);
   for (unsigned i = 0; i < call->topics.count; i++) {
     const struct topic_set_item *item = &call->topics.items[i];
@@ -113,7 +113,7 @@ static void verify_respond(struct srwv_call *call) {
 
 /* Running out of time without finding corruption is an error, since the rest is unverified. */
 static void verify_on_step(struct request *base, const struct control_result *result) {
-  struct srwv_call *call = (struct srwv_call *)base;
+  struct srwv_call *call = srwv_call_of(base);
   const struct srwv_verify_log_integrity_request *request = call->body;
   struct srwv_verify_log_integrity_response *response = call->response;
   struct log_verification *state = call->request.state;

@@ -29,7 +29,7 @@ static struct slice nack_header(struct srwv_call *call) {
 static void nack_send(struct srwv_call *call, bool may_write);
 
 struct target_check {
-  struct topic_load load; /* first */
+  struct topic_load load;
   struct srwv_call *call;
   struct slice name;
 };
@@ -37,7 +37,7 @@ struct target_check {
 /* A dead-letter topic that does not exist yet will inherit the access rules of its source. */
 static void nack_on_target(struct topic_load *load, enum control_status status, struct topic *topic,
                            const char *reason) {
-  const struct target_check *check = (struct target_check *)load;
+  const struct target_check *check = container_of(load, struct target_check, load);
   struct srwv_call *call = check->call;
   const struct request *request = &call->request;
   if (status != CONTROL_OK) {
@@ -62,7 +62,7 @@ static void nack_check_target(struct srwv_call *call, struct slice name) {
 }
 
 static void nack_on_done(struct request *base, const struct control_result *result) {
-  struct srwv_call *call = (struct srwv_call *)base;
+  struct srwv_call *call = srwv_call_of(base);
   const struct srwv_nack_request *request = call->body;
   struct srwv_nack_response *response = call->response;
   if (result->status != CONTROL_OK) {

@@ -37,7 +37,7 @@ static int32_t object_chunks(int64_t size) {
 }
 
 static void object_on_done(struct request *request, const struct control_result *result) {
-  struct srwv_call *call = (struct srwv_call *)request;
+  struct srwv_call *call = srwv_call_of(request);
   if (result->status == CONTROL_OK) {
     srwv_respond(call);
   } else {
@@ -76,7 +76,7 @@ struct object_put {
 static void object_put_continue(struct srwv_call *call);
 
 static void object_put_on_finished(struct request *base, const struct control_result *result) {
-  struct srwv_call *call = (struct srwv_call *)base;
+  struct srwv_call *call = srwv_call_of(base);
   const struct srwv_obj_put_object_request *request = call->body;
   struct srwv_obj_info_response *response = call->response;
   if (result->status != CONTROL_OK) {
@@ -93,7 +93,7 @@ static void object_put_on_finished(struct request *base, const struct control_re
 }
 
 static void object_put_on_piece(struct request *request, const struct control_result *result) {
-  struct srwv_call *call = (struct srwv_call *)request;
+  struct srwv_call *call = srwv_call_of(request);
   struct object_put *put = call->request.state;
   if (result->status != CONTROL_OK) {
     srwv_fail_with(call, result);
@@ -118,7 +118,7 @@ static void object_put_continue(struct srwv_call *call) {
 }
 
 static void object_put_on_begun(struct request *request, const struct control_result *result) {
-  struct srwv_call *call = (struct srwv_call *)request;
+  struct srwv_call *call = srwv_call_of(request);
   if (result->status != CONTROL_OK) {
     srwv_fail_with(call, result);
     return;
@@ -149,7 +149,7 @@ void srwv_handle_obj_put_object(struct srwv_call *call) {
 /* ------------------------------------------------------------------ ObjGetObjectInfo */
 
 static void object_on_info(struct request *base, const struct control_result *result) {
-  struct srwv_call *call = (struct srwv_call *)base;
+  struct srwv_call *call = srwv_call_of(base);
   const struct srwv_obj_get_object_info_request *request = call->body;
   struct srwv_obj_info_response *response = call->response;
   if (result->status != CONTROL_OK) {
@@ -217,7 +217,7 @@ static void object_get_add(struct srwv_call *call, struct slice piece) {
 static void object_get_read(struct srwv_call *call);
 
 static void object_get_on_piece(struct request *request, const struct control_result *result) {
-  struct srwv_call *call = (struct srwv_call *)request;
+  struct srwv_call *call = srwv_call_of(request);
   if (result->status != CONTROL_OK) {
     srwv_fail_with(call, result);
     return;
@@ -270,7 +270,7 @@ static void object_get_on_timer(struct ev_loop *loop, ev_timer *timer, int event
 }
 
 static void object_get_on_found(struct request *base, const struct control_result *result) {
-  struct srwv_call *call = (struct srwv_call *)base;
+  struct srwv_call *call = srwv_call_of(base);
   const struct srwv_obj_get_object_request *request = call->body;
   struct srwv_obj_get_object_response *response = call->response;
   struct object_get *get = call->request.state;
@@ -321,7 +321,7 @@ void srwv_handle_obj_get_object(struct srwv_call *call) {
 /* ------------------------------------------------------------------ ObjListObjects */
 
 static void list_objects_on_done(struct request *request, const struct control_result *result) {
-  struct srwv_call *call = (struct srwv_call *)request;
+  struct srwv_call *call = srwv_call_of(request);
   struct srwv_obj_list_objects_response *response = call->response;
   if (result->status != CONTROL_OK) {
     srwv_fail_with(call, result);

@@ -12,7 +12,7 @@
 /* ------------------------------------------------------------------ CommitOffset */
 
 static void commit_on_done(struct request *request, enum classic_status status) {
-  srwv_respond_group_status((struct srwv_call *)request, status);
+  srwv_respond_group_status(srwv_call_of(request), status);
 }
 
 /* A commit without a generation is accepted even if the group has members. */
@@ -44,7 +44,7 @@ void srwv_handle_commit_offset(struct srwv_call *call) {
 /* ------------------------------------------------------------------ FetchOffset */
 
 struct fetch_offset {
-  struct offset_lookup lookup; /* first */
+  struct offset_lookup lookup;
   struct srwv_call *call;
 };
 
@@ -56,7 +56,7 @@ static void fetch_offset_respond(struct srwv_call *call, int64_t offset) {
 
 static void fetch_offset_on_found(struct offset_lookup *lookup, enum control_status status,
                                   int64_t next_offset, const char *reason) {
-  struct srwv_call *call = ((struct fetch_offset *)lookup)->call;
+  struct srwv_call *call = container_of(lookup, struct fetch_offset, lookup)->call;
   if (status == CONTROL_OK) {
     fetch_offset_respond(call, next_offset);
   } else {
@@ -98,7 +98,7 @@ void srwv_handle_fetch_offset(struct srwv_call *call) {
 enum wanted_time { WANTED_LATEST = -1, WANTED_EARLIEST = -2 };
 
 static void list_offsets_on_bounds(struct request *base, const struct control_result *result) {
-  struct srwv_call *call = (struct srwv_call *)base;
+  struct srwv_call *call = srwv_call_of(base);
   const struct srwv_list_offsets_request *request = call->body;
   struct srwv_list_offsets_response *response = call->response;
   if (result->status != CONTROL_OK) {

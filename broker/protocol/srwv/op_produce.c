@@ -11,7 +11,7 @@
 #include "server/request_audit.h"
 
 struct produced {
-  struct produce base; /* first */
+  struct produce base;
   struct srwv_call *call;
   const char *build_error; /* why the records are invalid, or NULL */
 };
@@ -71,7 +71,7 @@ static enum srwv_error produce_error(enum append_status status) {
 }
 
 static void produce_on_appended(struct append_item *item, const struct append_result *result) {
-  struct srwv_call *call = ((struct produced *)item)->call;
+  struct srwv_call *call = container_of(item, struct produced, base.item)->call;
   const struct srwv_produce_request *request = call->body;
   enum srwv_error error = produce_error(result->status);
   int64_t base_offset = append_base_offset(result, request->record_count);
@@ -113,7 +113,7 @@ enum srwv_error srwv_check_append(const struct srwv_call *call, const struct top
 }
 
 static enum produce_verdict produce_check(struct produce *produce, const struct topic *topic) {
-  struct srwv_call *call = ((struct produced *)produce)->call;
+  struct srwv_call *call = container_of(produce, struct produced, base)->call;
   const struct srwv_produce_request *request = call->body;
   const char *reason;
   enum srwv_error error =
@@ -126,7 +126,7 @@ static enum produce_verdict produce_check(struct produce *produce, const struct 
 
 static void produce_on_no_topic(struct produce *produce, enum control_status status,
                                 const char *reason) {
-  struct srwv_call *call = ((struct produced *)produce)->call;
+  struct srwv_call *call = container_of(produce, struct produced, base)->call;
   if (status == CONTROL_OK) {
     produce_fail(call, SRWV_TOPIC_NOT_FOUND, "topic was deleted");
   } else {
@@ -137,7 +137,7 @@ static void produce_on_no_topic(struct produce *produce, enum control_status sta
 
 /* May run on a worker thread. */
 static void produce_build(struct produce *produce) {
-  struct produced *produced = (struct produced *)produce;
+  struct produced *produced = container_of(produce, struct produced, base);
   const struct srwv_produce_request *request = produced->call->body;
   struct cursor cursor = cursor_over(request->records);
   struct columns **last = &produced->base.item.rows;
@@ -165,7 +165,7 @@ static void produce_build(struct produce *produce) {
 }
 
 static bool produce_on_built(struct produce *produce) {
-  struct produced *produced = (struct produced *)produce;
+  struct produced *produced = container_of(produce, struct produced, base);
   struct srwv_call *call = produced->call;
   if (produced->build_error) {
     produce_fail(call, SRWV_INVALID_REQUEST, produced->build_error);
@@ -185,7 +185,7 @@ static void produce_free(struct srwv_call *call) {
 
 /* Transactions share an epoch, so late records would join the next transaction. */
 static bool produce_is_abandoned(const struct append_item *item) {
-  return request_is_abandoned(&((const struct produced *)item)->call->request);
+  return request_is_abandoned(&container_of(item, struct produced, base.item)->call->request);
 }
 
 static void produce_on_topic(struct srwv_call *call, struct topic *topic) {
@@ -211,7 +211,7 @@ static void produce_on_topic(struct srwv_call *call, struct topic *topic) {
   produced->base.on_no_topic = produce_on_no_topic;
   call->request.state = produced;
   call->on_free = produce_free;
-  produce_submit((struct produce *)produced);
+  produce_submit(&produced->base);
 }
 
 void srwv_handle_produce(struct srwv_call *call) {

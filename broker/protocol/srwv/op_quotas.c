@@ -19,7 +19,7 @@ static void quotas_wait(struct srwv_call *call, void (*on_done)(struct srwv_call
 /* ------------------------------------------------------------------ GetQuotaConfig */
 
 static void config_on_row(struct request *request, const struct control_result *result) {
-  struct srwv_call *call = (struct srwv_call *)request;
+  struct srwv_call *call = srwv_call_of(request);
   struct srwv_get_quota_config_response *response = call->response;
   if (result->status != CONTROL_OK) {
     srwv_fail_with(call, result);
@@ -40,7 +40,7 @@ void srwv_handle_get_quota_config(struct srwv_call *call) {
 /* ------------------------------------------------------------------ SetQuotaConfig */
 
 static void config_on_set(struct request *request, const struct control_result *result) {
-  struct srwv_call *call = (struct srwv_call *)request;
+  struct srwv_call *call = srwv_call_of(request);
   if (result->status != CONTROL_OK) {
     srwv_fail_with(call, result);
     return;

@@ -20,7 +20,7 @@ static bool schema_check(struct srwv_call *call, struct slice subject) {
 }
 
 static struct srwv_call *schema_call(struct request *request, const struct control_result *result) {
-  struct srwv_call *call = (struct srwv_call *)request;
+  struct srwv_call *call = srwv_call_of(request);
   if (result->status == CONTROL_OK) return call;
   srwv_fail_with(call, result);
   return NULL;
@@ -97,7 +97,7 @@ void srwv_handle_get_subject_versions(struct srwv_call *call) {
 
 static void register_on_done(struct request *request,
                              const struct registry_result *registry_result) {
-  struct srwv_call *call = (struct srwv_call *)request;
+  struct srwv_call *call = srwv_call_of(request);
   struct srwv_register_schema_response *response = call->response;
   if (registry_result->outcome != REGISTRY_DONE) {
     schema_fail(call, registry_result);
@@ -228,7 +228,7 @@ void srwv_handle_delete_schema_version(struct srwv_call *call) {
 /* ------------------------------------------------------------------ compatibility */
 
 static void check_on_done(struct request *request, const struct registry_result *registry_result) {
-  struct srwv_call *call = (struct srwv_call *)request;
+  struct srwv_call *call = srwv_call_of(request);
   struct srwv_check_compatibility_response *response = call->response;
   response->is_compatible = registry_result->outcome == REGISTRY_DONE;
   if (registry_result->outcome == REGISTRY_INCOMPATIBLE) {

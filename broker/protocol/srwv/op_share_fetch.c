@@ -134,7 +134,7 @@ static struct share_part share_part_of(const struct topic_set_item *item, int32_
 /* ------------------------------------------------------------------ ShareAcknowledge */
 
 static void acknowledge_on_done(struct request *base, const struct control_result *result) {
-  struct srwv_call *call = (struct srwv_call *)base;
+  struct srwv_call *call = srwv_call_of(base);
   const struct srwv_share_acknowledge_request *request = call->body;
   struct srwv_share_acknowledge_response *response = call->response;
   if (!share_read_ack_result(call, result)) return;
@@ -154,7 +154,7 @@ static void acknowledge_on_done(struct request *base, const struct control_resul
 }
 
 static void acknowledge_on_topics(struct request *base) {
-  struct srwv_call *call = (struct srwv_call *)base;
+  struct srwv_call *call = srwv_call_of(base);
   const struct srwv_share_acknowledge_request *request = call->body;
   struct share_call *share = arena_allocate_zeroed(&call->request.arena, sizeof *share);
   size_t count = 0;
@@ -258,7 +258,7 @@ static void fetch_free(struct srwv_call *call) {
 }
 
 static void fetch_on_acquired(struct request *base, const struct control_result *result) {
-  struct srwv_call *call = (struct srwv_call *)base;
+  struct srwv_call *call = srwv_call_of(base);
   const struct share_call *share = call->request.state;
   if (result->status != CONTROL_OK) {
     srwv_fail_with(call, result);
@@ -280,7 +280,7 @@ static size_t fetch_measure(const struct share_acquire *acquire, const struct lo
 }
 
 static void fetch_on_acknowledged(struct request *base, const struct control_result *result) {
-  struct srwv_call *call = (struct srwv_call *)base;
+  struct srwv_call *call = srwv_call_of(base);
   const struct srwv_share_fetch_request *request = call->body;
   struct share_call *share = call->request.state;
   if (!share_read_ack_result(call, result)) return;
@@ -305,11 +305,11 @@ static void fetch_on_acknowledged(struct request *base, const struct control_res
   share->base.wait_ms = request->max_wait_ms > 0 && !has_errors ? request->max_wait_ms : 0;
   share->base.on_done = fetch_on_acquired;
   call->on_free = fetch_free;
-  share_acquire(&call->request, (struct share_acquire *)share);
+  share_acquire(&call->request, &share->base);
 }
 
 static void fetch_on_topics(struct request *base) {
-  struct srwv_call *call = (struct srwv_call *)base;
+  struct srwv_call *call = srwv_call_of(base);
   const struct srwv_share_fetch_request *request = call->body;
   struct share_call *share = arena_allocate_zeroed(&call->request.arena, sizeof *share);
   size_t count = 0;

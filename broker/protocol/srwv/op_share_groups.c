@@ -51,7 +51,7 @@ static bool share_check_topics(struct srwv_call *call) {
 
 /* Unauthorized topics and topics that do not exist yet are omitted from the assignment. */
 static void heartbeat_on_topics(struct request *request) {
-  struct srwv_call *call = (struct srwv_call *)request;
+  struct srwv_call *call = srwv_call_of(request);
   struct srwv_share_group_heartbeat_response *response = call->response;
   if (!share_check_topics(call)) return;
   SHARE_ASSIGN(call, response->assignment, share_group_heartbeat_response_assignment, 0,
@@ -60,7 +60,7 @@ static void heartbeat_on_topics(struct request *request) {
 }
 
 static void heartbeat_on_result(struct request *request, const struct control_result *result) {
-  struct srwv_call *call = (struct srwv_call *)request;
+  struct srwv_call *call = srwv_call_of(request);
   struct srwv_share_group_heartbeat_response *response = call->response;
   if (result->status != CONTROL_OK) {
     const char *text;
@@ -79,7 +79,7 @@ static void heartbeat_on_result(struct request *request, const struct control_re
 
 /* The subscribed topics are added to the group, so the client needs read access to them. */
 static void heartbeat_query(struct request *base) {
-  struct srwv_call *call = (struct srwv_call *)base;
+  struct srwv_call *call = srwv_call_of(base);
   const struct srwv_share_group_heartbeat_request *request = call->body;
   struct srwv_share_group_heartbeat_response *response = call->response;
   if (!share_check_topics(call)) return;
@@ -125,7 +125,7 @@ void srwv_handle_share_group_join(struct srwv_call *call) {
 }
 
 static void leave_on_result(struct request *request, const struct control_result *result) {
-  struct srwv_call *call = (struct srwv_call *)request;
+  struct srwv_call *call = srwv_call_of(request);
   struct srwv_share_group_leave_response *response = call->response;
   if (result->status != CONTROL_OK) {
     srwv_fail_with(call, result);
@@ -171,7 +171,7 @@ static void describe_member(struct srwv_call *call, const struct share_member_vi
 }
 
 static void describe_on_topics(struct request *base) {
-  struct srwv_call *call = (struct srwv_call *)base;
+  struct srwv_call *call = srwv_call_of(base);
   const struct srwv_share_group_describe_request *request = call->body;
   struct srwv_share_group_describe_response *response = call->response;
   struct share_group_views *groups = call->request.state;
@@ -197,7 +197,7 @@ static void describe_on_topics(struct request *base) {
 }
 
 static void describe_on_rows(struct request *request, const struct control_result *result) {
-  struct srwv_call *call = (struct srwv_call *)request;
+  struct srwv_call *call = srwv_call_of(request);
   if (result->status != CONTROL_OK) {
     srwv_fail_with(call, result);
     return;
@@ -208,7 +208,7 @@ static void describe_on_rows(struct request *request, const struct control_resul
 }
 
 static void describe_on_loaded(struct request *base) {
-  struct srwv_call *call = (struct srwv_call *)base;
+  struct srwv_call *call = srwv_call_of(base);
   const struct srwv_share_group_describe_request *request = call->body;
   struct name_list names = name_list_create(&call->request.arena, request->group_ids.count);
   for (int32_t i = 0; i < request->group_ids.count; i++) {

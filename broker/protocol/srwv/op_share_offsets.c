@@ -49,7 +49,7 @@ static void describe_topic(struct srwv_call *call, struct share_topic_offsets to
 
 /* An empty topic list means all topics. */
 static void describe_on_rows(struct request *base, const struct control_result *result) {
-  struct srwv_call *call = (struct srwv_call *)base;
+  struct srwv_call *call = srwv_call_of(base);
   const struct srwv_describe_share_group_offsets_request *request = call->body;
   if (result->status != CONTROL_OK) {
     srwv_fail_with(call, result);
@@ -84,7 +84,7 @@ static void describe_on_rows(struct request *base, const struct control_result *
 }
 
 static void describe_on_checked(struct request *base, const struct access_result *result) {
-  struct srwv_call *call = (struct srwv_call *)base;
+  struct srwv_call *call = srwv_call_of(base);
   const struct srwv_describe_share_group_offsets_request *request = call->body;
   if (srwv_view_is_denied(call, result)) return;
   share_offsets_describe(base, request->group_id, describe_on_rows);
@@ -98,7 +98,7 @@ void srwv_handle_describe_share_group_offsets(struct srwv_call *call) {
 /* ------------------------------------------------------------------ AlterShareGroupOffsets */
 
 static void alter_on_done(struct request *base, const struct control_result *result) {
-  struct srwv_call *call = (struct srwv_call *)base;
+  struct srwv_call *call = srwv_call_of(base);
   const struct srwv_alter_share_group_offsets_request *request = call->body;
   if (result->status != CONTROL_OK) {
     srwv_fail_with(call, result);
@@ -124,7 +124,7 @@ static void alter_on_done(struct request *base, const struct control_result *res
 }
 
 static void alter_on_topics(struct request *base) {
-  struct srwv_call *call = (struct srwv_call *)base;
+  struct srwv_call *call = srwv_call_of(base);
   const struct srwv_alter_share_group_offsets_request *request = call->body;
   struct share_offset_changes changes = {0};
   for (int32_t i = 0; i < request->topics.count; i++) {
@@ -141,7 +141,7 @@ static void alter_on_topics(struct request *base) {
 
 /* The request may add topics to the group, so those are authorized too. */
 static void alter_on_checked(struct request *base, const struct access_result *result) {
-  struct srwv_call *call = (struct srwv_call *)base;
+  struct srwv_call *call = srwv_call_of(base);
   const struct srwv_alter_share_group_offsets_request *request = call->body;
   if (srwv_view_is_denied(call, result)) return;
   srwv_begin_topics(call, request->topics.count);
@@ -166,7 +166,7 @@ static bool delete_is_rejected(const struct topic_set_item *item) {
 }
 
 static void delete_on_done(struct request *base, const struct control_result *result) {
-  struct srwv_call *call = (struct srwv_call *)base;
+  struct srwv_call *call = srwv_call_of(base);
   const struct srwv_delete_share_group_offsets_request *request = call->body;
   struct srwv_delete_share_group_offsets_response *response = call->response;
   if (result->status != CONTROL_OK) {
@@ -186,7 +186,7 @@ static void delete_on_done(struct request *base, const struct control_result *re
 }
 
 static void delete_on_topics(struct request *base) {
-  struct srwv_call *call = (struct srwv_call *)base;
+  struct srwv_call *call = srwv_call_of(base);
   const struct srwv_delete_share_group_offsets_request *request = call->body;
   struct share_offset_changes changes = {0};
   for (int32_t i = 0; i < request->topics.count; i++) {
@@ -198,7 +198,7 @@ static void delete_on_topics(struct request *base) {
 }
 
 static void delete_on_checked(struct request *base, const struct access_result *result) {
-  struct srwv_call *call = (struct srwv_call *)base;
+  struct srwv_call *call = srwv_call_of(base);
   const struct srwv_delete_share_group_offsets_request *request = call->body;
   if (srwv_view_is_denied(call, result)) return;
   srwv_begin_topics(call, request->topics.count);

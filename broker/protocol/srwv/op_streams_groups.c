@@ -70,7 +70,7 @@ static struct message_uuid process_id_parse(struct slice text) {
 
 /* The response has no statuses, so the error message of a successful one carries the first. */
 static void heartbeat_on_done(struct request *request, const struct streams_result *result) {
-  struct srwv_call *call = (struct srwv_call *)request;
+  struct srwv_call *call = srwv_call_of(request);
   struct srwv_streams_group_heartbeat_response *response = call->response;
   call->error = srwv_membership_error(result->status);
   response->error_code = (int16_t)call->error;
@@ -199,7 +199,7 @@ static void describe_group(struct srwv_call *call, const struct streams_group_vi
 }
 
 static void describe_on_rows(struct request *request, const struct control_result *result) {
-  struct srwv_call *call = (struct srwv_call *)request;
+  struct srwv_call *call = srwv_call_of(request);
   struct srwv_streams_group_describe_response *response = call->response;
   if (result->status != CONTROL_OK) {
     srwv_fail_with(call, result);
@@ -214,7 +214,7 @@ static void describe_on_rows(struct request *request, const struct control_resul
 }
 
 static void describe_on_loaded(struct request *base) {
-  struct srwv_call *call = (struct srwv_call *)base;
+  struct srwv_call *call = srwv_call_of(base);
   const struct srwv_streams_group_describe_request *request = call->body;
   struct srwv_streams_group_describe_response *response = call->response;
   struct name_list names = name_list_create(&base->arena, request->group_ids.count);

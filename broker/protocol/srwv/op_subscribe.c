@@ -34,7 +34,7 @@ enum subscription_step {
 };
 
 struct srwv_subscription {
-  struct client_push base; /* first */
+  struct client_push base;
   struct front_end *front_end;
   struct srwv_client *client; /* NULL once ended; a pending fetch or job frees it */
   struct srwv_subscription *client_prev, *client_next; /* the client's list */
@@ -108,7 +108,7 @@ static void subscription_end(struct srwv_subscription *subscription, bool is_clo
   subscription->client = NULL;
   ev_timer_stop(subscription->front_end->services.loop, &subscription->timer);
   fetcher_stop_waiting(&subscription->fetcher);
-  if (!is_closed) client_remove_push((struct client *)client, (struct client_push *)subscription);
+  if (!is_closed) client_remove_push(&client->base, &subscription->base);
   subscription_free_when_idle(subscription);
 }
 
@@ -140,8 +140,7 @@ static void subscription_append_frame(struct srwv_subscription *subscription, un
 
 /* Runs on a worker thread for large results, so it must not touch shared state. */
 static void subscription_build(struct worker_job *job) {
-  struct srwv_subscription *subscription =
-      (struct srwv_subscription *)((char *)job - offsetof(struct srwv_subscription, job));
+  struct srwv_subscription *subscription = container_of(job, struct srwv_subscription, job);
   unsigned count = subscription->fetcher.source_count;
   size_t max_bytes = subscription->fetcher.max_bytes;
   subscription->rest = (struct fetcher_position){.source = count};
@@ -169,8 +168,7 @@ static void subscription_continue(struct srwv_subscription *subscription) {
 }
 
 static void subscription_on_built(struct worker_job *job) {
-  struct srwv_subscription *subscription =
-      (struct srwv_subscription *)((char *)job - offsetof(struct srwv_subscription, job));
+  struct srwv_subscription *subscription = container_of(job, struct srwv_subscription, job);
   subscription->step = SUBSCRIPTION_WRITING;
   if (subscription->client == NULL) {
     subscription_free_when_idle(subscription);
@@ -178,12 +176,11 @@ static void subscription_on_built(struct worker_job *job) {
   }
   subscription->credit -= subscription->pushed;
   fetcher_advance(&subscription->fetcher, subscription->rest);
-  client_write((struct client *)subscription->client, &subscription->frames);
+  client_write(&subscription->client->base, &subscription->frames);
 }
 
 static void subscription_on_ready(struct fetcher *fetcher) {
-  struct srwv_subscription *subscription =
-      (struct srwv_subscription *)((char *)fetcher - offsetof(struct srwv_subscription, fetcher));
+  struct srwv_subscription *subscription = container_of(fetcher, struct srwv_subscription, fetcher);
   subscription->step = SUBSCRIPTION_WRITING; /* no longer fetching; refined below */
   if (subscription->client == NULL) {
     subscription_free_when_idle(subscription);
@@ -195,7 +192,7 @@ static void subscription_on_ready(struct fetcher *fetcher) {
     return;
   }
   subscription->step = SUBSCRIPTION_BUILDING;
-  subscription->compresses = srwv_compresses((struct client *)subscription->client);
+  subscription->compresses = srwv_compresses(&subscription->client->base);
   subscription->job.run = subscription_build;
   subscription->job.done = subscription_on_built;
   if (fetcher->bytes > SRWV_LARGE_BYTES) {
@@ -207,7 +204,7 @@ static void subscription_on_ready(struct fetcher *fetcher) {
 }
 
 static void subscription_on_event(struct client_push *push, enum push_event event) {
-  struct srwv_subscription *subscription = (struct srwv_subscription *)push;
+  struct srwv_subscription *subscription = container_of(push, struct srwv_subscription, base);
   if (event != PUSH_DRAINED) {
     subscription_end(subscription, event == PUSH_CLOSED);
   } else if (subscription->step == SUBSCRIPTION_WRITING) {
@@ -234,17 +231,16 @@ static void redelivery_write(struct srwv_redelivery *redelivery, const struct re
     srwv_frame_finish(&frame, start,
                       &(struct srwv_response_header){.flags = SRWV_STREAMING,
                                                      .opcode = SRWV_OPCODE_FETCH_RESPONSE},
-                      srwv_compresses((struct client *)subscription->client));
+                      srwv_compresses(&subscription->client->base));
     subscription->credit -= (int64_t)(frame.length - SRWV_RESPONSE_HEADER_SIZE);
-    client_write((struct client *)subscription->client, &frame);
+    client_write(&subscription->client->base, &frame);
     buffer_release(&frame);
   }
   visible_release(&alone.visible);
 }
 
 static void redelivery_on_read(struct read_request *read, const struct read_result *result) {
-  struct srwv_redelivery *redelivery =
-      (struct srwv_redelivery *)((char *)read - offsetof(struct srwv_redelivery, read));
+  struct srwv_redelivery *redelivery = container_of(read, struct srwv_redelivery, read);
   redelivery->is_reading = false;
   if (redelivery->subscription) {
     if (result->status == READ_OK && result->batch_count > 0) redelivery_write(redelivery, result);
@@ -368,7 +364,7 @@ static void subscription_begin(struct srwv_call *call, const struct fetcher_sour
   ev_timer_start(call->request.front_end->services.loop, &subscription->timer);
   call->request.front_end->unfinished++;
   DL_APPEND2(subscription->client->subscriptions, subscription, client_prev, client_next);
-  client_add_push(call->request.client, (struct client_push *)subscription);
+  client_add_push(call->request.client, &subscription->base);
 }
 
 /* Responds with an error and returns true if the subscription cannot be created. */
@@ -404,7 +400,7 @@ static int32_t subscribe_count_partitions(const struct srwv_subscribe_request *r
 
 /* The latest offset is resolved before responding, so no later record is missed. */
 static void subscribe_on_bounds(struct request *base, const struct control_result *result) {
-  struct srwv_call *call = (struct srwv_call *)base;
+  struct srwv_call *call = srwv_call_of(base);
   struct srwv_subscribe_response *response = call->response;
   const struct srwv_subscribe_request *request = call->body;
   struct fetcher_source *sources = call->request.state;

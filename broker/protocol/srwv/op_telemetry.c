@@ -16,7 +16,7 @@ static const uint8_t compressions[] = {0, 1, 2, 3, 4};
 /* ------------------------------------------------------------------ GetTelemetrySubscriptions */
 
 struct telemetry_lookup {
-  struct topic_load load; /* first */
+  struct topic_load load;
   struct srwv_call *call;
 };
 
@@ -30,7 +30,7 @@ static void subscriptions_fail(struct srwv_call *call, enum srwv_error error) {
 
 static void subscriptions_on_topic(struct topic_load *load, enum control_status status,
                                    struct topic *topic, const char *reason) {
-  struct srwv_call *call = ((struct telemetry_lookup *)load)->call;
+  struct srwv_call *call = container_of(load, struct telemetry_lookup, load)->call;
   struct srwv_get_telemetry_subscriptions_response *response = call->response;
   (void)reason;
   if (status != CONTROL_OK) {
@@ -79,7 +79,7 @@ static void push_respond(struct srwv_call *call, enum srwv_error error) {
 }
 
 static void push_on_stored(struct request *request, enum telemetry_outcome outcome) {
-  struct srwv_call *call = (struct srwv_call *)request;
+  struct srwv_call *call = srwv_call_of(request);
   if (outcome == TELEMETRY_UNAVAILABLE) {
     push_respond(call, srwv_unavailable_error(call));
   } else {

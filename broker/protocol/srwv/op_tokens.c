@@ -44,7 +44,7 @@ static void token_respond(struct srwv_call *call) {
 /* ------------------------------------------------------------------ CreateDelegationToken */
 
 static void create_on_row(struct request *request, const struct control_result *result) {
-  struct srwv_call *call = (struct srwv_call *)request;
+  struct srwv_call *call = srwv_call_of(request);
   struct srwv_create_delegation_token_response *response = call->response;
   struct delegation_token token;
   enum delegation_token_outcome outcome = DELEGATION_TOKEN_DONE;
@@ -116,7 +116,7 @@ void srwv_handle_create_delegation_token(struct srwv_call *call) {
 /* ------------------------------------------------------------------ renewing and expiring */
 
 static void change_on_row(struct request *request, const struct control_result *result) {
-  struct srwv_call *call = (struct srwv_call *)request;
+  struct srwv_call *call = srwv_call_of(request);
   struct srwv_renew_delegation_token_response *response = call->response;
   if (result->status != CONTROL_OK) {
     srwv_fail_with(call, result);
@@ -147,7 +147,7 @@ void srwv_handle_expire_delegation_token(struct srwv_call *call) {
 /* ------------------------------------------------------------------ DescribeDelegationTokens */
 
 static void describe_on_rows(struct request *base, const struct control_result *result) {
-  struct srwv_call *call = (struct srwv_call *)base;
+  struct srwv_call *call = srwv_call_of(base);
   struct srwv_describe_delegation_tokens_response *response = call->response;
   if (result->status != CONTROL_OK) {
     srwv_fail_with(call, result);

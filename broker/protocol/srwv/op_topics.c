@@ -11,7 +11,7 @@
 #include "server/save_topic.h"
 
 static void topic_on_changed(struct request *request, const struct control_result *result) {
-  struct srwv_call *call = (struct srwv_call *)request;
+  struct srwv_call *call = srwv_call_of(request);
   if (result->status == CONTROL_OK) {
     srwv_respond(call);
   } else {
@@ -58,7 +58,7 @@ void srwv_handle_create_topic(struct srwv_call *call) {
 /* ------------------------------------------------------------------ DeleteTopic */
 
 static void delete_on_done(struct request *request, const struct control_result *result) {
-  struct srwv_call *call = (struct srwv_call *)request;
+  struct srwv_call *call = srwv_call_of(request);
   topics_forget(call->request.front_end->services.topics, call->topics.items->name);
   topic_on_changed(request, result);
 }
@@ -75,7 +75,7 @@ void srwv_handle_delete_topic(struct srwv_call *call) {
 /* ------------------------------------------------------------------ ListTopics */
 
 static void list_respond(struct request *request) {
-  struct srwv_call *call = (struct srwv_call *)request;
+  struct srwv_call *call = srwv_call_of(request);
   struct srwv_list_topics_response *response = call->response;
   int32_t count = 0;
   SRWV_ARRAY(call, response->topics, list_topics_response_topics, call->topics.count);
@@ -96,7 +96,7 @@ void srwv_handle_list_topics(struct srwv_call *call) {
 /* ------------------------------------------------------------------ DescribeTopic */
 
 static void describe_on_bounds(struct request *request, const struct control_result *result) {
-  struct srwv_call *call = (struct srwv_call *)request;
+  struct srwv_call *call = srwv_call_of(request);
   struct srwv_describe_topic_response *response = call->response;
   const struct topic *topic = call->topics.items->topic;
   const struct broker_list *brokers = brokers_list(request);
@@ -163,7 +163,7 @@ static void trim_query(struct srwv_call *call, int64_t before_offset);
 
 /* An offset beyond the high watermark deletes all records. */
 static void trim_on_done(struct request *base, const struct control_result *result) {
-  struct srwv_call *call = (struct srwv_call *)base;
+  struct srwv_call *call = srwv_call_of(base);
   const struct srwv_delete_records_request *request = call->body;
   struct srwv_delete_records_response *response = call->response;
   if (result->status != CONTROL_OK) {

@@ -5,7 +5,7 @@
 #include "protocol/srwv/srwv.h"
 
 static void list_on_rows(struct request *base, const struct control_result *result) {
-  struct srwv_call *call = (struct srwv_call *)base;
+  struct srwv_call *call = srwv_call_of(base);
   struct srwv_list_transactions_response *response = call->response;
   if (result->status != CONTROL_OK) {
     srwv_fail_with(call, result);
@@ -49,7 +49,7 @@ static void describe_fill(struct srwv_call *call, const struct txn_description *
 }
 
 static void describe_on_rows(struct request *base, const struct control_result *result) {
-  struct srwv_call *call = (struct srwv_call *)base;
+  struct srwv_call *call = srwv_call_of(base);
   const struct srwv_describe_transactions_request *request = call->body;
   struct srwv_describe_transactions_response *response = call->response;
   if (result->status != CONTROL_OK) {

@@ -114,7 +114,7 @@ static void init_respond(struct srwv_call *call, const struct txn_producer *sess
 
 /* Bumping the epoch of an unknown transactional ID is reported as an invalid epoch. */
 static void init_on_begun(struct request *base, const struct control_result *result) {
-  struct srwv_call *call = (struct srwv_call *)base;
+  struct srwv_call *call = srwv_call_of(base);
   const struct srwv_init_producer_id_request *request = call->body;
   struct txn_producer session = {.transactional_id = request->transactional_id};
   enum srwv_error error = txn_error(call, result);
@@ -150,7 +150,7 @@ static void init_begin(struct srwv_call *call) {
 }
 
 static void init_on_bound_session(struct request *base, const struct control_result *result) {
-  struct srwv_call *call = (struct srwv_call *)base;
+  struct srwv_call *call = srwv_call_of(base);
   if (result->status != CONTROL_OK) {
     txn_respond(call, txn_error(call, result));
     return;
@@ -253,7 +253,7 @@ static void txn_check_partitions(struct srwv_call *call) {
 /* ------------------------------------------------------------------ AddPartitionsToTxn */
 
 static void add_partitions_on_begun(struct request *base, const struct control_result *result) {
-  struct srwv_call *call = (struct srwv_call *)base;
+  struct srwv_call *call = srwv_call_of(base);
   const struct srwv_add_partitions_to_txn_request *request = call->body;
   const struct txn_producer session = {request->transactional_id, request->producer_id,
                                        request->producer_epoch};
@@ -262,7 +262,7 @@ static void add_partitions_on_begun(struct request *base, const struct control_r
 
 /* The log tracks the partitions of a transaction, so this request only begins the transaction. */
 static void add_partitions_begin(struct request *base) {
-  struct srwv_call *call = (struct srwv_call *)base;
+  struct srwv_call *call = srwv_call_of(base);
   const struct srwv_add_partitions_to_txn_request *request = call->body;
   const struct txn_producer session = {request->transactional_id, request->producer_id,
                                        request->producer_epoch};
@@ -280,7 +280,7 @@ static void add_partitions_begin(struct request *base) {
 
 /* Auto-creates missing topics, as Produce would. */
 static void add_partitions_on_topics(struct request *request) {
-  srwv_create_missing((struct srwv_call *)request, add_partitions_begin);
+  srwv_create_missing(srwv_call_of(request), add_partitions_begin);
 }
 
 void srwv_handle_add_partitions_to_txn(struct srwv_call *call) {
@@ -300,7 +300,7 @@ void srwv_handle_add_partitions_to_txn(struct srwv_call *call) {
 /* ------------------------------------------------------------------ AddOffsetsToTxn */
 
 static void add_offsets_on_begun(struct request *base, const struct control_result *result) {
-  struct srwv_call *call = (struct srwv_call *)base;
+  struct srwv_call *call = srwv_call_of(base);
   const struct srwv_add_offsets_to_txn_request *request = call->body;
   const struct txn_producer session = {request->transactional_id, request->producer_id,
                                        request->producer_epoch};
@@ -333,7 +333,7 @@ static struct srwv_binding *txn_commit_binding(const struct srwv_call *call) {
 }
 
 static void txn_commit_on_done(struct request *request, const struct control_result *result) {
-  struct srwv_call *call = (struct srwv_call *)request;
+  struct srwv_call *call = srwv_call_of(request);
   struct srwv_binding *binding = txn_commit_binding(call);
   if (binding && result->status == CONTROL_OK) binding->is_open = true;
   parked_end(request->state);
@@ -341,7 +341,7 @@ static void txn_commit_on_done(struct request *request, const struct control_res
 }
 
 static void txn_commit_query(struct request *base) {
-  const struct srwv_call *call = (struct srwv_call *)base;
+  const struct srwv_call *call = srwv_call_of(base);
   const struct srwv_txn_offset_commit_request *request = call->body;
   const struct txn_producer session = {request->transactional_id, request->producer_id,
                                        request->producer_epoch};
@@ -351,7 +351,7 @@ static void txn_commit_query(struct request *base) {
 }
 
 static void txn_commit_on_cancelled(struct request *request, enum classic_status status) {
-  txn_respond_partitions((struct srwv_call *)request, srwv_group_error(status));
+  txn_respond_partitions(srwv_call_of(request), srwv_group_error(status));
 }
 
 static enum srwv_error txn_commit_check(
@@ -361,7 +361,7 @@ static enum srwv_error txn_commit_check(
 }
 
 static void txn_commit_on_topics(struct request *base) {
-  struct srwv_call *call = (struct srwv_call *)base;
+  struct srwv_call *call = srwv_call_of(base);
   const struct srwv_txn_offset_commit_request *request = call->body;
   txn_partitions *response = call->response;
   struct group_offsets *commit = arena_allocate_zeroed(&call->request.arena, sizeof *commit);
@@ -403,7 +403,7 @@ void srwv_handle_txn_offset_commit(struct srwv_call *call) {
 
 /* Ending a transaction that never began succeeds. */
 static void end_on_done(struct request *base, const struct control_result *result) {
-  struct srwv_call *call = (struct srwv_call *)base;
+  struct srwv_call *call = srwv_call_of(base);
   bool is_empty = result->status == CONTROL_REJECTED &&
                   db_error_code_of(slice_text(result->code)) == DB_ERROR_TRANSACTION_NOT_BEGUN;
   txn_respond(call, is_empty ? SRWV_NONE : txn_error(call, result));

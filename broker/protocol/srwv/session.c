@@ -98,13 +98,13 @@ static void srwv_handle(struct srwv_call *call) {
 }
 
 struct srwv_wait {
-  struct table_wait wait; /* first */
+  struct table_wait wait;
   struct srwv_call *call;
   void (*on_done)(struct srwv_call *call);
 };
 
 static void srwv_on_known(struct table_wait *table_wait) {
-  struct srwv_wait *wait = (struct srwv_wait *)table_wait;
+  struct srwv_wait *wait = container_of(table_wait, struct srwv_wait, wait);
   wait->on_done(wait->call);
 }
 
@@ -116,7 +116,7 @@ struct table_wait *srwv_resume_later(struct srwv_call *call,
 }
 
 static void srwv_on_access(struct request *request, const struct access_result *result) {
-  struct srwv_call *call = (struct srwv_call *)request;
+  struct srwv_call *call = srwv_call_of(request);
   bool is_group = call->opcode->access == SRWV_FOR_GROUPS;
   switch (result->outcome) {
     case ACCESS_GRANTED:
@@ -152,7 +152,7 @@ static void srwv_dispatch(struct srwv_call *call) {
 /* ------------------------------------------------------------------ compressed requests */
 
 static struct srwv_call *srwv_call_of_job(struct worker_job *job) {
-  return (struct srwv_call *)((char *)job - offsetof(struct srwv_call, request.job));
+  return srwv_call_of(request_of_job(job));
 }
 
 /* Leaves call->plain empty if the payload is too large or corrupt. */
@@ -190,7 +190,7 @@ static void srwv_begin(struct client *client) {
     return;
   }
   size_t memory = client->expected.memory;
-  struct srwv_call *call = (struct srwv_call *)request_begin(client, sizeof *call);
+  struct srwv_call *call = srwv_call_of(request_begin(client, sizeof *call));
   /* The length was validated when the header was peeked. */
   bool is_valid = srwv_frame_read_header(connection_input(client->connection).data, &call->header);
   (void)is_valid;
@@ -202,7 +202,7 @@ static void srwv_begin(struct client *client) {
     srwv_dispatch(call);
     return;
   }
-  ((struct srwv_client *)client)->takes_compressed = true;
+  container_of(client, struct srwv_client, base)->takes_compressed = true;
   call->request.job.run = srwv_run_decompress;
   call->request.job.done = srwv_on_decompressed;
   if (memory > SRWV_LARGE_BYTES) {
@@ -218,7 +218,7 @@ static void srwv_begin(struct client *client) {
 /* ------------------------------------------------------------------ responses */
 
 bool srwv_compresses(const struct client *client) {
-  const struct srwv_client *own = (const struct srwv_client *)client;
+  const struct srwv_client *own = container_of(client, struct srwv_client, base);
   unsigned mode = client->front_end->services.config->srwv_compression;
   return mode == CONFIG_SRWV_ALWAYS || (mode == CONFIG_SRWV_ON_DEMAND && own->takes_compressed);
 }
@@ -366,7 +366,7 @@ void srwv_fail(struct srwv_call *call, enum srwv_error error, const char *format
 /* ------------------------------------------------------------------ protocol interface */
 
 static void srwv_free_request(struct request *request) {
-  struct srwv_call *call = (struct srwv_call *)request;
+  struct srwv_call *call = srwv_call_of(request);
   if (call->on_free) call->on_free(call);
   topic_set_release(&call->topics);
   buffer_release(&call->bytes);
@@ -374,8 +374,8 @@ static void srwv_free_request(struct request *request) {
 }
 
 static void srwv_free_client(struct client *client) {
-  srwv_end_fetchers((struct srwv_client *)client);
-  srwv_bind((struct srwv_client *)client, &(struct txn_producer){0});
+  srwv_end_fetchers(container_of(client, struct srwv_client, base));
+  srwv_bind(container_of(client, struct srwv_client, base), &(struct txn_producer){0});
 }
 
 static const struct notification_handler srwv_notifications[] = {{"group ", parked_on_notification},

@@ -92,8 +92,13 @@ struct srwv_call {
   const char *error_text;
 };
 
+static inline struct srwv_call *srwv_call_of(struct request *request) {
+  return container_of(request, struct srwv_call, request);
+}
+
 static inline struct srwv_client *srwv_client_of(const struct srwv_call *call) {
-  return (struct srwv_client *)call->request.client;
+  struct client *client = call->request.client;
+  return client ? container_of(client, struct srwv_client, base) : NULL;
 }
 
 /* Returns the decompressed payload. */

@@ -7,7 +7,7 @@
 
 static int srwv_creation_error(struct request *request, const struct control_result *result) {
   const char *text;
-  return (int)srwv_error_of((struct srwv_call *)request, result, &text);
+  return (int)srwv_error_of(srwv_call_of(request), result, &text);
 }
 
 bool srwv_authorize(struct srwv_call *call, enum resource resource, struct slice name) {
@@ -38,7 +38,7 @@ const char *srwv_topic_error_message(int error) {
 }
 
 static void srwv_take_topic(struct request *request) {
-  struct srwv_call *call = (struct srwv_call *)request;
+  struct srwv_call *call = srwv_call_of(request);
   struct topic_set_item *item = call->topics.items;
   if (item->error == SRWV_NONE && call->needs_partition &&
       (call->partition < 0 || call->partition >= item->topic->partition_count)) {
@@ -65,7 +65,7 @@ void srwv_create_missing(struct srwv_call *call, void (*on_done)(struct request 
 }
 
 static void srwv_take_or_create(struct request *request) {
-  srwv_create_missing((struct srwv_call *)request, srwv_take_topic);
+  srwv_create_missing(srwv_call_of(request), srwv_take_topic);
 }
 
 void srwv_begin_topics(struct srwv_call *call, int32_t count) {
@@ -101,7 +101,7 @@ void srwv_find_partition(struct srwv_call *call, struct slice name, int32_t part
 }
 
 static void srwv_take_list(struct request *request, const struct control_result *result) {
-  struct srwv_call *call = (struct srwv_call *)request;
+  struct srwv_call *call = srwv_call_of(request);
   if (result->status != CONTROL_OK) {
     srwv_fail_with(call, result);
     return;

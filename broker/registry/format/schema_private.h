@@ -3,6 +3,7 @@
 #define PGCURSUS_REGISTRY_FORMAT_SCHEMA_PRIVATE_H
 
 #include "base/arena.h"
+#include "base/container_of.h"
 #include "registry/format/comparison.h"
 #include "registry/format/conversion.h"
 #include "registry/format/schema.h"

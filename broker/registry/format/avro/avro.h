@@ -77,6 +77,10 @@ struct avro_schema {
   const struct avro_type *top;
 };
 
+static inline const struct avro_schema *avro_schema_of(const struct schema *schema) {
+  return container_of(schema, struct avro_schema, base);
+}
+
 /* Arguments for "%s%.*s" that print a type in messages. */
 #define AVRO_PRINT(type) avro_kind_prefix((type)->kind), SLICE_PRINT((type)->name)
 const char *avro_kind_prefix(enum avro_kind kind);

@@ -177,7 +177,7 @@ static bool decode_value(struct conversion *conversion, const struct avro_type *
 /* NOLINTEND(misc-no-recursion) */
 
 bool avro_decode(struct conversion *conversion, const struct payload *payload) {
-  const struct avro_type *top = ((const struct avro_schema *)conversion->schema)->top;
+  const struct avro_type *top = avro_schema_of(conversion->schema)->top;
   if (top->kind == AVRO_BYTES) { /* Confluent's serializers write no length at the top level */
     write_bytes(&conversion->out, top, payload->data);
     return true;

@@ -58,7 +58,7 @@ static void write_children(struct buffer *out, struct type_queue *queue,
 void avro_write_description(const struct schema *schema, struct buffer *out) {
   struct type_queue queue = {.end = 1};
   buffer_append_text(out, "{\"nodes\":[");
-  write_node(out, &queue, ((const struct avro_schema *)schema)->top, NULL);
+  write_node(out, &queue, avro_schema_of(schema)->top, NULL);
   for (const struct queued_type *entry = queue.first; entry; entry = entry->hh.next)
     write_children(out, &queue, entry->type);
   buffer_append_text(out, "]}");

@@ -32,8 +32,7 @@ static void put_bytes(struct conversion *conversion, struct slice bytes) {
 /* Writes a value of the type bytes. Confluent's serializers write no length at the top level. */
 static void put_bytes_value(struct conversion *conversion, const struct avro_type *type,
                             struct slice bytes) {
-  if (type != ((const struct avro_schema *)conversion->schema)->top)
-    put_long(conversion, (int64_t)bytes.length);
+  if (type != avro_schema_of(conversion->schema)->top) put_long(conversion, (int64_t)bytes.length);
   buffer_append_slice(&conversion->out, bytes);
 }
 
@@ -305,7 +304,7 @@ static bool encode_value(struct conversion *conversion, const struct avro_type *
 /* NOLINTEND(misc-no-recursion) */
 
 bool avro_encode(struct conversion *conversion, struct slice message, struct slice json) {
-  const struct avro_type *top = ((const struct avro_schema *)conversion->schema)->top;
+  const struct avro_type *top = avro_schema_of(conversion->schema)->top;
   (void)message;
   return encode_value(conversion, top, (struct input){.text = json});
 }

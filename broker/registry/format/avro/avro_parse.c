@@ -383,7 +383,7 @@ bool avro_parse(struct schema *schema, const struct schema_source *source) {
   parser.is_import_used = arena_allocate_zeroed(&schema->arena, source->import_count + 1);
   struct json_object *value = json_parse(schema, source, source->text);
   const struct avro_type *top = value ? parse_type(&parser, value, slice_of(NULL, 0)) : NULL;
-  ((struct avro_schema *)schema)->top = top;
+  container_of(schema, struct avro_schema, base)->top = top;
   HASH_CLEAR(hh, parser.named);
   return top != NULL;
 }

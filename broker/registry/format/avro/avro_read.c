@@ -173,9 +173,9 @@ static bool types_fit(struct comparison *comparison, const struct avro_type *rea
 }
 
 bool avro_reads(struct comparison *comparison) {
-  const struct avro_type *top = ((const struct avro_schema *)comparison->reader)->top;
+  const struct avro_type *top = avro_schema_of(comparison->reader)->top;
   size_t mark = comparison_enter(comparison, "", schema_simple_name(top->name));
-  bool fits = types_fit(comparison, top, ((const struct avro_schema *)comparison->writer)->top);
+  bool fits = types_fit(comparison, top, avro_schema_of(comparison->writer)->top);
   comparison_leave(comparison, mark);
   return fits;
 }

@@ -118,10 +118,10 @@ static void write_type(struct writer *writer, const struct avro_type *type, stru
 
 void avro_write_resolved(const struct schema *schema, struct buffer *out) {
   struct writer writer = {.out = out, .resolved_depth = MAX_RESOLVED_DEPTH};
-  write_type(&writer, ((const struct avro_schema *)schema)->top, slice_of(NULL, 0));
+  write_type(&writer, avro_schema_of(schema)->top, slice_of(NULL, 0));
 }
 
 void avro_write_normal(const struct schema *schema, struct buffer *out) {
   struct writer writer = {.out = out};
-  write_type(&writer, ((const struct avro_schema *)schema)->top, slice_of(NULL, 0));
+  write_type(&writer, avro_schema_of(schema)->top, slice_of(NULL, 0));
 }

@@ -464,7 +464,7 @@ static bool parse_references(struct parser *parser) {
 }
 
 static bool parse_text(struct schema *schema, const struct schema_source *source) {
-  struct json_schema_text *text = (struct json_schema_text *)schema;
+  struct json_schema_text *text = container_of(schema, struct json_schema_text, base);
   struct parser parser = {.arena = &schema->arena};
   struct json_location top;
   bool is_parsed = false;
@@ -481,7 +481,7 @@ static bool parse_text(struct schema *schema, const struct schema_source *source
 }
 
 static void write_normal(const struct schema *schema, struct buffer *out) {
-  json_write_sorted(out, ((const struct json_schema_text *)schema)->value);
+  json_write_sorted(out, container_of(schema, struct json_schema_text, base)->value);
 }
 
 const struct schema_language json_schema_language = {

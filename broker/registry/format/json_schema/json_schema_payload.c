@@ -282,7 +282,8 @@ bool json_schema_encode(struct conversion *conversion, struct slice message, str
   struct json_object *value = json_scan_is_null(json) ? NULL : json_parse(&owner, &source, json);
   bool is_valid =
       value || json_scan_is_null(json)
-          ? check(conversion, ((const struct json_schema_text *)conversion->schema)->top, value)
+          ? check(conversion, container_of(conversion->schema, struct json_schema_text, base)->top,
+                  value)
           : conversion_fail(conversion, "the value is too large, or has an integer beyond 64 bits");
   buffer_append_slice(&conversion->out, json);
   json_free(&owner);

@@ -71,7 +71,7 @@ static bool parse_text(struct proto_schema *schema, const struct schema_source *
 /* A descriptor can express things that .proto syntax cannot, so it is converted to text and parsed
  * again. */
 static bool parse(struct schema *schema, const struct schema_source *source) {
-  struct proto_schema *result = (struct proto_schema *)schema;
+  struct proto_schema *result = container_of(schema, struct proto_schema, base);
   if (!parse_text(result, source, source->text)) return false;
   if (!result->file->was_serialized) return true;
   struct buffer text = {0};

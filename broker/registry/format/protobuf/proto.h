@@ -109,6 +109,10 @@ struct proto_message {
   struct proto_field **by_number; /* the fields, sorted */
 };
 
+static inline const struct proto_message *proto_message_of(const struct proto_type *type) {
+  return container_of(type, struct proto_message, base);
+}
+
 struct proto_value {
   struct slice name;
   int32_t number;
@@ -120,6 +124,10 @@ struct proto_enum {
   struct proto_list values, reserved_ranges, reserved_names;
   struct proto_options options;
 };
+
+static inline const struct proto_enum *proto_enum_of(const struct proto_type *type) {
+  return container_of(type, struct proto_enum, base);
+}
 
 struct proto_method {
   struct slice name, input, output;
@@ -152,6 +160,10 @@ struct proto_schema {
   struct proto_list extensions; /* sorted by number, then extendee */
   struct name_index extension_index;
 };
+
+static inline const struct proto_schema *proto_schema_of(const struct schema *schema) {
+  return container_of(schema, struct proto_schema, base);
+}
 
 extern const char *const proto_kind_names[PROTO_KINDS]; /* NULL for named types */
 

@@ -67,7 +67,7 @@ static bool take_entry(struct conversion *conversion, struct cursor *data,
 
 static const struct proto_value *find_enum_value(struct conversion *conversion,
                                                  const struct proto_field *field, uint64_t bits) {
-  const struct proto_list *values = &((const struct proto_enum *)field->type)->values;
+  const struct proto_list *values = &proto_enum_of(field->type)->values;
   for (uint32_t i = 0; i < values->count && conversion_step(conversion, i % 16 == 15); i++) {
     const struct proto_value *value = values->items[i];
     if (value->number == (int32_t)bits) return value;
@@ -85,8 +85,8 @@ static bool is_undefined(struct conversion *conversion, const struct proto_field
 /* Ignores an unknown field, and one with the wrong wire type. */
 static void add_entry(struct conversion *conversion, struct fields *fields,
                       const struct proto_entry *entry) {
-  const struct proto_field *field = proto_find_number(
-      (const struct proto_schema *)conversion->schema, fields->message, entry->number);
+  const struct proto_field *field =
+      proto_find_number(proto_schema_of(conversion->schema), fields->message, entry->number);
   if (field == NULL) return;
   enum proto_wire wire =
       field->kind == PROTO_GROUP ? PROTO_START_GROUP : proto_wire_of(field->kind);
@@ -213,7 +213,7 @@ static bool write_number(struct conversion *conversion, const struct proto_field
 static bool write_single(struct conversion *conversion, const struct proto_field *field,
                          struct occurrences found) {
   if (proto_is_message(field))
-    return write_message(conversion, (const struct proto_message *)field->type, found);
+    return write_message(conversion, proto_message_of(field->type), found);
   if (found.count == 0) {
     proto_write_default(&conversion->out, field);
     return conversion_step(conversion, 1);
@@ -238,7 +238,7 @@ static bool write_packed(struct conversion *conversion, const struct occurrence 
 }
 
 static bool write_map_entry(struct conversion *conversion, struct occurrence *entry) {
-  struct fields fields = {.message = (const struct proto_message *)entry->field->type};
+  struct fields fields = {.message = proto_message_of(entry->field->type)};
   const struct proto_field *key = fields.message->by_number[0],
                            *value = fields.message->by_number[1];
   const char *quote = key->kind == PROTO_STRING ? "" : "\"";
@@ -346,8 +346,7 @@ static bool write_any(struct conversion *conversion, const struct fields *any) {
   if (url.length == 0 && value.bytes.length == 0) return true;
   buffer_append_text(out, "\"@type\":");
   if (!scalar_write_string(conversion, url)) return false;
-  struct fields fields = {.message =
-                              proto_find_url((const struct proto_schema *)conversion->schema, url)};
+  struct fields fields = {.message = proto_find_url(proto_schema_of(conversion->schema), url)};
   if (fields.message == NULL || proto_well_known_form(fields.message)) {
     buffer_append_text(out, ",\"value\":");
     if (fields.message)
@@ -390,8 +389,7 @@ static bool write_message(struct conversion *conversion, const struct proto_mess
  * after their count. A count of 0 stands for the first message. Returns NULL on failure. */
 static const struct proto_message *take_indexes(struct conversion *conversion,
                                                 struct cursor *data) {
-  const struct proto_list *level =
-      &((const struct proto_schema *)conversion->schema)->file->messages;
+  const struct proto_list *level = &proto_schema_of(conversion->schema)->file->messages;
   const struct proto_message *message = NULL;
   int64_t count = zigzag_decode(varint_take(data));
   for (int64_t i = 0; i == 0 || i < count; i++) {

@@ -76,7 +76,7 @@ const char *proto_well_known_form(const struct proto_message *message) {
 
 bool proto_is_map(const struct proto_field *field) {
   if (field->label != PROTO_REPEATED || field->kind != PROTO_MESSAGE) return false;
-  const struct proto_message *entry = (const struct proto_message *)field->type;
+  const struct proto_message *entry = proto_message_of(field->type);
   if (!entry->is_map_entry || entry->fields.count != 2) return false;
   /* A serialized descriptor can mark any message as an entry. */
   const struct proto_field *key = entry->by_number[0], *value = entry->by_number[1];
@@ -88,7 +88,7 @@ const struct proto_message *proto_find_url(const struct proto_schema *schema, st
   const uint8_t *slash = url.length ? memrchr(url.data, '/', url.length) : NULL;
   if (slash) url = slice_of(slash + 1, (size_t)(url.data + url.length - slash - 1));
   const struct proto_type *type = name_index_find(&schema->types, url);
-  return type && !type->is_enum ? (const struct proto_message *)type : NULL;
+  return type && !type->is_enum ? proto_message_of(type) : NULL;
 }
 
 /* ------------------------------------------------------------------ default values */
@@ -140,7 +140,7 @@ void proto_write_default(struct buffer *out, const struct proto_field *field) {
   if (field->label == PROTO_REPEATED) {
     buffer_append_text(out, proto_is_map(field) ? "{}" : "[]");
   } else if (field->kind == PROTO_ENUM) {
-    const struct proto_value *first = ((const struct proto_enum *)field->type)->values.items[0];
+    const struct proto_value *first = proto_enum_of(field->type)->values.items[0];
     proto_write_enum_value(out, field->type, is_declared ? value : first->name);
   } else if (field->kind == PROTO_STRING) {
     write_string_default(out, value);
@@ -303,7 +303,7 @@ static const struct queued_type *write_types(struct describer *describer,
 static void write_names_for_any(struct describer *describer, struct buffer *out) {
   const struct name_index *types = &describer->schema->types;
   for (size_t i = 0; i < types->count; i++) {
-    const struct proto_type *type = (const struct proto_type *)types->names[i];
+    const struct proto_type *type = container_of(types->names[i], struct proto_type, full_name);
     if (type->is_enum || slice_equals_text(type->file->path, "google/protobuf/descriptor.proto"))
       continue;
     write_comma(out);
@@ -313,7 +313,7 @@ static void write_names_for_any(struct describer *describer, struct buffer *out)
 }
 
 void proto_write_description(const struct schema *schema, struct buffer *out) {
-  struct describer describer = {.schema = (const struct proto_schema *)schema, .out = out};
+  struct describer describer = {.schema = proto_schema_of(schema), .out = out};
   const struct proto_list *extensions = &describer.schema->extensions;
   if (extensions->count) {
     size_t size = extensions->count * sizeof(void *);

@@ -237,7 +237,7 @@ bool proto_parse_file(struct arena *arena, const struct schema_source *source, s
 
 void proto_write_serialized(const struct schema *schema, struct buffer *out) {
   struct buffer bytes = {0};
-  write_struct(&file_layout, ((const struct proto_schema *)schema)->file, &bytes);
+  write_struct(&file_layout, proto_schema_of(schema)->file, &bytes);
   size_t length = (bytes.length + 2) / 3 * 4;
   EVP_EncodeBlock(buffer_reserve(out, length + 1), bytes.data, (int)bytes.length); /* and a NUL */
   (void)buffer_extend(out, length);

@@ -26,7 +26,7 @@ static bool encode_message(struct conversion *conversion, const struct proto_mes
                            struct slice json);
 
 static const struct proto_schema *schema_of(const struct conversion *conversion) {
-  return (const struct proto_schema *)conversion->schema;
+  return proto_schema_of(conversion->schema);
 }
 
 static void put_tag(struct conversion *conversion, const struct proto_field *field,
@@ -55,7 +55,7 @@ static bool is_null_value(const struct proto_field *field) {
 
 static bool read_enum(struct conversion *conversion, const struct proto_field *field,
                       struct slice json, uint64_t *bits) {
-  const struct proto_list *values = &((const struct proto_enum *)field->type)->values;
+  const struct proto_list *values = &proto_enum_of(field->type)->values;
   *bits = 0;
   if (json_scan_is_null(json) && is_null_value(field)) return true;
   if (json.data[0] != '"') return scalar_read_integer(conversion, json, INT32_MIN, INT32_MAX, bits);
@@ -97,7 +97,7 @@ static bool encode_single(struct conversion *conversion, const struct proto_fiel
   if (!conversion_step(conversion, 4 + json.length / SCANNED_BYTES_PER_STEP)) return false;
   if (proto_is_message(field)) {
     if (field->kind == PROTO_GROUP) put_tag(conversion, field, PROTO_START_GROUP);
-    if (!encode_message(conversion, (const struct proto_message *)field->type, json)) return false;
+    if (!encode_message(conversion, proto_message_of(field->type), json)) return false;
     if (field->kind == PROTO_GROUP)
       put_tag(conversion, field, PROTO_END_GROUP);
     else
@@ -119,7 +119,7 @@ static bool encode_single(struct conversion *conversion, const struct proto_fiel
 
 static bool encode_map(struct conversion *conversion, const struct proto_field *field,
                        struct slice json) {
-  struct proto_field *const *entry = ((const struct proto_message *)field->type)->by_number;
+  struct proto_field *const *entry = proto_message_of(field->type)->by_number;
   if (json.data[0] != '{') return conversion_expected(conversion, "an object", json);
   struct json_scan scan = json_scan_open(json);
   struct slice key, value;

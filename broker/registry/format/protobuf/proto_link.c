@@ -152,9 +152,10 @@ static bool has_name_of(struct linker *linker, const struct proto_field *field,
 static bool own_types(struct linker *linker, struct slice scope, const struct proto_list *fields) {
   for (uint32_t i = 0; i < fields->count; i++) {
     struct proto_field *field = fields->items[i];
-    struct proto_message *type = (struct proto_message *)field->type;
-    bool is_own = type && !type->base.is_enum &&
-                  (type->is_map_entry || field->kind == PROTO_GROUP) &&
+    bool is_message = field->type && !field->type->is_enum;
+    struct proto_message *type =
+        is_message ? container_of(field->type, struct proto_message, base) : NULL;
+    bool is_own = type && (type->is_map_entry || field->kind == PROTO_GROUP) &&
                   slice_equals(schema_namespace(type->base.full_name), scope) &&
                   has_name_of(linker, field, field->type);
     if (field->kind == PROTO_GROUP && (!is_own || type->is_owned))

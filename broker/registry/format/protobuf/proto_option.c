@@ -42,7 +42,7 @@ const struct proto_message *proto_options_type(const struct proto_schema *schema
   char full[64];
   int length = snprintf(full, sizeof full, "google.protobuf.%s", name);
   const struct proto_type *type = name_index_find(&schema->types, slice_of(full, (size_t)length));
-  return type && !type->is_enum ? (const struct proto_message *)type : NULL;
+  return type && !type->is_enum ? proto_message_of(type) : NULL;
 }
 
 int proto_compare_numbers(const void *a, const void *b) {
@@ -102,7 +102,7 @@ static bool put_message(struct reader *reader, struct proto_scanner *scan,
   struct buffer members = {0};
   bool is_complete = proto_accept(scan, "{");
   while (is_complete && !proto_accept(scan, "}")) {
-    is_complete = put_member(reader, scan, (const struct proto_message *)field->type, &members);
+    is_complete = put_member(reader, scan, proto_message_of(field->type), &members);
     (void)(proto_accept(scan, ",") || proto_accept(scan, ";"));
   }
   if (is_complete) proto_put_bytes(out, (uint32_t)field->number, buffer_slice(&members));
@@ -144,7 +144,7 @@ static bool take_number(struct proto_scanner *scan, const struct proto_field *fi
 
 static bool take_enum_value(struct proto_scanner *scan, const struct proto_field *field,
                             uint64_t *bits) {
-  const struct proto_list *values = &((const struct proto_enum *)field->type)->values;
+  const struct proto_list *values = &proto_enum_of(field->type)->values;
   for (uint32_t i = 0; i < values->count; i++) {
     const struct proto_value *value = values->items[i];
     *bits = (uint64_t)(int64_t)value->number;
@@ -214,8 +214,7 @@ static bool put_option(struct reader *reader, const struct proto_message *messag
   if (field->kind != PROTO_MESSAGE || reader->depth == PROTO_MAX_VALUE_DEPTH) return false;
   struct buffer inner = {0};
   reader->depth++;
-  bool is_known =
-      put_option(reader, (const struct proto_message *)field->type, name, value, &inner);
+  bool is_known = put_option(reader, proto_message_of(field->type), name, value, &inner);
   reader->depth--;
   if (is_known) proto_put_bytes(out, (uint32_t)field->number, buffer_slice(&inner));
   buffer_release(&inner);
@@ -263,8 +262,7 @@ static void put_field(struct reader *reader, const struct proto_field *field,
     } else {
       buffer_append_slice(&whole, entries[i].bytes);
       if (!is_repeated && i + 1 < count) continue;
-      put_in_order(reader, (const struct proto_message *)field->type, buffer_slice(&whole),
-                   &ordered);
+      put_in_order(reader, proto_message_of(field->type), buffer_slice(&whole), &ordered);
       proto_put_bytes(out, (uint32_t)field->number, buffer_slice(&ordered));
       buffer_cut(&whole, 0);
       buffer_cut(&ordered, 0);
@@ -411,9 +409,9 @@ static void read_services(struct reader *reader, const struct proto_list *servic
 static void read_imported_defaults(struct reader *reader) {
   const struct name_index *types = &reader->schema->types;
   for (size_t i = 0; i < types->count; i++) {
-    const struct proto_type *type = (const struct proto_type *)types->names[i];
+    const struct proto_type *type = container_of(types->names[i], struct proto_type, full_name);
     if (type->is_enum || type->file == reader->schema->file) continue;
-    const struct proto_list *fields = &((const struct proto_message *)type)->fields;
+    const struct proto_list *fields = &proto_message_of(type)->fields;
     for (uint32_t j = 0; j < fields->count; j++) read_field_words(reader, fields->items[j]);
   }
 }

@@ -18,8 +18,9 @@ static const enum family families[PROTO_KINDS] = {
 static bool messages_fit(struct comparison *comparison, const void *reader, const void *writer);
 
 static const struct proto_message *map_entry(const struct proto_field *field) {
-  const struct proto_message *entry = (const struct proto_message *)field->type;
-  return field->kind == PROTO_MESSAGE && entry->is_map_entry ? entry : NULL;
+  if (field->kind != PROTO_MESSAGE) return NULL;
+  const struct proto_message *entry = proto_message_of(field->type);
+  return entry->is_map_entry ? entry : NULL;
 }
 
 static enum family family_of(const struct proto_field *field) {
@@ -171,7 +172,7 @@ static bool fields_fit(struct comparison *comparison, const struct proto_message
  * `scope` is the reader's enclosing name. */
 static bool definitions_fit(struct comparison *comparison, struct slice scope,
                             const struct proto_list *written) {
-  const struct proto_schema *schema = (const struct proto_schema *)comparison->reader;
+  const struct proto_schema *schema = proto_schema_of(comparison->reader);
   bool fits = true;
   for (uint32_t i = 0; i < written->count; i++) {
     const struct proto_message *writer = written->items[i];
@@ -201,10 +202,10 @@ static bool messages_fit(struct comparison *comparison, const void *reader_messa
 static const struct proto_field *find_field(struct comparison *comparison,
                                             const struct schema *base,
                                             const struct proto_type *extended, int32_t number) {
-  const struct proto_schema *schema = (const struct proto_schema *)base;
+  const struct proto_schema *schema = proto_schema_of(base);
   const struct proto_type *type = name_index_find(&schema->types, extended->full_name);
   if (!type || type->is_enum) return NULL;
-  const struct proto_field *field = find_number((const struct proto_message *)type, number);
+  const struct proto_field *field = find_number(proto_message_of(type), number);
   for (uint32_t i = 0; !field && i < schema->extensions.count && comparison_step(comparison); i++) {
     const struct proto_field *extension = schema->extensions.items[i];
     if (extension->extended == type && extension->number == number) field = extension;
@@ -215,7 +216,7 @@ static const struct proto_field *find_field(struct comparison *comparison,
 /* An extension is encoded like a field, so its number must keep a compatible type. Options extend
  * the descriptor messages, and do not appear in records. */
 static bool extensions_fit(struct comparison *comparison, const struct schema *schema) {
-  const struct proto_list *extensions = &((const struct proto_schema *)schema)->extensions;
+  const struct proto_list *extensions = &proto_schema_of(schema)->extensions;
   bool fits = true;
   for (uint32_t i = 0; i < extensions->count; i++) {
     const struct proto_field *extension = extensions->items[i];
@@ -235,8 +236,8 @@ static bool extensions_fit(struct comparison *comparison, const struct schema *s
 }
 
 bool proto_reads(struct comparison *comparison) {
-  const struct proto_file *reader = ((const struct proto_schema *)comparison->reader)->file;
-  const struct proto_file *writer = ((const struct proto_schema *)comparison->writer)->file;
+  const struct proto_file *reader = proto_schema_of(comparison->reader)->file;
+  const struct proto_file *writer = proto_schema_of(comparison->writer)->file;
   bool fits =
       slice_equals(reader->package, writer->package) ||
       comparison_mismatch(comparison, "the writer's package is \"%.*s\", the reader's \"%.*s\"",

@@ -64,7 +64,7 @@ static void write_fixed(struct buffer *out, int32_t kind, uint64_t bits) {
 }
 
 static void write_enum_value(struct buffer *out, const struct proto_field *field, int32_t number) {
-  const struct proto_list *values = &((const struct proto_enum *)field->type)->values;
+  const struct proto_list *values = &proto_enum_of(field->type)->values;
   for (uint32_t i = 0; i < values->count; i++) {
     const struct proto_value *value = values->items[i];
     if (value->number != number) continue;
@@ -97,7 +97,7 @@ void proto_write_value(const struct proto_schema *schema, struct buffer *out,
   switch (field->kind) {
     case PROTO_MESSAGE:
     case PROTO_GROUP:
-      write_members(schema, out, (const struct proto_message *)field->type, entry->bytes);
+      write_members(schema, out, proto_message_of(field->type), entry->bytes);
       break;
     case PROTO_STRING:
     case PROTO_BYTES:
@@ -203,8 +203,7 @@ static void write_label(struct writer *writer, const struct proto_field *field) 
 
 static void write_field(struct writer *writer, const struct proto_field *field) {
   struct buffer *out = writer->out;
-  const struct proto_message *own =
-      field->is_owner ? (const struct proto_message *)field->type : NULL;
+  const struct proto_message *own = field->is_owner ? proto_message_of(field->type) : NULL;
   begin_line(writer);
   if (own && own->is_map_entry) {
     buffer_append_text(out, "map<");
@@ -269,7 +268,7 @@ static bool sorting_moves_messages(const struct proto_message *message) {
   for (uint32_t i = 0; i < message->fields.count; i++) {
     const struct proto_field *field = message->by_number[i];
     if (!field->is_owner || field->oneof) continue;
-    uint32_t index = ((const struct proto_message *)field->type)->index;
+    uint32_t index = proto_message_of(field->type)->index;
     if (index < last_written) return true;
     for (; next < index; next++)
       if (!((const struct proto_message *)message->messages.items[next])->is_owned)
@@ -290,7 +289,7 @@ static void write_fields(struct writer *writer, const struct proto_message *mess
         field->oneof && !field->is_proto3_optional ? message->oneofs.items[field->oneof - 1] : NULL;
     if (field->is_owner)
       write_messages_before(writer, &message->messages, next_message,
-                            ((const struct proto_message *)field->type)->index);
+                            proto_message_of(field->type)->index);
     if (!oneof)
       write_field(writer, field);
     else if (oneof->fields.items[0] == field)
@@ -416,7 +415,7 @@ static void write_imports(struct buffer *out, const struct proto_file *file) {
 }
 
 void proto_write_normal(const struct schema *schema, struct buffer *out) {
-  struct writer writer = {.schema = (const struct proto_schema *)schema, .out = out};
+  struct writer writer = {.schema = proto_schema_of(schema), .out = out};
   const struct proto_file *file = writer.schema->file;
   uint32_t next = 0;
   buffer_append_text(out, "syntax = ");
