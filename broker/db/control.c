@@ -1,6 +1,7 @@
 /* Runs control-plane calls on one small connection pool per isolation level. */
 #include "db/control.h"
 
+#include <assert.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <utlist.h>
@@ -128,6 +129,7 @@ static void control_choose_calls(struct control_batch *batch) {
 
 static void control_add_call(struct control_batch *batch, const struct control_statement *statement,
                              const struct db_parameter *parameters, PGresult **result) {
+  assert(batch->call_count < BATCH_CALLS_MAX);
   batch->results[batch->call_count] = result;
   batch->calls[batch->call_count++] = (struct db_call){
       .statement = (unsigned)(statement - first_statement), .parameters = parameters};
@@ -289,6 +291,7 @@ static void control_conclude_call(struct control_pool *pool, struct control_call
  * might lead to a new primary that lacks the data that caused the rejection. */
 static void control_confirm_rejection(struct control_batch *batch,
                                       const struct db_failure *failure) {
+  assert(batch->count == 1 && batch->error_code == NULL);
   batch->error_code = memory_copy_text(failure->message);
   batch->error_detail = memory_copy_text(failure->detail);
   batch->call_count = 0;

@@ -136,6 +136,7 @@ bool db_session_has_settings(const struct db_session *session, const struct db_s
 /* ------------------------------------------------------------------ batches */
 
 static void enqueue_batch(struct db_session *session, struct db_batch *batch, unsigned count) {
+  assert(session->state == DB_READY);
   db_batch_begin(batch, count);
   *session->tail = batch;
   session->tail = &batch->next;
@@ -144,6 +145,7 @@ static void enqueue_batch(struct db_session *session, struct db_batch *batch, un
 
 static struct db_batch *dequeue_batch(struct db_session *session) {
   struct db_batch *batch = session->head;
+  assert(batch != NULL && session->in_flight > 0);
   session->head = batch->next;
   if (session->head == NULL) session->tail = &session->head;
   session->in_flight--;
@@ -308,6 +310,7 @@ static void bulk_done(struct worker_job *job) {
   struct db_session *session = session_of_job(job);
   struct db_bulk *bulk = &session->bulk;
   struct db_batch *batch = bulk->batch;
+  assert(session->state == DB_BULK && batch == session->head);
   set_state(session, DB_READY);
   session->dispatching = true;
   session->unparsed = 0;
@@ -453,6 +456,7 @@ static void on_preamble_done(struct db_batch *batch, enum db_outcome outcome,
   struct preamble *preamble = container_of(batch, struct preamble, batch);
   struct db_session *session = preamble->session;
   struct db_batch *held = preamble->held;
+  assert(held != NULL);
   preamble->held = NULL;
   confirm_prepared(session, outcome == DB_ROLLED_BACK ? failure->call : UINT_MAX);
   if (outcome != DB_COMMITTED) {

@@ -1,5 +1,6 @@
 #include "log/wake.h"
 
+#include <assert.h>
 #include <stdlib.h>
 #include <uthash.h>
 #include <utlist.h>
@@ -37,6 +38,7 @@ void wake_free(struct wake *wake) {
 }
 
 void wake_add(struct wake *wake, struct wake_waiter *waiter, int64_t log_id, int32_t partition) {
+  assert(waiter->partition == NULL);
   struct wake_key key = {.log_id = log_id, .partition = partition};
   struct wake_partition *found;
   HASH_FIND(hh, wake->partitions, &key, sizeof key, found);

@@ -2,6 +2,7 @@
  * partitions that were reported since the last round began. */
 #include "log/watermarks.h"
 
+#include <assert.h>
 #include <ev.h>
 #include <stdlib.h>
 #include <uthash.h>
@@ -60,6 +61,7 @@ struct watermarks {
 };
 
 static void watermarks_send(struct watermarks *watermarks, unsigned statement) {
+  assert(db_connection_in_flight(watermarks->connection) == 0);
   watermarks->call = (struct db_call){.statement = statement, .parameters = watermarks->parameters};
   db_connection_send(watermarks->connection, &watermarks->batch, &watermarks->call, 1);
 }

@@ -1,5 +1,6 @@
 #include "server/client.h"
 
+#include <assert.h>
 #include <stdlib.h>
 #include <string.h>
 #include <utlist.h>
@@ -52,6 +53,7 @@ const char *client_peer(const struct client *client) {
 }
 
 static void client_free(struct client *client) {
+  assert(client->connection == NULL && client->requests == NULL && !client->is_processing);
   const struct protocol *protocol = client->front_end->protocol;
   if (protocol->free_client) protocol->free_client(client);
   identity_release(client->identity);
@@ -113,6 +115,7 @@ static void client_on_deadline(struct connection *connection, void *owner) {
 
 /* Sends a request's response and frees the request. False if the client was disconnected. */
 static bool client_respond(struct client *client, struct request *request) {
+  assert(request->is_finished && request->client == client);
   const char *error = request->cut_off;
   bool closes = request->closes_client;
   struct buffer response = request->output;
@@ -183,6 +186,7 @@ static enum client_step client_step(struct client *client) {
   unsigned working = client_count_working(client);
   bool is_beside = client->requests != NULL, is_busy = working > 0;
   if (connection == NULL || client->state >= CLIENT_PUSHED) return STEP_OVER;
+  assert(is_beside == (client->request_count > 0));
   if (connection_output_is_full(connection)) return STEP_WAITS_FOR_RESPONSE;
   if (client->front_end->is_draining)
     return is_beside ? STEP_WAITS_FOR_RESPONSE : STEP_WAITS_FOR_INPUT;
@@ -324,6 +328,7 @@ static void client_on_release(struct ev_loop *loop, ev_timer *timer, int events)
   (void)loop;
   (void)events;
   bool owes_drained = client->owes_drained;
+  assert(client->is_throttled);
   client->is_throttled = client->owes_drained = false;
   if (owes_drained) client_notify_drained(client);
   if (client->state < CLIENT_PUSHED) client_process(client);
@@ -365,6 +370,7 @@ void client_remove_push(struct client *client, struct client_push *push) {
 
 void client_take_over(struct request *request, struct client_push *push, int64_t write_timeout_ms) {
   struct client *client = request->client;
+  assert(client != NULL && client->pushes == NULL);
   DL_DELETE(client->requests, request);
   client->request_count--;
   request_free(request);
@@ -393,6 +399,7 @@ size_t client_pending(const struct client *client) {
 
 void client_end_take_over(struct client *client, struct buffer *bytes, int64_t grace_ms,
                           const char *reason) {
+  assert(client->state >= CLIENT_PUSHED);
   client->pushes = NULL;
   client->state = CLIENT_ENDING;
   connection_write(client->connection, bytes);
@@ -434,6 +441,7 @@ static void client_on_output_drained(struct connection *connection, void *owner)
 
 static void client_on_closed(struct connection *connection, void *owner, const char *reason) {
   struct client *client = owner;
+  assert(client->connection == connection);
   report_event(REPORT_DEBUG, "connection closed", "peer", connection_peer(connection), "reason",
                reason, NULL);
   DL_DELETE(client->front_end->clients, client);

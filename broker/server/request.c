@@ -1,5 +1,6 @@
 #include "server/request.h"
 
+#include <assert.h>
 #include <stdlib.h>
 #include <utlist.h>
 
@@ -20,6 +21,7 @@
 
 struct request *request_begin_detached(struct client *client, struct memory_account *account,
                                        size_t size) {
+  assert(size >= sizeof(struct request));
   struct front_end *front_end = client->front_end;
   struct request *request = memory_allocate_zeroed(1, size);
   request->client = client;
@@ -40,6 +42,7 @@ struct request *request_begin_detached(struct client *client, struct memory_acco
 }
 
 struct request *request_begin(struct client *client, size_t size) {
+  assert(client->is_processing && client->expected.is_known);
   struct request *request =
       request_begin_detached(client, connection_account(client->connection), size);
   request->order = client->expected.order;
@@ -217,6 +220,7 @@ void request_drop_rows(struct request *request, const PGresult *rows) {
 void request_free(struct request *request) {
   struct front_end *front_end = request->front_end;
   struct query *query;
+  assert(front_end->unfinished > 0);
   front_end->protocol->free_request(request);
   LL_FOREACH(request->queries, query) PQclear(query->rows);
   request_set_charge(request, 0);

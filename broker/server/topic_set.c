@@ -1,5 +1,6 @@
 #include "server/topic_set.h"
 
+#include <assert.h>
 #include <stddef.h>
 #include <stdlib.h>
 
@@ -66,6 +67,7 @@ static void topic_set_on_barrier(struct control_call *call, const struct control
 /* A client that retries a deletion treats "unknown topic" as success. For a deletion, that error is
  * therefore delayed until the synchronous standbys have replicated the deletion. */
 static void topic_set_finish_one(struct topic_set *set) {
+  assert(set->pending > 0);
   if (--set->pending > 0) return;
   for (unsigned i = 0; i < set->count && set->request->operation == OPERATION_DELETE_TOPIC; i++) {
     if (!topic_set_is_unknown(&set->items[i])) continue;
@@ -215,6 +217,7 @@ static void topic_set_on_other(struct topic_load *load, enum control_status stat
 
 static void topic_set_on_created(struct request *request, const struct control_result *result) {
   struct topic_set *set = request->state;
+  assert(set->pending < set->count);
   struct topic_set_item *item = &set->items[set->pending++];
   if (result->status == CONTROL_OK && PQntuples(result->rows) == 1) {
     item->topic = topic_from_row(result->rows, 0);
@@ -251,6 +254,7 @@ static void topic_set_create_next(struct topic_set *set) {
 }
 
 void topic_set_create_missing(struct topic_set *set, void (*on_done)(struct request *request)) {
+  assert(set->request->state == set);
   set->on_done = on_done;
   set->pending = 0;
   topic_set_create_next(set);

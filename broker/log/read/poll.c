@@ -1,5 +1,6 @@
 #include "log/read/poll.h"
 
+#include <assert.h>
 #include <ev.h>
 #include <stdlib.h>
 
@@ -46,6 +47,7 @@ static void read_poll_on_done(struct db_batch *batch, enum db_outcome outcome,
   struct read_poll *poll = container_of(batch, struct read_poll, batch);
   (void)outcome;
   (void)failure;
+  assert(poll->in_flight);
   poll->in_flight = false;
   db_queue_dispatch(poll->queue);
 }

@@ -1,6 +1,7 @@
 /* The compressed size says nothing about the work, so even a small batch goes to a worker. */
 #include "log/read/unpack.h"
 
+#include <assert.h>
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -83,6 +84,7 @@ static void unpack_on_done(struct worker_job *job) {
 
 void unpack_and_deliver(struct worker_pool *workers, struct read_request *request,
                         const struct read_result *result) {
+  assert(result->batch_count > 0);
   struct unpack *unpack =
       memory_allocate(sizeof *unpack + result->batch_count * sizeof *unpack->items);
   *unpack = (struct unpack){.job = {.run = unpack_run, .done = unpack_on_done},
