@@ -65,7 +65,7 @@ WERROR   ?= 0
 WARNINGS := -Wall -Wextra -Wformat=2 -Wconversion -Wshadow -Wstrict-prototypes -Wmissing-prototypes $(if $(filter 1,$(WERROR)),-Werror)
 DEFINES  := -D_GNU_SOURCE
 PG_CFLAGS := $(shell pkg-config --cflags libpq 2>/dev/null)
-INCLUDES := -Ibroker -Iclient -Iclient/cli -Iclient/lib -Itests/unit/support -I$(BUILD)/gen $(PG_CFLAGS)
+INCLUDES := -Ibench -Ibroker -Iclient -Iclient/cli -Iclient/lib -Itests/unit/support -I$(BUILD)/gen $(PG_CFLAGS)
 
 # _FORTIFY_SOURCE needs optimisation, and hides calls from AddressSanitizer. A packager's own level is kept.
 OPTIMIZED := $(filter-out -O0,$(lastword $(filter -O%,$(OPTIMIZE) $(CFLAGS))))

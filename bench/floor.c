@@ -19,7 +19,7 @@
 #include "db/server.h"
 #include "db/values.h"
 
-#include "cli/bench/filler.h"
+#include "load/filler.h"
 
 #define PARAMETERS 25
 #define KEY_LENGTH 9u

@@ -33,7 +33,7 @@
 #include "kafka_messages.h"
 #include "protocol/kafka/wire/record_batch.h"
 
-#include "cli/bench/filler.h"
+#include "load/filler.h"
 
 #define RECORD_BYTES 100
 #define BATCHES_AHEAD 20

@@ -2,7 +2,7 @@
 #ifndef PGCURSUS_BENCH_COMMANDS_H
 #define PGCURSUS_BENCH_COMMANDS_H
 
-#include "bench/bench.h"
+#include "bench.h"
 
 #define BENCH_STREAM_TOPIC_OPTION(values)                                                  \
   {                                                                                        \
@@ -10,6 +10,9 @@
         "Topic, created with event_sourcing if it does not exist. Default: bench-streams." \
   }
 
+int cmd_bench_publish(struct cli *cli, int argc, char **argv);
+int cmd_bench_consume(struct cli *cli, int argc, char **argv);
+int cmd_bench_latency(struct cli *cli, int argc, char **argv);
 int cmd_bench_transactions(struct cli *cli, int argc, char **argv);
 int cmd_bench_append_stream(struct cli *cli, int argc, char **argv);
 int cmd_bench_read_stream(struct cli *cli, int argc, char **argv);

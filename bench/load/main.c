@@ -1,9 +1,12 @@
-/* pgcursus-bench: the load generators that only `make bench` needs. It is not installed. It shares
- * the global options, the event loop and the report with `pgcursus bench`. */
+/* pgcursus-bench: the load generators of `make bench`. It is not installed. It shares the global
+ * options and the connection handling with `pgcursus`. */
 #include "base/version.h"
 #include "commands.h"
 
 const struct cli_command cli_commands[] = {
+    {NULL, "publish", "measure publish throughput", cmd_bench_publish},
+    {NULL, "consume", "measure consume throughput", cmd_bench_consume},
+    {NULL, "latency", "measure publish latency at a fixed rate", cmd_bench_latency},
     {NULL, "transactions", "measure CRS2 transactions", cmd_bench_transactions},
     {NULL, "append-stream", "measure appends to event streams", cmd_bench_append_stream},
     {NULL, "read-stream", "measure reads of a whole event stream", cmd_bench_read_stream},

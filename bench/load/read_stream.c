@@ -8,8 +8,8 @@
 
 #include "base/clock.h"
 #include "base/memory.h"
-#include "bench/scan.h"
 #include "commands.h"
+#include "scan.h"
 
 #define KEY_PREFIX "bench-read"
 

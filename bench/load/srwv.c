@@ -14,8 +14,8 @@
 #include "base/arena.h"
 #include "base/clock.h"
 #include "base/memory.h"
-#include "bench/filler.h"
 #include "commands.h"
+#include "filler.h"
 #include "protocol/srwv/wire/frame.h"
 #include "srwv_messages.h"
 
@@ -407,7 +407,8 @@ int cmd_bench_srwv(struct cli *cli, int argc, char **argv) {
       .command = "srwv",
       .synopsis = "publish|consume|latency [options]",
       .description =
-          "Runs the benchmarks of `pgcursus bench` over SRWV. consume stops at the end of the "
+          "Runs the benchmarks publish, consume and latency over SRWV. consume stops at the end of "
+          "the "
           "topic. latency measures the time from a publish to its push to a subscriber.",
       .examples = "  pgcursus-bench srwv publish -c 4 -s 10\n",
       .options = options,

@@ -5,6 +5,7 @@ import subprocess
 
 from harness import CLI, SLOWNESS, wait_until
 
+BENCH = CLI.with_name("pgcursus-bench")
 ENVIRONMENT = {k: v for k, v in os.environ.items() if not k.startswith("PGCURSUS_")}
 # No response arrives too late for the CLI. A test that needs a shorter timeout passes the option again.
 GENEROUS_TIMEOUT = ("--timeout-ms", "600000")

@@ -5,17 +5,17 @@ import subprocess
 import pytest
 
 from cli_command import ENVIRONMENT, EXIT_TIMEOUT, command_line
-from harness import SLOWNESS
+from harness import CLI, SLOWNESS
 
 
 class BackgroundCommand:
     """A running command whose output goes to files."""
 
-    def __init__(self, folder, address, *arguments, **more):
+    def __init__(self, folder, address, *arguments, program=CLI, **more):
         self.out, self.errors = folder / f"out-{id(self)}", folder / f"errors-{id(self)}"
         with open(self.out, "wb") as out, open(self.errors, "wb") as errors:
             self.process = subprocess.Popen(
-                command_line(address, *arguments), stdout=out, stderr=errors, env=ENVIRONMENT, **more
+                command_line(address, *arguments, program=program), stdout=out, stderr=errors, env=ENVIRONMENT, **more
             )
 
     def numbers(self):

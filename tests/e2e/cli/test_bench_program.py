@@ -15,6 +15,14 @@ def bench(cli):
     return run
 
 
+@pytest.mark.parametrize("how", ["--end-to-end", "--stream"])
+def test_latency_ignores_earlier_records(bench, topic, how):
+    bench("publish", "-t", topic, "-n", 400, "--batch", 100, "--verify")
+    for _ in range(2):  # the second run must ignore the records of the first
+        report = bench("latency", "-t", topic, "-r", 200, "-n", 20, how)
+        assert (report["records"], report["end_to_end_ms"]["count"]) == (20, 20), report
+
+
 def test_append_stream_reports_its_records(bench, new_name):
     assert bench("append-stream", "-t", new_name(), "-c", 4, "-n", 100)["records"] >= 100
 

@@ -176,10 +176,12 @@ def test_ping_succeeds_only_if_the_broker_is_reachable(cli):
     assert (status, out) == (2, b"") and "127.0.0.1:1" in errors
 
 
-@pytest.mark.parametrize("kind", ["publish", "consume", "latency"])
-def test_every_bench_command_has_help(cli, kind):
-    status, out, errors = cli("bench", kind, "--help")
-    assert status == 0 and (out or errors)
+def test_bench_consumes_its_records_and_deletes_its_topic(cli):
+    status, out, errors = cli("bench", "-n", 2500, "--json")
+    assert status == 0, errors
+    rows = map(json.loads, out.splitlines())
+    assert [(row["phase"], row["records"]) for row in rows] == [("produce", 2500), ("consume", 2500)]
+    assert b"pgcursus-bench" not in cli("topic", "list")[1]
 
 
 def test_a_topic_is_altered_truncated_and_deleted(cli, new_name):
@@ -240,15 +242,6 @@ def test_consume_with_stream_prints_pushed_records(cli, client, make_topic):
 def test_consume_with_stream_rejects_exit_at_end(cli, topic):
     status, out, errors = cli("consume", topic, "--stream", "-e")
     assert (status, out) == (2, b"") and "--stream" in errors
-
-
-@pytest.mark.parametrize("how", ["--end-to-end", "--stream"])
-def test_bench_latency_ignores_earlier_records(cli, topic, how):
-    assert cli("bench", "publish", "-t", topic, "-n", 400, "--batch", 100, "--verify", "--json")[0] == 0
-    for _ in range(2):  # the second run must ignore the records of the first
-        status, out, _ = cli("bench", "latency", "-t", topic, "-r", 200, "-n", 20, how, "--json")
-        report = json.loads(out)
-        assert (status, report["records"], report["end_to_end_ms"]["count"]) == (0, 20, 20), report
 
 
 # ---- Kafka's topic configs -------------------------------------------------------------------------

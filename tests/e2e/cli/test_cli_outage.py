@@ -7,7 +7,7 @@ import time
 
 import pytest
 
-from cli_command import command_line
+from cli_command import BENCH, command_line
 from cli_process import feed
 from harness import wait_until
 
@@ -19,9 +19,9 @@ def test_a_rolling_restart_loses_and_duplicates_no_records(balanced, haproxy, st
     producer = start(address, "produce", "t", stdin=subprocess.PIPE)
     consumers = [start(address, "consume", "t", *options) for options in ([], ["--stream"], ["-g", "g"])]
     publishing = start(
-        address, "bench", "publish", "-t", "bench", "-c", 4, "-s", 300, "--batch", 10, "--verify", "-i", "-j"
+        address, "publish", "-t", "bench", "-c", 4, "-s", 300, "--batch", 10, "--verify", "-i", "-j", program=BENCH
     )
-    latency = start(address, "bench", "latency", "-t", "latency", "-c", 4, "-r", 50, "-s", 300, "--stream", "-j")
+    latency = start(address, "latency", "-t", "latency", "-c", 4, "-r", 50, "-s", 300, "--stream", "-j", program=BENCH)
     fed = 0
 
     def feed_and_wait():
@@ -48,7 +48,7 @@ def test_a_rolling_restart_loses_and_duplicates_no_records(balanced, haproxy, st
         reports.append(json.loads(each.out.read_text()))
     assert [report["errors"] for report in reports] == [0, 0] and reports[0]["retried"] > 0
     checked = subprocess.run(
-        command_line(address, "bench", "consume", "-t", "bench", "--verify", "-j"), capture_output=True
+        command_line(address, "consume", "-t", "bench", "--verify", "-j", program=BENCH), capture_output=True
     )
     report = json.loads(checked.stdout)
     assert (checked.returncode, report["wrong"], report["offset_gaps"]) == (0, 0, 0), checked.stderr

@@ -14,10 +14,11 @@ import pytest
 
 import kafka_clients
 import kafka_wire
+from cli_command import BENCH
 from cli_process import feed
 from crs2client import BrokerError, Client
 from deployment import BEHIND_HAPROXY, HAProxy, port_of_dsn
-from harness import CLI, SLOWNESS, Load, SqlSession, dsn_with, metric_of, sql, status_of, wait_for_database, wait_until
+from harness import SLOWNESS, Load, SqlSession, dsn_with, metric_of, sql, status_of, wait_for_database, wait_until
 from proxy import Proxy
 
 pytestmark = pytest.mark.slow
@@ -78,14 +79,27 @@ def test_brokers_reconnect_after_a_database_restart(start_broker, own_cluster, o
 
 
 def test_the_cli_survives_a_database_crash(start_broker, own_cluster, own_database, start):  # noqa: F811
-    """`produce`, `consume` and `bench` resume where they were."""
+    """`produce`, `consume` and `pgcursus-bench` resume where they were."""
     broker = start_broker(own_database)
     with broker.client() as client:
         client.call("CREATE", topic="t", partitions=2)
     producer = start(broker.listen, "produce", "t", stdin=subprocess.PIPE)
     consumers = [start(broker.listen, "consume", "t", *options) for options in ([], ["-g", "g"])]
     bench = start(
-        broker.listen, "bench", "publish", "-t", "bench", "-c", 2, "-s", 300, "--batch", 10, "--verify", "-i", "-j"
+        broker.listen,
+        "publish",
+        "-t",
+        "bench",
+        "-c",
+        2,
+        "-s",
+        300,
+        "--batch",
+        10,
+        "--verify",
+        "-i",
+        "-j",
+        program=BENCH,
     )
     for count in range(100, 500, 100):
         if count == 300:
@@ -102,7 +116,7 @@ def test_the_cli_survives_a_database_crash(start_broker, own_cluster, own_databa
         assert sorted(each.numbers()) == list(range(400))
     assert bench.end()[0] == 0, bench.errors.read_text()
     checked = subprocess.run(
-        [CLI, "-b", broker.listen, "bench", "consume", "-t", "bench", "--verify", "-j"], capture_output=True
+        [BENCH, "-b", broker.listen, "consume", "-t", "bench", "--verify", "-j"], capture_output=True
     )
     assert checked.returncode == 0 and json.loads(checked.stdout)["wrong"] == 0, checked.stderr
 

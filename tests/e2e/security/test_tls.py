@@ -585,7 +585,7 @@ def test_the_cli_works_over_tls(cli, tls_broker, ca, new_name):
 @pytest.mark.slow
 def test_the_cli_benchmark_works_over_tls(cli, tls_broker, ca):
     options = ["-b", tls_broker.listen, "--tls-ca", ca.certificate]
-    assert cli(*options, "bench", "publish", "--seconds", 1, "--connections", 2, "-q")[0] == 0
+    assert cli(*options, "bench", "-n", 2000)[0] == 0
 
 
 def test_the_cli_verifies_the_server_certificate(cli, tls_broker, ca, untrusted_ca):

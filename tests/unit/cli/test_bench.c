@@ -1,8 +1,8 @@
 /* The pure parts of the load generator: histogram, prepared requests and batch scanner. */
 #include "base/hash.h"
-#include "cli/bench/histogram.c"
-#include "cli/bench/load.c"
-#include "cli/bench/scan.c"
+#include "load/histogram.c"
+#include "load/load.c"
+#include "load/scan.c"
 
 #include "unit.h"
 

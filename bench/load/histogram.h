@@ -1,7 +1,7 @@
 /* A compact histogram of microseconds. Each power of two has 64 buckets, so a percentile is at most
  * 1.6 % too high. Values are capped at 2^40. */
-#ifndef PGCURSUS_CLI_HISTOGRAM_H
-#define PGCURSUS_CLI_HISTOGRAM_H
+#ifndef PGCURSUS_BENCH_HISTOGRAM_H
+#define PGCURSUS_BENCH_HISTOGRAM_H
 
 #include <stdint.h>
 

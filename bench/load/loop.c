@@ -12,7 +12,7 @@
 
 #include "base/clock.h"
 #include "base/memory.h"
-#include "bench/bench.h"
+#include "bench.h"
 
 #define EVENTS_AT_ONCE 64
 

@@ -2,14 +2,14 @@
  *
  * A load keeps one request template per partition. If nothing changes between sends, the frame is
  * reused. Otherwise the changed bytes are patched and the frame is encoded again. */
-#ifndef PGCURSUS_CLI_LOAD_H
-#define PGCURSUS_CLI_LOAD_H
+#ifndef PGCURSUS_BENCH_LOAD_H
+#define PGCURSUS_BENCH_LOAD_H
 
 #include <stdbool.h>
 #include <stdint.h>
 
 #include "base/buffer.h"
-#include "bench/bench.h"
+#include "bench.h"
 
 /* The smallest payload that can be verified. */
 #define LOAD_MIN_VERIFIED_SIZE 20

@@ -1,5 +1,5 @@
 /* Logarithmic buckets, linear within a power of two, as in HdrHistogram. */
-#include "bench/histogram.h"
+#include "histogram.h"
 
 #define LARGEST ((uint64_t)1 << 40)
 

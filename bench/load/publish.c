@@ -1,10 +1,10 @@
-/* `bench publish`: measures publish throughput with prebuilt requests. */
+/* `pgcursus-bench publish`: measures publish throughput with prebuilt requests. */
 #include <inttypes.h>
 #include <string.h>
 
 #include "base/clock.h"
-#include "bench/bench.h"
-#include "bench/load.h"
+#include "commands.h"
+#include "load.h"
 
 /* With acks 0, the number of requests queued per writable event. */
 #define UNACKED_BURST 4
@@ -140,18 +140,18 @@ int cmd_bench_publish(struct cli *cli, int argc, char **argv) {
       {'i', "idempotent", NULL, OPTION_FLAG, &values.idempotent, 0, 0,
        "Use an idempotent producer for each connection."},
       {0, "verify", NULL, OPTION_FLAG, &values.verify, 0, 0,
-       "Payloads carry producer, sequence and checksum, for bench consume --verify."},
+       "Payloads carry producer, sequence and checksum, for consume --verify."},
   };
   struct option_usage usage = {
-      .command = "bench publish",
+      .command = "publish",
       .synopsis = "[options]",
       .description =
           "Publishes as fast as the broker acknowledges, and prints throughput and request "
           "latency. Requests are built in advance to keep the generator's CPU use low. Rejected "
           "requests are counted as errors and cause exit status 1.",
       .examples =
-          "  pgcursus bench publish -c 4 --acks all --keyed\n"
-          "  pgcursus bench publish -c 64 --batch 1 -s 10 --json\n",
+          "  pgcursus-bench publish -c 4 --acks all --keyed\n"
+          "  pgcursus-bench publish -c 64 --batch 1 -s 10 --json\n",
       .options = options,
       .option_count = sizeof options / sizeof *options,
   };

@@ -1,8 +1,8 @@
 /* Shared by the benchmarks: options, the connection event loop, timing and the report. */
-#ifndef PGCURSUS_CLI_BENCH_H
-#define PGCURSUS_CLI_BENCH_H
+#ifndef PGCURSUS_BENCH_H
+#define PGCURSUS_BENCH_H
 
-#include "bench/histogram.h"
+#include "histogram.h"
 #include "link.h"
 
 struct bench_options {

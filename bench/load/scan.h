@@ -1,6 +1,6 @@
 /* Counts the records of a batch by reading only lengths, offsets and payloads. */
-#ifndef PGCURSUS_CLI_BENCH_SCAN_H
-#define PGCURSUS_CLI_BENCH_SCAN_H
+#ifndef PGCURSUS_BENCH_BENCH_SCAN_H
+#define PGCURSUS_BENCH_BENCH_SCAN_H
 
 #include <stdbool.h>
 #include <stdint.h>

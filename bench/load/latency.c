@@ -1,4 +1,4 @@
-/* `bench latency`: publishes single records at a fixed rate.
+/* `pgcursus-bench latency`: publishes single records at a fixed rate.
  *
  * Latency is measured from the scheduled send time, so a broker stall shows in every record that it
  * delays (no coordinated omission). */
@@ -9,9 +9,9 @@
 
 #include "base/clock.h"
 #include "base/memory.h"
-#include "bench/bench.h"
-#include "bench/load.h"
-#include "bench/scan.h"
+#include "commands.h"
+#include "load.h"
+#include "scan.h"
 
 #define LONG_POLL_MS 1000u
 
@@ -297,20 +297,20 @@ int cmd_bench_latency(struct cli *cli, int argc, char **argv) {
        "Consume from another broker of the same database; implies --end-to-end."},
   };
   struct option_usage usage = {
-      .command = "bench latency",
+      .command = "latency",
       .synopsis = "[options]",
       .description =
           "Publishes single records at a fixed rate and prints the acknowledgement latency. "
           "Latency is measured from each record's scheduled send time, to avoid coordinated "
           "omission.",
-      .examples = "  pgcursus bench latency -r 500 -s 10 --end-to-end\n",
+      .examples = "  pgcursus-bench latency -r 500 -s 10 --end-to-end\n",
       .options = options,
       .option_count = sizeof options / sizeof *options,
   };
   int status;
   if (!bench_parse(cli, usage, argc, argv, &values, &status)) return status;
   if (strcmp(values.acks, "0") == 0)
-    return cli_error("bench latency: --acks 0 is not supported, because it has no acknowledgement");
+    return cli_error("latency: --acks 0 is not supported, because it has no acknowledgement");
   if (values.stream || values.consume_from) values.end_to_end = true;
   return bench_latency(cli, &values);
 }

@@ -1,5 +1,5 @@
 /* See load.h. No I/O happens here. */
-#include "bench/load.h"
+#include "load.h"
 
 #include <inttypes.h>
 #include <stdio.h>
@@ -10,7 +10,7 @@
 #include "base/clock.h"
 #include "base/crc32c.h"
 #include "base/memory.h"
-#include "bench/filler.h"
+#include "filler.h"
 #include "protocol/crs2/wire/batch.h"
 #include "protocol/crs2/wire/command_id.h"
 #include "protocol/crs2/wire/frame.h"

@@ -1,13 +1,13 @@
-/* `bench consume`: reads a topic up to the end offsets at the start of the run. */
+/* `pgcursus-bench consume`: reads a topic up to the end offsets at the start of the run. */
 #include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "base/clock.h"
 #include "base/memory.h"
-#include "bench/bench.h"
-#include "bench/load.h"
-#include "bench/scan.h"
+#include "commands.h"
+#include "load.h"
+#include "scan.h"
 
 /* A producer's next expected sequence number. Each reader keeps these in an open-addressing hash
  * table. */
@@ -223,18 +223,18 @@ int cmd_bench_consume(struct cli *cli, int argc, char **argv) {
        "Stop after N records. Default: at the end."},
       {'s', "seconds", "N", OPTION_INTEGER, &values.seconds, 1, 86400, "Stop after N seconds."},
       {0, "verify", NULL, OPTION_FLAG, &values.verify, 0, 0,
-       "Verify the output of bench publish --verify: every record must appear exactly once, in "
+       "Verify the output of publish --verify: every record must appear exactly once, in "
        "order and intact."},
   };
   struct option_usage usage = {
-      .command = "bench consume",
+      .command = "consume",
       .synopsis = "[options]",
       .description =
           "Reads TOPIC from the start to its current end offsets, with one request in flight per "
           "partition, and prints throughput and request latency. Validates frames, record "
           "boundaries and offset order, and counts offset gaps.",
       .examples =
-          "  pgcursus bench publish -n 1000000 --verify && pgcursus bench consume --verify\n",
+          "  pgcursus-bench publish -n 1000000 --verify && pgcursus-bench consume --verify\n",
       .options = options,
       .option_count = sizeof options / sizeof *options,
   };

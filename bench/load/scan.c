@@ -1,6 +1,6 @@
 /* A minimal reader of CBV2 batches (CRS2 wire specification, sections 10 and 11). It checks only
  * record boundaries and offsets. The frame's CRC has already been verified. */
-#include "bench/scan.h"
+#include "scan.h"
 
 #include "base/cursor.h"
 #include "protocol/crs2/wire/batch.h"

@@ -1,6 +1,6 @@
 /* Payload filler shared by all load generators, so that compared benchmarks store the same data. */
-#ifndef PGCURSUS_CLI_FILLER_H
-#define PGCURSUS_CLI_FILLER_H
+#ifndef PGCURSUS_BENCH_FILLER_H
+#define PGCURSUS_BENCH_FILLER_H
 
 #include <stddef.h>
 #include <stdint.h>

@@ -2,7 +2,7 @@
 #include <inttypes.h>
 
 #include "base/clock.h"
-#include "bench/bench.h"
+#include "bench.h"
 
 static double milliseconds(uint64_t microseconds) {
   return (double)microseconds / 1000.0;
