@@ -1,7 +1,15 @@
 #include "kv/buckets.h"
 
+#include <ev.h>
+
 #include "log/notify.h"
 #include "server/rows.h"
+
+/* Larger values are not batched. Order is preserved because such a request starts only after all
+ * earlier ones have completed (MAX_OVERLAPPING_BYTES in server/client.c). */
+#define LONG_VALUE (128u << 10)
+/* An application may hold the bucket lock for a long time, and each retry resends the value. */
+#define BUSY_PAUSE_SECONDS 0.2
 
 static CONTROL_STATEMENT(
     create_bucket,
@@ -87,26 +95,56 @@ struct bucket_entry buckets_large_entry(const struct control_result *result) {
                                .value = value};
 }
 
-void buckets_put_large(struct request *request, const struct bucket_change *change,
-                       request_callback on_done) {
-  request_query(request, &put_long_value,
-                DB_VALUES(db_text(change->bucket), db_text(change->key), db_text(change->value)),
-                on_done);
+struct long_put {
+  struct bucket_change *change;
+  ev_timer timer; /* retries while the bucket is locked */
+};
+
+static void on_long_put(struct request *request, const struct control_result *result) {
+  struct long_put *put = request->state;
+  struct bucket_change *change = put->change;
+  const PGresult *rows = result->rows;
+  if (result->status != CONTROL_OK) {
+    change->on_done(change, result);
+    return;
+  }
+  enum bucket_change_status status =
+      bucket_change_status_of_label(db_get_bytes(rows, 0, CHANGE_STATUS));
+  size_t max_value_bytes = (size_t)db_get_int4(rows, 0, CHANGE_MAX_VALUE_BYTES);
+  if (status == CHANGE_BUSY) {
+    ev_timer_start(request->front_end->services.loop, &put->timer);
+  } else if (bucket_change_check(change, status, max_value_bytes)) {
+    change->revision = db_get_int8(rows, 0, CHANGE_FIRST_REVISION);
+    change->created_us = rows_unix_us(rows, 0, CHANGE_CREATED_AT);
+    notify_end_offset(request->front_end->services.notifier, db_get_int8(rows, 0, CHANGE_BUCKET_ID),
+                      0, change->revision + 1);
+    change->on_done(change, result);
+  }
 }
 
-struct bucket_put buckets_finish_put(struct request *request, const struct control_result *result,
-                                     struct bucket_change *change) {
-  const PGresult *rows = result->rows;
-  struct bucket_put put = {
-      .status = bucket_change_status_of_label(db_get_bytes(rows, 0, CHANGE_STATUS)),
-      .max_value_bytes = db_get_int4(rows, 0, CHANGE_MAX_VALUE_BYTES)};
-  put.is_too_large = change->value.length > (size_t)put.max_value_bytes;
-  if (put.status != CHANGE_DONE || put.is_too_large) return put;
-  change->revision = db_get_int8(rows, 0, CHANGE_FIRST_REVISION);
-  change->created_us = rows_unix_us(rows, 0, CHANGE_CREATED_AT);
-  notify_end_offset(request->front_end->services.notifier, db_get_int8(rows, 0, CHANGE_BUCKET_ID),
-                    0, change->revision + 1);
-  return put;
+static void send_long_put(struct ev_loop *loop, ev_timer *timer, int events) {
+  struct request *request = timer->data;
+  const struct long_put *put = request->state;
+  const struct bucket_change *change = put->change;
+  (void)loop;
+  (void)events;
+  request_query(request, &put_long_value,
+                DB_VALUES(db_text(change->bucket), db_text(change->key), db_text(change->value)),
+                on_long_put);
+}
+
+void buckets_change(struct request *request, struct bucket_change *change) {
+  if (change->value.length <= LONG_VALUE) {
+    bucket_changes_submit(request->front_end->services.bucket_changes, change);
+    request->is_enqueued = true;
+    return;
+  }
+  struct long_put *put = arena_allocate_zeroed(&request->arena, sizeof *put);
+  put->change = change;
+  ev_timer_init(&put->timer, send_long_put, BUSY_PAUSE_SECONDS, 0.);
+  put->timer.data = request;
+  request->state = put;
+  send_long_put(request->front_end->services.loop, &put->timer, 0);
 }
 
 void buckets_read_history(struct request *request, struct slice bucket, struct slice key,

@@ -25,18 +25,9 @@ void buckets_get_large(struct request *request, struct slice bucket, struct slic
                        request_callback on_done);
 struct bucket_entry buckets_large_entry(const struct control_result *result);
 
-struct bucket_put {
-  enum bucket_change_status status;
-  bool is_too_large; /* the value was not stored, even with CHANGE_DONE */
-  int32_t max_value_bytes;
-};
-
-/* Stores one large value. If that succeeded, buckets_finish_put() sets the change's revision and
- * time and notifies watchers. */
-void buckets_put_large(struct request *request, const struct bucket_change *change,
-                       request_callback on_done);
-struct bucket_put buckets_finish_put(struct request *request, const struct control_result *result,
-                                     struct bucket_change *change);
+/* Like bucket_changes_submit(), but a large value gets a statement of its own, so that it does not
+ * delay a batch. Uses `request->state`. */
+void buckets_change(struct request *request, struct bucket_change *change);
 
 struct key_revision {
   int64_t revision, created_us; /* Unix time */

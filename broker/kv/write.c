@@ -78,6 +78,20 @@ static void bucket_change_reject(struct bucket_change *change, const char *code,
   buffer_release(&detail);
 }
 
+bool bucket_change_check(struct bucket_change *change, enum bucket_change_status status,
+                         size_t max_value_bytes) {
+  if (status == CHANGE_NO_BUCKET) {
+    bucket_change_reject(change, "bucket_not_found", NULL);
+    return false;
+  }
+  if (change->value.length <= max_value_bytes) return true;
+  char reason[100];
+  snprintf(reason, sizeof reason, "a value of %zu bytes exceeds the bucket's limit of %zu",
+           change->value.length, max_value_bytes);
+  bucket_change_reject(change, "value_too_long", reason);
+  return false;
+}
+
 /* ------------------------------------------------------------------ waiting for a bucket */
 
 /* Returns false if the change must wait behind a retried one of its bucket. Passing the retried
@@ -210,14 +224,7 @@ static void bucket_group_committed(struct bucket_changes *changes, struct bucket
     struct bucket_change *change = members[i];
     if (!group->has_result) {
       bucket_change_complete(change, CONTROL_FAILED, "change_bucket() returned no result");
-    } else if (group->status == CHANGE_NO_BUCKET) {
-      bucket_change_reject(change, "bucket_not_found", NULL);
-    } else if (change->value.length > group->max_value_bytes) {
-      char reason[100];
-      snprintf(reason, sizeof reason, "a value of %zu bytes exceeds the bucket's limit of %zu",
-               change->value.length, (size_t)group->max_value_bytes);
-      bucket_change_reject(change, "value_too_long", reason);
-    } else {
+    } else if (bucket_change_check(change, group->status, group->max_value_bytes)) {
       change->revision = revision++;
       change->created_us = group->created_us;
       bucket_change_complete(change, CONTROL_OK, "");

@@ -55,6 +55,11 @@ enum bucket_change_column {
 enum bucket_change_status { CHANGE_DONE, CHANGE_NO_BUCKET, CHANGE_BUSY };
 enum bucket_change_status bucket_change_status_of_label(struct slice label);
 
+/* Returns false, after calling `on_done` with the rejection, if change_bucket() has skipped the
+ * change because the bucket is missing or the value is too large. */
+bool bucket_change_check(struct bucket_change *change, enum bucket_change_status status,
+                         size_t max_value_bytes) __attribute__((warn_unused_result));
+
 /* Fails queued changes, closes the connection and frees the batcher. */
 void bucket_changes_close(struct bucket_changes *changes);
 

@@ -1,7 +1,5 @@
 /* Key-value buckets and their entries (SRWV specification, section 19). Reads and writes of small
  * values are batched across clients; large values get their own query. */
-#include <ev.h>
-
 #include "base/text.h"
 #include "db/control.h"
 #include "kv/buckets.h"
@@ -12,9 +10,6 @@
 #include "protocol/srwv/stores.h"
 #include "server/access.h"
 
-/* Larger values are not batched. Order is preserved because such a request starts only after all
- * earlier ones have completed (MAX_OVERLAPPING_BYTES in server/client.c). */
-#define LONG_VALUE (128u << 10)
 #define LONGEST_TTL_MS 3153600000000 /* a century */
 
 /* ------------------------------------------------------------------ authorization */
@@ -155,11 +150,7 @@ void srwv_handle_kv_get(struct srwv_call *call) {
 struct kv_change {
   struct bucket_change change;
   struct srwv_call *call;
-  ev_timer timer; /* retries a large value while the bucket is locked */
 };
-
-/* An application may hold the bucket lock for a long time, and each retry resends the value. */
-#define BUSY_PAUSE_SECONDS 0.2
 
 static void kv_change_respond(struct srwv_call *call, const struct bucket_change *change) {
   struct srwv_kv_entry_response *response = call->response;
@@ -182,36 +173,6 @@ static void kv_change_on_done(struct bucket_change *change, const struct control
   }
 }
 
-static void kv_put_on_done(struct request *request, const struct control_result *result) {
-  struct srwv_call *call = srwv_call_of(request);
-  struct kv_change *put = request->state;
-  struct bucket_change *change = &put->change;
-  if (result->status != CONTROL_OK) {
-    srwv_fail_with(call, result);
-    return;
-  }
-  const struct bucket_put outcome = buckets_finish_put(request, result, change);
-  if (outcome.status == CHANGE_BUSY) {
-    ev_timer_start(call->request.front_end->services.loop, &put->timer);
-  } else if (outcome.status == CHANGE_NO_BUCKET) {
-    srwv_fail(call, SRWV_KV_BUCKET_NOT_FOUND, "bucket \"%.*s\" does not exist",
-              SLICE_PRINT(change->bucket));
-  } else if (outcome.is_too_large) {
-    srwv_fail(call, SRWV_KV_VALUE_TOO_LARGE,
-              "value is too large for bucket \"%.*s\": the limit is %d bytes",
-              SLICE_PRINT(change->bucket), outcome.max_value_bytes);
-  } else {
-    kv_change_respond(call, change);
-  }
-}
-
-static void kv_put_long(struct ev_loop *loop, ev_timer *timer, int events) {
-  struct kv_change *put = timer->data;
-  (void)loop;
-  (void)events;
-  buckets_put_large(&put->call->request, &put->change, kv_put_on_done);
-}
-
 static void kv_change_begin(struct srwv_call *call, struct slice bucket, struct slice key,
                             struct slice value, enum bucket_operation operation) {
   if (!srwv_kv_check(call, bucket, key)) return;
@@ -223,15 +184,7 @@ static void kv_change_begin(struct srwv_call *call, struct slice bucket, struct 
                                           .operation = operation,
                                           .deadline_us = call->request.deadline_us,
                                           .on_done = kv_change_on_done};
-  if (value.length > LONG_VALUE) {
-    call->request.state = change;
-    ev_timer_init(&change->timer, kv_put_long, BUSY_PAUSE_SECONDS, 0.);
-    change->timer.data = change;
-    kv_put_long(call->request.front_end->services.loop, &change->timer, 0);
-  } else {
-    bucket_changes_submit(call->request.front_end->services.bucket_changes, &change->change);
-    call->request.is_enqueued = true;
-  }
+  buckets_change(&call->request, &change->change);
 }
 
 void srwv_handle_kv_put(struct srwv_call *call) {
