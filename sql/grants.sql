@@ -170,10 +170,11 @@ WITH wanted (role, privilege, kind, names) AS (VALUES
 ('pgcursus_reader', 'EXECUTE', 'FUNCTION', 'pgcursus_internal.show_queue_configs'),
 ('pgcursus_writer', 'EXECUTE', 'FUNCTION', 'pgcursus.configure_queue, pgcursus.retry, pgcursus.redrive'),
 
--- The console's pages of buckets and objects. The broker authorizes the client.
+-- The management API's routes for buckets and objects. The broker authorizes the client.
 ('pgcursus_broker', 'EXECUTE', 'FUNCTION', '
   pgcursus_internal.show_buckets, pgcursus_internal.show_keys, pgcursus_internal.show_key_history,
-  pgcursus_internal.show_stores, pgcursus_internal.show_objects, pgcursus_internal.show_object_part
+  pgcursus_internal.show_stores, pgcursus_internal.show_objects, pgcursus_internal.show_object_part,
+  pgcursus_internal.show_value_part, pgcursus_internal.show_bucket_changes, pgcursus_internal.save_object_part
 '),
 
 -- The console. The broker authorizes the client.

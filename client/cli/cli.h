@@ -85,13 +85,6 @@ void cli_hide_password(struct cli *cli);
 /* Connects and authenticates. On failure, reports the error, sets `*status` and returns NULL. */
 struct pgcursus *cli_connect(struct cli *cli, int *status) __attribute__((warn_unused_result));
 
-/* Opens a connection without a handshake, after cli_connect() has succeeded. Returns NULL with a
- * message in `problem`. */
-struct pgcursus_transport *cli_open_transport(const struct cli *cli, char *problem, size_t size);
-
-/* Returns an allocated copy of the user's password, or reports an error and returns NULL. */
-char *cli_load_password(const struct cli *cli);
-
 /* A request field. Fields with a NULL value are omitted. */
 struct cli_field {
   const char *name;

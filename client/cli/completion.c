@@ -7,7 +7,6 @@
 #include "api_client.h"
 #include "base/text.h"
 #include "settings.h"
-#include "srwv_client.h"
 
 /* Short, because the user is waiting at the prompt. */
 #define LOOKUP_TIMEOUT_MS 1000
@@ -73,19 +72,6 @@ static void offer_names(struct cli *cli, const char *kind) {
   while (text_take_item(&rest, ',', &name)) offer(cli->completion, name);
 }
 
-static void offer_connectors(struct cli *cli) {
-  char problem[CLI_PROBLEM];
-  struct srwv_client client = {.cli = cli};
-  struct slice *names;
-  int32_t count;
-  cli->timeout_ms = LOOKUP_TIMEOUT_MS;
-  cli->connect_problem = problem;
-  (void)srwv_client_list_connectors(&client, &names, &count);
-  for (int32_t i = 0; i < count; i++) offer(cli->completion, names[i]);
-  cli->connect_problem = NULL;
-  srwv_client_close(&client);
-}
-
 /* Offers the member `name` of each element of the array `list` in the route's response. */
 static void offer_listed(struct cli *cli, const char *route, const char *list, const char *name) {
   char problem[CLI_PROBLEM];
@@ -120,7 +106,8 @@ static void offer_for(struct cli *cli, struct slice placeholder) {
     offer_listed(cli, "GET /subjects", "subjects", "subject");
   if (slice_equals_text(placeholder, "TOPIC")) offer_names(cli, "topic");
   if (slice_equals_text(placeholder, "GROUP")) offer_names(cli, "group");
-  if (slice_equals_text(placeholder, "CONNECTOR")) offer_connectors(cli);
+  if (slice_equals_text(placeholder, "CONNECTOR"))
+    offer_listed(cli, "GET /connectors", "connectors", "connector");
   if (slice_equals_text(placeholder, "BUCKET"))
     offer_listed(cli, "GET /buckets", "buckets", "bucket");
   if (slice_equals_text(placeholder, "STORE")) offer_listed(cli, "GET /stores", "stores", "store");

@@ -136,7 +136,8 @@ static struct pgcursus *open_client(const struct cli *cli, struct pgcursus_optio
 
 /* ---- authentication -------------------------------------------------------------------------- */
 
-char *cli_load_password(const struct cli *cli) {
+/* Returns an allocated copy of the user's password, or reports an error and returns NULL. */
+static char *load_password(const struct cli *cli) {
   if (!cli->password_file && cli->password) return strdup(cli->password);
   if (!cli->password_file) {
     (void)cli_error("no password for user %s: use --password-file FILE, or set $PGCURSUS_PASSWORD",
@@ -160,7 +161,7 @@ char *cli_load_password(const struct cli *cli) {
 }
 
 static int authenticate(struct cli *cli, struct pgcursus *client) {
-  char *password = cli_load_password(cli);
+  char *password = load_password(cli);
   if (!password) return EXIT_UNUSABLE;
   const struct cli_field fields[] = {{"principal", cli->user}, {"token", password}};
   struct pgcursus_reply reply;
@@ -201,13 +202,4 @@ struct pgcursus *cli_connect(struct cli *cli, int *status) {
   if (*status == EXIT_DONE) return client;
   pgcursus_close(client);
   return NULL;
-}
-
-struct pgcursus_transport *cli_open_transport(const struct cli *cli, char *problem, size_t size) {
-  char *address = memory_copy_text(cli->broker);
-  struct pgcursus_options options = {.tls = tls_of(cli), .timeout_ms = (int)cli->timeout_ms};
-  split_address(address, &options.host, &options.port);
-  struct pgcursus_transport *transport = pgcursus_transport_connect(&options, problem, size);
-  free(address);
-  return transport;
 }

@@ -5,10 +5,6 @@
 #include <string.h>
 
 #include "base/base64.h"
-#include "protocol/srwv/wire/frame.h"
-
-/* Leaves room for the names in a request. */
-#define MAX_FILE_BYTES (SRWV_MAX_PAYLOAD - (64u << 10))
 
 int stores_print_pages(struct cli *cli, const char *route, struct json_object *parameters,
                        const char *list, const struct api_column *columns, size_t count) {
@@ -32,45 +28,77 @@ int stores_print_pages(struct cli *cli, const char *route, struct json_object *p
   return status;
 }
 
-bool stores_parse(struct cli *cli, struct option_usage usage, int argc, char **argv, int minimum,
-                  int maximum, int *word_count, int *status) {
-  for (int i = 0; i < argc; i++) {
-    if (strlen(argv[i]) <= INT16_MAX) continue;
-    *status = cli_error("an argument exceeds %d bytes. Pass long values on stdin", INT16_MAX);
-    return false;
-  }
-  return cli_parse(cli, usage, argc, argv, minimum, maximum, word_count, status);
+int stores_download(struct cli *cli, const char *route, struct json_object *parameters,
+                    struct buffer *data, int64_t *version) {
+  int64_t position = 0, size;
+  int status;
+  do {
+    struct json_object *copy = NULL, *part;
+    (void)json_object_deep_copy(parameters, &copy, NULL);
+    json_object_object_add(copy, "position", json_object_new_int64(position));
+    status = api_request(cli, route, copy, &part);
+    if (status != EXIT_DONE) break;
+    if (position == 0) *version = api_integer(part, "version");
+    size = api_integer(part, "bytes");
+    size_t start = data->length;
+    if (api_integer(part, "version") != *version) {
+      status = cli_error("the data was replaced while it was being read. Run the command again");
+    } else if (cli_is_stopping()) {
+      status = cli_error("interrupted");
+    } else {
+      stores_decode(part, data);
+    }
+    json_object_put(part);
+    position += (int64_t)(data->length - start);
+    if (!cli->json && data->length) {
+      fwrite(data->data, 1, data->length, stdout);
+      data->length = 0;
+    }
+  } while (status == EXIT_DONE && position < size && !cli_output_fails());
+  json_object_put(parameters);
+  return status;
 }
 
-int stores_read_file(const char *path, struct buffer *out) {
-  bool is_stdin = strcmp(path, "-") == 0;
-  FILE *file = is_stdin ? stdin : fopen(path, "rb");
-  if (!file) return cli_error("cannot read %s: %s", path, strerror(errno));
-  uint8_t block[1 << 16];
+int stores_read(FILE *file, const char *name, size_t size, struct buffer *data) {
+  data->length = 0;
+  data->length = fread(buffer_reserve(data, size), 1, size, file);
+  /* An interrupt also ends the program that writes to the pipe, so the input may be incomplete. */
+  if (cli_is_stopping()) return cli_error("interrupted");
+  return ferror(file) ? cli_error("cannot read %s: %s", name, strerror(errno)) : EXIT_DONE;
+}
+
+static void add_string(struct json_object *object, const char *name, struct slice text) {
+  const char *start = text.length ? (const char *)text.data : "";
+  json_object_object_add(object, name, json_object_new_string_len(start, (int)text.length));
+}
+
+static void add_base64(struct json_object *object, const char *name, struct slice bytes) {
+  struct buffer encoded = {0};
+  base64_append(&encoded, bytes);
+  add_string(object, name, buffer_slice(&encoded));
+  buffer_release(&encoded);
+}
+
+void stores_encode(struct json_object *object, struct slice bytes) {
+  add_base64(object, "base64", bytes);
+}
+
+void stores_decode(struct json_object *object, struct buffer *out) {
+  struct arena arena = {0};
   size_t length;
-  while (out->length <= MAX_FILE_BYTES && (length = fread(block, 1, sizeof block, file)) > 0) {
-    buffer_append(out, block, length);
-  }
-  int status = ferror(file) ? cli_error("cannot read %s: %s", path, strerror(errno)) : EXIT_DONE;
-  if (!is_stdin) fclose(file);
-  if (out->length <= MAX_FILE_BYTES) return status;
-  return cli_error("the input exceeds %u bytes. Store it with the SQL function object_begin()",
-                   MAX_FILE_BYTES);
+  const char *bytes = base64_decode(slice_text(api_string(object, "base64")), &arena, &length);
+  if (bytes) buffer_append(out, bytes, length);
+  arena_release(&arena);
 }
 
 void stores_add_bytes(struct json_object *object, const char *name, struct slice bytes) {
   char member[32];
-  struct buffer encoded = {0};
-  bool is_text = text_is_utf8(bytes);
-  if (!is_text) {
-    base64_append(&encoded, bytes);
-    bytes = buffer_slice(&encoded);
+  snprintf(member, sizeof member, "%s_base64", name);
+  if (text_is_utf8(bytes)) {
+    add_string(object, name, bytes);
+  } else {
+    add_base64(object, member, bytes);
   }
-  snprintf(member, sizeof member, "%s%s", name, is_text ? "" : "_base64");
-  json_object_object_add(
-      object, member,
-      json_object_new_string_len(bytes.length ? (const char *)bytes.data : "", (int)bytes.length));
-  buffer_release(&encoded);
 }
 
 int stores_print_outcome(const struct cli *cli, struct json_object *fields, const char *format,

@@ -9,6 +9,7 @@ enum {
 };
 
 static size_t body_limit(const struct api_call *call) {
+  if (call->route->max_body_bytes) return call->route->max_body_bytes;
   return call->route->operations[0] == OPERATION_PUBLIC ? PUBLIC_BODY_MAX : BODY_MAX;
 }
 

@@ -2,15 +2,15 @@
  * path, because browsers would resolve names such as "..". */
 #include <string.h>
 
+#include "base/base64.h"
 #include "http/console/routes.h"
 #include "http/json.h"
 #include "kv/buckets.h"
 #include "kv/objects.h"
 #include "server/access.h"
 
-/* Values are batched with those of other clients, which larger ones would delay. */
-#define MAX_VALUE_BYTES (128u << 10)
-#define MAX_TTL_MS 3153600000000 /* a century */
+#define MAX_PUT_BODY_BYTES (12u << 20) /* for a value of 8 MiB in base64 */
+#define MAX_TTL_MS 3153600000000       /* a century */
 
 static CONTROL_STATEMENT(show_buckets, .base.sql = "SELECT * FROM pgcursus_internal.show_buckets()",
                          .isolation = CONTROL_SNAPSHOT, .is_read_only = true);
@@ -24,6 +24,14 @@ static CONTROL_STATEMENT(show_key_history,
                          .base.sql = "SELECT * FROM pgcursus_internal.show_key_history($1,$2)",
                          .base.types = {DB_TEXT, DB_TEXT}, .isolation = CONTROL_SNAPSHOT,
                          .is_read_only = true);
+static CONTROL_STATEMENT(show_value_part,
+                         .base.sql = "SELECT * FROM pgcursus_internal.show_value_part($1,$2,$3)",
+                         .base.types = {DB_TEXT, DB_TEXT, DB_INT4}, .isolation = CONTROL_SNAPSHOT,
+                         .is_read_only = true);
+static CONTROL_STATEMENT(
+    show_bucket_changes,
+    .base.sql = "SELECT * FROM pgcursus_internal.show_bucket_changes($1,$2,$3)",
+    .base.types = {DB_TEXT, DB_TEXT, DB_INT8}, .isolation = CONTROL_SNAPSHOT, .is_read_only = true);
 static CONTROL_STATEMENT(show_objects,
                          .base.sql = "SELECT * FROM pgcursus_internal.show_objects($1,$2,$3,$4)",
                          .base.types = {DB_TEXT, DB_TEXT, DB_TEXT, DB_INT4},
@@ -32,6 +40,13 @@ static CONTROL_STATEMENT(show_object_part,
                          .base.sql = "SELECT * FROM pgcursus_internal.show_object_part($1,$2,$3)",
                          .base.types = {DB_TEXT, DB_TEXT, DB_INT8}, .isolation = CONTROL_SNAPSHOT,
                          .is_read_only = true);
+/* Exclusive for the object's name, as in kv/objects.c. */
+static CONTROL_STATEMENT(
+    save_object_part,
+    .base.sql = "SELECT * FROM pgcursus_internal.save_object_part($1,$2,$3,$4,$5,$6,$7)",
+    .base.types = {DB_TEXT, DB_TEXT, DB_TEXT, DB_INT8, DB_INT8, DB_BOOL, DB_BYTEA},
+    .isolation = CONTROL_READ_COMMITTED, .is_exclusive = true);
+enum { PART_DATA_PARAMETER = 6 };
 
 /* ------------------------------------------------------------------ authorization */
 
@@ -51,6 +66,17 @@ static bool authorize(struct api_call *call) {
 
 static void run_statement(struct api_call *call) {
   if (authorize(call)) api_run_statement(call);
+}
+
+/* Decodes the parameter `base64`. If it is invalid, responds and returns false. */
+static bool decode_data(struct api_call *call, struct slice *data) {
+  struct slice text = api_text(call, "base64");
+  *data = slice_text("");
+  if (text.length == 0) return true;
+  data->data = (const uint8_t *)base64_decode(text, &call->request.arena, &data->length);
+  if (data->data) return true;
+  api_reject(call, MHD_HTTP_BAD_REQUEST, "invalid_parameter", "base64 is not valid Base64.");
+  return false;
 }
 
 /* ------------------------------------------------------------------ buckets and stores */
@@ -116,7 +142,26 @@ static void delete_object(struct api_call *call) {
                  api_respond_empty);
 }
 
+static void put_object_part(struct api_call *call) {
+  struct slice data;
+  if (!decode_data(call, &data)) return;
+  call->values[PART_DATA_PARAMETER] = db_text(data);
+  run_statement(call);
+}
+
 /* ------------------------------------------------------------------ keys */
+
+static void on_value_part(struct request *request, const struct control_result *result) {
+  struct api_call *call = (struct api_call *)request;
+  struct json_object *part = api_parse_row(call, result, "key");
+  if (part == NULL) return;
+  json_append_value(&call->reply.body, part);
+  api_respond(call);
+}
+
+static void get_value_part(struct api_call *call) {
+  if (authorize(call)) request_query(&call->request, &show_value_part, call->values, on_value_part);
+}
 
 struct key_change {
   struct bucket_change change;
@@ -136,10 +181,9 @@ static void on_key_changed(struct bucket_change *change, const struct control_re
 static void change_key(struct api_call *call, enum bucket_operation operation, struct slice value) {
   struct slice key = api_text(call, "key");
   if (!authorize(call)) return;
-  if (key.length > INT16_MAX || value.length > MAX_VALUE_BYTES) {
-    api_reject(call, MHD_HTTP_CONTENT_TOO_LARGE, "invalid_parameter",
-               "The key may have %d bytes and the value %u. Use pgcursus kv put for larger values.",
-               INT16_MAX, MAX_VALUE_BYTES);
+  if (key.length > INT16_MAX) {
+    api_reject(call, MHD_HTTP_CONTENT_TOO_LARGE, "invalid_parameter", "The key exceeds %d bytes.",
+               INT16_MAX);
     return;
   }
   struct key_change *change = arena_allocate_zeroed(&call->request.arena, sizeof *change);
@@ -150,12 +194,12 @@ static void change_key(struct api_call *call, enum bucket_operation operation, s
                                           .operation = operation,
                                           .deadline_us = call->request.deadline_us,
                                           .on_done = on_key_changed};
-  bucket_changes_submit(call->request.front_end->services.bucket_changes, &change->change);
+  buckets_change(&call->request, &change->change);
 }
 
 static void put_key(struct api_call *call) {
   struct slice value = api_text(call, "value");
-  change_key(call, BUCKET_PUT, value.data ? value : slice_text(""));
+  if (value.data || decode_data(call, &value)) change_key(call, BUCKET_PUT, value);
 }
 
 static void delete_key(struct api_call *call) {
@@ -216,9 +260,11 @@ const struct api_route bucket_routes[] = {
     {"PUT",
      "/buckets/{bucket}/keys",
      {OPERATION_WRITE_BUCKET},
-     "Sets the value of a key.",
-     {BUCKET, KEY, OPTIONAL("value", "Text of at most 128 KiB; empty by default")},
+     "Sets the value of a key. The body may have 12 MiB.",
+     {BUCKET, KEY, OPTIONAL("value", "The value as text; empty by default"),
+      OPTIONAL("base64", "The value in Base64, if `value` is omitted")},
      .is_metered = true,
+     .max_body_bytes = MAX_PUT_BODY_BYTES,
      .handle = put_key,
      .response = "The new `revision`."},
     {"DELETE",
@@ -229,6 +275,29 @@ const struct api_route bucket_routes[] = {
       OPTIONAL("purge", "Also remove its history", .type = DB_BOOL, .has_default = true)},
      .handle = delete_key,
      .response = "The new `revision`."},
+    {"GET",
+     "/buckets/{bucket}/value",
+     {OPERATION_READ_BUCKET},
+     "Returns up to 1 MiB of the value of a key.",
+     {BUCKET, KEY, OPTIONAL("position", "Byte offset", .maximum = 1 << 30, .has_default = true)},
+     .is_metered = true,
+     .statement = &show_value_part,
+     .handle = get_value_part,
+     .response = "The data as `base64`; `bytes`, the size of the value; and its revision as "
+                 "`version`."},
+    {"GET",
+     "/buckets/{bucket}/changes",
+     {OPERATION_READ_BUCKET},
+     "Returns the changes after a revision, without waiting. Changes are kept for at least a "
+     "minute.",
+     {BUCKET, OPTIONAL("key", "Only changes of this key"),
+      OPTIONAL("after", "`next` from the previous response; by default the latest revision")},
+     .is_metered = true,
+     .statement = &show_bucket_changes,
+     .handle = run_statement,
+     .response = "`changes`, each with `revision`, `operation` (`put`, `delete` or `purge`), `key` "
+                 "and the value as `base64`; `next`; and `version`, which changes when the bucket "
+                 "is deleted and created again."},
     {"GET",
      "/buckets/{bucket}/history",
      {OPERATION_READ_BUCKET},
@@ -282,5 +351,21 @@ const struct api_route bucket_routes[] = {
      .handle = run_statement,
      .response = "The data as `base64`; `bytes`, the size of the object; and `version`, which "
                  "changes when the object is replaced."},
+    {"PUT",
+     "/stores/{store}/content",
+     {OPERATION_WRITE_STORE},
+     "Uploads an object, or one part of it. The last part atomically replaces an object of the "
+     "same "
+     "name. An upload expires after an hour of inactivity.",
+     {OBJECT, STORE, OPTIONAL("content_type", "Media type, in the first part"),
+      OPTIONAL("upload", "`upload` from the previous response; omitted in the first part"),
+      OPTIONAL("position", "Total size of the earlier parts", .maximum = INT64_MAX,
+               .has_default = true),
+      OPTIONAL("is_last", "`false` if more parts follow", .otherwise = true, .has_default = true),
+      OPTIONAL("base64", "The data in Base64; empty by default")},
+     .is_metered = true,
+     .statement = &save_object_part,
+     .handle = put_object_part,
+     .response = "`upload`, the ID of the upload."},
     {0},
 };

@@ -1,15 +1,10 @@
 /* `kv` commands: key-value buckets. */
-#include <string.h>
 #include <unistd.h>
 
-#include "srwv_messages.h"
 #include "stores.h"
 
-enum opcode {
-  KV_GET = 0x1303,
-  KV_PUT = 0x1304,
-  KV_WATCH = 0x1308,
-};
+#define MAX_VALUE_BYTES (8u << 20) /* fits in the body of a request */
+#define WATCH_INTERVAL_US 200000
 
 /* ---- buckets --------------------------------------------------------------------------------- */
 
@@ -89,24 +84,10 @@ int cmd_kv_list(struct cli *cli, int argc, char **argv) {
 
 /* ---- keys ------------------------------------------------------------------------------------ */
 
-static struct json_object *describe_entry(struct slice key, int64_t revision) {
-  struct json_object *entry = json_object_new_object();
-  stores_add_bytes(entry, "key", key);
+static struct json_object *describe_entry(const char *key, int64_t revision) {
+  struct json_object *entry = API_FIELDS({"key", key});
   json_object_object_add(entry, "revision", json_object_new_int64(revision));
   return entry;
-}
-
-static int print_value(const struct cli *cli, const struct srwv_kv_entry_response *entry) {
-  if (!cli->json) {
-    if (entry->value.length) fwrite(entry->value.data, 1, entry->value.length, stdout);
-    if (isatty(STDOUT_FILENO)) putchar('\n');
-    return cli_finish_output();
-  }
-  struct json_object *fields = describe_entry(entry->key, entry->revision);
-  stores_add_bytes(fields, "value", entry->value);
-  int status = api_print_json(fields);
-  json_object_put(fields);
-  return status;
 }
 
 int cmd_kv_get(struct cli *cli, int argc, char **argv) {
@@ -117,49 +98,54 @@ int cmd_kv_get(struct cli *cli, int argc, char **argv) {
       .examples = "  pgcursus kv get settings colour\n",
   };
   int words, status;
-  if (!stores_parse(cli, usage, argc, argv, 2, 2, &words, &status)) return status;
-  struct srwv_client client = {.cli = cli};
-  const struct srwv_kv_get_request request = {slice_text(argv[0]), slice_text(argv[1])};
-  struct srwv_kv_entry_response entry = {0};
-  status = srwv_client_call(&client,
-                            &(struct srwv_exchange){KV_GET, &srwv_kv_get_request_layout, &request,
-                                                    &srwv_kv_entry_response_layout, &entry});
-  if (status == EXIT_DONE) status = print_value(cli, &entry);
-  srwv_client_close(&client);
+  if (!cli_parse(cli, usage, argc, argv, 2, 2, &words, &status)) return status;
+  struct buffer value = {0};
+  int64_t revision;
+  status = stores_download(cli, "GET /buckets/{bucket}/value",
+                           API_FIELDS({"bucket", argv[0]}, {"key", argv[1]}), &value, &revision);
+  if (status == EXIT_DONE && cli->json) {
+    struct json_object *entry = describe_entry(argv[1], revision);
+    stores_add_bytes(entry, "value", buffer_slice(&value));
+    status = api_print_json(entry);
+    json_object_put(entry);
+  } else if (status == EXIT_DONE) {
+    if (isatty(STDOUT_FILENO)) putchar('\n');
+    status = cli_finish_output();
+  }
+  buffer_release(&value);
   return status;
 }
 
-static int put(struct cli *cli, const struct srwv_kv_put_request *request) {
-  struct srwv_client client = {.cli = cli};
-  struct srwv_kv_entry_response entry = {0};
-  int status = srwv_client_call(
-      &client, &(struct srwv_exchange){KV_PUT, &srwv_kv_put_request_layout, request,
-                                       &srwv_kv_entry_response_layout, &entry});
-  srwv_client_close(&client);
+static int put(struct cli *cli, const char *bucket, const char *key, struct slice value) {
+  if (value.length > MAX_VALUE_BYTES) {
+    return cli_error("the value exceeds %u bytes. Store it with the SQL function kv_put()",
+                     MAX_VALUE_BYTES);
+  }
+  struct json_object *parameters = API_FIELDS({"bucket", bucket}, {"key", key}), *response;
+  stores_encode(parameters, value);
+  int status = api_request(cli, "PUT /buckets/{bucket}/keys", parameters, &response);
   if (status != EXIT_DONE) return status;
-  return stores_print_outcome(cli, describe_entry(request->key, entry.revision),
-                              "Key %.*s stored as revision %lld.", SLICE_PRINT(request->key),
-                              (long long)entry.revision);
+  int64_t revision = api_integer(response, "revision");
+  json_object_put(response);
+  return stores_print_outcome(cli, describe_entry(key, revision), "Key %s stored as revision %lld.",
+                              key, (long long)revision);
 }
 
 int cmd_kv_put(struct cli *cli, int argc, char **argv) {
   struct option_usage usage = {
       .command = "kv put",
       .synopsis = "BUCKET KEY [VALUE]",
-      .description = "Sets KEY to VALUE, or to all of stdin.",
+      .description = "Sets KEY to VALUE, or to all of stdin, which may have 8 MiB.",
       .examples =
           "  pgcursus kv put settings colour red\n"
           "  pgcursus kv put settings limits < limits.json\n",
   };
   int words, status;
-  if (!stores_parse(cli, usage, argc, argv, 2, 3, &words, &status)) return status;
+  if (!cli_parse(cli, usage, argc, argv, 2, 3, &words, &status)) return status;
+  if (words == 3) return put(cli, argv[0], argv[1], slice_text(argv[2]));
   struct buffer input = {0};
-  status = words == 2 ? stores_read_file("-", &input) : EXIT_DONE;
-  struct slice value = input.length ? buffer_slice(&input) : slice_text(words == 3 ? argv[2] : "");
-  if (status == EXIT_DONE) {
-    status =
-        put(cli, &(struct srwv_kv_put_request){slice_text(argv[0]), slice_text(argv[1]), value});
-  }
+  status = stores_read(stdin, "stdin", MAX_VALUE_BYTES + 1, &input);
+  if (status == EXIT_DONE) status = put(cli, argv[0], argv[1], buffer_slice(&input));
   buffer_release(&input);
   return status;
 }
@@ -187,9 +173,8 @@ int cmd_kv_delete(struct cli *cli, int argc, char **argv) {
         API_FIELDS({"bucket", argv[0]}, {"key", argv[i]}, {"purge", purges ? "true" : NULL}),
         &response);
     if (status != EXIT_DONE) break;
-    status = stores_print_outcome(
-        cli, describe_entry(slice_text(argv[i]), api_integer(response, "revision")),
-        "Key %s deleted.", argv[i]);
+    status = stores_print_outcome(cli, describe_entry(argv[i], api_integer(response, "revision")),
+                                  "Key %s deleted.", argv[i]);
     json_object_put(response);
   }
   return status;
@@ -223,63 +208,51 @@ int cmd_kv_history(struct cli *cli, int argc, char **argv) {
 /* ---- kv watch -------------------------------------------------------------------------------- */
 
 /* The text form quotes the key and the value as in JSON, so that each change is one line. */
-static int print_change(const struct cli *cli, const struct srwv_kv_watch_event *event) {
-  static const char *const operations[] = {"put", "delete", "purge"};
-  const char *operation = (uint8_t)event->operation < 3 ? operations[event->operation] : "unknown";
-  struct json_object *fields = describe_entry(event->key, event->revision);
+static int print_change(const struct cli *cli, struct json_object *change) {
+  const char *key = api_string(change, "key"), *operation = api_string(change, "operation");
+  int64_t revision = api_integer(change, "revision");
+  struct json_object *fields = describe_entry(key, revision);
   json_object_object_add(fields, "operation", json_object_new_string(operation));
-  struct buffer text = {0};
-  text_append_json_string(&text, event->key);
-  if (event->operation == 0) {
-    stores_add_bytes(fields, "value", event->value);
+  struct buffer text = {0}, value = {0};
+  text_append_json_string(&text, slice_text(key));
+  if (api_member(change, "base64")) {
+    stores_decode(change, &value);
+    stores_add_bytes(fields, "value", buffer_slice(&value));
     buffer_append_u8(&text, ' ');
-    text_append_json_string(&text, event->value);
+    text_append_json_string(&text, buffer_slice(&value));
   }
   table_make_printable(text.data, text.length); /* JSON does not escape all controls */
-  int status = stores_print_outcome(cli, fields, "%lld %s %.*s", (long long)event->revision,
-                                    operation, SLICE_PRINT(buffer_slice(&text)));
+  int status = stores_print_outcome(cli, fields, "%lld %s %.*s", (long long)revision, operation,
+                                    SLICE_PRINT(buffer_slice(&text)));
   buffer_release(&text);
+  buffer_release(&value);
   return status;
 }
 
-struct watch {
-  struct srwv_client client; /* first */
-  const char *bucket, *key;
-  char created_at[32]; /* of the bucket; empty until the first check */
-};
-
-/* The broker ends a watch silently if the bucket is deleted or the right to read it is revoked. */
-static int check_bucket(struct srwv_client *client) {
-  struct watch *watch = (struct watch *)client;
-  struct json_object *bucket;
-  int status = api_request(client->cli, "GET /buckets/{bucket}/keys",
-                           API_FIELDS({"bucket", watch->bucket}, {"limit", "1"}), &bucket);
-  const char *created_at = api_string(bucket, "created_at");
-  if (created_at && !*watch->created_at) {
-    snprintf(watch->created_at, sizeof watch->created_at, "%s", created_at);
-  } else if (created_at && strcmp(created_at, watch->created_at) != 0) {
-    status = cli_error("bucket \"%s\" was deleted and created again", watch->bucket);
+/* Polls until `count` changes have been printed. */
+static int watch(struct cli *cli, const char *bucket, const char *key, int64_t count) {
+  struct json_object *previous = NULL, *response;
+  int status = EXIT_DONE;
+  while (status == EXIT_DONE && count > 0 && !cli_is_stopping() && !cli_output_fails()) {
+    status = api_request(
+        cli, "GET /buckets/{bucket}/changes",
+        API_FIELDS({"bucket", bucket}, {"key", key}, {"after", api_string(previous, "next")}),
+        &response);
+    if (status != EXIT_DONE) break;
+    if (previous == NULL) {
+      cli_notice(cli, "watching bucket %s", bucket);
+    } else if (api_integer(response, "version") != api_integer(previous, "version")) {
+      status = cli_error("bucket \"%s\" was deleted and created again", bucket);
+    }
+    struct json_object *changes = api_member(response, "changes");
+    for (size_t i = 0; i < api_length(changes) && status == EXIT_DONE && count > 0; i++, count--) {
+      status = print_change(cli, json_object_array_get_idx(changes, i));
+    }
+    if (api_length(changes) == 0) usleep(WATCH_INTERVAL_US);
+    json_object_put(previous);
+    previous = response;
   }
-  json_object_put(bucket);
-  return status;
-}
-
-static int run_watch(struct watch *watch, int64_t count) {
-  struct srwv_client *client = &watch->client;
-  const struct srwv_kv_watch_request request = {slice_text(watch->bucket), slice_text(watch->key)};
-  int status = check_bucket(client);
-  if (status != EXIT_DONE) return status;
-  status = srwv_client_call(client,
-                            &(struct srwv_exchange){.opcode = KV_WATCH,
-                                                    .request_layout = &srwv_kv_watch_request_layout,
-                                                    .request = &request});
-  if (status == EXIT_DONE) cli_notice(client->cli, "watching bucket %s", watch->bucket);
-  client->on_silence = check_bucket;
-  for (; status == EXIT_DONE && count > 0 && !cli_output_fails(); count--) {
-    struct srwv_kv_watch_event event = {0};
-    status = srwv_client_wait(client, &srwv_kv_watch_event_layout, &event);
-    if (status == EXIT_DONE) status = print_change(client->cli, &event);
-  }
+  json_object_put(previous);
   return status;
 }
 
@@ -293,16 +266,13 @@ int cmd_kv_watch(struct cli *cli, int argc, char **argv) {
       .synopsis = "BUCKET [KEY] [options]",
       .description =
           "Prints each later change to BUCKET, or to one key, as a line with its "
-          "revision, operation, key and value. It fails if the connection is lost or the bucket is "
-          "deleted.",
+          "revision, operation, key and value. It polls five times a second, and fails if the "
+          "bucket is deleted.",
       .examples = "  pgcursus kv watch settings --json\n",
       .options = options,
       .option_count = 1,
   };
   int words, status;
-  if (!stores_parse(cli, usage, argc, argv, 1, 2, &words, &status)) return status;
-  struct watch watch = {.client.cli = cli, .bucket = argv[0], .key = words > 1 ? argv[1] : NULL};
-  status = run_watch(&watch, count);
-  srwv_client_close(&watch.client);
-  return status;
+  if (!cli_parse(cli, usage, argc, argv, 1, 2, &words, &status)) return status;
+  return watch(cli, argv[0], words > 1 ? argv[1] : NULL, count);
 }

@@ -1,13 +1,12 @@
 /* `object` commands: object stores. */
+#include <errno.h>
 #include <string.h>
 
-#include "srwv_messages.h"
 #include "stores.h"
 
-enum opcode {
-  PUT_OBJECT = 0x1401,
-  GET_OBJECT = 0x1402,
-};
+/* A producer's commit may wait for the WAL flush of a part, so larger parts increase produce
+ * latency. */
+#define PART_BYTES (256u << 10)
 
 int cmd_object_create(struct cli *cli, int argc, char **argv) {
   struct option_usage usage = {
@@ -55,24 +54,35 @@ int cmd_object_list(struct cli *cli, int argc, char **argv) {
                             "objects", API_COLUMNS(objects));
 }
 
-static struct json_object *describe_object(struct slice name, int64_t bytes) {
-  struct json_object *object = json_object_new_object();
-  stores_add_bytes(object, "name", name);
+static struct json_object *describe_object(const char *name, int64_t bytes) {
+  struct json_object *object = API_FIELDS({"name", name});
   json_object_object_add(object, "bytes", json_object_new_int64(bytes));
   return object;
 }
 
-static int put(struct cli *cli, const struct srwv_obj_put_object_request *request) {
-  struct srwv_client client = {.cli = cli};
-  int status = srwv_client_call(
-      &client, &(struct srwv_exchange){.opcode = PUT_OBJECT,
-                                       .request_layout = &srwv_obj_put_object_request_layout,
-                                       .request = request});
-  srwv_client_close(&client);
+static int upload(struct cli *cli, const char *store, const char *name, const char *content_type,
+                  FILE *file, const char *path) {
+  struct buffer part = {0};
+  struct json_object *response = NULL;
+  int64_t position = 0;
+  int status;
+  do {
+    status = stores_read(file, path, PART_BYTES, &part);
+    if (status != EXIT_DONE) break;
+    struct json_object *parameters = API_FIELDS(
+        {"store", store}, {"name", name}, {"content_type", content_type},
+        {"upload", api_string(response, "upload")}, {"is_last", feof(file) ? "true" : "false"});
+    json_object_object_add(parameters, "position", json_object_new_int64(position));
+    stores_encode(parameters, buffer_slice(&part));
+    json_object_put(response);
+    status = api_request(cli, "PUT /stores/{store}/content", parameters, &response);
+    position += (int64_t)part.length;
+  } while (status == EXIT_DONE && !feof(file));
+  json_object_put(response);
+  buffer_release(&part);
   if (status != EXIT_DONE) return status;
-  return stores_print_outcome(cli, describe_object(request->name, (int64_t)request->data.length),
-                              "Object %.*s stored (%zu bytes).", SLICE_PRINT(request->name),
-                              request->data.length);
+  return stores_print_outcome(cli, describe_object(name, position),
+                              "Object %s stored (%lld bytes).", name, (long long)position);
 }
 
 int cmd_object_put(struct cli *cli, int argc, char **argv) {
@@ -86,8 +96,7 @@ int cmd_object_put(struct cli *cli, int argc, char **argv) {
       .command = "object put",
       .synopsis = "STORE FILE [options]",
       .description =
-          "Stores FILE, or stdin for -, and atomically replaces an object of the same "
-          "name. The size is limited to just under 100 MiB; SQL has no limit.",
+          "Stores FILE, or stdin for -, and atomically replaces an object of the same name.",
       .examples =
           "  pgcursus object put backups notes.txt --content-type text/plain\n"
           "  tar cz config | pgcursus object put backups - --name config.tar.gz\n",
@@ -95,34 +104,32 @@ int cmd_object_put(struct cli *cli, int argc, char **argv) {
       .option_count = sizeof options / sizeof *options,
   };
   int words, status;
-  if (!stores_parse(cli, usage, argc, argv, 2, 2, &words, &status)) return status;
-  if (!name && strcmp(argv[1], "-") == 0) return cli_error("object put: stdin needs --name");
+  if (!cli_parse(cli, usage, argc, argv, 2, 2, &words, &status)) return status;
+  bool is_stdin = strcmp(argv[1], "-") == 0;
+  if (!name && is_stdin) return cli_error("object put: stdin needs --name");
   const char *slash = strrchr(argv[1], '/');
   if (!name) name = slash ? slash + 1 : argv[1];
-  struct buffer data = {0};
-  status = stores_read_file(argv[1], &data);
-  if (status == EXIT_DONE) {
-    status = put(cli, &(struct srwv_obj_put_object_request){
-                          .store = slice_text(argv[0]),
-                          .name = slice_text(name),
-                          .content_type = slice_text(content_type),
-                          .data = data.length ? buffer_slice(&data) : slice_text("")});
-  }
-  buffer_release(&data);
+  FILE *file = is_stdin ? stdin : fopen(argv[1], "rb");
+  if (!file) return cli_error("cannot read %s: %s", argv[1], strerror(errno));
+  status = upload(cli, argv[0], name, content_type, file, argv[1]);
+  if (!is_stdin) fclose(file);
   return status;
 }
 
-static int print_object(const struct cli *cli, const struct srwv_obj_get_object_response *object) {
-  struct slice data = object->data.count ? object->data.items[0] : slice_text("");
-  if (!cli->json) {
-    fwrite(data.data, 1, data.length, stdout);
-    return cli_finish_output();
-  }
-  struct json_object *fields = describe_object(object->name, object->size);
-  if (object->content_type.data) stores_add_bytes(fields, "content_type", object->content_type);
+/* The content type comes from the listing, in which a name precedes all that start with it. */
+static int print_json(struct cli *cli, const char *store, const char *name, struct slice data) {
+  struct json_object *page;
+  int status = api_request(cli, "GET /stores/{store}/objects",
+                           API_FIELDS({"store", store}, {"prefix", name}, {"limit", "1"}), &page);
+  if (status != EXIT_DONE) return status;
+  struct json_object *listed = json_object_array_get_idx(api_member(page, "objects"), 0);
+  struct json_object *fields = describe_object(name, (int64_t)data.length);
+  json_object_object_add(fields, "content_type",
+                         json_object_get(api_member(listed, "content_type")));
   stores_add_bytes(fields, "data", data);
-  int status = api_print_json(fields);
+  status = api_print_json(fields);
   json_object_put(fields);
+  json_object_put(page);
   return status;
 }
 
@@ -130,21 +137,20 @@ int cmd_object_get(struct cli *cli, int argc, char **argv) {
   struct option_usage usage = {
       .command = "object get",
       .synopsis = "STORE NAME",
-      .description =
-          "Writes an object to stdout. The size is limited to just under 100 MiB; SQL "
-          "and the console have no limit.",
+      .description = "Writes an object to stdout. It fails if the object is replaced meanwhile.",
       .examples = "  pgcursus object get backups notes.txt > notes.txt\n",
   };
   int words, status;
-  if (!stores_parse(cli, usage, argc, argv, 2, 2, &words, &status)) return status;
-  struct srwv_client client = {.cli = cli};
-  const struct srwv_obj_get_object_request request = {slice_text(argv[0]), slice_text(argv[1])};
-  struct srwv_obj_get_object_response object = {0};
-  status = srwv_client_call(
-      &client, &(struct srwv_exchange){GET_OBJECT, &srwv_obj_get_object_request_layout, &request,
-                                       &srwv_obj_get_object_response_layout, &object});
-  if (status == EXIT_DONE) status = print_object(cli, &object);
-  srwv_client_close(&client);
+  if (!cli_parse(cli, usage, argc, argv, 2, 2, &words, &status)) return status;
+  struct buffer data = {0};
+  int64_t version;
+  status = stores_download(cli, "GET /stores/{store}/content",
+                           API_FIELDS({"store", argv[0]}, {"name", argv[1]}), &data, &version);
+  if (status == EXIT_DONE) {
+    status =
+        cli->json ? print_json(cli, argv[0], argv[1], buffer_slice(&data)) : cli_finish_output();
+  }
+  buffer_release(&data);
   return status;
 }
 

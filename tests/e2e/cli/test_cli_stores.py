@@ -39,7 +39,7 @@ def test_keys_are_put_read_listed_and_deleted(cli, broker, bucket):
     assert [row["operation"] for row in lines(cli, "kv", "history", bucket, "a/é")] == ["delete", "put", "put"]
     assert cli("kv", "list", bucket)[1].split() == b"KEY REVISION BYTES VALUE empty 3 0 -".split()
     status, out, errors = cli("kv", "get", bucket, "a/é")
-    assert (status, out) == (1, b"") and "has no key" in errors
+    assert (status, out) == (1, b"") and 'key "a/é" does not exist' in errors
     assert cli("kv", "delete", bucket, "a/é", "--purge")[0] == 0
     assert lines(cli, "kv", "history", bucket, "a/é") == []
     assert completions(broker, "kv", "get", bucket[:-1]) == [bucket]
@@ -49,6 +49,15 @@ def test_keys_are_put_read_listed_and_deleted(cli, broker, bucket):
     for command in (("list", bucket), ("put", bucket, "k", "v"), ("delete", bucket, "k"), ("watch", bucket)):
         status, _, errors = cli("kv", *command)
         assert status == 1 and "bucket" in errors and bucket in errors, command
+
+
+def test_a_large_value_is_limited_by_its_bucket_and_by_the_request_size(cli, bucket, new_name):
+    large, value = new_name(), random.Random(SEED).randbytes(8 << 20)
+    assert cli("kv", "create", large, "--max-value-bytes", 9 << 20)[0] == 0
+    assert cli("kv", "put", large, "k", data=value)[0] == 0
+    assert (cli("kv", "get", large, "k")[1] == value) is True
+    assert "exceeds 8388608 bytes" in cli("kv", "put", large, "k", data=value + b"x")[2]
+    assert "exceeds the bucket's limit" in cli("kv", "put", bucket, "k", data=value[: 2 << 20])[2]
 
 
 @pytest.mark.slow
@@ -87,10 +96,20 @@ def test_objects_are_stored_read_listed_and_deleted(cli, new_name, tmp_path):
     assert totals == [(2, len(data))]
     assert cli("object", "delete", store, "dump.bin", "x/empty")[0] == 0
     status, _, errors = cli("object", "get", store, "dump.bin")
-    assert status == 1 and "not found: dump.bin" in errors
+    assert status == 1 and '"dump.bin" does not exist' in errors
     assert "needs --name" in cli("object", "put", store, "-")[2]
     assert "Is a directory" in cli("object", "put", store, tmp_path)[2]
-    assert "exceeds" in cli("object", "put", store, "/dev/zero")[2]
+
+
+def test_an_interrupted_upload_stores_nothing(cli, broker, new_name):
+    store = new_name()
+    assert cli("object", "create", store)[0] == 0
+    command = command_line(broker.listen, "object", "put", store, "-", "--name", "o")
+    with subprocess.Popen(command, stdin=subprocess.PIPE, stderr=subprocess.DEVNULL) as put:
+        put.stdin.write(bytes(1000000))  # more than the pipe holds, so the command is running
+        put.stdin.flush()
+        put.terminate()
+    assert put.returncode == 2 and lines(cli, "object", "list", store) == []
 
 
 # ---- event streams ---------------------------------------------------------------------------------

@@ -44,7 +44,12 @@ def test_expired_keys_are_not_listed(api, broker, new_name):
 def test_invalid_values_are_rejected(api, new_name):
     bucket = new_name()
     api.post("/buckets", dict(bucket=bucket, max_value_bytes=3))
-    for body, status in ((dict(value="long"), 413), (dict(value="a\0b"), 400), (dict(key="k" * 40000), 413)):
+    for body, status in (
+        (dict(value="long"), 413),
+        (dict(value="a\0b"), 400),
+        (dict(key="k" * 40000), 413),
+        (dict(base64="!"), 400),
+    ):
         assert api.request("PUT", f"/api/v1/buckets/{bucket}/keys", dict(key="k") | body)[0] == status, body
     assert api.get(f"/buckets/{bucket}/keys")["keys"] == []
 
@@ -65,6 +70,44 @@ def test_objects_are_paged_and_read_from_any_position(api, broker, new_name):
         assert bool(found) == (position < len(data)) and data[position:].startswith(found) and len(found) <= 2**20
     sql(broker.dsn, put)
     assert api.get(f"{path}/content", name="big")["version"] != part["version"]
+
+
+def test_changes_are_returned_once_for_a_bucket_or_a_key(api, broker, new_name):
+    bucket = new_name()
+    api.post("/buckets", dict(bucket=bucket))
+    path = f"/buckets/{bucket}/changes"
+    assert api.get(path)["next"] == 0
+    for key in "a", "b":
+        sql(broker.dsn, f"SELECT pgcursus.kv_put('{bucket}', '{key}', 'v'::text)")
+    api.request("DELETE", f"/api/v1/buckets/{bucket}/keys", dict(key="a", purge=True))
+    assert api.get(path, after=0, key="a")["changes"] == [
+        dict(revision=1, operation="put", key="a", base64="dg=="),
+        dict(revision=3, operation="purge", key="a", base64=None),
+    ]
+    assert [change["revision"] for change in api.get(path, after=1)["changes"]] == [2, 3]
+    assert (api.get(path)["changes"], api.get(path)["next"]) == ([], 3)
+
+
+def test_an_upload_accepts_only_its_next_or_latest_part_in_its_own_store(api, new_name):
+    store, other = new_name(), new_name()
+
+    def put(store, data, **fields):
+        body = dict(name="o", base64=base64.b64encode(data).decode()) | fields
+        return api.request("PUT", f"/api/v1/stores/{store}/content", body)
+
+    for name in store, other:
+        api.post("/stores", dict(store=name))
+    upload = put(store, b"one", is_last=False)[1]["upload"]
+    assert api.get(f"/stores/{store}/objects")["objects"] == []
+    assert put(other, b"two", upload=upload, position=3)[0] == 400
+    assert [put(store, b"two", upload=upload, position=position)[0] for position in (2, 4, 3, 3)] == [
+        400,
+        400,
+        200,
+        200,
+    ]
+    assert put(store, b"more", upload=upload, position=6)[0] == 404
+    assert base64.b64decode(api.get(f"/stores/{store}/content", name="o")["base64"]) == b"onetwo"
 
 
 @pytest.mark.slow

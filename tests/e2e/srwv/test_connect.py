@@ -275,7 +275,7 @@ def test_the_command_line_manages_connectors(app, cli, topic):
     connector("pause", app.name)
     state = dict(connector=app.name, type="source", state="paused", error=None)
     assert json.loads(connector("describe", app.name, "--json")) == state | config | {"batch.size": "5"}
-    assert state in map(json.loads, connector("list", "--json").splitlines())
+    assert any(state.items() <= json.loads(line).items() for line in connector("list", "--json").splitlines())
     assert app.name in completions(app.broker, "connector", "resume", app.name[:-1])
     connector("resume", app.name)
     assert app.view("state") == "running"
