@@ -2,6 +2,7 @@
 #include "api_client.h"
 
 #include <ctype.h>
+#include <stdarg.h>
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
@@ -245,6 +246,19 @@ int api_request_all(struct cli *cli, const char *route, struct json_object *para
 int api_print_json(struct json_object *value) {
   puts(json_object_to_json_string_ext(value, JSON_FORMAT));
   return cli_finish_output();
+}
+
+int api_print_outcome(const struct cli *cli, struct json_object *fields, const char *format, ...) {
+  if (!cli->json) {
+    va_list arguments;
+    va_start(arguments, format);
+    vprintf(format, arguments);
+    va_end(arguments);
+    putchar('\n');
+  }
+  int status = cli->json ? api_print_json(fields) : cli_finish_output();
+  json_object_put(fields);
+  return status;
 }
 
 static void add_cell(struct table *table, struct json_object *row, const char *name) {

@@ -84,4 +84,8 @@ int api_print_object(const struct cli *cli, struct json_object *object,
 /* Prints a value as one line of JSON. Returns the exit status. */
 int api_print_json(struct json_object *value) __attribute__((warn_unused_result));
 
+/* Prints `fields` with --json, and otherwise the sentence. Releases `fields`. */
+int api_print_outcome(const struct cli *cli, struct json_object *fields, const char *format, ...)
+    __attribute__((format(printf, 3, 4)));
+
 #endif

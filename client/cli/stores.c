@@ -1,7 +1,6 @@
 #include "stores.h"
 
 #include <errno.h>
-#include <stdarg.h>
 #include <string.h>
 
 #include "base/base64.h"
@@ -99,18 +98,4 @@ void stores_add_bytes(struct json_object *object, const char *name, struct slice
   } else {
     add_base64(object, member, bytes);
   }
-}
-
-int stores_print_outcome(const struct cli *cli, struct json_object *fields, const char *format,
-                         ...) {
-  if (!cli->json) {
-    va_list arguments;
-    va_start(arguments, format);
-    vprintf(format, arguments);
-    va_end(arguments);
-    putchar('\n');
-  }
-  int status = cli->json ? api_print_json(fields) : cli_finish_output();
-  json_object_put(fields);
-  return status;
 }

@@ -27,8 +27,4 @@ void stores_decode(struct json_object *object, struct buffer *out);
 /* Adds the member `name` if the bytes are UTF-8, and otherwise `name_base64`. */
 void stores_add_bytes(struct json_object *object, const char *name, struct slice bytes);
 
-/* Prints `fields` with --json, and otherwise the sentence. Releases `fields`. */
-int stores_print_outcome(const struct cli *cli, struct json_object *fields, const char *format, ...)
-    __attribute__((format(printf, 3, 4)));
-
 #endif

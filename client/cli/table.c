@@ -51,8 +51,9 @@ void table_add_format(struct table *table, const char *format, ...) {
   table_keep(table, length < 0 ? NULL : text);
 }
 
-const char *table_lower_title(const struct table_column *column, char blank,
-                              char text[static TABLE_TITLE]) {
+/* Writes the title in lower case, with `blank` between words, into `text` and returns it. */
+static const char *lower_title(const struct table_column *column, char blank,
+                               char text[static TABLE_TITLE]) {
   size_t i = 0;
   for (const char *title = column->title; title[i] && i + 1 < TABLE_TITLE; i++) {
     text[i] = title[i] == ' ' ? blank : (char)tolower((unsigned char)title[i]);
@@ -64,7 +65,7 @@ const char *table_lower_title(const struct table_column *column, char blank,
 void table_add_response(struct table *table, struct pgcursus_bytes response) {
   for (size_t i = 0; i < table->column_count; i++) {
     char name[TABLE_TITLE];
-    table_lower_title(&table->columns[i], '_', name);
+    lower_title(&table->columns[i], '_', name);
     table_add_bytes(table, pgcursus_ok_field(response, name));
   }
 }
@@ -105,7 +106,7 @@ static void write_object(const struct table *table, char *const *row, struct buf
   for (size_t i = 0; i < table->column_count; i++) {
     char name[TABLE_TITLE];
     buffer_append_format(out, "%c\"%s\":", i ? ',' : '{',
-                         table_lower_title(&table->columns[i], '_', name));
+                         lower_title(&table->columns[i], '_', name));
     write_value(row[i], table->columns[i].kind, out);
   }
   buffer_append_u8(out, '}');
@@ -139,12 +140,7 @@ static void append_printable(struct buffer *out, const char *text) {
 static const char *shown(const char *value, enum table_kind kind) {
   if (!value || !*value) return "-";
   if (kind == TABLE_FLAG) return strcmp(value, "true") == 0 ? "yes" : "no";
-  if (kind == TABLE_LIMIT && strcmp(value, "0") == 0) return "default";
   return value;
-}
-
-static bool is_right(enum table_kind kind) {
-  return kind == TABLE_NUMBER || kind == TABLE_LIMIT;
 }
 
 /* Display width, assuming one column per code point. */
@@ -157,12 +153,12 @@ static size_t width_of(const char *text) {
 static void write_cell(const char *text, size_t width, enum table_kind kind, bool is_last,
                        struct buffer *out) {
   size_t padding = width > width_of(text) ? width - width_of(text) : 0;
-  if (is_right(kind)) buffer_append_format(out, "%*s", (int)padding, "");
+  if (kind == TABLE_NUMBER) buffer_append_format(out, "%*s", (int)padding, "");
   append_printable(out, text);
   if (is_last) {
     buffer_append_u8(out, '\n');
   } else {
-    buffer_append_format(out, "%*s", (int)(is_right(kind) ? 0 : padding) + 2, "");
+    buffer_append_format(out, "%*s", (int)(kind == TABLE_NUMBER ? 0 : padding) + 2, "");
   }
 }
 
@@ -198,7 +194,7 @@ static void write_properties(const struct table *table, struct buffer *out) {
   for (size_t i = 0; i < table->cell_count; i++) {
     const struct table_column *column = &table->columns[i % table->column_count];
     char title[TABLE_TITLE];
-    buffer_append_format(out, "%-*s", (int)width + 2, table_lower_title(column, ' ', title));
+    buffer_append_format(out, "%-*s", (int)width + 2, lower_title(column, ' ', title));
     append_printable(out, shown(table->cells[i], column->kind));
     buffer_append_u8(out, '\n');
   }

@@ -14,7 +14,6 @@
 enum table_kind {
   TABLE_TEXT,
   TABLE_NUMBER, /* right-aligned */
-  TABLE_LIMIT,  /* a number; 0 is displayed as "default" */
   TABLE_FLAG,   /* "true" or "false"; displayed as yes or no */
   TABLE_LIST,   /* comma-separated; an array in JSON */
 };
@@ -56,10 +55,6 @@ int table_print_properties(struct table *table, const struct cli *cli)
 /* Prints comma-separated names one per line, or as single-member objects with --json. */
 int table_print_names(const struct cli *cli, const char *title, struct slice names)
     __attribute__((warn_unused_result));
-
-/* Writes the title in lower case, with `blank` between words, into `text` and returns it. */
-const char *table_lower_title(const struct table_column *column, char blank,
-                              char text[static TABLE_TITLE]);
 
 /* These append the rows to `out`, as text or as one JSON array. */
 void table_write(const struct table *table, bool is_bold, struct buffer *out);

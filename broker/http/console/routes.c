@@ -10,11 +10,12 @@ static CONTROL_STATEMENT(show_blockers,
                          .base.sql = "SELECT * FROM pgcursus_internal.show_blockers()",
                          .isolation = CONTROL_READ_COMMITTED, .is_read_only = true);
 
-#define TOPIC_SETTINGS                                                                       \
-  "The body may also contain `partitions`, Kafka topic configs such as `retention.ms`, "     \
-  "`partitioner` (`murmur2`, `hash_key` or `round_robin`), `auth_policy`, and the lists "    \
-  "`read_acl` and `write_acl`, as in the SQL function `create_topic()`. `null` selects the " \
-  "default."
+#define TOPIC_SETTINGS                                                                        \
+  "The body may also contain `partitions`, Kafka topic configs such as `retention.ms`, "      \
+  "`partitioner` (`murmur2`, `hash_key` or `round_robin`), `auth_policy`, and the lists "     \
+  "`read_acl` and `write_acl`, as in the SQL function `create_topic()`. `null` selects the "  \
+  "default. `replication_factor`, `idempotent`, `event_sourcing` and `aggregate_replay` are " \
+  "fixed at creation."
 
 static const struct api_route api_routes[] = {
     {"GET",

@@ -32,7 +32,7 @@ int cmd_kv_create(struct cli *cli, int argc, char **argv) {
                                   {"max_value_bytes", max_value_bytes}, {"ttl_ms", ttl_ms}),
                        NULL);
   if (status != EXIT_DONE) return status;
-  return stores_print_outcome(cli, API_FIELDS({"bucket", argv[0]}), "Bucket %s created.", argv[0]);
+  return api_print_outcome(cli, API_FIELDS({"bucket", argv[0]}), "Bucket %s created.", argv[0]);
 }
 
 int cmd_kv_drop(struct cli *cli, int argc, char **argv) {
@@ -46,7 +46,7 @@ int cmd_kv_drop(struct cli *cli, int argc, char **argv) {
   if (!cli_parse(cli, usage, argc, argv, 1, 1, &words, &status)) return status;
   status = api_request(cli, "DELETE /buckets/{bucket}", API_FIELDS({"bucket", argv[0]}), NULL);
   if (status != EXIT_DONE) return status;
-  return stores_print_outcome(cli, API_FIELDS({"bucket", argv[0]}), "Bucket %s deleted.", argv[0]);
+  return api_print_outcome(cli, API_FIELDS({"bucket", argv[0]}), "Bucket %s deleted.", argv[0]);
 }
 
 int cmd_kv_list(struct cli *cli, int argc, char **argv) {
@@ -127,8 +127,8 @@ static int put(struct cli *cli, const char *bucket, const char *key, struct slic
   if (status != EXIT_DONE) return status;
   int64_t revision = api_integer(response, "revision");
   json_object_put(response);
-  return stores_print_outcome(cli, describe_entry(key, revision), "Key %s stored as revision %lld.",
-                              key, (long long)revision);
+  return api_print_outcome(cli, describe_entry(key, revision), "Key %s stored as revision %lld.",
+                           key, (long long)revision);
 }
 
 int cmd_kv_put(struct cli *cli, int argc, char **argv) {
@@ -173,8 +173,8 @@ int cmd_kv_delete(struct cli *cli, int argc, char **argv) {
         API_FIELDS({"bucket", argv[0]}, {"key", argv[i]}, {"purge", purges ? "true" : NULL}),
         &response);
     if (status != EXIT_DONE) break;
-    status = stores_print_outcome(cli, describe_entry(argv[i], api_integer(response, "revision")),
-                                  "Key %s deleted.", argv[i]);
+    status = api_print_outcome(cli, describe_entry(argv[i], api_integer(response, "revision")),
+                               "Key %s deleted.", argv[i]);
     json_object_put(response);
   }
   return status;
@@ -222,8 +222,8 @@ static int print_change(const struct cli *cli, struct json_object *change) {
     text_append_json_string(&text, buffer_slice(&value));
   }
   table_make_printable(text.data, text.length); /* JSON does not escape all controls */
-  int status = stores_print_outcome(cli, fields, "%lld %s %.*s", (long long)revision, operation,
-                                    SLICE_PRINT(buffer_slice(&text)));
+  int status = api_print_outcome(cli, fields, "%lld %s %.*s", (long long)revision, operation,
+                                 SLICE_PRINT(buffer_slice(&text)));
   buffer_release(&text);
   buffer_release(&value);
   return status;

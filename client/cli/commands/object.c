@@ -19,8 +19,8 @@ int cmd_object_create(struct cli *cli, int argc, char **argv) {
   if (!cli_parse(cli, usage, argc, argv, 1, 1, &words, &status)) return status;
   status = api_request(cli, "POST /stores", API_FIELDS({"store", argv[0]}), NULL);
   if (status != EXIT_DONE) return status;
-  return stores_print_outcome(cli, API_FIELDS({"store", argv[0]}), "Object store %s is ready.",
-                              argv[0]);
+  return api_print_outcome(cli, API_FIELDS({"store", argv[0]}), "Object store %s is ready.",
+                           argv[0]);
 }
 
 int cmd_object_list(struct cli *cli, int argc, char **argv) {
@@ -81,8 +81,8 @@ static int upload(struct cli *cli, const char *store, const char *name, const ch
   json_object_put(response);
   buffer_release(&part);
   if (status != EXIT_DONE) return status;
-  return stores_print_outcome(cli, describe_object(name, position),
-                              "Object %s stored (%lld bytes).", name, (long long)position);
+  return api_print_outcome(cli, describe_object(name, position), "Object %s stored (%lld bytes).",
+                           name, (long long)position);
 }
 
 int cmd_object_put(struct cli *cli, int argc, char **argv) {
@@ -168,8 +168,7 @@ int cmd_object_delete(struct cli *cli, int argc, char **argv) {
     status = api_request(cli, "DELETE /stores/{store}/objects",
                          API_FIELDS({"store", argv[0]}, {"name", argv[i]}), NULL);
     if (status != EXIT_DONE) break;
-    status =
-        stores_print_outcome(cli, API_FIELDS({"name", argv[i]}), "Object %s deleted.", argv[i]);
+    status = api_print_outcome(cli, API_FIELDS({"name", argv[i]}), "Object %s deleted.", argv[i]);
   }
   return status;
 }

@@ -1,9 +1,7 @@
-/* `topic` commands: CREATE, ALTER_TOPIC_CONFIG, DESCRIBE, LIST, DELETE and TRUNCATE, and the
- * management API for Kafka's configs, which those lack.
- *
- * Option values are passed through unchanged and validated by the broker. */
+/* `topic` commands. The broker validates the settings of `topic create` and `topic alter`. */
 #include <stdlib.h>
 #include <string.h>
+#include <strings.h>
 
 #include "api_client.h"
 #include "base/memory.h"
@@ -13,15 +11,15 @@
 
 /* ---- create and alter ------------------------------------------------------------------------ */
 
-/* One member for each field of CREATE. */
 struct topic_fields {
   const char *partitions, *replication_factor;
   const char *idempotent, *event_sourcing, *aggregate_replay;
-  const char *min_in_sync_replicas;
-  const char *cleanup_policy, *retention_hours, *retention_bytes, *partitioner;
+  const char *min_in_sync_replicas, *cleanup_policy, *partitioner;
+  int64_t retention_hours, retention_bytes; /* -1: not given */
   const char *auth_policy, *read_acl, *write_acl;
 };
 
+#define MS_PER_HOUR 3600000
 #define TOPIC_OPTIONS 13
 
 static void list_topic_options(struct topic_fields *fields, struct option_spec *options) {
@@ -32,7 +30,7 @@ static void list_topic_options(struct topic_fields *fields, struct option_spec *
       {0, "replication-factor", "N", OPTION_TEXT, &fields->replication_factor, 0, 0,
        "Informational only; cannot be changed later."},
       {0, "min-in-sync-replicas", "N", OPTION_TEXT, &fields->min_in_sync_replicas, 0, 0,
-       "Number of replicas that acks=all waits for. topic alter also accepts `default`."},
+       "Sets min.insync.replicas: the number of replicas that acks=all waits for, or `default`."},
       {0, "idempotent", "BOOL", OPTION_SWITCH, &fields->idempotent, 0, 0,
        "Every publish is checked for duplicates; cannot be changed later."},
       {0, "event-sourcing", "BOOL", OPTION_SWITCH, &fields->event_sourcing, 0, 0,
@@ -40,11 +38,13 @@ static void list_topic_options(struct topic_fields *fields, struct option_spec *
       {0, "aggregate-replay", "BOOL", OPTION_SWITCH, &fields->aggregate_replay, 0, 0,
        "Keep replay proofs; requires --idempotent and --event-sourcing; cannot be changed later."},
       {0, "cleanup-policy", "POLICY", OPTION_TEXT, &fields->cleanup_policy, 0, 0,
-       "delete, compact or delete,compact."},
-      {0, "retention-hours", "N", OPTION_TEXT, &fields->retention_hours, 0, 0,
-       "Delete records older than this; 0 = the broker's default."},
-      {0, "retention-bytes", "N", OPTION_TEXT, &fields->retention_bytes, 0, 0,
-       "Delete the oldest records of a partition above this size; 0 = the broker's default."},
+       "Sets cleanup.policy: delete, compact or delete,compact."},
+      {0, "retention-hours", "N", OPTION_INTEGER, &fields->retention_hours, 0,
+       INT64_MAX / MS_PER_HOUR,
+       "Sets retention.ms: delete records older than this; 0 = the broker's default."},
+      {0, "retention-bytes", "N", OPTION_INTEGER, &fields->retention_bytes, 0, 0,
+       "Sets retention.bytes: delete the oldest records of a partition above this size; "
+       "0 = the broker's default."},
       {0, "partitioner", "NAME", OPTION_TEXT, &fields->partitioner, 0, 0,
        "murmur2 (default; as Kafka's Java producer), hash_key (FNV-1a) or round_robin."},
       {0, "auth-policy", "POLICY", OPTION_TEXT, &fields->auth_policy, 0, 0,
@@ -56,80 +56,7 @@ static void list_topic_options(struct topic_fields *fields, struct option_spec *
        "Like --read-acl, for writing."},
   };
   memcpy(options, list, sizeof list);
-}
-
-static int request_create(struct cli *cli, const char *topic, const struct topic_fields *values,
-                          struct pgcursus_reply *reply) {
-  const struct cli_field fields[] = {
-      {"topic", topic},
-      {"partitions", values->partitions},
-      {"replication_factor", values->replication_factor},
-      {"min_in_sync_replicas", values->min_in_sync_replicas},
-      {"idempotent", values->idempotent},
-      {"event_sourcing", values->event_sourcing},
-      {"aggregate_replay", values->aggregate_replay},
-      {"cleanup_policy", values->cleanup_policy},
-      {"retention_hours", values->retention_hours},
-      {"retention_bytes", values->retention_bytes},
-      {"partitioner", values->partitioner},
-      {"auth_policy", values->auth_policy},
-      {"read_acl", values->read_acl},
-      {"write_acl", values->write_acl},
-      {"broker_defaults", "true"},
-  };
-  return cli_request(cli, "CREATE", fields, sizeof fields / sizeof *fields, reply);
-}
-
-/* The topic configuration in CREATE and METADATA responses. */
-static const struct table_column definition_columns[] = {
-    {"TOPIC", TABLE_TEXT},
-    {"PARTITIONS", TABLE_NUMBER},
-    {"CLEANUP POLICY", TABLE_LIST},
-    {"RETENTION HOURS", TABLE_LIMIT},
-    {"RETENTION BYTES", TABLE_LIMIT},
-    {"PARTITIONER", TABLE_TEXT},
-    {"IDEMPOTENT", TABLE_FLAG},
-    {"EVENT SOURCING", TABLE_FLAG},
-    {"AUTH POLICY", TABLE_TEXT},
-    {"READ ACL", TABLE_LIST},
-    {"WRITE ACL", TABLE_LIST},
-    {"REVISION", TABLE_NUMBER},
-    {"REPLICATION FACTOR", TABLE_NUMBER},
-};
-
-/* True for a default value, which print_definition() omits. */
-static bool is_default(const char *value) {
-  static const char *const usual[] = {"delete", "0", "murmur2", "false", "open", ""};
-  for (size_t i = 0; value && i < sizeof usual / sizeof *usual; i++) {
-    if (strcmp(value, usual[i]) == 0) return true;
-  }
-  return value == NULL;
-}
-
-#define SUMMARY_COLUMNS 11
-
-/* Prints a summary such as "Topic orders has 8 partitions (retention hours 72)." */
-static int print_definition(const struct cli *cli, struct pgcursus_bytes response) {
-  struct table table = TABLE(definition_columns);
-  table_add_response(&table, response);
-  if (cli->json) return table_print(&table, cli);
-  bool has_one = strcmp(table.cells[1], "1") == 0;
-  printf("Topic %s has %s partition%s", table.cells[0], table.cells[1], has_one ? "" : "s");
-  const char *separator = " (";
-  for (size_t i = 2; i < SUMMARY_COLUMNS; i++) {
-    if (is_default(table.cells[i])) continue;
-    char title[TABLE_TITLE];
-    printf("%s%s %s", separator, table_lower_title(&table.columns[i], ' ', title), table.cells[i]);
-    separator = ", ";
-  }
-  puts(*separator == ',' ? ")." : ".");
-  table_clear(&table);
-  return cli_finish_output();
-}
-
-static int request_metadata(struct cli *cli, const char *topic, struct pgcursus_reply *reply) {
-  const struct cli_field fields[] = {{"topic", topic}};
-  return cli_request(cli, "METADATA", fields, 1, reply);
+  *fields = (struct topic_fields){.retention_hours = -1, .retention_bytes = -1};
 }
 
 static void add_names(struct json_object *settings, const char *setting, const char *list) {
@@ -143,6 +70,42 @@ static void add_names(struct json_object *settings, const char *setting, const c
   json_object_object_add(settings, setting, names);
 }
 
+/* Other text than true and false is left for the broker to reject. */
+static void add_flag(struct json_object *settings, const char *setting, const char *text) {
+  if (text == NULL) return;
+  bool is_true = strcasecmp(text, "true") == 0,
+       is_valid = is_true || strcasecmp(text, "false") == 0;
+  json_object_object_add(
+      settings, setting,
+      is_valid ? json_object_new_boolean(is_true) : json_object_new_string(text));
+}
+
+/* 0 becomes null, which restores the default. */
+static void add_limit(struct json_object *settings, const char *config, int64_t value,
+                      int64_t unit) {
+  if (value < 0) return;
+  json_object_object_add(settings, config, value ? json_object_new_int64(value * unit) : NULL);
+}
+
+static struct json_object *convert_options(const char *topic, const struct topic_fields *values) {
+  struct json_object *settings = API_FIELDS(
+      {"topic", topic}, {"partitions", values->partitions},
+      {"replication_factor", values->replication_factor}, {"partitioner", values->partitioner},
+      {"auth_policy", values->auth_policy}, {"cleanup.policy", values->cleanup_policy},
+      {"min.insync.replicas", values->min_in_sync_replicas});
+  if (slice_equals_text(slice_text(values->min_in_sync_replicas), "default")) {
+    json_object_object_add(settings, "min.insync.replicas", NULL);
+  }
+  add_flag(settings, "idempotent", values->idempotent);
+  add_flag(settings, "event_sourcing", values->event_sourcing);
+  add_flag(settings, "aggregate_replay", values->aggregate_replay);
+  add_limit(settings, "retention.ms", values->retention_hours, MS_PER_HOUR);
+  add_limit(settings, "retention.bytes", values->retention_bytes, 1);
+  add_names(settings, "read_acl", values->read_acl);
+  add_names(settings, "write_acl", values->write_acl);
+  return settings;
+}
+
 /* Adds CONFIG=VALUE arguments. An empty value becomes null, which restores the default. */
 static int add_configs(struct json_object *settings, int count, char **words) {
   for (int i = 0; i < count; i++) {
@@ -151,65 +114,51 @@ static int add_configs(struct json_object *settings, int count, char **words) {
       return cli_error("invalid config \"%s\": expected CONFIG=VALUE, such as retention.ms=60000",
                        name);
     }
+    if (json_object_object_get_ex(settings, name, NULL)) {
+      return cli_error("config \"%s\" is set more than once", name);
+    }
     json_object_object_add(settings, name, *value ? json_object_new_string(value) : NULL);
   }
   return EXIT_DONE;
 }
 
-/* Creates the topic, or changes it if it exists. Releases `settings`. */
-static int upsert_topic(struct cli *cli, struct json_object *settings) {
+/* An existing topic is not an error, and leaves `*is_created` false. */
+static int try_create(struct cli *cli, struct json_object *settings, bool *is_created) {
   struct json_object *response;
   int http_status;
   int status = api_try(cli, "POST /topics", json_object_get(settings), &response, &http_status);
-  if (slice_equals_text(slice_text(api_string(response, "error")), "topic_exists")) {
-    status = api_request(cli, "PATCH /topics/{topic}", json_object_get(settings), NULL);
-  } else if (status == EXIT_DONE && http_status >= 400) {
+  *is_created = !slice_equals_text(slice_text(api_string(response, "error")), "topic_exists");
+  if (status == EXIT_DONE && *is_created && http_status >= 400) {
     status = api_report(cli, response, http_status, NULL);
   }
   json_object_put(response);
-  json_object_put(settings);
   return status;
 }
 
 /* Applies the options and the configs atomically. `words` are the topic and its configs. */
-static int save_configs(struct cli *cli, bool creates, const struct topic_fields *values, int count,
-                        char **words) {
-  if (values->replication_factor || values->idempotent || values->event_sourcing ||
-      values->aggregate_replay) {
-    return cli_error(
-        "configs cannot be combined with options that are fixed at creation. Create the topic "
-        "first, then use: pgcursus topic alter");
-  }
-  if (values->min_in_sync_replicas || values->cleanup_policy || values->retention_hours ||
-      values->retention_bytes) {
-    return cli_error(
-        "configs cannot be combined with options that set configs. Use min.insync.replicas, "
-        "cleanup.policy, retention.ms or retention.bytes instead");
-  }
-  struct json_object *settings =
-      API_FIELDS({"topic", words[0]}, {"partitions", values->partitions},
-                 {"partitioner", values->partitioner}, {"auth_policy", values->auth_policy});
-  add_names(settings, "read_acl", values->read_acl);
-  add_names(settings, "write_acl", values->write_acl);
+static int save_topic(struct cli *cli, bool may_create, const struct topic_fields *values,
+                      int count, char **words) {
+  struct json_object *settings = convert_options(words[0], values);
+  bool is_created = false;
   int status = add_configs(settings, count - 1, words + 1);
-  if (status != EXIT_DONE) {
-    json_object_put(settings);
-    return status;
+  if (status == EXIT_DONE && may_create) {
+    status = try_create(cli, settings, &is_created);
+  } else if (status == EXIT_DONE && json_object_object_length(settings) == 1) {
+    status = cli_error("topic alter: nothing to change (see: pgcursus topic alter --help)");
   }
-  status = creates ? upsert_topic(cli, settings)
-                   : api_request(cli, "PATCH /topics/{topic}", settings, NULL);
+  if (status == EXIT_DONE && !is_created) {
+    status = api_request(cli, "PATCH /topics/{topic}", json_object_get(settings), NULL);
+  }
+  json_object_put(settings);
   if (status != EXIT_DONE) return status;
-  if (!cli->json) {
-    printf("Topic %s saved with %d config%s.\n", words[0], count - 1, count == 2 ? "" : "s");
-    return cli_finish_output();
-  }
-  struct pgcursus_reply reply;
-  status = request_metadata(cli, words[0], &reply);
-  return status == EXIT_DONE ? print_definition(cli, reply.payload) : status;
+  struct json_object *outcome = API_FIELDS({"topic", words[0]});
+  json_object_object_add(outcome, "created", json_object_new_boolean(is_created));
+  return api_print_outcome(cli, outcome, "Topic %s %s.", words[0],
+                           is_created ? "created" : "updated");
 }
 
 int cmd_topic_create(struct cli *cli, int argc, char **argv) {
-  struct topic_fields values = {0};
+  struct topic_fields values;
   struct option_spec options[TOPIC_OPTIONS];
   list_topic_options(&values, options);
   struct option_usage usage = {
@@ -228,40 +177,11 @@ int cmd_topic_create(struct cli *cli, int argc, char **argv) {
   };
   int words, status;
   if (!cli_parse(cli, usage, argc, argv, 1, -1, &words, &status)) return status;
-  if (words > 1) return save_configs(cli, true, &values, words, argv);
-  struct pgcursus_reply reply;
-  status = request_create(cli, argv[0], &values, &reply);
-  return status == EXIT_DONE ? print_definition(cli, reply.payload) : status;
-}
-
-static bool has_create_fields(const struct topic_fields *values) {
-  return values->partitions || values->replication_factor || values->idempotent ||
-         values->event_sourcing || values->aggregate_replay || values->cleanup_policy ||
-         values->retention_hours || values->retention_bytes || values->partitioner ||
-         values->auth_policy || values->read_acl || values->write_acl;
-}
-
-/* CREATE updates an existing topic but would also create a missing one, so check with METADATA
- * first. min_in_sync_replicas has its own command, which also accepts `default`. */
-static int alter_topic(struct cli *cli, const char *topic, const struct topic_fields *values) {
-  struct pgcursus_reply reply;
-  int status = request_metadata(cli, topic, &reply);
-  if (status == EXIT_DONE && has_create_fields(values)) {
-    struct topic_fields others = *values;
-    others.min_in_sync_replicas = NULL;
-    status = request_create(cli, topic, &others, &reply);
-  }
-  if (status == EXIT_DONE && values->min_in_sync_replicas) {
-    const struct cli_field fields[] = {{"topic", topic},
-                                       {"min_in_sync_replicas", values->min_in_sync_replicas}};
-    status = cli_request(cli, "ALTER_TOPIC_CONFIG", fields, 2, &reply);
-    if (status == EXIT_DONE) status = request_metadata(cli, topic, &reply);
-  }
-  return status == EXIT_DONE ? print_definition(cli, reply.payload) : status;
+  return save_topic(cli, true, &values, words, argv);
 }
 
 int cmd_topic_alter(struct cli *cli, int argc, char **argv) {
-  struct topic_fields values = {0};
+  struct topic_fields values;
   struct option_spec options[TOPIC_OPTIONS];
   list_topic_options(&values, options);
   struct option_usage usage = {
@@ -279,14 +199,15 @@ int cmd_topic_alter(struct cli *cli, int argc, char **argv) {
   };
   int words, status;
   if (!cli_parse(cli, usage, argc, argv, 1, -1, &words, &status)) return status;
-  if (words > 1) return save_configs(cli, false, &values, words, argv);
-  if (!has_create_fields(&values) && !values.min_in_sync_replicas) {
-    return cli_error("topic alter: nothing to change (see: pgcursus topic alter --help)");
-  }
-  return alter_topic(cli, argv[0], &values);
+  return save_topic(cli, false, &values, words, argv);
 }
 
 /* ---- describe and list ----------------------------------------------------------------------- */
+
+static int request_metadata(struct cli *cli, const char *topic, struct pgcursus_reply *reply) {
+  const struct cli_field fields[] = {{"topic", topic}};
+  return cli_request(cli, "METADATA", fields, 1, reply);
+}
 
 /* Replaces a null retention by the broker's default. A hidden one is absent, and stays so. */
 static void apply_defaults(struct json_object *topic) {

@@ -67,7 +67,7 @@ def test_a_repeated_idempotent_produce_stores_no_duplicates(cli, topic):
 def test_topics_are_created_described_and_listed(cli, new_name):
     name = new_name()
     status, out, _ = cli("topic", "create", name, "-p", 2, "--retention-hours", 5)
-    assert (status, out.decode()) == (0, f"Topic {name} has 2 partitions (retention hours 5).\n")
+    assert (status, out.decode()) == (0, f"Topic {name} created.\n")
     described = cli("topic", "describe", name)[1].decode()
     assert "retention.ms        18000000\n" in described and "PARTITION  EARLIEST  END  RECORDS  LEADER\n" in described
     assert json.loads(cli("topic", "describe", name, "--json")[1])["definition"]["partitions"] == 2
@@ -189,12 +189,13 @@ def test_a_topic_is_altered_truncated_and_deleted(cli, new_name):
     assert cli("topic", "create", topic, "-p", 1)[0] == 0
     assert cli("produce", topic, data=b"x\n")[0] == 0
     status, out, _ = cli("topic", "alter", topic, "--min-in-sync-replicas", 2, "--retention-hours", 3)
-    assert (status, out.decode()) == (0, f"Topic {topic} has 1 partition (retention hours 3).\n")
+    assert (status, out.decode()) == (0, f"Topic {topic} updated.\n")
     assert b"effective_min_in_sync_replicas=2" in cli("raw", "CREATE", f"topic={topic}")[1]
     status, out, errors = cli("topic", "truncate", topic, "--expected-revision", 1)
     assert (status, out) == (1, b"") and "was changed concurrently" in errors
+    revision = json.loads(cli("topic", "describe", topic, "--json")[1])["definition"]["revision"]
     status, out, _ = cli("topic", "truncate", topic, "--json")
-    assert (status, json.loads(out)) == (0, {"topic": topic, "truncated": True, "revision": 4})
+    assert (status, json.loads(out)) == (0, {"topic": topic, "truncated": True, "revision": revision + 1})
     assert cli("consume", topic, "-p", 0, "-e")[:2] == (0, b"")
     assert cli("topic", "delete", topic)[:2] == (0, f"Topic {topic} deleted.\n".encode())
     status, out, errors = cli("topic", "delete", topic)
@@ -254,15 +255,35 @@ def overrides(cli, topic):
 
 def test_configs_are_set_shown_and_reset(cli, new_name):
     topic = new_name()
-    for _ in range(2):
+    for outcome in "created", "updated":
         status, out, _ = cli("topic", "create", topic, "-p", 2, "retention.ms=60000", "compression.type=zstd")
-        assert (status, out.decode()) == (0, f"Topic {topic} saved with 2 configs.\n")
+        assert (status, out.decode()) == (0, f"Topic {topic} {outcome}.\n")
     assert overrides(cli, topic) == {"retention.ms": "60000", "compression.type": "zstd"}
     assert b"retention.ms        60000\n" in cli("topic", "describe", topic)[1]
     altered = json.loads(cli("topic", "alter", topic, "retention.ms=", "--read-acl", "a,b", "--json")[1])
-    assert (altered["partitions"], altered["read_acl"]) == (2, ["a", "b"])
+    assert altered == {"topic": topic, "created": False}
+    assert b"read acl            a,b\n" in cli("topic", "describe", topic)[1]
     assert overrides(cli, topic) == {"compression.type": "zstd"}
     assert b"retention.ms        604800000\n" in cli("topic", "describe", topic)[1]
+
+
+def test_options_are_converted_to_configs_and_combine_with_them(cli, new_name):
+    topic = new_name()
+    options = "--retention-hours=2", "--retention-bytes=5000", "--min-in-sync-replicas=2", "--cleanup-policy=delete"
+    fixed = "--replication-factor=2", "--idempotent", "--event-sourcing=false"
+    for _ in range(2):
+        assert cli("topic", "create", topic, "flush.ms=1000", *options, *fixed)[0] == 0
+    kept = {"flush.ms": "1000", "cleanup.policy": "delete"}
+    limits = {"retention.ms": "7200000", "retention.bytes": "5000", "min.insync.replicas": "2"}
+    assert overrides(cli, topic) == kept | limits
+    definition = json.loads(cli("topic", "describe", topic, "--json")[1])["definition"]
+    assert [definition[name] for name in ("replication_factor", "idempotent", "event_sourcing")] == [2, True, False]
+    assert (
+        cli("topic", "alter", topic, "--retention-hours=0", "--retention-bytes=0", "--min-in-sync-replicas=default")[0]
+        == 0
+    )
+    assert overrides(cli, topic) == kept
+    assert "nothing to change" in cli("topic", "alter", topic)[2]
 
 
 def test_an_invalid_config_changes_nothing(cli, new_name):
@@ -271,8 +292,7 @@ def test_an_invalid_config_changes_nothing(cli, new_name):
         (["retention.ms=soon"], '"soon" for topic config "retention.ms"'),
         (["retension.ms=1"], 'unrecognized topic config "retension.ms"'),
         (["retention.ms"], "expected CONFIG=VALUE"),
-        (["segment.ms=1", "--idempotent"], "Create the topic first"),
-        (["segment.ms=1", "--retention-hours", 1], "retention.ms"),
+        (["retention.ms=1", "--retention-hours", 1], '"retention.ms" is set more than once'),
     ):
         status, _, errors = cli("topic", "create", topic, *arguments)
         assert status and message in errors

@@ -24,7 +24,7 @@ static void assert_text(struct buffer *out, const char *text) {
 static const struct table_column columns[] = {{"TOPIC", TABLE_TEXT},
                                               {"NEXT OFFSET", TABLE_NUMBER},
                                               {"READY", TABLE_FLAG},
-                                              {"KEPT", TABLE_LIMIT},
+                                              {"KEPT", TABLE_NUMBER},
                                               {"ACL", TABLE_LIST}};
 
 static void fill_table(struct table *table) {
@@ -43,9 +43,9 @@ static void a_table_is_aligned_and_marks_missing_values(void **state) {
   fill_table(&table);
   table_write(&table, false, &out);
   assert_text(&out,
-              "TOPIC  NEXT OFFSET  READY     KEPT  ACL\n"
-              "caf\xc3\xa9            12  yes    default  a,b\n"
-              "t                -  no          72  -\n");
+              "TOPIC  NEXT OFFSET  READY  KEPT  ACL\n"
+              "caf\xc3\xa9            12  yes       0  a,b\n"
+              "t                -  no       72  -\n");
   table_clear(&table);
 }
 
