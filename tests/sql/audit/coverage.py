@@ -27,7 +27,7 @@ DATA_PLANE = set(
     publish_now publish_rows put_object put_value queue_worker_acquire queue_worker_settle record_audit_events
     record_heartbeats register_broker register_configured_group register_group reject relay_held_records
     relay_outbox relay_outbox_records release remove_objects remove_old_logs retain_logs retry run_connector_step
-    save_snapshot
+    save_object_part save_snapshot
     share_member_acknowledge share_member_acquire share_member_heartbeat share_member_release store_topic_defaults
     streams_group_heartbeat sync_group table_rows_statement take take_table_rows terminate_overdue_connectors
     terminate_stalled_sessions transaction_status trim_buckets trim_offset_commits unregister_broker
