@@ -10,7 +10,7 @@
 --
 -- pgcursus_broker can execute the functions that brokers call. It has no table privileges, except for reading the
 -- schema history. pgcursus_reader can use the views and the functions that read, pgcursus_writer the functions that
--- write. PUBLIC has no privileges. set_user(), remove_user(), list_users() and reset_offset() require membership in
+-- write. PUBLIC has no privileges. set_user(), drop_user(), list_users() and reset_offset() require membership in
 -- pgcursus_owner or an explicit grant.
 
 WITH wanted (role, privilege, kind, names) AS (VALUES
@@ -82,7 +82,7 @@ WITH wanted (role, privilege, kind, names) AS (VALUES
 ('pgcursus_broker', 'EXECUTE', 'FUNCTION', '
   pgcursus_internal.topic_configs, pgcursus_internal.broker_number, pgcursus_internal.cluster_id,
   pgcursus_internal.assign_replicas, pgcursus_internal.metadata_position, pgcursus_internal.groups_with_configs,
-  pgcursus.list_acl_entries, pgcursus.add_acl_entries, pgcursus.remove_acl_entries,
+  pgcursus.list_acl_entries, pgcursus_internal.add_acl_entries, pgcursus_internal.remove_acl_entries,
   pgcursus_internal.list_metrics_subscriptions, pgcursus_internal.set_metrics_subscription,
   pgcursus_internal.list_broker_configs, pgcursus_internal.set_broker_configs,
   pgcursus_internal.list_client_quotas, pgcursus.set_client_quota, pgcursus_internal.quota_config, pgcursus.set_quota_config,
@@ -193,7 +193,7 @@ WITH wanted (role, privilege, kind, names) AS (VALUES
 
 -- Users and the audit log in the console and the CLI. The broker admits only administrators.
 ('pgcursus_broker', 'EXECUTE', 'FUNCTION', '
-  pgcursus_internal.show_users, pgcursus_internal.save_user, pgcursus_internal.drop_user, pgcursus_internal.show_audit_events
+  pgcursus_internal.show_users, pgcursus_internal.save_user, pgcursus_internal.delete_user, pgcursus_internal.show_audit_events
 '),
 
 -- Housekeeping.
@@ -207,7 +207,7 @@ WITH wanted (role, privilege, kind, names) AS (VALUES
 '),
 -- Key-value buckets.
 ('pgcursus_broker', 'EXECUTE', 'FUNCTION', '
-  pgcursus_internal.change_bucket, pgcursus_internal.find_entries, pgcursus.create_bucket, pgcursus.delete_bucket, pgcursus_internal.list_buckets,
+  pgcursus_internal.change_bucket, pgcursus_internal.find_entries, pgcursus.create_bucket, pgcursus.drop_bucket, pgcursus_internal.list_buckets,
   pgcursus_internal.list_keys, pgcursus_internal.entries_of_key, pgcursus_internal.watch_start, pgcursus_internal.changes_of_bucket, pgcursus_internal.trim_buckets,
   pgcursus_internal.expire_buckets
 '),
@@ -256,7 +256,7 @@ WITH wanted (role, privilege, kind, names) AS (VALUES
 -- consume() and take() also require the privilege to call read().
 ('pgcursus_writer', 'EXECUTE', 'FUNCTION', '
   pgcursus.publish, pgcursus.publish_batch, pgcursus.publish_now, pgcursus.publish_batch_now,
-  pgcursus.outbox, pgcursus.remove_outbox,
+  pgcursus.outbox, pgcursus.drop_outbox,
   pgcursus.commit_offset, pgcursus.append_stream, pgcursus.lock_streams, pgcursus.consume, pgcursus.project,
   pgcursus.take, pgcursus.acknowledge, pgcursus.release, pgcursus.reject, pgcursus.extend
 '),

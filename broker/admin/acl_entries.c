@@ -12,15 +12,15 @@ static CONTROL_STATEMENT(listed_acls,
                              "SELECT resource_type, resource_name, pattern_type, principal, host, "
                              "operation, permission FROM pgcursus.list_acl_entries()",
                          .is_read_only = true);
-static CONTROL_STATEMENT(add_acls,
-                         .base.sql = "SELECT pgcursus.add_acl_entries($1, $2, $3, $4, $5, $6, $7)",
-                         .base.types = {DB_TEXT_ARRAY, DB_TEXT_ARRAY, DB_TEXT_ARRAY, DB_TEXT_ARRAY,
-                                        DB_TEXT_ARRAY, DB_TEXT_ARRAY, DB_TEXT_ARRAY},
-                         .is_repeatable = true, .audit = {"create_acl", "acl", 0});
+static CONTROL_STATEMENT(
+    add_acls, .base.sql = "SELECT pgcursus_internal.add_acl_entries($1, $2, $3, $4, $5, $6, $7)",
+    .base.types = {DB_TEXT_ARRAY, DB_TEXT_ARRAY, DB_TEXT_ARRAY, DB_TEXT_ARRAY, DB_TEXT_ARRAY,
+                   DB_TEXT_ARRAY, DB_TEXT_ARRAY},
+    .is_repeatable = true, .audit = {"create_acl", "acl", 0});
 static CONTROL_STATEMENT(remove_acls,
                          .base.sql =
-                             "SELECT count(*) FROM pgcursus.remove_acl_entries($1, $2, $3, $4, $5, "
-                             "$6, $7)",
+                             "SELECT count(*) FROM pgcursus_internal.remove_acl_entries("
+                             "$1, $2, $3, $4, $5, $6, $7)",
                          .base.types = {DB_TEXT_ARRAY, DB_TEXT_ARRAY, DB_TEXT_ARRAY, DB_TEXT_ARRAY,
                                         DB_TEXT_ARRAY, DB_TEXT_ARRAY, DB_TEXT_ARRAY},
                          .is_repeatable = true, .audit = {"delete_acl", "acl", 0});

@@ -16,7 +16,7 @@ static CONTROL_STATEMENT(
     .base.sql = "SELECT pgcursus.create_bucket($1, $2, $3, $4 * interval '1 millisecond')",
     .base.types = {DB_TEXT, DB_INT4, DB_INT4, DB_INT8}, .isolation = CONTROL_READ_COMMITTED,
     .audit = {"create_bucket", "bucket", 1});
-static CONTROL_STATEMENT(delete_bucket, .base.sql = "SELECT pgcursus.delete_bucket($1)",
+static CONTROL_STATEMENT(delete_bucket, .base.sql = "SELECT pgcursus.drop_bucket($1)",
                          .base.types = {DB_TEXT}, .isolation = CONTROL_READ_COMMITTED,
                          .audit = {"delete_bucket", "bucket", 1});
 static CONTROL_STATEMENT(list_buckets, .base.sql = "SELECT * FROM pgcursus_internal.list_buckets()",

@@ -164,7 +164,7 @@ def test_editing_a_topic_keeps_the_configs_that_are_unchanged_or_hidden(browser,
         database,
         f"""SELECT pgcursus.set_user('ann', '{{*}}', '{credential("secret")}', NULL, true);
             SELECT pgcursus.create_topic('t', 1, '{{"retention_ms": 5000, "retention_bytes": 1500000}}');
-            SELECT pgcursus.add_acl_entries('{{topic}}', '{{t}}', '{{literal}}', '{{User:ann}}', '{{*}}', ARRAY[o], '{{allow}}')
+            SELECT pgcursus.add_acl_entry('topic', 't', 'User:ann', o)
               FROM unnest('{{alter,alter_configs}}'::text[]) o""",
     )
 
@@ -182,7 +182,7 @@ def test_editing_a_topic_keeps_the_configs_that_are_unchanged_or_hidden(browser,
     # An administrator who is restricted while the page is open still has the button. AlterConfigs would show the configs.
     sql(
         database,
-        """SELECT pgcursus.add_acl_entries('{topic}', '{t}', '{literal}', '{User:ann}', '{*}', '{describe_configs}', '{deny}');
+        """SELECT pgcursus.add_acl_entry('topic', 't', 'User:ann', 'describe_configs', 'deny');
            SELECT pgcursus.set_user('ann', '{}', NULL, NULL, true)""",
     )
     browser.see("hidden")

@@ -444,7 +444,7 @@ class Run:
         surplus = "SELECT count(*) FROM pgcursus_internal.stream_versions HAVING count(*) > count(DISTINCT stream_key)"
         wait_for("the index of removed events is deleted", lambda: self.cluster.query(surplus))
         self.cluster.query("SELECT pgcursus.drop_connector(name) FROM pgcursus.connectors")
-        self.cluster.query("SELECT pgcursus.delete_bucket(%s)", [BUCKET])
+        self.cluster.query("SELECT pgcursus.drop_bucket(%s)", [BUCKET])
         wait_for("the topics are deleted", lambda: resources.drop_topics(self.cluster))
         wait_for("housekeeping has emptied the tables", lambda: resources.find_leftovers(self.cluster))
 

@@ -32,7 +32,8 @@ def add_entries(connection, entries):
     rows = {(e.resource, e.name, e.pattern, f"User:{who}", "*", e.operation, e.permission) for who, e in entries}
     if rows:
         connection.execute(
-            f"SELECT pgcursus.add_acl_entries({', '.join(['%s::text[]'] * 7)})", [list(column) for column in zip(*rows)]
+            f"SELECT pgcursus_internal.add_acl_entries({', '.join(['%s::text[]'] * 7)})",
+            [list(column) for column in zip(*rows)],
         )
 
 

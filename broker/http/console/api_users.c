@@ -12,7 +12,7 @@ static CONTROL_STATEMENT(save_user,
                          .base.sql = "SELECT pgcursus_internal.save_user($1,$2,$3,$4,$5)",
                          .base.types = {DB_TEXT, DB_TEXT, DB_TEXT, DB_TEXT, DB_BOOL},
                          .audit = {"alter_user", "user", 1});
-static CONTROL_STATEMENT(drop_user, .base.sql = "SELECT pgcursus_internal.drop_user($1)",
+static CONTROL_STATEMENT(delete_user, .base.sql = "SELECT pgcursus_internal.delete_user($1)",
                          .base.types = {DB_TEXT}, .audit = {"delete_user", "user", 1});
 static CONTROL_STATEMENT(
     show_audit_events,
@@ -131,7 +131,7 @@ const struct api_route user_routes[] = {
      "Deletes a user, with its delegation tokens and console sessions. Its ACLs and quotas remain.",
      {REQUIRED("principal", "User name")},
      .is_sensitive = true,
-     .statement = &drop_user,
+     .statement = &delete_user,
      .handle = change_user},
 
     {"GET",

@@ -261,7 +261,7 @@ static int remove_from_database(struct cli *cli, const char *principal) {
   PGconn *database = database_connect(cli, &status);
   if (!database) return status;
   PGresult *result =
-      database_change(database, "SELECT pgcursus.remove_user($1::text)", 1, &principal, NULL, NULL);
+      database_change(database, "SELECT pgcursus.drop_user($1::text)", 1, &principal, NULL, NULL);
   if (PQresultStatus(result) != PGRES_TUPLES_OK) {
     status = database_report(database, result);
   } else if (strcmp(PQgetvalue(result, 0, 0), "t") != 0) {

@@ -42,9 +42,9 @@ static int store_entries(struct import *import, struct json_object *entries) {
   if (status == EXIT_DONE) {
     status = import_query(
         import, NULL,
-        "SELECT pgcursus.add_acl_entries(array_agg(resource_type), array_agg(resource_name),"
-        " array_agg(pattern_type), array_agg(principal), array_agg(host), array_agg(operation),"
-        " array_agg(permission))"
+        "SELECT pgcursus_internal.add_acl_entries(array_agg(resource_type),"
+        " array_agg(resource_name), array_agg(pattern_type), array_agg(principal), array_agg(host),"
+        " array_agg(operation), array_agg(permission))"
         " FROM jsonb_populate_recordset(NULL::pgcursus_internal.acl_entries, $1)",
         IMPORT_VALUES(json_object_to_json_string(entries)));
   }

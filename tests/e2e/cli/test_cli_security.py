@@ -149,7 +149,7 @@ def test_consume_needs_only_the_acls_that_a_kafka_consumer_needs(secure, root, n
 def test_long_lists_are_complete(secure, root):
     sql(
         secure.dsn,
-        "SELECT pgcursus.add_acl_entries(array_agg('topic'::text), array_agg('t' || n), array_agg('literal'::text),"
+        "SELECT pgcursus_internal.add_acl_entries(array_agg('topic'::text), array_agg('t' || n), array_agg('literal'::text),"
         " array_agg('User:many'::text), array_agg('*'::text), array_agg('read'::text), array_agg('allow'::text))"
         " FROM generate_series(1, 1100) n",
     )

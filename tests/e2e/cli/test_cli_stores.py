@@ -76,7 +76,7 @@ def test_a_watch_prints_changes_and_ends_with_its_bucket(cli, broker, bucket):
             assert watch.stdout.readline() == '1 put "k" "two\\nlines"\n'
             cli("kv", "delete", bucket, "k")
             assert watch.stdout.readline() == '2 delete "k"\n'
-            sql(broker.dsn, f"SELECT pgcursus.delete_bucket('{bucket}'), pgcursus.create_bucket('{bucket}')")
+            sql(broker.dsn, f"SELECT pgcursus.drop_bucket('{bucket}'), pgcursus.create_bucket('{bucket}')")
             assert watch.wait(20 * SLOWNESS) == 2 and "created again" in watch.stderr.read()
         finally:
             watch.kill()

@@ -145,10 +145,7 @@ def test_a_record_is_decoded_only_with_access_to_its_schema_and_references(start
         return [record["payload_decoded"] for record in records_of(reader, "t")]
 
     assert [value["json"] for value in decoded()] == ['{"name":""}', "[]"]
-    sql(
-        database,
-        "SELECT pgcursus.add_acl_entries('{topic}', '{_schema_inner}', '{literal}', '{User:boss}', '{*}', '{all}', '{allow}')",
-    )
+    sql(database, "SELECT pgcursus.add_acl_entry('topic', '_schema_inner', 'User:boss', 'all')")
     denied = [{"error": f"not authorized to read schema {number}"} for number in (inner, outer)]
     wait_until(lambda: decoded() == denied, what="the new ACL")
     assert offsets_of(reader, "t", field="name") == []

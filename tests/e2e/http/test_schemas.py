@@ -511,8 +511,7 @@ def test_subjects_obey_permissions_and_acls(start_broker, database):
     # An ACL on the subject denies every user that no ACL allows.
     sql(
         broker.dsn,
-        """SELECT pgcursus.add_acl_entries('{topic}', '{_schema_orders}', '{prefixed}', '{User:writer}', '{*}',
-                                                      '{write}', '{allow}')""",
+        """SELECT pgcursus.add_acl_entry('topic', '_schema_orders', 'User:writer', 'write', pattern_type => 'prefixed')""",
     )
     wait_until(lambda: reader.get("/subjects") == [], what="the ACL")
     assert reader.request("GET", f"/schemas/ids/{registered['id']}")[0] == 403

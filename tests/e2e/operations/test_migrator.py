@@ -359,7 +359,7 @@ def test_new_objects_do_not_inherit_default_privileges(cluster, outsider, instal
         dsn,
         f"""GRANT USAGE ON SCHEMA pgcursus TO {outsider}; GRANT SELECT ON pgcursus.audit_log TO {outsider};
             GRANT EXECUTE ON FUNCTION pgcursus.list_users TO {outsider};
-            DROP FUNCTION pgcursus.remove_user; {OUTDATE_A_FUNCTION}""",
+            DROP FUNCTION pgcursus.drop_user; {OUTDATE_A_FUNCTION}""",
     )
     install(dsn)  # an upgrade that adds a public function
     assert granted_objects(dsn, outsider) == {"pgcursus", "pgcursus.audit_log", "pgcursus.list_users()"}

@@ -178,3 +178,38 @@ def test_an_upgrade_from_an_earlier_release_keeps_the_data(start_broker, cluster
     populated.resume_clients(start_broker(database, **populated.NO_EXPIRY))
     sql(database, "INSERT INTO public.mails DEFAULT VALUES; SELECT pgcursus.resume_connector('mails')")
     wait_until(lambda: not sql(database, "TABLE public.mails"), what="the connector to use its old gateway")
+
+
+@pytest.mark.parametrize("way", ["migrate", "script"])
+def test_an_upgrade_keeps_the_grants_on_renamed_functions(make_cluster, way):
+    names = {
+        "add_acl_entries": "add_acl_entry",
+        "delete_bucket": "drop_bucket",
+        "remove_acl_entries": "drop_acl_entry",
+        "remove_outbox": "drop_outbox",
+        "remove_user": "drop_user",
+        **{name: name for name in ("set_client_quota", "set_quota_config", "set_user")},
+    }
+    database = restore(make_cluster(), ROOT / "tests/vectors/schema-0.1.0.sql.xz")
+    sql(
+        database,
+        f"""CREATE ROLE "Security Admin"; CREATE ROLE outsider;
+            GRANT EXECUTE ON FUNCTION pgcursus.{", pgcursus.".join(names)} TO "Security Admin";
+            GRANT EXECUTE ON FUNCTION pgcursus.set_user TO "Security Admin" WITH GRANT OPTION;
+            ALTER DEFAULT PRIVILEGES FOR ROLE pgcursus_owner GRANT EXECUTE ON FUNCTIONS TO outsider""",
+    )
+    if way == "script":
+        script = subprocess.run([BROKER, "migrate", "--print"], check=True, capture_output=True).stdout
+        subprocess.run(["psql", "-Xq", "-v", "ON_ERROR_STOP=1", "-f", "-", database], input=script, check=True)
+    else:
+        status, output = migrate(BROKER, database)
+        assert status == 0, output
+
+    def functions(role, privilege="EXECUTE"):
+        query = f"""SELECT proname FROM pg_proc WHERE pronamespace::regnamespace::text LIKE 'pgcursus%'
+                       AND has_function_privilege('{role}', oid, '{privilege}')"""
+        return {name for [name] in sql(database, query)}
+
+    assert functions("Security Admin") == set(names.values())
+    assert functions("Security Admin", "EXECUTE WITH GRANT OPTION") == {"set_user"}
+    assert functions("outsider") == set()

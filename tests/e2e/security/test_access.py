@@ -293,7 +293,7 @@ def test_a_removed_user_receives_no_more_records(sasl_brokers, as_user, new_name
         assert stream.payloads(1) == [b"a"]
     assert [r.payload for r in waiting.response(request).batch.records] == [b"a"]
     request = waiting.send("CONSUME", dict(topic=topic, partition=0, offset=1, member="m", wait_ms=30000))
-    sql(dsn, "SELECT pgcursus.remove_user('eve')")
+    sql(dsn, "SELECT pgcursus.drop_user('eve')")
     for stream in open_streams:
         with stream:
             assert stream.end() == {"reason": "removed", "offset": "1"}
@@ -319,8 +319,8 @@ def test_acl_hosts_match_any_spelling_of_an_address(start_broker, database, user
         for host, sees in (("*", True), ("0:0::1", False)):
             sql(
                 database,
-                f"SELECT pgcursus.add_acl_entries('{{topic}}', '{{t}}', '{{literal}}', '{{User:spy}}', '{{{host}}}', '{{all}}',"
-                f" '{{{'allow' if sees else 'deny'}}}')",
+                f"SELECT pgcursus.add_acl_entry('topic', 't', 'User:spy', 'all', '{'allow' if sees else 'deny'}',"
+                f" host => '{host}')",
             )
             wait_until(
                 lambda sees=sees: ("t" in client.call("LIST").text.split("topics=")[-1]) == sees,

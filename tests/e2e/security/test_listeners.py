@@ -62,11 +62,7 @@ def client_from(address, source, first=b"", tls=None, user=None):
 
 
 def allow(broker, topic, principal, host="*"):
-    sql(
-        broker.dsn,
-        f"SELECT pgcursus.add_acl_entries('{{topic}}', '{{{topic}}}', '{{literal}}', '{{User:{principal}}}',"
-        f" '{{{host}}}', '{{write}}', '{{allow}}')",
-    )
+    sql(broker.dsn, f"SELECT pgcursus.add_acl_entry('topic', '{topic}', 'User:{principal}', 'write', host => '{host}')")
 
 
 def may_publish(client, topic):

@@ -70,10 +70,10 @@ ADMINISTRATIVE_CALLS = {
     "drop_topic": "'open'",
     "reset_offset": "'workers', 'open', 0, 'earliest'",
     "create_bucket": "'open-new'",
-    "delete_bucket": "'open'",
+    "drop_bucket": "'open'",
     "create_object_store": "'open-new'",
 }
-WITHOUT_CASE = {"remove_outbox"}  # drops triggers of the caller's table, and does not access the topic
+WITHOUT_CASE = {"drop_outbox"}  # drops triggers of the caller's table, and does not access the topic
 
 
 @pytest.fixture(scope="module")

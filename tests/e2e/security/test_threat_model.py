@@ -93,9 +93,7 @@ def topic(broker, new_name):
 
 
 def allow(broker, principal, operation, resource, name):
-    entry = resource, name, "literal", f"User:{principal}", "*", operation, "allow"
-    arrays = ", ".join(f"ARRAY['{value}']" for value in entry)
-    sql(broker.dsn, f"SELECT pgcursus.add_acl_entries({arrays})")
+    sql(broker.dsn, f"SELECT pgcursus.add_acl_entry('{resource}', '{name}', 'User:{principal}', '{operation}')")
 
 
 @pytest.mark.slow

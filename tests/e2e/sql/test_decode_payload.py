@@ -349,11 +349,7 @@ def test_a_role_needs_access_to_the_schema_and_its_references(database, start_br
     assert decoder.registry.request("DELETE", f"/subjects/{decoder.subject}")[0] == 200
     decoder.connection.execute("SET ROLE pgcursus_reader")
     assert decoder.decode(outer + long(1)) == {"secret": {"hidden": 1}}
-    sql(
-        database,
-        f"""SELECT pgcursus.add_acl_entries(
-              '{{topic}}', '{{_schema_{secret}}}', '{{literal}}', '{{User:alice}}', '{{*}}', '{{all}}', '{{allow}}')""",
-    )
+    sql(database, f"SELECT pgcursus.add_acl_entry('topic', '_schema_{secret}', 'User:alice', 'all')")
     assert decoder.error(inner + long(1)) == decoder.error(outer + long(1)) == UNKNOWN_SCHEMA
     assert decoder.decode(unrelated + long(1)) == {"a": 1}
 

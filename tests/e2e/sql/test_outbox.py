@@ -142,7 +142,7 @@ def test_every_interface_rejects_deleting_an_outbox_topic(broker):
     assert status == 409 and "public.customers" in str(reply)
     delete = [CLI, "-b", broker.listen, "topic", "delete", "t"]
     assert "public.customers" in subprocess.run(delete, capture_output=True, text=True).stderr
-    sql(database, "INSERT INTO customers VALUES (1); SELECT pgcursus.remove_outbox('customers')")
+    sql(database, "INSERT INTO customers VALUES (1); SELECT pgcursus.drop_outbox('customers')")
     subprocess.run(delete, check=True)
 
 

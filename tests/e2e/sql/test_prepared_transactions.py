@@ -9,7 +9,7 @@ pytestmark = pytest.mark.slow
 
 RECEIPT = "(SELECT receipt FROM pgcursus.take('q', 'jobs'))"
 UPLOAD = "pgcursus.object_begin('s', 'new')"
-ACL = "'{topic}', '{other}', '{literal}', '{User:u}', '{*}', '{read}', '{allow}'"
+ACL = "'topic', 'other', 'User:u', 'read'"
 SINK = """'{"connector.class": "pgcursus.FunctionSink", "topics": "t", "function": "public.sink"}'"""
 CREDENTIAL = f"SCRAM-SHA-256$4096:c2FsdA==${'A' * 43}=:{'A' * 43}="
 
@@ -26,7 +26,7 @@ CALLS = {
     "publish_now": "'t', 'k', 'v'",
     "publish_batch_now": "'jobs', NULL::text[], array_fill('job'::text, '{9}')",
     "outbox": "'public.source', 't'",
-    "remove_outbox": "'public.source'",
+    "drop_outbox": "'public.source'",
     "append_stream": "'events', 'k', 1, 'created', 'v'",
     "lock_streams": "'events', ARRAY['k']",
     "read_stream": "'events', 'k'",
@@ -46,7 +46,7 @@ CALLS = {
     "kv_put": "'b', 'k', 'v'",
     "kv_changes": "'b'",
     **dict.fromkeys(["kv_get", "kv_history", "kv_delete", "kv_purge"], "'b', 'k'"),
-    "delete_bucket": "'b'",
+    "drop_bucket": "'b'",
     "create_object_store": "'s'",
     "object_put": "'s', 'o', 'v'",
     **dict.fromkeys(["object_get", "object_parts", "object_delete", "object_begin"], "'s', 'o'"),
@@ -59,8 +59,8 @@ CALLS = {
     "revoke_connector_source": "'public.source'",
     "revoke_connector_sink": "'public.sink'",
     "set_user": f"'u', '{{admin}}', '{CREDENTIAL}', NULL",
-    "remove_user": "'u'",
-    **dict.fromkeys(["add_acl_entries", "remove_acl_entries"], ACL),
+    "drop_user": "'u'",
+    **dict.fromkeys(["add_acl_entry", "drop_acl_entry"], ACL),
     "set_client_quota": "'u', '*', '{\"producer_byte_rate\": 1000}'",
     "set_quota_config": "true, '{}'",
     "set_audit_retention": "'100 days'",
@@ -104,7 +104,7 @@ def test_brokers_are_notified_when_a_prepared_transaction_commits(database, star
         listener.add_notify_handler(lambda notification: payloads.append(notification.payload))
         listener.execute("SELECT pgcursus_internal.listen_for_notifications()")
         sql(database, f"BEGIN; SELECT pgcursus.release('{receipt}'); PREPARE TRANSACTION 'x'")
-        sql(database, f"SELECT pgcursus.add_acl_entries({ACL})")
+        sql(database, f"SELECT pgcursus.add_acl_entry({ACL})")
         wait_until(lambda: listener.execute("SELECT") and "acls" in payloads, 30 * SLOWNESS)
         assert "group q" not in payloads
         sql(database, "COMMIT PREPARED 'x'")

@@ -415,10 +415,7 @@ def test_authentication_and_permissions_are_enforced(start_broker, database, tmp
             7,
         ]
         client.call("kv_watch", bucket="b")
-        sql(
-            database,
-            "SELECT pgcursus.add_acl_entries('{topic}', '{_kv_b}', '{literal}', '{User:boss}', '{*}', '{all}', '{allow}')",
-        )
+        sql(database, "SELECT pgcursus.add_acl_entry('topic', '_kv_b', 'User:boss', 'all')")
         wait_until(lambda: client.error_code("kv_get", bucket="b", key="k") == 7, what="the ACL")
         sql(database, "SELECT pgcursus.kv_put('b', 'k', 'secret')")
         assert client.push(0.7) is None and client.call("kv_list_buckets")["buckets"] == []

@@ -44,10 +44,10 @@ INSERT INTO "My Shop"."Order's" VALUES (3);
 SELECT is(pg_temp.published(), $$x={"a":1,  "b": "\\\\u0041"} {"trace": "4f1"}$$, 'columns_are_published_byte_by_byte');
 SELECT is((SELECT string_agg(encode(r.key, 'escape') || '=' || encode(r.payload, 'escape'), ' ') FROM records r
             WHERE r.topic = 'u'), $$1=\000\377$$, 'to_several_topics_if_need_be');
-SELECT remove_outbox('"My Shop"."Order''s"', 'u') \g /dev/null
+SELECT drop_outbox('"My Shop"."Order''s"', 'u') \g /dev/null
 UPDATE "My Shop"."Order's" SET id = id WHERE id = 1;
 SELECT is(pg_temp.relay(), 1::bigint, 'one_outbox_may_be_removed');
-SELECT remove_outbox('"My Shop"."Order''s"') \g /dev/null
+SELECT drop_outbox('"My Shop"."Order''s"') \g /dev/null
 SELECT is((SELECT count(*) FROM pg_trigger t WHERE t.tgrelid = '"My Shop"."Order''s"'::regclass), 0::bigint, 'all_outboxes_may_be_removed');
 
 CREATE TABLE pg_temp.visits (at date NOT NULL, page text) PARTITION BY RANGE (at);
@@ -75,7 +75,7 @@ SELECT format('ALTER TRIGGER pgcursus_outbox_%s_publish ON pg_temp.stock RENAME 
 ALTER TABLE pg_temp.stock DISABLE TRIGGER renamed;
 UPDATE pg_temp.stock SET c = c + 770;
 SELECT unalike(current_setting('pgcursus.rows_1_' || md5('t')), '%773%', 'the_remaining_trigger_exposes_no_rows');
-SELECT remove_outbox('pg_temp.stock', 't') \g /dev/null
+SELECT drop_outbox('pg_temp.stock', 't') \g /dev/null
 SELECT is((SELECT count(*) FROM pg_trigger t WHERE t.tgrelid = 'pg_temp.stock'::regclass), 0::bigint, 'names_do_not_matter');
 
 -- Unusual keys and values.
@@ -152,7 +152,7 @@ TRUNCATE pg_temp.part;
 SELECT is(pg_temp.published(), '2={"id": 2}; 2=NULL', 'a_partition_publishes_as_the_owner_of_the_table_with_the_outbox');
 SELECT throws_ok($$SELECT outbox('pg_temp.part', 'u')$$, '42501', NULL, 'a_partition_needs_its_own_privileges_for_another_topic');
 ALTER TABLE pg_temp.part OWNER TO shop;
-SELECT pg_temp.published('u'), outbox('pg_temp.part', 'u'), remove_outbox('pg_temp.parts') \g /dev/null
+SELECT pg_temp.published('u'), outbox('pg_temp.part', 'u'), drop_outbox('pg_temp.parts') \g /dev/null
 INSERT INTO pg_temp.parts VALUES (3);
 SELECT is(pg_temp.published('u'), '3={"id": 3}', 'removing_the_outbox_of_a_table_keeps_that_of_its_partition');
 SELECT is((SELECT count(*) FROM pg_trigger t WHERE t.tgrelid = 'pg_temp.part'::regclass), 2::bigint, 'the_partition_keeps_only_its_own_triggers');

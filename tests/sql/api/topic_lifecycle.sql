@@ -46,7 +46,7 @@ SELECT throws_like($$SELECT drop_topic('t')$$, 'cannot drop topic "t": writes to
 SELECT throws_ok($$SELECT alter_topic('t', settings => '{"auth_policy": "deny_write"}')$$, '55006', NULL, 'an_outbox_keeps_its_access');
 ALTER TABLE public.customers RENAME email TO mail;
 SELECT lives_ok($$INSERT INTO public.customers VALUES (1, 'a'); SET CONSTRAINTS ALL IMMEDIATE$$, 'an_outbox_follows_a_renamed_key');
-SELECT remove_outbox('public.customers', 't') \g /dev/null
+SELECT drop_outbox('public.customers', 't') \g /dev/null
 SET LOCAL lock_timeout = '7s';
 SELECT ok(drop_topic('t'), 'an_unused_topic_is_dropped');
 SELECT is(current_setting('lock_timeout'), '7s', 'the_rest_of_the_migration_keeps_its_lock_timeout');

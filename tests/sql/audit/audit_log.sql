@@ -31,16 +31,16 @@ SELECT pgcursus.outbox('public.audited_rows', 'orders');
 SET LOCAL ROLE pgcursus_writer;
 SELECT pgcursus_internal.audit_outbox('public.audited_rows', 'orders', true);
 RESET ROLE;
-SELECT pgcursus.remove_outbox('public.audited_rows');
+SELECT pgcursus.drop_outbox('public.audited_rows');
 SELECT is(replace(pg_temp.events(), 'public.', ''), 'create_outbox table audited_rows; remove_outbox table audited_rows',
           'outboxes_are_recorded_and_a_writer_cannot_invent_a_change');
 
 SELECT add_partitions('orders', 3, false, 100, 100);
 SELECT FROM trim_partitions(ARRAY[(SELECT t.log_id FROM topic_definitions t WHERE t.name = 'orders')], '{0}', '{-1}');
-SELECT pgcursus.add_acl_entries('{topic}', '{x}', '{literal}', '{User:a}', '{*}', '{read}', '{allow}');
-SELECT pgcursus.remove_acl_entries('{topic}', '{x}', '{literal}', '{User:a}', '{*}', '{read}', '{allow}');
+SELECT pgcursus.add_acl_entry('topic', 'x', 'User:a', 'read');
+SELECT pgcursus.drop_acl_entry('topic', 'x', 'User:a', 'read');
 SELECT pgcursus.set_client_quota('a', '', '{"producer_byte_rate": 5}');
-SELECT pgcursus.create_bucket('b'), pgcursus.delete_bucket('b'), pgcursus.create_object_store('s');
+SELECT pgcursus.create_bucket('b'), pgcursus.drop_bucket('b'), pgcursus.create_object_store('s');
 SELECT FROM create_delegation_token('token-' || gen_random_uuid(), sha256('secret'), pg_temp.credential(256), pg_temp.credential(512),
                                     'a', 'a', NULL, '{}', 0);
 SELECT change_delegation_token(sha256('secret'), 'a', 0);

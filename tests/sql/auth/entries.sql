@@ -35,5 +35,13 @@ SELECT is((SELECT string_agg(r, ' ') FROM pg_temp.call('remove_acl_entries',
           'the_removed_entries_are_reported');
 SELECT is(pg_temp.entries(), 'group g- prefixed User:* * all deny; topic * literal User:a * read allow',
           'the_others_stay');
+SELECT is(ARRAY[add_acl_entry('topic', 'v', 'User:b', 'write'), add_acl_entry('topic', 'v', 'User:b', 'write'),
+                add_acl_entry('topic', 'w', 'User:b', 'read', 'deny', 'prefixed', '10.0.0.0/8')], '{t,f,t}',
+          'add_acl_entry_reports_whether_the_entry_is_new');
+SELECT alike(pg_temp.entries(), '%; topic v literal User:b * write allow; topic w prefixed User:b 10.0.0.0/8 read deny',
+             'an_entry_is_literal_and_allows_any_host_by_default');
+SELECT is(ARRAY[drop_acl_entry('topic', 'v', 'User:b', 'write'), drop_acl_entry('topic', 'w', 'User:b', 'read'),
+                drop_acl_entry('topic', 'w', 'User:b', 'read', 'deny', 'prefixed', '10.0.0.0/8')], '{t,f,t}',
+          'drop_acl_entry_deletes_only_an_equal_entry');
 SELECT * FROM finish();
 ROLLBACK;

@@ -37,7 +37,7 @@ SELECT is(pg_temp.after(c), 0::bigint, 'tokens_end_with_' || split_part(c, '(', 
   FROM unnest(ARRAY[
     $$set_user('ann', '{group}', pg_temp.credential(256, 3), NULL, true)$$, $$set_credential('ann', pg_temp.credential(512))$$,
     $$delete_credential('ann', false)$$,
-    $$remove_user('ann')$$, 'after_restore()']) c;
+    $$drop_user('ann')$$, 'after_restore()']) c;
 SELECT is(pg_temp.after($$set_credential('root', pg_temp.credential(256, 3))$$), 0::bigint, 'tokens_end_with_the_requesters_password');
 SELECT is(pg_temp.make(4, 5, credential_fingerprint(pg_temp.credential(256), NULL)), 'password_changed',
           'a_replaced_password_creates_no_token');

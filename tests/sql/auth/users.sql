@@ -1,4 +1,4 @@
--- set_user, remove_user, list_users and login_users.
+-- set_user, drop_user, list_users and login_users.
 BEGIN;
 \ir ../helpers.sql
 SELECT no_plan();
@@ -50,8 +50,8 @@ SELECT throws_ok(format('SELECT set_user(''d'', ''{*}'', %L, NULL)', c), '23514'
 
 SELECT is((SELECT array_agg(left(l.principal, 4)) FROM list_users() l),
           ARRAY['**', 'A', 'CN=a', 'a', 'user', 'xxxx', 'ä'], 'users_are_listed_in_bytewise_order');
-SELECT ok(remove_user('a'), 'a_user_is_removed');
-SELECT is(remove_user('a'), false, 'once');
+SELECT ok(drop_user('a'), 'a_user_is_removed');
+SELECT is(drop_user('a'), false, 'once');
 SELECT is((SELECT count(*) FROM login_users() l WHERE l.principal = 'a'), 0::bigint, 'a_removed_user_is_gone');
 
 SELECT is(require_authentication(false), false, 'authentication_is_not_required_without_the_setting');

@@ -99,7 +99,7 @@ SELECT pg_temp.grow_older('trim', '2 minutes') \g /dev/null
 SELECT is((SELECT (t.done, t.more)::text FROM trim_buckets() t), '(2,t)', 'purged_entries_are_removed');
 SELECT is(pg_temp.stored('trim'), '2 0 a, 3 0 a, 6 0 c, 8 0 c', 'the_rest_stays');
 SELECT is((SELECT (t.done, t.more)::text FROM trim_buckets() t), '(0,f)', 'a_cleaned_bucket_leaves_nothing_to_do');
-SELECT delete_bucket('trim') \g /dev/null
+SELECT drop_bucket('trim') \g /dev/null
 SELECT is((SELECT (t.done, t.more)::text FROM trim_buckets() t), '(4,t)', 'a_deleted_bucket_is_removed_in_steps');
 SELECT count(*) FROM trim_buckets() \g /dev/null
 SELECT is((SELECT count(*) FROM kv_cleaner_states), 2::bigint, 'a_deleted_bucket_leaves_nothing');

@@ -79,8 +79,8 @@ SELECT ok(count(DISTINCT backoff_ms(n, 1000, 60000)) > 50 AND max(backoff_ms(n, 
 
 -- reject()
 CREATE TEMP TABLE taken AS SELECT array_agg(receipt ORDER BY "offset") AS r FROM take('picky', 'one', 4);
-SELECT is(ARRAY[reject(r[1], reason => 'bad'), reject(r[2], r[3]), extend('1 h', r[4])], '{1,2,1}', 'the_functions_count_receipts') FROM taken;
-SELECT is(pg_temp.letters('picky'), '0*1 bad, 1*1 rejected by the worker, 2*1 rejected by the worker', 'a_second_receipt_is_no_reason');
+SELECT is(ARRAY[reject(r[1], reason => 'bad'), reject(VARIADIC r[2:3]), extend('1 h', r[4])], '{1,2,1}', 'the_functions_count_receipts') FROM taken;
+SELECT is(pg_temp.letters('picky'), '0*1 bad, 1*1 rejected by the worker, 2*1 rejected by the worker', 'a_dead_letter_has_the_reason_or_a_default');
 
 -- Configs
 SELECT configure_queue('slow', lease => '1 s') \g /dev/null

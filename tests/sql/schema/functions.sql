@@ -30,7 +30,7 @@ SELECT is((SELECT array_agg(o.name) FROM pg_temp.ours o WHERE o.proacl IS NULL),
 SELECT is((SELECT array_agg(o.name) FROM pg_temp.ours o, aclexplode(o.proacl) a
             WHERE NOT o.prosecdef AND a.grantee <> o.proowner
               -- These run the caller's function, create triggers on the caller's tables, or commit.
-              AND o.proname NOT IN ('project', 'outbox', 'remove_outbox', 'collect_rows', 'drain_outbox')
+              AND o.proname NOT IN ('project', 'outbox', 'drop_outbox', 'collect_rows', 'drain_outbox')
               -- They see and terminate the sessions of their caller's role.
               AND o.proname NOT IN ('broker_sessions', 'terminate_stalled_sessions', 'terminate_overdue_connectors')
               -- These manage or use the gateway of the caller's table or function.

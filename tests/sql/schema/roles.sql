@@ -61,7 +61,7 @@ SELECT is(pg_temp.permitted_roles($$SELECT * FROM pgcursus_internal.login_users(
           'only_brokers_see_hashes');
 SELECT is(pg_temp.permitted_roles($$SELECT * FROM pgcursus.list_users()$$), NULL,
           'only_administrators_list_users');
-SELECT is(pg_temp.permitted_roles($$SELECT pgcursus.remove_user('a')$$), NULL,
+SELECT is(pg_temp.permitted_roles($$SELECT pgcursus.drop_user('a')$$), NULL,
           'only_administrators_remove_users');
 SELECT is(pg_temp.permitted_roles($$SELECT pgcursus.set_user('a', '{*}', NULL, NULL)$$), NULL,
           'only_administrators_set_users');

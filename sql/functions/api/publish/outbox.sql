@@ -48,7 +48,7 @@ BEGIN
       HINT = 'Name a unique column with the argument "key".';
   END IF;
   PERFORM pgcursus_internal.check_outbox(outbox.source, outbox.topic, ARRAY[outbox.key, outbox.payload, outbox.headers]);
-  PERFORM pgcursus.remove_outbox(outbox.source, outbox.topic);
+  PERFORM pgcursus.drop_outbox(outbox.source, outbox.topic);
 
   FOR _role, _column IN
     SELECT c.role, c.name

@@ -16,7 +16,7 @@ BEGIN
                             THEN 'auth_policy ' || _found.auth_policy ELSE 'ACL' END, _found.name, sql_role()),
       HINT = CASE
                WHEN acl_permits(_found.name, 'read', sql_role()) IS NOT NULL THEN
-                 format('Add an ACL entry for principal "User:role:%s" with kafka-acls or add_acl_entries().', sql_role())
+                 format('Add an ACL entry for principal "User:role:%s" with kafka-acls or add_acl_entry().', sql_role())
                WHEN _found.auth_policy = 'acl' THEN format('Add "role:%s" to the topic''s read_acl.', sql_role())
                ELSE 'The policy applies to all roles. An administrator can change it.' END;
   END IF;

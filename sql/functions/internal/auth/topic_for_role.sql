@@ -23,7 +23,7 @@ BEGIN
                             THEN 'auth_policy ' || _found.auth_policy ELSE 'ACL' END, _found.name, _role),
       HINT = CASE
                WHEN acl_permits(_found.name, 'write', _role) IS NOT NULL THEN
-                 format('Add an ACL entry for principal "User:role:%s" with kafka-acls or add_acl_entries().', _role)
+                 format('Add an ACL entry for principal "User:role:%s" with kafka-acls or add_acl_entry().', _role)
                WHEN _found.auth_policy = 'acl' THEN format('Add "role:%s" to the topic''s write_acl.', _role)
                ELSE 'The policy applies to all roles. An administrator can change it.' END;
   END IF;

@@ -3,7 +3,7 @@
 -- Arguments: _source  the table; _topic  NULL: every topic; _is_removal.
 -- Tables:    audit_events (written).
 --
--- outbox() and remove_outbox() run as their caller, so writers can call this function too. It therefore records only
+-- outbox() and drop_outbox() run as their caller, so writers can call this function too. It therefore records only
 -- outboxes that exist, on a table whose triggers the caller may change.
 CREATE OR REPLACE FUNCTION pgcursus_internal.audit_outbox(_source regclass, _topic text, _is_removal boolean)
 RETURNS void

@@ -24,7 +24,7 @@ BEGIN
    LIMIT 1;
   IF FOUND THEN
     PERFORM raise_error('topic_in_use', jsonb_build_object('topic', _broken.topic, 'reason', format(
-      'writes to table %s would fail because its outbox publishes to topic %s; %scall pgcursus.remove_outbox() first',
+      'writes to table %s would fail because its outbox publishes to topic %s; %scall pgcursus.drop_outbox() first',
       _broken.tables, _broken.topic,
       CASE WHEN EXISTS (SELECT FROM topic_definitions t WHERE t.name = _broken.topic)
            THEN format('allow %s to write, or ', _broken.owners) END)));

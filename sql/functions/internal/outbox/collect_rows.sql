@@ -100,7 +100,7 @@ BEGIN
     NULL;  -- a detached partition keeps its TRUNCATE triggers
   ELSIF (_key IS NULL AND ('key' = ANY (_roles) OR TG_OP IN ('DELETE', 'TRUNCATE')))
         OR (_payload IS NULL AND 'payload' = ANY (_roles)) THEN
-    RAISE WARNING USING HINT = 'Call pgcursus.outbox() or pgcursus.remove_outbox() for the table.',
+    RAISE WARNING USING HINT = 'Call pgcursus.outbox() or pgcursus.drop_outbox() for the table.',
       MESSAGE = format('%s on table %s is not published to topic "%s" because the key or payload column was dropped',
                        TG_OP, TG_RELID::regclass, TG_ARGV[0]);
   ELSIF TG_OP <> 'TRUNCATE' THEN

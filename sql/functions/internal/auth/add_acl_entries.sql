@@ -1,11 +1,9 @@
 -- add_acl_entries: adds ACL entries, given as one array per column of list_acl_entries().
 --
 -- Returns:   the number of new entries; duplicates are ignored.
--- Example:   SELECT pgcursus.add_acl_entries('{topic}', '{orders}', '{literal}', '{User:role:analyst}', '{*}',
---              '{read}', '{allow}');
 -- Errors:    check_violation for an invalid entry; topic_in_use if an outbox() table could no longer publish.
 -- Tables:    acl_entries (written).
-CREATE OR REPLACE FUNCTION pgcursus.add_acl_entries(
+CREATE OR REPLACE FUNCTION pgcursus_internal.add_acl_entries(
   _resource_types text[], _resource_names text[], _pattern_types text[], _principals text[], _hosts text[],
   _operations text[], _permissions text[])
 RETURNS bigint

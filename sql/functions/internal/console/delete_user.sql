@@ -1,14 +1,14 @@
--- drop_user: remove_user() for brokers.
+-- delete_user: drop_user() for brokers.
 --
 -- Errors:    PC001 user_not_found {user}.
--- Tables:    as remove_user().
-CREATE OR REPLACE FUNCTION pgcursus_internal.drop_user(_principal text)
+-- Tables:    as drop_user().
+CREATE OR REPLACE FUNCTION pgcursus_internal.delete_user(_principal text)
 RETURNS void
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
 BEGIN
-  IF NOT remove_user(_principal) THEN
+  IF NOT drop_user(_principal) THEN
     PERFORM raise_error('user_not_found', jsonb_build_object('user', _principal));
   END IF;
 END

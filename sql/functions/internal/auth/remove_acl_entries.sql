@@ -1,11 +1,9 @@
 -- remove_acl_entries: deletes ACL entries, given as one array per column of list_acl_entries().
 --
 -- Returns:   the 1-based array index of each entry that existed.
--- Example:   SELECT pgcursus.remove_acl_entries('{topic}', '{orders}', '{literal}', '{User:role:analyst}', '{*}',
---              '{read}', '{allow}');
 -- Errors:    topic_in_use if an outbox() table could no longer publish.
 -- Tables:    acl_entries (written).
-CREATE OR REPLACE FUNCTION pgcursus.remove_acl_entries(
+CREATE OR REPLACE FUNCTION pgcursus_internal.remove_acl_entries(
   _resource_types text[], _resource_names text[], _pattern_types text[], _principals text[], _hosts text[],
   _operations text[], _permissions text[])
 RETURNS SETOF int

@@ -1,14 +1,14 @@
--- remove_outbox: drops the triggers that outbox() created on a table.
+-- drop_outbox: drops the triggers that outbox() created on a table.
 --
 -- Arguments: source  the table;
 --            topic   NULL: all topics.
 -- Returns:   nothing. It is not an error if the table has no outbox.
--- Example:   SELECT pgcursus.remove_outbox('shop.orders');
+-- Example:   SELECT pgcursus.drop_outbox('shop.orders');
 -- Errors:    insufficient_privilege if the caller does not own the table.
 -- Tables:    drops triggers on the source table and its partitions.
 --
 -- It runs with the caller's privileges, like DROP TRIGGER.
-CREATE OR REPLACE FUNCTION pgcursus.remove_outbox(source regclass, topic text DEFAULT NULL)
+CREATE OR REPLACE FUNCTION pgcursus.drop_outbox(source regclass, topic text DEFAULT NULL)
 RETURNS void
 LANGUAGE plpgsql VOLATILE
 SET search_path = pg_catalog, pg_temp
@@ -16,17 +16,17 @@ AS $$
 DECLARE
   _trigger record;
 BEGIN
-  PERFORM pgcursus_internal.audit_outbox(remove_outbox.source, remove_outbox.topic, true);
+  PERFORM pgcursus_internal.audit_outbox(drop_outbox.source, drop_outbox.topic, true);
   FOR _trigger IN
     SELECT t.tgname, t.tgrelid::regclass AS source
       FROM pg_trigger t
      WHERE t.tgfoid IN ('pgcursus_internal.collect_rows()'::regprocedure, 'pgcursus_internal.publish_rows()'::regprocedure)
-       AND (t.tgrelid = remove_outbox.source
-            OR (t.tgparentid = 0 AND t.tgrelid IN (SELECT p.relid FROM pg_partition_tree(remove_outbox.source) p)
+       AND (t.tgrelid = drop_outbox.source
+            OR (t.tgparentid = 0 AND t.tgrelid IN (SELECT p.relid FROM pg_partition_tree(drop_outbox.source) p)
                 -- Keep a partition's own outbox to another topic.
-                AND (remove_outbox.topic IS NOT NULL
-                     OR EXISTS (SELECT FROM pg_trigger s WHERE s.tgrelid = remove_outbox.source AND s.tgargs = t.tgargs))))
-       AND (remove_outbox.topic IS NULL OR position(convert_to(remove_outbox.topic, 'UTF8') || decode('00', 'hex') IN t.tgargs) = 1)
+                AND (drop_outbox.topic IS NOT NULL
+                     OR EXISTS (SELECT FROM pg_trigger s WHERE s.tgrelid = drop_outbox.source AND s.tgargs = t.tgargs))))
+       AND (drop_outbox.topic IS NULL OR position(convert_to(drop_outbox.topic, 'UTF8') || decode('00', 'hex') IN t.tgargs) = 1)
   LOOP
     EXECUTE format('DROP TRIGGER %I ON %s', _trigger.tgname, _trigger.source);
   END LOOP;
