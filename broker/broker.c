@@ -58,6 +58,8 @@
 #include "status.h"
 #include "topic/topics.h"
 
+#define APPEND_LOCK_WAIT_CONNECTIONS 4u
+#define APPEND_BATCH_MAX_REQUESTS 512u
 #define CONNECT_THREADS_MAX 32u
 /* Logins and schemas have their own thread pools, so that a flood of either delays nothing else. */
 #define LOGIN_THREADS 1u
@@ -401,9 +403,9 @@ static void open_log(struct broker_process *broker) {
       .watermarks = broker->watermarks,
       .topics = broker->parts.topics,
       .connections = config->append_connections,
-      .lock_wait_connections = config->append_lock_wait_connections,
+      .lock_wait_connections = APPEND_LOCK_WAIT_CONNECTIONS,
       .batch_max_bytes = config->append_batch_max_bytes,
-      .batch_max_items = config->append_batch_max_requests,
+      .batch_max_items = APPEND_BATCH_MAX_REQUESTS,
       .min_insync_replicas = (int)config->min_insync_replicas,
       .lock_timeout_ms = config->append_lock_timeout_ms,
   };
@@ -469,7 +471,7 @@ static bool open_workers(struct broker_process *broker) {
    * host. */
   const struct config *config = broker->parts.config;
   struct database *database = &broker->database;
-  unsigned busy = 2 * (config->append_connections + 1) + config->append_lock_wait_connections +
+  unsigned busy = 2 * (config->append_connections + 1) + APPEND_LOCK_WAIT_CONNECTIONS +
                   config->read_connections + config->control_connections;
   unsigned sessions = config->max_database_connections;
   database->connect_workers = worker_pool_start(
@@ -538,7 +540,6 @@ struct broker_process *broker_open(struct ev_loop *loop, struct config *config) 
                                        .application_name = broker->application_name,
                                        .health = &broker->health,
                                        .connect_timeout_ms = config->database_connect_timeout_ms,
-                                       .retry_max_ms = config->database_retry_max_ms,
                                        .statement_timeout_ms = config->client_request_timeout_ms};
   random_bytes((uint8_t *)&broker->database.incarnation, sizeof broker->database.incarnation);
   broker->parts.budget = &broker->memory;

@@ -212,9 +212,7 @@ struct config {
   unsigned max_database_connections;
   int64_t database_idle_timeout_ms;
   unsigned append_connections;
-  unsigned append_lock_wait_connections;
   size_t append_batch_max_bytes;
-  unsigned append_batch_max_requests;
   int64_t append_lock_timeout_ms;
   unsigned read_connections;
   bool read_from_standbys;
@@ -225,7 +223,6 @@ struct config {
   unsigned control_connections;
   unsigned transaction_connections;
   int64_t database_connect_timeout_ms;
-  int64_t database_retry_max_ms;
   int64_t ready_grace_ms; /* how long /ready stays 200 without PostgreSQL */
 
   /* Cluster, topics, durability */

@@ -44,7 +44,7 @@ static void print_setting_help(const struct config_setting *setting, FILE *out) 
   }
   fprintf(out, "  %-42s %s", flag, setting->help);
   if (*setting->default_text) fprintf(out, " [%s]", setting->default_text);
-  fputc('\n', out);
+  fputs(setting->flags & CONFIG_UNSTABLE ? " (unstable)\n" : "\n", out);
   free(flag);
 }
 

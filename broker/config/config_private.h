@@ -36,7 +36,8 @@ enum {
   CONFIG_RELOADABLE = 1u << 0, /* may change at SIGHUP */
   CONFIG_NOT_IN_FILE = 1u << 1,
   CONFIG_MAY_BE_OFF = 1u << 2, /* an address that "" or "off" switches off */
-  CONFIG_PART = 1u << 3,       /* Cursus alias for part of the preceding address; not in --help */
+  CONFIG_PART = 1u << 3,       /* Cursus alias for part of the preceding address; undocumented */
+  CONFIG_UNSTABLE = 1u << 4,   /* for tuning; any release may change or remove it */
 };
 
 struct config_setting {

@@ -24,11 +24,13 @@
 #define ROW(title, field, kind, flags, text, line) \
   ROW_OF(#field, field, kind, flags, text, 0, 0, NULL, title, line)
 
-/* The first argument of each is the heading that starts here, or NULL. */
+/* `title` is the heading that starts here, or NULL. */
 #define TEXT(title, field, text, line) ROW(title, field, CONFIG_TEXT, 0, text, line)
 #define BOOLEAN(title, field, text, line) ROW(title, field, CONFIG_BOOLEAN, 0, text, line)
 #define NUMBER(title, field, text, min, max, line) \
   ROW_OF(#field, field, CONFIG_NUMBER, 0, text, min, max, NULL, title, line)
+#define TUNING(field, text, min, max, line) \
+  ROW_OF(#field, field, CONFIG_NUMBER, CONFIG_UNSTABLE, text, min, max, NULL, NULL, line)
 #define CHOICE(field, text, names, line) \
   ROW_OF(#field, field, CONFIG_CHOICE, CONFIG_RELOADABLE, text, 0, 0, names, NULL, line)
 #define PORT_OF(name, address, text, min, line) \
@@ -186,20 +188,20 @@ const struct config_setting config_settings[] = {
     NUMBER(NULL, browse_max_bytes, "4194304", 1024, 32 << 20,
            "Maximum size of a BROWSE_MESSAGES response."),
     ROW_OF("stream_timeout", stream_timeout, CONFIG_DURATION, 0, "30m", 1, MAX_MS, NULL, NULL,
-           "End a CRS2 STREAM that has delivered nothing for this long."),
+           "End a CRS2 STREAM whose client has read nothing for this long."),
     NUMBER(NULL, drain_timeout_ms, "10000", 1, MAX_MS,
            "Time allowed for in-flight requests to finish after SIGTERM."),
-    NUMBER(NULL, wait_poll_interval_ms, "500", 1, MAX_MS,
+    TUNING(wait_poll_interval_ms, "500", 1, MAX_MS,
            "Interval at which waiting fetches poll PostgreSQL in case a notification was lost."),
-    NUMBER(
-        NULL, sql_listen_interval_ms, "200", 1, MAX_MS,
+    TUNING(
+        sql_listen_interval_ms, "200", 1, MAX_MS,
         "Interval between checks for new records in topics that SQL sessions listen() to. If "
         "max_prepared_transactions is above 0, brokers also learn of changes made in SQL at this "
         "interval."),
-    NUMBER(NULL, high_watermark_check_interval_ms, "1000", 1, MAX_MS,
+    TUNING(high_watermark_check_interval_ms, "1000", 1, MAX_MS,
            "Interval between checks for high watermarks that a synchronous standby has caught up "
            "with."),
-    NUMBER(NULL, outbox_poll_interval_ms, "20", 1, MAX_MS,
+    TUNING(outbox_poll_interval_ms, "20", 1, MAX_MS,
            "Interval at which the outbox is polled while publish() is in use."),
     NUMBER(NULL, max_delayed_records_per_topic, "10000000", 0, INT_MAX,
            "Maximum number of records of one topic that wait for their delivery time. 0 means no "
@@ -212,7 +214,7 @@ const struct config_setting config_settings[] = {
            "response, not counting its input and records. A request that needs more fails."),
     NUMBER(NULL, tail_cache_bytes, "67108864", 0, 1024 * GIB,
            "Size of the cache of recently appended batches. 0 disables the cache."),
-    NUMBER(NULL, worker_threads, "2", 1, 64,
+    TUNING(worker_threads, "2", 1, 64,
            "Number of threads that compress and decompress large batches."),
 
     NUMBER("Database connections", max_database_connections, "20", 8, 1000,
@@ -222,41 +224,34 @@ const struct config_setting config_settings[] = {
     NUMBER(NULL, database_idle_timeout_ms, "20000", 100, MAX_MS,
            "Period after which PostgreSQL connections that were hardly used are closed, down to "
            "four, and a broker without requests makes its periodic checks less often."),
-    NUMBER(NULL, append_connections, "4", 1, 64,
+    TUNING(append_connections, "4", 1, 64,
            "Maximum number of connections that append with acks=all, and likewise of those that "
            "append with acks=0 or 1. Each kind has one more, so that small requests need not wait "
            "for large ones."),
-    NUMBER(NULL, append_lock_wait_connections, "4", 2, 64,
-           "Maximum number of connections for appends to partitions that another transaction has "
-           "locked."),
-    NUMBER(NULL, append_batch_max_bytes, "4194304", 1, GIB,
+    TUNING(append_batch_max_bytes, "4194304", 1, GIB,
            "Maximum size of an append batch (the produce requests that commit together)."),
-    NUMBER(NULL, append_batch_max_requests, "512", 1, 65536,
-           "Maximum number of produce requests in an append batch."),
-    NUMBER(NULL, append_lock_timeout_ms, "2000", 1, INT_MAX,
+    TUNING(append_lock_timeout_ms, "2000", 1, INT_MAX,
            "Maximum time that a transaction commit or abort waits for a lock."),
-    NUMBER(NULL, read_connections, "2", 1, 64, "Maximum number of connections that fetch records."),
+    TUNING(read_connections, "2", 1, 64, "Maximum number of connections that fetch records."),
     BOOLEAN(NULL, read_from_standbys, "false",
             "Serve catch-up reads from hot standbys, and fall back to the primary if they cannot."),
     ROW(NULL, standby_database, CONFIG_DATABASE, 0, "",
         "libpq connection string or URI that lists the hosts for --read-from-standbys. If empty, "
         "the hosts of --database are used. Hosts that are not in recovery are skipped."),
-    NUMBER(NULL, standby_read_connections, "2", 1, 16,
+    TUNING(standby_read_connections, "2", 1, 16,
            "Number of connections to each standby. They do not count towards "
            "--max-database-connections, which applies to the primary."),
     NUMBER(NULL, standby_read_timeout_ms, "2000", 1, INT_MAX,
            "Time after which a read on a standby is abandoned and sent to the primary."),
-    NUMBER(NULL, transaction_connections, "4", 1, 64,
+    TUNING(transaction_connections, "4", 1, 64,
            "Maximum number of connections that begin and end transactions and delete or truncate "
            "topics."),
-    NUMBER(NULL, stream_connections, "2", 1, 64,
+    TUNING(stream_connections, "2", 1, 64,
            "Maximum number of connections that read event streams."),
-    NUMBER(NULL, control_connections, "2", 1, 64,
+    TUNING(control_connections, "2", 1, 64,
            "Maximum number of connections for all other requests (the control plane)."),
     NUMBER(NULL, database_connect_timeout_ms, "5000", 1, INT_MAX,
            "Timeout of one connection attempt. All hosts in the DSN are tried in parallel."),
-    NUMBER(NULL, database_retry_max_ms, "500", 1, INT_MAX,
-           "Maximum backoff between connection attempts."),
     NUMBER(NULL, ready_grace_ms, "10000", 0, MAX_MS,
            "Time for which PostgreSQL may be unavailable before /ready fails, and before Kafka "
            "clients are disconnected so that they try another broker."),
@@ -319,9 +314,9 @@ const struct config_setting config_settings[] = {
            "Default time after which an open transaction is aborted."),
     NUMBER(NULL, transaction_max_timeout_ms, "900000", 1, INT_MAX,
            "Maximum transaction timeout that a Kafka client may request."),
-    NUMBER(NULL, transaction_check_interval_ms, "5000", 1, MAX_MS,
+    TUNING(transaction_check_interval_ms, "5000", 1, MAX_MS,
            "Interval between checks for timed-out transactions."),
-    NUMBER(NULL, transaction_cleanup_interval_ms, "60000", 1, MAX_MS,
+    TUNING(transaction_cleanup_interval_ms, "60000", 1, MAX_MS,
            "Interval between cleanups of the state of completed transactions."),
     NUMBER(NULL, transactional_id_expiration_ms, "604800000", 1, MAX_MS,
            "Time after its last transaction completes at which a transactional ID expires."),
@@ -333,7 +328,7 @@ const struct config_setting config_settings[] = {
     NUMBER(NULL, group_initial_rebalance_delay_ms, "100", 0, 3600000,
            "Time for which an empty Kafka consumer group waits for more members before its first "
            "rebalance."),
-    NUMBER(NULL, offset_trim_interval_ms, "30000", 1, MAX_MS,
+    TUNING(offset_trim_interval_ms, "30000", 1, MAX_MS,
            "Interval between removals of superseded committed offsets."),
     NUMBER(NULL, offset_retention_ms, "604800000", 1, MAX_MS,
            "Time for which a Kafka consumer group without members or new commits is kept."),
@@ -363,10 +358,10 @@ const struct config_setting config_settings[] = {
     NUMBER(NULL, max_storage_bytes, "0", 0, INT64_MAX,
            "Size of the installation's tables above which publishes are rejected. The lowest value "
            "of all brokers applies. 0 means no limit."),
-    NUMBER(NULL, removal_check_interval_ms, "5000", 1, MAX_MS,
+    TUNING(removal_check_interval_ms, "5000", 1, MAX_MS,
            "Interval between checks for records of deleted or truncated topics and for storage "
            "tables to truncate."),
-    NUMBER(NULL, kv_expiry_interval_ms, "1000", 1, MAX_MS,
+    TUNING(kv_expiry_interval_ms, "1000", 1, MAX_MS,
            "Interval between checks for expired key-value entries."),
 };
 

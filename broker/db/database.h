@@ -23,7 +23,6 @@ struct database {
   struct primary *primary;
   struct db_pool *pool;
   int64_t connect_timeout_ms;
-  int64_t retry_max_ms; /* maximum backoff between connection attempts */
   int64_t statement_timeout_ms;
   /* Set in the copies that db/standbys.c makes: sessions go to this host of `conninfo`, counted
    * from 0, and only while it is in recovery. */

@@ -28,6 +28,7 @@
 #define BACKGROUND_USES 6 /* per idle period, for statistics; not counted */
 
 #define RETRY_FIRST_MS 50
+#define RETRY_MAX_MS 500
 #define REJECTED_RETRY_MAX_MS 10000 /* while the broker has the sessions that readiness needs */
 
 struct db_pool {
@@ -382,10 +383,8 @@ static void pool_on_idle_timer(struct ev_loop *loop, ev_timer *timer, int events
 
 static void schedule_retry(struct db_pool *pool) {
   if (ev_is_active(&pool->retry_timer)) return;
-  int64_t max_ms = pool->database->retry_max_ms;
-  if (db_health_is_ready(pool->database->health) && max_ms < REJECTED_RETRY_MAX_MS) {
-    max_ms = REJECTED_RETRY_MAX_MS;
-  }
+  int64_t max_ms =
+      db_health_is_ready(pool->database->health) ? REJECTED_RETRY_MAX_MS : RETRY_MAX_MS;
   if (pool->retry_delay_ms > max_ms) pool->retry_delay_ms = max_ms;
   /* Jitter keeps brokers from reconnecting simultaneously after an outage. */
   double delay = (double)pool->retry_delay_ms / 1000.0 * (0.5 + drand48() / 2);
