@@ -2,8 +2,8 @@
  * only source of those rights: every protocol's dispatch table names operations, and
  * auth/authorizer.h evaluates them. docs/reference/operations.md is generated from it.
  *
- * Permissions follow the CRS2 command specification. ACL operations follow "Operations and
- * Resources on Protocols" in Kafka's documentation. */
+ * Permissions are those of CRS2 (docs/reference/crs2.md#authentication-and-authorization). ACL
+ * operations follow "Operations and Resources on Protocols" in Kafka's documentation. */
 #ifndef PGCURSUS_AUTH_OPERATIONS_H
 #define PGCURSUS_AUTH_OPERATIONS_H
 

@@ -1,5 +1,5 @@
-/* Connection setup, the handshake (crs2-wire 7), and the handle's lifecycle. A failed connect is
- * never retried here; that is left to the caller. */
+/* Connection setup, the handshake (docs/reference/crs2-wire.md#7-handshake), and the handle's
+ * lifecycle. A failed connect is never retried here; that is left to the caller. */
 #include <errno.h>
 #include <netdb.h>
 #include <netinet/in.h>

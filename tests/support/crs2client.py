@@ -1,4 +1,4 @@
-"""A small CRS2 client, written from the protocol specification alone.
+"""A small CRS2 client, independent of the broker's codecs (docs/reference/crs2-wire.md).
 
 It validates every frame, batch and error that it receives. It must share no code with the broker, or it would
 share the broker's bugs.

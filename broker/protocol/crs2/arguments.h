@@ -69,10 +69,11 @@ enum field_phase {
 };
 
 /* One check of one field; a field may have several. Rules are checked in order and the first
- * failure is reported, so their order must match the specification.
+ * failure is reported, so their order is part of the protocol
+ * (docs/reference/crs2.md#order-of-checks).
  *
- * Errors are written as in the specification: `code {field, field}`. The name of an error field
- * determines its value; see command_reject(). */
+ * Errors are written as `code {field, field}`. The name of an error field determines its value; see
+ * command_reject(). */
 struct field {
   const char *names; /* space-separated aliases; the first with a value wins */
   uint16_t offset;   /* offset in struct arguments */

@@ -1,5 +1,5 @@
-/* Authentication and authorization of CRS2 commands (CRS2 command specification, part 1, sections
- * 1.4 to 1.6), on top of server/access.h. */
+/* Authentication and authorization of CRS2 commands
+ * (docs/reference/crs2.md#authentication-and-authorization), on top of server/access.h. */
 #ifndef PGCURSUS_PROTOCOL_CRS2_AUTH_H
 #define PGCURSUS_PROTOCOL_CRS2_AUTH_H
 

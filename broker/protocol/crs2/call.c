@@ -158,8 +158,8 @@ void call_fail_with(struct call *call, const char *code, const struct error_fiel
   struct wire_error error = {.code = slice_text(code), .message = slice_text(message)};
   error.error_class = error_class_of(error.code);
   error.retryable = error_is_retryable(error.error_class);
-  /* The specification classifies some client errors as internal. Metrics must distinguish them from
-   * real faults. */
+  /* The protocol classifies some client errors as internal. Metrics must distinguish them from real
+   * faults. */
   bool is_client_error = call->is_rejected && error.error_class == ERROR_INTERNAL;
   call->request.is_denied =
       error.error_class == ERROR_AUTHORIZATION && strcmp(code, "authentication_failed") != 0;

@@ -1,5 +1,5 @@
-/* APPEND_STREAM and TXN_APPEND_STREAM (CRS2 command specification, part 2, sections 5.2, 4.14 and
- * 6.2): append an event with an optimistic version check, through the common publish path. */
+/* APPEND_STREAM and TXN_APPEND_STREAM (docs/reference/crs2.md#event-streams): append an event with
+ * an optimistic version check, through the common publish path. */
 #include <openssl/evp.h>
 #include <stdlib.h>
 

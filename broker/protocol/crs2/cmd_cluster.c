@@ -1,6 +1,6 @@
-/* CLUSTER_STATUS, LIST_CLUSTER, ELECT_LEADER and FIND_COORDINATOR (CRS2 command specification, part
- * 1, sections 2.10 and 2.11). The first three query the broker list each time, so a crashed broker
- * shows immediately. */
+/* CLUSTER_STATUS, LIST_CLUSTER, ELECT_LEADER and FIND_COORDINATOR
+ * (docs/reference/crs2.md#cluster-commands). The first three query the broker list each time, so a
+ * crashed broker shows immediately. */
 #include <string.h>
 #include <time.h>
 
@@ -115,7 +115,7 @@ static struct json_object *summary_json(const struct call *call) {
   json_add_number(status, "under_replicated_partitions",
                   alive < cluster->registrations.count ? partitions : 0);
   const struct storage_status *storage = &cluster->progress.storage;
-  if (storage->limit_bytes > 0 || storage->state != STORAGE_OK) { /* not in the specification */
+  if (storage->limit_bytes > 0 || storage->state != STORAGE_OK) { /* an extension */
     json_add_text(status, "storage_state", storage->state_name);
     json_add_text(status, "storage", storage->summary);
   }

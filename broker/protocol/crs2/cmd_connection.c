@@ -1,4 +1,4 @@
-/* AUTH, HELP and EXIT (CRS2 command specification, part 1, sections 1.4, 2.6 and 2.12). */
+/* AUTH, HELP and EXIT (docs/reference/crs2.md#authentication-and-authorization). */
 #include "protocol/crs2/auth.h"
 #include "protocol/crs2/call.h"
 #include "protocol/crs2/commands.h"

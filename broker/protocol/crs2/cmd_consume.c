@@ -1,5 +1,5 @@
-/* CONSUME (CRS2 command specification, part 1, section 3.2): reads one topic, or all topics that
- * match a pattern, optionally waiting for records. */
+/* CONSUME (docs/reference/crs2.md#consume): reads one topic, or all topics that match a pattern,
+ * optionally waiting for records. */
 #include <string.h>
 
 #include "base/clock.h"

@@ -1,6 +1,6 @@
-/* REGISTER_GROUP, JOIN_GROUP, SYNC_GROUP, LEAVE_GROUP and HEARTBEAT (CRS2 command specification,
- * part 2, section 2). Group state is in PostgreSQL; the broker caches only the generation, for
- * heartbeats. */
+/* REGISTER_GROUP, JOIN_GROUP, SYNC_GROUP, LEAVE_GROUP and HEARTBEAT
+ * (docs/reference/crs2.md#groups-and-offsets). Group state is in PostgreSQL; the broker caches only
+ * the generation, for heartbeats. */
 #include "config/config.h"
 #include "group/assigned_group.h"
 #include "group/heartbeats.h"
@@ -69,7 +69,7 @@ void handle_register_group(struct call *call) {
 /* ------------------------------------------------------------------ assignments */
 
 /* Appends `assignments=[0,1]`, or `topic_assignments=a:P0,b:P1` for a subscription group if the
- * request has no topic (section 2.3). */
+ * request has no topic. */
 static void append_assignment(struct buffer *out, const struct call *call,
                               const struct member_assignment *assignment) {
   bool with_topics = call->arguments.topic.length == 0 && assignment->is_subscription;

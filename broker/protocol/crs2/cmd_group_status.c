@@ -1,5 +1,5 @@
-/* GROUP_STATUS and LIST_GROUPS (CRS2 command specification, part 2, sections 2.11 and 2.12). Each
- * response is built from one snapshot. */
+/* GROUP_STATUS and LIST_GROUPS (docs/reference/crs2.md#groups-and-offsets). Each response is built
+ * from one snapshot. */
 #include <stdio.h>
 #include <string.h>
 #include <time.h>

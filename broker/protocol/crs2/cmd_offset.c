@@ -1,5 +1,5 @@
-/* FETCH_OFFSET, COMMIT_OFFSET and BATCH_COMMIT (CRS2 command specification, part 2, section 3). The
- * SQL function that stores an offset checks partition ownership in the same transaction. */
+/* FETCH_OFFSET, COMMIT_OFFSET and BATCH_COMMIT (docs/reference/crs2.md#groups-and-offsets). The SQL
+ * function that stores an offset checks partition ownership in the same transaction. */
 #include <stddef.h>
 #include <string.h>
 

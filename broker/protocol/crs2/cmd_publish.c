@@ -1,5 +1,5 @@
-/* The append path shared by all publishing commands, and PUBLISH of a single record (CRS2 command
- * specification, part 1, section 4.1). Checks follow the order of the specification. */
+/* The append path shared by all publishing commands, and PUBLISH of a single record
+ * (docs/reference/crs2.md#publish). */
 #include <stddef.h>
 #include <stdlib.h>
 #include <string.h>
@@ -271,7 +271,7 @@ static int32_t choose_partition(const struct publish *publish, const struct topi
   return topics_next_partition(publish->call->request.front_end->services.topics, topic);
 }
 
-/* Checks 13 to 18 of section 4.1. */
+/* The order of these checks is in docs/reference/crs2.md#publish. */
 static enum produce_verdict check_record(struct publish *publish, const struct topic *topic) {
   const struct arguments *given = &publish->call->arguments;
   enum produce_verdict verdict = publish_check_replay_topic(publish, topic);

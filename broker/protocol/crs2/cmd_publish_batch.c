@@ -1,5 +1,4 @@
-/* PUBLISH of a CBV2 batch (CRS2 command specification, part 1, section 4.2), which is appended
- * atomically. */
+/* PUBLISH of a CBV2 batch (docs/reference/crs2.md#publish), which is appended atomically. */
 #include <stdlib.h>
 #include <string.h>
 
@@ -39,7 +38,7 @@ static size_t largest_record_bytes(const struct batch *batch) {
   return largest;
 }
 
-/* Checks 5 to 11 of section 4.2. */
+/* The order of these checks is in docs/reference/crs2.md#publish. */
 static enum produce_verdict batch_check_topic(struct publish *publish, const struct topic *topic) {
   const struct batch *batch = &publish->call->batch; /* its records may be freed */
   enum produce_verdict verdict = publish_check_write_access(publish, topic);

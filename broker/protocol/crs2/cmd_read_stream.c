@@ -1,6 +1,6 @@
-/* READ_STREAM and READ_STREAM_HISTORY (CRS2 command specification, part 2, sections 5.4 and 5.8).
- * The response is two STREAM frames: a JSON envelope and a batch. Some errors are sent as an
- * envelope alone (CRS2 wire specification, section 13.5). */
+/* READ_STREAM and READ_STREAM_HISTORY (docs/reference/crs2.md#event-streams). The response is two
+ * STREAM frames: a JSON envelope and a batch. Some errors are sent as an envelope alone
+ * (docs/reference/crs2-wire.md#135-two-frames). */
 #include <string.h>
 
 #include "base/text.h"

@@ -1,6 +1,6 @@
-/* AGGREGATE_REPLAY_PROOF and AGGREGATE_EVENT_RANGE_READ (CRS2 command specification, part 2,
- * sections 6.3 and 6.4): describe and read the retained events of one aggregate. Committed offsets
- * are not affected. */
+/* AGGREGATE_REPLAY_PROOF and AGGREGATE_EVENT_RANGE_READ
+ * (docs/guides/event-streams.md#aggregate-replay): describe and read the retained events of one
+ * aggregate. Committed offsets are not affected. */
 #include <limits.h>
 #include <string.h>
 

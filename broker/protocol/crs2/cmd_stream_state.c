@@ -1,5 +1,4 @@
-/* STREAM_VERSION, SAVE_SNAPSHOT and READ_SNAPSHOT (CRS2 command specification, part 2, sections
- * 5.3, 5.5 and 5.6). */
+/* STREAM_VERSION, SAVE_SNAPSHOT and READ_SNAPSHOT (docs/reference/crs2.md#event-streams). */
 #include "base/text.h"
 #include "protocol/crs2/aggregate.h"
 #include "protocol/crs2/crs2.h"

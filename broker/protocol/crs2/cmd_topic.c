@@ -1,5 +1,5 @@
-/* LIST, DESCRIBE, METADATA and LIST_OFFSETS (CRS2 command specification, part 1, sections 2.5 to
- * 2.9). Each queries PostgreSQL, so responses are never stale. */
+/* LIST, DESCRIBE, METADATA and LIST_OFFSETS (docs/reference/crs2.md#topic-metadata). Each queries
+ * PostgreSQL, so responses are never stale. */
 #include <string.h>
 
 #include "admin/topic_admin.h"

@@ -1,5 +1,5 @@
-/* CREATE, ALTER_TOPIC_CONFIG, DELETE and TRUNCATE (CRS2 command specification, part 1, sections 2.1
- * to 2.4). Checks beyond single fields are done by the SQL functions. */
+/* CREATE, ALTER_TOPIC_CONFIG, DELETE and TRUNCATE (docs/reference/crs2.md#topic-administration).
+ * Checks beyond single fields are done by the SQL functions. */
 #include <json-c/json.h>
 
 #include "admin/topic_definitions.h"
@@ -48,7 +48,7 @@ static void save(struct call *call, struct topic_change change, struct json_obje
 
 /* ------------------------------------------------------------------ CREATE */
 
-/* The default in the specification (part 1, section 2.1). */
+/* CRS2's default (docs/reference/crs2.md#topic-administration). */
 #define SPECIFIED_PARTITIONS 4
 
 static void respond_create(struct call *call, const struct control_result *result) {

@@ -1,5 +1,5 @@
-/* INIT_PRODUCER_ID, BEGIN_TXN, SEND_OFFSETS_TO_TXN, END_TXN and TXN_STATUS (CRS2 command
- * specification, part 2, section 4). The state machine is implemented in SQL. */
+/* INIT_PRODUCER_ID, BEGIN_TXN, SEND_OFFSETS_TO_TXN, END_TXN and TXN_STATUS
+ * (docs/reference/crs2.md#transactions). The state machine is implemented in SQL. */
 #include "protocol/crs2/call.h"
 #include "protocol/crs2/commands.h"
 #include "protocol/crs2/crs2.h"
@@ -68,8 +68,8 @@ static void respond_end(struct call *call, const struct control_result *result) 
                     (long long)status.messages, (long long)status.offsets);
 }
 
-/* The specification validates `result` after the producer epoch, which only the database knows. An
- * invalid result fails either way, so it is rejected earlier, with the other fields. */
+/* Cursus validates `result` after the producer epoch, which only the database knows. An invalid
+ * result fails either way, so it is rejected earlier, with the other fields. */
 void handle_end_txn(struct call *call) {
   single_txn_end(&call->request, producer_of(call),
                  slice_equals_text(call->arguments.result, "commit"), call_then(call, respond_end));

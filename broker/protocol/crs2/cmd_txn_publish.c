@@ -1,5 +1,5 @@
-/* TXN_PUBLISH (CRS2 command specification, part 2, section 4.6): appends one record in a
- * transaction, through the common publish path. TXN_APPEND_STREAM shares its responses. */
+/* TXN_PUBLISH (docs/reference/crs2.md#transactions): appends one record in a transaction, through
+ * the common publish path. TXN_APPEND_STREAM shares its responses. */
 #include <string.h>
 
 #include "base/hash.h"

@@ -1,5 +1,5 @@
-/* The command table, and the checks that precede every handler (CRS2 command specification, part 1,
- * section 1.2). */
+/* The command table, and the checks that precede every handler
+ * (docs/reference/crs2.md#order-of-checks). */
 #include "protocol/crs2/commands.h"
 
 #include <stddef.h>

@@ -51,7 +51,7 @@ bool command_check_deferred(struct call *call, unsigned phases) __attribute__((w
 /* Responds with the error of a field rule. */
 void command_reject(struct call *call, const struct field_error *failure);
 
-/* Responds with an error as JSON in an OK frame (CRS2 wire specification, section 13.5). */
+/* Responds with an error as JSON in an OK frame (docs/reference/crs2-wire.md#135-two-frames). */
 void command_fail_in_envelope(struct call *call, const char *error);
 
 /* Appends the field names, with optional ones in brackets. */

@@ -1,4 +1,4 @@
-/* Converts stored batches to a CBV2 batch (CRS2 wire specification, sections 10 and 13.3). */
+/* Converts stored batches to a CBV2 batch (docs/reference/crs2-wire.md#10-batches). */
 #include "protocol/crs2/consume_response.h"
 
 #include <endian.h>

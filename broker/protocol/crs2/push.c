@@ -1,6 +1,5 @@
-/* STREAM (CRS2 command specification, part 1, section 3.3). Each fetch result becomes one frame,
- * and the next fetch starts when that has been sent. A push never commits offsets or buffers
- * further records.
+/* STREAM (docs/reference/crs2.md#stream). Each fetch result becomes one frame, and the next fetch
+ * starts when that has been sent. A push never commits offsets or buffers further records.
  *
  * A rejected request gets one STREAM frame with status ERROR, and the connection stays usable. */
 #include "protocol/crs2/push.h"

@@ -1,5 +1,5 @@
-/* A push, started by STREAM, sends the records of one partition until the connection closes (CRS2
- * wire specification, section 13.4).
+/* A push, started by STREAM, sends the records of one partition until the connection closes
+ * (docs/reference/crs2-wire.md#134-stream).
  *
  * At most one frame per push is queued, and the log is read again only after it has been sent. This
  * bounds the memory that a slow or stalled consumer holds. */

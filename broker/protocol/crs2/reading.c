@@ -1,5 +1,5 @@
-/* Resolves topics and start offsets, with checks in the order of the specification (CRS2 command
- * specification, part 1, section 3.2). */
+/* Resolves topics and start offsets, with checks in the protocol's order
+ * (docs/reference/crs2.md#consume). */
 #include "protocol/crs2/reading.h"
 #include "admin/topic_admin.h"
 #include "admin/topic_definitions.h"
@@ -161,7 +161,7 @@ static bool allows(const struct reading *reading, const struct topic *topic) {
   return access_allows_topic(&reading->call->request, topic);
 }
 
-/* Checks each topic in order (checks 13 and 14 of the specification). */
+/* Checks each topic in order: first the partition, then read access. */
 static void reading_take_topics(struct reading *reading, struct topic **topics, unsigned count) {
   struct call *call = reading->call;
   struct fetcher *fetcher = &reading->fetcher;

@@ -1,4 +1,4 @@
-/* Negotiation and framing (CRS2 wire specification, sections 7 and 14). */
+/* Negotiation and framing (docs/reference/crs2-wire.md#7-handshake). */
 #include "protocol/crs2/session.h"
 
 #include "net/connection.h"

@@ -1,4 +1,4 @@
-/* Mapping of core errors to SRWV error codes (SRWV specification, section 5). */
+/* Mapping of core errors to SRWV error codes (docs/reference/srwv-protocol.md#errors). */
 #include <string.h>
 
 #include "db/control.h"

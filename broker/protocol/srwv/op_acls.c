@@ -1,5 +1,5 @@
-/* DescribeAcls, CreateAcls and DeleteAcls (SRWV specification, section 12). Maps the protocol's
- * enum values to the ACL entries of auth/acls.h. */
+/* DescribeAcls, CreateAcls and DeleteAcls (docs/reference/srwv-protocol.md#administration). Maps
+ * the protocol's enum values to the ACL entries of auth/acls.h. */
 #include "admin/acl_entries.h"
 #include "auth/users.h"
 #include "db/control.h"

@@ -1,4 +1,5 @@
-/* ElectLeader, DescribeBrokerConfig and AlterBrokerConfig (SRWV specification, section 13). */
+/* ElectLeader, DescribeBrokerConfig and AlterBrokerConfig
+ * (docs/reference/srwv-protocol.md#administration). */
 #include <string.h>
 
 #include "admin/broker_settings.h"
@@ -62,7 +63,7 @@ void srwv_handle_describe_broker_config(struct srwv_call *call) {
   response->configs.count = 0;
   for (unsigned i = 0; i < count; i++) {
     if (!config_is_wanted(request, settings[i].name)) continue;
-    /* Kafka's default does not apply to SRWV, which accepts what a frame holds (section 25.2). */
+    /* Kafka's default does not apply to SRWV, which accepts what a frame holds. */
     if (settings[i].is_default && strcmp(settings[i].name, "message.max.bytes") == 0) {
       settings[i].value = arena_format(&call->request.arena, "%u", (unsigned)SRWV_MAX_PAYLOAD);
     }

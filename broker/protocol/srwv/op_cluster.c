@@ -1,5 +1,6 @@
-/* GetMetadata, FindCoordinator, GetClusterInfo, ListBrokers and partition reassignments (SRWV
- * specification, sections 7.1, 8 and 9). Broker IDs are the same as in the Kafka protocol. */
+/* GetMetadata, FindCoordinator, GetClusterInfo, ListBrokers and partition reassignments
+ * (docs/reference/srwv-protocol.md#administration). Broker IDs are the same as in the Kafka
+ * protocol. */
 #include "protocol/srwv/handlers.h"
 #include "protocol/srwv/srwv.h"
 #include "server/brokers.h"

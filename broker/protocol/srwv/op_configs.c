@@ -1,5 +1,5 @@
-/* AlterConfig and DescribeConfig (SRWV specification, section 9). Unrecognized configs are stored
- * and returned, but have no effect. */
+/* AlterConfig and DescribeConfig (docs/reference/srwv-protocol.md#administration). Unrecognized
+ * configs are stored and returned, but have no effect. */
 #include "admin/config_overrides.h"
 #include "protocol/srwv/configs.h"
 #include "protocol/srwv/handlers.h"

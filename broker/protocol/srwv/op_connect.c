@@ -1,5 +1,5 @@
-/* Connect: managing connectors (SRWV specification, sections 21 and 25.5). A connector has one
- * task, number 0, whose state is the connector's. */
+/* Connect: managing connectors (docs/reference/srwv-protocol.md#administration). A connector has
+ * one task, number 0, whose state is the connector's. */
 #include <string.h>
 
 #include "admin/connectors.h"

@@ -1,4 +1,4 @@
-/* Ping and Authenticate (SRWV specification, sections 7.1 and 25.1). */
+/* Ping and Authenticate (docs/reference/srwv-protocol.md#handshake). */
 #include "base/clock.h"
 #include "protocol/srwv/handlers.h"
 #include "protocol/srwv/srwv.h"

@@ -1,5 +1,6 @@
-/* ConsumerGroupHeartbeat and ConsumerGroupDescribe (SRWV specification, section 14). These are the
- * groups of KIP-848, so one group can have Kafka and SRWV members. */
+/* ConsumerGroupHeartbeat and ConsumerGroupDescribe
+ * (docs/reference/srwv-protocol.md#consumer-groups). These are the groups of KIP-848, so one group
+ * can have Kafka and SRWV members. */
 #include "admin/consumer_group_views.h"
 #include "protocol/srwv/groups.h"
 #include "protocol/srwv/handlers.h"

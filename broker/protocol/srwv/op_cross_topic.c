@@ -1,6 +1,6 @@
-/* Cross-topic transactions (SRWV specification, section 23). Writes are buffered in PostgreSQL, and
- * the commit appends them to the log atomically. Brokers hold no state, so a transaction can
- * continue on another broker, and a retried commit returns the original outcome. */
+/* Cross-topic transactions (docs/reference/srwv-protocol.md#transactions). Writes are buffered in
+ * PostgreSQL, and the commit appends them to the log atomically. Brokers hold no state, so a
+ * transaction can continue on another broker, and a retried commit returns the original outcome. */
 #include <ctype.h>
 
 #include "db/control.h"

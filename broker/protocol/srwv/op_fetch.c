@@ -1,4 +1,4 @@
-/* Fetch (SRWV specification, section 7.3): a long poll on one partition, with read_committed
+/* Fetch (docs/reference/srwv-protocol.md#fetch): a long poll on one partition, with read_committed
  * isolation.
  *
  * An idle consumer repeats the same request, so the fetcher is cached in the connection. A cached

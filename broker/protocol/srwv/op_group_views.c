@@ -1,5 +1,5 @@
-/* ListGroups, DescribeGroup, DeleteGroup, GetGroupLag and GetLagSummary (SRWV specification,
- * section 8). They cover the groups of all protocols. */
+/* ListGroups, DescribeGroup, DeleteGroup, GetGroupLag and GetLagSummary
+ * (docs/reference/srwv-protocol.md#consumer-groups). They cover the groups of all protocols. */
 #include "admin/group_views.h"
 #include "protocol/srwv/groups.h"
 #include "protocol/srwv/handlers.h"

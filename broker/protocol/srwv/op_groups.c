@@ -1,6 +1,6 @@
-/* JoinGroup, SyncGroup, LeaveGroup and Heartbeat (SRWV specification, section 8), on top of
- * group/classic_group.h. Some errors that Kafka clients retry are fatal to SRWV clients, so
- * these handlers are more lenient than Kafka's. */
+/* JoinGroup, SyncGroup, LeaveGroup and Heartbeat (docs/reference/srwv-protocol.md#consumer-groups),
+ * on top of group/classic_group.h. Some errors that Kafka clients retry are fatal to SRWV clients,
+ * so these handlers are more lenient than Kafka's. */
 #include "group/classic_group.h"
 #include "protocol/srwv/groups.h"
 #include "protocol/srwv/handlers.h"

@@ -1,5 +1,6 @@
-/* Key-value buckets and their entries (SRWV specification, section 19). Reads and writes of small
- * values are batched across clients; large values get their own query. */
+/* Key-value buckets and their entries
+ * (docs/reference/srwv-protocol.md#key-value-buckets-and-objects). Reads and writes of small values
+ * are batched across clients; large values get their own query. */
 #include "base/text.h"
 #include "db/control.h"
 #include "kv/buckets.h"

@@ -1,5 +1,6 @@
-/* KvWatch and its push frames (SRWV specification, section 19). A watch stores only its last
- * revision. It reads newer changes once it is notified and its previous frames have been sent. */
+/* KvWatch and its push frames (docs/reference/srwv-protocol.md#key-value-buckets-and-objects). A
+ * watch stores only its last revision. It reads newer changes once it is notified and its previous
+ * frames have been sent. */
 #include <ev.h>
 #include <stddef.h>
 #include <stdlib.h>

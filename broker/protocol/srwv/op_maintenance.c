@@ -1,6 +1,6 @@
-/* TriggerLogCompaction, GetCompactionStatus and VerifyLogIntegrity (SRWV specification, section 9).
- * Compaction and verification run in steps, to keep locks short, until they finish or the request's
- * deadline approaches. */
+/* TriggerLogCompaction, GetCompactionStatus and VerifyLogIntegrity
+ * (docs/reference/srwv-protocol.md#administration). Compaction and verification run in steps, to
+ * keep locks short, until they finish or the request's deadline approaches. */
 #include "admin/log_maintenance.h"
 #include "base/clock.h"
 #include "db/control.h"

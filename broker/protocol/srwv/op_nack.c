@@ -1,6 +1,6 @@
-/* Nack (SRWV specification, section 7.4). After nack_max_retries attempts, the record is copied to
- * a dead-letter topic. Until then it is redelivered if it was pushed by a subscription. The copy
- * requires write access to the dead-letter topic. */
+/* Nack (docs/reference/srwv-protocol.md#subscriptions). After nack_max_retries attempts, the record
+ * is copied to a dead-letter topic. Until then it is redelivered if it was pushed by a
+ * subscription. The copy requires write access to the dead-letter topic. */
 #include <endian.h>
 
 #include "protocol/srwv/handlers.h"

@@ -1,6 +1,6 @@
-/* Object store (SRWV specification, section 20). A frame carries a whole object, but PostgreSQL
- * reads and writes it in pieces, one transaction each, so that concurrent appends wait for at most
- * one piece. */
+/* Object store (docs/reference/srwv-protocol.md#key-value-buckets-and-objects). A frame carries a
+ * whole object, but PostgreSQL reads and writes it in pieces, one transaction each, so that
+ * concurrent appends wait for at most one piece. */
 #include <ev.h>
 
 #include "base/clock.h"

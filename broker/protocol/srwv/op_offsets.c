@@ -1,5 +1,5 @@
-/* CommitOffset, FetchOffset and ListOffsets (SRWV specification, section 7.5). Committed offsets
- * are shared by all protocols. */
+/* CommitOffset, FetchOffset and ListOffsets (docs/reference/srwv-protocol.md#offsets). Committed
+ * offsets are shared by all protocols. */
 #include <stddef.h>
 
 #include "admin/partition_logs.h"

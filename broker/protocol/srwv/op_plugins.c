@@ -1,5 +1,5 @@
-/* The plugin marketplace (SRWV specification, section 24). Its catalogue consists of the built-in
- * connector classes, which are always installed. The broker loads no other code. */
+/* The plugin marketplace (docs/reference/srwv-protocol.md#administration). Its catalogue consists
+ * of the built-in connector classes, which are always installed. The broker loads no other code. */
 #include <ctype.h>
 
 #include "protocol/srwv/handlers.h"

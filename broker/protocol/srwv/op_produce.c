@@ -1,6 +1,6 @@
-/* Produce and ProduceBatch (SRWV specification, section 7.2), which differ only in their responses.
- * Durability is that of acks=all. If the connection is bound to a transactional ID, the records
- * belong to its transaction. */
+/* Produce and ProduceBatch (docs/reference/srwv-protocol.md#produce), which differ only in their
+ * responses. Durability is that of acks=all. If the connection is bound to a transactional ID, the
+ * records belong to its transaction. */
 #include <stddef.h>
 #include <stdio.h>
 

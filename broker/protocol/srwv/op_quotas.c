@@ -1,5 +1,5 @@
-/* Client quotas (SRWV specification, section 11), on top of auth/quotas.h. The protocol's global
- * limit maps to the default user quota. */
+/* Client quotas (docs/reference/srwv-protocol.md#administration), on top of auth/quotas.h. The
+ * protocol's global limit maps to the default user quota. */
 #include "admin/client_quotas.h"
 #include "base/clock.h"
 #include "base/text.h"

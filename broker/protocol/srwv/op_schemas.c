@@ -1,4 +1,5 @@
-/* Schema registry (SRWV specification, section 18), on top of registry/registry.h. */
+/* Schema registry (docs/reference/srwv-protocol.md#schema-registry), on top of
+ * registry/registry.h. */
 #include <json-c/json.h>
 #include <string.h>
 #include <strings.h>

@@ -1,4 +1,4 @@
-/* ShareFetch and ShareAcknowledge (SRWV specification, section 15).
+/* ShareFetch and ShareAcknowledge (docs/reference/srwv-protocol.md#share-groups).
  *
  * ShareFetch applies its acknowledgements first. A partition whose acknowledgements fail returns
  * that error instead of records, so that the member notices before it continues. */

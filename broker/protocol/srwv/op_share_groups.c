@@ -1,5 +1,5 @@
-/* ShareGroupHeartbeat, ShareGroupJoin, ShareGroupLeave and ShareGroupDescribe (SRWV specification,
- * section 15). */
+/* ShareGroupHeartbeat, ShareGroupJoin, ShareGroupLeave and ShareGroupDescribe
+ * (docs/reference/srwv-protocol.md#share-groups). */
 #include "protocol/srwv/groups.h"
 #include "protocol/srwv/handlers.h"
 #include "protocol/srwv/srwv.h"

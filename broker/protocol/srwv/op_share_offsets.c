@@ -1,5 +1,5 @@
-/* DescribeShareGroupOffsets, AlterShareGroupOffsets and DeleteShareGroupOffsets (SRWV
- * specification, section 15). */
+/* DescribeShareGroupOffsets, AlterShareGroupOffsets and DeleteShareGroupOffsets
+ * (docs/reference/srwv-protocol.md#share-groups). */
 #include "protocol/srwv/groups.h"
 #include "protocol/srwv/handlers.h"
 #include "protocol/srwv/srwv.h"

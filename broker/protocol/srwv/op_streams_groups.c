@@ -1,4 +1,4 @@
-/* StreamsGroupHeartbeat and StreamsGroupDescribe (SRWV specification, section 17). */
+/* StreamsGroupHeartbeat and StreamsGroupDescribe (docs/guides/streams-groups.md#srwv). */
 #include <ctype.h>
 #include <stdio.h>
 #include <stdlib.h>

@@ -1,6 +1,7 @@
-/* Subscribe, Unsubscribe, StreamAck and push frames (SRWV specification, section 7.4). A
- * subscription ends with its connection and never changes committed offsets. Regardless of credit,
- * it holds one fetch result at a time, and reads the next after that has been sent. */
+/* Subscribe, Unsubscribe, StreamAck and push frames
+ * (docs/reference/srwv-protocol.md#subscriptions). A subscription ends with its connection and
+ * never changes committed offsets. Regardless of credit, it holds one fetch result at a time, and
+ * reads the next after that has been sent. */
 #include <ev.h>
 #include <stddef.h>
 #include <stdlib.h>

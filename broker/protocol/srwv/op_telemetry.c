@@ -1,5 +1,5 @@
-/* Client telemetry (SRWV specification, section 16). Metrics are requested only if the topic
- * _client_telemetry exists, and each push is appended to it as one record. */
+/* Client telemetry (docs/reference/srwv-protocol.md#administration). Metrics are requested only if
+ * the topic _client_telemetry exists, and each push is appended to it as one record. */
 #include <string.h>
 
 #include "admin/telemetry.h"

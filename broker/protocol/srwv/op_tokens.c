@@ -1,5 +1,5 @@
-/* Delegation tokens (SRWV specification, section 22). A token lets its holder authenticate as the
- * owner for a limited time, over any protocol. */
+/* Delegation tokens (docs/reference/srwv-protocol.md#administration). A token lets its holder
+ * authenticate as the owner for a limited time, over any protocol. */
 #include "admin/delegation_tokens.h"
 #include "auth/users.h"
 #include "db/control.h"

@@ -1,5 +1,5 @@
-/* CreateTopic, DeleteTopic, ListTopics, DescribeTopic, CreatePartitions and DeleteRecords (SRWV
- * specification, section 9). */
+/* CreateTopic, DeleteTopic, ListTopics, DescribeTopic, CreatePartitions and DeleteRecords
+ * (docs/reference/srwv-protocol.md#administration). */
 #include "admin/partition_logs.h"
 #include "admin/topic_admin.h"
 #include "admin/topic_definitions.h"

@@ -1,5 +1,5 @@
-/* ListTransactions and DescribeTransactions (SRWV specification, section 10). They cover the
- * transactional producers of all protocols. */
+/* ListTransactions and DescribeTransactions (docs/reference/srwv-protocol.md#transactions). They
+ * cover the transactional producers of all protocols. */
 #include "admin/transaction_views.h"
 #include "protocol/srwv/handlers.h"
 #include "protocol/srwv/srwv.h"

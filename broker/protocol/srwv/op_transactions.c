@@ -1,5 +1,5 @@
-/* InitProducerId, AddPartitionsToTxn, AddOffsetsToTxn, TxnOffsetCommit and EndTxn (SRWV
- * specification, section 10).
+/* InitProducerId, AddPartitionsToTxn, AddOffsetsToTxn, TxnOffsetCommit and EndTxn
+ * (docs/reference/srwv-protocol.md#transactions).
  *
  * Produce has no transactional ID, so the connection supplies it. InitProducerId,
  * AddPartitionsToTxn and AddOffsetsToTxn bind the connection to a transactional ID, and records

@@ -1,5 +1,4 @@
-/* The opcode table (SRWV specification, section 6). It drives dispatch, authorization, metrics and
- * the generated reference page. */
+/* The opcode table. It drives dispatch, authorization, metrics and docs/reference/opcodes.md. */
 #include <stddef.h>
 
 #include "protocol/srwv/handlers.h"

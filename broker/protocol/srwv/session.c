@@ -1,4 +1,4 @@
-/* Framing and dispatch of SRWV requests (SRWV specification, sections 1 to 3). The requests of a
+/* Framing and dispatch of SRWV requests (docs/reference/srwv-protocol.md#frames). The requests of a
  * connection run concurrently, and responses are sent in completion order. */
 #include <stdarg.h>
 #include <stddef.h>

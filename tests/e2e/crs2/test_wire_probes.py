@@ -1,4 +1,4 @@
-"""Sends each probe of the CRS2 vectors to a live broker and checks the outcome against the specification."""
+"""Sends each probe of the CRS2 vectors to a live broker and checks the outcome that they record."""
 
 
 import pytest

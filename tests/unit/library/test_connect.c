@@ -1,4 +1,4 @@
-/* The client's handshake (crs2-wire 7). */
+/* The client's handshake (docs/reference/crs2-wire.md#7-handshake). */
 #include "client_fixture.h"
 #include "protocol/crs2/wire/negotiate.h"
 #include "unit.h"

@@ -17,7 +17,7 @@
 static const char cut_short[] = "the batch is truncated";
 static const char too_many[] = "more than 100000 records";
 
-/* The values are case-sensitive (section 10). */
+/* The values are case-sensitive (docs/reference/crs2-wire.md#10-batches). */
 static bool is_acks(struct slice acks) {
   static const char *const values[] = {"", "0", "none", "1", "-1", "all"};
   for (size_t i = 0; i < sizeof values / sizeof *values; i++)

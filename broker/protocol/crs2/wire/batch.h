@@ -1,4 +1,4 @@
-/* CBV2, the batch payload (CRS2 wire specification, section 10). */
+/* CBV2, the batch payload (docs/reference/crs2-wire.md#10-batches). */
 #ifndef PGCURSUS_PROTOCOL_CRS2_WIRE_BATCH_H
 #define PGCURSUS_PROTOCOL_CRS2_WIRE_BATCH_H
 
@@ -26,7 +26,7 @@ struct batch {
   struct record *records;
 };
 
-/* Whether the first six bytes identify the payload as CBV2 version 2 (section 9). */
+/* Whether the first six bytes identify the payload as CBV2 version 2. */
 bool batch_is_batch(struct slice payload);
 
 /* Decodes a batch. Slices point into `payload`, and the record array, whose size is bounded by the

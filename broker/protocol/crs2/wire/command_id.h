@@ -1,7 +1,7 @@
-/* CRS2 command numbers and names (CRS2 wire specification, section 6).
+/* CRS2 command numbers and names (docs/reference/crs2-wire.md#6-command-numbers).
  *
  * Internally, commands always have their standard numbers. A connection that negotiated with
- * command 47 uses the shifted numbering (section 6.1) on the wire, in both directions. */
+ * command 47 uses the shifted numbering on the wire, in both directions. */
 #ifndef PGCURSUS_PROTOCOL_CRS2_WIRE_COMMAND_ID_H
 #define PGCURSUS_PROTOCOL_CRS2_WIRE_COMMAND_ID_H
 

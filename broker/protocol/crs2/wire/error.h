@@ -1,4 +1,4 @@
-/* CRS2 typed errors and their classes (CRS2 wire specification, section 12). */
+/* CRS2 typed errors and their classes (docs/reference/crs2-wire.md#12-errors). */
 #ifndef PGCURSUS_PROTOCOL_CRS2_WIRE_ERROR_H
 #define PGCURSUS_PROTOCOL_CRS2_WIRE_ERROR_H
 

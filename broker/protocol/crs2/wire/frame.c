@@ -34,7 +34,8 @@ static const char *check_flags(uint8_t flags, enum compression negotiated,
   return NULL;
 }
 
-/* Section 5: the statuses and request IDs allowed for each kind. */
+/* The statuses and request IDs allowed for each kind
+ * (docs/reference/crs2-wire.md#5-status-and-request-id). */
 static const char *check_meaning(enum frame_kind kind, uint16_t status, uint64_t request_id) {
   bool allowed = false;
   switch (kind) {

@@ -1,7 +1,7 @@
-/* CRS2 frames (CRS2 wire specification, sections 2 to 5): a 32-byte header and a payload.
+/* CRS2 frames (docs/reference/crs2-wire.md#2-frames): a 32-byte header and a payload.
  *
  * All functions are pure. Decoders return NULL, or a static error message; every such error closes
- * the connection (section 15). */
+ * the connection (docs/reference/crs2-wire.md#15-protocol-errors). */
 #ifndef PGCURSUS_PROTOCOL_CRS2_WIRE_FRAME_H
 #define PGCURSUS_PROTOCOL_CRS2_WIRE_FRAME_H
 
@@ -40,9 +40,8 @@ struct frame_header {
   uint32_t crc32c; /* of the encoded payload */
 };
 
-/* Parses and validates a header, in the order of section 5. `negotiated` is the connection's
- * compression and `numbering` its command numbering. Negotiation frames ignore both, and may carry
- * command 46 or 47. */
+/* Parses and validates a header. `negotiated` is the connection's compression and `numbering` its
+ * command numbering. Negotiation frames ignore both, and may carry command 46 or 47. */
 const char *frame_decode_header(const uint8_t bytes[FRAME_HEADER_SIZE], enum compression negotiated,
                                 enum command_numbering numbering, struct frame_header *header)
     __attribute__((warn_unused_result));

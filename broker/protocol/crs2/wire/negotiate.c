@@ -1,5 +1,5 @@
 /* This broker supports all four compressions, so the client's preference decides. An unknown
- * compression invalidates the whole request (CRS2 wire specification, section 7). */
+ * compression invalidates the whole request (docs/reference/crs2-wire.md#7-handshake). */
 #include "protocol/crs2/wire/negotiate.h"
 
 #include "base/cursor.h"

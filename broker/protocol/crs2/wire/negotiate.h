@@ -1,4 +1,4 @@
-/* CRS2 handshake payloads (CRS2 wire specification, section 7). */
+/* CRS2 handshake payloads (docs/reference/crs2-wire.md#7-handshake). */
 #ifndef PGCURSUS_PROTOCOL_CRS2_WIRE_NEGOTIATE_H
 #define PGCURSUS_PROTOCOL_CRS2_WIRE_NEGOTIATE_H
 

@@ -1,5 +1,5 @@
-/* CRS2 records, versions 2 and 3 (CRS2 wire specification, section 11), and version 500, which is
- * pgcursus's extension for headers and tombstones. */
+/* CRS2 records, versions 2 and 3 (docs/reference/crs2-wire.md#11-records), and version 500, which
+ * is pgcursus's extension for headers and tombstones. */
 #ifndef PGCURSUS_PROTOCOL_CRS2_WIRE_RECORD_H
 #define PGCURSUS_PROTOCOL_CRS2_WIRE_RECORD_H
 

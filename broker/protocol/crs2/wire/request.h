@@ -1,4 +1,4 @@
-/* CRQ2, the field-based request payload (CRS2 wire specification, section 9). */
+/* CRQ2, the field-based request payload (docs/reference/crs2-wire.md#9-requests). */
 #ifndef PGCURSUS_PROTOCOL_CRS2_WIRE_REQUEST_H
 #define PGCURSUS_PROTOCOL_CRS2_WIRE_REQUEST_H
 
@@ -24,7 +24,8 @@ struct request_fields {
 };
 
 /* Decodes a payload in O(n log n) of its fields. Slices point into it and arrays are in `arena`.
- * Returns NULL, or an error, which closes the connection (section 15). */
+ * Returns NULL, or an error, which closes the connection
+ * (docs/reference/crs2-wire.md#15-protocol-errors). */
 const char *request_decode(struct slice payload, struct arena *arena,
                            struct request_fields *request) __attribute__((warn_unused_result));
 

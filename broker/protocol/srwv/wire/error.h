@@ -1,4 +1,4 @@
-/* The SRWV error codes that this broker returns (SRWV specification, section 5). */
+/* The SRWV error codes that this broker returns (docs/reference/srwv-protocol.md#errors). */
 #ifndef PGCURSUS_PROTOCOL_SRWV_WIRE_ERROR_H
 #define PGCURSUS_PROTOCOL_SRWV_WIRE_ERROR_H
 

@@ -1,4 +1,4 @@
-/* Codec for frame headers and compressed payloads (SRWV specification, sections 2 and 3). All
+/* Codec for frame headers and compressed payloads (docs/reference/srwv-protocol.md#frames). All
  * functions are pure. */
 #ifndef PGCURSUS_PROTOCOL_SRWV_WIRE_FRAME_H
 #define PGCURSUS_PROTOCOL_SRWV_WIRE_FRAME_H

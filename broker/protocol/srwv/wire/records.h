@@ -1,4 +1,4 @@
-/* Codec for SRWV records (SRWV specification, sections 4.3 and 4.4). All functions are pure. */
+/* Codec for SRWV records (docs/reference/srwv-protocol.md#records). All functions are pure. */
 #ifndef PGCURSUS_PROTOCOL_SRWV_WIRE_RECORDS_H
 #define PGCURSUS_PROTOCOL_SRWV_WIRE_RECORDS_H
 

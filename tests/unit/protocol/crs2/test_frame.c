@@ -35,7 +35,7 @@ static void a_header_round_trips(void **state) {
   assert_int_equal(header.crc32c, crc32c(slice_text("payload")));
 }
 
-/* Faults accumulate, and the one that comes first in section 5 of the specification is reported. */
+/* Faults accumulate, and the one that is checked first is reported. */
 static void headers_are_checked_in_order(void **state) {
   (void)state;
   static const struct {
@@ -69,8 +69,8 @@ static void set_u16(uint8_t *at, unsigned value) {
   at[1] = (uint8_t)value;
 }
 
-/* Checks every combination of kind, status, ID and flags against sections 3 and 5 of the
- * specification. */
+/* Checks every combination of kind, status, ID and flags against
+ * docs/reference/crs2-wire.md#3-flags and docs/reference/crs2-wire.md#5-status-and-request-id. */
 static void kind_status_id_and_flags_are_validated(void **state) {
   (void)state;
   static const unsigned statuses_of[] = {0, 0x1, 0x6, 0x1, 0x6, 0xE};
