@@ -1,5 +1,5 @@
-/* A minimal reader of CBV2 batches (CRS2 wire specification, sections 10 and 11). It checks only
- * record boundaries and offsets. The frame's CRC has already been verified. */
+/* A minimal reader of CBV2 batches (docs/reference/crs2-wire.md#10-batches). It checks only record
+ * boundaries and offsets. The frame's CRC has already been verified. */
 #include "scan.h"
 
 #include "base/cursor.h"

@@ -1,4 +1,4 @@
-/* The readable form of a request (crs2-wire 9.1), used by `raw`. */
+/* The readable form of a request (docs/reference/crs2-wire.md#91-text-form), used by `raw`. */
 #ifndef PGCURSUS_CLI_REQUEST_LINE_H
 #define PGCURSUS_CLI_REQUEST_LINE_H
 

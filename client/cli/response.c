@@ -10,8 +10,8 @@ static bool begins_with(struct pgcursus_bytes bytes, const char *text) {
   return bytes.length >= length && memcmp(bytes.data, text, length) == 0;
 }
 
-/* READ_STREAM reports some failures as JSON in a frame with status OK (crs2-wire 13.5). A substring
- * search is enough to recognize them. */
+/* READ_STREAM reports some failures as JSON in a frame with status OK
+ * (docs/reference/crs2-wire.md#135-two-frames). A substring search is enough to recognize them. */
 static bool is_failure_envelope(struct pgcursus_bytes payload) {
   static const char marker[] = "\"status\":\"ERROR\"";
   return begins_with(payload, "{") && payload.length < 4096 &&

@@ -1,4 +1,4 @@
-/* `raw`: any CRS2 command in its readable form (crs2-wire 9.1). */
+/* `raw`: any CRS2 command in its readable form (docs/reference/crs2-wire.md#91-text-form). */
 #include <stdlib.h>
 #include <string.h>
 #include <strings.h>
