@@ -406,6 +406,7 @@ console("POST /topics", dict(topic=NEW_TOPIC, auth_policy="deny_write"), operati
 console("PATCH /topics/{topic}", dict(retention_ms=86400000))
 console("PATCH /topics/{topic}", dict(partitions=2), operation="add_partitions", also=["alter_topic_configs"])
 console("PATCH /topics/{topic}", dict(auth_policy="deny_write"), operation="set_topic_policy")
+console("POST /topics/{topic}/truncate", dict(expected_revision=1))
 console("GET /topics/{topic}/records", shows=SECRET)
 console("POST /topics/{topic}/records", dict(records=[{"value": 1}]))
 console("GET /groups", path="/groups?search={prefix}", shows=GROUP, uses=[TOPIC])

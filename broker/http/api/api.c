@@ -113,6 +113,8 @@ static const struct {
     {DB_ERROR_TOPIC_EXISTS, 409, "Topic \"{topic}\" already exists."},
     {DB_ERROR_TOPIC_REJECTED, 400, "{topic}: {reason}."},
     {DB_ERROR_TOPIC_IN_USE, 409, "Topic \"{topic}\" is in use: {reason}."},
+    {DB_ERROR_TOPIC_REVISION_CONFLICT, 409,
+     "Topic \"{topic}\" was changed concurrently: {reason}."},
     {DB_ERROR_TOPIC_ACCESS_DENIED, 403,
      "The access policy of topic \"{topic}\" denies {operation} access."},
     {DB_ERROR_INVALID_TOPIC_POLICY, 400, "{reason}."},

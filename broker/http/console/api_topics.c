@@ -334,6 +334,10 @@ void api_change_topic(struct api_call *call) {
 }
 
 void api_delete_topic(struct api_call *call) {
-  request_query(&call->request, &topic_delete,
-                DB_VALUES(db_text(api_text(call, "topic")), db_number(false)), on_topic_changed);
+  topic_definitions_delete(&call->request, api_text(call, "topic"), false, on_topic_changed);
+}
+
+void api_truncate_topic(struct api_call *call) {
+  topic_definitions_truncate(&call->request, api_text(call, "topic"),
+                             (uint64_t)api_number(call, "expected_revision"), on_topic_changed);
 }

@@ -89,6 +89,15 @@ static const struct api_route api_routes[] = {
      "Deletes a topic with all its records.",
      {REQUIRED("topic", "Topic name")},
      .handle = api_delete_topic},
+    {"POST",
+     "/topics/{topic}/truncate",
+     {OPERATION_DELETE_RECORDS},
+     "Deletes a topic's records, committed offsets and producer state, and increments its "
+     "revision. Offsets restart at 0.",
+     {REQUIRED("topic", "Topic name"),
+      REQUIRED("expected_revision", "The current revision, so that a retry cannot truncate twice",
+               .type = DB_INT8, .minimum = 1)},
+     .handle = api_truncate_topic},
 
     {"GET",
      "/topics/{topic}/records",

@@ -386,21 +386,24 @@ int cmd_topic_list(struct cli *cli, int argc, char **argv) {
 
 /* ---- delete and truncate --------------------------------------------------------------------- */
 
-/* Prints a sentence, or the response fields with --json. */
-static int print_outcome(const struct cli *cli, const struct table_column *columns, size_t count,
-                         struct pgcursus_bytes response, const char *message) {
-  if (cli->json) {
-    struct table table = {.columns = columns, .column_count = count};
-    table_add_response(&table, response);
-    return table_print(&table, cli);
+static int delete_topic(struct cli *cli, const char *topic, bool if_exists) {
+  struct json_object *response;
+  int http_status;
+  int status =
+      api_try(cli, "DELETE /topics/{topic}", API_FIELDS({"topic", topic}), &response, &http_status);
+  bool is_deleted = http_status < 400;
+  if (status == EXIT_DONE && !is_deleted && !(if_exists && http_status == 404)) {
+    status = api_report(cli, response, http_status, NULL);
   }
-  struct pgcursus_bytes topic = pgcursus_ok_field(response, "topic");
-  printf("Topic %.*s %s.\n", (int)topic.length, (const char *)topic.data, message);
-  return cli_finish_output();
+  json_object_put(response);
+  if (status != EXIT_DONE) return status;
+  struct json_object *outcome = API_FIELDS({"topic", topic});
+  json_object_object_add(outcome, "deleted", json_object_new_boolean(is_deleted));
+  return api_print_outcome(cli, outcome, "Topic %s %s.", topic,
+                           is_deleted ? "deleted" : "did not exist");
 }
 
 int cmd_topic_delete(struct cli *cli, int argc, char **argv) {
-  static const struct table_column columns[] = {{"TOPIC", TABLE_TEXT}, {"DELETED", TABLE_FLAG}};
   bool if_exists = false;
   const struct option_spec options[] = {
       {0, "if-exists", NULL, OPTION_FLAG, &if_exists, 0, 0,
@@ -418,24 +421,15 @@ int cmd_topic_delete(struct cli *cli, int argc, char **argv) {
   };
   int words, status;
   if (!cli_parse(cli, usage, argc, argv, 1, -1, &words, &status)) return status;
-  for (int i = 0; i < words && status == EXIT_DONE; i++) {
-    const struct cli_field fields[] = {{"topic", argv[i]},
-                                       {"if_exists", if_exists ? "true" : NULL}};
-    struct pgcursus_reply reply;
-    status = cli_request(cli, "DELETE", fields, 2, &reply);
-    if (status != EXIT_DONE) break;
-    bool existed = pgcursus_ok_field(reply.payload, "deleted").length == 4; /* "true" */
-    status = print_outcome(cli, columns, 2, reply.payload, existed ? "deleted" : "did not exist");
-  }
+  for (int i = 0; i < words && status == EXIT_DONE; i++)
+    status = delete_topic(cli, argv[i], if_exists);
   return status;
 }
 
 int cmd_topic_truncate(struct cli *cli, int argc, char **argv) {
-  static const struct table_column columns[] = {
-      {"TOPIC", TABLE_TEXT}, {"TRUNCATED", TABLE_FLAG}, {"REVISION", TABLE_NUMBER}};
-  const char *expected = NULL;
+  int64_t revision = 0;
   const struct option_spec options[] = {
-      {0, "expected-revision", "N", OPTION_TEXT, &expected, 0, 0,
+      {0, "expected-revision", "N", OPTION_INTEGER, &revision, 1, 0,
        "Fail unless the topic's revision is N. This makes it safe to retry after a lost response. "
        "Default: the current revision."},
   };
@@ -451,16 +445,19 @@ int cmd_topic_truncate(struct cli *cli, int argc, char **argv) {
   };
   int words, status;
   if (!cli_parse(cli, usage, argc, argv, 1, 1, &words, &status)) return status;
-  char revision[32];
-  struct pgcursus_reply reply;
-  if (!expected) {
-    status = request_metadata(cli, argv[0], &reply);
+  if (revision == 0) {
+    struct json_object *topic;
+    status = request_topic(cli, argv[0], &topic);
     if (status != EXIT_DONE) return status;
-    struct pgcursus_bytes field = pgcursus_ok_field(reply.payload, "revision");
-    snprintf(revision, sizeof revision, "%llu", (unsigned long long)cli_read_number(field));
-    expected = revision;
+    revision = api_integer(topic, "revision");
+    json_object_put(topic);
   }
-  const struct cli_field fields[] = {{"topic", argv[0]}, {"expected_revision", expected}};
-  status = cli_request(cli, "TRUNCATE", fields, 2, &reply);
-  return status == EXIT_DONE ? print_outcome(cli, columns, 3, reply.payload, "truncated") : status;
+  struct json_object *parameters = API_FIELDS({"topic", argv[0]});
+  json_object_object_add(parameters, "expected_revision", json_object_new_int64(revision));
+  status = api_request(cli, "POST /topics/{topic}/truncate", parameters, NULL);
+  if (status != EXIT_DONE) return status;
+  struct json_object *outcome = API_FIELDS({"topic", argv[0]});
+  json_object_object_add(outcome, "truncated", json_object_new_boolean(true));
+  json_object_object_add(outcome, "revision", json_object_new_int64(revision + 1));
+  return api_print_outcome(cli, outcome, "Topic %s truncated.", argv[0]);
 }
