@@ -5,8 +5,8 @@
 #include "http/api/api.h"
 
 /* Required and optional parameters. */
-#define REQUIRED(title, text) \
-  { .name = title, .help = text, .is_required = true }
+#define REQUIRED(title, text, ...) \
+  { .name = title, .help = text, .is_required = true, __VA_ARGS__ }
 #define OPTIONAL(title, text, ...) \
   { .name = title, .help = text, __VA_ARGS__ }
 

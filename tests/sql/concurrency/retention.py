@@ -22,7 +22,7 @@ BEGIN
 END $$"""
 
 
-def retain(limit=0, roll_ms=604800000):
+def retain(limit=10, roll_ms=604800000):
     return f"SELECT run_steps('retain_logs(168, {limit}, 10, {roll_ms})')"
 
 

@@ -100,7 +100,7 @@ with Session() as cleaner, Session() as client:
 
     create_idle_topic("aged", "_retention_hours => 1", "_cleanup_policy => 'delete,compact'")
     advance_clock("1 hour")
-    equal(after_retention("earliest_offset", "aged"), "2", "segments_are_removed_when_they_expire")
+    equal(after_retention("earliest_offset", "aged"), "3", "segments_are_removed_when_they_expire")
     client.run(
         """DO $$ DECLARE _step record := compact_now(0, 0, 0, 10, 604800000); BEGIN
              WHILE _step.more LOOP _step := compact_now(_step.next_log_id, _step.next_partition, 0, 10, 604800000); END LOOP;

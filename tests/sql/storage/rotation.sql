@@ -36,7 +36,7 @@ CREATE FUNCTION pg_temp.places(_topic text) RETURNS text LANGUAGE sql AS $$
    WHERE b.log_id = (SELECT t.log_id FROM topic_definition(_topic) t)
 $$;
 
-SELECT count(*) FROM pg_temp.create_topic('short', 1, _retention_bytes => 25) \g /dev/null
+SELECT count(*) FROM pg_temp.create_topic('short', 1, _retention_bytes => 20) \g /dev/null
 SELECT count(*) FROM pg_temp.create_topic('long', 2) \g /dev/null
 SELECT is(pg_temp.rotated(1000000), '0 0 0', 'a_storage_table_is_filled_first');
 SELECT is(pg_temp.table_states(), '1 newest', 'a_table_that_is_not_full_stays_the_newest');
