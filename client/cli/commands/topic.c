@@ -429,7 +429,7 @@ int cmd_topic_delete(struct cli *cli, int argc, char **argv) {
 int cmd_topic_truncate(struct cli *cli, int argc, char **argv) {
   int64_t revision = 0;
   const struct option_spec options[] = {
-      {0, "expected-revision", "N", OPTION_INTEGER, &revision, 1, 0,
+      {0, "expected-revision", "N", OPTION_INTEGER, &revision, 1, INT64_MAX,
        "Fail unless the topic's revision is N. This makes it safe to retry after a lost response. "
        "Default: the current revision."},
   };

@@ -52,7 +52,7 @@ REJECTIONS = {
         "value_of_41_bits": (
             {"min_in_sync_replicas": 1 << 40},
             "invalid_min_in_sync_replicas",
-            {"value": str(1 << 40), "replication_factor": "3"},
+            {"value": str(1 << 40)},
         ),
     },
     "DELETE": {

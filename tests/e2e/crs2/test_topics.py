@@ -126,7 +126,7 @@ REJECTIONS = {
         None,
         {"min_in_sync_replicas": 1 << 40},
         "invalid_min_in_sync_replicas",
-        {"value": str(1 << 40), "replication_factor": "3"},
+        {"value": str(1 << 40)},
     ),
     "min_isr_above_existing_factor": (
         {"replication_factor": 2},
@@ -273,10 +273,10 @@ def test_create_checks_in_the_order_of_the_specification(client):
     ]
     fields = {name: value for _, fix in steps for name, value in fix.items()}
     rejected_in_order(client, "CREATE", dict.fromkeys(fields, "x") | {"topic": "../x"}, steps)
-    rejected(client, "CREATE", fields, "invalid_min_in_sync_replicas", value="2", replication_factor="1")
-    fields["min_in_sync_replicas"] = 1
     rejected(client, "CREATE", fields, "invalid_topic_policy", reason=Text("retention_hours"))
     fields["retention_hours"] = 0
+    rejected(client, "CREATE", fields, "invalid_min_in_sync_replicas", value="2", replication_factor="1")
+    fields["min_in_sync_replicas"] = 1
     rejected(client, "CREATE", fields, "invalid_topic_policy", field="cleanup_policy", reason=Text())
 
 

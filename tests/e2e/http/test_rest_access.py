@@ -121,7 +121,7 @@ def test_max_message_bytes_limits_the_records_of_each_partition(broker, shared, 
 
     assert rest.produce(topic, record(2000)).status == 200
     # This sends no notification, so the broker's cached definition becomes stale.
-    change = "max_batch_bytes = 1000, revision = revision + 1"
+    change = """configs = '{"max.message.bytes": "1000"}', revision = revision + 1"""
     sql(shared.dsn, f"UPDATE pgcursus_internal.topic_definitions SET {change} WHERE name = '{topic}'")
     for records in [
         [record(1001)],

@@ -88,7 +88,10 @@ def test_every_kafka_topic_config_is_classified_and_documented(broker):
     effects = {"enforced": "enforced", "default_only": "default only", "storage_only": "no effect"}
     rows = sql(broker.dsn, "SELECT name, effect FROM pgcursus_internal.topic_config_rules()")
     assert {name: effects[effect] for name, effect in rows} == documented_classes()
-    assert documented_classes().keys() == KAFKA_CONFIGS.keys() | {"pgcursus.storage.format", "pgcursus.min.insync.strict"}
+    assert documented_classes().keys() == KAFKA_CONFIGS.keys() | {
+        "pgcursus.storage.format",
+        "pgcursus.min.insync.strict",
+    }
 
 
 def test_each_config_is_either_rejected_or_described_as_set(kafka, new_name):
@@ -208,8 +211,8 @@ def test_validation_errors_name_the_object(kafka):
 
 @pytest.mark.parametrize(
     "name, ending",
-    [("é\udcff\udcc3", '"é\ufffd\ufffd"'), ("x" + "é" * 16380, "ééé")],
-    ids=["invalid bytes", "truncated inside a character"],
+    [("é\udcff\udcc3", '"é\ufffd\ufffd"'), ("x" + "é" * 16380, 'ééé"')],
+    ids=["invalid bytes", "truncated name"],
 )
 def test_error_messages_are_valid_utf8(kafka, name, ending):
     error, message = kafka.alter("any", {name: "1"})

@@ -221,7 +221,9 @@ def test_the_broker_role_cannot_upgrade_and_a_superuser_keeps_the_owner(installa
     dsn = installations["first"]
     sql(dsn, "CREATE ROLE broker LOGIN IN ROLE pgcursus_first_broker")
     migrate(dsn_with(dsn, user="broker"))
-    sql(dsn, "GRANT SELECT ON pgcursus_internal.topic_defaults TO broker; COMMENT ON SCHEMA pgcursus_internal IS 'ours'")
+    sql(
+        dsn, "GRANT SELECT ON pgcursus_internal.topic_defaults TO broker; COMMENT ON SCHEMA pgcursus_internal IS 'ours'"
+    )
     assert "REVOKE SELECT" in migrate(dsn_with(dsn, user="broker")), "a surplus privilege does not stop a broker"
     assert "pg_read_all_data" in migrate(dsn), "its removal is reported"
     sql(dsn, "UPDATE pgcursus_internal.schema_files SET checksum = 'old' WHERE name = 'grants.sql'")

@@ -75,7 +75,9 @@ def test_an_upgrade_is_refused_while_an_older_broker_runs(start_broker, database
         status, output = migrate(later_release, database)
         assert status != 0 and "brokers of an older version are running: older" in output
     else:
-        script = subprocess.run([later_release, "migrate", "--print"], check=True, capture_output=True, text=True).stdout
+        script = subprocess.run(
+            [later_release, "migrate", "--print"], check=True, capture_output=True, text=True
+        ).stdout
         with pytest.raises(RuntimeError, match="brokers of an older version are running: older"):
             sql(database, script)
     sql(database, "UPDATE pgcursus_internal.schema_files SET checksum = 'old' WHERE name = 'grants.sql'")
@@ -173,7 +175,9 @@ def test_an_upgrade_from_an_earlier_release_keeps_the_data(start_broker, cluster
         assert after[view] == rows, f"the rows of {view} changed"
     [[changed]] = sql(database, "SELECT topic FROM public.own_view WHERE retention_hours = 5")
     sql(database, f"""SELECT pgcursus.alter_topic('{changed}', settings => '{{"min.insync.replicas": null}}')""")
-    functions = "SELECT oid::regprocedure::text FROM pg_proc WHERE pronamespace::regnamespace::text ~ '^pgcursus' ORDER BY 1"
+    functions = (
+        "SELECT oid::regprocedure::text FROM pg_proc WHERE pronamespace::regnamespace::text ~ '^pgcursus' ORDER BY 1"
+    )
     assert sql(database, functions) == sql(cluster.create_database(), functions), "obsolete functions remain"
     populated.resume_clients(start_broker(database, **populated.NO_EXPIRY))
     sql(database, "INSERT INTO public.mails DEFAULT VALUES; SELECT pgcursus.resume_connector('mails')")

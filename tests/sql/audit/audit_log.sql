@@ -35,7 +35,7 @@ SELECT pgcursus.drop_outbox('public.audited_rows');
 SELECT is(replace(pg_temp.events(), 'public.', ''), 'create_outbox table audited_rows; remove_outbox table audited_rows',
           'outboxes_are_recorded_and_a_writer_cannot_invent_a_change');
 
-SELECT FROM save_topic('orders', 'alter', _partitions => 3);
+SELECT add_partitions('orders', 3, false, NULL, NULL);
 SELECT FROM trim_partitions(ARRAY[(SELECT t.log_id FROM topic_definitions t WHERE t.name = 'orders')], '{0}', '{-1}');
 SELECT pgcursus.add_acl_entry('topic', 'x', 'User:a', 'read');
 SELECT pgcursus.drop_acl_entry('topic', 'x', 'User:a', 'read');

@@ -85,7 +85,7 @@ with Session() as first, Session() as second, Session() as cleaner, Session() as
     psql(create_topic("old", "_partitions => 1"))
     psql("SELECT count(pgcursus.publish_now('old', NULL, 'xxxxxxxxxx', 0)) FROM generate_series(1, 5000)")
     first.run("BEGIN ISOLATION LEVEL REPEATABLE READ; SELECT 1")
-    second.run(retain(roll_ms=1))
+    second.run(retain(limit=0, roll_ms=1))
     equal(observer.run(earliest("old")), "5000|5000", "all_records_are_removed_while_a_snapshot_is_held")
     log = observer.run("SELECT log_id FROM topic_definition('old')")
     for what, query in {

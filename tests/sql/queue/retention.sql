@@ -29,7 +29,7 @@ CREATE FUNCTION pg_temp.letters(_group text) RETURNS text LANGUAGE sql AS $$
   SELECT string_agg(format('%s*%s %s', text_of(payload), attempts, error), ', ' ORDER BY dead_letter_offset) FROM dead_letters WHERE "group" = _group
 $$;
 
-SELECT pg_temp.create_topic('t', 1), pg_temp.alter('t', '{"retention.bytes": 0}') \g /dev/null
+SELECT pg_temp.create_topic('t', 1), pgcursus.alter_topic('t', settings => '{"retention.bytes": 0}') \g /dev/null
 SELECT pg_temp.append('t', ARRAY[p || p]) FROM unnest('{a,b,c,d,e}'::text[]) p \g /dev/null
 SELECT configure_queue('g', topic => 't'), pg_sleep(0.01), pg_temp.clean() \g /dev/null
 SELECT is(pg_temp.start('t'), 0::bigint, 'a_queue_holds_back_retention_before_its_first_take');

@@ -31,7 +31,8 @@ BEGIN
   PERFORM check_initial_rows();
   _defaults := coalesce(_defaults, (SELECT to_jsonb(d) FROM topic_defaults d));
   _change := parse_topic_settings(_topic, _settings, _configs, _mode = 'create', _keeps_unknown);
-  IF (_topic ~ '^[A-Za-z0-9._=-]{1,249}$' AND _topic NOT IN ('.', '..', '__consumer_offsets')) IS NOT TRUE THEN
+  IF _mode IN ('create', 'upsert')
+     AND (_topic ~ '^[A-Za-z0-9._=-]{1,249}$' AND _topic NOT IN ('.', '..', '__consumer_offsets')) IS NOT TRUE THEN
     PERFORM raise_error('topic_rejected', jsonb_build_object('topic', _topic, 'reason', CASE
       WHEN _topic IS NULL THEN 'the topic name must not be null'
       WHEN _topic = '__consumer_offsets' THEN 'the name is reserved for the broker'
