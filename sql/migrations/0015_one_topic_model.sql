@@ -99,10 +99,16 @@ CREATE TYPE pgcursus_internal.topic_description AS (
 ALTER TYPE pgcursus_internal.append_result ADD ATTRIBUTE log_epoch int, ADD ATTRIBUTE is_above_watermark boolean;
 ALTER TYPE pgcursus_internal.append_events_result ADD ATTRIBUTE log_epoch int, ADD ATTRIBUTE is_above_watermark boolean;
 
+-- Elsewhere in the schema, a stream is an event stream.
+ALTER TABLE pgcursus_internal.stream_claims RENAME TO push_claims;
+ALTER INDEX pgcursus_internal.stream_claims_pkey RENAME TO push_claims_pkey;
+ALTER INDEX pgcursus_internal.stream_claims_claimed_at RENAME TO push_claims_claimed_at;
+
 -- These are removed, or get other arguments or results.
 DROP FUNCTION IF EXISTS
   pgcursus_internal.active_expiry, pgcursus_internal.add_partitions, pgcursus_internal.append_at,
-  pgcursus_internal.check_no_leftovers, pgcursus_internal.check_topic_definition,
+  pgcursus_internal.append, pgcursus_internal.append_in_transaction, pgcursus_internal.claim_stream,
+  pgcursus_internal.latest_stream_claim, pgcursus_internal.check_no_leftovers, pgcursus_internal.check_topic_definition,
   pgcursus_internal.create_topic_with_configs, pgcursus_internal.exceeds_size_limit,
   pgcursus_internal.fail_below_log_start, pgcursus_internal.init_topic_configs, pgcursus_internal.move_committed_offset,
   pgcursus_internal.parse_topic_configs, pgcursus_internal.prepare_append_at, pgcursus_internal.retention_rules,

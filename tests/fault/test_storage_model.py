@@ -52,7 +52,7 @@ APPEND_ARGUMENTS = """
     _first_sequence => %(first)s, _last_sequence => %(first)s::bigint + %(count)s - 1, _payloads => %(payloads)s,
     _keys => %(keys)s, _timestamps => %(timestamps)s::bigint[], _sequences => NULL, _producer_ids => NULL,
     _producer_epochs => NULL, _event_types => NULL, _schema_versions => NULL, _aggregate_versions => NULL, _metadata => NULL,
-    _event_ids => NULL, _payload_digests => NULL, _headers => NULL, _max_timestamp => NULL, _whole => %(whole)s"""
+    _event_ids => NULL, _payload_digests => NULL, _headers => NULL, _max_timestamp => NULL, _is_kafka_batch => %(whole)s"""
 PACKED_ARGUMENTS = (
     APPEND_ARGUMENTS.replace(
         "pgcursus_internal.byte_count_of(%(payloads)s::bytea[], %(keys)s::bytea[])", "length(%(packed)s)"

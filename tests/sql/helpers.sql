@@ -38,7 +38,7 @@ CREATE FUNCTION pg_temp.append(
   _schema_versions bigint[] DEFAULT NULL, _log_id bigint DEFAULT NULL,
   _producer_ids text[] DEFAULT NULL, _producer_epochs bigint[] DEFAULT NULL,
   _event_ids text[] DEFAULT NULL, _payload_digests text[] DEFAULT NULL, _headers jsonb[] DEFAULT NULL,
-  _whole boolean DEFAULT false)
+  _is_kafka_batch boolean DEFAULT false)
 RETURNS pgcursus_internal.append_result
 LANGUAGE sql AS $$
   SELECT a.*
@@ -56,7 +56,7 @@ LANGUAGE sql AS $$
            _timestamps, _sequences, _producer_ids, _producer_epochs, NULL, _schema_versions, NULL,
            _metadata, _event_ids, _payload_digests, NULL,
            (SELECT array_agg(pgcursus_internal.header_block(h) ORDER BY n) FROM unnest(_headers) WITH ORDINALITY u(h, n)),
-           _whole) a
+           _is_kafka_batch) a
 $$;
 
 -- Formats the result of append() as 'status base-last' or 'status current/expected'.

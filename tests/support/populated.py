@@ -227,7 +227,7 @@ def populate(broker):
         "SELECT pgcursus.commit_offset('deleted', 'plain', 0, 1); SELECT pgcursus_internal.remove_group('deleted')",
     )
     transient = {
-        "stream_claims",
+        "push_claims",
         "deferred_notifications",
         "removed_logs",
         "outbox_records",

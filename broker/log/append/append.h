@@ -117,7 +117,7 @@ struct append_item {
   bool wait_for_replicas; /* acks=all */
   /* Apply Kafka's idempotence rules (KIP-98): the rows are deduplicated as a whole, and the stored
    * sequence number wraps from 2147483648 to 1. */
-  bool is_whole;
+  bool is_kafka_batch;
   int64_t deadline_us;  /* monotonic */
   struct columns *rows; /* linked by `next`; appended atomically */
   unsigned row_count;
@@ -138,7 +138,7 @@ struct append_item {
   bool (*on_renew)(struct append_item *item, const struct topic *topic);
   /* Optional, and called before each attempt. If it returns true, the item times out at once. */
   bool (*is_abandoned)(const struct append_item *item);
-  /* Optional with `is_whole`, and called before each attempt. True if an earlier batch of the
+  /* Optional with `is_kafka_batch`, and called before each attempt. True if an earlier batch of the
    * producer may not have been stored, so that this one must not become its first. */
   bool (*follows_failure)(const struct append_item *item);
   /* private to log/append/ */

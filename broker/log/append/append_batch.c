@@ -29,11 +29,11 @@
   "_payloads => $14, _keys => $15, _timestamps => $16, _sequences => $17, _producer_ids => $18, "  \
   "_producer_epochs => $19, _event_types => $20, _schema_versions => $21, _aggregate_versions => " \
   "$22, _metadata => $23, _event_ids => $24, _payload_digests => $25, _headers => $26, "           \
-  "_max_timestamp => $27, _whole => $28, _compression => $29, _follows_failure => $30"
+  "_max_timestamp => $27, _is_kafka_batch => $28, _compression => $29, _follows_failure => $30"
 #define PACKED_ARGUMENTS                                                                     \
   BATCH_ARGUMENTS                                                                            \
   "_timestamps => $14, _timestamp_starts => $15, _packed => $16, _packed_timestamp => $17, " \
-  "_max_timestamp => $18, _whole => $19, _compression => $20, _follows_failure => $21"
+  "_max_timestamp => $18, _is_kafka_batch => $19, _compression => $20, _follows_failure => $21"
 
 const struct db_statement append_statements[APPEND_STATEMENT_COUNT] = {
     [STATEMENT_APPEND] = {.name = "append",
@@ -231,7 +231,7 @@ static void encode_row(struct append_row *row, const struct append_item *item,
     for (int i = 0; i < COLUMN_COUNT; i++) *p++ = array_parameter(columns, (enum column)i);
   }
   *p++ = columns->lacks_timestamp ? db_null() : db_int8(s++, columns->max_timestamp);
-  *p++ = db_bool(s++, item->is_whole);
+  *p++ = db_bool(s++, item->is_kafka_batch);
   *p++ = columns->has_compression ? db_int4(s++, (int32_t)columns->compression) : db_null();
   *p++ = db_bool(s++, item->follows_failure && item->follows_failure(item));
   if (item->transactional_id.length) {

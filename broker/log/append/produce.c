@@ -169,7 +169,7 @@ const char *produce_describe(const struct append_item *item, const struct append
                              struct arena *arena) {
   const struct columns *row = item->rows;
   /* Stored sequence numbers start at 1, whereas Kafka's start at 0. */
-  int64_t shift = item->is_whole ? 1 : 0;
+  int64_t shift = item->is_kafka_batch ? 1 : 0;
   switch (result->status) {
     case APPEND_UNKNOWN:
       return "the connection to PostgreSQL was lost: the records may have been stored";

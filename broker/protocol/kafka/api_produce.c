@@ -574,7 +574,7 @@ static void produce_begin_part(struct produced *part, const struct topic_set_ite
                .partition = part->row->index,
                .deadline_us = call->request.deadline_us,
                .wait_for_replicas = request->acks == -1,
-               .is_whole = part->is_idempotent,
+               .is_kafka_batch = part->is_idempotent,
                .follows_failure = part->is_idempotent ? produce_follows_failure : NULL,
                .on_done = produce_on_appended},
       .topics = call->request.front_end->services.topics,

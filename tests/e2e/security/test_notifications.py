@@ -50,7 +50,7 @@ def test_forged_notifications_neither_close_a_stream_nor_hide_records(shared, br
 
 @pytest.mark.slow
 def test_only_a_later_claim_closes_the_stream_of_a_lone_broker(start_broker, database):
-    broker, claim = start_broker(database), "SELECT pgcursus_internal.claim_stream('t', 0, 'g')"
+    broker, claim = start_broker(database), "SELECT pgcursus_internal.claim_push('t', 0, 'g')"
     with broker.client() as client:
         client.call("CREATE", topic="t", partitions=1)
         client.publish("t", "a")

@@ -7,7 +7,7 @@ SELECT count(*) FROM pg_temp.create_topic('t', 2) \g /dev/null
 CREATE FUNCTION pg_temp.whole(_producer text, _epoch bigint, _first bigint, _count int DEFAULT 5) RETURNS text
 LANGUAGE sql AS $$
   SELECT pg_temp.outcome(pg_temp.append('t', array_fill('x'::text, ARRAY[_count]), 0, _producer, _epoch, _first,
-                                        _whole => true))
+                                        _is_kafka_batch => true))
 $$;
 
 SELECT is(pg_temp.whole('a', 0, 11), 'appended 0-4', 'an_unknown_producer_may_begin_anywhere');

@@ -45,7 +45,7 @@ CREATE FUNCTION pg_temp.produce(_sequence bigint, _deliver_times bigint[] DEFAUL
   SELECT a.status::text
     FROM topic_definition('t') t,
          append(t.log_id, NULL, 0, 1, 1, true, false, 1, false, 'producer 7', 0, _sequence, _sequence, '{x}', NULL, NULL, NULL,
-                NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, _whole => true, _deliver_times => _deliver_times) a
+                NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, _is_kafka_batch => true, _deliver_times => _deliver_times) a
 $$;
 SELECT pg_temp.produce(1), pg_temp.produce(2, '{99999999999999}') \g /dev/null
 UPDATE producer_states SET kept_at = now() - interval '1 hour' WHERE producer_id = 'producer 7';

@@ -9,7 +9,7 @@ SELECT pg_temp.make(t, '{"cleanup.policy": "compact", "delete.retention.ms": 360
 SELECT pg_temp.make('d') \g /dev/null
 
 CREATE FUNCTION pg_temp.send(_topic text, _sequence bigint, _key text DEFAULT 'k') RETURNS text LANGUAGE sql AS $$
-  SELECT pg_temp.outcome(pg_temp.append(_topic, '{x,y}', 0, 'producer 1', 0, _sequence, _keys => ARRAY[_key, _key], _whole => true))
+  SELECT pg_temp.outcome(pg_temp.append(_topic, '{x,y}', 0, 'producer 1', 0, _sequence, _keys => ARRAY[_key, _key], _is_kafka_batch => true))
 $$;
 CREATE FUNCTION pg_temp.resend(_topic text) RETURNS text LANGUAGE sql AS $$
   SELECT string_agg(replace(pg_temp.send(_topic, s), 'duplicate of ', ''), ', ') FROM generate_series(3, 11, 2) s

@@ -64,7 +64,7 @@ SELECT is(pg_temp.batches('events') || ' ' || pg_temp.batches('latest'), '0-0:1 
 SELECT bag_eq('TABLE pg_temp.seen', 'TABLE before', 'every_record_is_unchanged_and_found_by_timestamp');
 SELECT is((SELECT count(*) FROM records WHERE topic = 'plain' AND batch_offset >= 3), 7::bigint, 'batch_offset_hides_nothing');
 SELECT is((SELECT array_agg(c."offset") FROM consume('workers', 'plain', 2) c), '{2,3}', 'a_worker_continues_within_a_row');
-SELECT is(pg_temp.outcome(pg_temp.append('numbered', '{a,b}', 0, 'p', 1, 3, _whole => true)), 'duplicate of 3',
+SELECT is(pg_temp.outcome(pg_temp.append('numbered', '{a,b}', 0, 'p', 1, 3, _is_kafka_batch => true)), 'duplicate of 3',
           'a_duplicate_is_detected');
 SELECT is(pg_temp.outcome(pg_temp.append('numbered', '{c}', 0, 'p', 1, 7)), 'appended 12-12', 'the_producer_continues_after_a_merge');
 

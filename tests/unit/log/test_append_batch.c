@@ -229,7 +229,7 @@ static void a_row_is_sent_with_all_its_values(void **state) {
   struct append_item *item = add(7, 2, row_of(&record, 1));
   item->revision = 12;
   item->wait_for_replicas = true;
-  item->is_whole = true;
+  item->is_kafka_batch = true;
   append_batch_encode(&current_batch, NULL, false, 3);
   struct sent view = sent();
   static const int64_t want[] = {7, 12, 2, 1, 4, 0, 1, 3, 0};

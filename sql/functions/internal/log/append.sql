@@ -8,7 +8,7 @@
 --            _require_isr    reject the batch unless enough replicas are in sync (acks=all);
 --            _min_insync     the broker's min_insync_replicas, used if the topic has none;
 --            _strict         raise instead of returning an error status, for a client batch that spans several rows;
---            _whole          use Kafka's sequence rules, see check_batch_sequence();
+--            _is_kafka_batch use Kafka's sequence rules, see check_batch_sequence();
 --            _follows_failure  an earlier batch of the producer may not have been stored, so this cannot be its first;
 --            _max_timestamp  the maximum of _timestamps if none is NULL; NULL: compute it;
 --            _packed         replaces _payloads, and only in a packed topic. The sequences must be consecutive if
@@ -51,7 +51,7 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.append(
   _producer_ids text[] DEFAULT NULL, _producer_epochs bigint[] DEFAULT NULL, _event_types text[] DEFAULT NULL,
   _schema_versions bigint[] DEFAULT NULL, _aggregate_versions bigint[] DEFAULT NULL, _metadata text[] DEFAULT NULL,
   _event_ids text[] DEFAULT NULL, _payload_digests text[] DEFAULT NULL, _transaction_id bigint DEFAULT NULL,
-  _headers bytea[] DEFAULT NULL, _whole boolean DEFAULT false, _max_timestamp bigint DEFAULT NULL,
+  _headers bytea[] DEFAULT NULL, _is_kafka_batch boolean DEFAULT false, _max_timestamp bigint DEFAULT NULL,
   _deliver_times bigint[] DEFAULT NULL, _compression int DEFAULT NULL, _packed bytea DEFAULT NULL,
   _packed_timestamp bigint DEFAULT NULL, _timestamp_starts int[] DEFAULT NULL, _follows_failure boolean DEFAULT false)
 RETURNS pgcursus_internal.append_result
@@ -157,7 +157,8 @@ BEGIN
     END IF;
     IF _known_epoch IS NULL OR _known_epoch < _producer_epoch THEN
       -- An unknown Kafka producer may start at any sequence.
-      _known_sequence := CASE WHEN _whole AND _known_epoch IS NULL AND NOT _follows_failure THEN _first_sequence - 1 ELSE 0 END;
+      _known_sequence := CASE WHEN _is_kafka_batch AND _known_epoch IS NULL AND NOT _follows_failure
+                              THEN _first_sequence - 1 ELSE 0 END;
     END IF;
 
     IF _known_epoch > _producer_epoch THEN
@@ -165,7 +166,7 @@ BEGIN
       _current_value := _known_epoch;
     ELSIF _sequences IS NOT NULL OR _first_sequence <> _known_sequence + 1
           OR _last_sequence - _first_sequence <> _record_count - 1 THEN
-      IF _whole THEN
+      IF _is_kafka_batch THEN
         SELECT w.status, w.last_offset, _record_count, w.got_value, w.expected_value
           INTO _status, _last_offset, _appended_count, _current_value, _expected_value
           FROM check_batch_sequence(_log_id, _partition, _producer_id, _producer_epoch, _known_sequence,

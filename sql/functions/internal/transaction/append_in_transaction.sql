@@ -23,7 +23,7 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.append_in_transaction(
   _sequences bigint[] DEFAULT NULL, _producer_ids text[] DEFAULT NULL, _producer_epochs bigint[] DEFAULT NULL,
   _event_types text[] DEFAULT NULL, _schema_versions bigint[] DEFAULT NULL, _aggregate_versions bigint[] DEFAULT NULL,
   _metadata text[] DEFAULT NULL, _event_ids text[] DEFAULT NULL, _payload_digests text[] DEFAULT NULL,
-  _headers bytea[] DEFAULT NULL, _max_timestamp bigint DEFAULT NULL, _whole boolean DEFAULT false,
+  _headers bytea[] DEFAULT NULL, _max_timestamp bigint DEFAULT NULL, _is_kafka_batch boolean DEFAULT false,
   _compression int DEFAULT NULL, _packed bytea DEFAULT NULL, _packed_timestamp bigint DEFAULT NULL,
   _timestamp_starts int[] DEFAULT NULL, _follows_failure boolean DEFAULT false)
 RETURNS pgcursus_internal.append_result
@@ -79,7 +79,7 @@ BEGIN
     _sequences => _sequences, _producer_ids => _producer_ids, _producer_epochs => _producer_epochs,
     _event_types => _event_types, _schema_versions => _schema_versions, _aggregate_versions => _aggregate_versions,
     _metadata => _metadata, _event_ids => _event_ids, _payload_digests => _payload_digests, _headers => _headers,
-    _whole => _whole, _max_timestamp => _max_timestamp, _compression => _compression,
+    _is_kafka_batch => _is_kafka_batch, _max_timestamp => _max_timestamp, _compression => _compression,
     _packed => _packed, _packed_timestamp => _packed_timestamp, _timestamp_starts => _timestamp_starts,
     _follows_failure => _follows_failure);
   IF _result.status = 'appended' THEN

@@ -1,14 +1,14 @@
--- latest_stream_claim: returns the id of the last claim_stream() for a group and partition, or NULL.
+-- latest_push_claim: returns the id of the last claim_push() for a group and partition, or NULL.
 --
 -- Arguments: _max_age_us  ignore a claim that is older, in microseconds; NULL: no limit.
--- Tables:    stream_claims (read).
-CREATE OR REPLACE FUNCTION pgcursus_internal.latest_stream_claim(_topic text, _partition int, _group text, _max_age_us bigint)
+-- Tables:    push_claims (read).
+CREATE OR REPLACE FUNCTION pgcursus_internal.latest_push_claim(_topic text, _partition int, _group text, _max_age_us bigint)
 RETURNS bigint
 LANGUAGE sql STABLE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
   SELECT c.claim_id
-    FROM stream_claims c
+    FROM push_claims c
    WHERE (c.topic, c.partition, c.group_name) = (_topic, _partition, _group)
      AND (_max_age_us IS NULL OR c.claimed_at > now() - _max_age_us * interval '1 microsecond')
 $$;

@@ -1,10 +1,10 @@
--- claim_stream: records that a CRS2 stream is the newest for its group and partition, and notifies the brokers.
+-- claim_push: records that a CRS2 stream is the newest for its group and partition, and notifies the brokers.
 --
 -- Returns:   the claim's id, which is greater than that of every earlier claim for the group and partition.
--- Tables:    stream_claims (written).
+-- Tables:    push_claims (written).
 --
 -- A claim is needed only until the brokers have looked it up, so each call also deletes a few old ones.
-CREATE OR REPLACE FUNCTION pgcursus_internal.claim_stream(_topic text, _partition int, _group text)
+CREATE OR REPLACE FUNCTION pgcursus_internal.claim_push(_topic text, _partition int, _group text)
 RETURNS bigint
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
@@ -13,12 +13,12 @@ DECLARE
   _id bigint;
 BEGIN
   PERFORM set_config('synchronous_commit', 'off', true);
-  INSERT INTO stream_claims AS c (topic, partition, group_name) VALUES (_topic, _partition, _group)
+  INSERT INTO push_claims AS c (topic, partition, group_name) VALUES (_topic, _partition, _group)
       ON CONFLICT (topic, partition, group_name) DO UPDATE SET claim_id = DEFAULT, claimed_at = DEFAULT
   RETURNING c.claim_id INTO _id;
-  DELETE FROM stream_claims c
+  DELETE FROM push_claims c
    WHERE (c.topic, c.partition, c.group_name) IN (
-           SELECT o.topic, o.partition, o.group_name FROM stream_claims o WHERE o.claimed_at < now() - interval '1 minute'
+           SELECT o.topic, o.partition, o.group_name FROM push_claims o WHERE o.claimed_at < now() - interval '1 minute'
             ORDER BY o.claimed_at LIMIT 10 FOR UPDATE SKIP LOCKED);
   PERFORM notify_brokers('control', format('stream %s %s %s %s', _id, _partition, _topic, _group));
   RETURN _id;
