@@ -121,20 +121,25 @@ class Member:
 
     def start(self):
         command = [*self.host.prefix, harness.Cluster.tool, "exec", "patroni", self.config]
-        self.process = _spawn(command, self.log, self.cluster.environment)
+        self.process = _spawn(command, self.log, self.cluster.environment | {"MEMBER_DIRECTORY": str(self.directory)})
 
     def kill(self):
         """Ends Patroni and PostgreSQL as a power failure does: no process sees another one exit."""
-        roots, stopped = [self.process.pid] if self.process.poll() is None else [], set()
-        with contextlib.suppress(OSError, IndexError):
-            postmaster = int((self.directory / "data" / "postmaster.pid").read_text().split()[0])
-            if pathlib.Path(f"/proc/{postmaster}/cwd").resolve() == self.directory / "data":  # the file may be stale
-                roots.append(postmaster)
-        while running := {pid for root in roots for pid in _with_descendants(root)} - stopped:
+        stopped = set()
+        while running := self._processes() - stopped:
             self._signal(running, signal.SIGSTOP)
             stopped |= running
         self._signal(stopped, signal.SIGKILL)
-        self.process.wait()
+        if self.process:
+            self.process.wait()
+
+    def _processes(self):
+        # Patroni detaches the server, which writes its ID to a file only later, so the environment identifies both.
+        # The server's children overwrite theirs.
+        roots = harness.processes_with(f"MEMBER_DIRECTORY={self.directory}")
+        if self.process and self.process.poll() is None:
+            roots.append(self.process.pid)
+        return {pid for root in roots for pid in _with_descendants(root)}
 
     @staticmethod
     def _signal(pids, number):
@@ -179,8 +184,7 @@ class PatroniCluster:
 
     def stop(self):
         for member in self.members:
-            if member.process:
-                member.kill()
+            member.kill()
         self.etcd.stop()
 
     def dsn(self):
