@@ -19,7 +19,7 @@ LANGUAGE sql AS $$
     jsonb_strip_nulls(jsonb_build_object(
       'partitions', _partitions, 'replication_factor', _replication_factor, 'idempotent', _idempotent,
       'event_sourcing', _event_sourcing, 'aggregate_replay', _aggregate_replay, 'min_in_sync_replicas', _min_in_sync_replicas,
-      'pgcursus.min.insync.strict', nullif(_min_in_sync_replicas > 1, false), 'cleanup_policy', _cleanup_policy,
+      'cleanup_policy', _cleanup_policy,
       'retention_hours', _retention_hours, 'retention_bytes', _retention_bytes, 'partitioner', _partitioner,
       'auth_policy', _auth_policy, 'read_acl', _read_acl, 'write_acl', _write_acl)),
     _defaults => jsonb_build_object(

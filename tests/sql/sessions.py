@@ -156,8 +156,6 @@ def psql(statements, uri=None):
 def create_topic(topic, fields=""):
     """The statement that creates or patches a topic; fields as `_partitions => 2`."""
     given = dict(part.strip().removeprefix("_").split(" => ", 1) for part in fields.split(";") if part.strip())
-    if "min_in_sync_replicas" in given:
-        given["pgcursus.min.insync.strict"] = "true"
     settings = ", ".join(f"'{name}', {value}" for name, value in given.items())
     defaults = dict(partitions=4, replication_factor=3, cleanup_policy="delete", partitioner="hash_key", max_topics=100)
     return (

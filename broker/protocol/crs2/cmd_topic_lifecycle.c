@@ -27,15 +27,6 @@ static request_callback after_change(struct call *call,
   return topic_on_changed;
 }
 
-/* Unlike Kafka's, the minimum of CRS2 must be met even if fewer replicas exist. ABSENT resets it.
- */
-static void add_minimum(struct json_object *settings, int64_t replicas) {
-  json_object_object_add(settings, "min.insync.replicas",
-                         replicas == ABSENT ? NULL : json_object_new_int64(replicas));
-  json_object_object_add(settings, "pgcursus.min.insync.strict",
-                         replicas > 1 ? json_object_new_boolean(true) : NULL);
-}
-
 /* Frees the settings. */
 static void save(struct call *call, struct topic_change change, struct json_object *settings,
                  void (*on_success)(struct call *call, const struct control_result *result)) {
@@ -94,7 +85,9 @@ static struct json_object *settings_of(const struct arguments *given) {
     if (flags[i].value != ABSENT)
       json_add_text(settings, flags[i].name, flags[i].value ? "true" : "false");
   }
-  if (given->min_in_sync_replicas != ABSENT) add_minimum(settings, given->min_in_sync_replicas);
+  if (given->min_in_sync_replicas != ABSENT) {
+    json_add_number(settings, "min_in_sync_replicas", given->min_in_sync_replicas);
+  }
   if (given->cleanup_policy.data) json_add_slice(settings, "cleanup.policy", given->cleanup_policy);
   if (given->partitioner.data) json_add_slice(settings, "partitioner", given->partitioner);
   if (given->auth_policy.data) json_add_slice(settings, "auth_policy", given->auth_policy);
@@ -153,7 +146,9 @@ static void respond_alter(struct call *call, const struct control_result *result
 
 void handle_alter_topic_config(struct call *call) {
   struct json_object *settings = json_object_new_object();
-  add_minimum(settings, call->arguments.min_in_sync_replicas);
+  int64_t replicas = call->arguments.min_in_sync_replicas;
+  json_object_object_add(settings, "min_in_sync_replicas",
+                         replicas == ABSENT ? NULL : json_object_new_int64(replicas));
   save(call, (struct topic_change){.mode = TOPIC_ALTER}, settings, respond_alter);
 }
 

@@ -30,7 +30,8 @@ static void list_topic_options(struct topic_fields *fields, struct option_spec *
       {0, "replication-factor", "N", OPTION_TEXT, &fields->replication_factor, 0, 0,
        "Informational only; cannot be changed later."},
       {0, "min-in-sync-replicas", "N", OPTION_TEXT, &fields->min_in_sync_replicas, 0, 0,
-       "Sets min.insync.replicas: the number of replicas that acks=all waits for, or `default`."},
+       "Sets min.insync.replicas, strictly: acks=all fails while fewer replicas are in sync. "
+       "`default` restores the broker's minimum."},
       {0, "idempotent", "BOOL", OPTION_SWITCH, &fields->idempotent, 0, 0,
        "Every publish is checked for duplicates; cannot be changed later."},
       {0, "event-sourcing", "BOOL", OPTION_SWITCH, &fields->event_sourcing, 0, 0,
@@ -64,6 +65,8 @@ static void add_names(struct json_object *settings, const char *setting, const c
   struct json_object *names = json_object_new_array();
   struct slice rest = slice_text(list), name;
   while (text_take_item(&rest, ',', &name)) {
+    name = text_trim(name);
+    if (name.length == 0) continue;
     json_object_array_add(names,
                           json_object_new_string_len((const char *)name.data, (int)name.length));
   }
@@ -92,9 +95,9 @@ static struct json_object *convert_options(const char *topic, const struct topic
       {"topic", topic}, {"partitions", values->partitions},
       {"replication_factor", values->replication_factor}, {"partitioner", values->partitioner},
       {"auth_policy", values->auth_policy}, {"cleanup.policy", values->cleanup_policy},
-      {"min.insync.replicas", values->min_in_sync_replicas});
+      {"min_in_sync_replicas", values->min_in_sync_replicas});
   if (slice_equals_text(slice_text(values->min_in_sync_replicas), "default")) {
-    json_object_object_add(settings, "min.insync.replicas", NULL);
+    json_object_object_add(settings, "min_in_sync_replicas", NULL);
   }
   add_flag(settings, "idempotent", values->idempotent);
   add_flag(settings, "event_sourcing", values->event_sourcing);

@@ -275,7 +275,7 @@ def test_options_are_converted_to_configs_and_combine_with_them(cli, new_name):
         assert cli("topic", "create", topic, "flush.ms=1000", *options, *fixed)[0] == 0
     kept = {"flush.ms": "1000", "cleanup.policy": "delete"}
     limits = {"retention.ms": "7200000", "retention.bytes": "5000", "min.insync.replicas": "2"}
-    assert overrides(cli, topic) == kept | limits
+    assert overrides(cli, topic) == kept | limits | {"pgcursus.min.insync.strict": "true"}
     definition = json.loads(cli("topic", "describe", topic, "--json")[1])["definition"]
     assert [definition[name] for name in ("replication_factor", "idempotent", "event_sourcing")] == [2, True, False]
     assert (
@@ -284,6 +284,18 @@ def test_options_are_converted_to_configs_and_combine_with_them(cli, new_name):
     )
     assert overrides(cli, topic) == kept
     assert "nothing to change" in cli("topic", "alter", topic)[2]
+
+
+def test_spaces_and_empty_items_in_an_acl_are_ignored(cli, new_name):
+    topic = new_name()
+    assert cli("topic", "create", topic, "--read-acl", "alice, bob,,")[0] == 0
+    assert b" read_acl=alice,bob " in cli("raw", "CREATE", f"topic={topic}")[1]
+
+
+def test_the_longest_retention_is_shown_as_a_valid_config(cli, new_name):
+    topic, largest = new_name(), str(2**63 - 1)
+    assert cli("raw", "CREATE", f"topic={topic}", f"retention_hours={largest}")[0] == 0
+    assert overrides(cli, topic)["retention.ms"] == largest
 
 
 def test_an_invalid_config_changes_nothing(cli, new_name):

@@ -27,7 +27,7 @@ SELECT ok(pg_relation_size('removed_logs') > 0
 
 -- Altering.
 CREATE FUNCTION pg_temp.set_minimum(_topic text, _replicas int) RETURNS SETOF topic_description LANGUAGE sql AS $$
-  SELECT save_topic(_topic, 'alter', jsonb_build_object('min.insync.replicas', _replicas, 'pgcursus.min.insync.strict', _replicas > 1))
+  SELECT save_topic(_topic, 'alter', jsonb_build_object('min_in_sync_replicas', _replicas))
 $$;
 SELECT count(*) FROM pg_temp.create_topic('t', 2) \g /dev/null
 SELECT is((SELECT (a.min_in_sync_replicas, a.revision)::text FROM pg_temp.set_minimum('t', 2) a), '(2,2)',

@@ -8,7 +8,8 @@ RETURNS TABLE (topic text, name text, value text, cleanup_policy text)
 LANGUAGE sql STABLE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
-  SELECT t.name, c.key, c.value, t.cleanup_policy
+  -- The largest values of retention_hours are stored as more milliseconds than Kafka's type holds.
+  SELECT t.name, c.key, CASE c.key WHEN 'retention.ms' THEN t.retention_ms::text ELSE c.value END, t.cleanup_policy
     FROM topic_definitions t
     LEFT JOIN LATERAL jsonb_each_text(t.configs) c ON true
    WHERE t.name = ANY (_topics)
