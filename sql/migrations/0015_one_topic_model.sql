@@ -103,6 +103,13 @@ ALTER TYPE pgcursus_internal.append_events_result ADD ATTRIBUTE log_epoch int, A
 ALTER TABLE pgcursus_internal.stream_claims RENAME TO push_claims;
 ALTER INDEX pgcursus_internal.stream_claims_pkey RENAME TO push_claims_pkey;
 ALTER INDEX pgcursus_internal.stream_claims_claimed_at RENAME TO push_claims_claimed_at;
+COMMENT ON TABLE pgcursus_internal.push_claims IS
+  'The newest CRS2 STREAM request of each group and partition, for a short time; see claim_push().';
+COMMENT ON COLUMN pgcursus_internal.push_claims.topic IS 'Topic name.';
+COMMENT ON COLUMN pgcursus_internal.push_claims.partition IS 'Partition.';
+COMMENT ON COLUMN pgcursus_internal.push_claims.group_name IS 'Group name.';
+COMMENT ON COLUMN pgcursus_internal.push_claims.claim_id IS 'Greater for a later request.';
+COMMENT ON COLUMN pgcursus_internal.push_claims.claimed_at IS 'When the request arrived.';
 
 -- These are removed, or get other arguments or results.
 DROP FUNCTION IF EXISTS
