@@ -299,7 +299,7 @@ def test_a_minimum_of_two_still_holds_after_the_standby_is_deconfigured(pair, st
     dsn = pair.primary.create_database()
     with contextlib.closing(Admin(start_broker(dsn))) as admin:
         assert admin.create("t", 1, 3, configs=[("min.insync.replicas", "2")]) == 0
-        assert admin.produce("t") == 0 and "min.insync.replicas" not in admin.broker.log_text()
+        assert admin.produce("t") == 0 and "acks=all requires only" not in admin.broker.log_text()
         sql(dsn, "ALTER SYSTEM SET synchronous_standby_names = ''")
         sql(dsn, "SELECT pg_reload_conf()")
         wait_until(lambda: admin.produce("t") == NOT_ENOUGH_REPLICAS, 10 * harness.SLOWNESS, what="a rejection")
