@@ -109,7 +109,7 @@ def test_offsets_removed_by_retention_are_out_of_range_on_every_broker(brokers, 
 
 @pytest.mark.slow
 def test_full_retention_keeps_the_end_offset_producer_state_and_committed_offsets(start_broker, database, new_name):
-    broker = start_broker(database, log_segment_roll_ms=1, log_retention_bytes=1, producer_state_ttl_ms=1, **SETTINGS)
+    broker = start_broker(database, log_segment_roll_ms=1, producer_state_ttl_ms=1, **SETTINGS)
     topic = new_name()
     with broker.client() as client:
 
@@ -129,7 +129,8 @@ def test_full_retention_keeps_the_end_offset_producer_state_and_committed_offset
             member=joined["member"],
             generation=joined["generation"],
         )
-        client.call("CREATE", topic=topic, cleanup_policy="delete")
+        settings = '{"cleanup.policy": "delete", "retention.ms": 1}'
+        sql(database, f"SELECT pgcursus.alter_topic('{topic}', NULL, '{settings}')")
         wait_for_earliest(client, topic, 5)
         assert offsets(client, topic) == {"earliest": 5, "latest": 5, "leo": 5, "hwm": 5}
         out_of_range(client, topic, 4, 5, 5)
