@@ -3,6 +3,7 @@
 import base64
 import contextlib
 import json
+import re
 import select
 import urllib.parse
 
@@ -12,7 +13,7 @@ from api_client import Api
 from cli_command import run
 from credentials import set_user
 from crs2client import BrokerError
-from harness import sql
+from harness import sql, wait_until
 
 
 def request(client, method, path, body=None):
@@ -92,9 +93,15 @@ def test_records_values_and_objects_count_against_byte_quotas(start_broker, data
         assert run(broker, *command.split(), data=value.encode())[0] == 0
     assert run(broker, *"object put s - --name o".split(), data=value.encode())[0] == 0
     assert run(broker, "quota", "set", "--principal", "*", f"{quota}=1")[0] == 0
-    with broker.client() as client:
-        assert request(client, method, path, fields)[0] == 200
-    assert api.request(method, f"/api/v1{path}?{urllib.parse.urlencode(fields)}")[0] == 429
+    # A request for a missing object is not charged itself.
+    probe = f"/api/v1{re.sub('/[tbs]/', '/missing/', path)}?{urllib.parse.urlencode(fields)}"
+
+    def is_charged():
+        with broker.client() as client:
+            assert request(client, method, path, fields)[0] == 200
+        return api.request(method, probe)[0] == 429
+
+    wait_until(is_charged, what="the broker to apply the quota")
 
 
 @pytest.mark.slow
