@@ -73,7 +73,7 @@ enum delegation_token_access delegation_tokens_check(struct request *request) {
   const struct users *users = request->front_end->services.users;
   struct slice user = slice_text(access_user(request));
   if (!users_must_log_in(users)) return DELEGATION_TOKENS_DISABLED;
-  if (user.length == 0 || identity_is_external(request->identity) ||
+  if (request->identity->source != IDENTITY_PASSWORD ||
       !slice_equals_text(user, request->identity->principal)) {
     return DELEGATION_TOKENS_NEED_PASSWORD;
   }
@@ -82,10 +82,7 @@ enum delegation_token_access delegation_tokens_check(struct request *request) {
 }
 
 bool delegation_tokens_may_own(struct request *request, struct slice name) {
-  const struct users *users = request->front_end->services.users;
-  unsigned permissions;
-  if (!users_find(users, name, &permissions)) return false;
-  return slice_equals_text(name, users_acting_for(users, arena_copy_text(&request->arena, name)));
+  return users_exists(request->front_end->services.users, name);
 }
 
 struct creation {
@@ -120,12 +117,10 @@ static void create_store(struct worker_job *job) {
   struct request *request = request_of_job(job);
   const struct creation *creation = request->state;
   const struct delegation_token *token = &creation->token;
-  bool has_stored_password =
-      request->identity->source == IDENTITY_PASSWORD &&
-      !users_is_configured(request->front_end->services.users, token->requester);
-  struct slice fingerprint = has_stored_password
-                                 ? slice_of(request->identity->fingerprint, PASSWORD_HASH_SIZE)
-                                 : slice_of(NULL, 0);
+  struct slice fingerprint =
+      users_is_configured(request->front_end->services.users, token->requester)
+          ? slice_of(NULL, 0)
+          : slice_of(request->identity->fingerprint, PASSWORD_HASH_SIZE);
   request_query(request, &create_delegation_token,
                 DB_VALUES(db_text(token->id), db_text(digest_of(&request->arena, token->hmac)),
                           scram_credentials_value(request, &creation->credentials[PASSWORD_SHA256]),

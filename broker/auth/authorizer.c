@@ -14,7 +14,8 @@ struct actor authorizer_find_actor(const struct users *users, const struct acls 
   struct actor actor = {.kind = ACTOR_UNAUTHENTICATED, .acls = acls};
   if (identity == NULL) return actor;
   actor.address = slice_text(identity->address);
-  actor.user = identity->is_revoked ? NULL : users_acting_for(users, identity->principal);
+  actor.user =
+      users_is_revoked(users, identity) ? NULL : users_acting_for(users, identity->principal);
   if (!users_must_log_in(users)) {
     actor.kind = ACTOR_UNCHECKED;
     actor.permissions = CONFIG_PERMISSION_ALL;

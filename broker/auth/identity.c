@@ -36,5 +36,6 @@ struct identity *identity_retain(struct identity *identity) {
 void identity_release(struct identity *identity) {
   if (identity == NULL || --identity->references > 0) return;
   free(identity->principal);
+  free(identity->user);
   free(identity);
 }

@@ -21,12 +21,16 @@ enum identity_source {
   IDENTITY_LISTENER,    /* ANONYMOUS, on a listener without authentication */
 };
 
+enum { USER_ID_SIZE = 16 };
+
 struct identity {
   char *principal; /* NULL: not authenticated */
   enum identity_source source;
-  char address[INET6_ADDRSTRLEN];          /* without port or brackets */
-  uint8_t fingerprint[PASSWORD_HASH_SIZE]; /* users_fingerprint() at the time of the login */
-  bool is_revoked;     /* the user was deleted, even if the name has been reused since */
+  char address[INET6_ADDRSTRLEN]; /* without port or brackets */
+  /* Set by users_bind(), at the time of the login: */
+  char *user; /* the owner of a delegation token, or else the principal; NULL: no login */
+  uint8_t user_id[USER_ID_SIZE];
+  uint8_t fingerprint[PASSWORD_HASH_SIZE];
   int64_t expires_us;  /* monotonic; when the bearer token expires, or 0 */
   unsigned references; /* private */
 };
@@ -35,7 +39,7 @@ struct identity {
 struct identity *identity_create(const char *peer)
     __attribute__((returns_nonnull, warn_unused_result));
 
-/* A new identity for the same address as `previous`. The caller sets `fingerprint`. */
+/* A new identity for the same address as `previous`. */
 struct identity *identity_authenticate(const struct identity *previous, const char *principal,
                                        enum identity_source source)
     __attribute__((returns_nonnull, warn_unused_result));

@@ -22,7 +22,7 @@ static CONTROL_STATEMENT(
     login_users,
     .base.sql =
         "SELECT u.principal, u.permissions, u.scram_sha256, u.scram_sha512, u.fingerprint, u.owner,"
-        " u.expires_ms, a.required, pgcursus_internal.salt_secret()"
+        " u.expires_ms, u.user_id, a.required, pgcursus_internal.salt_secret()"
         " FROM pgcursus_internal.require_authentication($1) a (required)"
         " LEFT JOIN pgcursus_internal.login_users() u ON true",
     .base.types = {DB_BOOL}, .is_repeatable = true, .skips_standby = true, );
@@ -34,6 +34,7 @@ enum user_column {
   USER_FINGERPRINT,
   USER_OWNER, /* of a delegation token */
   USER_EXPIRES_MS,
+  USER_ID,
   USER_IS_REQUIRED, /* authentication is required */
   USER_SALT_SECRET,
 };
@@ -42,6 +43,7 @@ enum { DIGEST_KEY_SIZE = 32 };
 
 struct user {
   char *principal;
+  uint8_t id[USER_ID_SIZE]; /* never reused; zero for a delegation token */
   unsigned permissions;
   char *password;  /* of a configured user, whose credentials are derived on demand */
   bool has_digest; /* set if the plaintext is known, or after a login */
@@ -93,6 +95,12 @@ static struct user *find(const struct users *users, struct slice principal) {
   return has_expired ? NULL : user;
 }
 
+/* Likewise, but a delegation token yields its owner. */
+static const struct user *find_owner(const struct users *users, struct slice principal) {
+  const struct user *user = find(users, principal);
+  return user && user->owner ? find(users, slice_text(user->owner)) : user;
+}
+
 static struct user *add(struct user **set, struct slice principal) {
   struct user *user = memory_allocate_zeroed(1, sizeof *user);
   user->principal = memory_copy_slice(principal);
@@ -125,15 +133,23 @@ static void set_password(const struct users *users, struct user *user, struct sl
 }
 
 void users_set_configured(struct users *users, const struct config_users *configured) {
-  drop_all(&users->configured);
+  struct user *previous = users->configured;
+  users->configured = NULL;
   for (unsigned i = 0; i < configured->count; i++) {
     const struct config_user *item = &configured->items[i];
     struct slice principal = slice_text(item->principal);
     if (!principal.length || find_in(users->configured, principal)) continue;
     struct user *user = add(&users->configured, principal);
+    const struct user *before = find_in(previous, principal);
+    if (before) {
+      memcpy(user->id, before->id, sizeof user->id);
+    } else {
+      random_bytes(user->id, sizeof user->id);
+    }
     user->permissions = item->permissions;
     set_password(users, user, slice_text(item->password));
   }
+  drop_all(&previous);
   users->options.on_change(users->options.owner);
 }
 
@@ -169,6 +185,21 @@ void users_sign(const struct users *users, struct slice text,
   password_digest(slice_of(users->signing_key, sizeof users->signing_key), text, signature);
 }
 
+void users_bind(const struct users *users, struct identity *identity) {
+  const struct user *user = find_owner(users, slice_text(identity->principal));
+  identity->user = memory_copy_text(users_acting_for(users, identity->principal));
+  if (user) memcpy(identity->user_id, user->id, sizeof user->id);
+  users_fingerprint(users, slice_text(identity->principal), identity->fingerprint);
+}
+
+bool users_is_revoked(const struct users *users, const struct identity *identity) {
+  if (identity->principal == NULL || identity_is_external(identity) || !users_must_log_in(users)) {
+    return false;
+  }
+  const struct user *user = find_owner(users, slice_text(identity->principal));
+  return user == NULL || memcmp(user->id, identity->user_id, sizeof user->id) != 0;
+}
+
 bool users_password_has_changed(const struct users *users, const struct identity *identity) {
   if (identity->source != IDENTITY_PASSWORD) return false;
   const struct user *user = find(users, slice_text(identity->principal));
@@ -180,11 +211,20 @@ bool users_is_configured(const struct users *users, struct slice principal) {
 }
 
 bool users_find(const struct users *users, struct slice principal, unsigned *permissions) {
-  const struct user *user = find(users, principal);
-  if (user && user->owner) user = find(users, slice_text(user->owner));
+  const struct user *user = find_owner(users, principal);
   if (user == NULL) return false;
   *permissions = user->permissions;
   return true;
+}
+
+const char *users_owner(const struct users *users, struct slice principal) {
+  const struct user *user = find_owner(users, principal);
+  return user ? user->principal : NULL;
+}
+
+bool users_exists(const struct users *users, struct slice name) {
+  const struct user *user = find(users, name);
+  return user && !user->owner;
 }
 
 const char *users_acting_for(const struct users *users, const char *principal) {
@@ -226,6 +266,8 @@ static void add_row(struct users *users, struct user **set, const PGresult *rows
     user->owner = memory_copy_slice(db_get_bytes(rows, row, USER_OWNER));
     user->expires_ms = db_get_int8(rows, row, USER_EXPIRES_MS);
     users->delegated++;
+  } else {
+    memcpy(user->id, db_get_bytes(rows, row, USER_ID).data, sizeof user->id);
   }
   const struct user *before = find_in(users->stored, principal);
   if (before && password_hash_equals(before->fingerprint, user->fingerprint)) {

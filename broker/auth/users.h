@@ -64,6 +64,13 @@ bool users_must_log_in(const struct users *users);
 bool users_find(const struct users *users, struct slice principal, unsigned *permissions)
     __attribute__((warn_unused_result));
 
+/* True if a user has this name. The ID of a delegation token is not the name of a user. */
+bool users_exists(const struct users *users, struct slice name);
+
+/* The user that has this name or owns this delegation token, or NULL. Valid until control returns
+ * to the event loop. */
+const char *users_owner(const struct users *users, struct slice principal);
+
 /* The effective user of a principal (NULL: anonymous), which authorization is based on. The id of
  * an unexpired delegation token (KIP-48) maps to its owner, any other principal to itself. */
 const char *users_acting_for(const struct users *users, const char *principal);
@@ -84,6 +91,13 @@ void users_fingerprint(const struct users *users, struct slice principal,
  * database, so it can filter out forgeries but must not authenticate a client by itself. */
 void users_sign(const struct users *users, struct slice text,
                 uint8_t signature[PASSWORD_HASH_SIZE]);
+
+/* Records in the identity of a new login which user and which password it stands for. */
+void users_bind(const struct users *users, struct identity *identity);
+
+/* True if the identity's user has been removed, even if its name has been reused since, or if its
+ * delegation token has ended. */
+bool users_is_revoked(const struct users *users, const struct identity *identity);
 
 /* True if the identity logged in with a password that has been replaced or removed since. */
 bool users_password_has_changed(const struct users *users, const struct identity *identity);

@@ -243,8 +243,9 @@ bool access_may(const struct request *request, enum operation operation) {
 
 /* A deleted user becomes the empty name, which matches no user. */
 const char *access_user(const struct request *request) {
-  if (request->identity->is_revoked) return "";
-  return users_acting_for(request->front_end->services.users, request->identity->principal);
+  const struct users *users = request->front_end->services.users;
+  if (users_is_revoked(users, request->identity)) return "";
+  return users_acting_for(users, request->identity->principal);
 }
 
 static enum verdict access_decide(const struct request *request, enum operation operation,

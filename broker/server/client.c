@@ -33,8 +33,7 @@ static void client_process(struct client *client);
 void client_authenticate(struct client *client, const char *principal,
                          enum identity_source source) {
   struct identity *identity = identity_authenticate(client->identity, principal, source);
-  users_fingerprint(client->front_end->services.users, slice_text(principal),
-                    identity->fingerprint);
+  users_bind(client->front_end->services.users, identity);
   identity_release(client->identity);
   client->identity = identity;
   audit_login(client->front_end, identity, slice_text(identity->principal), source, true);
@@ -42,9 +41,10 @@ void client_authenticate(struct client *client, const char *principal,
 }
 
 bool client_is_unauthenticated(const struct client *client) {
-  return (client->identity->principal == NULL || client->identity->is_revoked ||
+  const struct users *users = client->front_end->services.users;
+  return (client->identity->principal == NULL || users_is_revoked(users, client->identity) ||
           client_session_has_expired(client)) &&
-         users_must_log_in(client->front_end->services.users);
+         users_must_log_in(users);
 }
 
 const char *client_peer(const struct client *client) {
@@ -471,9 +471,8 @@ static void client_on_closed(struct connection *connection, void *owner, const c
 static void client_take_certificate(struct client *client) {
   const struct users *users = client->front_end->services.users;
   char name[256];
-  unsigned permissions;
   connection_certificate_name(client->connection, name, sizeof name);
-  if (*name && users_must_log_in(users) && users_find(users, slice_text(name), &permissions)) {
+  if (users_must_log_in(users) && users_exists(users, slice_text(name))) {
     client_authenticate(client, name, IDENTITY_CERTIFICATE);
   }
 }
@@ -515,22 +514,6 @@ void client_stop(struct client *client) {
   }
 }
 
-static void client_revoke_if_deleted(const struct users *users, struct identity *identity) {
-  unsigned permissions;
-  if (identity && identity->principal && !identity_is_external(identity) &&
-      users_must_log_in(users) &&
-      !users_find(users, slice_text(identity->principal), &permissions)) {
-    identity->is_revoked = true;
-  }
-}
-
-/* Requests and pushes may hold the identity of an earlier login. */
 void client_check_permissions(struct client *client) {
-  const struct users *users = client->front_end->services.users;
-  struct client_push *push;
-  struct request *request;
-  client_revoke_if_deleted(users, client->identity);
-  DL_FOREACH(client->pushes, push) client_revoke_if_deleted(users, push->identity);
-  DL_FOREACH(client->requests, request) client_revoke_if_deleted(users, request->identity);
   client_interrupt(client, PUSH_DENIED);
 }

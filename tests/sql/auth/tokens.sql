@@ -39,9 +39,14 @@ SELECT is(pg_temp.after(c), 0::bigint, 'tokens_end_with_' || split_part(c, '(', 
     $$delete_credential('ann', false)$$,
     $$drop_user('ann')$$, 'after_restore()']) c;
 SELECT is(pg_temp.after($$set_credential('root', pg_temp.credential(256, 3))$$), 0::bigint, 'tokens_end_with_the_requesters_password');
-SELECT is(pg_temp.make(4, 5, credential_fingerprint(pg_temp.credential(256), NULL)), 'password_changed',
+SELECT u.user_id FROM users u WHERE u.principal = 'root' \gset
+SELECT is(pg_temp.make(4, 5, credential_fingerprint(:'user_id', pg_temp.credential(256), NULL)), 'password_changed',
           'a_replaced_password_creates_no_token');
-SELECT is(pg_temp.make(4, 5, credential_fingerprint(pg_temp.credential(256, 3), NULL)), '5 5', 'the_current_password_creates_a_token');
+SELECT is(pg_temp.make(4, 5, credential_fingerprint(:'user_id', pg_temp.credential(256, 3), NULL)), '5 5',
+          'the_current_password_creates_a_token');
+SELECT drop_user('root'), set_user('root', '{group}', pg_temp.credential(256, 3), NULL) \g /dev/null
+SELECT is(pg_temp.make(5, 5, credential_fingerprint(:'user_id', pg_temp.credential(256, 3), NULL)), 'password_changed',
+          'a_removed_user_creates_no_token_for_its_successor');
 
 SELECT begin_console_session(sha256(n::text::bytea), 'bob', n) FROM generate_series(1, 102) n \g /dev/null
 SELECT begin_console_session(sha256('expired'), 'eve', 0) \g /dev/null

@@ -2,7 +2,7 @@
 --
 -- Arguments: _hmac_digest  the SHA-256 of the token's secret;
 --            _scram_sha256, _scram_sha512  the credentials derived from the secret;
---            _fingerprint  credential_fingerprint() at the requester's login; NULL if it did not use a stored password;
+--            _fingerprint  credential_fingerprint() at the requester's login; NULL for a user of the configuration;
 --            _lifetime_ms  the maximum lifetime, at most 7 days; 0 or less: 7 days.
 -- Returns:   outcome  created, password_changed (since the requester's login) or too_many (the owner has 1,000 tokens);
 --            the token's times in Unix milliseconds.
@@ -22,7 +22,8 @@ BEGIN
   PERFORM FROM users u WHERE u.principal IN (_owner, _requester) ORDER BY u.principal FOR SHARE;
   IF _fingerprint IS NOT NULL AND NOT EXISTS (
        SELECT FROM users u
-        WHERE u.principal = _requester AND credential_fingerprint(u.scram_sha256, u.scram_sha512) = _fingerprint) THEN
+        WHERE u.principal = _requester
+          AND credential_fingerprint(u.user_id, u.scram_sha256, u.scram_sha512) = _fingerprint) THEN
     outcome := 'password_changed';
   ELSIF (SELECT count(*) FROM delegation_tokens d WHERE d.owner = _owner) >= 1000 THEN
     outcome := 'too_many';
