@@ -177,14 +177,17 @@ static void audit_suppress(struct interval *interval, unsigned long count) {
   metric_add(audit.suppressed_total, (double)count);
 }
 
-/* True if the limits allow another distinct event, which is then counted against its source. */
+/* True if the limits allow another distinct event, which is then counted against its source. The
+ * first event of an address has a separate limit, so that a few addresses cannot hide the rest. */
 static bool audit_admit(struct interval *interval, const struct audit_event *event) {
-  if (HASH_COUNT(interval->events) >= AUDIT_MAX_PER_OUTCOME || !audit_has_room()) return false;
-  bool is_verified = event->outcome != AUDIT_UNAUTHENTICATED && event->principal.length > 0;
+  if (!audit_has_room()) return false;
+  bool has_user = event->user.length > 0;
   char text[FIELD_MAX + 1], network[INET6_ADDRSTRLEN];
-  size_t length = audit_put_field(
-      text, is_verified ? event->principal : subnet_of_host(event->address, network));
+  size_t length =
+      audit_put_field(text, has_user ? event->user : subnet_of_host(event->address, network));
   struct tally *source = tally_find(interval->sources, slice_of(text, length));
+  unsigned shared = source ? HASH_COUNT(interval->events) : HASH_COUNT(interval->sources);
+  if (!has_user && shared >= AUDIT_MAX_PER_OUTCOME) return false;
   if (source == NULL) source = tally_add(&interval->sources, slice_of(text, length));
   return source->count++ < AUDIT_MAX_PER_SOURCE;
 }

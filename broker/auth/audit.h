@@ -20,13 +20,14 @@ struct control;
 struct ev_loop;
 
 /* Limits on distinct events per interval. Each outcome has its own, so that a flood of failed
- * logins cannot hide a denial. The source is the principal or, if there is none that has been
- * verified, the IPv4 address or IPv6 /64. */
+ * logins cannot hide a denial. An event's source is its user or, if it has none, its IPv4 address
+ * or IPv6 /64. A client can have many addresses, so these also share AUDIT_MAX_PER_OUTCOME. Users
+ * share no limit. */
 #define AUDIT_MAX_PER_OUTCOME 500u
 #define AUDIT_MAX_PER_SOURCE 100u
 
 enum audit_outcome {
-  AUDIT_OK,              /* a successful login */
+  AUDIT_OK,              /* a successful login, or a read of records in the console */
   AUDIT_UNAUTHENTICATED, /* a failed login */
   AUDIT_DENIED,
   AUDIT_REJECTED, /* PostgreSQL rejected a change */
@@ -39,6 +40,7 @@ struct audit_event {
   enum audit_outcome outcome;
   struct slice principal, address, protocol, operation, object_type, object_name;
   struct slice detail; /* a login's method, or an error; never a secret */
+  struct slice user;   /* whose limit applies; not recorded */
 };
 
 void audit_open(struct ev_loop *loop, struct control *control);

@@ -27,7 +27,8 @@ static struct audit_event audit_event_of(const struct front_end *front_end,
                                          const struct identity *identity) {
   return (struct audit_event){.principal = audit_text(identity->principal),
                               .address = slice_text(identity->address),
-                              .protocol = audit_text(front_end->protocol->name)};
+                              .protocol = audit_text(front_end->protocol->name),
+                              .user = audit_text(identity->user)};
 }
 
 void audit_login(const struct front_end *front_end, const struct identity *identity,
@@ -37,10 +38,22 @@ void audit_login(const struct front_end *front_end, const struct identity *ident
   struct audit_event event = audit_event_of(front_end, identity);
   event.outcome = is_accepted ? AUDIT_OK : AUDIT_UNAUTHENTICATED;
   event.principal = principal;
+  /* Guesses of a user's password are recorded even during a flood of other names. */
+  if (!is_accepted) event.user = audit_text(users_owner(front_end->services.users, principal));
   event.operation = slice_text("login");
   event.detail = slice_text(source == IDENTITY_CERTIFICATE ? "certificate"
                             : source == IDENTITY_OAUTH     ? "oauth"
                                                            : "password");
+  audit_record(&event);
+}
+
+void audit_read(const struct request *request, struct slice topic) {
+  struct audit_event event = audit_event_of(request->front_end, request->identity);
+  if (event.principal.length == 0) event.principal = slice_text(AUDIT_ANONYMOUS);
+  event.outcome = AUDIT_OK;
+  event.operation = slice_text("read_records");
+  event.object_type = slice_text("topic");
+  event.object_name = topic;
   audit_record(&event);
 }
 
@@ -84,6 +97,10 @@ void audit_note_refusal(const struct request *request, const char *object_type, 
     }
   }
   buffer_append_slice(noted, slice_of(&refusal, sizeof refusal));
+}
+
+void audit_forget_refusals(const struct request *request) {
+  buffer_cut(request->refusals, 0);
 }
 
 /* `outcome` names only a response's first error, so any error can hide a denial. */

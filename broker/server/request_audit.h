@@ -18,6 +18,9 @@ struct request;
 void audit_login(const struct front_end *front_end, const struct identity *identity,
                  struct slice principal, enum identity_source source, bool is_accepted);
 
+/* Records that the console has shown records of a topic to the client. */
+void audit_read(const struct request *request, struct slice topic);
+
 /* Records that the client was denied an operation. It is needed only for a refusal that
  * audit_end_request() cannot see. `object_type` may be NULL and `name` empty. */
 void audit_denial(const struct request *request, const char *operation, const char *object_type,
@@ -28,6 +31,9 @@ void audit_denial(const struct request *request, const char *operation, const ch
  * `object_type` is static text. */
 void audit_note_refusal(const struct request *request, const char *object_type, struct slice name,
                         bool is_certain);
+
+/* Discards the refusals noted so far, after filtering objects that the client has not named. */
+void audit_forget_refusals(const struct request *request);
 
 /* Records the denials of a finished request, whose `outcome` is set. A request that
  * `is_denied` is always recorded, even if no check has noted an object. */

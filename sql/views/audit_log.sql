@@ -13,7 +13,7 @@
 --   object_type    for example topic, group, user or cluster
 --   object_name    name of the object, or NULL
 --   outcome        ok, unauthenticated, denied, rejected or failed
---   details        what changed, or the reason for the outcome; never a secret
+--   details        what changed, or the reason for the outcome; never a secret; a large change has several rows
 --   occurrences    number of events that the row stands for
 --   database_user  the PostgreSQL session user that wrote the row
 CREATE OR REPLACE VIEW pgcursus.audit_log AS

@@ -69,6 +69,7 @@ void api_respond(struct api_call *call) {
     call->reply.status = call->reply.body.length ? MHD_HTTP_OK : MHD_HTTP_NO_CONTENT;
   }
   if (call->route->is_metered) charge_quota(call);
+  if (call->route->is_audited) audit_read(&call->request, api_text(call, "topic"));
   finish(call);
 }
 

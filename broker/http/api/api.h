@@ -42,6 +42,7 @@ struct api_route {
   const char *summary; /* a sentence */
   struct api_parameter parameters[API_MAX_PARAMETERS];
   bool reads_records; /* enforce the policy of `topic` even without authentication */
+  bool is_audited;    /* a response is recorded as a read of `topic` */
   /* The response of a GET, or else the body, counts against the client's byte quota. */
   bool is_metered;
   /* It reveals or grants more than Kafka's protocol can. While authentication is disabled, it is

@@ -183,6 +183,7 @@ const struct api_route queue_routes[] = {
       OPTIONAL("limit", "Maximum number of results", .type = DB_INT4, .minimum = 1, .maximum = 200,
                .otherwise = 50, .has_default = true)},
      .reads_records = true,
+     .is_audited = true,
      .is_metered = true,
      .handle = list_dead_letters,
      .response =

@@ -124,6 +124,7 @@ static const struct api_route api_routes[] = {
                .type = DB_INT4, .minimum = 1, .maximum = 1 << 24, .otherwise = 4096,
                .has_default = true)},
      .reads_records = true,
+     .is_audited = true,
      .is_metered = true,
      .handle = api_show_records,
      .response =

@@ -24,6 +24,14 @@ SELECT save_topic('orders', 'alter', _configs => '{"sasl.jaas.config": "hunter2"
 SELECT is((SELECT a.details FROM audit_log a), '{"sasl.jaas.config": "[hidden]", "team": "shop"}', 'secrets_are_hidden');
 SELECT save_topic('orders', 'alter', _configs => jsonb_build_object('team', repeat('é', 9000)), _keeps_unknown => true);
 SELECT ok((SELECT max(octet_length(a.details::text)) FROM audit_log a) <= 4096, 'details_are_bounded');
+SELECT is((SELECT string_agg(a.details ->> 'team', '' ORDER BY a.event_id) FROM audit_log a), 'shop' || repeat('é', 9000),
+          'a_long_value_is_recorded_in_pieces');
+DELETE FROM audit_events;
+SELECT save_topic('orders', 'alter', jsonb_build_object('read_acl', ARRAY(SELECT repeat('p', 200) || generate_series(1, 30)) || '{eve}'::text[]),
+                  _configs => jsonb_build_object('a', repeat('x', 5000), 'retention.ms', '1234'), _keeps_unknown => true) \g /dev/null
+SELECT is((SELECT count(*) FROM audit_log a WHERE a.details IN ('{"retention.ms": "1234"}', '{"read_acl": ["eve"]}')), 2::bigint,
+          'padding_hides_neither_a_config_nor_an_element_of_a_list');
+SELECT save_topic('orders', 'alter', '{"read_acl": []}') \g /dev/null
 DELETE FROM audit_events;
 
 CREATE TABLE public.audited_rows (id int PRIMARY KEY);

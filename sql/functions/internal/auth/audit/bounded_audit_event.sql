@@ -1,6 +1,4 @@
 -- bounded_audit_event: completes an audit event and truncates its fields to the lengths that audit_events allows.
---
--- Details of more than 4,096 bytes are replaced by the start of their text, under the key "truncated".
 CREATE OR REPLACE FUNCTION pgcursus_internal.bounded_audit_event(_event pgcursus_internal.audit_events)
 RETURNS pgcursus_internal.audit_events
 LANGUAGE plpgsql VOLATILE
@@ -15,9 +13,6 @@ BEGIN
   _event.operation := left(_event.operation, 64);
   _event.object_type := left(_event.object_type, 64);
   _event.object_name := left(_event.object_name, 1000);
-  _event.details := CASE WHEN octet_length(_event.details::text) > 4096
-                         THEN jsonb_build_object('truncated', left(_event.details::text, 1000))
-                         ELSE coalesce(_event.details, '{}') END;
   RETURN _event;
 END
 $$;
