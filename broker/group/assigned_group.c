@@ -7,8 +7,9 @@
 #define ASSIGNMENT_COLUMNS "group_id, generation, member_id, is_subscription, topic, partition"
 
 static CONTROL_STATEMENT(register_group,
-                         .base.sql = "SELECT pgcursus_internal.register_group($1,$2,$3)",
-                         .base.types = {DB_TEXT, DB_TEXT, DB_TEXT}, .is_exclusive = true);
+                         .base.sql = "SELECT pgcursus_internal.register_group($1,$2,$3,$4)",
+                         .base.types = {DB_TEXT, DB_TEXT, DB_TEXT, DB_TEXT_ARRAY},
+                         .is_exclusive = true);
 static CONTROL_STATEMENT(join_group,
                          .base.sql = "SELECT " ASSIGNMENT_COLUMNS
                                      " FROM pgcursus_internal.join_group($1,$2,$3,$4,$5)",
@@ -49,9 +50,12 @@ static void query_member(struct request *request, const struct control_statement
 }
 
 void assigned_group_register(struct request *request, struct slice group, const char *selector,
-                             struct slice text, request_callback on_done) {
+                             struct slice text, const struct name_list *allowed,
+                             request_callback on_done) {
   request_query(request, &register_group,
-                DB_VALUES(db_text(group), db_text(slice_text(selector)), db_text(text)), on_done);
+                DB_VALUES(db_text(group), db_text(slice_text(selector)), db_text(text),
+                          rows_text_array(request, allowed, NULL)),
+                on_done);
 }
 
 struct slice assigned_group_registered_topics(const struct control_result *result) {

@@ -24,9 +24,11 @@ struct assigned_partition {
 /* ---- membership ---- */
 
 /* Registers a group. `selector` is the kind of subscription in `text`: "topic", "topics"
- * (comma-separated) or "pattern". The result is the group's topics, comma-separated. */
+ * (comma-separated) or "pattern". A pattern matches only topics in `allowed`, which is otherwise
+ * NULL. The result is the group's topics, comma-separated. */
 void assigned_group_register(struct request *request, struct slice group, const char *selector,
-                             struct slice text, request_callback on_done);
+                             struct slice text, const struct name_list *allowed,
+                             request_callback on_done);
 struct slice assigned_group_registered_topics(const struct control_result *result);
 
 /* Rejects an unknown group, or a topic that the group does not consume. `topic` may be empty. */

@@ -8,6 +8,7 @@
 #include "group/heartbeats.h"
 #include "server/access.h"
 #include "server/client.h"
+#include "server/request_audit.h"
 #include "server/rows.h"
 
 #define MAX_REGEX_BYTES 32767u
@@ -92,14 +93,6 @@ static void heartbeat_fail_query(struct request *request, const struct control_r
 
 static void heartbeat_query(struct request *request);
 
-static void regex_on_filtered(struct request *request, const struct control_result *result) {
-  if (result->status == CONTROL_OK) {
-    heartbeat_query(request);
-  } else {
-    heartbeat_fail_query(request, result);
-  }
-}
-
 /* Runs on a worker thread. */
 static void regex_run(struct worker_job *job) {
   struct request *request = request_of_job(job);
@@ -120,7 +113,7 @@ static void regex_on_matched(struct worker_job *job) {
   struct request *request = request_of_job(job);
   struct heartbeat_call *call = request->state;
   if (!call->has_given_up) {
-    access_filter_topics(request, &call->matches, regex_on_filtered);
+    heartbeat_query(request);
   } else if (cancellation_is_due(&request->cancellation)) {
     heartbeat_fail(request, CONSUMER_UNAVAILABLE, "matching the topic names was cancelled");
   } else {
@@ -129,7 +122,18 @@ static void regex_on_matched(struct worker_job *job) {
   }
 }
 
-/* Finds the topics that match and that the member may subscribe to, and repeats the query. */
+static void regex_on_filtered(struct request *request, const struct control_result *result) {
+  audit_forget_refusals(request);
+  if (result->status != CONTROL_OK) {
+    heartbeat_fail_query(request, result);
+    return;
+  }
+  request->job = (struct worker_job){.run = regex_run, .done = regex_on_matched};
+  worker_pool_submit(request->front_end->services.schema_workers, &request->job);
+}
+
+/* Finds the topics that the member may subscribe to and that match, and repeats the query. Other
+ * topics are not matched, because running out of steps would reveal their names. */
 static void regex_resolve(struct request *request, struct slice pattern, struct slice all_topics) {
   struct heartbeat_call *call = request->state;
   call->regex = regex_compile(&request->arena, pattern, REGEX_KAFKA);
@@ -140,8 +144,7 @@ static void regex_resolve(struct request *request, struct slice pattern, struct 
     return;
   }
   call->matches = rows_array_to_names(&request->arena, all_topics);
-  request->job = (struct worker_job){.run = regex_run, .done = regex_on_matched};
-  worker_pool_submit(request->front_end->services.schema_workers, &request->job);
+  access_filter_topics(request, &call->matches, regex_on_filtered);
 }
 
 /* ------------------------------------------------------------------ the query */

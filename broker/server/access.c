@@ -459,8 +459,8 @@ static struct access_result access_check_names(const struct request *request,
 
 /* ------------------------------------------------------------------ topics */
 
-/* An asynchronous check of the named topics, then the group's topics, then those that match the
- * pattern or govern subjects. */
+/* An asynchronous check of the named topics, then the group's topics, then those that govern
+ * subjects. */
 struct access_lookup {
   struct topic_load load;
   struct request *request;
@@ -532,24 +532,6 @@ static void access_on_topic(struct topic_load *load, enum control_status status,
   }
 }
 
-static void access_on_topics_listed(struct request *request, const struct control_result *result) {
-  struct access_lookup *lookup = request->state;
-  if (result->status != CONTROL_OK) {
-    access_end_undecided(lookup, result->status, result->code);
-    return;
-  }
-  bool allows = true;
-  for (int row = 0; allows && row < PQntuples(result->rows); row++) {
-    struct slice name = db_get_bytes(result->rows, row, TOPIC_LIST_NAME);
-    if (!lookup->claim.matches(lookup->claim.pattern, name)) continue;
-    struct topic *topic = topic_from_list_row(result->rows, row);
-    allows = access_allows_topic(request, topic);
-    topic_release(topic);
-  }
-  access_end_lookup(lookup, &(struct access_result){.outcome = allows ? ACCESS_GRANTED
-                                                                      : ACCESS_SELECTION_DENIED});
-}
-
 static void access_on_group_listed(struct request *request, const struct control_result *result) {
   struct access_lookup *lookup = request->state;
   if (result->status != CONTROL_OK) {
@@ -594,8 +576,6 @@ static void access_check_topics(struct access_lookup *lookup) {
   if (access_needs_group_topics(request, claim) && !lookup->is_listed) {
     request_query(request, &group_topics_statement, DB_VALUES(db_text(claim->group)),
                   access_on_group_listed);
-  } else if (claim->matches) {
-    request_query(request, &topic_list, NULL, access_on_topics_listed);
   } else if (access_needs_subject_topics(request, claim)) {
     request_query(request, &closed_topics, NULL, access_on_closed_topics);
   } else {
@@ -608,7 +588,7 @@ static void access_check_topics(struct access_lookup *lookup) {
 static bool access_is_granted_by_cache(const struct request *request,
                                        const struct access_claim *claim) {
   const struct front_end *front_end = request->front_end;
-  if (claim->matches || access_needs_subject_topics(request, claim)) return false;
+  if (access_needs_subject_topics(request, claim)) return false;
   for (size_t i = 0; i < claim->topic_count; i++) {
     if (!access_knows_allowed(request, false, claim->topics[i])) return false;
   }

@@ -32,9 +32,8 @@ struct access_claim {
   size_t topic_count;
   struct slice group, transactional_id;
   /* ACLs must allow the pattern as if it were a name, so that the outcome does not reveal which
-   * topics exist. With `matches`, every matching topic is checked too. */
+   * topics exist. The handler must check the topics that match. */
   struct slice pattern;
-  bool (*matches)(struct slice pattern, struct slice topic);
   bool omits_subjects; /* a later check loads the policies that govern subjects */
 };
 
@@ -47,7 +46,7 @@ enum access_outcome {
   ACCESS_NOT_PERMITTED,    /* `permission` is missing */
   ACCESS_TOPIC_DENIED,     /* by the ACLs or the policy of `topic` */
   ACCESS_GROUP_DENIED,     /* by the group's ACLs, or for one of its topics */
-  ACCESS_SELECTION_DENIED, /* for a topic that matches; it is not named */
+  ACCESS_SELECTION_DENIED, /* for the pattern */
   ACCESS_UNDECIDED,        /* the query failed: see `status` and `reason` */
 };
 

@@ -13,6 +13,7 @@
 #include "protocol/crs2/handlers.h"
 #include "protocol/crs2/session.h"
 #include "server/access.h"
+#include "topic/topics.h"
 
 /* A pattern has at most 256 UTF-8 characters. */
 #define MAX_PATTERN_BYTES 1024
@@ -68,7 +69,6 @@ static bool auth_claim_selection(struct call *call, struct access_claim *claim) 
   struct slice csv = call_field(call, "topics"), pattern = call_field(call, "pattern");
   if (pattern.length && pattern.length <= MAX_PATTERN_BYTES) {
     claim->pattern = pattern;
-    claim->matches = field_matches_pattern;
     return true;
   }
   size_t named = 1, limit = (size_t)call->request.front_end->services.config->max_topics;
@@ -115,6 +115,23 @@ static bool auth_claim_topics(struct call *call, struct access_claim *claim) {
   if (command->handle == handle_consume) group = consume_group(group);
   if (field_is_identifier(group)) claim->group = group;
   return !command->selects_topics || auth_claim_selection(call, claim);
+}
+
+struct listed_topics auth_match_topics(struct call *call, const struct control_result *result,
+                                       struct slice pattern) {
+  struct listed_topics topics =
+      topic_definitions_listed(&call->request, result, field_matches_pattern, pattern);
+  if (!users_must_log_in(call->request.front_end->services.users)) return topics;
+  unsigned kept = 0;
+  for (unsigned i = 0; i < topics.count; i++) {
+    if (access_allows_topic(&call->request, topics.items[i])) {
+      topics.items[kept++] = topics.items[i];
+    } else {
+      topic_release(topics.items[i]);
+    }
+  }
+  topics.count = kept;
+  return topics;
 }
 
 /* ------------------------------------------------------------------ checks */

@@ -3,6 +3,7 @@
 #ifndef PGCURSUS_PROTOCOL_CRS2_AUTH_H
 #define PGCURSUS_PROTOCOL_CRS2_AUTH_H
 
+#include "admin/topic_definitions.h"
 #include "base/slice.h"
 
 struct call;
@@ -15,5 +16,11 @@ void auth_check(struct call *call, void (*proceed)(struct call *call));
  * `proceed`, possibly before returning. On failure, responds with an error. */
 void auth_login(struct call *call, struct slice principal, struct slice token,
                 void (*proceed)(struct call *call));
+
+/* Returns the topics in the result of topic_admin_list() that match a pattern. If authentication is
+ * required, it omits those that the client may not use, because an error would reveal their names
+ * one character at a time. */
+struct listed_topics auth_match_topics(struct call *call, const struct control_result *result,
+                                       struct slice pattern) __attribute__((warn_unused_result));
 
 #endif

@@ -1,9 +1,11 @@
 /* REGISTER_GROUP, JOIN_GROUP, SYNC_GROUP, LEAVE_GROUP and HEARTBEAT
  * (docs/reference/crs2.md#groups-and-offsets). Group state is in PostgreSQL; the broker caches only
  * the generation, for heartbeats. */
+#include "admin/topic_admin.h"
 #include "config/config.h"
 #include "group/assigned_group.h"
 #include "group/heartbeats.h"
+#include "protocol/crs2/auth.h"
 #include "protocol/crs2/call.h"
 #include "protocol/crs2/commands.h"
 #include "protocol/crs2/crs2.h"
@@ -54,16 +56,29 @@ static void respond_register(struct call *call, const struct control_result *res
   buffer_release(&out);
 }
 
+static void register_pattern(struct call *call, const struct control_result *result) {
+  const struct arguments *given = &call->arguments;
+  struct arena *arena = &call->request.arena;
+  struct listed_topics topics = auth_match_topics(call, result, given->pattern);
+  struct name_list names = name_list_create(arena, (int32_t)topics.count);
+  for (unsigned i = 0; i < topics.count; i++) {
+    names.items[names.count++] =
+        slice_text(arena_copy_text(arena, slice_text(topics.items[i]->name)));
+  }
+  listed_topics_release(topics);
+  assigned_group_register(&call->request, given->group, "pattern", given->pattern, &names,
+                          call_then(call, respond_register));
+}
+
 void handle_register_group(struct call *call) {
   const struct arguments *given = &call->arguments;
-  const char *selector = given->topic.length    ? "topic"
-                         : given->topics.length ? "topics"
-                                                : "pattern";
-  struct slice text = given->topic.length    ? given->topic
-                      : given->topics.length ? given->topics
-                                             : given->pattern;
-  assigned_group_register(&call->request, given->group, selector, text,
-                          call_then(call, respond_register));
+  if (given->topic.length || given->topics.length) {
+    assigned_group_register(&call->request, given->group, given->topic.length ? "topic" : "topics",
+                            given->topic.length ? given->topic : given->topics, NULL,
+                            call_then(call, respond_register));
+  } else {
+    topic_admin_list(&call->request, call_then(call, register_pattern));
+  }
 }
 
 /* ------------------------------------------------------------------ assignments */

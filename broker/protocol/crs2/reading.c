@@ -7,6 +7,7 @@
 #include <stdlib.h>
 
 #include "base/memory.h"
+#include "protocol/crs2/auth.h"
 #include "protocol/crs2/call.h"
 #include "protocol/crs2/crs2.h"
 #include "protocol/crs2/fields.h"
@@ -201,8 +202,7 @@ static void reading_on_topic(struct topic_load *load, enum control_status status
 
 static void reading_on_list(struct call *call, const struct control_result *result) {
   struct reading *reading = call->request.state;
-  struct listed_topics topics = topic_definitions_listed(
-      &call->request, result, field_matches_pattern, call->arguments.topic);
+  struct listed_topics topics = auth_match_topics(call, result, call->arguments.topic);
   if (topics.count == 0) {
     reading_fail_not_found(reading);
   } else {

@@ -104,6 +104,23 @@ def test_a_standalone_pattern_reads_no_topic_that_acls_hide(crs2, grant, topic):
             crs2(name).call("CONSUME", topic=topic + "*", partition=0, offset=0, member="m", standalone="true")
 
 
+@pytest.mark.parametrize("name", ["app", "worker"])
+def test_a_regex_subscription_does_not_reveal_hidden_topics(broker, kafka, grant, topic, new_name, name):
+    """The pattern takes too many steps only for a name that has its prefix."""
+
+    def error(user, prefix):
+        fields = dict(group_id=group, member_id=new_name(), member_epoch=0, rebalance_timeout_ms=MINUTES)
+        fields |= dict(subscribed_topic_names=[], topic_partitions=[])
+        pattern = prefix + "(?:.?){40}(?:.?){40}[!?]"
+        return kafka(user).call("consumer_group_heartbeat", 1, subscribed_topic_regex=pattern, **fields)["error_code"]
+
+    group, hidden = new_name(), f"merger-{name}-with-acme"
+    grant("other", "read", "topic", hidden)
+    grant(name, "read", "group", group)
+    sql(broker.dsn, f"SELECT pgcursus.create_topic('{hidden}')")
+    assert (error(name, "merger-"), error(name, "mergez-"), error("root", "merger-")) == (0, 0, 128)
+
+
 def test_describe_alone_does_not_show_configs(broker, crs2, grant, topic):
     app, console = crs2("app"), http(broker, "app")
 

@@ -1,6 +1,6 @@
 -- register_group: idempotently registers a consumer group.
 --
--- Arguments: _selector  'topic', 'topics' or 'pattern'; _selector_text  its value.
+-- Arguments: _selector  'topic', 'topics' or 'pattern'; _selector_text  its value; _allowed  as in resolve_subscription().
 -- Returns:   the group's topics, comma-separated in bytewise order.
 -- Errors:    PC001 as resolve_subscription() and adopt_group(); group_differs {reason} when the group is
 --            registered differently; serialization_failure.
@@ -8,7 +8,8 @@
 --
 -- After one of its topics was deleted, a group accepts any subscription once, as if it had been deleted too. It keeps its
 -- offsets.
-CREATE OR REPLACE FUNCTION pgcursus_internal.register_group(_group text, _selector text, _selector_text text)
+CREATE OR REPLACE FUNCTION pgcursus_internal.register_group(
+  _group text, _selector text, _selector_text text, _allowed text[] DEFAULT NULL)
 RETURNS text
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
@@ -18,7 +19,7 @@ DECLARE
   _current group_definitions;
   _topics  text[];
 BEGIN
-  _topics := resolve_subscription(_group, _selector, _selector_text);
+  _topics := resolve_subscription(_group, _selector, _selector_text, _allowed);
   _current := lock_group(_group);
   IF _current.registered IS NOT TRUE THEN
     _current := store_group(_current, _group, _selector, _selector_text, _topics);

@@ -1,10 +1,11 @@
 -- resolve_subscription: resolves a selector to sorted topic names and locks those topics in shared mode.
 --
+-- Arguments: _allowed  the only topics that a pattern may match; NULL: all.
 -- Errors:    PC001 invalid_subscription {reason} if a pattern matches nothing; topic_not_found {topic}; group_differs
 --            {reason} for a duplicate topic.
 -- Tables:    topic_definitions (locked).
 CREATE OR REPLACE FUNCTION pgcursus_internal.resolve_subscription(
-  _group text, _selector text, _selector_text text)
+  _group text, _selector text, _selector_text text, _allowed text[] DEFAULT NULL)
 RETURNS text[]
 LANGUAGE plpgsql VOLATILE
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
@@ -16,7 +17,7 @@ BEGIN
   IF _selector = 'pattern' THEN
     SELECT array_agg(t.name ORDER BY t.name) INTO _named
       FROM topic_definitions t
-     WHERE matches_pattern(t.name, _selector_text);
+     WHERE (_allowed IS NULL OR t.name = ANY (_allowed)) AND matches_pattern(t.name, _selector_text);
     IF _named IS NULL THEN
       PERFORM raise_error('invalid_subscription', jsonb_build_object(
         'reason', format('the pattern %s matches no topic', _selector_text)));
