@@ -1,24 +1,54 @@
 #include "auth/jose_json.h"
 
+#include "base/json_scan.h"
 #include "base/text.h"
 
 #define MAX_DEPTH 16
 /* json-c allocates about 1 KiB for an empty object. */
 #define MAX_CONTAINERS 1024u
 
+/* json-c ends a member's name at NUL, and keeps only the last of the members with one name. Either
+ * would let a member replace another. `parsed` is what it has made of `text`. */
+/* NOLINTNEXTLINE(misc-no-recursion): bounded by MAX_DEPTH */
+static bool names_are_distinct(struct slice text, struct json_object *parsed, struct arena *arena) {
+  bool is_array = text.data[0] == '[';
+  if (!is_array && text.data[0] != '{') return true;
+  if (!json_object_is_type(parsed, is_array ? json_type_array : json_type_object)) return false;
+  struct json_scan scan = json_scan_open(text);
+  struct slice name, value;
+  size_t count = 0;
+  if (is_array) {
+    while (json_scan_next_element(&scan, &value)) {
+      if (!names_are_distinct(value, json_object_array_get_idx(parsed, count++), arena))
+        return false;
+    }
+    return true;
+  }
+  for (; json_scan_next_member(&scan, &name, &value); count++) {
+    name = json_scan_string(name, arena);
+    struct json_object *member = json_object_object_get(parsed, arena_copy_text(arena, name));
+    if (memchr(name.data, 0, name.length) || !names_are_distinct(value, member, arena))
+      return false;
+  }
+  return count == (size_t)json_object_object_length(parsed);
+}
+
 struct json_object *jose_json_parse(struct slice text) {
-  size_t containers = 0;
+  size_t containers = 0, position;
   text = text_trim(text);
   for (size_t i = 0; i < text.length; i++) containers += text.data[i] == '{' || text.data[i] == '[';
-  if (containers == 0 || containers > MAX_CONTAINERS || !text_is_utf8(text)) return NULL;
+  if (containers == 0 || containers > MAX_CONTAINERS || !json_scan_is_valid(text, &position))
+    return NULL;
   struct json_tokener *tokener = json_tokener_new_ex(MAX_DEPTH);
   if (tokener == NULL) return NULL;
   json_tokener_set_flags(tokener, JSON_TOKENER_STRICT);
   struct json_object *object =
       json_tokener_parse_ex(tokener, (const char *)text.data, (int)text.length);
-  bool is_whole = json_tokener_get_parse_end(tokener) == text.length;
   json_tokener_free(tokener);
-  if (is_whole && json_object_is_type(object, json_type_object)) return object;
+  struct arena arena = {0};
+  bool is_valid = text.data[0] == '{' && names_are_distinct(text, object, &arena);
+  arena_release(&arena);
+  if (is_valid) return object;
   json_object_put(object);
   return NULL;
 }

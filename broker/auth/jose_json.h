@@ -7,8 +7,9 @@
 #include "base/slice.h"
 
 /* Returns NULL unless `text` is exactly one JSON object in UTF-8, with limited nesting and a
- * limited number of objects and arrays. The caller limits the length, and releases the result with
- * json_object_put(). */
+ * limited number of objects and arrays. The names of an object's members must be distinct and
+ * without NUL (RFC 7515 and RFC 7519, section 4). The caller limits the length, and releases the
+ * result with json_object_put(). */
 struct json_object *jose_json_parse(struct slice text) __attribute__((warn_unused_result));
 
 /* The bytes of a string, or a slice with NULL data for NULL and for any other type. */

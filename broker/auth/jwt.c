@@ -1,5 +1,6 @@
 #include "auth/jwt.h"
 
+#include <cjose/base64.h>
 #include <cjose/header.h>
 #include <cjose/jws.h>
 #include <math.h>
@@ -124,11 +125,27 @@ enum jwt_verdict jwt_check_claims(struct slice payload, const struct jwt_rules *
 
 /* ------------------------------------------------------------------ signature */
 
+/* cjose parses the header itself, but accepts duplicate names. */
+static bool is_header(struct slice encoded) {
+  cjose_err error;
+  uint8_t *text = NULL;
+  size_t length = 0;
+  if (!cjose_base64url_decode((const char *)encoded.data, encoded.length, &text, &length, &error)) {
+    return false;
+  }
+  struct json_object *header = jose_json_parse(slice_of(text, length));
+  bool is_valid = header != NULL;
+  json_object_put(header);
+  free(text);
+  return is_valid;
+}
+
 /* Three non-empty parts in base64url without padding (RFC 7515, section 7.1). */
 static bool is_compact(struct slice token) {
   struct slice header, payload;
   return text_take_item(&token, '.', &header) && text_take_item(&token, '.', &payload) &&
-         jose_is_base64url(header) && jose_is_base64url(payload) && jose_is_base64url(token);
+         jose_is_base64url(header) && jose_is_base64url(payload) && jose_is_base64url(token) &&
+         is_header(header);
 }
 
 /* Only the key set supplies keys: the header parameters "jwk", "jku", "x5c" and "x5u" are ignored.

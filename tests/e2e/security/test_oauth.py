@@ -156,6 +156,21 @@ def test_a_subject_cannot_pose_as_a_reserved_principal(broker):
         assert "subject" in verdict(broker, P256.token(sub=subject)), subject
 
 
+def test_a_member_name_with_a_nul_or_a_duplicate_invalidates_a_token(broker):
+    def signed(more_header="", more_claims=""):
+        header = '{"alg": "ES256", "kid": "p256"%s}' % more_header
+        claims = json.dumps({"iss": ISSUER, "aud": AUDIENCE, "exp": time.time() + 3600, "sub": "guest"})
+        text = ".".join(base64url(part.encode()) for part in (header, claims[:-1] + more_claims + "}"))
+        return f"{text}.{base64url(P256.sign('ES256', text.encode()))}"
+
+    assert verdict(broker, signed(', "x": 1', r', "x": [{"sub": "\u0000"}, {"sub": null}]')) == "accepted"
+    names = r"sub\u0000x", r"other\u0000", "sub", r"\u0073ub"
+    tokens = [signed(more_claims=f', "{name}": "root"') for name in names]
+    tokens += [signed(more_claims=', "x": [{"a": {}, "a": 1}]'), signed(', "kid": "p256"'), signed(r', "x\u0000": 1')]
+    for token in *tokens, P256.token(sub="root\ud800"):
+        assert "not a signed JWT" in verdict(broker, token)
+
+
 def test_a_malformed_message_or_a_rejected_token_does_not_authenticate(broker):
     token = P256.token()
     for message in ("", f"n,,\1auth=Bearer {token}\1", f"p=tls,,\1auth=Bearer {token}\1\1", "n,,\1auth=Basic x\1\1"):
