@@ -592,6 +592,7 @@ void broker_reload(struct broker_process *broker) {
   front_ends_set_config(&broker->front_ends, config);
   housekeeping_set_config(broker->housekeeping, config);
   endpoints_reload(&broker->endpoints, config);
+  listener_close_revoked(broker->listener);
   status_reload_tls(broker->status);
   users_set_configured(broker->parts.users, &config->sasl_users);
   users_read_table(broker->parts.users);

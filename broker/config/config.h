@@ -161,6 +161,7 @@ struct config {
   char *tls_cert_path;
   char *tls_key_path;
   char *tls_ca_path; /* "" = client certificates are not checked */
+  char *tls_crl_path;
   bool require_client_cert;
   char *tls_ciphers;
   char *tls13_ciphers;

@@ -87,6 +87,18 @@ static bool check_tls(struct config *config, char **error) {
   return true;
 }
 
+static bool check_crl(const struct config *config, char **error) {
+  if (!*config->tls_crl_path) return true;
+  for (unsigned i = 0; i < config->listeners.count; i++) {
+    if (config->listeners.items[i].client_certificates != CONFIG_CERTIFICATES_NONE) {
+      return check_file(config, "tls_crl_path", config->tls_crl_path, true, error);
+    }
+  }
+  *error = memory_format("%s: tls_crl_path needs a listener that verifies client certificates",
+                         config_origin_of(config, "tls_crl_path"));
+  return false;
+}
+
 /* An empty list is valid, because users can also be defined in the database. */
 static bool check_users(const struct config *config, char **error) {
   const struct config_users *users = &config->sasl_users;
@@ -181,6 +193,6 @@ static bool check_oauth(const struct config *config, char **error) {
 bool config_check(struct config *config, char **error) {
   return check_database(config, "database", config->database, error) &&
          check_database(config, "standby_database", config->standby_database, error) &&
-         check_tls(config, error) && check_users(config, error) && check_oauth(config, error) &&
-         check_console(config, error) && check_http(config, error);
+         check_tls(config, error) && check_crl(config, error) && check_users(config, error) &&
+         check_oauth(config, error) && check_console(config, error) && check_http(config, error);
 }

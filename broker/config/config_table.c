@@ -115,6 +115,9 @@ const struct config_setting config_settings[] = {
         "PEM file with the server's private key."),
     ROW(NULL, tls_ca_path, CONFIG_TEXT, CONFIG_RELOADABLE, "",
         "PEM file with the CA certificates used to verify client certificates."),
+    ROW(NULL, tls_crl_path, CONFIG_TEXT, CONFIG_RELOADABLE, "",
+        "PEM file with certificate revocation lists (CRLs), for all listeners that verify client "
+        "certificates. It needs a current list from every CA in a client's chain."),
     BOOLEAN(NULL, require_client_cert, "false",
             "Reject clients that present no certificate (mutual TLS)."),
     ROW(NULL, tls_ciphers, CONFIG_TEXT, CONFIG_RELOADABLE, "",

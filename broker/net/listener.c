@@ -440,6 +440,19 @@ unsigned listener_connection_count(const struct listener *listener) {
   return listener->connection_count;
 }
 
+void listener_close_revoked(struct listener *listener) {
+  struct connection *connection, *next;
+  DL_FOREACH_SAFE2(listener->connections, connection, next, list_next) {
+    if (connection_is_closed(connection) || connection->ops == &transport_plain ||
+        transport_tls_reverify(connection->endpoint->tls, connection->transport_state)) {
+      continue;
+    }
+    report_event(REPORT_INFO, "closing a connection", "peer", connection->peer, "reason",
+                 "the client certificate is revoked", NULL);
+    connection_close(connection, "the client certificate is revoked");
+  }
+}
+
 void listener_stop(struct listener *listener) {
   listener->is_stopped = true;
   for (struct endpoint *endpoint = listener->endpoints; endpoint; endpoint = endpoint->next) {

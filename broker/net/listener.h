@@ -61,6 +61,9 @@ unsigned listener_capacity(const struct listener *listener);
 
 unsigned listener_connection_count(const struct listener *listener);
 
+/* After the TLS files were reloaded, closes the connections whose certificate is revoked. */
+void listener_close_revoked(struct listener *listener);
+
 /* Stops accepting. Open connections are unaffected. */
 void listener_stop(struct listener *listener);
 

@@ -60,6 +60,28 @@ static bool use_key(SSL_CTX *context, const char *path, char **reason) {
   return fail(reason, "private key", path, mismatch ? "key does not match the certificate" : NULL);
 }
 
+/* Every certificate in a client's chain then needs a current list from its issuer. OpenSSL's own
+ * loader is not used, because it would trust any certificate in the file. */
+static bool use_revocation_lists(SSL_CTX *context, const char *path, char **reason) {
+  if (!path || !*path) return true;
+  X509_STORE *store = SSL_CTX_get_cert_store(context);
+  BIO *file = BIO_new_file(path, "r");
+  if (!file) return fail(reason, "CRL", path, NULL);
+  unsigned count = 0;
+  for (X509_CRL *list; (list = PEM_read_bio_X509_CRL(file, NULL, NULL, NULL)) != NULL; count++) {
+    int added = X509_STORE_add_crl(store, list);
+    X509_CRL_free(list);
+    if (added != 1) break;
+  }
+  BIO_free(file);
+  bool is_at_end = ERR_GET_REASON(ERR_peek_last_error()) == PEM_R_NO_START_LINE;
+  if (!is_at_end) return fail(reason, "CRL", path, NULL);
+  if (count == 0) return fail(reason, "CRL", path, "no PEM revocation list in it");
+  ERR_clear_error();
+  X509_STORE_set_flags(store, X509_V_FLAG_CRL_CHECK | X509_V_FLAG_CRL_CHECK_ALL);
+  return true;
+}
+
 /* Also advertises the CA names, so that a client with several certificates can choose the right
  * one. */
 static bool use_client_ca(SSL_CTX *context, const struct tls_files *files, char **reason) {
@@ -77,7 +99,7 @@ static bool use_client_ca(SSL_CTX *context, const struct tls_files *files, char 
   int mode = SSL_VERIFY_PEER;
   if (files->requires_client_certificate) mode |= SSL_VERIFY_FAIL_IF_NO_PEER_CERT;
   SSL_CTX_set_verify(context, mode, transport_tls_on_verify);
-  return true;
+  return use_revocation_lists(context, files->client_crl, reason);
 }
 
 static int64_t expiry_of(SSL_CTX *context) {

@@ -17,6 +17,7 @@ struct tls_files {
   const char *certificate; /* PEM: the certificate, followed by its chain */
   const char *key;         /* PEM, without a passphrase */
   const char *client_ca;   /* PEM; "" or NULL: do not request client certificates */
+  const char *client_crl;  /* PEM revocation lists for `client_ca`; "" or NULL: none */
   bool requires_client_certificate;
   const char *ciphers;       /* for TLS 1.2, as in openssl-ciphers(1); "" or NULL: the default */
   const char *tls13_ciphers; /* colon-separated cipher suites; "" or NULL: OpenSSL's default */

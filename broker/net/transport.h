@@ -27,7 +27,7 @@ struct transport_ops {
   /* True if the next read performs handshake cryptography, which takes about a millisecond. */
   bool (*is_handshaking)(const void *state);
 
-  /* Copies the common name of the peer's verified certificate, or "" if there is none. */
+  /* Copies the common name of the peer's verified certificate in UTF-8, or "" if there is none. */
   void (*certificate_name)(const void *state, char *name, size_t size);
 
   /* Tells the peer that no more bytes follow. */
@@ -46,6 +46,11 @@ struct tls_server;
  * owns the socket. */
 const struct transport_ops *transport_tls_accept(struct tls_server *server, int fd,
                                                  const char *peer, void **state)
+    __attribute__((warn_unused_result));
+
+/* Applies the server's reloaded revocation lists to a connection that transport_tls_accept() has
+ * created. False if they revoke the peer's certificate or one of its issuers. */
+bool transport_tls_reverify(const struct tls_server *server, void *state)
     __attribute__((warn_unused_result));
 
 #endif

@@ -65,16 +65,34 @@ static const char *hint_of(unsigned long error) {
   }
 }
 
+/* Copies the subject's common name in UTF-8. The result is "" if the subject has none or several,
+ * or if the name is too long, contains NUL or is invalid in its ASN.1 string type. */
+static void copy_common_name(const X509 *certificate, char *name, size_t size) {
+  const X509_NAME *subject = X509_get_subject_name(certificate);
+  int index = X509_NAME_get_index_by_NID(subject, NID_commonName, -1);
+  *name = '\0';
+  if (index < 0 || X509_NAME_get_index_by_NID(subject, NID_commonName, index) >= 0) return;
+  const ASN1_STRING *value = X509_NAME_ENTRY_get_data(X509_NAME_get_entry(subject, index));
+  unsigned char *text = NULL;
+  int length = ASN1_STRING_to_UTF8(&text, value);
+  /* OpenSSL reads the types that allow only ASCII as Latin-1. */
+  bool must_be_ascii =
+      !(ASN1_tag2bit(ASN1_STRING_type(value)) &
+        (B_ASN1_UTF8STRING | B_ASN1_BMPSTRING | B_ASN1_UNIVERSALSTRING | B_ASN1_T61STRING));
+  if (length > 0 && (size_t)length < size && !memchr(text, 0, (size_t)length) &&
+      (!must_be_ascii || length == ASN1_STRING_length(value))) {
+    snprintf(name, size, "%.*s", length, (const char *)text);
+  }
+  OPENSSL_free(text);
+}
+
 int transport_tls_on_verify(int is_valid, X509_STORE_CTX *verification) {
   if (is_valid) return is_valid;
   const SSL *ssl = X509_STORE_CTX_get_ex_data(verification, SSL_get_ex_data_X509_STORE_CTX_idx());
   struct tls_state *tls = SSL_get_app_data(ssl);
   const X509 *certificate = X509_STORE_CTX_get0_cert(verification);
-  char name[65] = "";
-  if (certificate) {
-    X509_NAME_get_text_by_NID(X509_get_subject_name(certificate), NID_commonName, name,
-                              sizeof name);
-  }
+  char name[129] = "";
+  if (certificate) copy_common_name(certificate, name, sizeof name);
   free(tls->rejected_client);
   tls->rejected_client = memory_copy_text(name);
   return is_valid;
@@ -292,17 +310,13 @@ static void send_close_notify(struct tls_state *tls) {
   ERR_clear_error();
 }
 
-/* A name that is too long or contains a NUL byte is treated as absent. */
 static void tls_certificate_name(const void *state, char *name, size_t size) {
   const struct tls_state *tls = state;
   const X509 *certificate = SSL_get0_peer_certificate(tls->ssl);
-  int length = -1;
   *name = '\0';
   if (certificate && SSL_get_verify_result(tls->ssl) == X509_V_OK) {
-    length = X509_NAME_get_text_by_NID(X509_get_subject_name(certificate), NID_commonName, name,
-                                       (int)size);
+    copy_common_name(certificate, name, size);
   }
-  if (length < 0 || (size_t)length != strlen(name) || (size_t)length + 1 >= size) *name = '\0';
 }
 
 static void tls_finish_output(int fd, void *state) {
@@ -384,4 +398,27 @@ const struct transport_ops *transport_tls_accept(struct tls_server *server, int 
   SSL_set_accept_state(tls->ssl);
   *state = tls;
   return &transport_tls;
+}
+
+/* Compares only the issuer and the serial number. Verifying the signatures for every open
+ * connection would stall the event loop. */
+static bool is_revoked(const X509_STORE *store, X509 *certificate) {
+  const STACK_OF(X509_OBJECT) *objects = X509_STORE_get0_objects(store);
+  for (int i = 0; i < sk_X509_OBJECT_num(objects); i++) {
+    X509_CRL *list = X509_OBJECT_get0_X509_CRL(sk_X509_OBJECT_value(objects, i));
+    if (list && X509_CRL_get0_by_cert(list, NULL, certificate) == 1) return true;
+  }
+  return false;
+}
+
+bool transport_tls_reverify(const struct tls_server *server, void *state) {
+  const struct tls_state *tls = state;
+  X509_STORE *store = SSL_CTX_get_cert_store(server->context);
+  const STACK_OF(X509) *chain = SSL_get0_verified_chain(tls->ssl);
+  for (int i = 0; i < sk_X509_num(chain); i++) {
+    if (is_revoked(store, sk_X509_value(chain, i))) return false;
+  }
+  /* A client could otherwise delay its certificate until after the reload. */
+  if (!tls->is_secure) (void)SSL_set1_verify_cert_store(tls->ssl, store);
+  return true;
 }

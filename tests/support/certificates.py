@@ -1,6 +1,7 @@
 """Creates test certificates with the openssl command."""
 
 import pathlib
+import ssl
 import subprocess
 
 
@@ -8,6 +9,12 @@ def _openssl(*arguments, text=None):
     done = subprocess.run(["openssl", *map(str, arguments)], input=text, capture_output=True, text=True, timeout=180)
     if done.returncode:
         raise RuntimeError(f"openssl {arguments[0]}: {done.stderr}")
+
+
+def _der(tag, content):
+    """Encodes a DER value of less than 128 bytes, or of 256 bytes to 64 KiB."""
+    length = bytes([len(content)]) if len(content) < 128 else b"\x82" + len(content).to_bytes(2, "big")
+    return bytes([tag]) + length + content
 
 
 KEYS = {"ecdsa": ["-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256"], "rsa": ["-newkey", "rsa:2048"]}
@@ -60,3 +67,25 @@ class CertificateAuthority:
             extensions,
         )
         return certificate, key
+
+    def issue_encoded(self, tag, name):
+        """Issues a certificate whose common name has this ASN.1 tag and exactly these bytes."""
+        certificate, key = self.issue("x" * len(name), into=f"{tag}-{name.hex()}")
+        body = ssl.PEM_cert_to_DER_cert(certificate.read_text())[4:]
+        end = 4 + int.from_bytes(body[2:4], "big")
+        signed, algorithm = body[:end].replace(_der(12, b"x" * len(name)), _der(tag, name)), body[end : end + 12]
+        command = ["openssl", "dgst", "-sha256", "-sign", self.key]
+        signature = subprocess.run(command, input=signed, capture_output=True, check=True).stdout
+        certificate.write_text(ssl.DER_cert_to_PEM_cert(_der(48, signed + algorithm + _der(3, b"\0" + signature))))
+        return certificate, key
+
+    def revocation_list(self, *certificates, period=("-crldays", 60)):
+        """Returns a CRL in PEM that revokes these certificates."""
+        index, config, result = (self.directory / f"{self.name}.{end}" for end in ("index", "cnf", "crl"))
+        index.write_text("")
+        config.write_text(f"[ca]\ndefault_ca = own\n[own]\ndatabase = {index}\ndefault_md = sha256\n")
+        command = "ca", "-config", config, "-cert", self.certificate, "-keyfile", self.key
+        for certificate in certificates:
+            _openssl(*command, "-revoke", certificate)
+        _openssl(*command, "-gencrl", *period, "-out", result)
+        return result.read_text()

@@ -215,13 +215,13 @@ def decode_records(response, has_headers):
 
 
 class Client:
-    def __init__(self, address, timeout=TIMEOUT, ca_certificate=None):
+    def __init__(self, address, timeout=TIMEOUT, ca_certificate=None, tls=None):
         host, _, port = address.rpartition(":")
         self.socket = socket.create_connection((host, int(port)), timeout)
         if ca_certificate:
-            self.socket = ssl.create_default_context(cafile=ca_certificate).wrap_socket(
-                self.socket, server_hostname=host
-            )
+            tls = ssl.create_default_context(cafile=ca_certificate)
+        if tls:
+            self.socket = tls.wrap_socket(self.socket, server_hostname=host)
         self.last, self.sent, self.responses, self.pushes = 0, {}, {}, []
         self.socket.sendall(b"SRWV\x01")
         assert self.frame()[3:] == (1, 0, b"\1\1\1\0\0")
