@@ -7,6 +7,7 @@
 #include <string.h>
 
 #include "admin/metrics_subscriptions.h"
+#include "admin/telemetry.h"
 #include "auth/acls.h"
 #include "auth/audit.h"
 #include "auth/broker_limits.h"
@@ -352,6 +353,7 @@ static void open_control(struct broker_process *broker) {
   quotas_read(broker->parts.quotas);
   broker->parts.metrics_subscriptions =
       metrics_subscriptions_open(broker->parts.loop, broker->parts.control);
+  broker->parts.telemetry = telemetry_open();
   broker_limits_store(&broker->limits, broker->parts.loop, broker->parts.control, config,
                       broker->parts.broker_id);
   broker->epoch_cache = (struct table_cache){.loop = broker->parts.loop,
@@ -681,6 +683,7 @@ void broker_close(struct broker_process *broker) {
   users_close(broker->parts.users);
   acls_close(broker->parts.acls);
   quotas_close(broker->parts.quotas);
+  telemetry_close(broker->parts.telemetry);
   metrics_subscriptions_close(broker->parts.metrics_subscriptions);
   configured_groups_free(broker->configured_groups);
   group_topics_free(broker->parts.group_topics);

@@ -38,6 +38,7 @@ struct quotas;
 struct request;
 struct stats;
 struct tail_cache;
+struct telemetry;
 struct topics;
 struct users;
 struct wake;
@@ -68,6 +69,7 @@ struct services {
   struct standbys *standbys; /* NULL unless read_from_standbys is set */
   struct stats *stats;
   struct tail_cache *cache;
+  struct telemetry *telemetry;
   struct topics *topics;
   struct users *users;
   struct wake *wake;

@@ -6,6 +6,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+#include "admin/telemetry.h"
 #include "kafka_messages.h"
 #include "protocol/kafka/failed_batches.h"
 #include "protocol/kafka/wire/error.h"
@@ -53,8 +54,7 @@ struct kafka_client {
   int64_t outage_since_us;                      /* monotonic, or 0; see api_metadata.c */
   struct kafka_login *login;                    /* see api_sasl.c */
   char software_name[48], software_version[48]; /* from ApiVersions; cut off if longer */
-  int64_t last_push_us;                         /* monotonic; see api_telemetry.c */
-  bool has_terminated;                          /* likewise */
+  struct telemetry_pace telemetry;
 };
 
 /* A request in progress. */

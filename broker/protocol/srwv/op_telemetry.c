@@ -13,12 +13,22 @@
 /* None, gzip, snappy, lz4 and zstd. */
 static const uint8_t compressions[] = {0, 1, 2, 3, 4};
 
-/* ------------------------------------------------------------------ GetTelemetrySubscriptions */
-
 struct telemetry_lookup {
   struct topic_load load;
   struct srwv_call *call;
 };
+
+static void find_topic(struct srwv_call *call,
+                       void (*on_done)(struct topic_load *load, enum control_status status,
+                                       struct topic *topic, const char *reason)) {
+  struct telemetry_lookup *lookup = arena_allocate_zeroed(&call->request.arena, sizeof *lookup);
+  lookup->call = call;
+  lookup->load.on_done = on_done;
+  lookup->load.deadline_us = call->request.deadline_us;
+  topics_load(call->request.front_end->services.topics, &lookup->load, TELEMETRY_TOPIC);
+}
+
+/* ------------------------------------------------------------------ GetTelemetrySubscriptions */
 
 static void subscriptions_fail(struct srwv_call *call, enum srwv_error error) {
   struct srwv_get_telemetry_subscriptions_response *response = call->response;
@@ -60,11 +70,7 @@ void srwv_handle_get_telemetry_subscriptions(struct srwv_call *call) {
     subscriptions_fail(call, SRWV_UNKNOWN_ERROR);
     return;
   }
-  struct telemetry_lookup *lookup = arena_allocate_zeroed(&call->request.arena, sizeof *lookup);
-  lookup->call = call;
-  lookup->load.on_done = subscriptions_on_topic;
-  lookup->load.deadline_us = call->request.deadline_us;
-  topics_load(call->request.front_end->services.topics, &lookup->load, TELEMETRY_TOPIC);
+  find_topic(call, subscriptions_on_topic);
 }
 
 /* ------------------------------------------------------------------ PushTelemetry */
@@ -78,31 +84,36 @@ static void push_respond(struct srwv_call *call, enum srwv_error error) {
   srwv_respond(call);
 }
 
-static void push_on_stored(struct request *request, enum telemetry_outcome outcome) {
+static void push_on_done(struct request *request, enum telemetry_outcome outcome) {
   struct srwv_call *call = srwv_call_of(request);
-  if (outcome == TELEMETRY_UNAVAILABLE) {
-    push_respond(call, srwv_unavailable_error(call));
-  } else {
-    push_respond(call, outcome == TELEMETRY_DONE ? SRWV_NONE : SRWV_INVALID_REQUEST);
-  }
+  push_respond(call, outcome == TELEMETRY_DONE          ? SRWV_NONE
+                     : outcome == TELEMETRY_TOO_LARGE   ? SRWV_MESSAGE_TOO_LARGE
+                     : outcome == TELEMETRY_UNAVAILABLE ? srwv_unavailable_error(call)
+                                                        : SRWV_INVALID_REQUEST);
 }
 
-void srwv_handle_push_telemetry(struct srwv_call *call) {
+static void push_on_topic(struct topic_load *load, enum control_status status, struct topic *topic,
+                          const char *reason) {
+  struct srwv_call *call = container_of(load, struct telemetry_lookup, load)->call;
   const struct srwv_push_telemetry_request *request = call->body;
-  if (request->metrics.length > TELEMETRY_MAX_BYTES) {
-    push_respond(call, SRWV_MESSAGE_TOO_LARGE);
-    return;
-  }
-  if (request->compression_type < 0 || (size_t)request->compression_type >= sizeof compressions) {
-    push_respond(call, SRWV_INVALID_REQUEST);
+  (void)reason;
+  if (status != CONTROL_OK || call->request.client == NULL) {
+    push_respond(call, srwv_unavailable_error(call));
     return;
   }
   struct telemetry_push *push = arena_allocate(&call->request.arena, sizeof *push);
   *push = (struct telemetry_push){.instance_id = request->client_instance_id,
                                   .subscription_id = request->subscription_id,
-                                  .compression = (enum compression)request->compression_type,
+                                  .compression = request->compression_type,
                                   .is_terminating = request->terminating,
                                   .metrics = request->metrics,
-                                  .on_done = push_on_stored};
-  telemetry_store(&call->request, push);
+                                  .interval_ms = topic ? PUSH_INTERVAL_MS : 0,
+                                  .is_requested = topic != NULL,
+                                  .keeps_compression = true,
+                                  .on_done = push_on_done};
+  telemetry_push(&call->request, push, &srwv_client_of(call)->telemetry);
+}
+
+void srwv_handle_push_telemetry(struct srwv_call *call) {
+  find_topic(call, push_on_topic);
 }

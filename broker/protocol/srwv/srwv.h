@@ -6,6 +6,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+#include "admin/telemetry.h"
 #include "protocol/srwv/wire/error.h"
 #include "protocol/srwv/wire/frame.h"
 #include "server/client.h"
@@ -64,6 +65,7 @@ struct srwv_client {
   bool polls_in_turn;                      /* see op_fetch.c */
   struct srwv_subscription *subscriptions; /* see op_subscribe.c */
   struct srwv_watch *watches;              /* see op_kv_watch.c */
+  struct telemetry_pace telemetry;
 };
 
 /* A request in progress. */

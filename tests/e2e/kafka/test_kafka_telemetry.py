@@ -7,6 +7,7 @@ import pytest
 
 import java_programs
 import kafka_wire
+import srwv_wire
 from harness import sql, wait_until
 
 CLIENT_METRICS, DELETE, APPEND = 16, 1, 2
@@ -34,12 +35,15 @@ def alter(client, name, configs, operation=0):
     return client.call("incremental_alter_configs", 1, resources=[resource])["responses"][0]["error_code"]
 
 
-def subscription(client):
-    return client.call("get_telemetry_subscriptions", 0, client_instance_id=INSTANCE)
+def subscription(client, instance=INSTANCE):
+    return client.call("get_telemetry_subscriptions", 0, client_instance_id=instance)
 
 
-def push(client, metrics=OTLP, **fields):
-    fields = {"client_instance_id": INSTANCE, "subscription_id": subscription(client)["subscription_id"]} | fields
+def push(client, metrics=OTLP, instance=INSTANCE, **fields):
+    fields = {
+        "client_instance_id": instance,
+        "subscription_id": subscription(client, instance)["subscription_id"],
+    } | fields
     return client.call("push_telemetry", 0, metrics=metrics.hex(), **fields)["error_code"]
 
 
@@ -79,6 +83,18 @@ def test_pushes_are_validated_limited_and_stored(connect):
     assert [push(client, gzip.compress(OTLP), compression_type=1), push(client)] == [0, THROTTLED]
     assert [push(client, terminating=True), push(client, terminating=True)] == [0, INVALID_REQUEST]
     assert stored(connect.broker) == [OTLP.hex()] * 2
+
+
+def test_reconnecting_and_new_instance_ids_are_no_way_to_write_without_limit(connect):
+    client = connect()
+    assert alter(client, "all", {"metrics": "*", "interval.ms": "3600000"}) == 0
+    assert [push(client), push(client, instance="08" * 16), push(connect())] == [0, THROTTLED, THROTTLED]
+    assert [push(connect(), terminating=True), push(connect(), terminating=True)] == [0, THROTTLED]
+    assert [push(connect(), instance=f"{number + 1:032x}") for number in range(101)] == [0] * 99 + [THROTTLED] * 2
+    for instance in INSTANCE, "09" * 16:
+        with srwv_wire.Client(connect.broker.listen) as other:
+            assert other.error_code("push_telemetry", client_instance_id=instance, metrics=OTLP) == 2
+    assert sql(connect.broker.dsn, "SELECT count(*) FROM pgcursus.records") == [["101"]]
 
 
 def test_a_subscription_reaches_other_brokers(connect, start_broker, database):

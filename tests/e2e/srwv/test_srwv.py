@@ -1,5 +1,6 @@
 """SRWV, Surgewave's native protocol, on two brokers and together with the other protocols."""
 
+import gzip
 import json
 import struct
 
@@ -348,7 +349,8 @@ def test_compaction_and_integrity_checks_run_on_request(start_broker, database):
 
 def test_client_telemetry_is_stored_as_records(first, second):
     """Telemetry is collected only if the topic _client_telemetry exists."""
-    name, push = "_client_telemetry", {"compression_type": 4, "metrics": b"otlp", "terminating": True}
+    otlp = gzip.compress(b"\x0a\x07\x12\x05\x12\x03\x0a\x01m")
+    name, push = "_client_telemetry", {"compression_type": 1, "metrics": otlp}
     subscription = first.call("get_telemetry_subscriptions", client_instance_id="00" * 16)
     own = subscription["client_instance_id"]
     assert own != "00" * 16 and (subscription["subscription_id"], subscription["requested_metrics"]) == (0, [])
@@ -356,15 +358,15 @@ def test_client_telemetry_is_stored_as_records(first, second):
     first.call("create_topic", name=name, partitions=1)
     subscription = second.call("get_telemetry_subscriptions", client_instance_id=own)
     assert (subscription["client_instance_id"], subscription["requested_metrics"]) == (own, [""])
-    second.call("push_telemetry", client_instance_id=own, subscription_id=subscription["subscription_id"], **push)
-    assert (
-        second.error_code("push_telemetry", client_instance_id=own, **{**push, "metrics": bytes(1 << 20) + b"x"}) == 9
-    )
+    push |= {"client_instance_id": own, "subscription_id": subscription["subscription_id"]}
+    assert first.error_code("push_telemetry", **push | {"metrics": bytes(1 << 20) + b"x"}) == 9
+    assert first.error_code("push_telemetry", **push | {"metrics": gzip.compress(b"not OTLP")}) == 2
+    assert [second.error_code("push_telemetry", terminating=True, **push) for _ in range(2)] == [0, 2]
     [record] = first.fetch(name)["records"]
     assert (record["key"].hex(), record["value"], record["headers"]) == (
         own,
-        b"otlp",
-        [("subscription", b"%d" % subscription["subscription_id"]), ("compression", b"4"), ("terminating", b"1")],
+        otlp,
+        [("subscription", b"%d" % subscription["subscription_id"]), ("compression", b"1"), ("terminating", b"1")],
     )
     first.call("delete_topic", name=name)
 
