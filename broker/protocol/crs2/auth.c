@@ -18,7 +18,7 @@
 /* A pattern has at most 256 UTF-8 characters. */
 #define MAX_PATTERN_BYTES 1024
 
-static void auth_fail_topic(struct call *call, struct slice topic, struct slice group) {
+void auth_fail_topic(struct call *call, struct slice topic, struct slice group) {
   bool writes = operations[call->request.operation].on[ON_TOPIC].policy == POLICY_WRITE;
   const struct error_field fields[] = {FIELD_TEXT("operation", writes ? "write" : "read"),
                                        FIELD_SLICE("topic", topic), FIELD_SLICE("group", group)};
@@ -121,10 +121,9 @@ struct listed_topics auth_match_topics(struct call *call, const struct control_r
                                        struct slice pattern) {
   struct listed_topics topics =
       topic_definitions_listed(&call->request, result, field_matches_pattern, pattern);
-  if (!users_must_log_in(call->request.front_end->services.users)) return topics;
   unsigned kept = 0;
   for (unsigned i = 0; i < topics.count; i++) {
-    if (access_allows_topic(&call->request, topics.items[i])) {
+    if (access_allows(&call->request, ON_TOPIC, slice_text(topics.items[i]->name))) {
       topics.items[kept++] = topics.items[i];
     } else {
       topic_release(topics.items[i]);

@@ -17,10 +17,13 @@ void auth_check(struct call *call, void (*proceed)(struct call *call));
 void auth_login(struct call *call, struct slice principal, struct slice token,
                 void (*proceed)(struct call *call));
 
-/* Returns the topics in the result of topic_admin_list() that match a pattern. If authentication is
- * required, it omits those that the client may not use, because an error would reveal their names
- * one character at a time. */
+/* Returns the topics in the result of topic_admin_list() that match a pattern. It omits those that
+ * ACLs hide from the client, because an error would reveal their names one character at a time. The
+ * caller checks their policies. */
 struct listed_topics auth_match_topics(struct call *call, const struct control_result *result,
                                        struct slice pattern) __attribute__((warn_unused_result));
+
+/* Fails a call with NOT_AUTHORIZED_FOR_TOPIC. `group` may be empty. */
+void auth_fail_topic(struct call *call, struct slice topic, struct slice group);
 
 #endif

@@ -2,6 +2,7 @@
  * (docs/reference/crs2.md#groups-and-offsets). Group state is in PostgreSQL; the broker caches only
  * the generation, for heartbeats. */
 #include "admin/topic_admin.h"
+#include "auth/users.h"
 #include "config/config.h"
 #include "group/assigned_group.h"
 #include "group/heartbeats.h"
@@ -10,6 +11,7 @@
 #include "protocol/crs2/commands.h"
 #include "protocol/crs2/crs2.h"
 #include "protocol/crs2/handlers.h"
+#include "server/access.h"
 
 #define ID_SUFFIX_LENGTH 5u /* appended to the member name on joining */
 #define MAX_ID_LENGTH 249u
@@ -61,11 +63,18 @@ static void register_pattern(struct call *call, const struct control_result *res
   struct arena *arena = &call->request.arena;
   struct listed_topics topics = auth_match_topics(call, result, given->pattern);
   struct name_list names = name_list_create(arena, (int32_t)topics.count);
-  for (unsigned i = 0; i < topics.count; i++) {
+  bool is_denied = false;
+  for (unsigned i = 0; i < topics.count && !is_denied; i++) {
+    is_denied = users_must_log_in(call->request.front_end->services.users) &&
+                !access_allows_topic(&call->request, topics.items[i]);
     names.items[names.count++] =
         slice_text(arena_copy_text(arena, slice_text(topics.items[i]->name)));
   }
   listed_topics_release(topics);
+  if (is_denied) {
+    auth_fail_topic(call, given->pattern, slice_of(NULL, 0));
+    return;
+  }
   assigned_group_register(&call->request, given->group, "pattern", given->pattern, &names,
                           call_then(call, respond_register));
 }

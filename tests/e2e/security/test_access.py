@@ -177,13 +177,11 @@ def test_a_pattern_does_not_expose_unreadable_topics(as_user, new_name):
     for topic in ("a", "b"):
         boss.call("CREATE", topic=f"{stem}.{topic}", partitions=1)
     boss.call("CREATE", topic=f"{stem}.secret", partitions=1, **POLICY)
-    consume = dict(partition=0, offset=0, member="m")
-    for pattern in f"{stem}.s*", f"{stem}.z*":  # one matches only the hidden topic, and one nothing
-        reason = f"the pattern {pattern} matches no topic"
-        rejected(spy, "REGISTER_GROUP", dict(group=new_name(), pattern=pattern), "invalid_subscription", reason=reason)
-        rejected(spy, "CONSUME", consume | dict(topic=pattern), "topic_not_found", topic=pattern)
-    ledger.publish(f"{stem}.secret", "hidden")
-    assert (len(spy.consume(f"{stem}.*").records), len(ledger.consume(f"{stem}.*").records)) == (0, 1)
+    every = dict(operation="read", topic=f"{stem}.*")
+    rejected(spy, "REGISTER_GROUP", dict(group=new_name(), pattern=f"{stem}.*"), "NOT_AUTHORIZED_FOR_TOPIC", **every)
+    rejected(
+        spy, "CONSUME", dict(topic=f"{stem}.*", partition=0, offset=0, member="m"), "NOT_AUTHORIZED_FOR_TOPIC", **every
+    )
     rejected(
         spy,
         "REGISTER_GROUP",
@@ -199,7 +197,7 @@ def test_a_pattern_does_not_expose_unreadable_topics(as_user, new_name):
         "invalid_subscription",
         reason="the number of topics exceeds max_topics",
     )
-    assert spy.call("REGISTER_GROUP", group=new_name(), pattern=f"{stem}.*").ok_fields["topics"] == f"{stem}.a,{stem}.b"
+    assert spy.call("REGISTER_GROUP", group=new_name(), pattern=f"{stem}.?").ok_fields["topics"] == f"{stem}.a,{stem}.b"
 
 
 # Commands that name no topic, or that administer it, are not subject to a topic policy.

@@ -96,12 +96,14 @@ def test_consuming_without_a_group_needs_read_on_the_default_group(crs2, grant, 
         crs2("app").call("CONSUME", topic=topic, partition=0, offset=0, member="m", **group)
 
 
-def test_a_standalone_pattern_reads_no_topic_that_acls_hide(crs2, grant, topic):
+def test_a_pattern_reads_and_reveals_no_topic_that_acls_hide(crs2, grant, topic):
     crs2("root").publish(topic, "secret")
     grant("other", "read", "topic", topic)
-    for name in "app", "worker":
-        with pytest.raises(BrokerError, match="NOT_AUTHORIZED|topic_not_found"):
+    for name, error in ("app", "NOT_AUTHORIZED"), ("worker", "topic_not_found"):
+        with pytest.raises(BrokerError, match=error):
             crs2(name).call("CONSUME", topic=topic + "*", partition=0, offset=0, member="m", standalone="true")
+    with pytest.raises(BrokerError, match="matches no topic"):
+        crs2("worker").call("REGISTER_GROUP", group=topic, pattern=topic + "*")
 
 
 @pytest.mark.parametrize("name", ["app", "worker"])
