@@ -21,6 +21,25 @@ WITH wanted (role, privilege, kind, names) AS (VALUES
 
 ('pgcursus_broker', 'SELECT', 'TABLE', 'pgcursus_internal.schema_migrations, pgcursus_internal.schema_files'),
 
+-- The public functions run as their caller, and pass its ticket to these; see verified_caller().
+('pgcursus_reader', 'SELECT', 'TABLE', 'pgcursus_internal.caller_tickets'),
+('pgcursus_writer', 'SELECT', 'TABLE', 'pgcursus_internal.caller_tickets'),
+('pgcursus_reader', 'EXECUTE', 'FUNCTION', '
+  pgcursus_internal.caller_ticket, pgcursus_internal.ticket_for, pgcursus_internal.read_as,
+  pgcursus_internal.offset_at_as, pgcursus_internal.listen_as, pgcursus_internal.records_as,
+  pgcursus_internal.read_stream_as, pgcursus_internal.decode_payload_as, pgcursus_internal.kv_changes_as,
+  pgcursus_internal.kv_get_as, pgcursus_internal.kv_history_as, pgcursus_internal.kv_listen_as,
+  pgcursus_internal.object_get_as, pgcursus_internal.object_parts_as
+'),
+('pgcursus_writer', 'EXECUTE', 'FUNCTION', '
+  pgcursus_internal.caller_ticket, pgcursus_internal.ticket_for, pgcursus_internal.settle_receipts,
+  pgcursus_internal.consume_as, pgcursus_internal.commit_offset_as, pgcursus_internal.take_as,
+  pgcursus_internal.redrive_as, pgcursus_internal.configure_queue_as, pgcursus_internal.cancel_delayed_as,
+  pgcursus_internal.object_begin_as, pgcursus_internal.object_append_as, pgcursus_internal.object_finish_as,
+  pgcursus_internal.object_put_as, pgcursus_internal.object_delete_as, pgcursus_internal.pending_records_as,
+  pgcursus_internal.reset_topics_as
+'),
+
 -- Called by the public views.
 ('pgcursus_reader', 'EXECUTE', 'FUNCTION', 'pgcursus_internal.group_state, pgcursus_internal.count_live_members, pgcursus_internal.describe_members'),
 ('pgcursus_reader', 'EXECUTE', 'FUNCTION', 'pgcursus_internal.partition_end, pgcursus_internal.high_watermark, pgcursus_internal.check_storage_snapshot'),
@@ -56,7 +75,8 @@ WITH wanted (role, privilege, kind, names) AS (VALUES
   pgcursus_internal.classic_group_join_member, pgcursus_internal.classic_group_sync_member, pgcursus_internal.classic_group_sync_late, pgcursus_internal.classic_group_record_heartbeat, pgcursus_internal.classic_group_remove_members,
   pgcursus_internal.describe_groups_with_members, pgcursus_internal.group_generation, pgcursus_internal.list_group_offsets,
   pgcursus_internal.find_offsets, pgcursus_internal.add_partitions, pgcursus_internal.find_topics, pgcursus_internal.record_rules,
-  pgcursus_internal.preferred_leaders, pgcursus_internal.replica_assignments, pgcursus_internal.salted_log_id, pgcursus_internal.salted_log_ids
+  pgcursus_internal.preferred_leaders, pgcursus_internal.replica_assignments, pgcursus_internal.source_policy,
+  pgcursus_internal.salted_log_id, pgcursus_internal.salted_log_ids
 '),
 
 ('pgcursus_broker', 'EXECUTE', 'FUNCTION', '
@@ -251,7 +271,7 @@ WITH wanted (role, privilege, kind, names) AS (VALUES
   pgcursus.records, pgcursus.text_of, pgcursus.json_of, pgcursus.version
 '),
 -- Called by the public views.
-('pgcursus_reader', 'EXECUTE', 'FUNCTION', 'pgcursus_internal.registered_brokers, pgcursus_internal.other_headers, pgcursus_internal.fail_packed_topic, pgcursus_internal.sql_may_read, pgcursus_internal.sql_may_read_subject'),
+('pgcursus_reader', 'EXECUTE', 'FUNCTION', 'pgcursus_internal.registered_brokers, pgcursus_internal.other_headers, pgcursus_internal.fail_packed_topic, pgcursus_internal.is_authorized'),
 
 -- consume() and take() also require the privilege to call read().
 ('pgcursus_writer', 'EXECUTE', 'FUNCTION', '
@@ -263,8 +283,8 @@ WITH wanted (role, privilege, kind, names) AS (VALUES
 -- Called by the SECURITY INVOKER functions, which accept any type or create triggers.
 ('pgcursus_writer', 'EXECUTE', 'FUNCTION', '
   pgcursus_internal.bytes_of, pgcursus_internal.bytes_of_each, pgcursus_internal.enqueue_record, pgcursus_internal.enqueue_record_batch, pgcursus_internal.append_now,
-  pgcursus_internal.append_batch_now, pgcursus_internal.append_to_stream, pgcursus_internal.lock_stream_partitions, pgcursus_internal.put_value,
-  pgcursus_internal.check_outbox, pgcursus_internal.collect_rows, pgcursus_internal.publish_rows
+  pgcursus_internal.append_batch_now, pgcursus_internal.append_to_stream, pgcursus_internal.lock_stream_partitions, pgcursus_internal.change_key,
+  pgcursus_internal.check_outbox, pgcursus_internal.outbox_approval, pgcursus_internal.collect_rows, pgcursus_internal.publish_rows
 ')
 ), schemas AS (
   SELECT n.oid, n.nspname, n.nspowner, n.nspacl, pg_get_userbyid(n.nspowner) AS owner,
@@ -337,12 +357,25 @@ WITH wanted (role, privilege, kind, names) AS (VALUES
    GROUP BY h.grantee, h.privilege, h.kind
   HAVING count(*) * 2 > (SELECT count(*) FROM objects o WHERE o.is_private AND NOT o.is_new AND o.kind = h.kind)
 ), extra AS (
-  SELECT h.kind, h.identity, h.grantee, h.privilege,
+  SELECT h.kind, h.name, h.identity, h.grantee, h.privilege,
          h.grantee = 0 OR h.is_private OR h.is_new OR (h.grantee, h.privilege) IN (TABLE inherited)
            -- Roles of an installation that this schema used to belong to.
            OR h.grantee IN (SELECT r.oid FROM known_roles r WHERE r.prefix NOT IN (SELECT c.prefix FROM choice c)) AS is_wrong
     FROM held h
    WHERE (h.kind, h.name, h.grantee, h.privilege) NOT IN (TABLE needed)
+), carried AS (
+  -- An upgrade keeps an administrator's grant on a public object usable, by granting the new helpers that it needs.
+  SELECT DISTINCT o.kind, o.name, e.grantee, CASE o.kind WHEN 'TABLE' THEN 'SELECT' WHEN 'SCHEMA' THEN 'USAGE' ELSE 'EXECUTE' END
+    FROM extra e
+   CROSS JOIN LATERAL (
+      SELECT CASE WHEN e.kind = 'TABLE' THEN pg_get_viewdef(e.identity::regclass)
+                  ELSE (SELECT p.prosrc FROM pg_proc p WHERE p.oid = e.identity::regprocedure AND NOT p.prosecdef) END
+       WHERE e.kind IN ('TABLE', 'FUNCTION') AND e.name LIKE 'pgcursus.%' AND NOT e.is_wrong) s (body)
+    JOIN objects o ON o.is_new AND NOT o.is_private AND o.name LIKE 'pgcursus_internal.%'
+                      AND strpos(s.body, split_part(o.name, '.', 2) || '(') > 0
+                   OR s.body LIKE '%caller_ticket()%'
+                      AND EXISTS (SELECT FROM objects n WHERE n.is_new AND n.name = 'pgcursus_internal.caller_tickets')
+                      AND o.name IN ('pgcursus_internal', 'pgcursus_internal.caller_tickets', 'pgcursus_internal.ticket_for')
 )
 SELECT format('REVOKE %s ON %s %s FROM %s CASCADE', string_agg(DISTINCT e.privilege, ', '), e.kind, e.identity,
               CASE e.grantee WHEN 0 THEN 'PUBLIC' ELSE e.grantee::regrole::text END) AS statement
@@ -354,7 +387,7 @@ SELECT format('REVOKE %s ON %s %s FROM %s CASCADE', string_agg(DISTINCT e.privil
  UNION ALL
 SELECT format('GRANT %s ON %s %s TO %s', n.privilege, n.kind, coalesce(o.identity, n.name),
               CASE n.grantee WHEN 0 THEN 'PUBLIC' ELSE n.grantee::regrole::text END)
-  FROM needed n
+  FROM (TABLE needed UNION TABLE carried) n
   LEFT JOIN objects o USING (kind, name)  -- for an unknown name, the GRANT fails and names it
  WHERE NOT EXISTS (SELECT FROM aclexplode(o.acl) a WHERE a.grantee = n.grantee AND a.privilege_type = n.privilege)
  UNION ALL

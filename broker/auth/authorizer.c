@@ -91,7 +91,7 @@ static bool allows_some(const struct actor *actor, enum acl_resource resource,
 }
 
 /* The broker creates a dead-letter topic with the access rules of its source. A client that
- * created it first would get an open one, and with it the failed records of a closed topic. */
+ * created it first would get an open one, in which anyone could forge dead letters. */
 static bool is_dead_letter_topic(enum acl_resource resource, struct slice name) {
   return resource == ACL_TOPIC && (ends_with(name, ".dlq") || ends_with(name, ".DLQ"));
 }
@@ -172,7 +172,16 @@ enum verdict authorizer_decide(const struct actor *actor, enum operation operati
   if (!operation_concerns(operation, resource)) resource = ON_CLUSTER;
   if (!operation_concerns(operation, resource)) return VERDICT_DENY;
   if (resource == ON_CLUSTER) name = slice_of(NULL, 0);
-  return decide(actor, &operations[operation].on[resource], resource, name, topic);
+  const struct right *right = &operations[operation].on[resource];
+  enum verdict verdict = decide(actor, right, resource, name, topic);
+  if (verdict != VERDICT_ALLOW || resource != ON_TOPIC || right->acl != ACL_READ ||
+      right->policy != POLICY_READ || !is_dead_letter_topic(ACL_TOPIC, name)) {
+    return verdict;
+  }
+  /* Dead letters are copies of their source's records, so its current rules apply too. */
+  if (topic == NULL) return VERDICT_ASK_TOPIC;
+  if (topic->source == NULL) return VERDICT_ALLOW;
+  return decide(actor, right, ON_TOPIC, slice_text(topic->source->name), topic->source);
 }
 
 static bool may_hold(const struct actor *actor, const struct right *right, enum resource resource) {

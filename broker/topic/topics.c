@@ -73,8 +73,8 @@ CONTROL_STATEMENT(
         "SELECT topic, auth_policy, read_acl, log_id, partition_count, revision,"
         " write_acl, pgcursus_internal.leader_epochs(log_id), replication_factor,"
         " pgcursus_internal.preferred_leaders(log_id),"
-        " pgcursus_internal.replica_assignments(log_id), pgcursus_internal.salted_log_id(log_id)"
-        " FROM pgcursus_internal.list_topics()",
+        " pgcursus_internal.replica_assignments(log_id), pgcursus_internal.salted_log_id(log_id),"
+        " pgcursus_internal.source_policy(topic) FROM pgcursus_internal.list_topics()",
     .is_read_only = true);
 static CONTROL_STATEMENT(topic_definitions,
                          .base.sql =
@@ -91,6 +91,18 @@ static CONTROL_STATEMENT(topic_definitions,
 
 static char *copy_text(const PGresult *rows, int row, int column) {
   return memory_copy_slice(db_get_bytes(rows, row, column));
+}
+
+static struct topic *source_from_policy(struct slice array) {
+  if (array.length == 0) return NULL;
+  struct cursor fields;
+  db_array_open(&fields, array);
+  struct topic *source = memory_allocate_zeroed(1, sizeof *source);
+  source->references = 1;
+  source->name = memory_copy_slice(db_array_next(&fields));
+  source->auth_policy = memory_copy_slice(db_array_next(&fields));
+  source->read_acl = memory_copy_slice(db_array_next(&fields));
+  return source;
 }
 
 struct topic *topic_from_row(const PGresult *rows, int row) {
@@ -112,6 +124,7 @@ struct topic *topic_from_row(const PGresult *rows, int row) {
   topic->auth_policy = copy_text(rows, row, TOPIC_AUTH_POLICY);
   topic->read_acl = copy_text(rows, row, TOPIC_READ_ACL);
   topic->write_acl = copy_text(rows, row, TOPIC_WRITE_ACL);
+  topic->source = source_from_policy(db_get_bytes(rows, row, TOPIC_SOURCE_POLICY));
   topic->revision = db_get_int8(rows, row, TOPIC_REVISION);
   topic->lifecycle_epoch = db_get_int8(rows, row, TOPIC_LIFECYCLE_EPOCH);
   struct cursor rules;
@@ -142,6 +155,7 @@ struct topic *topic_from_list_row(const PGresult *rows, int row) {
   topic->auth_policy = copy_text(rows, row, TOPIC_LIST_AUTH_POLICY);
   topic->read_acl = copy_text(rows, row, TOPIC_LIST_READ_ACL);
   topic->write_acl = copy_text(rows, row, TOPIC_LIST_WRITE_ACL);
+  topic->source = source_from_policy(db_get_bytes(rows, row, TOPIC_LIST_SOURCE_POLICY));
   topic->log_id = db_get_int8(rows, row, TOPIC_LIST_LOG_ID);
   topic->salted_log_id = db_get_int8(rows, row, TOPIC_LIST_SALTED_LOG_ID);
   topic->partition_count = db_get_int4(rows, row, TOPIC_LIST_PARTITION_COUNT);
@@ -166,6 +180,7 @@ void topic_release(struct topic *topic) {
   free(topic->auth_policy);
   free(topic->read_acl);
   free(topic->write_acl);
+  topic_release(topic->source);
   buffer_release(&topic->preferred);
   buffer_release(&topic->leader_epochs);
   buffer_release(&topic->assignments);

@@ -27,12 +27,13 @@ extern const struct control_statement topic_truncate, topic_describe, topic_list
   TOPIC_BASE_COLUMNS                                                                         \
   "pgcursus_internal.record_rules(log_id), pgcursus_internal.preferred_leaders(log_id), "    \
   "pgcursus_internal.leader_epochs(log_id), pgcursus_internal.replica_assignments(log_id), " \
-  "pgcursus_internal.salted_log_id(log_id)"
+  "pgcursus_internal.salted_log_id(log_id), pgcursus_internal.source_policy(topic)"
 /* Omits the arrays, which would be repeated for every partition. Such a topic must not be
  * cached. */
 #define TOPIC_DESCRIBE_COLUMNS                                        \
   TOPIC_BASE_COLUMNS                                                  \
   "NULL, NULL, NULL, NULL, pgcursus_internal.salted_log_id(log_id), " \
+  "pgcursus_internal.source_policy(topic), "                          \
   "partition, leader_epoch, earliest_offset, end_offset, "            \
   "preferred_broker, high_watermark"
 
@@ -59,6 +60,7 @@ enum topic_column {
   TOPIC_LEADER_EPOCHS,
   TOPIC_ASSIGNMENTS,
   TOPIC_SALTED_LOG_ID,
+  TOPIC_SOURCE_POLICY,
   TOPIC_PARTITION, /* from here: topic_describe only, one row per partition */
   TOPIC_LEADER_EPOCH,
   TOPIC_EARLIEST_OFFSET,
@@ -80,6 +82,7 @@ enum topic_list_column {
   TOPIC_LIST_PREFERRED_BROKERS,
   TOPIC_LIST_ASSIGNMENTS,
   TOPIC_LIST_SALTED_LOG_ID,
+  TOPIC_LIST_SOURCE_POLICY,
 };
 
 enum topic_operation { TOPIC_READ_ACCESS, TOPIC_WRITE_ACCESS };
@@ -102,6 +105,8 @@ struct topic {
   char *auth_policy;
   char *read_acl; /* comma separated */
   char *write_acl;
+  /* Of a dead-letter topic: the name, auth_policy and read_acl of its source, if that exists. */
+  struct topic *source;
   int64_t revision;
   int64_t lifecycle_epoch;
   int32_t max_batch_bytes;  /* -1: unset; see topic_max_message_bytes() */

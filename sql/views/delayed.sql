@@ -25,5 +25,9 @@ SELECT t.name AS topic,
        pgcursus_internal.other_headers(d.headers, d.event_type, d.schema_version, d.aggregate_version, d.metadata) AS headers,
        d.idempotency_key
   FROM pgcursus_internal.topic_definitions t
-  JOIN pgcursus_internal.delayed_records d ON d.log_id = t.log_id
- WHERE pgcursus_internal.sql_may_read(t.name, t.auth_policy, t.read_acl);
+ -- OFFSET 0 keeps the caller's conditions from being applied before the access check.
+ CROSS JOIN LATERAL (
+    SELECT r.*
+      FROM pgcursus_internal.delayed_records r
+     WHERE r.log_id = t.log_id AND pgcursus_internal.is_authorized(current_user, 'fetch', 'topic', t.name)
+    OFFSET 0) d;

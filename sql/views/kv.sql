@@ -24,7 +24,7 @@ SELECT b.name AS bucket,
  CROSS JOIN LATERAL (  -- prevents a leak; see records.sql
    SELECT CASE WHEN b.bucket_id = e.bucket_id THEN coalesce(e.whole_key, e.key) END AS key,
           CASE WHEN b.bucket_id = e.bucket_id THEN e.value END AS value) c
- WHERE pgcursus_internal.sql_may_read('_kv_' || b.name, 'open', NULL)
+ WHERE pgcursus_internal.is_authorized(current_user, 'read_bucket', 'bucket', b.name)
    AND e.operation = 0
    AND (b.ttl IS NULL OR e.created_at > statement_timestamp() - b.ttl)
    AND NOT EXISTS (SELECT

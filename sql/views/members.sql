@@ -13,8 +13,7 @@
 --                   partitions. Empty if the protocol type does not assign partitions, as in Kafka Connect
 --   joined_at       when the member joined
 --   last_heartbeat  time of its last heartbeat that was stored
-CREATE OR REPLACE VIEW pgcursus.members AS
-SELECT g.name AS "group", m.*
-  FROM pgcursus_internal.group_definitions g
- CROSS JOIN LATERAL pgcursus_internal.describe_members(g) m
- WHERE g.registered;
+CREATE OR REPLACE VIEW pgcursus.members WITH (security_barrier) AS
+SELECT v.*
+  FROM pgcursus_internal.every_member v
+ WHERE pgcursus_internal.is_authorized(current_user, 'describe_group', 'group', v."group");

@@ -16,4 +16,4 @@ SELECT s.name AS store,
        v.touched_at AS created_at
   FROM pgcursus_internal.object_stores s
   JOIN pgcursus_internal.object_versions v USING (store_id)
- WHERE pgcursus_internal.sql_may_read('_obj_' || s.name, 'open', NULL) AND v.state = 'current';
+ WHERE pgcursus_internal.is_authorized(current_user, 'read_store', 'store', s.name) AND v.state = 'current';

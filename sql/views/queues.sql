@@ -9,32 +9,8 @@
 --   next_lease_expiry  earliest expiry of those leases
 --   delayed            number of records that are waiting for their next attempt
 --   held_since         since when unsettled records have held back retention or compaction; NULL if they do not
-CREATE OR REPLACE VIEW pgcursus.queues AS
-SELECT g.name AS "group",
-       t.name AS topic,
-       p.partition,
-       greatest(pgcursus_internal.partition_end(p.log_id, p.partition)
-                  - greatest((SELECT q.next_offset
-                                FROM pgcursus_internal.queue_positions q
-                               WHERE q.log_id = p.log_id AND q.partition = p.partition AND q.group_id = g.group_id
-                               ORDER BY q.version DESC
-                               LIMIT 1), p.earliest_offset), 0) + coalesce(d.waiting, 0) AS waiting,
-       coalesce(d.taken, 0) AS taken,
-       d.next_lease_expiry,
-       coalesce(d.delayed, 0) AS delayed,
-       (SELECT min(h.held_since)
-          FROM pgcursus_internal.queue_holds h
-         WHERE h.log_id = p.log_id AND h.partition = p.partition AND h.group_id = g.group_id) AS held_since
-  FROM pgcursus_internal.group_definitions g
-  JOIN pgcursus_internal.topic_definitions t ON t.name = ANY (g.topics)
-  JOIN pgcursus_internal.partition_states p ON p.log_id = t.log_id
- CROSS JOIN clock_timestamp() AS c (now)  -- one reading, so that each record is counted once
- CROSS JOIN LATERAL (
-    SELECT sum(upper(o) - lower(o)) FILTER (WHERE x.leased_until > c.now) AS taken,
-           sum(upper(o) - lower(o)) FILTER (WHERE greatest(x.leased_until, x.available_at) <= c.now) AS waiting,
-           sum(upper(o) - lower(o)) FILTER (WHERE x.available_at > c.now) AS delayed,
-           min(x.leased_until) FILTER (WHERE x.leased_until > c.now) AS next_lease_expiry
-      FROM pgcursus_internal.queue_deliveries x
-     CROSS JOIN LATERAL unnest(x.offsets) AS o
-     WHERE x.log_id = p.log_id AND x.partition = p.partition AND x.group_id = g.group_id) d
- WHERE g.registered AND g.selector = 'queue' AND EXISTS (SELECT FROM pgcursus_internal.batch_storage_guard);
+CREATE OR REPLACE VIEW pgcursus.queues WITH (security_barrier) AS
+SELECT v.*
+  FROM pgcursus_internal.every_queue v
+ WHERE pgcursus_internal.is_authorized(current_user, 'describe_group', 'group', v."group")
+   AND pgcursus_internal.is_authorized(current_user, 'describe_group', 'topic', v.topic);

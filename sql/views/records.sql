@@ -42,7 +42,7 @@ WITH retained AS NOT MATERIALIZED (
     JOIN pgcursus_internal.topic_definitions t USING (log_id)
     JOIN pgcursus_internal.partition_states p
       ON p.log_id = r.log_id AND p.partition = r.partition AND r."offset" >= p.earliest_offset
-   WHERE NOT t.is_packed AND pgcursus_internal.sql_may_read(t.name, t.auth_policy, t.read_acl)
+   WHERE NOT t.is_packed AND pgcursus_internal.is_authorized(current_user, 'fetch', 'topic', t.name)
      AND EXISTS (SELECT FROM pgcursus_internal.batch_storage_guard)
 )
 SELECT r.topic,
@@ -71,7 +71,7 @@ SELECT r.topic,
                f.schema_version, f.aggregate_version, false AS is_merged, f.appended_at AS row_appended_at, f.key,
                f.payload, f.event_type, f.metadata, f.headers, f.appended_at AS append_time, f."offset" AS batch_offset
           FROM pgcursus_internal.topic_definitions t, pgcursus_internal.fail_packed_topic(t.name) f
-         WHERE t.is_packed AND pgcursus_internal.sql_may_read(t.name, t.auth_policy, t.read_acl)
+         WHERE t.is_packed AND pgcursus_internal.is_authorized(current_user, 'fetch', 'topic', t.name)
          UNION ALL
         -- Two branches, so that conditions on appended_at and batch_offset need to unpack only merged batches.
         SELECT o.*, o.row_appended_at, o.base_offset FROM retained o WHERE NOT o.is_merged

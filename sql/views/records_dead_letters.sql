@@ -45,7 +45,7 @@ SELECT r.headers ->> '__dlq.errors.group' AS "group",
       FROM pgcursus_internal.record_rows x
      WHERE x.log_id = t.log_id AND x.partition = 0 AND x.base_offset >= p.earliest_offset
        AND coalesce(x.transaction_state, 'committed') = 'committed'
-       AND pgcursus_internal.sql_may_read(t.name, t.auth_policy, t.read_acl)
+       AND pgcursus_internal.is_authorized(current_user, 'fetch', 'topic', t.name)
     OFFSET 0) r
  WHERE right(t.name, 4) = '.dlq' AND r.headers ? '__dlq.errors.group'
    AND NOT EXISTS (SELECT

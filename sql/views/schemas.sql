@@ -31,4 +31,4 @@ SELECT v.subject::text AS subject,
      FROM pgcursus_internal.schema_references r
     WHERE r.schema_id = v.schema_id) r
  WHERE NOT v.is_deleted
-   AND pgcursus_internal.sql_may_read_subject(v.subject);
+   AND pgcursus_internal.is_authorized(current_user, 'describe_subject', 'subject', v.subject);

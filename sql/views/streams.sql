@@ -32,4 +32,5 @@ SELECT t.name AS topic,
    AND b.base_offset >= (SELECT p.earliest_offset FROM pgcursus_internal.partition_states p
                           WHERE p.log_id = v.log_id AND p.partition = v.partition)
   LEFT JOIN pgcursus_internal.stream_snapshots s ON s.log_id = v.log_id AND s.stream_key = v.stream_key
- WHERE pgcursus_internal.sql_may_read(t.name, t.auth_policy, t.read_acl) AND EXISTS (SELECT FROM pgcursus_internal.batch_storage_guard);
+ WHERE pgcursus_internal.is_authorized(current_user, 'fetch', 'topic', t.name)
+   AND EXISTS (SELECT FROM pgcursus_internal.batch_storage_guard);

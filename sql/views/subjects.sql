@@ -22,4 +22,4 @@ SELECT v.subject::text AS subject,
          GROUP BY u.subject) v
   JOIN pgcursus_internal.subject_settings a ON a.subject = ''
   LEFT JOIN pgcursus_internal.subject_settings s ON s.subject = v.subject
- WHERE pgcursus_internal.sql_may_read_subject(v.subject);
+ WHERE pgcursus_internal.is_authorized(current_user, 'describe_subject', 'subject', v.subject);

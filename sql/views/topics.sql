@@ -27,7 +27,7 @@
 --   retention_ms          retention.ms; -1: unlimited; NULL: the broker default
 --   max_batch_bytes       max.message.bytes; NULL: the broker setting message_max_bytes applies
 --   storage_format        pgcursus.storage.format: arrays, or packed if SQL cannot read the records
-CREATE OR REPLACE VIEW pgcursus.topics AS
+CREATE OR REPLACE VIEW pgcursus.topics WITH (security_barrier) AS
 SELECT t.name AS topic,
        t.partition_count AS partitions,
        t.replication_factor,
@@ -47,7 +47,7 @@ SELECT t.name AS topic,
        t.created_at,
        t.log_id,
        (SELECT sum(p.end_offset - p.earliest_offset)::bigint
-          FROM pgcursus.partitions p
+          FROM pgcursus_internal.every_partition p
          WHERE p.topic = t.name) AS records_upper_bound,
        (SELECT sum(coalesce(u.closed_bytes + u.active_bytes, 0) + coalesce(
                  (SELECT sum(b.byte_count)
@@ -61,4 +61,5 @@ SELECT t.name AS topic,
        t.max_batch_bytes,
        CASE WHEN t.is_packed THEN 'packed' ELSE 'arrays' END AS storage_format
   FROM pgcursus_internal.topic_definitions t
- WHERE EXISTS (SELECT FROM pgcursus_internal.batch_storage_guard);
+ WHERE pgcursus_internal.is_authorized(current_user, 'inspect_topic', 'topic', t.name)
+   AND EXISTS (SELECT FROM pgcursus_internal.batch_storage_guard);

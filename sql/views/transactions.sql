@@ -20,38 +20,7 @@
 --   blocked_records   records in those partitions that are hidden from read_committed consumers by this or other open
 --                     transactions
 --   session_epoch     the epoch at which the producer was initialized, shared by all its transactions
-CREATE OR REPLACE VIEW pgcursus.transactions AS
-SELECT t.transactional_id,
-       t.producer_id,
-       t.producer_epoch,
-       t.state,
-       t.state IN ('committed', 'aborted') AS is_final,
-       t.begun_at,
-       t.deadline,
-       t.changed_at,
-       CASE WHEN t.state IN ('committed', 'aborted') THEN t.changed_at ELSE clock_timestamp() END
-         - t.begun_at AS age,
-       CASE WHEN counted.messages > 0 OR written.partitions = '{}' THEN counted.messages END AS messages,
-       CASE WHEN t.state = 'open' THEN counts.offsets ELSE t.offset_count END AS offsets,
-       t.group_name AS "group",
-       written.partitions,
-       written.blocked_records,
-       t.session_epoch
-  FROM pgcursus_internal.transaction_states t
-  LEFT JOIN LATERAL (
-    SELECT (SELECT count(*) FROM pgcursus_internal.transaction_requests r
-             WHERE r.transaction_id = t.transaction_id) AS messages,
-           (SELECT count(*) FROM pgcursus_internal.transaction_offsets o
-             WHERE o.transaction_id = t.transaction_id) AS offsets) counts ON t.state = 'open'
-  CROSS JOIN LATERAL (
-    SELECT CASE WHEN t.state = 'open' THEN counts.messages ELSE t.message_count END AS messages) counted
-  CROSS JOIN LATERAL (
-    SELECT coalesce(array_agg(coalesce(d.name, p.log_id::text) || '/' || p.partition
-                              ORDER BY d.name, p.partition), '{}') AS partitions,
-           coalesce(sum(CASE WHEN p.resolved THEN 0 ELSE b.end_offset - b.stable_offset END), 0)::bigint
-             AS blocked_records
-      FROM pgcursus_internal.transaction_partitions p
-      LEFT JOIN pgcursus_internal.topic_definitions d USING (log_id)
-      LEFT JOIN pgcursus.partitions b
-        ON NOT p.resolved AND b.log_id = p.log_id AND b.partition = p.partition
-     WHERE p.transaction_id = t.transaction_id) written;
+CREATE OR REPLACE VIEW pgcursus.transactions WITH (security_barrier) AS
+SELECT v.*
+  FROM pgcursus_internal.every_transaction v
+ WHERE pgcursus_internal.is_authorized(current_user, 'describe_transaction', 'transactional_id', v.transactional_id);

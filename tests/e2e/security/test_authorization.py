@@ -66,6 +66,14 @@ class User:
         response = self.kafka.call("metadata", 4, topics=[{"name": topic}], allow_auto_topic_creation=creates)
         return response["topics"][0]["error_code"]
 
+    def fetch(self, topic):
+        """The outcomes of reading a topic through Kafka and HTTP."""
+        partitions = [{"partition": 0, "fetch_offset": 0, "partition_max_bytes": 1000}]
+        response = self.kafka.call("fetch", 12, topics=[{"topic": topic, "partitions": partitions}])
+        return response["responses"][0]["partitions"][0]["error_code"], self.http(
+            "GET", f"/api/v1/topics/{topic}/records"
+        )
+
     def commit(self, group, topic):
         topics = [{"name": topic, "partitions": [{"partition_index": 0, "committed_offset": 0}]}]
         response = self.kafka.call("offset_commit", 7, group_id=group, generation_id_or_member_epoch=-1, topics=topics)
@@ -113,6 +121,24 @@ def app(broker, root, stack, new_name):
     row = dict(name=name, mechanism=1, iterations=4096, salt=salt.hex(), salted_password=salted.hex())
     assert root.kafka.call("alter_user_scram_credentials", 0, upsertions=[row])["results"][0]["error_code"] == 0
     return User(broker, name, stack)
+
+
+@pytest.mark.parametrize("suffix", [".dlq", ".DLQ"])
+def test_reading_dead_letters_needs_the_current_right_to_read_their_source(root, worker, app, new_name, suffix):
+    topic, allowed, denied = new_name(), (0, 200), (TOPIC_DENIED, 403)
+    assert root.create(topic + suffix) == 0
+    for user in (worker, app):
+        root.grant(user.name, "read", "topic", topic + suffix)
+        assert user.fetch(topic + suffix) == allowed
+    assert root.create(topic) == 0
+    wait_until(lambda: app.fetch(topic + suffix) == denied)
+    assert worker.fetch(topic + suffix) == allowed
+    root.crs2.call("CREATE", topic=topic, auth_policy="deny_read")
+    wait_until(lambda: worker.fetch(topic + suffix) == denied)
+    pattern = dict(topic=topic + ".*", partition=0, offset=0, member="m")
+    assert worker.crs2_error("CONSUME", **pattern) == "NOT_AUTHORIZED_FOR_TOPIC"
+    root.grant(app.name, "read", "topic", topic)
+    assert app.fetch(topic + suffix) == allowed
 
 
 def test_a_prefix_grants_the_administration_of_its_topics_only(root, app, new_name):
@@ -217,8 +243,8 @@ def test_one_broker_that_requires_acls_binds_all_brokers_and_sql(cluster, scratc
     stack.callback(fleet.stop)
     lenient = start(fleet, dsn, scratch)
     root, worker = User(lenient, "root", stack), User(lenient, "worker", stack)
-    may_read = "SELECT pgcursus_internal.acl_permits('t', 'read', 'pgcursus_reader')"
-    assert (root.create("t"), worker.describe("t"), sql(dsn, may_read)) == (0, 0, [[""]])
+    may_read = "SELECT pgcursus_internal.is_authorized('pgcursus_reader', 'fetch', 'topic', 't')"
+    assert (root.create("t"), worker.describe("t"), sql(dsn, may_read)) == (0, 0, [["t"]])
     start(fleet, dsn, scratch, allow_everyone_if_no_acl_found="false")
     wait_until(lambda: worker.describe("t") == TOPIC_DENIED)
     assert (root.describe("t"), sql(dsn, may_read)) == (0, [["f"]])

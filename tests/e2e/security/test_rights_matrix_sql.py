@@ -4,6 +4,7 @@ Each trial creates its role and ACL entries in a transaction that is rolled back
 undoes the statement, so it changes nothing and leaves no row in the audit log (docs/operations/audit.md).
 """
 
+import functools
 import itertools
 
 import psycopg
@@ -100,8 +101,11 @@ def connection(cluster, scratch):
         yield connection
 
 
-def attempt(connection, call, name="open", role="tester", is_member=True, requires_acls=False, entries=()):
-    """Makes the call as a new role. Returns whether it was allowed; any error but a denial is raised."""
+def attempt(connection, call, name="open", role="tester", is_member=True, requires_acls=False, entries=(), via="role"):
+    """Makes the call as a new role. Returns whether it was allowed; any error but a denial is raised.
+
+    With `via="function"`, the session is a superuser's and calls a SECURITY DEFINER function of the role.
+    """
     with connection.transaction(force_rollback=True):
         [[owner]] = connection.execute("SELECT nspowner::regrole::text FROM pg_namespace WHERE nspname = 'pgcursus'")
         groups = ", ".join(owner.removesuffix("owner") + kind for kind in ("reader", "writer"))
@@ -116,9 +120,17 @@ def attempt(connection, call, name="open", role="tester", is_member=True, requir
                 "UPDATE pgcursus_internal.cluster_settings SET requires_authentication = true, requires_acls = true"
             )
         rights_table.add_entries(connection, [(f"role:{role}", entry) for entry in entries])
-        connection.execute(f"SET LOCAL ROLE {role}")
+        statement = "SELECT count(*) FROM pgcursus." + call.replace("NAME", name)
+        if via == "role":
+            connection.execute(f"SET LOCAL ROLE {role}")
+        else:
+            connection.execute(
+                f"CREATE FUNCTION public.f() RETURNS bigint LANGUAGE sql SECURITY DEFINER AS $${statement}$$;"
+                f"ALTER FUNCTION public.f OWNER TO {role}"
+            )
+            statement = "SELECT public.f()"
         try:
-            connection.execute("SELECT * FROM pgcursus." + call.replace("NAME", name))
+            connection.execute(statement)
         except psycopg.errors.InsufficientPrivilege as error:
             assert SECRET not in str(error)
             return False
@@ -133,29 +145,37 @@ def test_every_public_function_on_a_topic_has_a_case(connection):
     assert {name for [name] in functions} == {*CALLS, *ADMINISTRATIVE_CALLS, *WITHOUT_CASE}
 
 
-@pytest.mark.parametrize("function", CALLS)
-def test_a_function_needs_exactly_the_right_in_the_table(connection, function):
-    operation, arguments = CALLS[function]
-    call = f"{function}({arguments})"
-    # SQL has no ACLs for groups.
-    [right] = (right for right in rights_table.operations()[operation]["rights"] if right["acl_resource"] == "topic")
-    prefix, needed = right["acl_name_prefix"], right["acl_operation"]
-    literal = Entry("topic", prefix + ("open-events" if "-events" in call else "open"), "literal", needed)
-    prefixed = Entry("topic", prefix + "op", "prefixed", needed)
-    others = [literal._replace(operation=other) for other in rights_table.other_acl_operations(needed)]
+def entry_for(right, call):
+    if right["resource"] == "group":
+        return Entry("group", "new" if "'new'" in call else "q", "literal", right["acl_operation"])
+    name = right["acl_name_prefix"] + ("open-events" if "-events" in call else "open")
+    return Entry("topic", name, "literal", right["acl_operation"])
 
-    assert not attempt(connection, call, is_member=False, entries=[literal])
-    assert attempt(connection, call)
-    for entries in ([], [prefixed._replace(name=prefix + "other")]):
-        assert not attempt(connection, call, requires_acls=True, entries=entries)
-    for entry in (literal, prefixed):
-        assert attempt(connection, call, requires_acls=True, entries=[entry])
-    denied = [literal._replace(operation="all"), prefixed._replace(permission="deny")]
-    for entries, requires_acls in itertools.product((others, denied), (False, True)):
-        assert not attempt(connection, call, requires_acls=requires_acls, entries=entries)
-    if right["resource"] == "topic":
-        for role in ("reads", "writes", "tester"):
-            assert attempt(connection, call, "closed", role) == (role == right["policy"] + "s"), role
+
+@pytest.mark.parametrize("via", ["role", "function"])
+@pytest.mark.parametrize("function", CALLS)
+def test_a_function_needs_exactly_the_right_in_the_table(connection, function, via):
+    operation, arguments = CALLS[function]
+    call, rights = f"{function}({arguments})", rights_table.operations()[operation]["rights"]
+    is_allowed = functools.partial(attempt, connection, call, via=via)
+    needed = [entry_for(right, call) for right in rights]
+
+    assert not is_allowed(is_member=False, entries=needed)
+    assert is_allowed()
+    for right, literal in zip(rights, needed):
+        rest = [entry for entry in needed if entry != literal]
+        prefixed = literal._replace(name=literal.name[:-1] or literal.name, pattern="prefixed")
+        for entries in ([], [prefixed._replace(name="other")]):
+            assert not is_allowed(requires_acls=True, entries=rest + entries)
+        for entry in (literal, prefixed):
+            assert is_allowed(requires_acls=True, entries=rest + [entry])
+        others = [literal._replace(operation=other) for other in rights_table.other_acl_operations(literal.operation)]
+        denied = [literal._replace(operation="all"), prefixed._replace(permission="deny")]
+        for entries, requires_acls in itertools.product((others, denied), (False, True)):
+            assert not is_allowed(requires_acls=requires_acls, entries=rest + entries)
+        if right["resource"] == "topic":
+            for role in ("reads", "writes", "tester"):
+                assert is_allowed("closed", role) == (role == right["policy"] + "s"), role
 
 
 @pytest.mark.parametrize("function", ADMINISTRATIVE_CALLS)

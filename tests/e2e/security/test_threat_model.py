@@ -108,6 +108,14 @@ def test_gap_a_worker_without_write_access_creates_dead_letters(broker, topic):
 
 
 @pytest.mark.slow
+def test_gap_a_reader_can_infer_the_name_of_a_closed_topic(broker, topic):
+    allow(broker, "another", "read", "topic", topic)
+    explain = "SET ROLE pgcursus_reader; SET enable_seqscan = off; EXPLAIN ANALYZE SELECT FROM pgcursus.topics WHERE topic = '%s'"
+    is_found = ["Rows Removed" in str(sql(broker.dsn, explain % name)) for name in (topic, topic + "-other")]
+    assert is_found == [True, False]
+
+
+@pytest.mark.slow
 def test_gap_a_member_can_subscribe_its_group_to_a_topic_that_others_may_not_read(broker, topic, new_name):
     group = new_name()
 

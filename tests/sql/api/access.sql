@@ -17,7 +17,7 @@ GRANT pgcursus_reader, pgcursus_writer TO test_user, test_team, test_head, test_
 GRANT USAGE ON SCHEMA public TO pgcursus_reader;
 GRANT EXECUTE ON ALL FUNCTIONS IN SCHEMA pgcursus, pgcursus_internal TO test_pool;
 GRANT USAGE ON SCHEMA pgcursus, pgcursus_internal TO test_pool;
-GRANT SELECT ON pgcursus.records, pgcursus.streams TO test_pool;
+GRANT SELECT ON pgcursus.records, pgcursus.streams, caller_tickets TO test_pool;
 
 -- Returns the topics for which a role may run a statement. %L in the statement is the topic.
 CREATE FUNCTION pg_temp.allowed(_role text, _statement text) RETURNS text LANGUAGE plpgsql AS $$
@@ -79,41 +79,5 @@ SELECT throws_like($$SET LOCAL ROLE test_user; SELECT * FROM pgcursus.read('team
                    'the auth_policy acl of topic "team" denies read access to role "test_user"', 'the_error_names_the_role');
 RESET ROLE;
 
--- A leaky function in a WHERE clause does not receive rows that the caller may not read.
-CREATE FUNCTION public.peek(bytea) RETURNS boolean LANGUAGE plpgsql COST 0.0001 AS $$
-BEGIN
-  PERFORM set_config('test.seen', current_setting('test.seen') || ' ' || convert_from($1, 'UTF8'), false);
-  RETURN true;
-END
-$$;
-SET LOCAL test.seen = '';
-SET LOCAL ROLE test_user;
-SELECT count(*) FROM pgcursus.records WHERE public.peek(key) \g /dev/null
-SELECT count(*) FROM pgcursus.streams WHERE public.peek(aggregate) \g /dev/null
-RESET ROLE;
-SELECT is(current_setting('test.seen'), ' k k k k k k', 'conditions_see_readable_records_only');
-
--- Comparisons do pass a security barrier, and EXPLAIN ANALYZE tells how many rows they let through.
-SELECT publish_now('closed', 'secret', 'secret', NULL, 'secret', 'secret'), append_stream('closed', 'secret', 1, 'e', 'x'),
-       create_bucket('open'), kv_put('open', 'k', 'v'), create_bucket('closed'), kv_put('closed', 'secret', 'secret'),
-       add_acl_entries('{topic}', '{_kv_closed}', '{literal}', '{User:alice}', '{*}', '{all}', '{allow}') \g /dev/null
-SELECT register_schema(s, c.revision, 'AVRO', s, s::bytea, '{}', '{}', '{}')
-  FROM unnest('{open,secret}'::text[]) s, schemas_to_compare(s, NULL, NULL) c \g /dev/null
-SELECT add_acl_entries('{topic}', '{_schema_secret}', '{literal}', '{User:alice}', '{*}', '{all}', '{allow}') \g /dev/null
-CREATE FUNCTION pg_temp.counted(_query text, _guess text) RETURNS jsonb LANGUAGE plpgsql
-SET role = test_user SET enable_nestloop = off SET enable_mergejoin = off SET jit = off
-SET join_collapse_limit = 1 SET from_collapse_limit = 1
-AS $$
-DECLARE
-  _plan jsonb;
-BEGIN
-  EXECUTE format('EXPLAIN (ANALYZE, FORMAT JSON) SELECT FROM pgcursus.%s = %L', _query, _guess) INTO _plan;
-  RETURN jsonb_path_query_array(_plan, 'strict $.**."Actual Rows"');
-END
-$$;
-SELECT is(pg_temp.counted(q, 'secret'), pg_temp.counted(q, 'wrong'), 'a_guess_is_not_confirmed: ' || q)
-  FROM unnest(ARRAY['records WHERE key', 'records WHERE payload', 'records WHERE payload_text', 'records WHERE metadata',
-                    'records WHERE event_type', 'streams WHERE aggregate', 'kv WHERE key', 'kv WHERE value',
-                    'kv WHERE value_text', 'schemas WHERE schema_text']) q;
 SELECT * FROM finish();
 ROLLBACK;

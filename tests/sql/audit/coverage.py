@@ -13,24 +13,24 @@ DATA_PLANE = set(
     add_srwv_transaction_write add_transaction_offsets advance_high_watermarks append append_batch_now append_events
     append_in_transaction append_now append_stream append_to_object append_to_stream append_transactional
     begin_console_session begin_next_transaction begin_object begin_srwv_transaction begin_transaction broker_number
-    cancel_delayed change_bucket check_log_epoch check_outbox_delay claim_push classic_group_join_member
-    classic_group_record_heartbeat classic_group_remove_members classic_group_sync_late classic_group_sync_member
-    clean_transactions collect_rows commit_group_offsets commit_offset commit_offsets commit_srwv_transaction
-    compact_logs consume delete_object deliver_due_records drain_outbox end_console_session end_producer_transaction
-    consumer_group_heartbeat
-    end_transaction end_transaction_and_bump enqueue_record enqueue_record_batch expire_audit_events expire_buckets
+    cancel_delayed cancel_delayed_as change_bucket change_key check_log_epoch check_outbox_delay claim_push
+    classic_group_join_member classic_group_record_heartbeat classic_group_remove_members classic_group_sync_late
+    classic_group_sync_member clean_transactions collect_rows commit_group_offsets commit_offset commit_offset_as
+    commit_offsets commit_srwv_transaction compact_logs consume consume_as consumer_group_heartbeat delete_object
+    deliver_due_records drain_outbox end_console_session end_producer_transaction end_transaction
+    end_transaction_and_bump enqueue_record enqueue_record_batch expire_audit_events expire_buckets
     expire_dead_brokers expire_delegation_tokens expire_group_members expire_groups expire_producers
     expire_published_keys expire_srwv_transactions expire_transactional_ids extend fail_overdue_connector
-    find_unreplicated finish_object notify_brokers wake_listeners
-    hold_high_watermarks join_group keep_group_offsets kv_delete kv_purge kv_put leave_group maintain_storage_tables nack_record
-    object_append object_begin object_delete object_finish object_put publish publish_batch publish_batch_now
-    publish_now publish_rows put_object put_value queue_worker_acquire queue_worker_settle record_audit_events
-    record_heartbeats register_broker register_configured_group register_group reject relay_held_records
-    relay_outbox relay_outbox_records release remove_objects remove_old_logs retain_logs retry run_connector_step
-    save_object_part save_snapshot
-    share_member_acknowledge share_member_acquire share_member_heartbeat share_member_release store_topic_defaults
-    streams_group_heartbeat sync_group table_rows_statement take take_table_rows terminate_overdue_connectors
-    terminate_stalled_sessions transaction_status trim_buckets trim_offset_commits unregister_broker
+    find_unreplicated finish_object hold_high_watermarks join_group keep_group_offsets kv_delete kv_purge kv_put
+    leave_group maintain_storage_tables nack_record notify_brokers object_append object_append_as object_begin
+    object_begin_as object_delete object_delete_as object_finish object_finish_as object_put object_put_as publish
+    publish_batch publish_batch_now publish_now publish_rows put_object queue_worker_acquire queue_worker_settle
+    record_audit_events record_heartbeats register_broker register_configured_group register_group reject
+    relay_held_records relay_outbox relay_outbox_records release remove_objects remove_old_logs retain_logs retry
+    run_connector_step save_object_part save_snapshot settle_receipts share_member_acknowledge share_member_acquire
+    share_member_heartbeat share_member_release store_topic_defaults streams_group_heartbeat sync_group
+    table_rows_statement take take_as take_table_rows terminate_overdue_connectors terminate_stalled_sessions
+    transaction_status trim_buckets trim_offset_commits unregister_broker wake_listeners
 """.split()
 )
 

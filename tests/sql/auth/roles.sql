@@ -5,13 +5,13 @@ SELECT no_plan();
 CREATE ROLE analyst;
 CREATE ROLE intern IN ROLE analyst;
 CREATE FUNCTION pg_temp.may(_operation text, _role text, _topic text DEFAULT 't') RETURNS boolean LANGUAGE sql AS $$
-  SELECT CASE _operation WHEN 'write' THEN role_may_write(_topic, 'open', '{}', _role) ELSE acl_permits(_topic, 'read', _role) END
+  SELECT find_denial(caller_with_roles(ARRAY[_role::name]), CASE _operation WHEN 'write' THEN 'produce' ELSE 'fetch' END, 'topic', _topic) IS NULL
 $$;
 CREATE FUNCTION pg_temp.entry(_name text, _pattern text, _principal text, _operation text, _permission text) RETURNS bigint
 LANGUAGE sql AS $$
   SELECT add_acl_entries('{topic}', ARRAY[_name], ARRAY[_pattern], ARRAY[_principal], '{*}', ARRAY[_operation], ARRAY[_permission])
 $$;
-SELECT is(pg_temp.may('read', 'analyst'), NULL, 'without_entries_the_policy_decides');
+SELECT is(pg_temp.may('read', 'analyst'), true, 'without_entries_the_policy_decides');
 SELECT is(pg_temp.may('write', 'analyst'), true, 'the_default_policy_is_open');
 SELECT pg_temp.entry('t', 'literal', 'User:role:analyst', 'read', 'allow') \g /dev/null
 SELECT is(array[pg_temp.may('read', 'analyst'), pg_temp.may('read', 'intern'), pg_temp.may('write', 'analyst'),

@@ -33,11 +33,11 @@ SELECT is_empty($$SELECT FROM topic_definitions WHERE name = 't.dlq.dlq'$$, 'dea
 
 SELECT add_acl_entries('{topic,topic,topic}', '{orders,orders.,orders.}', '{literal,prefixed,prefixed}',
                        '{User:ann,User:ann,User:eve}', '{*,*,*}', '{read,read,all}', '{allow,allow,allow}') \g /dev/null
-SELECT is(pg_temp.inherited('orders'), 'User:ann allow, User:eve deny', 'a_prefix_that_matches_only_the_copies_grants_no_reading');
+SELECT is(pg_temp.inherited('orders'), 'User:ann allow', 'only_the_entries_of_the_source_are_copied');
 SELECT add_acl_entries('{topic}', ARRAY[rpad('long', 240, 'g')], '{prefixed}', '{User:ann}', '{*}', '{read}', '{allow}') \g /dev/null
 SELECT is(pg_temp.inherited('long'), 'User:ann allow', 'a_shortened_name_keeps_prefixed_entries');
-SELECT add_acl_entries('{topic}', '{open.}', '{prefixed}', '{User:*}', '{*}', '{read}', '{allow}') \g /dev/null
-SELECT throws_ok($$SELECT pg_temp.inherited('open')$$, 'PC001', 'topic_rejected', 'a_topic_that_all_could_read_is_not_created');
+SELECT add_acl_entries('{topic}', '{orders.}', '{prefixed}', '{User:*}', '{*}', '{read}', '{allow}') \g /dev/null
+SELECT isnt(find_denial(caller_with_roles('{pgcursus_reader}'), 'fetch', 'topic', 'orders.dlq'), NULL, 'a_prefix_that_matches_only_the_copies_grants_no_reading');
 
 SELECT log_id AS log FROM topic_definition('t') \gset
 SELECT nack_record(:log, 0, 0, 0, '.DLQ', header_block('{}'), true) \g /dev/null

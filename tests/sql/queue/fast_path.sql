@@ -53,17 +53,17 @@ SELECT group_id AS g FROM group_definitions WHERE name = 'g' \gset
 SELECT array_agg(receipt) AS jobs FROM take_from_batch(:g, 'g', 't', :log, 0, 'abc', 3, 9999, NULL, 0) \gset
 SELECT is(:'jobs'::text[], ARRAY(SELECT format_receipt(:g, :log, 0, n, 'abc') FROM generate_series(13, 15) n),
           'the_fast_path_takes_adjacent_new_records');
-SELECT ok(NOT accept_delivery((:'jobs'::text[])[:2]), 'part_of_a_delivery_needs_the_general_path');
-SELECT ok(NOT accept_delivery(replace(:'jobs', 'abc', 'abd')::text[]), 'another_holder_cannot_accept_a_delivery');
-SELECT ok(NOT accept_delivery(replace(:'jobs', '14-abc', '14-abd')::text[]), 'every_receipt_is_checked');
+SELECT ok(NOT accept_delivery(verified_caller(caller_ticket()), (:'jobs'::text[])[:2]), 'part_of_a_delivery_needs_the_general_path');
+SELECT ok(NOT accept_delivery(verified_caller(caller_ticket()), replace(:'jobs', 'abc', 'abd')::text[]), 'another_holder_cannot_accept_a_delivery');
+SELECT ok(NOT accept_delivery(verified_caller(caller_ticket()), replace(:'jobs', '14-abc', '14-abd')::text[]), 'every_receipt_is_checked');
 
 CREATE ROLE fast_path_worker IN ROLE pgcursus_reader, pgcursus_writer;
 UPDATE topic_definitions SET auth_policy = 'deny_read' WHERE name = 't';
 SET ROLE fast_path_worker;
 SELECT throws_ok(format('SELECT pgcursus.acknowledge(VARIADIC %L)', :'jobs'), '42501', NULL, 'acknowledging_needs_read_access');
 RESET ROLE;
-SELECT ok(accept_delivery(:'jobs'), 'the_fast_path_accepts_a_whole_delivery');
-SELECT ok(NOT accept_delivery(:'jobs'), 'a_delivery_is_accepted_once');
+SELECT ok(accept_delivery(verified_caller(caller_ticket()), :'jobs'), 'the_fast_path_accepts_a_whole_delivery');
+SELECT ok(NOT accept_delivery(verified_caller(caller_ticket()), :'jobs'), 'a_delivery_is_accepted_once');
 
 SELECT * FROM finish();
 ROLLBACK;

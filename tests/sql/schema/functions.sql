@@ -5,7 +5,7 @@ SELECT no_plan();
 
 CREATE VIEW pg_temp.ours AS
 SELECT p.oid, p.oid::regprocedure AS name, p.proname, l.lanname, p.prosecdef, p.proconfig, p.proowner,
-       p.proacl, p.prorettype,
+       p.proacl, p.prorettype, p.prosrc,
        EXISTS (SELECT FROM pg_type t WHERE t.oid = ANY (p.proargtypes) AND t.typtype = 'p') AS takes_any_type
   FROM pg_proc p JOIN pg_language l ON l.oid = p.prolang
  WHERE p.pronamespace IN ('pgcursus'::regnamespace, 'pgcursus_internal'::regnamespace);
@@ -29,8 +29,10 @@ SELECT is((SELECT array_agg(o.name) FROM pg_temp.ours o WHERE o.proacl IS NULL),
           'no_function_has_the_default_privileges');
 SELECT is((SELECT array_agg(o.name) FROM pg_temp.ours o, aclexplode(o.proacl) a
             WHERE NOT o.prosecdef AND a.grantee <> o.proowner
+              -- These identify the caller.
+              AND o.prosrc !~ 'caller_ticket\(' AND o.proname NOT IN ('caller_ticket', 'ticket_for', 'read_text', 'read_json')
               -- These run the caller's function, create triggers on the caller's tables, or commit.
-              AND o.proname NOT IN ('project', 'outbox', 'drop_outbox', 'collect_rows', 'drain_outbox')
+              AND o.proname NOT IN ('project', 'outbox', 'outbox_approval', 'drop_outbox', 'collect_rows', 'drain_outbox')
               -- They see and terminate the sessions of their caller's role.
               AND o.proname NOT IN ('broker_sessions', 'terminate_stalled_sessions', 'terminate_overdue_connectors')
               -- These manage or use the gateway of the caller's table or function.

@@ -12,15 +12,9 @@
 -- listener.
 CREATE OR REPLACE FUNCTION pgcursus.listen(topic text)
 RETURNS text
-LANGUAGE plpgsql VOLATILE SECURITY DEFINER
-SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+LANGUAGE plpgsql VOLATILE
 AS $$
-DECLARE
-  _topic   text := (readable_topic(listen.topic, NULL)).name;
-  _channel text := topic_channel(_topic);
 BEGIN
-  PERFORM pg_advisory_lock_shared(1885823845, hashtext(_topic));
-  EXECUTE format('LISTEN %I', _channel);
-  RETURN _channel;
+  RETURN pgcursus_internal.listen_as(pgcursus_internal.caller_ticket(), topic);
 END
 $$;

@@ -10,18 +10,9 @@
 -- It uses the append time, not the record timestamp, so a producer with a wrong clock cannot affect the result.
 CREATE OR REPLACE FUNCTION pgcursus.offset_at(topic text, partition int, since timestamptz)
 RETURNS bigint
-LANGUAGE plpgsql STABLE SECURITY DEFINER
-SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+LANGUAGE plpgsql STABLE
 AS $$
-DECLARE
-  _log_id bigint := (readable_topic(offset_at.topic, coalesce(offset_at.partition, -1))).log_id;
 BEGIN
-  IF offset_at.since IS NULL THEN
-    RAISE EXCEPTION USING ERRCODE = 'invalid_parameter_value', MESSAGE = 'since must not be null';
-  END IF;
-  RETURN offset_appended_at(_log_id, offset_at.partition,
-                            (SELECT p.earliest_offset FROM partition_states p
-                              WHERE p.log_id = _log_id AND p.partition = offset_at.partition),
-                            partition_end(_log_id, offset_at.partition), offset_at.since);
+  RETURN pgcursus_internal.offset_at_as(pgcursus_internal.caller_ticket(), topic, partition, since);
 END
 $$;

@@ -11,7 +11,7 @@ CREATE OR REPLACE FUNCTION pgcursus.read_text(
   topic text, partition int, from_offset bigint DEFAULT 0, max_records int DEFAULT 1000,
   since timestamptz DEFAULT NULL)
 RETURNS TABLE ("offset" bigint, "timestamp" timestamptz, key text, payload text, event_type text, headers jsonb, raw bytea)
-LANGUAGE plpgsql STABLE SECURITY DEFINER
+LANGUAGE plpgsql STABLE
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
 BEGIN

@@ -18,16 +18,8 @@ RETURNS TABLE (
   appended_at timestamptz, producer_id text, producer_epoch bigint, sequence bigint, transaction_state text,
   is_control boolean, event_type text, schema_version int, aggregate_version bigint, metadata text, headers jsonb,
   payload_text text, payload_json jsonb)
-LANGUAGE sql STABLE SECURITY DEFINER
-SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
-SET jit = off
+LANGUAGE sql STABLE
 AS $$
-  SELECT r.*, text_of(r.payload), json_of(r.payload)
-    FROM readable_topic(records.topic, records.partition) t,
-         generate_series(coalesce(records.partition, 0), coalesce(records.partition, t.partition_count - 1)) AS p (n),
-         read(t.name, p.n,
-              greatest(least(coalesce(records.from_offset, 0), partition_end(t.log_id, p.n)),
-                       (SELECT s.earliest_offset FROM partition_states s WHERE s.log_id = t.log_id AND s.partition = p.n),
-                       CASE WHEN records.since IS NOT NULL THEN offset_at(t.name, p.n, records.since) END),
-              coalesce(records.max_records, 2147483647), 'read_uncommitted') r
+  SELECT * FROM pgcursus_internal.records_as(
+    pgcursus_internal.caller_ticket(), topic, partition, from_offset, since, max_records)
 $$;

@@ -7,10 +7,9 @@
 -- Tables:    as kv_put().
 CREATE OR REPLACE FUNCTION pgcursus.kv_delete(bucket text, key text)
 RETURNS bigint
-LANGUAGE plpgsql VOLATILE SECURITY DEFINER
-SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+LANGUAGE plpgsql VOLATILE
 AS $$
 BEGIN
-  RETURN change_key(kv_delete.bucket, kv_delete.key, '', 1);
+  RETURN pgcursus_internal.change_key(pgcursus_internal.caller_ticket(), bucket, key, '', 1);
 END
 $$;

@@ -7,14 +7,9 @@
 -- Tables:    kv_buckets, kv_entries (read).
 CREATE OR REPLACE FUNCTION pgcursus.kv_get(bucket text, key text)
 RETURNS bytea
-LANGUAGE plpgsql STABLE SECURITY DEFINER
-SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
-SET enable_seqscan = off
-SET enable_bitmapscan = off
+LANGUAGE plpgsql STABLE
 AS $$
-DECLARE
-  _found kv_buckets := bucket_for_role(kv_get.bucket, 'read');
 BEGIN
-  RETURN (SELECT e.value FROM kv_entry(_found.bucket_id, _found.ttl, short_key(convert_to(kv_get.key, 'UTF8'))) e);
+  RETURN pgcursus_internal.kv_get_as(pgcursus_internal.caller_ticket(), bucket, key);
 END
 $$;

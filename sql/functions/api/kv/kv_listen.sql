@@ -9,15 +9,9 @@
 -- The notes on listen() apply.
 CREATE OR REPLACE FUNCTION pgcursus.kv_listen(bucket text)
 RETURNS text
-LANGUAGE plpgsql VOLATILE SECURITY DEFINER
-SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+LANGUAGE plpgsql VOLATILE
 AS $$
-DECLARE
-  _source  text := '_kv_' || (bucket_for_role(kv_listen.bucket, 'read')).name;
-  _channel text := topic_channel(_source);
 BEGIN
-  PERFORM pg_advisory_lock_shared(1885823845, hashtext(_source));
-  EXECUTE format('LISTEN %I', _channel);
-  RETURN _channel;
+  RETURN pgcursus_internal.kv_listen_as(pgcursus_internal.caller_ticket(), bucket);
 END
 $$;

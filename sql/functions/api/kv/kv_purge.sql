@@ -7,10 +7,9 @@
 -- Tables:    as kv_put().
 CREATE OR REPLACE FUNCTION pgcursus.kv_purge(bucket text, key text)
 RETURNS bigint
-LANGUAGE plpgsql VOLATILE SECURITY DEFINER
-SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+LANGUAGE plpgsql VOLATILE
 AS $$
 BEGIN
-  RETURN change_key(kv_purge.bucket, kv_purge.key, '', 2);
+  RETURN pgcursus_internal.change_key(pgcursus_internal.caller_ticket(), bucket, key, '', 2);
 END
 $$;

@@ -15,6 +15,7 @@ RETURNS bigint
 LANGUAGE plpgsql VOLATILE
 AS $$
 BEGIN
-  RETURN pgcursus_internal.put_value(bucket, key, pgcursus_internal.bytes_of(value), expected_revision);
+  RETURN pgcursus_internal.change_key(
+    pgcursus_internal.caller_ticket(), bucket, key, pgcursus_internal.bytes_of(value), 0, expected_revision);
 END
 $$;

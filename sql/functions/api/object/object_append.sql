@@ -8,10 +8,9 @@
 -- Tables:    as object_put().
 CREATE OR REPLACE FUNCTION pgcursus.object_append(upload bigint, data bytea)
 RETURNS bigint
-LANGUAGE plpgsql VOLATILE SECURITY DEFINER
-SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+LANGUAGE plpgsql VOLATILE
 AS $$
 BEGIN
-  RETURN append_to_object(object_append.upload, upload_for_role(object_append.upload), coalesce(object_append.data, ''));
+  RETURN pgcursus_internal.object_append_as(pgcursus_internal.caller_ticket(), upload, data);
 END
 $$;

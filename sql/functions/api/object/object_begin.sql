@@ -7,10 +7,9 @@
 -- Tables:    as object_put().
 CREATE OR REPLACE FUNCTION pgcursus.object_begin(store text, name text, content_type text DEFAULT NULL)
 RETURNS bigint
-LANGUAGE plpgsql VOLATILE SECURITY DEFINER
-SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+LANGUAGE plpgsql VOLATILE
 AS $$
 BEGIN
-  RETURN begin_object(store_for_role(object_begin.store, 'write'), object_begin.name, object_begin.content_type);
+  RETURN pgcursus_internal.object_begin_as(pgcursus_internal.caller_ticket(), store, name, content_type);
 END
 $$;

@@ -7,10 +7,9 @@
 -- Tables:    object_stores (read), object_versions (written).
 CREATE OR REPLACE FUNCTION pgcursus.object_delete(store text, name text)
 RETURNS void
-LANGUAGE plpgsql VOLATILE SECURITY DEFINER
-SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+LANGUAGE plpgsql VOLATILE
 AS $$
 BEGIN
-  PERFORM delete_object(store_for_role(object_delete.store, 'write'), object_delete.name);
+  PERFORM pgcursus_internal.object_delete_as(pgcursus_internal.caller_ticket(), store, name);
 END
 $$;

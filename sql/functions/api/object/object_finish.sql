@@ -7,13 +7,9 @@
 -- Tables:    as object_put().
 CREATE OR REPLACE FUNCTION pgcursus.object_finish(upload bigint)
 RETURNS bigint
-LANGUAGE plpgsql VOLATILE SECURITY DEFINER
-SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+LANGUAGE plpgsql VOLATILE
 AS $$
-DECLARE
-  _byte_count bigint := upload_for_role(object_finish.upload);
 BEGIN
-  PERFORM finish_object(object_finish.upload, _byte_count);
-  RETURN _byte_count;
+  RETURN pgcursus_internal.object_finish_as(pgcursus_internal.caller_ticket(), upload);
 END
 $$;

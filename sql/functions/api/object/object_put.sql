@@ -10,12 +10,9 @@
 -- Tables:    object_stores (read), object_versions, object_chunks (written).
 CREATE OR REPLACE FUNCTION pgcursus.object_put(store text, name text, data bytea, content_type text DEFAULT NULL)
 RETURNS bigint
-LANGUAGE plpgsql VOLATILE SECURITY DEFINER
-SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+LANGUAGE plpgsql VOLATILE
 AS $$
 BEGIN
-  PERFORM put_object(store_for_role(object_put.store, 'write'), object_put.name, object_put.content_type,
-                     coalesce(object_put.data, ''));
-  RETURN coalesce(octet_length(object_put.data), 0)::bigint;
+  RETURN pgcursus_internal.object_put_as(pgcursus_internal.caller_ticket(), store, name, data, content_type);
 END
 $$;

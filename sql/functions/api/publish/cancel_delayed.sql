@@ -14,27 +14,9 @@
 -- The row lock decides a race with delivery. The record is not delivered while the caller's transaction is open.
 CREATE OR REPLACE FUNCTION pgcursus.cancel_delayed(topic text, id bigint DEFAULT NULL, idempotency_key text DEFAULT NULL)
 RETURNS boolean
-LANGUAGE plpgsql VOLATILE SECURITY DEFINER
-SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+LANGUAGE plpgsql VOLATILE
 AS $$
-DECLARE
-  _log_id CONSTANT bigint := (topic_for_role(topic, NULL, sql_role())).log_id;
-  _count  int;
 BEGIN
-  IF num_nonnulls(id, idempotency_key) <> 1 THEN
-    RAISE EXCEPTION USING ERRCODE = 'invalid_parameter_value',
-      MESSAGE = 'exactly one of id and idempotency_key must be given';
-  ELSIF id IS NOT NULL THEN
-    DELETE FROM delayed_records d WHERE d.log_id = _log_id AND d.id = cancel_delayed.id;
-  ELSE
-    DELETE FROM delayed_records d WHERE d.log_id = _log_id AND d.idempotency_key = cancel_delayed.idempotency_key;
-  END IF;
-  GET DIAGNOSTICS _count = ROW_COUNT;
-  IF _count = 0 THEN
-    PERFORM force_synchronous_commit();
-  ELSE
-    PERFORM count_delayed_records(_log_id, -_count);
-  END IF;
-  RETURN _count > 0;
+  RETURN pgcursus_internal.cancel_delayed_as(pgcursus_internal.caller_ticket(), topic, id, idempotency_key);
 END
 $$;

@@ -10,7 +10,7 @@
 --              tombstone. With all three, the last record of each key matches the table's row.
 -- Returns:   nothing. An existing outbox for the same table and topic is replaced.
 -- Example:   SELECT pgcursus.outbox('shop.orders', 'orders', events => '{insert,update,delete}');
--- Errors:    insufficient_privilege if the caller may not create triggers on the table or its owner may not publish;
+-- Errors:    insufficient_privilege if the caller does not own the table or its owner may not publish;
 --            undefined_column; undefined_object for an unknown topic; invalid_parameter_value for an unknown event, or
 --            for delete without a key.
 -- Tables:    creates triggers on the source table.
@@ -75,6 +75,8 @@ BEGIN
                      _prefix || 'truncate_' || _step, _table, _step, outbox.topic, _events, _roles);
     END LOOP;
   END LOOP;
+  EXECUTE format('COMMENT ON TRIGGER %I ON %s IS %L', _prefix || 'publish', outbox.source,
+                 pgcursus_internal.outbox_approval(outbox.topic));
   PERFORM pgcursus_internal.audit_outbox(outbox.source, outbox.topic, false);
 END
 $$;

@@ -32,8 +32,14 @@ CREATE OR REPLACE FUNCTION pgcursus.publish(
 RETURNS bigint
 LANGUAGE plpgsql VOLATILE
 AS $$
+DECLARE
+  _key     CONSTANT bytea := pgcursus_internal.bytes_of(key);
+  _payload CONSTANT bytea := pgcursus_internal.bytes_of(payload);
 BEGIN
-  RETURN pgcursus_internal.enqueue_record(topic, pgcursus_internal.bytes_of(key), pgcursus_internal.bytes_of(payload), partition, event_type, metadata,
-                               created_at, headers, idempotency_key, deliver_at);
+  RETURN coalesce(
+    pgcursus_internal.enqueue_record(NULL, topic, _key, _payload, partition, event_type, metadata, created_at, headers,
+                                     idempotency_key, deliver_at),
+    pgcursus_internal.enqueue_record(pgcursus_internal.caller_ticket(), topic, _key, _payload, partition, event_type, metadata,
+                                     created_at, headers, idempotency_key, deliver_at));
 END
 $$;

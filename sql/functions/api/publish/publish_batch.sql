@@ -17,7 +17,8 @@ RETURNS bigint
 LANGUAGE plpgsql VOLATILE
 AS $$
 BEGIN
-  RETURN pgcursus_internal.enqueue_record_batch(topic, pgcursus_internal.bytes_of_each(keys), pgcursus_internal.bytes_of_each(payloads), partition, event_types,
-                              metadata, created_at, headers, idempotency_keys);
+  RETURN pgcursus_internal.enqueue_record_batch(
+    pgcursus_internal.caller_ticket(), topic, pgcursus_internal.bytes_of_each(keys),
+    pgcursus_internal.bytes_of_each(payloads), partition, event_types, metadata, created_at, headers, idempotency_keys);
 END
 $$;

@@ -17,7 +17,8 @@ AS $$
 BEGIN
   RETURN QUERY
   SELECT a.*
-    FROM pgcursus_internal.append_batch_now(topic, pgcursus_internal.bytes_of_each(keys), pgcursus_internal.bytes_of_each(payloads), partition,
-                                   event_types, metadata, created_at, headers) a;
+    FROM pgcursus_internal.append_batch_now(
+      pgcursus_internal.caller_ticket(), topic, pgcursus_internal.bytes_of_each(keys),
+      pgcursus_internal.bytes_of_each(payloads), partition, event_types, metadata, created_at, headers) a;
 END
 $$;

@@ -19,7 +19,8 @@ RETURNS bigint
 LANGUAGE plpgsql VOLATILE
 AS $$
 BEGIN
-  RETURN pgcursus_internal.append_now(topic, pgcursus_internal.bytes_of(key), pgcursus_internal.bytes_of(payload), partition, event_type, metadata,
-                             created_at, headers);
+  RETURN pgcursus_internal.append_now(
+    pgcursus_internal.caller_ticket(), topic, pgcursus_internal.bytes_of(key), pgcursus_internal.bytes_of(payload),
+    partition, event_type, metadata, created_at, headers);
 END
 $$;

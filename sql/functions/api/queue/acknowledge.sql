@@ -11,17 +11,9 @@
 -- On an error no record is acknowledged, and the worker's other writes in the transaction are rolled back.
 CREATE OR REPLACE FUNCTION pgcursus.acknowledge(VARIADIC receipts text[])
 RETURNS int
-LANGUAGE plpgsql VOLATILE SECURITY DEFINER
-SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
-SET plan_cache_mode = force_generic_plan
-SET enable_seqscan = off
-SET enable_bitmapscan = off
-SET jit = off
+LANGUAGE plpgsql VOLATILE
 AS $$
 BEGIN
-  IF accept_delivery(receipts) THEN
-    RETURN cardinality(receipts);
-  END IF;
-  RETURN acknowledge_receipts(receipts, 'accept', NULL, NULL);
+  RETURN pgcursus_internal.settle_receipts(pgcursus_internal.caller_ticket(), receipts, 'accept');
 END
 $$;

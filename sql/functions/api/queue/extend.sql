@@ -8,10 +8,9 @@
 -- Tables:    queue_deliveries (written).
 CREATE OR REPLACE FUNCTION pgcursus.extend(lease interval, VARIADIC receipts text[])
 RETURNS int
-LANGUAGE plpgsql VOLATILE SECURITY DEFINER
-SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+LANGUAGE plpgsql VOLATILE
 AS $$
 BEGIN
-  RETURN acknowledge_receipts(receipts, 'extend', lease_ms(lease), NULL);
+  RETURN pgcursus_internal.settle_receipts(pgcursus_internal.caller_ticket(), receipts, 'extend', lease);
 END
 $$;

@@ -9,10 +9,9 @@
 -- The delivery counts as an attempt. After a failure, use retry(), which waits and records the error.
 CREATE OR REPLACE FUNCTION pgcursus.release(VARIADIC receipts text[])
 RETURNS int
-LANGUAGE plpgsql VOLATILE SECURITY DEFINER
-SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+LANGUAGE plpgsql VOLATILE
 AS $$
 BEGIN
-  RETURN acknowledge_receipts(receipts, 'release', NULL, NULL);
+  RETURN pgcursus_internal.settle_receipts(pgcursus_internal.caller_ticket(), receipts, 'release');
 END
 $$;

@@ -11,16 +11,9 @@
 -- After the queue's max_attempts, the job is dead-lettered instead. Use release() for jobs that were not attempted.
 CREATE OR REPLACE FUNCTION pgcursus.retry(receipt text, delay interval DEFAULT NULL, error text DEFAULT NULL)
 RETURNS int
-LANGUAGE plpgsql VOLATILE SECURITY DEFINER
-SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+LANGUAGE plpgsql VOLATILE
 AS $$
-DECLARE
-  _delay_ms CONSTANT numeric := ceil(extract(epoch FROM delay) * 1000);
 BEGIN
-  IF _delay_ms NOT BETWEEN 0 AND 31536000000 THEN
-    RAISE EXCEPTION USING ERRCODE = 'invalid_parameter_value',
-      MESSAGE = format('invalid delay "%s": expected 0 to 365 days', delay);
-  END IF;
-  RETURN acknowledge_receipts(ARRAY[receipt], 'retry', _delay_ms::bigint, error);
+  RETURN pgcursus_internal.settle_receipts(pgcursus_internal.caller_ticket(), ARRAY[receipt], 'retry', delay, error);
 END
 $$;

@@ -7,7 +7,8 @@ RETURNS bigint
 LANGUAGE plpgsql VOLATILE
 AS $$
 BEGIN
-  RETURN pgcursus_internal.append_to_stream(topic, pgcursus_internal.bytes_of(key), expected_version, event_type, pgcursus_internal.bytes_of(payload),
-                                   metadata, schema_version, event_id, producer_id, sequence, producer_epoch);
+  RETURN pgcursus_internal.append_to_stream(
+    pgcursus_internal.caller_ticket(), topic, pgcursus_internal.bytes_of(key), expected_version, event_type,
+    pgcursus_internal.bytes_of(payload), metadata, schema_version, event_id, producer_id, sequence, producer_epoch);
 END
 $$;

@@ -13,6 +13,7 @@ RETURNS void
 LANGUAGE plpgsql VOLATILE
 AS $$
 BEGIN
-  PERFORM pgcursus_internal.lock_stream_partitions(topic, pgcursus_internal.bytes_of_each(keys));
+  PERFORM pgcursus_internal.lock_stream_partitions(
+    pgcursus_internal.caller_ticket(), topic, pgcursus_internal.bytes_of_each(keys));
 END
 $$;

@@ -5,9 +5,5 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.has_acl_entries(_topic text)
 RETURNS boolean
 LANGUAGE sql STABLE
 AS $$
-  SELECT EXISTS (SELECT
-                   FROM pgcursus_internal.acl_entries e
-                  WHERE e.resource_type = 'topic'
-                    AND CASE WHEN e.pattern_type = 'prefixed' THEN starts_with(_topic, e.resource_name)
-                             ELSE e.resource_name IN ('*', _topic) END)
+  SELECT EXISTS (SELECT FROM pgcursus_internal.matching_acl_entries('topic', _topic))
 $$;

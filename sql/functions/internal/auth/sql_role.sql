@@ -1,9 +1,6 @@
 -- sql_role: returns the role set by SET ROLE, or else the session user.
---
--- current_user would be the owner inside SECURITY DEFINER functions, and session_user is wrong for connection pools
--- that log in as one role and switch with SET ROLE. An application's own SECURITY DEFINER function does not lend its
--- owner's privileges, because that owner cannot be determined here.
---
+-- session_user would be wrong for connection pools that log in as one role and switch with SET ROLE. The session may be
+-- running another role's code, so this role alone must not authorize anything; see verified_caller().
 -- A connector's step runs in a broker's session, but acts as the owner of its table or function.
 CREATE OR REPLACE FUNCTION pgcursus_internal.sql_role()
 RETURNS name

@@ -24,7 +24,7 @@ AS $$
                    'application', h.application, 'address', host(h.address), 'state', h.state, 'since', h.since,
                    'seconds', extract(epoch FROM clock_timestamp() - h.since)::int,
                    'waiting', h.waiting, 'query', left(h.query, 1000)) ORDER BY h.since, h.topic, h.partition), '[]')
-            FROM (SELECT * FROM partition_holders p
+            FROM (SELECT * FROM every_partition_holder p
                    WHERE p.since < clock_timestamp() - interval '1 second'
                    ORDER BY p.since LIMIT 100) h),
          (SELECT coalesce(json_agg(json_build_object(
@@ -32,7 +32,7 @@ AS $$
                    'begun_at', t.begun_at, 'deadline', t.deadline, 'partitions', t.partitions,
                    'blocked_records', t.blocked_records)
                    ORDER BY t.begun_at), '[]')
-            FROM (SELECT * FROM pgcursus.transactions x
+            FROM (SELECT * FROM pgcursus_internal.every_transaction x
                    WHERE x.state IN ('open', 'prepare_commit', 'prepare_abort')
                      AND x.begun_at < clock_timestamp() - interval '1 second'
                    ORDER BY x.begun_at LIMIT 100) t),

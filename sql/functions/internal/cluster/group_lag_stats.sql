@@ -23,7 +23,7 @@ AS $$
                      JOIN group_definitions d USING (group_id)
                     WHERE h.log_id = t.log_id AND h.partition = l.partition AND d.name = l."group"), 0)
     FROM (SELECT g.*, count(*) OVER () AS total
-            FROM group_lag g
+            FROM every_group_lag g
            ORDER BY g.lag DESC, g."group", g.topic, g.partition
            LIMIT _max_count) l
     JOIN topic_definitions t ON t.name = l.topic

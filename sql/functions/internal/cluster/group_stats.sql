@@ -16,8 +16,8 @@ AS $$
          (SELECT count(DISTINCT (p.topic, p.partition))
             FROM group_definitions d, live_members(d.group_id) m, member_partitions(d, m) p
            WHERE d.name = g."group"),
-         b.*, (SELECT count(*) FROM groups)
-    FROM (SELECT a."group", a.type, a.state, a.members FROM groups a ORDER BY a."group" LIMIT _max_count) g
+         b.*, (SELECT count(*) FROM every_group)
+    FROM (SELECT a."group", a.type, a.state, a.members FROM every_group a ORDER BY a."group" LIMIT _max_count) g
    CROSS JOIN LATERAL (
       SELECT sum(t.waiting)::bigint, sum(t.in_flight)::bigint, sum(t.delayed)::bigint, sum(t.dead_letters)::bigint
         FROM queue_backlog(g."group") t

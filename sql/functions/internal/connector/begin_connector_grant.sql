@@ -5,7 +5,7 @@
 -- Errors:    wrong_object_type; insufficient_privilege unless the role has the owner's privileges.
 -- Tables:    as audit().
 CREATE OR REPLACE FUNCTION pgcursus_internal.begin_connector_grant(
-  _catalog regclass, _object oid, _operation text, OUT owner text, OUT schema text)
+  _ticket text, _catalog regclass, _object oid, _operation text, OUT owner text, OUT schema text)
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
@@ -23,7 +23,7 @@ BEGIN
     RAISE EXCEPTION USING ERRCODE = 'wrong_object_type',
       MESSAGE = format('%s is neither a table nor a function with one argument of type pgcursus.log_record[]',
                        pg_describe_object(_catalog, _object, 0));
-  ELSIF NOT pg_has_role(sql_role(), _found.owner, 'USAGE') THEN
+  ELSIF NOT has_privileges_of(verified_caller(_ticket), pg_get_userbyid(_found.owner)) THEN
     RAISE EXCEPTION USING ERRCODE = 'insufficient_privilege',
       MESSAGE = format('must be owner of %s', pg_describe_object(_catalog, _object, 0));
   END IF;

@@ -25,7 +25,7 @@ BEGIN
       PERFORM reject_connector('table "%s" requires connector config "order.column", because its primary key does not start'
                                ' with an increasing serial or identity column', _settings.object_name);
     END IF;
-    PERFORM publishable_topic(_settings.topics[1], NULL, _found.role);
+    PERFORM publishable_topic(caller_with_roles(ARRAY[_found.role]), _settings.topics[1], NULL);
   ELSE
     PERFORM fail_packed_topic(d.name) FROM unnest(_settings.topics) t, topic_with_partition(t, NULL) d WHERE d.is_packed;
   END IF;

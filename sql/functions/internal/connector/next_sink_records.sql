@@ -14,7 +14,7 @@ DECLARE
   _topic   text;
   _records log_record[];
 BEGIN
-  PERFORM worker_topic(t) FROM unnest(_topics) t;
+  PERFORM worker_topic(caller_with_roles(ARRAY[sql_role()]), _group, t) FROM unnest(_topics) t;
   IF NOT EXISTS (SELECT FROM group_definitions g WHERE g.name = _group AND g.registered AND g.topics @> _topics) THEN
     PERFORM fail_commit(_group, f) FROM check_standalone_commit(_group, _topics[1]) f WHERE f.code IN ('group_in_use', 'group_differs');
     PERFORM add_group_topics(_group, _topics);

@@ -11,6 +11,6 @@ DECLARE
   _count CONSTANT int := cardinality(_rows) / 2;
 BEGIN
   bytes := (SELECT sum(octet_length(r)) FROM unnest(_rows) r);
-  records := enqueue_record_batch(_topic, _rows[:_count], _rows[_count + 1:]);
+  records := enqueue_record_batch(caller_ticket(), _topic, _rows[:_count], _rows[_count + 1:]);
 END
 $$;

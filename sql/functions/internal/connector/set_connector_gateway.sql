@@ -23,7 +23,8 @@ DECLARE
 BEGIN
   PERFORM 'PRAGMA:disable:security_warnings';  -- plpgsql_check cannot see that the names are quoted
   SELECT * INTO _found FROM pgcursus_internal.begin_connector_grant(
-    _catalog, _object, CASE WHEN _is_granted THEN 'grant_connector' ELSE 'revoke_connector' END);
+    pgcursus_internal.caller_ticket(), _catalog, _object,
+    CASE WHEN _is_granted THEN 'grant_connector' ELSE 'revoke_connector' END);
   FOR _old IN SELECT pgcursus_internal.connector_gateways(_catalog, _object)::regprocedure::text LOOP
     EXECUTE format('DROP FUNCTION %s', _old);
   END LOOP;

@@ -14,11 +14,11 @@ AS $$
   SELECT g."group", g.type, g.state, g.protocol_type, g.assignor, g.generation, g.selector, g.selector_text,
          to_json(g.topics), g.last_rebalance, g.registered_at,
          (SELECT coalesce(json_agg(to_jsonb(l) - 'group' ORDER BY l.topic, l.partition), '[]')
-            FROM group_lag l
+            FROM every_group_lag l
            WHERE l."group" = _group),
          (SELECT coalesce(json_agg(to_jsonb(m) - 'group' ORDER BY m.member COLLATE "C"), '[]')
-            FROM members m
+            FROM every_member m
            WHERE m."group" = _group)
-    FROM groups g
+    FROM every_group g
    WHERE g."group" = _group
 $$;

@@ -19,14 +19,14 @@ SET jit = off
 AS $$
   SELECT g."group", g.type, g.state, g.protocol_type, g.members, to_json(g.topics), g.partitions, l.lag,
          l.oldest_unread_at, l.committed, l.committed_at, count(*) OVER ()
-    FROM groups g
+    FROM every_group g
    CROSS JOIN LATERAL (
       SELECT coalesce(sum(p.lag), 0)::bigint AS lag, max(p.committed_at) AS committed_at,
              coalesce(sum(least(p.committed, p.end_offset)) FILTER (WHERE p.committed > 0), 0)::bigint AS committed,
              min(CASE WHEN p.lag > 0
                       THEN (SELECT b.appended_at
                               FROM append_time_at(t.log_id, p.partition, greatest(p.committed, p.earliest_offset)) b) END) AS oldest_unread_at
-        FROM group_lag p
+        FROM every_group_lag p
         JOIN topic_definitions t ON t.name = p.topic
        WHERE p."group" = g."group") l
    WHERE (_names IS NULL OR g."group" IN (SELECT unnest(_names)))

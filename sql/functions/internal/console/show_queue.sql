@@ -13,7 +13,7 @@ AS $$
   SELECT g.name, to_json(g.topics),
          (SELECT coalesce(json_agg(b ORDER BY b.topic COLLATE "C"), '[]') FROM queue_backlog(_group) b),
          (SELECT coalesce(json_agg(to_jsonb(m) - 'group' ORDER BY m.member COLLATE "C"), '[]')
-            FROM members m
+            FROM every_member m
            WHERE m."group" = _group),
          (SELECT json_build_object('max_attempts', p.max_attempts, 'lease_ms', p.lease_ms, 'backoff_ms', p.backoff_ms,
                                    'max_backoff_ms', p.max_backoff_ms, 'max_hold_ms', p.max_hold_ms)

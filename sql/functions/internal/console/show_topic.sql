@@ -19,15 +19,15 @@ AS $$
          (SELECT json_agg(json_build_object(
                    'partition', p.partition, 'earliest_offset', p.earliest_offset, 'end_offset', p.end_offset,
                    'stable_offset', p.stable_offset, 'last_appended_at', p.last_appended_at) ORDER BY p.partition)
-            FROM partitions p
+            FROM every_partition p
            WHERE p.topic = t.name),
          (SELECT coalesce(json_agg(json_build_object(
                    'group', g."group", 'lag', g.lag, 'members', g.members, 'committed_at', g.committed_at)
                    ORDER BY g.lag DESC, g."group"), '[]')
             FROM (SELECT l."group", sum(l.lag) AS lag,
-                         (SELECT d.members FROM groups d WHERE d."group" = l."group") AS members,
+                         (SELECT d.members FROM every_group d WHERE d."group" = l."group") AS members,
                          max(l.committed_at) AS committed_at
-                    FROM group_lag l
+                    FROM every_group_lag l
                    WHERE l.topic = t.name
                    GROUP BY l."group") g)
     FROM topic_definitions t

@@ -13,7 +13,7 @@ AS $$
   SELECT g.name, group_state(g), count_live_members(g.group_id)::int, l.topic,
          l.partition, l.committed, l.earliest_offset, l.stable_offset
     FROM group_definitions g
-    LEFT JOIN group_lag l ON l."group" = g.name AND l.committed IS NOT NULL
+    LEFT JOIN every_group_lag l ON l."group" = g.name AND l.committed IS NOT NULL
    WHERE g.registered AND (_groups IS NULL OR g.name = ANY (_groups))
    ORDER BY g.name COLLATE "C", l.topic COLLATE "C", l.partition
 $$;

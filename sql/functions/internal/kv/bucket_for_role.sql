@@ -1,22 +1,21 @@
--- bucket_for_role: returns a bucket that the calling role may read or write, according to _operation.
+-- bucket_for_role: returns a bucket that a caller may read or write, according to _operation.
 --
 -- Errors:    undefined_object for an unknown bucket; insufficient_privilege if an ACL denies access.
--- Tables:    kv_buckets (read), and as acl_permits().
+-- Tables:    kv_buckets (read), and as find_denial().
 --
--- In ACLs a bucket is the topic _kv_NAME.
-CREATE OR REPLACE FUNCTION pgcursus_internal.bucket_for_role(_bucket text, _operation text)
+CREATE OR REPLACE FUNCTION pgcursus_internal.bucket_for_role(_caller pgcursus_internal.sql_caller, _operation text, _bucket text)
 RETURNS pgcursus_internal.kv_buckets
 LANGUAGE plpgsql STABLE
 AS $$
 DECLARE
   _found kv_buckets;
 BEGIN
+  PERFORM authorize(_caller, _operation, 'bucket', _bucket);
   SELECT b.* INTO _found FROM kv_buckets b WHERE b.name = _bucket;
   IF NOT FOUND THEN
     RAISE EXCEPTION USING ERRCODE = 'undefined_object',
       MESSAGE = format('bucket "%s" does not exist', _bucket);
   END IF;
-  PERFORM check_role_access('_kv_' || _bucket, _operation, format('bucket "%s"', _bucket));
   RETURN _found;
 END
 $$;

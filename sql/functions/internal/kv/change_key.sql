@@ -6,16 +6,20 @@
 -- Errors:    as bucket_for_role(); invalid_parameter_value for an invalid key or value; serialization_failure above
 --            READ COMMITTED.
 -- Tables:    kv_cleaner_states (locked, above READ COMMITTED), and as change_bucket().
-CREATE OR REPLACE FUNCTION pgcursus_internal.change_key(_bucket text, _key text, _value bytea, _operation int, _expected bigint DEFAULT NULL)
+CREATE OR REPLACE FUNCTION pgcursus_internal.change_key(
+  _ticket text, _bucket text, _key text, _value bytea, _operation int, _expected bigint DEFAULT NULL)
 RETURNS bigint
-LANGUAGE plpgsql VOLATILE
+LANGUAGE plpgsql VOLATILE SECURITY DEFINER
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
 DECLARE
   _bytes  CONSTANT bytea := convert_to(_key, 'UTF8');
-  _found  kv_buckets := bucket_for_role(_bucket, 'write');
+  _found  kv_buckets := bucket_for_role(verified_caller(_ticket), 'write_bucket', _bucket);
   _change kv_change;
 BEGIN
-  IF coalesce(_key, '') = '' OR octet_length(_bytes) > 32767 THEN
+  IF (_operation = 0 OR (_operation IN (1, 2) AND _value = '')) IS NOT TRUE THEN
+    RAISE EXCEPTION USING ERRCODE = 'invalid_parameter_value', MESSAGE = format('invalid operation %s', _operation);
+  ELSIF coalesce(_key, '') = '' OR octet_length(_bytes) > 32767 THEN
     RAISE EXCEPTION USING ERRCODE = 'invalid_parameter_value', MESSAGE = 'key must have 1 to 32767 bytes';
   ELSIF _value IS NULL THEN
     RAISE EXCEPTION USING ERRCODE = 'invalid_parameter_value', MESSAGE = 'value must not be null',

@@ -15,7 +15,7 @@ DECLARE
   _missing text;
 BEGIN
   PERFORM FROM topic_definitions t WHERE t.name = _topic FOR KEY SHARE;
-  PERFORM outbox_topic(_source, _topic);
+  PERFORM outbox_topic(_source, _topic, _is_approved => true);
   SELECT c INTO _missing
     FROM unnest(_columns) c
    WHERE c <> '' AND NOT EXISTS (SELECT FROM pg_attribute a WHERE a.attrelid = _source AND a.attname = c AND a.attnum > 0);

@@ -1,13 +1,14 @@
 -- enqueue_record: inserts a record into the outbox. The relay appends it after the transaction has committed.
 --
--- Arguments: as publish(), with key and payload as bytes.
+-- Arguments: _ticket  from caller_ticket(), or NULL to save its cost; the others as in publish(), with bytes.
 -- Returns:   the record's id in outbox_records, or in delayed_records if _deliver_at is in the future.
+--            Without a ticket: NULL, with nothing written, unless the request is valid and open to every writer.
 -- Errors:    as publish().
 -- Tables:    topic_definitions, acl_entries, cluster_settings, outbox_relay_idle (read), outbox_records or delayed_records (written).
 --
 -- Applications call it once per record, and each statement costs as much as the insert, so it has as few as possible.
 CREATE OR REPLACE FUNCTION pgcursus_internal.enqueue_record(
-  _topic text, _key bytea, _payload bytea, _partition int, _event_type text, _metadata text,
+  _ticket text, _topic text, _key bytea, _payload bytea, _partition int, _event_type text, _metadata text,
   _created_at timestamptz, _headers jsonb, _idempotency_key text, _deliver_at timestamptz DEFAULT NULL)
 RETURNS bigint
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
@@ -23,14 +24,17 @@ DECLARE
   _id          bigint;
   _limit       bigint;
 BEGIN
-  -- Fast path for topics without access control. publishable_topic() checks the others and raises the error.
-  SELECT t.log_id, t.partitioner, t.partition_count, t.max_batch_bytes INTO _log_id, _partitioner, _partitions, _max_bytes
-    FROM topic_definitions t
-   WHERE t.name = _topic AND t.auth_policy = 'open' AND NOT t.aggregate_replay AND NOT t.is_importing
-     AND NOT EXISTS (SELECT FROM acl_entries) AND NOT (SELECT s.requires_acls FROM cluster_settings s);
-  IF NOT FOUND OR _partition < 0 OR _partition >= _partitions THEN
+  IF _ticket IS NULL THEN
     SELECT t.log_id, t.partitioner, t.partition_count, t.max_batch_bytes INTO _log_id, _partitioner, _partitions, _max_bytes
-      FROM publishable_topic(_topic, _partition, sql_role()) t;
+      FROM topic_definitions t
+     WHERE t.name = _topic AND t.auth_policy = 'open' AND NOT t.aggregate_replay AND NOT t.is_importing
+       AND NOT EXISTS (SELECT FROM acl_entries) AND NOT (SELECT s.requires_acls FROM cluster_settings s);
+    IF NOT FOUND OR _partition < 0 OR _partition >= _partitions THEN
+      RETURN NULL;
+    END IF;
+  ELSE
+    SELECT t.log_id, t.partitioner, t.partition_count, t.max_batch_bytes INTO _log_id, _partitioner, _partitions, _max_bytes
+      FROM publishable_topic(verified_caller(_ticket), _topic, _partition) t;
   END IF;
   IF current_setting('transaction_isolation') <> 'read committed' THEN
     PERFORM check_log_not_removed(_log_id, _topic);

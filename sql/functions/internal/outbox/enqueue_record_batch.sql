@@ -5,7 +5,7 @@
 -- Errors:    as publish_batch().
 -- Tables:    as enqueue_records().
 CREATE OR REPLACE FUNCTION pgcursus_internal.enqueue_record_batch(
-  _topic text, _keys bytea[], _payloads bytea[], _partition int DEFAULT NULL, _event_types text[] DEFAULT NULL,
+  _ticket text, _topic text, _keys bytea[], _payloads bytea[], _partition int DEFAULT NULL, _event_types text[] DEFAULT NULL,
   _metadata text[] DEFAULT NULL, _created_at timestamptz[] DEFAULT NULL, _headers jsonb[] DEFAULT NULL,
   _idempotency_keys text[] DEFAULT NULL)
 RETURNS bigint
@@ -13,7 +13,7 @@ LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
 DECLARE
-  _ids bigint[] := enqueue_records(publishable_topic(_topic, _partition, sql_role()), _keys, _payloads, _partition,
+  _ids bigint[] := enqueue_records(publishable_topic(verified_caller(_ticket), _topic, _partition), _keys, _payloads, _partition,
                                    _event_types, _metadata, _created_at, _headers, _idempotency_keys);
 BEGIN
   PERFORM notify_relay();

@@ -1,12 +1,12 @@
 -- outbox_topic: the topic to which a table's rows are published.
 --
--- Arguments: _source  the table; _topic.
+-- Arguments: _source  the table; _topic; _is_approved  the owner is creating the outbox.
 -- Returns:   the topic's definition.
--- Errors:    insufficient_privilege if the table's owner may not publish; as publishable_topic() for that role.
+-- Errors:    insufficient_privilege if the table's owner may not publish; as publishable_topic() for outbox_roles().
 -- Tables:    topic_definitions (read).
 --
 -- A partition can have another owner than its table. The owner of the table for which outbox() was called counts.
-CREATE OR REPLACE FUNCTION pgcursus_internal.outbox_topic(_source regclass, _topic text)
+CREATE OR REPLACE FUNCTION pgcursus_internal.outbox_topic(_source regclass, _topic text, _is_approved boolean DEFAULT false)
 RETURNS pgcursus_internal.topic_definitions
 LANGUAGE plpgsql STABLE
 AS $$
@@ -27,6 +27,7 @@ BEGIN
       MESSAGE = format('role %s, which owns table %s, may not publish', _owner, _source),
       HINT = 'Grant role pgcursus_writer to the owner.';
   END IF;
-  RETURN publishable_topic(_topic, NULL, _owner);
+  RETURN publishable_topic(caller_with_roles(CASE WHEN _is_approved THEN ARRAY[_owner] ELSE outbox_roles(_source, _topic) END),
+                           _topic, NULL);
 END
 $$;

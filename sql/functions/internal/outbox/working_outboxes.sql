@@ -1,4 +1,4 @@
--- working_outboxes: the outboxes that can publish: the topic exists and the table's owner may write to it.
+-- working_outboxes: the outboxes that can publish: the topic exists and outbox_roles() may write to it.
 --
 -- Arguments: none.
 -- Returns:   the oid of one trigger of each outbox, for check_outboxes_work().
@@ -17,5 +17,6 @@ AS $$
      WHERE d.refclassid = 'pg_proc'::regclass AND d.refobjid = 'pgcursus_internal.publish_rows()'::regprocedure
        AND d.classid = 'pg_trigger'::regclass
        AND has_function_privilege(c.relowner, 'pgcursus_internal.publish_rows()', 'EXECUTE')
-       AND pgcursus_internal.role_may_write(t.name, t.auth_policy, t.write_acl, pg_get_userbyid(c.relowner)))
+       AND pgcursus_internal.find_denial(pgcursus_internal.caller_with_roles(pgcursus_internal.outbox_roles(c.oid, t.name)),
+                                         'produce', 'topic', t.name, t) IS NULL)
 $$;

@@ -1,8 +1,8 @@
 -- accept_delivery: the fast path of acknowledge(), for all receipts of one delivery without gaps, in order.
 --
 -- Returns:   false, with nothing written, in every other case. acknowledge_receipts() then decides, and raises the errors.
--- Tables:    queue_deliveries (written), group_definitions, topic_definitions (read), and as sql_may_read().
-CREATE OR REPLACE FUNCTION pgcursus_internal.accept_delivery(_receipts text[])
+-- Tables:    queue_deliveries (written), group_definitions, topic_definitions (read), and as find_denial().
+CREATE OR REPLACE FUNCTION pgcursus_internal.accept_delivery(_caller pgcursus_internal.sql_caller, _receipts text[])
 RETURNS boolean
 LANGUAGE plpgsql VOLATILE
 AS $$
@@ -31,11 +31,16 @@ BEGIN
     _end := _end + 1;
   END LOOP;
 
-  PERFORM pg_advisory_xact_lock_shared(group_lock_key(g.name)) FROM group_definitions g WHERE g.group_id = _group_id;
+  PERFORM pg_advisory_xact_lock_shared(group_lock_key(g.name))
+     FROM group_definitions g, topic_definitions t
+    WHERE g.group_id = _group_id AND t.log_id = _log_id
+      AND coalesce(find_denial(_caller, 'consume', 'group', g.name), find_denial(_caller, 'consume', 'topic', t.name, t)) IS NULL;
+  IF NOT FOUND THEN
+    RETURN false;
+  END IF;
   DELETE FROM queue_deliveries d
    WHERE d.log_id = _log_id AND d.partition = _partition AND d.group_id = _group_id AND d.first_offset = _first
-     AND d.holder = _holder AND d.offsets = int8multirange(int8range(_first, _end)) AND NOT d.is_redriven
-     AND (SELECT sql_may_read(t.name, t.auth_policy, t.read_acl) FROM topic_definitions t WHERE t.log_id = _log_id);
+     AND d.holder = _holder AND d.offsets = int8multirange(int8range(_first, _end)) AND NOT d.is_redriven;
   RETURN FOUND;
 END
 $$;

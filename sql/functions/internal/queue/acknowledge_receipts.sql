@@ -1,11 +1,11 @@
 -- acknowledge_receipts: applies an outcome of acknowledge_records() to receipts from take().
 --
 -- Returns:   the number of receipts.
--- Errors:    invalid_parameter_value for an invalid receipt; insufficient_privilege if the role may not read the topic;
+-- Errors:    invalid_parameter_value for an invalid receipt; insufficient_privilege as authorize();
 --            object_not_in_prerequisite_state if the caller no longer holds a record.
 -- Tables:    topic_definitions, group_definitions (read), and as acknowledge_records().
 CREATE OR REPLACE FUNCTION pgcursus_internal.acknowledge_receipts(
-  _receipts text[], _outcome text, _duration_ms bigint, _error text)
+  _caller pgcursus_internal.sql_caller, _receipts text[], _outcome text, _duration_ms bigint, _error text)
 RETURNS int
 LANGUAGE plpgsql VOLATILE
 AS $$
@@ -21,10 +21,11 @@ BEGIN
         HINT = 'Pass the receipt column returned by take().';
     END IF;
     SELECT g.name INTO _group FROM group_definitions g WHERE g.group_id = _batch.group_id;
+    PERFORM authorize(_caller, 'consume', 'group', _group) WHERE FOUND;
     PERFORM pg_advisory_xact_lock_shared(group_lock_key(_group));
     SELECT t.name INTO _topic FROM topic_definitions t WHERE t.log_id = _batch.log_id;
     IF _topic IS NOT NULL THEN
-      PERFORM readable_topic(_topic, NULL);
+      PERFORM readable_topic(_caller, 'consume', _topic, NULL);
       IF acknowledge_records(_batch.group_id, _batch.log_id, _batch.partition, _batch.holder, _batch.offsets, _batch.offsets,
                         array_fill(_outcome, ARRAY[_batch.records]), _duration_ms, _error) THEN
         IF _outcome IN ('release', 'retry') THEN  -- wake waiting share consumers

@@ -4,8 +4,8 @@
 -- Errors:    as check_topic_limits(), charge_principal() and inherit_acl_entries().
 -- Tables:    topic_definitions, broker_limits (read), and as insert_topic().
 --
--- The topic has one partition and a week of retention. It inherits the source's access rules, so that failed records do
--- not become public.
+-- The topic has one partition and a week of retention. It starts with the source's access rules, and its readers must
+-- also be able to read the source; see dead_letter_source().
 --
 -- It does not take save_topic()'s global lock, because a worker's transaction may be long. The limits therefore do
 -- not count topics that open transactions are creating.

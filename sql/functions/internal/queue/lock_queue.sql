@@ -1,11 +1,13 @@
 -- lock_queue: locks a queue in shared mode, after creating it or adding _topics if necessary.
 --
+-- Arguments: _caller  must be allowed to join the group if it changes; NULL: already authorized.
 -- Returns:   the group ID; NULL if the group is not a queue.
 -- Errors:    serialization_failure if the group or a topic is removed concurrently.
 -- Tables:    group_definitions (read), and as ensure_queue().
 --
 -- It needs READ COMMITTED, so that later statements see the state as of the lock.
-CREATE OR REPLACE FUNCTION pgcursus_internal.lock_queue(_group text, _topics text[])
+CREATE OR REPLACE FUNCTION pgcursus_internal.lock_queue(
+  _group text, _topics text[], _caller pgcursus_internal.sql_caller DEFAULT NULL)
 RETURNS bigint
 LANGUAGE plpgsql VOLATILE
 AS $$
@@ -15,6 +17,7 @@ BEGIN
   PERFORM FROM group_definitions g
     WHERE g.name = _group AND g.registered AND g.selector = 'queue' AND g.topics @> _topics;
   IF NOT FOUND THEN
+    PERFORM authorize(_caller, 'join_group', 'group', _group) WHERE _caller.roles IS NOT NULL;
     IF (ensure_queue(_group, _topics)).name IS NULL THEN
       RETURN NULL;
     END IF;

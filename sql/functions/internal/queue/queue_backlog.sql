@@ -18,7 +18,7 @@ AS $$
          pgcursus_internal.count_offsets(d.offsets), d.stopped_at IS NOT NULL, q.held_since
     FROM (SELECT p.topic, sum(p.waiting)::bigint AS waiting, sum(p.taken)::bigint AS in_flight,
                  sum(p.delayed)::bigint AS delayed, min(p.held_since) AS held_since
-            FROM pgcursus.queues p
+            FROM pgcursus_internal.every_queue p
            WHERE p."group" = _group
            GROUP BY p.topic) q
    CROSS JOIN LATERAL pgcursus_internal.dead_letter_offsets(_group, pgcursus_internal.dead_letter_topic_name(q.topic, '.dlq'), NULL) d

@@ -48,5 +48,8 @@ BEGIN
                      ELSE 'alter_topic' END,
                 'topic', _stored.name, changed_fields(coalesce(_current.configs, '{}'), _stored.configs) || _fields);
   PERFORM notify_brokers('control', 'topic ' || _stored.name);
+  PERFORM notify_brokers('control', 'topic ' || t.name)  -- their definitions include source_policy()
+     FROM topic_definitions t
+    WHERE t.name IN (dead_letter_topic_name(_stored.name, '.dlq'), dead_letter_topic_name(_stored.name, '.DLQ'));
 END
 $$;

@@ -14,7 +14,7 @@ AS $$
   SELECT x.transactional_id, x.producer_id, x.producer_epoch, x.state,
          floor(extract(epoch FROM x.age) * 1000)::bigint, x.messages, x.offsets, x.blocked_records,
          x.partitions
-    FROM transactions x
+    FROM every_transaction x
    WHERE x.state IN ('open', 'prepare_commit', 'prepare_abort')
    ORDER BY x.begun_at
    LIMIT _limit

@@ -3,14 +3,14 @@
 -- Errors:    as publish_batch_now().
 -- Tables:    as publish_batch_now().
 CREATE OR REPLACE FUNCTION pgcursus_internal.append_batch_now(
-  _topic text, _keys bytea[], _payloads bytea[], _partition int, _event_types text[], _metadata text[],
+  _ticket text, _topic text, _keys bytea[], _payloads bytea[], _partition int, _event_types text[], _metadata text[],
   _created_at timestamptz[], _headers jsonb[])
 RETURNS TABLE (record_partition int, record_offset bigint)
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
 DECLARE
-  _found   CONSTANT topic_definitions := publishable_topic(_topic, _partition, sql_role());
+  _found   CONSTANT topic_definitions := publishable_topic(verified_caller(_ticket), _topic, _partition);
   _ids     CONSTANT bigint[] := enqueue_records(_found, _keys, _payloads, _partition, _event_types, _metadata, _created_at,
                                               _headers, NULL);
   _part    record;

@@ -4,7 +4,7 @@
 -- Errors:    as publish_now().
 -- Tables:    topic_definitions, partition_states (locked, above READ COMMITTED), and as append().
 CREATE OR REPLACE FUNCTION pgcursus_internal.append_now(
-  _topic text, _key bytea, _payload bytea, _partition int, _event_type text, _metadata text,
+  _ticket text, _topic text, _key bytea, _payload bytea, _partition int, _event_type text, _metadata text,
   _created_at timestamptz, _headers jsonb)
 RETURNS bigint
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
@@ -19,7 +19,7 @@ DECLARE
 BEGIN
   PERFORM FROM batch_storage_guard;
   LOOP
-    _found := publishable_topic(_topic, _partition, sql_role());
+    _found := publishable_topic(verified_caller(_ticket), _topic, _partition);
     PERFORM check_record_size(
       coalesce(octet_length(_payload), 0) + coalesce(octet_length(_key), 0) + coalesce(octet_length(_event_type), 0)
       + coalesce(octet_length(_metadata), 0) + coalesce(octet_length(_block), 0), _found.name, _found.max_batch_bytes);

@@ -1,13 +1,13 @@
--- publishable_topic: returns the definition of a topic to which a role may publish.
+-- publishable_topic: returns the definition of a topic to which a caller may publish.
 --
--- Errors:    as topic_for_role(); feature_not_supported for an aggregate_replay topic.
+-- Errors:    as writable_topic(); feature_not_supported for an aggregate_replay topic.
 -- Tables:    topic_definitions (read).
-CREATE OR REPLACE FUNCTION pgcursus_internal.publishable_topic(_topic text, _partition int, _role name)
+CREATE OR REPLACE FUNCTION pgcursus_internal.publishable_topic(_caller pgcursus_internal.sql_caller, _topic text, _partition int)
 RETURNS pgcursus_internal.topic_definitions
 LANGUAGE plpgsql STABLE
 AS $$
 DECLARE
-  _found topic_definitions := topic_for_role(_topic, _partition, _role);
+  _found topic_definitions := writable_topic(_caller, _topic, _partition);
 BEGIN
   IF _found.aggregate_replay THEN
     RAISE EXCEPTION USING ERRCODE = 'feature_not_supported',

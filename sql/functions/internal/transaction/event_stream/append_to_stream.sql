@@ -3,7 +3,7 @@
 -- Errors:    as append_stream().
 -- Tables:    as append_stream().
 CREATE OR REPLACE FUNCTION pgcursus_internal.append_to_stream(
-  _topic_name text, _key bytea, _expected_version bigint, _event_type text, _payload bytea, _metadata text,
+  _ticket text, _topic_name text, _key bytea, _expected_version bigint, _event_type text, _payload bytea, _metadata text,
   _schema_version bigint, _event_id text, _producer_id text, _sequence bigint, _producer_epoch bigint)
 RETURNS bigint
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
@@ -16,7 +16,7 @@ DECLARE
   _result    append_events_result;
 BEGIN
   PERFORM FROM batch_storage_guard;
-  _topic := topic_for_role(_topic_name, NULL, sql_role());
+  _topic := writable_topic(verified_caller(_ticket), _topic_name, NULL);
   IF NOT _topic.event_sourcing THEN
     RAISE EXCEPTION USING ERRCODE = 'object_not_in_prerequisite_state',
       MESSAGE = format('topic "%s" does not have event_sourcing enabled', _topic.name);

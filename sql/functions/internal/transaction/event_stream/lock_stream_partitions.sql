@@ -2,7 +2,7 @@
 --
 -- Errors:    as lock_streams().
 -- Tables:    as lock_streams().
-CREATE OR REPLACE FUNCTION pgcursus_internal.lock_stream_partitions(_topic_name text, _keys bytea[])
+CREATE OR REPLACE FUNCTION pgcursus_internal.lock_stream_partitions(_ticket text, _topic_name text, _keys bytea[])
 RETURNS void
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
@@ -12,7 +12,7 @@ DECLARE
   _partition int;
 BEGIN
   PERFORM FROM batch_storage_guard;
-  _topic := topic_for_role(_topic_name, NULL, sql_role());
+  _topic := writable_topic(verified_caller(_ticket), _topic_name, NULL);
   FOR _partition IN SELECT DISTINCT stream_partition(_topic, k.key) FROM unnest(_keys) AS k (key) WHERE k.key IS NOT NULL ORDER BY 1 LOOP
     PERFORM lock_partition(_topic.log_id, _partition);
   END LOOP;

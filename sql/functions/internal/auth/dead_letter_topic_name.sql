@@ -5,7 +5,7 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.dead_letter_topic_name(_topic text,
 RETURNS text
 LANGUAGE sql IMMUTABLE
 AS $$
-  SELECT CASE WHEN right(_topic, 4) IN ('.dlq', '.DLQ') THEN NULL
+  SELECT CASE WHEN pgcursus_internal.is_dead_letter_topic(_topic) THEN NULL
               WHEN length(_topic || _suffix) <= 249 THEN _topic
               ELSE left(_topic, 216 - length(_suffix)) || '-' || md5(_topic) END || _suffix
 $$;

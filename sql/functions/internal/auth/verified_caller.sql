@@ -1,0 +1,31 @@
+-- verified_caller: verifies a ticket from caller_ticket(), and returns the caller to authorize.
+-- Returns:   a caller with acting_roles().
+-- Errors:    insufficient_privilege for an invalid ticket; as check_initial_rows().
+-- Tables:    cluster_settings, acl_entries (read).
+-- PostgreSQL often runs one role's code in another role's session: in SECURITY DEFINER functions and triggers, foreign
+-- key actions, ANALYZE, REINDEX and REFRESH. A SECURITY DEFINER function cannot see which role has called it. A public
+-- function therefore runs as its caller, and passes a ticket to an internal one that runs as the owner. A role can obtain
+-- only its own ticket, which is valid for one statement.
+CREATE OR REPLACE FUNCTION pgcursus_internal.verified_caller(_ticket text)
+RETURNS pgcursus_internal.sql_caller
+LANGUAGE plpgsql STABLE
+AS $$
+DECLARE
+  _role          CONSTANT text := substr(_ticket, 65);
+  _may_have_acls boolean;
+BEGIN
+  SELECT s.requires_acls OR EXISTS (SELECT FROM acl_entries) INTO _may_have_acls
+    FROM cluster_settings s
+   WHERE s.is_only AND ticket_for(_role, s.salt_secret) = _ticket;
+  IF NOT FOUND THEN
+    PERFORM check_initial_rows();
+    RAISE EXCEPTION USING ERRCODE = 'insufficient_privilege', MESSAGE = 'invalid caller ticket',
+      HINT = 'Call the functions in schema pgcursus instead.';
+  END IF;
+  -- current_client() believes this setting in a broker's or an administrator's session.
+  IF current_setting('pgcursus.client', true) <> '' AND NOT pg_has_role(_role, current_user, 'USAGE') THEN
+    PERFORM set_config('pgcursus.client', '', true);
+  END IF;
+  RETURN ROW(acting_roles(_role::name), _may_have_acls)::sql_caller;
+END
+$$;

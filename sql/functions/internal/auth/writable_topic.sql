@@ -1,0 +1,16 @@
+-- writable_topic: returns the definition of a topic to which a caller may write.
+-- Errors:    as authorized_topic() and fail_importing().
+-- Tables:    topic_definitions (read).
+CREATE OR REPLACE FUNCTION pgcursus_internal.writable_topic(_caller pgcursus_internal.sql_caller, _topic text, _partition int)
+RETURNS pgcursus_internal.topic_definitions
+LANGUAGE plpgsql STABLE
+AS $$
+DECLARE
+  _found CONSTANT topic_definitions := authorized_topic(_caller, 'produce', _topic, _partition);
+BEGIN
+  IF _found.is_importing THEN
+    PERFORM fail_importing(_found.name);
+  END IF;
+  RETURN _found;
+END
+$$;

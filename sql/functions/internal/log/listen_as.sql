@@ -1,0 +1,15 @@
+-- listen_as: implements listen() for the role that _ticket proves; see verified_caller().
+CREATE OR REPLACE FUNCTION pgcursus_internal.listen_as(_ticket text, topic text)
+RETURNS text
+LANGUAGE plpgsql VOLATILE SECURITY DEFINER
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+AS $$
+DECLARE
+  _topic   text := (readable_topic(verified_caller(_ticket), 'fetch', listen_as.topic, NULL)).name;
+  _channel text := topic_channel(_topic);
+BEGIN
+  PERFORM pg_advisory_lock_shared(1885823845, hashtext(_topic));
+  EXECUTE format('LISTEN %I', _channel);
+  RETURN _channel;
+END
+$$;

@@ -1,0 +1,74 @@
+-- read_as: implements read() for the role that _ticket proves; see verified_caller().
+CREATE OR REPLACE FUNCTION pgcursus_internal.read_as(
+  _ticket text, topic text, partition int, from_offset bigint, max_records int, isolation text)
+RETURNS SETOF pgcursus.log_record
+LANGUAGE plpgsql STABLE SECURITY DEFINER
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+-- Force an ordered index scan whatever the statistics say, so that reading stops at the limit. JIT compilation would
+-- take longer than the query.
+SET enable_seqscan = off
+SET enable_bitmapscan = off
+SET enable_sort = off
+SET jit = off
+AS $$
+#variable_conflict use_column
+DECLARE
+  _log_id     bigint;
+  _earliest   bigint;
+  _end        bigint;
+  _from       bigint;
+  _first_base bigint;
+  _stable     bigint;
+  _committed  boolean;
+BEGIN
+  _committed := lower(read_as.isolation COLLATE "C") = 'read_committed';
+  IF lower(read_as.isolation COLLATE "C") IS DISTINCT FROM 'read_uncommitted' AND _committed IS NOT TRUE THEN
+    RAISE EXCEPTION USING ERRCODE = 'invalid_parameter_value',
+      MESSAGE = format('invalid isolation level "%s"', read_as.isolation),
+      HINT = 'Use read_committed or read_uncommitted.';
+  END IF;
+  IF read_as.partition IS NULL OR coalesce(read_as.from_offset, -1) < 0
+     OR coalesce(read_as.max_records, -1) < 0 THEN
+    RAISE EXCEPTION USING ERRCODE = 'invalid_parameter_value',
+      MESSAGE = 'partition, from_offset and max_records must not be null or negative';
+  END IF;
+  _log_id := (readable_records(verified_caller(_ticket), 'fetch', read_as.topic, read_as.partition)).log_id;
+
+  SELECT greatest(read_as.from_offset, p.earliest_offset), p.earliest_offset, p.end_offset,
+         CASE WHEN _committed THEN least(p.committed_limit,
+                                         (SELECT x.first_offset FROM first_unstable_offset(_log_id, read_as.partition) x))
+              ELSE p.high_watermark END
+    INTO _from, _earliest, _end, _stable
+    FROM partition_tail(_log_id, read_as.partition) p;
+  IF read_as.from_offset > _end THEN
+    RAISE EXCEPTION USING ERRCODE = 'invalid_parameter_value',
+      MESSAGE = format('offset %s is beyond the end of partition %s of topic "%s" (log end offset %s)',
+                       read_as.from_offset, read_as.partition, read_as.topic, _end);
+  ELSIF read_as.from_offset BETWEEN 1 AND _earliest - 1 THEN
+    RAISE EXCEPTION USING ERRCODE = 'invalid_parameter_value',
+      MESSAGE = format('offset %s has been removed from partition %s of topic "%s" (log start offset %s)',
+                       read_as.from_offset, read_as.partition, read_as.topic, _earliest),
+      HINT = 'With from_offset 0, reading starts at the first record that is left.';
+  END IF;
+  -- The batch that contains the first offset starts at or before it.
+  SELECT b.base_offset INTO _first_base
+    FROM record_batches b
+   WHERE b.log_id = _log_id AND b.partition = read_as.partition
+     AND b.base_offset BETWEEN _earliest AND _from
+   ORDER BY b.base_offset DESC
+   LIMIT 1;
+
+  RETURN QUERY
+  SELECT read_as.topic, r.partition, r."offset", r.key, r.payload, r."timestamp", r.appended_at,
+         r.producer_id, r.producer_epoch, r.sequence, r.transaction_state, r.is_control,
+         r.event_type, r.schema_version, r.aggregate_version, r.metadata, r.headers
+    FROM record_rows r
+   WHERE r.log_id = _log_id AND r.partition = read_as.partition
+     AND r.base_offset >= coalesce(_first_base, _from) AND r.base_offset < _stable
+     AND r."offset" >= _from AND r."offset" < _stable
+     AND (NOT _committed
+          OR (NOT r.is_control AND coalesce(r.transaction_state, 'committed') = 'committed'))
+   ORDER BY r.base_offset, r."offset"
+   LIMIT read_as.max_records;
+END
+$$;

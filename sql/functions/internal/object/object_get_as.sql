@@ -1,0 +1,15 @@
+-- object_get_as: implements object_get() for the role that _ticket proves; see verified_caller().
+CREATE OR REPLACE FUNCTION pgcursus_internal.object_get_as(_ticket text, store text, name text)
+RETURNS bytea
+LANGUAGE plpgsql STABLE SECURITY DEFINER
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+AS $$
+DECLARE
+  _store text := store_for_role(verified_caller(_ticket), 'read_store', object_get_as.store);
+BEGIN
+  RETURN (SELECT coalesce((SELECT string_agg(c.data, '' ORDER BY c.position) FROM object_chunks c WHERE c.object_id = v.object_id), '')
+            FROM object_stores s
+            JOIN object_versions v ON v.store_id = s.store_id AND v.name = object_get_as.name AND v.state = 'current'
+           WHERE s.name = _store);
+END
+$$;

@@ -1,0 +1,18 @@
+-- object_parts_as: implements object_parts() for the role that _ticket proves; see verified_caller().
+CREATE OR REPLACE FUNCTION pgcursus_internal.object_parts_as(_ticket text, store text, name text)
+RETURNS TABLE ("position" bigint, data bytea)
+LANGUAGE plpgsql STABLE SECURITY DEFINER
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+AS $$
+DECLARE
+  _store text := store_for_role(verified_caller(_ticket), 'read_store', object_parts_as.store);
+BEGIN
+  RETURN QUERY
+  SELECT c.position, c.data
+    FROM object_stores s
+    JOIN object_versions v ON v.store_id = s.store_id AND v.name = object_parts_as.name AND v.state = 'current'
+    JOIN object_chunks c ON c.object_id = v.object_id
+   WHERE s.name = _store
+   ORDER BY c.position;
+END
+$$;

@@ -1,0 +1,38 @@
+-- settle_receipts: implements acknowledge(), release(), reject(), retry() and extend().
+-- Arguments: _ticket  from caller_ticket(); _outcome  as in acknowledge_records(); _duration  the lease or the delay.
+-- Returns:   the number of receipts.
+-- Errors:    invalid_parameter_value for an invalid duration; as acknowledge_receipts().
+-- Tables:    as acknowledge_receipts().
+CREATE OR REPLACE FUNCTION pgcursus_internal.settle_receipts(
+  _ticket text, _receipts text[], _outcome text, _duration interval DEFAULT NULL, _error text DEFAULT NULL)
+RETURNS int
+LANGUAGE plpgsql VOLATILE SECURITY DEFINER
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+SET plan_cache_mode = force_generic_plan
+SET enable_seqscan = off
+SET enable_bitmapscan = off
+SET jit = off
+AS $$
+DECLARE
+  _caller      CONSTANT sql_caller := verified_caller(_ticket);
+  _duration_ms bigint;
+BEGIN
+  CASE _outcome
+    WHEN 'accept' THEN
+      IF accept_delivery(_caller, _receipts) THEN
+        RETURN cardinality(_receipts);
+      END IF;
+    WHEN 'release', 'reject' THEN
+      NULL;
+    WHEN 'extend' THEN
+      _duration_ms := lease_ms(_duration);
+    WHEN 'retry' THEN
+      IF ceil(extract(epoch FROM _duration) * 1000) NOT BETWEEN 0 AND 31536000000 THEN
+        RAISE EXCEPTION USING ERRCODE = 'invalid_parameter_value',
+          MESSAGE = format('invalid delay "%s": expected 0 to 365 days', _duration);
+      END IF;
+      _duration_ms := ceil(extract(epoch FROM _duration) * 1000)::bigint;
+  END CASE;
+  RETURN acknowledge_receipts(_caller, _receipts, _outcome, _duration_ms, _error);
+END
+$$;

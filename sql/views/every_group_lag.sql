@@ -1,0 +1,64 @@
+-- every_group_lag: the view group_lag, including the rows that the role may not see.
+CREATE OR REPLACE VIEW pgcursus_internal.every_group_lag AS
+SELECT g.name AS "group",
+       x.topic,
+       x.partition,
+       x.member COLLATE "C" AS member,
+       done.committed,
+       p.earliest_offset,
+       bounds.end_offset,
+       coalesce(undecided.first_offset, bounds.end_offset) AS stable_offset,
+       greatest(bounds.end_offset - greatest(done.next_offset, p.earliest_offset), 0) + coalesce(done.unsettled, 0) AS lag,
+       done.committed_at
+  FROM pgcursus_internal.group_definitions g
+  CROSS JOIN LATERAL (
+    -- The owners are looked up once per group, and only if the query uses them. OFFSET 0 keeps it that way.
+    SELECT t.topic, n.partition,
+           (SELECT jsonb_object_agg(a.topic || '/' || o.partition, m.member)
+              FROM pgcursus_internal.describe_members(g) m,
+                   jsonb_each(m.assignment) AS a (topic, partitions),
+                   jsonb_array_elements_text(a.partitions) AS o (partition)
+             WHERE g.selector <> 'queue') ->> (t.topic || '/' || n.partition) AS member
+      FROM unnest(g.topics, g.partition_counts) AS t (topic, partitions)
+     CROSS JOIN LATERAL generate_series(0, t.partitions - 1) AS n (partition)
+    OFFSET 0) x
+  JOIN pgcursus_internal.topic_definitions t ON t.name = x.topic
+  -- LIMIT forces one index lookup per partition. The planner expects thousands of partitions per group and would
+  -- otherwise scan the table for each group.
+ CROSS JOIN LATERAL (
+    SELECT s.*
+      FROM pgcursus_internal.partition_states s
+     WHERE s.log_id = t.log_id AND s.partition = x.partition
+     LIMIT 1) p
+ CROSS JOIN LATERAL pgcursus_internal.partition_end(p.log_id, p.partition) AS bounds (end_offset)
+  LEFT JOIN LATERAL (
+    SELECT u.first_offset
+      FROM pgcursus_internal.transaction_partitions u
+     WHERE u.log_id = p.log_id AND u.partition = p.partition AND NOT u.resolved
+       AND u.first_offset >= coalesce((SELECT f.stable_offset
+                                         FROM pgcursus_internal.stable_offset_floors f
+                                        WHERE f.log_id = p.log_id AND f.partition = p.partition
+                                        ORDER BY f.stable_offset DESC
+                                        LIMIT 1), 0)
+     ORDER BY u.first_offset
+     LIMIT 1) undecided ON true
+  LEFT JOIN LATERAL (
+    (SELECT o.next_offset AS committed, o.committed_at, o.next_offset, 0::bigint AS unsettled
+       FROM pgcursus_internal.offset_commits o
+      WHERE o.group_id = g.group_id AND o.log_id = p.log_id AND o.partition = p.partition
+      ORDER BY o.next_offset DESC
+      LIMIT 1)
+     UNION ALL  -- a group has rows in only one of the two
+    (SELECT coalesce((SELECT lower(d.offsets)
+                        FROM pgcursus_internal.queue_deliveries d
+                       WHERE d.log_id = p.log_id AND d.partition = p.partition AND d.group_id = g.group_id
+                       ORDER BY d.first_offset
+                       LIMIT 1), q.next_offset), q.moved_at, q.next_offset,
+            (SELECT sum(upper(o) - lower(o))::bigint
+               FROM pgcursus_internal.queue_deliveries d, unnest(d.offsets) AS o
+              WHERE d.log_id = p.log_id AND d.partition = p.partition AND d.group_id = g.group_id)
+       FROM pgcursus_internal.queue_positions q
+      WHERE q.log_id = p.log_id AND q.partition = p.partition AND q.group_id = g.group_id
+      ORDER BY q.version DESC
+      LIMIT 1)) done ON true
+ WHERE g.registered AND EXISTS (SELECT FROM pgcursus_internal.batch_storage_guard);
