@@ -297,22 +297,29 @@ WITH wanted (role, privilege, kind, names) AS (VALUES
    WHERE m IS NOT NULL
 ), choice AS (
   -- The choice is recorded in a comment, which a dump has even without data and privileges. It does not apply to a copy
-  -- that an unrelated user has restored.
-  SELECT k.prefix, format('Roles: %s_*. Owner: %s', k.prefix, n.owner) AS comment
+  -- that an unrelated user has restored. Without an owner role, which roles.sql claims, the comment also has the
+  -- database's OID.
+  SELECT k.prefix, format('Roles: %s_*. Owner: %s', k.prefix, n.owner) || CASE p.priority WHEN 1 THEN '' ELSE d.mark END AS comment
     FROM schemas n
+    JOIN (SELECT oid, datname, '. Database: ' || oid AS mark FROM pg_database) d ON d.datname = current_database()
    CROSS JOIN known_roles k
+   CROSS JOIN LATERAL (SELECT k.oid IN (SELECT a.grantee FROM aclexplode(n.nspacl) a)) AS g (is_granted)
    CROSS JOIN LATERAL (
      SELECT CASE WHEN n.owner ~ '^pgcursus(_.+)?_owner$' THEN CASE WHEN n.owner = k.prefix || '_owner' THEN 1 END
                  WHEN EXISTS (SELECT FROM pg_roles o
-                               WHERE n.comment = format('Roles: %s_*. Owner: %s', k.prefix, o.rolname)
+                               WHERE regexp_replace(n.comment, '[.] Database: [0-9]+$', '') = format('Roles: %s_*. Owner: %s', k.prefix, o.rolname)
                                  AND pg_has_role(n.nspowner, o.oid, 'MEMBER')) THEN 2
-                 WHEN k.prefix = 'pgcursus_' || CASE WHEN octet_length(current_database()) <= 40 THEN current_database()
-                                                     ELSE md5(current_database()) END THEN 3
+                 WHEN k.prefix = 'pgcursus_' || CASE WHEN octet_length(d.datname) <= 40 THEN d.datname ELSE md5(d.datname) END THEN 3
                  -- Without a comment, the roles that have privileges, unless they belong to another installation.
-                 WHEN k.oid IN (SELECT a.grantee FROM aclexplode(n.nspacl) a)
-                      AND pg_has_role(n.nspowner, to_regrole(quote_ident(k.prefix || '_owner')), 'MEMBER') IS NOT FALSE THEN 4
+                 WHEN g.is_granted AND pg_has_role(n.nspowner, to_regrole(quote_ident(k.prefix || '_owner')), 'MEMBER') IS NOT FALSE THEN 4
             END AS priority) p
    WHERE n.nspname = 'pgcursus_internal' AND p.priority IS NOT NULL
+     -- A copy or a new installation does not get roles that another database uses. Release 0.1.0 has no comment.
+     AND (p.priority = 1
+          OR g.is_granted AND coalesce(n.comment LIKE '%' || d.mark, p.priority = 3)
+          OR NOT EXISTS (SELECT FROM known_roles o JOIN pg_shdepend s ON s.refobjid = o.oid
+                          WHERE o.prefix = k.prefix AND s.refclassid = 'pg_authid'::regclass
+                            AND s.classid = 'pg_namespace'::regclass AND s.dbid <> d.oid))
    ORDER BY p.priority, k.prefix
    LIMIT 1
 ), listed AS (
@@ -392,5 +399,7 @@ SELECT format('GRANT %s ON %s %s TO %s', n.privilege, n.kind, coalesce(o.identit
  WHERE NOT EXISTS (SELECT FROM aclexplode(o.acl) a WHERE a.grantee = n.grantee AND a.privilege_type = n.privilege)
  UNION ALL
 SELECT format('COMMENT ON SCHEMA %I IS %L', n.nspname, c.comment)
-  FROM schemas n, choice c
- WHERE n.nspname = 'pgcursus_internal' AND n.comment IS DISTINCT FROM c.comment;
+  FROM schemas n
+  LEFT JOIN choice c ON true
+ WHERE n.nspname = 'pgcursus_internal' AND n.comment IS DISTINCT FROM c.comment
+   AND coalesce(c.comment, n.comment) LIKE 'Roles: %';

@@ -3,69 +3,102 @@
 -- This file runs before all others, as the migrating user: a superuser or the owner of the database. The owner of schema
 -- pgcursus also owns pgcursus_internal and every object in both, and its name determines the other roles:
 --
--- * pgcursus_owner: the roles are pgcursus_broker, pgcursus_reader and pgcursus_writer.
--- * pgcursus_DATABASE_owner: the same with the database name. It is used when the plain names belong to another
---   installation, because roles are cluster-wide and installations must be isolated.
+-- * PREFIX_owner: the roles are PREFIX_broker, PREFIX_reader and PREFIX_writer. Roles are cluster-wide, so the prefix is
+--   the first of pgcursus, pgcursus_DATABASE and pgcursus_OID whose roles no other database uses.
 -- * Any other name: the installing user could not create roles. pgcursus_DATABASE_broker, _reader and _writer are used
 --   if an administrator has created them. grants.sql records that choice, because the database can be renamed.
 --
--- Once chosen, the owner does not change with the migrating user. A schema owned by a user that could have roles was
--- restored without its owner, and is reassigned. ownership_sql in migrate.c implements the same rule. The migrator
--- restricts search_path to pg_catalog.
+-- A database claims its roles by setting the owner's application_name in that database to the database's OID. The owner
+-- cannot log in, so this has no other effect. The claim follows a renamed database, but not a copy, and only the owner's
+-- members can make it. A database keeps the roles that it has claimed; a copy chooses again, and so does a schema that
+-- was restored without its owner by a user who may create roles. ownership_sql in migrate.c tests for both.
+--
+-- The migrator restricts search_path to pg_catalog.
 
 DO $$
 DECLARE
-  _database CONSTANT text := 'pgcursus_' || CASE WHEN octet_length(current_database()) <= 40 THEN current_database()
-                                                 ELSE md5(current_database()) END;
-  _owner  pg_roles;
-  _prefix text;  -- NULL: no roles
-  _kept   text;  -- the prefix of a restored schema
-  _role   text;
-  _schema text;
+  _database CONSTANT oid := (SELECT d.oid FROM pg_database d WHERE d.datname = current_database());
+  _name     CONSTANT text := CASE WHEN octet_length(current_database()) <= 40 THEN current_database()
+                                  ELSE md5(current_database()) END;
+  _caller   CONSTANT text := current_setting('role');
+  _creates_roles CONSTANT boolean := (SELECT r.rolsuper OR r.rolcreaterole FROM pg_roles r WHERE r.rolname = current_user);
+  _is_first_release CONSTANT boolean := (
+    SELECT count(*) = 1 FROM pg_class c
+     WHERE c.relnamespace = to_regnamespace('pgcursus_internal') AND c.relname IN ('schema_migrations', 'applied_migrations'));
+  _owner     pg_roles;
+  _current   text;  -- the prefix of the schema's present owner
+  _kept      text;  -- the prefix of a schema that was restored without its owner
+  _candidate text;
+  _prefix    text;  -- NULL: no roles
+  _claims    oid[];  -- the databases that have claimed the candidate's roles
+  _users     oid[];  -- the other databases that use them
+  _claim     record;
+  _role      text;
+  _schema    text;
 BEGIN
   SELECT r.* INTO _owner
     FROM pg_namespace n
     JOIN pg_roles r ON r.oid = n.nspowner
    WHERE n.nspname = 'pgcursus';
-  IF _owner.rolname ~ '^pgcursus(_.+)?_owner$' THEN
-    _prefix := left(_owner.rolname, -6);
-  ELSIF _owner.rolname IS NULL OR _owner.rolsuper OR _owner.rolcreaterole OR EXISTS (
-    SELECT FROM pg_roles r
-     WHERE r.rolname IN ('pgcursus_owner', _database || '_owner')
-       AND pg_has_role(_owner.oid, r.oid, 'MEMBER')) THEN
+  _current := substring(_owner.rolname FROM '^(pgcursus(?:_.+)?)_owner$');
+  IF _owner.rolname IS NULL OR _current IS NOT NULL OR _owner.rolsuper OR _owner.rolcreaterole THEN
     SELECT left(r.rolname, -7) INTO _kept
       FROM pg_namespace n, pg_roles r
      WHERE n.nspname = 'pgcursus_internal' AND r.rolname ~ '^pgcursus(_.+)?_broker$'
        AND pg_has_role(_owner.oid, r.oid, 'MEMBER')
        AND (r.oid IN (SELECT a.grantee FROM aclexplode(n.nspacl) a)
             OR starts_with(obj_description(n.oid, 'pg_namespace'), format('Roles: %s_*.', left(r.rolname, -7))));
-    -- Use the first prefix whose roles do not exist or are already granted to this user.
-    SELECT c.prefix INTO _prefix
-      FROM unnest(array_remove(ARRAY[_kept, 'pgcursus', _database], NULL)) WITH ORDINALITY AS c (prefix, priority)
-     CROSS JOIN LATERAL (
-       SELECT count(*) AS present, bool_and(pg_has_role(current_user, r.oid, 'MEMBER')) AS is_member
-         FROM pg_roles r
-        WHERE r.rolname IN (c.prefix || '_owner', c.prefix || '_broker')) f
-     WHERE CASE WHEN f.present > 0 THEN f.is_member
-                ELSE (SELECT r.rolsuper OR r.rolcreaterole FROM pg_roles r WHERE r.rolname = current_user) END
-     ORDER BY c.priority
-     LIMIT 1;
+    FOREACH _candidate IN ARRAY array_remove(ARRAY[_current, _kept, 'pgcursus', 'pgcursus_' || _name, 'pgcursus_' || _database], NULL) LOOP
+      _role := _candidate || '_owner';
+      -- Skip the roles of other users, and those that this user cannot create.
+      CONTINUE WHEN _candidate IS DISTINCT FROM _current AND (
+        SELECT bool_or(NOT pg_has_role(r.oid, 'MEMBER')) IS TRUE OR NOT _creates_roles AND bool_or(r.rolname = _role) IS NOT TRUE
+          FROM pg_roles r
+         WHERE r.rolname IN (_role, _candidate || '_broker'));
+      _claims := ARRAY(SELECT s.setdatabase FROM pg_db_role_setting s
+                        WHERE s.setrole = to_regrole(quote_ident(_role)) AND 'application_name=' || s.setdatabase = ANY (s.setconfig));
+      BEGIN
+        IF _database <> ALL (_claims) THEN
+          IF to_regrole(quote_ident(_role)) IS NULL THEN
+            EXECUTE format('CREATE ROLE %I NOLOGIN', _role);
+          ELSIF pg_has_role(_role, 'USAGE') THEN
+            PERFORM set_config('role', _role, true);  -- a role needs no CREATEROLE to alter itself
+          END IF;
+          -- Waits for a concurrent claim, on the catalog's unique index. Advisory locks do not span databases.
+          EXECUTE format('ALTER ROLE %1$I SET application_name = pgcursus; ALTER ROLE %1$I RESET application_name', _role);
+          _users := ARRAY(SELECT d.dbid FROM pg_shdepend d JOIN pg_roles r ON r.oid = d.refobjid
+                           WHERE d.refclassid = 'pg_authid'::regclass AND d.classid = 'pg_namespace'::regclass AND d.dbid <> _database
+                             AND r.rolname IN (_role, _candidate || '_broker', _candidate || '_reader', _candidate || '_writer')
+                             AND (d.deptype = 'o' OR _candidate IS DISTINCT FROM _current));
+          -- Release 0.1.0 shared roles and made no claims. Its first upgrade claims them for all their databases, so
+          -- that no application loses access. `pgcursus doctor` reports that.
+          IF _users <> '{}' AND (_is_first_release AND _candidate = _current AND _claims = '{}') IS NOT TRUE THEN
+            RAISE duplicate_object;
+          END IF;
+          -- Any earlier claim is of a database that has stopped using the roles.
+          FOR _claim IN SELECT d.oid, d.datname FROM pg_database d WHERE d.oid = ANY (_claims || _users || _database) LOOP
+            EXECUTE format('ALTER ROLE %I IN DATABASE %I SET application_name = %s', _role, _claim.datname,
+                           CASE WHEN _claim.oid = ANY (_claims) THEN 'DEFAULT' ELSE quote_literal(_claim.oid) END);
+          END LOOP;
+          PERFORM set_config('role', _caller, true);
+        END IF;
+        _prefix := _candidate;
+        EXIT;
+      EXCEPTION WHEN duplicate_object OR unique_violation THEN
+        NULL;  -- another installation has these roles, or has just created them
+      END;
+    END LOOP;
     _owner.rolname := coalesce(_prefix || '_owner', current_user);
+    IF _owner.rolname <> _current || '_owner' THEN
+      RAISE WARNING 'roles %_* belong to another database: this one now belongs to role "%"', _current, _owner.rolname
+        USING HINT = 'Grant its roles to its users. See "Several installations in one cluster" in sql/README.md.';
+    END IF;
   END IF;
 
   IF _prefix IS NOT NULL THEN
-    FOREACH _role IN ARRAY ARRAY['_owner', '_broker', '_reader', '_writer'] LOOP
-      _role := _prefix || _role;
-      IF NOT EXISTS (SELECT FROM pg_roles r WHERE r.rolname = _role) THEN
-        BEGIN
-          EXECUTE format('CREATE ROLE %I NOLOGIN', _role);
-        EXCEPTION WHEN duplicate_object OR unique_violation THEN
-          -- A concurrent session created it, for this user or for another installation.
-          IF _role ~ '_owner$' AND NOT pg_has_role(current_user, _role, 'MEMBER') THEN
-            RAISE EXCEPTION USING ERRCODE = 'serialization_failure',
-              MESSAGE = format('role "%s" was created concurrently by another installation', _role);
-          END IF;
-        END;
+    FOREACH _role IN ARRAY ARRAY[_prefix || '_broker', _prefix || '_reader', _prefix || '_writer'] LOOP
+      IF to_regrole(quote_ident(_role)) IS NULL THEN
+        EXECUTE format('CREATE ROLE %I NOLOGIN', _role);
       END IF;
     END LOOP;
 
@@ -135,8 +168,8 @@ EXCEPTION WHEN insufficient_privilege THEN
 END
 $$;
 
--- After a restore with --no-owner, or into a cluster without the roles, the restoring user owns all objects. Reassign
--- them so that later files can change them.
+-- The objects of a copy belong to the original's owner, or to the user that restored them. Reassign them so that later
+-- files can change them.
 DO $$
 DECLARE
   _schemas CONSTANT oid[] := ARRAY['pgcursus'::regnamespace, 'pgcursus_internal'::regnamespace];
@@ -162,6 +195,18 @@ BEGIN
      WHERE t.typnamespace = ANY (_schemas) AND t.typtype IN ('d', 'e') AND t.typowner <> _owner
   LOOP
     EXECUTE format('ALTER %s OWNER TO %I', _object.name, pg_get_userbyid(_owner));
+  END LOOP;
+
+  -- The grants to connectors follow, if this user may change them; see set_connector_gateway().
+  FOR _object IN
+    SELECT p.oid::regprocedure AS name, a.grantee::regrole
+      FROM pg_proc p, aclexplode(p.proacl) a
+     WHERE starts_with(p.proname, 'pgcursus_connector_') AND a.is_grantable AND a.grantee NOT IN (_owner, p.proowner)
+       AND pg_get_userbyid(a.grantee) ~ '^pgcursus(_.+)?_owner$'
+       AND pg_has_role(p.proowner, 'USAGE') AND has_schema_privilege(p.pronamespace, 'USAGE')
+  LOOP
+    EXECUTE format('REVOKE ALL ON FUNCTION %1$s FROM %2$s CASCADE; GRANT EXECUTE ON FUNCTION %1$s TO %3$s WITH GRANT OPTION',
+                   _object.name, _object.grantee, _owner::regrole);
   END LOOP;
 END
 $$;

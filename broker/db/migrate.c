@@ -141,13 +141,11 @@ static const char ownership_sql[] =
     "            THEN (SELECT count(*) = 3 FROM pg_roles o"
     "                   WHERE left(o.rolname, -7) = left(r.rolname, -6)"
     "                     AND right(o.rolname, 7) IN ('_broker', '_reader', '_writer'))"
-    "            ELSE NOT (r.rolsuper OR r.rolcreaterole OR EXISTS ("
-    "                   SELECT FROM pg_roles o"
-    "                    WHERE o.rolname IN ('pgcursus_owner', 'pgcursus_' || CASE"
-    "                            WHEN octet_length(current_database()) <= 40 THEN "
-    "current_database()"
-    "                            ELSE md5(current_database()) END || '_owner')"
-    "                      AND pg_has_role(r.oid, o.oid, 'MEMBER')))"
+    "                 AND EXISTS (SELECT FROM pg_db_role_setting s, pg_database d"
+    "                              WHERE d.datname = current_database()"
+    "                                AND (s.setrole, s.setdatabase) = (r.oid, d.oid)"
+    "                                AND 'application_name=' || d.oid = ANY (s.setconfig))"
+    "            ELSE NOT (r.rolsuper OR r.rolcreaterole)"
     "       END"
     "       AND i.nspowner = n.nspowner AND NOT EXISTS ("
     "         SELECT FROM (SELECT relowner FROM pg_class"
@@ -530,7 +528,9 @@ static bool reject_outdated(struct migration *migration, const struct history *h
   if (!history->exists) return fail(migration, "the database has no pgcursus schema: %s", hint);
   if (!history->owned) {
     return fail(migration,
-                "roles are missing, or objects in schema pgcursus have the wrong owner: %s", hint);
+                "roles are missing, the database is a copy, or objects in schema pgcursus have the "
+                "wrong owner: %s",
+                hint);
   }
   if (PQntuples(history->applied) == 0) {
     return fail(migration, "the tables of pgcursus are empty, as in a schema-only dump: %s", hint);

@@ -25,6 +25,11 @@ NEW_IDENTITY = """
 UPDATE pgcursus_internal.cluster_identity SET id = DEFAULT;
 UPDATE pgcursus_internal.cluster_settings SET channel = DEFAULT, salt_secret = DEFAULT, dead_letter_secret = DEFAULT;
 """
+# Lets a database use the plain role names, although others do. See "Several installations in one cluster" in sql/README.md.
+SHARE_ROLES = r"""
+SELECT format('ALTER ROLE %I IN DATABASE %I SET application_name = %L', r.rolname, d.datname, d.oid)
+  FROM pg_roles r, pg_database d WHERE r.rolname = 'pgcursus_owner' AND d.datname = '{}' \gexec
+"""
 DROP_DATABASES = r"""
 SELECT format('DROP DATABASE %I WITH (FORCE)', datname) FROM pg_database
  WHERE NOT datistemplate AND datname NOT IN ('postgres', 'pgcursus') \gexec
@@ -69,10 +74,10 @@ class Cluster(harness.Cluster):
             line_coverage.collect(self.directory, self.discarded[-1])
             script += f"DROP DATABASE IF EXISTS {self.discarded.pop()} WITH (FORCE);"
         if self.is_new or template is None:
-            script += f"CREATE DATABASE {name}"
+            script += f"CREATE DATABASE {name};"
         else:
             script += f"CREATE DATABASE {name} TEMPLATE {template} STRATEGY file_copy;\n\\c {name}\n{NEW_IDENTITY}"
-        sql(self.dsn, script)
+        sql(self.dsn, script + ("" if self.is_new else SHARE_ROLES.format(name)))
         return dsn_with(self.dsn, dbname=name)
 
     def save_log(self, directory):
@@ -149,6 +154,7 @@ def template_data():
                 line_coverage.collect(unfinished, MIGRATED)
                 # Autovacuum skips a database without activity, and nothing else may connect while it is copied.
                 sql(cluster.dsn, f"ALTER DATABASE {MIGRATED} IS_TEMPLATE true ALLOW_CONNECTIONS false")
+                sql(cluster.dsn, SHARE_ROLES.format("pgcursus"))
             finally:
                 cluster.stop()
             (unfinished / "data" / "server.log").unlink()

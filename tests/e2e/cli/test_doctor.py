@@ -21,8 +21,8 @@ GOOD_SETTINGS = dict(
     backend_flush_after="2MB",
     idle_in_transaction_session_timeout="1h",
 )
-# The installed release may have the bug that this check reports.
-UNAVOIDABLE = {"postgresql_version"}
+# The installed release may have the bug that the first check reports, and the test databases share their roles.
+UNAVOIDABLE = {"postgresql_version", "shared_roles"}
 
 
 def doctor(broker, *options):

@@ -413,18 +413,22 @@ def test_the_roles_keep_their_privileges_when_the_database_is_renamed(cluster, i
 
 @pytest.mark.slow
 @pytest.mark.parametrize("attributes", ["NOCREATEROLE", "CREATEROLE"])
-def test_a_restore_under_another_name_keeps_the_roles_only_for_the_same_user(cluster, attributes):
+def test_a_restore_under_another_name_keeps_the_roles_only_if_the_same_user_replaces_the_original(cluster, attributes):
     name = attributes.lower() + "_shop"
     dsn, writer = owned_database(cluster, name, attributes=attributes), f"pgcursus_{name}_writer"
     sql(cluster.dsn, f"CREATE ROLE {writer}")
     migrate(dsn)
     sql(dsn, create_topic("t"))
     dump = dump_of(dsn, "--no-owner", "--no-privileges")
-    for owner in name, None:
-        copy = owned_database(cluster, f"{name}_{'copy' if owner else 'foreign'}", owner, attributes)
+    for suffix, owner in ("beside", name), ("foreign", None), ("replacement", name):
+        if suffix == "foreign":
+            migrate(dsn)
+            assert may_publish(dsn, writer)
+            sql(cluster.dsn, f"DROP DATABASE {name} WITH (FORCE)")
+        copy = owned_database(cluster, f"{name}_{suffix}", owner, attributes)
         sql(copy, dump)
         migrate(copy)
-        assert may_publish(copy, writer) == (owner == name)
+        assert may_publish(copy, writer) == (suffix == "replacement")
 
 
 def row_counts(dsn):

@@ -56,7 +56,7 @@ def test_the_application_role_dumps_and_restores_its_own_data(make_cluster, star
 
     administrator, shop = create_shop(cluster, "with_pgcursus")
     start_broker(administrator)
-    sql(administrator, "SELECT pgcursus.create_topic('orders')")
+    sql(administrator, "GRANT pgcursus_with_pgcursus_writer TO shop; SELECT pgcursus.create_topic('orders')")
     succeed("pg_restore", "-d", shop, dump)
     sql(shop, "INSERT INTO orders VALUES (2)")
     wait_until(lambda: relayed(administrator, "orders"), what="only the new row")
