@@ -68,6 +68,18 @@ static int report_missing_users(struct import *import, struct json_object *entri
   return status;
 }
 
+/* Any entry closes a topic. This one grants nothing, because ACLs do not restrict the owner. */
+int import_close_topic(struct import *import, const struct import_topic *topic) {
+  import_report_once(import, true,
+                     "the source may have an authorizer, so the imported topics admit only "
+                     "administrators and the principals in their ACLs");
+  return import_query(import, NULL,
+                      "SELECT pgcursus.add_acl_entry('topic', $1,"
+                      " 'User:role:' || pg_get_userbyid(nspowner), 'describe')"
+                      " FROM pg_namespace WHERE nspname = 'pgcursus'",
+                      IMPORT_VALUES(topic->name));
+}
+
 int import_copy_acls(struct import *import) {
   struct json_object *all = json_object_new_array(), *entries = json_object_new_array();
   const char *denial;

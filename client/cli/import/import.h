@@ -137,6 +137,11 @@ int import_verify_records(struct import *import) __attribute__((warn_unused_resu
 int import_copy_groups(struct import *import) __attribute__((warn_unused_result));
 int import_copy_acls(struct import *import) __attribute__((warn_unused_result));
 
+/* Closes a topic to all principals that no ACL entry admits, as Kafka does by default. Call it in
+ * the transaction that creates the topic. */
+int import_close_topic(struct import *import, const struct import_topic *topic)
+    __attribute__((warn_unused_result));
+
 /* Copies the registry, which stays in IMPORT mode until import_finish_schemas(). Once that and the
  * cut-over of the topics are done, it is import_verify_schemas(). */
 int import_copy_schemas(struct import *import) __attribute__((warn_unused_result));

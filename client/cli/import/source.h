@@ -54,6 +54,10 @@ int source_list_groups(struct source *source, struct json_object *groups)
 int source_list_group_offsets(struct source *source, const char *group, struct json_object *offsets)
     __attribute__((warn_unused_result));
 
+/* Sets whether the source may have an authorizer, and so close the topics that have no ACL. */
+int source_may_have_authorizer(struct source *source, bool *may_have)
+    __attribute__((warn_unused_result));
+
 /* `entries`: objects with the columns of pgcursus.list_acl_entries(); a value that librdkafka
  * cannot name is "unknown". If the source has no authorizer or denies the request, `*denial` is set
  * to the reason, which is not an error. */

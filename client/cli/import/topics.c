@@ -194,10 +194,14 @@ int import_copy_topics(struct import *import) {
     json_object_array_add(names, json_object_new_string(import->topics[i].name));
   }
   int status = source_describe_configs(&import->source, names, configs);
+  bool is_closed = true;
+  if (status == EXIT_DONE) status = source_may_have_authorizer(&import->source, &is_closed);
   if (status == EXIT_DONE) status = import_begin(import);
   for (size_t i = 0; i < import->topic_count && status == EXIT_DONE; i++) {
     struct import_topic *topic = &import->topics[i];
+    bool is_new = topic->log_id == 0;
     status = copy_topic(import, topic, json_object_object_get(configs, topic->name));
+    if (status == EXIT_DONE && is_new && is_closed) status = import_close_topic(import, topic);
   }
   json_object_put(names);
   json_object_put(configs);

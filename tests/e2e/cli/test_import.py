@@ -11,10 +11,12 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
+import cli_command
 import kafka_wire
 import srwv_wire
 import streams_member
 from cli_process import start  # noqa: F401
+from credentials import set_user
 from crs2client import BrokerError
 from harness import SqlSession, free_port, sql, wait_until
 from importing import WAIT, Side, run_import
@@ -395,3 +397,47 @@ def test_source_properties_come_from_a_file(broker, tmp_path):
     (tmp_path / "tls").write_text("security.protocol=SSL\n")
     status, _, errors = run_import(broker.listen, broker, "--source-config", tmp_path / "tls", "--timeout-ms", 500)
     assert status == 2 and "cannot reach a broker at the source" in errors
+
+
+@pytest.mark.slow
+def test_the_topics_of_an_open_source_stay_open(target, name, run):
+    run()
+    assert sql(target.dsn, "SELECT FROM pgcursus.list_acl_entries()") == []
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("options", [[], ["--no-acls"]], ids=["with ACLs", "without ACLs"])
+def test_the_topics_of_a_secured_source_admit_only_the_principals_of_their_acls(
+    cluster, start_broker, tmp_path, options
+):
+    databases = cluster.create_database(), cluster.create_database()
+    for dsn in databases:
+        for user, permissions in ("root", "*"), ("billing", "topic.read,group"), ("other", "topic.read,group"):
+            set_user(dsn, user, permissions, "secret")
+    sql(
+        databases[0],
+        """SELECT pgcursus.create_topic(t, 1), pgcursus.publish_now(t, payload => 'x') FROM unnest('{plain,listed}'::text[]) t;
+           SELECT pgcursus.add_acl_entry('topic', 'listed', 'User:billing', 'read')""",
+    )
+    source, target = (start_broker(dsn, enable_sasl=True) for dsn in databases)
+    login = tmp_path / "login"
+    login.write_text("security.protocol=SASL_PLAINTEXT\nsasl.mechanism=PLAIN\nsasl.username=root\nsasl.password=secret")
+
+    def copy():
+        status, _, errors = run_import(source.listen, target, "--source-config", login, *options)
+        assert status == 0, errors
+
+    def readers(topic):
+        def reads(user):
+            command = "consume", topic, "-e", "--user", user, "--password", "secret"
+            return cli_command.run(target, *command)[1] == "x\n"
+
+        rows = sql(target.dsn, f"SET ROLE pgcursus_reader; SELECT 'sql' FROM pgcursus.records WHERE topic = '{topic}'")
+        return {*filter(reads, ("root", "billing", "other")), *(row[0] for row in rows)}
+
+    copy()
+    wait_until(lambda: readers("plain") == {"root"}, what="the broker to load the ACLs")
+    wait_until(lambda: readers("listed") == {"root"} | (set() if options else {"billing"}), what="the copied entry")
+    sql(target.dsn, "SELECT pgcursus.drop_acl_entry('topic', 'plain', 'User:role:pgcursus_owner', 'describe')")
+    copy()
+    wait_until(lambda: readers("plain") == {"root", "billing", "other", "sql"}, what="an opened topic")

@@ -112,7 +112,7 @@ def test_an_import_that_is_killed_twice_keeps_every_offset(tmp_path, start, star
         assert status == 0 and set(rows) == {topic for topic, _ in PARTITIONS}, errors
         assert "users to create with `pgcursus user add`: billing" in errors
         copied = {name for [name] in sql(database, "SELECT resource_name FROM pgcursus.list_acl_entries()")}
-        assert copied - {"archiver"} == {"archive-", "archivers"}
+        assert copied - {"archiver"} == {"archive-", "archivers", *rows}, "each topic has an entry that closes it"
         assert "archiver" in copied or '"archiver"' in errors  # librdkafka 2.0 cannot name transactional IDs
 
         for _ in range(2):
