@@ -38,7 +38,7 @@ auth:
   existingSecret: ""
 
 tls:
-  # A Secret of type kubernetes.io/tls, for all client listeners. Empty: no TLS.
+  # A Secret of type kubernetes.io/tls, for all client listeners and the HTTP port. Empty: no TLS.
   existingSecret: ""
 
 # Any setting by its name; see docs/reference/settings.md. This becomes a ConfigMap. Settings that contain passwords,
@@ -59,6 +59,8 @@ service:
 # {index} in advertise, nodePort and annotations stands for the broker's number, starting at 0.
 external:
   enabled: false
+  # Whether to accept this listener without tls.existingSecret, for example behind a proxy that terminates TLS.
+  allowPlaintext: false
   # The HOST:PORT under which clients reach the Service.
   advertise: ""
   # The addresses or CIDR ranges of load balancers that send PROXY protocol headers.
@@ -88,7 +90,8 @@ networkPolicy:
 serviceMonitor:
   enabled: false
   interval: 15s
-  # More fields of the endpoint: scheme and tlsConfig for http_use_tls, basicAuth for require_metrics_auth.
+  # More fields of the endpoint, such as basicAuth for require_metrics_auth. With tls.existingSecret, the default
+  # tlsConfig trusts that Secret's certificate and expects the Service's name, RELEASE-pgcursus.NAMESPACE.svc.
   endpoint: {}
   labels: {}
 

@@ -6,7 +6,9 @@ import json
 import os
 import re
 import shutil
+import ssl
 import subprocess
+import urllib.request
 
 import pytest
 import yaml
@@ -18,7 +20,7 @@ pytestmark = [pytest.mark.slow, pytest.mark.skipif(not shutil.which("helm"), rea
 
 CHART = ROOT / "deploy" / "helm" / "pgcursus"
 EXTERNAL = {
-    "external": {"enabled": True, "advertise": "events.example.com:9000"},
+    "external": {"enabled": True, "advertise": "events.example.com:9000", "allowPlaintext": True},
     "networkPolicy": {"externalFrom": [{"ipBlock": {"cidr": "10.0.0.0/8"}}]},
 }
 EXTRAS = {
@@ -181,6 +183,13 @@ def test_the_job_migrates_for_unprivileged_brokers_with_their_own_addresses(serv
         as_admin(pods[0], 9000, *tls, "topic", "create", "t")
         as_admin(pods[0], 9000, *tls, "produce", "t", data="one\n")
         assert as_admin(pods[1], 9001, *tls, "consume", "t", "-e") == "one\n"
+        [container] = template_of(objects)["spec"]["containers"]
+        context, http = ssl.create_default_context(cafile=authority.certificate), f"127.0.0.1:{pods[0].ports[9080]}"
+        for probe in (container[f"{kind}Probe"]["httpGet"] for kind in ("startup", "liveness", "readiness")):
+            assert probe["scheme"] == "HTTPS"
+            urllib.request.urlopen(f"https://{http}{probe['path']}", context=context).close()
+        with pytest.raises(urllib.request.HTTPError, match="400"):
+            urllib.request.urlopen(f"http://{http}/subjects")
         rows = sql(owner, "SELECT listeners FROM pgcursus.brokers ORDER BY broker_id")
         assert [json.loads(listeners) for [listeners] in rows] == [
             {
@@ -227,6 +236,28 @@ def test_each_broker_has_its_own_external_service():
     ] == [(f"demo-pgcursus-{index}", 31000 + index, f"broker-{index}.events.example.com") for index in range(3)]
 
 
+def test_prometheus_scrapes_over_verified_tls_if_the_brokers_have_a_certificate():
+    def endpoint(secret, **fields):
+        values = {"tls": {"existingSecret": secret}, "serviceMonitor": {"enabled": True, "endpoint": fields}}
+        [monitor] = of_kind(render(values), "ServiceMonitor")
+        return monitor["spec"]["endpoints"][0]
+
+    assert not endpoint("").keys() & {"scheme", "tlsConfig"}
+    default = {"serverName": "demo-pgcursus.events.svc", "ca": {"secret": {"name": "tls", "key": "tls.crt"}}}
+    assert endpoint("tls") == endpoint("") | {"scheme": "https", "tlsConfig": default}
+    assert endpoint("tls", tlsConfig={"serverName": "a"})["tlsConfig"] == {"serverName": "a"}
+
+
+@pytest.mark.parametrize("kind", ["LoadBalancer", "NodePort", "ClusterIP"])
+def test_an_external_service_needs_tls_or_consent(kind):
+    external = {"enabled": True, "advertise": "events.example.com:9000", "service": {"type": kind}}
+    for consent in {}, {"allowPlaintext": "false"}:
+        with pytest.raises(ValueError, match="requires tls.existingSecret"):
+            render(EXTERNAL | {"external": external | consent})
+    render(EXTERNAL | {"external": external, "tls": {"existingSecret": "tls"}})
+    render(EXTERNAL | {"external": external | {"allowPlaintext": True}})
+
+
 def test_extra_values_reach_the_brokers_and_the_job():
     objects = render(EXTRAS | {"migration": {"enabled": True}})
     for pod in template_of(objects)["spec"], template_of(objects, "Job")["spec"]:
@@ -249,6 +280,7 @@ def test_an_existing_secret_replaces_the_generated_user():
         ({"config": {"database": "password=secret"}}, "use database.existingSecret"),
         ({"config": {"standby_database": "password=secret"}}, "in extraEnv"),
         ({"config": {"sasl_users": []}}, "use auth.existingSecret"),
+        ({"config": {"http_use_tls": False}}, "use tls.existingSecret"),
         ({"config": {"advertise": "a:1"}}, "use external.advertise"),
         ({"database": {"ca": {"existingSecret": "a", "existingConfigMap": "b"}}}, "cannot be combined"),
         ({"migration": {"existingSecret": "owner"}}, "requires migration.enabled"),

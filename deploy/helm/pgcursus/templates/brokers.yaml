@@ -1,3 +1,4 @@
+{{- $scheme := ternary "HTTP" "HTTPS" (empty .Values.tls.existingSecret) -}}
 apiVersion: apps/v1
 kind: {{ ternary "StatefulSet" "Deployment" .Values.perBrokerAddresses }}
 metadata:
@@ -79,6 +80,8 @@ spec:
             {{- if .Values.tls.existingSecret }}
             - name: PGCURSUS_USE_TLS
               value: "true"
+            - name: PGCURSUS_HTTP_USE_TLS
+              value: "true"
             - name: PGCURSUS_TLS_CERT_PATH
               value: /etc/pgcursus-tls/tls.crt
             - name: PGCURSUS_TLS_KEY_PATH
@@ -99,12 +102,14 @@ spec:
             httpGet:
               path: /live
               port: http
+              scheme: {{ $scheme }}
             periodSeconds: 2
             failureThreshold: 60
           livenessProbe:
             httpGet:
               path: /live
               port: http
+              scheme: {{ $scheme }}
             periodSeconds: 10
             timeoutSeconds: 5
             failureThreshold: 3
@@ -113,6 +118,7 @@ spec:
             httpGet:
               path: /ready
               port: http
+              scheme: {{ $scheme }}
             periodSeconds: 2
             timeoutSeconds: 2
             failureThreshold: 2

@@ -18,7 +18,15 @@ spec:
     - port: http
       path: /metrics
       interval: {{ .Values.serviceMonitor.interval }}
-      {{- with .Values.serviceMonitor.endpoint }}
+      {{- $endpoint := deepCopy .Values.serviceMonitor.endpoint }}
+      {{- with .Values.tls.existingSecret }}
+      {{- $_ := set $endpoint "scheme" "https" }}
+      {{- /* Prometheus connects to the pods' addresses, and not every Secret has the CA's certificate. */}}
+      {{- $name := printf "%s.%s.svc" (include "pgcursus.name" $) $.Release.Namespace }}
+      {{- $tls := dict "serverName" $name "ca" (dict "secret" (dict "name" . "key" "tls.crt")) }}
+      {{- $_ := set $endpoint "tlsConfig" ($endpoint.tlsConfig | default $tls) }}
+      {{- end }}
+      {{- with $endpoint }}
       {{- toYaml . | nindent 6 }}
       {{- end }}
 {{- end }}

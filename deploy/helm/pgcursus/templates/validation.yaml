@@ -1,9 +1,10 @@
-{{- /* Rejects values that would be ignored, or that would install brokers which clients cannot reach. */}}
+{{- /* Rejects values that would be ignored, or that would install brokers which are unreachable or unprotected. */}}
 {{- $replacements := dict
   "database" "database.existingSecret"
   "sasl_users" "auth.existingSecret"
   "enable_sasl" "auth.enabled"
   "use_tls" "tls.existingSecret"
+  "http_use_tls" "tls.existingSecret"
   "no_migrate" "migration.enabled"
   "broker_id" "perBrokerAddresses"
   "listen" "service.port"
@@ -33,5 +34,8 @@
 {{- end }}
 {{- if and .Values.networkPolicy.enabled (not .Values.networkPolicy.externalFrom) }}
 {{- fail "external.enabled requires networkPolicy.externalFrom, which lists the clients' networks" }}
+{{- end }}
+{{- if not (or .Values.tls.existingSecret (eq (toString .Values.external.allowPlaintext) "true")) }}
+{{- fail "external.enabled requires tls.existingSecret: set external.allowPlaintext to send passwords and records unencrypted" }}
 {{- end }}
 {{- end }}
