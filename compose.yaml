@@ -41,14 +41,43 @@ services:
     stop_grace_period: 30s
     restart: unless-stopped
 
+  # These two run as the superuser at every start, so that the brokers need only the role pgcursus_broker.
+  migrate:
+    image: pgcursus
+    pull_policy: never
+    command: [migrate]
+    environment:
+      PGCURSUS_DATABASE: host=postgres dbname=pgcursus user=pgcursus
+      PGPASSWORD: ${PGCURSUS_DB_PASSWORD:-pgcursus}
+    healthcheck:
+      disable: true
+    depends_on:
+      postgres:
+        condition: service_healthy
+
+  broker-login:
+    image: postgres:15
+    command: [psql, --file=/broker-login.sql]
+    environment:
+      PGHOST: postgres
+      PGUSER: pgcursus
+      PGPASSWORD: ${PGCURSUS_DB_PASSWORD:-pgcursus}
+      BROKER_PASSWORD: &broker-password ${PGCURSUS_BROKER_DB_PASSWORD:-${PGCURSUS_DB_PASSWORD:-pgcursus}}
+    volumes:
+      - ./deploy/postgres/broker-login.sql:/broker-login.sql:ro
+    depends_on:
+      migrate:
+        condition: service_completed_successfully
+
   broker:
     build:
       context: .
       target: broker
     image: pgcursus
     environment:
-      PGCURSUS_DATABASE: >-
-        host=postgres dbname=pgcursus user=pgcursus password=${PGCURSUS_DB_PASSWORD:-pgcursus}
+      PGCURSUS_DATABASE: host=postgres dbname=pgcursus user=pgcursusd
+      PGPASSWORD: *broker-password
+      PGCURSUS_NO_MIGRATE: "true"
       # Clients on the host connect through HAProxy, which passes on their addresses. Other containers in this
       # network connect to broker:9001.
       PGCURSUS_LISTEN: ""
@@ -59,8 +88,8 @@ services:
       # Users reach the console through HAProxy.
       PGCURSUS_CONSOLE_URL: http://localhost:9080
     depends_on:
-      postgres:
-        condition: service_healthy
+      broker-login:
+        condition: service_completed_successfully
     deploy:
       replicas: 2
     stop_grace_period: 15s

@@ -113,20 +113,34 @@ services:
       - "127.0.0.1:15433:5432"
     volumes: ["db3:/var/lib/postgresql"]
 
-  # The brokers and HAProxy are those of the top-level compose.yaml, with another database.
-  broker:
-    extends: {file: ../../compose.yaml, service: broker}
+  # The remaining services are those of the top-level compose.yaml, with another database.
+  migrate:
+    extends: {file: ../../compose.yaml, service: migrate}
     environment:
-      PGCURSUS_DATABASE: >-
+      PGCURSUS_DATABASE: &owner >-
         host=db1,db2,db3 dbname=pgcursus user=pgcursus target_session_attrs=read-write
         sslmode=verify-full sslrootcert=/etc/pgcursus/database/server.crt
-      PGCURSUS_READ_FROM_STANDBYS: "true"
-      PGPASSWORD: *password
     volumes: ["certificate:/etc/pgcursus/database:ro"]
     depends_on: !override
       db1: {condition: service_healthy}
       db2: {condition: service_healthy}
       db3: {condition: service_healthy}
+
+  broker-login:
+    extends: {file: ../../compose.yaml, service: broker-login}
+    image: pgcursus-patroni
+    pull_policy: never
+    command: [psql, --file=/broker-login.sql, *owner]
+    volumes: ["certificate:/etc/pgcursus/database:ro"]
+
+  broker:
+    extends: {file: ../../compose.yaml, service: broker}
+    environment:
+      PGCURSUS_DATABASE: >-
+        host=db1,db2,db3 dbname=pgcursus user=pgcursusd target_session_attrs=read-write
+        sslmode=verify-full sslrootcert=/etc/pgcursus/database/server.crt
+      PGCURSUS_READ_FROM_STANDBYS: "true"
+    volumes: ["certificate:/etc/pgcursus/database:ro"]
     deploy:
       replicas: 3
 

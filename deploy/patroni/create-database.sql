@@ -1,4 +1,4 @@
--- The brokers' role and database. Patroni runs this file with psql when it creates the cluster of compose.yaml.
+-- The database and its owner. Patroni runs this file with psql when it creates the cluster of compose.yaml.
 \getenv password PGCURSUS_DB_PASSWORD
 CREATE ROLE pgcursus LOGIN CREATEROLE PASSWORD :'password';
 CREATE DATABASE pgcursus OWNER pgcursus;

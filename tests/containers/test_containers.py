@@ -39,6 +39,13 @@ def payloads(dsn):
     return sql(dsn, "SELECT payload_text FROM pgcursus.records WHERE topic = 'hello' ORDER BY \"offset\"")
 
 
+def assert_unprivileged_brokers(dsn):
+    users = """SELECT DISTINCT usename, pg_has_role(usesysid, 'pgcursus_owner', 'MEMBER') FROM pg_stat_activity
+                WHERE datname = 'pgcursus' AND backend_type = 'client backend' AND usename <> 'pgcursus'"""
+    assert sql(dsn, users) == [["pgcursusd", "f"]]
+    assert "pgcursus_internal.record_batches" in run("pg_dump", dsn)
+
+
 # ---- the standalone image ------------------------------------------------------------------------
 
 
@@ -72,6 +79,7 @@ def test_the_standalone_image_serves_kafka_sql_and_the_console():
         kcat(container.address, "-P", data="one\n")
         assert kcat(container.address, "-C", "-e") == "one\n"
         assert payloads(container.dsn) == [["one"]]
+        assert_unprivileged_brokers(container.dsn)
         assert sql(container.dsn, "SHOW max_connections") == [["77"]]
         assert status_of(f"http://localhost:{container.http_port}/console/") == 200
         assert run("docker", "exec", container.id, "pgcursus", "consume", "hello", "-e") == "one\n"
@@ -141,6 +149,7 @@ def test_compose_serves_the_host_and_other_containers():
         assert compose("exec", "broker", "pgcursus", "--broker=broker:9001", "consume", "hello", "-e") == "one\n"
         assert payloads(dsn) == [["one"]]
         assert sql(dsn, "SELECT count(*) FROM pgcursus.brokers WHERE alive") == [["2"]]
+        assert_unprivileged_brokers(dsn)
         assert sql(dsn, "SHOW backend_flush_after") == [["2MB"]]
         assert status_of("http://localhost:9080/console/") == 200
 
@@ -163,6 +172,7 @@ def test_the_compose_cluster_loses_no_record_when_its_primary_is_killed():
     with project("deploy/patroni/compose.yaml") as compose:
         old = wait_for_leader_with_two_standbys(compose)
         assert sql(dsn, "SELECT count(*) FROM pgcursus.brokers WHERE alive") == [["3"]]
+        assert_unprivileged_brokers(dsn)
         run(CLI, "--broker=localhost:9000", "topic", "create", "hello", "--partitions=1")
         produce = [CLI, "--broker=localhost:9000", f"--retry-ms={TIMEOUT * 1000}", "produce", "hello"]
         run(*produce, data=before)

@@ -1,0 +1,141 @@
+"""Runs the startup of the Compose files and of the standalone image as local processes. tests/containers uses Docker."""
+
+import lzma
+import os
+import pathlib
+import re
+import shutil
+import subprocess
+
+import pytest
+import yaml
+from deployment import Process
+from harness import BROKER, CLI, ROOT, SLOWNESS, dsn_with, free_port, sql, wait_until
+from psycopg.conninfo import conninfo_to_dict
+
+pytestmark = pytest.mark.slow
+
+LOGIN = ROOT / "deploy/postgres/broker-login.sql"
+
+
+class ComposeLoader(yaml.SafeLoader):
+    pass
+
+
+ComposeLoader.add_constructor("!override", ComposeLoader.construct_mapping)
+
+
+def service(file, name):
+    found = yaml.load(file.read_text(), ComposeLoader)["services"][name]
+    base = service(file.parent / found["extends"]["file"], name) if "extends" in found else {}
+    return base | found | {"environment": base.get("environment", {}) | found.get("environment", {})}
+
+
+def run(*command, **options):
+    done = subprocess.run(command, capture_output=True, text=True, timeout=60 * SLOWNESS, **options)
+    assert done.returncode == 0, done.stderr
+    return done.stdout
+
+
+def assert_serves_without_privileges(process, address, dsn):
+    wait_until(
+        lambda: process.check() or re.search("INFO +ready", process.log_text()), 60 * SLOWNESS, what="the broker"
+    )
+    sql(dsn, "SELECT pgcursus.create_topic('hello', 1, if_not_exists => true)")
+    run(CLI, "-b", address, "produce", "hello", input="one\n")
+    assert run(CLI, "-b", address, "consume", "hello", "-e").endswith("one\n")
+    users = """SELECT DISTINCT usename, rolcreaterole, pg_has_role(usesysid, 'pgcursus_owner', 'MEMBER')
+                 FROM pg_stat_activity JOIN pg_roles r ON r.oid = usesysid
+                WHERE datname = 'pgcursus' AND backend_type = 'client backend' AND application_name <> 'psql'"""
+    wait_until(lambda: sql(dsn, users) == [["pgcursusd", "f", "f"]], what="only the broker's sessions")
+    assert "pgcursus_internal.record_batches" in run("pg_dump", dsn)
+
+
+@pytest.mark.parametrize(
+    "file, attribute, is_upgrade",
+    [
+        ("compose.yaml", "SUPERUSER", False),
+        ("compose.yaml", "SUPERUSER", True),
+        ("deploy/patroni/compose.yaml", "CREATEROLE", False),
+    ],
+)
+def test_the_brokers_of_compose_have_only_the_broker_role(make_cluster, tmp_path, file, attribute, is_upgrade):
+    cluster = make_cluster(is_new=True)
+    server = conninfo_to_dict(cluster.dsn)
+    sql(
+        cluster.dsn,
+        f"CREATE ROLE pgcursus LOGIN {attribute} PASSWORD 'pgcursus'; ALTER DATABASE pgcursus OWNER TO pgcursus",
+    )
+    owner = dsn_with(cluster.dsn, user="pgcursus", password="pgcursus")
+    if is_upgrade:
+        sql(owner, "".join(f"CREATE ROLE pgcursus_{kind};" for kind in ("owner", "broker", "reader", "writer")))
+        sql(owner, lzma.decompress((ROOT / "tests/vectors/schema-0.1.0.sql.xz").read_bytes()).decode())
+        sql(owner, "SELECT pgcursus.waive_authentication()")
+    rules = cluster.directory / "data/pg_hba.conf"
+    rules.write_text("host all pgcursus,pgcursusd all scram-sha-256\n" + rules.read_text())
+    sql(cluster.dsn, "SELECT pg_reload_conf()")
+
+    def localize(text):
+        while "${" in text:
+            text = re.sub(r"\$\{\w+:-([^${}]*)\}", r"\1", text)
+        text = re.sub(r"host=\S+", "host=127.0.0.1", re.sub(r" ssl\w+=\S+", "", text))
+        return text.replace("/broker-login.sql", str(LOGIN))
+
+    def start_of(name):
+        found = service(ROOT / file, name)
+        environment = {variable: localize(value) for variable, value in found["environment"].items()}
+        local = {"PATH": os.environ["PATH"], "PGHOST": "127.0.0.1", "PGPORT": server["port"]}
+        return [*map(localize, found.get("command", []))], environment | local
+
+    for _ in range(2):
+        arguments, environment = start_of("migrate")
+        run(BROKER, *arguments, env=environment)
+        command, environment = start_of("broker-login")
+        run(*command, env=environment)
+    address = f"127.0.0.1:{free_port()}"
+    environment = start_of("broker")[1]
+    del environment["PGCURSUS_LISTENERS"]
+    with Process([BROKER, "--listen", address, "--http", "off"], tmp_path / "log", env=environment) as broker:
+        assert_serves_without_privileges(broker, address, owner)
+
+
+def test_the_broker_of_the_standalone_image_has_only_the_broker_role(cluster, scratch):
+    [[programs]] = sql(cluster.dsn, "SELECT setting FROM pg_config WHERE name = 'BINDIR'")
+    root, user = scratch / "standalone", pathlib.Path(cluster.directory / "data").stat()
+    for source, folder in (
+        (ROOT / "deploy/standalone/pgcursus-standalone", "bin"),
+        (BROKER, "bin"),
+        (LOGIN, "share/pgcursus"),
+    ):
+        (root / folder).mkdir(parents=True, exist_ok=True)
+        shutil.copy(source, root / folder)
+    os.chown(root, user.st_uid, user.st_gid)
+    port, address = free_port(), f"127.0.0.1:{free_port()}"
+    environment = {
+        "PATH": f"{root}/bin:{programs}:{os.environ['PATH']}",
+        "PGDATA": f"{root}/data",
+        "PGHOST": str(root),
+        "PGPORT": str(port),
+        "PGUSER": "pgcursus",
+        "PGDATABASE": "pgcursus",
+        "POSTGRES_OPTIONS": "--listen_addresses=127.0.0.1 --fsync=off",
+    }
+    command = [root / "bin/pgcursus-standalone", "--listen", address, "--http", "off"]
+    if os.getuid() == 0:  # PostgreSQL does not run as root
+        command = [
+            "setpriv",
+            f"--reuid={user.st_uid}",
+            f"--regid={user.st_gid}",
+            "--clear-groups",
+            "--pdeathsig=TERM",
+            *command,
+        ]
+    for start in range(2):
+        with Process(command, root / f"{start}.log", env=environment) as container:
+            try:
+                assert_serves_without_privileges(
+                    container, address, f"postgresql://pgcursus:pgcursus@127.0.0.1:{port}/pgcursus"
+                )
+            finally:
+                container.process.terminate()
+                container.process.wait(60 * SLOWNESS)
