@@ -120,6 +120,7 @@ BEGIN
     -- Lets brokers keep payloads out of the PostgreSQL log. Only a superuser can grant this.
     IF (SELECT r.rolsuper FROM pg_roles r WHERE r.rolname = current_user)
        AND NOT has_parameter_privilege(_prefix || '_broker', 'log_parameter_max_length', 'SET') THEN
+      LOCK TABLE pg_parameter_acl IN SHARE ROW EXCLUSIVE MODE;  -- concurrent installations update the same row
       EXECUTE format('GRANT SET ON PARAMETER log_parameter_max_length TO %I', _prefix || '_broker');
     END IF;
   END IF;
