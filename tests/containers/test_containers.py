@@ -41,7 +41,7 @@ def payloads(dsn):
 
 def assert_unprivileged_brokers(dsn):
     users = """SELECT DISTINCT usename, pg_has_role(usesysid, 'pgcursus_owner', 'MEMBER') FROM pg_stat_activity
-                WHERE datname = 'pgcursus' AND backend_type = 'client backend' AND usename <> 'pgcursus'"""
+                WHERE datname = 'pgcursus' AND usename <> 'pgcursus'"""
     assert sql(dsn, users) == [["pgcursusd", "f"]]
     assert "pgcursus_internal.record_batches" in run("pg_dump", dsn)
 

@@ -46,7 +46,7 @@ def assert_serves_without_privileges(process, address, dsn):
     assert run(CLI, "-b", address, "consume", "hello", "-e").endswith("one\n")
     users = """SELECT DISTINCT usename, rolcreaterole, pg_has_role(usesysid, 'pgcursus_owner', 'MEMBER')
                  FROM pg_stat_activity JOIN pg_roles r ON r.oid = usesysid
-                WHERE datname = 'pgcursus' AND backend_type = 'client backend' AND application_name <> 'psql'"""
+                WHERE datname = 'pgcursus' AND application_name <> 'psql'"""
     wait_until(lambda: sql(dsn, users) == [["pgcursusd", "f", "f"]], what="only the broker's sessions")
     assert "pgcursus_internal.record_batches" in run("pg_dump", dsn)
 
