@@ -207,8 +207,9 @@ static void push_run_decode(struct worker_job *job) {
   /* MetricsData.resource_metrics, ResourceMetrics.scope_metrics, ScopeMetrics.metrics */
   static const uint32_t path[] = {1, 2, 2, 0};
   struct telemetry_push *push = request_of_job(job)->state;
+  struct compress_budget budget = compress_budget_for(TELEMETRY_MAX_BYTES);
   const char *problem = compress_decode_unsized((enum compression)push->compression, push->metrics,
-                                                TELEMETRY_MAX_BYTES, &push->plain);
+                                                TELEMETRY_MAX_BYTES, &budget, &push->plain);
   if (problem == compress_too_long) {
     push->decoded = TELEMETRY_TOO_LARGE;
   } else if (problem || !is_well_formed(buffer_slice(&push->plain), path)) {

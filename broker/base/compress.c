@@ -8,7 +8,13 @@
 
 #define COMPRESS_FIRST_ROOM 4096u
 
+/* The cost of setting up a decoder. */
+#define COMPRESS_CALL_COST 4096
+/* A decoder that fails may have decoded one more block than it has output. lz4 has the largest. */
+#define COMPRESS_LARGEST_BLOCK (4u << 20)
+
 const char compress_too_long[] = "the data is longer than its declared length";
+const char compress_over_budget[] = "the request needs too much decompression";
 const char compress_truncated[] = "compressed data is truncated";
 
 static const char *none_encode(struct slice plain, struct buffer *out) {
@@ -76,14 +82,32 @@ bool compress_is_portable(enum compression compression, struct slice encoded) {
   return compression != COMPRESSION_LZ4 || lz4_has_independent_blocks(encoded);
 }
 
-const char *compress_decode_unsized(enum compression compression, struct slice encoded,
-                                    uint32_t limit, struct buffer *out) {
+/* Leaves partial output on error. */
+static const char *compress_run_decoder(enum compression compression, struct slice encoded,
+                                        uint32_t limit, struct buffer *out) {
   if (!compression_is_known(compression)) return "unknown compression";
   if (encoded.length > INT32_MAX) return "the compressed data is too long";
   if (!encoded.data) encoded.data = (const uint8_t *)"";
-  size_t before = out->length;
   const char *error = codecs[compression].decode(encoded, limit, out);
-  if (out->is_short) error = memory_is_exhausted;
+  return out->is_short ? memory_is_exhausted : error;
+}
+
+const char *compress_decode_unsized(enum compression compression, struct slice encoded,
+                                    uint32_t limit, struct compress_budget *budget,
+                                    struct buffer *out) {
+  if (!compression_is_known(compression)) return "unknown compression";
+  long long affordable = atomic_load(&budget->left) / codecs[compression].cost;
+  if (affordable <= 0 || (size_t)affordable < encoded.length) return compress_over_budget;
+  bool is_capped = affordable < limit;
+  size_t before = out->length;
+  const char *error =
+      compress_run_decoder(compression, encoded, is_capped ? (uint32_t)affordable : limit, out);
+  size_t bytes = out->length - before + (error ? COMPRESS_LARGEST_BLOCK : 0);
+  if (bytes < encoded.length) bytes = encoded.length; /* input can decode to nothing */
+  long long cost = (long long)compression_cost(compression, bytes);
+  /* Another thread may have spent the budget meanwhile. */
+  bool is_covered = atomic_fetch_sub(&budget->left, cost + COMPRESS_CALL_COST) >= cost;
+  if (error ? error == compress_too_long && is_capped : !is_covered) error = compress_over_budget;
   if (error) buffer_cut(out, before);
   return error;
 }
@@ -91,11 +115,11 @@ const char *compress_decode_unsized(enum compression compression, struct slice e
 const char *compress_decode(enum compression compression, struct slice encoded,
                             uint32_t decoded_length, struct buffer *out) {
   size_t before = out->length;
-  const char *error = compress_decode_unsized(compression, encoded, decoded_length, out);
+  const char *error = compress_run_decoder(compression, encoded, decoded_length, out);
   if (!error && out->length - before != decoded_length) {
     error = "the data is shorter than its declared length";
-    buffer_cut(out, before);
   }
+  if (error) buffer_cut(out, before);
   return error;
 }
 

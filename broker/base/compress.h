@@ -4,6 +4,7 @@
 #ifndef PGCURSUS_BASE_COMPRESS_H
 #define PGCURSUS_BASE_COMPRESS_H
 
+#include <stdatomic.h>
 #include <stdbool.h>
 #include <stdint.h>
 
@@ -38,22 +39,35 @@ const char *compress_encode_records(struct compression_choice choice, struct sli
 bool compress_is_portable(enum compression compression, struct slice encoded);
 
 /* Appends exactly `decoded_length` decompressed bytes to `out`. Returns NULL, or a static error
- * message with `out` unchanged. Memory use follows the actual output, not the declared length. */
+ * message with `out` unchanged. Memory use follows the actual output, not the declared length.
+ * This is for frames, which are decompressed once and whose lengths limit the work. */
 const char *compress_decode(enum compression compression, struct slice encoded,
                             uint32_t decoded_length, struct buffer *out)
     __attribute__((warn_unused_result));
 
-/* Like compress_decode(), for output of unknown length up to `limit` bytes. */
-const char *compress_decode_unsized(enum compression compression, struct slice encoded,
-                                    uint32_t limit, struct buffer *out)
-    __attribute__((warn_unused_result));
+/* The decompression work that a request may still cause, in the unit of compression_cost(). Several
+ * threads may share it. */
+struct compress_budget {
+  atomic_llong left;
+};
 
-/* The error that both functions return when the output would exceed the limit. */
-extern const char compress_too_long[];
+/* Like compress_decode(), for output of unknown length up to `limit` bytes. The work is debited
+ * from the budget whether or not the call succeeds. */
+const char *compress_decode_unsized(enum compression compression, struct slice encoded,
+                                    uint32_t limit, struct compress_budget *budget,
+                                    struct buffer *out) __attribute__((warn_unused_result));
+
+/* The errors when the output would exceed the limit, and when the work would exceed the budget. */
+extern const char compress_too_long[], compress_over_budget[];
 
 /* Estimated CPU cost of encoding or decoding `plain_length` bytes, expressed as the number of bytes
  * that could be copied and checksummed in the same time. */
 size_t compression_cost(enum compression compression, size_t plain_length);
+
+/* Returns a budget for decompressing `plain_length` bytes with the slowest codec. */
+static inline struct compress_budget compress_budget_for(size_t plain_length) {
+  return (struct compress_budget){(long long)compression_cost(COMPRESSION_GZIP, plain_length)};
+}
 
 /* "none", "gzip", "snappy", "lz4", "zstd". */
 const char *compression_name(enum compression compression);

@@ -123,8 +123,9 @@ static bool unpack_columns(const struct log_batch *batch, struct columns *column
   struct arena arena = {0};
   struct packed_reader reader;
   struct log_record record;
-  const char *error =
-      compress_decode_unsized(batch->compression, batch->packed.bytes, PACKED_MAX_PLAIN, &plain);
+  struct compress_budget budget = compress_budget_for(PACKED_MAX_PLAIN);
+  const char *error = compress_decode_unsized(batch->compression, batch->packed.bytes,
+                                              PACKED_MAX_PLAIN, &budget, &plain);
   packed_reader_begin(&reader, buffer_slice(&plain),
                       batch->packed.skip + (int32_t)batch->record_count,
                       batch->packed.base_timestamp, &arena);

@@ -46,7 +46,8 @@ void packed_reader_begin(struct packed_reader *reader, struct slice plain, int32
                                    .record_count = record_count,
                                    .base_timestamp = base_timestamp,
                                    .is_dense = true,
-                                   .arena = arena};
+                                   .arena = arena,
+                                   .max_header_bytes = SIZE_MAX};
 }
 
 /* Reads length-prefixed bytes; a length of -1 means null. */
@@ -66,7 +67,12 @@ static void read_headers(struct packed_reader *reader, struct cursor *cursor, in
     return;
   }
   if (count == 0) return;
-  uint8_t *block = arena_allocate(reader->arena, 4 + 8 * (size_t)count + cursor_remaining(cursor));
+  size_t size = 4 + 6 * (size_t)count + cursor_remaining(cursor);
+  if (size > reader->max_header_bytes) {
+    reader->is_too_large = cursor->failed = true;
+    return;
+  }
+  uint8_t *block = arena_allocate(reader->arena, size);
   uint8_t *at = block + 4;
   for (int32_t i = 0; i < count; i++) {
     struct slice key = read_bytes(cursor), value = read_bytes(cursor);

@@ -25,6 +25,8 @@ struct packed_reader {
   size_t record_bytes; /* encoded size of the last record read */
   bool is_dense;       /* the offset deltas so far are 0, 1, 2 ... */
   struct arena *arena;
+  size_t max_header_bytes; /* of one record, in the arena; the caller may lower it */
+  bool is_too_large;       /* a record has exceeded it */
 };
 
 void packed_reader_begin(struct packed_reader *reader, struct slice plain, int32_t record_count,
@@ -32,7 +34,7 @@ void packed_reader_begin(struct packed_reader *reader, struct slice plain, int32
 
 /* Reads the next record, which points into the bytes; its headers are allocated in the arena. Its
  * `offset` is the offset delta, and the producer and sequence are not set. Returns false at the end
- * or on malformed input; packed_reader_is_finished() distinguishes the two. */
+ * or on an error; packed_reader_is_finished() distinguishes the two. */
 bool packed_reader_next(struct packed_reader *reader, struct log_record *record);
 
 /* Whether exactly record_count records were read and no bytes remain. */

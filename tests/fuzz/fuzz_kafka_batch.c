@@ -72,8 +72,9 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size) {
     buffer_patch_u32(&bytes, 8, (uint32_t)(size - 12));
     buffer_patch_u32(&bytes, 17, crc32c(slice_of(data + 21, size - 21)));
   }
+  struct compress_budget budget = compress_budget_for(PACKED_MAX_PLAIN);
   if (!record_batch_open(buffer_slice(&bytes), 9, size, &batch, &arena, &reason) &&
-      !record_batch_decompress(&batch, PACKED_MAX_PLAIN, &plain, &reason)) {
+      !record_batch_decompress(&batch, &budget, &plain, &reason)) {
     check_records(&batch);
   }
   buffer_release(&plain);

@@ -99,7 +99,9 @@ static void produce_on_rows_built(struct worker_job *job) {
     cost +=
         choice.level ? LARGE_PACKING_COST + 1 : compression_cost(choice.codec, row->stored_bytes);
   }
-  produce_run(produce, cost > LARGE_PACKING_COST, produce_pack_rows, produce_append_rows);
+  /* A request can have many items, and the protocol limits only those that are not large. */
+  bool on_worker = cost > LARGE_PACKING_COST || (cost > 0 && produce->is_large);
+  produce_run(produce, on_worker, produce_pack_rows, produce_append_rows);
 }
 
 static void produce_load_topic(struct produce *produce);

@@ -116,6 +116,7 @@ static const char *batch_build_rows(struct publish *publish) {
   const struct batch *batch = &publish->call->batch;
   struct columns **end = &publish->produce.item.rows;
   struct columns *row = NULL;
+  size_t rows_left = publish->call->request.config->max_request_memory_bytes / sizeof *row;
   publish->produce.item.may_repeat = true;
   for (uint32_t i = 0; i < batch->record_count; i++) {
     struct log_record record;
@@ -128,6 +129,11 @@ static const char *batch_build_rows(struct publish *publish) {
                           "the producer id of an idempotent record is longer than 1024 bytes");
     }
     if (starts_new_row(row, &record, deduplicate)) {
+      if (rows_left-- == 0) {
+        return batch_reject(
+            publish, "broker_error",
+            "the batch changes its producer too often for max_request_memory_bytes");
+      }
       row = columns_create();
       row->idempotent = deduplicate;
       *end = row;

@@ -184,7 +184,9 @@ static void session_begin(struct client *client) {
   call->header = session->header;
   session->command = NULL;
   request_take_input(&call->request, call->header.encoded_length, &call->encoded);
-  if (call_needs_worker(call, call->header.decoded_length)) {
+  /* Compressed input costs time even if it decodes to nothing. */
+  if (call_needs_worker(call, call->header.decoded_length) ||
+      call_needs_worker(call, call->header.encoded_length)) {
     /* Charge the memory before the worker thread allocates it. */
     call_set_charge(call, client->expected.memory);
     call->request.job.run = session_run_read;

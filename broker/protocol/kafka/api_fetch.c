@@ -417,18 +417,14 @@ static struct fetcher_source fetch_source(struct topic *topic,
   return source;
 }
 
-/* Returns, for each partition of a topic, the index of its last occurrence in the request. The last
+/* Notes, for each partition of a topic, the index of its last occurrence in `wanted`. The last
  * occurrence of a duplicate wins. */
-static const int32_t *fetch_find_last(struct kafka_call *call, const struct topic_set_item *topic,
-                                      const struct fetch_request_topics *wanted) {
-  if (topic->error) return NULL;
-  int32_t count = topic->topic->partition_count;
-  int32_t *last = arena_allocate(&call->request.arena, (size_t)count * sizeof *last);
+static void fetch_find_last(const struct fetch_request_topics *wanted, int32_t *last,
+                            int32_t count) {
   for (int32_t p = 0; p < wanted->partitions.count; p++) {
     int32_t partition = wanted->partitions.items[p].partition;
     if (partition >= 0 && partition < count) last[partition] = p;
   }
-  return last;
 }
 
 static void fetch_on_topics(struct request *base) {
@@ -441,9 +437,13 @@ static void fetch_on_topics(struct request *base) {
     return;
   }
   unsigned capacity = 0, count = 0;
+  int32_t max_partitions = 0;
   for (int32_t t = 0; t < request->topics.count; t++) {
+    const struct topic *topic = fetch->set.items[t].topic;
+    if (topic && topic->partition_count > max_partitions) max_partitions = topic->partition_count;
     capacity += (unsigned)request->topics.items[t].partitions.count;
   }
+  int32_t *last = arena_allocate(&call->request.arena, (size_t)max_partitions * sizeof *last);
   struct fetcher_source *wanted =
       arena_allocate_zeroed(&call->request.arena, capacity * sizeof *wanted);
   fetch->rows = arena_allocate(&call->request.arena, capacity * sizeof *fetch->rows);
@@ -456,12 +456,11 @@ static void fetch_on_topics(struct request *base) {
     KAFKA_ARRAY(call, out->partitions, fetch_response_responses_partitions,
                 topic->partitions.count);
     out->partitions.count = 0;
-    const int32_t *last =
-        request->session_id ? NULL : fetch_find_last(call, &fetch->set.items[t], topic);
+    fetch_find_last(topic, last, max_partitions);
     for (int32_t p = 0; p < topic->partitions.count; p++) {
       const struct fetch_request_topics_partitions *partition = &topic->partitions.items[p];
       enum kafka_error error = fetch_check(call, &fetch->set.items[t], partition);
-      if (error == KAFKA_NONE && last && last[partition->partition] != p) continue;
+      if (error == KAFKA_NONE && last[partition->partition] != p) continue;
       struct fetch_response_responses_partitions *row =
           &out->partitions.items[out->partitions.count++];
       row->partition_index = partition->partition;

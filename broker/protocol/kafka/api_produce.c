@@ -18,6 +18,17 @@
 #define LARGE_BATCH_BYTES (1u << 20)
 #define LARGE_COMPRESSED_BYTES (4u << 10)
 #define LARGE_COMPRESSED_RECORDS 4096
+/* So are the remaining batches once a request has caused this compression_cost() on the event loop.
+ */
+#define LOOP_COST (4 << 20)
+
+/* The rows of a request may exceed its own size by this much. It allows for PACKED_MAX_PLAIN bytes
+ * of small records. */
+#define MAX_ROW_GROWTH (96 << 20)
+/* The bytes that a record takes in a row, in addition to log_record_bytes(). */
+#define ROW_BYTES_PER_RECORD 24
+/* Records are debited in steps of this size, because the parts of a request share one counter. */
+#define DEBIT_STEP_BYTES (64u << 10)
 
 /* Applies if neither max.message.bytes nor message_max_bytes is set. */
 #define DEFAULT_MAX_BATCH_BYTES 1048588u
@@ -50,6 +61,7 @@ struct produced {
   size_t max_batch_bytes;                /* max.message.bytes */
   struct arena arena;                    /* used by one thread at a time */
   struct buffer plain;                   /* decompressed records; likewise */
+  size_t debited;                        /* from of->row_room */
   bool is_packed;                        /* the topic is packed */
   bool needs_keys;                       /* the topic is compacted */
   int32_t max_record_errors;             /* capacity of row->record_errors */
@@ -66,11 +78,11 @@ struct produce_call {
   struct kafka_call *call;
   struct produced *parts;
   unsigned part_count;
-  unsigned pending;            /* incomplete parts, plus one during submission */
-  unsigned unenqueued;         /* parts not yet enqueued, plus one during submission */
-  size_t decompressed_bytes;   /* bytes decompressed by produce_is_large() */
+  unsigned pending;    /* incomplete parts, plus one during submission */
+  unsigned unenqueued; /* parts not yet enqueued, plus one during submission */
+  struct compress_budget loop_budget, worker_budget;
   atomic_size_t record_errors; /* entries reserved by all parts; updated by workers */
-  atomic_size_t decompressed;  /* total of all parts; updated by workers */
+  atomic_llong row_room;       /* bytes left for the rows of all parts; likewise */
   bool has_failed;
 };
 
@@ -379,9 +391,22 @@ static bool produce_fits_packed_row(const struct produced *part) {
          (batch->producer_id < 0 || batch->base_sequence <= INT32_MAX - batch->record_count);
 }
 
+/* Debits bytes before they are added to the part's rows. False if the request has no room left. */
+static bool produce_debit(struct produced *part, size_t bytes) {
+  part->debited += bytes;
+  return atomic_fetch_sub(&part->of->row_room, (long long)bytes) >= (long long)bytes;
+}
+
+static void produce_discard_rows(struct produced *part) {
+  columns_free_list(part->base.item.rows);
+  part->base.item.rows = NULL;
+  atomic_fetch_add(&part->of->row_room, (long long)part->debited);
+  part->debited = 0;
+}
+
 /* Validates the records and builds the rows. With `as_sent`, it builds one packed row of the
  * producer's records, and returns false if they turn out to need conversion. */
-static bool produce_read_records(struct produced *part, bool as_sent) {
+static bool produce_read_records(struct produced *part, bool as_sent, struct arena *headers) {
   const struct record_batch *batch = &part->batch;
   bool is_transactional =
       part->base.item.transactional_id.length > 0; /* stored under its bare producer ID */
@@ -391,7 +416,10 @@ static bool produce_read_records(struct produced *part, bool as_sent) {
   struct packed_reader reader;
   struct log_record record;
   struct columns **last = &part->base.item.rows;
-  record_batch_read(&reader, batch, &part->arena);
+  size_t due = sizeof(struct columns);
+  long long room = atomic_load(&part->of->row_room);
+  record_batch_read(&reader, batch, headers);
+  reader.max_header_bytes = room > 0 ? (size_t)room : 0;
   while (packed_reader_next(&reader, &record)) {
     if (batch->producer_id >= 0) {
       record.producer_id = slice_text(producer);
@@ -401,12 +429,22 @@ static bool produce_read_records(struct produced *part, bool as_sent) {
     if (part->is_stamped) record.has_timestamp = false;
     if (as_sent && !part->build_error && (record.deliver_at || !reader.is_dense)) return false;
     produce_validate_record(part, reader.index - 1, &record, reader.record_bytes);
+    due += log_record_bytes(&record) + ROW_BYTES_PER_RECORD;
+    if (due >= DEBIT_STEP_BYTES || reader.index == batch->record_count) {
+      reader.is_too_large = !produce_debit(part, due);
+      if (reader.is_too_large) break;
+      due = 0;
+    }
     if (*last && !as_sent && !columns_have_room(*last, log_record_bytes(&record)))
       last = &(*last)->next;
     if (*last == NULL) *last = produce_begin_row(part);
     (as_sent ? columns_count_packed : columns_add)(*last, &record);
+    if (headers->allocated > LARGE_BATCH_BYTES) arena_release(headers);
   }
-  if (!packed_reader_is_finished(&reader)) {
+  if (reader.is_too_large) {
+    part->build_error = KAFKA_MESSAGE_TOO_LARGE;
+    part->reason = "the stored records would exceed the size of the request by more than 96 MiB";
+  } else if (!packed_reader_is_finished(&reader)) {
     part->build_error = KAFKA_INVALID_RECORD;
     part->reason = arena_format(&part->arena,
                                 "records are malformed or do not match the batch's record count %d",
@@ -420,38 +458,25 @@ static bool produce_read_records(struct produced *part, bool as_sent) {
 }
 
 static void produce_build_rows(struct produced *part) {
-  if (produce_fits_packed_row(part) && produce_read_records(part, true)) return;
-  columns_free_list(part->base.item.rows);
-  part->base.item.rows = NULL;
-  produce_read_records(part, false);
+  struct arena headers = {0};
+  if (!produce_fits_packed_row(part) || !produce_read_records(part, true, &headers)) {
+    produce_discard_rows(part);
+    produce_read_records(part, false, &headers);
+  }
+  arena_release(&headers);
+  if (part->build_error) produce_discard_rows(part);
 }
 
-/* Decompresses the batch and builds its rows, possibly on a worker thread. The limit on the
- * decompressed size also applies to the whole request, so that a small request cannot exhaust
- * memory. */
+/* Decompresses the batch and builds its rows, possibly on a worker thread. */
 static void produce_build(struct produce *produce) {
   struct produced *part = container_of(produce, struct produced, base);
-  static const char too_large[] = "decompressed size of the request exceeds 64 MiB";
-  if (atomic_load(&part->of->decompressed) > PACKED_MAX_PLAIN) {
-    part->build_error = KAFKA_MESSAGE_TOO_LARGE;
-    part->reason = too_large;
-    buffer_release(&part->plain);
-    return;
-  }
   part->build_error =
-      record_batch_decompress(&part->batch, PACKED_MAX_PLAIN, &part->plain, &part->reason);
+      record_batch_decompress(&part->batch, &part->of->worker_budget, &part->plain, &part->reason);
   if (part->build_error) {
     part->reason = arena_format(&part->arena, "could not decompress batch with codec %u: %s",
                                 part->batch.attributes & RECORD_BATCH_CODEC, part->reason);
   }
-  /* A batch that is rejected as too large has cost as much work as the largest valid one. */
-  size_t before = atomic_fetch_add(
-      &part->of->decompressed,
-      part->build_error == KAFKA_MESSAGE_TOO_LARGE ? PACKED_MAX_PLAIN : part->plain.length);
-  if (part->build_error == KAFKA_NONE && before + part->plain.length > PACKED_MAX_PLAIN) {
-    part->build_error = KAFKA_MESSAGE_TOO_LARGE;
-    part->reason = too_large;
-  }
+
   if (part->build_error == KAFKA_NONE) produce_build_rows(part);
   buffer_release(&part->plain);
 }
@@ -469,6 +494,7 @@ static bool produce_on_built(struct produce *produce) {
   /* Admission control saw only the compressed size. */
   if (part->base.item.bytes > part->bytes.length * MAX_RATIO_WHEN_OVERDRAWN &&
       request_budget_is_overdrawn(request)) {
+    produce_discard_rows(part);
     produce_reject(part, produce_error(part->of->call, APPEND_UNAVAILABLE),
                    "the decompressed batch needs more memory than is left of request_memory_bytes");
     return false;
@@ -511,21 +537,22 @@ static enum kafka_error produce_validate_batch(struct produced *part, const stru
 }
 
 /* Whether the batch needs a worker thread. A small compressed batch may expand greatly, so it is
- * decompressed here up to LARGE_BATCH_BYTES. */
+ * decompressed here as far as the loop budget allows. */
 static bool produce_is_large(struct produced *part) {
   const char *reason;
   if (part->bytes.length > LARGE_BATCH_BYTES) return true;
-  if ((part->batch.attributes & RECORD_BATCH_CODEC) == 0) return false;
+  struct compress_budget *budget = &part->of->loop_budget;
+  if (part->sent_codec == COMPRESSION_NONE) {
+    return atomic_fetch_sub(&budget->left, (long long)part->bytes.length) <= 0;
+  }
   if (part->bytes.length > LARGE_COMPRESSED_BYTES ||
-      part->batch.record_count > LARGE_COMPRESSED_RECORDS ||
-      part->of->decompressed_bytes > PACKED_MAX_PLAIN) {
+      part->batch.record_count > LARGE_COMPRESSED_RECORDS) {
     return true;
   }
-  enum kafka_error error =
-      record_batch_decompress(&part->batch, LARGE_BATCH_BYTES, &part->plain, &reason);
-  part->of->decompressed_bytes += part->plain.length;
-  if (error) buffer_release(&part->plain);
-  return error == KAFKA_MESSAGE_TOO_LARGE;
+  if (record_batch_decompress(&part->batch, budget, &part->plain, &reason) == KAFKA_NONE)
+    return false;
+  buffer_release(&part->plain);
+  return true;
 }
 
 /* Returns the message for a topic whose lookup ended with an error. */
@@ -634,6 +661,9 @@ void kafka_handle_produce(struct kafka_call *call) {
   call->request.state = produce;
   call->on_free = produce_free;
   produce->call = call;
+  produce->loop_budget.left = LOOP_COST;
+  produce->worker_budget = compress_budget_for(PACKED_MAX_PLAIN);
+  produce->row_room = MAX_ROW_GROWTH + (long long)call->request.received;
   int64_t limit_us = call->request.started_us + (int64_t)request->timeout_ms * 1000;
   if (request->timeout_ms > 0 && limit_us < call->request.deadline_us)
     call->request.deadline_us = limit_us;

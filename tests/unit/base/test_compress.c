@@ -402,7 +402,9 @@ static void zstd_is_read_up_to_the_limit(void **state) {
   char text[20000];
   struct slice plain = sample_text(text, sizeof text);
   struct buffer frame = compressed(COMPRESSION_ZSTD, plain), out = {0};
-  assert_null(compress_decode_unsized(COMPRESSION_ZSTD, buffer_slice(&frame), 20000, &out));
+  struct compress_budget budget = compress_budget_for(20000);
+  assert_null(
+      compress_decode_unsized(COMPRESSION_ZSTD, buffer_slice(&frame), 20000, &budget, &out));
   assert_slices(buffer_slice(&out), plain);
   uint32_t length = (uint32_t)plain.length;
   assert_rejected(COMPRESSION_ZSTD, buffer_slice(&frame), length - 1, 65536);
@@ -417,6 +419,39 @@ static void zstd_is_read_up_to_the_limit(void **state) {
   buffer_release(&both);
   buffer_release(&frame);
   buffer_release(&out);
+}
+
+static void decompression_is_debited_whether_or_not_it_succeeds(void **state) {
+  (void)state;
+  uint8_t *zeros = memory_allocate_zeroed(1, MEBIBYTE);
+  for (enum compression id = COMPRESSION_GZIP; id <= COMPRESSION_ZSTD; id++) {
+    struct buffer bomb = compressed(id, slice_of(zeros, MEBIBYTE)), out = {0};
+    struct buffer empty = compressed(id, slice_text(""));
+    const struct {
+      struct slice encoded;
+      uint32_t limit;
+      unsigned max_calls;
+    } cases[] = {
+        {buffer_slice(&bomb), UINT32_MAX, 8},
+        {buffer_slice(&bomb), 1000, 8},
+        {slice_of(bomb.data, bomb.length - 1), UINT32_MAX, 8},
+        {buffer_slice(&empty), UINT32_MAX, 5000},
+    };
+    for (size_t i = 0; i < sizeof cases / sizeof *cases; i++) {
+      struct compress_budget budget = compress_budget_for(2 * MEBIBYTE);
+      unsigned calls = 0;
+      while (compress_decode_unsized(id, cases[i].encoded, cases[i].limit, &budget, &out) !=
+             compress_over_budget) {
+        assert_true(++calls <= cases[i].max_calls);
+        buffer_cut(&out, 0);
+      }
+      assert_true(calls > 0 && out.length == 0);
+    }
+    buffer_release(&bomb);
+    buffer_release(&empty);
+    buffer_release(&out);
+  }
+  free(zeros);
 }
 
 static void an_unknown_compression_is_rejected(void **state) {
@@ -436,6 +471,7 @@ int main(void) {
       cmocka_unit_test(uncompressed_data_must_have_its_declared_length),
       cmocka_unit_test(a_decompression_bomb_is_bounded_by_its_declared_length),
       cmocka_unit_test(a_declared_length_reserves_no_memory),
+      cmocka_unit_test(decompression_is_debited_whether_or_not_it_succeeds),
       cmocka_unit_test(truncated_data_is_rejected),
       cmocka_unit_test(trailing_data_is_rejected),
       cmocka_unit_test(flipped_bits_are_detected),

@@ -89,7 +89,8 @@ static struct columns *produce_kafka(const struct sent_record *records, unsigned
                                .record_count = (int32_t)count,
                                .records = buffer_slice(&packed)};
   const char *reason;
-  assert_int_equal(record_batch_decompress(&batch, 1 << 20, &unpacked, &reason), KAFKA_NONE);
+  struct compress_budget budget = compress_budget_for(1 << 20);
+  assert_int_equal(record_batch_decompress(&batch, &budget, &unpacked, &reason), KAFKA_NONE);
   struct arena arena = {0};
   struct packed_reader reader;
   struct log_record record;

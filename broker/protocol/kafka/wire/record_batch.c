@@ -101,12 +101,13 @@ enum kafka_error record_batch_open(struct slice bytes, int produce_version, size
   return *reason ? KAFKA_INVALID_RECORD : KAFKA_NONE;
 }
 
-enum kafka_error record_batch_decompress(struct record_batch *batch, uint32_t max_bytes,
+enum kafka_error record_batch_decompress(struct record_batch *batch, struct compress_budget *budget,
                                          struct buffer *plain, const char **reason) {
   enum compression codec = (enum compression)(batch->attributes & RECORD_BATCH_CODEC);
   if (codec == COMPRESSION_NONE) return KAFKA_NONE;
-  *reason = compress_decode_unsized(codec, batch->records, max_bytes, plain);
-  if (*reason == compress_too_long) return KAFKA_MESSAGE_TOO_LARGE;
+  *reason = compress_decode_unsized(codec, batch->records, PACKED_MAX_PLAIN, budget, plain);
+  if (*reason == compress_too_long || *reason == compress_over_budget)
+    return KAFKA_MESSAGE_TOO_LARGE;
   if (*reason) return KAFKA_INVALID_RECORD;
   batch->records = buffer_slice(plain);
   batch->attributes &= ~(unsigned)RECORD_BATCH_CODEC;

@@ -44,9 +44,9 @@ enum kafka_error record_batch_open(struct slice bytes, int produce_version, size
 bool record_batch_peek_producer(struct slice bytes, struct record_batch *batch);
 
 /* Decompresses the records into the empty buffer `plain` and makes the batch refer to it. Does
- * nothing for an uncompressed batch. Fails without changing the batch if the size limit is
- * exceeded. */
-enum kafka_error record_batch_decompress(struct record_batch *batch, uint32_t max_bytes,
+ * nothing for an uncompressed batch. Fails without changing the batch if PACKED_MAX_PLAIN or the
+ * budget is exceeded. */
+enum kafka_error record_batch_decompress(struct record_batch *batch, struct compress_budget *budget,
                                          struct buffer *plain, const char **reason)
     __attribute__((warn_unused_result));
 

@@ -90,7 +90,8 @@ static void producer_batches_are_decoded(void **state) {
     const char *name = vectors_name(vector), *reason;
     struct slice bytes = vectors_hex(vector, "hex", &arena);
     CHECK(name, record_batch_open(bytes, 9, 1 << 20, &batch, &arena, &reason) == KAFKA_NONE);
-    CHECK(name, record_batch_decompress(&batch, PACKED_MAX_PLAIN, &plain, &reason) == KAFKA_NONE);
+    struct compress_budget budget = compress_budget_for(PACKED_MAX_PLAIN);
+    CHECK(name, record_batch_decompress(&batch, &budget, &plain, &reason) == KAFKA_NONE);
     check_records(name, records, &batch, attributes & RECORD_BATCH_LOG_TIME);
     buffer_release(&plain);
     arena_release(&arena);
@@ -107,7 +108,8 @@ static enum kafka_error read_whole(struct slice bytes, int version, size_t max_b
   struct log_record record;
   const char *reason;
   enum kafka_error error = record_batch_open(bytes, version, max_bytes, &batch, &arena, &reason);
-  if (!error) error = record_batch_decompress(&batch, PACKED_MAX_PLAIN, &plain, &reason);
+  struct compress_budget budget = compress_budget_for(PACKED_MAX_PLAIN);
+  if (!error) error = record_batch_decompress(&batch, &budget, &plain, &reason);
   if (!error) {
     record_batch_read(&reader, &batch, &arena);
     while (packed_reader_next(&reader, &record)) continue;
